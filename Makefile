@@ -18,7 +18,7 @@ SHIPPED_NODES := node --import tsx scripts/shipped-nodes.ts
 	test-shipped test-all test-deploy test-kubernetes test-systemd demo bench sim soak clean
 
 help: ## Show this help
-	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-12s %s\n", $$1, $$2}' Makefile
+	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-16s %s\n", $$1, $$2}' Makefile
 
 piko: bin/piko ## Build bin/piko and the SDK
 

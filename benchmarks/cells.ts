@@ -42,7 +42,7 @@ const CONNECTIONS: readonly number[] = [1, 32, 256]
 const RATES: readonly number[] = [1_000, 4_000]
 
 /** The headers that a browser sends when the user follows a link (14 including Host). */
-const BROWSER_FIELDS: readonly string[] = [
+const BROWSER_HEADERS: readonly string[] = [
   'User-Agent: Mozilla/5.0 (X11; Linux x86_64; rv:128.0) Gecko/20100101 Firefox/128.0',
   'Accept: text/html,application/xhtml+xml,application/xml;q=0.9,image/avif,image/webp,*/*;q=0.8',
   'Accept-Language: en-US,en;q=0.5',
@@ -59,7 +59,7 @@ const BROWSER_FIELDS: readonly string[] = [
 ]
 
 /** The response body sizes that the origin serves, in bytes. */
-export const ANSWER_SIZES: readonly number[] = Object.values(SIZES)
+export const RESPONSE_SIZES: readonly number[] = Object.values(SIZES)
 
 /** The workloads that run by default: those for which Piko has performance targets. */
 const DEFAULT_CELLS = '100B@1,100B@32,100B@256,browser,64KiB@32,1MiB@32,1000/s,4000/s,down,up'
@@ -95,7 +95,7 @@ function allCells(): Cell[] {
 }
 
 function parseCell(name: string): Cell {
-  const cell = allCells().find((known) => known.name === name)
+  const cell = allCells().find((candidate) => candidate.name === name)
   if (cell === undefined) throw new BenchError(`no cell is called ${name}; there are ${CELLS_HELP}`)
   return cell
 }
@@ -118,7 +118,7 @@ const BROWSER_CELL: RequestCell = {
   name: 'browser',
   sizeBytes: 100,
   connections: 32,
-  fields: BROWSER_FIELDS,
+  fields: BROWSER_HEADERS,
 }
 
 /**

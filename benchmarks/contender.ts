@@ -7,17 +7,17 @@ import { freePorts } from './free-ports.ts'
 import { startHop } from './nginx.ts'
 import type { BenchOptions, ContenderName } from './options.ts'
 import {
-  commandsOf,
+  buildCommands,
   ENDPOINT_ID,
-  ourCommands,
+  buildCurrentCommands,
   peerCommands,
   serverPorts,
   withTls,
 } from './piko-pair.ts'
 import type { PairCommands } from './piko-pair.ts'
-import type { ProcessGroup, Running } from './process-group.ts'
+import type { ProcessGroup, RunningProcess } from './process-group.ts'
 import { withDescendants } from './process-usage.ts'
-import { answering, listening } from './readiness.ts'
+import { waitForHttpOk, waitForPort } from './readiness.ts'
 import { isInstalled } from './requirements.ts'
 
 /** A running proxy setup under test, located between the load generator and the origin. */
@@ -27,7 +27,7 @@ export interface Contender {
   readonly isTls?: boolean
   /** The request header line that selects the endpoint, if this setup needs one. */
   readonly header: string | undefined
-  readonly processes: readonly Running[]
+  readonly processes: readonly RunningProcess[]
   /** The PIDs of the measured processes, including their children. Empty for `direct`. */
   readonly pids: readonly number[]
 }
@@ -40,10 +40,10 @@ export function chooseContenders(options: BenchOptions): readonly ContenderName[
   }
   if (options.contenders !== undefined) return options.contenders
   const http2 = hasH2load ? (['http2'] as const) : []
-  const given = (['previous', 'deployed', 'peer'] as const).filter(
+  const optionalNames = (['previous', 'deployed', 'peer'] as const).filter(
     (name) => options[name] !== undefined,
   )
-  return ['direct', 'nginx1', 'nginx2', 'piko', 'relayed', ...http2, ...given]
+  return ['direct', 'nginx1', 'nginx2', 'piko', 'relayed', ...http2, ...optionalNames]
 }
 
 export interface StarterOptions {
@@ -79,28 +79,28 @@ export class ContenderStarter {
       case 'direct':
         return { name, port: this.originPort, header: undefined, processes: [], pids: [] }
       case 'nginx1':
-        return this.nginx(name, 1)
+        return this.startNginx(name, 1)
       case 'nginx2':
-        return this.nginx(name, 2)
+        return this.startNginx(name, 2)
       case 'piko':
       case 'http2':
-        return this.pair(name, ourCommands(this.options))
+        return this.startPair(name, buildCurrentCommands(this.options))
       case 'relayed':
-        return this.relayed(name, ourCommands(this.options))
+        return this.startRelayed(name, buildCurrentCommands(this.options))
       case 'service':
-        return this.service(name, ourCommands(this.options))
+        return this.startNetworkService(name, buildCurrentCommands(this.options))
       case 'previous':
-        return this.pair(name, commandsOf([process.execPath, this.pathOf(name)]))
+        return this.startPair(name, buildCommands([process.execPath, this.getProgramPath(name)]))
       case 'deployed':
-        return this.pair(name, commandsOf([this.pathOf(name)]))
+        return this.startPair(name, buildCommands([this.getProgramPath(name)]))
       case 'peer':
-        return this.pair(name, this.peer())
+        return this.startPair(name, this.peer())
       default:
         return unreachable(name)
     }
   }
 
-  private async nginx(name: ContenderName, hops: 1 | 2): Promise<Contender> {
+  private async startNginx(name: ContenderName, hops: 1 | 2): Promise<Contender> {
     const { first, second } = await freePorts('first', 'second')
     const ports = hops === 1 ? [first] : [first, second]
     const targets = [...ports.slice(1), this.originPort]
@@ -112,26 +112,26 @@ export class ContenderStarter {
         isTargetTls: this.tls !== undefined && index < hops - 1,
       }),
     )
-    return this.ready({ name, port: first, header: undefined, processes })
+    return this.waitUntilReady({ name, port: first, header: undefined, processes })
   }
 
-  private async pair(name: ContenderName, plain: PairCommands): Promise<Contender> {
-    const commands = withTls(plain, this.tls)
+  private async startPair(name: ContenderName, plainCommands: PairCommands): Promise<Contender> {
+    const commands = withTls(plainCommands, this.tls)
     const ports = await serverPorts()
     const { header } = commands
     const processes = [
       this.launch(`${name}-server`, commands.server(ports)),
       this.launch(`${name}-agent`, commands.agent(ports, this.originPort)),
     ]
-    return this.ready({ name, port: ports.proxy, header, processes })
+    return this.waitUntilReady({ name, port: ports.proxy, header, processes })
   }
 
   /**
    * Starts two nodes. Requests arrive at one node and are relayed to the other, which the agent is
    * connected to.
    */
-  private async relayed(name: ContenderName, plain: PairCommands): Promise<Contender> {
-    const commands = withTls(plain, this.tls)
+  private async startRelayed(name: ContenderName, plainCommands: PairCommands): Promise<Contender> {
+    const commands = withTls(plainCommands, this.tls)
     const [owner, edge] = await Promise.all([serverPorts(), serverPorts()])
     const { header } = commands
     const processes = [
@@ -139,12 +139,15 @@ export class ContenderStarter {
       this.launch(`${name}-edge`, commands.server(edge, owner.gossip)),
       this.launch(`${name}-agent`, commands.agent(owner, this.originPort)),
     ]
-    return this.ready({ name, port: edge.proxy, header, processes })
+    return this.waitUntilReady({ name, port: edge.proxy, header, processes })
   }
 
   /** Starts a node and a network agent, and exposes the origin as a network service. */
-  private async service(name: ContenderName, plain: PairCommands): Promise<Contender> {
-    const commands = withTls(plain, this.tls)
+  private async startNetworkService(
+    name: ContenderName,
+    plainCommands: PairCommands,
+  ): Promise<Contender> {
+    const commands = withTls(plainCommands, this.tls)
     const ports = await serverPorts()
     const { header } = commands
     const target = `127.0.0.1:${this.originPort}`
@@ -154,23 +157,23 @@ export class ContenderStarter {
       this.launch(`${name}-server`, commands.server(ports)),
       this.launch(`${name}-agent`, network),
     ]
-    await listening({ name, port: ports.admin, processes })
+    await waitForPort({ name, port: ports.admin, processes })
     const response = await fetch(`http://127.0.0.1:${ports.admin}/api/v1/services/${ENDPOINT_ID}`, {
       method: 'PUT',
       headers: { 'content-type': 'application/json' },
       body: JSON.stringify({ via: 'site', target, protocol: 'http' }),
     })
     if (!response.ok) throw new BenchError(`the service was refused: ${await response.text()}`)
-    return this.ready({ name, port: ports.proxy, header, processes })
+    return this.waitUntilReady({ name, port: ports.proxy, header, processes })
   }
 
-  private async ready(started: Omit<Contender, 'pids'>): Promise<Contender> {
+  private async waitUntilReady(started: Omit<Contender, 'pids'>): Promise<Contender> {
     const contender = { ...started, isTls: this.tls !== undefined }
-    await answering(contender)
+    await waitForHttpOk(contender)
     return { ...contender, pids: withDescendants(contender.processes.map(({ pid }) => pid)) }
   }
 
-  private pathOf(name: 'previous' | 'deployed'): string {
+  private getProgramPath(name: 'previous' | 'deployed'): string {
     const path = this.options[name]
     if (path === undefined) throw new BenchError(`the contender ${name} needs --${name} <path>`)
     return resolve(path)
@@ -182,7 +185,7 @@ export class ContenderStarter {
     return peerCommands(peer)
   }
 
-  private launch(name: string, command: readonly string[]): Running {
+  private launch(name: string, command: readonly string[]): RunningProcess {
     return this.group.start(this.logName(name), CORE.proxies, command)
   }
 

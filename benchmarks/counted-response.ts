@@ -12,30 +12,34 @@ export class CountedResponse {
 
   push(bytes: Buffer): void {
     if (this.headText === undefined) {
-      this.body(bytes)
+      this.pushBody(bytes)
       return
     }
-    const before = this.headText.length
+    const previousLength = this.headText.length
     this.headText += bytes.toString('latin1')
     const end = this.headText.indexOf('\r\n\r\n')
     if (end === -1) return
     this.contentLength = Number(/^content-length: *(\d+)/im.exec(this.headText)?.[1])
     this.headText = undefined
-    this.body(bytes.subarray(end + 4 - before))
+    this.pushBody(bytes.subarray(end + 4 - previousLength))
   }
 
-  private body(bytes: Buffer): void {
+  private pushBody(bytes: Buffer): void {
     this.bodyBytes += bytes.length
     if (this.bodyBytes < 100) this.text += bytes.toString('latin1')
   }
 }
 
 /** Formats an HTTP/1.1 request head. `line` is the method and the target, such as `GET /100`. */
-export function requestHead(
+export function formatRequestHead(
   line: string,
   header: string | undefined,
-  more: readonly string[],
+  extraHeaders: readonly string[],
 ): string {
-  const fields = ['Host: 127.0.0.1', ...(header === undefined ? [] : [header]), ...more]
-  return [`${line} HTTP/1.1`, ...fields, '', ''].join('\r\n')
+  const headerLines = [
+    'Host: 127.0.0.1',
+    ...(header === undefined ? [] : [header]),
+    ...extraHeaders,
+  ]
+  return [`${line} HTTP/1.1`, ...headerLines, '', ''].join('\r\n')
 }

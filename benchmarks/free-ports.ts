@@ -7,8 +7,8 @@ import type { Server } from 'node:net'
  * Ports are picked below the ephemeral port range (from 32768 on Linux, 49152 elsewhere), so an
  * outgoing connection cannot take a program's port while the program restarts.
  */
-const LOWEST = 10_000
-const HIGHEST = 32_767
+const PORT_MIN = 10_000
+const PORT_MAX = 32_767
 
 /**
  * Finds a free loopback port for each name. The ports are distinct, because each stays bound until
@@ -18,22 +18,22 @@ const HIGHEST = 32_767
 export async function freePorts<Name extends string>(
   ...names: readonly Name[]
 ): Promise<Record<Name, number>> {
-  const holders = await Promise.all(names.map(hold))
-  await Promise.all(holders.map(async ({ server }) => once(server.close(), 'close')))
-  const ports = holders.map(({ name, port }) => [name, port])
+  const reservations = await Promise.all(names.map(reservePort))
+  await Promise.all(reservations.map(async ({ server }) => once(server.close(), 'close')))
+  const ports = reservations.map(({ name, port }) => [name, port])
   return Object.fromEntries(ports) as Record<Name, number>
 }
 
-interface Holder {
+interface PortReservation {
   readonly name: string
   readonly port: number
   readonly server: Server
 }
 
-async function hold(name: string): Promise<Holder> {
+async function reservePort(name: string): Promise<PortReservation> {
   for (;;) {
     // Avoid Math.random, which tests seed: two runs with the same seed would pick the same ports.
-    const port = randomInt(LOWEST, HIGHEST + 1)
+    const port = randomInt(PORT_MIN, PORT_MAX + 1)
     const server = createServer().listen(port, '127.0.0.1')
     try {
       await once(server, 'listening')

@@ -24,14 +24,18 @@ export async function handshakeLoad(
   { sizeBytes, connections, tls }: RequestCell,
   seconds: number,
 ): Promise<LoadResult> {
-  const fields = ['Host: 127.0.0.1', 'Connection: close', ...(header === undefined ? [] : [header])]
-  const head = [`GET /${sizeBytes} HTTP/1.1`, ...fields, '', ''].join('\r\n')
+  const headerLines = [
+    'Host: 127.0.0.1',
+    'Connection: close',
+    ...(header === undefined ? [] : [header]),
+  ]
+  const head = [`GET /${sizeBytes} HTTP/1.1`, ...headerLines, '', ''].join('\r\n')
   const startMs = performance.now()
   const counts = { requests: 0, failed: 0 }
   const client = async (): Promise<void> => {
     let session: Buffer | undefined
     while (performance.now() < startMs + seconds * 1_000) {
-      const { isGood, ticket } = await visit(port, head, session)
+      const { isGood, ticket } = await requestOnNewConnection(port, head, session)
       if (tls === 'resumed') session = ticket ?? session
       counts.requests += 1
       if (!isGood) counts.failed += 1
@@ -41,14 +45,14 @@ export async function handshakeLoad(
   return { ...counts, durationUs: (performance.now() - startMs) * 1_000 }
 }
 
-async function visit(port: number, head: string, session: Buffer | undefined) {
+async function requestOnNewConnection(port: number, head: string, session: Buffer | undefined) {
   const options = { host: '127.0.0.1', port, secureContext, rejectUnauthorized: false }
   const socket = connect({ ...options, ...(session && { session }) }).setNoDelay()
   const outcome: { isGood: boolean; ticket?: Buffer } = { isGood: false }
   socket.on('session', (ticket: Buffer) => (outcome.ticket = ticket))
   socket.once('data', (first: Buffer) => {
-    const isAsOffered = session === undefined || socket.isSessionReused()
-    outcome.isGood = isAsOffered && first.toString('latin1', 9, 12) === '200'
+    const isHandshakeAsExpected = session === undefined || socket.isSessionReused()
+    outcome.isGood = isHandshakeAsExpected && first.toString('latin1', 9, 12) === '200'
   })
   socket.on('error', () => (outcome.isGood = false))
   socket.setTimeout(TIMEOUT_MS, () => socket.destroy()).write(head)

@@ -10,8 +10,8 @@ import { bindFlags, serverPorts } from './piko-pair.ts'
 import { ProcessGroup } from './process-group.ts'
 import { cpuUs, rssBytes } from './process-usage.ts'
 import { checkRequirements } from './requirements.ts'
-import { listening } from './readiness.ts'
-import { spread } from './summary.ts'
+import { waitForPort } from './readiness.ts'
+import { computeSpread } from './summary.ts'
 
 const USAGE = `Measures what idle tunnels cost a server: memory each, processor time of keep-alives.
 
@@ -49,18 +49,19 @@ async function main(argv: readonly string[]): Promise<void> {
     const program = [process.execPath, resolve(values.piko), 'server']
     const flags = bindFlags(ports)
     const server = group.start('server', CORE.proxies, [...program, ...flags])
-    await listening({ name: 'server', port: ports.upstream, processes: [server] })
-    const emptyBytes = rssBytes(server.pid)
+    await waitForPort({ name: 'server', port: ports.upstream, processes: [server] })
+    const baselineBytes = rssBytes(server.pid)
     const url = `http://127.0.0.1:${ports.upstream}`
     const tunnels = await openTunnels(url, Number(values.tunnels))
     await delay(SETTLE_MS)
-    reportMemory(rssBytes(server.pid) - emptyBytes, tunnels.length)
-    reportPulse(await watch(server.pid, Number(values.seconds)), tunnels.length)
+    reportMemory(rssBytes(server.pid) - baselineBytes, tunnels.length)
+    reportKeepAliveCpu(await sampleCpuUs(server.pid, Number(values.seconds)), tunnels.length)
     for (const tunnel of tunnels) tunnel.destroy()
     await delay(SETTLE_MS)
-    const keptMb = (rssBytes(server.pid) - emptyBytes) / 1e6
+    const retainedMb = (rssBytes(server.pid) - baselineBytes) / 1e6
     console.log(
-      `${SETTLE_MS / 1_000} s after they closed the server still uses ${keptMb.toFixed(0)} MB more`,
+      `${SETTLE_MS / 1_000} s after they closed the server still ` +
+        `uses ${retainedMb.toFixed(0)} MB more`,
     )
   } finally {
     await group.close()
@@ -91,17 +92,20 @@ async function openTunnels(url: string, count: number): Promise<ListenerTunnel[]
   return tunnels
 }
 
-function idleHandler(opened: () => void, failed: (reason: Error) => void): ListenerTunnelHandler {
+function idleHandler(
+  onConnected: () => void,
+  onRefused: (reason: Error) => void,
+): ListenerTunnelHandler {
   return {
     accepted: (stream) => stream.reset(),
-    connected: opened,
+    connected: onConnected,
     disconnected: (reason) => console.error(`a tunnel was lost: ${reason.message}`),
-    refused: failed,
+    refused: onRefused,
   }
 }
 
 /** Returns the CPU time that the server uses in each second, in microseconds. */
-async function watch(pid: number, seconds: number): Promise<number[]> {
+async function sampleCpuUs(pid: number, seconds: number): Promise<number[]> {
   const usedUs: number[] = []
   let before = cpuUs([pid])
   for (let second = 1; second <= seconds; second += 1) {
@@ -116,17 +120,17 @@ async function watch(pid: number, seconds: number): Promise<number[]> {
 }
 
 function reportMemory(bytes: number, count: number): void {
-  const each = bytes / count / 1_024
-  console.log(`${count} idle tunnels: ${each.toFixed(1)} KB RSS each on the server`)
+  const kbPerTunnel = bytes / count / 1_024
+  console.log(`${count} idle tunnels: ${kbPerTunnel.toFixed(1)} KB RSS each on the server`)
 }
 
-function reportPulse(usedUs: readonly number[], count: number): void {
-  const { median, max } = spread(usedUs)
+function reportKeepAliveCpu(usedUs: readonly number[], count: number): void {
+  const { median, max } = computeSpread(usedUs)
   const total = usedUs.reduce((sum, us) => sum + us, 0)
-  const share = total / (usedUs.length * 1e6)
+  const coreFraction = total / (usedUs.length * 1e6)
   const perTunnelUs = (total / usedUs.length / count) * 30
   console.log(
-    `keep-alives take ${(share * 100).toFixed(2)} % of a core, ` +
+    `keep-alives take ${(coreFraction * 100).toFixed(2)} % of a core, ` +
       `${perTunnelUs.toFixed(0)} µs a tunnel in 30 s; ` +
       `in one second ${(median / 1_000).toFixed(0)} ms, ${(max / 1_000).toFixed(0)} ms at most`,
   )

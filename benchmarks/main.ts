@@ -6,11 +6,11 @@ import type { BenchOptions } from './options.ts'
 import { ProcessGroup } from './process-group.ts'
 import { Progress } from './progress.ts'
 import { checkRequirements } from './requirements.ts'
-import { saveResults, surroundings } from './results-file.ts'
+import { saveResults, describeEnvironment } from './results-file.ts'
 import { Rounds } from './rounds.ts'
 import type { CellResult } from './sample.ts'
 import { summarize } from './summary.ts'
-import { whyNoSyscalls } from './syscalls.ts'
+import { findPerfProblem } from './syscalls.ts'
 import { renderCell } from './table.ts'
 
 /**
@@ -35,12 +35,12 @@ async function main(argv: readonly string[]): Promise<number> {
 
 async function measure(options: BenchOptions): Promise<CellResult[]> {
   const names = chooseContenders(options)
-  const obstacle = whyNoSyscalls()
-  if (obstacle !== undefined) console.error(`No syscalls are counted: ${obstacle}`)
+  const perfProblem = findPerfProblem()
+  if (perfProblem !== undefined) console.error(`No syscalls are counted: ${perfProblem}`)
   const progress = new Progress(Rounds.steps(options, names))
   const group = new ProcessGroup()
   try {
-    return await new Rounds(group, options, { names, progress }).run(obstacle === undefined)
+    return await new Rounds(group, options, { names, progress }).run(perfProblem === undefined)
   } finally {
     progress.clear()
     await group.close()
@@ -48,7 +48,7 @@ async function measure(options: BenchOptions): Promise<CellResult[]> {
 }
 
 function print(results: readonly CellResult[]): void {
-  const { commit, machine, versions } = surroundings()
+  const { commit, machine, versions } = describeEnvironment()
   const tools = `Node ${versions.node}, nginx ${versions.nginx}, wrk ${versions.wrk}`
   console.log(`\n${commit} on ${machine.cores} × ${machine.processor}, ${tools}`)
   console.log('Medians (min–max). CPU is the sum of all proxies on the path.\n')

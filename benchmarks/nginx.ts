@@ -1,17 +1,17 @@
 import { mkdirSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { CertificateFiles } from '../test/support/certificates.ts'
-import { ANSWER_SIZES, STREAM_BYTES } from './cells.ts'
-import type { Cores, ProcessGroup, Running } from './process-group.ts'
+import { RESPONSE_SIZES, STREAM_BYTES } from './cells.ts'
+import type { Cores, ProcessGroup, RunningProcess } from './process-group.ts'
 
 /**
  * Starts nginx as the origin server, with one worker per core. The request path gives the response
  * size: `/1024` returns 1024 static bytes. Keep-alive is enabled.
  */
-export function startOrigin(group: ProcessGroup, cores: Cores, port: number): Running {
-  const root = join(group.folder, 'www')
+export function startOrigin(group: ProcessGroup, cores: Cores, port: number): RunningProcess {
+  const root = join(group.directory, 'www')
   mkdirSync(root, { recursive: true })
-  for (const size of [...ANSWER_SIZES, STREAM_BYTES]) {
+  for (const size of [...RESPONSE_SIZES, STREAM_BYTES]) {
     const path = join(root, String(size))
     writeFileSync(path, '')
     // Create a sparse file. Reading it costs the same as reading from the page cache.
@@ -40,7 +40,7 @@ export function startHop(
   name: string,
   core: number,
   { port, targetPort, certificate, isTargetTls }: Hop,
-): Running {
+): RunningProcess {
   const tls = certificate && [
     `ssl_certificate ${certificate.cert}; ssl_certificate_key ${certificate.key};`,
     'ssl_protocols TLSv1.3; proxy_ssl_protocols TLSv1.3;',
@@ -60,27 +60,27 @@ function startNginx(
   name: string,
   cores: Cores,
   servers: readonly string[],
-): Running {
-  const folder = join(group.folder, name)
-  mkdirSync(folder, { recursive: true })
-  const config = join(folder, 'nginx.conf')
+): RunningProcess {
+  const directory = join(group.directory, name)
+  mkdirSync(directory, { recursive: true })
+  const config = join(directory, 'nginx.conf')
   writeFileSync(
     config,
-    [...mainLines(folder, [cores].flat().length), ...servers, '}', ''].join('\n'),
+    [...buildBaseConfig(directory, [cores].flat().length), ...servers, '}', ''].join('\n'),
   )
-  return group.start(name, cores, ['nginx', '-c', config, '-p', folder, '-e', 'stderr'])
+  return group.start(name, cores, ['nginx', '-c', config, '-p', directory, '-e', 'stderr'])
 }
 
-function mainLines(folder: string, workers: number): string[] {
+function buildBaseConfig(directory: string, workers: number): string[] {
   // When started as root, nginx would run its workers as a user that cannot read the directory.
   const user = process.getuid?.() === 0 ? ['user root;'] : []
   const temp = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map(
-    (kind) => `${kind}_temp_path ${join(folder, kind)};`,
+    (kind) => `${kind}_temp_path ${join(directory, kind)};`,
   )
   return [
     ...user,
     `daemon off; worker_processes ${workers}; worker_rlimit_nofile 8192;`,
-    `pid ${join(folder, 'nginx.pid')}; error_log stderr error;`,
+    `pid ${join(directory, 'nginx.pid')}; error_log stderr error;`,
     'events { worker_connections 4096; }',
     'http {',
     'access_log off; keepalive_timeout 1h; keepalive_requests 1000000000; tcp_nodelay on;',

@@ -87,8 +87,8 @@ export function parseOptions(argv: readonly string[]): BenchOptions | undefined 
     piko: values.piko,
     previous: values.previous,
     deployed: values.deployed,
-    serverFlags: words(values['server-flags']),
-    agentFlags: words(values['agent-flags']),
+    serverFlags: splitCommandLine(values['server-flags']),
+    agentFlags: splitCommandLine(values['agent-flags']),
     resultsDir: values['no-save'] === true ? undefined : 'build/bench',
   }
 }
@@ -121,7 +121,7 @@ function readFlags(argv: readonly string[]) {
 }
 
 function parseContender(text: string): ContenderName {
-  const name = CONTENDER_NAMES.find((known) => known === text)
+  const name = CONTENDER_NAMES.find((candidate) => candidate === text)
   if (name !== undefined) return name
   throw new BenchError(`no contender is called ${text}; there are ${CONTENDER_NAMES.join(', ')}`)
 }
@@ -146,7 +146,7 @@ function parsePeer(
  * Splits a command line on whitespace, like a shell but without expansions. A quoted string stays
  * one argument.
  */
-export function words(text: string): string[] {
+export function splitCommandLine(text: string): string[] {
   return [...text.matchAll(/'([^']*)'|"([^"]*)"|(\S+)/g)].map(
     (match) => match[1] ?? match[2] ?? (match[3] as string),
   )

@@ -1,7 +1,7 @@
 import { resolve } from 'node:path'
 import type { TlsSetup } from '../test/support/tls-setup.ts'
 import { freePorts } from './free-ports.ts'
-import { words } from './options.ts'
+import { splitCommandLine } from './options.ts'
 import type { BenchOptions, PeerCommands } from './options.ts'
 
 type ServerPort = 'proxy' | 'upstream' | 'admin' | 'gossip'
@@ -24,14 +24,14 @@ export async function serverPorts(): Promise<ServerPorts> {
 }
 
 /** Returns the command lines for the current build, with the access log and metrics enabled. */
-export function ourCommands(
+export function buildCurrentCommands(
   options: Pick<BenchOptions, 'piko' | 'serverFlags' | 'agentFlags'>,
 ): PairCommands {
-  return commandsOf([process.execPath, resolve(options.piko)], options)
+  return buildCommands([process.execPath, resolve(options.piko)], options)
 }
 
 /** Returns the server and agent command lines for any program that accepts Piko's flags. */
-export function commandsOf(
+export function buildCommands(
   piko: readonly string[],
   {
     serverFlags = [],
@@ -48,7 +48,7 @@ export function commandsOf(
     ],
     agent: (ports, backendPort) => [
       ...piko,
-      ...agentWords(ENDPOINT_ID, ports, backendPort),
+      ...buildAgentArgs(ENDPOINT_ID, ports, backendPort),
       ...agentFlags,
     ],
     header: `x-piko-endpoint: ${ENDPOINT_ID}`,
@@ -59,20 +59,20 @@ export function commandsOf(
  * Adds the flags that enable TLS on the proxy port and the tunnel. Returns the commands unchanged
  * if `tls` is undefined.
  */
-export function withTls(plain: PairCommands, tls: TlsSetup | undefined): PairCommands {
-  if (tls === undefined) return plain
+export function withTls(plainCommands: PairCommands, tls: TlsSetup | undefined): PairCommands {
+  if (tls === undefined) return plainCommands
   const { cert, key } = tls.server
   const flags = ['proxy', 'upstream'].flatMap((port) => [
     `--${port}.tls.cert=${cert}`,
     `--${port}.tls.key=${key}`,
   ])
   return {
-    server: (ports, join) => [...plain.server(ports, join), ...flags],
+    server: (ports, join) => [...plainCommands.server(ports, join), ...flags],
     agent: (ports, backendPort) => [
-      ...plain.agent(ports, backendPort).map((word) => word.replace(/^http:/, 'https:')),
+      ...plainCommands.agent(ports, backendPort).map((arg) => arg.replace(/^http:/, 'https:')),
       ...tls.clientFlags('--connect.tls'),
     ],
-    header: plain.header,
+    header: plainCommands.header,
   }
 }
 
@@ -84,20 +84,22 @@ export function peerCommands({ server, agent, header }: PeerCommands): PairComma
   const endpointId = header.slice(header.indexOf(':') + 1).trim()
   return {
     server: (ports) =>
-      isTemplate(server) ? fill(server, ports) : [...words(server), ...bindFlags(ports)],
+      isTemplate(server)
+        ? fillPlaceholders(server, ports)
+        : [...splitCommandLine(server), ...bindFlags(ports)],
     agent: (ports, backend) => {
-      if (isTemplate(agent)) return fill(agent, { ...ports, backend })
-      const [program = '', ...given] = words(agent)
+      if (isTemplate(agent)) return fillPlaceholders(agent, { ...ports, backend })
+      const [program = '', ...userArgs] = splitCommandLine(agent)
       // The command may be `piko agent` or `piko agent http my-endpoint 3000`. Keep only the
       // program and its flags, and replace the positional arguments.
-      const flags = given.filter((word) => word.startsWith('--'))
-      return [program, ...agentWords(endpointId, ports, backend), ...flags]
+      const flags = userArgs.filter((arg) => arg.startsWith('--'))
+      return [program, ...buildAgentArgs(endpointId, ports, backend), ...flags]
     },
     header,
   }
 }
 
-function agentWords(endpointId: string, ports: ServerPorts, backendPort: number): string[] {
+function buildAgentArgs(endpointId: string, ports: ServerPorts, backendPort: number): string[] {
   const url = `http://127.0.0.1:${ports.upstream}`
   return ['agent', 'http', endpointId, `127.0.0.1:${backendPort}`, '--connect.url', url]
 }
@@ -122,8 +124,8 @@ function isTemplate(command: string): boolean {
   return command.search(PLACEHOLDER) !== -1
 }
 
-function fill(command: string, ports: Readonly<Record<string, number>>): string[] {
-  return words(command).map((word) =>
-    word.replace(PLACEHOLDER, (whole, name: string) => String(ports[name] ?? whole)),
+function fillPlaceholders(command: string, ports: Readonly<Record<string, number>>): string[] {
+  return splitCommandLine(command).map((arg) =>
+    arg.replace(PLACEHOLDER, (placeholder, name: string) => String(ports[name] ?? placeholder)),
   )
 }

@@ -11,7 +11,7 @@ import { SEARCH_PATH } from './requirements.ts'
 export type Cores = number | readonly number[]
 
 /** A child process and the path of its log file. */
-export interface Running {
+export interface RunningProcess {
   readonly name: string
   readonly pid: number
   readonly child: ChildProcess
@@ -19,7 +19,7 @@ export interface Running {
 }
 
 /** How long a process has to exit after SIGTERM before it gets SIGKILL. */
-const LEAVE_MS = 3_000
+const STOP_TIMEOUT_MS = 3_000
 
 /**
  * Manages the child processes and the temporary directory of a benchmark run. The children are
@@ -27,34 +27,34 @@ const LEAVE_MS = 3_000
  */
 export class ProcessGroup {
   /** The temporary directory for configuration and log files. It is readable by nginx workers. */
-  readonly folder = mkdtempSync(join(tmpdir(), 'piko-bench-'))
-  private readonly running = new Set<Running>()
+  readonly directory = mkdtempSync(join(tmpdir(), 'piko-bench-'))
+  private readonly running = new Set<RunningProcess>()
   private readonly atExit = (): void => this.killAll()
 
   constructor() {
-    chmodSync(this.folder, 0o755)
+    chmodSync(this.directory, 0o755)
     process.once('exit', this.atExit)
   }
 
   /** Starts a process pinned to `cores`, with its stdout and stderr redirected to a log file. */
-  start(name: string, cores: Cores, command: readonly string[]): Running {
-    const logPath = join(this.folder, `${name}.log`)
+  start(name: string, cores: Cores, command: readonly string[]): RunningProcess {
+    const logPath = join(this.directory, `${name}.log`)
     const log = openSync(logPath, 'a')
     const child = spawn('taskset', ['-c', [cores].flat().join(','), ...command], {
-      cwd: this.folder,
+      cwd: this.directory,
       env: { ...process.env, PATH: SEARCH_PATH },
       stdio: ['ignore', log, log],
     })
     closeSync(log)
     // A missing executable is detected later: the readiness check fails, and the log contains the
     // error from taskset.
-    const started = { name, pid: child.pid ?? -1, child, logPath }
-    this.running.add(started)
-    return started
+    const runningProcess = { name, pid: child.pid ?? -1, child, logPath }
+    this.running.add(runningProcess)
+    return runningProcess
   }
 
   /** Stops the given processes (by default, all of them) and waits for them to exit. */
-  async stop(processes: Iterable<Running> = [...this.running]): Promise<void> {
+  async stop(processes: Iterable<RunningProcess> = [...this.running]): Promise<void> {
     await Promise.all([...processes].map(async (running) => this.stopOne(running)))
   }
 
@@ -62,17 +62,17 @@ export class ProcessGroup {
   async close(): Promise<void> {
     await this.stop()
     process.off('exit', this.atExit)
-    this.removeFolder()
+    this.removeDirectory()
   }
 
-  private async stopOne(running: Running): Promise<void> {
+  private async stopOne(running: RunningProcess): Promise<void> {
     const { child } = running
     if (isAlive(child)) {
-      const gone = once(child, 'exit')
-      const impatience = setTimeout(() => child.kill('SIGKILL'), LEAVE_MS)
+      const exitEvent = once(child, 'exit')
+      const killTimer = setTimeout(() => child.kill('SIGKILL'), STOP_TIMEOUT_MS)
       child.kill('SIGTERM')
-      await gone
-      clearTimeout(impatience)
+      await exitEvent
+      clearTimeout(killTimer)
     }
     this.running.delete(running)
   }
@@ -81,11 +81,11 @@ export class ProcessGroup {
     // Kill all descendants, not just the tracked processes. This covers load generators and perf,
     // as well as nginx workers, which would outlive a killed master.
     for (const pid of withDescendants([process.pid])) if (pid !== process.pid) kill(pid)
-    this.removeFolder()
+    this.removeDirectory()
   }
 
-  private removeFolder(): void {
-    rmSync(this.folder, { recursive: true, force: true })
+  private removeDirectory(): void {
+    rmSync(this.directory, { recursive: true, force: true })
   }
 }
 
@@ -102,11 +102,11 @@ function isAlive(child: ChildProcess): boolean {
   return child.exitCode === null && child.signalCode === null
 }
 
-export function hasEnded({ child }: Running): boolean {
+export function hasExited({ child }: RunningProcess): boolean {
   return !isAlive(child)
 }
 
 /** Returns the last lines of a process's log, to help diagnose a failed start. */
-export function lastWords({ logPath }: Running): string {
+export function readLogTail({ logPath }: RunningProcess): string {
   return readFileSync(logPath, 'utf8').trimEnd().split('\n').slice(-5).join('\n')
 }

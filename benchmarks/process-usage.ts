@@ -5,16 +5,16 @@ const TICK_US = 10_000
 
 /** Returns the given PIDs and those of all their descendants, such as nginx workers. */
 export function withDescendants(pids: readonly number[]): number[] {
-  const found = new Set(pids)
+  const allPids = new Set(pids)
   const parents = readdirSync('/proc')
     .filter((name) => /^\d+$/.test(name))
-    .map((name) => [Number(name), parentOf(Number(name))] as const)
+    .map((name) => [Number(name), readParentPid(Number(name))] as const)
   // Repeat until the set stops growing, because a child can have a lower PID than its parent.
-  for (let before = -1; before !== found.size;) {
-    before = found.size
-    for (const [pid, parent] of parents) if (found.has(parent)) found.add(pid)
+  for (let previousSize = -1; previousSize !== allPids.size;) {
+    previousSize = allPids.size
+    for (const [pid, parent] of parents) if (allPids.has(parent)) allPids.add(pid)
   }
-  return [...found]
+  return [...allPids]
 }
 
 /**
@@ -29,7 +29,7 @@ export function cpuUs(pids: readonly number[]): number {
 }
 
 /** Returns the CPU time (user and system) used by this process's children that have exited. */
-export function endedChildrenCpuUs(): number {
+export function exitedChildrenCpuUs(): number {
   const fields = statFields(process.pid)
   return (Number(fields[13]) + Number(fields[14])) * TICK_US
 }
@@ -59,11 +59,11 @@ export function resetPeak(pids: readonly number[]): void {
  * Starts measuring CPU contention for this process and its descendants. The returned function gives
  * the largest fraction of the elapsed time that any thread spent runnable but waiting for a CPU.
  */
-export function watchWaiting(): () => number {
+export function trackCpuWait(): () => number {
   const pids = withDescendants([process.pid])
-  const [before, startMs] = [new Map(pids.flatMap(waitedMsByThread)), performance.now()]
+  const [before, startMs] = [new Map(pids.flatMap(readCpuWaitMsByThread)), performance.now()]
   return () => {
-    const waits = pids.flatMap(waitedMsByThread).map(([id, ms]) => ms - (before.get(id) ?? 0))
+    const waits = pids.flatMap(readCpuWaitMsByThread).map(([id, ms]) => ms - (before.get(id) ?? 0))
     return Math.max(0, ...waits) / (performance.now() - startMs)
   }
 }
@@ -72,7 +72,7 @@ export function watchWaiting(): () => number {
  * Returns each thread's run queue wait time. The second field of `schedstat` holds it in
  * nanoseconds.
  */
-function waitedMsByThread(pid: number): [string, number][] {
+function readCpuWaitMsByThread(pid: number): [string, number][] {
   try {
     return readdirSync(`/proc/${pid}/task`).map((id) => {
       const fields = readFileSync(`/proc/${pid}/task/${id}/schedstat`, 'utf8').split(' ')
@@ -90,7 +90,7 @@ function statusBytes(pid: number, field: string): number {
   return Number(match?.[1] ?? 0) * 1_024
 }
 
-function parentOf(pid: number): number {
+function readParentPid(pid: number): number {
   try {
     return Number(statFields(pid)[1])
   } catch {

@@ -10,16 +10,16 @@ export class Progress {
   private readonly total: number
   private readonly startedMs = performance.now()
   private readonly isTerminal = process.stderr.isTTY
-  private done = 0
+  private completedSteps = 0
 
   constructor(total: number) {
     this.total = total
   }
 
-  step(what: string): void {
-    const line = `[${this.done + 1}/${this.total}] ${what}${this.rest()}`
+  step(label: string): void {
+    const line = `[${this.completedSteps + 1}/${this.total}] ${label}${this.formatRemainingTime()}`
     process.stderr.write(this.isTerminal ? `${CLEAR_LINE}${line}` : `${line}\n`)
-    this.done += 1
+    this.completedSteps += 1
   }
 
   clear(): void {
@@ -27,10 +27,10 @@ export class Progress {
   }
 
   /** Formats the estimated remaining time, assuming that all steps take about equally long. */
-  private rest(): string {
-    if (this.done < 3) return ''
-    const perStepMs = (performance.now() - this.startedMs) / this.done
-    const restS = Math.round((perStepMs * (this.total - this.done)) / 1_000)
-    return `, about ${formatDuration(restS * 1_000)} left`
+  private formatRemainingTime(): string {
+    if (this.completedSteps < 3) return ''
+    const perStepMs = (performance.now() - this.startedMs) / this.completedSteps
+    const remainingSeconds = Math.round((perStepMs * (this.total - this.completedSteps)) / 1_000)
+    return `, about ${formatDuration(remainingSeconds * 1_000)} left`
   }
 }

@@ -3,8 +3,8 @@ import { get as getTls } from 'node:https'
 import { connect } from 'node:net'
 import { setTimeout as delay } from 'node:timers/promises'
 import { BenchError } from './bench-error.ts'
-import { hasEnded, lastWords } from './process-group.ts'
-import type { Running } from './process-group.ts'
+import { hasExited, readLogTail } from './process-group.ts'
+import type { RunningProcess } from './process-group.ts'
 
 interface Target {
   readonly name: string
@@ -12,38 +12,42 @@ interface Target {
   readonly host?: string
   readonly port: number
   readonly isTls?: boolean
-  readonly processes: readonly Running[]
+  readonly processes: readonly RunningProcess[]
 }
 
 const LOCAL = '127.0.0.1'
 const READY_TIMEOUT_MS = 20_000
-const RETRY_MS = 50
+const RETRY_DELAY_MS = 50
 
 /**
  * Waits until the target responds with 200. On timeout, or if one of its processes exits, throws a
  * BenchError that includes the last log lines.
  */
-export async function answering(
+export async function waitForHttpOk(
   target: Target & { readonly header: string | undefined },
 ): Promise<void> {
-  return until(target, async () => statusOf(target, target.header), '200')
+  return pollUntil(target, async () => fetchStatus(target, target.header), '200')
 }
 
 /**
  * Waits until the target's port accepts connections. On timeout, or if one of its processes exits,
  * throws a BenchError that includes the last log lines.
  */
-export async function listening(target: Target): Promise<void> {
-  return until(target, async () => dial(target), 'connected')
+export async function waitForPort(target: Target): Promise<void> {
+  return pollUntil(target, async () => dial(target), 'connected')
 }
 
-async function until(target: Target, look: () => Promise<string>, wanted: string): Promise<void> {
+async function pollUntil(
+  target: Target,
+  probe: () => Promise<string>,
+  expectedResult: string,
+): Promise<void> {
   const deadline = performance.now() + READY_TIMEOUT_MS
-  for (let seen = await look(); seen !== wanted; seen = await look()) {
-    if (target.processes.some(hasEnded) || performance.now() > deadline) {
-      throw notReady(target, seen)
+  for (let lastResult = await probe(); lastResult !== expectedResult; lastResult = await probe()) {
+    if (target.processes.some(hasExited) || performance.now() > deadline) {
+      throw createNotReadyError(target, lastResult)
     }
-    await delay(RETRY_MS)
+    await delay(RETRY_DELAY_MS)
   }
 }
 
@@ -57,9 +61,9 @@ async function dial({ host = LOCAL, port }: Target): Promise<string> {
   })
 }
 
-async function statusOf(target: Target, header: string | undefined): Promise<string> {
+async function fetchStatus(target: Target, header: string | undefined): Promise<string> {
   const { host = LOCAL, port, isTls } = target
-  const options = { port, host, path: '/100', headers: headersOf(header) }
+  const options = { port, host, path: '/100', headers: parseHeaderLine(header) }
   return new Promise((resolve) => {
     const request = (isTls === true ? getTls : get)(
       { ...options, agent: false, rejectUnauthorized: false },
@@ -73,13 +77,13 @@ async function statusOf(target: Target, header: string | undefined): Promise<str
 }
 
 /** Parses a header line such as `x-piko-endpoint: bench` into a headers object. */
-export function headersOf(header: string | undefined): Record<string, string> {
+export function parseHeaderLine(header: string | undefined): Record<string, string> {
   if (header === undefined) return {}
   const colon = header.indexOf(':')
   return { [header.slice(0, colon).trim()]: header.slice(colon + 1).trim() }
 }
 
-function notReady({ name, processes }: Target, seen: string): BenchError {
-  const words = processes.map((running) => `${running.name}: ${lastWords(running)}`).join('\n')
-  return new BenchError(`${name} is not ready (${seen})\n${words}`)
+function createNotReadyError({ name, processes }: Target, lastResult: string): BenchError {
+  const logTails = processes.map((running) => `${running.name}: ${readLogTail(running)}`).join('\n')
+  return new BenchError(`${name} is not ready (${lastResult})\n${logTails}`)
 }

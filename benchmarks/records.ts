@@ -3,7 +3,7 @@ import { resolve, join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { CORE, pinToLoadCore } from './cores.ts'
 import { serverPorts, bindFlags } from './piko-pair.ts'
-import { ProcessGroup, hasEnded, lastWords } from './process-group.ts'
+import { ProcessGroup, hasExited, readLogTail } from './process-group.ts'
 import { rssBytes, cpuUs } from './process-usage.ts'
 
 /**
@@ -13,9 +13,9 @@ import { rssBytes, cpuUs } from './process-usage.ts'
 
 const PROGRAM = [process.execPath, resolve('build/piko.cjs'), 'server']
 const SECRET = '--cluster.secret=the-secret-of-a-benchmark-on-loopback'
-const COUNTS = [1_000, 10_000, 100_000]
+const RECORD_COUNTS = [1_000, 10_000, 100_000]
 /** Warm-up writes, which are not measured because the JIT compiler is still optimizing the code. */
-const WARM_WRITES = 1_000
+const WARM_UP_WRITES = 1_000
 const WRITES = 3_000
 /** How long to wait for the nodes to garbage-collect the memory used during startup. */
 const SETTLE_MS = 3_000
@@ -23,7 +23,7 @@ const SETTLE_MS = 3_000
 async function measure(group: ProcessGroup, count: number): Promise<void> {
   const start = async (name: string, flags: readonly string[]) => {
     const ports = await serverPorts()
-    const stateDir = `--state-dir=${join(group.folder, name)}`
+    const stateDir = `--state-dir=${join(group.directory, name)}`
     const command = [
       ...PROGRAM,
       ...bindFlags(ports),
@@ -41,17 +41,17 @@ async function measure(group: ProcessGroup, count: number): Promise<void> {
         () => false,
       ))
     ) {
-      if (hasEnded(running)) throw new Error(`${name} has ended: ${lastWords(running)}`)
+      if (hasExited(running)) throw new Error(`${name} has ended: ${readLogTail(running)}`)
       await delay(20)
     }
     return { pid: running.pid, ports, admin, readyMs: performance.now() - startedMs }
   }
-  writeRevocations(join(group.folder, `first-${count}`), count)
+  writeRevocations(join(group.directory, `first-${count}`), count)
   const first = await start(`first-${count}`, [])
   const second = await start(`second-${count}`, [`--cluster.join=127.0.0.1:${first.ports.gossip}`])
   await delay(SETTLE_MS)
   const memoryMb = rssBytes(second.pid) / 1e6
-  await revoke(first.admin, WARM_WRITES)
+  await revoke(first.admin, WARM_UP_WRITES)
   const beforeUs = cpuUs([first.pid, second.pid])
   await revoke(first.admin, WRITES)
   const writeUs = (cpuUs([first.pid, second.pid]) - beforeUs) / WRITES
@@ -62,7 +62,7 @@ async function measure(group: ProcessGroup, count: number): Promise<void> {
   await group.stop()
 }
 
-function writeRevocations(folder: string, count: number): void {
+function writeRevocations(directory: string, count: number): void {
   const nowMs = Date.now()
   const records = Array.from({ length: count }, (_, i) => {
     return {
@@ -73,8 +73,8 @@ function writeRevocations(folder: string, count: number): void {
       value: { sinceMs: nowMs },
     }
   })
-  mkdirSync(folder)
-  writeFileSync(join(folder, 'records.json'), JSON.stringify({ savedAtMs: nowMs, records }))
+  mkdirSync(directory)
+  writeFileSync(join(directory, 'records.json'), JSON.stringify({ savedAtMs: nowMs, records }))
 }
 
 /**
@@ -98,7 +98,7 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => 
 pinToLoadCore()
 const processes = new ProcessGroup()
 try {
-  for (const count of COUNTS) await measure(processes, count)
+  for (const count of RECORD_COUNTS) await measure(processes, count)
 } finally {
   await processes.close()
 }

@@ -32,7 +32,7 @@ export function checkRequirements(piko: string): void {
 
 export function isInstalled(program: string): boolean {
   return SEARCH_PATH.split(':').some(
-    (folder) => folder !== '' && existsSync(`${folder}/${program}`),
+    (directory) => directory !== '' && existsSync(`${directory}/${program}`),
   )
 }
 
@@ -40,7 +40,7 @@ export function isInstalled(program: string): boolean {
  * Returns a program's version number. Searches stderr too and ignores the exit code, because
  * `nginx -v` prints to stderr and `wrk -v` exits with an error.
  */
-export function versionOf(program: string, flag: string): string {
+export function readVersion(program: string, flag: string): string {
   const { stdout, stderr } = spawnSync(program, [flag], {
     encoding: 'utf8',
     env: { ...process.env, PATH: SEARCH_PATH },

@@ -3,15 +3,15 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { cpus, loadavg, release, totalmem } from 'node:os'
 import { join } from 'node:path'
 import type { BenchOptions } from './options.ts'
-import { versionOf } from './requirements.ts'
+import { readVersion } from './requirements.ts'
 import type { CellResult } from './sample.ts'
 import { summarize } from './summary.ts'
 
 /** Describes the benchmark environment: date, commit, machine and tool versions. */
-export function surroundings() {
+export function describeEnvironment() {
   return {
     date: new Date().toISOString(),
-    commit: commit(),
+    commit: describeCommit(),
     machine: {
       processor: cpus()[0]?.model ?? 'unknown',
       cores: cpus().length,
@@ -22,23 +22,23 @@ export function surroundings() {
     },
     versions: {
       node: process.version,
-      nginx: versionOf('nginx', '-v'),
-      wrk: versionOf('wrk', '-v'),
+      nginx: readVersion('nginx', '-v'),
+      wrk: readVersion('wrk', '-v'),
     },
   }
 }
 
 /** Writes all samples to `<date>-<commit>.json` and returns the file's path. */
 export function saveResults(
-  folder: string,
+  directory: string,
   options: BenchOptions,
   results: readonly CellResult[],
 ): string {
-  const about = surroundings()
+  const environment = describeEnvironment()
   const { rounds, seconds, together, peer, serverFlags, agentFlags } = options
   const cells = results.map((result) => ({ ...summarize(result), series: result.series }))
-  const path = join(folder, `${about.date.slice(0, 10)}-${about.commit}.json`)
-  mkdirSync(folder, { recursive: true })
+  const path = join(directory, `${environment.date.slice(0, 10)}-${environment.commit}.json`)
+  mkdirSync(directory, { recursive: true })
   const settings = {
     rounds,
     seconds,
@@ -47,7 +47,7 @@ export function saveResults(
     agentFlags,
     isPeerMeasured: peer !== undefined,
   }
-  writeFileSync(path, `${JSON.stringify({ ...about, settings, cells }, null, 2)}\n`)
+  writeFileSync(path, `${JSON.stringify({ ...environment, settings, cells }, null, 2)}\n`)
   return path
 }
 
@@ -55,7 +55,7 @@ export function saveResults(
  * Returns the short hash of the current commit, with a `-dirty` suffix if there are uncommitted
  * changes.
  */
-function commit(): string {
+function describeCommit(): string {
   const { status, stdout } = spawnSync('git', ['describe', '--always', '--dirty', '--exclude=*'], {
     encoding: 'utf8',
   })

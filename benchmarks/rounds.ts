@@ -1,5 +1,5 @@
 import { TlsSetup } from '../test/support/tls-setup.ts'
-import { answering } from './readiness.ts'
+import { waitForHttpOk } from './readiness.ts'
 import { hasTls } from './cells.ts'
 import type { Cell } from './cells.ts'
 import { ContenderStarter } from './contender.ts'
@@ -21,8 +21,8 @@ const WARM_UP_SECONDS = 1
  * The number of requests needed to fully warm up the JIT compiler. This is a count because the time
  * needed depends on machine load.
  */
-const COMPILED_REQUESTS = 20_000
-const COMPILE_SECONDS_MAX = 8
+const JIT_WARM_UP_REQUESTS = 20_000
+const JIT_WARM_UP_SECONDS_MAX = 8
 
 /**
  * Runs all workloads (cells). Within a workload, the setups under test (A to D) are interleaved.
@@ -53,7 +53,7 @@ export class Rounds {
   /** Returns the number of progress steps that `run` will report. */
   static steps(options: BenchOptions, names: readonly ContenderName[]): number {
     const series = options.cells.flatMap((cell) =>
-      names.filter((name) => takesPart(options, name, cell)),
+      names.filter((name) => isApplicable(options, name, cell)),
     )
     return series.length * options.rounds
   }
@@ -63,9 +63,9 @@ export class Rounds {
     const downloads = this.options.cells.filter((cell) => !isUpload(cell) && !hasTls(cell))
     const uploads = this.options.cells.filter(isUpload)
     return [
-      ...(await this.phase('origin', downloads, countSyscalls)),
-      ...(await this.phase('tls', this.options.cells.filter(hasTls), countSyscalls)),
-      ...(await this.phase('sink', uploads, false)),
+      ...(await this.runPhase('origin', downloads, countSyscalls)),
+      ...(await this.runPhase('tls', this.options.cells.filter(hasTls), countSyscalls)),
+      ...(await this.runPhase('sink', uploads, false)),
     ]
   }
 
@@ -73,7 +73,7 @@ export class Rounds {
    * Starts one kind of origin and a fresh set of proxies for it, runs `cells` against them, and
    * stops them.
    */
-  private async phase(
+  private async runPhase(
     origin: 'origin' | 'tls' | 'sink',
     cells: readonly Cell[],
     countSyscalls: boolean,
@@ -82,18 +82,18 @@ export class Rounds {
     const { port } = await freePorts('port')
     const running =
       origin === 'sink' ? startSink(this.group, port) : startOrigin(this.group, CORE.load, port)
-    await answering({ name: origin, port, header: undefined, processes: [running] })
+    await waitForHttpOk({ name: origin, port, header: undefined, processes: [running] })
     const names = this.names.filter((name) =>
-      cells.some((cell) => takesPart(this.options, name, cell)),
+      cells.some((cell) => isApplicable(this.options, name, cell)),
     )
-    const tls = origin === 'tls' ? new TlsSetup('TLS', this.group.folder) : undefined
+    const tls = origin === 'tls' ? new TlsSetup('TLS', this.group.directory) : undefined
     const contenders = await this.startAll(names, { originPort: port, prefix: `${origin}-`, tls })
-    const asks = cells.some(({ kind }) => kind === 'requests')
-    if (asks) for (const contender of contenders) await compile(contender)
+    const hasRequestCells = cells.some(({ kind }) => kind === 'requests')
+    if (hasRequestCells) for (const contender of contenders) await warmUpJit(contender)
     const results: CellResult[] = []
     for (const cell of cells) {
-      const here = contenders.filter(({ name }) => takesPart(this.options, name, cell))
-      results.push(await this.cell(cell, here, countSyscalls))
+      const cellContenders = contenders.filter(({ name }) => isApplicable(this.options, name, cell))
+      results.push(await this.cell(cell, cellContenders, countSyscalls))
     }
     await this.group.stop()
     return results
@@ -126,9 +126,9 @@ export class Rounds {
     }
     if (countSyscalls && cell.kind === 'requests') {
       for (const [index, contender] of contenders.entries()) {
-        const measured = series[index]
-        if (contender.pids.length === 0 || measured === undefined) continue
-        measured.syscalls = await syscallsPerRequest(contender, cell)
+        const contenderSeries = series[index]
+        if (contender.pids.length === 0 || contenderSeries === undefined) continue
+        contenderSeries.syscalls = await syscallsPerRequest(contender, cell)
       }
     }
     return { cell, series }
@@ -140,24 +140,28 @@ export class Rounds {
     contenders: readonly Contender[],
     round: number,
   ): Promise<Sample[]> {
-    const take = async (contender: Contender): Promise<Sample> => {
+    const sampleContender = async (contender: Contender): Promise<Sample> => {
       this.progress.step(`${cell.name} round ${round} ${contender.name}`)
       return takeSample(contender, cell, this.options.seconds)
     }
-    if (this.options.together) return Promise.all(contenders.map(take))
+    if (this.options.together) return Promise.all(contenders.map(sampleContender))
     const samples: Sample[] = []
-    for (const contender of contenders) samples.push(await take(contender))
+    for (const contender of contenders) samples.push(await sampleContender(contender))
     return samples
   }
 }
 
 /** Sends small requests to warm up the JIT compiler of the setup under test. */
-async function compile(contender: Contender): Promise<void> {
+async function warmUpJit(contender: Contender): Promise<void> {
   const cell = { kind: 'requests', name: '', sizeBytes: 100, connections: 32, fields: [] } as const
-  let served = 0
-  for (let second = 0; second < COMPILE_SECONDS_MAX && served < COMPILED_REQUESTS; second += 1) {
+  let requestCount = 0
+  for (
+    let second = 0;
+    second < JIT_WARM_UP_SECONDS_MAX && requestCount < JIT_WARM_UP_REQUESTS;
+    second += 1
+  ) {
     const { requests } = await requestLoad(contender, cell, 1)
-    served += requests
+    requestCount += requests
   }
 }
 
@@ -165,7 +169,7 @@ async function compile(contender: Contender): Promise<void> {
  * Returns whether a setup runs the given workload. By default, `relayed` and `http2` run only two
  * workloads, to keep the benchmark short.
  */
-function takesPart(options: BenchOptions, name: ContenderName, cell: Cell): boolean {
+function isApplicable(options: BenchOptions, name: ContenderName, cell: Cell): boolean {
   if (hasTls(cell) && ['direct', 'http2', 'peer'].includes(name)) return false
   if (name === 'http2' && (cell.kind === 'stream' || cell.rate !== undefined)) return false
   if (name !== 'relayed' && name !== 'http2') return true

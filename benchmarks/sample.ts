@@ -43,12 +43,12 @@ export async function takeSample(
 ): Promise<Sample> {
   const { pids } = contender
   resetPeak(pids)
-  const before = cpuUs(pids)
+  const beforeUs = cpuUs(pids)
   const load = await runLoad(contender, cell, seconds)
   const { units, durationUs, ...rest } = load
-  const used = cpuUs(pids) - before
+  const usedUs = cpuUs(pids) - beforeUs
   return {
-    cpuUs: used / units,
+    cpuUs: usedUs / units,
     rate: cell.kind === 'stream' ? STREAM_BYTES / durationUs : (units / durationUs) * 1e6,
     ...rest,
     peakRssBytes: peakRssBytes(pids),

@@ -20,9 +20,9 @@ export interface Plan {
  *     8 cores, 2 workers:   node 0 1   others 2 3 4 5 6 7
  *     2 cores, 2 workers:   node 0 1   others 0 1
  */
-export function planOf(cores: readonly number[], wanted?: readonly number[]): Plan[] {
+export function buildPlans(cores: readonly number[], workerCounts?: readonly number[]): Plan[] {
   if (cores.length < 2) throw new BenchError('the benchmark needs two processor cores')
-  return (wanted ?? powersOfTwo(Math.max(2, cores.length / 2))).map((workers) => {
+  return (workerCounts ?? powersOfTwo(Math.max(2, cores.length / 2))).map((workers) => {
     if (!Number.isInteger(workers) || workers < 1 || workers > cores.length) {
       throw new BenchError(`--workers takes numbers from 1 to ${cores.length}, the cores`)
     }

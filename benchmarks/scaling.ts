@@ -7,13 +7,13 @@ import { BenchError } from './bench-error.ts'
 import { pinTo } from './cores.ts'
 import { freePorts } from './free-ports.ts'
 import { startOrigin } from './nginx.ts'
-import { ourCommands, serverPorts, type ServerPorts } from './piko-pair.ts'
+import { buildCurrentCommands, serverPorts, type ServerPorts } from './piko-pair.ts'
 import { ProcessGroup } from './process-group.ts'
 import { cpuUs, withDescendants } from './process-usage.ts'
-import { answering, listening } from './readiness.ts'
+import { waitForHttpOk, waitForPort } from './readiness.ts'
 import { checkRequirements } from './requirements.ts'
-import { planOf, type Plan } from './scaling-plan.ts'
-import { spread } from './summary.ts'
+import { buildPlans, type Plan } from './scaling-plan.ts'
+import { computeSpread } from './summary.ts'
 import { wrkLoad } from './wrk-load.ts'
 
 const USAGE = `Measures what a node carries with one worker, two, four, … on this machine.
@@ -64,7 +64,7 @@ async function main(argv: readonly string[]): Promise<void> {
   }
   checkRequirements(values.piko)
   const cores = allowedCores()
-  const plans = planOf(cores, values.workers?.split(',').map(Number))
+  const plans = buildPlans(cores, values.workers?.split(',').map(Number))
   const samples = new Map(plans.map((plan) => [plan, [] as Sample[]]))
   const options = {
     piko: resolve(values.piko),
@@ -122,20 +122,20 @@ async function startPiko(group: ProcessGroup, plan: Plan, piko: string) {
   const ports = await serverPorts()
   const { backend } = await freePorts('backend')
   const flags = ['--workers', String(plan.workers)]
-  const commands = ourCommands({ piko, serverFlags: flags, agentFlags: flags })
+  const commands = buildCurrentCommands({ piko, serverFlags: flags, agentFlags: flags })
   const { header } = commands
   const port = ports.proxy
   const origin = startOrigin(group, plan.others, backend)
   const node = group.start('node', plan.node, commands.server(ports))
-  await listening({ name: 'node', port, processes: [node] })
+  await waitForPort({ name: 'node', port, processes: [node] })
   const agent = group.start('agent', plan.others, commands.agent(ports, backend))
-  await answering({ name: 'agent', port, header, processes: [node, agent, origin] })
-  await tunnelsOpen(ports, plan.workers)
+  await waitForHttpOk({ name: 'agent', port, header, processes: [node, agent, origin] })
+  await waitForTunnels(ports, plan.workers)
   return { port, header, node }
 }
 
 /** Waits until every agent worker has opened its tunnel. */
-async function tunnelsOpen({ admin }: ServerPorts, count: number): Promise<void> {
+async function waitForTunnels({ admin }: ServerPorts, count: number): Promise<void> {
   const read = async (): Promise<number> => {
     const response = await fetch(`http://127.0.0.1:${admin}/status/upstream/endpoints`)
     return ((await response.json()) as Readonly<Record<string, number>>)['bench'] ?? 0
@@ -163,18 +163,18 @@ const COLUMNS = [
 ]
 
 function print(samples: ReadonlyMap<Plan, readonly Sample[]>): void {
-  const costOf = (all: readonly Sample[]): number =>
-    spread(all.map((sample) => sample.cpuUs)).median
-  const firstUs = costOf([...samples.values()][0] ?? [])
-  const rows = Array.from(samples, ([{ workers, isShared }, all]) => {
-    const costUs = costOf(all)
+  const getMedianCpuUs = (planSamples: readonly Sample[]): number =>
+    computeSpread(planSamples.map((sample) => sample.cpuUs)).median
+  const baselineUs = getMedianCpuUs([...samples.values()][0] ?? [])
+  const rows = Array.from(samples, ([{ workers, isShared }, planSamples]) => {
+    const costUs = getMedianCpuUs(planSamples)
     const cells = [
       workers,
-      Math.round(spread(all.map(({ rate }) => rate)).median),
+      Math.round(computeSpread(planSamples.map(({ rate }) => rate)).median),
       Math.round(costUs),
-      `${(costUs / firstUs).toFixed(2)}×`,
+      `${(costUs / baselineUs).toFixed(2)}×`,
       Math.round((workers * 1e6) / costUs),
-      all.reduce((sum, { failed }) => sum + failed, 0),
+      planSamples.reduce((sum, { failed }) => sum + failed, 0),
     ]
     return [...cells.map(String), isShared ? 'shared its cores with the load' : '']
   })

@@ -8,9 +8,9 @@ import { BenchError } from './bench-error.ts'
 import { allCores } from './cores.ts'
 import { bindFlags, serverPorts } from './piko-pair.ts'
 import { ProcessGroup } from './process-group.ts'
-import { endedChildrenCpuUs } from './process-usage.ts'
-import { listening } from './readiness.ts'
-import { spread } from './summary.ts'
+import { exitedChildrenCpuUs } from './process-usage.ts'
+import { waitForPort } from './readiness.ts'
+import { computeSpread } from './summary.ts'
 
 const USAGE = `Measures what the start of a command costs, beside the start of Node. Needs Linux.
 
@@ -20,13 +20,13 @@ const USAGE = `Measures what the start of a command costs, beside the start of N
   --piko <path>   the built program (build/piko.cjs)
 `
 
-interface Start {
+interface Command {
   readonly args: readonly string[]
   readonly isEndless: boolean
 }
 
 /** A command and its measurements across all runs. */
-interface Runs extends Start {
+interface CommandRuns extends Command {
   readonly name: string
   readonly wallMs: number[]
   /**
@@ -52,29 +52,29 @@ async function main(argv: readonly string[]): Promise<void> {
   const piko = resolve(values.piko)
   const group = new ProcessGroup()
   try {
-    const all = [
-      runsOf('node -e 0', { args: ['-e', '0'], isEndless: false }),
-      runsOf('piko --version', { args: [piko, '--version'], isEndless: false }),
-      runsOf('piko forward stdio', await startEndpoint(group, piko)),
+    const allRuns = [
+      createRuns('node -e 0', { args: ['-e', '0'], isEndless: false }),
+      createRuns('piko --version', { args: [piko, '--version'], isEndless: false }),
+      createRuns('piko forward stdio', await startEndpoint(group, piko)),
     ]
     for (let round = 0; round < Number(values.rounds); round++) {
-      for (const runs of all) await measure(runs)
+      for (const runs of allRuns) await measure(runs)
     }
-    report(all)
+    report(allRuns)
   } finally {
     await group.close()
   }
 }
 
-function runsOf(name: string, start: Start): Runs {
-  return { name, ...start, wallMs: [], cpuUs: 0 }
+function createRuns(name: string, command: Command): CommandRuns {
+  return { name, ...command, wallMs: [], cpuUs: 0 }
 }
 
 /**
  * Starts a node, an agent and a TCP service that sends a greeting. Returns the `forward stdio`
  * command that connects to the service.
  */
-async function startEndpoint(group: ProcessGroup, piko: string): Promise<Start> {
+async function startEndpoint(group: ProcessGroup, piko: string): Promise<Command> {
   const service = createServer((socket) =>
     socket
       .on('error', () => {})
@@ -87,30 +87,30 @@ async function startEndpoint(group: ProcessGroup, piko: string): Promise<Start> 
   const start = (name: string, args: readonly string[]) =>
     group.start(name, allCores(), [process.execPath, piko, name, ...args])
   const server = start('server', bindFlags(ports))
-  await listening({ name: 'server', port: ports.upstream, processes: [server] })
+  await waitForPort({ name: 'server', port: ports.upstream, processes: [server] })
   start('agent', ['tcp', 'bench', `${port}`, `--connect.url=http://127.0.0.1:${ports.upstream}`])
   const args = [piko, 'forward', 'stdio', 'bench', `--connect.url=http://127.0.0.1:${ports.proxy}`]
   const stdio = { args, isEndless: true }
   for (let tries = 0; tries < TRIES_MAX; tries++) {
-    if ((await runMs(stdio)) !== undefined) return stdio
+    if ((await timeCommandMs(stdio)) !== undefined) return stdio
     await delay(100)
   }
   throw new BenchError('the agent has not connected')
 }
 
-async function measure(runs: Runs): Promise<void> {
-  const beforeUs = endedChildrenCpuUs()
-  const wallMs = await runMs(runs)
+async function measure(runs: CommandRuns): Promise<void> {
+  const beforeUs = exitedChildrenCpuUs()
+  const wallMs = await timeCommandMs(runs)
   if (wallMs === undefined) throw new BenchError(`${runs.name} failed`)
   runs.wallMs.push(wallMs)
-  runs.cpuUs += endedChildrenCpuUs() - beforeUs
+  runs.cpuUs += exitedChildrenCpuUs() - beforeUs
 }
 
 /**
  * Runs Node with `args` and returns the wall-clock time until it exits, or undefined on failure. If
  * `isEndless` is set, the process is timed until its first output and then killed.
  */
-async function runMs({ args, isEndless }: Start): Promise<number | undefined> {
+async function timeCommandMs({ args, isEndless }: Command): Promise<number | undefined> {
   const startMs = performance.now()
   const child = spawn(process.execPath, args, { stdio: ['pipe', 'pipe', 'ignore'] })
   let outputMs: number | undefined
@@ -123,9 +123,9 @@ async function runMs({ args, isEndless }: Start): Promise<number | undefined> {
   return code === 0 ? performance.now() - startMs : undefined
 }
 
-function report(all: readonly Runs[]): void {
-  const rows = all.map(({ name, wallMs, cpuUs }) => {
-    return { name, cpu: cpuUs / wallMs.length / 1_000, wall: spread(wallMs).median }
+function report(allRuns: readonly CommandRuns[]): void {
+  const rows = allRuns.map(({ name, wallMs, cpuUs }) => {
+    return { name, cpu: cpuUs / wallMs.length / 1_000, wall: computeSpread(wallMs).median }
   })
   const cell = (ms: number, nodeMs = Number.NaN): string =>
     `${ms.toFixed(1)} ms ${(ms / nodeMs).toFixed(2)} ×`.padStart(20)

@@ -1,6 +1,6 @@
 import { connect } from 'node:net'
 import { STREAM_BYTES } from './cells.ts'
-import { CountedResponse, requestHead } from './counted-response.ts'
+import { CountedResponse, formatRequestHead } from './counted-response.ts'
 
 /**
  * The load generator for the streaming workloads, run as a separate process.
@@ -10,17 +10,19 @@ import { CountedResponse, requestHead } from './counted-response.ts'
  */
 async function transfer(direction: string, port: number, header?: string): Promise<number> {
   const startedMs = performance.now()
-  const moved = direction === 'down' ? await download(port, header) : await upload(port, header)
-  if (moved !== STREAM_BYTES) throw new Error(`${moved} bytes of ${STREAM_BYTES} came through`)
+  const transferredBytes =
+    direction === 'down' ? await download(port, header) : await upload(port, header)
+  if (transferredBytes !== STREAM_BYTES)
+    throw new Error(`${transferredBytes} bytes of ${STREAM_BYTES} came through`)
   return Math.round((performance.now() - startedMs) * 1_000)
 }
 
 /** Downloads the body and returns its length, or -1 if the length does not match Content-Length. */
 async function download(port: number, header?: string): Promise<number> {
-  const answer = new CountedResponse()
-  const head = requestHead(`GET /${STREAM_BYTES}`, header, [])
-  await exchange(port, answer, (socket) => socket.write(head))
-  return answer.contentLength === answer.bodyBytes ? answer.bodyBytes : -1
+  const response = new CountedResponse()
+  const head = formatRequestHead(`GET /${STREAM_BYTES}`, header, [])
+  await exchange(port, response, (socket) => socket.write(head))
+  return response.contentLength === response.bodyBytes ? response.bodyBytes : -1
 }
 
 /**
@@ -28,42 +30,42 @@ async function download(port: number, header?: string): Promise<number> {
  * received.
  */
 async function upload(port: number, header?: string): Promise<number> {
-  const answer = new CountedResponse()
+  const response = new CountedResponse()
   const piece = Buffer.alloc(256 * 1024)
-  await exchange(port, answer, (socket) => {
-    socket.write(requestHead('POST /', header, [`Content-Length: ${STREAM_BYTES}`]))
-    let leftBytes = STREAM_BYTES
+  await exchange(port, response, (socket) => {
+    socket.write(formatRequestHead('POST /', header, [`Content-Length: ${STREAM_BYTES}`]))
+    let remainingBytes = STREAM_BYTES
     const send = (): void => {
       let hasRoom = true
-      while (hasRoom && leftBytes > 0) {
+      while (hasRoom && remainingBytes > 0) {
         hasRoom = socket.write(piece)
-        leftBytes -= piece.length
+        remainingBytes -= piece.length
       }
     }
     socket.on('drain', send)
     send()
   })
-  return Number(answer.text)
+  return Number(response.text)
 }
 
 async function exchange(
   port: number,
-  answer: CountedResponse,
-  begin: (socket: ReturnType<typeof connect>) => void,
+  response: CountedResponse,
+  sendRequest: (socket: ReturnType<typeof connect>) => void,
 ): Promise<void> {
   const buffer = Buffer.allocUnsafeSlow(512 * 1024)
   return new Promise((resolve, reject) => {
     // Reuse one buffer for all reads, because allocating a buffer would cost more than the read
     // itself.
     const onRead = (length: number): boolean => {
-      answer.push(buffer.subarray(0, length))
-      if (answer.isComplete) resolve()
+      response.push(buffer.subarray(0, length))
+      if (response.isComplete) resolve()
       return true
     }
     const socket = connect({ host: '127.0.0.1', port, onread: { buffer, callback: onRead } })
     socket.on('error', reject)
-    socket.on('close', () => reject(new Error(`cut off after ${answer.bodyBytes} bytes`)))
-    begin(socket)
+    socket.on('close', () => reject(new Error(`cut off after ${response.bodyBytes} bytes`)))
+    sendRequest(socket)
   })
 }
 

@@ -5,7 +5,7 @@ import { describeError } from '../src/std/errors.ts'
 import { CORE } from './cores.ts'
 import type { StreamCell } from './cells.ts'
 import type { Contender } from './contender.ts'
-import type { ProcessGroup, Running } from './process-group.ts'
+import type { ProcessGroup, RunningProcess } from './process-group.ts'
 
 /** The timeout for a 1 GiB transfer, which corresponds to about 10 MB/s. */
 const TIMEOUT_MS = 100_000
@@ -16,13 +16,13 @@ const run = promisify(execFile)
  * Builds the command line that runs a TypeScript file in this directory, with the same Node flags
  * as this process.
  */
-function program(name: string, ...args: readonly string[]): string[] {
+function buildScriptCommand(name: string, ...args: readonly string[]): string[] {
   const path = fileURLToPath(new URL(name, import.meta.url))
   return [process.execPath, ...process.execArgv, path, ...args]
 }
 
-export function startSink(group: ProcessGroup, port: number): Running {
-  return group.start('sink', CORE.load, program('upload-sink.ts', String(port)))
+export function startSink(group: ProcessGroup, port: number): RunningProcess {
+  return group.start('sink', CORE.load, buildScriptCommand('upload-sink.ts', String(port)))
 }
 
 /**
@@ -34,7 +34,7 @@ export async function streamLoad(
   { direction }: StreamCell,
 ): Promise<number> {
   const args = [direction, String(port), ...(header === undefined ? [] : [header])]
-  const [command = '', ...rest] = program('stream-client.ts', ...args)
+  const [command = '', ...rest] = buildScriptCommand('stream-client.ts', ...args)
   try {
     const { stdout } = await run(command, rest, { timeout: TIMEOUT_MS })
     return Number(stdout)

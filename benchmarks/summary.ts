@@ -34,16 +34,16 @@ export interface CellSummary {
 export function summarize({ cell, series }: CellResult): CellSummary {
   const nginx2 = series.find(({ contender }) => contender === 'nginx2')
   const piko = series.find(({ contender }) => contender === 'piko')
-  const rows = series.map((one): Row => {
-    const { contender, samples, syscalls } = one
+  const rows = series.map((contenderSeries): Row => {
+    const { contender, samples, syscalls } = contenderSeries
     return {
       contender,
-      cpuUs: spread(samples.map(({ cpuUs }) => cpuUs)),
-      vsNginx2: ratio(one, nginx2, 'cpuUs'),
-      pikoVs: ratio(piko, one, 'cpuUs'),
-      rate: spread(samples.map(({ rate }) => rate)),
-      p50Us: medianOf(samples.map(({ p50Us }) => p50Us)),
-      p99Us: medianOf(samples.map(({ p99Us }) => p99Us)),
+      cpuUs: computeSpread(samples.map(({ cpuUs }) => cpuUs)),
+      vsNginx2: ratio(contenderSeries, nginx2, 'cpuUs'),
+      pikoVs: ratio(piko, contenderSeries, 'cpuUs'),
+      rate: computeSpread(samples.map(({ rate }) => rate)),
+      p50Us: computeMedian(samples.map(({ p50Us }) => p50Us)),
+      p99Us: computeMedian(samples.map(({ p99Us }) => p99Us)),
       failed: samples.reduce((sum, { failed }) => sum + failed, 0),
       peakRssBytes: Math.max(...samples.map(({ peakRssBytes }) => peakRssBytes)),
       syscalls,
@@ -53,25 +53,28 @@ export function summarize({ cell, series }: CellResult): CellSummary {
 }
 
 /** A metric by which two setups can be compared. */
-export type Measure = 'cpuUs' | 'rate' | 'p99Us'
+export type Metric = 'cpuUs' | 'rate' | 'p99Us'
 
 /**
  * Compares two series by dividing samples from the same round. Returns undefined if either series
  * is missing or is `direct` (no proxy).
  */
 export function ratio(
-  one: Series | undefined,
+  series: Series | undefined,
   base: Series | undefined,
-  measure: Measure,
+  metric: Metric,
 ): Spread | undefined {
-  if (one === undefined || base === undefined) return undefined
-  if (one.contender === 'direct' || base.contender === 'direct') return undefined
-  const at = ({ samples }: Series, round: number): number => samples[round]?.[measure] ?? Number.NaN
-  return spread(one.samples.map((_, round) => at(one, round) / at(base, round)))
+  if (series === undefined || base === undefined) return undefined
+  if (series.contender === 'direct' || base.contender === 'direct') return undefined
+  const getValue = ({ samples }: Series, round: number): number =>
+    samples[round]?.[metric] ?? Number.NaN
+  return computeSpread(
+    series.samples.map((_, round) => getValue(series, round) / getValue(base, round)),
+  )
 }
 
 /** Returns the median, minimum and maximum of `values`. Ignores failed samples, which are NaN. */
-export function spread(values: readonly number[]): Spread {
+export function computeSpread(values: readonly number[]): Spread {
   const sorted = values.filter(Number.isFinite).sort((a, b) => a - b)
   const middle = (sorted.length - 1) / 2
   const low = sorted[Math.floor(middle)] ?? Number.NaN
@@ -83,7 +86,7 @@ export function spread(values: readonly number[]): Spread {
   }
 }
 
-function medianOf(values: readonly (number | undefined)[]): number | undefined {
-  const known = values.filter((value) => value !== undefined)
-  return known.length === 0 ? undefined : spread(known).median
+function computeMedian(values: readonly (number | undefined)[]): number | undefined {
+  const definedValues = values.filter((value) => value !== undefined)
+  return definedValues.length === 0 ? undefined : computeSpread(definedValues).median
 }

@@ -9,14 +9,14 @@ const EVENT = ['-e', 'raw_syscalls:sys_enter', '-x', ',']
 const ENV = { ...process.env, PATH: SEARCH_PATH }
 
 /** Returns the reason why perf cannot count syscalls on this machine, or undefined if it can. */
-export function whyNoSyscalls(): string | undefined {
+export function findPerfProblem(): string | undefined {
   if (!isInstalled('perf')) return 'perf is not installed (apt-get install linux-perf)'
   const { status, stderr } = spawnSync('perf', ['stat', ...EVENT, 'true'], {
     encoding: 'utf8',
     env: ENV,
   })
-  const counts = status === 0 && /^\d+,/m.test(stderr)
-  return counts
+  const canCount = status === 0 && /^\d+,/m.test(stderr)
+  return canCount
     ? undefined
     : 'perf is not permitted to count (kernel.perf_event_paranoid, or a container)'
 }

@@ -33,11 +33,11 @@ const PEAK: Column = {
 const FAILED: Column = { title: 'failed', cell: ({ failed }) => (failed === 0 ? '' : `${failed}`) }
 
 const REQUEST_COLUMNS: readonly Column[] = [
-  { title: 'CPU µs/request', cell: (row) => cpu(row, 1) },
+  { title: 'CPU µs/request', cell: (row) => formatCpu(row, 1) },
   ...RATIOS,
   { title: 'requests/s', cell: ({ rate }) => rate.median.toFixed(0) },
-  { title: 'p50 ms', cell: ({ p50Us }) => milliseconds(p50Us) },
-  { title: 'p99 ms', cell: ({ p99Us }) => milliseconds(p99Us) },
+  { title: 'p50 ms', cell: ({ p50Us }) => formatMs(p50Us) },
+  { title: 'p99 ms', cell: ({ p99Us }) => formatMs(p99Us) },
   {
     title: 'syscalls/request',
     cell: ({ syscalls }) =>
@@ -48,9 +48,9 @@ const REQUEST_COLUMNS: readonly Column[] = [
 ]
 
 const STREAM_COLUMNS: readonly Column[] = [
-  { title: 'CPU ms/GiB', cell: (row) => cpu(row, 1_000) },
+  { title: 'CPU ms/GiB', cell: (row) => formatCpu(row, 1_000) },
   ...RATIOS,
-  { title: 'MB/s', cell: ({ rate }) => `${rate.median.toFixed(0)} (${range(rate, 1)})` },
+  { title: 'MB/s', cell: ({ rate }) => `${rate.median.toFixed(0)} (${formatRange(rate, 1)})` },
   PEAK,
   FAILED,
 ]
@@ -85,19 +85,19 @@ export function alignColumns(grid: readonly (readonly string[])[]): string[] {
   )
 }
 
-function cpu({ contender, cpuUs }: Row, unitUs: number): string {
+function formatCpu({ contender, cpuUs }: Row, unitUs: number): string {
   if (contender === 'direct') return NONE
-  return `${figure(cpuUs.median / unitUs)} (${range(cpuUs, unitUs)})`
+  return `${formatNumber(cpuUs.median / unitUs)} (${formatRange(cpuUs, unitUs)})`
 }
 
-function range({ min, max }: { min: number; max: number }, unit: number): string {
-  return `${figure(min / unit)}–${figure(max / unit)}`
+function formatRange({ min, max }: { min: number; max: number }, unit: number): string {
+  return `${formatNumber(min / unit)}–${formatNumber(max / unit)}`
 }
 
-function milliseconds(us: number | undefined): string {
+function formatMs(us: number | undefined): string {
   return us === undefined ? NONE : (us / 1_000).toFixed(2)
 }
 
-function figure(value: number): string {
+function formatNumber(value: number): string {
   return value.toFixed(value < 100 ? 1 : 0)
 }

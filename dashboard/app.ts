@@ -70,11 +70,11 @@ export interface DocumentState<Document> {
 
 /** Polls an API path while the component is mounted and returns the latest response. */
 export function useDocument<Document>(path: string, intervalMs: number): DocumentState<Document> {
-  const polled = useApp().documents.get<Document>(path)
-  useEffect(() => polled.watch(intervalMs), [polled, intervalMs])
+  const liveDocument = useApp().documents.get<Document>(path)
+  useEffect(() => liveDocument.watch(intervalMs), [liveDocument, intervalMs])
   return {
-    value: polled.document.value,
-    failure: polled.failure.value,
-    refresh: () => void polled.refresh(),
+    value: liveDocument.document.value,
+    failure: liveDocument.failure.value,
+    refresh: () => void liveDocument.refresh(),
   }
 }

@@ -155,9 +155,9 @@ function StaleDataBanner({ cluster: { failure } }: { cluster: DocumentState<Clus
 /** Warns if the operator's last write was not persisted or has not reached every node. */
 function WriteWarning(): JSX.Element | null {
   const { lastWrite } = useApp().api
-  const { durable = true, missing_nodes: missing = [], warnings = [] } = lastWrite.value ?? {}
-  if (durable && missing.length === 0 && warnings.length === 0) return null
-  const nodeList = missing.map(({ id, error }) => `${id} (${error})`).join(', ')
+  const { durable = true, missing_nodes: missingNodes = [], warnings = [] } = lastWrite.value ?? {}
+  if (durable && missingNodes.length === 0 && warnings.length === 0) return null
+  const nodeList = missingNodes.map(({ id, error }) => `${id} (${error})`).join(', ')
   return (
     <div class="notice row pinned" role="alert">
       <div>

@@ -10,32 +10,35 @@ import { listBundledPackages, findPackageDirectories } from './release/sbom.ts'
  * development dependencies. This script therefore writes a lock file with only the packages in the
  * SBOM.
  */
-const OUT = 'build/audit'
+const OUT_DIR = 'build/audit'
 
 const inputs = JSON.parse(readFileSync('build/piko.inputs.json', 'utf8')) as string[]
 const directories = findPackageDirectories(inputs)
-const bundled = listBundledPackages(inputs)
-if (bundled.length === 0) throw new Error('build/piko.inputs.json lists no packages')
+const bundledPackages = listBundledPackages(inputs)
+if (bundledPackages.length === 0) throw new Error('build/piko.inputs.json lists no packages')
 
 // Keyed by install path, so that two versions of one package are both audited.
 const packages = Object.fromEntries(
-  bundled.map(({ name, version }, index) => [directories[index] as string, { name, version }]),
+  bundledPackages.map(({ name, version }, index) => [
+    directories[index] as string,
+    { name, version },
+  ]),
 )
 const dependencies = Object.fromEntries(
-  bundled
+  bundledPackages
     .filter(({ name }, index) => directories[index] === `node_modules/${name}`)
     .map(({ name, version }) => [name, version]),
 )
 const manifest = { name: 'piko-bundle', dependencies }
 const lock = { name: manifest.name, lockfileVersion: 3, packages: { '': manifest, ...packages } }
 
-mkdirSync(OUT, { recursive: true })
-writeFileSync(`${OUT}/package.json`, `${JSON.stringify(manifest, null, 2)}\n`)
-writeFileSync(`${OUT}/package-lock.json`, `${JSON.stringify(lock, null, 2)}\n`)
+mkdirSync(OUT_DIR, { recursive: true })
+writeFileSync(`${OUT_DIR}/package.json`, `${JSON.stringify(manifest, null, 2)}\n`)
+writeFileSync(`${OUT_DIR}/package-lock.json`, `${JSON.stringify(lock, null, 2)}\n`)
 
-const names = bundled.map(({ name, version }) => `  ${name}@${version}\n`)
-process.stderr.write(`Auditing ${bundled.length} bundled packages:\n${names.join('')}`)
-const args = ['audit', '--package-lock-only', `--prefix=${OUT}`, ...process.argv.slice(2)]
+const names = bundledPackages.map(({ name, version }) => `  ${name}@${version}\n`)
+process.stderr.write(`Auditing ${bundledPackages.length} bundled packages:\n${names.join('')}`)
+const args = ['audit', '--package-lock-only', `--prefix=${OUT_DIR}`, ...process.argv.slice(2)]
 const { status, error } = spawnSync('npm', args, { stdio: 'inherit' })
 if (error !== undefined) throw error
 process.exitCode = status ?? 1

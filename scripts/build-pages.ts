@@ -51,15 +51,15 @@ async function buildPage(entryPoint: string): Promise<{ files: PageFiles; inputs
     logLevel: 'warning',
     metafile: true,
   })
-  const bundled = outputFiles.map(({ path, contents }) => [basename(path), contents] as const)
+  const bundledFiles = outputFiles.map(({ path, contents }) => [basename(path), contents] as const)
   const findOutputName = (extension: string) =>
-    bundled.find(([name]) => name.endsWith(extension))?.[0] ?? ''
+    bundledFiles.find(([name]) => name.endsWith(extension))?.[0] ?? ''
   const page = readFileSync('dashboard/index.html', 'utf8')
     .replace('main.tsx', findOutputName('.js'))
     .replace('style.css', findOutputName('.css'))
   const files = [
     ['index.html', Buffer.from(page)] as const,
-    ...bundled,
+    ...bundledFiles,
     ['icon.svg', readFileSync('dashboard/icon.svg')] as const,
   ]
   return {

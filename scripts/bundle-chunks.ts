@@ -56,8 +56,8 @@ export function joinChunks(files: readonly OutputFile[], { outputs }: Metafile):
  * Matches a minified import, such as `import fs,{a,b as c}from"node:fs";`. The default and named
  * bindings are both optional.
  */
-const IMPORT = /\bimport(?:(?:\*as)? ([\w$]+)[, ])?(\{[\w$, ]*\})?(?:from)?("[\w./:-]+");/g
-const EXPORT = /export(?:\{([\w$, ]*)\}| default (.*));$/
+const IMPORT_PATTERN = /\bimport(?:(?:\*as)? ([\w$]+)[, ])?(\{[\w$, ]*\})?(?:from)?("[\w./:-]+");/g
+const EXPORT_PATTERN = /export(?:\{([\w$, ]*)\}| default (.*));$/
 
 /**
  * Globals that each chunk caches in constants. Node defines them as getters, which would add 1 to 2
@@ -78,20 +78,20 @@ function toFunctionBody(module: string, { imports }: Metafile['outputs'][string]
   )
   const code = module.replace(/^#!.*\n/, '').trimEnd()
   const statements = imports.filter(({ kind }) => kind === 'import-statement')
-  const matches = code.match(IMPORT) ?? []
+  const matches = code.match(IMPORT_PATTERN) ?? []
   assert(
     matches.length === statements.length,
     'the import pattern must match exactly the import statements',
   )
   const body = code
-    .replace(IMPORT, (_all, defaultBinding?: string, names?: string, path?: string) => {
+    .replace(IMPORT_PATTERN, (_all, defaultBinding?: string, names?: string, path?: string) => {
       const bindings = [defaultBinding, names?.replaceAll(' as ', ':')].filter(
         (item) => item !== undefined,
       )
       if (bindings.length === 0) return `require(${path});`
       return bindings.map((binding) => `const ${binding}=require(${path});`).join('')
     })
-    .replace(EXPORT, (_all, names?: string, defaultBinding?: string) => {
+    .replace(EXPORT_PATTERN, (_all, names?: string, defaultBinding?: string) => {
       const properties = names?.replaceAll(/([\w$]+) as ([\w$]+)/g, '$2:$1')
       return `return{${properties ?? `default:${defaultBinding}`}}`
     })

@@ -7,7 +7,7 @@ import { buildPages } from './build-pages.ts'
 import { joinChunks } from './bundle-chunks.ts'
 import { collectBundleLicences, LICENCES_FILE } from './release/licences.ts'
 
-const FILE = 'piko.cjs'
+const BUNDLE_FILE = 'piko.cjs'
 /** Symlinks to the bundle. `pico` exists because the earliest documentation used that name. */
 const SYMLINKS = ['piko', 'pico'] as const
 
@@ -15,7 +15,7 @@ const SYMLINKS = ['piko', 'pico'] as const
  * Path of the bcrypt library. Its source is inlined as a string, because it runs in a worker thread
  * that is started from source code.
  */
-const BCRYPT = 'node_modules/bcryptjs/umd/index.js'
+const BCRYPT_PATH = 'node_modules/bcryptjs/umd/index.js'
 
 /**
  * An esbuild plugin that lazy-loads the `yaml` package on first use. Every command imports it
@@ -71,23 +71,23 @@ export async function bundleProgram(directory: string): Promise<BuiltPages> {
     define: {
       PIKO_BUILD: JSON.stringify(JSON.stringify({ version, commit: getBuildCommit() })),
       PIKO_PAGES: JSON.stringify(JSON.stringify(pages)),
-      PIKO_BCRYPT: JSON.stringify(transformSync(readFileSync(BCRYPT), { minify: true }).code),
+      PIKO_BCRYPT: JSON.stringify(transformSync(readFileSync(BCRYPT_PATH), { minify: true }).code),
       'import.meta.url': '""',
     },
     logLevel: 'warning',
     metafile: true,
   })
   mkdirSync(directory, { recursive: true })
-  writeFileSync(join(directory, FILE), joinChunks(outputFiles, metafile))
-  chmodSync(join(directory, FILE), 0o755)
+  writeFileSync(join(directory, BUNDLE_FILE), joinChunks(outputFiles, metafile))
+  chmodSync(join(directory, BUNDLE_FILE), 0o755)
   // Save the list of bundled files, from which the release script generates the SBOM.
-  const inputs = [...new Set([...Object.keys(metafile.inputs), ...pageInputs, BCRYPT])]
+  const inputs = [...new Set([...Object.keys(metafile.inputs), ...pageInputs, BCRYPT_PATH])]
   writeFileSync(join(directory, 'piko.inputs.json'), JSON.stringify(inputs))
   writeFileSync(join(directory, LICENCES_FILE), collectBundleLicences(inputs))
   // On Windows, only administrators can create symlinks.
   for (const link of process.platform === 'win32' ? [] : SYMLINKS) {
     rmSync(join(directory, link), { force: true })
-    symlinkSync(FILE, join(directory, link))
+    symlinkSync(BUNDLE_FILE, join(directory, link))
   }
   return pages
 }

@@ -33,12 +33,12 @@ const MONITORING = {
   note: '# For the Prometheus Operator and the Grafana sidecar.',
 }
 
-function render(name: string, flags: readonly string[]): string {
+function renderChart(name: string, flags: readonly string[]): string {
   const release = ['--namespace', 'piko', '--kube-version', KUBERNETES_VERSION, '--skip-tests']
   return captureOutput('helm', ['template', name, `deploy/helm/${name}`, ...release, ...flags])
 }
 
-function write(name: string, ...lines: readonly string[]): void {
+function writeManifest(name: string, ...lines: readonly string[]): void {
   writeFileSync(`deploy/kubernetes/${name}.yaml`, `${[GENERATED_HEADER, ...lines].join('\n')}\n`)
 }
 
@@ -48,12 +48,12 @@ await runScript(() => {
   for (const { name } of CHARTS) {
     const lint = captureOutput('helm', ['lint', '--strict', `deploy/helm/${name}`])
     process.stdout.write(`${lint}\n`)
-    write(name, ...SECRET_INSTRUCTIONS, render(name, VALUE_FLAGS[name] ?? []))
+    writeManifest(name, ...SECRET_INSTRUCTIONS, renderChart(name, VALUE_FLAGS[name] ?? []))
   }
   const { templates, values, note } = MONITORING
   const flags = [
     ...values.flatMap((value) => ['--set', `${value}=true`]),
     ...templates.flatMap((template) => ['--show-only', `templates/${template}.yaml`]),
   ]
-  write('monitoring', note, ...CHARTS.map(({ name }) => render(name, flags)))
+  writeManifest('monitoring', note, ...CHARTS.map(({ name }) => renderChart(name, flags)))
 })

@@ -8,7 +8,7 @@ import { dts } from 'rollup-plugin-dts'
  * as both ES modules and CommonJS. The `piko` package exports the same files.
  */
 const ENTRY_POINTS = { index: 'src/sdk/index.ts', admin: 'src/sdk/admin/index.ts' } as const
-const OUT = 'dist/piko-client'
+const OUT_DIR = 'dist/piko-client'
 
 /**
  * The errors module is shared by both entry points, so that `error instanceof PikoError` works for
@@ -16,7 +16,7 @@ const OUT = 'dist/piko-client'
  */
 const ERRORS_MODULE = 'src/sdk/connect/piko-error.ts'
 
-rmSync(OUT, { recursive: true, force: true })
+rmSync(OUT_DIR, { recursive: true, force: true })
 for (const [format, extension] of [
   ['esm', 'js'],
   ['cjs', 'cjs'],
@@ -31,7 +31,7 @@ for (const [format, extension] of [
   }
   await build({
     entryPoints: { ...ENTRY_POINTS, errors: ERRORS_MODULE },
-    outdir: OUT,
+    outdir: OUT_DIR,
     outExtension: { '.js': `.${extension}` },
     bundle: true,
     platform: 'node',
@@ -50,7 +50,7 @@ for (const [name, input] of Object.entries(ENTRY_POINTS)) {
     plugins: [dts({ compilerOptions: { stripInternal: true } })],
   })
   for (const extension of ['d.ts', 'd.cts'])
-    await types.write({ file: `${OUT}/${name}.${extension}` })
+    await types.write({ file: `${OUT_DIR}/${name}.${extension}` })
   await types.close()
 }
 
@@ -81,6 +81,6 @@ const manifest = {
   engines,
   sideEffects: false,
 }
-writeFileSync(`${OUT}/package.json`, `${JSON.stringify(manifest, null, 2)}\n`)
-copyFileSync('src/sdk/README.md', `${OUT}/README.md`)
-copyFileSync('LICENSE', `${OUT}/LICENSE`)
+writeFileSync(`${OUT_DIR}/package.json`, `${JSON.stringify(manifest, null, 2)}\n`)
+copyFileSync('src/sdk/README.md', `${OUT_DIR}/README.md`)
+copyFileSync('LICENSE', `${OUT_DIR}/LICENSE`)

@@ -9,7 +9,7 @@ import { loadConfig } from '../src/config/read/load-config.ts'
 import { walkLeaves } from '../src/config/schema/section.ts'
 import { SecretText } from '../src/config/schema/secret-text.ts'
 import { walkSettingValues } from '../src/config/schema/setting-values.ts'
-import type { Leaf, Section } from '../src/config/schema/section.ts'
+import type { LeafSetting, Section } from '../src/config/schema/section.ts'
 import { formatDefaultValue } from '../src/config/describe/value-text.ts'
 import { serverConfig } from '../src/server/settings.ts'
 
@@ -321,7 +321,7 @@ const BY_TYPE: Readonly<Record<string, string>> = {
   url: 'https://piko.example.com',
 }
 
-function sampleOf({ path, setting }: Leaf): string {
+function sampleOf({ path, setting }: LeafSetting): string {
   const sample = SAMPLES[path.join('.')]
   if (sample !== undefined || setting.node !== 'field') return sample ?? 'sample'
   if (setting.type === 'boolean') return String(setting.initial === false)
@@ -350,13 +350,13 @@ function asFile(values: ReadonlyMap<string, unknown>): string {
 }
 
 /** A value as it can be compared: secrets hide theirs. */
-function comparable({ setting }: Leaf, value: unknown): unknown {
+function comparable({ setting }: LeafSetting, value: unknown): unknown {
   if (setting.node !== 'field') return value
   return value instanceof SecretText ? value.reveal() : setting.format(value)
 }
 
 /** What the setting gets by its flag and by its key in a file, and what it should get. */
-function outcomes(root: Section, leaf: Leaf) {
+function outcomes(root: Section, leaf: LeafSetting) {
   const { path, setting } = leaf
   const at = path.join('.')
   const sample = sampleOf(leaf)

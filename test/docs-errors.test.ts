@@ -44,7 +44,8 @@ test('errors.md lists every error string in the proxy port and upstream port cod
 })
 
 test('every error listed in errors.md exists in the source', () => {
-  const source = sourceOf(['src'])
+  // Join template literals that were split to fit the line width.
+  const source = sourceOf(['src']).replaceAll(/` \+\n\s*`/g, '')
   const parts = listed.flatMap((text) => text.split('…'))
   expect(listed.length).toBeGreaterThan(20)
   expect(parts.filter((text) => !source.includes(text))).toEqual([])

@@ -22,7 +22,7 @@ import { parseFlags } from '../src/config/read/flags.ts'
 import { configFlags, loadConfig } from '../src/config/read/load-config.ts'
 import { walkLeaves } from '../src/config/schema/section.ts'
 import type { Section } from '../src/config/schema/section.ts'
-import { allCommands } from '../src/cli/commands.ts'
+import { loadAllCommands } from '../src/cli/commands.ts'
 import { findCommand } from '../src/cli/find-command.ts'
 import { serverConfig } from '../src/server/settings.ts'
 import { ADDED_SETTINGS, pagesUnder } from './guides/page-steps.ts'
@@ -55,7 +55,7 @@ const CONFIGURED: readonly (readonly [string, Section])[] = [
   ['piko agent network', agentNetworkConfig],
 ]
 
-const COMMANDS = await allCommands()
+const COMMANDS = await loadAllCommands()
 
 const allFlags = new Set(
   [configFlags, ...COMMANDS.flatMap(({ sections }) => sections)].flatMap((root) =>
@@ -182,7 +182,7 @@ test('metrics.md lists exactly the metrics that the code registers', () => {
     const prefixes = Array.from(code.matchAll(made), ([, prefix = '']) => prefix)
     return prefixes.flatMap((prefix) => suffixes.map((suffix) => `${prefix}${suffix}`))
   })
-  const registered = /\.(?:counter|counterOf|counterFamily|gauge|gaugeFamily|histogramFamily)\(/
+  const registered = /\.(?:counter|counterFunc|counterFamily|gauge|gaugeFamily|histogramFamily)\(/
   const names = Array.from(
     code.matchAll(new RegExp(`${registered.source}\\s*'(piko_\\w+)'`, 'g')),
     ([, name = '']) => name,

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
-import { allCommands } from '../src/cli/commands.ts'
-import { resolvedYaml } from '../src/config/describe/resolved-yaml.ts'
+import { loadAllCommands } from '../src/cli/commands.ts'
+import { toResolvedYaml } from '../src/config/describe/resolved-yaml.ts'
 import { ConfigError } from '../src/config/diagnostics/diagnostic.ts'
 import { loadConfig } from '../src/config/read/load-config.ts'
 import { getChildren, section } from '../src/config/schema/section.ts'
@@ -14,7 +14,7 @@ import { runPiko } from './support/run-piko.ts'
 
 /** Every setting and flag of every command, once, under its first name. */
 const SETTINGS = new Map()
-const COMMANDS = await allCommands()
+const COMMANDS = await loadAllCommands()
 for (const { words, sections } of COMMANDS) {
   for (const root of sections) collect(root, `${words.join(' ')}: `)
 }
@@ -141,7 +141,7 @@ describe('settings and flags', () => {
     for (const setting of [...ofVariables, guarded]) {
       const { variable, ifEmpty = 'harmless' } = setting.options
       const root = section({ it: setting })
-      const refusal = { refused: `${variable} is empty; give a value, or unset it` }
+      const refusal = { refused: `${variable} is empty; provide a value, or unset it` }
       const expected = ifEmpty === 'harmless' ? read(root, {}) : refusal
       expect(read(root, { env: { [variable]: '' } })).toEqual(expected)
     }
@@ -207,12 +207,12 @@ describe('empty values in the server config file', () => {
     const warnings = []
     const content = { text: 'proxy: {access: [{endpoint: wiki www}, {endpoint: a}]}' }
     loadConfig(serverConfig, { file: 'a.yaml', content, onWarning: (it) => warnings.push(it.text) })
-    expect(warnings).toEqual([expect.stringContaining('the one id "wiki www"')])
+    expect(warnings).toEqual([expect.stringContaining('"wiki www" is treated as a single id')])
   })
 
   test('the output of config check loads as a config file, including the output of 0.3.0', () => {
     const { config } = read(serverConfig, { yaml: rule('allow: [public]') })
-    const again = read(serverConfig, { yaml: resolvedYaml(serverConfig, config) })
+    const again = read(serverConfig, { yaml: toResolvedYaml(serverConfig, config) })
     expect(again.config.proxy).toEqual(config.proxy)
     const printed =
       'tenant: "", path: "", allow: [public], claims: [], networks: [], rate: "", ' +

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { SERVER_NAMES } from '../src/cli/install/service-plan.ts'
-import { unitFile } from '../src/cli/install/unit-file.ts'
+import { generateUnitFile } from '../src/cli/install/unit-file.ts'
 
 /** The files for service managers: none of them ends Piko, or gives up on it. */
 
@@ -43,7 +43,7 @@ test.each([
 ])(
   '$file matches the unit that piko install generates (regenerate with vitest --update)',
   async (unit) => {
-    const text = unitFile({ ...unit, gracePeriodMs: 60_000 })
+    const text = generateUnitFile({ ...unit, gracePeriodMs: 60_000 })
     await expect(text).toMatchFileSnapshot(`../deploy/systemd/${unit.file}`)
   },
 )

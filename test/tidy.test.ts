@@ -36,7 +36,7 @@ function placesOf(pattern: RegExp, only: (path: string) => boolean = () => true)
 
 test('lines fit in 100 columns', () => {
   // The formatter does not break an import of one name, or the first line of a test.
-  const exempt = /^import |^\s*(\w+(\.\w+(\(.*\))?)?|\]\))\(['"`].*['"`], .*=> \{$/
+  const exempt = /^import |^\s*(\w+(\.\w+(\(.*\))?)?|\]\))\(['"`].*['"`], .*(=> \{|async \(\{)$/
   expect(placesOf(new RegExp(`^(?!${exempt.source}).{101,}$`))).toEqual([])
 })
 

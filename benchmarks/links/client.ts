@@ -1,9 +1,9 @@
 import { request } from 'node:http'
 import type { Agent, ClientRequest, RequestOptions } from 'node:http'
-import { headersOf } from '../readiness.ts'
+import { parseHeaderLine } from '../readiness.ts'
 import { ENDPOINT_HEADER } from './path.ts'
 import type { Route } from './path.ts'
-import { ENDLESS, pour } from './service.ts'
+import { ENDLESS_BODY_HEADERS, writeEndlessly } from './service.ts'
 
 /**
  * The HTTP client that generates a trial's traffic. Its connections stay open until the process
@@ -20,30 +20,30 @@ export class Client {
 
   /** Describes the first failure, or is undefined if nothing has failed. */
   get failure(): string | undefined {
-    const { hasCutTransfer } = this.route.service
-    return this.firstFailure ?? (hasCutTransfer ? 'a transfer was cut' : undefined)
+    const { hasAbortedTransfer } = this.route.service
+    return this.firstFailure ?? (hasAbortedTransfer ? 'a transfer was cut' : undefined)
   }
 
   download(): void {
-    const sent = this.send('download', { path: '/endless' }).end()
-    sent.on('response', (response) => {
+    const clientRequest = this.send('download', { path: '/endless' }).end()
+    clientRequest.on('response', (response) => {
       response.on('data', ({ length }: Buffer) => (this.downloadedBytes += length))
     })
   }
 
   upload(): void {
-    pour(this.send('upload', { method: 'POST', headers: ENDLESS }))
+    writeEndlessly(this.send('upload', { method: 'POST', headers: ENDLESS_BODY_HEADERS }))
   }
 
   /**
    * Sends a small request, on a new connection unless `agent` is given. Resolves to true if the
    * request succeeded.
    */
-  async ask(agent: Agent | false = false): Promise<boolean> {
-    const sent = this.send('small request', { path: '/100', agent }).end()
+  async sendSmallRequest(agent: Agent | false = false): Promise<boolean> {
+    const clientRequest = this.send('small request', { path: '/100', agent }).end()
     return new Promise((resolve) => {
-      sent.on('error', () => resolve(false))
-      sent.on('response', (response) => {
+      clientRequest.on('error', () => resolve(false))
+      clientRequest.on('response', (response) => {
         response.resume().on('close', () => {
           resolve(response.complete && response.statusCode === 200)
         })
@@ -51,10 +51,10 @@ export class Client {
     })
   }
 
-  private send(what: string, options: RequestOptions & { headers?: object }): ClientRequest {
+  private send(label: string, options: RequestOptions & { headers?: object }): ClientRequest {
     const { host, port } = this.route
-    const headers = Object.assign(headersOf(ENDPOINT_HEADER), options.headers)
-    const fail = (why: string): void => void (this.firstFailure ??= `${what}: ${why}`)
+    const headers = Object.assign(parseHeaderLine(ENDPOINT_HEADER), options.headers)
+    const fail = (reason: string): void => void (this.firstFailure ??= `${label}: ${reason}`)
     return request({ host, port, agent: false, ...options, headers })
       .on('error', ({ message }) => fail(message))
       .on('response', (response) => {

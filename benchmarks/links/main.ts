@@ -1,14 +1,14 @@
 import { loadavg } from 'node:os'
 import { BenchError } from '../bench-error.ts'
-import { obstacleTo } from './obstacles.ts'
+import { findMissingPrerequisite } from './obstacles.ts'
 import { readOptions, USAGE } from './options.ts'
 import type { LinksOptions } from './options.ts'
-import { progressLine, report } from './report.ts'
+import { formatProgressLine, formatReport } from './report.ts'
 import type { RowResult } from './report.ts'
 import type { Row } from './rows.ts'
 import { TrialRunner } from './trial-runner.ts'
-import { takesPart } from './trial.ts'
-import type { Figures } from './trial.ts'
+import { isApplicable } from './trial.ts'
+import type { TrialResult } from './trial.ts'
 
 /**
  * `npm run bench:links`: benchmarks tunnels over slow, high-latency, congested, lossy and
@@ -31,14 +31,14 @@ async function main(argv: string[]): Promise<number> {
   const minutes = (process.uptime() / 60).toFixed(1)
   console.log(`\nNode ${process.version}, ${minutes} min, load average ${loadavg()[1]?.toFixed(1)}`)
   console.log('Rates and times leave out the ramp, the first quarter of a trial, unless named.\n')
-  console.log(report(inOrder, [...options.contenders.keys()]))
+  console.log(formatReport(inOrder, [...options.contenders.keys()]))
   return 0
 }
 
 function canRun(row: Row): boolean {
-  const obstacle = obstacleTo(row)
-  if (obstacle !== undefined) console.error(`The row ${row.name} is left out: ${obstacle}`)
-  return obstacle === undefined
+  const skipReason = findMissingPrerequisite(row)
+  if (skipReason !== undefined) console.error(`The row ${row.name} is left out: ${skipReason}`)
+  return skipReason === undefined
 }
 
 /**
@@ -46,13 +46,13 @@ function canRun(row: Row): boolean {
  * machine load affect them equally.
  */
 async function runRow(row: Row, runner: TrialRunner, options: LinksOptions): Promise<RowResult> {
-  const contenders = [...options.contenders].filter(([, contender]) => takesPart(contender, row))
-  const runs = new Map<string, Figures[]>(contenders.map(([name]) => [name, []]))
+  const contenders = [...options.contenders].filter(([, contender]) => isApplicable(contender, row))
+  const runs = new Map<string, TrialResult[]>(contenders.map(([name]) => [name, []]))
   const trials = Array.from({ length: row.runs }, () => contenders).flat()
   await Promise.all(
     trials.map(async ([name, contender]) => {
       const figures = await runner.run(row, contender)
-      console.error(progressLine(row, name, figures))
+      console.error(formatProgressLine(row, name, figures))
       runs.get(name)?.push(figures)
     }),
   )

@@ -9,7 +9,7 @@ import { SSHD } from './ssh-session.ts'
  * Returns the prerequisite that this machine lacks for a scenario, with a hint on installing it.
  * Returns undefined if the scenario can run.
  */
-export function obstacleTo({ packets, load }: Row): string | undefined {
+export function findMissingPrerequisite({ packets, load }: Row): string | undefined {
   if (packets === undefined) return undefined
   if (process.getuid?.() !== 0) return 'network namespaces need root'
   const missing = Object.entries({

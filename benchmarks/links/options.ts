@@ -15,7 +15,7 @@ export interface LinksOptions {
   readonly mbitMax: number
 }
 
-type Paths = Readonly<Record<string, string | undefined>>
+type ProgramPaths = Readonly<Record<string, string | undefined>>
 
 /** The commit of release 0.3.0, the baseline for the performance targets. */
 const PREVIOUS_COMMIT = '401050ec765672ad361c8d96c7360f1e2aae6bcb'
@@ -44,12 +44,12 @@ ${['basics', 'rates', 'outages'].map(describeGroup).join('\n')}
 export async function readOptions(argv: string[]): Promise<LinksOptions | undefined> {
   const flags = readFlags(argv)
   if (flags.help === true) return undefined
-  const given = {
+  const overrides = {
     ...(flags.seconds !== undefined && { seconds: parseCount('seconds', flags.seconds) }),
     ...(flags.runs !== undefined && { runs: parseCount('runs', flags.runs) }),
   }
-  const asGiven = (row: Row): Row => ({ ...row, ...given })
-  const rows = [...new Set(flags.rows?.split(',').flatMap(rowsOf) ?? ROWS)].map(asGiven)
+  const applyOverrides = (row: Row): Row => ({ ...row, ...overrides })
+  const rows = [...new Set(flags.rows?.split(',').flatMap(findRows) ?? ROWS)].map(applyOverrides)
   const mbitMax = parseCount('mbit', flags.mbit)
   const peers = (['frp', 'deployed'] as const).filter((name) => flags[name] !== undefined)
   const names = flags.contenders?.split(',') ?? ['direct', 'piko', 'previous', ...peers]
@@ -57,7 +57,7 @@ export async function readOptions(argv: string[]): Promise<LinksOptions | undefi
   const previous = flags.previous ?? (needsPrevious ? await buildPrevious() : undefined)
   const paths = { piko: flags.piko, previous, deployed: flags.deployed }
   const contenders = names.map(
-    (name) => [name, name === 'frp' ? frpIn(flags.frp) : contenderOf(name, paths)] as const,
+    (name) => [name, name === 'frp' ? findFrp(flags.frp) : parseContender(name, paths)] as const,
   )
   return { rows, contenders: new Map(contenders), mbitMax }
 }
@@ -84,36 +84,42 @@ function readFlags(args: string[]) {
 }
 
 function describeGroup(group: string): string {
-  const names = rowsOf(group).map(({ name }) => name.replace(/-(down|up)load$/, ''))
+  const names = findRows(group).map(({ name }) => name.replace(/-(down|up)load$/, ''))
   const lines = `${group}: ${[...new Set(names)].join(', ')}`.match(/\S.{0,70}(?= |$)/g) ?? []
   return lines.map((line, index) => `${' '.repeat(index === 0 ? 23 : 25)}${line}`).join('\n')
 }
 
-function rowsOf(name: string): Row[] {
+function findRows(name: string): Row[] {
   const rows = ROWS.filter((row) => row.name === name || row.groups.includes(name))
   if (rows.length === 0) throw new BenchError(`no row is called ${name}\n\n${USAGE}`)
   return rows
 }
 
-function contenderOf(name: string, paths: Paths): Contender {
+function parseContender(name: string, paths: ProgramPaths): Contender {
   if (name === 'direct') return { kind: 'direct' }
   const [node = '', agent = node] = name.split('+')
-  return { kind: 'piko', node: commandOf(node, paths), agent: commandOf(agent, paths) }
+  return { kind: 'piko', node: buildCommand(node, paths), agent: buildCommand(agent, paths) }
 }
 
-function frpIn(folder: string | undefined): Contender {
-  if (folder === undefined) throw new BenchError('the contender frp needs --frp <folder>')
-  return { kind: 'frp', frps: existing(join(folder, 'frps')), frpc: existing(join(folder, 'frpc')) }
+function findFrp(directory: string | undefined): Contender {
+  if (directory === undefined) throw new BenchError('the contender frp needs --frp <folder>')
+  return {
+    kind: 'frp',
+    frps: resolveExistingPath(join(directory, 'frps')),
+    frpc: resolveExistingPath(join(directory, 'frpc')),
+  }
 }
 
-function commandOf(name: string, paths: Paths): string[] {
+function buildCommand(name: string, paths: ProgramPaths): string[] {
   if (!Object.hasOwn(paths, name)) throw new BenchError(`no contender is called ${name}`)
   const path = paths[name]
   if (path === undefined) throw new BenchError(`the contender ${name} needs --${name} <path>`)
-  return name === 'deployed' ? [existing(path)] : [process.execPath, existing(path)]
+  return name === 'deployed'
+    ? [resolveExistingPath(path)]
+    : [process.execPath, resolveExistingPath(path)]
 }
 
-function existing(path: string): string {
+function resolveExistingPath(path: string): string {
   if (!existsSync(path)) throw new BenchError(`${path} does not exist`)
   return resolve(path)
 }

@@ -28,12 +28,12 @@ const NAT = { first: '198.18.2.1', second: '198.18.2.2' } as const
  * The fraction of a full-size packet that is TCP payload. The tbf rate limit also counts the
  * headers.
  */
-export const PAYLOAD_SHARE = 1_448 / 1_500
+export const PAYLOAD_FRACTION = 1_448 / 1_500
 
 /** Command prefix that runs a command in a new network namespace. */
 export const IN_NEW_NAMESPACE = ['unshare', '--net'] as const
 
-const HAND_OVER_PORT = `const server = require('node:net').createServer()
+const PASS_SOCKET_SCRIPT = `const server = require('node:net').createServer()
 server.listen(0, '${HOSTS.far}', () => process.send('port', server, () => process.exit()))`
 
 /**
@@ -63,8 +63,8 @@ export class PacketLink {
       throw new BenchError('a link of packets needs a network namespace of its own')
     }
     const [wire, far] = await Promise.all([
-      holdNamespace(wireProgram),
-      holdNamespace('sh', '-c', 'echo ready; exec cat'),
+      spawnInNewNamespace(wireProgram),
+      spawnInNewNamespace('sh', '-c', 'echo ready; exec cat'),
     ])
     return new PacketLink(shape, wire, far)
   }
@@ -72,16 +72,16 @@ export class PacketLink {
   private constructor(shape: PacketShape, wire: ChildProcess, far: ChildProcess) {
     this.shape = shape
     this.wire = wire
-    this.onRouter = beside(wire)
-    this.onFarSide = beside(far)
+    this.onRouter = buildNsenterPrefix(wire)
+    this.onFarSide = buildNsenterPrefix(far)
     this.connect(far)
     this.limitRate()
     this.change({})
   }
 
   /** Overrides the link's RTT or packet loss rate. Pass `{}` to restore the configured values. */
-  change(difference: Partial<Pick<PacketShape, 'rttMs' | 'loss'>>): void {
-    const { rttMs, jitterMs = 0, loss = 0 } = { ...this.shape, ...difference }
+  change(overrides: Partial<Pick<PacketShape, 'rttMs' | 'loss'>>): void {
+    const { rttMs, jitterMs = 0, loss = 0 } = { ...this.shape, ...overrides }
     this.wire.stdin?.write(`${rttMs / 2} ${jitterMs} ${loss}\n`)
   }
 
@@ -91,7 +91,7 @@ export class PacketLink {
    * created in.
    */
   async listenOnFarSide(server: Server): Promise<void> {
-    const [program, ...args] = [...this.onFarSide, process.execPath, '-e', HAND_OVER_PORT]
+    const [program, ...args] = [...this.onFarSide, process.execPath, '-e', PASS_SOCKET_SCRIPT]
     const child = spawn(program, args, { stdio: ['ignore', 'ignore', 'inherit', 'ipc'] })
     await new Promise<void>((resolve, reject) => {
       child.once('message', (_, port) => server.listen(port, resolve))
@@ -167,7 +167,7 @@ export class PacketLink {
  * Starts a program in a new network namespace and waits for its first output. The program must exit
  * when its stdin closes.
  */
-async function holdNamespace(...command: readonly string[]): Promise<ChildProcess> {
+async function spawnInNewNamespace(...command: readonly string[]): Promise<ChildProcess> {
   const [program, ...args] = [...IN_NEW_NAMESPACE, ...command]
   const child = spawn(program, args, { stdio: ['pipe', 'pipe', 'inherit'] })
   return new Promise((resolve, reject) => {
@@ -176,7 +176,7 @@ async function holdNamespace(...command: readonly string[]): Promise<ChildProces
   })
 }
 
-function beside({ pid }: ChildProcess): string[] {
+function buildNsenterPrefix({ pid }: ChildProcess): string[] {
   return ['nsenter', `--net=/proc/${pid}/ns/net`]
 }
 

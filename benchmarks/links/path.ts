@@ -4,10 +4,10 @@ import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { allCores } from '../cores.ts'
 import { freePorts } from '../free-ports.ts'
-import { commandsOf, serverPorts } from '../piko-pair.ts'
+import { buildCommands, serverPorts } from '../piko-pair.ts'
 import { ProcessGroup } from '../process-group.ts'
-import type { Running } from '../process-group.ts'
-import { answering, listening } from '../readiness.ts'
+import type { RunningProcess } from '../process-group.ts'
+import { waitForHttpOk, waitForPort } from '../readiness.ts'
 import { HOSTS, PacketLink } from './packet-link.ts'
 import { Service } from './service.ts'
 import { ShapedLink } from './shaped-link.ts'
@@ -37,7 +37,7 @@ interface TunnelServer {
    * Returns the loopback port that clients use to reach `endpoint`, starting any extra processes
    * needed.
    */
-  entrance(endpoint: Endpoint): Promise<number>
+  openClientPort(endpoint: Endpoint): Promise<number>
 }
 
 const LOCAL = '127.0.0.1'
@@ -54,9 +54,9 @@ export const ENDPOINT_HEADER = `x-piko-endpoint: ${ENDPOINT_ID}`
  */
 export class Path {
   /** The child processes in start order: first the node, then the agent. */
-  readonly processes: Running[] = []
+  readonly processes: RunningProcess[] = []
   private readonly group = new ProcessGroup()
-  readonly folder = this.group.folder
+  readonly directory = this.group.directory
   private readonly trial: Trial
   private readonly packets: PacketLink | undefined
   private readonly hosts: { readonly near: string; readonly far: string }
@@ -94,9 +94,14 @@ export class Path {
     const { name, load } = this.trial.row
     const { service, ...target } = await this.directRoute()
     const protocol = load === 'tcp' ? 'tcp' : 'http'
-    const entrance = await this.expose({ id: ENDPOINT_ID, protocol }, target)
-    await answering({ name, ...entrance, processes: this.processes, header: ENDPOINT_HEADER })
-    return { ...entrance, service }
+    const clientAddress = await this.expose({ id: ENDPOINT_ID, protocol }, target)
+    await waitForHttpOk({
+      name,
+      ...clientAddress,
+      processes: this.processes,
+      header: ENDPOINT_HEADER,
+    })
+    return { ...clientAddress, service }
   }
 
   /**
@@ -106,7 +111,7 @@ export class Path {
     const service = new Service()
     await (this.packets?.listenOnFarSide(service.server) ??
       once(service.server.listen(0, LOCAL), 'listening'))
-    return { host: this.hosts.far, port: portOf(service), service }
+    return { host: this.hosts.far, port: getPort(service), service }
   }
 
   /**
@@ -115,10 +120,10 @@ export class Path {
    */
   async expose(endpoint: Endpoint, target: Address): Promise<Address> {
     const { server } = this
-    if (server === undefined) return this.overLink(target)
-    const upstream = await this.overLink({ host: this.hosts.near, port: server.upstreamPort })
+    if (server === undefined) return this.routeOverLink(target)
+    const upstream = await this.routeOverLink({ host: this.hosts.near, port: server.upstreamPort })
     this.startOnFarSide('agent', server.agentCommand(endpoint, target, upstream))
-    return { host: LOCAL, port: await server.entrance(endpoint) }
+    return { host: LOCAL, port: await server.openClientPort(endpoint) }
   }
 
   /**
@@ -132,7 +137,7 @@ export class Path {
     await once(service.server.listen(0, LOCAL), 'listening')
     const command = server.agentCommand(
       { id: ENDPOINT_ID, protocol: 'http' },
-      { host: LOCAL, port: portOf(service) },
+      { host: LOCAL, port: getPort(service) },
       { host: this.hosts.near, port: server.upstreamPort },
     )
     this.start('second agent', command)
@@ -146,21 +151,25 @@ export class Path {
   private async startPiko({ node, agent }: Contender & { kind: 'piko' }): Promise<TunnelServer> {
     const owner = await serverPorts()
     const upstream = { host: this.hosts.near, port: owner.upstream }
-    const onLink = (word: string): string =>
-      word === `${LOCAL}:${upstream.port}` ? textOf(upstream) : word
-    this.start('node', commandsOf(node).server(owner).map(onLink))
-    await listening({ name: 'node', ...upstream, processes: this.processes })
+    const toLinkAddress = (arg: string): string =>
+      arg === `${LOCAL}:${upstream.port}` ? formatAddress(upstream) : arg
+    this.start('node', buildCommands(node).server(owner).map(toLinkAddress))
+    await waitForPort({ name: 'node', ...upstream, processes: this.processes })
     return {
       upstreamPort: upstream.port,
       agentCommand: ({ id, protocol }, target, server) =>
-        agent.concat('agent', protocol, id, textOf(target), dials(server)),
-      entrance: async ({ id, protocol }) => {
+        agent.concat('agent', protocol, id, formatAddress(target), buildConnectFlags(server)),
+      openClientPort: async ({ id, protocol }) => {
         const edge = this.trial.row.isRelayed === true ? await serverPorts() : owner
-        if (edge !== owner) this.start('edge', commandsOf(node).server(edge, owner.gossip))
+        if (edge !== owner) this.start('edge', buildCommands(node).server(edge, owner.gossip))
         if (protocol === 'http') return edge.proxy
         const { port } = await freePorts('port')
         const forward = ['forward', 'tcp', `${LOCAL}:${port}`, id]
-        this.start('forward', [...agent, ...forward, ...dials({ host: LOCAL, port: edge.proxy })])
+        this.start('forward', [
+          ...agent,
+          ...forward,
+          ...buildConnectFlags({ host: LOCAL, port: edge.proxy }),
+        ])
         return port
       },
     }
@@ -173,14 +182,14 @@ export class Path {
   private async startFrp({ frps, frpc }: Contender & { kind: 'frp' }): Promise<TunnelServer> {
     const ports = await freePorts('upstream', 'http', 'tcp')
     const upstream = { host: this.hosts.near, port: ports.upstream }
-    const configured = (program: string, config: object): string[] => {
-      const file = join(this.folder, `frp-${this.processes.length}.json`)
+    const buildFrpCommand = (program: string, config: object): string[] => {
+      const file = join(this.directory, `frp-${this.processes.length}.json`)
       writeFileSync(file, JSON.stringify(config))
       return [program, '--config', file]
     }
-    const binds = { bindAddr: upstream.host, bindPort: upstream.port, proxyBindAddr: LOCAL }
-    this.start('node', configured(frps, binds))
-    await listening({ name: 'frps', ...upstream, processes: this.processes })
+    const bindSettings = { bindAddr: upstream.host, bindPort: upstream.port, proxyBindAddr: LOCAL }
+    this.start('node', buildFrpCommand(frps, bindSettings))
+    await waitForPort({ name: 'frps', ...upstream, processes: this.processes })
     return {
       upstreamPort: upstream.port,
       agentCommand: ({ id, protocol }, target, server) => {
@@ -192,15 +201,15 @@ export class Path {
           remotePort: ports[protocol],
           loadBalancer: { group: id },
         }
-        const dialed = { serverAddr: server.host, serverPort: server.port }
-        return configured(frpc, { ...dialed, loginFailExit: false, proxies: [proxy] })
+        const serverSettings = { serverAddr: server.host, serverPort: server.port }
+        return buildFrpCommand(frpc, { ...serverSettings, loginFailExit: false, proxies: [proxy] })
       },
-      entrance: async ({ protocol }) => ports[protocol],
+      openClientPort: async ({ protocol }) => ports[protocol],
     }
   }
 
   /** Returns an address that reaches `target` through the emulated link. */
-  private async overLink(target: Address): Promise<Address> {
+  private async routeOverLink(target: Address): Promise<Address> {
     const { shaped } = this.trial.row
     if (shaped === undefined) return target
     return { host: LOCAL, port: await new ShapedLink(shaped).open(LOCAL, target) }
@@ -211,14 +220,14 @@ export class Path {
   }
 }
 
-function portOf({ server }: Service): number {
+function getPort({ server }: Service): number {
   return (server.address() as AddressInfo).port
 }
 
-function textOf({ host, port }: Address): string {
+function formatAddress({ host, port }: Address): string {
   return `${host}:${port}`
 }
 
-function dials(server: Address): string[] {
-  return ['--connect.url', `http://${textOf(server)}`]
+function buildConnectFlags(server: Address): string[] {
+  return ['--connect.url', `http://${formatAddress(server)}`]
 }

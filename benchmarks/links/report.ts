@@ -1,12 +1,12 @@
-import { spread } from '../summary.ts'
-import { PAYLOAD_SHARE } from './packet-link.ts'
+import { computeSpread } from '../summary.ts'
+import { PAYLOAD_FRACTION } from './packet-link.ts'
 import type { Row } from './rows.ts'
-import type { Figures } from './trial.ts'
+import type { TrialResult } from './trial.ts'
 
 export interface RowResult {
   readonly row: Row
   /** The results of each run, keyed by the name of the setup under test. */
-  readonly runs: ReadonlyMap<string, readonly Figures[]>
+  readonly runs: ReadonlyMap<string, readonly TrialResult[]>
 }
 
 interface Table {
@@ -15,24 +15,24 @@ interface Table {
    * Formats one table cell. If `runs` were measured through a tunnel, `direct` holds the baseline
    * runs without a tunnel.
    */
-  cell(runs: readonly Figures[], row: Row, direct?: readonly Figures[]): string
+  cell(runs: readonly TrialResult[], row: Row, direct?: readonly TrialResult[]): string
 }
 
-type Measure = Exclude<keyof Figures, 'failure' | 'hasDownload' | 'hasSsh'>
+type Metric = Exclude<keyof TrialResult, 'failure' | 'hasDownload' | 'hasSsh'>
 
 /**
  * A result is flagged as unreliable if a thread spent more than this fraction of the time waiting
  * for a CPU.
  */
-const WAITED_SHARE_MAX = 0.25
+const CPU_WAIT_FRACTION_MAX = 0.25
 const NONE = '–'
 
 const rateCell: Table['cell'] = (runs, _, direct) => {
   const rate = median(runs, 'rate')
-  const shown = direct
-    ? fixed(rate / median(direct, 'rate'), 2)
-    : `${fixed((rate * 8) / 1e6, 1)} Mbit/s`
-  return `${shown}; ${fixed(median(runs, 'smallMs'), 0)} ms`
+  const rateText = direct
+    ? formatFixed(rate / median(direct, 'rate'), 2)
+    : `${formatFixed((rate * 8) / 1e6, 1)} Mbit/s`
+  return `${rateText}; ${formatFixed(median(runs, 'smallMs'), 0)} ms`
 }
 
 const TABLES: Readonly<Record<Row['table'], Table>> = {
@@ -40,21 +40,23 @@ const TABLES: Readonly<Record<Row['table'], Table>> = {
     title: 'MB/s (share of direct); MB/s with the ramp',
     cell: (runs, _, direct) => {
       const [rate, withRamp] = [median(runs, 'rate'), median(runs, 'rateWithRamp')]
-      const share = direct ? ` (${fixed(rate / median(direct, 'rate'), 2)})` : ''
-      return `${fixed(rate / 1e6, 1)}${share}; ${fixed(withRamp / 1e6, 1)}`
+      const ratioText = direct ? ` (${formatFixed(rate / median(direct, 'rate'), 2)})` : ''
+      return `${formatFixed(rate / 1e6, 1)}${ratioText}; ${formatFixed(withRamp / 1e6, 1)}`
     },
   },
   slow: {
     title: 'median (slowest); share of the link used',
     cell: (runs, row) => {
-      const times = `${seconds(median(runs, 'smallMs'))} (${seconds(median(runs, 'slowestMs'))})`
-      return `${times}; ${fixed((100 * median(runs, 'rate')) / capacityOf(row), 0)} %`
+      const times =
+        `${formatSeconds(median(runs, 'smallMs'))} (` +
+        `${formatSeconds(median(runs, 'slowestMs'))})`
+      return `${times}; ${formatFixed((100 * median(runs, 'rate')) / getLinkCapacity(row), 0)} %`
     },
   },
   memory: {
     title: 'peak memory of node + agent',
     cell: (runs) => {
-      const megabytes = (measure: Measure): string => fixed(median(runs, measure) / 1e6, 0)
+      const megabytes = (metric: Metric): string => formatFixed(median(runs, metric) / 1e6, 0)
       return `${megabytes('nodeBytes')} + ${megabytes('agentBytes')} MB`
     },
   },
@@ -63,99 +65,111 @@ const TABLES: Readonly<Record<Row['table'], Table>> = {
   outage: {
     title: 'downloads that go on; ssh sessions that go on; a new request passes after',
     cell: (runs, row) => {
-      const count = (what: 'hasDownload' | 'hasSsh'): string =>
-        `${runs.filter((figures) => figures[what] === true).length} of ${runs.length}`
-      return `${count('hasDownload')}; ${count('hasSsh')}; ${recovery(runs, row)}`
+      const count = (property: 'hasDownload' | 'hasSsh'): string =>
+        `${runs.filter((figures) => figures[property] === true).length} of ${runs.length}`
+      return `${count('hasDownload')}; ${count('hasSsh')}; ${formatRecovery(runs, row)}`
     },
   },
   failover: {
     title: 'new requests pass after; requests that failed; the slowest request',
     cell: (runs, row) => {
       const [failed, slowestMs] = [median(runs, 'failedCount'), median(runs, 'slowestMs')]
-      return `${recovery(runs, row)}; ${fixed(failed, 0)}; ${fixed(slowestMs / 1_000, 1)} s`
+      return (
+        `${formatRecovery(runs, row)}; ${formatFixed(failed, 0)}; ` +
+        `${formatFixed(slowestMs / 1_000, 1)} s`
+      )
     },
   },
 }
 
 /** Formats the results as Markdown tables, with a row per scenario and a column per setup. */
-export function report(results: readonly RowResult[], contenders: readonly string[]): string {
+export function formatReport(results: readonly RowResult[], contenders: readonly string[]): string {
   const tables = Object.entries(TABLES).flatMap(([name, { title }]) => {
-    const own = results.filter(({ row }) => row.table === name)
-    if (own.length === 0) return []
+    const tableResults = results.filter(({ row }) => row.table === name)
+    if (tableResults.length === 0) return []
     const lines = [
       markdownRow([title, ...contenders]),
       `${'|---'.repeat(contenders.length + 1)}|`,
-      ...own.map((result) =>
-        markdownRow([result.row.title, ...contenders.map((one) => cellOf(result, one))]),
+      ...tableResults.map((result) =>
+        markdownRow([
+          result.row.title,
+          ...contenders.map((contender) => formatCell(result, contender)),
+        ]),
       ),
     ]
-    return [lines.join('\n'), own.flatMap(notesOf).join('\n')]
+    return [lines.join('\n'), tableResults.flatMap(formatNotes).join('\n')]
   })
   return tables.filter((text) => text !== '').join('\n\n')
 }
 
 /** Formats the results of one run as a progress line. */
-export function progressLine(row: Row, contender: string, figures: Figures): string {
+export function formatProgressLine(row: Row, contender: string, figures: TrialResult): string {
   const { waitedShare, failure } = figures
   const parts = [
     TABLES[row.table].cell([figures], row),
-    waitedShare !== undefined && `waited ${fixed(100 * waitedShare, 0)} %`,
+    waitedShare !== undefined && `waited ${formatFixed(100 * waitedShare, 0)} %`,
     failure !== undefined && `failed: ${failure}`,
   ]
   return `${row.name}, ${contender}: ${parts.filter(Boolean).join('; ')}`
 }
 
-function cellOf({ row, runs }: RowResult, contender: string): string {
-  const own = runs.get(contender)
-  if (own === undefined) return NONE
+function formatCell({ row, runs }: RowResult, contender: string): string {
+  const contenderRuns = runs.get(contender)
+  if (contenderRuns === undefined) return NONE
   const direct = contender === 'direct' ? undefined : runs.get('direct')
-  const marks = `${failuresOf(own).length > 0 ? ' (failed)' : ''}${isInDoubt(own) ? ' (?)' : ''}`
-  return `${TABLES[row.table].cell(own, row, direct)}${marks}`
+  const suffix =
+    (listFailures(contenderRuns).length > 0 ? ' (failed)' : '') +
+    (isUnreliable(contenderRuns) ? ' (?)' : '')
+  return `${TABLES[row.table].cell(contenderRuns, row, direct)}${suffix}`
 }
 
-function notesOf({ row, runs }: RowResult): string[] {
-  return [...runs].flatMap(([contender, own]) => {
-    const failures = failuresOf(own)
-    const waited = fixed(100 * median(own, 'waitedShare'), 0)
+function formatNotes({ row, runs }: RowResult): string[] {
+  return [...runs].flatMap(([contender, contenderRuns]) => {
+    const failures = listFailures(contenderRuns)
+    const cpuWaitPercent = formatFixed(100 * median(contenderRuns, 'waitedShare'), 0)
     return [
-      failures.length > 0 && `failed in ${failures.length} of ${own.length}: ${failures[0]}`,
-      isInDoubt(own) && `in doubt: a process waited for a processor ${waited} % of the time`,
+      failures.length > 0 &&
+        `failed in ${failures.length} of ${contenderRuns.length}: ${failures[0]}`,
+      isUnreliable(contenderRuns) &&
+        `in doubt: a process waited for a processor ${cpuWaitPercent} % of the time`,
     ].flatMap((note) => (note === false ? [] : [`- ${row.name}, ${contender}: ${note}`]))
   })
 }
 
-function failuresOf(runs: readonly Figures[]): string[] {
+function listFailures(runs: readonly TrialResult[]): string[] {
   return runs.flatMap(({ failure }) => failure ?? [])
 }
 
-function isInDoubt(runs: readonly Figures[]): boolean {
-  return median(runs, 'waitedShare') > WAITED_SHARE_MAX
+function isUnreliable(runs: readonly TrialResult[]): boolean {
+  return median(runs, 'waitedShare') > CPU_WAIT_FRACTION_MAX
 }
 
 /** Returns the link's payload capacity in bytes per second. */
-function capacityOf({ packets, shaped, load }: Row): number {
-  const oneWay = packets ? packets.bytesPerSecond * PAYLOAD_SHARE : (shaped?.bytesPerSecond ?? NaN)
+function getLinkCapacity({ packets, shaped, load }: Row): number {
+  const oneWay = packets
+    ? packets.bytesPerSecond * PAYLOAD_FRACTION
+    : (shaped?.bytesPerSecond ?? NaN)
   return load === 'both-ways' ? 2 * oneWay : oneWay
 }
 
-function recovery(runs: readonly Figures[], row: Row): string {
+function formatRecovery(runs: readonly TrialResult[], row: Row): string {
   // Clamp Infinity, which `computeSpread` would ignore. Otherwise the worst runs would not count.
-  const { median: ms } = spread(
+  const { median: ms } = computeSpread(
     runs.map(({ recoveryMs = NaN }) => Math.min(recoveryMs, Number.MAX_SAFE_INTEGER)),
   )
-  return ms > row.seconds * 1_000 ? `over ${row.seconds} s` : `${fixed(ms / 1_000, 1)} s`
+  return ms > row.seconds * 1_000 ? `over ${row.seconds} s` : `${formatFixed(ms / 1_000, 1)} s`
 }
 
 /** Returns the median of a metric across runs, or NaN if no run measured it. */
-function median(runs: readonly Figures[], measure: Measure): number {
-  return spread(runs.map((figures) => figures[measure] ?? NaN)).median
+function median(runs: readonly TrialResult[], metric: Metric): number {
+  return computeSpread(runs.map((figures) => figures[metric] ?? NaN)).median
 }
 
-function seconds(ms: number): string {
-  return `${fixed(ms / 1_000, 2)} s`
+function formatSeconds(ms: number): string {
+  return `${formatFixed(ms / 1_000, 2)} s`
 }
 
-function fixed(value: number, digits: number): string {
+function formatFixed(value: number, digits: number): string {
   return Number.isFinite(value) ? value.toFixed(digits) : NONE
 }
 

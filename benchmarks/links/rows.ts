@@ -53,26 +53,26 @@ const RADIO = { bytesPerSecond: 4_000, rttMs: 600 }
  * The number of runs for noisy scenarios, where random packet loss makes throughput vary by a third
  * or more between runs.
  */
-const SCATTERED_RUNS = 5
+const NOISY_RUNS = 5
 
-const CROWD = '2 Mbit/s, 40 ms: a small request beside eight downloads'
+const CROWD_TITLE = '2 Mbit/s, 40 ms: a small request beside eight downloads'
 const TRANSFERS = { download: 'download', upload: 'upload', tcp: 'TCP transfer' } as const
 
 function basicRows(): Row[] {
-  const alone = { groups: ['basics'], seconds: 8, runs: 1, busyMbit: Infinity }
+  const exclusiveDefaults = { groups: ['basics'], seconds: 8, runs: 1, busyMbit: Infinity }
   const slow = { groups: ['basics'], table: 'slow', seconds: 20, runs: 1, busyMbit: 2 } as const
   return [
     ...(['download', 'upload', 'tcp'] as const).flatMap((load) => {
       const title = `200 Mbit/s, 100 ms: one ${TRANSFERS[load]}`
-      const row: Row = { ...alone, name: load, table: 'far', title, load, shaped: FAR }
+      const row: Row = { ...exclusiveDefaults, name: load, table: 'far', title, load, shaped: FAR }
       const relayed = { name: `${load}-relayed`, title: `${title}, relayed`, isRelayed: true }
       return [row, { ...row, ...relayed }]
     }),
-    { ...slow, name: 'crowd', title: CROWD, load: 'crowd', shaped: DSL },
+    { ...slow, name: 'crowd', title: CROWD_TITLE, load: 'crowd', shaped: DSL },
     {
       ...slow,
       name: 'tbf',
-      title: `${CROWD}, with a queue that drops packets`,
+      title: `${CROWD_TITLE}, with a queue that drops packets`,
       load: 'crowd',
       packets: { ...DSL, queueMs: 100 },
     },
@@ -85,7 +85,7 @@ function basicRows(): Row[] {
       seconds: 120,
     },
     {
-      ...alone,
+      ...exclusiveDefaults,
       name: 'readers',
       table: 'memory',
       title: '1,000 clients that never read',
@@ -95,27 +95,32 @@ function basicRows(): Row[] {
 }
 
 /** Builds a download scenario and an upload scenario, each with concurrent small requests. */
-function rateRows(name: string, what: string, packets: PacketShape, more?: Partial<Row>): Row[] {
-  const usual = { seconds: 20, runs: 3, busyMbit: packets.bytesPerSecond / MBIT, ...more }
-  const title = `${describe(packets)}, ${what}`
-  const rowOf = (load: 'download' | 'upload'): Row => {
+function rateRows(
+  name: string,
+  description: string,
+  packets: PacketShape,
+  overrides?: Partial<Row>,
+): Row[] {
+  const defaults = { seconds: 20, runs: 3, busyMbit: packets.bytesPerSecond / MBIT, ...overrides }
+  const title = `${describe(packets)}, ${description}`
+  const buildRow = (load: 'download' | 'upload'): Row => {
     const groups = ['rates', name]
-    return { name: `${name}-${load}`, groups, table: load, title, load, packets, ...usual }
+    return { name: `${name}-${load}`, groups, table: load, title, load, packets, ...defaults }
   }
-  return [rowOf('download'), rowOf('upload')]
+  return [buildRow('download'), buildRow('upload')]
 }
 
 function sharedRows(mbit: number, queueMs: number): Row[] {
-  const what = `a foreign flow, queue of ${queueMs / 1_000} s`
-  const more = { hasForeignFlow: true, seconds: 32, runs: SCATTERED_RUNS }
-  return rateRows(`shared-${queueMs}`, what, shapeOf(mbit, 30, queueMs), more)
+  const description = `a foreign flow, queue of ${queueMs / 1_000} s`
+  const overrides = { hasForeignFlow: true, seconds: 32, runs: NOISY_RUNS }
+  return rateRows(`shared-${queueMs}`, description, buildShape(mbit, 30, queueMs), overrides)
 }
 
 function lossyRows(congestion: 'bbr' | 'cubic', percent: number, busyMbit: number): Row[] {
-  const what = `${percent} % loss, ${congestion.toUpperCase()}`
-  const packets = { ...shapeOf(20, 100, 100), loss: percent / 100, congestion }
-  const runs = congestion === 'cubic' ? SCATTERED_RUNS : 3
-  return rateRows(`${congestion}-${percent}`, what, packets, { busyMbit, runs })
+  const description = `${percent} % loss, ${congestion.toUpperCase()}`
+  const packets = { ...buildShape(20, 100, 100), loss: percent / 100, congestion }
+  const runs = congestion === 'cubic' ? NOISY_RUNS : 3
+  return rateRows(`${congestion}-${percent}`, description, packets, { busyMbit, runs })
 }
 
 function jitterRows(jitterMs: number, shape: PacketShape): Row[] {
@@ -123,12 +128,12 @@ function jitterRows(jitterMs: number, shape: PacketShape): Row[] {
 }
 
 function outageRows(): Row[] {
-  const usual = { groups: ['outages'], packets: shapeOf(2, 60, 100), busyMbit: 2 }
-  const outageOf = (outageSeconds: number): Row => ({
-    ...usual,
+  const defaults = { groups: ['outages'], packets: buildShape(2, 60, 100), busyMbit: 2 }
+  const buildOutageRow = (outageSeconds: number): Row => ({
+    ...defaults,
     name: `outage-${outageSeconds}`,
     table: 'outage',
-    title: `${describe(usual.packets)}, an outage of ${outageSeconds} s`,
+    title: `${describe(defaults.packets)}, an outage of ${outageSeconds} s`,
     load: 'outage',
     outageSeconds,
     // TCP backs off exponentially, so the next retransmission may come a full outage duration after
@@ -136,15 +141,15 @@ function outageRows(): Row[] {
     seconds: outageSeconds + 15,
     runs: 10,
   })
-  const failover = { ...usual, table: 'failover', seconds: 60, runs: 9 } as const
+  const failover = { ...defaults, table: 'failover', seconds: 60, runs: 9 } as const
   return [
-    ...[5, 20, 45].map(outageOf),
+    ...[5, 20, 45].map(buildOutageRow),
     { ...failover, name: 'dead-link', load: 'dead-link', title: "one of two agents' links dies" },
     { ...failover, name: 'new-address', load: 'new-address', title: 'a new NAT address' },
   ]
 }
 
-function shapeOf(mbit: number, rttMs: number, queueMs: number): PacketShape {
+function buildShape(mbit: number, rttMs: number, queueMs: number): PacketShape {
   return { bytesPerSecond: mbit * MBIT, rttMs, queueMs }
 }
 
@@ -154,7 +159,7 @@ function describe({ bytesPerSecond, rttMs }: LinkShape): string {
 
 export const ROWS: readonly Row[] = [
   ...basicRows(),
-  ...rateRows('clean', 'clean', shapeOf(50, 100, 100), { busyMbit: 100 }),
+  ...rateRows('clean', 'clean', buildShape(50, 100, 100), { busyMbit: 100 }),
   ...sharedRows(10, 100),
   ...sharedRows(10, 500),
   ...sharedRows(4, 1_000),
@@ -163,8 +168,8 @@ export const ROWS: readonly Row[] = [
   // Under packet loss, CUBIC reaches only a fraction of the link's bandwidth.
   ...lossyRows('cubic', 0.1, 10),
   ...lossyRows('cubic', 1, 2),
-  ...jitterRows(40, shapeOf(20, 40, 400)),
-  ...jitterRows(150, shapeOf(10, 50, 800)),
-  ...rateRows('rising', 'rising to 200 ms', shapeOf(20, 10, 200), { laterRttMs: 200 }),
+  ...jitterRows(40, buildShape(20, 40, 400)),
+  ...jitterRows(150, buildShape(10, 50, 800)),
+  ...rateRows('rising', 'rising to 200 ms', buildShape(20, 10, 200), { laterRttMs: 200 }),
   ...outageRows(),
 ]

@@ -2,14 +2,14 @@ import { toError } from '../../src/std/errors.ts'
 import { measureDeadLink, measureNewAddress, measureOutage } from './interruptions.ts'
 import { measureReaders, measureTransfers } from './loads.ts'
 import { Path } from './path.ts'
-import type { Figures, Trial } from './trial.ts'
+import type { TrialResult, Trial } from './trial.ts'
 
 /**
  * Runs the trial passed as JSON in the first argument. Sends the parent process a `started`
  * message, then the results. Each trial has its own process, so a fast link cannot delay the timers
  * of a slow one.
  */
-async function runTrial(trial: Trial): Promise<Figures> {
+async function runTrial(trial: Trial): Promise<TrialResult> {
   const { row } = trial
   const path = await Path.open(trial)
   const route = await path.route()
@@ -32,7 +32,7 @@ async function runTrial(trial: Trial): Promise<Figures> {
 // processes.
 process.once('SIGTERM', () => process.exit(130)).once('disconnect', () => process.exit(130))
 
-const figures = await runTrial(JSON.parse(process.argv[2] ?? '') as Trial).catch(
+const result = await runTrial(JSON.parse(process.argv[2] ?? '') as Trial).catch(
   (error: unknown) => ({ failure: toError(error).message }),
 )
-process.send?.(figures, () => process.exit(0))
+process.send?.(result, () => process.exit(0))

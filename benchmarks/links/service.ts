@@ -5,7 +5,7 @@ import type { Writable } from 'node:stream'
 const CHUNK = Buffer.alloc(65_536)
 
 /** A Content-Length header so large that no trial finishes the body. */
-export const ENDLESS = { 'content-length': 2 ** 40 }
+export const ENDLESS_BODY_HEADERS = { 'content-length': 2 ** 40 }
 
 /**
  * The HTTP service at the remote end of the link. `GET /100` returns 100 bytes. All other downloads
@@ -14,27 +14,27 @@ export const ENDLESS = { 'content-length': 2 ** 40 }
 export class Service {
   uploadedBytes = 0
   downloadCount = 0
-  smallCount = 0
+  smallRequestCount = 0
   /**
    * True if a transfer was aborted. The client may notice much later, after the bytes in flight
    * have arrived.
    */
-  hasCutTransfer = false
+  hasAbortedTransfer = false
   readonly server: Server = createServer({ requestTimeout: 0 }, (request, response) => {
-    response.once('close', () => (this.hasCutTransfer ||= !response.writableEnded))
+    response.once('close', () => (this.hasAbortedTransfer ||= !response.writableEnded))
     if (request.method === 'POST') {
       request.on('data', ({ length }: Buffer) => (this.uploadedBytes += length))
     } else if (request.url === '/100') {
-      this.smallCount += 1
+      this.smallRequestCount += 1
       response.end(CHUNK.subarray(0, 100))
     } else {
       this.downloadCount += 1
-      pour(response.writeHead(200, ENDLESS))
+      writeEndlessly(response.writeHead(200, ENDLESS_BODY_HEADERS))
     }
   })
 }
 
 /** Writes to `target` endlessly, as fast as backpressure allows. */
-export function pour(target: Writable): void {
+export function writeEndlessly(target: Writable): void {
   target.on('drain', () => target.write(CHUNK)).write(CHUNK)
 }

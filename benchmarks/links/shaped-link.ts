@@ -13,9 +13,9 @@ interface Flow {
   readonly from: Socket
   readonly to: Socket
   /** Chunks queued for transmission. `null` marks the end of the stream. */
-  readonly waiting: (Buffer | null)[]
+  readonly queuedChunks: (Buffer | null)[]
   /** Bytes read from `from` but not yet written to `to`. */
-  heldBytes: number
+  bufferedBytes: number
 }
 
 const PACKET_BYTES = 1_448
@@ -35,12 +35,12 @@ export class ShapedLink {
 
   /** Starts proxying from a free port on `host` to `target`, and returns that port. */
   async open(host: string, target: { host: string; port: number }): Promise<number> {
-    const [there, back] = [new Wire(this.shape), new Wire(this.shape)]
+    const [forwardWire, returnWire] = [new Wire(this.shape), new Wire(this.shape)]
     const options = { noDelay: true, allowHalfOpen: true }
     const server = createServer(options, (near) => {
       const far = connect({ ...target, ...options })
-      there.carry(near, far)
-      back.carry(far, near)
+      forwardWire.carry(near, far)
+      returnWire.carry(far, near)
     })
     await once(server.listen(0, host), 'listening')
     return (server.address() as AddressInfo).port
@@ -55,63 +55,65 @@ export class ShapedLink {
 class Wire {
   private readonly shape: LinkShape
   /** The round-robin queue of flows that have data to send. */
-  private readonly turns: Flow[] = []
+  private readonly readyFlows: Flow[] = []
   private readonly flying: { flow: Flow; bytes: Buffer | null; arrivesMs: number }[] = []
   private readonly packetBytes: number
-  private readonly roomBytes: number
+  private readonly bufferBytesMax: number
   /** The time at which the last packet finishes transmitting and the next one can start. */
-  private freeMs = 0
+  private nextSendAtMs = 0
   private timer: NodeJS.Timeout | undefined
 
   constructor(shape: LinkShape) {
     this.shape = shape
     const bytesPerMs = shape.bytesPerSecond / 1_000
     this.packetBytes = Math.max(PACKET_BYTES, 2 * bytesPerMs)
-    this.roomBytes = QUEUE_BYTES + bytesPerMs * shape.rttMs
+    this.bufferBytesMax = QUEUE_BYTES + bytesPerMs * shape.rttMs
   }
 
   carry(from: Socket, to: Socket): void {
-    const flow: Flow = { from, to, waiting: [], heldBytes: 0 }
-    from.on('data', (bytes: Buffer) => this.put(flow, bytes))
-    from.on('end', () => this.put(flow, null))
+    const flow: Flow = { from, to, queuedChunks: [], bufferedBytes: 0 }
+    from.on('data', (bytes: Buffer) => this.enqueue(flow, bytes))
+    from.on('end', () => this.enqueue(flow, null))
     from.on('error', () => to.destroy())
   }
 
-  private put(flow: Flow, bytes: Buffer | null): void {
-    if (this.turns.length === 0) this.freeMs = Math.max(this.freeMs, performance.now())
-    if (flow.waiting.push(bytes) === 1) this.turns.push(flow)
-    flow.heldBytes += bytes?.length ?? 0
-    if (flow.heldBytes >= this.roomBytes) flow.from.pause()
+  private enqueue(flow: Flow, bytes: Buffer | null): void {
+    if (this.readyFlows.length === 0)
+      this.nextSendAtMs = Math.max(this.nextSendAtMs, performance.now())
+    if (flow.queuedChunks.push(bytes) === 1) this.readyFlows.push(flow)
+    flow.bufferedBytes += bytes?.length ?? 0
+    if (flow.bufferedBytes >= this.bufferBytesMax) flow.from.pause()
     this.advance()
   }
 
   private advance(): void {
     const nowMs = performance.now()
-    while (this.turns.length > 0 && this.freeMs <= nowMs) this.send(this.turns.shift() as Flow)
+    while (this.readyFlows.length > 0 && this.nextSendAtMs <= nowMs)
+      this.send(this.readyFlows.shift() as Flow)
     while ((this.flying[0]?.arrivesMs ?? Infinity) <= nowMs) this.deliver()
-    const sendMs = this.turns.length > 0 ? this.freeMs : Infinity
+    const sendMs = this.readyFlows.length > 0 ? this.nextSendAtMs : Infinity
     const nextMs = Math.min(sendMs, this.flying[0]?.arrivesMs ?? Infinity)
     clearTimeout(this.timer)
     if (nextMs < Infinity) this.timer = setTimeout(() => this.advance(), nextMs - nowMs)
   }
 
   private send(flow: Flow): void {
-    let bytes = flow.waiting.shift() ?? null
+    let bytes = flow.queuedChunks.shift() ?? null
     if (bytes !== null && bytes.length > this.packetBytes) {
-      flow.waiting.unshift(bytes.subarray(this.packetBytes))
+      flow.queuedChunks.unshift(bytes.subarray(this.packetBytes))
       bytes = bytes.subarray(0, this.packetBytes)
     }
-    if (flow.waiting.length > 0) this.turns.push(flow)
-    this.freeMs += ((bytes?.length ?? 0) * 1_000) / this.shape.bytesPerSecond
-    this.flying.push({ flow, bytes, arrivesMs: this.freeMs + this.shape.rttMs / 2 })
+    if (flow.queuedChunks.length > 0) this.readyFlows.push(flow)
+    this.nextSendAtMs += ((bytes?.length ?? 0) * 1_000) / this.shape.bytesPerSecond
+    this.flying.push({ flow, bytes, arrivesMs: this.nextSendAtMs + this.shape.rttMs / 2 })
   }
 
   private deliver(): void {
     const { flow, bytes } = this.flying.shift() as Wire['flying'][number]
     if (bytes === null) return void flow.to.end()
     flow.to.write(bytes, () => {
-      flow.heldBytes -= bytes.length
-      if (flow.heldBytes < this.roomBytes) flow.from.resume()
+      flow.bufferedBytes -= bytes.length
+      if (flow.bufferedBytes < this.bufferBytesMax) flow.from.resume()
     })
   }
 }

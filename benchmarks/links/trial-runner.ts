@@ -8,7 +8,7 @@ import { kill, ProcessGroup } from '../process-group.ts'
 import { SEARCH_PATH } from '../requirements.ts'
 import { IN_NEW_NAMESPACE } from './packet-link.ts'
 import type { Row } from './rows.ts'
-import type { Contender, Figures, Trial } from './trial.ts'
+import type { Contender, TrialResult, Trial } from './trial.ts'
 
 /** Startup time added to a trial's timeout, on top of the scenario's own duration. */
 const START_SECONDS_MAX = 90
@@ -29,40 +29,40 @@ const BUSY_MBIT_MIN = 4
  * process exits.
  */
 export class TrialRunner {
-  private readonly folder = new ProcessGroup().folder
-  private readonly script = join(this.folder, 'run-trial.mjs')
-  private readonly wireProgram = join(this.folder, 'wire')
+  private readonly directory = new ProcessGroup().directory
+  private readonly script = join(this.directory, 'run-trial.mjs')
+  private readonly wireProgram = join(this.directory, 'wire')
   private readonly mbitMax: number
   /** Maps each running trial to its bandwidth in Mbit/s. */
-  private readonly running = new Map<Promise<Figures>, number>()
+  private readonly running = new Map<Promise<TrialResult>, number>()
   /** The tail of the start queue. Resolves once the most recently queued trial has started. */
-  private turn: Promise<void> = Promise.resolve()
+  private startQueue: Promise<void> = Promise.resolve()
 
   constructor(rows: readonly Row[], mbitMax: number) {
     this.mbitMax = mbitMax
     // Bundle the trial script once. It runs hundreds of times, and a bundle starts much faster than
     // the TypeScript sources.
-    const files = { entryPoints: [sourceOf('run-trial.ts')], outfile: this.script }
+    const files = { entryPoints: [getSourcePath('run-trial.ts')], outfile: this.script }
     buildSync({ ...files, bundle: true, platform: 'node', format: 'esm' })
     if (rows.some(({ packets }) => packets !== undefined)) {
-      execFileSync('cc', ['-O2', '-o', this.wireProgram, sourceOf('wire.c')])
+      execFileSync('cc', ['-O2', '-o', this.wireProgram, getSourcePath('wire.c')])
     }
   }
 
-  async run(row: Row, contender: Contender): Promise<Figures> {
+  async run(row: Row, contender: Contender): Promise<TrialResult> {
     const mbit = Math.max(row.busyMbit, BUSY_MBIT_MIN)
-    const before = this.turn
-    let passTurn = (): void => {}
-    this.turn = new Promise((resolve) => (passTurn = resolve))
-    await before
+    const previousStart = this.startQueue
+    let releaseQueue = (): void => {}
+    this.startQueue = new Promise((resolve) => (releaseQueue = resolve))
+    await previousStart
     while (!this.hasRoomFor(mbit)) await Promise.race(this.running.keys())
     const trial = { row, contender, wireProgram: this.wireProgram }
-    const figures: Promise<Figures> = this.runProcess(trial, passTurn).finally(() => {
-      this.running.delete(figures)
-      passTurn()
+    const result: Promise<TrialResult> = this.runProcess(trial, releaseQueue).finally(() => {
+      this.running.delete(result)
+      releaseQueue()
     })
-    this.running.set(figures, mbit)
-    return figures
+    this.running.set(result, mbit)
+    return result
   }
 
   private hasRoomFor(mbit: number): boolean {
@@ -70,14 +70,14 @@ export class TrialRunner {
     return this.running.size === 0 || sum <= this.mbitMax
   }
 
-  private async runProcess(trial: Trial, onStarted: () => void): Promise<Figures> {
+  private async runProcess(trial: Trial, onStarted: () => void): Promise<TrialResult> {
     const { packets, seconds, outageSeconds = 0 } = trial.row
     const command = [process.execPath, this.script, JSON.stringify(trial)]
     const [program = '', ...args] = packets ? [...IN_NEW_NAMESPACE, ...command] : command
     const child = spawn(program, args, {
       // Use a minimal environment, so that variables such as proxy settings do not affect the
       // trial.
-      env: { PATH: SEARCH_PATH, TMPDIR: this.folder },
+      env: { PATH: SEARCH_PATH, TMPDIR: this.directory },
       stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
       // The default JSON serialization cannot represent Infinity.
       serialization: 'advanced',
@@ -89,16 +89,16 @@ export class TrialRunner {
     // Kill the whole process group, which also catches a process spawned during the cleanup.
     const killGroup = (): void => kill(-pid)
     process.once('exit', killGroup)
-    let figures: Figures = { failure: 'the trial ended without figures' }
+    let result: TrialResult = { failure: 'the trial ended without figures' }
     child.on('message', (message) => {
-      if (message !== 'started') figures = message as Figures
+      if (message !== 'started') result = message as TrialResult
       setSessionNice(pid, 0)
       onStarted()
     })
     await once(child, 'close')
     process.off('exit', killGroup)
     killGroup()
-    return figures
+    return result
   }
 }
 
@@ -114,6 +114,6 @@ function setSessionNice(pid: number, nice: number): void {
   }
 }
 
-function sourceOf(file: string): string {
+function getSourcePath(file: string): string {
   return fileURLToPath(new URL(file, import.meta.url))
 }

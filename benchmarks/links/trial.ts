@@ -20,7 +20,7 @@ export interface Trial {
 }
 
 /** The measurements from one trial. */
-export interface Figures {
+export interface TrialResult {
   /** Total throughput in bytes per second, excluding the ramp-up. */
   readonly rate?: number
   /** Total throughput in bytes per second, including the ramp-up. */
@@ -45,7 +45,7 @@ export interface Figures {
 }
 
 /** Returns whether a scenario applies to the given setup. */
-export function takesPart({ kind }: Contender, { table, isRelayed }: Row): boolean {
+export function isApplicable({ kind }: Contender, { table, isRelayed }: Row): boolean {
   if (kind === 'direct') return table !== 'memory' && table !== 'failover'
   return kind === 'piko' || isRelayed !== true
 }

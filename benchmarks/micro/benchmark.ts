@@ -31,7 +31,7 @@ export function time(benchmark: Benchmark): Timing {
   const count = calibrate(benchmark)
   let bestMs = Number.POSITIVE_INFINITY
   for (let sample = 0; sample < SAMPLES; sample += 1) {
-    bestMs = Math.min(bestMs, usedMs(benchmark, count))
+    bestMs = Math.min(bestMs, measureCpuMs(benchmark, count))
   }
   return { name: benchmark.name, ns: (bestMs / count) * 1e6 }
 }
@@ -42,7 +42,7 @@ export function time(benchmark: Benchmark): Timing {
 function calibrate(benchmark: Benchmark): number {
   let count = 16
   for (;;) {
-    const ms = usedMs(benchmark, count)
+    const ms = measureCpuMs(benchmark, count)
     if (ms > SAMPLE_MS / 2) return Math.ceil((count * SAMPLE_MS) / ms)
     count *= 2
   }
@@ -52,7 +52,7 @@ function calibrate(benchmark: Benchmark): number {
  * Runs a benchmark and returns the CPU time used. On a shared machine, wall-clock time would
  * include other processes.
  */
-function usedMs(benchmark: Benchmark, count: number): number {
+function measureCpuMs(benchmark: Benchmark, count: number): number {
   const before = process.cpuUsage()
   const result = benchmark.run(count)
   const { user, system } = process.cpuUsage(before)

@@ -6,7 +6,7 @@ import type { Benchmark } from './benchmark.ts'
 
 /** A transport that counts and discards all bytes, without backpressure. */
 class NullTransport implements Transport {
-  readonly overwrites = false
+  readonly mutatesBuffers = false
   readonly bufferedBytes = 0
   sentBytes = 0
 
@@ -25,7 +25,7 @@ class NullTransport implements Transport {
  * Creates a benchmark that encodes and flushes batches of `frames` data frames. Each frame counts
  * as one operation.
  */
-function encoding(name: string, payloadBytes: number, frames: number): Benchmark {
+function createEncodeBenchmark(name: string, payloadBytes: number, frames: number): Benchmark {
   const payload = Buffer.alloc(payloadBytes, 1)
   return {
     name,
@@ -42,7 +42,7 @@ function encoding(name: string, payloadBytes: number, frames: number): Benchmark
 }
 
 export const benchmarks: readonly Benchmark[] = [
-  encoding('encode a frame of 300 B, 32 a flush', 300, 32),
-  encoding('encode and flush a frame of 300 B', 300, 1),
-  encoding('encode and flush a frame of 64 KiB by reference', 65_536, 1),
+  createEncodeBenchmark('encode a frame of 300 B, 32 a flush', 300, 32),
+  createEncodeBenchmark('encode and flush a frame of 300 B', 300, 1),
+  createEncodeBenchmark('encode and flush a frame of 64 KiB by reference', 65_536, 1),
 ]

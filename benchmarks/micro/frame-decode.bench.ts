@@ -5,7 +5,7 @@ import type { Benchmark } from './benchmark.ts'
 /** Frames per chunk, as if 32 connections each wrote a frame in the same event-loop iteration. */
 const FRAMES = 32
 
-function chunkOf(payloadBytes: number): Uint8Array {
+function buildChunk(payloadBytes: number): Uint8Array {
   const frameBytes = HEADER_BYTES + payloadBytes
   const chunk = new Uint8Array(FRAMES * frameBytes)
   for (let frame = 0; frame < FRAMES; frame += 1) {
@@ -19,11 +19,11 @@ function chunkOf(payloadBytes: number): Uint8Array {
  * Creates a benchmark that decodes frames from input split every `pieceBytes` bytes. Each frame
  * counts as one operation.
  */
-function decoding(name: string, payloadBytes: number, pieceBytes: number): Benchmark {
-  const chunk = chunkOf(payloadBytes)
+function createDecodeBenchmark(name: string, payloadBytes: number, pieceBytes: number): Benchmark {
+  const chunk = buildChunk(payloadBytes)
   const pieces: Uint8Array[] = []
-  for (let at = 0; at < chunk.length; at += pieceBytes) {
-    pieces.push(chunk.subarray(at, at + pieceBytes))
+  for (let offset = 0; offset < chunk.length; offset += pieceBytes) {
+    pieces.push(chunk.subarray(offset, offset + pieceBytes))
   }
   return {
     name,
@@ -44,8 +44,8 @@ function decoding(name: string, payloadBytes: number, pieceBytes: number): Bench
 }
 
 export const benchmarks: readonly Benchmark[] = [
-  decoding('decode a frame of 300 B', 300, Number.MAX_SAFE_INTEGER),
-  decoding('decode a frame without payload', 0, Number.MAX_SAFE_INTEGER),
-  decoding('decode a frame of 16 KiB in chunks of 64 KiB', 16_384, 65_536),
-  decoding('decode a frame of 300 B in chunks of 100 B', 300, 100),
+  createDecodeBenchmark('decode a frame of 300 B', 300, Number.MAX_SAFE_INTEGER),
+  createDecodeBenchmark('decode a frame without payload', 0, Number.MAX_SAFE_INTEGER),
+  createDecodeBenchmark('decode a frame of 16 KiB in chunks of 64 KiB', 16_384, 65_536),
+  createDecodeBenchmark('decode a frame of 300 B in chunks of 100 B', 300, 100),
 ]

@@ -31,7 +31,7 @@ const RESPONSE = [
 ].join('\r\n')
 
 /** Creates a benchmark that finds the HTTP message head in a chunk and parses it. */
-function parsing(
+function createParseBenchmark(
   name: string,
   text: string,
   parse: (head: string) => { readonly headers: readonly string[] } | HttpViolation,
@@ -54,7 +54,7 @@ function parsing(
   }
 }
 
-const writing: Benchmark = {
+const serializeBenchmark: Benchmark = {
   name: 'write a request head of 7 fields',
   run(count) {
     const head = parseRequestHead(REQUEST.slice(0, -2))
@@ -66,7 +66,7 @@ const writing: Benchmark = {
 }
 
 export const benchmarks: readonly Benchmark[] = [
-  parsing('parse a request head of 7 fields', REQUEST, parseRequestHead),
-  parsing('parse a response head of 6 fields', RESPONSE, parseResponseHead),
-  writing,
+  createParseBenchmark('parse a request head of 7 fields', REQUEST, parseRequestHead),
+  createParseBenchmark('parse a response head of 6 fields', RESPONSE, parseResponseHead),
+  serializeBenchmark,
 ]

@@ -3,9 +3,9 @@ import { readdirSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { BenchError } from '../bench-error.ts'
-import { spread } from '../summary.ts'
+import { computeSpread } from '../summary.ts'
 import type { Timing } from './benchmark.ts'
-import { checkOutOther } from './other-commit.ts'
+import { checkOutBaseline } from './other-commit.ts'
 
 const USAGE = `Times the hot functions.
 
@@ -38,19 +38,26 @@ function main(argv: readonly string[]): void {
     console.log(USAGE)
     return
   }
-  const other = values.against === undefined ? undefined : checkOutOther(values.against)
+  const baselineTree = values.against === undefined ? undefined : checkOutBaseline(values.against)
   for (const file of benchFiles(positionals)) {
-    const [ours, theirs] = timeInTurn(file, [resolve('.'), other], Number(values.rounds))
-    for (const [name, timings] of ours) console.log(row(name, timings, theirs.get(name)))
+    const [ours, baselineTimings] = timeInterleaved(
+      file,
+      [resolve('.'), baselineTree],
+      Number(values.rounds),
+    )
+    for (const [name, timings] of ours)
+      console.log(formatRow(name, timings, baselineTimings.get(name)))
   }
 }
 
-function benchFiles(beginnings: readonly string[]): string[] {
+function benchFiles(prefixes: readonly string[]): string[] {
   const all = readdirSync(import.meta.dirname).filter((name) => name.endsWith('.bench.ts'))
-  const chosen = beginnings.length === 0 ? [''] : beginnings
-  const files = all.filter((name) => chosen.some((beginning) => name.startsWith(beginning)))
+  const effectivePrefixes = prefixes.length === 0 ? [''] : prefixes
+  const files = all.filter((name) => effectivePrefixes.some((prefix) => name.startsWith(prefix)))
   if (files.length === 0)
-    throw new BenchError(`no file in benchmarks/micro begins with ${chosen.join(' or ')}`)
+    throw new BenchError(
+      `no file in benchmarks/micro begins with ${effectivePrefixes.join(' or ')}`,
+    )
   return files.sort()
 }
 
@@ -58,18 +65,18 @@ function benchFiles(beginnings: readonly string[]): string[] {
  * Runs a benchmark file once per round in each checkout, alternating between the checkouts: A B, A
  * B, A B.
  */
-function timeInTurn(
+function timeInterleaved(
   file: string,
-  [ours, other]: readonly [string, string | undefined],
+  [ours, baselineTree]: readonly [string, string | undefined],
   rounds: number,
 ): readonly [Timings, Timings] {
-  const mine = new Map<string, number[]>()
-  const theirs = new Map<string, number[]>()
+  const currentTimings = new Map<string, number[]>()
+  const baselineTimings = new Map<string, number[]>()
   for (let round = 0; round < rounds; round += 1) {
-    collect(mine, runFile(ours, file))
-    if (other !== undefined) collect(theirs, runFile(other, file))
+    collect(currentTimings, runFile(ours, file))
+    if (baselineTree !== undefined) collect(baselineTimings, runFile(baselineTree, file))
   }
-  return [mine, theirs]
+  return [currentTimings, baselineTimings]
 }
 
 function collect(into: Map<string, number[]>, timings: readonly Timing[]): void {
@@ -81,8 +88,8 @@ function collect(into: Map<string, number[]>, timings: readonly Timing[]): void 
  * comparison commit, where function signatures may differ.
  */
 function runFile(tree: string, file: string): Timing[] {
-  const folder = join(tree, 'benchmarks', 'micro')
-  const args = [...process.execArgv, join(folder, 'run-file.ts'), join(folder, file)]
+  const directory = join(tree, 'benchmarks', 'micro')
+  const args = [...process.execArgv, join(directory, 'run-file.ts'), join(directory, file)]
   try {
     const options = { cwd: tree, encoding: 'utf8', stdio: 'pipe' } as const
     return JSON.parse(execFileSync(process.execPath, args, options)) as Timing[]
@@ -92,17 +99,24 @@ function runFile(tree: string, file: string): Timing[] {
   }
 }
 
-function row(name: string, ours: readonly number[], theirs: readonly number[] | undefined): string {
-  const { median, min, max } = spread(ours)
-  const timing = `${figure(median).padStart(10)} ns  (${figure(min)}–${figure(max)})`
+function formatRow(
+  name: string,
+  ours: readonly number[],
+  baselineTimings: readonly number[] | undefined,
+): string {
+  const { median, min, max } = computeSpread(ours)
+  const timing =
+    `${formatNumber(median).padStart(10)} ns  (` + `${formatNumber(min)}–${formatNumber(max)})`
   const text = `${name.padEnd(48)} ${timing}`
-  if (theirs === undefined) return text
-  const ratio = spread(ours.map((value, round) => value / (theirs[round] ?? Number.NaN)))
+  if (baselineTimings === undefined) return text
+  const ratio = computeSpread(
+    ours.map((value, round) => value / (baselineTimings[round] ?? Number.NaN)),
+  )
   const range = `${ratio.min.toFixed(2)}–${ratio.max.toFixed(2)}`
   return `${text.padEnd(86)} ${ratio.median.toFixed(2)}× the other commit's (${range})`
 }
 
-function figure(value: number): string {
+function formatNumber(value: number): string {
   return value.toFixed(value < 100 ? 1 : 0)
 }
 

@@ -7,7 +7,7 @@ const MASK = 0x37_fa_21_3d
  * Creates a benchmark that applies a WebSocket mask to a payload starting `offset` bytes past a
  * word boundary.
  */
-function masking(name: string, payloadBytes: number, offset: number): Benchmark {
+function createMaskBenchmark(name: string, payloadBytes: number, offset: number): Benchmark {
   const payload = Buffer.alloc(payloadBytes + offset, 1).subarray(offset)
   return {
     name,
@@ -20,7 +20,7 @@ function masking(name: string, payloadBytes: number, offset: number): Benchmark 
 }
 
 export const benchmarks: readonly Benchmark[] = [
-  masking('mask 300 B', 300, 0),
-  masking('mask 64 KiB', 65_536, 0),
-  masking('mask 64 KiB at an odd address', 65_536, 3),
+  createMaskBenchmark('mask 300 B', 300, 0),
+  createMaskBenchmark('mask 64 KiB', 65_536, 0),
+  createMaskBenchmark('mask 64 KiB at an odd address', 65_536, 3),
 ]

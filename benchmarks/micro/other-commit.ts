@@ -12,12 +12,12 @@ import { BenchError } from '../bench-error.ts'
  *                       benchmarks/micro/  from this checkout, so both run the same benchmarks
  *                       node_modules       symlink to this checkout's node_modules
  */
-export function checkOutOther(commit: string): string {
-  const folder = mkdtempSync(join(tmpdir(), 'piko-micro-'))
-  const tree = join(folder, 'tree')
+export function checkOutBaseline(commit: string): string {
+  const directory = mkdtempSync(join(tmpdir(), 'piko-micro-'))
+  const tree = join(directory, 'tree')
   process.once('exit', () => {
     git('worktree', 'remove', '--force', tree)
-    rmSync(folder, { recursive: true, force: true })
+    rmSync(directory, { recursive: true, force: true })
   })
   try {
     git('worktree', 'add', '--detach', tree, commit)

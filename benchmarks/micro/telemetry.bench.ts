@@ -4,9 +4,9 @@ import { Metrics } from '../../src/metrics/metrics.ts'
 import { RequestMetrics } from '../../src/metrics/request-metrics.ts'
 import type { Benchmark } from './benchmark.ts'
 
-const ALL_FIELDS = { allowList: [], blockList: [] }
+const ALL_HEADERS = { allowList: [], blockList: [] }
 
-const RESPONSE_FIELDS = Object.entries({
+const RESPONSE_HEADERS = Object.entries({
   Server: 'nginx/1.22.1',
   Date: 'Sun, 06 Nov 1994 08:49:37 GMT',
   'Content-Type': 'text/plain',
@@ -29,8 +29,8 @@ const accessLog: Benchmark = {
       disable: false,
       level: 'info',
       maxLineBytes: 16_384,
-      requestHeaders: ALL_FIELDS,
-      responseHeaders: ALL_FIELDS,
+      requestHeaders: ALL_HEADERS,
+      responseHeaders: ALL_HEADERS,
     })
     for (let done = 0; done < count; done += 1) {
       log.write({
@@ -38,8 +38,8 @@ const accessLog: Benchmark = {
         method: 'GET',
         host: 'my-endpoint.piko.example.com',
         target: `/items/${done & 1_023}`,
-        requestFields: ['Host', 'my-endpoint.piko.example.com', 'Accept', '*/*'],
-        responseHeaders: RESPONSE_FIELDS,
+        requestHeaders: ['Host', 'my-endpoint.piko.example.com', 'Accept', '*/*'],
+        responseHeaders: RESPONSE_HEADERS,
         status: 200,
         durationMs: (done & 4_095) / 1_000,
         requestBytes: 120,

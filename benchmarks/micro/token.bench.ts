@@ -1,14 +1,14 @@
 import { JwtVerifier } from '../../src/auth/jwt-verifier.ts'
 import { findCredentials } from '../../src/auth/credentials.ts'
 import { StaticKeys } from '../../src/auth/key-sources.ts'
-import { ecdsaKey } from '../../src/auth/verification-key.ts'
+import { parseEcdsaKey } from '../../src/auth/verification-key.ts'
 import { RecordingLogger } from '../../test/support/recording-logger.ts'
 import { makeSigningKey, secondsFromNow, signToken } from '../../test/support/token-keys.ts'
 import type { Benchmark } from './benchmark.ts'
 
 const signer = makeSigningKey('ES256')
 const verifier = new JwtVerifier({
-  keys: new StaticKeys([ecdsaKey(signer.verifier)]),
+  keys: new StaticKeys([parseEcdsaKey(signer.verifier)]),
   audience: 'piko',
   issuer: '',
   requireEndpoints: false,
@@ -27,16 +27,16 @@ const requests = await Promise.all(
 )
 
 /** Measures verifying a cached token, as happens on every request after a client's first. */
-const known: Benchmark = {
+const cachedToken: Benchmark = {
   name: 'verify a known token',
   run(count) {
-    let decided = 0
+    let cacheHits = 0
     for (let done = 0; done < count; done += 1) {
       const { token } = findCredentials(requests[done & 255] as string[], '')
-      if (!(verifier.verify(token as string, '') instanceof Promise)) decided += 1
+      if (!(verifier.verify(token as string, '') instanceof Promise)) cacheHits += 1
     }
-    return decided
+    return cacheHits
   },
 }
 
-export const benchmarks: readonly Benchmark[] = [known]
+export const benchmarks: readonly Benchmark[] = [cachedToken]

@@ -43,12 +43,12 @@ const BATCH = 2_048
 const atNode: Benchmark = {
   name: 'trace a request at the node',
   run(count) {
-    const own = new OtlpSpans({ resource: {}, version: '1' })
+    const otlpSpans = new OtlpSpans({ resource: {}, version: '1' })
     const tracer = new RequestTracer({
       nodeId: 'node-1',
       scheme: 'http',
       sampler: { sample: () => ({ parent: undefined }) },
-      spans: own,
+      spans: otlpSpans,
     })
     const upstream = Object.assign(fakeUpstream(), { readsTrace: true })
     const route = routeTo(HEAD)
@@ -64,13 +64,13 @@ const atNode: Benchmark = {
     let bytes = 0
     for (let done = 0; done < count; done += 1) {
       const trace = tracer.begin(OUTCOME.request, route, performance.now())
-      bytes += trace?.attempted(HEAD, upstream).length ?? 0
+      bytes += trace?.startAttempt(HEAD, upstream).length ?? 0
       trace?.responded()
       trace?.received(fromAgent)
       trace?.ended(OUTCOME)
       if (done % BATCH === 0) {
-        const request = new ProtobufWriter(own.byteLength)
-        own.moveTo(request)
+        const request = new ProtobufWriter(otlpSpans.byteLength)
+        otlpSpans.moveTo(request)
         bytes += request.bytes.length
       }
     }
@@ -82,8 +82,8 @@ const atAgent: Benchmark = {
   name: 'trace a request at the agent',
   run(count) {
     const tracer = new ServiceTracer({ collector: undefined, endpointId: 'e', service: SERVICE })
-    const cause = `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01`
-    const headers = ['x-piko-trace', cause, ...REQUEST.headers]
+    const traceHeader = `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01`
+    const headers = ['x-piko-trace', traceHeader, ...REQUEST.headers]
     const head = { method: 'GET', target: '/items/17', minorVersion: 1 as const, headers }
     let bytes = 0
     for (let done = 0; done < count; done += 1) {

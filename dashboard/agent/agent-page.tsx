@@ -102,7 +102,7 @@ function Requests({ requests, onChange }: RequestsProps): JSX.Element {
         <PastRequestRow
           key={request.id}
           request={request}
-          isOpen={expandedId.value === request.id}
+          isExpanded={expandedId.value === request.id}
           onToggle={() =>
             (expandedId.value = expandedId.value === request.id ? undefined : request.id)
           }

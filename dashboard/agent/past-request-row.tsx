@@ -7,14 +7,14 @@ import { RequestLine } from '../parts/request-table.tsx'
 
 interface RowProps {
   readonly request: PastRequestDocument
-  readonly isOpen: boolean
+  readonly isExpanded: boolean
   readonly onToggle: () => void
   /** Called after a replay, with the id of the new request. */
   readonly onReplay: (id: number) => void
 }
 
 /** A table row for one request. When expanded, it shows the headers and a replay button. */
-export function PastRequestRow({ request, isOpen, onToggle, onReplay }: RowProps): JSX.Element {
+export function PastRequestRow({ request, isExpanded, onToggle, onReplay }: RowProps): JSX.Element {
   const { id, target, reason, repeats, obstacle } = request
   const { api } = useApp()
   const replay = async (): Promise<string> => {
@@ -33,7 +33,7 @@ export function PastRequestRow({ request, isOpen, onToggle, onReplay }: RowProps
       request={request}
       target={target}
       notes={notes}
-      isOpen={isOpen}
+      isExpanded={isExpanded}
       onToggle={onToggle}
     >
       <div class="columns">

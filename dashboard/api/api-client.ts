@@ -1,10 +1,10 @@
 import { signal } from '@preact/signals'
 import type { WriteResult } from '../../src/server/records/record-backend.ts'
 
-const TOKEN_KEY = 'piko-token'
+const TOKEN_STORAGE_KEY = 'piko-token'
 
 /** The request timeout. It must exceed the two seconds that a node waits for its peers. */
-const TIMEOUT_MS = 10_000
+const REQUEST_TIMEOUT_MS = 10_000
 
 export type Method = 'GET' | 'POST' | 'PATCH' | 'DELETE'
 
@@ -30,9 +30,9 @@ export function describeFailure(error: unknown): string {
  * header, which leaves `Authorization` free for a reverse proxy in front of the admin port.
  */
 export class ApiClient {
-  private readonly base: string
+  private readonly baseUrl: string
   /** The bearer token, or '' if there is none. */
-  readonly token = signal(sessionStorage.getItem(TOKEN_KEY) ?? '')
+  readonly token = signal(sessionStorage.getItem(TOKEN_STORAGE_KEY) ?? '')
   /**
    * The result of the last write to a replicated record. Kept until the operator dismisses the
    * warning about it.
@@ -45,8 +45,8 @@ export class ApiClient {
    * Creates a client. `baseUrl` is the prefix of all API paths. It is relative, which lets a
    * reverse proxy serve the dashboard under a path prefix.
    */
-  constructor(base: string) {
-    this.base = base
+  constructor(baseUrl: string) {
+    this.baseUrl = baseUrl
   }
 
   /** The current time on the node, so that ages are correct even if the local clock is wrong. */
@@ -55,8 +55,8 @@ export class ApiClient {
   }
 
   setToken(token: string): void {
-    if (token === '') sessionStorage.removeItem(TOKEN_KEY)
-    else sessionStorage.setItem(TOKEN_KEY, token)
+    if (token === '') sessionStorage.removeItem(TOKEN_STORAGE_KEY)
+    else sessionStorage.setItem(TOKEN_STORAGE_KEY, token)
     this.token.value = token
   }
 
@@ -64,7 +64,7 @@ export class ApiClient {
   async call<Document>(method: Method, path: string, body: object = {}): Promise<Document> {
     const response = await this.send(path, {
       method,
-      signal: AbortSignal.timeout(TIMEOUT_MS),
+      signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS),
       ...(method !== 'GET' && {
         headers: { 'content-type': 'application/json' },
         body: JSON.stringify(body),
@@ -93,7 +93,7 @@ export class ApiClient {
     const headers = new Headers(request.headers)
     const token = this.token.value
     if (token !== '') headers.set('x-piko-authorization', `Bearer ${token}`)
-    const pendingResponse = fetch(`${this.base}${path}`, { ...request, headers })
+    const pendingResponse = fetch(`${this.baseUrl}${path}`, { ...request, headers })
     const response = await pendingResponse.catch((cause: unknown) => {
       throw new ApiFailure(0, 'the node is not responding', { cause })
     })

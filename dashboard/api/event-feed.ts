@@ -25,10 +25,10 @@ export class EventFeed<Data> {
   /** The last connection error. Undefined while connected. */
   readonly failure = signal<ApiFailure | undefined>(undefined)
   private readonly options: FeedOptions<Data>
-  private readonly closed = new AbortController()
+  private readonly closeController = new AbortController()
   private lastEventId = ''
   /** Interrupts the current backoff delay. */
-  private wake = (): void => {}
+  private interruptSleep = (): void => {}
 
   constructor(options: FeedOptions<Data>) {
     this.options = options
@@ -36,15 +36,15 @@ export class EventFeed<Data> {
   }
 
   close(): void {
-    this.closed.abort()
-    this.wake()
+    this.closeController.abort()
+    this.interruptSleep()
   }
 
   private async runReconnectLoop(): Promise<void> {
     let backoffMs = RETRY_MIN_MS
-    while (!this.closed.signal.aborted) {
+    while (!this.closeController.signal.aborted) {
       const { failure, hadEvents } = await this.readConnection()
-      if (this.closed.signal.aborted) return
+      if (this.closeController.signal.aborted) return
       this.failure.value = failure
       backoffMs = hadEvents ? RETRY_MIN_MS : Math.min(backoffMs * 2, RETRY_MAX_MS)
       await this.sleep(backoffMs)
@@ -55,7 +55,7 @@ export class EventFeed<Data> {
   private async readConnection(): Promise<{ failure: ApiFailure; hadEvents: boolean }> {
     const connection = new AbortController()
     const abort = (): void => connection.abort()
-    this.closed.signal.addEventListener('abort', abort)
+    this.closeController.signal.addEventListener('abort', abort)
     let idleTimer = window.setTimeout(abort, IDLE_TIMEOUT_MS)
     let hadEvents = false
     try {
@@ -78,7 +78,7 @@ export class EventFeed<Data> {
       return { failure, hadEvents }
     } finally {
       clearTimeout(idleTimer)
-      this.closed.signal.removeEventListener('abort', abort)
+      this.closeController.signal.removeEventListener('abort', abort)
     }
   }
 
@@ -94,7 +94,7 @@ export class EventFeed<Data> {
   private async sleep(waitMs: number): Promise<void> {
     return new Promise((resolve) => {
       const timer = window.setTimeout(resolve, waitMs)
-      this.wake = () => {
+      this.interruptSleep = () => {
         clearTimeout(timer)
         resolve()
       }

@@ -92,17 +92,17 @@ const CACHE_ENTRIES_MAX = 40
 /** Caches polled responses by API path, so that a remounted component has data immediately. */
 export class LiveDocuments {
   private readonly api: ApiClient
-  private readonly byPath = new Map<string, LiveDocument<unknown>>()
+  private readonly documentsByPath = new Map<string, LiveDocument<unknown>>()
 
   constructor(api: ApiClient) {
     this.api = api
   }
 
   get<Document>(path: string): LiveDocument<Document> {
-    const cached = this.byPath.get(path)
-    const entry = cached ?? new LiveDocument<unknown>(this.api, path)
-    if (cached === undefined) {
-      this.byPath.set(path, entry)
+    const cachedEntry = this.documentsByPath.get(path)
+    const entry = cachedEntry ?? new LiveDocument<unknown>(this.api, path)
+    if (cachedEntry === undefined) {
+      this.documentsByPath.set(path, entry)
       this.evictOldest()
     }
     return entry as LiveDocument<Document>
@@ -110,13 +110,14 @@ export class LiveDocuments {
 
   /** Refetches every response that is being polled, for example after the token changes. */
   refresh(): void {
-    for (const document of this.byPath.values()) if (document.isWatched) void document.refresh()
+    for (const document of this.documentsByPath.values())
+      if (document.isWatched) void document.refresh()
   }
 
   private evictOldest(): void {
-    for (const [path, document] of this.byPath) {
-      if (this.byPath.size <= CACHE_ENTRIES_MAX) return
-      if (!document.isWatched) this.byPath.delete(path)
+    for (const [path, document] of this.documentsByPath) {
+      if (this.documentsByPath.size <= CACHE_ENTRIES_MAX) return
+      if (!document.isWatched) this.documentsByPath.delete(path)
     }
   }
 }

@@ -17,7 +17,12 @@ import { TimeUntil } from '../parts/time.tsx'
 import { AgentState } from './agent-parts.tsx'
 import { ClientCommands, SAVE_JOIN_KEY } from './client-commands.ts'
 
-const LIFETIMES = { '1h': 'an hour', '24h': 'a day', '168h': 'a week', '2160h': '90 days' } as const
+const KEY_LIFETIMES = {
+  '1h': 'an hour',
+  '24h': 'a day',
+  '168h': 'a week',
+  '2160h': '90 days',
+} as const
 
 /** The "Add an agent" button and dialog, which creates a join key and shows how to enroll. */
 export function AddAgent({ onCreate }: { readonly onCreate?: () => void }): JSX.Element | null {
@@ -101,7 +106,7 @@ function JoinKeyFields(): JSX.Element {
         </Field>
         <Field title="Key expires after" hint="Agents that have enrolled are not affected">
           <select name="expires_in">
-            {Object.entries(LIFETIMES).map(([value, text]) => (
+            {Object.entries(KEY_LIFETIMES).map(([value, text]) => (
               <option key={value} value={value}>
                 {text}
               </option>
@@ -144,10 +149,12 @@ function JoinKeyFields(): JSX.Element {
 function buildJoinKeyRequest(form: FormData): JoinKeyRequestDocument {
   const getField = (name: string): string => ((form.get(name) ?? '') as string).trim()
   const [names, uses] = [getField('names'), Number(getField('uses'))]
-  if (uses > 1 && !names.endsWith('*')) throw new Error('to enroll several machines, the name must end with *')
+  if (uses > 1 && !names.endsWith('*'))
+    throw new Error('to enroll several machines, the name must end with *')
   const labels = splitCommaList(getField('labels')).map((text) => {
     const [, key, value] = /^\s*([^=]+?)\s*=\s*(.*?)\s*$/.exec(text) ?? []
-    if (key === undefined) throw new Error(`labels must have the form name=value, but got “${text}”`)
+    if (key === undefined)
+      throw new Error(`labels must have the form name=value, but got “${text}”`)
     return [key, value ?? ''] as const
   })
   const [shared, reenroll] = [splitCommaList(getField('shared')), getField('reenroll')]

@@ -92,13 +92,17 @@ export class AgentBatch {
     const queue = [...agents]
     const writes: WriteResult[] = []
     const errors = new Map<ListedAgentDocument, string>()
-    const skipped: ListedAgentDocument[] = []
+    const skippedAgents: ListedAgentDocument[] = []
     const updateReport = (): void => {
       const failures = agents.flatMap((agent) => {
         const reason = errors.get(agent)
         return reason === undefined ? [] : [{ agent, reason }]
       })
-      const counts = { total: agents.length, succeeded: writes.length, skipped: skipped.length }
+      const counts = {
+        total: agents.length,
+        succeeded: writes.length,
+        skipped: skippedAgents.length,
+      }
       this.report.value = { verb, ...counts, failures }
     }
     const runWorker = async (): Promise<void> => {
@@ -111,7 +115,7 @@ export class AgentBatch {
           errors.set(agent, describeFailure(error) + caveat)
           // The node is unresponsive. Skip the remaining agents, since each request could take the
           // full timeout.
-          if (isUnresponsive) skipped.push(...queue.splice(0))
+          if (isUnresponsive) skippedAgents.push(...queue.splice(0))
         }
         updateReport()
       }
@@ -120,17 +124,17 @@ export class AgentBatch {
     updateReport()
     await Promise.all(Array.from({ length: CONCURRENCY }, runWorker))
     this.isRunning.value = false
-    this.selection.value = new Set([...errors.keys(), ...skipped].map(getSelectionKey))
+    this.selection.value = new Set([...errors.keys(), ...skippedAgents].map(getSelectionKey))
     if (writes.length > 0) this.api.lastWrite.value = mergeWriteResults(writes)
   }
 }
 
 /** Merges write results, so that the last write doesn't hide warnings from earlier ones. */
 function mergeWriteResults(writes: readonly WriteResult[]): WriteResult {
-  const missing = writes.flatMap(({ missing_nodes: nodes = [] }) => nodes)
+  const missingNodes = writes.flatMap(({ missing_nodes: nodes = [] }) => nodes)
   return {
     durable: writes.every(({ durable }) => durable),
-    missing_nodes: [...new Map(missing.map((node) => [node.id, node])).values()],
+    missing_nodes: [...new Map(missingNodes.map((node) => [node.id, node])).values()],
     warnings: [...new Set(writes.flatMap(({ warnings = [] }) => warnings))],
   }
 }

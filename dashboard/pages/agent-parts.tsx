@@ -59,7 +59,7 @@ export const PENDING_CAUSES = {
     short: 'Forgotten',
     long:
       'The agent claims that it was enrolled before, but the cluster has no record of it. ' +
-        'This can happen after a restore from backup, and cannot be verified.',
+      'This can happen after a restore from backup, and cannot be verified.',
   },
 } as const
 

@@ -44,7 +44,7 @@ export function AgentsPage(): JSX.Element {
   const { value, failure, refresh } = useLongList<AgentsDocument>('/agents', { state, sort, q })
   const batch = useMemo(() => new AgentBatch(api), [api])
   useEffect(() => batch.clearSelection(), [batch, state, q])
-  const enrolled = value?.agents.filter(isEnrolled) ?? []
+  const enrolledAgents = value?.agents.filter(isEnrolled) ?? []
   return (
     <>
       <header class="title">
@@ -72,8 +72,8 @@ export function AgentsPage(): JSX.Element {
         <>
           <MissingNodes nodes={value.missing_nodes} />
           <div class="above-rows">
-            {enrolled.some((agent) => batch.isSelected(agent)) ? (
-              <SelectedAgents batch={batch} agents={enrolled} onChange={refresh} />
+            {enrolledAgents.some((agent) => batch.isSelected(agent)) ? (
+              <SelectedAgents batch={batch} agents={enrolledAgents} onChange={refresh} />
             ) : (
               <StateFilter counts={value.counts} selected={state} />
             )}
@@ -92,8 +92,8 @@ export function AgentsPage(): JSX.Element {
 
 function StateFilter(props: { counts: AgentsDocument['counts']; selected: string }): JSX.Element {
   const { router } = useApp()
-  const all = Object.values(props.counts).reduce((sum, count) => sum + count, 0)
-  const counts = { all, ...props.counts }
+  const totalCount = Object.values(props.counts).reduce((sum, count) => sum + count, 0)
+  const counts = { all: totalCount, ...props.counts }
   return (
     <div class="tools filters" role="group" aria-label="State">
       {(Object.keys(STATES) as (keyof typeof STATES)[]).map((state) => (
@@ -118,9 +118,11 @@ interface TableProps {
 }
 
 function AgentTable({ result: { agents, total }, batch, onChange }: TableProps): JSX.Element {
-  const enrolled = agents.filter(isEnrolled)
+  const enrolledAgents = agents.filter(isEnrolled)
   const nameColumn =
-    useMayWrite() && enrolled.length > 0 ? buildSelectableNameColumn(batch, enrolled) : NAME_COLUMN
+    useMayWrite() && enrolledAgents.length > 0
+      ? buildSelectableNameColumn(batch, enrolledAgents)
+      : NAME_COLUMN
   const hasTenants = agents.some(({ tenant_id: tenant }) => tenant !== '')
   const actions: Column<ListedAgentDocument> = {
     title: '',
@@ -146,13 +148,13 @@ function isEnrolled({ enrollment }: ListedAgentDocument): boolean {
 /** Builds the name column, with a selection checkbox for each enrolled agent. */
 function buildSelectableNameColumn(
   batch: AgentBatch,
-  enrolled: readonly ListedAgentDocument[],
+  enrolledAgents: readonly ListedAgentDocument[],
 ): Column<ListedAgentDocument> {
   return {
     title: NAME_COLUMN.title,
     header: (
       <div class="choosable">
-        <SelectionCheckbox batch={batch} agents={enrolled} label="Select all shown" />
+        <SelectionCheckbox batch={batch} agents={enrolledAgents} label="Select all shown" />
         <div>{NAME_COLUMN.title}</div>
       </div>
     ),

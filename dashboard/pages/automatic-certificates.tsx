@@ -65,19 +65,19 @@ export function AutomaticCertificates({ status, onChange }: Props): JSX.Element 
       <CertificateActions key={certificate.issued} certificate={certificate} onChange={onChange} />
     ),
   }
-  const sorted = certificates.toSorted(
+  const sortedCertificates = certificates.toSorted(
     (a, b) =>
       STATE_ORDER.indexOf(a.state) - STATE_ORDER.indexOf(b.state) ||
       compareNaturally(a.name, b.name),
   )
-  const hiddenCount = sorted.length - ROWS_MAX
+  const hiddenCount = sortedCertificates.length - ROWS_MAX
   return (
     <section class="certificates">
       <h2>Automatic certificates</h2>
       <DataTable
         caption="Automatic certificates"
         columns={mayWrite ? [...COLUMNS, actions] : COLUMNS}
-        rows={sorted.slice(0, ROWS_MAX)}
+        rows={sortedCertificates.slice(0, ROWS_MAX)}
         getRowKey={({ name }) => name}
       />
       <p class="label">

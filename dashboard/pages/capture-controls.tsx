@@ -46,12 +46,12 @@ function RestartCapture({ reader }: ReaderProps): JSX.Element {
     await reader.start(duration.value)
     return ''
   }
-  const question = (
+  const confirmation = (
     <>
       Discard these requests and capture for <DurationSelect duration={duration} />
     </>
   )
-  return <Action label="Capture again" confirmation={question} run={start} />
+  return <Action label="Capture again" confirmation={confirmation} run={start} />
 }
 
 function DurationSelect({ duration }: { readonly duration: Signal<Duration> }): JSX.Element {
@@ -60,7 +60,7 @@ function DurationSelect({ duration }: { readonly duration: Signal<Duration> }): 
       label="Duration"
       value={duration.value}
       options={DURATIONS}
-      onChange={(selected) => (duration.value = selected)}
+      onChange={(selectedDuration) => (duration.value = selectedDuration)}
     />
   )
 }

@@ -149,13 +149,13 @@ function Requests({ requests, isRunning }: RequestsProps): JSX.Element {
       {newerCount > 0 && (
         <p class="label remark">Close the row to see {pluralize(newerCount, 'newer request')}.</p>
       )}
-      <RequestTable hidesEndpoint moreColumns={['Node']}>
+      <RequestTable hidesEndpoint extraColumns={['Node']}>
         {visibleRequests.slice(0, rowLimit.value).map((request) => (
           <RequestRow
             key={request.key}
             request={request}
             hidesEndpoint
-            isOpen={expandedKey.value === request.key}
+            isExpanded={expandedKey.value === request.key}
             onToggle={() => toggle(request.key)}
           />
         ))}

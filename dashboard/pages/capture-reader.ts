@@ -109,11 +109,11 @@ export class CaptureReader {
     batch(() => {
       // A different start time means that an operator has started a new capture.
       if (this.capture.value?.since !== page.since) this.reset()
-      const added = page.requests
+      const newRequests = page.requests
         .map((request) => ({ ...request, key: this.nextKey++ }))
         .toReversed()
-      if (added.length > 0) {
-        this.requests.value = [...added, ...this.requests.value]
+      if (newRequests.length > 0) {
+        this.requests.value = [...newRequests, ...this.requests.value]
           .sort((a, b) => b.time.localeCompare(a.time))
           .slice(0, REQUESTS_MAX)
       }

@@ -56,7 +56,7 @@ export function CertificateActions({
 
 export function NewAccountButton({ onChange }: ChangeProps): JSX.Element {
   const { api } = useApp()
-  const replace = async (): Promise<string> => {
+  const replaceAccount = async (): Promise<string> => {
     await api.call<AccountDocument>('POST', '/acme/account')
     onChange()
     return 'A new ACME account was created.'
@@ -66,9 +66,9 @@ export function NewAccountButton({ onChange }: ChangeProps): JSX.Element {
       label="New account"
       confirmation={
         'Existing certificates stay in use. CAA records that set accounturi must be updated ' +
-          'to the new account URL.'
+        'to the new account URL.'
       }
-      run={replace}
+      run={replaceAccount}
     />
   )
 }

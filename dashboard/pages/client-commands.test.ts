@@ -51,9 +51,12 @@ test.each([
     undefined,
     "--connect.url https://piko.example -- 5432 '--connect.url=http://a'",
   ],
-])('ClientCommands: builds the "piko forward" command for the endpoint %j and the target %s', (endpoint, target, rest) => {
-  expect(commands(WILDCARD).forward(endpoint, 5432, target)).toBe(`piko forward tcp ${rest}`)
-})
+])(
+  'ClientCommands: builds the "piko forward" command for the endpoint %j and the target %s',
+  (endpoint, target, rest) => {
+    expect(commands(WILDCARD).forward(endpoint, 5432, target)).toBe(`piko forward tcp ${rest}`)
+  },
+)
 
 test('pickLocalPort: avoids privileged ports', () => {
   expect(['db:5432', '[fd00::7]:22'].map(pickLocalPort)).toEqual([5432, 10_022])

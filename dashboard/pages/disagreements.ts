@@ -8,9 +8,14 @@ export function findDisagreements(nodes: readonly NodeDocument[]): string[] {
   const status = new Map(nodes.map((node) => [node.id, node.status]))
   return nodes.flatMap(({ id, report }) =>
     Object.entries(report?.sees ?? {}).flatMap(([peerId, peerStatus]) => {
-      const expected = status.get(peerId)
-      if (expected === undefined || expected === peerStatus || expected === 'left') return []
-      return [`${id} sees ${peerId} as ${peerStatus}, but this node sees it as ${expected}.`]
+      const expectedStatus = status.get(peerId)
+      if (
+        expectedStatus === undefined ||
+        expectedStatus === peerStatus ||
+        expectedStatus === 'left'
+      )
+        return []
+      return [`${id} sees ${peerId} as ${peerStatus}, but this node sees it as ${expectedStatus}.`]
     }),
   )
 }

@@ -70,16 +70,16 @@ export function EndpointBlock({ endpoint, block }: BlockProps): JSX.Element {
       </div>
     )
   }
-  const question = (
+  const confirmation = (
     <>
       Clients get 403 and agents are rejected for{' '}
       <Select
         label="Duration"
         value={duration.value}
         options={DURATIONS}
-        onChange={(chosen) => (duration.value = chosen)}
+        onChange={(selectedDuration) => (duration.value = selectedDuration)}
       />
     </>
   )
-  return <Action key="begin" label="Block" confirmation={question} run={startBlock} />
+  return <Action key="begin" label="Block" confirmation={confirmation} run={startBlock} />
 }

@@ -87,11 +87,11 @@ function ReplicaRow({ replica: { name, tunnels } }: { replica: Replica }): JSX.E
  */
 export function Allowlist({ tunnels }: { tunnels: readonly TunnelDocument[] }): JSX.Element {
   const replicas = groupByReplica(tunnels)
-  const reporting = replicas.filter(({ allow }) => allow !== undefined)
+  const reportingReplicas = replicas.filter(({ allow }) => allow !== undefined)
   const unreportedNames = replicas
     .filter(({ allow }) => allow === undefined)
     .map(({ name }) => name)
-  const entries = [...new Set(reporting.flatMap(({ allow = [] }) => [...allow]))]
+  const entries = [...new Set(reportingReplicas.flatMap(({ allow = [] }) => [...allow]))]
   return (
     <section class="card">
       <header>
@@ -101,13 +101,13 @@ export function Allowlist({ tunnels }: { tunnels: readonly TunnelDocument[] }): 
       {entries.length > 0 && (
         <ul class="rows scrolling" tabIndex={0} aria-label="Allowlist">
           {entries.toSorted(compareNaturally).map((entry) => {
-            const replicaNames = reporting
+            const replicaNames = reportingReplicas
               .filter(({ allow }) => allow?.has(entry))
               .map(({ name }) => name)
             return (
               <li key={entry}>
                 <code>{entry}</code>
-                {replicaNames.length < reporting.length && (
+                {replicaNames.length < reportingReplicas.length && (
                   <span class="tag warning">only {formatNames(replicaNames)}</span>
                 )}
               </li>

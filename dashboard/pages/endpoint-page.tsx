@@ -44,10 +44,8 @@ function EndpointView({ endpoint }: ViewProps): JSX.Element {
   const { id, tenantId } = endpoint
   const tenant = tenantId === '' ? '' : `&tenant=${encodeURIComponent(tenantId)}`
   const name = encodeURIComponent(id)
-  const { value, failure, refresh } = useDocument<EndpointDetailDocument>(
-    `/endpoints/${name}?${tenant.slice(1)}`,
-    2_000,
-  )
+  const detailPath = `/endpoints/${name}?${tenant.slice(1)}`
+  const { value, failure, refresh } = useDocument<EndpointDetailDocument>(detailPath, 2_000)
   const { value: traffic } = useDocument<TrafficDocument>(
     `/traffic?endpoint=${name}${tenant}`,
     5_000,
@@ -57,8 +55,7 @@ function EndpointView({ endpoint }: ViewProps): JSX.Element {
   const block = useBlock(endpoint)
   const isNotFound = failure?.status === 404
   const detail = isNotFound ? undefined : value
-  // An endpoint is a network if its agents report it as one. While it is offline, it counts as a
-  // network if any network service routes through it.
+  // An endpoint is a network if its agents say so or, while offline, if services route through it.
   const isNetwork =
     detail?.network !== undefined ||
     (detail?.state !== 'online' && services?.services[0] !== undefined)
@@ -216,12 +213,12 @@ function NetworkDetails({ endpoint, detail, services }: NetworkProps): JSX.Eleme
   )
 }
 
-interface PresenceProps {
+interface EndpointStatusProps {
   readonly endpoint: EndpointDetailDocument
   readonly traffic: TrafficDocument | undefined
 }
 
-function EndpointStatus({ endpoint, traffic }: PresenceProps): JSX.Element {
+function EndpointStatus({ endpoint, traffic }: EndpointStatusProps): JSX.Element {
   const {
     state,
     online_since: onlineSince,

@@ -90,9 +90,9 @@ function EndpointTable({ result, traffic, isSearch }: EndpointTableProps): JSX.E
   if (total === 0) return <NoEndpoints isSearch={isSearch} />
   const hasTenants = endpoints.some(({ tenant_id: tenant }) => tenant !== '')
   const trafficByEndpoint = new Map(
-    traffic?.endpoints.map((minute) => [
-      getEndpointKey({ ...minute, id: minute.endpoint_id }),
-      minute,
+    traffic?.endpoints.map((endpointTraffic) => [
+      getEndpointKey({ ...endpointTraffic, id: endpointTraffic.endpoint_id }),
+      endpointTraffic,
     ]),
   )
   const rows = endpoints.map((endpoint) => ({
@@ -201,8 +201,10 @@ function EndpointStatus({ row }: { readonly row: Row }): JSX.Element {
   )
 }
 
-function isFailing(minute: Row['lastMinute']): boolean {
-  return minute !== undefined && findFailingEndpoints({ failing: [minute] }).length > 0
+function isFailing(endpointTraffic: Row['lastMinute']): boolean {
+  return (
+    endpointTraffic !== undefined && findFailingEndpoints({ failing: [endpointTraffic] }).length > 0
+  )
 }
 
 function getEndpointKey({

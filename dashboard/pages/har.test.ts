@@ -50,7 +50,7 @@ test('serializeHar: includes recorded bodies as text or base64', () => {
   }
   const { log } = JSON.parse(serializeHar([request], '1.0.0')) as { log: { entries: object[] } }
   expect(log.entries[0]).toMatchObject({
-    request: { postData: { text: 'AAEC', encoding: 'base64', comment: 'the beginning' } },
+    request: { postData: { text: 'AAEC', encoding: 'base64', comment: 'truncated' } },
     response: { content: { size: 20, mimeType: 'text/plain', text: 'thanks' } },
   })
 })

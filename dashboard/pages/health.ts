@@ -32,7 +32,7 @@ export interface HealthInputs {
   /** `traffic`, `limits` and `reportedProblems` are undefined until they have loaded. */
   readonly traffic: TrafficDocument | undefined
   readonly limits: LimitsDocument | undefined
-  readonly reported: ProblemsDocument | undefined
+  readonly reportedProblems: ProblemsDocument | undefined
   readonly nowMs: number
 }
 
@@ -49,13 +49,13 @@ const CLIENT_SIDE_CAUSES: ReadonlySet<string> = new Set(['client_closed', 'clien
 
 /** Builds the health summary and the list of problems for the overview page. */
 export function assessHealth(inputs: HealthInputs): Health {
-  const { cluster, traffic, limits, reported, nowMs } = inputs
+  const { cluster, traffic, limits, reportedProblems, nowMs } = inputs
   const requests = traffic?.points.reduce((sum, point) => sum + point.requests, 0) ?? 0
   const failed = traffic === undefined ? 0 : countFailures(getFailureCounts(traffic))
   const problems = [
-    ...(reported === undefined ? [] : mergeReportedProblems(reported)),
+    ...(reportedProblems === undefined ? [] : mergeReportedProblems(reportedProblems)),
     ...findNodeProblems(cluster),
-    ...(reported === undefined ? [] : findMissingReports(reported, cluster)),
+    ...(reportedProblems === undefined ? [] : findMissingReports(reportedProblems, cluster)),
     ...(traffic === undefined ? [] : findErrorRateProblems(traffic)),
     ...(limits === undefined ? [] : findCertificateProblems(limits, nowMs)),
   ]
@@ -153,12 +153,12 @@ function mergeReportedProblems({ problems }: ProblemsDocument): Problem[] {
  * nodes account for all of them, because `findNodeProblems` reports those.
  */
 function findMissingReports(
-  { missing_nodes: missing }: ProblemsDocument,
+  { missing_nodes: missingNodes }: ProblemsDocument,
   { nodes }: ClusterDocument,
 ): Problem[] {
-  if (missing.length <= nodes.unreachable) return []
-  const text = `Could not load problems from ${missing.map(({ id }) => id).join(', ')}.`
-  const detail = [...new Set(missing.map(({ error }) => toSentence(error)))].join(' ')
+  if (missingNodes.length <= nodes.unreachable) return []
+  const text = `Could not load problems from ${missingNodes.map(({ id }) => id).join(', ')}.`
+  const detail = [...new Set(missingNodes.map(({ error }) => toSentence(error)))].join(' ')
   return [{ tone: 'warning', text, detail, page: 'nodes' }]
 }
 
@@ -172,14 +172,14 @@ function findErrorRateProblems(traffic: TrafficDocument): Problem[] {
 
 /** Returns the error rate over the last minute, or 0 if it is below the threshold. */
 export function getRecentErrorRate(traffic: TrafficDocument): number {
-  const recent = traffic.points.slice(-RECENT_POINTS)
-  const requests = recent.reduce((sum, point) => sum + point.requests, 0)
-  const errors = recent.reduce((sum, point) => sum + point.errors, 0)
+  const recentPoints = traffic.points.slice(-RECENT_POINTS)
+  const requests = recentPoints.reduce((sum, point) => sum + point.requests, 0)
+  const errors = recentPoints.reduce((sum, point) => sum + point.errors, 0)
   // The per-point error counts include client-side errors. Cap their sum at the total number of
   // errors that were not caused by clients.
   const failed =
     Math.min(errors, countFailures(traffic.errors)) +
-    recent.reduce((sum, point) => sum + countServiceErrors(point), 0)
+    recentPoints.reduce((sum, point) => sum + countServiceErrors(point), 0)
   const errorRate = requests === 0 ? 0 : failed / requests
   return errorRate < ERROR_RATE_THRESHOLD ? 0 : errorRate
 }

@@ -17,8 +17,8 @@ export function buildLabelRows(agentLabels: readonly Labels[]): LabelRow[] {
   const maps = agentLabels.map((labels) => new Map(Object.entries(labels)))
   const names = new Set(maps.flatMap((labels) => [...labels.keys()]))
   return [...names].toSorted(compareNaturally).map((name) => {
-    const [value, ...others] = new Set(maps.map((labels) => labels.get(name)))
-    return { name, value: others.length === 0 ? value : undefined }
+    const [value, ...otherValues] = new Set(maps.map((labels) => labels.get(name)))
+    return { name, value: otherValues.length === 0 ? value : undefined }
   })
 }
 
@@ -28,11 +28,11 @@ export function buildLabelRows(agentLabels: readonly Labels[]): LabelRow[] {
  * valid label.
  */
 export function createLabelEdit(
-  before: readonly LabelRow[],
-  after: readonly LabelRow[],
+  initialRows: readonly LabelRow[],
+  editedRows: readonly LabelRow[],
 ): ((labels: Labels) => Labels) | undefined {
   const rows = new Map<string, string | undefined>()
-  for (const { name: rawName, value } of after) {
+  for (const { name: rawName, value } of editedRows) {
     const name = rawName.trim()
     if (name === '' && value === '') continue
     const error = rows.has(name)
@@ -41,15 +41,17 @@ export function createLabelEdit(
     if (error !== undefined) throw new Error(error)
     rows.set(name, value)
   }
-  const removed = new Set(before.map(({ name }) => name).filter((name) => !rows.has(name)))
-  const changed = [...rows].flatMap(([name, value]) => {
-    const isUnchanged = before.some((row) => row.name === name && row.value === value)
+  const removedNames = new Set(
+    initialRows.map(({ name }) => name).filter((name) => !rows.has(name)),
+  )
+  const changedLabels = [...rows].flatMap(([name, value]) => {
+    const isUnchanged = initialRows.some((row) => row.name === name && row.value === value)
     return isUnchanged || value === undefined ? [] : [[name, value] as const]
   })
-  if (removed.size + changed.length === 0) return undefined
+  if (removedNames.size + changedLabels.length === 0) return undefined
   return (labels) => {
-    const kept = Object.entries(labels).filter(([name]) => !removed.has(name))
-    return Object.fromEntries([...kept, ...changed])
+    const remainingLabels = Object.entries(labels).filter(([name]) => !removedNames.has(name))
+    return Object.fromEntries([...remainingLabels, ...changedLabels])
   }
 }
 

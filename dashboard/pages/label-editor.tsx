@@ -37,7 +37,7 @@ export function LabelEditor({ label, agents, save }: EditorProps): JSX.Element |
   if (!useMayWrite()) return null
   const [singleAgent] = agents.length === 1 ? agents : []
   const title =
-    'Labels of ' + `${singleAgent ? getAgentKey(singleAgent) : pluralize(agents.length, 'agent')}`
+    'Labels of ' + (singleAgent ? getAgentKey(singleAgent) : pluralize(agents.length, 'agent'))
   return (
     <>
       <button type="button" onClick={() => (isOpen.value = true)}>
@@ -58,9 +58,9 @@ function LabelForm({ agents, save, close }: Omit<EditorProps, 'label'> & { close
     buildLabelRows(agents.map(({ enrollment }) => enrollment?.labels ?? {})),
   )
   const rows = useSignal<readonly LabelRow[]>([...initialRows.value, { name: '', value: '' }])
-  const send = async (): Promise<void> => {
+  const submit = async (): Promise<void> => {
     const edit = createLabelEdit(initialRows.value, rows.value)
-    if (edit !== undefined) await save(async (agent) => relabel(api, agent, edit))
+    if (edit !== undefined) await save(async (agent) => applyLabelEdit(api, agent, edit))
     close()
   }
   const updateRow = (index: number, row?: LabelRow): void => {
@@ -68,7 +68,7 @@ function LabelForm({ agents, save, close }: Omit<EditorProps, 'label'> & { close
     rows.value = next.at(-1)?.name === '' ? next : [...next, { name: '', value: '' }]
   }
   return (
-    <DialogForm submitLabel="Save" onSubmit={send} onCancel={close}>
+    <DialogForm submitLabel="Save" onSubmit={submit} onCancel={close}>
       <p>
         {agents.length > 1 &&
           'Changes apply to all selected agents; other labels are left unchanged. '}
@@ -130,7 +130,7 @@ function LabelInputRow(props: {
  * Applies a label edit to one agent. The API replaces all labels at once, so the current labels are
  * fetched first to preserve other operators' changes.
  */
-async function relabel(
+async function applyLabelEdit(
   api: ApiClient,
   agent: ListedAgentDocument,
   edit: NonNullable<ReturnType<typeof createLabelEdit>>,

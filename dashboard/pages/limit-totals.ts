@@ -69,13 +69,13 @@ function mergeAcrossNodes<Item extends object>(
   { nodes }: LimitsDocument,
   getItems: (node: NodeLimitsDocument) => readonly Item[],
 ): WithNodes<Item>[] {
-  const merged = new Map<string, WithNodes<Item>>()
+  const itemsByKey = new Map<string, WithNodes<Item>>()
   for (const node of nodes) {
     for (const item of getItems(node)) {
       const key = JSON.stringify(item)
-      const ids = [...(merged.get(key)?.nodes ?? []), node.node_id]
-      merged.set(key, { ...item, nodes: ids.toSorted(compareNaturally) })
+      const ids = [...(itemsByKey.get(key)?.nodes ?? []), node.node_id]
+      itemsByKey.set(key, { ...item, nodes: ids.toSorted(compareNaturally) })
     }
   }
-  return [...merged.values()]
+  return [...itemsByKey.values()]
 }

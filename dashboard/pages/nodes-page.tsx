@@ -24,9 +24,9 @@ export function NodesPage(): JSX.Element {
     1_000,
   )
   const nodes = value?.nodes ?? []
-  const sorted = nodes.toSorted((a, b) => compareNaturally(a.id, b.id))
-  const currentNodes = sorted.filter(({ status }) => status !== 'left')
-  const departedNodes = sorted.filter(({ status }) => status === 'left')
+  const sortedNodes = nodes.toSorted((a, b) => compareNaturally(a.id, b.id))
+  const currentNodes = sortedNodes.filter(({ status }) => status !== 'left')
+  const departedNodes = sortedNodes.filter(({ status }) => status === 'left')
   return (
     <>
       <h1>Nodes</h1>
@@ -167,14 +167,14 @@ function NodeActions({ id, isDraining, isOnlyNode, onChange }: ActionsProps): JS
       </footer>
     )
   }
-  const question = isOnlyNode
+  const confirmation = isOnlyNode
     ? `No other node can take over the tunnels of ${id}. Load balancers will stop sending it ` +
       'traffic.'
     : `The tunnels of ${id} will move to other nodes, and load balancers will stop sending it ` +
       'traffic. No requests will fail.'
   return (
     <footer>
-      <Action key="drain" label="Drain" confirmation={question} run={drain} />
+      <Action key="drain" label="Drain" confirmation={confirmation} run={drain} />
       {!isOnlyNode && <Action key="rebalance" label="Rebalance" run={rebalance} />}
     </footer>
   )

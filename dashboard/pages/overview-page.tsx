@@ -72,10 +72,10 @@ function HealthSummary(props: {
   const { cluster, traffic, isFirstStart = false } = props
   const nowMs = useApp().nowMs.value
   const { value: limits } = useDocument<LimitsDocument>('/limits', 30_000)
-  const { value: reported, failure } = useDocument<ProblemsDocument>('/problems', 5_000)
-  const { summary, problems } = assessHealth({ cluster, traffic, limits, reported, nowMs })
+  const { value: reportedProblems, failure } = useDocument<ProblemsDocument>('/problems', 5_000)
+  const { summary, problems } = assessHealth({ cluster, traffic, limits, reportedProblems, nowMs })
   if (isFirstStart && problems.length === 0 && failure === undefined) return null
-  const isHealthy = problems.length === 0 && reported !== undefined && failure === undefined
+  const isHealthy = problems.length === 0 && reportedProblems !== undefined && failure === undefined
   return (
     <div class="health">
       {isHealthy && <StatusIndicator tone="good">All is well.</StatusIndicator>}

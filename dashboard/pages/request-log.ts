@@ -36,7 +36,7 @@ export class RequestLog {
   }
 
   /** Clears the log and subscribes to the requests that match `query`. */
-  follow(query: string): void {
+  subscribe(query: string): void {
     this.path = `/requests${query === '' ? '' : `?${query}`}`
     batch(() => {
       this.requests.value = []
@@ -68,12 +68,14 @@ export class RequestLog {
     this.unsubscribe = this.feed.failure.subscribe((failure) => (this.failure.value = failure))
   }
 
-  private receive({ requests, skipped, missing_nodes: missing }: RequestsDocument): void {
-    const added = requests.map((request) => ({ ...request, key: this.nextKey++ })).toReversed()
+  private receive({ requests, skipped, missing_nodes: missingNodes }: RequestsDocument): void {
+    const newRequests = requests
+      .map((request) => ({ ...request, key: this.nextKey++ }))
+      .toReversed()
     batch(() => {
-      this.requests.value = [...added, ...this.requests.value].slice(0, REQUESTS_MAX)
+      this.requests.value = [...newRequests, ...this.requests.value].slice(0, REQUESTS_MAX)
       this.skipped.value += skipped
-      this.missingNodes.value = missing
+      this.missingNodes.value = missingNodes
     })
   }
 }

@@ -16,7 +16,7 @@ type DisplayedRequest = LoggedRequest &
 interface RowProps {
   readonly request: DisplayedRequest
   readonly hidesEndpoint?: boolean
-  readonly isOpen: boolean
+  readonly isExpanded: boolean
   readonly onToggle: () => void
 }
 
@@ -29,7 +29,7 @@ export function RequestRow({ request, ...row }: RowProps): JSX.Element {
       {node}
     </td>
   )
-  const lineProps = { request, target: path, notes, moreCells: [nodeCell], ...row }
+  const lineProps = { request, target: path, notes, extraCells: [nodeCell], ...row }
   return (
     <RequestLine {...lineProps}>
       <RequestDetails request={request} />

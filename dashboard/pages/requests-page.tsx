@@ -47,7 +47,7 @@ export function RequestsPage(): JSX.Element {
       return value === '' ? [] : [[name, value]]
     }),
   ).toString()
-  useEffect(() => log.follow(filter), [log, filter])
+  useEffect(() => log.subscribe(filter), [log, filter])
   useEffect(() => () => log.close(), [log])
   const { value: cluster } = useDocument<ClusterDocument>('/cluster', 2_000)
   const save = (): void => {
@@ -120,12 +120,12 @@ function RequestRows({ log }: { readonly log: RequestLog }): JSX.Element | null 
     )
   }
   return (
-    <RequestTable moreColumns={['Node']}>
+    <RequestTable extraColumns={['Node']}>
       {requests.map((request) => (
         <RequestRow
           key={request.key}
           request={request}
-          isOpen={expandedKey.value === request.key}
+          isExpanded={expandedKey.value === request.key}
           onToggle={() => toggle(request.key)}
         />
       ))}

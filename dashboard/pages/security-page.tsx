@@ -132,11 +132,11 @@ function Bans({ limits, onChange }: LimitsProps & { readonly onChange: () => voi
   const { api } = useApp()
   const unban = async (address: string): Promise<string> => {
     const path = `/bans/${encodeURIComponent(address)}`
-    const { missing_nodes: missing } = await api.call<UnbannedDocument>('DELETE', path)
+    const { missing_nodes: missingNodes } = await api.call<UnbannedDocument>('DELETE', path)
     onChange()
-    return missing.length === 0
+    return missingNodes.length === 0
       ? 'Unbanned.'
-      : `${pluralize(missing.length, 'node')} did not respond.`
+      : `${pluralize(missingNodes.length, 'node')} did not respond.`
   }
   return (
     <ListSection title="Banned IP addresses" emptyText="No IP addresses are banned.">

@@ -41,10 +41,10 @@ export function SelectionCheckbox({
 export function SelectedAgents(props: BatchProps & { readonly onChange: () => void }): JSX.Element {
   const { api } = useApp()
   const { batch, agents, onChange } = props
-  const selected = agents.filter((agent) => batch.isSelected(agent))
-  const pending = selected.filter(({ state }) => state === 'pending')
-  const removable = selected.filter(({ state }) => state !== 'removed')
-  const labelable = selected.filter(canEditLabels)
+  const selectedAgents = agents.filter((agent) => batch.isSelected(agent))
+  const pendingAgents = selectedAgents.filter(({ state }) => state === 'pending')
+  const removableAgents = selectedAgents.filter(({ state }) => state !== 'removed')
+  const labelableAgents = selectedAgents.filter(canEditLabels)
   const run = async (targets: readonly ListedAgentDocument[], change: AgentChange) => {
     await batch.run(targets, change)
     onChange()
@@ -59,8 +59,8 @@ export function SelectedAgents(props: BatchProps & { readonly onChange: () => vo
   })
   return (
     <div class="tools chosen" role="group" aria-label="Selected agents">
-      <strong>{formatCount(selected.length)} selected</strong>
-      {selected.length < agents.length && (
+      <strong>{formatCount(selectedAgents.length)} selected</strong>
+      {selectedAgents.length < agents.length && (
         <button type="button" class="link" onClick={() => batch.setSelected(agents, true)}>
           Select all {formatCount(agents.length)} shown
         </button>
@@ -70,30 +70,32 @@ export function SelectedAgents(props: BatchProps & { readonly onChange: () => vo
       </button>
       {!batch.isRunning.value && (
         <span class="actions">
-          {pending.length > 0 && (
+          {pendingAgents.length > 0 && (
             <Action
-              label={`Approve ${formatCount(pending.length)}`}
+              label={`Approve ${formatCount(pendingAgents.length)}`}
               confirmation={
-                `Allow ${formatAgentNames(pending)} to ` +
-                `connect?${formatFingerprintWarning(pending)}`
+                `Allow ${formatAgentNames(pendingAgents)} to ` +
+                `connect?${formatFingerprintWarning(pendingAgents)}`
               }
-              run={async () => run(pending, createChange('Approved', buildApprovalPath))}
+              run={async () => run(pendingAgents, createChange('Approved', buildApprovalPath))}
             />
           )}
-          {labelable.length > 0 && (
+          {labelableAgents.length > 0 && (
             <LabelEditor
-              label={`Label ${formatCount(labelable.length)}`}
-              agents={labelable}
-              save={(apply) => void run(labelable, { verb: 'Labelled', apply })}
+              label={`Label ${formatCount(labelableAgents.length)}`}
+              agents={labelableAgents}
+              save={(apply) => void run(labelableAgents, { verb: 'Labelled', apply })}
             />
           )}
-          {removable.length > 0 && (
+          {removableAgents.length > 0 && (
             <Action
-              label={`Remove ${formatCount(removable.length)}`}
-              confirmation={`Disconnect ${formatAgentNames(removable)} and reject new tunnels?`}
+              label={`Remove ${formatCount(removableAgents.length)}`}
+              confirmation={
+                `Disconnect ${formatAgentNames(removableAgents)} ` + 'and reject new tunnels?'
+              }
               run={async () =>
                 run(
-                  removable,
+                  removableAgents,
                   createChange('Removed', (agent) => buildAgentPath(agent, '/remove')),
                 )
               }
@@ -110,13 +112,13 @@ export function SelectedAgents(props: BatchProps & { readonly onChange: () => vo
  * endpoint that someone else has served. Anyone can claim to be a previously enrolled agent, so
  * these agents must not be approved unnoticed in a batch of new ones.
  */
-function formatFingerprintWarning(pending: readonly ListedAgentDocument[]): string {
-  const unverified = pending.filter(({ enrollment }) => {
+function formatFingerprintWarning(pendingAgents: readonly ListedAgentDocument[]): string {
+  const unverifiedAgents = pendingAgents.filter(({ enrollment }) => {
     return (enrollment?.cause ?? 'new') !== 'new' || enrollment?.contested !== undefined
   })
-  return unverified.length === 0
+  return unverifiedAgents.length === 0
     ? ''
-    : ` First verify the key fingerprint of ${formatAgentNames(unverified)}.`
+    : ` First verify the key fingerprint of ${formatAgentNames(unverifiedAgents)}.`
 }
 
 const NAMES_MAX = 3

@@ -52,7 +52,7 @@ export function UsagePage(): JSX.Element {
 }
 
 function UsageTables({ usage }: { readonly usage: UsageDocument }): JSX.Element {
-  const { tenants, endpoints, missing_nodes: missing, gaps, total } = usage
+  const { tenants, endpoints, missing_nodes: missingNodes, gaps, total } = usage
   const gapWarnings = gaps.map(({ node_id: id, since }) => ({
     id,
     error: `counts lost after ${since}`,
@@ -67,7 +67,7 @@ function UsageTables({ usage }: { readonly usage: UsageDocument }): JSX.Element 
   const hasTenants = tenants.some(({ tenant_id: tenant }) => tenant !== '')
   return (
     <>
-      <MissingNodes nodes={[...missing, ...gapWarnings]} />
+      <MissingNodes nodes={[...missingNodes, ...gapWarnings]} />
       {hasTenants && (
         <section>
           <h2>Tenants</h2>

@@ -26,8 +26,8 @@ const HEIGHT = 40
  * tooltip with the values at that time.
  */
 export function Chart({ title, lines, times, format, summary }: ChartProps): JSX.Element {
-  const hovered = useSignal<number | undefined>(undefined)
-  const hoverIndex = hovered.value
+  const hoverIndexSignal = useSignal<number | undefined>(undefined)
+  const hoverIndex = hoverIndexSignal.value
   const yMax = roundUpAxisMax(
     Math.max(0, ...lines.flatMap(({ values }) => values.map((value) => value ?? 0))),
   )
@@ -37,7 +37,7 @@ export function Chart({ title, lines, times, format, summary }: ChartProps): JSX
   }: TargetedPointerEvent<HTMLElement>): void => {
     const { left, width } = currentTarget.getBoundingClientRect()
     const fraction = Math.min(Math.max((clientX - left) / width, 0), 1)
-    hovered.value = Math.round(fraction * (times.length - 1))
+    hoverIndexSignal.value = Math.round(fraction * (times.length - 1))
   }
   const formatValueAt = ({ values }: ChartLine, index: number): string => {
     const value = values[index]
@@ -58,7 +58,7 @@ export function Chart({ title, lines, times, format, summary }: ChartProps): JSX
         <div
           class="plot"
           onPointerMove={handlePointerMove}
-          onPointerLeave={() => (hovered.value = undefined)}
+          onPointerLeave={() => (hoverIndexSignal.value = undefined)}
         >
           <Plot lines={lines} hoverIndex={hoverIndex} yMax={yMax} />
           {hoverIndex !== undefined && (

@@ -30,9 +30,9 @@ export function useLongList<Document>(
 
 /** Keeps returning the previous result while a new search is loading. */
 export function useLastValue<Document>(state: DocumentState<Document>): DocumentState<Document> {
-  const last = useRef(state.value)
-  last.current = state.value ?? last.current
-  return { ...state, value: last.current }
+  const lastValue = useRef(state.value)
+  lastValue.current = state.value ?? lastValue.current
+  return { ...state, value: lastValue.current }
 }
 
 /** The "Show more" button below a truncated list. */

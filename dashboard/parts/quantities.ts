@@ -59,9 +59,12 @@ const DURATION_UNITS = [
 export function formatDuration(ms: number): string {
   const index = DURATION_UNITS.findIndex(([, size]) => ms >= size)
   const [unit, size] = DURATION_UNITS[index] ?? ['s', 1_000]
-  const whole = Math.floor(ms / size)
-  const next = DURATION_UNITS[index + 1]
-  if (whole >= 10 || unit === 's' || next === undefined) return `${Math.max(whole, 0)} ${unit}`
-  const rest = Math.floor((ms - whole * size) / next[1])
-  return rest === 0 ? `${whole} ${unit}` : `${whole} ${unit} ${rest} ${next[0]}`
+  const wholeUnits = Math.floor(ms / size)
+  const nextUnit = DURATION_UNITS[index + 1]
+  if (wholeUnits >= 10 || unit === 's' || nextUnit === undefined)
+    return `${Math.max(wholeUnits, 0)} ${unit}`
+  const remainder = Math.floor((ms - wholeUnits * size) / nextUnit[1])
+  return remainder === 0
+    ? `${wholeUnits} ${unit}`
+    : `${wholeUnits} ${unit} ${remainder} ${nextUnit[0]}`
 }

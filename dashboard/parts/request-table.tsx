@@ -6,14 +6,14 @@ interface RequestTableProps {
   /** Omits the Endpoint column, for lists in which all requests have the same endpoint. */
   readonly hidesEndpoint?: boolean
   /** Titles of additional columns, shown after the standard ones. */
-  readonly moreColumns?: readonly string[]
+  readonly extraColumns?: readonly string[]
   /** One RequestLine per request, newest first. */
   readonly children: ComponentChildren
 }
 
 /** A table with one row per request. */
 export function RequestTable(props: RequestTableProps): JSX.Element {
-  const { hidesEndpoint = false, moreColumns = [], children } = props
+  const { hidesEndpoint = false, extraColumns = [], children } = props
   return (
     <table class="requests">
       <caption class="hidden">Requests, newest first</caption>
@@ -29,7 +29,7 @@ export function RequestTable(props: RequestTableProps): JSX.Element {
           <th scope="col" class="number">
             Size
           </th>
-          {moreColumns.map((title) => (
+          {extraColumns.map((title) => (
             <th key={title} scope="col">
               {title}
             </th>
@@ -60,15 +60,15 @@ interface RequestLineProps {
   /** Extra content shown below the request path. */
   readonly notes: ComponentChildren
   /** The cells for the table's `extraColumns`. */
-  readonly moreCells?: readonly JSX.Element[]
-  readonly isOpen: boolean
+  readonly extraCells?: readonly JSX.Element[]
+  readonly isExpanded: boolean
   readonly onToggle: () => void
   /** The details shown below the row while it is expanded. */
   readonly children: ComponentChildren
 }
 
 export function RequestLine(props: RequestLineProps): JSX.Element {
-  const { request, target, notes, moreCells = [], isOpen, onToggle, children } = props
+  const { request, target, notes, extraCells = [], isExpanded, onToggle, children } = props
   const { hidesEndpoint = false } = props
   const { status } = request
   return (
@@ -77,7 +77,7 @@ export function RequestLine(props: RequestLineProps): JSX.Element {
         <td data-title="Time">{formatClockTime(request.time)}</td>
         {!hidesEndpoint && <td data-title="Endpoint">{request.endpoint_id}</td>}
         <td data-title="Request" class="path">
-          <button type="button" class="link" aria-expanded={isOpen} onClick={onToggle}>
+          <button type="button" class="link" aria-expanded={isExpanded} onClick={onToggle}>
             {request.method} {target}
           </button>
           {notes}
@@ -91,11 +91,11 @@ export function RequestLine(props: RequestLineProps): JSX.Element {
         <td data-title="Size" class="number">
           {formatBytes(request.response_bytes)}
         </td>
-        {moreCells}
+        {extraCells}
       </tr>
-      {isOpen && (
+      {isExpanded && (
         <tr class="opened">
-          <td colSpan={(hidesEndpoint ? 5 : 6) + moreCells.length}>{children}</td>
+          <td colSpan={(hidesEndpoint ? 5 : 6) + extraCells.length}>{children}</td>
         </tr>
       )}
     </>

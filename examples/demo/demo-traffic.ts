@@ -5,21 +5,21 @@ const HOST = '127.0.0.1'
 
 const UPLOAD = Buffer.alloc(200_000, 'piko ')
 
-const MESSAGE_MS = 1_000
+const MESSAGE_INTERVAL_MS = 1_000
 
 /** A request that the demo sends repeatedly, and the interval between sends. */
-interface Kind {
-  readonly everyMs: number
+interface PeriodicRequest {
+  readonly intervalMs: number
   readonly path: string
   readonly body?: Buffer
 }
 
-const KINDS: readonly Kind[] = [
-  { everyMs: 300, path: '/' },
-  { everyMs: 700, path: '/products/42' },
-  { everyMs: 2_500, path: '/reports' },
-  { everyMs: 5_000, path: '/uploads', body: UPLOAD },
-  { everyMs: 9_000, path: '/missing' },
+const PERIODIC_REQUESTS: readonly PeriodicRequest[] = [
+  { intervalMs: 300, path: '/' },
+  { intervalMs: 700, path: '/products/42' },
+  { intervalMs: 2_500, path: '/reports' },
+  { intervalMs: 5_000, path: '/uploads', body: UPLOAD },
+  { intervalMs: 9_000, path: '/missing' },
 ]
 
 /** Generates light, varied background traffic, so that the dashboard has data to show. */
@@ -29,8 +29,8 @@ export class DemoTraffic {
   private readonly agent = new Agent({ keepAlive: true, maxSockets: 4 })
   private readonly timers: NodeJS.Timeout[] = []
   private socket: WebSocket | undefined
-  private events: ClientRequest | undefined
-  private stopped = false
+  private eventsRequest: ClientRequest | undefined
+  private isStopped = false
 
   constructor(port: number, endpointId: string) {
     this.port = port
@@ -38,20 +38,20 @@ export class DemoTraffic {
   }
 
   start(): void {
-    for (const kind of KINDS) {
-      this.timers.push(setInterval(() => this.send(kind), kind.everyMs))
+    for (const periodicRequest of PERIODIC_REQUESTS) {
+      this.timers.push(setInterval(() => this.send(periodicRequest), periodicRequest.intervalMs))
     }
-    this.timers.push(setInterval(() => this.chat(), MESSAGE_MS))
+    this.timers.push(setInterval(() => this.sendChatMessage(), MESSAGE_INTERVAL_MS))
     this.readEvents()
   }
 
   stop(): void {
-    this.stopped = true
+    this.isStopped = true
     for (const timer of this.timers) clearInterval(timer)
     // Close the long-lived streams, or the agents and nodes would wait for them during graceful
     // shutdown.
     this.socket?.terminate()
-    this.events?.destroy()
+    this.eventsRequest?.destroy()
     this.agent.destroy()
   }
 
@@ -59,30 +59,44 @@ export class DemoTraffic {
    * Sends a request and ignores errors. If the user kills a node, a request may fail, and the next
    * one goes to another node.
    */
-  private send({ path, body }: Kind): void {
+  private send({ path, body }: PeriodicRequest): void {
     const method = body === undefined ? 'GET' : 'POST'
     const headers = { 'x-piko-endpoint': this.endpointId, 'user-agent': 'demo-client' }
-    const sent = request({ host: HOST, port: this.port, path, method, headers, agent: this.agent })
-    sent.on('response', (response) => response.on('error', () => {}).resume())
-    sent.on('error', () => {})
-    sent.end(body)
+    const clientRequest = request({
+      host: HOST,
+      port: this.port,
+      path,
+      method,
+      headers,
+      agent: this.agent,
+    })
+    clientRequest.on('response', (response) => response.on('error', () => {}).resume())
+    clientRequest.on('error', () => {})
+    clientRequest.end(body)
   }
 
   /** Subscribes to the server-sent event stream, and reconnects whenever it closes. */
   private readEvents(): void {
     const headers = { 'x-piko-endpoint': this.endpointId, accept: 'text/event-stream' }
-    const sent = request({ host: HOST, port: this.port, path: '/events', headers, agent: false })
-    this.events = sent
-    sent.on('response', (response) => response.on('error', () => {}).resume())
-    sent.on('error', () => {})
-    sent.on('close', () => {
-      if (!this.stopped) this.timers.push(setTimeout(() => this.readEvents(), MESSAGE_MS))
+    const clientRequest = request({
+      host: HOST,
+      port: this.port,
+      path: '/events',
+      headers,
+      agent: false,
     })
-    sent.end()
+    this.eventsRequest = clientRequest
+    clientRequest.on('response', (response) => response.on('error', () => {}).resume())
+    clientRequest.on('error', () => {})
+    clientRequest.on('close', () => {
+      if (!this.isStopped)
+        this.timers.push(setTimeout(() => this.readEvents(), MESSAGE_INTERVAL_MS))
+    })
+    clientRequest.end()
   }
 
   /** Sends a message on the WebSocket, or opens a new WebSocket if none is connected. */
-  private chat(): void {
+  private sendChatMessage(): void {
     if (this.socket?.readyState === WebSocket.OPEN) return this.socket.send('hello')
     if (this.socket?.readyState === WebSocket.CONNECTING) return
     const headers = { 'x-piko-endpoint': this.endpointId }

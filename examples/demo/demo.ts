@@ -22,9 +22,9 @@ export interface DemoPorts {
   readonly service: number
 }
 
-const PORTS = ['proxy', 'upstream', 'admin'] as const
+const PORT_NAMES = ['proxy', 'upstream', 'admin'] as const
 
-const RETRY_MS = 50
+const RETRY_DELAY_MS = 50
 
 /** Bind to loopback, so that the demo is not reachable from other machines. */
 const HOST = '127.0.0.1'
@@ -50,8 +50,8 @@ export class Demo {
   private readonly service: Server
   private readonly listeners: Awaited<ReturnType<typeof forward>>[] = []
   private traffic: readonly DemoTraffic[] | undefined
-  private stopping = false
-  private muted = false
+  private isStopping = false
+  private isMuted = false
 
   constructor(options: DemoOptions, print: (line: string) => void) {
     this.options = options
@@ -72,13 +72,13 @@ export class Demo {
     for (const { endpointId, name, region } of LISTENERS) {
       this.listeners.push(await forward(endpointId, service, { url, name, labels: { region } }))
     }
-    await this.untilEveryNodeServes(ports)
+    await this.waitForAllNodes(ports)
     return ports
   }
 
   /** Starts generating background traffic for the dashboard. */
   startTraffic({ proxy }: DemoPorts): void {
-    if (this.stopping) return
+    if (this.isStopping) return
     const endpointIds = new Set([this.options.endpointId, 'shop', 'billing'])
     this.traffic = Array.from(endpointIds, (endpointId) => new DemoTraffic(proxy, endpointId))
     for (const clients of this.traffic) clients.start()
@@ -87,8 +87,8 @@ export class Demo {
   /** Sends one request through Piko, on a new connection. */
   async sendRequest({ proxy }: DemoPorts): Promise<{ status: number; body: string }> {
     const headers = { 'x-piko-endpoint': this.options.endpointId }
-    const sent = request({ host: HOST, port: proxy, headers, agent: false }).end()
-    const [response] = (await once(sent, 'response')) as [IncomingMessage]
+    const clientRequest = request({ host: HOST, port: proxy, headers, agent: false }).end()
+    const [response] = (await once(clientRequest, 'response')) as [IncomingMessage]
     return { status: response.statusCode ?? 0, body: await text(response) }
   }
 
@@ -105,7 +105,7 @@ export class Demo {
 
   /** Stops printing the output of the child processes. */
   mute(): void {
-    this.muted = true
+    this.isMuted = true
   }
 
   /**
@@ -113,10 +113,10 @@ export class Demo {
    * service.
    */
   async stop(): Promise<void> {
-    this.stopping = true
+    this.isStopping = true
     for (const clients of this.traffic ?? []) clients.stop()
     await Promise.all(this.listeners.map(async (listener) => listener.shutdown()))
-    for (const running of this.processes.toReversed()) await running.stop()
+    for (const child of this.processes.toReversed()) await child.stop()
     if (this.service.listening) await once(this.service.close(), 'close')
   }
 
@@ -136,12 +136,12 @@ export class Demo {
       `--admin.bind-addr=${HOST}:${adminPort}`,
     ])
     // The cluster prints its addresses once all nodes have discovered each other.
-    const printed = PORTS.map(async (name) => {
-      const address = new RegExp(`^  ${name} +http://.*:(\\d+)$`)
-      const line = await cluster.waitForLine((candidate) => address.test(candidate.text))
-      return [name, Number(address.exec(line.text)?.[1])] as const
+    const portEntries = PORT_NAMES.map(async (name) => {
+      const addressPattern = new RegExp(`^  ${name} +http://.*:(\\d+)$`)
+      const line = await cluster.waitForLine((candidate) => addressPattern.test(candidate.text))
+      return [name, Number(addressPattern.exec(line.text)?.[1])] as const
     })
-    return Object.fromEntries(await Promise.all(printed)) as Omit<DemoPorts, 'service'>
+    return Object.fromEntries(await Promise.all(portEntries)) as Omit<DemoPorts, 'service'>
   }
 
   private async startAgent(name: string, { upstream, service }: DemoPorts): Promise<void> {
@@ -159,32 +159,32 @@ export class Demo {
    * Waits until every node can route to the endpoint, since gossip takes a moment to propagate it.
    * Connections are balanced round-robin, so one consecutive success per node proves this.
    */
-  private async untilEveryNodeServes(ports: DemoPorts): Promise<void> {
-    for (let successes = 0; successes < this.options.nodes && !this.stopping;) {
+  private async waitForAllNodes(ports: DemoPorts): Promise<void> {
+    for (let successes = 0; successes < this.options.nodes && !this.isStopping;) {
       const { status } = await this.sendRequest(ports)
       successes = status === 200 ? successes + 1 : 0
-      if (successes === 0) await setTimeout(RETRY_MS)
+      if (successes === 0) await setTimeout(RETRY_DELAY_MS)
     }
   }
 
   private spawn(name: string, args: readonly string[]): PikoProcess {
-    if (this.stopping) throw new Error('the demo is shutting down')
-    const started = new PikoProcess(name, [
+    if (this.isStopping) throw new Error('the demo is shutting down')
+    const child = new PikoProcess(name, [
       process.execPath,
       PIKO,
       ...args,
       `--grace-period=${GRACE_PERIOD}`,
     ])
-    this.processes.push(started)
-    this.print(`${name} | pid ${started.pid}: piko ${args.join(' ')}`)
-    started.onLine((line) => {
+    this.processes.push(child)
+    this.print(`${name} | pid ${child.pid}: piko ${args.join(' ')}`)
+    child.onLine((line) => {
       // Hide request logs, which would drown out all other output. The dashboard shows the traffic.
-      if (this.traffic !== undefined && isRequest(line)) return
+      if (this.traffic !== undefined && isAccessLogLine(line)) return
       // Cluster output is already prefixed with the node name.
       const label = name === 'cluster' ? '' : `${name} | `
-      if (!this.muted && line.text !== '') this.print(label + summarizeLogLine(line))
+      if (!this.isMuted && line.text !== '') this.print(label + summarizeLogLine(line))
     })
-    return started
+    return child
   }
 }
 
@@ -192,6 +192,6 @@ export class Demo {
  * Returns whether a log line is an access log entry. The cluster prints these as plain text, such
  * as `n1 | GET / 502 in 2ms`.
  */
-function isRequest({ fields, text: written }: LogLine): boolean {
-  return fields['request'] !== undefined || /^\w+ \| [A-Z]+ \S+ \d{3} in /.test(written)
+function isAccessLogLine({ fields, text: lineText }: LogLine): boolean {
+  return fields['request'] !== undefined || /^\w+ \| [A-Z]+ \S+ \d{3} in /.test(lineText)
 }

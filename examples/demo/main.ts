@@ -1,9 +1,9 @@
 import { existsSync } from 'node:fs'
 import { describeError } from '../../src/std/errors.ts'
 import { Demo } from './demo.ts'
-import { readOptions, USAGE } from './options.ts'
+import { parseOptions, USAGE } from './options.ts'
 import type { DemoOptions } from './options.ts'
-import { curlLines, invitation, serverFlag } from './invitation.ts'
+import { buildCurlCommands, formatInstructions, buildServerFlag } from './instructions.ts'
 import { PIKO } from './piko-program.ts'
 
 /**
@@ -15,7 +15,7 @@ async function main(argv: readonly string[]): Promise<number> {
     console.log(USAGE)
     return 0
   }
-  const options = readOptions(argv)
+  const options = parseOptions(argv)
   if (typeof options === 'string') {
     console.error(`demo: ${options}\n\n${USAGE}`)
     return 2
@@ -29,9 +29,9 @@ async function main(argv: readonly string[]): Promise<number> {
 
 async function run(options: DemoOptions): Promise<number> {
   const demo = new Demo(options, (line) => console.log(line))
-  const interrupted = stopSignal()
+  const stopRequest = waitForStopSignal()
   try {
-    await Promise.race([show(demo, options), interrupted])
+    await Promise.race([runDemo(demo, options), stopRequest])
 
     demo.mute()
     console.log('\nStopping.')
@@ -46,13 +46,13 @@ async function run(options: DemoOptions): Promise<number> {
 }
 
 /** Runs the demo. Never resolves. Rejects if a process fails to start or exits unexpectedly. */
-async function show(demo: Demo, options: DemoOptions): Promise<never> {
+async function runDemo(demo: Demo, options: DemoOptions): Promise<never> {
   const ports = await demo.start()
   const { body } = await demo.sendRequest(ports)
-  console.log(`\n$ ${curlLines(options.endpointId, ports)[0]}\n${body}`)
-  const words = ['status', 'cluster', 'nodes', '--output', 'table', ...serverFlag(ports)]
-  console.log(`$ piko ${words.join(' ')}\n${await demo.runPiko(...words)}`)
-  console.log(invitation(options.endpointId, ports))
+  console.log(`\n$ ${buildCurlCommands(options.endpointId, ports)[0]}\n${body}`)
+  const args = ['status', 'cluster', 'nodes', '--output', 'table', ...buildServerFlag(ports)]
+  console.log(`$ piko ${args.join(' ')}\n${await demo.runPiko(...args)}`)
+  console.log(formatInstructions(options.endpointId, ports))
   demo.startTraffic(ports)
   return demo.watch()
 }
@@ -61,7 +61,7 @@ async function show(demo: Demo, options: DemoOptions): Promise<never> {
  * Resolves on the first termination signal. Later signals are ignored, because npm forwards Ctrl-C,
  * which delivers SIGINT twice.
  */
-async function stopSignal(): Promise<void> {
+async function waitForStopSignal(): Promise<void> {
   return new Promise((resolve) => {
     for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
       process.on(signal, () => resolve())

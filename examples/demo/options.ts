@@ -23,7 +23,7 @@ Port 0 selects any free port.
 `
 
 /** Parses the command-line flags. Returns an error message if a flag is invalid. */
-export function readOptions(argv: readonly string[]): DemoOptions | string {
+export function parseOptions(argv: readonly string[]): DemoOptions | string {
   try {
     const { values } = parseArgs({
       args: [...argv],
@@ -38,24 +38,24 @@ export function readOptions(argv: readonly string[]): DemoOptions | string {
     })
     return {
       endpointId: values.endpoint,
-      nodes: countOf(values.nodes),
-      proxyPort: portOf('proxy', values['proxy-port']),
-      upstreamPort: portOf('upstream', values['upstream-port']),
-      adminPort: portOf('admin', values['admin-port']),
-      servicePort: portOf('service', values['service-port']),
+      nodes: parseNodeCount(values.nodes),
+      proxyPort: parsePort('proxy', values['proxy-port']),
+      upstreamPort: parsePort('upstream', values['upstream-port']),
+      adminPort: parsePort('admin', values['admin-port']),
+      servicePort: parsePort('service', values['service-port']),
     }
   } catch (error) {
     return error instanceof Error ? error.message : String(error)
   }
 }
 
-function countOf(text: string): number {
+function parseNodeCount(text: string): number {
   if (!/^[1-9]\d?$/.test(text) || Number(text) > 64)
     throw new RangeError(`--nodes must be an integer from 1 to 64, but got "${text}"`)
   return Number(text)
 }
 
-function portOf(name: string, text: string): number {
+function parsePort(name: string, text: string): number {
   if (!/^\d{1,5}$/.test(text) || Number(text) > 65_535) {
     throw new RangeError(`--${name}-port must be an integer from 0 to 65535, but got "${text}"`)
   }

@@ -3,20 +3,23 @@ import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import { WebSocketServer } from 'ws'
 
 /** The request headers echoed in the response: those that Piko adds or uses for routing. */
-const SHOWN = ['host', 'x-piko-endpoint', 'x-forwarded-for', 'x-forwarded-proto']
+const ECHOED_HEADERS = ['host', 'x-piko-endpoint', 'x-forwarded-for', 'x-forwarded-proto']
 
-const EVENT_MS = 1_000
+const EVENT_INTERVAL_MS = 1_000
 
 /** The maximum random delay before `/reports` responds. */
-const REPORT_MS = 900
+const REPORT_DELAY_MAX_MS = 900
 
 /**
  * Handlers for the special paths. Every other path echoes the request line and selected headers.
  */
-const PATHS: Readonly<Record<string, (response: ServerResponse) => void>> = {
+const PATH_HANDLERS: Readonly<Record<string, (response: ServerResponse) => void>> = {
   '/events': sendEvents,
   '/reports': (response) => {
-    const timer = setTimeout(() => response.end('sample report\n'), Math.random() * REPORT_MS)
+    const timer = setTimeout(
+      () => response.end('sample report\n'),
+      Math.random() * REPORT_DELAY_MAX_MS,
+    )
     response.on('close', () => clearTimeout(timer))
   },
   '/missing': (response) => {
@@ -37,33 +40,33 @@ export function createSampleService(endpointId: string): Server {
   const server = createServer((request, response) => {
     request.resume()
     response.setHeader('content-type', 'text/plain; charset=utf-8')
-    const path = PATHS[request.url ?? '']
-    if (path !== undefined) path(response)
-    else request.once('end', () => response.end(greeting(endpointId, request)))
+    const handler = PATH_HANDLERS[request.url ?? '']
+    if (handler !== undefined) handler(response)
+    else request.once('end', () => response.end(formatGreeting(endpointId, request)))
   })
-  const sockets = new WebSocketServer({ server })
-  sockets.on('connection', (socket) => {
+  const webSocketServer = new WebSocketServer({ server })
+  webSocketServer.on('connection', (socket) => {
     socket.on('message', (data, isBinary) => socket.send(data, { binary: isBinary }))
     socket.on('error', () => {})
   })
   return server
 }
 
-function greeting(endpointId: string, { method, url, headers }: IncomingMessage): string {
-  const fields = SHOWN.flatMap((name) => {
+function formatGreeting(endpointId: string, { method, url, headers }: IncomingMessage): string {
+  const headerLines = ECHOED_HEADERS.flatMap((name) => {
     const value = headers[name]
     return value === undefined ? [] : [`  ${name}: ${String(value)}`]
   })
   return [
     `Hello from the service behind ${endpointId}. It received:`,
     `  ${method} ${url}`,
-    ...fields,
+    ...headerLines,
     '',
   ].join('\n')
 }
 
 function sendEvents(response: ServerResponse): void {
   response.setHeader('content-type', 'text/event-stream')
-  const timer = setInterval(() => response.write(`data: ${Date.now()}\n\n`), EVENT_MS)
+  const timer = setInterval(() => response.write(`data: ${Date.now()}\n\n`), EVENT_INTERVAL_MS)
   response.on('close', () => clearInterval(timer))
 }

@@ -11,7 +11,7 @@ import { forwardConfig, forwardTcpConfig } from '../../src/forward/settings.ts'
 import { serverConfig } from '../../src/server/settings.ts'
 import { buildOpenApiDocument } from '../../src/server/admin/api/open-api.ts'
 import { OPERATIONS } from '../../src/server/node/features.ts'
-import { FAULTS_PER_CODE_MAX, PROBLEM_CODES } from '../../src/server/problems/problem-list.ts'
+import { PROBLEMS_PER_CODE_MAX, PROBLEM_CODES } from '../../src/server/problems/problem-list.ts'
 import { renderApiReference } from './api-reference.ts'
 import { renderSdkReference } from './sdk-reference.ts'
 
@@ -107,7 +107,7 @@ const API_INTRO =
 const PROBLEMS_INTRO =
   'The problem codes that a node can report. For where problems appear and how to fix them, ' +
   'see [troubleshooting](../manage/troubleshooting.md#what-is-wrong-now). A node lists up to ' +
-  `${FAULTS_PER_CODE_MAX} problems per code and counts the rest in one extra entry.`
+  `${PROBLEMS_PER_CODE_MAX} problems per code and counts the rest in one extra entry.`
 
 function renderProblemReference(): string {
   const rows = Object.entries(PROBLEM_CODES).map(

@@ -1,6 +1,6 @@
 import {
   getChildren,
-  type Leaf,
+  type LeafSetting,
   walkLeaves,
   type Section,
 } from '../../src/config/schema/section.ts'
@@ -22,7 +22,7 @@ export function renderReferencePage(root: Section, title: string): string {
 function renderSection(
   name: string | undefined,
   help: string | undefined,
-  leaves: readonly Leaf[],
+  leaves: readonly LeafSetting[],
 ): string[] {
   if (leaves.length === 0) return []
   const heading = name === undefined ? [] : [`## \`${name}\``]
@@ -38,7 +38,7 @@ function renderSection(
  * Renders a subsection for each setting that is a list of objects, with a table of an item's
  * settings.
  */
-function renderItemSections(leaves: readonly Leaf[]): string[] {
+function renderItemSections(leaves: readonly LeafSetting[]): string[] {
   return leaves.flatMap(({ path, setting }) => {
     if (setting.node !== 'items') return []
     const children = [...walkLeaves(setting.of, { yamlOnly: true })]
@@ -47,7 +47,7 @@ function renderItemSections(leaves: readonly Leaf[]): string[] {
   })
 }
 
-function renderTable(leaves: readonly Leaf[]): string {
+function renderTable(leaves: readonly LeafSetting[]): string {
   const rows = leaves.map((leaf) => {
     const { path, flag, setting } = leaf
     const defaultValue = formatDefaultValue(setting)
@@ -66,7 +66,7 @@ function renderTable(leaves: readonly Leaf[]): string {
   ].join('\n')
 }
 
-function formatType(setting: Leaf['setting']): string {
+function formatType(setting: LeafSetting['setting']): string {
   if (setting.node === 'items') return 'list of sections'
   if (setting.node === 'list') return `list of ${setting.of.type}`
   const { choices, type, options } = setting
@@ -74,7 +74,7 @@ function formatType(setting: Leaf['setting']): string {
   return choices?.map(inlineCode).join(', ') ?? type
 }
 
-function describeSetting({ setting, reload }: Leaf): string {
+function describeSetting({ setting, reload }: LeafSetting): string {
   const { help, required, deprecated, variable, ifEmpty, aliases = [] } = setting.options
   const notes = [
     ...(required === true ? ['Required.'] : []),

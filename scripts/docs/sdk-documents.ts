@@ -30,11 +30,11 @@ export function generateSdkTypes(): ReadonlyMap<string, string> {
 
 /** Converts a JSON schema to a TypeScript type. Titled schemas are added to `declarations`. */
 function renderType(schema: JsonSchema, indent: string, declarations: Map<string, string>): string {
-  const { title, ...untitled } = schema
-  const { type, enum: enumValues, items, properties, additionalProperties } = untitled
+  const { title, ...untitledSchema } = schema
+  const { type, enum: enumValues, items, properties, additionalProperties } = untitledSchema
   if (title !== undefined) {
     const name = RENAMED_SCHEMAS[title] ?? title
-    const body = renderType(untitled, '', declarations)
+    const body = renderType(untitledSchema, '', declarations)
     const text = `${renderDocComment(schema, '')}export interface ${name} ${body}`
     if (!INTERNAL_SCHEMAS.has(title)) declarations.set(name, text)
     return name
@@ -54,20 +54,23 @@ function renderObjectType(
   indent: string,
   declarations: Map<string, string>,
 ): string {
-  const inner = `${indent}  `
+  const innerIndent = `${indent}  `
   const members = Object.entries(properties).map(([name, property]) => {
     const optionalMark = required.includes(name) ? '' : '?'
-    const value = renderType(property, inner, declarations)
-    return `${renderDocComment(property, inner)}${inner}readonly ${name}${optionalMark}: ${value}\n`
+    const value = renderType(property, innerIndent, declarations)
+    return (
+      `${renderDocComment(property, innerIndent)}${innerIndent}readonly ` +
+      `${name}${optionalMark}: ${value}\n`
+    )
   })
   return `{\n${members.join('')}${indent}}`
 }
 
 function renderUnion(enumValues: readonly string[], indent: string): string {
-  const quoted = enumValues.map((word) => `'${word}'`)
-  const line = quoted.join(' | ')
+  const quotedValues = enumValues.map((word) => `'${word}'`)
+  const line = quotedValues.join(' | ')
   const isShort = line.length < COLUMNS / 2
-  return isShort ? line : quoted.map((word) => `\n${indent}  | ${word}`).join('')
+  return isShort ? line : quotedValues.map((word) => `\n${indent}  | ${word}`).join('')
 }
 
 function renderDocComment({ description = '' }: JsonSchema, indent: string): string {

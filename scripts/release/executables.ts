@@ -8,7 +8,7 @@ import { getHostBuild, getNodeBinary, type NodeBuild, type Target, TARGETS } fro
 import { hasTool, requireTool, captureOutput, run } from './tools.ts'
 
 /** The sentinel in the Node binary that records whether a program has been injected. */
-const FUSE = 'NODE_SEA_FUSE_fce680ab2cc467b6e072b8b5df1996b2'
+const SEA_FUSE = 'NODE_SEA_FUSE_fce680ab2cc467b6e072b8b5df1996b2'
 const EXTRA_FILES = ['LICENSE', 'CHANGELOG.md'] as const
 
 /**
@@ -103,7 +103,7 @@ async function inject(executable: string, blob: string, os: Target['os']): Promi
     ) => Promise<void>
   }
   await postject(executable, 'NODE_SEA_BLOB', readFileSync(blob), {
-    sentinelFuse: FUSE,
+    sentinelFuse: SEA_FUSE,
     ...(os === 'darwin' && { machoSegmentName: 'NODE_SEA' }),
   })
 }

@@ -34,6 +34,9 @@ function readLicenceTexts(directory: string): string[] {
 }
 
 /** Appends the licence of the Node build that an artefact ships. */
-export function appendNodeLicence(bundled: string, build: NodeBuild): string {
-  return `${bundled}${SEPARATOR}Node.js ${build.version}\n\n${readNodeLicence(build).trim()}\n`
+export function appendNodeLicence(bundledLicences: string, build: NodeBuild): string {
+  return (
+    `${bundledLicences}${SEPARATOR}Node.js ${build.version}\n\n` +
+    `${readNodeLicence(build).trim()}\n`
+  )
 }

@@ -88,7 +88,7 @@ export function renderSpdx({ version, created, components }: SbomContents): stri
     SPDXID: 'SPDXRef-DOCUMENT',
     name: `piko-${version}`,
     documentNamespace:
-      `https://spdx.org/spdxdocs/piko-${version}-` + `${deriveUuid(JSON.stringify(allComponents))}`,
+      `https://spdx.org/spdxdocs/piko-${version}-` + deriveUuid(JSON.stringify(allComponents)),
     creationInfo: { created, creators: ['Tool: piko-make-release'] },
     packages: allComponents.map((component) => ({
       SPDXID: getSpdxId(component),

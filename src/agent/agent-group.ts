@@ -57,7 +57,7 @@ export class AgentGroup implements Reloadable<AgentConfig> {
     this.options = options
     this.logger = options.logger.child('workers')
     const workers: AgentWorkers = {
-      documents: async () => this.documents(),
+      documents: async () => this.collectWorkerDocuments(),
       repeat: async (requestId) => this.replay(requestId),
     }
     this.primary = new Agent(config, options.logger, { workers })
@@ -78,12 +78,12 @@ export class AgentGroup implements Reloadable<AgentConfig> {
   /** Connects the listeners. Rejects with a ListenError if the metrics port is in use. */
   async start(): Promise<void> {
     await this.primary.start()
-    for (let index = 1; index < this.options.count; index++) this.launch(index)
+    for (let index = 1; index < this.options.count; index++) this.startWorker(index)
   }
 
   /** Returns the primary's startup summary, since every process has the same listeners. */
-  async summary(): Promise<string> {
-    return this.primary.summary()
+  async formatSummary(): Promise<string> {
+    return this.primary.formatSummary()
   }
 
   reload(config: AgentConfig): void {
@@ -104,7 +104,7 @@ export class AgentGroup implements Reloadable<AgentConfig> {
   }
 
   /** Starts a worker process, and restarts it whenever it dies. */
-  private launch(index: number): void {
+  private startWorker(index: number): void {
     const { program, logger } = this.options
     const worker: AgentWorkerProcess = new WorkerProcess(program, {}, (lines) =>
       logger.writeLines(lines),
@@ -115,19 +115,22 @@ export class AgentGroup implements Reloadable<AgentConfig> {
       .request('begin', { settings: this.serializeConfig(), index })
       .catch((error: unknown) => {
         if (!this.isShuttingDown) {
-          this.logger.error('worker failed to start', { worker: index, reason: describeError(error) })
+          this.logger.error('worker failed to start', {
+            worker: index,
+            reason: describeError(error),
+          })
         }
         worker.kill()
       })
-    void worker.ended.then((exit) => this.ended(index, exit))
+    void worker.ended.then((exit) => this.onWorkerExit(index, exit))
   }
 
-  private ended(index: number, exit: WorkerExit): void {
+  private onWorkerExit(index: number, exit: WorkerExit): void {
     this.workers.delete(index)
     this.mergedMetrics.processEnded(String(index))
     if (this.isShuttingDown) return
     this.supervisor.onWorkerDied(index, exit, () => {
-      if (!this.isShuttingDown) this.launch(index)
+      if (!this.isShuttingDown) this.startWorker(index)
     })
   }
 
@@ -143,7 +146,7 @@ export class AgentGroup implements Reloadable<AgentConfig> {
     )
   }
 
-  private async documents(): Promise<readonly AgentDocument[]> {
+  private async collectWorkerDocuments(): Promise<readonly AgentDocument[]> {
     const byWorker = await this.callWorkers(async ({ channel }) =>
       channel.request('document', null, READ_TIMEOUT_MS),
     )

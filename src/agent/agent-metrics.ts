@@ -65,7 +65,7 @@ export class AgentMetrics {
   private collectRtts() {
     const byNode = new Map<string, number>()
     for (const { listener } of this.listeners()) {
-      for (const { node, rttMs } of listener.tunnels.roundTrips()) {
+      for (const { node, rttMs } of listener.tunnels.getRtts()) {
         byNode.set(node, Math.min(rttMs, byNode.get(node) ?? Number.POSITIVE_INFINITY))
       }
     }

@@ -1,7 +1,7 @@
 import type { OutgoingHttpHeaders } from 'node:http'
 import { headerValues, type RawHeaders } from '../http/headers.ts'
 import { withoutHopByHop } from '../http/hop-by-hop.ts'
-import { FieldSelection } from '../log/field-selection.ts'
+import { HeaderSelection } from '../log/field-selection.ts'
 import type { LocalRequest, Reply } from '../net/edge/local-request.ts'
 import { jsonReply, localReply, requestError } from '../net/http/local-reply.ts'
 import { isLocalRequest, isCrossOriginRequest } from '../net/http/request-origin.ts'
@@ -29,7 +29,7 @@ import { getProcessIndex, type RecordedRequest, type RequestHistory } from './re
 
 const REPLAY_PATH = /^requests\/(\d{1,15})\/repeat$/
 
-const NOT_LOCAL = requestError(
+const NOT_LOCAL_ERROR = requestError(
   403,
   'this page is for programs on the same machine: open it at localhost',
 )
@@ -50,7 +50,7 @@ export interface AgentPageOptions {
 export class AgentPage {
   private readonly options: AgentPageOptions
   private readonly pages: StaticPages
-  private readonly headerSelection = new FieldSelection({ allowList: ['*'], blockList: [] })
+  private readonly headerSelection = new HeaderSelection({ allowList: ['*'], blockList: [] })
 
   constructor(options: AgentPageOptions) {
     this.options = options
@@ -61,7 +61,7 @@ export class AgentPage {
     const [path = ''] = request.url.split('?')
     if (path === '/' || path === '/ui') return REDIRECT_TO_UI
     if (!path.startsWith(PAGES_PATH)) return localReply(404)
-    if (!isLocalRequest(request) || isCrossOriginRequest(request)) return NOT_LOCAL
+    if (!isLocalRequest(request) || isCrossOriginRequest(request)) return NOT_LOCAL_ERROR
     const { workers } = this.options
     const name = path.slice(PAGES_PATH.length)
     if (name === 'state') {
@@ -130,7 +130,7 @@ function toListenerDocument(
   return {
     endpoint_id: endpointId,
     service: formatServiceAddress(config.addr),
-    nodes: tunnels.roundTrips().map(({ node, rttMs }) => ({ id: node, rtt_ms: rttMs })),
+    nodes: tunnels.getRtts().map(({ node, rttMs }) => ({ id: node, rtt_ms: rttMs })),
     connected: tunnels.isConnected,
     ...(service?.isUp !== undefined && { service_up: service.isUp }),
     access: formatAccessHint({ config, publicUrl: tunnels.publicUrl }, connectUrl),
@@ -161,7 +161,7 @@ async function replayRequest(recorded: RecordedRequest): Promise<Omit<RecordedRe
   const elapsedMs = () => performance.now() - startedMs
   try {
     const { method, target, headers, body } = recorded
-    const forwarded = withoutHopByHop(headers)
+    const forwardedHeaders = withoutHopByHop(headers)
     const response = await sendRequest({
       url: new URL(`${service.tls ? 'https' : 'http'}://${formatHostPort(service)}`),
       socketPath: service.path,
@@ -170,7 +170,7 @@ async function replayRequest(recorded: RecordedRequest): Promise<Omit<RecordedRe
       isOnBehalfOfClient: true,
       method,
       path: `${service.basePath}${target}`,
-      headers: toOutgoingHeaders(rewrite?.request(method, forwarded) ?? forwarded),
+      headers: toOutgoingHeaders(rewrite?.request(method, forwardedHeaders) ?? forwardedHeaders),
       body: body?.length === 0 ? undefined : body,
       signal: AbortSignal.timeout(REPLAY_TIMEOUT_MS),
     })

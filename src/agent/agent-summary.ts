@@ -34,13 +34,13 @@ export function formatAgentSummary(
   connectUrl: string,
 ): string {
   const nodes = [...new Set(listeners.flatMap((listener) => listener.nodes))].sort()
-  const shown = listeners.slice(0, SHOWN_MAX)
-  const hiddenCount = listeners.length - shown.length
+  const shownListeners = listeners.slice(0, SHOWN_MAX)
+  const hiddenCount = listeners.length - shownListeners.length
   return [
     '',
     `${formatConnectionStatus(listeners, nodes)}.`,
     '',
-    ...shown.flatMap((listener) => formatListenerLines(listener, connectUrl)),
+    ...shownListeners.flatMap((listener) => formatListenerLines(listener, connectUrl)),
     ...(hiddenCount > 0 ? [`  and ${hiddenCount} more endpoints`] : []),
     '',
     '',

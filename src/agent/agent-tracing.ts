@@ -47,5 +47,5 @@ export class AgentTracing implements AgentCollector {
  * decision for the requests that it forwards.
  */
 function toSamplerOptions(config: TracingConfig): SamplerOptions {
-  return { sampleRate: resolveSampleRate(config), trusted: [] }
+  return { sampleRate: resolveSampleRate(config), trustedCidrs: [] }
 }

@@ -8,7 +8,7 @@ import { DrainProgress } from '../log/drain-progress.ts'
 import type { Logger } from '../log/logger.ts'
 import { ConnectionMetrics } from '../metrics/connection-metrics.ts'
 import { Metrics } from '../metrics/metrics.ts'
-import { metricsServer } from '../metrics/metrics-server.ts'
+import { createMetricsServer } from '../metrics/metrics-server.ts'
 import { RequestMetrics } from '../metrics/request-metrics.ts'
 import type { LocalServer } from '../net/edge/local-server.ts'
 import { toAdviceField } from '../sdk/connect/connect-advice.ts'
@@ -77,7 +77,7 @@ export class Agent implements Reloadable<AgentConfig> {
   private readonly logger: Logger
   private readonly runtime = new MuxShared(YoungGenerationGc.enable())
   private readonly nodeWait = new NodeWait()
-  private readonly dials = new DialQueue()
+  private readonly dialQueue = new DialQueue()
   readonly metrics = new Metrics().withProcessMetrics()
   private readonly requests = new RequestMetrics(this.metrics, 'piko_agent', ['endpoint'])
   private readonly connections = new ConnectionMetrics(this.metrics, 'piko_agent', ['endpoint'])
@@ -90,17 +90,17 @@ export class Agent implements Reloadable<AgentConfig> {
   /** TLS settings for the connection to Piko. */
   private readonly tls: ClientTlsFiles
   /** Obtains tokens through enrollment. Undefined if the agent uses a static token. */
-  private readonly enrolled: EnrolledAgent | undefined
-  private readonly stopped = new AbortController()
+  private readonly enrolledAgent: EnrolledAgent | undefined
+  private readonly stopController = new AbortController()
   private readonly tracing: AgentTracing | undefined
   private readonly resolvers: NetworkResolvers
   private readonly listeners: ListenerSet
   private readonly tunnelMetrics: AgentMetrics
   private isShuttingDown = false
-  private fail: (error: AgentRefusedError) => void = () => {}
+  private resolveFailed: (error: AgentRefusedError) => void = () => {}
   /** Resolves when the server has rejected every listener. */
   readonly failed = new Promise<AgentRefusedError>((resolve) => {
-    this.fail = resolve
+    this.resolveFailed = resolve
   })
 
   constructor(config: AgentConfig, logger: Logger, options: AgentOptions = {}) {
@@ -110,8 +110,9 @@ export class Agent implements Reloadable<AgentConfig> {
     this.logger = logger
     this.metrics.withLog(logger)
     this.tls = new ClientTlsFiles(config.connect.tls, 'connect: tls', logger.child('tls'))
-    const connectOptions = { tls: () => this.tls.current, signal: this.stopped.signal }
-    this.enrolled = config.stateDir === '' ? undefined : createEnrolledAgent(config, connectOptions)
+    const connectOptions = { tls: () => this.tls.current, signal: this.stopController.signal }
+    this.enrolledAgent =
+      config.stateDir === '' ? undefined : createEnrolledAgent(config, connectOptions)
     const { metrics } = this
     this.tracing = AgentTracing.fromConfig(config.tracing, { metrics, logger })
     this.resolvers = new NetworkResolvers(logger.child('listener'))
@@ -119,14 +120,14 @@ export class Agent implements Reloadable<AgentConfig> {
       create: (listener, handler) => this.createListener(listener, handler),
       logger: logger.child('listener'),
       graceMs: () => this.config.gracePeriodMs,
-      allRefused: () => this.allRefused(),
+      allRefused: () => this.onAllRefused(),
     })
     this.tunnelMetrics = new AgentMetrics(this.metrics, () => this.listeners.active)
     const { enabled, ui, bindAddr } = config.server
     this.history =
       enabled && ui && isLoopback(bindAddr.host) ? new RequestHistory(workerIndex) : undefined
     this.page = this.history && this.createPage(this.history, workers)
-    this.metricsServer = metricsServer(this.metrics, () => this.isReady, this.page)
+    this.metricsServer = createMetricsServer(this.metrics, () => this.isReady, this.page)
   }
 
   /** True if every listener has a tunnel and the agent is not shutting down. */
@@ -156,7 +157,7 @@ export class Agent implements Reloadable<AgentConfig> {
   /**
    * Returns the startup summary for a terminal, once all listeners connect or the wait times out.
    */
-  async summary(): Promise<string> {
+  async formatSummary(): Promise<string> {
     await Promise.race([this.listeners.settled(), wait(SUMMARY_WAIT_MAX_MS, undefined, UNREF)])
     // At this point each listener has opened only its first tunnel. Wait for the additional tunnels
     // so that the summary lists their nodes too.
@@ -178,7 +179,7 @@ export class Agent implements Reloadable<AgentConfig> {
     this.logLifecycle('agent shutting down')
     this.isShuttingDown = true
     const { gracePeriodMs } = this.config
-    const graceTimer = setTimeout(() => this.cut(), gracePeriodMs)
+    const graceTimer = setTimeout(() => this.abortInFlight(), gracePeriodMs)
     const deadlineMs = performance.now() + gracePeriodMs
     const progress = new DrainProgress(this.logger, deadlineMs, () => ({
       requests: this.exchangeCount,
@@ -188,7 +189,7 @@ export class Agent implements Reloadable<AgentConfig> {
     progress.stop()
     this.listeners.close()
     this.resolvers.close()
-    this.stopped.abort()
+    this.stopController.abort()
     await this.tracing?.spans.close()
     await this.metricsServer.close()
     this.logLifecycle('agent stopped')
@@ -205,7 +206,7 @@ export class Agent implements Reloadable<AgentConfig> {
     return new AgentPage({ files: builtPages().agent, listeners, history, connectUrl, workers })
   }
 
-  private cut(): void {
+  private abortInFlight(): void {
     this.logger.warn('grace period is over; cutting what is still in flight', {
       requests: this.exchangeCount,
     })
@@ -315,9 +316,9 @@ export class Agent implements Reloadable<AgentConfig> {
       proxyUrl: proxyUrl === '' ? undefined : new URL(proxyUrl),
       runtime: this.runtime,
       nodeWait: this.nodeWait,
-      dials: this.dials,
+      dialQueue: this.dialQueue,
       logger: this.logger.child('listener'),
-      token: this.enrolled?.enrollment ?? (() => this.config.connect.token.reveal()),
+      token: this.enrolledAgent?.enrollment ?? (() => this.config.connect.token.reveal()),
       hasTokenFile: this.config.connect.tokenFile !== '',
       getAdvice: (reason: PikoError) => this.getAdviceField(reason, endpointId),
       windowBytesMax: maxWindowSize,
@@ -338,15 +339,15 @@ export class Agent implements Reloadable<AgentConfig> {
 
   private getAdviceField(reason: PikoError, endpointId: string) {
     const { token, tenantId } = this.config.connect
-    const { enrolled } = this
+    const { enrolledAgent } = this
     const credentials = {
-      token: enrolled?.lastToken ?? token.reveal(),
-      isEnrolled: enrolled !== undefined,
+      token: enrolledAgent?.lastToken ?? token.reveal(),
+      isEnrolled: enrolledAgent !== undefined,
     }
     return toAdviceField(reason, { ...credentials, tenantId, endpointId })
   }
 
-  private allRefused(): void {
-    this.fail(new AgentRefusedError('refused', 'the server refused every listener'))
+  private onAllRefused(): void {
+    this.resolveFailed(new AgentRefusedError('refused', 'the server refused every listener'))
   }
 }

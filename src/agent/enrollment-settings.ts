@@ -13,7 +13,7 @@ export function joinKeyFields(basic: boolean) {
   const help =
     'Join key to enroll with, instead of a token. Not needed once the agent has enrolled.'
   const envOptions = { variable: 'PIKO_JOIN_KEY', sentTo: 'PIKO_URL' }
-  return orFile('joinKey', bearerToken({ basic, ...envOptions, help, mayBeWiped: true }))
+  return orFile('joinKey', bearerToken({ basic, ...envOptions, help, mayBeErased: true }))
 }
 
 export const STATE_DIR_HELP =
@@ -43,13 +43,18 @@ export function* validateEnrollment({
     if (!joinKey.isSet && joinKeyFile === '') return
     yield {
       at: 'connect',
-      text: "connect.join_key requires state_dir, the directory that stores the agent's private key",
+      text:
+        'connect.join_key requires state_dir, the directory ' +
+        "that stores the agent's private key",
     }
   } else if (token?.isSet === true) {
     const hint = 'remove either connect.token (PIKO_TOKEN) or state_dir'
     yield { at: 'connect', text: `an enrolled agent obtains its own tokens: ${hint}` }
   } else if (name !== '' && !isAgentName(name)) {
-    yield { at: 'connect', text: `connect.name must have ${AGENT_NAME_RULE} when the agent uses enrollment` }
+    yield {
+      at: 'connect',
+      text: `connect.name must have ${AGENT_NAME_RULE} when the agent uses enrollment`,
+    }
   }
 }
 

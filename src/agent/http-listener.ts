@@ -82,10 +82,10 @@ export class HttpListener implements TunnelGroupHandler {
   private readonly healthCheck: HealthCheck | undefined
   private readonly hostHint: HostHint | undefined
   private readonly tracer: ServiceTracer
-  private readonly offer: Http1Offer | undefined
+  private readonly http1Offer: Http1Offer | undefined
   private readonly http2: Http2Pools | undefined
   private readonly exchanges = new InFlightSet<ServiceExchange>()
-  private readonly upgraded = new AbandonedConnections<TrackedConnection>()
+  private readonly upgradedConnections = new AbandonedConnections<TrackedConnection>()
   private onIdle: (() => void) | undefined
   private readonly loggedFailures = new RepeatFilter(FAILURE_LOG_INTERVAL_MS)
 
@@ -101,14 +101,23 @@ export class HttpListener implements TunnelGroupHandler {
     }
     const http1 = (socket: Socket): void => this.pool.adopt(socket)
     const usesAlpn = http2 === 'auto' && service.tls
-    const offer = usesAlpn
+    const http1Offer = usesAlpn
       ? new Http1Offer({ ...connectionOptions, tls: serviceTls, http1 })
       : undefined
-    this.offer = offer
-    this.pool = new SocketPool({ ...connectionOptions, flusher: tunnel.runtime.turn, offer })
+    this.http1Offer = http1Offer
+    this.pool = new SocketPool({
+      ...connectionOptions,
+      flusher: tunnel.runtime.flusher,
+      offer: http1Offer,
+    })
     const mayBeHttp2 = http2 === 'on' || (http2 === 'auto' && (service.tls || service.h2c))
     this.http2 = mayBeHttp2
-      ? new Http2Pools({ ...connectionOptions, headBytesMax: HEAD_BYTES_MAX, http1, offer })
+      ? new Http2Pools({
+          ...connectionOptions,
+          headBytesMax: HEAD_BYTES_MAX,
+          http1,
+          offer: http1Offer,
+        })
       : undefined
     const hasCertificate = service.tls && serviceTls().hasCertificate
     this.failureReasons = new FailureReasons(service, hasCertificate)
@@ -139,7 +148,7 @@ export class HttpListener implements TunnelGroupHandler {
    * for upgraded connections that the client has abandoned.
    */
   async drain(): Promise<void> {
-    this.upgraded.start()
+    this.upgradedConnections.start()
     const drained = this.tunnels.drain()
     if (this.exchanges.size > 0) {
       await new Promise<void>((resolve) => {
@@ -151,11 +160,11 @@ export class HttpListener implements TunnelGroupHandler {
 
   /** Closes the tunnels and aborts all in-flight requests. */
   close(): void {
-    this.upgraded.stop()
+    this.upgradedConnections.stop()
     for (const exchange of this.exchanges.members()) exchange.abort()
     this.tunnels.destroy()
     this.pool.close()
-    this.offer?.close()
+    this.http1Offer?.close()
     this.http2?.close()
     this.service.stop()
     this.healthCheck?.stop()
@@ -179,12 +188,12 @@ export class HttpListener implements TunnelGroupHandler {
       healthCheck: this.healthCheck,
       failed: (failure) => this.onServiceFailure(failure),
       tracer: this.tracer,
-      connections: this.upgraded,
+      connections: this.upgradedConnections,
       bodyCopy,
-      closed: (closed) => {
+      closed: (onExchangeClosed) => {
         const durationMs = performance.now() - startedMs
-        this.closed(closed, durationMs)
-        this.addToHistory(closed, { durationMs, bodyCopy })
+        this.onExchangeClosed(onExchangeClosed, durationMs)
+        this.addToHistory(onExchangeClosed, { durationMs, bodyCopy })
       },
     })
     this.exchanges.add(exchange)
@@ -216,11 +225,11 @@ export class HttpListener implements TunnelGroupHandler {
     logger?.warn(message, { 'endpoint-id': endpointId, reason })
   }
 
-  private closed(exchange: ServiceExchange, durationMs: number): void {
+  private onExchangeClosed(exchange: ServiceExchange, durationMs: number): void {
     this.exchanges.remove(exchange)
     const { trace, status } = exchange.response
     trace?.ended({ status, error: exchange.reason })
-    if (exchange.isNotice) this.options.counters.withdrawn()
+    if (exchange.isNotice) this.options.counters.cancelStarted()
     else this.recordMetricsAndLog(exchange, durationMs)
     if (this.exchanges.size === 0) this.onIdle?.()
   }
@@ -249,7 +258,7 @@ export class HttpListener implements TunnelGroupHandler {
       requestBytes,
       responseBytes,
       requestId: headerValue(request.headers, 'x-request-id'),
-      requestFields: request.headers,
+      requestHeaders: request.headers,
       responseHeaders: headers,
       status,
       durationMs,

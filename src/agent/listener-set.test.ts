@@ -35,7 +35,7 @@ function listenerSet() {
           isOnOneNode: false,
           nodes: [],
           publicUrl: undefined,
-          roundTrips: () => [],
+          getRtts: () => [],
           get isConnected() {
             return !down.has(name)
           },

@@ -13,7 +13,7 @@ export interface AgentListener {
   readonly exchangeCount: number
   readonly tunnels: Pick<
     TunnelGroup,
-    'isConnected' | 'connectedCount' | 'isOnOneNode' | 'nodes' | 'publicUrl' | 'roundTrips'
+    'isConnected' | 'connectedCount' | 'isOnOneNode' | 'nodes' | 'publicUrl' | 'getRtts'
   >
   readonly service: Pick<ServiceHealth, 'isUp'> | undefined
   start(): void
@@ -57,7 +57,7 @@ interface ListenerEntry {
   readonly listenerId: string
   /** Resolves once the server has accepted or rejected the listener. */
   readonly settled: Promise<void>
-  refused: boolean
+  isRefused: boolean
 }
 
 /**
@@ -80,7 +80,7 @@ export class ListenerSet {
   }
 
   get exchangeCount(): number {
-    return this.all().reduce((sum, { exchangeCount }) => sum + exchangeCount, 0)
+    return this.getAllListeners().reduce((sum, { exchangeCount }) => sum + exchangeCount, 0)
   }
 
   /** True if every listener has a tunnel. */
@@ -112,37 +112,37 @@ export class ListenerSet {
 
   /** Starts and removes listeners to match `configs`. */
   configure(configs: readonly ListenerConfig[]): void {
-    const current = groupBy(this.entries, ({ config }) => toConfigKey(config))
-    const kept = configs.map((config) => current.get(toConfigKey(config))?.shift())
-    const keptSet = new Set(kept)
-    const removed = this.entries.filter((entry) => !keptSet.has(entry))
-    const predecessors = groupBy(removed, ({ config }) => toServiceKey(config))
-    const added: ListenerEntry[] = []
+    const entriesByConfig = groupBy(this.entries, ({ config }) => toConfigKey(config))
+    const keptEntries = configs.map((config) => entriesByConfig.get(toConfigKey(config))?.shift())
+    const keptSet = new Set(keptEntries)
+    const removedEntries = this.entries.filter((entry) => !keptSet.has(entry))
+    const predecessors = groupBy(removedEntries, ({ config }) => toServiceKey(config))
+    const addedEntries: ListenerEntry[] = []
     this.entries = configs.map((config, i) => {
-      const existing = kept[i]
+      const existing = keptEntries[i]
       if (existing !== undefined) return Object.assign(existing, { config })
       const predecessor = predecessors.get(toServiceKey(config))?.shift()
       const entry = this.create(config, predecessor?.listenerId ?? newListenerId())
-      added.push(entry)
+      addedEntries.push(entry)
       return entry
     })
-    for (const { listener } of added) listener.start()
-    const successors = groupBy(added, ({ config }) => config.endpointId)
-    for (const entry of removed) {
+    for (const { listener } of addedEntries) listener.start()
+    const successors = groupBy(addedEntries, ({ config }) => config.endpointId)
+    for (const entry of removedEntries) {
       void this.drainAndClose(entry, successors.get(entry.config.endpointId) ?? [])
     }
     this.applyAllowlists(configs.flatMap((config) => (config.protocol === 'network' ? config : [])))
   }
 
   async drain(): Promise<void> {
-    await Promise.all(this.all().map(async (listener) => listener.drain()))
+    await Promise.all(this.getAllListeners().map(async (listener) => listener.drain()))
   }
 
   close(): void {
-    for (const listener of this.all()) listener.close()
+    for (const listener of this.getAllListeners()) listener.close()
   }
 
-  private all(): AgentListener[] {
+  private getAllListeners(): AgentListener[] {
     return [...this.entries.map(({ listener }) => listener), ...this.draining.keys()]
   }
 
@@ -176,13 +176,13 @@ export class ListenerSet {
       listenerId,
       connected: settle,
       refused: () => {
-        entry.refused = true
+        entry.isRefused = true
         settle()
-        if (this.entries.every(({ refused }) => refused)) this.options.allRefused()
+        if (this.entries.every(({ isRefused }) => isRefused)) this.options.allRefused()
       },
     }
     const listener = this.options.create(config, handler)
-    const entry: ListenerEntry = { config, listener, listenerId, settled, refused: false }
+    const entry: ListenerEntry = { config, listener, listenerId, settled, isRefused: false }
     return entry
   }
 

@@ -41,15 +41,15 @@ const httpClientSection = section({
     default: '5m',
     help:
       'Maximum age of a connection to the service, minus a random jitter of up to 20%. Older ' +
-        'connections are replaced, which resolves the service’s host name again. 0 means no ' +
-        'limit.',
+      'connections are replaced, which resolves the service’s host name again. 0 means no ' +
+      'limit.',
   }),
   reuseConnections: choice(['all', 'idempotent', 'none'], {
     default: 'all',
     help:
       'Which requests may reuse a pooled connection. idempotent: non-idempotent requests ' +
-        'such as POST open a new connection. Use it for services that close idle connections ' +
-        'without warning. none: every request opens a new connection.',
+      'such as POST open a new connection. Use it for services that close idle connections ' +
+      'without warning. none: every request opens a new connection.',
   }),
   http2: choice(['auto', 'on', 'off'], {
     default: 'auto',
@@ -82,16 +82,17 @@ const affinitySetting = text({
   allowed: AFFINITY_MODES,
   help:
     'Session affinity, for an endpoint that several agents serve. Requests with the same ' +
-      'client IP, header value or session are routed to the same agent. A proxy.affinity rule ' +
-      'on the nodes overrides this setting.',
-  check: (mode) => (parseAffinityMode(mode) === undefined ? 'unsupported affinity mode' : undefined),
+    'client IP, header value or session are routed to the same agent. A proxy.affinity rule ' +
+    'on the nodes overrides this setting.',
+  check: (mode) =>
+    parseAffinityMode(mode) === undefined ? 'unsupported affinity mode' : undefined,
 })
 
 /** TCP connections have no headers or cookies, so affinity can only use the client IP. */
 const tcpAffinity = choice(['none', 'client'], {
   help:
     'Session affinity, for an endpoint that several agents serve. client: all connections ' +
-      'from one client IP are routed to the same agent.',
+    'from one client IP are routed to the same agent.',
 })
 
 const balancingFields = {
@@ -101,7 +102,7 @@ const balancingFields = {
     max: WEIGHT_MAX,
     help:
       'Load-balancing weight, relative to the other agents that serve the endpoint. An agent ' +
-        'with weight 0 gets requests only if no other agent is available.',
+      'with weight 0 gets requests only if no other agent is available.',
   }),
   priority: integer({
     default: DEFAULT_BALANCING.priority,
@@ -140,8 +141,9 @@ export const listenerFields = {
       allowed: 'a path such as /healthz',
       help:
         'Health check path. The agent requests it from the service every 10s. While the ' +
-          'status is outside 200-399, requests are routed to other agents or fail with a 502.',
-      check: (path) => (path === '' || isHealthPath(path) ? undefined : 'invalid health check path'),
+        'status is outside 200-399, requests are routed to other agents or fail with a 502.',
+      check: (path) =>
+        path === '' || isHealthPath(path) ? undefined : 'invalid health check path',
     }),
   }),
   accessLog: accessLogSection,
@@ -158,13 +160,13 @@ const proxyProtocol = choice(['none', 'v2'], {
 const servesHttp = flag({
   help:
     'Declares that a tcp listener’s service is a web server, which clients reach by the ' +
-      'endpoint’s host name. Nodes configured with tls.acme then obtain a certificate for that ' +
-      'name.',
+    'endpoint’s host name. Nodes configured with tls.acme then obtain a certificate for that ' +
+    'name.',
 })
 
-const PROXY_PROTOCOL_NOT_FOR_HTTP =
+const HTTP_PROXY_PROTOCOL_ERROR =
   'proxy_protocol is only supported for tcp and tls listeners; http services get ' +
-    'X-Forwarded-For instead'
+  'X-Forwarded-For instead'
 
 const allowSetting = allowList({
   ifEmpty: 'harmless',
@@ -177,7 +179,7 @@ const allowSetting = allowList({
 const withholdAllow = flag({
   help:
     'Do not send the allowlist to the nodes, which otherwise show it in the API and ' +
-      'dashboard. A client can still tell whether the target it requests is allowed.',
+    'dashboard. A client can still tell whether the target it requests is allowed.',
 })
 
 type ListenerDestination = { readonly [Key in 'protocol' | 'addr' | 'proxyProtocol']: string } & {
@@ -193,15 +195,16 @@ function* validateDestination(listener: ListenerDestination): Generator<Diagnost
   const { protocol, addr, allow, hosts, proxyProtocol: proxyProtocolMode } = listener
   if (protocol !== 'network') {
     if (addr === '') yield { at: 'addr', text: 'missing addr' }
-    if (allow.length > 0) yield { at: 'allow', text: '"allow" is only supported for network listeners' }
+    if (allow.length > 0)
+      yield { at: 'allow', text: '"allow" is only supported for network listeners' }
     return
   }
-  const unsupported = {
+  const unsupportedSettings = {
     addr: addr !== '',
     hosts: hosts.length > 0,
     proxy_protocol: proxyProtocolMode !== 'none',
   }
-  for (const [at, isSet] of Object.entries(unsupported)) {
+  for (const [at, isSet] of Object.entries(unsupportedSettings)) {
     if (isSet) yield { at, text: `"${at}" is not supported for network listeners` }
   }
 }
@@ -222,7 +225,7 @@ export const listenerSection = section(
       ifEmpty: 'harmless',
       help:
         `Address of the service to forward to: ${SERVICE_ADDRESS_FORMS}. URLs are valid only ` +
-          'for http listeners. Required, except for network listeners.',
+        'for http listeners. Required, except for network listeners.',
       allowed: SERVICE_ADDRESS_FORMS,
       check: validateAddr,
     }),
@@ -230,10 +233,10 @@ export const listenerSection = section(
       default: 'http',
       help:
         'Protocol of the service. tcp: forwards raw bytes of any protocol. tls: TLS ' +
-          'passthrough, for which clients need no Piko software. Nodes with ' +
-          'proxy.tls.passthrough route by server name (SNI), and the service holds the ' +
-          'certificate. network: takes no addr. Each connection specifies its target, which ' +
-          'must match the "allow" list.',
+        'passthrough, for which clients need no Piko software. Nodes with ' +
+        'proxy.tls.passthrough route by server name (SNI), and the service holds the ' +
+        'certificate. network: takes no addr. Each connection specifies its target, which ' +
+        'must match the "allow" list.',
     }),
     allow: allowSetting,
     withholdAllow,
@@ -250,28 +253,34 @@ export const listenerSection = section(
         yield { at: 'servesHttp', text: 'serves_http is only supported for tcp listeners' }
       }
       if (listener.withholdAllow && protocol !== 'network') {
-        yield { at: 'withholdAllow', text: 'withhold_allow is only supported for network listeners' }
+        yield {
+          at: 'withholdAllow',
+          text: 'withhold_allow is only supported for network listeners',
+        }
       }
       if (protocol === 'http') {
         if (proxyProtocolMode !== 'none')
-          yield { at: 'proxyProtocol', text: PROXY_PROTOCOL_NOT_FOR_HTTP }
+          yield { at: 'proxyProtocol', text: HTTP_PROXY_PROTOCOL_ERROR }
         return
       }
       const hasRules = (rules: object): boolean => Object.values(rules).flat().length > 0
-      const httpOnly = {
+      const httpOnlySettings = {
         host_header: http.hostHeader !== 'preserve',
         request_headers: hasRules(http.requestHeaders),
         response_headers: hasRules(http.responseHeaders),
         health: http.health.path !== '',
       }
-      for (const [at, isSet] of Object.entries(httpOnly)) {
+      for (const [at, isSet] of Object.entries(httpOnlySettings)) {
         if (isSet) yield { at, text: `"${at}" is only supported for http listeners` }
       }
       if (addr !== '' && !isTcpServiceAddress(addr)) {
         yield { at: 'addr', text: `invalid addr for ${protocol}: use ${TCP_SERVICE_ADDRESS_FORMS}` }
       }
       if (!tcpAffinity.choices?.includes(affinity)) {
-        yield { at: 'affinity', text: `"affinity" must be none or client for a ${protocol} listener` }
+        yield {
+          at: 'affinity',
+          text: `"affinity" must be none or client for a ${protocol} listener`,
+        }
       }
     },
   },

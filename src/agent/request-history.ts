@@ -70,10 +70,10 @@ export class RequestHistory {
 
   add(request: Omit<RecordedRequest, 'id'>): RecordedRequest {
     this.lastId += 1
-    const added = { ...request, id: this.lastId }
-    this.requests.unshift(added)
+    const recordedRequest = { ...request, id: this.lastId }
+    this.requests.unshift(recordedRequest)
     if (this.requests.length > REQUESTS_MAX) this.requests.pop()
-    return added
+    return recordedRequest
   }
 
   get(id: number): RecordedRequest | undefined {

@@ -35,7 +35,7 @@ function headersSection(messages: string) {
       isPairs: true,
       help:
         'Headers to set from files, as "Name: path". The value is read from the file, which ' +
-          'may change at run time.',
+        'may change at run time.',
     }),
     remove: list({
       ifEmpty: 'harmless',
@@ -59,8 +59,8 @@ export const rewriteFields = {
     allowed: 'preserve, rewrite, or a host such as app.internal:8080',
     help:
       'Host header sent to the service. preserve: keep the client’s Host header. rewrite: ' +
-        'use the service’s address, for services that reject other hosts; redirects to that ' +
-        'address are rewritten to the client’s host. Any other value is sent as is.',
+      'use the service’s address, for services that reject other hosts; redirects to that ' +
+      'address are rewritten to the client’s host. Any other value is sent as is.',
     check: (host) => (isHostHeader(host) ? undefined : 'invalid host header'),
   }),
   requestHeaders: headersSection('requests to the service'),

@@ -13,10 +13,13 @@ function fromFile(connect: string) {
   return loadConfig(agentConfig, { file }).connect.tunnels
 }
 
-test.each(['tunnels', 'connections'])('connect.%s in the config file sets the number of tunnels', (name) => {
-  expect(fromFile('')).toBe(2)
-  expect(fromFile(`${name}: 3`)).toBe(3)
-})
+test.each(['tunnels', 'connections'])(
+  'connect.%s in the config file sets the number of tunnels',
+  (name) => {
+    expect(fromFile('')).toBe(2)
+    expect(fromFile(`${name}: 3`)).toBe(3)
+  },
+)
 
 test('setting both connect.tunnels and its alias connect.connections in one file is an error', () => {
   expect(() => fromFile('tunnels: 3, connections: 4')).toThrow(

@@ -26,7 +26,7 @@ export const NO_LISTENERS = 'no listeners configured'
 
 const MISSING_ALLOW =
   'missing "allow": a network listener requires a list of allowed targets, such as ' +
-    '10.0.0.0/24:5432'
+  '10.0.0.0/24:5432'
 
 const connectSection = section(
   {
@@ -58,9 +58,9 @@ const connectSection = section(
       max: 16,
       help:
         'Number of tunnels per listener, each to a different node, so that the endpoint ' +
-          'stays reachable when a node fails. Capped at the number of nodes in the cluster. ' +
-          'Only one tunnel is opened to a server that does not report its node ID, such as the ' +
-          'Go Piko.',
+        'stays reachable when a node fails. Capped at the number of nodes in the cluster. ' +
+        'Only one tunnel is opened to a server that does not report its node ID, such as the ' +
+        'Go Piko.',
     }),
   },
   { help: 'How the agent connects to Piko.' },
@@ -112,7 +112,7 @@ export const agentConfig = section(
     listeners: items(listenerSection, {
       ifEmpty: 'harmless',
       help: 'Endpoints to register and the services behind them.',
-      called: { noun: 'listener', by: 'endpoint_id' },
+      itemName: { noun: 'listener', by: 'endpoint_id' },
       reload: true,
     }),
     tracing: agentTracingSection,
@@ -232,9 +232,17 @@ export function fromHttpConfig(config: AgentHttpConfig, services: readonly Servi
   const { hostHeader, requestHeaders, responseHeaders, health, ...common } = rest
   const serviceSettings = { hostHeader, requestHeaders, responseHeaders, health }
   const balancing = { affinity, weight, priority, labels }
-  const shared = { hosts, ...balancing, timeoutMs, accessLog, httpClient, tls, ...serviceSettings }
+  const sharedSettings = {
+    hosts,
+    ...balancing,
+    timeoutMs,
+    accessLog,
+    httpClient,
+    tls,
+    ...serviceSettings,
+  }
   const listeners = services.map(
-    (service) => ({ ...service, protocol: 'http', ...shared }) as const,
+    (service) => ({ ...service, protocol: 'http', ...sharedSettings }) as const,
   )
   return { ...common, listeners }
 }
@@ -248,7 +256,7 @@ export function fromTcpConfig(
   const { hosts, affinity, weight, priority, labels, ...remaining } = config
   const { timeoutMs, accessLog, proxyProtocol, servesHttp, ...common } = remaining
   const balancing = { affinity, weight, priority, labels }
-  const shared = {
+  const sharedSettings = {
     hosts,
     ...balancing,
     timeoutMs,
@@ -258,7 +266,7 @@ export function fromTcpConfig(
   }
   return {
     ...common,
-    listeners: [{ ...service, protocol, allow: [], withholdAllow: false, ...shared }],
+    listeners: [{ ...service, protocol, allow: [], withholdAllow: false, ...sharedSettings }],
   }
 }
 
@@ -276,9 +284,9 @@ export function fromNetworkConfig(config: AgentNetworkConfig, endpointId: string
     priority,
     labels,
   }
-  const unused = { addr: '', hosts: [], proxyProtocol: 'none', servesHttp: false } as const
+  const unusedSettings = { addr: '', hosts: [], proxyProtocol: 'none', servesHttp: false } as const
   return {
     ...common,
-    listeners: [{ endpointId, protocol: 'network', ...listenerSettings, ...unused }],
+    listeners: [{ endpointId, protocol: 'network', ...listenerSettings, ...unusedSettings }],
   }
 }

@@ -11,12 +11,15 @@ test.each([
   [undefined, [YES, READ, WRITE, WRITE]],
   ['read', [YES, YES, WRITE, WRITE]],
   ['write', [YES, YES, YES, YES]],
-] as const)('AdminGate: a token whose piko.admin claim is %s gets the expected permissions', (admin, wanted) => {
-  const uses: readonly [AdminScope, boolean][] = [
-    ['read', false],
-    ['read', true],
-    ['write', false],
-    ['write', true],
-  ]
-  expect(uses.map((use) => checkAdminScope({ admin }, ...use)?.refused)).toEqual(wanted)
-})
+] as const)(
+  'AdminGate: a token whose piko.admin claim is %s gets the expected permissions',
+  (admin, wanted) => {
+    const uses: readonly [AdminScope, boolean][] = [
+      ['read', false],
+      ['read', true],
+      ['write', false],
+      ['write', true],
+    ]
+    expect(uses.map((use) => checkAdminScope({ admin }, ...use)?.refused)).toEqual(wanted)
+  },
+)

@@ -44,8 +44,8 @@ export class AdminGate {
   }
 
   /** True if authentication is disabled. */
-  get isOpen(): boolean {
-    return this.gate.isOpen
+  get isAuthDisabled(): boolean {
+    return this.gate.isAuthDisabled
   }
 
   /** Whether the token of an admitted request has since been revoked. */

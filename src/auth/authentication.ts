@@ -3,7 +3,7 @@ import type { Counter } from '../metrics/counter.ts'
 import type { Family } from '../metrics/family.ts'
 import type { Metrics } from '../metrics/metrics.ts'
 import { AdminGate } from './admin-gate.ts'
-import { type AuthConfig, hasOwnKeys, isAuthEnabled, type TenantConfig } from './settings.ts'
+import { type AuthConfig, hasLocalKeys, isAuthEnabled, type TenantConfig } from './settings.ts'
 import { getInitialUrl, type IssuerLocation } from './issuer-keys.ts'
 import { getIssuerSpellings } from './issuer-metadata.ts'
 import type { IssuerConfig } from './issuer-settings.ts'
@@ -58,7 +58,7 @@ export class Authentication {
    * Detects admin keys that other ports or tenants also use. Undefined until all keys are loaded,
    * or if the admin port requires no token.
    */
-  private sharing: KeySharing | undefined
+  private keySharing: KeySharing | undefined
 
   constructor(options: AuthenticationOptions) {
     this.options = options
@@ -84,7 +84,7 @@ export class Authentication {
     this.keys = new KeySources({
       logger,
       onLoad: (succeeded) => loads.with(succeeded ? 'loaded' : 'failed').inc(),
-      onChange: () => this.sharing?.update(),
+      onChange: () => this.keySharing?.update(),
     })
     this.tenants = this.createTenantVerifiers(tenants)
     const { verifiers, domains, expiryExemptTenants } = this.tenants
@@ -92,7 +92,7 @@ export class Authentication {
     if (options.upstream.disableDisconnectOnExpiry) expiryExemptTenants.add('')
     this.proxy = new ProxyGate({
       port: 'proxy',
-      verifier: this.verifierIfEnabled(options.proxy),
+      verifier: this.createVerifierIfEnabled(options.proxy),
       tenants: verifiers,
       hasTenants,
       tenantDomains: domains,
@@ -102,7 +102,7 @@ export class Authentication {
     })
     this.upstream = new PortGate({
       port: 'upstream',
-      verifier: this.verifierIfEnabled(options.upstream),
+      verifier: this.createVerifierIfEnabled(options.upstream),
       tenants: verifiers,
       hasTenants,
       replicatesTenants: options.replicatesTenants ?? false,
@@ -112,9 +112,9 @@ export class Authentication {
       revoked,
       expiryExemptTenants,
     })
-    const verifier = this.verifierIfEnabled(options.admin)
+    const verifier = this.createVerifierIfEnabled(options.admin)
     const gate = new PortGate({ port: 'admin', verifier, refusals, logger, revoked })
-    this.admin = new AdminGate(gate, () => this.sharing)
+    this.admin = new AdminGate(gate, () => this.keySharing)
   }
 
   /** Loads the keys and the JWT library. Rejects if a key file is unusable. */
@@ -124,15 +124,15 @@ export class Authentication {
     await Promise.all([this.keys.start(), ...verifiers])
     const adminKeys = this.sources.get(this.options.admin)
     if (adminKeys === undefined) return
-    this.sharing = new KeySharing(adminKeys, this.findAdminKeySharers(), this.options.logger)
+    this.keySharing = new KeySharing(adminKeys, this.findAdminKeySharers(), this.options.logger)
   }
 
   /** Adds or replaces a tenant created at run time. Passing undefined deletes the tenant. */
   setTenant(id: string, tenant: TenantConfig | undefined): void {
     const name = `tenant ${id}`
-    this.sharing?.remove(name)
+    this.keySharing?.remove(name)
     this.tenants.set(id, tenant)
-    if (tenant !== undefined) this.sharing?.add(this.findKeySharers(name, tenant.auth))
+    if (tenant !== undefined) this.keySharing?.add(this.findKeySharers(name, tenant.auth))
   }
 
   /**
@@ -159,7 +159,7 @@ export class Authentication {
    * still be accepted.
    */
   get leewayMs(): number {
-    return this.settings().reduce((longest, [, auth]) => Math.max(longest, auth.leewayMs), 0)
+    return this.getAuthSections().reduce((longest, [, auth]) => Math.max(longest, auth.leewayMs), 0)
   }
 
   /** Returns the status of each key set (JWKS). */
@@ -176,7 +176,7 @@ export class Authentication {
    * the auth section it belongs to.
    */
   hmacKeyLengths(): { auth: string; bytes: number }[] {
-    return this.settings().flatMap(([name, auth]) =>
+    return this.getAuthSections().flatMap(([name, auth]) =>
       (this.sources.get(auth)?.keys ?? []).flatMap(({ key: { symmetricKeySize: bytes } }) =>
         bytes === undefined ? [] : [{ auth: name, bytes }],
       ),
@@ -184,14 +184,14 @@ export class Authentication {
   }
 
   /** Returns the auth sections of all ports and tenants, each with a display name. */
-  private settings(): (readonly [string, AuthConfig])[] {
+  private getAuthSections(): (readonly [string, AuthConfig])[] {
     const { proxy, upstream, admin } = this.options
     const tenants = [...this.tenants.all()]
     return [
       ['proxy.auth', proxy],
       ['upstream.auth', upstream],
       ['admin.auth', admin],
-      ...tenants.map(({ id, auth }) => [`auth section of tenant ${id}`, auth] as const),
+      ...tenants.map(({ id, auth }) => [`the auth section of tenant ${id}`, auth] as const),
     ]
   }
 
@@ -207,7 +207,7 @@ export class Authentication {
       upstream: tenants.length > 0 ? `${tenants.length} tenants` : requirement(upstream),
       admin: requirement(admin),
     })
-    for (const [name, auth] of this.settings()) this.warnIfWeakKey(name, auth)
+    for (const [name, auth] of this.getAuthSections()) this.warnIfWeakKey(name, auth)
   }
 
   /**
@@ -240,11 +240,11 @@ export class Authentication {
 
   private findKeySharers(name: string, auth: AuthConfig): KeySharer[] {
     const { admin } = this.options
-    return [auth, ...auth.issuers].flatMap((settings) => {
-      const source = this.sources.get(settings)
-      if (source === undefined || differInAudienceOrIssuer(admin, settings)) return []
-      const isFixed = settings === auth && hasFixedKeys(auth)
-      return [{ name, source, isSameSet: useSameKeySet(admin, settings), isFixed }]
+    return [auth, ...auth.issuers].flatMap((getAuthSections) => {
+      const source = this.sources.get(getAuthSections)
+      if (source === undefined || differInAudienceOrIssuer(admin, getAuthSections)) return []
+      const isFixed = getAuthSections === auth && hasFixedKeys(auth)
+      return [{ name, source, isSameSet: useSameKeySet(admin, getAuthSections), isFixed }]
     })
   }
 
@@ -253,12 +253,12 @@ export class Authentication {
     return new TenantVerifiers({ open, close: (auth) => this.closeVerifier(auth) }, staticTenants)
   }
 
-  private verifierIfEnabled(auth: AuthConfig): TokenVerifier | undefined {
+  private createVerifierIfEnabled(auth: AuthConfig): TokenVerifier | undefined {
     return isAuthEnabled(auth) ? this.createVerifier(auth) : undefined
   }
 
   private createVerifier(auth: AuthConfig): TokenVerifier {
-    const localVerifier = hasOwnKeys(auth) ? this.createLocalVerifier(auth) : undefined
+    const localVerifier = hasLocalKeys(auth) ? this.createLocalVerifier(auth) : undefined
     const issuerVerifiers = auth.issuers.map(
       (each) => [each.issuer, this.createMappingVerifier(each, auth)] as const,
     )
@@ -278,14 +278,14 @@ export class Authentication {
   }
 
   private createMappingVerifier(
-    settings: IssuerConfig,
+    getAuthSections: IssuerConfig,
     { jwks, leewayMs }: AuthConfig,
   ): JwtVerifier {
-    const { audience } = settings
-    const keys = this.keys.addIssuer(settings, jwks)
-    this.sources.set(settings, keys)
-    const issuer = (): string[] => getAcceptedIssuers(settings.issuer, keys)
-    const readGrant = createMappedGrantReader(settings)
+    const { audience } = getAuthSections
+    const keys = this.keys.addIssuer(getAuthSections, jwks)
+    this.sources.set(getAuthSections, keys)
+    const issuer = (): string[] => getAcceptedIssuers(getAuthSections.issuer, keys)
+    const readGrant = createMappedGrantReader(getAuthSections)
     return this.createJwtVerifier({
       keys,
       audience,
@@ -308,10 +308,10 @@ export class Authentication {
   }
 
   private closeVerifier(auth: AuthConfig): void {
-    for (const settings of [auth, ...auth.issuers]) {
-      const source = this.sources.get(settings)
+    for (const getAuthSections of [auth, ...auth.issuers]) {
+      const source = this.sources.get(getAuthSections)
       if (source !== undefined) this.keys.release(source)
-      this.sources.delete(settings)
+      this.sources.delete(getAuthSections)
     }
     this.verifiers.delete(auth)
   }

@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { loadValue } from '../config/read/load-config.ts'
 import { ClaimMapping } from './claim-mapping.ts'
-import { allows } from './grant.ts'
+import { allowsEndpoint } from './grant.ts'
 import { authSection } from './settings.ts'
 
 const ISSUER = { issuer: 'https://id.example.com', audience: 'piko' }
@@ -49,8 +49,10 @@ test("a service account cannot reach another account's endpoint or namespace", (
     const one = mapping.getPermissions(account(`${ns}:${name}`))
     const other = mapping.getPermissions(account(`${otherNs}:${otherName}`))
     if (one === undefined || other === undefined) return
-    expect(allows(one, 'connect', other.listen[0])).toBe(ns === otherNs)
-    expect(allows(one, 'listen', other.listen[0])).toBe(ns === otherNs && name === otherName)
+    expect(allowsEndpoint(one, 'connect', other.listen[0])).toBe(ns === otherNs)
+    expect(allowsEndpoint(one, 'listen', other.listen[0])).toBe(
+      ns === otherNs && name === otherName,
+    )
   })
   fc.assert(property, { numRuns: 5_000 })
 })

@@ -7,7 +7,7 @@ import {
   isUnambiguous,
   type PlaceholderValues,
 } from './claim-template.ts'
-import { type Claims, claimValues } from './claims.ts'
+import { type Claims, getClaimValues } from './claims.ts'
 import type { Grant } from './grant.ts'
 import { readHosts } from './host-grant.ts'
 import { parseCondition, type MappingConfig } from './issuer-settings.ts'
@@ -36,7 +36,7 @@ export class ClaimMapping {
   private readonly tenant: ClaimTemplate
   private readonly admin: Grant['admin']
   /** The placeholder names and separators used in all permission templates. */
-  private readonly names: readonly string[]
+  private readonly placeholderNames: readonly string[]
   private readonly separators: readonly string[]
 
   constructor({ claims, listen, connect, hosts, tenant, admin }: MappingConfig) {
@@ -49,13 +49,13 @@ export class ClaimMapping {
     this.tenant = parseTemplate(tenant)
     this.admin = admin === 'none' ? undefined : admin
     const templates = [...this.listen, ...this.connect, ...this.hosts, this.tenant]
-    this.names = templates.flatMap(({ names }) => names)
+    this.placeholderNames = templates.flatMap(({ names: placeholderNames }) => placeholderNames)
     this.separators = templates.flatMap(getSeparators)
   }
 
   /** Returns the permissions for these claims, or undefined if the claims do not match. */
   getPermissions(claims: Claims): Permissions | undefined {
-    const matches = this.findMatches(claims).filter((values) => this.areSafe(values))
+    const matches = this.findMatches(claims).filter((values) => this.areValuesSafe(values))
     const expand = (templates: readonly ClaimTemplate[]): string[] => [
       ...new Set(matches.flatMap((values) => templates.map((each) => fillTemplate(each, values)))),
     ]
@@ -74,7 +74,7 @@ export class ClaimMapping {
   private findMatches(claims: Claims): readonly PlaceholderValues[] {
     let matches: readonly PlaceholderValues[] = [new Map()]
     for (const [claim, template] of this.conditions) {
-      const candidates = claimValues(claims, claim)
+      const candidates = getClaimValues(claims, claim)
       matches = matches
         .flatMap((boundValues) =>
           candidates.flatMap((text) => matchTemplate(template, text, boundValues) ?? []),
@@ -84,11 +84,13 @@ export class ClaimMapping {
     return matches
   }
 
-  private areSafe(values: PlaceholderValues): boolean {
+  private areValuesSafe(values: PlaceholderValues): boolean {
     const getValue = (name: string): string => values.get(name) ?? ''
     return (
-      this.names.every((name) => isUnambiguous(getValue(name), this.separators)) &&
-      this.hosts.every(({ names }) => names.every((name) => LABEL.test(getValue(name))))
+      this.placeholderNames.every((name) => isUnambiguous(getValue(name), this.separators)) &&
+      this.hosts.every(({ names: placeholderNames }) =>
+        placeholderNames.every((name) => LABEL.test(getValue(name))),
+      )
     )
   }
 }

@@ -12,7 +12,7 @@ const EMAIL_CLAIMS = ['email', 'preferred_username', 'upn', 'unique_name']
  * contain these characters (`kubernetes.io/pod/name`), so the longest existing name wins at each
  * level.
  */
-export function claimValues(claims: Claims, name: string): string[] {
+export function getClaimValues(claims: Claims, name: string): string[] {
   const claim = findClaim(claims, name)
   const values: string[] = []
   for (const value of Array.isArray(claim) ? (claim as unknown[]) : [claim]) {
@@ -27,7 +27,7 @@ export function claimValues(claims: Claims, name: string): string[] {
  * `configuredClaims`. Aliases are only used to revoke access, never to grant it.
  */
 export function getAliases(claims: Claims, configuredClaims: readonly string[] = []): string[] {
-  const first = (name: string): string[] => claimValues(claims, name).slice(0, 1)
+  const first = (name: string): string[] => getClaimValues(claims, name).slice(0, 1)
   const emails = EMAIL_CLAIMS.flatMap(first).filter((value) => value.includes('@'))
   const aliases = new Set([...emails, ...configuredClaims.filter(Boolean).flatMap(first)])
   return [...aliases].filter((alias) => alias !== claims['sub'] && alias.length <= ALIAS_MAX)

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { findCredentials } from './credentials.ts'
 
-const none = { field: undefined, tenantId: '' }
+const none = { tokenHeader: undefined, tenantId: '' }
 
 test.each([
   ['no credentials', [], { ...none, token: { refused: 'missing-authorization' } }],
@@ -13,22 +13,22 @@ test.each([
   [
     'x-piko-authorization takes precedence in any position',
     ['Authorization', 'Bearer a', 'X-Piko-Authorization', 'Bearer b'],
-    { field: 'x-piko-authorization', tenantId: '', token: 'b' },
+    { tokenHeader: 'x-piko-authorization', tenantId: '', token: 'b' },
   ],
   [
     'an empty x-piko-authorization, which is ignored',
     ['x-piko-authorization', '', 'authorization', 'Bearer a'],
-    { field: 'authorization', tenantId: '', token: 'a' },
+    { tokenHeader: 'authorization', tenantId: '', token: 'a' },
   ],
   [
     'the first of several headers is used',
     ['authorization', 'Bearer a', 'authorization', 'Bearer b', 'x-piko-tenant-id', 't'],
-    { field: 'authorization', tenantId: 't', token: 'a' },
+    { tokenHeader: 'authorization', tenantId: 't', token: 'a' },
   ],
   [
     'a second space is part of the token',
     ['authorization', 'Bearer  a'],
-    { field: 'authorization', tenantId: '', token: ' a' },
+    { tokenHeader: 'authorization', tenantId: '', token: ' a' },
   ],
 ])('%s', (_name, fields, expected) => {
   expect(findCredentials(fields, '192.0.2.1')).toEqual({ ...expected, address: '192.0.2.1' })

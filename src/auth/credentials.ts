@@ -9,7 +9,7 @@ export type TokenHeader = typeof TOKEN_HEADER | 'authorization'
 export interface Credentials {
   readonly token: string | Denied
   /** The header that carried the token, if any. */
-  readonly field: TokenHeader | undefined
+  readonly tokenHeader: TokenHeader | undefined
   /** The requested tenant's id, or empty if the request does not specify one. */
   readonly tenantId: string
   /** The client IP. Used to queue signature checks fairly among clients. */
@@ -33,10 +33,20 @@ export function findCredentials(headers: Readonly<RawHeaders>, address: string):
     else if (isHeader(name, TENANT_HEADER)) tenantId ||= value
   }
   if (pikoAuthorization !== '')
-    return { token: parseBearerToken(pikoAuthorization), field: TOKEN_HEADER, tenantId, address }
+    return {
+      token: parseBearerToken(pikoAuthorization),
+      tokenHeader: TOKEN_HEADER,
+      tenantId,
+      address,
+    }
   if (authorization !== '')
-    return { token: parseBearerToken(authorization), field: 'authorization', tenantId, address }
-  return { token: { refused: 'missing-authorization' }, field: undefined, tenantId, address }
+    return {
+      token: parseBearerToken(authorization),
+      tokenHeader: 'authorization',
+      tenantId,
+      address,
+    }
+  return { token: { refused: 'missing-authorization' }, tokenHeader: undefined, tenantId, address }
 }
 
 /** Whether the request has a tenant id header. */

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { allows, readGrant } from './grant.ts'
+import { allowsEndpoint, readGrant } from './grant.ts'
 
 const open = { requireEndpoints: false, keyFingerprint: 'f' }
 const strict = { ...open, requireEndpoints: true }
@@ -8,7 +8,9 @@ const strict = { ...open, requireEndpoints: true }
 function scopes(piko: unknown, options = open): string {
   const grant = readGrant(piko === undefined ? {} : { piko }, options)
   if (grant === undefined) return 'malformed'
-  const given = (['listen', 'connect'] as const).filter((scope) => allows(grant, scope, 'orders'))
+  const given = (['listen', 'connect'] as const).filter((scope) =>
+    allowsEndpoint(grant, scope, 'orders'),
+  )
   return given.join(' and ') || 'none'
 }
 
@@ -37,10 +39,13 @@ test.each([
   [{ tenant_id: 1 }, 'malformed', 'malformed'],
   [[], 'malformed', 'malformed'],
   ['orders', 'malformed', 'malformed'],
-])('the claim %j grants %s by default, and %s when require_endpoints is set', (piko, lenient, required) => {
-  expect(scopes(piko)).toBe(lenient)
-  expect(scopes(piko, strict)).toBe(required)
-})
+])(
+  'the claim %j grants %s by default, and %s when require_endpoints is set',
+  (piko, lenient, required) => {
+    expect(scopes(piko)).toBe(lenient)
+    expect(scopes(piko, strict)).toBe(required)
+  },
+)
 
 test('a token without `exp` never expires', () => {
   expect(readGrant({}, open)?.expiresAtMs).toBe(Number.POSITIVE_INFINITY)

@@ -139,15 +139,18 @@ export function readTokenIdentity(
 }
 
 /** Whether the grant allows the given scope on the endpoint. */
-export function allows(grant: Grant, scope: Scope, endpointId: string): boolean {
+export function allowsEndpoint(grant: Grant, scope: Scope, endpointId: string): boolean {
   const patterns = grant[scope]
-  return patterns === undefined || patterns.some((pattern) => matches(pattern, endpointId))
+  return (
+    patterns === undefined ||
+    patterns.some((pattern) => matchesEndpointPattern(pattern, endpointId))
+  )
 }
 
 /**
  * Whether the endpoint id equals the pattern, or starts with its prefix if the pattern ends in `*`.
  */
-export function matches(pattern: string, endpointId: string): boolean {
+export function matchesEndpointPattern(pattern: string, endpointId: string): boolean {
   return pattern.endsWith('*')
     ? endpointId.startsWith(pattern.slice(0, -1))
     : endpointId === pattern

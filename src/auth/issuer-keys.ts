@@ -2,7 +2,7 @@ import { readText } from '../config/schema/read-text.ts'
 import type { SecretText } from '../config/schema/secret-text.ts'
 import { ClientTls } from '../net/tls/client-tls.ts'
 import { describeError } from '../std/errors.ts'
-import { type IssuerMetadata, metadataUrls, readMetadata } from './issuer-metadata.ts'
+import { type IssuerMetadata, getMetadataUrls, readMetadata } from './issuer-metadata.ts'
 import { type FetchOptions, readDocument } from './jwks-document.ts'
 
 /** Where and how to fetch an issuer's keys. */
@@ -19,7 +19,7 @@ export interface IssuerLocation {
 
 /** Returns the first URL to fetch: the key set if configured, otherwise the issuer's metadata. */
 export function getInitialUrl({ issuer, jwksUrl = '' }: IssuerLocation): URL {
-  return jwksUrl === '' ? metadataUrls(issuer)[0] : new URL(jwksUrl)
+  return jwksUrl === '' ? getMetadataUrls(issuer)[0] : new URL(jwksUrl)
 }
 
 /** The raw key set document, and the metadata used to discover it. */
@@ -51,7 +51,10 @@ export async function readIssuerKeys(
   try {
     return { text: await read(url), metadata }
   } catch (cause) {
-    throw new Error(`cannot fetch the issuer's jwks_uri from ${url.origin}: ${describeError(cause)}`, { cause })
+    throw new Error(
+      `cannot fetch the issuer's jwks_uri from ${url.origin}: ${describeError(cause)}`,
+      { cause },
+    )
   }
 }
 

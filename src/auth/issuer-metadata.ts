@@ -27,7 +27,7 @@ const ALIASED_ISSUERS = /^https:\/\/(?:login\.microsoftonline\.com|[\w.-]+\.b2cl
  * the well-known path to the issuer, whereas RFC 8414 §3.1 and §5 insert it before the issuer's
  * path. An issuer that is already a well-known URL is used as is.
  */
-export function metadataUrls(issuer: string): [URL, ...URL[]] {
+export function getMetadataUrls(issuer: string): [URL, ...URL[]] {
   if (isMetadataUrl(issuer)) return [new URL(issuer)]
   const { origin, pathname } = new URL(issuer)
   const path = pathname.replace(/\/$/, '')
@@ -45,9 +45,9 @@ export async function readMetadata(
   read: (url: URL) => Promise<string>,
   allowMultiTenant = false,
 ): Promise<IssuerMetadata> {
-  const misses: string[] = []
+  const failures: string[] = []
   let mismatch: Error | undefined
-  for (const url of metadataUrls(issuer)) {
+  for (const url of getMetadataUrls(issuer)) {
     try {
       const document = parseJson(await read(url))
       if (isMetadata(document)) {
@@ -56,14 +56,14 @@ export async function readMetadata(
           : issuerMatches(issuer, document.issuer)
         if (isAccepted) return document
         mismatch ??= issuerMismatchError(issuer, document.issuer)
-      } else misses.push(`${url.pathname}: the document has no "issuer" property`)
+      } else failures.push(`${url.pathname}: the document has no "issuer" property`)
     } catch (error) {
       const code = errorCode(error)
       if (code !== 'no-document' && code !== 'not-json') throw mismatch ?? error
-      misses.push(`${url.pathname}: ${describeError(error)}`)
+      failures.push(`${url.pathname}: ${describeError(error)}`)
     }
   }
-  throw mismatch ?? new Error(`found no OIDC discovery metadata: ${misses.join('; ')}`)
+  throw mismatch ?? new Error(`found no OIDC discovery metadata: ${failures.join('; ')}`)
 }
 
 /**
@@ -109,5 +109,8 @@ function issuerMismatchError(expected: string, actual: string): Error {
     : ''
   const quotedIssuer = JSON.stringify(actual.slice(0, 200))
   const values = `expected ${JSON.stringify(expected)}, found ${quotedIssuer}`
-  return new CodedError(ISSUER_MISMATCH, `issuer mismatch in the discovery metadata: ${values}${hint}`)
+  return new CodedError(
+    ISSUER_MISMATCH,
+    `issuer mismatch in the discovery metadata: ${values}${hint}`,
+  )
 }

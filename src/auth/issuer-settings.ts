@@ -120,7 +120,7 @@ export type IssuerConfig = ConfigOf<typeof issuerSection>
  */
 export const issuerItems = items(issuerSection, {
   ifEmpty: 'deliberate',
-  called: { noun: 'issuer', by: 'issuer' },
+  itemName: { noun: 'issuer', by: 'issuer' },
   help:
     'Issuers of workload tokens, such as Kubernetes or a CI service. Permissions come from ' +
     'mappings, and the piko claim is ignored. Can be combined with the other keys.',

@@ -22,7 +22,7 @@ export class IssuerVerifiers implements TokenVerifier {
    * The verifiers by `iss` value. Each issuer is listed both with and without a trailing slash,
    * unless the other form is configured as a separate issuer.
    */
-  private readonly bySpelling: ReadonlyMap<string, TokenVerifier>
+  private readonly byIssuerVariant: ReadonlyMap<string, TokenVerifier>
   private readonly fallback: TokenVerifier | undefined
 
   /** `fallback` holds the port's own keys and verifies tokens from any issuer not in `byIssuer`. */
@@ -37,7 +37,7 @@ export class IssuerVerifiers implements TokenVerifier {
       ),
     )
     this.byIssuer = byIssuer
-    this.bySpelling = new Map([...spellings, ...byIssuer])
+    this.byIssuerVariant = new Map([...spellings, ...byIssuer])
     this.fallback = fallback
   }
 
@@ -46,7 +46,7 @@ export class IssuerVerifiers implements TokenVerifier {
   }
 
   isCached(token: string): boolean {
-    return (this.bySpelling.get(peekIssuer(token)) ?? this.fallback)?.isCached(token) === true
+    return (this.byIssuerVariant.get(peekIssuer(token)) ?? this.fallback)?.isCached(token) === true
   }
 
   hasKey(grant: Grant): boolean {
@@ -55,7 +55,7 @@ export class IssuerVerifiers implements TokenVerifier {
 
   verify(token: string, address: string): Verdict | Promise<Verdict> {
     const found = peekIssuer(token)
-    const verifier = this.bySpelling.get(found) ?? this.fallback
+    const verifier = this.byIssuerVariant.get(found) ?? this.fallback
     if (verifier !== undefined) return verifier.verify(token, address)
     return denyUnknownIssuer(found, [...this.byIssuer.keys()])
   }
@@ -74,7 +74,7 @@ export class ProviderVerifier {
   ) {
     this.configuredIssuer = configuredIssuer
     this.keys = keys
-    this.verifier = createVerifier(() => this.tokenIssuers())
+    this.verifier = createVerifier(() => this.getTokenIssuers())
   }
 
   /**
@@ -86,7 +86,7 @@ export class ProviderVerifier {
   }
 
   verify(token: string, address: string): Verdict | Promise<Verdict> {
-    const [found, expected] = [peekIssuer(token), this.tokenIssuers()]
+    const [found, expected] = [peekIssuer(token), this.getTokenIssuers()]
     if (!expected.includes(found)) return denyUnknownIssuer(found, expected)
     return this.verifier.verify(token, address)
   }
@@ -94,7 +94,7 @@ export class ProviderVerifier {
   /**
    * Returns the accepted `iss` values. AD FS uses a separate issuer for access tokens ([MS-OIDCE]).
    */
-  private tokenIssuers(): string[] {
+  private getTokenIssuers(): string[] {
     const accessTokenIssuer = this.keys.metadata?.['access_token_issuer']
     return typeof accessTokenIssuer === 'string' && accessTokenIssuer !== ''
       ? [accessTokenIssuer]

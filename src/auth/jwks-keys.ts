@@ -61,13 +61,13 @@ export class JwksKeys implements KeySource {
   keys: readonly VerificationKey[] = []
   metadata: IssuerMetadata | undefined
   private text: string | undefined
-  private loading: Promise<boolean> | undefined
+  private pendingLoad: Promise<boolean> | undefined
   private lastLoadSucceeded = false
   private lastRefreshMs = Number.NEGATIVE_INFINITY
   /** Maps each rate-limited client IP to the time when it last triggered a refresh. */
   private readonly refreshTimesByClient = new Map<string, number>()
   private timer: NodeJS.Timeout | undefined
-  private closed = false
+  private isClosed = false
   version = 0
 
   constructor(options: JwksOptions) {
@@ -86,7 +86,7 @@ export class JwksKeys implements KeySource {
   }
 
   close(): void {
-    this.closed = true
+    this.isClosed = true
     clearTimeout(this.timer)
   }
 
@@ -101,7 +101,7 @@ export class JwksKeys implements KeySource {
 
   async refresh(address: string): Promise<RefreshOutcome> {
     const { refreshIntervalMs = CLIENT_REFRESH_INTERVAL_MS } = this.options
-    if (this.loading === undefined) {
+    if (this.pendingLoad === undefined) {
       const nowMs = performance.now()
       this.pruneRefreshTimes(nowMs - refreshIntervalMs)
       if (this.refreshTimesByClient.has(address))
@@ -118,10 +118,10 @@ export class JwksKeys implements KeySource {
 
   /** Loads the key set now, regardless of its age. Resolves with whether the load succeeded. */
   async load(): Promise<boolean> {
-    this.loading ??= this.tryLoad().finally(() => {
-      this.loading = undefined
+    this.pendingLoad ??= this.tryLoad().finally(() => {
+      this.pendingLoad = undefined
     })
-    return this.loading
+    return this.pendingLoad
   }
 
   /** The URL without userinfo and query, which may contain secrets. */
@@ -151,7 +151,7 @@ export class JwksKeys implements KeySource {
       this.warn(describeError(error))
     }
     onLoad(this.lastLoadSucceeded)
-    this.schedule()
+    this.scheduleRefresh()
     return this.lastLoadSucceeded
   }
 
@@ -182,7 +182,9 @@ export class JwksKeys implements KeySource {
     if (kept.length === 0 && keys.length > 0)
       throw new Error(`every key in the set ${describeTooShort(minKeyBytes)}`)
     if (keys.some((key) => isSecretShorterThan(key, HMAC_BYTES_MIN))) {
-      const text = `an HMAC key in the key set ${describeTooShort(HMAC_BYTES_MIN)} and can be brute-forced`
+      const text =
+        `an HMAC key in the key set ${describeTooShort(HMAC_BYTES_MIN)} ` +
+        'and can be brute-forced'
       logger.warn(text, { url: this.redactedUrl, used: kept.length === keys.length })
     }
     return kept
@@ -193,8 +195,8 @@ export class JwksKeys implements KeySource {
     this.options.logger.warn('key set not loaded', logFields)
   }
 
-  private schedule(): void {
-    if (this.closed) return
+  private scheduleRefresh(): void {
+    if (this.isClosed) return
     const { cacheTtlMs } = this.options
     const delayMs = this.lastLoadSucceeded
       ? cacheTtlMs * (1 - JITTER * Math.random())

@@ -5,7 +5,7 @@ import { readGrant } from './grant.ts'
 import { JwtVerifier, type JwtVerifierOptions } from './jwt-verifier.ts'
 import type { KeySource, RefreshOutcome } from './key-source.ts'
 import { StaticKeys } from './key-sources.ts'
-import { ecdsaKey, hmacKey, type VerificationKey } from './verification-key.ts'
+import { parseEcdsaKey, createHmacKey, type VerificationKey } from './verification-key.ts'
 
 const signer = makeSigningKey('ES256')
 const other = makeSigningKey('ES256')
@@ -15,7 +15,7 @@ const NOW_S = 1_800_000_000
 function start(options: Partial<JwtVerifierOptions> = {}) {
   const clock = { nowMs: NOW_S * 1_000 }
   const how: string[] = []
-  const keys = new StaticKeys([ecdsaKey(signer.verifier)])
+  const keys = new StaticKeys([parseEcdsaKey(signer.verifier)])
   const logger = new RecordingLogger()
   const verifier = new JwtVerifier({
     keys,
@@ -74,9 +74,9 @@ test('cached tokens are verified again after the keys change', async () => {
   const { outcome, keys } = start()
   const token = await signToken(signer)
   expect(await outcome(token)).toBe('in')
-  keys.replace([ecdsaKey(other.verifier)])
+  keys.replace([parseEcdsaKey(other.verifier)])
   expect(await outcome(token)).toBe('invalid-token')
-  keys.replace([ecdsaKey(other.verifier), ecdsaKey(signer.verifier)])
+  keys.replace([parseEcdsaKey(other.verifier), parseEcdsaKey(signer.verifier)])
   expect(await outcome(token)).toBe('in')
 })
 
@@ -84,13 +84,13 @@ test('a token is verified again if the keys changed during its verification', as
   const { outcome, keys } = start()
   const token = await signToken(signer)
   const pending = outcome(token)
-  keys.replace([ecdsaKey(other.verifier)])
+  keys.replace([parseEcdsaKey(other.verifier)])
   await pending
   expect(await outcome(token)).toBe('invalid-token')
 })
 
 test('a token signed with another secret is invalid', async () => {
-  const keys = new StaticKeys([hmacKey('a secret that is long enough for HS256')])
+  const keys = new StaticKeys([createHmacKey('a secret that is long enough for HS256')])
   const { outcome } = start({ keys })
   expect(await outcome(await signToken(makeSigningKey('HS256')))).toBe('invalid-token')
 })
@@ -135,7 +135,7 @@ test('tokens waiting for a key refresh do not block tokens with a known key', as
   const answered = new Promise<RefreshOutcome>((resolve) => {
     answer = resolve
   })
-  const known = ecdsaKey(signer.verifier)
+  const known = parseEcdsaKey(signer.verifier)
   const keys: KeySource = {
     version: 0,
     keys: [],
@@ -192,7 +192,7 @@ test('tokens waiting for a key refresh are evicted from the queue in favor of to
   const good = outcome(token, 'a')
   // The latest token is dropped before there are new keys.
   expect(await refused.at(-1)).toBe('busy')
-  known = [ecdsaKey(signer.verifier)]
+  known = [parseEcdsaKey(signer.verifier)]
   answer('looked')
   expect(await good).toBe('in')
   expect(await refused[0]).toBe('invalid-token')
@@ -211,7 +211,10 @@ test('a cached token is accepted immediately, even during a flood from the same 
 })
 
 test('a key that the JWT library cannot use is skipped and logged once', async () => {
-  const keys = new StaticKeys([hmacKey(''), hmacKey('a secret that is long enough for HS256')])
+  const keys = new StaticKeys([
+    createHmacKey(''),
+    createHmacKey('a secret that is long enough for HS256'),
+  ])
   const { outcome, logger } = start({ keys })
   const stranger = makeSigningKey('HS256')
   for (const sub of ['a', 'b']) {

@@ -50,11 +50,15 @@ export interface JwtVerifierOptions {
   readonly now?: () => number
 }
 
-const INVALID: Denied = { refused: 'invalid-token' }
+const INVALID_TOKEN: Denied = { refused: 'invalid-token' }
 const BUSY: Denied = { refused: 'busy' }
 const THIRD_PARTY_LINK_DENIAL: Denied = {
   refused: 'invalid-token',
-  failed: { claim: 'piko.link', found: 'a link', expected: "no piko.link claim in a third-party issuer's token" },
+  failed: {
+    claim: 'piko.link',
+    found: 'a link',
+    expected: "no piko.link claim in a third-party issuer's token",
+  },
 }
 
 /** The JWT header parameters that select a key. */
@@ -78,7 +82,7 @@ export const TOKEN_CHARACTERS_MAX = 16 * 1024
  * ignores whitespace in the signature, so without this check a client could bypass the cache with
  * endless variants of one valid token.
  */
-const COMPACT = /^[\w-]+\.[\w-]+\.[\w-]+$/
+const COMPACT_JWS = /^[\w-]+\.[\w-]+\.[\w-]+$/
 
 const CACHED_TOKENS_MAX = 10_000
 
@@ -88,7 +92,7 @@ const CACHED_TOKENS_MAX = 10_000
 const CANDIDATES_MAX = 8
 
 /** Maximum number of tokens waiting for a key refresh. */
-const WAITING_MAX = 256
+const REFRESH_WAITERS_MAX = 256
 
 /**
  * Verifies JSON Web Tokens (RFC 7519). The key determines the permitted algorithms, never the
@@ -102,13 +106,13 @@ export class JwtVerifier {
    * In-flight verifications by token hash, so that a burst with one token needs one signature
    * check.
    */
-  private readonly pending = new Map<string, Promise<Verdict>>()
+  private readonly pendingVerdicts = new Map<string, Promise<Verdict>>()
   private readonly limiter = new VerificationLimiter()
   /**
    * Tokens waiting for a key refresh. They have their own queue so that they do not block tokens
    * whose key is known.
    */
-  private readonly awaitingRefresh = new FairQueue<() => void>(WAITING_MAX)
+  private readonly awaitingRefresh = new FairQueue<() => void>(REFRESH_WAITERS_MAX)
   /** Keys that the library failed to use and that have already been logged. */
   private readonly unusableKeys = new WeakSet<VerificationKey>()
   private jose: Promise<Jose> | undefined
@@ -138,18 +142,18 @@ export class JwtVerifier {
    * fairly by client subnet. Never rejects.
    */
   verify(token: string, address: string): Verdict | Promise<Verdict> {
-    if (token.length > TOKEN_CHARACTERS_MAX) return INVALID
+    if (token.length > TOKEN_CHARACTERS_MAX) return INVALID_TOKEN
     const hash = hashToken(token)
     const cachedGrant = this.cache.get(hash, this.options.keys.version)
     if (cachedGrant !== undefined) {
       this.options.onVerified('cache')
       return cachedGrant.expiresAtMs > this.now() ? cachedGrant : this.denyExpired(cachedGrant)
     }
-    if (!COMPACT.test(token)) return INVALID
-    const pending = this.pending.get(hash)
-    if (pending !== undefined) return pending
-    const verdict = this.checkOnce(token, hash, clientNetwork(address))
-    this.pending.set(hash, verdict)
+    if (!COMPACT_JWS.test(token)) return INVALID_TOKEN
+    const pendingVerdicts = this.pendingVerdicts.get(hash)
+    if (pendingVerdicts !== undefined) return pendingVerdicts
+    const verdict = this.verifyUncached(token, hash, clientNetwork(address))
+    this.pendingVerdicts.set(hash, verdict)
     return verdict
   }
 
@@ -158,11 +162,11 @@ export class JwtVerifier {
     return denyClaim('exp', { exp, sub }, this.options, this.now())
   }
 
-  private async checkOnce(token: string, hash: string, address: string): Promise<Verdict> {
+  private async verifyUncached(token: string, hash: string, address: string): Promise<Verdict> {
     try {
       const jose = await this.load()
       const header = parseHeader(jose, token)
-      if (header === undefined) return INVALID
+      if (header === undefined) return INVALID_TOKEN
       const denial = await this.ensureMatchingKey(header, address)
       if (denial !== undefined) return denial
       if (!(await this.limiter.acquire(address))) return BUSY
@@ -175,7 +179,7 @@ export class JwtVerifier {
       this.options.logger.error('token not verified', { reason: describeError(error) })
       return { refused: 'unavailable' }
     } finally {
-      this.pending.delete(hash)
+      this.pendingVerdicts.delete(hash)
     }
   }
 
@@ -218,15 +222,15 @@ export class JwtVerifier {
     const { version } = keys
     onVerified('signature')
     for (const key of keys.candidates(header.kid, header.alg).slice(0, CANDIDATES_MAX)) {
-      const verdict = await this.checkWith(jose, token, key)
+      const verdict = await this.verifyWithKey(jose, token, key)
       if (verdict === 'other-key') continue
       if (!('refused' in verdict)) this.cache.set(hash, verdict, version)
       return verdict
     }
-    return INVALID
+    return INVALID_TOKEN
   }
 
-  private async checkWith(
+  private async verifyWithKey(
     jose: Jose,
     token: string,
     verificationKey: VerificationKey,
@@ -300,31 +304,31 @@ function isClaimError(error: unknown): error is Library.errors.JWTClaimValidatio
 function errorToVerdict(error: unknown): Verdict | 'other-key' | undefined {
   const code = errorCode(error)
   if (code === 'ERR_JWS_SIGNATURE_VERIFICATION_FAILED') return 'other-key'
-  if (code?.startsWith('ERR_J') === true) return INVALID
+  if (code?.startsWith('ERR_J') === true) return INVALID_TOKEN
   return undefined
 }
 
 /** Maximum number of concurrent signature checks. Enough to keep the thread pool busy. */
-const RUNNING_MAX = 8
+const CONCURRENT_CHECKS_MAX = 8
 
 /**
  * Maximum number of tokens queued for a signature check. With most algorithms, this is a few tens
  * of milliseconds of work.
  */
-const QUEUED_MAX = 256
+const QUEUED_CHECKS_MAX = 256
 
 /** Limits concurrent signature checks. Queued tokens are served round-robin by client address. */
 class VerificationLimiter {
-  private readonly queue = new FairQueue<(isAcquired: boolean) => void>(QUEUED_MAX)
-  private running = 0
+  private readonly queue = new FairQueue<(isAcquired: boolean) => void>(QUEUED_CHECKS_MAX)
+  private runningCount = 0
 
   /**
    * Waits for a slot. Resolves with true once the check may run, after which `release` must be
    * called. Resolves with false if the queue is full.
    */
   async acquire(address: string): Promise<boolean> {
-    if (this.running < RUNNING_MAX) {
-      this.running += 1
+    if (this.runningCount < CONCURRENT_CHECKS_MAX) {
+      this.runningCount += 1
       return true
     }
     return new Promise((resolve) => {
@@ -335,7 +339,7 @@ class VerificationLimiter {
   /** Releases a slot, handing it to the next queued token if there is one. */
   release(): void {
     const next = this.queue.next()
-    if (next === undefined) this.running -= 1
+    if (next === undefined) this.runningCount -= 1
     else next(true)
   }
 }

@@ -4,7 +4,13 @@ import { makeSigningKey, publicJwk } from '../../test/support/token-keys.ts'
 import { RecordingLogger } from '../../test/support/recording-logger.ts'
 import { type KeySharer, KeySharing } from './key-sharing.ts'
 import { StaticKeys } from './key-sources.ts'
-import { ecdsaKey, hmacKey, parseJwk, rsaKey, type VerificationKey } from './verification-key.ts'
+import {
+  parseEcdsaKey,
+  createHmacKey,
+  parseJwk,
+  parseRsaKey,
+  type VerificationKey,
+} from './verification-key.ts'
 
 const SECRET = 'a secret of more than thirty-two bytes'
 const ec = makeSigningKey('ES256')
@@ -25,14 +31,14 @@ function sharingOf(admin: StaticKeys, ...sharers: readonly KeySharer[]) {
 const jwkOf = (jwk: JsonWebKey): VerificationKey => parseJwk(jwk) as VerificationKey
 
 test.each([
-  ['a secret', hmacKey(SECRET), hmacKey(SECRET)],
+  ['a secret', createHmacKey(SECRET), createHmacKey(SECRET)],
   [
     'a secret as oct',
-    hmacKey(SECRET),
+    createHmacKey(SECRET),
     jwkOf({ kty: 'oct', k: Buffer.from(SECRET).toString('base64url') }),
   ],
-  ['RSA', rsaKey(rsa.verifier), jwkOf(publicJwk(rsa, { kid: 'a', alg: 'RS256' }))],
-  ['EC', ecdsaKey(ec.verifier), jwkOf(publicJwk(ec, { kid: 'b' }))],
+  ['RSA', parseRsaKey(rsa.verifier), jwkOf(publicJwk(rsa, { kid: 'a', alg: 'RS256' }))],
+  ['EC', parseEcdsaKey(ec.verifier), jwkOf(publicJwk(ec, { kid: 'b' }))],
 ])('%s is recognized as the same key in every encoding', (_, own, other) => {
   const { sharing, warnings } = sharingOf(new StaticKeys([own]), sharer(new StaticKeys([other])))
   expect(sharing.isShared(own.fingerprint)).toBe(true)
@@ -40,14 +46,14 @@ test.each([
 })
 
 test('a key used only by the admin port does not count as shared with other ports, even if another admin key does', () => {
-  const admin = new StaticKeys([hmacKey(SECRET), ecdsaKey(ec.verifier)])
-  const { sharing } = sharingOf(admin, sharer(new StaticKeys([hmacKey(SECRET)])))
+  const admin = new StaticKeys([createHmacKey(SECRET), parseEcdsaKey(ec.verifier)])
+  const { sharing } = sharingOf(admin, sharer(new StaticKeys([createHmacKey(SECRET)])))
   expect(admin.keys.map(({ fingerprint }) => sharing.isShared(fingerprint))).toEqual([true, false])
 })
 
 test('an admin key counts as shared once another port uses it, and still does after key rotation', () => {
-  const own = hmacKey(SECRET)
-  const source = new StaticKeys([ecdsaKey(ec.verifier)])
+  const own = createHmacKey(SECRET)
+  const source = new StaticKeys([parseEcdsaKey(ec.verifier)])
   const { sharing, warnings } = sharingOf(
     new StaticKeys([own]),
     sharer(source, { name: 'tenant acme' }),
@@ -55,13 +61,13 @@ test('an admin key counts as shared once another port uses it, and still does af
   expect(sharing.isShared(own.fingerprint)).toBe(false)
   source.replace([own])
   expect(sharing.isShared(own.fingerprint)).toBe(true)
-  source.replace([ecdsaKey(ec.verifier)])
+  source.replace([parseEcdsaKey(ec.verifier)])
   expect(sharing.isShared(own.fingerprint)).toBe(true)
   expect(warnings()).toEqual(['tenant acme'])
 })
 
 test('all keys count as shared between two ports that load the same key set', () => {
-  const own = hmacKey(SECRET)
+  const own = createHmacKey(SECRET)
   const { sharing, warnings } = sharingOf(
     new StaticKeys([own]),
     sharer(new StaticKeys([]), { name: 'proxy', isSameSet: true }),

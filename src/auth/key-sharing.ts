@@ -22,7 +22,7 @@ export interface KeySharer {
  * Maximum number of key fingerprints kept. It exceeds the number of keys that all ports and tenants
  * can have at once.
  */
-const REMEMBERED_MAX = 400_000
+const FINGERPRINTS_MAX = 400_000
 
 /**
  * Detects admin port keys that are also used by other ports or tenants. Once shared, a key counts
@@ -30,7 +30,7 @@ const REMEMBERED_MAX = 400_000
  * valid.
  */
 export class KeySharing {
-  private readonly admin: KeySource
+  private readonly adminKeys: KeySource
   /** The ports and tenants whose keys can change, by name. A port has one entry per issuer. */
   private readonly sharers = new Map<string, readonly KeySharer[]>()
   private readonly logger: Logger
@@ -41,8 +41,8 @@ export class KeySharing {
   private version = -1
   private lastWarnedNames = ''
 
-  constructor(admin: KeySource, sharers: readonly KeySharer[], logger: Logger) {
-    this.admin = admin
+  constructor(adminKeys: KeySource, sharers: readonly KeySharer[], logger: Logger) {
+    this.adminKeys = adminKeys
     this.logger = logger
     this.add(sharers)
   }
@@ -76,7 +76,7 @@ export class KeySharing {
    * shared ones.
    */
   update(): void {
-    let { version } = this.admin
+    let { version } = this.adminKeys
     for (const group of this.sharers.values()) {
       for (const { source } of group) version += source.version
     }
@@ -87,23 +87,23 @@ export class KeySharing {
 
   private compare(sharers: readonly KeySharer[]): void {
     for (const { source } of sharers) {
-      for (const { fingerprint } of source.keys) this.remember(fingerprint)
+      for (const { fingerprint } of source.keys) this.addFingerprint(fingerprint)
     }
     this.warn(sharers)
   }
 
-  private remember(fingerprint: string): void {
+  private addFingerprint(fingerprint: string): void {
     this.fingerprints.delete(fingerprint)
     this.fingerprints.add(fingerprint)
-    if (this.fingerprints.size <= REMEMBERED_MAX) return
+    if (this.fingerprints.size <= FINGERPRINTS_MAX) return
     for (const oldest of this.fingerprints) {
-      const isAdminKey = this.admin.keys.some((key) => key.fingerprint === oldest)
+      const isAdminKey = this.adminKeys.keys.some((key) => key.fingerprint === oldest)
       if (!isAdminKey) return void this.fingerprints.delete(oldest)
     }
   }
 
   private warn(sharers: readonly KeySharer[]): void {
-    const adminFingerprints = new Set(this.admin.keys.map(({ fingerprint }) => fingerprint))
+    const adminFingerprints = new Set(this.adminKeys.keys.map(({ fingerprint }) => fingerprint))
     const names = sharers
       .filter(
         ({ isSameSet, source }) =>

@@ -9,11 +9,11 @@ import { JwksKeys, type JwksOptions, type KeySetStatus } from './jwks-keys.ts'
 import { type KeySource, findMatchingKeys, type RefreshOutcome } from './key-source.ts'
 import type { AuthConfig } from './settings.ts'
 import {
-  ecdsaKeys,
+  parseEcdsaKeys,
   describeTooShort,
-  hmacKey,
+  createHmacKey,
   isSecretShorterThan,
-  rsaKeys,
+  parseRsaKeys,
   type VerificationKey,
 } from './verification-key.ts'
 
@@ -37,14 +37,14 @@ export interface KeySourcesOptions {
  */
 export class KeySources {
   private readonly options: KeySourcesOptions
-  private readonly sets = new Map<string, JwksKeys>()
+  private readonly keySetsByLocation = new Map<string, JwksKeys>()
   /** The reference count of each source. */
   private readonly refCounts = new Map<KeySource, number>()
   private hasStarted = false
   /** Callbacks to run when a file changes, by path. */
-  private readonly reloads = new Map<string, (() => void)[]>()
+  private readonly reloadCallbacks = new Map<string, (() => void)[]>()
   private readonly watch = new FileWatch((paths) => {
-    for (const path of paths) for (const reload of this.reloads.get(path) ?? []) reload()
+    for (const path of paths) for (const reload of this.reloadCallbacks.get(path) ?? []) reload()
   })
 
   constructor(options: KeySourcesOptions) {
@@ -80,20 +80,21 @@ export class KeySources {
       return
     }
     this.refCounts.delete(source)
-    for (const [name, set] of this.sets) if (set === source) this.sets.delete(name)
+    for (const [name, set] of this.keySetsByLocation)
+      if (set === source) this.keySetsByLocation.delete(name)
     source.close()
   }
 
   /** Loads all keys. Rejects when a file is missing. */
   async start(): Promise<void> {
-    this.watch.watch([...this.reloads.keys()])
+    this.watch.watch([...this.reloadCallbacks.keys()])
     this.hasStarted = true
     await Promise.all(Array.from(this.refCounts.keys(), async (source) => source.start()))
   }
 
   /** Returns the status of each key set (JWKS). */
   keySets(): KeySetStatus[] {
-    return Array.from(this.sets.values(), (set) => set.status())
+    return Array.from(this.keySetsByLocation.values(), (set) => set.status())
   }
 
   close(): void {
@@ -104,7 +105,7 @@ export class KeySources {
   private addStatic(auth: AuthConfig): KeySource {
     const source = new StaticKeys(readConfiguredKeys(auth))
     const { logger } = this.options
-    for (const path of keyFiles(auth)) {
+    for (const path of getKeyFiles(auth)) {
       this.onFileChange(path, () => {
         try {
           source.replace(readConfiguredKeys(auth))
@@ -133,7 +134,7 @@ export class KeySources {
       issuer.token?.reveal(),
     ]
     const cacheKey = JSON.stringify([url, cacheTtlMs, timeoutMs, minKeyBytes, access])
-    const existing = this.sets.get(cacheKey)
+    const existing = this.keySetsByLocation.get(cacheKey)
     if (existing !== undefined) return existing
     const set = new JwksKeys({
       logger: this.options.logger,
@@ -146,13 +147,13 @@ export class KeySources {
       timeoutMs: timeoutMs || TIMEOUT_MS,
     })
     if (url.protocol === 'file:') this.onFileChange(fileURLToPath(url), () => void set.load())
-    this.sets.set(cacheKey, set)
+    this.keySetsByLocation.set(cacheKey, set)
     return set
   }
 
   private onFileChange(path: string, reload: () => void): void {
     const absolute = resolve(path)
-    this.reloads.set(absolute, [...(this.reloads.get(absolute) ?? []), reload])
+    this.reloadCallbacks.set(absolute, [...(this.reloadCallbacks.get(absolute) ?? []), reload])
   }
 }
 
@@ -163,10 +164,10 @@ function readConfiguredKeys(auth: AuthConfig): readonly VerificationKey[] {
   const ecdsa = readKeyText(ecdsaPublicKey, ecdsaPublicKeyFile)
   return [
     ...(hmacSecretKey.isSet
-      ? [requireMinLength(hmacKey(hmacSecretKey.reveal()), auth.minKeyBytes)]
+      ? [requireMinLength(createHmacKey(hmacSecretKey.reveal()), auth.minKeyBytes)]
       : []),
-    ...(rsa === '' ? [] : rsaKeys(rsa)),
-    ...(ecdsa === '' ? [] : ecdsaKeys(ecdsa)),
+    ...(rsa === '' ? [] : parseRsaKeys(rsa)),
+    ...(ecdsa === '' ? [] : parseEcdsaKeys(ecdsa)),
   ]
 }
 
@@ -180,11 +181,11 @@ function requireMinLength(key: VerificationKey, minKeyBytes: number): Verificati
  * Whether all keys are configured inline, rather than in a key set or file, and so never change.
  */
 export function hasFixedKeys(auth: AuthConfig): boolean {
-  return auth.jwks.endpoint === '' && keyFiles(auth).length === 0
+  return auth.jwks.endpoint === '' && getKeyFiles(auth).length === 0
 }
 
 /** Returns the paths of the configured key files. */
-function keyFiles(auth: AuthConfig): readonly string[] {
+function getKeyFiles(auth: AuthConfig): readonly string[] {
   const { hmacSecretKeyFile, rsaPublicKeyFile, ecdsaPublicKeyFile } = auth
   return [hmacSecretKeyFile, rsaPublicKeyFile, ecdsaPublicKeyFile].filter((path) => path !== '')
 }

@@ -13,7 +13,8 @@ export const LINK_PARAMETER = 'piko-link'
 export const LINK_CHARACTERS_MAX = 4_000
 
 /** The expected shape of a share link's claims, as reported when a token is rejected. */
-export const LINK_FORM = 'a host string in piko.link, one endpoint string in piko.connect, and an exp claim'
+export const LINK_FORM =
+  'a host string in piko.link, one endpoint string in piko.connect, and an exp claim'
 
 /** The single host and endpoint that a share link gives access to. */
 export interface LinkClaim {

@@ -18,7 +18,7 @@ export interface Identity {
   /** The caller's tenant id, or empty if it has no tenant. */
   readonly tenantId: string
   /** The header that carried the token. It must not be forwarded. */
-  readonly field: TokenHeader | undefined
+  readonly tokenHeader: TokenHeader | undefined
 }
 
 /** Counts rejections by port and reason. */
@@ -72,7 +72,7 @@ export class PortGate {
   }
 
   /** True if authentication is disabled. */
-  get isOpen(): boolean {
+  get isAuthDisabled(): boolean {
     const { verifier, hasTenants } = this.options
     return verifier === undefined && hasTenants?.() !== true
   }
@@ -83,7 +83,7 @@ export class PortGate {
    */
   admit(credentials: Credentials): Identity | Denied | Promise<Identity | Denied> {
     const { verifier, tenants, requiresTenant = false } = this.options
-    const { token, field, tenantId, address } = credentials
+    const { token, tokenHeader, tenantId, address } = credentials
     const enrolled = typeof token === 'string' ? this.verifyEnrolled?.(token) : undefined
     if (enrolled !== undefined) return this.refuse(this.admitEnrolled(enrolled, credentials))
     const isTenantless = tenantId === '' && !requiresTenant
@@ -95,7 +95,9 @@ export class PortGate {
       // The tenant may have been deleted or replaced while its token was verified.
       if (!isTenantless && tenants?.get(tenantId) !== selectedVerifier)
         return this.admit(credentials)
-      return this.refuse(this.denyIfRevoked(denyIfLink(toIdentity(verdict, { field, tenantId }))))
+      return this.refuse(
+        this.denyIfRevoked(denyIfLink(toIdentity(verdict, { tokenHeader, tenantId }))),
+      )
     })
   }
 
@@ -130,7 +132,7 @@ export class PortGate {
    */
   private admitEnrolled(
     verdict: Verdict,
-    { field, tenantId: requestedTenantId }: Credentials,
+    { tokenHeader, tenantId: requestedTenantId }: Credentials,
   ): Identity | Denied {
     if ('refused' in verdict) return verdict
     const { tenants, requiresTenant = false } = this.options
@@ -139,7 +141,7 @@ export class PortGate {
       return denyWrongTenant(verdict, requestedTenantId)
     const exists = tenantId === '' ? !requiresTenant : tenants?.has(tenantId) === true
     return exists
-      ? this.denyIfRevoked({ grant: verdict, field, tenantId })
+      ? this.denyIfRevoked({ grant: verdict, tokenHeader, tenantId })
       : this.denyUnknownTenant()
   }
 
@@ -177,7 +179,11 @@ function formatClaimValue(value: unknown): string {
 }
 
 /** The identity of every caller on a port without authentication. */
-export const ANONYMOUS_IDENTITY: Identity = { grant: undefined, tenantId: '', field: undefined }
+export const ANONYMOUS_IDENTITY: Identity = {
+  grant: undefined,
+  tenantId: '',
+  tokenHeader: undefined,
+}
 
 /**
  * Builds the identity for a verdict. A token with a tenant claim is valid for that tenant only; a
@@ -185,11 +191,13 @@ export const ANONYMOUS_IDENTITY: Identity = { grant: undefined, tenantId: '', fi
  */
 function toIdentity(
   verdict: Verdict,
-  { field, tenantId }: Pick<Identity, 'field' | 'tenantId'>,
+  { tokenHeader, tenantId }: Pick<Identity, 'tokenHeader' | 'tenantId'>,
 ): Identity | Denied {
   if ('refused' in verdict) return verdict
   const isWrongTenant = verdict.tenantId !== undefined && verdict.tenantId !== tenantId
-  return isWrongTenant ? denyWrongTenant(verdict, tenantId) : { grant: verdict, field, tenantId }
+  return isWrongTenant
+    ? denyWrongTenant(verdict, tenantId)
+    : { grant: verdict, tokenHeader, tenantId }
 }
 
 /**

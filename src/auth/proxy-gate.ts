@@ -31,7 +31,7 @@ const KEY_CLAIMS: ReadonlySet<string> = new Set(['kid', 'alg', UNKNOWN_ISSUER])
 interface TenantCredentials {
   readonly token: string
   readonly tenantId: string
-  readonly field: Credentials['field']
+  readonly tokenHeader: Credentials['tokenHeader']
   readonly address: string
 }
 
@@ -53,8 +53,8 @@ export class ProxyGate {
   }
 
   /** True if authentication is disabled. */
-  get isOpen(): boolean {
-    return this.gate.isOpen
+  get isAuthDisabled(): boolean {
+    return this.gate.isAuthDisabled
   }
 
   /**
@@ -62,8 +62,11 @@ export class ProxyGate {
    * cached, and never rejects. Denials are not counted until `refuse` is called, because an access
    * rule may still admit the request by another authentication method.
    */
-  examine(credentials: Credentials, host: string): Identity | Denied | Promise<Identity | Denied> {
-    return whenResolved(this.decide(credentials, host), (outcome) =>
+  authenticate(
+    credentials: Credentials,
+    host: string,
+  ): Identity | Denied | Promise<Identity | Denied> {
+    return whenResolved(this.verifyCredentials(credentials, host), (outcome) =>
       this.gate.denyIfRevoked(denyIfLink(outcome)),
     )
   }
@@ -72,8 +75,8 @@ export class ProxyGate {
    * Authenticates a request with a share link token, which must be for this host and the host's
    * tenant. Otherwise behaves like `authenticate`.
    */
-  examineLink(credentials: Credentials, host: string): ReturnType<ProxyGate['examine']> {
-    return whenResolved(this.decide(credentials, host), (outcome): Identity | Denied => {
+  authenticateLink(credentials: Credentials, host: string): ReturnType<ProxyGate['authenticate']> {
+    return whenResolved(this.verifyCredentials(credentials, host), (outcome): Identity | Denied => {
       if ('refused' in outcome) return outcome
       const { grant, tenantId } = outcome
       if (grant === undefined) return { refused: 'invalid-token' }
@@ -114,8 +117,8 @@ export class ProxyGate {
     return this.gate.refuse(refusal)
   }
 
-  private decide(
-    { token, field, tenantId: requestedTenantId, address }: Credentials,
+  private verifyCredentials(
+    { token, tokenHeader, tenantId: requestedTenantId, address }: Credentials,
     host: string,
   ): Identity | Denied | Promise<Identity | Denied> {
     const { verifier, tenants } = this.options
@@ -126,10 +129,10 @@ export class ProxyGate {
     const tenantVerifier = tenants?.get(tenantId)
     if (tenantVerifier === undefined) {
       return whenResolved(verifier.verify(token, address), (verdict) =>
-        this.admitByTenantClaim(verdict, field),
+        this.admitByTenantClaim(verdict, tokenHeader),
       )
     }
-    const tenantCredentials = { token, tenantId, field, address }
+    const tenantCredentials = { token, tenantId, tokenHeader, address }
     // If the token is already cached as verified with the port's keys, skip the tenant's keys. This
     // avoids a failed signature check on every request.
     if (verifier.isCached(token)) return this.verifyWithPortKeys(verifier, tenantCredentials)
@@ -142,23 +145,28 @@ export class ProxyGate {
     })
   }
 
-  private admitByTenantClaim(verdict: Verdict, field: Credentials['field']): Identity | Denied {
+  private admitByTenantClaim(
+    verdict: Verdict,
+    tokenHeader: Credentials['tokenHeader'],
+  ): Identity | Denied {
     if ('refused' in verdict) return verdict
     const { tenantId = '' } = verdict
     const isKnown = tenantId === '' || this.options.tenants?.has(tenantId) === true
     return isKnown
-      ? { grant: verdict, tenantId, field }
+      ? { grant: verdict, tenantId, tokenHeader }
       : denyWrongTenant(verdict, 'a known tenant')
   }
 
   private verifyWithPortKeys(
     verifier: TokenVerifier,
-    { token, tenantId, field, address }: TenantCredentials,
+    { token, tenantId, tokenHeader, address }: TenantCredentials,
   ): Identity | Denied | Promise<Identity | Denied> {
     return whenResolved(verifier.verify(token, address), (verdict) => {
       if ('refused' in verdict) return verdict
       const isSameTenant = verdict.tenantId === tenantId
-      return isSameTenant ? { grant: verdict, tenantId, field } : denyWrongTenant(verdict, tenantId)
+      return isSameTenant
+        ? { grant: verdict, tenantId, tokenHeader }
+        : denyWrongTenant(verdict, tenantId)
     })
   }
 }
@@ -170,11 +178,13 @@ function isKeyMismatch({ refused, failed }: Denied): boolean {
 
 function admitAsTenant(
   verdict: Verdict,
-  { tenantId, field }: TenantCredentials,
+  { tenantId, tokenHeader }: TenantCredentials,
 ): Identity | Denied {
   if ('refused' in verdict) return verdict
   const isSameTenant = verdict.tenantId === undefined || verdict.tenantId === tenantId
-  return isSameTenant ? { grant: verdict, tenantId, field } : denyWrongTenant(verdict, tenantId)
+  return isSameTenant
+    ? { grant: verdict, tenantId, tokenHeader }
+    : denyWrongTenant(verdict, tenantId)
 }
 
 /** Returns the host's parent domain: the normalized host name without its first label. */

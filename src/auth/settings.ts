@@ -14,11 +14,11 @@ import { toError } from '../std/errors.ts'
 import { issuerItems, validateIssuers } from './issuer-settings.ts'
 import { parseJwks, readJwksFile } from './jwks-document.ts'
 import {
-  ecdsaKeys,
+  parseEcdsaKeys,
   describeTooShort,
   isPublicKey,
   PUBLIC_KEY_AS_SECRET_ERROR,
-  rsaKeys,
+  parseRsaKeys,
   type VerificationKey,
 } from './verification-key.ts'
 import { parseDomain } from '../net/http/host-pattern.ts'
@@ -92,8 +92,8 @@ const authFields = {
     max: '10m',
     help:
       'Allowed clock skew: a token is accepted for this long before its nbf and after its ' +
-        'exp. Also applies to tokens from the login and OAuth provider; ID tokens get at least ' +
-        '30s.',
+      'exp. Also applies to tokens from the login and OAuth provider; ID tokens get at least ' +
+      '30s.',
   }),
   requireEndpoints: flag({
     ifEmpty: 'deliberate',
@@ -224,11 +224,11 @@ export function validateTenantDomains({ id, domains }: TenantConfig): string | u
 }
 
 export function isAuthEnabled(auth: AuthConfig): boolean {
-  return hasOwnKeys(auth) || auth.issuers.length > 0
+  return hasLocalKeys(auth) || auth.issuers.length > 0
 }
 
 /** Whether the auth section configures keys directly, as opposed to only through `issuers`. */
-export function hasOwnKeys({ hmacSecretKey, rsaPublicKey, ecdsaPublicKey, jwks }: AuthConfig) {
+export function hasLocalKeys({ hmacSecretKey, rsaPublicKey, ecdsaPublicKey, jwks }: AuthConfig) {
   return hmacSecretKey.isSet || [rsaPublicKey, ecdsaPublicKey, jwks.endpoint].some(isNonEmpty)
 }
 
@@ -246,12 +246,12 @@ function* validateAuth(auth: AuthConfig): Generator<Diagnostic> {
     const hint = 'set rsa_public_key, ecdsa_public_key or jwks instead'
     yield { at: 'hmac_secret_key', text: `hmac secret key ${PUBLIC_KEY_AS_SECRET_ERROR}; ${hint}` }
   }
-  if (!hasOwnKeys(auth) && needsKey) yield 'missing verification key'
+  if (!hasLocalKeys(auth) && needsKey) yield 'missing verification key'
   yield* validateIssuers(auth.issuers, issuer)
   // Validate the keys here rather than per field. Field errors quote the value, which could be a
   // private key.
-  yield* validatePublicKeys('rsa', rsaPublicKey, rsaKeys)
-  yield* validatePublicKeys('ecdsa', ecdsaPublicKey, ecdsaKeys)
+  yield* validatePublicKeys('rsa', rsaPublicKey, parseRsaKeys)
+  yield* validatePublicKeys('ecdsa', ecdsaPublicKey, parseEcdsaKeys)
 }
 
 function* validateKeySetFiles({ jwks, issuers }: AuthConfig): Generator<Diagnostic> {

@@ -35,7 +35,9 @@ export function parseUsers(text: string): UsersFile {
     const [name = '', hash = ''] = line.trim().split(':')
     if (line.trim() === '' || name.startsWith('#')) continue
     if (name === '' || !BCRYPT.test(hash)) {
-      errors.push(`line ${index + 1} is not a user name and a bcrypt hash; generate it with htpasswd -B`)
+      errors.push(
+        `line ${index + 1} is not a user name and a bcrypt hash; generate it with htpasswd -B`,
+      )
     } else if (hashes.has(name)) {
       errors.push(`line ${index + 1} has a duplicate user name`)
     } else {

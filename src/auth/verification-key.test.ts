@@ -2,7 +2,7 @@ import { createPublicKey, generateKeyPairSync, randomBytes, X509Certificate } fr
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { TestAuthority } from '../../test/support/certificates.ts'
-import { ecdsaKey, ecdsaKeys, hmacKey } from './verification-key.ts'
+import { parseEcdsaKey, parseEcdsaKeys, createHmacKey } from './verification-key.ts'
 
 const newKey = () => generateKeyPairSync('ec', { namedCurve: 'P-256' }).publicKey
 const [one, two] = [newKey(), newKey()].map((key) =>
@@ -20,13 +20,13 @@ test.each([
   ['a byte order mark and quotes', `\ufeff"${one}"`, [one]],
   ['newlines replaced with spaces', one.replaceAll('\n', ' '), [one]],
   ['newlines escaped as \\n', one.replaceAll('\n', String.raw`\n`), [one]],
-])('ecdsaKeys: reads %s', (_name, text, keys) => {
-  const fingerprints = keys.map((pem) => ecdsaKey(pem).fingerprint)
-  expect(ecdsaKeys(text).map(({ fingerprint }) => fingerprint)).toEqual(fingerprints)
+])('parseEcdsaKeys: reads %s', (_name, text, keys) => {
+  const fingerprints = keys.map((pem) => parseEcdsaKey(pem).fingerprint)
+  expect(parseEcdsaKeys(text).map(({ fingerprint }) => fingerprint)).toEqual(fingerprints)
 })
 
-test('ecdsaKeys: a corrupt key after a valid one is rejected', () => {
-  expect(() => ecdsaKeys(one + two.slice(0, 90))).toThrow('key 2 is cut off or damaged')
+test('parseEcdsaKeys: a corrupt key after a valid one is rejected', () => {
+  expect(() => parseEcdsaKeys(one + two.slice(0, 90))).toThrow('key 2 is cut off or damaged')
 })
 
 test.each([
@@ -37,11 +37,11 @@ test.each([
   ['a certificate in base64', new X509Certificate(certificate).raw.toString('base64')],
   ['a key set', JSON.stringify({ keys: [createPublicKey(one).export({ format: 'jwk' })] })],
   ['an SSH key', 'ssh-ed25519 AAAAC3NzaC1lZDI1NTE5 me@here'],
-])('hmacKey: a public key as %s is rejected', (_name, text) => {
-  expect(() => hmacKey(text)).toThrow('is a public key')
+])('createHmacKey: a public key as %s is rejected', (_name, text) => {
+  expect(() => createHmacKey(text)).toThrow('is a public key')
 })
 
-test('hmacKey: random bytes that start like DER are accepted as a secret', () => {
+test('createHmacKey: random bytes that start like DER are accepted as a secret', () => {
   const secret = `MI${randomBytes(64).toString('base64')}`
-  expect(hmacKey(secret).key.export().toString()).toBe(secret)
+  expect(createHmacKey(secret).key.export().toString()).toBe(secret)
 })

@@ -38,7 +38,7 @@ const ECDSA: ReadonlyMap<string | undefined, readonly string[]> = new Map([
 /**
  * Creates an HMAC key from the secret's UTF-8 bytes. Throws if the secret is actually a public key.
  */
-export function hmacKey(secret: string): VerificationKey {
+export function createHmacKey(secret: string): VerificationKey {
   if (isPublicKey(secret)) throw new Error(`the secret ${PUBLIC_KEY_AS_SECRET_ERROR}`)
   return createVerificationKey(createSecretKey(secret, 'utf8'), HMAC)
 }
@@ -75,16 +75,16 @@ function succeeds(action: () => unknown): boolean {
 /**
  * Parses RSA public keys and certificates from PEM. Throws a descriptive Error on invalid input.
  */
-export function rsaKeys(pem: string): VerificationKey[] {
-  return splitPublicPems(pem).map(rsaKey)
+export function parseRsaKeys(pem: string): VerificationKey[] {
+  return splitPublicPems(pem).map(parseRsaKey)
 }
 
 /** Parses ECDSA public keys and certificates (P-256, P-384 or P-521) from PEM. */
-export function ecdsaKeys(pem: string): VerificationKey[] {
-  return splitPublicPems(pem).map(ecdsaKey)
+export function parseEcdsaKeys(pem: string): VerificationKey[] {
+  return splitPublicPems(pem).map(parseEcdsaKey)
 }
 
-export function rsaKey(pem: string): VerificationKey {
+export function parseRsaKey(pem: string): VerificationKey {
   const key = createPublicKey(pem)
   if (key.asymmetricKeyType !== 'rsa') throw new Error(`it is a key for ${key.asymmetricKeyType}`)
   const { modulusLength = 0 } = key.asymmetricKeyDetails ?? {}
@@ -94,7 +94,7 @@ export function rsaKey(pem: string): VerificationKey {
   return createVerificationKey(key, RSA)
 }
 
-export function ecdsaKey(pem: string): VerificationKey {
+export function parseEcdsaKey(pem: string): VerificationKey {
   const key = createPublicKey(pem)
   if (key.asymmetricKeyType !== 'ec') throw new Error(`it is a key for ${key.asymmetricKeyType}`)
   const { namedCurve } = key.asymmetricKeyDetails ?? {}
@@ -124,7 +124,8 @@ export function parseJwk(jwk: JsonWebKey): VerificationKey | UnusableKey | undef
   if (supported.length === 0) return { unusable: 'no supported algorithm for this key type' }
   const algorithms =
     typeof jwk['alg'] === 'string' ? supported.filter(equalTo(jwk['alg'])) : supported
-  if (algorithms.length === 0) return { unusable: 'the "alg" parameter does not match the key type' }
+  if (algorithms.length === 0)
+    return { unusable: 'the "alg" parameter does not match the key type' }
   return createVerificationKey(key, algorithms, typeof kid === 'string' ? kid : undefined)
 }
 

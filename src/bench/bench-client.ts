@@ -81,8 +81,8 @@ export class BenchClient implements PooledSocketHandler, ResponseHandler {
   received(chunk: Uint8Array): void {
     const { reader } = this
     if (reader === undefined) return this.closeSocket()
-    const rest = reader.push(chunk)
-    if (rest.length > 0 || reader.violation !== undefined) this.fail('not HTTP')
+    const extraBytes = reader.push(chunk)
+    if (extraBytes.length > 0 || reader.violation !== undefined) this.fail('not HTTP')
   }
 
   ended(): void {

@@ -51,25 +51,25 @@ const LOG_GROWTH = Math.log(BUCKET_GROWTH)
  */
 export class LatencyHistogram {
   private readonly counts: number[] = []
-  private total = 0
+  private sampleCount = 0
   maxMs = 0
 
   get count(): number {
-    return this.total
+    return this.sampleCount
   }
 
   add(durationMs: number): void {
-    const us = Math.max(1, durationMs * 1_000)
-    const bucket = Math.floor(Math.log(us) / LOG_GROWTH)
+    const durationUs = Math.max(1, durationMs * 1_000)
+    const bucket = Math.floor(Math.log(durationUs) / LOG_GROWTH)
     while (this.counts.length <= bucket) this.counts.push(0)
     this.counts[bucket] = (this.counts[bucket] as number) + 1
-    this.total += 1
+    this.sampleCount += 1
     this.maxMs = Math.max(this.maxMs, durationMs)
   }
 
   /** Returns the latency at the given quantile (0 to 1), or 0 if there are no samples. */
   quantileMs(quantile: number): number {
-    let remaining = Math.ceil(quantile * this.total)
+    let remaining = Math.ceil(quantile * this.sampleCount)
     for (const [bucket, count] of this.counts.entries()) {
       remaining -= count
       if (count > 0 && remaining <= 0)

@@ -33,7 +33,7 @@ export class BenchError extends CodedError<BenchErrorCode> {
  * response instead of timing out first.
  */
 const REQUEST_TIMEOUT_MS = 60_000
-const KEEP_ALIVE_MS = 30_000
+const TCP_KEEP_ALIVE_MS = 30_000
 const HEAD_BYTES_MAX = 64 * 1024
 
 /**
@@ -63,7 +63,7 @@ export class HttpBench {
     const runtime = new MuxShared()
     this.upstreams = this.createUpstreams(runtime, logger.child('upstream'))
     const address = parseProxyAddress(config.connect.proxyUrl)
-    this.http1Pool = createHttp1Pool(address, runtime.turn)
+    this.http1Pool = createHttp1Pool(address, runtime.flusher)
     this.http2Pool = createHttp2Pool(address)
   }
 
@@ -94,8 +94,8 @@ export class HttpBench {
     const { timeoutMs } = this.config.connect
     const deadlineMs = performance.now() + timeoutMs
     for (const upstream of this.upstreams) upstream.start()
-    const connected = Promise.all(this.upstreams.map(async ({ ready }) => ready))
-    await withTimeout(connected, timeoutMs).catch((timeoutError: unknown) => {
+    const allConnected = Promise.all(this.upstreams.map(async ({ ready }) => ready))
+    await withTimeout(allConnected, timeoutMs).catch((timeoutError: unknown) => {
       const cause = this.upstreams.find(({ lastReason }) => lastReason)?.lastReason ?? timeoutError
       throw new BenchError('upstreams', 'the upstreams cannot connect to the server', { cause })
     })
@@ -113,19 +113,19 @@ export class HttpBench {
    * success.
    */
   private async probe(endpointId: string): Promise<string | undefined> {
-    let result: string | undefined
+    let failureKind: string | undefined
     const endpointIds = [endpointId]
     await new Promise<void>((finished) => {
       this.startClient({
         next: () => endpointIds.pop(),
         succeeded: () => {},
         failed: (kind) => {
-          result = kind
+          failureKind = kind
         },
         finished,
       })
     })
-    return result
+    return failureKind
   }
 
   private async sendAll(requestCount: number, signal: AbortSignal): Promise<void> {
@@ -162,8 +162,8 @@ export class HttpBench {
   private buildRequest(endpointId: string): string {
     const { host } = new URL(this.config.connect.proxyUrl)
     const headers = `Host: ${host}\r\nX-Piko-Endpoint: ${endpointId}`
-    const length = `Content-Length: ${this.body.length}`
-    return `POST / HTTP/1.1\r\n${headers}\r\n${length}\r\n\r\n${this.body}`
+    const lengthHeader = `Content-Length: ${this.body.length}`
+    return `POST / HTTP/1.1\r\n${headers}\r\n${lengthHeader}\r\n\r\n${this.body}`
   }
 
   private createUpstreams(runtime: MuxShared, logger: Logger): BenchUpstream[] {
@@ -206,7 +206,7 @@ function createHttp1Pool(address: ProxyAddress, flusher: BatchFlusher): SocketPo
     tls: address.tls,
     idleMax: 0,
     idleTimeoutMs: 0,
-    keepAliveMs: KEEP_ALIVE_MS,
+    keepAliveMs: TCP_KEEP_ALIVE_MS,
     ageMaxMs: 0,
     reuse: 'none',
     flusher,
@@ -220,7 +220,7 @@ function createHttp2Pool(address: ProxyAddress): Http2Pool {
     headBytesMax: HEAD_BYTES_MAX,
     idleTimeoutMs: REQUEST_TIMEOUT_MS,
     ageMaxMs: 0,
-    keepAliveMs: KEEP_ALIVE_MS,
+    keepAliveMs: TCP_KEEP_ALIVE_MS,
     http1: (socket) => socket.destroy(),
   })
 }
@@ -238,7 +238,7 @@ async function withTimeout<Value>(promise: Promise<Value>, timeoutMs: number): P
   }
 }
 
-const RETRY_MS = 50
+const RETRY_INTERVAL_MS = 50
 
 /**
  * Retries `attempt` until it returns undefined (success). Once the deadline has passed, rejects
@@ -250,6 +250,6 @@ async function retryUntilSuccess(
 ): Promise<void> {
   for (let reason = await attempt(); reason !== undefined; reason = await attempt()) {
     if (performance.now() > deadlineMs) throw new Error(reason)
-    await delay(RETRY_MS)
+    await delay(RETRY_INTERVAL_MS)
   }
 }

@@ -1,5 +1,5 @@
-const WIDTH = 30
-const INTERVAL_MS = 100
+const BAR_WIDTH = 30
+const REDRAW_INTERVAL_MS = 100
 const CLEAR_LINE = '\r\u001B[2K'
 
 /** The terminal that the progress bar is drawn on. */
@@ -15,7 +15,7 @@ export function showProgress(
 ): () => void {
   const draw = (): unknown =>
     terminal.write(`${CLEAR_LINE}${formatProgressLine(getDoneCount(), total)}`)
-  const timer = setInterval(draw, INTERVAL_MS)
+  const timer = setInterval(draw, REDRAW_INTERVAL_MS)
   draw()
   return () => {
     clearInterval(timer)
@@ -24,9 +24,9 @@ export function showProgress(
 }
 
 /** Formats a progress line such as `[███████               ]  23%  23000/100000`. */
-export function formatProgressLine(done: number, total: number): string {
-  const fraction = total === 0 ? 1 : Math.min(1, done / total)
-  const filled = Math.floor(fraction * WIDTH)
-  const bar = '█'.repeat(filled).padEnd(WIDTH)
-  return `[${bar}] ${String(Math.floor(fraction * 100)).padStart(3)}%  ${done}/${total}`
+export function formatProgressLine(doneCount: number, total: number): string {
+  const fraction = total === 0 ? 1 : Math.min(1, doneCount / total)
+  const filledWidth = Math.floor(fraction * BAR_WIDTH)
+  const bar = '█'.repeat(filledWidth).padEnd(BAR_WIDTH)
+  return `[${bar}] ${String(Math.floor(fraction * 100)).padStart(3)}%  ${doneCount}/${total}`
 }

@@ -784,9 +784,12 @@ test.each([
   ['a directory', '/', '/: the file cannot be read: it is a directory'],
   ['a missing file', '/nowhere.yaml', '/nowhere.yaml: the file cannot be read: no such file'],
   ['a large binary file', process.execPath, `${process.execPath}: the file is larger than 1 MiB`],
-])('the server exits with code 2 and explains the error if --config.path points to %s', async (_title, path, message) => {
-  let said = ''
-  const context = { env: {}, print: () => {}, warn: (text: string) => void (said += text) }
-  expect(await run(['server', '--config.path', path], context)).toBe(2)
-  expect(said).toBe(`${message}\n`)
-})
+])(
+  'the server exits with code 2 and explains the error if --config.path points to %s',
+  async (_title, path, message) => {
+    let said = ''
+    const context = { env: {}, print: () => {}, warn: (text: string) => void (said += text) }
+    expect(await run(['server', '--config.path', path], context)).toBe(2)
+    expect(said).toBe(`${message}\n`)
+  },
+)

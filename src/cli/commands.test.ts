@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
-import { allCommands, loadMatchingCommands } from './commands.ts'
+import { loadAllCommands, loadMatchingCommands } from './commands.ts'
 import { findCommand, getCommandPaths } from './find-command.ts'
 
 test('loadMatchingCommands: lazy loading resolves a command line to the same command as loading everything', async () => {
-  const all = await allCommands()
+  const all = await loadAllCommands()
   const found = (commands, words) => {
     const called = findCommand(commands, words)
     return { line: words.join(' '), ...called, command: called.command?.words }

@@ -38,13 +38,13 @@ const COMMAND_MODULES: readonly CommandModule[] = [
   [
     ['completion'],
     async () =>
-      (await import('./commands/completion-command.ts')).createCompletionModule(allCommands),
+      (await import('./commands/completion-command.ts')).createCompletionModule(loadAllCommands),
   ],
   [['version'], () => import('./commands/version-command.ts')],
 ]
 
 /** Loads every command, for the help overview, suggestions and shell completion. */
-export async function allCommands(): Promise<readonly Command[]> {
+export async function loadAllCommands(): Promise<readonly Command[]> {
   return loadCommands(COMMAND_MODULES)
 }
 

@@ -7,7 +7,7 @@ import type { Environment } from '../config/read/expand-env.ts'
 import { loadConfig } from '../config/read/load-config.ts'
 import { walkLeaves } from '../config/schema/section.ts'
 import { forwardTcpConfig } from '../forward/settings.ts'
-import { allCommands } from './commands.ts'
+import { loadAllCommands } from './commands.ts'
 import { doctorConfig, serverDoctorConfig } from './commands/doctor-commands.ts'
 import { healthConfig } from './commands/health-command.ts'
 import { apiConfig, statusConfig } from './status/settings.ts'
@@ -57,7 +57,7 @@ test('admin commands read the admin variables, but not the agent token', () => {
 })
 
 test('PIKO_ADMIN_TOKEN is read by all commands that call the admin port, and by no others', async () => {
-  for (const { words, sections } of await allCommands()) {
+  for (const { words, sections } of await loadAllCommands()) {
     const leaves = sections.flatMap((root) => Array.from(walkLeaves(root)))
     const asksAdmin = leaves.some(({ flag }) => flag === 'server.url') && words[0] !== 'health'
     const takes = leaves.some(({ setting }) => setting.options.variable === 'PIKO_ADMIN_TOKEN')

@@ -52,9 +52,12 @@ test.each([
   ['status nonsense', 1],
   ['server status nonsense', 2],
   ['status cluster nonsense', 2],
-])('%s is an unknown command, and the number of matched words is reported', (line, matchedCount) => {
-  expect(find(line)).toEqual({ kind: 'unknown', matchedCount })
-})
+])(
+  '%s is an unknown command, and the number of matched words is reported',
+  (line, matchedCount) => {
+    expect(find(line)).toEqual({ kind: 'unknown', matchedCount })
+  },
+)
 
 test('a word after a command that is not a subcommand is treated as an argument', () => {
   expect(find('server nonsense')).toMatchObject({ command: server, wordCount: 1 })

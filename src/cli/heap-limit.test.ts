@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { targetHeapMib } from './heap-limit.ts'
+import { computeHeapLimitMib } from './heap-limit.ts'
 
 const MIB = 1_048_576
 
@@ -17,12 +17,15 @@ test.each([
     '-r x --max_old_space_size=100',
     undefined,
   ],
-])('targetHeapMib: returns the expected heap limit in a container with %s', (_name, constrained, heapLimit, flags, wanted) => {
-  expect(
-    targetHeapMib({
-      constrainedBytes: constrained * MIB,
-      heapLimitBytes: heapLimit * MIB,
-      flags,
-    }),
-  ).toBe(wanted)
-})
+])(
+  'computeHeapLimitMib: returns the expected heap limit in a container with %s',
+  (_name, constrained, heapLimit, flags, wanted) => {
+    expect(
+      computeHeapLimitMib({
+        constrainedBytes: constrained * MIB,
+        heapLimitBytes: heapLimit * MIB,
+        flags,
+      }),
+    ).toBe(wanted)
+  },
+)

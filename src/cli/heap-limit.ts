@@ -21,7 +21,7 @@ export interface MemoryLimits {
  * never less than 256 MiB, so in a smaller container the process would be OOM-killed before it
  * collects garbage.
  */
-export function targetHeapMib(limits: MemoryLimits): number | undefined {
+export function computeHeapLimitMib(limits: MemoryLimits): number | undefined {
   const { constrainedBytes, heapLimitBytes, flags } = limits
   if (constrainedBytes === 0 || HEAP_LIMIT_FLAGS.test(flags)) return undefined
   const targetMib = Math.floor(constrainedBytes / 2 / MIB)
@@ -32,7 +32,7 @@ export function targetHeapMib(limits: MemoryLimits): number | undefined {
  * Computes the heap limit in MiB for each of `count` workers, which share half of the container's
  * memory. Returns undefined if the current limit is already low enough.
  */
-export function workerHeapMib({
+export function computeWorkerHeapLimitMib({
   constrainedBytes,
   heapLimitBytes,
   count,
@@ -55,7 +55,7 @@ export function fitHeapToContainer(): void {
   const { NODE_OPTIONS = '' } = env
   // Re-executing would lose the IPC channel to the parent process.
   if (execve === undefined || process.connected) return
-  const targetMib = targetHeapMib({
+  const targetMib = computeHeapLimitMib({
     constrainedBytes: process.constrainedMemory(),
     heapLimitBytes: getHeapStatistics().heap_size_limit,
     flags: `${NODE_OPTIONS} ${execArgv.join(' ')}`,

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
 import type { CommandContext } from './command.ts'
-import { allCommands } from './commands.ts'
+import { loadAllCommands } from './commands.ts'
 import { run } from './run.ts'
 
-const COMMANDS = await allCommands()
+const COMMANDS = await loadAllCommands()
 
 async function printed(
   argv: readonly string[],

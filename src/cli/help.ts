@@ -1,4 +1,4 @@
-import { basicFlagHelp, flagHelp } from '../config/describe/flag-help.ts'
+import { formatBasicFlagHelp, formatFlagHelp } from '../config/describe/flag-help.ts'
 import { COLUMNS, wrapText } from '../config/describe/wrap.ts'
 import type { Command } from './command.ts'
 import { beginsWith, areWordsEqual, getCommandPaths } from './find-command.ts'
@@ -62,7 +62,7 @@ function formatShortForms(command: Command, words: readonly string[], columns: n
     `  ${formatUsage({ ...command, words })}`,
     ...examples.flatMap((example) => wrapExample(`  ${example}`, columns)),
     '',
-    basicFlagHelp(command.sections, columns),
+    formatBasicFlagHelp(command.sections, columns),
     '',
   ]
 }
@@ -73,20 +73,20 @@ const SCREEN_LINES = 40
 /**
  * Formats a command's `--help`: all flags if they fit on one screen, otherwise only the basic ones.
  */
-export function commandHelp(command: Command, columns = COLUMNS): string {
-  const all = fullHelp(command, columns)
+export function formatCommandHelp(command: Command, columns = COLUMNS): string {
+  const all = formatFullHelp(command, columns)
   if (all.split('\n').length <= SCREEN_LINES) return all
   return [
     ...formatIntroduction(command, columns),
-    basicFlagHelp(command.sections, columns),
+    formatBasicFlagHelp(command.sections, columns),
     '',
   ].join('\n')
 }
 
 /** Formats a command's `--help-all`. */
-export function fullHelp(command: Command, columns = COLUMNS): string {
+export function formatFullHelp(command: Command, columns = COLUMNS): string {
   const flags = command.sections
-    .map((section) => flagHelp(section, columns))
+    .map((section) => formatFlagHelp(section, columns))
     .filter((text) => text !== '')
   return [...formatIntroduction(command, columns), flags.join('\n\n'), ''].join('\n')
 }

@@ -7,7 +7,7 @@ import { afterAll, expect, test } from 'vitest'
 import { TestAuthority } from '../../test/support/certificates.ts'
 import { agentConfig } from '../agent/settings.ts'
 import { loadConfig } from '../config/read/load-config.ts'
-import { changedSettings } from '../config/reload/changed-settings.ts'
+import { findChangedSettings } from '../config/reload/changed-settings.ts'
 import { serverConfig } from '../server/settings.ts'
 import { deserializeSettings, serializeSettings } from '../workers/serialize-settings.ts'
 import { run } from './run.ts'
@@ -136,14 +136,17 @@ test.each([
   '“a.b.c”',
   'Bearer a.b.c',
   '"Authorization: bearer a.b.c"',
-])('the token %j is normalized to a.b.c when read from a variable or a file, or passed to a worker', (text) => {
-  const config = file('piko.yaml', listener())
-  const { connect: direct } = loadConfig(agentConfig, { file: config, env: { PIKO_TOKEN: text } })
-  const argv = ['--connect.token-file', file('token', text)]
-  const { connect: filed } = loadConfig(agentConfig, { file: config, argv })
-  const tokens = [direct, filed, deserializeSettings(serializeSettings(filed))]
-  expect(tokens.map(({ token }) => token.reveal())).toEqual(['a.b.c', 'a.b.c', 'a.b.c'])
-})
+])(
+  'the token %j is normalized to a.b.c when read from a variable or a file, or passed to a worker',
+  (text) => {
+    const config = file('piko.yaml', listener())
+    const { connect: direct } = loadConfig(agentConfig, { file: config, env: { PIKO_TOKEN: text } })
+    const argv = ['--connect.token-file', file('token', text)]
+    const { connect: filed } = loadConfig(agentConfig, { file: config, argv })
+    const tokens = [direct, filed, deserializeSettings(serializeSettings(filed))]
+    expect(tokens.map(({ token }) => token.reveal())).toEqual(['a.b.c', 'a.b.c', 'a.b.c'])
+  },
+)
 
 const publicPem = () =>
   generateKeyPairSync('ec', { namedCurve: 'P-256' }).publicKey.export({
@@ -163,7 +166,7 @@ test.each([
     const [before, after] = contents.map((content) =>
       loadConfig(serverConfig, { argv: [`--${flag}-file`, file('changing', content)] }),
     )
-    const found = changedSettings(serverConfig, before, after)
+    const found = findChangedSettings(serverConfig, before, after)
     expect(found.map(({ path }) => path.join('.'))).toEqual(changed)
   },
 )
@@ -173,7 +176,7 @@ test('changing the password in a URL counts as a configuration change', () => {
     const yaml = connect(`proxy_url: http://me:${password}@proxy`)
     return loadConfig(agentConfig, { file: file('piko.yaml', yaml) })
   })
-  expect(changedSettings(agentConfig, before, after)).toHaveLength(1)
+  expect(findChangedSettings(agentConfig, before, after)).toHaveLength(1)
 })
 
 const pair = new TestAuthority().issue()
@@ -234,7 +237,10 @@ test.each([
   ['```yaml\nworkers: 1\n```\n', 'Markdown code fences (```); delete those lines'],
   ['cluster: { join: ["http://a:8003"] }', 'join addresses must not be URLs'],
   ['cluster: { join: ["a:8003 b:8003"] }', 'an invalid address'],
-  [`admin: { bind_addr: "${CONFLICTING_HOST}:8000" }`, 'proxy and admin cannot both listen on port 8000'],
+  [
+    `admin: { bind_addr: "${CONFLICTING_HOST}:8000" }`,
+    'proxy and admin cannot both listen on port 8000',
+  ],
   [listener().replace(': a', ': a${CR}'), 'endpoint id has control characters'],
   [listener().replace(': a', `: ${'e'.repeat(256)}`), 'longer than 255 bytes'],
   [connect('tenant_id: acme').replace(': a', `: ${'e'.repeat(251)}`), 'longer than 250 bytes'],

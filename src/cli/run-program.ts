@@ -14,7 +14,7 @@ import type { CommandContext } from './command.ts'
 import { ExitCode } from './exit-code.ts'
 import { fitHeapToContainer } from './heap-limit.ts'
 import type { StateDirLock } from './state-dir-lock.ts'
-import { type StopSignal, stopSignal } from './stop-signal.ts'
+import { type StopSignal, waitForStopSignal } from './stop-signal.ts'
 
 /** A long-running program (server, agent or forward) that runs until `shutdown` is called. */
 export interface Program<Config> {
@@ -24,14 +24,14 @@ export interface Program<Config> {
   /** Whether the program has worker processes, which it restarts to apply startup-only settings. */
   readonly hasWorkers?: boolean
   /** Called after each reload attempt. */
-  reloaded?(outcome: ReloadOutcome): void
+  onReloaded?(outcome: ReloadOutcome): void
   shutdown(): Promise<void>
   /**
    * False while the program is running but cannot serve traffic, e.g. an agent without a tunnel.
    */
   readonly isReady?: boolean
   /** Resolves with a summary to print on a terminal once the program is ready. */
-  summary?(): Promise<string>
+  formatSummary?(): Promise<string>
   /** Resolves on a fatal error. */
   readonly failed?: Promise<Error>
   /** The program's metrics registry, or undefined if it exposes no metrics. */
@@ -70,7 +70,7 @@ interface ProgramConfig {
 export async function runProgram<Root extends Section, Config extends ProgramConfig>(
   options: ProgramOptions<Root, Config>,
 ): Promise<number> {
-  const signals = { stopping: stopSignal(), onHangUp: bufferHangUps() }
+  const signals = { stopping: waitForStopSignal(), onHangUp: bufferHangUps() }
   // Wait one full event-loop iteration, so that signals received during module loading are
   // delivered. Re-executing the process to change the heap limit would lose them.
   const earlySignal = await Promise.race([
@@ -187,7 +187,7 @@ async function showSummary<Config>(
   program: Program<Config>,
   context: CommandContext,
 ): Promise<void> {
-  const text = context.columns === undefined ? undefined : await program.summary?.()
+  const text = context.columns === undefined ? undefined : await program.formatSummary?.()
   if (text === undefined) return
   await wait(LOG_DELAY_MS)
   context.print(text)
@@ -214,7 +214,7 @@ function watchConfig<Root extends Section, Config extends { readonly log: LogCon
   }
   const reloader = new ConfigReload(source, target, {
     logger: log.logger.child('config'),
-    report: (outcome) => program.reloaded?.(outcome),
+    report: (outcome) => program.onReloaded?.(outcome),
     hasWorkers: program.hasWorkers,
   })
   program.metrics?.withReload(reloader)

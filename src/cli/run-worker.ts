@@ -2,7 +2,7 @@ import { isSea } from 'node:sea'
 import { getHeapStatistics } from 'node:v8'
 import type { WorkerProgram } from '../workers/worker-process.ts'
 import { ExitCode } from './exit-code.ts'
-import { workerHeapMib } from './heap-limit.ts'
+import { computeWorkerHeapLimitMib } from './heap-limit.ts'
 
 /** Environment variable that marks a process as a worker and names its program. */
 const WORKER_VARIABLE = 'PIKO_WORKER'
@@ -20,9 +20,9 @@ const WORKERS = {
  * Returns the command and environment for spawning each of `count` workers. Workers receive their
  * settings from this process.
  */
-export function workerProgram(name: keyof typeof WORKERS, count: number): WorkerProgram {
+export function getWorkerProgram(name: keyof typeof WORKERS, count: number): WorkerProgram {
   const { execPath, execArgv, argv, env } = process
-  const heapMib = workerHeapMib({
+  const heapMib = computeWorkerHeapLimitMib({
     constrainedBytes: process.constrainedMemory(),
     heapLimitBytes: getHeapStatistics().heap_size_limit,
     count,
@@ -38,7 +38,7 @@ export function workerProgram(name: keyof typeof WORKERS, count: number): Worker
 
 /** Runs a worker until the parent process stops it or exits. */
 export async function runWorker(): Promise<number> {
-  const orphaned = new Promise<void>((resolve) => {
+  const parentExited = new Promise<void>((resolve) => {
     process.once('disconnect', resolve)
     // The parent exited while this worker was starting.
     if (!process.connected) resolve()
@@ -51,7 +51,7 @@ export async function runWorker(): Promise<number> {
   })
   await Promise.race([
     worker.ended.then(async () => worker.close()),
-    orphaned.then(() => worker.removeSocketDir()),
+    parentExited.then(() => worker.removeSocketDir()),
   ])
   return ExitCode.ok
 }

@@ -1,9 +1,9 @@
 import { formatDiagnostics } from '../config/diagnostics/format-diagnostics.ts'
-import { nearest } from '../config/diagnostics/nearest.ts'
+import { findClosestMatch } from '../config/diagnostics/nearest.ts'
 import { ConfigError } from '../config/diagnostics/diagnostic.ts'
 import { describeError } from '../std/errors.ts'
 import type { Command, CommandContext } from './command.ts'
-import { allCommands, loadMatchingCommands } from './commands.ts'
+import { loadAllCommands, loadMatchingCommands } from './commands.ts'
 import { ExitCode, toExitCode } from './exit-code.ts'
 import { findCommand, getCommandPaths } from './find-command.ts'
 import { UsageError } from './usage.ts'
@@ -24,11 +24,12 @@ export async function run(argv: readonly string[], context: CommandContext): Pro
 
 async function dispatch(rawArgv: readonly string[], context: CommandContext): Promise<number> {
   const argv = expandShorthand(rawArgv)
-  const words = leadingWords(argv)
+  const words = getLeadingWords(argv)
   let match = findCommand(await loadMatchingCommands(words), words)
   // Load all commands to distinguish a command group, such as plain `piko`, from a typo.
-  if (match.kind === 'unknown') match = findCommand(await allCommands(), words)
-  if (match.kind === 'unknown') throw unknownCommand(await allCommands(), words, match.matchedCount)
+  if (match.kind === 'unknown') match = findCommand(await loadAllCommands(), words)
+  if (match.kind === 'unknown')
+    throw unknownCommandError(await loadAllCommands(), words, match.matchedCount)
   const { command, wordCount } = match
   const rest = argv.slice(wordCount)
   const isInvocation = match.kind === 'command' || (rest.length > 0 && !hasHelpFlag(rest))
@@ -36,8 +37,8 @@ async function dispatch(rawArgv: readonly string[], context: CommandContext): Pr
   if (command === undefined || !(isInvocation || wantsAll))
     return printGroupHelp(argv, words, context)
   if (!hasHelpFlag(rest)) return command.execute(rest, withEscapedOutput(context))
-  const { commandHelp, fullHelp } = await import('./help.ts')
-  const help = wantsAll ? fullHelp : commandHelp
+  const { formatCommandHelp, formatFullHelp } = await import('./help.ts')
+  const help = wantsAll ? formatFullHelp : formatCommandHelp
   context.print(styleHelp(help(command, getHelpWidth(context)), context))
   return ExitCode.ok
 }
@@ -77,10 +78,10 @@ async function printGroupHelp(
   words: readonly string[],
   context: CommandContext,
 ): Promise<number> {
-  if (argv.length > words.length && !hasHelpFlag(argv)) throw flagWithoutCommand(argv, words)
+  if (argv.length > words.length && !hasHelpFlag(argv)) throw unknownFlagError(argv, words)
   const { formatOverview } = await import('./help.ts')
   context.print(
-    styleHelp(formatOverview(await allCommands(), words, getHelpWidth(context)), context),
+    styleHelp(formatOverview(await loadAllCommands(), words, getHelpWidth(context)), context),
   )
   return ExitCode.ok
 }
@@ -94,7 +95,7 @@ function formatConfigError(error: ConfigError, { colors }: CommandContext): stri
   return colors?.warn === true ? colorizeDiagnostics(text) : text
 }
 
-function leadingWords(argv: readonly string[]): readonly string[] {
+function getLeadingWords(argv: readonly string[]): readonly string[] {
   const end = argv.findIndex((argument) => argument.startsWith('-'))
   return end === -1 ? argv : argv.slice(0, end)
 }
@@ -103,12 +104,12 @@ function hasHelpFlag(argv: readonly string[]): boolean {
   return argv.some((argument) => /^(--help(-all)?|-h)$/.test(argument))
 }
 
-function flagWithoutCommand(argv: readonly string[], words: readonly string[]): UsageError {
+function unknownFlagError(argv: readonly string[], words: readonly string[]): UsageError {
   const flag = argv[words.length]
   return new UsageError(`unknown flag ${flag}; see ${['piko', ...words].join(' ')} --help`)
 }
 
-function unknownCommand(
+function unknownCommandError(
   commands: readonly Command[],
   words: readonly string[],
   matchedCount: number,
@@ -121,7 +122,7 @@ function unknownCommand(
     .map((path) => path.join(' '))
   // The longest prefix that resembles a command gives the best suggestion.
   const suggestion = words
-    .map((_word, index) => nearest(words.slice(0, words.length - index).join(' '), names))
+    .map((_word, index) => findClosestMatch(words.slice(0, words.length - index).join(' '), names))
     .find((name) => name !== undefined)
   const group = ['piko', ...words.slice(0, matchedCount), '--help'].join(' ')
   const hint = suggestion === undefined ? `see ${group}` : `did you mean "piko ${suggestion}"?`

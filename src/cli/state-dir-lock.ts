@@ -84,7 +84,7 @@ export class StateDirLock {
   readonly lost: Promise<Error>
   private readonly options: StateDirLockOptions
   private readonly directory: string
-  private readonly boot = bootId()
+  private readonly currentBootId = readBootId()
   private lockSocket: LockSocket | undefined
   /** The error from the last failed attempt to listen. */
   private listenError: unknown
@@ -161,7 +161,8 @@ export class StateDirLock {
         return { text: describeOwner(name), isStopping: ownerState === 'stopping' }
       }
       if (ownerState === 'claiming') contender = { text: describeOwner(name), isStopping: false }
-      if (ownerState === 'unknown' || SOCKET_NAME.exec(name)?.[4] !== this.boot) remoteSocket = name
+      if (ownerState === 'unknown' || SOCKET_NAME.exec(name)?.[4] !== this.currentBootId)
+        remoteSocket = name
     }
     if (contender !== undefined || lockSocket === undefined) return contender
     if (remoteSocket !== undefined)
@@ -199,11 +200,18 @@ export class StateDirLock {
       .replaceAll(/[^\w-]/g, '-')
       .slice(0, 32)
     const random = randomBytes(4).toString('hex')
-    const name = ['owner', this.options.program, process.pid, host, this.boot, random].join('.')
+    const name = [
+      'owner',
+      this.options.program,
+      process.pid,
+      host,
+      this.currentBootId,
+      random,
+    ].join('.')
     const server = createServer((socket) => {
       socket.on('error', () => {}).end(this.state, () => socket.destroy())
     }).unref()
-    const { path, free } = socketAddress(this.directory, name)
+    const { path, free } = openSocketAddress(this.directory, name)
     const close = () => {
       // Closing unlinks the socket by path, so close the server before freeing the path.
       server.close()
@@ -226,7 +234,7 @@ export class StateDirLock {
   ): Promise<'claiming' | 'running' | 'stopping' | 'dead' | 'unknown'> {
     let address: SocketAddress | undefined
     try {
-      address = socketAddress(this.directory, name)
+      address = openSocketAddress(this.directory, name)
       const socket = connect({ path: address.path, signal: AbortSignal.timeout(PROBE_TIMEOUT_MS) })
       const state = (await socket.toArray()).join('')
       return state === 'claiming' || state === 'stopping' ? state : 'running'
@@ -274,7 +282,7 @@ function describeOwner(name: string): string {
  * Returns an id shared by all containers on the same running kernel. Outside Linux, it is derived
  * from the host name.
  */
-function bootId(): string {
+function readBootId(): string {
   try {
     return sha256Hex(readFileSync('/proc/sys/kernel/random/boot_id', 'utf8')).slice(0, 8)
   } catch {
@@ -295,7 +303,7 @@ interface SocketAddress {
  * Returns a path to `name` that is short enough for a socket. It stays valid until `free` is
  * called.
  */
-function socketAddress(directory: string, name: string): SocketAddress {
+function openSocketAddress(directory: string, name: string): SocketAddress {
   if (process.platform === 'win32') {
     const id = sha256Hex(realpathSync.native(directory).toLowerCase())
     return { path: `\\\\.\\pipe\\piko-state-${id}`, free: () => {} }

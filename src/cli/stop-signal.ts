@@ -7,7 +7,7 @@ export type StopSignal = keyof typeof EXIT_CODES
  * Resolves on the first of `signals`, at which point the program should shut down gracefully. A
  * second signal exits immediately.
  */
-export async function stopSignal(
+export async function waitForStopSignal(
   signals: readonly StopSignal[] = ['SIGINT', 'SIGTERM'],
 ): Promise<StopSignal> {
   return new Promise((resolve) => {

@@ -262,7 +262,7 @@ test('ClusterTable: notifies watchers when endpoints and nodes are added or remo
   const heard: string[] = []
   table.watch({
     nodeChanged: ({ id, status }) => heard.push(`${id} ${status}`),
-    nodeForgotten: (id) => heard.push(`${id} forgotten`),
+    nodeRemoved: (id) => heard.push(`${id} forgotten`),
     endpointChanged: (routeKey, isServed) => heard.push(`${routeKey} ${isServed}`),
   })
   /** Returns the watcher notifications caused by `change`. */

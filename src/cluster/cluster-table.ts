@@ -47,7 +47,7 @@ export interface ClusterTableWatcher {
   /** Called when a node's status, address or `isLeaving` flag may have changed. */
   nodeChanged(node: ClusterNode): void
   /** Called when a node is removed from the table. */
-  nodeForgotten(id: string): void
+  nodeRemoved(id: string): void
   /** Called when an endpoint may have become available or unavailable. */
   endpointChanged(routeKey: RouteKey, isServed: boolean): void
 }
@@ -82,16 +82,16 @@ export class ClusterTable {
   /** Returns the number of in-flight requests and connections from the local node to a peer. */
   private readonly inFlight: (nodeId: string) => number
   private readonly nodesById = new Map<string, NodeRecord>()
-  private readonly owners = new Map<RouteKey, Set<NodeRecord>>()
+  private readonly nodesByEndpoint = new Map<RouteKey, Set<NodeRecord>>()
   /**
    * Per-listener routing data for endpoints that use session affinity, weights, priorities or
    * label-based routing.
    */
   readonly listeners = new ListenerTable({
     node: (id) => this.nodesById.get(id),
-    owners: (routeKey) => this.owners.get(routeKey) ?? NO_NODES,
+    owners: (routeKey) => this.nodesByEndpoint.get(routeKey) ?? NO_NODES,
   })
-  private readonly disappeared: DisappearedEndpoints
+  private readonly disappearedEndpoints: DisappearedEndpoints
   /** Case-insensitive index of the endpoints that are connected or were recently disconnected. */
   private readonly names = new EndpointNames()
   private readonly watchers: Partial<ClusterTableWatcher>[] = []
@@ -119,8 +119,8 @@ export class ClusterTable {
       ttlMs: config.disappearedTtlMs,
       endpointsMax: config.disappearedEndpointsMax,
     }
-    this.disappeared = new DisappearedEndpoints(limits, (routeKey) => {
-      if (this.owners.has(routeKey)) return
+    this.disappearedEndpoints = new DisappearedEndpoints(limits, (routeKey) => {
+      if (this.nodesByEndpoint.has(routeKey)) return
       this.names.remove(routeKey)
       this.listeners.evict(routeKey)
     })
@@ -161,7 +161,7 @@ export class ClusterTable {
   /** The number of endpoints that have an upstream on a reachable node. */
   get endpointCount(): number {
     let count = 0
-    for (const routeKey of this.owners.keys()) count += Number(this.isServed(routeKey))
+    for (const routeKey of this.nodesByEndpoint.keys()) count += Number(this.isServed(routeKey))
     return count
   }
 
@@ -173,7 +173,9 @@ export class ClusterTable {
    * Returns the reachable nodes, including the local node, that have an upstream for the endpoint.
    */
   getServingNodes(routeKey: RouteKey): readonly ClusterNode[] {
-    return [...(this.owners.get(routeKey) ?? [])].filter(({ status }) => status === 'reachable')
+    return [...(this.nodesByEndpoint.get(routeKey) ?? [])].filter(
+      ({ status }) => status === 'reachable',
+    )
   }
 
   /**
@@ -198,8 +200,10 @@ export class ClusterTable {
 
   /** Returns the reachable peers that serve the endpoint. Never includes the local node. */
   candidates(routeKey: RouteKey): readonly ClusterNode[] {
-    const owners = this.owners.get(routeKey)
-    return owners === undefined ? [] : [...owners].filter((node) => this.isReachablePeer(node))
+    const endpointNodes = this.nodesByEndpoint.get(routeKey)
+    return endpointNodes === undefined
+      ? []
+      : [...endpointNodes].filter((node) => this.isReachablePeer(node))
   }
 
   /**
@@ -216,11 +220,11 @@ export class ClusterTable {
     nowMs: number,
     { triedNodes, healthyOnly = false }: NodeConstraints = NO_CONSTRAINTS,
   ): ClusterNode | undefined {
-    const untried = this.candidates(routeKey).filter((node) => !triedNodes.has(node.id))
-    const healthy = untried.filter((node) => this.isHealthy(node.id, routeKey, nowMs))
-    const eligible = healthy.length > 0 || healthyOnly ? healthy : untried
-    const active = eligible.filter((node) => !node.isLeaving)
-    const candidates = preferLocalWorkers(active.length > 0 ? active : eligible)
+    const untriedNodes = this.candidates(routeKey).filter((node) => !triedNodes.has(node.id))
+    const healthyNodes = untriedNodes.filter((node) => this.isHealthy(node.id, routeKey, nowMs))
+    const eligibleNodes = healthyNodes.length > 0 || healthyOnly ? healthyNodes : untriedNodes
+    const activeNodes = eligibleNodes.filter((node) => !node.isLeaving)
+    const candidates = preferLocalWorkers(activeNodes.length > 0 ? activeNodes : eligibleNodes)
     if (candidates.length < 2) return candidates[0]
     const first = this.pickWeighted(candidates, routeKey)
     const second = this.pickWeighted(
@@ -245,13 +249,13 @@ export class ClusterTable {
    * before the label.
    */
   resolveHostLabel(prefix: string, label: string, nowMs: number): string | undefined {
-    const exact = asRouteKey(prefix + label)
-    if (this.isKnown(exact, nowMs)) return label
+    const exactKey = asRouteKey(prefix + label)
+    if (this.isKnownEndpoint(exactKey, nowMs)) return label
     const lower = label.toLowerCase()
-    if (lower !== label && this.isKnown(asRouteKey(prefix + lower), nowMs)) return lower
+    if (lower !== label && this.isKnownEndpoint(asRouteKey(prefix + lower), nowMs)) return lower
     let match: RouteKey | undefined
-    for (const key of this.names.findVariants(exact)) {
-      if (!key.startsWith(prefix) || !this.isKnown(key, nowMs)) continue
+    for (const key of this.names.findVariants(exactKey)) {
+      if (!key.startsWith(prefix) || !this.isKnownEndpoint(key, nowMs)) continue
       if (match !== undefined) return undefined
       match = key
     }
@@ -276,7 +280,9 @@ export class ClusterTable {
     const key = asRouteKey(prefix + label)
     const lower = asRouteKey(prefix + label.toLowerCase())
     return [lower, ...this.names.findVariants(key)]
-      .filter((other) => other !== key && other.startsWith(prefix) && this.owners.has(other))
+      .filter(
+        (other) => other !== key && other.startsWith(prefix) && this.nodesByEndpoint.has(other),
+      )
       .map((other) => other.slice(prefix.length))
   }
 
@@ -285,7 +291,7 @@ export class ClusterTable {
    * for it to reconnect.
    */
   disappearedRecently(routeKey: RouteKey, nowMs: number): boolean {
-    return !this.isServed(routeKey) && this.disappeared.has(routeKey, nowMs)
+    return !this.isServed(routeKey) && this.disappearedEndpoints.has(routeKey, nowMs)
   }
 
   /** Adds a node that joined the cluster, replacing any earlier node with the same ID. */
@@ -325,7 +331,7 @@ export class ClusterTable {
     this.clearEndpoints(node, nowMs)
     this.nodesById.delete(id)
     this.ejections.recordRecovery(id)
-    for (const watcher of this.watchers) watcher.nodeForgotten?.(id)
+    for (const watcher of this.watchers) watcher.nodeRemoved?.(id)
   }
 
   /**
@@ -335,14 +341,15 @@ export class ClusterTable {
   upsertKey(id: string, key: string, value: string, nowMs: number): void {
     const node = this.nodesById.get(id)
     if (node === undefined || node.status === 'left') return
-    const parsed = parseNodeKey(key)
-    if (parsed.kind === 'endpoint') this.setCount(node, parsed.routeKey, parseCount(value), nowMs)
-    else if (parsed.kind === 'host') this.hosts.set(id, parsed.host, asRouteKey(value))
-    else if (parsed.kind === 'tls') this.tlsEndpoints.add(id, parsed.routeKey)
-    else if (parsed.kind === 'tcp') this.tcpEndpoints.add(id, parsed.routeKey)
-    else if (parsed.kind === 'listener') this.listeners.upsert(id, parsed, value)
+    const parsedKey = parseNodeKey(key)
+    if (parsedKey.kind === 'endpoint')
+      this.setUpstreamCount(node, parsedKey.routeKey, parseCount(value), nowMs)
+    else if (parsedKey.kind === 'host') this.hosts.set(id, parsedKey.host, asRouteKey(value))
+    else if (parsedKey.kind === 'tls') this.tlsEndpoints.add(id, parsedKey.routeKey)
+    else if (parsedKey.kind === 'tcp') this.tcpEndpoints.add(id, parsedKey.routeKey)
+    else if (parsedKey.kind === 'listener') this.listeners.upsert(id, parsedKey, value)
     else {
-      setAttribute(node, parsed.kind, value)
+      setAttribute(node, parsedKey.kind, value)
       this.notifyNodeChanged(node)
     }
   }
@@ -350,13 +357,13 @@ export class ClusterTable {
   deleteKey(id: string, key: string, nowMs: number): void {
     const node = this.nodesById.get(id)
     if (node === undefined) return
-    const parsed = parseNodeKey(key)
-    if (parsed.kind === 'endpoint') this.setCount(node, parsed.routeKey, 0, nowMs)
-    else if (parsed.kind === 'host') this.hosts.delete(id, parsed.host)
-    else if (parsed.kind === 'tls') this.tlsEndpoints.delete(id, parsed.routeKey)
-    else if (parsed.kind === 'tcp') this.tcpEndpoints.delete(id, parsed.routeKey)
-    else if (parsed.kind === 'listener') this.listeners.delete(id, parsed)
-    else resetAttribute(node, parsed.kind)
+    const parsedKey = parseNodeKey(key)
+    if (parsedKey.kind === 'endpoint') this.setUpstreamCount(node, parsedKey.routeKey, 0, nowMs)
+    else if (parsedKey.kind === 'host') this.hosts.delete(id, parsedKey.host)
+    else if (parsedKey.kind === 'tls') this.tlsEndpoints.delete(id, parsedKey.routeKey)
+    else if (parsedKey.kind === 'tcp') this.tcpEndpoints.delete(id, parsedKey.routeKey)
+    else if (parsedKey.kind === 'listener') this.listeners.delete(id, parsedKey)
+    else resetAttribute(node, parsedKey.kind)
   }
 
   private isReachablePeer(node: NodeRecord): boolean {
@@ -390,21 +397,26 @@ export class ClusterTable {
     return node
   }
 
-  private setCount(node: NodeRecord, routeKey: RouteKey, count: number, nowMs: number): void {
+  private setUpstreamCount(
+    node: NodeRecord,
+    routeKey: RouteKey,
+    count: number,
+    nowMs: number,
+  ): void {
     if (count > 0) {
       node.endpoints.set(routeKey, count)
-      const owners = this.owners.get(routeKey) ?? new Set()
-      this.owners.set(routeKey, owners.add(node))
+      const endpointNodes = this.nodesByEndpoint.get(routeKey) ?? new Set()
+      this.nodesByEndpoint.set(routeKey, endpointNodes.add(node))
       this.names.add(routeKey)
-      this.disappeared.remove(routeKey)
+      this.disappearedEndpoints.remove(routeKey)
       this.notifyEndpointChanged(routeKey)
     } else if (node.endpoints.delete(routeKey)) {
-      const owners = this.owners.get(routeKey)
+      const endpointNodes = this.nodesByEndpoint.get(routeKey)
       assert(
-        owners?.delete(node) === true,
+        endpointNodes?.delete(node) === true,
         "the endpoint-to-node index is inconsistent with the node's endpoints",
       )
-      if (owners.size === 0) this.owners.delete(routeKey)
+      if (endpointNodes.size === 0) this.nodesByEndpoint.delete(routeKey)
       this.recordIfDisappeared(routeKey, nowMs)
     }
     this.listeners.invalidate(routeKey)
@@ -412,7 +424,7 @@ export class ClusterTable {
 
   private recordIfDisappeared(routeKey: RouteKey, nowMs: number): void {
     if (this.isServed(routeKey)) return
-    this.disappeared.add(routeKey, nowMs)
+    this.disappearedEndpoints.add(routeKey, nowMs)
     this.notifyEndpointChanged(routeKey)
   }
 
@@ -426,12 +438,12 @@ export class ClusterTable {
     for (const watcher of this.watchers) watcher.nodeChanged?.(node)
   }
 
-  private isKnown(routeKey: RouteKey, nowMs: number): boolean {
-    return this.isServed(routeKey) || this.disappeared.has(routeKey, nowMs)
+  private isKnownEndpoint(routeKey: RouteKey, nowMs: number): boolean {
+    return this.isServed(routeKey) || this.disappearedEndpoints.has(routeKey, nowMs)
   }
 
   private isServed(routeKey: RouteKey): boolean {
-    for (const { status } of this.owners.get(routeKey) ?? NO_NODES) {
+    for (const { status } of this.nodesByEndpoint.get(routeKey) ?? NO_NODES) {
       if (status === 'reachable') return true
     }
     return false
@@ -441,7 +453,7 @@ export class ClusterTable {
     this.hosts.clear(node.id)
     this.tlsEndpoints.clear(node.id)
     this.tcpEndpoints.clear(node.id)
-    for (const routeKey of node.endpoints.keys()) this.setCount(node, routeKey, 0, nowMs)
+    for (const routeKey of node.endpoints.keys()) this.setUpstreamCount(node, routeKey, 0, nowMs)
     this.listeners.clearNode(node.id)
   }
 }

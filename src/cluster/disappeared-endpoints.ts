@@ -16,7 +16,7 @@ export class DisappearedEndpoints {
   private readonly limits: DisappearedLimits
   private readonly onEvict: (routeKey: RouteKey) => void
   /** When each endpoint lost its last upstream, oldest first. */
-  private readonly since = new Map<RouteKey, number>()
+  private readonly disconnectedAtMs = new Map<RouteKey, number>()
 
   /** `onEvict` is called when an entry expires, or is evicted to stay within `endpointsMax`. */
   constructor(limits: DisappearedLimits, onEvict: (routeKey: RouteKey) => void = () => {}) {
@@ -26,29 +26,29 @@ export class DisappearedEndpoints {
   }
 
   get size(): number {
-    return this.since.size
+    return this.disconnectedAtMs.size
   }
 
   add(routeKey: RouteKey, nowMs: number): void {
-    this.since.delete(routeKey)
-    this.since.set(routeKey, nowMs)
+    this.disconnectedAtMs.delete(routeKey)
+    this.disconnectedAtMs.set(routeKey, nowMs)
     this.evict(nowMs)
   }
 
   remove(routeKey: RouteKey): void {
-    this.since.delete(routeKey)
+    this.disconnectedAtMs.delete(routeKey)
   }
 
   has(routeKey: RouteKey, nowMs: number): boolean {
-    const disappearedAtMs = this.since.get(routeKey)
+    const disappearedAtMs = this.disconnectedAtMs.get(routeKey)
     return disappearedAtMs !== undefined && nowMs - disappearedAtMs <= this.limits.ttlMs
   }
 
   private evict(nowMs: number): void {
-    for (const [routeKey, disappearedAtMs] of this.since) {
+    for (const [routeKey, disappearedAtMs] of this.disconnectedAtMs) {
       const isExpired = nowMs - disappearedAtMs > this.limits.ttlMs
-      if (!isExpired && this.since.size <= this.limits.endpointsMax) return
-      this.since.delete(routeKey)
+      if (!isExpired && this.disconnectedAtMs.size <= this.limits.endpointsMax) return
+      this.disconnectedAtMs.delete(routeKey)
       this.onEvict(routeKey)
     }
   }

@@ -27,9 +27,9 @@ export function chooseListener(
     const { weight, hash } = target
     const rank = getRank(target)
     if (rank > bestRank || !isUsable(target)) continue
-    const unit =
+    const unitValue =
       keyHash === undefined ? random() || Number.MIN_VALUE : hashToUnitInterval(keyHash, hash)
-    const score = computeScore(unit, weight || 1)
+    const score = computeScore(unitValue, weight || 1)
     if (rank === bestRank && score <= bestScore) continue
     best = target
     bestRank = rank

@@ -168,14 +168,15 @@ export class ListenerTable {
         else existing.nodes.push(node)
       }
     }
-    const named = [...targetsById.values()].toSorted((a, b) => (a.id < b.id ? -1 : 1))
-    const targets = [...named, ...this.buildAggregateTargets(routeKey, byNode)]
+    const listenerTargets = [...targetsById.values()].toSorted((a, b) => (a.id < b.id ? -1 : 1))
+    const targets = [...listenerTargets, ...this.buildAggregateTargets(routeKey, byNode)]
     const [first] = targets
     return {
       targets,
-      affinity: targets.length === 0 ? affinity : (named.find(hasAffinity)?.affinity ?? ''),
+      affinity:
+        targets.length === 0 ? affinity : (listenerTargets.find(hasAffinity)?.affinity ?? ''),
       isUniform: targets.every((target) => hasSameWeightAndPriority(target, first ?? target)),
-      isNetwork: named.some(({ isNetwork }) => isNetwork === true),
+      isNetwork: listenerTargets.some(({ isNetwork }) => isNetwork === true),
     }
   }
 

@@ -41,7 +41,7 @@ export function hasRoutingOptions({
 }
 
 /** The maximum length of a gossip value (see gossip/config.ts). */
-const CHARACTERS_MAX = 256
+const GOSSIP_VALUE_LENGTH_MAX = 256
 const NETWORK_FIELD = 'network=1'
 const LABEL_PREFIX = 'label.'
 
@@ -57,7 +57,7 @@ export function formatTraits(traits: ListenerTraits): string {
   if (traits.isNetwork === true) text += `&${NETWORK_FIELD}`
   for (const [name, value] of labels) {
     const label = `&${LABEL_PREFIX}${name}=${encodeURIComponent(value)}`
-    if (text.length + label.length <= CHARACTERS_MAX) text += label
+    if (text.length + label.length <= GOSSIP_VALUE_LENGTH_MAX) text += label
   }
   return text
 }

@@ -119,7 +119,7 @@ export function getReportedStatus({ status, isLeaving }: ClusterNode): NodeStatu
   return status === 'unreachable' && isLeaving ? 'left' : status
 }
 
-const KINDS = {
+const KIND_BY_KEY = {
   [PROXY_ADDRESS_KEY]: 'proxy-address',
   [ADMIN_ADDRESS_KEY]: 'admin-address',
   [ADMIN_TLS_KEY]: 'admin-tls',
@@ -132,7 +132,7 @@ const KINDS = {
   [SEEKS_UPSTREAMS_KEY]: 'seeks-upstreams',
 } as const
 
-type KeyKind = (typeof KINDS)[keyof typeof KINDS]
+type KeyKind = (typeof KIND_BY_KEY)[keyof typeof KIND_BY_KEY]
 
 /** A parsed gossip key. Unknown keys come from newer releases and are ignored. */
 export type NodeKey =
@@ -157,7 +157,11 @@ export function parseNodeKey(key: string): NodeKey {
     if (listenerId === undefined || routeKey === undefined) return { kind: 'unknown' }
     return { kind: 'listener', listenerId, routeKey: asRouteKey(routeKey) }
   }
-  return { kind: Object.hasOwn(KINDS, key) ? KINDS[key as keyof typeof KINDS] : 'unknown' }
+  return {
+    kind: Object.hasOwn(KIND_BY_KEY, key)
+      ? KIND_BY_KEY[key as keyof typeof KIND_BY_KEY]
+      : 'unknown',
+  }
 }
 
 /**

@@ -11,11 +11,11 @@ export function computeScore(u: number, weight: number): number {
   return -weight / Math.log(u)
 }
 
-const RANGE = 2 ** 32
+const UINT32_RANGE = 2 ** 32
 
 /** Maps a pair of hashes to a uniformly distributed number in (0, 1). */
 export function hashToUnitInterval(keyHash: number, targetHash: number): number {
-  return ((mix(keyHash ^ Math.imul(targetHash, 0x9e3779b1)) >>> 0) + 0.5) / RANGE
+  return ((mix(keyHash ^ Math.imul(targetHash, 0x9e3779b1)) >>> 0) + 0.5) / UINT32_RANGE
 }
 
 /** Returns a 32-bit hash of a string: FNV-1a followed by the MurmurHash3 finalizer. */

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { parseDuration } from '../std/duration.ts'
-import { flagHelp } from './describe/flag-help.ts'
+import { formatFlagHelp } from './describe/flag-help.ts'
 import { jsonSchema } from './describe/json-schema.ts'
 import { bytes, duration, flag, integer } from './schema/number-fields.ts'
 import { renderReferencePage } from '../../scripts/docs/reference-page.ts'
@@ -51,7 +51,7 @@ const root = section({
 })
 
 test('help lists the flags in aligned groups with their defaults', () => {
-  expect(`\n${flagHelp(root)}\n`).toBe(`
+  expect(`\n${formatFlagHelp(root)}\n`).toBe(`
 General
   --grace-period <duration>               How long a shutdown may take. (default 1m)
 

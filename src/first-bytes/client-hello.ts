@@ -90,10 +90,10 @@ export class ClientHelloReader {
   }
 
   private readMessage(part: Uint8Array): void {
-    const kept = part.subarray(0, HELLO_BYTES_MAX - this.messageBytes)
-    const message = this.ensureCapacity(kept.length)
-    message.set(kept, this.messageBytes)
-    this.messageBytes += kept.length
+    const acceptedBytes = part.subarray(0, HELLO_BYTES_MAX - this.messageBytes)
+    const message = this.ensureCapacity(acceptedBytes.length)
+    message.set(acceptedBytes, this.messageBytes)
+    this.messageBytes += acceptedBytes.length
     if (message[0] !== CLIENT_HELLO) this.result = INVALID
     if (this.messageBytes < MESSAGE_HEADER_BYTES) return
     const end = MESSAGE_HEADER_BYTES + new Cursor(message.subarray(1)).readUint(3)

@@ -16,6 +16,8 @@ export function parseLocalAddress(addr: string): HostPort | undefined {
 /** Returns an error unless `addr` is loopback, because the proxy does not authenticate clients. */
 export function validateProxyAddress(addr: string): string | undefined {
   if (isLoopback(parseLocalAddress(addr)?.host ?? '')) return undefined
-  return 'a socks port must listen on a loopback address, because anyone who can reach it can use ' +
+  return (
+    'a socks port must listen on a loopback address, because anyone who can reach it can use ' +
     'your token'
+  )
 }

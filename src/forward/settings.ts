@@ -42,7 +42,8 @@ const portSection = section(
       if (target !== '')
         yield {
           at: 'target',
-          text: '"target" is not supported for socks ports, because each client specifies its ' +
+          text:
+            '"target" is not supported for socks ports, because each client specifies its ' +
             'own target',
         }
     },

@@ -46,7 +46,7 @@ export class AwakeClock {
   }
 
   /** Converts a stall-adjusted time back to the caller's clock. */
-  toHostTime(nowMs: number): number {
+  toCallerTime(nowMs: number): number {
     return this.lastNowMs + (nowMs - this.awakeMs)
   }
 }

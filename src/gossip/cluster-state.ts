@@ -84,11 +84,11 @@ export class ClusterState {
     for (const peer of this.peersById.values()) {
       if (peer.markUnreachableIfOverdue(nowMs, timeoutMultiplier))
         this.emit({ type: 'unreachable', id: peer.id })
-      else if (peer.status !== 'reachable' && nowMs - peer.since > this.config.forgetAfterMs) {
+      else if (peer.status !== 'reachable' && nowMs - peer.since > this.config.removeAfterMs) {
         this.expirePeer(peer, peer.status === 'left', nowMs)
       }
     }
-    this.tombstones.expire(nowMs - this.config.tombstoneMs)
+    this.tombstones.expire(nowMs - this.config.nodeTombstoneTtlMs)
   }
 
   /**
@@ -103,15 +103,15 @@ export class ClusterState {
 
   /** Returns how many versions the local state lags behind the sender of these digest entries. */
   versionsBehind(digestEntries: readonly DigestEntry[], nowMs: number): number {
-    let behind = 0
+    let versionLag = 0
     for (const digestEntry of digestEntries) {
       if (digestEntry.liveness !== 'alive' || digestEntry.id === this.self.id) continue
       const peer = this.peersById.get(digestEntry.id)
       if (peer?.generation === digestEntry.generation) {
-        behind += Math.max(0, digestEntry.version - peer.state.version)
-      } else if (this.isNewPeer(digestEntry, nowMs)) behind += digestEntry.version
+        versionLag += Math.max(0, digestEntry.version - peer.state.version)
+      } else if (this.isNewPeer(digestEntry, nowMs)) versionLag += digestEntry.version
     }
-    return behind
+    return versionLag
   }
 
   /**
@@ -174,14 +174,14 @@ export class ClusterState {
   private addPeer({ digestEntry, delta }: NodeDelta, nowMs: number): void {
     if (!this.isNewPeer(digestEntry, nowMs) || delta.from !== 0) return
     const peer = new Peer(digestEntry, this.config, nowMs)
-    const changed = peer.state.apply(delta)
+    const changedEntries = peer.state.apply(delta)
     const address = peer.state.get(ADDRESS_KEY)
     if (address === undefined || !isGossipAddress(address)) return
     peer.setAddress(address)
     const { id, generation, life } = peer
     this.peersById.set(id, peer)
     this.emit({ type: 'joined', id, address, generation, life })
-    this.emitKeyChanges(peer, changed)
+    this.emitKeyChanges(peer, changedEntries)
   }
 
   private expirePeer(peer: Peer, left: boolean, nowMs: number): void {
@@ -192,8 +192,8 @@ export class ClusterState {
     this.emit({ type: 'expired', id, generation, life })
   }
 
-  private emitKeyChanges({ id }: Peer, changed: readonly Entry[]): void {
-    for (const { key, value, deleted } of changed) {
+  private emitKeyChanges({ id }: Peer, changedEntries: readonly Entry[]): void {
+    for (const { key, value, deleted } of changedEntries) {
       if (isReservedKey(key)) continue
       this.emit(deleted ? { type: 'deleted', id, key } : { type: 'upserted', id, key, value })
     }

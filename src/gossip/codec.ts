@@ -64,12 +64,12 @@ export interface ItemCounters {
   entries: number
 }
 
-const FORMAT = 1
+const FORMAT_VERSION = 1
 const HEADER_BYTES = 15
 const CHECKSUM_BYTES = 4
 const FLAGS_POSITION = 6
-const COMPLETE = 0x01
-const SYNC_ADVISED = 0x02
+const COMPLETE_FLAG = 0x01
+const SYNC_ADVISED_FLAG = 0x02
 
 /** Builds a single message of at most `bytesMax` bytes, one item at a time. */
 export class MessageWriter {
@@ -86,7 +86,7 @@ export class MessageWriter {
     this.counters = counters
     this.writer = new ByteWriter(Math.max(bytesMax, HEADER_BYTES))
     this.writer.uint32(0)
-    this.writer.byte(FORMAT)
+    this.writer.byte(FORMAT_VERSION)
     this.writer.byte(MESSAGE_KINDS.indexOf(header.kind))
     this.writer.byte(0)
     this.writer.uint32(header.proof)
@@ -127,11 +127,11 @@ export class MessageWriter {
   }
 
   markComplete(): void {
-    this.flags |= COMPLETE
+    this.flags |= COMPLETE_FLAG
   }
 
   adviseSync(): void {
-    this.flags |= SYNC_ADVISED
+    this.flags |= SYNC_ADVISED_FLAG
   }
 
   pad(length: number): void {
@@ -156,11 +156,11 @@ export function decodeMessage(bytes: Uint8Array): Message | undefined {
   const flags = reader.byte()
   const proof = reader.uint32()
   const echo = reader.uint32()
-  if (reader.failed || format !== FORMAT || kind === undefined) return undefined
+  if (reader.failed || format !== FORMAT_VERSION || kind === undefined) return undefined
   const items = readItems(reader)
   if (items === undefined) return undefined
-  const complete = (flags & COMPLETE) !== 0
-  const syncAdvised = (flags & SYNC_ADVISED) !== 0
+  const complete = (flags & COMPLETE_FLAG) !== 0
+  const syncAdvised = (flags & SYNC_ADVISED_FLAG) !== 0
   return { kind, proof, echo, complete, syncAdvised, ...items }
 }
 
@@ -190,13 +190,13 @@ function readNodeDelta(reader: ByteReader, tag: number): NodeDeltaResult | undef
   const header: NodeDeltaHeader | undefined = readNodeDeltaHeader(reader, tag)
   if (header === undefined) return undefined
   const entries: Entry[] = []
-  let previous = header.from
+  let previousVersion = header.from
   let next = nextTag(reader)
   while ((next & ITEM_MASK) === ITEM.entry) {
-    const entry = readNodeDeltaEntry(reader, next, previous)
+    const entry = readNodeDeltaEntry(reader, next, previousVersion)
     if (entry === undefined) return undefined
     entries.push(entry)
-    previous = entry.version
+    previousVersion = entry.version
     next = nextTag(reader)
   }
   const nodeDelta = toNodeDelta(header, entries)

@@ -34,14 +34,14 @@ export interface GossipConfig {
   /** The maximum heartbeat timeout, which applies to peers with irregular heartbeats. */
   readonly unreachableAfterMaxMs: number
   /** How long an unreachable or departed node stays in the member list before it is removed. */
-  readonly forgetAfterMs: number
+  readonly removeAfterMs: number
   /** The TTL of a dead node's tombstone. */
-  readonly tombstoneMs: number
+  readonly nodeTombstoneTtlMs: number
   /**
    * The TTL of a deleted key's tombstone. A peer that lags by more than this receives a full
    * snapshot.
    */
-  readonly deletedKeyMs: number
+  readonly keyTombstoneTtlMs: number
   readonly rejoinIntervalMs: number
 }
 
@@ -56,9 +56,9 @@ export const DEFAULT_GOSSIP = {
   syncBytesMax: 16 * 1_024 * 1_024,
   unreachableAfterMinMs: 4_000,
   unreachableAfterMaxMs: 10_000,
-  forgetAfterMs: 60_000,
-  tombstoneMs: 3_600_000,
-  deletedKeyMs: 30_000,
+  removeAfterMs: 60_000,
+  nodeTombstoneTtlMs: 3_600_000,
+  keyTombstoneTtlMs: 30_000,
   rejoinIntervalMs: 1_000,
 } as const satisfies Partial<GossipConfig>
 
@@ -83,7 +83,7 @@ const PACKET_BYTES_MIN = 1_100
 /**
  * Validates the configuration. Uses assertions because the input comes from local code, not a peer.
  */
-export function checkGossipConfig(config: GossipConfig): void {
+export function validateGossipConfig(config: GossipConfig): void {
   const payloadBytes = config.packetBytesMax - config.packetOverheadBytes
   assert(
     payloadBytes >= PACKET_BYTES_MIN,

@@ -20,8 +20,8 @@ export interface NodeDelta {
  * Marks a delta that was not truncated. It brings the receiver up to the sender's version, which
  * may be higher than the version of the last entry.
  */
-const COMPLETE = 0x04
-const DELETED = 0x01
+const COMPLETE_FLAG = 0x04
+const DELETED_FLAG = 0x01
 
 /** Describes how much of a node delta was written. */
 export interface WrittenDelta {
@@ -50,7 +50,7 @@ export function writeNodeDelta(
   const from = isSnapshot ? 0 : readerVersion
   const start = writer.length
   const tag = buildDigestEntryTag(ITEM.nodeDelta, digestEntry)
-  writer.byte(tag | COMPLETE)
+  writer.byte(tag | COMPLETE_FLAG)
   writeDigestEntry(writer, digestEntry)
   writer.varint(from)
   writer.varint(state.gcWatermark)
@@ -73,21 +73,21 @@ function writeEntries(
   state: NodeState,
   from: number,
 ): WrittenDelta & { readonly isComplete: boolean } {
-  let previous = from
+  let previousVersion = from
   let entryCount = 0
   if (writer.overflowed) return { reachedVersion: from, entryCount, isComplete: false }
   for (const entry of state.entriesAfter(from)) {
     const mark = writer.length
-    writer.byte(ITEM.entry | (entry.deleted ? DELETED : 0))
-    writeEntry(writer, entry, previous)
+    writer.byte(ITEM.entry | (entry.deleted ? DELETED_FLAG : 0))
+    writeEntry(writer, entry, previousVersion)
     if (writer.overflowed) {
       writer.rewind(mark)
-      return { reachedVersion: previous, entryCount, isComplete: false }
+      return { reachedVersion: previousVersion, entryCount, isComplete: false }
     }
-    previous = entry.version
+    previousVersion = entry.version
     entryCount += 1
   }
-  return { reachedVersion: previous, entryCount, isComplete: true }
+  return { reachedVersion: previousVersion, entryCount, isComplete: true }
 }
 
 /** The fields of a node delta that precede its entries. */
@@ -103,7 +103,7 @@ export function readNodeDeltaHeader(reader: ByteReader, tag: number): NodeDeltaH
   const from = reader.varint()
   const gcWatermark = reader.varint()
   if (reader.failed || digestEntry === undefined) return undefined
-  return { digestEntry, isComplete: (tag & COMPLETE) !== 0, from, gcWatermark }
+  return { digestEntry, isComplete: (tag & COMPLETE_FLAG) !== 0, from, gcWatermark }
 }
 
 /**
@@ -115,7 +115,7 @@ export function readNodeDeltaEntry(
   tag: number,
   previousVersion: number,
 ): Entry | undefined {
-  const entry = readEntry(reader, previousVersion, (tag & DELETED) !== 0)
+  const entry = readEntry(reader, previousVersion, (tag & DELETED_FLAG) !== 0)
   const isValid = !reader.failed && entry.key !== '' && entry.version > previousVersion
   return isValid && entry.version <= Number.MAX_SAFE_INTEGER ? entry : undefined
 }
@@ -129,9 +129,9 @@ export function toNodeDelta(
   entries: readonly Entry[],
 ): NodeDelta | undefined {
   const { digestEntry, from, gcWatermark } = header
-  const reached = entries.at(-1)?.version ?? from
-  const to = header.isComplete ? digestEntry.version : reached
-  if (to < reached || to > digestEntry.version || gcWatermark > digestEntry.version)
+  const reachedVersion = entries.at(-1)?.version ?? from
+  const to = header.isComplete ? digestEntry.version : reachedVersion
+  if (to < reachedVersion || to > digestEntry.version || gcWatermark > digestEntry.version)
     return undefined
   return { digestEntry, delta: { from, to, gcWatermark, entries } }
 }

@@ -91,7 +91,7 @@ export class Exchange {
   /** Builds the packets with the changes that the responder is missing, if any. */
   push(proofs: Proofs, answer: Message): Uint8Array[] {
     const batch = new PacketBatch({ kind: 'push', ...proofs }, this.getAnswerLimits(), this.sent)
-    for (const digestEntry of answer.digestEntries) this.writeMissing(batch, digestEntry)
+    for (const digestEntry of answer.digestEntries) this.writeMissingChanges(batch, digestEntry)
     return batch.isEmpty ? [] : batch.finish()
   }
 
@@ -103,7 +103,7 @@ export class Exchange {
 
   buildSyncPush(answer: Message): Uint8Array | undefined {
     const batch = this.createStreamBatch('sync-push')
-    for (const digestEntry of answer.digestEntries) this.writeMissing(batch, digestEntry)
+    for (const digestEntry of answer.digestEntries) this.writeMissingChanges(batch, digestEntry)
     return batch.isEmpty ? undefined : batch.finish()[0]
   }
 
@@ -130,7 +130,7 @@ export class Exchange {
   private reconcile(batch: PacketBatch, ask: Message, nowMs: number): void {
     const remoteDigest = indexLatestById(ask.digestEntries)
     this.writeDigestEntries(batch, remoteDigest, nowMs)
-    for (const digestEntry of remoteDigest.values()) this.writeMissing(batch, digestEntry)
+    for (const digestEntry of remoteDigest.values()) this.writeMissingChanges(batch, digestEntry)
     if (!ask.complete) return
     for (const node of this.nodes()) {
       if (!remoteDigest.has(node.id) && node.digestEntry().heartbeat > 0) {
@@ -145,16 +145,19 @@ export class Exchange {
     nowMs: number,
   ): void {
     for (const node of this.nodes()) {
-      const theirs = remoteDigest.get(node.id)
-      if (theirs === undefined || shouldSendDigestEntry(node.digestEntry(), theirs))
+      const remoteEntry = remoteDigest.get(node.id)
+      if (remoteEntry === undefined || shouldSendDigestEntry(node.digestEntry(), remoteEntry))
         batch.digestEntry(node.digestEntry())
     }
-    for (const theirs of remoteDigest.values()) {
-      const tombstone = this.cluster.tombstones.get(theirs.id)
-      if (this.cluster.isNewPeer(theirs, nowMs))
-        batch.digestEntry({ ...theirs, version: 0, heartbeat: 0 })
-      else if (tombstone !== undefined && this.cluster.tombstones.covers(theirs.id, theirs)) {
-        if (theirs.liveness === 'alive') batch.digestEntry(buildDeathNotice(tombstone))
+    for (const remoteEntry of remoteDigest.values()) {
+      const tombstone = this.cluster.tombstones.get(remoteEntry.id)
+      if (this.cluster.isNewPeer(remoteEntry, nowMs))
+        batch.digestEntry({ ...remoteEntry, version: 0, heartbeat: 0 })
+      else if (
+        tombstone !== undefined &&
+        this.cluster.tombstones.covers(remoteEntry.id, remoteEntry)
+      ) {
+        if (remoteEntry.liveness === 'alive') batch.digestEntry(buildDeathNotice(tombstone))
       }
     }
     for (const tombstone of this.cluster.tombstones.values()) {
@@ -164,16 +167,18 @@ export class Exchange {
     }
   }
 
-  private writeMissing(batch: PacketBatch, theirs: DigestEntry): void {
-    const ours = this.cluster.node(theirs.id)
-    if (ours === undefined) return
-    const digestEntry = ours.digestEntry()
-    if (digestEntry.liveness !== 'alive' || compareIncarnations(theirs, digestEntry) > 0) return
-    const hasReplica = theirs.liveness === 'alive' && theirs.generation === digestEntry.generation
+  private writeMissingChanges(batch: PacketBatch, remoteEntry: DigestEntry): void {
+    const node = this.cluster.node(remoteEntry.id)
+    if (node === undefined) return
+    const digestEntry = node.digestEntry()
+    if (digestEntry.liveness !== 'alive' || compareIncarnations(remoteEntry, digestEntry) > 0)
+      return
+    const hasReplica =
+      remoteEntry.liveness === 'alive' && remoteEntry.generation === digestEntry.generation
     if (!hasReplica && digestEntry.heartbeat === 0) return
-    const readerVersion = hasReplica ? theirs.version : 0
+    const readerVersion = hasReplica ? remoteEntry.version : 0
     if (readerVersion < digestEntry.version)
-      batch.writeNodeDelta(digestEntry, ours.state, readerVersion)
+      batch.writeNodeDelta(digestEntry, node.state, readerVersion)
   }
 
   private *nodes(): Generator<LocalNode | Peer> {
@@ -200,28 +205,29 @@ export class Exchange {
  * one, in which case the newer wins.
  */
 function indexLatestById(digestEntries: readonly DigestEntry[]): ReadonlyMap<string, DigestEntry> {
-  const latest = new Map<string, DigestEntry>()
+  const latestById = new Map<string, DigestEntry>()
   for (const digestEntry of digestEntries) {
-    const other = latest.get(digestEntry.id)
-    if (other === undefined || compareIncarnations(digestEntry, other) > 0) {
-      latest.set(digestEntry.id, digestEntry)
+    const existing = latestById.get(digestEntry.id)
+    if (existing === undefined || compareIncarnations(digestEntry, existing) > 0) {
+      latestById.set(digestEntry.id, digestEntry)
     }
   }
-  return latest
+  return latestById
 }
 
 /**
  * Whether to send the local digest entry to a peer. True if the entry is newer than the peer's, or
  * if the local replica is missing changes.
  */
-function shouldSendDigestEntry(ours: DigestEntry, theirs: DigestEntry): boolean {
-  if (ours.generation !== theirs.generation) return ours.generation > theirs.generation
+function shouldSendDigestEntry(localEntry: DigestEntry, remoteEntry: DigestEntry): boolean {
+  if (localEntry.generation !== remoteEntry.generation)
+    return localEntry.generation > remoteEntry.generation
   return (
-    ours.heartbeat > theirs.heartbeat ||
-    ours.version < theirs.version ||
-    ours.life > theirs.life ||
+    localEntry.heartbeat > remoteEntry.heartbeat ||
+    localEntry.version < remoteEntry.version ||
+    localEntry.life > remoteEntry.life ||
     // Echoing `left` back to a leaving node acknowledges its leave message.
-    ours.liveness === 'left'
+    localEntry.liveness === 'left'
   )
 }
 

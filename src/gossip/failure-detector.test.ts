@@ -48,5 +48,5 @@ test('AwakeClock: advances by one interval across a process stall, and not at al
   expect(clock.nowMs).toBe(1_000)
   expect(clock.observe(60_000)).toBe(true)
   expect(clock.nowMs).toBe(1_000)
-  expect(clock.toHostTime(1_050)).toBe(60_050)
+  expect(clock.toCallerTime(1_050)).toBe(60_050)
 })

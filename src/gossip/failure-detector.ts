@@ -3,7 +3,7 @@ import type { GossipConfig } from './config.ts'
 /** The EWMA smoothing factor. The averages cover roughly the last 20 heartbeat intervals. */
 const EWMA_ALPHA = 0.05
 /** The timeout is the mean heartbeat interval plus this many mean deviations. */
-const DEVIATIONS = 12
+const TIMEOUT_DEVIATIONS = 12
 
 /**
  * An adaptive failure detector for one peer, based on the inter-arrival times of its heartbeats
@@ -45,7 +45,7 @@ export class FailureDetector {
    */
   getTimeoutMs(timeoutMultiplier: number): number {
     const { unreachableAfterMinMs, unreachableAfterMaxMs } = this.config
-    const estimateMs = this.meanGapMs + DEVIATIONS * this.deviationMs
+    const estimateMs = this.meanGapMs + TIMEOUT_DEVIATIONS * this.deviationMs
     return (
       timeoutMultiplier *
       Math.min(Math.max(estimateMs, unreachableAfterMinMs), unreachableAfterMaxMs)
@@ -54,7 +54,7 @@ export class FailureDetector {
 }
 
 /** A tick delayed by more than this many intervals indicates that the local node is overloaded. */
-const LATE_INTERVALS = 2
+const LATE_TICK_INTERVALS = 2
 const TIMEOUT_MULTIPLIER_MAX = 3
 
 /**
@@ -63,11 +63,11 @@ const TIMEOUT_MULTIPLIER_MAX = 3
  * late and declare healthy peers unreachable.
  */
 export class LocalHealth {
-  private readonly lateMs: number
+  private readonly lateThresholdMs: number
   private multiplier = 1
 
   constructor(intervalMs: number) {
-    this.lateMs = LATE_INTERVALS * intervalMs
+    this.lateThresholdMs = LATE_TICK_INTERVALS * intervalMs
   }
 
   get timeoutMultiplier(): number {
@@ -75,7 +75,7 @@ export class LocalHealth {
   }
 
   recordTick(latenessMs: number): void {
-    const step = latenessMs > this.lateMs ? 0.5 : -0.02
+    const step = latenessMs > this.lateThresholdMs ? 0.5 : -0.02
     this.multiplier = Math.min(TIMEOUT_MULTIPLIER_MAX, Math.max(1, this.multiplier + step))
   }
 }

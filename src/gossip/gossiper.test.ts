@@ -265,7 +265,7 @@ test('Gossiper: 100,000 malicious packets do not change the state', () => {
 
 test('Gossiper: replayed packets do not resurrect a dead node after its tombstone expires', () => {
   const cluster = new Cluster()
-  const config = { tombstoneMs: 1_000, forgetAfterMs: 2_000 }
+  const config = { nodeTombstoneTtlMs: 1_000, removeAfterMs: 2_000 }
   const first = cluster.add('n1', config)
   cluster.add('n2', config).contact([addressOf('n1')], 0)
   const overheard: Packet[] = []
@@ -312,21 +312,24 @@ test('Gossiper: no packet exceeds the maximum size, including encryption overhea
 test.each([
   ['few keys, in packets', 5],
   ['many keys, over several packets and streams', 3_000],
-])("Gossiper: the sender's sent counters equal the receiver's received counters: %s", (_what, keyCount) => {
-  const { cluster, first, second } = pair()
-  for (let i = 0; i < keyCount; i++) first.upsertLocal(`endpoint:${i}`, '1')
-  cluster.run(2_000)
-  for (let i = 0; i < keyCount; i += 2) first.deleteLocal(`endpoint:${i}`)
-  cluster.run(2_000)
-  expect(second.cluster.peer('n1')?.state.version).toBe(first.cluster.self.state.version)
-  // No packet is lost between these two nodes.
-  expect(second.received).toEqual(first.sent)
-  expect(first.received).toEqual(second.sent)
-  // Each key and each deletion arrived at least once.
-  expect(second.received.entries).toBeGreaterThanOrEqual(1.5 * keyCount)
-  expect(second.received.entries).toBeLessThan(3 * keyCount + 10)
-  expect(second.received.digestEntries).toBeGreaterThan(20)
-})
+])(
+  "Gossiper: the sender's sent counters equal the receiver's received counters: %s",
+  (_what, keyCount) => {
+    const { cluster, first, second } = pair()
+    for (let i = 0; i < keyCount; i++) first.upsertLocal(`endpoint:${i}`, '1')
+    cluster.run(2_000)
+    for (let i = 0; i < keyCount; i += 2) first.deleteLocal(`endpoint:${i}`)
+    cluster.run(2_000)
+    expect(second.cluster.peer('n1')?.state.version).toBe(first.cluster.self.state.version)
+    // No packet is lost between these two nodes.
+    expect(second.received).toEqual(first.sent)
+    expect(first.received).toEqual(second.sent)
+    // Each key and each deletion arrived at least once.
+    expect(second.received.entries).toBeGreaterThanOrEqual(1.5 * keyCount)
+    expect(second.received.entries).toBeLessThan(3 * keyCount + 10)
+    expect(second.received.digestEntries).toBeGreaterThan(20)
+  },
+)
 
 test('Gossiper: getExpiryTime returns the time at which an unreachable peer is removed', () => {
   const { cluster, first } = pair()
@@ -336,7 +339,7 @@ test('Gossiper: getExpiryTime returns the time at which an unreachable peer is r
   cluster.cut.add(addressOf('n2'))
   while (first.cluster.peer('n2')?.status === 'reachable') cluster.run(10)
   const forgottenAt = first.getExpiryTime('n2') ?? 0
-  expect(Math.abs(forgottenAt - cluster.nowMs - DEFAULT_GOSSIP.forgetAfterMs)).toBeLessThan(200)
+  expect(Math.abs(forgottenAt - cluster.nowMs - DEFAULT_GOSSIP.removeAfterMs)).toBeLessThan(200)
   cluster.run(forgottenAt - cluster.nowMs - 200)
   expect(first.cluster.peer('n2')?.status).toBe('unreachable')
   cluster.run(1_000)

@@ -5,7 +5,7 @@ import { AddressProof } from './address-proof.ts'
 import { AwakeClock } from './awake-clock.ts'
 import { ClusterState } from './cluster-state.ts'
 import { decodeMessage, type ItemCounters, type Message } from './codec.ts'
-import { checkGossipConfig, NODES_MAX, type GossipConfig } from './config.ts'
+import { validateGossipConfig, NODES_MAX, type GossipConfig } from './config.ts'
 import type { MembershipEvent } from './events.ts'
 import { Exchange } from './exchange.ts'
 import { LocalHealth } from './failure-detector.ts'
@@ -66,27 +66,27 @@ export class Gossiper {
   private readonly health: LocalHealth
   private readonly proof: AddressProof
   private readonly exchange: Exchange
-  private readonly rejoin: RejoinScheduler
+  private readonly rejoinScheduler: RejoinScheduler
   private readonly peerSelector: PeerSelector
   private readonly claim: IdClaim
   /**
    * The latest address validation cookie received from each address, to be echoed back. The oldest
    * entry is evicted first.
    */
-  private readonly echoes = new Map<string, number>()
+  private readonly proofsByAddress = new Map<string, number>()
   /** The addresses of the peers that acknowledged the local node's leave notice. */
   private readonly leaveAckedBy = new Set<string>()
   /** Join addresses that were contacted and do not belong to a known peer. */
-  private sought: readonly string[] = []
+  private pendingJoinAddresses: readonly string[] = []
   /** Join addresses that loop back to this node through NAT, such as a Kubernetes Service IP. */
   private readonly loopedAddresses = new BoundedSet<string>(LOOPED_ADDRESSES_MAX)
-  private nextTick = 0
+  private nextTickMs = 0
   private syncDeadlineMs = -1
   /** When the last datagram from another node arrived. */
   private lastReceivedMs: number
 
   constructor({ id, config, random, host }: GossiperOptions, nowMs: number) {
-    checkGossipConfig(config)
+    validateGossipConfig(config)
     this.config = config
     this.random = random
     this.host = host
@@ -95,12 +95,12 @@ export class Gossiper {
     this.health = new LocalHealth(config.intervalMs)
     // Address validation cookies expire before a dead peer is removed, so a replayed packet cannot
     // resurrect that peer.
-    this.proof = new AddressProof(random, config.forgetAfterMs / 2)
+    this.proof = new AddressProof(random, config.removeAfterMs / 2)
     this.cluster = new ClusterState(new LocalNode(id, config, random), config, (event) => {
       this.host.event(event)
     })
     this.exchange = new Exchange(this.cluster, config, random)
-    this.rejoin = new RejoinScheduler(this.cluster, config, random)
+    this.rejoinScheduler = new RejoinScheduler(this.cluster, config, random)
     this.peerSelector = new PeerSelector(random)
     this.claim = new IdClaim(id, config)
     if (config.join.length === 0) this.cluster.self.claim()
@@ -108,7 +108,7 @@ export class Gossiper {
 
   /** When to call `tick` next. */
   get deadline(): number {
-    return this.clock.toHostTime(this.nextTick)
+    return this.clock.toCallerTime(this.nextTickMs)
   }
 
   get sent(): Readonly<ItemCounters> {
@@ -133,7 +133,13 @@ export class Gossiper {
   getCandidateAddresses(): string[] {
     const peers = [...this.cluster.peers()].filter(({ status }) => status !== 'left')
     const addresses = peers.map(({ address }) => address)
-    return [...new Set([...addresses, ...this.rejoin.deadAddresses(), ...this.sought])]
+    return [
+      ...new Set([
+        ...addresses,
+        ...this.rejoinScheduler.deadAddresses(),
+        ...this.pendingJoinAddresses,
+      ]),
+    ]
   }
 
   /**
@@ -143,7 +149,7 @@ export class Gossiper {
   getExpiryTime(id: string): number | undefined {
     const peer = this.cluster.peer(id)
     if (peer === undefined || peer.status === 'reachable') return undefined
-    return this.clock.toHostTime(peer.since + this.config.forgetAfterMs)
+    return this.clock.toCallerTime(peer.since + this.config.removeAfterMs)
   }
 
   /**
@@ -184,26 +190,29 @@ export class Gossiper {
   /** Contacts candidate node addresses, skipping those that this node already gossips with. */
   contact(addresses: readonly string[], nowMs: number): void {
     this.advanceClock(nowMs)
-    const connected = this.rejoin.getConnectedAddresses()
-    const missing = addresses.filter((address) => !connected.has(address))
-    const start = randomBelow(this.random, Math.max(1, missing.length))
-    const chosen = [...missing.slice(start), ...missing.slice(0, start)].slice(0, CONTACTS_MAX)
-    this.sought = chosen
-    for (const address of chosen) this.contactJoinAddress(address)
+    const connectedAddresses = this.rejoinScheduler.getConnectedAddresses()
+    const newAddresses = addresses.filter((address) => !connectedAddresses.has(address))
+    const start = randomBelow(this.random, Math.max(1, newAddresses.length))
+    const selectedAddresses = [...newAddresses.slice(start), ...newAddresses.slice(0, start)].slice(
+      0,
+      CONTACTS_MAX,
+    )
+    this.pendingJoinAddresses = selectedAddresses
+    for (const address of selectedAddresses) this.contactJoinAddress(address)
     // Contact the conflicting process directly, to check that it is still alive and to give it this
     // node's address.
     const { idHolder: holder = '' } = this
     if (holder === '') return
-    this.ask(holder)
+    this.sendDigest(holder)
     const { id } = this.cluster.self
     this.host.event({ type: 'rival', id, address: holder, outcome: 'waits' })
   }
 
-  tick(hostMs: number): void {
-    const latenessMs = hostMs - this.deadline
-    if (!this.advanceClock(hostMs)) this.health.recordTick(latenessMs)
+  tick(callerNowMs: number): void {
+    const latenessMs = callerNowMs - this.deadline
+    if (!this.advanceClock(callerNowMs)) this.health.recordTick(latenessMs)
     const { nowMs } = this.clock
-    if (nowMs < this.nextTick - TIMER_SLACK_MS) return
+    if (nowMs < this.nextTickMs - TIMER_SLACK_MS) return
     const { self } = this.cluster
     // Stop heartbeating if nothing is being received. A node that can only send must not appear
     // alive, or its peers would relay requests to it and wait for responses.
@@ -217,7 +226,7 @@ export class Gossiper {
     if (!self.hasLeft) this.retryLostPeers(nowMs)
     const stepMs = this.config.intervalMs / this.config.exchangesPerInterval
     // Add jitter so that nodes that started together do not stay synchronized.
-    this.nextTick = nowMs + stepMs * (0.9 + 0.2 * this.random())
+    this.nextTickMs = nowMs + stepMs * (0.9 + 0.2 * this.random())
   }
 
   /** Processes a datagram, which may come from an untrusted source. */
@@ -263,7 +272,7 @@ export class Gossiper {
     // cookie for the sender to echo.
     if (message.kind === 'ask') {
       if (isValidated) this.applyMessage(message)
-      this.answer(from, message, isValidated ? Infinity : bytes)
+      this.sendAnswer(from, message, isValidated ? Infinity : bytes)
     } else if (!isValidated || (message.kind !== 'answer' && message.kind !== 'push')) {
       this.counts.dropped += 1
     } else {
@@ -287,7 +296,7 @@ export class Gossiper {
     if (isLooped || !this.cluster.self.isClaimed) {
       this.host.requestSync(address, this.exchange.buildSyncAsk())
     }
-    if (!isLooped) this.ask(address)
+    if (!isLooped) this.sendDigest(address)
   }
 
   /**
@@ -302,7 +311,9 @@ export class Gossiper {
       return false
     }
     const { nowMs } = this.clock
-    const address = this.sought.find((candidate) => this.proof.verify(candidate, proof, nowMs))
+    const address = this.pendingJoinAddresses.find((candidate) =>
+      this.proof.verify(candidate, proof, nowMs),
+    )
     if (address === undefined) return false
     if (this.loopedAddresses.add(address)) {
       this.host.event({ type: 'reflected', id: self.id, address })
@@ -310,9 +321,9 @@ export class Gossiper {
     return true
   }
 
-  private handleAnswer(from: string, answer: Message): void {
-    this.recordLeaveAck(from, answer)
-    this.sendAll(from, this.exchange.push(this.proofs(from, answer.proof), answer))
+  private handleAnswer(from: string, response: Message): void {
+    this.recordLeaveAck(from, response)
+    this.sendAll(from, this.exchange.push(this.proofs(from, response.proof), response))
   }
 
   private applyMessage(message: Message): void {
@@ -323,9 +334,9 @@ export class Gossiper {
     for (const nodeDelta of message.nodeDeltas) this.cluster.applyNodeDelta(nodeDelta, nowMs)
   }
 
-  private answer(from: string, ask: Message, bytesMax: number): void {
-    const proofs = this.proofs(from, ask.proof)
-    this.sendAll(from, this.exchange.answer(proofs, ask, this.clock.nowMs, bytesMax))
+  private sendAnswer(from: string, request: Message, bytesMax: number): void {
+    const proofs = this.proofs(from, request.proof)
+    this.sendAll(from, this.exchange.answer(proofs, request, this.clock.nowMs, bytesMax))
   }
 
   /**
@@ -353,7 +364,7 @@ export class Gossiper {
     self.claim()
     const { id, generation, life } = self
     this.host.event({ type: 'claimed', id, generation, life })
-    this.rejoin.scheduleJoinNow()
+    this.rejoinScheduler.scheduleJoinNow()
   }
 
   /**
@@ -361,11 +372,11 @@ export class Gossiper {
    */
   private resolveIdConflict(): void {
     const { self } = this.cluster
-    const rival = self.takeConflict()
-    if (rival === undefined || self.hasLeft) return
-    const outcome = rival.isOlder ? 'yields' : 'keeps'
-    this.host.event({ type: 'rival', id: self.id, address: rival.address, outcome })
-    if (!rival.isOlder) return
+    const conflict = self.takeConflict()
+    if (conflict === undefined || self.hasLeft) return
+    const outcome = conflict.isOlder ? 'yields' : 'keeps'
+    this.host.event({ type: 'rival', id: self.id, address: conflict.address, outcome })
+    if (!conflict.isOlder) return
     self.leave()
     for (let i = 0; i < LEAVE_FANOUT; i++) this.gossipWithNextPeer()
   }
@@ -378,8 +389,8 @@ export class Gossiper {
     const { nowMs } = this.clock
     const { self } = this.cluster
     if (nowMs < this.syncDeadlineMs || self.hasLeft || !self.isClaimed) return
-    const behind = this.cluster.versionsBehind(message.digestEntries, nowMs)
-    if (behind < this.config.syncVersionsMin && !message.syncAdvised) return
+    const versionLag = this.cluster.versionsBehind(message.digestEntries, nowMs)
+    if (versionLag < this.config.syncVersionsMin && !message.syncAdvised) return
     this.syncDeadlineMs = nowMs + this.config.syncTimeoutMs
     this.counts.syncs += 1
     this.host.requestSync(from, this.exchange.buildSyncAsk())
@@ -391,13 +402,14 @@ export class Gossiper {
       (next) => this.cluster.peer(next)?.status === 'reachable',
     )
     const peer = id === undefined ? undefined : this.cluster.peer(id)
-    if (peer !== undefined) this.ask(peer.address)
+    if (peer !== undefined) this.sendDigest(peer.address)
   }
 
   /** Retries unreachable peers and asks the caller to re-resolve the join addresses. */
   private retryLostPeers(nowMs: number): void {
-    for (const address of this.rejoin.dueAddresses(nowMs)) this.ask(address)
-    for (const joinAddress of this.rejoin.dueJoinAddresses(nowMs)) this.host.resolve(joinAddress)
+    for (const address of this.rejoinScheduler.dueAddresses(nowMs)) this.sendDigest(address)
+    for (const joinAddress of this.rejoinScheduler.dueJoinAddresses(nowMs))
+      this.host.resolve(joinAddress)
   }
 
   private refuteIfNeeded(nowMs: number): void {
@@ -413,8 +425,8 @@ export class Gossiper {
     if (self.hasLeft && isAcked) this.leaveAckedBy.add(from)
   }
 
-  private ask(address: string): void {
-    const echo = this.echoes.get(address)
+  private sendDigest(address: string): void {
+    const echo = this.proofsByAddress.get(address)
     const proofs = this.proofs(address, echo ?? 0)
     this.sendAll(address, [this.exchange.ask(proofs, echo === undefined)])
   }
@@ -424,11 +436,11 @@ export class Gossiper {
   }
 
   private storeProof(address: string, proof: number): void {
-    this.echoes.delete(address)
-    this.echoes.set(address, proof)
-    if (this.echoes.size <= NODES_MAX) return
-    for (const oldest of this.echoes.keys()) {
-      this.echoes.delete(oldest)
+    this.proofsByAddress.delete(address)
+    this.proofsByAddress.set(address, proof)
+    if (this.proofsByAddress.size <= NODES_MAX) return
+    for (const oldest of this.proofsByAddress.keys()) {
+      this.proofsByAddress.delete(oldest)
       return
     }
   }

@@ -25,7 +25,7 @@ export class IdClaim {
   private readonly id: string
   private readonly config: IdClaimConfig
   private mayBootstrap = false
-  private isFree = false
+  private isIdFree = false
   private firstAnswerAtMs: number | undefined
   private holder: { readonly address: string; readonly reportedAtMs: number } | undefined
 
@@ -46,7 +46,7 @@ export class IdClaim {
     const address = this.findHolder(message)
     if (address !== undefined) {
       this.holder = { address, reportedAtMs: nowMs }
-      this.isFree = false
+      this.isIdFree = false
     } else if (message.kind === 'sync-answer') this.recordNoHolder(message, nowMs)
   }
 
@@ -63,20 +63,20 @@ export class IdClaim {
 
   canClaim(nowMs: number): boolean {
     if (this.getHolder(nowMs) !== undefined) return false
-    if (this.isFree || this.mayBootstrap) return true
+    if (this.isIdFree || this.mayBootstrap) return true
     const { firstAnswerAtMs, config } = this
     if (firstAnswerAtMs === undefined) return false
     return nowMs - firstAnswerAtMs >= STARTUP_WAIT_INTERVALS * config.intervalMs
   }
 
   private recordNoHolder({ digestEntries }: Message, nowMs: number): void {
-    const others = digestEntries.filter(({ id }) => id !== this.id)
+    const otherEntries = digestEntries.filter(({ id }) => id !== this.id)
     // An answer that lists no other node is this node's own answer, looped back by NAT.
-    if (others.length === 0) return
+    if (otherEntries.length === 0) return
     this.firstAnswerAtMs ??= nowMs
-    if (!others.some(({ heartbeat }) => heartbeat > 0)) return
+    if (!otherEntries.some(({ heartbeat }) => heartbeat > 0)) return
     this.holder = undefined
-    this.isFree = true
+    this.isIdFree = true
   }
 
   private findHolder({ digestEntries, nodeDeltas }: Message): string | undefined {

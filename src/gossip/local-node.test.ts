@@ -137,12 +137,12 @@ test('LocalNode: two processes that bump the same generation choose different ne
   expect(taken[0]).not.toBe(taken[1])
 })
 
-test('LocalNode: garbage-collects key tombstones after deletedKeyMs', () => {
+test('LocalNode: garbage-collects key tombstones after keyTombstoneTtlMs', () => {
   const node = newNode()
   node.delete('endpoint:shop', 1_000)
-  node.collectTombstones(1_000 + config.deletedKeyMs - 1)
+  node.collectTombstones(1_000 + config.keyTombstoneTtlMs - 1)
   expect(node.state.size).toBe(2)
-  node.collectTombstones(1_000 + config.deletedKeyMs)
+  node.collectTombstones(1_000 + config.keyTombstoneTtlMs)
   expect(node.state.size).toBe(1)
 })
 

@@ -62,14 +62,14 @@ export class LocalNode implements Incarnation {
   private readonly address: string
   /** The generation that this process started with. */
   private readonly startGeneration: number
-  private readonly deletedKeyMs: number
+  private readonly keyTombstoneTtlMs: number
   private readonly random: Random
   private nodeState: NodeState
   private incarnation: Incarnation
   private heartbeatCount = 1
-  private departed = false
+  private hasDeparted = false
   private readonly deletions: Deletion[] = []
-  private claimed = false
+  private hasClaimedId = false
   private pendingConflict: ConflictingProcess | undefined
   private pendingIncarnation: Incarnation | undefined
   private nextRefuteAtMs = 0
@@ -84,7 +84,7 @@ export class LocalNode implements Incarnation {
     this.address = config.address
     this.startGeneration = config.generation
     this.random = random
-    this.deletedKeyMs = config.deletedKeyMs
+    this.keyTombstoneTtlMs = config.keyTombstoneTtlMs
     this.incarnation = { generation: config.generation, life: 0 }
     this.nodeState = new NodeState()
     this.nodeState.upsert(ADDRESS_KEY, config.address)
@@ -107,16 +107,16 @@ export class LocalNode implements Incarnation {
   }
 
   get hasLeft(): boolean {
-    return this.departed
+    return this.hasDeparted
   }
 
   /** Whether this node has claimed its ID and is advertising itself. */
   get isClaimed(): boolean {
-    return this.claimed
+    return this.hasClaimedId
   }
 
   claim(): void {
-    this.claimed = true
+    this.hasClaimedId = true
   }
 
   /** Sets a key. Returns false if the per-node key limit has been reached. */
@@ -128,7 +128,8 @@ export class LocalNode implements Incarnation {
     assert(utf8Length(key) <= KEY_BYTES_MAX, 'the key is too long')
     assert(utf8Length(value) <= VALUE_BYTES_MAX, 'the value is too long')
     const isNew = this.nodeState.get(key) === undefined
-    if (isNew && this.nodeState.size >= ENTRIES_PER_NODE_MAX && !this.makeRoom()) return false
+    if (isNew && this.nodeState.size >= ENTRIES_PER_NODE_MAX && !this.evictTombstones())
+      return false
     this.nodeState.upsert(key, value)
     return true
   }
@@ -140,7 +141,7 @@ export class LocalNode implements Incarnation {
   }
 
   leave(): void {
-    this.departed = true
+    this.hasDeparted = true
   }
 
   incrementHeartbeat(): void {
@@ -154,10 +155,10 @@ export class LocalNode implements Incarnation {
    */
   digestEntry(): DigestEntry {
     const { id, generation, life, heartbeat } = this
-    if (!this.claimed) {
+    if (!this.hasClaimedId) {
       return { id, generation: 0, life: 0, heartbeat: 0, liveness: 'alive', version: 0 }
     }
-    const liveness = this.departed ? 'left' : 'alive'
+    const liveness = this.hasDeparted ? 'left' : 'alive'
     return { id, generation, life, heartbeat, liveness, version: this.nodeState.version }
   }
 
@@ -217,7 +218,7 @@ export class LocalNode implements Incarnation {
 
   private scheduleRefutation(digestEntry: DigestEntry): void {
     const next = this.getRefutingIncarnation(digestEntry)
-    if (next === undefined || this.departed || next.generation > GENERATION_MAX) return
+    if (next === undefined || this.hasDeparted || next.generation > GENERATION_MAX) return
     if (
       this.pendingIncarnation === undefined ||
       next.generation >= this.pendingIncarnation.generation
@@ -243,25 +244,27 @@ export class LocalNode implements Incarnation {
 
   /** Garbage-collects key tombstones that are old enough to have reached all connected peers. */
   collectTombstones(nowMs: number): void {
-    const firstRetained = this.deletions.findIndex(
-      (deletion) => deletion.nowMs > nowMs - this.deletedKeyMs,
+    const firstRetainedIndex = this.deletions.findIndex(
+      (deletion) => deletion.nowMs > nowMs - this.keyTombstoneTtlMs,
     )
-    this.collectOldestTombstones(firstRetained === -1 ? this.deletions.length : firstRetained)
+    this.collectOldestTombstones(
+      firstRetainedIndex === -1 ? this.deletions.length : firstRetainedIndex,
+    )
   }
 
-  private getRefutingIncarnation(reported: DigestEntry): Incarnation | undefined {
+  private getRefutingIncarnation(reportedEntry: DigestEntry): Incarnation | undefined {
     const { generation, life } = this
-    if (reported.generation < generation) return undefined
+    if (reportedEntry.generation < generation) return undefined
     const isForeign =
-      reported.generation > generation ||
-      reported.liveness === 'left' ||
-      reported.life > life ||
-      reported.version > this.nodeState.version
+      reportedEntry.generation > generation ||
+      reportedEntry.liveness === 'left' ||
+      reportedEntry.life > life ||
+      reportedEntry.version > this.nodeState.version
     if (isForeign) {
       const step = 1 + randomBelow(this.random, GENERATION_STEP_MAX)
-      return { generation: reported.generation + step, life: 0 }
+      return { generation: reportedEntry.generation + step, life: 0 }
     }
-    const isDeclaredDead = reported.liveness === 'dead' && reported.life === life
+    const isDeclaredDead = reportedEntry.liveness === 'dead' && reportedEntry.life === life
     return isDeclaredDead ? { generation, life: life + 1 } : undefined
   }
 
@@ -270,17 +273,17 @@ export class LocalNode implements Incarnation {
    * time.
    */
   private resetVersions(): void {
-    const fresh = new NodeState()
-    fresh.upsert(ADDRESS_KEY, this.address)
-    fresh.upsert(STARTED_KEY, String(this.startGeneration))
+    const newState = new NodeState()
+    newState.upsert(ADDRESS_KEY, this.address)
+    newState.upsert(STARTED_KEY, String(this.startGeneration))
     for (const { key, value, deleted } of this.nodeState.entries()) {
-      if (!deleted) fresh.upsert(key, value)
+      if (!deleted) newState.upsert(key, value)
     }
-    this.nodeState = fresh
+    this.nodeState = newState
     this.deletions.length = 0
   }
 
-  private makeRoom(): boolean {
+  private evictTombstones(): boolean {
     this.collectOldestTombstones(Math.ceil(this.deletions.length / 2))
     return this.nodeState.size < ENTRIES_PER_NODE_MAX
   }

@@ -103,22 +103,22 @@ export class NodeState {
   apply(delta: StateDelta): readonly Entry[] {
     if (delta.to <= this.lastVersion || delta.from > this.lastVersion) return []
     if (this.lastVersion < delta.gcWatermark) return this.applySnapshot(delta)
-    const changed = this.applyEntries(delta)
+    const changedEntries = this.applyEntries(delta)
     this.collectTombstones(Math.min(delta.gcWatermark, this.lastVersion))
-    return changed
+    return changedEntries
   }
 
   private applyEntries(delta: StateDelta): Entry[] {
-    const changed: Entry[] = []
+    const changedEntries: Entry[] = []
     for (const entry of delta.entries) {
       if (entry.version <= this.lastVersion) continue
-      if (this.keys.size >= ENTRIES_PER_NODE_MAX && !this.keys.has(entry.key)) return changed
-      const before = this.get(entry.key)
+      if (this.keys.size >= ENTRIES_PER_NODE_MAX && !this.keys.has(entry.key)) return changedEntries
+      const oldValue = this.get(entry.key)
       this.put(entry)
-      if (before !== this.get(entry.key)) changed.push(entry)
+      if (oldValue !== this.get(entry.key)) changedEntries.push(entry)
     }
     this.lastVersion = delta.to
-    return changed
+    return changedEntries
   }
 
   /** Replaces an outdated replica with a snapshot. Keys missing from the snapshot are deleted. */
@@ -126,25 +126,25 @@ export class NodeState {
     const isSnapshot = delta.from === 0 && delta.to >= delta.gcWatermark
     if (!isSnapshot || delta.entries.length > ENTRIES_PER_NODE_MAX) return []
     const snapshotKeys = new Set(delta.entries.map((entry) => entry.key))
-    const removed = [...this.keys.values()].filter((entry) => !snapshotKeys.has(entry.key))
-    for (const { key } of removed) this.drop(key)
-    const changed: Entry[] = removed
+    const removedEntries = [...this.keys.values()].filter((entry) => !snapshotKeys.has(entry.key))
+    for (const { key } of removedEntries) this.drop(key)
+    const changedEntries: Entry[] = removedEntries
       .filter((entry) => !entry.deleted)
       .map(({ key, version }) => ({ key, value: '', version, deleted: true }))
     for (const entry of delta.entries) {
-      const before = this.get(entry.key)
+      const oldValue = this.get(entry.key)
       this.put(entry)
-      if (before !== this.get(entry.key)) changed.push(entry)
+      if (oldValue !== this.get(entry.key)) changedEntries.push(entry)
     }
     this.lastVersion = delta.to
     this.gcVersion = delta.gcWatermark
     this.rebuildLog()
-    return changed
+    return changedEntries
   }
 
   private put(entry: Entry): Entry {
-    const before = this.keys.get(entry.key)
-    this.liveCount += Number(!entry.deleted) - Number(before !== undefined && !before.deleted)
+    const oldEntry = this.keys.get(entry.key)
+    this.liveCount += Number(!entry.deleted) - Number(oldEntry !== undefined && !oldEntry.deleted)
     this.keys.set(entry.key, entry)
     this.log.push(entry)
     this.lastVersion = entry.version
@@ -153,9 +153,9 @@ export class NodeState {
   }
 
   private drop(key: string): void {
-    const before = this.keys.get(key)
-    if (before === undefined) return
-    if (!before.deleted) this.liveCount -= 1
+    const oldEntry = this.keys.get(key)
+    if (oldEntry === undefined) return
+    if (!oldEntry.deleted) this.liveCount -= 1
     this.keys.delete(key)
   }
 

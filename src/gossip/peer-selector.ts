@@ -31,9 +31,9 @@ export class PeerSelector {
     this.remainingIds = [...ids()]
     for (let i = this.remainingIds.length - 1; i > 0; i--) {
       const j = randomBelow(this.random, i + 1)
-      const swapped = this.remainingIds[i] as string
+      const swappedId = this.remainingIds[i] as string
       this.remainingIds[i] = this.remainingIds[j] as string
-      this.remainingIds[j] = swapped
+      this.remainingIds[j] = swappedId
     }
     return this.take(isEligible)
   }

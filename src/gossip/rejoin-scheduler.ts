@@ -44,16 +44,16 @@ export class RejoinScheduler {
   /** Returns the addresses of unreachable and dead peers that are due for a retry. */
   dueAddresses(nowMs: number): string[] {
     const { rejoinIntervalMs } = this.config
-    const due: (string | undefined)[] = []
+    const addresses: (string | undefined)[] = []
     if (nowMs >= this.nextUnreachableRetryMs) {
       this.nextUnreachableRetryMs = nowMs + rejoinIntervalMs / UNREACHABLE_RETRY_FACTOR
-      due.push(this.pickRandom(this.unreachableAddresses()))
+      addresses.push(this.pickRandom(this.unreachableAddresses()))
     }
     if (nowMs >= this.nextDeadRetryMs) {
       this.nextDeadRetryMs = nowMs + rejoinIntervalMs
-      due.push(this.pickRandom(this.deadAddresses()))
+      addresses.push(this.pickRandom(this.deadAddresses()))
     }
-    return due.filter((address) => address !== undefined)
+    return addresses.filter((address) => address !== undefined)
   }
 
   /**
@@ -85,9 +85,9 @@ export class RejoinScheduler {
    * reachable peer now uses.
    */
   deadAddresses(): string[] {
-    const connected = this.getConnectedAddresses()
+    const connectedAddresses = this.getConnectedAddresses()
     return [...this.cluster.tombstones.values()]
-      .filter(({ left, address }) => !left && address !== '' && !connected.has(address))
+      .filter(({ left, address }) => !left && address !== '' && !connectedAddresses.has(address))
       .map((tombstone) => tombstone.address)
   }
 

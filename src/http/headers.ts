@@ -61,12 +61,12 @@ export function headerCount(headers: Readonly<RawHeaders>, lowerName: string): n
 
 /** Returns a copy of `headers` with every header of the given name removed. */
 export function withoutHeader(headers: Readonly<RawHeaders>, lowerName: string): RawHeaders {
-  const kept: RawHeaders = []
+  const remainingHeaders: RawHeaders = []
   for (let i = 0; i < headers.length; i += 2) {
     const name = headers[i] as string
-    if (!isHeader(name, lowerName)) kept.push(name, headers[i + 1] as string)
+    if (!isHeader(name, lowerName)) remainingHeaders.push(name, headers[i + 1] as string)
   }
-  return kept
+  return remainingHeaders
 }
 
 /**

@@ -29,14 +29,14 @@ export const HOP_BY_HOP_HEADERS: readonly string[] = [
 ]
 
 /** Hop-by-hop header names indexed by length, so that most headers need no string comparison. */
-const BY_LENGTH: readonly (readonly string[])[] = Array.from(
+const HOP_BY_HOP_BY_LENGTH: readonly (readonly string[])[] = Array.from(
   { length: Math.max(...HOP_BY_HOP_HEADERS.map(({ length }) => length)) + 1 },
   (_, length) => HOP_BY_HOP_HEADERS.filter((name) => name.length === length),
 )
 
 function isHopByHop(name: string): boolean {
-  if (name.length >= BY_LENGTH.length) return false
-  for (const candidate of BY_LENGTH[name.length] as string[])
+  if (name.length >= HOP_BY_HOP_BY_LENGTH.length) return false
+  for (const candidate of HOP_BY_HOP_BY_LENGTH[name.length] as string[])
     if (isHeader(name, candidate)) return true
   return false
 }
@@ -59,19 +59,19 @@ export function withoutHopByHop(
   keep: (lowerName: string) => boolean = KEEP_NONE,
 ): RawHeaders {
   const { names } = parseConnectionOptions(headers)
-  const kept: RawHeaders = []
+  const forwardedHeaders: RawHeaders = []
   let teSeen = false
   for (let i = 0; i < headers.length; i += 2) {
     const name = headers[i] as string
     if (name.length === 2 && isHeader(name, 'te')) {
       if (!teSeen && headerListItems(headers, 'te').includes('trailers'))
-        kept.push(name, 'trailers')
+        forwardedHeaders.push(name, 'trailers')
       teSeen = true
     } else if (!isHopByHop(name) && (names.size === 0 || !isListedForRemoval(name, names, keep))) {
-      kept.push(name, headers[i + 1] as string)
+      forwardedHeaders.push(name, headers[i + 1] as string)
     }
   }
-  return kept
+  return forwardedHeaders
 }
 
 /**
@@ -88,8 +88,8 @@ export function getUpgradeProtocols(headers: Readonly<RawHeaders>): string | und
 
 /** Removes h2c and its draft versions (such as `h2c-14`) from an Upgrade header value. */
 function withoutH2c(protocols: string): string {
-  const offered = protocols.split(',').map((protocol) => protocol.trim())
-  return offered.filter((protocol) => !/^h2c(?:$|[-/])/i.test(protocol)).join(', ')
+  const offeredProtocols = protocols.split(',').map((protocol) => protocol.trim())
+  return offeredProtocols.filter((protocol) => !/^h2c(?:$|[-/])/i.test(protocol)).join(', ')
 }
 
 /** Whether the header is listed in Connection and is not exempt from removal. */

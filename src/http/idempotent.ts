@@ -1,4 +1,4 @@
-const IDEMPOTENT: ReadonlySet<string> = new Set([
+const IDEMPOTENT_METHODS: ReadonlySet<string> = new Set([
   'GET',
   'HEAD',
   'OPTIONS',
@@ -12,5 +12,5 @@ export const RETRY_BUFFER_BYTES_MAX = 64 * 1024
 
 /** Whether the method is idempotent (RFC 9110 §9.2.2). */
 export function isIdempotent(method: string): boolean {
-  return IDEMPOTENT.has(method)
+  return IDEMPOTENT_METHODS.has(method)
 }

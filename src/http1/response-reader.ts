@@ -63,7 +63,7 @@ export class ResponseReader {
   private informationalCount = 0
   private body: BodyDecoder | undefined
   private isUpgraded = false
-  private isEndUncertain = false
+  private hasAmbiguousFraming = false
   private headViolation: HttpViolation | undefined
 
   constructor(sink: ResponseHandler, options: ResponseReaderOptions) {
@@ -92,7 +92,7 @@ export class ResponseReader {
    * - an HTTP/1.0 response used Transfer-Encoding, which makes the framing faulty (RFC 9112 §6.1).
    */
   get bodyMayFollow(): boolean {
-    return this.isEndUncertain || this.headReader.hadBareLineFeed
+    return this.hasAmbiguousFraming || this.headReader.hadBareLineFeed
   }
 
   /** Why the response was rejected. Nothing is parsed after a violation. */
@@ -143,7 +143,7 @@ export class ResponseReader {
       this.headViolation = parsed
       return rest
     }
-    this.isEndUncertain ||= repaired.hadBareLineFeed
+    this.hasAmbiguousFraming ||= repaired.hadBareLineFeed
     this.handleHead(head)
     return repaired.after === undefined ? rest : prependText(repaired.after, rest)
   }
@@ -156,7 +156,7 @@ export class ResponseReader {
         return this.handleHead({ ...parsed, headers })
       }
     }
-    this.isEndUncertain ||= parsed.minorVersion === 0 && hasTransferEncoding(parsed)
+    this.hasAmbiguousFraming ||= parsed.minorVersion === 0 && hasTransferEncoding(parsed)
     const head =
       parsed.status < 200 || parsed.status === 204 ? this.stripContentLength(parsed) : parsed
     if (framing instanceof HttpViolation) this.headViolation = framing
@@ -178,7 +178,8 @@ export class ResponseReader {
    */
   private stripContentLength(head: ResponseHead): ResponseHead {
     const length = headerValue(head.headers, 'content-length')
-    this.isEndUncertain ||= hasTransferEncoding(head) || (length !== undefined && length !== '0')
+    this.hasAmbiguousFraming ||=
+      hasTransferEncoding(head) || (length !== undefined && length !== '0')
     if (length === undefined) return head
     return { ...head, headers: withoutHeader(head.headers, 'content-length') }
   }

@@ -69,14 +69,14 @@ export function repairResponseHead(text: string): RepairedHead | undefined {
 
 /** Merges identical Content-Length fields (RFC 9110 §8.6). Returns undefined if they differ. */
 export function mergeContentLengths(fields: Readonly<RawHeaders>): RawHeaders | undefined {
-  const kept: RawHeaders = []
+  const merged: RawHeaders = []
   let length: string | undefined
   for (let i = 0; i < fields.length; i += 2) {
     const name = fields[i] as string
     const value = fields[i + 1] as string
-    if (!isHeader(name, 'content-length')) kept.push(name, value)
-    else if (length === undefined) kept.push(name, (length = value))
+    if (!isHeader(name, 'content-length')) merged.push(name, value)
+    else if (length === undefined) merged.push(name, (length = value))
     else if (length !== value) return undefined
   }
-  return kept
+  return merged
 }

@@ -21,7 +21,7 @@ export interface ConnectionConfig {
    * Maximum buffered (received but unread) bytes across all streams. Above this limit, streams are
    * reset.
    */
-  readonly heldBytesMax: number
+  readonly bufferedBytesMax: number
   readonly budget?: ReceiveBudget | undefined
   /**
    * Whether the connection multiplexes streams of unrelated clients, as it does to a proxy or
@@ -45,7 +45,7 @@ export const DEFAULT_CONNECTION_CONFIG: ConnectionConfig = {
   headersMax: 1_000,
   windowBytes: 256 * 1024,
   windowBytesMax: 16 * 1024 * 1024,
-  heldBytesMax: 128 * 1024 * 1024,
+  bufferedBytesMax: 128 * 1024 * 1024,
   isShared: false,
   resetsMax: 500,
   allowsExtendedConnect: false,

@@ -71,7 +71,7 @@ const TINY_DATA_BYTES = 5
 const HEAD_BYTES_PER_FRAME = 512
 
 /** How many control frame replies a peer can trigger while the transport is congested. */
-const UNREAD_REPLIES_MAX = 10_000
+const QUEUED_REPLIES_MAX = 10_000
 
 const WINDOW_OVERFLOW = 'a window beyond 2^31 - 1'
 
@@ -101,11 +101,11 @@ export abstract class Connection<Host extends ConnectionHost> {
   /** When our SETTINGS were sent. Undefined once they are acknowledged. */
   private settingsSentMs: number | undefined
   private pendingCreditBytes = 0
-  private unreadReplies = 0
+  private queuedReplyCount = 0
   /** The writer's `controlBytes` at the time the transport became congested. */
   private congestedAtBytes = 0
   /** Work done so far in the current `receive` call, measured in frames. */
-  private work = 0
+  private framesProcessed = 0
   private isReceiving = false
   private hasClosed = false
 
@@ -126,8 +126,8 @@ export abstract class Connection<Host extends ConnectionHost> {
   }
 
   /** Bytes received but not yet consumed, across all streams. */
-  get heldBytes(): number {
-    return this.streams.heldBytes
+  get bufferedBytes(): number {
+    return this.streams.bufferedBytes
   }
 
   get isClosed(): boolean {
@@ -159,7 +159,11 @@ export abstract class Connection<Host extends ConnectionHost> {
     this.isReceiving = true
     this.streams.nowMs = nowMs
     this.reader.push(bytes)
-    for (this.work = 0; this.work < framesMax && !this.hasClosed; this.work++) {
+    for (
+      this.framesProcessed = 0;
+      this.framesProcessed < framesMax && !this.hasClosed;
+      this.framesProcessed++
+    ) {
       const frame = this.reader.next()
       if (frame === undefined) break
       if (frame instanceof Violation) this.failProtocol(frame.code, frame.rule)
@@ -186,7 +190,7 @@ export abstract class Connection<Host extends ConnectionHost> {
     else this.congestedAtBytes = writer.controlBytes
     scheduler.isCongested = isCongested
     if (isCongested) return
-    this.unreadReplies = 0
+    this.queuedReplyCount = 0
     scheduler.run()
   }
 
@@ -242,7 +246,7 @@ export abstract class Connection<Host extends ConnectionHost> {
   }
 
   /** Memory used by non-DATA frames written since the transport became congested. */
-  protected get unreadControlBytes(): number {
+  protected get queuedControlBytes(): number {
     const { scheduler, writer } = this.streams
     return scheduler.isCongested ? writer.controlBytes - this.congestedAtBytes : 0
   }
@@ -361,7 +365,7 @@ export abstract class Connection<Host extends ConnectionHost> {
     if (decoded.kind === 'broken') return this.failProtocol(ErrorCode.compression, decoded.reason)
     const list = decoded.kind === 'fields' ? decoded.fields : undefined
     const listBytes = list === undefined ? 0 : headerTextBytes(list)
-    this.work += Math.floor(listBytes / HEAD_BYTES_PER_FRAME)
+    this.framesProcessed += Math.floor(listBytes / HEAD_BYTES_PER_FRAME)
     const excessBytes = listBytes - EXPANSION_FREE_BYTES - EXPANSION_FACTOR * block.length
     if (excessBytes > 0 && !this.checkFloodLimit('expansion', excessBytes)) return
     if (this.streams.getState(id) === 'idle') return this.onStreamOpened(id, list, isLast)
@@ -480,8 +484,8 @@ export abstract class Connection<Host extends ConnectionHost> {
   }
 
   private checkReplyLimit(): boolean {
-    if (this.streams.scheduler.isCongested) this.unreadReplies += 1
-    if (this.unreadReplies > UNREAD_REPLIES_MAX) this.failFlood('unread replies')
+    if (this.streams.scheduler.isCongested) this.queuedReplyCount += 1
+    if (this.queuedReplyCount > QUEUED_REPLIES_MAX) this.failFlood('unread replies')
     return !this.hasClosed
   }
 
@@ -503,7 +507,7 @@ export abstract class Connection<Host extends ConnectionHost> {
     this.streams.writer.stop()
     const streamCause: CloseCause | undefined = cause && { ...cause, isConnectionLevel: true }
     for (const stream of this.streams.members()) stream.close('aborted', streamCause)
-    this.streams.config.budget?.leave?.(this.streams)
+    this.streams.config.budget?.unregister?.(this.streams)
     this.host.closed(cause)
   }
 }

@@ -22,7 +22,7 @@ function countingBudget() {
   const budget = {
     held: 0,
     grown: 0,
-    hold: (byteCount: number) => (budget.held += byteCount) >= 0,
+    adjustBufferedBytes: (byteCount: number) => (budget.held += byteCount) >= 0,
     grow: (byteCount: number) => (budget.grown += byteCount) >= 0,
   }
   return budget
@@ -56,7 +56,7 @@ test('discarded DATA frames are credited back to the connection window', () => {
 
 test.each([
   [{ windowBytesMax: 2_048 * KIB }, 1_792 * KIB],
-  [{ heldBytesMax: 1_024 * KIB }, 0],
+  [{ bufferedBytesMax: 1_024 * KIB }, 0],
 ])('the window grows for a fast reader on a high-latency link, within %o', (config, grown) => {
   const budget = countingBudget()
   const server = new ScriptedServer({ ...config, budget })
@@ -73,7 +73,7 @@ test.each([
 
 test("a stream over the buffer limit is reset, and a closed stream's data counts toward the limit until it is consumed", () => {
   const budget = countingBudget()
-  const server = new ScriptedServer({ heldBytesMax: 20 * KIB, budget })
+  const server = new ScriptedServer({ bufferedBytesMax: 20 * KIB, budget })
   server.send(post(1), post(3), rawFrame(0, 1, 1, FULL))
   server.stream(1).respond({ status: 200, headers: [] }, true)
   server.clear().send(...fullFrames(3, 1))

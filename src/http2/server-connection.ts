@@ -32,7 +32,7 @@ export interface ServerHost extends ConnectionHost {
  * New requests are refused while backpressure keeps more than this many bytes of control frames
  * queued.
  */
-const UNREAD_CONTROL_BYTES_MAX = 1024 * 1024
+const QUEUED_CONTROL_BYTES_MAX = 1024 * 1024
 
 /** The payload of the PING sent between the two GOAWAY frames of a graceful shutdown. */
 const SHUTDOWN_PING = 0x62_79_65
@@ -99,8 +99,11 @@ export class ServerConnection extends Connection<ServerHost> {
   protected onStreamOpened(id: number, list: RawHeaders | undefined, isLast: boolean): void {
     const { config, size } = this.streams
     if (id % 2 === 0)
-      return this.failProtocol(ErrorCode.protocol, `client sent HEADERS on even-numbered stream ${id}`)
-    const isFull = size >= config.streamsMax || this.unreadControlBytes > UNREAD_CONTROL_BYTES_MAX
+      return this.failProtocol(
+        ErrorCode.protocol,
+        `client sent HEADERS on even-numbered stream ${id}`,
+      )
+    const isFull = size >= config.streamsMax || this.queuedControlBytes > QUEUED_CONTROL_BYTES_MAX
     if (isFull || this.shutdown.step === 'final') {
       if (this.checkFloodLimit('refusal')) this.refuse(id, ErrorCode.refusedStream)
     } else if (list !== undefined) {
@@ -128,7 +131,10 @@ export class ServerConnection extends Connection<ServerHost> {
     // Update the state first, so that a synchronous response does not reset a complete request.
     if (isLast) stream.onPeerEnd([])
     this.host.request(stream, head, !isLast)
-    assert(stream.isHandled, 'the request callback must attach a handler to the stream, or finish or reset it')
+    assert(
+      stream.isHandled,
+      'the request callback must attach a handler to the stream, or finish or reset it',
+    )
   }
 
   private acceptStream(id: number, method: string, expectedBytes: number | undefined): Http2Stream {

@@ -21,7 +21,7 @@ const RECORD: AccessRecord = {
   method: 'GET',
   host: 'my-endpoint.example.com',
   target: '/path?token=secret',
-  requestFields: ['accept', 'text/html', 'Cookie', 'a=1', 'ACCEPT', 'text/plain'],
+  requestHeaders: ['accept', 'text/html', 'Cookie', 'a=1', 'ACCEPT', 'text/plain'],
   responseHeaders: ['content-type', 'text/plain'],
   status: 200,
   durationMs: 1.2345,
@@ -46,7 +46,7 @@ test('without an allow or block list, no headers are logged', () => {
       attempts: 2,
       reason: 'client closed',
       requestId: '00ff',
-      isClientsId: true,
+      isRequestIdFromClient: true,
       traceId: 'abcd',
     },
     { requestHeaders: NONE, responseHeaders: NONE },
@@ -93,7 +93,7 @@ test('with all headers enabled, an access log line has every field that Go Piko 
 test.each(['authorization', 'Cookie', 'Proxy-Authorization', 'SET-COOKIE', 'x-piko-authorization'])(
   'the value of %s is never logged',
   (name) => {
-    const { request } = logged({ requestFields: [name, 'secret'] })
+    const { request } = logged({ requestHeaders: [name, 'secret'] })
     expect(JSON.stringify(request)).not.toContain('secret"]')
     expect(Object.values(request['request_headers'] as object)).toEqual([['[redacted]']])
   },
@@ -128,7 +128,7 @@ test('every line is valid JSON and preserves header values, whatever characters 
         { write: (line: string) => lines.push(line) },
       )
       const fields = pairs.flat()
-      new AccessLog(logger, OPTIONS).write({ ...RECORD, host, requestFields: fields })
+      new AccessLog(logger, OPTIONS).write({ ...RECORD, host, requestHeaders: fields })
       const { request } = JSON.parse(lines[0] ?? '') as { request: Record<string, object> }
       expect(request['host']).toBe(host)
       const values = Object.values(request['request_headers'] ?? {}).flat()
@@ -138,10 +138,10 @@ test('every line is valid JSON and preserves header values, whatever characters 
 })
 
 test('an oversized log line keeps the method, host and path, and is marked as truncated', () => {
-  const requestFields = ['X-Long', '\u0000'.repeat(20_000)]
+  const requestHeaders = ['X-Long', '\u0000'.repeat(20_000)]
   const logger = new RecordingLogger()
   const log = new AccessLog(logger, { ...OPTIONS, maxLineBytes: 1_024 })
-  log.write({ ...RECORD, target: `/${'x'.repeat(5_000)}`, requestFields })
+  log.write({ ...RECORD, target: `/${'x'.repeat(5_000)}`, requestHeaders })
   const fields = logger.entries[0]?.fields as Record<string, Record<string, unknown>>
   expect(fields['cut']).toBe(true)
   expect(fields['request']).toMatchObject({ method: 'GET', request_headers: {}, status: 200 })
@@ -154,9 +154,9 @@ test('credentials in any header and query strings in URLs are not logged', () =>
     ['X-Auth-Token', 't0ken', 'X-Client-Secret', 's3cret', 'Sec-WebSocket-Key', 'public'],
     ['Referer', 'https://a.example/path?token=t0ken'],
   ]
-  const requestFields = fields.flat()
+  const requestHeaders = fields.flat()
   const responseHeaders = ['Location', '/callback?code=s3cret', 'Keep', 'a?b']
-  const { request } = logged({ requestFields, responseHeaders })
+  const { request } = logged({ requestHeaders, responseHeaders })
   expect(JSON.stringify(request)).not.toMatch(/k3y|t0ken|s3cret/)
   expect(request).toMatchObject({
     request_headers: { 'Sec-Websocket-Key': ['public'], Referer: ['https://a.example/path'] },
@@ -173,7 +173,7 @@ test('cached header names do not keep the request head in memory', () => {
     // Use a new string each time, as a parser would. A slice retains the whole string.
     const name = `x-name-that-is-long-enough-${i}`
     const head = Buffer.alloc(HEAD_BYTES, `${name}: `).toString('latin1')
-    log.write({ ...RECORD, requestFields: [head.slice(0, name.length), 'value'] })
+    log.write({ ...RECORD, requestHeaders: [head.slice(0, name.length), 'value'] })
   }
   expect(usedBytes() - fromBytes).toBeLessThan((HEADS * HEAD_BYTES) / 10)
   // Keeps the log alive up to this point.

@@ -1,6 +1,6 @@
 import { type RawHeaders, headerValue } from '../http/headers.ts'
 import { formatElapsed } from '../std/duration.ts'
-import { FieldSelection, type HeaderFilter, withoutQuery } from './field-selection.ts'
+import { HeaderSelection, type HeaderFilter, withoutQuery } from './field-selection.ts'
 import { JsonBytes } from './json-bytes.ts'
 import type { Logger, LogLevel } from './logger.ts'
 import { quoteIfNeeded } from './text-line.ts'
@@ -33,9 +33,9 @@ export interface AccessRecord {
   readonly reason?: string | undefined
   readonly requestId?: string | undefined
   /** Whether the client supplied the request id. Only logged if true. */
-  readonly isClientsId?: boolean | undefined
+  readonly isRequestIdFromClient?: boolean | undefined
   readonly traceId?: string | undefined
-  readonly requestFields: Readonly<RawHeaders>
+  readonly requestHeaders: Readonly<RawHeaders>
   readonly responseHeaders: Readonly<RawHeaders>
 }
 
@@ -91,33 +91,33 @@ const KEYS = {
 export class AccessLog {
   private readonly logger: Logger
   private level: LogLevel
-  private disabled: boolean
+  private isDisabled: boolean
   private lineBytesMax: number
-  private requestFields: FieldSelection
-  private responseHeaders: FieldSelection
+  private requestHeaders: HeaderSelection
+  private responseHeaders: HeaderSelection
   private readonly json = new JsonBytes()
 
   constructor(logger: Logger, options: AccessLogOptions) {
     this.logger = logger
     this.level = options.level
-    this.disabled = options.disable
+    this.isDisabled = options.disable
     this.lineBytesMax = options.maxLineBytes
-    this.requestFields = new FieldSelection(options.requestHeaders)
-    this.responseHeaders = new FieldSelection(options.responseHeaders)
+    this.requestHeaders = new HeaderSelection(options.requestHeaders)
+    this.responseHeaders = new HeaderSelection(options.responseHeaders)
   }
 
   /** Changes the options for requests that finish from now on. */
   configure(options: AccessLogOptions): void {
     this.level = options.level
-    this.disabled = options.disable
+    this.isDisabled = options.disable
     this.lineBytesMax = options.maxLineBytes
-    this.requestFields = new FieldSelection(options.requestHeaders)
-    this.responseHeaders = new FieldSelection(options.responseHeaders)
+    this.requestHeaders = new HeaderSelection(options.requestHeaders)
+    this.responseHeaders = new HeaderSelection(options.responseHeaders)
   }
 
   /** Whether a request with this status would be logged. Check this before building a record. */
   isEnabled(status: number): boolean {
-    return !this.disabled && this.logger.isEnabled(this.getLevel(status))
+    return !this.isDisabled && this.logger.isEnabled(this.getLevel(status))
   }
 
   /**
@@ -162,60 +162,63 @@ export class AccessLog {
     json.clear()
     json.raw(KEYS.method)
     json.string(record.method)
-    this.text(KEYS.host, record.host)
-    this.text(KEYS.path, withoutQuery(record.target))
-    this.text(KEYS.proto, record.proto)
+    this.appendStringField(KEYS.host, record.host)
+    this.appendStringField(KEYS.path, withoutQuery(record.target))
+    this.appendStringField(KEYS.proto, record.proto)
     json.raw(KEYS.status)
     json.integer(record.status)
-    this.text(KEYS.duration, formatElapsed(record.durationMs))
+    this.appendStringField(KEYS.duration, formatElapsed(record.durationMs))
     json.raw(KEYS.requestBytes)
     json.integer(record.requestBytes)
     json.raw(KEYS.responseBytes)
     json.integer(record.responseBytes)
     this.encodeRoute(record)
     this.encodeCall(record)
-    this.text(KEYS.requestId, record.requestId)
-    if (record.isClientsId === true) json.raw(KEYS.clientsId)
-    this.text(KEYS.traceId, record.traceId)
+    this.appendStringField(KEYS.requestId, record.requestId)
+    if (record.isRequestIdFromClient === true) json.raw(KEYS.clientsId)
+    this.appendStringField(KEYS.traceId, record.traceId)
     this.encodeHeaders(record)
     json.raw(KEYS.end)
   }
 
   private encodeRoute(record: AccessRecord): void {
     const { attempts = 1 } = record
-    this.text(KEYS.endpoint, record.endpointId)
-    this.text(KEYS.tenant, record.tenantId)
-    this.text(KEYS.client, record.clientAddress)
-    this.text(KEYS.upstream, record.upstream)
+    this.appendStringField(KEYS.endpoint, record.endpointId)
+    this.appendStringField(KEYS.tenant, record.tenantId)
+    this.appendStringField(KEYS.client, record.clientAddress)
+    this.appendStringField(KEYS.upstream, record.upstream)
     if (attempts > 1) {
       this.json.raw(KEYS.attempts)
       this.json.integer(attempts)
     }
-    this.text(KEYS.reason, record.reason)
+    this.appendStringField(KEYS.reason, record.reason)
   }
 
   private encodeCall(record: AccessRecord): void {
-    this.text(KEYS.caller, truncateName(record.caller))
-    const mcpMethod = headerValue(record.requestFields, 'mcp-method')
+    this.appendStringField(KEYS.caller, truncateName(record.caller))
+    const mcpMethod = headerValue(record.requestHeaders, 'mcp-method')
     if (mcpMethod === undefined) return
-    this.text(KEYS.mcpMethod, truncateName(mcpMethod))
-    this.text(KEYS.mcpName, truncateName(headerValue(record.requestFields, 'mcp-name')))
+    this.appendStringField(KEYS.mcpMethod, truncateName(mcpMethod))
+    this.appendStringField(
+      KEYS.mcpName,
+      truncateName(headerValue(record.requestHeaders, 'mcp-name')),
+    )
   }
 
-  private encodeHeaders({ requestFields, responseHeaders }: AccessRecord): void {
+  private encodeHeaders({ requestHeaders, responseHeaders }: AccessRecord): void {
     const { json } = this
-    if (this.requestFields.isUsed) {
+    if (this.requestHeaders.isEnabled) {
       json.raw(KEYS.requestHeaders)
-      this.requestFields.write(requestFields, json)
+      this.requestHeaders.write(requestHeaders, json)
     }
-    if (this.responseHeaders.isUsed) {
+    if (this.responseHeaders.isEnabled) {
       json.raw(KEYS.responseHeaders)
       this.responseHeaders.write(responseHeaders, json)
     }
   }
 
   /** Appends a key and its string value, unless the value is undefined. */
-  private text(key: Uint8Array, value: string | undefined): void {
+  private appendStringField(key: Uint8Array, value: string | undefined): void {
     if (value === undefined) return
     this.json.raw(key)
     this.json.string(value)
@@ -231,8 +234,8 @@ function truncateName(name: string | undefined): string | undefined {
   return name === '' ? undefined : name?.slice(0, NAME_CHARACTERS_MAX)
 }
 
-function formatCallFields({ caller, requestFields }: AccessRecord): string {
-  const mcp = (name: string): string | undefined => headerValue(requestFields, name)
+function formatCallFields({ caller, requestHeaders }: AccessRecord): string {
+  const mcp = (name: string): string | undefined => headerValue(requestHeaders, name)
   const values = { caller, mcp_method: mcp('mcp-method'), mcp_name: mcp('mcp-name') }
   let text = ''
   for (const [key, value] of Object.entries(values)) {
@@ -250,7 +253,7 @@ function truncateRecord(record: AccessRecord): AccessRecord {
     method: method.slice(0, TRUNCATED_LENGTH),
     host: host.slice(0, TRUNCATED_LENGTH),
     target: withoutQuery(target).slice(0, TRUNCATED_LENGTH),
-    requestFields: [],
+    requestHeaders: [],
     responseHeaders: [],
   }
 }

@@ -29,7 +29,7 @@ export class FdWriter {
   lostLines = 0
   /** Called with the number of newly dropped lines once a write succeeds again. */
   onLinesLost: ((lines: number) => void) | undefined
-  private reportedLost = 0
+  private reportedLostLines = 0
   private readonly fd: number
   /** Buffered chunks, oldest first. Only the last one is appended to. */
   private readonly chunks: Chunk[] = []
@@ -37,9 +37,9 @@ export class FdWriter {
    * A written chunk kept for reuse. Allocating a new one each time would trigger full garbage
    * collections.
    */
-  private spare: Chunk | undefined
+  private spareChunk: Chunk | undefined
   private bufferedBytes = 0
-  private inFlight = false
+  private isWriteInFlight = false
   private flushTimer: NodeJS.Timeout | undefined
   /** The stall timeout while `close` is waiting. Every successful write resets it. */
   private stallTimer: NodeJS.Timeout | undefined
@@ -57,16 +57,16 @@ export class FdWriter {
       this.lostLines += 1
       return
     }
-    this.chunkWithRoom(byteLength).append(line)
+    this.getChunkWithSpace(byteLength).append(line)
     this.bufferedBytes += byteLength
-    if (!this.inFlight) this.scheduleFlush()
+    if (!this.isWriteInFlight) this.scheduleFlush()
   }
 
   /** Resolves once all lines are written, or the reader has stalled. */
   close(): Promise<void> {
     process.off('exit', this.onExit)
-    if (!this.inFlight) this.flushNextChunk()
-    if (!this.inFlight) return Promise.resolve()
+    if (!this.isWriteInFlight) this.flushNextChunk()
+    if (!this.isWriteInFlight) return Promise.resolve()
     return new Promise((resolve) => {
       this.stallTimer = setTimeout(resolve, STALL_TIMEOUT_MS)
       this.onIdle = () => {
@@ -85,18 +85,18 @@ export class FdWriter {
     }
   }
 
-  private chunkWithRoom(byteLength: number): Chunk {
+  private getChunkWithSpace(byteLength: number): Chunk {
     const last = this.chunks.at(-1)
-    if (last !== undefined && last.room >= byteLength) return last
-    const chunk = byteLength > BATCH_BYTES ? new Chunk(byteLength) : this.emptyChunk()
+    if (last !== undefined && last.freeBytes >= byteLength) return last
+    const chunk = byteLength > BATCH_BYTES ? new Chunk(byteLength) : this.takeEmptyChunk()
     this.chunks.push(chunk)
     return chunk
   }
 
-  private emptyChunk(): Chunk {
-    const { spare } = this
-    this.spare = undefined
-    return spare ?? new Chunk(BATCH_BYTES)
+  private takeEmptyChunk(): Chunk {
+    const { spareChunk } = this
+    this.spareChunk = undefined
+    return spareChunk ?? new Chunk(BATCH_BYTES)
   }
 
   private scheduleFlush(): void {
@@ -108,7 +108,7 @@ export class FdWriter {
     clearTimeout(this.flushTimer)
     this.flushTimer = undefined
     const chunk = this.chunks.shift()
-    this.inFlight = chunk !== undefined
+    this.isWriteInFlight = chunk !== undefined
     if (chunk === undefined) {
       this.onIdle?.()
       return
@@ -133,12 +133,12 @@ export class FdWriter {
   }
 
   private handleWritten(chunk: Chunk): void {
-    const lines = this.lostLines - this.reportedLost
-    this.reportedLost = this.lostLines
+    const lines = this.lostLines - this.reportedLostLines
+    this.reportedLostLines = this.lostLines
     if (lines > 0) this.onLinesLost?.(lines)
     chunk.clear()
-    if (chunk.room === BATCH_BYTES) this.spare = chunk
-    this.inFlight = false
+    if (chunk.freeBytes === BATCH_BYTES) this.spareChunk = chunk
+    this.isWriteInFlight = false
     if (this.onIdle !== undefined) this.flushNextChunk()
     else if (this.chunks.length > 0) this.scheduleFlush()
   }
@@ -162,7 +162,7 @@ class Chunk {
     this.buffer = Buffer.allocUnsafeSlow(byteLength)
   }
 
-  get room(): number {
+  get freeBytes(): number {
     return this.buffer.length - this.length
   }
 

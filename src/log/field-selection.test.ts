@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest'
-import { FieldSelection } from './field-selection.ts'
+import { HeaderSelection } from './field-selection.ts'
 import { JsonBytes } from './json-bytes.ts'
 
 /** Returns what is logged for a header with this value. */
 function shown(name: string, value: string): string | undefined {
   const json = new JsonBytes()
-  new FieldSelection({ allowList: ['*'], blockList: [] }).write([name, value], json)
+  new HeaderSelection({ allowList: ['*'], blockList: [] }).write([name, value], json)
   const fields = JSON.parse(Buffer.from(json.bytes).toString()) as Record<string, string[]>
   return Object.values(fields)[0]?.[0]
 }
@@ -24,7 +24,7 @@ test.each([
   'X-Amzn-Oidc-Data',
   'Ocp-Apim-Subscription-Key',
   'X-Functions-Key',
-])('FieldSelection: redacts the value of %s', (name) => {
+])('HeaderSelection: redacts the value of %s', (name) => {
   expect(shown(name, 's3cret')).toBe('[redacted]')
 })
 
@@ -36,19 +36,19 @@ test.each([
   'WWW-Authenticate',
   'X-Auth-Request-User',
   'X-Author',
-])('FieldSelection: logs the value of %s', (name) => {
+])('HeaderSelection: logs the value of %s', (name) => {
   expect(shown(name, 'value')).toBe('value')
 })
 
 test.each(['Referer', 'Location', 'X-Forwarded-Uri', 'X-Original-URL', 'X-Envoy-Original-Path'])(
-  'FieldSelection: logs %s without its query',
+  'HeaderSelection: logs %s without its query',
   (name) => {
     expect(shown(name, '/a?token=s3cret')).toBe('/a')
   },
 )
 
 test.each(['https://me:s3@cret@host/a', 'https://host/a#access_token=s3cret'])(
-  'FieldSelection: logs %s without its secret',
+  'HeaderSelection: logs %s without its secret',
   (url) => {
     expect(shown('Location', url)).toBe('https://host/a')
   },

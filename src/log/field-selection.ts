@@ -62,9 +62,9 @@ const REDACTION = Buffer.from('"[redacted]"')
 const NAMES_MAX = 1_000
 
 /** Decides whether and how each header is logged, caching the decision by name. */
-export class FieldSelection {
-  private readonly allowed: ReadonlySet<string>
-  private readonly blocked: ReadonlySet<string>
+export class HeaderSelection {
+  private readonly allowedNames: ReadonlySet<string>
+  private readonly blockedNames: ReadonlySet<string>
   private readonly byName = new Map<string, HeaderDecision>()
   private readonly byLowerName = new Map<string, HeaderFormat>()
   /**
@@ -76,12 +76,12 @@ export class FieldSelection {
   private json: JsonBytes | undefined
 
   /** Whether any header can be logged. */
-  readonly isUsed: boolean
+  readonly isEnabled: boolean
 
   constructor({ allowList, blockList }: HeaderFilter) {
-    this.isUsed = allowList.length + blockList.length > 0
-    this.allowed = new Set(allowList.map((name) => name.toLowerCase()))
-    this.blocked = new Set(blockList.map((name) => name.toLowerCase()))
+    this.isEnabled = allowList.length + blockList.length > 0
+    this.allowedNames = new Set(allowList.map((name) => name.toLowerCase()))
+    this.blockedNames = new Set(blockList.map((name) => name.toLowerCase()))
   }
 
   /**
@@ -148,8 +148,8 @@ export class FieldSelection {
   private decide(rawName: string): HeaderDecision {
     const name = copyString(rawName)
     const lowerName = name.toLowerCase()
-    const isAllowed = this.allowed.has(lowerName) || this.allowed.has('*')
-    const isLogged = this.allowed.size > 0 ? isAllowed : !this.blocked.has(lowerName)
+    const isAllowed = this.allowedNames.has(lowerName) || this.allowedNames.has('*')
+    const isLogged = this.allowedNames.size > 0 ? isAllowed : !this.blockedNames.has(lowerName)
     const decision = { name, format: isLogged ? this.getFormat(lowerName) : undefined }
     if (this.byName.size < NAMES_MAX) this.byName.set(name, decision)
     return decision

@@ -100,7 +100,7 @@ test('a destination that throws or fails does not crash the program', async () =
 })
 
 test('a full disk drops log lines without crashing the process', async () => {
-skipWithout('/dev/full')
+  skipWithout('/dev/full')
   const fd = openSync('/dev/full', 'w')
   const writer = new FdWriter(fd)
   const log = openLog({ level: 'info', format: 'json', subsystems: [] }, writer)

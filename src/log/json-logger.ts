@@ -5,7 +5,7 @@ import { JsonBytes } from './json-bytes.ts'
 import { type LogFields, type Logger, type LogLevel, LOG_LEVELS } from './logger.ts'
 import type { LogConfig } from './settings.ts'
 import { wantsColor } from './terminal.ts'
-import { TextLines } from './text-line.ts'
+import { TextLogFormatter } from './text-line.ts'
 
 /** Receives log output one line at a time. Byte arrays are only valid until the call returns. */
 export interface LogDestination {
@@ -51,14 +51,14 @@ const TEXT_END = Buffer.from('\n')
  */
 export function openLog(
   config: LogConfig,
-  destination: LogDestination = standardError(),
+  destination: LogDestination = openStandardError(),
 ): ProgramLog {
   const levels = new LogLevels(config)
   const clock = new LineClock()
   const write = (line: string | Uint8Array): void => writeSafely(destination, line)
   // Without an error listener, the first stream error would crash the process.
   destination.on?.('error', () => {})
-  const text = new TextLines(destination.hasColors === true)
+  const text = new TextLogFormatter(destination.hasColors === true)
   const lostLines = (): number => destination.lostLines ?? 0
   const shared = {
     write,
@@ -84,7 +84,7 @@ export function openLog(
   }
 }
 
-function standardError(): LogDestination {
+function openStandardError(): LogDestination {
   const { stderr, env } = process
   const writer = new FdWriter(STDERR)
   return {
@@ -117,7 +117,7 @@ interface SharedLogState {
   readonly line: JsonBytes
   readonly clock: LineClock
   readonly levels: LogLevels
-  readonly text: TextLines
+  readonly text: TextLogFormatter
   readonly isText: boolean
 }
 
@@ -147,7 +147,7 @@ class ProgramLogger implements Logger {
   private readonly texts: { readonly subsystem: string; readonly fields: string }
   private threshold = 0
   /** The version of the log level settings that `threshold` was computed from. */
-  private version = -1
+  private levelsVersion = -1
 
   constructor(shared: SharedLogState, subsystem: string, fields: LogFields) {
     const bound = { ...(subsystem === '' ? {} : { subsystem }), ...fields }
@@ -218,8 +218,8 @@ class ProgramLogger implements Logger {
 
   isEnabled(level: LogLevel): boolean {
     const { levels } = this.shared
-    if (this.version !== levels.version) {
-      this.version = levels.version
+    if (this.levelsVersion !== levels.version) {
+      this.levelsVersion = levels.version
       this.threshold = levels.getThreshold(this.subsystem)
     }
     return getLevelRank(level) >= this.threshold
@@ -286,10 +286,10 @@ class LogLevels {
 
   /** Returns the rank of the lowest level enabled for `subsystem`. */
   getThreshold(subsystem: string): number {
-    const listed = this.config.subsystems.some(
+    const isSubsystemEnabled = this.config.subsystems.some(
       (name) => subsystem === name || subsystem.startsWith(`${name}.`),
     )
-    return listed ? 0 : getLevelRank(this.config.level)
+    return isSubsystemEnabled ? 0 : getLevelRank(this.config.level)
   }
 }
 

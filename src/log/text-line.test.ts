@@ -31,11 +31,14 @@ test.each([
   ['auto', false, 'json'],
   ['json', true, 'json'],
   ['text', false, 'text'],
-] as const)('the log format %s with isTerminal=%s produces %s output', (format, isTerminal, expected) => {
-  const { logger, lines } = logged(format, { isTerminal })
-  logger.info('started')
-  expect(lines[0]?.startsWith('{') === true ? 'json' : 'text').toBe(expected)
-})
+] as const)(
+  'the log format %s with isTerminal=%s produces %s output',
+  (format, isTerminal, expected) => {
+    const { logger, lines } = logged(format, { isTerminal })
+    logger.info('started')
+    expect(lines[0]?.startsWith('{') === true ? 'json' : 'text').toBe(expected)
+  },
+)
 
 test('text: a format change applies to existing loggers', () => {
   const { config, logger, lines, ...log } = logged('json')
@@ -85,7 +88,7 @@ test('text: any message stays on one line and cannot move the cursor', () => {
         method: 'GET',
         host: value,
         target: key,
-        requestFields: ['cookie', 'secret'],
+        requestHeaders: ['cookie', 'secret'],
         responseHeaders: [],
         status: 200,
         durationMs: 1.2,
@@ -114,7 +117,7 @@ test('text: a request is logged on one short line, without headers', () => {
     method: 'GET',
     host: 'my-endpoint.example.com',
     target: '/path?token=secret',
-    requestFields: ['accept', 'text/html'],
+    requestHeaders: ['accept', 'text/html'],
     responseHeaders: [],
     status: 502,
     durationMs: 1.2345,
@@ -138,7 +141,7 @@ test('text: a request that reached no upstream has no attempts field', () => {
     method: 'GET',
     host: 'a',
     target: '/',
-    requestFields: [],
+    requestHeaders: [],
     responseHeaders: [],
     status: 502,
     durationMs: 1,

@@ -4,7 +4,7 @@ import { escapeControls } from '../std/terminal-text.ts'
 /**
  * Matches a value that needs no quotes: printable ASCII except space, `"`, `=`, `\`, `{` and `}`.
  */
-const BARE = /^[!#-<>-[\]-z|~]+$/
+const UNQUOTED_VALUE = /^[!#-<>-[\]-z|~]+$/
 const PRINTABLE = /^[ -~]*$/
 
 /** Maximum number of cached field names. The program itself uses far fewer. */
@@ -19,7 +19,7 @@ const LEVEL_COLORS: Readonly<Record<LogLevel, number>> = { debug: 2, info: 32, w
  *
  *     2026-11-30T19:04:03.123Z INFO  proxy node started node-id=n1 proxy-port=8000
  */
-export class TextLines {
+export class TextLogFormatter {
   private readonly colors: boolean
   /** The padded, colored label of each level, e.g. `INFO `. */
   private readonly levels: Readonly<Record<LogLevel, string>>
@@ -79,7 +79,7 @@ export class TextLines {
  * Makes a string safe for a terminal: unquoted if possible, otherwise quoted and escaped as JSON.
  */
 export function quoteIfNeeded(text: string): string {
-  return BARE.test(text) ? text : escapeControls(JSON.stringify(text))
+  return UNQUOTED_VALUE.test(text) ? text : escapeControls(JSON.stringify(text))
 }
 
 function formatValue(value: unknown): string {

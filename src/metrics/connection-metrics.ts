@@ -86,7 +86,7 @@ export class ConnectionMetrics {
 /** Counts the connections and bytes for one combination of label values. */
 export class ConnectionCounters {
   private readonly total: Counter
-  private readonly open = new Set<CountedConnection>()
+  private readonly openConnections = new Set<CountedConnection>()
   private readonly closedTotals = { fromClientBytes: 0, toClientBytes: 0 }
 
   constructor(total: Counter) {
@@ -94,23 +94,23 @@ export class ConnectionCounters {
   }
 
   get inFlight(): number {
-    return this.open.size
+    return this.openConnections.size
   }
 
   bytes(direction: keyof CountedConnection): number {
     let sum = this.closedTotals[direction]
-    for (const connection of this.open) sum += connection[direction]
+    for (const connection of this.openConnections) sum += connection[direction]
     return sum
   }
 
   opened(connection: CountedConnection): void {
     this.total.inc()
-    this.open.add(connection)
+    this.openConnections.add(connection)
   }
 
   /** Records a closed connection, whose byte counts are now final. */
   closed(connection: CountedConnection): void {
-    if (!this.open.delete(connection)) return
+    if (!this.openConnections.delete(connection)) return
     this.closedTotals.fromClientBytes += connection.fromClientBytes
     this.closedTotals.toClientBytes += connection.toClientBytes
   }

@@ -24,7 +24,7 @@ const CUMULATIVE_TYPES: ReadonlySet<string> = new Set(['counter', 'histogram'])
  * Metrics for per-process limits and their usage. They are merged by taking the maximum across
  * processes rather than the sum.
  */
-const PER_PROCESS: ReadonlySet<string> = new Set([
+const PER_PROCESS_METRICS: ReadonlySet<string> = new Set([
   'nodejs_heap_size_used_bytes',
   'piko_heap_limit_bytes',
   'process_open_fds',
@@ -35,7 +35,7 @@ const PER_PROCESS: ReadonlySet<string> = new Set([
  * The event loop busy-time counter. Its rate must stay the utilization of a single process, so the
  * merged value increases by the busiest process's increase at each scrape.
  */
-const BUSY_SECONDS = 'piko_event_loop_busy_seconds_total'
+const BUSY_SECONDS_METRIC = 'piko_event_loop_busy_seconds_total'
 
 /** Merges the metrics of a program's processes into one set, in which counters never decrease. */
 export class MergedMetrics {
@@ -46,9 +46,9 @@ export class MergedMetrics {
    * For each snapshot request in flight, the ids of the processes that have exited since it
    * started.
    */
-  private readonly reads = new Set<Set<string>>()
+  private readonly exitedIdsByRead = new Set<Set<string>>()
   /** The accumulated totals of processes that have exited. */
-  private ended: MetricValues = []
+  private exitedTotals: MetricValues = []
   /** Each process's busy seconds at the last scrape. The key '' is this process. */
   private readonly busySecondsByProcess = new Map<string, number>()
   private busySeconds = 0
@@ -67,11 +67,15 @@ export class MergedMetrics {
    */
   async registry(localValues: MetricValues): Promise<Registry> {
     await this.update()
-    this.addBusiest([['', localValues], ...this.snapshots])
+    this.advanceBusySeconds([['', localValues], ...this.snapshots])
     const busy = [{ labels: {}, value: this.busySeconds }]
     const registry = new Registry()
-    for (const metric of mergeSnapshots([localValues, ...this.snapshots.values(), this.ended])) {
-      const exported = metric.name === BUSY_SECONDS ? { ...metric, values: busy } : metric
+    for (const metric of mergeSnapshots([
+      localValues,
+      ...this.snapshots.values(),
+      this.exitedTotals,
+    ])) {
+      const exported = metric.name === BUSY_SECONDS_METRIC ? { ...metric, values: busy } : metric
       // The registry only uses `name` and `get`, but its type requires the library's metric
       // classes.
       registry.registerMetric({ ...exported, get: () => exported } as unknown as Metric)
@@ -84,8 +88,8 @@ export class MergedMetrics {
    */
   async update(): Promise<void> {
     const exitedIds = new Set<string>()
-    this.reads.add(exitedIds)
-    const all = await this.read().finally(() => this.reads.delete(exitedIds))
+    this.exitedIdsByRead.add(exitedIds)
+    const all = await this.read().finally(() => this.exitedIdsByRead.delete(exitedIds))
     for (const [id, values] of all) if (!exitedIds.has(id)) this.snapshots.set(id, values)
   }
 
@@ -93,16 +97,17 @@ export class MergedMetrics {
   processEnded(id: string): void {
     const cumulative =
       this.snapshots.get(id)?.filter(({ type }) => CUMULATIVE_TYPES.has(type)) ?? []
-    this.ended = mergeSnapshots([this.ended, cumulative])
+    this.exitedTotals = mergeSnapshots([this.exitedTotals, cumulative])
     this.snapshots.delete(id)
     this.busySecondsByProcess.delete(id)
-    for (const exitedIds of this.reads) exitedIds.add(id)
+    for (const exitedIds of this.exitedIdsByRead) exitedIds.add(id)
   }
 
-  private addBusiest(processes: readonly (readonly [string, MetricValues])[]): void {
+  private advanceBusySeconds(processes: readonly (readonly [string, MetricValues])[]): void {
     let maxIncrease = 0
     for (const [id, metrics] of processes) {
-      const seconds = metrics.find(({ name }) => name === BUSY_SECONDS)?.values[0]?.value ?? 0
+      const seconds =
+        metrics.find(({ name }) => name === BUSY_SECONDS_METRIC)?.values[0]?.value ?? 0
       const before = this.busySecondsByProcess.get(id) ?? 0
       maxIncrease = Math.max(maxIncrease, seconds - before)
       this.busySecondsByProcess.set(id, Math.max(seconds, before))
@@ -120,7 +125,7 @@ function mergeSnapshots(processes: readonly MetricValues[]): MetricValues {
   const metrics = groupBy(processes.flat(), ({ name }) => name)
   return Array.from(metrics, (group) => {
     const [first] = group
-    const aggregator = PER_PROCESS.has(first.name) ? 'max' : first.aggregator
+    const aggregator = PER_PROCESS_METRICS.has(first.name) ? 'max' : first.aggregator
     const samples = group.flatMap(({ values }) => values)
     const series = groupBy(samples, ({ metricName, labels }) =>
       JSON.stringify([metricName, labels]),

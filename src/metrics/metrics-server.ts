@@ -10,20 +10,20 @@ const REQUEST_TIMEOUT_MS = 60_000
  * Creates the agent's metrics server, which serves Prometheus metrics, health checks and, on other
  * paths, the web UI.
  */
-export function metricsServer(
+export function createMetricsServer(
   metrics: Metrics,
   isReady: () => boolean,
   page: { respond(request: LocalRequest): Promise<Reply> } | undefined,
 ): LocalServer {
   const respond = async (request: LocalRequest): Promise<Reply> =>
-    (await probeReply(request, request.url, { metrics, isReady: isReady() })) ??
+    (await respondToProbe(request, request.url, { metrics, isReady: isReady() })) ??
     page?.respond(request) ??
     localReply(404)
   return new LocalServer({ name: 'metrics', timeoutMs: REQUEST_TIMEOUT_MS, handler: { respond } })
 }
 
 /** Responds to a scrape or health check. Returns undefined for any other path. */
-export async function probeReply(
+export async function respondToProbe(
   { headers }: LocalRequest,
   path: string,
   { metrics, isReady }: { readonly metrics: Metrics; readonly isReady: boolean },

@@ -50,7 +50,7 @@ export class Metrics {
 
   /** Adds process metrics: build info, memory, CPU, event loop and garbage collection. */
   withProcessMetrics(): this {
-    for (const metric of processCollectors()) this.registry.registerMetric(metric)
+    for (const metric of getProcessCollectors()) this.registry.registerMetric(metric)
     const { version, commit = '' } = buildInfo()
     const labels = { version, commit, node_version: process.version }
     this.gauge(
@@ -226,7 +226,7 @@ export class Metrics {
  * observer that cannot be stopped, so all nodes and agents in one process share a single set, kept
  * in the library's global registry.
  */
-function processCollectors(): Metric[] {
+function getProcessCollectors(): Metric[] {
   if (register.getMetricsAsArray().length === 0) collectDefaultMetrics()
   return register.getMetricsAsArray() as unknown as Metric[]
 }

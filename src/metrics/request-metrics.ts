@@ -23,7 +23,7 @@ const KNOWN_METHODS: ReadonlySet<string> = new Set(METHODS)
 const OTHER_METHOD = 'other'
 
 interface Families {
-  readonly inFlight: Family<InFlight>
+  readonly inFlight: Family<InFlightGauge>
   readonly requests: Family<Counter>
   readonly latency: Family<Histogram>
   readonly requestSize: Family<Histogram>
@@ -37,7 +37,7 @@ interface StatusMetrics {
 }
 
 /** A gauge of in-flight requests. */
-class InFlight {
+class InFlightGauge {
   value = 0
 }
 
@@ -61,7 +61,7 @@ export class RequestMetrics {
         'Requests currently in flight.',
         {
           labelNames: scopeNames,
-          make: () => new InFlight(),
+          make: () => new InFlightGauge(),
         },
       ),
       requests: metrics.counterFamily(`${prefix}_requests_total`, 'Total requests.', byStatus),
@@ -98,7 +98,7 @@ export class RequestCounters {
    * string.
    */
   private readonly metricsByMethod = new Map<string, Map<number, StatusMetrics>>()
-  private readonly inFlight: InFlight
+  private readonly inFlight: InFlightGauge
   private readonly requestSize: Histogram
   private readonly responseSize: Histogram
 
@@ -118,7 +118,7 @@ export class RequestCounters {
    * Decrements the in-flight gauge without counting a request. Used when an exchange turns out not
    * to be an HTTP request.
    */
-  withdrawn(): void {
+  cancelStarted(): void {
     this.inFlight.value -= 1
   }
 

@@ -8,12 +8,17 @@ function budgeted() {
   onTestFinished(() => void vi.useRealTimers())
   const budget = new BufferBudget(1_000)
   const evicted = []
-  const keep = (name, client, heldBytes) => {
+  const keep = (name, client, bufferedBytes) => {
     const evict = () => {
       evicted.push(name)
       release()
     }
-    const release = budget.keep({ client, heldBytes, lastProgressMs: performance.now(), evict })
+    const release = budget.reserve({
+      client,
+      bufferedBytes,
+      lastProgressMs: performance.now(),
+      evict,
+    })
     vi.advanceTimersByTime(THROTTLE_CACHE_MS)
     return release
   }
@@ -27,7 +32,7 @@ test('BufferBudget: evicts the longest-stalled stream of the client with the mos
   keep('at the limit', '192.0.2.2', 100)
   expect(evicted).toEqual([])
   keep('beyond it', '192.0.2.3', 1)
-  expect([evicted, budget.heldBytes]).toEqual([['1'], 801])
+  expect([evicted, budget.bufferedBytes]).toEqual([['1'], 801])
 })
 
 test('BufferBudget: once half of the budget is used, throttles a client that buffers more than a quarter of it', () => {
@@ -51,7 +56,7 @@ test('BufferBudget: evicts streams across sessions and reclaims all their bytes'
   other.peer(zeros(2, 301))
   expect([firstEvents.at(-1), second.isClosed]).toEqual(['budget-spent', false])
   second.consumed(1)
-  expect(budget.heldBytes).toBe(300)
+  expect(budget.bufferedBytes).toBe(300)
   second.reset()
-  expect(budget.heldBytes).toBe(0)
+  expect(budget.bufferedBytes).toBe(0)
 })

@@ -29,7 +29,7 @@ export const THROTTLE_CACHE_MS = 100
  */
 export class BufferBudget implements ReceiveBudget, BufferHolderSet {
   private readonly bytesMax: number
-  private readonly sets = new Set<BufferHolderSet>()
+  private readonly holderSets = new Set<BufferHolderSet>()
   private usedBytes = 0
   private windowGrowthBytes = 0
   private throttledClients = new Set<string>()
@@ -39,19 +39,19 @@ export class BufferBudget implements ReceiveBudget, BufferHolderSet {
     this.bytesMax = bytesMax
   }
 
-  get heldBytes(): number {
+  get bufferedBytes(): number {
     return this.usedBytes
   }
 
-  join(set: BufferHolderSet): void {
-    this.sets.add(set)
+  register(set: BufferHolderSet): void {
+    this.holderSets.add(set)
   }
 
-  leave(set: BufferHolderSet): void {
-    this.sets.delete(set)
+  unregister(set: BufferHolderSet): void {
+    this.holderSets.delete(set)
   }
 
-  hold(byteCount: number, nowMs: number): void {
+  adjustBufferedBytes(byteCount: number, nowMs: number): void {
     this.usedBytes += byteCount
     if (byteCount <= 0 || this.usedBytes <= this.bytesMax) return
     for (const holder of selectEvictions(this, this.bytesMax, nowMs)) holder.evict('budget')
@@ -61,21 +61,21 @@ export class BufferBudget implements ReceiveBudget, BufferHolderSet {
    * Charges buffered bytes that belong to no session to the budget. Returns a function that
    * releases them, which must be called once.
    */
-  keep(holder: BufferHolder): () => void {
-    const { heldBytes, lastProgressMs } = holder
-    const set = { heldBytes, holders: () => [holder] }
-    this.join(set)
-    this.hold(heldBytes, lastProgressMs)
+  reserve(holder: BufferHolder): () => void {
+    const { bufferedBytes, lastProgressMs } = holder
+    const set = { bufferedBytes, holders: () => [holder] }
+    this.register(set)
+    this.adjustBufferedBytes(bufferedBytes, lastProgressMs)
     return () => {
-      this.leave(set)
-      this.hold(-heldBytes, lastProgressMs)
+      this.unregister(set)
+      this.adjustBufferedBytes(-bufferedBytes, lastProgressMs)
     }
   }
 
   grow(byteCount: number): boolean {
-    const fits =
+    const fitsBudget =
       this.usedBytes + this.windowGrowthBytes + byteCount <= this.bytesMax * WINDOW_GROWTH_FRACTION
-    if (byteCount > 0 && !fits) return false
+    if (byteCount > 0 && !fitsBudget) return false
     this.windowGrowthBytes += byteCount
     return true
   }
@@ -87,14 +87,14 @@ export class BufferBudget implements ReceiveBudget, BufferHolderSet {
     if (nowMs - this.scannedAtMs >= THROTTLE_CACHE_MS) {
       this.scannedAtMs = nowMs
       this.throttledClients = new Set()
-      for (const [name, { heldBytes }] of groupByClient(this.holders())) {
-        if (heldBytes > this.bytesMax * CLIENT_FRACTION) this.throttledClients.add(name)
+      for (const [name, { bufferedBytes }] of groupByClient(this.holders())) {
+        if (bufferedBytes > this.bytesMax * CLIENT_FRACTION) this.throttledClients.add(name)
       }
     }
     return this.throttledClients.has(clientNetwork(client))
   }
 
   *holders(): Generator<BufferHolder> {
-    for (const set of this.sets) if (set.heldBytes > 0) yield* set.holders()
+    for (const set of this.holderSets) if (set.bufferedBytes > 0) yield* set.holders()
   }
 }

@@ -8,7 +8,7 @@ import type { Transport } from './transport.ts'
 
 /** A transport that copies the buffers, then overwrites them if `overwrites` is set. */
 class Sink implements Transport {
-  readonly overwrites: boolean
+  readonly mutatesBuffers: boolean
   bufferedBytes = 0
   /** Whether every call of `send` had headroom and the right length. */
   keepsContract = true
@@ -16,7 +16,7 @@ class Sink implements Transport {
   pieces: readonly Uint8Array[] = []
 
   constructor(overwrites: boolean) {
-    this.overwrites = overwrites
+    this.mutatesBuffers = overwrites
   }
 
   send(pieces: readonly Uint8Array[], byteLength: number): void {
@@ -25,7 +25,7 @@ class Sink implements Transport {
     this.keepsContract &&= hasHeadroom && message.length === byteLength
     this.pieces = pieces
     this.messages.push(message)
-    if (this.overwrites) for (const piece of pieces) piece.fill(0xff)
+    if (this.mutatesBuffers) for (const piece of pieces) piece.fill(0xff)
   }
 
   start(): void {}

@@ -44,8 +44,8 @@ export class FrameBatch {
    * Start and end offsets of the slab segment that is being written. Earlier segments are in
    * `buffers`.
    */
-  private runStart = 0
-  private runEnd = 0
+  private segmentStart = 0
+  private segmentEnd = 0
   /** Slab offset of the last frame, used for coalescing. -1 if that frame cannot be extended. */
   private lastFrameOffset = -1
   /** Slabs that this batch has already filled. */
@@ -65,8 +65,8 @@ export class FrameBatch {
   control(typeAndFlags: number, streamId: number, value: number): void {
     const slab = this.ensureCapacity(HEADER_BYTES)
     this.lastFrameOffset = -1
-    writeHeader(slab, this.runEnd, typeAndFlags, streamId, value)
-    this.runEnd += HEADER_BYTES
+    writeHeader(slab, this.segmentEnd, typeAndFlags, streamId, value)
+    this.segmentEnd += HEADER_BYTES
     this.byteLength += HEADER_BYTES
   }
 
@@ -79,11 +79,11 @@ export class FrameBatch {
     )
       return
     this.control(typeAndFlags, streamId, payload.length)
-    if (payload.length >= BY_REFERENCE_BYTES && !this.transport.overwrites)
+    if (payload.length >= BY_REFERENCE_BYTES && !this.transport.mutatesBuffers)
       this.appendByReference(payload)
     else {
       // Never coalesce into an RST frame, whose payload is the reset reason.
-      if ((typeAndFlags & Flag.rst) === 0) this.lastFrameOffset = this.runEnd - HEADER_BYTES
+      if ((typeAndFlags & Flag.rst) === 0) this.lastFrameOffset = this.segmentEnd - HEADER_BYTES
       this.copy(payload)
     }
     if (this.byteLength >= BATCH_BYTES_MAX) this.flush()
@@ -92,7 +92,7 @@ export class FrameBatch {
   /** Sends all frames. */
   flush(): void {
     if (this.slab === undefined) return
-    this.closeRun()
+    this.closeSegment()
     const { buffers, byteLength, slab, fullSlabs } = this
     this.fullSlabs = []
     this.buffers = []
@@ -109,7 +109,7 @@ export class FrameBatch {
   /** Appends the payload to the last frame. Returns false if that frame cannot be extended. */
   private coalesce(streamId: number, payload: Uint8Array): boolean {
     const { slab, lastFrameOffset: offset } = this
-    if (slab === undefined || offset === -1 || this.runEnd + payload.length > slab.length)
+    if (slab === undefined || offset === -1 || this.segmentEnd + payload.length > slab.length)
       return false
     if (readUint32(slab, offset + 4) !== streamId) return false
     writeHeader(
@@ -124,7 +124,7 @@ export class FrameBatch {
   }
 
   private appendByReference(payload: Uint8Array): void {
-    this.closeRun()
+    this.closeSegment()
     this.buffers.push(payload)
     this.byteLength += payload.length
   }
@@ -133,12 +133,12 @@ export class FrameBatch {
     let offset = 0
     while (offset < payload.length) {
       const slab = this.ensureCapacity(1)
-      const count = Math.min(payload.length - offset, slab.length - this.runEnd)
+      const count = Math.min(payload.length - offset, slab.length - this.segmentEnd)
       slab.set(
         count === payload.length ? payload : payload.subarray(offset, offset + count),
-        this.runEnd,
+        this.segmentEnd,
       )
-      this.runEnd += count
+      this.segmentEnd += count
       this.byteLength += count
       offset += count
     }
@@ -147,11 +147,11 @@ export class FrameBatch {
   /** Returns a slab with at least `byteCount` bytes of free space. */
   private ensureCapacity(byteCount: number): Buffer {
     const { slab } = this
-    if (slab !== undefined && this.runEnd + byteCount > slab.length) this.finishSlab(slab)
+    if (slab !== undefined && this.segmentEnd + byteCount > slab.length) this.finishSlab(slab)
     if (this.slab === undefined) {
       this.slab = this.slabs.take()
-      this.runStart = HEADROOM_BYTES
-      this.runEnd = HEADROOM_BYTES
+      this.segmentStart = HEADROOM_BYTES
+      this.segmentEnd = HEADROOM_BYTES
     }
     return this.slab
   }
@@ -163,14 +163,14 @@ export class FrameBatch {
   private finishSlab(slab: Buffer): void {
     this.lastFrameOffset = -1
     if (this.byteLength >= BATCH_BYTES_MAX) return this.flush()
-    this.closeRun()
+    this.closeSegment()
     this.fullSlabs.push(slab)
     this.slab = undefined
   }
 
-  private closeRun(): void {
-    if (this.slab === undefined || this.runStart === this.runEnd) return
-    this.buffers.push(this.slab.subarray(this.runStart, this.runEnd))
-    this.runStart = this.runEnd
+  private closeSegment(): void {
+    if (this.slab === undefined || this.segmentStart === this.segmentEnd) return
+    this.buffers.push(this.slab.subarray(this.segmentStart, this.segmentEnd))
+    this.segmentStart = this.segmentEnd
   }
 }

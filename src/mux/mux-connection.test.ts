@@ -8,7 +8,7 @@ import { frameOf, Recorder } from '../../test/support/yamux-world.ts'
 
 /** Accepts all bytes at once and counts the messages. */
 class Wire implements Transport {
-  readonly overwrites = false
+  readonly mutatesBuffers = false
   readonly bufferedBytes = 0
   messages = 0
   /** The frames of each message, which have no payload. */
@@ -49,7 +49,7 @@ test.each([
   const wires = Array.from({ length: 100 }, () => new Wire())
   const conns = wires.map((wire) => new MuxConnection(wire, owner, { runtime, config }))
   for (const conn of conns) act(conn)
-  for (const conn of conns) conn.flushTurn()
+  for (const conn of conns) conn.flushWrites()
   expect(wires.map(({ messages }) => messages)).toEqual(wires.map(() => 1))
   expect(slabs.size).toBe(1)
 })
@@ -59,7 +59,7 @@ test('MuxConnection: becomes idle when finish() is called on its last stream aft
   const conn = new MuxConnection(new Wire(), owner, { runtime: new MuxShared(), config })
   const stream = conn.open({ data() {}, end() {}, drain() {}, reset() {} })
   stream?.end()
-  conn.flushTurn()
+  conn.flushWrites()
   const idle = vi.fn<() => void>()
   conn.whenIdle(idle)
   conn.tick(performance.now())

@@ -4,7 +4,7 @@ import { TypeAndFlags } from '../yamux/frame.ts'
 import type { GoAwayCode } from '../yamux/frame.ts'
 import { Session } from '../yamux/session.ts'
 import type { SessionHost, Stream, StreamHandler } from '../yamux/session.ts'
-import type { Ticking } from '../net/loop/coarse-timer.ts'
+import type { Tickable } from '../net/loop/coarse-timer.ts'
 import { CoarseTimer } from '../net/loop/coarse-timer.ts'
 import { DelayedFlush } from '../net/loop/delayed-flush.ts'
 import { FrameBatch } from './frame-batch.ts'
@@ -17,8 +17,8 @@ import { BatchFlusher } from '../net/loop/batch-flusher.ts'
 /** Resources shared by all tunnels in a process. Each program creates one instance. */
 export class MuxShared {
   readonly slabs = new SlabPool()
-  readonly turn = new BatchFlusher()
-  readonly delayed = new DelayedFlush()
+  readonly flusher = new BatchFlusher()
+  readonly delayedFlush = new DelayedFlush()
   readonly timer = new CoarseTimer()
   readonly youngGc: YoungGenerationGc
 
@@ -37,7 +37,7 @@ export interface MuxConnectionHandler {
   /** Called when the peer stops accepting new streams. Open streams continue. */
   peerGoAway(): void
   /** Called when this side resets a stream because of a buffer limit or a peer timeout. */
-  gaveUp?(error: YamuxError): void
+  onStreamAborted?(error: YamuxError): void
   /**
    * Called when the peer refuses a stream because its service is unreachable, before the stream's
    * handler is notified.
@@ -47,7 +47,7 @@ export interface MuxConnectionHandler {
    * Called when the peer becomes unresponsive. The session keeps its streams open for
    * `outageTimeoutMs`.
    */
-  silent?(cause: YamuxError): void
+  onUnresponsive?(cause: YamuxError): void
   /**
    * Called when an unresponsive peer recovers. Any GoAway that it sent during the outage is handled
    * first.
@@ -77,7 +77,7 @@ const CONTROL_BUFFER_KEEP_MAX = 384
  * after a few milliseconds. Frame order is preserved, so a reset never overtakes the ACK that
  * distinguishes it from a refusal.
  */
-export class MuxConnection implements SessionHost, TransportHandler, Ticking {
+export class MuxConnection implements SessionHost, TransportHandler, Tickable {
   readonly session: Session
   /** Total session bytes received, excluding the transport's framing. */
   receivedBytes = 0
@@ -91,12 +91,12 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
    * out of the batch to avoid allocating a slab per tunnel when thousands of tunnels answer a ping
    * at once.
    */
-  private readonly controls: number[] = []
-  private controlsEnd = 0
+  private readonly controlFrames: number[] = []
+  private controlFramesEnd = 0
   private isDelayed = false
   private onIdle: (() => void) | undefined
   private isFlushScheduled = false
-  private congested = false
+  private isCongested = false
   /** Number of unsent bytes at the last tick during congestion, used to detect progress. */
   private lastBufferedBytes = 0
 
@@ -150,17 +150,17 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
   // SessionHost: called by the session.
 
   control(typeAndFlags: number, streamId: number, value: number): void {
-    const { controls } = this
-    controls[this.controlsEnd++] = typeAndFlags
-    controls[this.controlsEnd++] = streamId
-    controls[this.controlsEnd++] = value
+    const { controlFrames } = this
+    controlFrames[this.controlFramesEnd++] = typeAndFlags
+    controlFrames[this.controlFramesEnd++] = streamId
+    controlFrames[this.controlFramesEnd++] = value
     if (typeAndFlags === TypeAndFlags.ack) this.scheduleDelayedFlush()
     else this.scheduleFlush()
   }
 
   data(flags: number, streamId: number, payload: Uint8Array): void {
     this.runtime.youngGc.add(payload.length)
-    this.batchControls()
+    this.batchControlFrames()
     // The data frame type is 0, so the header's first word is just the flags.
     this.batch.data(flags, streamId, payload)
     this.scheduleFlush()
@@ -179,16 +179,16 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
     this.owner.peerGoAway()
   }
 
-  gaveUp(error: YamuxError): void {
-    this.owner.gaveUp?.(error)
+  onStreamAborted(error: YamuxError): void {
+    this.owner.onStreamAborted?.(error)
   }
 
   serviceUnreachable(): void {
     this.owner.serviceUnreachable?.()
   }
 
-  silent(cause: YamuxError): void {
-    this.owner.silent?.(cause)
+  onUnresponsive(cause: YamuxError): void {
+    this.owner.onUnresponsive?.(cause)
   }
 
   resumed(): void {
@@ -214,13 +214,13 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
    * stalled if it has sent any bytes since the last tick.
    */
   tick(nowMs: number): void {
-    if (this.congested) {
+    if (this.isCongested) {
       const { bufferedBytes } = this.transport
       if (bufferedBytes < this.lastBufferedBytes) this.session.setCongested(true)
       this.lastBufferedBytes = bufferedBytes
     }
     this.session.tick(nowMs)
-    if (this.isUrgent) this.flush()
+    if (this.hasUrgentFrames) this.flush()
     // A stream may have finished without writing a frame.
     if (this.onIdle !== undefined) this.checkIdle()
   }
@@ -235,8 +235,8 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
   }
 
   drained(): void {
-    if (!this.congested) return
-    this.congested = false
+    if (!this.isCongested) return
+    this.isCongested = false
     this.session.setCongested(false)
   }
 
@@ -246,10 +246,10 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
   }
 
   /** Sends the frames written during this event-loop iteration as one message. */
-  flushTurn(): void {
+  flushWrites(): void {
     this.isFlushScheduled = false
-    if (this.isUrgent) this.flush()
-    else if (this.controlsEnd > 0) this.scheduleDelayedFlush()
+    if (this.hasUrgentFrames) this.flush()
+    else if (this.controlFramesEnd > 0) this.scheduleDelayedFlush()
     if (this.onIdle !== undefined) this.checkIdle()
     const { bufferedBytes } = this.transport
     if (bufferedBytes === 0) this.drained()
@@ -258,39 +258,44 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
 
   /** Sends all frames, including those that are not urgent. */
   flush(): void {
-    this.batchControls()
+    this.batchControlFrames()
     this.batch.flush()
   }
 
   /**
    * True if any pending frame must be sent immediately. Only ACKs and final FINs can be delayed.
    */
-  private get isUrgent(): boolean {
-    const { controls, session } = this
-    for (let i = 0; i < this.controlsEnd; i += 3) {
-      const isLastFin = controls[i] === TypeAndFlags.fin && !session.has(controls[i + 1] as number)
-      if (!isLastFin && controls[i] !== TypeAndFlags.ack) return true
+  private get hasUrgentFrames(): boolean {
+    const { controlFrames, session } = this
+    for (let i = 0; i < this.controlFramesEnd; i += 3) {
+      const isLastFin =
+        controlFrames[i] === TypeAndFlags.fin && !session.has(controlFrames[i + 1] as number)
+      if (!isLastFin && controlFrames[i] !== TypeAndFlags.ack) return true
     }
     return this.batch.byteLength > 0
   }
 
-  private batchControls(): void {
-    const { controls, batch } = this
-    if (this.controlsEnd === 0) return
-    for (let i = 0; i < this.controlsEnd; i += 3) {
-      batch.control(controls[i] as number, controls[i + 1] as number, controls[i + 2] as number)
+  private batchControlFrames(): void {
+    const { controlFrames, batch } = this
+    if (this.controlFramesEnd === 0) return
+    for (let i = 0; i < this.controlFramesEnd; i += 3) {
+      batch.control(
+        controlFrames[i] as number,
+        controlFrames[i + 1] as number,
+        controlFrames[i + 2] as number,
+      )
     }
     // Free the array only if it has grown large, to avoid reallocating it for every request.
-    if (this.controlsEnd > CONTROL_BUFFER_KEEP_MAX) controls.length = 0
-    this.controlsEnd = 0
-    if (this.isDelayed) this.runtime.delayed.delete(this)
+    if (this.controlFramesEnd > CONTROL_BUFFER_KEEP_MAX) controlFrames.length = 0
+    this.controlFramesEnd = 0
+    if (this.isDelayed) this.runtime.delayedFlush.delete(this)
     this.isDelayed = false
   }
 
   private scheduleDelayedFlush(): void {
     if (this.isDelayed) return
     this.isDelayed = true
-    this.runtime.delayed.add(this)
+    this.runtime.delayedFlush.add(this)
   }
 
   private checkIdle(): void {
@@ -303,12 +308,12 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
   private scheduleFlush(): void {
     if (this.isFlushScheduled) return
     this.isFlushScheduled = true
-    this.runtime.turn.add(this)
+    this.runtime.flusher.add(this)
   }
 
   private markCongested(): void {
-    if (this.congested) return
-    this.congested = true
+    if (this.isCongested) return
+    this.isCongested = true
     this.lastBufferedBytes = this.transport.bufferedBytes
     this.session.setCongested(true)
   }

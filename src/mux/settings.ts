@@ -13,16 +13,16 @@ export const streamSection = section(
       max: 64 * 1024 * 1024,
       help:
         'Maximum flow-control window per stream, which limits how many unread bytes the peer ' +
-          'may send. The window starts at 256KiB and is auto-tuned to the network link and the ' +
-          'reader’s speed.',
+        'may send. The window starts at 256KiB and is auto-tuned to the network link and the ' +
+        'reader’s speed.',
     }),
     outageTimeoutMs: duration({
       default: formatDuration(OUTAGE_TIMEOUT_MS.default),
       max: formatDuration(OUTAGE_TIMEOUT_MS.max),
       help:
         'How long existing streams stay open when a tunnel, or a connection between nodes, ' +
-          'becomes unresponsive. New requests never wait for an unresponsive connection. The ' +
-          'lower of the two peers’ values applies. 0 aborts the streams immediately.',
+        'becomes unresponsive. New requests never wait for an unresponsive connection. The ' +
+        'lower of the two peers’ values applies. 0 aborts the streams immediately.',
     }),
   },
   { help: 'Tunnel streams. Each carries one request or connection.' },

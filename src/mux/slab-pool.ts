@@ -9,14 +9,14 @@ const FREE_SLABS_MAX = 64
  * cache.
  */
 export class SlabPool {
-  private readonly free: Buffer[] = []
+  private readonly freeSlabs: Buffer[] = []
 
   take(): Buffer {
-    return this.free.pop() ?? Buffer.allocUnsafeSlow(SLAB_BYTES)
+    return this.freeSlabs.pop() ?? Buffer.allocUnsafeSlow(SLAB_BYTES)
   }
 
   /** Returns a slab to the pool after its bytes were sent. */
   release(slab: Buffer): void {
-    if (this.free.length < FREE_SLABS_MAX) this.free.push(slab)
+    if (this.freeSlabs.length < FREE_SLABS_MAX) this.freeSlabs.push(slab)
   }
 }

@@ -290,7 +290,7 @@ class Path {
 
   constructor(network: Network, hops: number) {
     this.network = network
-    this.runtime.delayed.add = (delaying) => network.soon(() => delaying.flush())
+    this.runtime.delayedFlush.add = (delaying) => network.soon(() => delaying.flush())
     for (let hop = 0; hop < hops; hop++) this.addHop(hop, hop === hops - 1)
   }
 

@@ -13,7 +13,7 @@ const LINGER_MS = 2_000
  *        └───── failed ────────────┘
  */
 export class TcpTransport implements Transport {
-  readonly overwrites = false
+  readonly mutatesBuffers = false
   private socket: Socket | undefined
   private queue: Uint8Array[] = []
   private queuedBytes = 0
@@ -54,8 +54,8 @@ export class TcpTransport implements Transport {
     if (socket === undefined) return this.destroy()
     if (socket.destroyed) return
     socket.end()
-    const linger = setTimeout(() => socket.destroy(), LINGER_MS)
-    socket.once('close', () => clearTimeout(linger))
+    const lingerTimer = setTimeout(() => socket.destroy(), LINGER_MS)
+    socket.once('close', () => clearTimeout(lingerTimer))
   }
 
   destroy(): void {
@@ -71,7 +71,7 @@ export class TcpTransport implements Transport {
     if (this.queuedBytes === 0) return
     this.queuedBytes = 0
     this.send(this.queue.splice(0))
-    this.drained()
+    this.notifyIfDrained()
   }
 
   private adopt(socket: Socket): void {
@@ -84,7 +84,7 @@ export class TcpTransport implements Transport {
 
   private attachHandler(socket: Socket, handler: TransportHandler): void {
     socket.on('data', (chunk: Buffer) => handler.bytes(chunk))
-    socket.on('drain', () => this.drained())
+    socket.on('drain', () => this.notifyIfDrained())
     socket.on('end', () => socket.destroy())
     socket.once('close', () => handler.transportClosed(this.failure))
     // The socket was paused after its preamble was read.
@@ -114,7 +114,7 @@ export class TcpTransport implements Transport {
     process.nextTick(() => this.handler?.transportClosed(this.failure))
   }
 
-  private drained(): void {
+  private notifyIfDrained(): void {
     if (this.socket?.writableLength === 0) this.handler?.drained()
   }
 }

@@ -12,7 +12,7 @@ export interface Transport {
    * Whether `send` modifies buffers in place. A WebSocket client masks them (RFC 6455 §5.3), so it
    * must be given copies. A server can be given payloads by reference.
    */
-  readonly overwrites: boolean
+  readonly mutatesBuffers: boolean
 
   /** Bytes passed to `send` that the operating system has not accepted yet. */
   readonly bufferedBytes: number

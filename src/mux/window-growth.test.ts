@@ -56,7 +56,7 @@ test('ReceiveWindow: shrinks when its reader becomes slow', () => {
 
 test.each([
   ['the largest window', { windowBytesMax: MIB }, 8 * MIB],
-  ['a fraction of the session’s limit', { heldBytesMax: 16 * MIB }, 6 * MIB],
+  ['a fraction of the session’s limit', { bufferedBytesMax: 16 * MIB }, 6 * MIB],
   ['a fraction of the budget', { budget: new BufferBudget(16 * MIB) }, 6 * MIB],
 ])('ReceiveWindow: stalled readers buffer no more than %s', (_, config, bytesMax) => {
   const { link, reader } = downloads(config)

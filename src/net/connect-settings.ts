@@ -42,7 +42,8 @@ export function endpointIdField(help: string) {
   return text({
     required: true,
     help,
-    allowed: 'up to 255 bytes, with no control characters (such as a CR from a Windows line ending)',
+    allowed:
+      'up to 255 bytes, with no control characters (such as a CR from a Windows line ending)',
     check: (id) => endpointIdError(id, ''),
   })
 }

@@ -20,7 +20,7 @@ const LABEL: FieldKind<Label> = {
   type: 'label',
   allowed:
     'name=value; the name has up to 32 lowercase letters, digits and _.-, and the value up ' +
-      `to ${LABEL_CHARACTERS_MAX} characters`,
+    `to ${LABEL_CHARACTERS_MAX} characters`,
   empty: ['', ''],
   json: { type: 'string', pattern: `${LABEL_KEY.source.slice(0, -1)}=` },
   parse(text, name) {

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { NO_AFFINITY } from './affinity-mode.ts'
 import {
   AGENT_HEADER_CHARACTERS_MAX,
-  UNANNOUNCED,
+  DEFAULT_ANNOUNCEMENT,
   parseAgent,
   serializeAgent,
 } from './agent-announcement.ts'
@@ -91,7 +91,7 @@ test('parseAgent: never throws on arbitrary input', () => {
 })
 
 test('parseAgent: an empty header is valid and announces nothing', () => {
-  expect(parseAgent('')).toEqual(UNANNOUNCED)
+  expect(parseAgent('')).toEqual(DEFAULT_ANNOUNCEMENT)
 })
 
 test('parseAgent: accepts unknown fields and features from newer versions', () => {

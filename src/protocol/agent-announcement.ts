@@ -60,7 +60,7 @@ export interface AgentAnnouncement extends ListenerBalancing {
 }
 
 /** Defaults for agents that announce nothing: the Go Piko, and builds that predate the header. */
-export const UNANNOUNCED: AgentAnnouncement = {
+export const DEFAULT_ANNOUNCEMENT: AgentAnnouncement = {
   listenerId: '',
   name: '',
   version: '',
@@ -76,8 +76,8 @@ export const UNANNOUNCED: AgentAnnouncement = {
  * move to `x-piko-labels`, which 0.2.0 nodes ignore. If it is still too long, the name is omitted.
  */
 export function serializeAgent(agent: AgentAnnouncement): Readonly<Record<string, string>> {
-  const full = formatAgentHeader(agent)
-  if (fitsInHeader(full)) return { [AGENT_HEADER]: full }
+  const fullHeader = formatAgentHeader(agent)
+  if (fitsInHeader(fullHeader)) return { [AGENT_HEADER]: fullHeader }
   const withoutLabels = { ...agent, labels: NO_LABELS }
   const text =
     [withoutLabels, { ...withoutLabels, name: '' }].map(formatAgentHeader).find(fitsInHeader) ?? ''
@@ -110,9 +110,9 @@ function formatAgentHeader({
   if (priority !== DEFAULT_BALANCING.priority) members.push(['priority', priority])
   if (timeoutMs !== undefined) members.push(['timeout', Math.ceil(timeoutMs)])
   if (labels.size > 0) members.push(['labels', true, labels])
-  const nonEmpty = members.filter(([, value]) => value !== '')
+  const nonEmptyMembers = members.filter(([, value]) => value !== '')
   return serializeDictionary(
-    nonEmpty.map(([key, value, parameters = NO_LABELS]) => [key, { value, parameters }]),
+    nonEmptyMembers.map(([key, value, parameters = NO_LABELS]) => [key, { value, parameters }]),
   )
 }
 
@@ -135,25 +135,25 @@ export function parseAgent(
   if (members === undefined) return { error: 'not a structured dictionary' }
   const agent = {
     listenerId: readString(members.get('id'), (text) => LISTENER_ID.test(text)),
-    name: readString(members.get('name'), printableWithin(NAME_CHARACTERS_MAX)),
-    version: readString(members.get('version'), printableWithin(WORD_CHARACTERS_MAX)),
-    platform: readString(members.get('platform'), printableWithin(WORD_CHARACTERS_MAX)),
+    name: readString(members.get('name'), createTextValidator(NAME_CHARACTERS_MAX)),
+    version: readString(members.get('version'), createTextValidator(WORD_CHARACTERS_MAX)),
+    platform: readString(members.get('platform'), createTextValidator(WORD_CHARACTERS_MAX)),
     features: readFeatures(members.get('features')),
     labels: readLabels(members.get('labels')),
     affinity: readAffinity(members.get('affinity')),
     weight: readNumber(members.get('weight'), isWeight, DEFAULT_BALANCING.weight),
     priority: readNumber(members.get('priority'), isPriority, DEFAULT_BALANCING.priority),
   }
-  const malformed = Object.entries(agent).find(([, value]) => value === undefined)?.[0]
-  if (malformed !== undefined)
-    return { error: `${MEMBER_NAMES[malformed] ?? malformed} is malformed` }
+  const malformedKey = Object.entries(agent).find(([, value]) => value === undefined)?.[0]
+  if (malformedKey !== undefined)
+    return { error: `${MEMBER_NAMES[malformedKey] ?? malformedKey} is malformed` }
   const timeoutMs = members.get('timeout')?.value
   return { ...agent, ...(typeof timeoutMs === 'number' && { timeoutMs }) } as AgentAnnouncement
 }
 
 const MEMBER_NAMES: Readonly<Record<string, string>> = { listenerId: 'id' }
 
-function printableWithin(charactersMax: number): (text: string) => boolean {
+function createTextValidator(charactersMax: number): (text: string) => boolean {
   return (text) => text.length <= charactersMax && text.search(CONTROL_CHARACTERS) === -1
 }
 
@@ -208,6 +208,8 @@ function readLabels(member: Member | undefined): ReadonlyMap<string, string> | u
 /** Returns true if nodes accept the label. */
 export function isLabel(key: string, value: BareItem): value is string {
   return (
-    LABEL_KEY.test(key) && typeof value === 'string' && printableWithin(LABEL_CHARACTERS_MAX)(value)
+    LABEL_KEY.test(key) &&
+    typeof value === 'string' &&
+    createTextValidator(LABEL_CHARACTERS_MAX)(value)
   )
 }

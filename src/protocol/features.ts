@@ -8,8 +8,8 @@
 export const AGENT_FEATURES = {
   'moves-first':
     'Make-before-break: when a node sends GoAway 0, the listener opens a new tunnel before ' +
-      'closing the old one, and keeps serving requests on the old one meanwhile. Builds ' +
-      'without `x-piko-agent` announce this in `x-piko-client`.',
+    'closing the old one, and keeps serving requests on the old one meanwhile. Builds ' +
+    'without `x-piko-agent` announce this in `x-piko-client`.',
   'outlasts-outages':
     "Keeps a tunnel's streams open while its node is unresponsive. Sends GoAway 0 on that " +
     'tunnel, refuses new streams on it and opens another tunnel.',
@@ -59,8 +59,8 @@ export const AGENT_FEATURES = {
     'the target is not allowed.',
   'network-services':
     'Extends `dials-targets` with the stream headers in network-header.ts. Forwards network ' +
-      'service requests to their targets like a listener with `connection-id`, and answers ' +
-      'status queries about its allowlist and those targets.',
+    'service requests to their targets like a listener with `connection-id`, and answers ' +
+    'status queries about its allowlist and those targets.',
 } as const satisfies Readonly<Record<string, string>>
 
 /** Features of nodes, announced to agents in `x-piko-features` and to other nodes by gossip. */
@@ -97,11 +97,11 @@ export const NODE_FEATURES = {
     'with `late-trailers`, and the node converts them to plain HTTP/1.1 for other listeners.',
   targets:
     'Sends a target header at the start of every stream to a `dials-targets` listener, and ' +
-      'never sends that listener other streams. Accepts relayed connections that start with a ' +
-      'target header (preamble kind 7).',
+    'never sends that listener other streams. Accepts relayed connections that start with a ' +
+    'target header (preamble kind 7).',
   services:
     'Supports network services with the `https` protocol or a `host` setting, and handles ' +
-      'the `service-findings` RPC.',
+    'the `service-findings` RPC.',
   'node-calls':
     'Handles RPCs from other nodes: preamble kind 6, then a JSON value of at most 4 MiB in ' +
     'each direction.',

@@ -18,12 +18,12 @@ export const HAS_TRAILERS = 'x-piko-trailers'
  * Connection option in a request: the client accepts trailers after a response with a
  * Content-Length.
  */
-const TAKES_TRAILERS = 'x-piko-takes-trailers'
+const ACCEPTS_TRAILERS = 'x-piko-takes-trailers'
 
-const BOTH_OPTIONS = `${TAKES_TRAILERS}, ${HAS_TRAILERS}`
-const TAKES_LINE = `Connection: ${TAKES_TRAILERS}\r\n`
-const HAS_AND_TAKES_LINE = `Connection: ${BOTH_OPTIONS}\r\n`
-const OPTIONS_LINE = new RegExp(`^(?:${TAKES_LINE}|${HAS_AND_TAKES_LINE})`, 'm')
+const BOTH_OPTIONS = `${ACCEPTS_TRAILERS}, ${HAS_TRAILERS}`
+const ACCEPTS_LINE = `Connection: ${ACCEPTS_TRAILERS}\r\n`
+const BOTH_OPTIONS_LINE = `Connection: ${BOTH_OPTIONS}\r\n`
+const OPTIONS_LINE = new RegExp(`^(?:${ACCEPTS_LINE}|${BOTH_OPTIONS_LINE})`, 'm')
 
 /**
  * Adds the late-trailer Connection options to an HTTP/2 client's request head. The upstream must
@@ -32,7 +32,7 @@ const OPTIONS_LINE = new RegExp(`^(?:${TAKES_LINE}|${HAS_AND_TAKES_LINE})`, 'm')
 export function withLateTrailers(head: string, hasTrailers: boolean): string {
   const lineEnd = head.indexOf('\r\n') + 2
   return (
-    head.slice(0, lineEnd) + (hasTrailers ? HAS_AND_TAKES_LINE : TAKES_LINE) + head.slice(lineEnd)
+    head.slice(0, lineEnd) + (hasTrailers ? BOTH_OPTIONS_LINE : ACCEPTS_LINE) + head.slice(lineEnd)
   )
 }
 
@@ -40,7 +40,7 @@ export function withLateTrailers(head: string, hasTrailers: boolean): string {
 export function takeLateTrailers(headers: string[]): 'none' | 'takes' | 'has-and-takes' {
   for (let i = 0; i < headers.length; i += 2) {
     const value = headers[i + 1]
-    if (headers[i] !== 'Connection' || (value !== TAKES_TRAILERS && value !== BOTH_OPTIONS))
+    if (headers[i] !== 'Connection' || (value !== ACCEPTS_TRAILERS && value !== BOTH_OPTIONS))
       continue
     headers.splice(i, 2)
     return value === BOTH_OPTIONS ? 'has-and-takes' : 'takes'
@@ -56,6 +56,6 @@ export function takeLateTrailers(headers: string[]): 'none' | 'takes' | 'has-and
 export function withoutLateTrailers(head: string): { head: string; bodyBytes: number } {
   const [line] = OPTIONS_LINE.exec(head) ?? []
   const length =
-    line === HAS_AND_TAKES_LINE ? /^content-length: (\d+)\r$/im.exec(head)?.[1] : undefined
+    line === BOTH_OPTIONS_LINE ? /^content-length: (\d+)\r$/im.exec(head)?.[1] : undefined
   return { head: head.replace(OPTIONS_LINE, ''), bodyBytes: Number(length ?? Infinity) }
 }

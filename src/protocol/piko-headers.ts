@@ -69,12 +69,12 @@ export const WANTS_NODES_HEADER = 'x-piko-wants-nodes'
  * The number of tunnels that the listener already has to the node, sent when it deliberately opens
  * another. Extra tunnels make a least-connections load balancer pick a different node next time.
  */
-export const HOLDS_HEADER = 'x-piko-holds'
+export const TUNNEL_COUNT_HEADER = 'x-piko-holds'
 /**
  * `1` if this tunnel replaces one whose node asked the listener to reconnect elsewhere. No event is
  * emitted for the replacement.
  */
-export const MOVES_HEADER = 'x-piko-moves'
+export const REPLACES_TUNNEL_HEADER = 'x-piko-moves'
 /**
  * `1` marks a `piko doctor` connectivity test. The node answers pings briefly and registers no
  * upstream. Older nodes treat it as a normal listener.
@@ -123,7 +123,7 @@ export const CONNECTION_ID_HEADER = 'x-piko-connection-id'
  * Marks a request head as a notification that the client connection in CONNECTION_ID_HEADER has
  * closed.
  */
-export const CONNECTION_OVER_HEADER = 'x-piko-connection-over'
+export const CONNECTION_CLOSED_HEADER = 'x-piko-connection-over'
 /**
  * Marks the request as traced and gives the parent span. Sent to listeners with `returns-spans`.
  */

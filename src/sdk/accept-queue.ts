@@ -35,7 +35,7 @@ export class AcceptQueue<T extends Destroyable> {
    * True while a `for await` loop is consuming the queue. If the queue closes with an error, that
    * loop throws it.
    */
-  get isIterated(): boolean {
+  get hasIterator(): boolean {
     return this.iteratorCount > 0
   }
 
@@ -76,10 +76,10 @@ export class AcceptQueue<T extends Destroyable> {
    */
   iterate(getError: () => PikoError | undefined): AsyncIterator<T, undefined> {
     this.iteratorCount += 1
-    let isOpen = true
+    let isIterating = true
     const finish = (): void => {
-      if (isOpen) this.iteratorCount -= 1
-      isOpen = false
+      if (isIterating) this.iteratorCount -= 1
+      isIterating = false
     }
     return {
       next: async () => {

@@ -5,7 +5,7 @@ import { WebSocketStream } from '../websocket/tcp-stream.ts'
 import { connect } from './connect/connect.ts'
 import type { ConnectTarget } from './connect/connect.ts'
 import { PikoError } from './connect/piko-error.ts'
-import { dialUrl } from './connect/piko-url.ts'
+import { buildDialUrl } from './connect/piko-url.ts'
 
 /** The destination of a dial, and the settings for connecting to Piko. */
 export interface DialPlan extends ConnectTarget {
@@ -28,7 +28,7 @@ export async function dialStream(
   let halfCloses = false
   let echoedTarget: unknown
   const requestedTarget = target && formatHostPort(target)
-  const transport = await connect(dialUrl(url, endpointId), connectOptions, {
+  const transport = await connect(buildDialUrl(url, endpointId), connectOptions, {
     signal,
     headers: {
       [HALF_CLOSE_HEADER]: 'true',

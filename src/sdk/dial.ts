@@ -30,10 +30,10 @@ export async function dial(
     target: parseTargetOption(options.target),
   }
   const logFields = { 'endpoint-id': endpoint, url: redactUrl(plan.url) }
-  const attempt = new AbortController()
-  const removeAbortHook = onAbort(signal, () => attempt.abort())
+  const dialController = new AbortController()
+  const removeAbortHook = onAbort(signal, () => dialController.abort())
   try {
-    const stream = await dialStream(plan, attempt.signal)
+    const stream = await dialStream(plan, dialController.signal)
     logger?.debug('dialled', logFields)
     const connection = new DialledConnection(stream, allowHalfOpen)
     connection.once(

@@ -46,11 +46,11 @@ interface Exchange {
  */
 export function toRequestListener(handler: FetchHandler, onError: ErrorHandler): RequestListener {
   return (incoming, outgoing) => {
-    const client = new AbortController()
+    const clientAbortController = new AbortController()
     outgoing.once('close', () => {
-      if (!outgoing.writableFinished) client.abort()
+      if (!outgoing.writableFinished) clientAbortController.abort()
     })
-    const clientSignal = client.signal
+    const clientSignal = clientAbortController.signal
     const request = tryToRequest(incoming, clientSignal)
     if (request === undefined) {
       incoming.resume()

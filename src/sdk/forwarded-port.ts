@@ -76,13 +76,13 @@ export class ForwardedPort {
   }
 
   private async handleConnection(socket: Socket): Promise<void> {
-    const closed = new AbortController()
+    const closeController = new AbortController()
     this.sockets.add(socket)
     socket.setKeepAlive(true, KEEP_ALIVE_MS)
     socket.on('error', () => socket.destroy())
     socket.once('close', () => {
       this.sockets.delete(socket)
-      closed.abort()
+      closeController.abort()
     })
     const client = formatHostPort({
       host: socket.remoteAddress ?? '',
@@ -94,7 +94,7 @@ export class ForwardedPort {
     const { target } = request ?? plan
     const logFields = { 'endpoint-id': plan.endpointId, ...targetLogField(target), client }
     try {
-      const stream = await dialStream({ ...plan, target }, closed.signal)
+      const stream = await dialStream({ ...plan, target }, closeController.signal)
       request?.opened()
       void new Splice(stream, socket, () => logger?.debug('connection closed', logFields))
       // A proxy client may have half-closed right after sending its request.
@@ -102,7 +102,7 @@ export class ForwardedPort {
       socket.resume()
       logger?.debug('connection opened', logFields)
     } catch (error) {
-      if (closed.signal.aborted) return
+      if (closeController.signal.aborted) return
       this.logFailure(logFields, error)
       if (request === undefined) abortSocket(socket)
       else request.refused(error)

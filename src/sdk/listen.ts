@@ -67,7 +67,7 @@ export interface ForwardOptions extends ListenOptions, HttpForwardOptions {
  *     listener.on('connection', (connection) => connection.pipe(connection))
  */
 export async function listen(endpoint: string, options: ListenOptions = {}): Promise<Listener> {
-  return open(endpoint, options, () => {})
+  return openListener(endpoint, options, () => {})
 }
 
 /**
@@ -89,11 +89,15 @@ export async function forward(
     options,
     context,
   )
-  return open(endpoint, options, (listener) => void listener.forwardToService(forwardedService))
+  return openListener(
+    endpoint,
+    options,
+    (listener) => void listener.forwardToService(forwardedService),
+  )
 }
 
 /** Opens a listener. `prepare` runs before the first connection can arrive. */
-async function open(
+async function openListener(
   endpoint: string,
   options: ListenOptions,
   prepare: (listener: Listener) => void,
@@ -136,8 +140,12 @@ async function open(
 }
 
 function warnAboutRetries({ endpointId, url }: TunnelGroupOptions, reason: PikoError): void {
-  const fields = { 'endpoint-id': endpointId, url: redactUrl(url), reason: describeError(reason) }
-  warn(undefined, 'the listener failed to connect to Piko and is retrying', fields)
+  const logFields = {
+    'endpoint-id': endpointId,
+    url: redactUrl(url),
+    reason: describeError(reason),
+  }
+  warn(undefined, 'the listener failed to connect to Piko and is retrying', logFields)
 }
 
 function createStartTimeoutError(timeoutMs: number, cause: PikoError | undefined): PikoError {
@@ -156,7 +164,7 @@ function buildTunnelOptions(endpoint: string, options: ListenOptions): TunnelGro
     tunnels: readTunnelCount(options),
     hosts: readHosts(options.hosts),
     runtime: MUX_SHARED,
-    dials: DIAL_QUEUE,
+    dialQueue: DIAL_QUEUE,
     outageTimeoutMs,
     announcement: buildAnnouncementHeaders({
       outageTimeoutMs,
@@ -232,9 +240,9 @@ function readLabels(labels: ListenOptions['labels'] = {}): ReadonlyMap<string, s
   if (entries.length > LABELS_MAX) {
     throw new PikoError('invalid-option', `labels: must have at most ${LABELS_MAX} entries`)
   }
-  const malformed = entries.find(([key, value]) => !isLabel(key, value))
-  if (malformed === undefined) return new Map(entries)
+  const invalidEntry = entries.find(([key, value]) => !isLabel(key, value))
+  if (invalidEntry === undefined) return new Map(entries)
   const values = `values must have at most ${LABEL_CHARACTERS_MAX} characters`
   const rule = `keys must match ${LABEL_KEY.source}, and ${values}`
-  throw new PikoError('invalid-option', `labels: ${malformed[0]} is invalid; ${rule}`)
+  throw new PikoError('invalid-option', `labels: ${invalidEntry[0]} is invalid; ${rule}`)
 }

@@ -93,12 +93,12 @@ export class Listener
   readonly closed: Promise<void>
   private readonly options: ListenerOptions
   private readonly tunnel: TunnelGroup
-  private service: ServiceForwarder | undefined
+  private serviceForwarder: ServiceForwarder | undefined
   private readonly connections = new Set<Connection>()
   private readonly queue = new AcceptQueue<Connection>()
   private unhandledTimer: NodeJS.Timeout | undefined
   private acceptedCount = 0
-  private closing: Promise<void> | undefined
+  private closePromise: Promise<void> | undefined
   private hasOpened = false
   private isClosed = false
   private resolveClosed = (): void => {}
@@ -133,7 +133,7 @@ export class Listener
 
   /** The number of open connections. */
   get connectionCount(): number {
-    return this.connections.size + (this.service?.size ?? 0)
+    return this.connections.size + (this.serviceForwarder?.size ?? 0)
   }
 
   /** Has no effect. A listener connects as soon as `listen` creates it. */
@@ -153,21 +153,21 @@ export class Listener
   async close(options?: CloseOptions | null): Promise<void> {
     // When used as a callback, `close` may receive any value, such as null or a signal name.
     const timeoutMs = options?.timeoutMs
-    this.closing ??= this.drain()
-    if (timeoutMs === undefined) return this.closing
+    this.closePromise ??= this.drain()
+    if (timeoutMs === undefined) return this.closePromise
     const timer = setTimeout(() => void this.shutdown(), timeoutMs)
-    await this.closing
+    await this.closePromise
     clearTimeout(timer)
   }
 
   /** Stops accepting connections and aborts the open ones. */
   async shutdown(): Promise<void> {
-    const closing = this.close()
+    const closePromise = this.close()
     for (const connection of this.connections) connection.destroy()
     this.connections.clear()
-    this.service?.abort()
+    this.serviceForwarder?.abort()
     this.tunnel.destroy()
-    return closing
+    return closePromise
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -215,14 +215,14 @@ export class Listener
 
   /** @internal */
   forwardToService(forwardedService: ForwardedService): this {
-    const service = new ServiceForwarder(forwardedService, (failure) =>
+    const serviceForwarder = new ServiceForwarder(forwardedService, (failure) =>
       this.logServiceFailure(failure),
     )
     const { check } = forwardedService
     check?.start()
     void this.closed.then(() => check?.stop())
-    this.service = service
-    for (const connection of this.queue.takeAll()) service.adopt(connection)
+    this.serviceForwarder = serviceForwarder
+    for (const connection of this.queue.takeAll()) serviceForwarder.adopt(connection)
     return this
   }
 
@@ -236,7 +236,7 @@ export class Listener
 
   private readonly tunnelHandler: TunnelGroupHandler = {
     accepted: (stream, halfCloses, tunnelPeer) => {
-      if (this.service !== undefined) this.service.accept(stream, halfCloses)
+      if (this.serviceForwarder !== undefined) this.serviceForwarder.accept(stream, halfCloses)
       else this.acceptStream(stream, { awaitsConfirmation: halfCloses, tunnelPeer })
     },
     connected: () => {
@@ -292,7 +292,7 @@ export class Listener
       else {
         const text =
           "connections are waiting to be accepted: add a 'connection' handler, iterate over " +
-            'the listener, or call serve() or forwardTo()'
+          'the listener, or call serve() or forwardTo()'
         warn(this.options.logger, text, { 'endpoint-id': this.endpoint, waiting: this.queue.size })
       }
     }
@@ -312,15 +312,15 @@ export class Listener
    * service is already consuming the connections.
    */
   private getConsumerConflict(): PikoError | undefined {
-    const isTaken = this.listenerCount('connection') > 0 || this.service !== undefined
-    return isTaken ? new PikoError('connections-taken') : undefined
+    const hasConsumer = this.listenerCount('connection') > 0 || this.serviceForwarder !== undefined
+    return hasConsumer ? new PikoError('connections-taken') : undefined
   }
 
   private onRejected(reason: PikoError): void {
-    const { isIterated } = this.queue
+    const { hasIterator } = this.queue
     this.queue.close(reason)
     // No 'error' event is needed if `listen` rejects with the error or an iterator throws it.
-    const isReported = !this.hasOpened || (isIterated && this.listenerCount('error') === 0)
+    const isReported = !this.hasOpened || (hasIterator && this.listenerCount('error') === 0)
     this.notifyOpened(reason)
     if (!isReported) callUserCode(() => this.emit('error', reason))
     this.finishClose(reason)

@@ -63,14 +63,14 @@ export class RewrittenStream implements SplicedStream {
   }
 
   write(bytes: Uint8Array): boolean {
-    const rewritten = this.response.push(bytes)
-    return rewritten.length === 0 || this.stream.write(rewritten)
+    const rewrittenBytes = this.response.push(bytes)
+    return rewrittenBytes.length === 0 || this.stream.write(rewrittenBytes)
   }
 
   consumed(byteCount: number): void {
-    const added = Math.min(byteCount, this.addedBytes)
-    this.addedBytes -= added
-    if (byteCount > added) this.stream.consumed(byteCount - added)
+    const addedByteCount = Math.min(byteCount, this.addedBytes)
+    this.addedBytes -= addedByteCount
+    if (byteCount > addedByteCount) this.stream.consumed(byteCount - addedByteCount)
   }
 
   end(): void {

@@ -72,14 +72,14 @@ export class ServiceForwarder {
   }
 
   /** Forwards a connection that was already accepted. Resets it if the service is unreachable. */
-  adopt(accepted: Connection): void {
+  adopt(connection: Connection): void {
     const { address, dialer } = this.service
     dialer.dial(address, {}, (result) => {
-      if (result instanceof Socket) pipeline(accepted, result, accepted, () => {})
+      if (result instanceof Socket) pipeline(connection, result, connection, () => {})
       else {
         const reason = describeServiceFailure(result, address, dialer)
         this.onFailure({ cause: 'service_unreachable', reason })
-        accepted.destroy(result)
+        connection.destroy(result)
       }
     })
   }
@@ -112,7 +112,6 @@ export function parseService(
   const address = port === undefined ? parseHostPort(hostPort) : { host: '', port }
   if (address !== undefined)
     return { address: { ...address, host: address.host || 'localhost' }, dialer }
-  const forms =
-    'a port, host:port, an http or https URL without a path, or a Unix socket path'
+  const forms = 'a port, host:port, an http or https URL without a path, or a Unix socket path'
   throw new PikoError('invalid-option', `address: ${text} is not ${forms}`)
 }

@@ -17,7 +17,7 @@ import { AdvertisedAddresses } from './membership/advertised-addresses.ts'
 import { SYSTEM_NETWORK } from './membership/host-network.ts'
 import { validateClusterJoin } from './node/port-exposure.ts'
 import type { ServerConfig } from './settings.ts'
-import { getStayingPeers } from './tunnels/rebalancer.ts'
+import { getAvailablePeers } from './tunnels/rebalancer.ts'
 import type { WorkerPool } from './workers/worker-pool.ts'
 
 /** The addresses a node is listening on. A configured port of 0 is replaced by the bound port. */
@@ -93,8 +93,8 @@ export class Server implements Reloadable<ServerConfig> {
     const advertisedAddresses = await this.resolveAddresses()
     // Join the cluster first: a node that cannot join should not accept listeners or clients.
     const gossip = await parts.gossipPort.listen(config.cluster.gossip.bindAddr)
-    const advertised = advertisedAddresses.gossip(gossip, config.cluster.gossip.advertiseAddr)
-    parts.membership.start({ bound: gossip, advertised })
+    const advertisedGossip = advertisedAddresses.gossip(gossip, config.cluster.gossip.advertiseAddr)
+    parts.membership.start({ bound: gossip, advertised: advertisedGossip })
     parts.records.start()
     // Sync endpoints, tenants, blocks and revocations from peers before anything depends on them.
     await parts.membership.join()
@@ -118,7 +118,7 @@ export class Server implements Reloadable<ServerConfig> {
       'node-id': this.nodeId,
       version: VERSION,
       ...toPortLogFields(addresses),
-      advertised: formatHostPort(advertised),
+      advertised: formatHostPort(advertisedGossip),
     })
     this.addresses = addresses
     return addresses
@@ -128,7 +128,7 @@ export class Server implements Reloadable<ServerConfig> {
    * Returns a summary of the ports and who can access them, for display in a terminal. Call only
    * after `start`.
    */
-  async summary(): Promise<string> {
+  async formatSummary(): Promise<string> {
     const { nodeId, addresses, parts } = this
     assert(addresses !== undefined, 'the node must already be started')
     return formatNodeSummary({ nodeId, version: VERSION, addresses }, parts.exposure.settings)
@@ -145,20 +145,20 @@ export class Server implements Reloadable<ServerConfig> {
   /** Applies the settings that can change at runtime (those marked `reload`). */
   async reload(config: ServerConfig, valueSources: ValueSources): Promise<void> {
     const { configuration, traffic } = this.parts
-    const effective = configuration.previewReload(config)
+    const effectiveConfig = configuration.previewReload(config)
     // Validate again against the effective settings. The config file passed this check, but it may
     // rely on a new `cluster.secret`, which only takes effect after a restart.
-    const [validationError] = validateClusterJoin(effective)
+    const [validationError] = validateClusterJoin(effectiveConfig)
     if (validationError !== undefined)
       throw new Error(`${validationError.text}; then restart the node`)
     // Apply the traffic settings first, because the workers may reject the new configuration.
-    await traffic.reload(effective)
-    this.config = effective
+    await traffic.reload(effectiveConfig)
+    this.config = effectiveConfig
     configuration.reload(config, valueSources)
   }
 
   /** Records the outcome of a configuration reload and emits the matching event. */
-  reloaded(outcome: ReloadOutcome): void {
+  onReloaded(outcome: ReloadOutcome): void {
     this.parts.reloadFailure = 'reason' in outcome ? outcome.reason : undefined
     const type = 'reason' in outcome ? 'config.rejected' : 'config.reloaded'
     this.parts.events.emit({ type, subject: this.nodeId, data: outcome })
@@ -171,33 +171,36 @@ export class Server implements Reloadable<ServerConfig> {
   async shutdown(): Promise<void> {
     const { parts } = this
     const { traffic, membership, features, gossipPort, admin } = parts
-    const hasOthers = getStayingPeers(parts.table).length > 0
+    const hasOtherNodes = getAvailablePeers(parts.table).length > 0
     this.logger.info('node leaving', { 'node-id': this.nodeId })
     const { gracePeriodMs } = this.config
     const deadlineMs = performance.now() + gracePeriodMs
-    const shutdownOptions = () => ({ hasOthers, withinMs: deadlineMs - performance.now() })
+    const shutdownOptions = () => ({
+      hasOthers: hasOtherNodes,
+      withinMs: deadlineMs - performance.now(),
+    })
     const graceTimer = setTimeout(() => this.abortInFlight(), gracePeriodMs)
     const progress = new DrainProgress(this.logger, deadlineMs, () => ({ ...traffic.load }))
-    const featuresLeft = features.leave()
+    const featuresShutdown = features.beginShutdown()
     // Fail readiness first, so that load balancers stop routing here and clients reconnect.
     admin.markDraining()
     parts.rebalancer.stop()
-    traffic.leave()
+    traffic.startDraining()
     membership.announceDraining()
     // Tell agents that support make-before-break to reconnect to another node now, because a
     // container may be killed ten seconds after the stop signal.
-    if (hasOthers) traffic.moveListeners(shutdownOptions())
+    if (hasOtherNodes) traffic.migrateListeners(shutdownOptions())
     // Keep serving normally until load balancers have noticed that the node is not ready.
-    await this.waitShutdownDelay(hasOthers)
+    await this.waitShutdownDelay(hasOtherNodes)
     // Drain tunnels while in-flight requests finish. If this is the only node, finish the requests
     // first, because they need the tunnels.
     const requestsFinished = traffic.finishRequests()
-    if (!hasOthers) await requestsFinished
+    if (!hasOtherNodes) await requestsFinished
     await traffic.drainTunnels(shutdownOptions())
     await requestsFinished
     // Wait for the features' shutdown hooks, which remove this node from the quorum, while peers
     // can still reach it by RPC.
-    await featuresLeft
+    await featuresShutdown
     await traffic.close()
     await parts.redirect?.close()
     clearTimeout(graceTimer)
@@ -242,11 +245,13 @@ export class Server implements Reloadable<ServerConfig> {
   }
 
   /** Waits until load balancers have had time to notice that the node is shutting down. */
-  private async waitShutdownDelay(hasOthers: boolean): Promise<void> {
+  private async waitShutdownDelay(hasOtherNodes: boolean): Promise<void> {
     const { shutdown, gracePeriodMs } = this.config
-    const delayMs = hasOthers ? Math.min(shutdown.delayMs, gracePeriodMs / 2) : 0
+    const delayMs = hasOtherNodes ? Math.min(shutdown.delayMs, gracePeriodMs / 2) : 0
     if (delayMs === 0) return
-    this.logger.info('still serving until load balancers notice the shutdown', { 'at-most': formatDuration(delayMs) })
+    this.logger.info('still serving until load balancers notice the shutdown', {
+      'at-most': formatDuration(delayMs),
+    })
     await waitForBalancers(delayMs, () => this.parts.limits.lastUsedMs)
   }
 

@@ -39,9 +39,9 @@ const shutdownSection = section(
       reload: true,
       help:
         'How long a node keeps serving after a shutdown signal while reporting not ready. ' +
-          'This gives load balancers time to stop sending traffic before the ports close. ' +
-          'Capped at half the grace period. The delay is skipped if there is no other live ' +
-          'node, or if the node has had no connections (not even health checks) for this long.',
+        'This gives load balancers time to stop sending traffic before the ports close. ' +
+        'Capped at half the grace period. The delay is skipped if there is no other live ' +
+        'node, or if the node has had no connections (not even health checks) for this long.',
     }),
   },
   { help: 'Graceful shutdown settings.' },
@@ -66,8 +66,8 @@ export const serverConfig = section(
       default: 1,
       help:
         'Number of worker processes that serve clients and agents. Each uses one CPU core. ' +
-          'If set to 1, the main process serves traffic itself. The value auto starts one ' +
-          "worker per core, within the container's CPU and memory limits.",
+        'If set to 1, the main process serves traffic itself. The value auto starts one ' +
+        "worker per core, within the container's CPU and memory limits.",
     }),
     ...stateFields,
     shutdown: shutdownSection,

@@ -7,7 +7,7 @@ import { GOSSIPED_FEATURES } from '../protocol/node-announcement.ts'
 import { openLog, type ProgramLog } from '../log/json-logger.ts'
 import { TcpTransport } from '../mux/tcp-transport.ts'
 import { joinSockets } from '../net/socket/join-sockets.ts'
-import { MOVED } from '../net/socket/moved-connection.ts'
+import { TRANSFERRED_EVENT } from '../net/socket/moved-connection.ts'
 import { assert } from '../std/assert.ts'
 import type { CallPreamble } from './rpc/call-handlers.ts'
 import { StreamKind } from './membership/gossip-port.ts'
@@ -84,18 +84,18 @@ export class Worker {
       reload: (settings) => this.reload(deserializeSettings(settings as ServerConfig)),
       banned: ({ port, address }) => this.parts.limits.ban(port, address),
       listenersAsked: (listeners) =>
-        this.parts.upstream.tunnels.expected.add(listeners, performance.now()),
+        this.parts.upstream.tunnels.expectedListeners.add(listeners, performance.now()),
       retire: async (withinMs) => this.retire(withinMs),
       call: async ({ name, body }) => this.parts.runCall(name, body),
       metrics: async () => this.parts.metrics.values(),
       leave: () => {
-        this.parts.traffic.leave()
+        this.parts.traffic.startDraining()
         // Report the load now, since the primary logs what is still in flight during the drain.
         this.reportLoad()
       },
-      stay: () => this.parts.traffic.stay(),
+      stay: () => this.parts.traffic.stopDraining(),
       redial: (redialRequest) => this.parts.upstream.tunnels.redial(redialRequest),
-      moveListeners: (shutdownOptions) => this.parts.traffic.moveListeners(shutdownOptions),
+      moveListeners: (shutdownOptions) => this.parts.traffic.migrateListeners(shutdownOptions),
       finishRequests: async () => this.parts.traffic.finishRequests(),
       sendListenersAway: async (shutdownOptions) =>
         this.parts.traffic.drainTunnels(shutdownOptions),
@@ -106,7 +106,15 @@ export class Worker {
   }
 
   private async initialize(options: WorkerStartOptions): Promise<void> {
-    const { settings, nodeId, ticketSecret, count, path, gossipPath, isLeaving } = options
+    const {
+      settings,
+      nodeId,
+      ticketSecret,
+      count,
+      path,
+      gossipPath,
+      isLeaving: isDraining,
+    } = options
     const config = deserializeSettings(settings as ServerConfig)
     const log = openLog(config.log)
     this.socketDir = dirname(path)
@@ -146,7 +154,7 @@ export class Worker {
       relayServer.once('error', reject)
       relayServer.listen(path, resolve)
     })
-    if (isLeaving) parts.traffic.leave()
+    if (isDraining) parts.traffic.startDraining()
     setInterval(() => this.reportLoad(), LOAD_REPORT_INTERVAL_MS)
     setInterval(() => this.reportTenantUsage(), TENANT_REPORT_INTERVAL_MS)
   }
@@ -159,7 +167,7 @@ export class Worker {
     // The client disconnected during the handoff.
     if (socket === undefined) return this.closedConnections.add(id)
     socket.once('close', () => this.closedConnections.add(id))
-    socket.once(MOVED, () => this.primary.notify('moved', id))
+    socket.once(TRANSFERRED_EVENT, () => this.primary.notify('moved', id))
     const { proxy, upstream, gossipPort } = this.parts
     if (tcpPort !== undefined) return proxy.tcpPorts.accept(socket, tcpPort)
     const ports = { proxy, upstream, gossip: gossipPort }
@@ -193,8 +201,8 @@ export class Worker {
       withinMs: deadlineMs - performance.now(),
     })
     const abortTimer = setTimeout(() => traffic.abort(), withinMs)
-    traffic.leave()
-    traffic.moveListeners(shutdownOptions())
+    traffic.startDraining()
+    traffic.migrateListeners(shutdownOptions())
     // Give busy keep-alive clients time to reconnect. Each client does so after its next response.
     await wait(Math.min(CLIENT_RECONNECT_WINDOW_MS, withinMs / 2))
     const requestsFinished = traffic.finishRequests()
@@ -207,13 +215,13 @@ export class Worker {
 
   private reportLoad(): void {
     const { traffic, upstream, placement } = this.parts
-    const { count, stayingCount } = upstream.tunnels
+    const { count, activeCount } = upstream.tunnels
     this.primary.notify('loaded', {
       ...traffic.load,
       tunnels: count,
-      stayingTunnels: stayingCount,
+      stayingTunnels: activeCount,
       hasStuckListener: placement.hasStuckListener,
-      movedHereAgoMs: performance.now() - placement.movedHereMs,
+      movedHereAgoMs: performance.now() - placement.lastReplacementMs,
     })
   }
 

@@ -9,4 +9,4 @@ export function isHostLabel(endpointId: string): boolean {
 /** The warning for an endpoint ID that is not a valid DNS label. */
 export const INVALID_HOST_LABEL_WARNING =
   'the endpoint id is not a valid host name label, so clients must send it in the ' +
-    'x-piko-endpoint header'
+  'x-piko-endpoint header'

@@ -15,7 +15,7 @@ const LOW_WATERMARK_FRACTION = 7 / 8
 
 /** An object that buffers received bytes for a reader, usually a stream. */
 export interface BufferHolder {
-  readonly heldBytes: number
+  readonly bufferedBytes: number
   /** The client IP to which the bytes are attributed, or '' if unknown. */
   readonly client: string
   /** When the reader last consumed data, or started to fall behind. */
@@ -29,20 +29,20 @@ export interface BufferHolder {
 
 /** The streams and other objects that buffer data for one tunnel session or HTTP/2 connection. */
 export interface BufferHolderSet {
-  readonly heldBytes: number
+  readonly bufferedBytes: number
   holders(): Iterable<BufferHolder>
 }
 
 /** A limit on received but unconsumed bytes, shared by sessions and connections. */
 export interface ReceiveBudget {
   /** Registers a connection's streams as eviction candidates, until `unregister` is called. */
-  join?(set: BufferHolderSet): void
-  leave?(set: BufferHolderSet): void
+  register?(set: BufferHolderSet): void
+  unregister?(set: BufferHolderSet): void
   /**
    * Adjusts the count of buffered bytes: positive when received, negative when consumed. An
    * increase may evict any stream.
    */
-  hold(byteCount: number, nowMs: number): void
+  adjustBufferedBytes(byteCount: number, nowMs: number): void
   /**
    * Reserves memory for receive window growth, or releases it if `byteCount` is negative. Returns
    * false if the growth is denied.
@@ -52,17 +52,17 @@ export interface ReceiveBudget {
 
 /** One client's buffering streams and their total buffered bytes. */
 export interface ClientBuffers {
-  heldBytes: number
+  bufferedBytes: number
   readonly holders: BufferHolder[]
 }
 
 export function groupByClient(holders: Iterable<BufferHolder>): Map<string, ClientBuffers> {
   const byClient = new Map<string, ClientBuffers>()
   for (const holder of holders) {
-    if (holder.heldBytes === 0) continue
+    if (holder.bufferedBytes === 0) continue
     const client = clientNetwork(holder.client)
-    const buffers = byClient.get(client) ?? { heldBytes: 0, holders: [] }
-    buffers.heldBytes += holder.heldBytes
+    const buffers = byClient.get(client) ?? { bufferedBytes: 0, holders: [] }
+    buffers.bufferedBytes += holder.bufferedBytes
     buffers.holders.push(holder)
     byClient.set(client, buffers)
   }
@@ -82,24 +82,24 @@ export function selectEvictions(
   bytesMax: number,
   nowMs: number,
 ): BufferHolder[] {
-  const cost = ({ heldBytes, lastProgressMs }: BufferHolder): number =>
-    heldBytes * Math.max(1, nowMs - lastProgressMs)
+  const cost = ({ bufferedBytes, lastProgressMs }: BufferHolder): number =>
+    bufferedBytes * Math.max(1, nowMs - lastProgressMs)
   /** `clientBytes` is what the client would still buffer just before this holder is evicted. */
-  const ranked: { holder: BufferHolder; clientBytes: number }[] = []
+  const candidates: { holder: BufferHolder; clientBytes: number }[] = []
   for (const buffers of groupByClient(set.holders()).values()) {
-    let clientBytes = buffers.heldBytes
+    let clientBytes = buffers.bufferedBytes
     for (const holder of buffers.holders.sort((a, b) => cost(b) - cost(a))) {
-      ranked.push({ holder, clientBytes })
-      clientBytes -= holder.heldBytes
+      candidates.push({ holder, clientBytes })
+      clientBytes -= holder.bufferedBytes
     }
   }
-  ranked.sort((a, b) => b.clientBytes - a.clientBytes || cost(b.holder) - cost(a.holder))
-  const evicted: BufferHolder[] = []
-  let excessBytes = set.heldBytes - bytesMax * LOW_WATERMARK_FRACTION
-  for (const { holder } of ranked) {
+  candidates.sort((a, b) => b.clientBytes - a.clientBytes || cost(b.holder) - cost(a.holder))
+  const evictions: BufferHolder[] = []
+  let excessBytes = set.bufferedBytes - bytesMax * LOW_WATERMARK_FRACTION
+  for (const { holder } of candidates) {
     if (excessBytes <= 0) break
-    excessBytes -= holder.heldBytes
-    evicted.push(holder)
+    excessBytes -= holder.bufferedBytes
+    evictions.push(holder)
   }
-  return evicted
+  return evictions
 }

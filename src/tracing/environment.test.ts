@@ -103,10 +103,13 @@ test.each([
   ['OTEL_SDK_DISABLED', '1', 'false'],
   ['OTEL_BSP_SCHEDULE_DELAY', '9999999999', '100'],
   ['OTEL_CONFIG_FILE', 'otel.yaml', ''],
-])('tracing: warns about the invalid variable %s=%s but not about the valid value %j', (name, bad, good) => {
-  expect(warned('http://a', { [name]: bad })).toEqual([name])
-  expect(warned('http://a', { [name]: good })).toEqual([])
-})
+])(
+  'tracing: warns about the invalid variable %s=%s but not about the valid value %j',
+  (name, bad, good) => {
+    expect(warned('http://a', { [name]: bad })).toEqual([name])
+    expect(warned('http://a', { [name]: good })).toEqual([])
+  },
+)
 
 test('tracing: does not warn about OTEL variables for other signals such as metrics, or if no endpoint is set', () => {
   expect(warned('', { OTEL_TRACES_EXPORTER: 'zipkin' })).toEqual([])

@@ -60,9 +60,9 @@ const TAKEN = { rejected: 0, message: '' }
 test.each([
   [[503, 200], {}, TAKEN],
   [[429, 202], { 'retry-after': '1' }, TAKEN],
-  [[429], { 'retry-after': '3600' }, 'Error: the collector responds with status 429'],
-  [[400], {}, 'Error: the collector responds with status 400'],
-  [[500], {}, 'Error: the collector responds with status 500'],
+  [[429], { 'retry-after': '3600' }, 'Error: the collector responded with status 429'],
+  [[400], {}, 'Error: the collector responded with status 400'],
+  [[500], {}, 'Error: the collector responded with status 500'],
 ])(
   'CollectorClient: response statuses %j with headers %j result in %j',
   async (statuses, fields, outcome) => {

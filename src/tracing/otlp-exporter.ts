@@ -48,7 +48,7 @@ export class OtlpExporter {
   private readonly agentSpans: OtlpSpans
   private readonly client: CollectorClient
   /** In-flight batches. Their number is bounded by the span queue limit. */
-  private readonly inFlight = new Set<Promise<void>>()
+  private readonly inFlightBatches = new Set<Promise<void>>()
   private spanCount = 0
   private flushTimer: NodeJS.Timeout | undefined
 
@@ -72,7 +72,7 @@ export class OtlpExporter {
   /** Flushes the remaining spans and closes the client. */
   async close(): Promise<void> {
     this.flush()
-    await Promise.all(this.inFlight)
+    await Promise.all(this.inFlightBatches)
     this.client.close()
   }
 
@@ -86,9 +86,9 @@ export class OtlpExporter {
     this.localSpans.moveTo(request)
     this.agentSpans.moveTo(request)
     const delivery = this.deliver(request.bytes, spanCount).finally(() => {
-      this.inFlight.delete(delivery)
+      this.inFlightBatches.delete(delivery)
     })
-    this.inFlight.add(delivery)
+    this.inFlightBatches.add(delivery)
   }
 
   private async deliver(request: Uint8Array, spanCount: number): Promise<void> {
@@ -107,7 +107,7 @@ function readEnvResource(): SpanAttributes {
 
 /** Statuses that may be retried, per "Retryable Response Codes" in the OTLP/HTTP specification. */
 const RETRYABLE_STATUSES: ReadonlySet<number> = new Set([429, 502, 503, 504])
-const RETRY = { minMs: 1_000, maxMs: 5_000, jitter: 0.2 }
+const RETRY_BACKOFF = { minMs: 1_000, maxMs: 5_000, jitter: 0.2 }
 
 /** Maximum response size. A valid response contains only a count and a message. */
 const RESPONSE_BYTES_MAX = 64 * 1_024
@@ -136,7 +136,7 @@ export class CollectorClient {
     const signal = AbortSignal.timeout(timeoutMs)
     const deadlineMs = performance.now() + timeoutMs
     const body = this.collector.isCompressed ? await promisify(gzip)(request) : request
-    const backoff = new Backoff(RETRY, Math.random)
+    const backoff = new Backoff(RETRY_BACKOFF, Math.random)
     for (;;) {
       const outcome = await this.attempt(body, signal).catch((cause: unknown): Failure => {
         const error = signal.aborted ? new Error('the request timed out') : toError(cause)

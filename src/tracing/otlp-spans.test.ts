@@ -53,7 +53,11 @@ test('OtlpSpans: a span has both the shared attributes and its own attributes', 
   const attributes = new RequestAttributes({ node: 'n1' })
   const request = { endpointId: 'é'.repeat(400), method: 'GET' }
   for (const status of [200, 200, 0]) {
-    spans.add({ ...SPAN, common: attributes.get({ ...request, status }), attributes: { own: 1 } })
+    spans.add({
+      ...SPAN,
+      sharedAttributes: attributes.get({ ...request, status }),
+      attributes: { own: 1 },
+    })
   }
   const read = {
     node: 'n1',

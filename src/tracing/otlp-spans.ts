@@ -40,7 +40,7 @@ const CACHED_VALUES_MAX = 256
 
 const KINDS = { server: 2, client: 3 } as const
 const STATUS_ERROR = 2
-const TWO_32 = 2 ** 32
+const TWO_POW_32 = 2 ** 32
 /** Size of the length prefix for a typical span. */
 const SPAN_LENGTH_BYTES = 2
 /** Upper bound for the tags and length prefixes of the two messages that wrap the spans. */
@@ -69,39 +69,39 @@ export class OtlpSpans {
 
   constructor({ resource, version }: SpanOrigin) {
     const resourceWriter = new ProtobufWriter()
-    const resourceStart = resourceWriter.open(RESOURCE_SPANS.resource)
+    const resourceStart = resourceWriter.beginMessage(RESOURCE_SPANS.resource)
     for (const [name, value] of Object.entries(resource)) {
       writeAttribute(resourceWriter, RESOURCE.attributes, name, value)
     }
-    resourceWriter.close(resourceStart)
+    resourceWriter.endMessage(resourceStart)
     this.resource = resourceWriter.bytes
     const scopeWriter = new ProtobufWriter()
-    const scopeStart = scopeWriter.open(SCOPE_SPANS.scope)
-    scopeWriter.text(SCOPE.name, 'piko')
-    scopeWriter.text(SCOPE.version, version)
-    scopeWriter.close(scopeStart)
+    const scopeStart = scopeWriter.beginMessage(SCOPE_SPANS.scope)
+    scopeWriter.writeString(SCOPE.name, 'piko')
+    scopeWriter.writeString(SCOPE.version, version)
+    scopeWriter.endMessage(scopeStart)
     this.scope = scopeWriter.bytes
   }
 
   add(span: Span): void {
     const { spans } = this
-    const start = spans.open(SCOPE_SPANS.spans, SPAN_LENGTH_BYTES)
+    const start = spans.beginMessage(SCOPE_SPANS.spans, SPAN_LENGTH_BYTES)
     this.addTraceId(span.traceId)
-    spans.hex(SPAN.spanId, span.spanId)
-    if (span.parentId !== '') spans.hex(SPAN.parentSpanId, span.parentId)
-    spans.text(SPAN.name, truncate(span.name))
-    spans.int(SPAN.kind, KINDS[span.kind])
+    spans.writeHex(SPAN.spanId, span.spanId)
+    if (span.parentId !== '') spans.writeHex(SPAN.parentSpanId, span.parentId)
+    spans.writeString(SPAN.name, truncate(span.name))
+    spans.writeInt(SPAN.kind, KINDS[span.kind])
     writeTime(spans, SPAN.startTime, span.startMs)
     writeTime(spans, SPAN.endTime, span.endMs)
-    if (span.common !== undefined) this.addCommon(span.common)
+    if (span.sharedAttributes !== undefined) this.addSharedAttributes(span.sharedAttributes)
     for (const name in span.attributes) this.addAttribute(name, span.attributes[name] as Value)
     if (span.error !== undefined) {
-      const status = spans.open(SPAN.status)
-      spans.text(STATUS.message, truncate(span.error))
-      spans.int(STATUS.code, STATUS_ERROR)
-      spans.close(status)
+      const status = spans.beginMessage(SPAN.status)
+      spans.writeString(STATUS.message, truncate(span.error))
+      spans.writeInt(STATUS.code, STATUS_ERROR)
+      spans.endMessage(status)
     }
-    spans.close(start, SPAN_LENGTH_BYTES)
+    spans.endMessage(start, SPAN_LENGTH_BYTES)
   }
 
   /** Upper bound on the number of bytes that `moveTo` writes. */
@@ -112,33 +112,33 @@ export class OtlpSpans {
   /** Moves the buffered spans, if any, into an export request. */
   moveTo(request: ProtobufWriter): void {
     if (this.spans.byteLength === 0) return
-    const resourceSpansStart = request.open(REQUEST.resourceSpans)
-    request.raw(this.resource)
-    const scopeSpansStart = request.open(RESOURCE_SPANS.scopeSpans)
-    request.raw(this.scope)
-    request.raw(this.spans.bytes)
+    const resourceSpansStart = request.beginMessage(REQUEST.resourceSpans)
+    request.writeRaw(this.resource)
+    const scopeSpansStart = request.beginMessage(RESOURCE_SPANS.scopeSpans)
+    request.writeRaw(this.scope)
+    request.writeRaw(this.spans.bytes)
     this.spans.clear()
     // Clear any cache that is full. Otherwise values that never repeat, such as paths, would
     // permanently crowd out the others.
     for (const values of this.attributeCache.values())
       if (values.size === CACHED_VALUES_MAX) values.clear()
-    request.close(scopeSpansStart)
-    request.close(resourceSpansStart)
+    request.endMessage(scopeSpansStart)
+    request.endMessage(resourceSpansStart)
   }
 
   /** Reuses the encoded trace id if possible, since consecutive spans usually share a trace. */
   private addTraceId(traceId: string): void {
     const { spans } = this
-    if (traceId === this.lastTraceId) return spans.raw(this.encodedTraceId)
-    spans.hex(SPAN.traceId, traceId)
+    if (traceId === this.lastTraceId) return spans.writeRaw(this.encodedTraceId)
+    spans.writeHex(SPAN.traceId, traceId)
     spans.copyLast(this.encodedTraceId)
     this.lastTraceId = traceId
   }
 
-  private addCommon(attributes: SpanAttributes): void {
+  private addSharedAttributes(attributes: SpanAttributes): void {
     const { spans, sharedAttributeCache } = this
-    const encoded = sharedAttributeCache.get(attributes)
-    if (encoded !== undefined) return spans.raw(encoded)
+    const encodedBytes = sharedAttributeCache.get(attributes)
+    if (encodedBytes !== undefined) return spans.writeRaw(encodedBytes)
     const start = spans.byteLength
     for (const name in attributes) {
       writeAttribute(spans, SPAN.attributes, name, attributes[name] as Value)
@@ -150,8 +150,8 @@ export class OtlpSpans {
     const { spans, attributeCache } = this
     let values = attributeCache.get(name)
     if (values === undefined) attributeCache.set(name, (values = new Map()))
-    const encoded = values.get(value)
-    if (encoded !== undefined) return spans.raw(encoded)
+    const encodedBytes = values.get(value)
+    if (encodedBytes !== undefined) return spans.writeRaw(encodedBytes)
     const start = spans.byteLength
     writeAttribute(spans, SPAN.attributes, name, value)
     if (values.size === CACHED_VALUES_MAX) return
@@ -161,15 +161,15 @@ export class OtlpSpans {
 }
 
 function writeAttribute(writer: ProtobufWriter, tag: number, name: string, value: Value): void {
-  const attribute = writer.open(tag)
-  writer.text(KEY_VALUE.key, name)
-  const valueStart = writer.open(KEY_VALUE.value)
-  if (typeof value === 'string') writer.text(ANY_VALUE.text, truncate(value))
-  else if (typeof value === 'boolean') writer.int(ANY_VALUE.bool, Number(value))
-  else if (Number.isSafeInteger(value) && value >= 0) writer.int(ANY_VALUE.int, value)
-  else writer.double(ANY_VALUE.double, value)
-  writer.close(valueStart)
-  writer.close(attribute)
+  const attribute = writer.beginMessage(tag)
+  writer.writeString(KEY_VALUE.key, name)
+  const valueStart = writer.beginMessage(KEY_VALUE.value)
+  if (typeof value === 'string') writer.writeString(ANY_VALUE.text, truncate(value))
+  else if (typeof value === 'boolean') writer.writeInt(ANY_VALUE.bool, Number(value))
+  else if (Number.isSafeInteger(value) && value >= 0) writer.writeInt(ANY_VALUE.int, value)
+  else writer.writeDouble(ANY_VALUE.double, value)
+  writer.endMessage(valueStart)
+  writer.endMessage(attribute)
 }
 
 function truncate(text: string): string {
@@ -183,6 +183,6 @@ function truncate(text: string): string {
 function writeTime(writer: ProtobufWriter, tag: number, ms: number): void {
   const microseconds = Math.round(ms * 1_000)
   const low = (microseconds >>> 0) * 1_000
-  const high = Math.floor(microseconds / TWO_32) * 1_000 + Math.floor(low / TWO_32)
-  writer.fixed64(tag, high, low >>> 0)
+  const high = Math.floor(microseconds / TWO_POW_32) * 1_000 + Math.floor(low / TWO_POW_32)
+  writer.writeFixed64(tag, high, low >>> 0)
 }

@@ -19,8 +19,8 @@ const FIXED_BYTES = new Map([
  *     1: partial_success { 1: rejected_spans, 2: error_message }
  */
 export function readPartialSuccess(body: Buffer): PartialSuccess {
-  const partial = parseFields(body).get(1)
-  const fields = typeof partial === 'object' ? parseFields(partial) : undefined
+  const partialSuccess = parseFields(body).get(1)
+  const fields = typeof partialSuccess === 'object' ? parseFields(partialSuccess) : undefined
   const [rejected, message] = [fields?.get(1), fields?.get(2)]
   return {
     // Ignore a negative count, which a varint encodes as 2⁶³ or above.

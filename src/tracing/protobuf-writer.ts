@@ -43,27 +43,27 @@ export class ProtobufWriter {
   }
 
   /** Appends fields that are already encoded. */
-  raw(bytes: Uint8Array): void {
+  writeRaw(bytes: Uint8Array): void {
     this.ensureCapacity(bytes.length)
     this.buffer.set(bytes, this.offset)
     this.offset += bytes.length
   }
 
   /** Writes a varint field. The value must be an integer from 0 to 2^53 - 1. */
-  int(tag: number, value: number): void {
+  writeInt(tag: number, value: number): void {
     this.ensureCapacity(9)
     this.buffer[this.offset++] = tag
     this.writeVarint(value)
   }
 
-  double(tag: number, value: number): void {
+  writeDouble(tag: number, value: number): void {
     this.ensureCapacity(9)
     this.buffer[this.offset] = tag
     this.view.setFloat64(this.offset + 1, value, true)
     this.offset += 9
   }
 
-  fixed64(tag: number, high: number, low: number): void {
+  writeFixed64(tag: number, high: number, low: number): void {
     this.ensureCapacity(9)
     this.buffer[this.offset] = tag
     this.view.setUint32(this.offset + 1, low, true)
@@ -72,7 +72,7 @@ export class ProtobufWriter {
   }
 
   /** Writes a bytes field of up to 127 bytes, given as lowercase hex digits. */
-  hex(tag: number, digits: string): void {
+  writeHex(tag: number, digits: string): void {
     this.ensureCapacity(2 + digits.length / 2)
     const { buffer } = this
     let { offset } = this
@@ -85,7 +85,7 @@ export class ProtobufWriter {
     this.offset = offset
   }
 
-  text(tag: number, value: string): void {
+  writeString(tag: number, value: string): void {
     this.ensureCapacity(6 + 3 * value.length)
     const start = this.offset
     this.buffer[this.offset++] = tag
@@ -105,7 +105,7 @@ export class ProtobufWriter {
    * Starts a nested message, reserving `lengthBytes` for its length prefix: one byte for lengths up
    * to 127, two for up to 16,383. Returns the offset to pass to `endMessage`.
    */
-  open(tag: number, lengthBytes = 1): number {
+  beginMessage(tag: number, lengthBytes = 1): number {
     this.ensureCapacity(1 + lengthBytes)
     this.buffer[this.offset] = tag
     this.offset += 1 + lengthBytes
@@ -116,7 +116,7 @@ export class ProtobufWriter {
    * Finishes the nested message that begins at `start`. Shifts its contents if the length prefix
    * needs a different number of bytes than was reserved.
    */
-  close(start: number, lengthBytes = 1): void {
+  endMessage(start: number, lengthBytes = 1): void {
     const length = this.offset - start
     const newStart = start - lengthBytes + varintBytes(length)
     if (newStart !== start) {
@@ -154,11 +154,11 @@ export class ProtobufWriter {
   }
 
   private ensureCapacity(byteCount: number): void {
-    const needed = this.offset + byteCount
-    if (needed <= this.buffer.length) return
-    const written = this.buffer.subarray(0, this.offset)
-    this.allocate(2 * needed)
-    this.buffer.set(written)
+    const requiredBytes = this.offset + byteCount
+    if (requiredBytes <= this.buffer.length) return
+    const writtenBytes = this.buffer.subarray(0, this.offset)
+    this.allocate(2 * requiredBytes)
+    this.buffer.set(writtenBytes)
   }
 
   private allocate(byteCount: number): void {

@@ -28,16 +28,16 @@ export class RequestAttributes {
   private readonly methods = resolveKnownMethods()
   private readonly cache = new BoundedMap<string, CacheEntry>(CACHE_SIZE_MAX)
   /** The most recent entry, since several spans of one request look up the same attributes. */
-  private last: CacheEntry | undefined
+  private lastEntry: CacheEntry | undefined
 
   constructor(baseAttributes: SpanAttributes = {}) {
     this.baseAttributes = baseAttributes
   }
 
   get(request: RequestSummary): SpanAttributes {
-    if (this.last === undefined || !isSameRequest(this.last, request))
-      this.last = this.getOrCreate(request)
-    return this.last.attributes
+    if (this.lastEntry === undefined || !isSameRequest(this.lastEntry, request))
+      this.lastEntry = this.getOrCreate(request)
+    return this.lastEntry.attributes
   }
 
   /**
@@ -56,8 +56,8 @@ export class RequestAttributes {
   private getOrCreate(request: RequestSummary): CacheEntry {
     const { status } = request
     const key = `${status} ${request.method} ${request.endpointId}`
-    const cached = this.cache.get(key)
-    if (cached !== undefined) return cached
+    const cachedEntry = this.cache.get(key)
+    if (cachedEntry !== undefined) return cachedEntry
     const [endpointId, method] = [copyString(request.endpointId), copyString(request.method)]
     const attributes: SpanAttributes = {
       ...this.baseAttributes,

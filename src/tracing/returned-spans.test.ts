@@ -71,6 +71,6 @@ test('buildAgentSpans: the service span is a child of the agent span and records
     startMs: 1_000,
     endMs: 1_012.345,
     attributes: { 'server.address': '::1', 'server.port': 3000 },
-    common: { 'piko.endpoint': 'e', 'http.response.status_code': 503 },
+    sharedAttributes: { 'piko.endpoint': 'e', 'http.response.status_code': 503 },
   })
 })

@@ -37,7 +37,7 @@ export function buildAgentSpans(
 ): readonly [Span, Span] {
   const { status, service, error = status >= 500 ? `status ${status}` : undefined } = call
   const endMs = startMs + call.durationMs
-  const common = attributes.get({ endpointId, method, status })
+  const sharedAttributes = attributes.get({ endpointId, method, status })
   return [
     {
       traceId,
@@ -47,7 +47,7 @@ export function buildAgentSpans(
       kind: 'server',
       startMs,
       endMs,
-      common,
+      sharedAttributes,
       attributes: {},
       error,
     },
@@ -59,7 +59,7 @@ export function buildAgentSpans(
       kind: 'client',
       startMs,
       endMs,
-      common,
+      sharedAttributes,
       attributes: { 'server.address': service.host, 'server.port': service.port },
       error,
     },
@@ -72,10 +72,10 @@ const ERROR_LENGTH_MAX = 256
 const LF = 0x0a
 
 /** Matches the ids of the parent span, the agent span and the service span. */
-const IDS = /^((?!0{16})[0-9a-f]{16})((?!0{16})[0-9a-f]{16})((?!0{16})[0-9a-f]{16})/
+const IDS_PATTERN = /^((?!0{16})[0-9a-f]{16})((?!0{16})[0-9a-f]{16})((?!0{16})[0-9a-f]{16})/
 /** Matches the duration in microseconds (up to a day), status, port, host and error. */
-const REST = / (\d{1,11}) (\d{1,3}) (\d{1,5}) ([!-~]{1,255}) ([^\n]{0,256})\n$/
-const LINE = new RegExp(IDS.source + REST.source)
+const DETAILS_PATTERN = / (\d{1,11}) (\d{1,3}) (\d{1,5}) ([!-~]{1,255}) ([^\n]{0,256})\n$/
+const LINE_PATTERN = new RegExp(IDS_PATTERN.source + DETAILS_PATTERN.source)
 
 /**
  * Encodes an agent's spans as a single line. An agent that cannot reach a collector sends this line
@@ -99,20 +99,20 @@ export function formatServiceCall(call: ServiceCall): Uint8Array {
  * Incrementally parses the line sent by an agent. The input is untrusted and may arrive in chunks.
  */
 export class ServiceCallParser {
-  private buffered: Uint8Array | undefined
+  private partialLine: Uint8Array | undefined
 
   /** Returns the parsed call, `more` if the line is incomplete, or undefined if it is malformed. */
   push(bytes: Uint8Array): ServiceCall | 'more' | undefined {
-    const line = this.buffered === undefined ? bytes : Buffer.concat([this.buffered, bytes])
+    const line = this.partialLine === undefined ? bytes : Buffer.concat([this.partialLine, bytes])
     if (line.length > SPAN_LINE_BYTES_MAX) return undefined
     if (line.at(-1) === LF) return parseLine(decodeLatin1(line, 0, line.length))
-    this.buffered = Buffer.from(line)
+    this.partialLine = Buffer.from(line)
     return 'more'
   }
 }
 
 function parseLine(line: string): ServiceCall | undefined {
-  const match = LINE.exec(line)
+  const match = LINE_PATTERN.exec(line)
   if (match === null) return undefined
   const [, parentId = '', agentId = '', serviceId = '', time, status, port, host = '', error] =
     match

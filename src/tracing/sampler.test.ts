@@ -13,7 +13,7 @@ afterEach(() => {
 /** What the sampler decides for a request that the rate would choose, or not. */
 function isSampled(isChosen: boolean, fields: string[], address: string): boolean {
   vi.spyOn(Math, 'random').mockReturnValue(isChosen ? 0.1 : 0.9)
-  const sampler = new Sampler({ sampleRate: 0.5, trusted: ['10.0.0.0/8'] })
+  const sampler = new Sampler({ sampleRate: 0.5, trustedCidrs: ['10.0.0.0/8'] })
   return sampler.sample(fields, address) !== undefined
 }
 
@@ -42,16 +42,16 @@ test('Sampler: ignores a malformed traceparent', () => {
 })
 
 test('Sampler: a sample rate of 0 samples no requests, and a rate of 1 samples all requests', () => {
-  const sampler = new Sampler({ sampleRate: 0, trusted: [] })
+  const sampler = new Sampler({ sampleRate: 0, trustedCidrs: [] })
   const count = () =>
     Array.from({ length: 1_000 }, () => sampler.sample([], STRANGER)).filter(Boolean).length
   expect(count()).toBe(0)
-  sampler.configure({ sampleRate: 1, trusted: [] })
+  sampler.configure({ sampleRate: 1, trustedCidrs: [] })
   expect(count()).toBe(1_000)
 })
 
 test("Sampler: a sampled request continues the client's trace", () => {
-  const sampler = new Sampler({ sampleRate: 1, trusted: [] })
+  const sampler = new Sampler({ sampleRate: 1, trustedCidrs: [] })
   expect(sampler.sample(recorded, STRANGER)?.parent?.traceId).toBe('a'.repeat(32))
   expect(sampler.sample([], STRANGER)).toEqual({ parent: undefined })
 })

@@ -6,7 +6,7 @@ export interface SamplerOptions {
   /** Fraction of requests to sample, from 0 to 1. */
   readonly sampleRate: number
   /** CIDR ranges of the clients whose `traceparent` sampling decision is honored. */
-  readonly trusted: readonly string[]
+  readonly trustedCidrs: readonly string[]
 }
 
 /** A decision to sample a request, with the parent span if the client sent one. */
@@ -22,17 +22,17 @@ const WITHOUT_PARENT: SampledRequest = { parent: undefined }
  */
 export class Sampler {
   private rate = 0
-  private trusted = new CidrSet([])
+  private trustedCidrs = new CidrSet([])
   private hasTrustedClients = false
 
   constructor(options: SamplerOptions) {
     this.configure(options)
   }
 
-  configure({ sampleRate, trusted }: SamplerOptions): void {
+  configure({ sampleRate, trustedCidrs }: SamplerOptions): void {
     this.rate = sampleRate
-    this.trusted = new CidrSet(trusted)
-    this.hasTrustedClients = trusted.length > 0
+    this.trustedCidrs = new CidrSet(trustedCidrs)
+    this.hasTrustedClients = trustedCidrs.length > 0
   }
 
   /** Makes the sampling decision for a request. Returns undefined if the request is not sampled. */
@@ -42,7 +42,7 @@ export class Sampler {
     const value = headerValue(headers, 'traceparent')
     if (value === undefined) return isSampledByRate ? WITHOUT_PARENT : undefined
     const clientDisagrees = isMarkedSampled(value) !== isSampledByRate
-    const clientOverrides = clientDisagrees && this.trusted.includes(clientAddress)
+    const clientOverrides = clientDisagrees && this.trustedCidrs.includes(clientAddress)
     // Most requests return here, before `traceparent` is parsed.
     if (!isSampledByRate && !clientOverrides) return undefined
     const parent = getTraceParent(headers)

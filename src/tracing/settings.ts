@@ -56,8 +56,8 @@ export const serverTracingSection = section(
 export const agentTracingSection = section(commonFields, {
   help:
     'Where the agent exports its spans. If no collector is configured, the agent sends its ' +
-      'spans to the node, which exports them. Requests sampled by the node are also sampled by ' +
-      'the agent.',
+    'spans to the node, which exports them. Requests sampled by the node are also sampled by ' +
+    'the agent.',
 })
 
 export type TracingConfig = ConfigOf<typeof agentTracingSection>

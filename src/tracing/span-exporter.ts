@@ -38,8 +38,8 @@ const FLUSH_TIMEOUT_MS = 2_000
 export class SpanExporter {
   private readonly options: SpanExporterOptions
   private readonly limits = resolveQueueLimits()
-  private readonly exported: Counter
-  private readonly dropped: Family<Counter>
+  private readonly exportedCounter: Counter
+  private readonly droppedCounters: Family<Counter>
   private otlp: OtlpExporter | undefined
   /** Number of spans that are queued or in flight. */
   private pendingCount = 0
@@ -48,11 +48,11 @@ export class SpanExporter {
   constructor(options: SpanExporterOptions) {
     this.options = options
     const { metrics } = options
-    this.exported = metrics.counter(
+    this.exportedCounter = metrics.counter(
       'piko_tracing_spans_exported_total',
       'Spans accepted by the collector.',
     )
-    this.dropped = metrics.counterFamily(
+    this.droppedCounters = metrics.counterFamily(
       'piko_tracing_spans_dropped_total',
       'Spans dropped because the queue was full (queue), the export failed (collector), or ' +
         'the collector rejected part of a batch (rejected).',
@@ -81,7 +81,7 @@ export class SpanExporter {
    */
   add(span: Span, isFromAgent = false): void {
     if (this.otlp === undefined || this.pendingCount >= this.limits.spansMax) {
-      return this.dropped.with('queue').inc()
+      return this.droppedCounters.with('queue').inc()
     }
     this.pendingCount += 1
     this.otlp.add(span, isFromAgent)
@@ -117,20 +117,20 @@ export class SpanExporter {
   private recordOutcome(spanCount: number, outcome: PartialSuccess | Error): void {
     this.pendingCount -= spanCount
     if (outcome instanceof Error) {
-      this.dropped.with('collector').inc(spanCount)
+      this.droppedCounters.with('collector').inc(spanCount)
       return this.warn('failed to export spans to the collector', describeError(outcome), spanCount)
     }
-    const rejected = Math.min(spanCount, outcome.rejected)
+    const rejectedCount = Math.min(spanCount, outcome.rejected)
     const reason = outcome.message.slice(0, LOGGED_MESSAGE_MAX)
-    this.exported.inc(spanCount - rejected)
-    if (rejected > 0) {
-      this.dropped.with('rejected').inc(rejected)
-      this.warn('the collector rejected some spans', reason, rejected)
+    this.exportedCounter.inc(spanCount - rejectedCount)
+    if (rejectedCount > 0) {
+      this.droppedCounters.with('rejected').inc(rejectedCount)
+      this.warn('the collector rejected some spans', reason, rejectedCount)
     } else if (reason !== '') this.warn('the collector returned a warning', reason, 0)
   }
 
-  private warn(text: string, reason: string, dropped: number): void {
+  private warn(text: string, reason: string, droppedCount: number): void {
     if (!this.warningFilter.isNew(text, performance.now())) return
-    this.options.logger.warn(text, { reason, dropped })
+    this.options.logger.warn(text, { reason, dropped: droppedCount })
   }
 }

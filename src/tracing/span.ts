@@ -43,7 +43,7 @@ export interface Span extends SpanContext {
   readonly endMs: number
   readonly attributes: SpanAttributes
   /** Additional attributes in an object shared with other spans (see RequestAttributes). */
-  readonly common?: SpanAttributes
+  readonly sharedAttributes?: SpanAttributes
   /** The error message, if the operation failed. */
   readonly error?: string | undefined
 }

@@ -27,8 +27,9 @@ const LOWERCASE_A = 0x61
 export function parseTraceparent(value: string): TraceParent | undefined {
   const match = TRACEPARENT.exec(value)
   if (match === null) return undefined
-  const isLonger = value.length > VERSION_0_LENGTH
-  if (isLonger && (value.startsWith('00') || value[VERSION_0_LENGTH] !== '-')) return undefined
+  const hasTrailingData = value.length > VERSION_0_LENGTH
+  if (hasTrailingData && (value.startsWith('00') || value[VERSION_0_LENGTH] !== '-'))
+    return undefined
   const [, traceId = '', spanId = ''] = match
   return { traceId, spanId, isSampled: isMarkedSampled(value) }
 }
@@ -48,15 +49,15 @@ export function isMarkedSampled(value: string): boolean {
  * belongs to the same trace, its flags are kept, because the `random` flag describes the trace id
  * (Trace Context Level 2).
  */
-export function formatTraceparent({ traceId, spanId }: SpanContext, replaced = ''): string {
-  const isSameTrace = replaced !== '' && parseTraceparent(replaced)?.traceId === traceId
+export function formatTraceparent({ traceId, spanId }: SpanContext, previousHeader = ''): string {
+  const isSameTrace = previousHeader !== '' && parseTraceparent(previousHeader)?.traceId === traceId
   const inheritedFlags = isSameTrace
-    ? Number.parseInt(replaced.slice(FLAGS_OFFSET, VERSION_0_LENGTH), 16)
+    ? Number.parseInt(previousHeader.slice(FLAGS_OFFSET, VERSION_0_LENGTH), 16)
     : 0
   // From a header with a later version, keep only the `random` flag. Its other flags have no
   // meaning in version 00.
   const flags =
-    (replaced.startsWith('00') ? inheritedFlags : inheritedFlags & RANDOM_FLAG) | SAMPLED_FLAG
+    (previousHeader.startsWith('00') ? inheritedFlags : inheritedFlags & RANDOM_FLAG) | SAMPLED_FLAG
   return `00-${traceId}-${spanId}-${flags.toString(16).padStart(2, '0')}`
 }
 
@@ -72,9 +73,15 @@ export function getTraceParent(headers: Readonly<RawHeaders>): TraceParent | und
  * trace, so it is kept only if the trace continues.
  */
 export function withTraceparent(head: string, context: SpanContext, isSameTrace: boolean): string {
-  const stale = isSameTrace ? /\r\ntraceparent:[^\r]*/gi : /\r\ntrace(?:parent|state):[^\r]*/gi
-  const replaced = /\r\ntraceparent:[ \t]*(\S*)/i.exec(head)?.[1]
-  return withHeader(head.replace(stale, ''), 'traceparent', formatTraceparent(context, replaced))
+  const staleHeaderPattern = isSameTrace
+    ? /\r\ntraceparent:[^\r]*/gi
+    : /\r\ntrace(?:parent|state):[^\r]*/gi
+  const previousHeader = /\r\ntraceparent:[ \t]*(\S*)/i.exec(head)?.[1]
+  return withHeader(
+    head.replace(staleHeaderPattern, ''),
+    'traceparent',
+    formatTraceparent(context, previousHeader),
+  )
 }
 
 /** Inserts a header after the request line of a raw, possibly partial, request head. */

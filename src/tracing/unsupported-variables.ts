@@ -12,7 +12,7 @@ import { parseHeaders, type TracingConfig } from './settings.ts'
 /** The values that Piko supports for a variable, as a predicate and a description. */
 type Rule = readonly [isSupported: (value: string) => boolean, supported: string]
 
-const ANY: Rule = [() => true, '']
+const ANY_VALUE: Rule = [() => true, '']
 const POSITIVE_INT: Rule = [(value) => parsePositiveInt(value) !== undefined, 'a positive integer']
 const SAMPLERS = ['always_on', 'always_off', 'traceidratio']
 
@@ -22,9 +22,9 @@ const SAMPLERS = ['always_on', 'always_off', 'traceidratio']
  */
 const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
   ['SDK_DISABLED', oneOf('true', 'false')],
-  ['SERVICE_NAME', ANY],
-  ['RESOURCE_ATTRIBUTES', ANY],
-  ['INSTRUMENTATION_HTTP_KNOWN_METHODS', ANY],
+  ['SERVICE_NAME', ANY_VALUE],
+  ['RESOURCE_ATTRIBUTES', ANY_VALUE],
+  ['INSTRUMENTATION_HTTP_KNOWN_METHODS', ANY_VALUE],
   ['PROPAGATORS', listOf('tracecontext', 'baggage')],
   ['TRACES_EXPORTER', oneOf('otlp', 'none')],
   ['TRACES_SAMPLER', oneOf(...SAMPLERS, ...SAMPLERS.map((name) => `parentbased_${name}`))],
@@ -38,12 +38,12 @@ const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
   ['EXPORTER_OTLP_COMPRESSION', oneOf('gzip', 'none')],
   ['EXPORTER_OTLP_HEADERS', [(value) => parseHeaders(value) !== undefined, 'name=value,…']],
   ['EXPORTER_OTLP_TIMEOUT', POSITIVE_INT],
-  ['EXPORTER_OTLP_CERTIFICATE', ANY],
-  ['EXPORTER_OTLP_CLIENT_CERTIFICATE', ANY],
-  ['EXPORTER_OTLP_CLIENT_KEY', ANY],
+  ['EXPORTER_OTLP_CERTIFICATE', ANY_VALUE],
+  ['EXPORTER_OTLP_CLIENT_CERTIFICATE', ANY_VALUE],
+  ['EXPORTER_OTLP_CLIENT_KEY', ANY_VALUE],
 ])
 
-const UNKNOWN: Rule = [() => false, 'none (Piko does not read this variable)']
+const UNKNOWN_VARIABLE: Rule = [() => false, 'none (Piko does not read this variable)']
 
 /** Matches variables for signals that Piko does not export, or for other languages' SDKs. */
 const UNRELATED_VARIABLE =
@@ -63,8 +63,12 @@ export function warnAboutUnsupportedVariables(
   for (const [variable, value = ''] of Object.entries(env)) {
     if (!variable.startsWith('OTEL_') || value === '' || UNRELATED_VARIABLE.test(variable)) continue
     const name = variable.slice('OTEL_'.length).replace('_OTLP_TRACES_', '_OTLP_')
-    const [isSupported, supported] = RULES.get(name) ?? UNKNOWN
-    if (!isSupported(value)) logger.warn('ignoring an environment variable with an unsupported value', { variable, supported })
+    const [isSupported, supported] = RULES.get(name) ?? UNKNOWN_VARIABLE
+    if (!isSupported(value))
+      logger.warn('ignoring an environment variable with an unsupported value', {
+        variable,
+        supported,
+      })
   }
 }
 

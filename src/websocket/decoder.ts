@@ -112,7 +112,7 @@ export class WebSocketDecoder {
   private step(): boolean {
     switch (this.state) {
       case 'lead':
-        return this.readLead()
+        return this.readBaseHeader()
       case 'length-16':
         return this.readLength16()
       case 'length-high':
@@ -145,11 +145,11 @@ export class WebSocketDecoder {
     return true
   }
 
-  private readLead(): boolean {
+  private readBaseHeader(): boolean {
     if (!this.readUint(2)) return false
     const first = this.value >>> 8
     const second = this.value & 0xff
-    const error = this.validateLead(first, second)
+    const error = this.validateBaseHeader(first, second)
     if (error !== undefined) return this.fail(error)
     this.opcode = first & 0x0f
     if ((this.opcode & CONTROL_BIT) === 0) {
@@ -164,10 +164,13 @@ export class WebSocketDecoder {
   }
 
   /** Validates the first two bytes of a frame (RFC 6455 §5.2 to §5.5). */
-  private validateLead(first: number, second: number): WebSocketError | undefined {
+  private validateBaseHeader(first: number, second: number): WebSocketError | undefined {
     if ((first & RESERVED_BITS) !== 0) return violation('protocol', 'a reserved bit is set')
     if (((second & MASK_BIT) !== 0) !== this.peerMasks) {
-      return violation('protocol', this.peerMasks ? 'client frames must be masked' : 'server frames must not be masked')
+      return violation(
+        'protocol',
+        this.peerMasks ? 'client frames must be masked' : 'server frames must not be masked',
+      )
     }
     const isFinal = (first & FINAL_BIT) !== 0
     switch (first & 0x0f) {
@@ -205,7 +208,9 @@ export class WebSocketDecoder {
   private readLengthHigh(): boolean {
     if (!this.readUint(4)) return false
     if (this.value > 0x7f_ff_ff_ff) {
-      return this.fail(violation('protocol', 'the most significant bit of the payload length is set'))
+      return this.fail(
+        violation('protocol', 'the most significant bit of the payload length is set'),
+      )
     }
     if (this.value > 0) return this.fail(messageTooBigError())
     this.state = 'length-low'

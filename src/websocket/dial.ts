@@ -31,14 +31,14 @@ interface DialAttempt {
 export async function dialWebSocket(options: DialOptions): Promise<WebSocketTransport> {
   const { signal } = options
   if (signal.aborted) throw cancelledError()
-  const failed = new AbortController()
-  const attempt = beginDial(options, failed.signal)
+  const failureController = new AbortController()
+  const attempt = beginDial(options, failureController.signal)
   const abort = (): void => attempt.fail(cancelledError())
   signal.addEventListener('abort', abort, { once: true })
   try {
     return await attempt.opened
   } catch (error) {
-    failed.abort()
+    failureController.abort()
     throw error
   } finally {
     signal.removeEventListener('abort', abort)
@@ -48,10 +48,10 @@ export async function dialWebSocket(options: DialOptions): Promise<WebSocketTran
 /**
  * Starts a dial. `failureSignal` is aborted when the attempt fails, which cancels its connection.
  */
-function beginDial(target: DialOptions, failed: AbortSignal): DialAttempt {
+function beginDial(target: DialOptions, failureSignal: AbortSignal): DialAttempt {
   const { url, timeoutMs } = target
   const key = makeKey()
-  const { connection, describe } = routeTo(target, failed)
+  const { connection, describe } = routeTo(target, failureSignal)
   const headers = {
     ...target.headers,
     Connection: 'Upgrade',
@@ -104,7 +104,8 @@ function validateHandshakeResponse(
 ): string | undefined {
   if (statusCode !== 101) return `unexpected status ${statusCode} in the upgrade response`
   if (!upgradesToWebSocket(headers)) return 'the server upgraded to a protocol other than WebSocket'
-  if (headers['sec-websocket-accept'] !== acceptValue(key)) return 'invalid Sec-WebSocket-Accept header'
+  if (headers['sec-websocket-accept'] !== acceptValue(key))
+    return 'invalid Sec-WebSocket-Accept header'
   if (headers['sec-websocket-extensions'] !== undefined)
     return 'the server selected an extension that was not offered'
   if (headers['sec-websocket-protocol'] !== undefined)

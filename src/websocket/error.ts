@@ -54,7 +54,11 @@ export function violation(code: WebSocketViolation, rule: string): WebSocketErro
 
 /** Builds the error for a peer that exceeded the per-second limit on empty or control frames. */
 export function floodError(frames: string): WebSocketError {
-  return new WebSocketError('flood', `rate limit exceeded: too many ${frames} within a second`, CloseCode.abnormal)
+  return new WebSocketError(
+    'flood',
+    `rate limit exceeded: too many ${frames} within a second`,
+    CloseCode.abnormal,
+  )
 }
 
 /** Converts a close code to an error. Returns undefined for a clean close. */

@@ -8,7 +8,7 @@ const IDLE_MS = 20_000
  * Maximum number of unanswered pings. Pings queue up at a peer that is not reading, and would look
  * like a flood when it resumes. This limit still keeps a connection open for more than two hours.
  */
-const UNANSWERED_MAX = 400
+const UNANSWERED_PINGS_MAX = 400
 
 /**
  * Sends a keep-alive ping whenever a WebSocket has sent nothing for a while. A missing pong is not
@@ -18,7 +18,7 @@ export class IdlePinger {
   private readonly ping: () => void
   private timer: NodeJS.Timeout
   private lastSentMs = performance.now()
-  private unanswered = 0
+  private unansweredPings = 0
 
   constructor(ping: () => void) {
     this.ping = ping
@@ -30,7 +30,7 @@ export class IdlePinger {
   }
 
   recordPong(): void {
-    this.unanswered = 0
+    this.unansweredPings = 0
   }
 
   stop(): void {
@@ -44,8 +44,8 @@ export class IdlePinger {
   private check(): void {
     const remainingMs = this.lastSentMs + IDLE_MS - performance.now()
     this.timer = this.schedule(remainingMs >= 1 ? remainingMs : IDLE_MS)
-    if (remainingMs >= 1 || this.unanswered >= UNANSWERED_MAX) return
-    this.unanswered += 1
+    if (remainingMs >= 1 || this.unansweredPings >= UNANSWERED_PINGS_MAX) return
+    this.unansweredPings += 1
     this.ping()
   }
 }

@@ -7,7 +7,7 @@ import { RESET_CODE, WebSocketStream } from './tcp-stream.ts'
 
 /** One end of a WebSocket that records all calls. The test plays its peer. */
 class FakeTransport implements MessageTransport {
-  overwrites = false
+  mutatesBuffers = false
   bufferedBytes = 0
   readonly log: string[] = []
   peer: TransportHandler | undefined
@@ -144,7 +144,7 @@ test.each(['bytes', 'emptyMessage'] as const)(
     peer.emptyMessage?.()
     peer[call]?.(bytesOf('more'))
     expect(sent).toEqual(['close 1002'])
-    expect(heard).toEqual(['end', 'reset: Error: the peer sent data after its end'])
+    expect(heard).toEqual(['end', 'reset: Error: the peer sent data after half-closing the stream'])
   },
 )
 
@@ -185,7 +185,7 @@ test('WebSocketStream: a client copies written bytes, because masking overwrites
   transport.send = (sent) => void pieces.push(...sent)
   const bytes = Buffer.alloc(20_000, 1)
   stream.write(bytes)
-  transport.overwrites = true
+  transport.mutatesBuffers = true
   stream.write(bytes)
   expect(pieces.map(({ buffer }) => buffer === bytes.buffer)).toEqual([false, true, false])
 })

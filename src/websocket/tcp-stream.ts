@@ -50,10 +50,10 @@ export class WebSocketStream implements Stream, TransportHandler {
   private readonly halfCloses: boolean
   private readonly flooded: (() => void) | undefined
   private handler: StreamHandler | undefined
-  private received = 0
-  private heldBytes = 0
+  private receivedByteCount = 0
+  private bufferedBytes = 0
   private isPaused = false
-  private sent = 0
+  private sentByteCount = 0
   private localEnded = false
   private remoteEnded = false
   private isReset = false
@@ -76,12 +76,12 @@ export class WebSocketStream implements Stream, TransportHandler {
   }
 
   get receivedBytes(): number {
-    return this.received
+    return this.receivedByteCount
   }
 
   /** The total bytes written. */
   get sentBytes(): number {
-    return this.sent
+    return this.sentByteCount
   }
 
   get queuedBytes(): number {
@@ -102,7 +102,7 @@ export class WebSocketStream implements Stream, TransportHandler {
 
   write(bytes: Uint8Array): boolean {
     if (this.isClosed || this.localEnded || bytes.length === 0) return true
-    this.sent += bytes.length
+    this.sentByteCount += bytes.length
     for (let from = 0; from < bytes.length; from += MESSAGE_BYTES) {
       this.send(bytes.subarray(from, from + MESSAGE_BYTES))
     }
@@ -111,7 +111,7 @@ export class WebSocketStream implements Stream, TransportHandler {
     return !this.needsDrain
   }
 
-  writeLent(bytes: Uint8Array): boolean {
+  writeBorrowed(bytes: Uint8Array): boolean {
     return this.write(new Uint8Array(bytes))
   }
 
@@ -149,8 +149,8 @@ export class WebSocketStream implements Stream, TransportHandler {
   }
 
   consumed(byteCount: number): void {
-    this.heldBytes -= byteCount
-    if (!this.isPaused || this.heldBytes > BUFFERED_BYTES_MAX / 2) return
+    this.bufferedBytes -= byteCount
+    if (!this.isPaused || this.bufferedBytes > BUFFERED_BYTES_MAX / 2) return
     this.isPaused = false
     this.transport.resume()
   }
@@ -160,10 +160,10 @@ export class WebSocketStream implements Stream, TransportHandler {
   bytes(chunk: Uint8Array): void {
     if (this.isClosed) return
     if (this.remoteEnded) return this.failDataAfterEnd()
-    this.received += chunk.length
-    this.heldBytes += chunk.length
+    this.receivedByteCount += chunk.length
+    this.bufferedBytes += chunk.length
     this.handler?.data(chunk)
-    if (this.heldBytes < BUFFERED_BYTES_MAX || this.isPaused || this.isClosed) return
+    if (this.bufferedBytes < BUFFERED_BYTES_MAX || this.isPaused || this.isClosed) return
     this.isPaused = true
     this.transport.pause()
   }
@@ -185,7 +185,8 @@ export class WebSocketStream implements Stream, TransportHandler {
     if (isFlood(cause)) this.flooded?.()
     this.onClosed?.(this.isCleanEnd(cause) ? undefined : cause)
     if (this.isClosed) return
-    if (!this.isCleanEnd(cause)) return this.abort(cause ?? new Error('the WebSocket closed before the end of the stream'))
+    if (!this.isCleanEnd(cause))
+      return this.abort(cause ?? new Error('the WebSocket closed before the end of the stream'))
     if (!this.remoteEnded) this.peerFinished()
     if (this.isClosed) return
     this.isReset = true
@@ -219,7 +220,7 @@ export class WebSocketStream implements Stream, TransportHandler {
 
   private send(bytes: Uint8Array): void {
     const { transport } = this
-    if (bytes.length >= BY_REFERENCE_BYTES && !transport.overwrites) {
+    if (bytes.length >= BY_REFERENCE_BYTES && !transport.mutatesBuffers) {
       transport.send([allocWithHeadroom(0), bytes], bytes.length)
     } else {
       const chunk = allocWithHeadroom(bytes.length)

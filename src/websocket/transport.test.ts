@@ -76,20 +76,25 @@ const FLOODS: readonly Flood[] = [
 ]
 
 describe.each(['server', 'client'] as const)('WebSocketTransport as a %s', (role) => {
-  test.each(FLOODS)('accepts $name up to the per-second limit and closes the connection above it', (flood) => {
-    const { kind, frames, first } = flood
-    const { socket, receive, ends } = start(role)
-    if (first !== undefined) receive([first])
-    for (let second = 0; second < 2; second++) {
+  test.each(FLOODS)(
+    'accepts $name up to the per-second limit and closes the connection above it',
+    (flood) => {
+      const { kind, frames, first } = flood
+      const { socket, receive, ends } = start(role)
+      if (first !== undefined) receive([first])
+      for (let second = 0; second < 2; second++) {
+        receive(frames, FLOOD_LIMITS[kind])
+        expect(ends()).toEqual([])
+        vi.advanceTimersByTime(1_000)
+      }
       receive(frames, FLOOD_LIMITS[kind])
-      expect(ends()).toEqual([])
-      vi.advanceTimersByTime(1_000)
-    }
-    receive(frames, FLOOD_LIMITS[kind])
-    receive(frames)
-    expect(ends()).toEqual([expect.stringMatching(/^closed: too many .* within a second$/)])
-    expect(socket.destroyed).toBe(true)
-  })
+      receive(frames)
+      expect(ends()).toEqual([
+        expect.stringMatching(/^closed: rate limit exceeded: too many .* within a second$/),
+      ])
+      expect(socket.destroyed).toBe(true)
+    },
+  )
 
   test('accepts any number of messages that end with an empty frame', () => {
     const { receive, ends } = start(role)
@@ -107,7 +112,7 @@ describe.each(['server', 'client'] as const)('WebSocketTransport as a %s', (role
       return { opcode: OP.pong, payload: NONE }
     })
     receive([...pongs, { opcode: OP.binary, payload: pattern(5) }])
-    expect(told).toEqual(['closed: too many pings and pongs within a second'])
+    expect(told).toEqual(['closed: rate limit exceeded: too many pings and pongs within a second'])
   })
 
   test('enforces the frame rate limit during the closing handshake', () => {

@@ -52,7 +52,7 @@ export interface PeerLimits {
  * notified on entering that state, and later socket events are ignored.
  */
 export class WebSocketTransport implements MessageTransport, WebSocketHandler {
-  readonly overwrites: boolean
+  readonly mutatesBuffers: boolean
   private readonly socket: Socket
   private readonly decoder: WebSocketDecoder
   private readonly quota: LoopQuota | undefined
@@ -62,7 +62,7 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
   private state: 'open' | 'closing' | 'ending' = 'open'
   private failure: Error | undefined
   /** Whether the socket has data that the kernel did not accept immediately. */
-  private backlogged = false
+  private hasWriteBacklog = false
   private readonly pongs: Uint8Array[] = []
   /** Created lazily, because most connections never receive an empty or control frame. */
   private frameLimiter: FrameRateLimiter | undefined
@@ -85,7 +85,7 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
   ) {
     this.quota = quota
     this.socket = socket
-    this.overwrites = role === 'client'
+    this.mutatesBuffers = role === 'client'
     this.masks = role === 'client' ? new MaskKeys() : undefined
     this.decoder = new WebSocketDecoder(role, messageBytesMax, this)
     socket.setTimeout(0)
@@ -127,7 +127,7 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
   enableIdlePings(): void {
     if (this.socket.closed) return
     this.idlePinger ??= new IdlePinger(() => {
-      if (this.state !== 'open' || this.backlogged) return
+      if (this.state !== 'open' || this.hasWriteBacklog) return
       this.write([controlFrame(Opcode.ping, new Uint8Array(0), this.masks?.next())])
     })
   }
@@ -211,8 +211,8 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
   }
 
   private readonly onWritten = (error?: Error | null): void => {
-    if (!this.backlogged || error || this.socket.writableLength > 0) return
-    this.backlogged = false
+    if (!this.hasWriteBacklog || error || this.socket.writableLength > 0) return
+    this.hasWriteBacklog = false
     if (this.pongs.length > 0) this.flushPongs()
     this.handler?.drained()
   }
@@ -267,7 +267,8 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
     const isDelivering = this.isDelivering && this.state === 'closing'
     const drop = (): void => {
       if (this.socket.writableLength < this.lingeringBytes) return this.linger()
-      if (isDelivering) this.failure ??= new Error('timed out waiting for the peer to read the remaining data')
+      if (isDelivering)
+        this.failure ??= new Error('timed out waiting for the peer to read the remaining data')
       this.socket.destroy()
     }
     this.lingerTimer = setTimeout(drop, isDelivering ? DELIVERY_TIMEOUT_MS : LINGER_MS)
@@ -294,7 +295,7 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
     for (let i = 0; i < last; i++) socket.write(chunks[i] as Uint8Array)
     socket.write(chunks[last] as Uint8Array, this.onWritten)
     if (last > 0) socket.uncork()
-    if (socket.writableLength > 0) this.backlogged = true
+    if (socket.writableLength > 0) this.hasWriteBacklog = true
   }
 }
 

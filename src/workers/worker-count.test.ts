@@ -20,7 +20,7 @@ test('workers: defaults to 1, and accepts a number or "auto" for one worker per 
 
 test.each(['0', '257', '1.5', 'many'])('workers: rejects %s', (text) => {
   expect(() => settingOf(`--workers=${text}`)).toThrow(
-    'workers is not a whole number from 1 to 256, or auto',
+    'workers must be an integer from 1 to 256, or auto',
   )
 })
 

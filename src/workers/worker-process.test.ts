@@ -26,7 +26,7 @@ function frozenAtMs({
   const silence = new WorkerWatchdog(0)
   for (let nowMs = 0; nowMs < 120_000; nowMs += stepMs) {
     if (isHeard(nowMs)) silence.recordMessage()
-    if (silence.isFrozen(nowMs, () => 1_000_000 + nowMs * queuedShare)) return nowMs
+    if (silence.isHung(nowMs, () => 1_000_000 + nowMs * queuedShare)) return nowMs
   }
   return undefined
 }

@@ -57,7 +57,7 @@ export class WorkerProcess<Remote extends Api<Remote>, Local extends Api<Local>>
       methods,
     )
     child.on('message', () => this.watchdog.recordMessage())
-    const pingTimer = setInterval(() => this.watch(), PING_INTERVAL_MS).unref()
+    const pingTimer = setInterval(() => this.checkLiveness(), PING_INTERVAL_MS).unref()
     this.ended = new Promise((resolve) => {
       child.once('error', (error) => resolve({ reason: error.message }))
       child.once('close', (code, signal) => {
@@ -85,8 +85,8 @@ export class WorkerProcess<Remote extends Api<Remote>, Local extends Api<Local>>
     clearTimeout(killTimer)
   }
 
-  private watch(): void {
-    if (!this.watchdog.isFrozen(performance.now(), () => readRunQueueMs(this.pid))) {
+  private checkLiveness(): void {
+    if (!this.watchdog.isHung(performance.now(), () => readRunQueueMs(this.pid))) {
       return this.channel.ping()
     }
     this.killReason = { reason: 'it was frozen' }
@@ -148,27 +148,27 @@ export const PING_INTERVAL_MS = 500
  * A worker is considered hung if it sends no message for this long, not counting time spent waiting
  * for a CPU.
  */
-const FROZEN_MS = 8_000
+const HANG_TIMEOUT_MS = 8_000
 
 /**
  * The hang timeout before a worker's first message. It is longer because loading the program from
  * disk may be slow.
  */
-const FROZEN_AT_START_MS = 60_000
+const STARTUP_HANG_TIMEOUT_MS = 60_000
 
 /**
  * Detects a hung worker. It counts only time in which the worker could have responded. Time that
  * the worker spent waiting for a CPU, or that this process was itself paused, is excluded.
  */
 export class WorkerWatchdog {
-  private limitMs = FROZEN_AT_START_MS
-  private silentMs = 0
+  private limitMs = STARTUP_HANG_TIMEOUT_MS
+  private unresponsiveMs = 0
   private checkedAtMs: number
   /**
    * The worker's total CPU run queue time when it stopped responding. Undefined while it is
    * responsive.
    */
-  private firstQueuedMs: number | undefined
+  private baselineRunQueueMs: number | undefined
   private hasNewMessage = false
 
   constructor(nowMs: number) {
@@ -178,25 +178,25 @@ export class WorkerWatchdog {
   /** Records that the worker sent a message. */
   recordMessage(): void {
     this.hasNewMessage = true
-    this.limitMs = FROZEN_MS
+    this.limitMs = HANG_TIMEOUT_MS
   }
 
   /**
    * Returns true if the worker is hung. Call it every PING_INTERVAL_MS. `getRunQueueMs` returns the
    * worker's total CPU run queue time.
    */
-  isFrozen(nowMs: number, queuedMs: () => number): boolean {
+  isHung(nowMs: number, getRunQueueMs: () => number): boolean {
     const elapsedMs = Math.min(nowMs - this.checkedAtMs, 2 * PING_INTERVAL_MS)
     this.checkedAtMs = nowMs
     if (this.hasNewMessage) {
       this.hasNewMessage = false
-      this.silentMs = 0
-      this.firstQueuedMs = undefined
+      this.unresponsiveMs = 0
+      this.baselineRunQueueMs = undefined
       return false
     }
-    this.silentMs += elapsedMs
-    const queued = queuedMs()
-    this.firstQueuedMs ??= queued
-    return this.silentMs - (queued - this.firstQueuedMs) >= this.limitMs
+    this.unresponsiveMs += elapsedMs
+    const runQueueMs = getRunQueueMs()
+    this.baselineRunQueueMs ??= runQueueMs
+    return this.unresponsiveMs - (runQueueMs - this.baselineRunQueueMs) >= this.limitMs
   }
 }

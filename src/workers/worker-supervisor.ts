@@ -32,7 +32,7 @@ export class WorkerSupervisor {
 /**
  * Number of worker crashes within WINDOW_MS that counts as a crash loop, which stops the program.
  */
-const DEATHS_MAX = 5
+const CRASHES_MAX = 5
 const WINDOW_MS = 60_000
 
 /** Delay before the first restart. It doubles with each additional crash within WINDOW_MS. */
@@ -40,16 +40,16 @@ const FIRST_DELAY_MS = 50
 
 /** Computes the backoff for restarting workers. */
 export class RestartBackoff {
-  private deathTimesMs: readonly number[] = []
+  private crashTimesMs: readonly number[] = []
 
   /**
    * Records a worker crash. Returns the delay before the restart, or undefined if a crash loop was
    * detected.
    */
   nextDelayMs(nowMs: number): number | undefined {
-    this.deathTimesMs = [...this.deathTimesMs.filter((timeMs) => timeMs > nowMs - WINDOW_MS), nowMs]
-    const count = this.deathTimesMs.length
-    return count >= DEATHS_MAX
+    this.crashTimesMs = [...this.crashTimesMs.filter((timeMs) => timeMs > nowMs - WINDOW_MS), nowMs]
+    const count = this.crashTimesMs.length
+    return count >= CRASHES_MAX
       ? undefined
       : exponentialDelayMs(count - 1, { minMs: FIRST_DELAY_MS })
   }

@@ -13,7 +13,7 @@ export interface Opener {
  */
 export class AckBacklog {
   private readonly slotsMax: number
-  private readonly waiting = new Set<Opener>()
+  private readonly waitingOpeners = new Set<Opener>()
   private usedSlots = 0
 
   constructor(slotsMax: number) {
@@ -26,25 +26,25 @@ export class AckBacklog {
       this.usedSlots += 1
       return true
     }
-    this.waiting.add(opener)
+    this.waitingOpeners.add(opener)
     return false
   }
 
   release(): void {
     this.usedSlots -= 1
-    for (const opener of this.waiting) {
+    for (const opener of this.waitingOpeners) {
       if (this.usedSlots >= this.slotsMax) return
-      this.waiting.delete(opener)
+      this.waitingOpeners.delete(opener)
       opener.openNow()
     }
   }
 
   /** Removes `opener` from the queue. */
   remove(opener: Opener): void {
-    this.waiting.delete(opener)
+    this.waitingOpeners.delete(opener)
   }
 
   has(opener: Opener): boolean {
-    return this.waiting.has(opener)
+    return this.waitingOpeners.has(opener)
   }
 }

@@ -33,11 +33,11 @@ export interface SessionConfig {
    * Maximum number of received but unconsumed bytes across all streams. Above this limit, streams
    * are reset.
    */
-  readonly heldBytesMax: number
+  readonly bufferedBytesMax: number
   /**
    * A human-readable name for `bufferedBytesMax`, which both peers log when the limit is exceeded.
    */
-  readonly heldBytesName: string
+  readonly bufferedBytesName: string
   /** A limit on received but unconsumed bytes that is shared with other sessions. */
   readonly budget?: ReceiveBudget | undefined
   /**
@@ -96,8 +96,8 @@ export const DEFAULT_SESSION_CONFIG: Omit<SessionConfig, 'role' | 'acceptStreams
   initialFlightBytes: INITIAL_FLIGHT_BYTES,
   streamsMax: 10_000,
   streamIdMax: 0x7f_ff_ff_ff,
-  heldBytesMax: 256 * 1024 * 1024,
-  heldBytesName: 'the 256 MiB of a listener',
+  bufferedBytesMax: 256 * 1024 * 1024,
+  bufferedBytesName: 'the 256 MiB of a listener',
   unackedMax: 256,
   keepAliveIntervalMs: 30_000,
   keepAliveTimeoutMs: 10_000,

@@ -70,7 +70,7 @@ export class YamuxError extends CodedError<YamuxErrorCode> {
 }
 
 /** Returns the reason string that the peer sent when it ended the stream, if any. */
-export function peerReason({ code, message }: YamuxError): string | undefined {
+export function getPeerReason({ code, message }: YamuxError): string | undefined {
   return message === YAMUX_ERRORS[code].text ? undefined : message
 }
 

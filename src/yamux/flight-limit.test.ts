@@ -52,26 +52,29 @@ describe.each(GRID)('FlightLimit: at $kbits kbit/s and $rttMs ms', (shape) => {
   })
 })
 
-test.each([false, true])('FlightLimit: the in-flight byte limit adapts when the link changes (Go-like peer: %s)', (goLike) => {
-  const link = new SimulatedLink({ kbits: 20_000, rttMs: 40, goLike })
-  for (let i = 0; i < 8; i++) link.node.pour()
-  link.run(5_000)
-  const changes = [
-    { kbits: 500, rttMs: 40 },
-    { kbits: 20_000, rttMs: 40 },
-    { kbits: 20_000, rttMs: 240 },
-    { kbits: 5_000, rttMs: 40 },
-  ]
-  for (const shape of changes) {
-    link.node.bytesPerSecond = shape.kbits * 125
-    link.node.delayMs = shape.rttMs - link.agent.delayMs
-    link.run(15_000)
-    const { toAgent, requestMs } = link.measure(15_000)
-    expect({ shape, isUsed: toAgent > 0.85 }).toEqual({ shape, isUsed: true })
-    expect(requestMs).toBeLessThan(fairRequestMs(shape))
-  }
-  expect(link.errors).toEqual([])
-})
+test.each([false, true])(
+  'FlightLimit: the in-flight byte limit adapts when the link changes (Go-like peer: %s)',
+  (goLike) => {
+    const link = new SimulatedLink({ kbits: 20_000, rttMs: 40, goLike })
+    for (let i = 0; i < 8; i++) link.node.pour()
+    link.run(5_000)
+    const changes = [
+      { kbits: 500, rttMs: 40 },
+      { kbits: 20_000, rttMs: 40 },
+      { kbits: 20_000, rttMs: 240 },
+      { kbits: 5_000, rttMs: 40 },
+    ]
+    for (const shape of changes) {
+      link.node.bytesPerSecond = shape.kbits * 125
+      link.node.delayMs = shape.rttMs - link.agent.delayMs
+      link.run(15_000)
+      const { toAgent, requestMs } = link.measure(15_000)
+      expect({ shape, isEnabled: toAgent > 0.85 }).toEqual({ shape, isEnabled: true })
+      expect(requestMs).toBeLessThan(fairRequestMs(shape))
+    }
+    expect(link.errors).toEqual([])
+  },
+)
 
 const LOSSY = { kbits: 10_000, rttMs: 100, queueMs: 100 }
 const LINKS = {

@@ -57,7 +57,7 @@ interface Marker extends Departure {
   readonly flightBytes: number
   readonly limitBytes: number
   readonly receivedBytes: number
-  readonly isDense: boolean
+  readonly isFrequent: boolean
   /**
    * True if the ping was sent after the send queue was drained. The first such ping measures the
    * base delay.
@@ -109,7 +109,7 @@ export class FlightLimit {
   private markedBytes = 0
   private markedReceivedBytes = 0
   private readonly delays = new LinkDelays()
-  private baseSeenMs = 0
+  private baseDelaySeenAtMs = 0
   private readonly recentQueueDelaysMs: number[] = []
   private tokens = MARKER_BURST
   private refilledAtMs = 0
@@ -119,7 +119,7 @@ export class FlightLimit {
    * base delay.
    */
   private phase: 'starting' | 'steady' | 'draining' | 'probing' = 'starting'
-  private drainsToBytes = 0
+  private drainTargetBytes = 0
   /**
    * Allows one frame beyond the limit after each pong, so that low-volume streams, which bypass the
    * limit, cannot starve bulk streams.
@@ -151,7 +151,7 @@ export class FlightLimit {
    * queue, which a larger window would only lengthen. A peer that limits its bytes in flight keeps
    * that queue short, so any longer delay is attributed to the link.
    */
-  get creditRttMs(): number {
+  get windowRttMs(): number {
     const { rttMs = 0, minRttMs, peerReportsClock } = this.pings
     if (!peerReportsClock) return Math.min(rttMs, minRttMs)
     return Math.min(
@@ -161,7 +161,7 @@ export class FlightLimit {
   }
 
   /** True if enough data has arrived since the last ping that the RTT should be measured again. */
-  get isCreditRttStale(): boolean {
+  get isWindowRttStale(): boolean {
     const unmeasuredBytes = this.receivedBytes - this.markedReceivedBytes
     return this.pings.peerReportsClock && unmeasuredBytes >= UNMEASURED_BYTES_MAX
   }
@@ -181,13 +181,21 @@ export class FlightLimit {
     const { sentBytes, receivedBytes, limitBytes, pings } = this
     const flightBytes = sentBytes - this.deliveredBytes
     const isQuarter = sentBytes - this.markedBytes >= limitBytes / MARKERS_PER_LIMIT
-    const isDense = isQuarter && nowMs - pings.sentMs < MARKER_INTERVAL_MS
+    const isFrequent = isQuarter && nowMs - pings.sentMs < MARKER_INTERVAL_MS
     if (!pings.isFull) this.markedBytes = sentBytes
     this.markedReceivedBytes = receivedBytes
     const followsDrain = this.phase === 'probing'
-    const after = this.delays.latest
+    const previousArrival = this.delays.latest
     pings.send(
-      { sentBytes, after, flightBytes, limitBytes, receivedBytes, isDense, followsDrain },
+      {
+        sentBytes,
+        previousArrival,
+        flightBytes,
+        limitBytes,
+        receivedBytes,
+        isFrequent,
+        followsDrain,
+      },
       nowMs,
     )
   }
@@ -201,10 +209,10 @@ export class FlightLimit {
     this.deliveredBytes = sentBytes
     this.hasFrameCredit = true
     this.adapt(roundTrip, nowMs)
-    if (this.phase === 'draining' && this.deliveredBytes >= this.drainsToBytes) {
+    if (this.phase === 'draining' && this.deliveredBytes >= this.drainTargetBytes) {
       this.phase = 'probing'
       this.sendMarker(nowMs)
-    } else if (this.phase === 'draining' && this.markedBytes < this.drainsToBytes)
+    } else if (this.phase === 'draining' && this.markedBytes < this.drainTargetBytes)
       this.sendMarker(nowMs)
     else this.markIfDue()
   }
@@ -224,17 +232,17 @@ export class FlightLimit {
     const excessMs = (queueMs + this.standingQueueMs(queueMs)) / 2
     const targetMs = Math.max(TARGET_DELAY_MS_MIN, (pathMs - packetMs) / 2)
     const isQueueShort = queueMs < targetMs / 4
-    if (isQueueShort) this.baseSeenMs = nowMs
+    if (isQueueShort) this.baseDelaySeenAtMs = nowMs
     else if (this.phase === 'starting') this.phase = 'steady'
     if (isFirst) return
     const growth = this.phase === 'starting' ? 3 : 2
     const targetRttMs = rttMs - excessMs + targetMs
     this.resize(marker, isQueueShort ? growth : Math.min(growth, targetRttMs / rttMs))
     const isBaseStale =
-      nowMs - this.baseSeenMs > Math.max(BASE_AGE_MS, BASE_AGE_ROUND_TRIPS * targetRttMs)
+      nowMs - this.baseDelaySeenAtMs > Math.max(BASE_AGE_MS, BASE_AGE_ROUND_TRIPS * targetRttMs)
     if (this.phase === 'steady' && (isBaseStale || this.limitBytes <= this.peakBytes / 2)) {
       this.phase = 'draining'
-      this.drainsToBytes = this.sentBytes
+      this.drainTargetBytes = this.sentBytes
     }
   }
 
@@ -249,9 +257,9 @@ export class FlightLimit {
   }
 
   /** Updates the limit by applying `gain` to the bytes that were in flight at the marker. */
-  private resize({ flightBytes, limitBytes, isDense }: Marker, gain: number): void {
+  private resize({ flightBytes, limitBytes, isFrequent }: Marker, gain: number): void {
     if (gain >= 1) {
-      const usedBytes = isDense && gain >= 2 ? limitBytes : Math.min(flightBytes, limitBytes)
+      const usedBytes = isFrequent && gain >= 2 ? limitBytes : Math.min(flightBytes, limitBytes)
       this.limitBytes = Math.max(this.limitBytes, usedBytes * gain)
     } else {
       // Light traffic says little about the link, and a single stall must not collapse the limit.

@@ -27,7 +27,7 @@ test('SendWindow: allows sending the last byte of the window and asserts on any 
   const window = new SendWindow()
   window.take(INITIAL_WINDOW_BYTES)
   expect(window.available).toBe(0)
-  expect(() => window.take(1)).toThrow('stays within its window')
+  expect(() => window.take(1)).toThrow('must not exceed its flow-control window')
 })
 
 /**
@@ -65,7 +65,7 @@ test('ReceiveWindow: available, buffered and not yet credited bytes always add u
           owed = isDue ? 0 : owed + count
           left += credit
         }
-        expect(window.heldBytes).toBe(held)
+        expect(window.bufferedBytes).toBe(held)
         expect(left + held + owed).toBe(INITIAL_WINDOW_BYTES + window.grownBytes)
       }
     }),
@@ -117,5 +117,5 @@ test('ReceiveWindow: asserts if more is consumed than was delivered', () => {
   const window = windowOf([].values())
   window.reserve(2)
   window.deliver(2)
-  expect(() => window.consume(3)).toThrow('only delivered bytes')
+  expect(() => window.consume(3)).toThrow('must not exceed delivered bytes')
 })

@@ -17,20 +17,20 @@ export const LONG_STREAM_BYTES = 64 * 1024 * 1024
 
 /** The number of payload bytes that this side may still send on a stream. */
 export class SendWindow {
-  private left = INITIAL_WINDOW_BYTES
+  private remainingBytes = INITIAL_WINDOW_BYTES
 
   get available(): number {
-    return this.left
+    return this.remainingBytes
   }
 
   take(byteCount: number): void {
-    assert(byteCount <= this.left, 'the sender must not exceed its flow-control window')
-    this.left -= byteCount
+    assert(byteCount <= this.remainingBytes, 'the sender must not exceed its flow-control window')
+    this.remainingBytes -= byteCount
   }
 
   /** Adds credit from the peer. The sum is clamped so that a peer cannot overflow it. */
   grant(byteCount: number): void {
-    this.left = Math.min(UINT32_MAX, this.left + byteCount)
+    this.remainingBytes = Math.min(UINT32_MAX, this.remainingBytes + byteCount)
   }
 }
 
@@ -62,9 +62,9 @@ export interface WindowHost {
 export class ReceiveWindow {
   private readonly host: WindowHost
   private sizeBytes = INITIAL_WINDOW_BYTES
-  private left = INITIAL_WINDOW_BYTES
-  private held = 0
-  private uncredited = 0
+  private remainingBytes = INITIAL_WINDOW_BYTES
+  private unconsumedBytes = 0
+  private uncreditedBytes = 0
   /** Total consumed bytes that have been returned to the peer as credit. */
   private creditedBytes = 0
   /** Bytes consumed since the window update at `sampleStartMs`. */
@@ -81,38 +81,38 @@ export class ReceiveWindow {
   }
 
   /** The bytes that the peer may still send. */
-  get leftBytes(): number {
-    return this.left
+  get availableBytes(): number {
+    return this.remainingBytes
   }
 
   /** Bytes that were delivered and not consumed. */
-  get heldBytes(): number {
-    return this.held
+  get bufferedBytes(): number {
+    return this.unconsumedBytes
   }
 
   /** Reserves the payload length from a frame header. Returns false if it exceeds the window. */
   reserve(byteCount: number): boolean {
-    if (byteCount > this.left) return false
-    this.left -= byteCount
+    if (byteCount > this.remainingBytes) return false
+    this.remainingBytes -= byteCount
     return true
   }
 
   /** Records that reserved bytes were passed to the consumer. */
   deliver(byteCount: number): void {
-    this.held += byteCount
+    this.unconsumedBytes += byteCount
   }
 
   /** Records that bytes were consumed. Returns the credit to send to the peer now, usually 0. */
   consume(byteCount: number): number {
-    assert(byteCount <= this.held, 'consumed bytes must not exceed delivered bytes')
-    this.held -= byteCount
-    this.uncredited += byteCount
-    if (this.uncredited * 2 < this.sizeBytes) return 0
-    const growth = this.computeGrowth(this.uncredited)
-    const credit = this.uncredited + growth
+    assert(byteCount <= this.unconsumedBytes, 'consumed bytes must not exceed delivered bytes')
+    this.unconsumedBytes -= byteCount
+    this.uncreditedBytes += byteCount
+    if (this.uncreditedBytes * 2 < this.sizeBytes) return 0
+    const growth = this.computeGrowth(this.uncreditedBytes)
+    const credit = this.uncreditedBytes + growth
     this.sizeBytes += growth
-    this.left += credit
-    this.uncredited = 0
+    this.remainingBytes += credit
+    this.uncreditedBytes = 0
     return credit
   }
 

@@ -10,7 +10,7 @@ const TICK_MS_MAX = 2_000
  * Interval at which a side that only receives data sends a ping, to show that it is alive. Even
  * with one tick of delay, it is below any peer's keep-alive timeout.
  */
-const RECEIVER_PING_MS = 2_000
+const RECEIVER_PING_INTERVAL_MS = 2_000
 
 /** A gap this long between ticks means that this process's event loop is lagging. */
 const LATE_TICK_MS = 1_300
@@ -73,7 +73,8 @@ export class KeepAlive {
   }
 
   tick(nowMs: number): KeepAliveAction {
-    const isReceiverPingDue = this.hasNewPayload && nowMs - this.lastSentMs >= RECEIVER_PING_MS
+    const isReceiverPingDue =
+      this.hasNewPayload && nowMs - this.lastSentMs >= RECEIVER_PING_INTERVAL_MS
     this.hasNewPayload = false
     const elapsedMs = Math.min(nowMs - this.lastTickMs, TICK_MS_MAX)
     this.lastTickMs = nowMs

@@ -7,7 +7,7 @@ import { LinkDelays } from './link-delays.ts'
 function neededAfter(firstMs, secondMs) {
   const delays = new LinkDelays()
   const answer = (sentBytes, sentMs, rttMs) => {
-    const note = { sentBytes, after: delays.latest }
+    const note = { sentBytes, previousArrival: delays.latest }
     delays.addSample({ note, rttMs, delayMs: rttMs }, sentBytes === 0, sentMs + rttMs)
   }
   answer(0, 0, firstMs)
@@ -30,7 +30,7 @@ test.each([30, 900])(
 test('LinkDelays: per-packet delay steps on a slow link do not count as jitter', () => {
   const delays = new LinkDelays()
   const answer = (sentBytes, sentMs, arrivedMs, isProbe = false) => {
-    const note = { sentBytes, after: delays.latest }
+    const note = { sentBytes, previousArrival: delays.latest }
     const delayMs = arrivedMs - sentMs
     delays.addSample({ note, rttMs: delayMs + 300, delayMs }, isProbe, arrivedMs + 300)
   }

@@ -24,7 +24,7 @@ export interface StreamWriter extends FrameWriter {
    * start time. If omitted, the last `nowMs` is used.
    */
   clockMs?(): number
-  gaveUp?(error: YamuxError): void
+  onStreamAborted?(error: YamuxError): void
 }
 
 /** State and services shared by all streams in a session. */
@@ -74,7 +74,7 @@ export class MuxStream implements Stream, Opener, SenderStream, BufferHolder {
   private readonly receiveWindow: ReceiveWindow
   private handler: StreamHandler | undefined
   private state: StreamState
-  private received = 0
+  private receivedByteCount = 0
   /** Coalesces tiny frames. Created when the consumer falls behind. */
   private coalescer: ChunkCoalescer | undefined
   private hasSlot = false
@@ -115,15 +115,15 @@ export class MuxStream implements Stream, Opener, SenderStream, BufferHolder {
   }
 
   get receivedBytes(): number {
-    return this.received
+    return this.receivedByteCount
   }
 
   get queuedBytes(): number {
     return this.sender.queuedBytes
   }
 
-  get heldBytes(): number {
-    return this.isClosed ? 0 : this.receiveWindow.heldBytes
+  get bufferedBytes(): number {
+    return this.isClosed ? 0 : this.receiveWindow.bufferedBytes
   }
 
   /** True until the SYN is sent. Until then, frames with this ID are for an unknown stream. */
@@ -145,7 +145,7 @@ export class MuxStream implements Stream, Opener, SenderStream, BufferHolder {
     return this.isWritable && this.sender.write(bytes)
   }
 
-  writeLent(bytes: Uint8Array): boolean {
+  writeBorrowed(bytes: Uint8Array): boolean {
     return this.isWritable && this.sender.writeLent(bytes)
   }
 
@@ -187,8 +187,8 @@ export class MuxStream implements Stream, Opener, SenderStream, BufferHolder {
     if (credit > 0 && this.state !== 'peerEnded') {
       this.host.writer.control(TypeAndFlags.windowUpdate, this.id, credit)
     }
-    if (byteCount > 0 && this.heldBytes > 0) this.lastProgressMs = this.host.nowMs
-    if (this.receiveWindow.heldBytes === this.coalescer?.pendingBytes) this.flushCoalesced()
+    if (byteCount > 0 && this.bufferedBytes > 0) this.lastProgressMs = this.host.nowMs
+    if (this.receiveWindow.bufferedBytes === this.coalescer?.pendingBytes) this.flushCoalesced()
   }
 
   // Frames from the peer.
@@ -214,10 +214,10 @@ export class MuxStream implements Stream, Opener, SenderStream, BufferHolder {
    */
   deliver(bytes: Uint8Array): void {
     if (this.isClosed || this.peerEnded || this.isFinishing) return
-    const isBehind = this.receiveWindow.heldBytes > 0
+    const isBehind = this.receiveWindow.bufferedBytes > 0
     if (!isBehind) this.lastProgressMs = this.host.nowMs
     this.receiveWindow.deliver(bytes.length)
-    this.received += bytes.length
+    this.receivedByteCount += bytes.length
     this.renewHalfCloseTimeout()
     this.host.hold(bytes.length)
     if (this.isClosed) return
@@ -286,13 +286,13 @@ export class MuxStream implements Stream, Opener, SenderStream, BufferHolder {
   fail(error: YamuxError): void {
     if (this.isClosed) return
     this.sendRst(ResetReason.none, error.message)
-    this.host.writer.gaveUp?.(error)
+    this.host.writer.onStreamAborted?.(error)
     this.abortLocally(error)
   }
 
   evict(limit: 'own' | 'budget'): void {
     const code = limit === 'own' ? 'held-too-much' : 'budget-spent'
-    const name = limit === 'own' ? this.host.config.heldBytesName : 'limits.max_buffered_bytes'
+    const name = limit === 'own' ? this.host.config.bufferedBytesName : 'limits.max_buffered_bytes'
     this.fail(new YamuxError(code, `unread bytes exceed ${name}`, { client: this.client }))
   }
 
@@ -304,7 +304,7 @@ export class MuxStream implements Stream, Opener, SenderStream, BufferHolder {
   }
 
   silent(error: YamuxError): void {
-    if (!this.isClosed) this.handler?.silent?.(error)
+    if (!this.isClosed) this.handler?.onUnresponsive?.(error)
   }
 
   tick(nowMs: number, hasDeadline: boolean): void {
@@ -385,8 +385,8 @@ export class MuxStream implements Stream, Opener, SenderStream, BufferHolder {
   }
 
   private toErrorCode(reason: number): 'declined' | 'forbidden' | 'ended' | 'reset' {
-    if (reason === ResetReason.declined && this.received === 0) return 'declined'
-    if (reason === ResetReason.forbidden && this.received === 0) return 'forbidden'
+    if (reason === ResetReason.declined && this.receivedByteCount === 0) return 'declined'
+    if (reason === ResetReason.forbidden && this.receivedByteCount === 0) return 'forbidden'
     return reason === ResetReason.ended && this.peerEnded ? 'ended' : 'reset'
   }
 
@@ -435,7 +435,10 @@ export class MuxStream implements Stream, Opener, SenderStream, BufferHolder {
 
   private transition(event: StreamEvent): void {
     const next = TRANSITIONS[this.state][event]
-    assert(next !== 'never' && next !== 'violation', `invalid event ${event} in stream state ${this.state}`)
+    assert(
+      next !== 'never' && next !== 'violation',
+      `invalid event ${event} in stream state ${this.state}`,
+    )
     this.state = next
   }
 
@@ -444,11 +447,11 @@ export class MuxStream implements Stream, Opener, SenderStream, BufferHolder {
    * other streams.
    */
   private close(event: StreamEvent): void {
-    const lateBytes = event === 'aborted' && !this.peerEnded ? this.receiveWindow.leftBytes : 0
+    const lateBytes = event === 'aborted' && !this.peerEnded ? this.receiveWindow.availableBytes : 0
     this.host.lateFrames.expect(lateBytes + LATE_CONTROL_FRAMES, this.host.nowMs)
     this.transition(event)
     this.sender.abandon()
-    this.host.hold(-this.receiveWindow.heldBytes)
+    this.host.hold(-this.receiveWindow.bufferedBytes)
     if (this.receiveWindow.grownBytes > 0) this.host.growWindow(-this.receiveWindow.grownBytes)
     this.host.remove(this.id, this.isFinished)
     this.host.ackBacklog.remove(this)

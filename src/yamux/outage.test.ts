@@ -15,7 +15,7 @@ class Outage extends World {
     super({ ...FAST_KEEP_ALIVE.server, outageTimeoutMs: KEPT_MS, ...config })
   }
 
-  silent = (): void => void this.told.push('silent')
+  onUnresponsive = (): void => void this.told.push('silent')
   resumed = (): void => void this.told.push('resumed')
 
   /** Advances time by `durationMs`, with the peer sending something every second. */
@@ -76,7 +76,7 @@ test.each([
     {},
     (world: Outage) => {
       world.openAcked()
-      world.session.endAtSilence()
+      world.session.closeWhenUnresponsive()
     },
   ],
 ])('an unresponsive peer closes the session immediately if %s', (_, config, prepare) => {
@@ -90,7 +90,7 @@ test('an unresponsive session closes when its last stream closes, or when endAtS
   const [first, second] = [silentWithStream(), silentWithStream()]
   first.stream.reset()
   first.world.pass(1_000)
-  second.world.session.endAtSilence()
+  second.world.session.closeWhenUnresponsive()
   expect([...first.world.ends, ...second.world.ends]).toEqual([
     'keep-alive-timeout',
     'keep-alive-timeout',
@@ -102,14 +102,14 @@ test('streams are notified of an outage and can reset themselves, and streams wh
   const [leaving] = world.openAcked()
   const [, unsent] = world.open()
   const told: string[] = []
-  const silent = ({ code }: YamuxError): void => {
+  const onUnresponsive = ({ code }: YamuxError): void => {
     told.push(code)
     leaving.reset()
   }
-  leaving.attach(Object.assign(new Recorder(), { silent }))
-  world.session.markSilent(new YamuxError('closed'), 0)
+  leaving.attach(Object.assign(new Recorder(), { onUnresponsive }))
+  world.session.markUnresponsive(new YamuxError('closed'), 0)
   expect([told, unsent]).toEqual([['session-lost'], ['refused']])
-  expect([world.told, world.ends, world.session.isSilent]).toEqual([[], ['closed'], false])
+  expect([world.told, world.ends, world.session.isUnresponsive]).toEqual([[], ['closed'], false])
 })
 
 test.each([
@@ -140,6 +140,6 @@ test("unresponsive sessions do not signal overload, which would slow down other 
   const worlds = Array.from({ length: SIGNALS_PER_SECOND }, () => new Outage({ overload }))
   for (const world of worlds) world.openAcked()
   for (let second = 0; second < 90; second++) for (const world of worlds) world.pass(1_000)
-  expect(worlds.every(({ session }) => session.isSilent && !session.isClosed)).toBe(true)
+  expect(worlds.every(({ session }) => session.isUnresponsive && !session.isClosed)).toBe(true)
   expect(overload.level(90_000)).toBe(0)
 })

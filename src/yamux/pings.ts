@@ -42,7 +42,7 @@ export class Pings<Note> {
   sentMs: number
   private readonly writer: FrameWriter
   private readonly startMs: number
-  private readonly unanswered: { value: number; sentMs: number; note: Note }[] = []
+  private readonly unansweredPings: { value: number; sentMs: number; note: Note }[] = []
   private value = CLOCK_REQUEST_BIT
   private lastPongMs = -Infinity
 
@@ -53,23 +53,23 @@ export class Pings<Note> {
   }
 
   get unansweredCount(): number {
-    return this.unanswered.length
+    return this.unansweredPings.length
   }
 
   get isFull(): boolean {
-    return this.unanswered.length >= UNANSWERED_MAX
+    return this.unansweredPings.length >= UNANSWERED_MAX
   }
 
   /** When the current wait for a pong began, or Infinity if no ping is outstanding. */
   get awaitedSinceMs(): number {
-    return Math.max(this.unanswered[0]?.sentMs ?? Infinity, this.lastPongMs)
+    return Math.max(this.unansweredPings[0]?.sentMs ?? Infinity, this.lastPongMs)
   }
 
   send(note: Note, nowMs: number): void {
     this.sentMs = nowMs
     if (!this.isFull) {
       this.value = ((this.value + 1) | CLOCK_REQUEST_BIT) >>> 0
-      this.unanswered.push({ value: this.value, sentMs: nowMs, note })
+      this.unansweredPings.push({ value: this.value, sentMs: nowMs, note })
     }
     this.writer.control(TypeAndFlags.ping, 0, this.value)
   }
@@ -94,8 +94,8 @@ export class Pings<Note> {
    * because Go peers may answer out of order.
    */
   onPong(value: number, peerClockMs: number, nowMs: number): RoundTrip<Note> | undefined {
-    const index = this.unanswered.findIndex((ping) => ping.value === value)
-    const ping = this.unanswered.splice(0, index + 1).at(-1)
+    const index = this.unansweredPings.findIndex((ping) => ping.value === value)
+    const ping = this.unansweredPings.splice(0, index + 1).at(-1)
     if (ping === undefined) return undefined
     const rttMs = Math.max(0, nowMs - ping.sentMs)
     const previousRttMs = this.smoothedRttMs ?? rttMs

@@ -8,14 +8,14 @@ const UNLIMITED = { isReached: false }
 function sender(line: SendScheduler, log: string[], name: string, turns: number): Sender {
   let left = turns
   const self: Sender = {
-    takeTurn() {
+    sendNextFrame() {
       log.push(name)
       left -= 1
-      if (left > 0) line.join(self)
+      if (left > 0) line.enqueue(self)
     },
     stalled: () => log.push(`${name} stalled`),
   }
-  line.join(self)
+  line.enqueue(self)
   return self
 }
 
@@ -37,13 +37,13 @@ test('SendScheduler: transport backpressure pauses round-robin sending, which la
   line.setCongested(true, 0)
   sender(line, log, 'a', 2)
   const full: Sender = {
-    takeTurn() {
+    sendNextFrame() {
       log.push('full')
       line.setCongested(true, 0)
     },
     stalled: () => undefined,
   }
-  line.join(full)
+  line.enqueue(full)
   sender(line, log, 'c', 1)
   line.setCongested(false, 0)
   expect(log).toEqual(['a', 'full'])
@@ -51,12 +51,12 @@ test('SendScheduler: transport backpressure pauses round-robin sending, which la
   expect(log).toEqual(['a', 'full', 'c', 'a'])
 })
 
-test('SendScheduler: clearing congestion from inside takeTurn does not re-enter the send loop', () => {
+test('SendScheduler: clearing congestion from inside sendNextFrame does not re-enter the send loop', () => {
   const line = new SendScheduler(UNLIMITED, 60_000)
   const log: string[] = []
   line.setCongested(true, 0)
   const nested: Sender = {
-    takeTurn() {
+    sendNextFrame() {
       log.push('in')
       line.setCongested(true, 0)
       line.setCongested(false, 0)
@@ -64,7 +64,7 @@ test('SendScheduler: clearing congestion from inside takeTurn does not re-enter 
     },
     stalled: () => undefined,
   }
-  line.join(nested)
+  line.enqueue(nested)
   sender(line, log, 'b', 1)
   line.setCongested(false, 0)
   expect(log).toEqual(['in', 'out', 'b'])
@@ -87,7 +87,7 @@ test('SendScheduler: skips a stream that has left the queue', () => {
   const line = new SendScheduler(UNLIMITED, 60_000)
   const log: string[] = []
   line.setCongested(true, 0)
-  line.leave(sender(line, log, 'a', 1))
+  line.dequeue(sender(line, log, 'a', 1))
   line.setCongested(false, 0)
   expect(log).toEqual([])
 })

@@ -3,7 +3,7 @@ import type { FlightLimit } from './flight-limit.ts'
 /** A stream that is waiting to send. */
 export interface Sender {
   /** Sends one frame, and rejoins the queue if there is more to send. */
-  takeTurn(): void
+  sendNextFrame(): void
   /** Called when the connection has made no progress for too long. */
   stalled(): void
 }
@@ -52,11 +52,11 @@ export class SendScheduler {
     return this.queue.has(sender)
   }
 
-  join(sender: Sender): void {
+  enqueue(sender: Sender): void {
     this.queue.add(sender)
   }
 
-  leave(sender: Sender): void {
+  dequeue(sender: Sender): void {
     this.queue.delete(sender)
   }
 
@@ -89,7 +89,7 @@ export class SendScheduler {
     for (const sender of this.queue) {
       if (this.isFull) break
       this.queue.delete(sender)
-      sender.takeTurn()
+      sender.sendNextFrame()
     }
     this.isRunning = false
   }

@@ -20,7 +20,11 @@ test('Session: streamsMax counts streams opened by either side', () => {
 })
 
 test('Session: above the buffered byte limit, evicts a stream of the client with the most buffered bytes', () => {
-  const world = new World({ heldBytesMax: 1_000, heldBytesName: 'x', peerReadsReasons: true })
+  const world = new World({
+    bufferedBytesMax: 1_000,
+    bufferedBytesName: 'x',
+    peerReadsReasons: true,
+  })
   const [[first, firstEvents], [second, secondEvents]] = [world.openAcked(), world.openAcked()]
   first.client = 'a'
   second.client = 'b'
@@ -132,17 +136,20 @@ test('Session: rate limits streams that the peer opens and immediately resets', 
 test.each([
   ['shortRead', 'bytes of a stream', 2],
   ['idleShortRead', 'bytes of an unknown stream', 99],
-] as const)('Session: a payload that arrives one byte per read counts against the "%s" flood limit: %s', (kind, _, streamId) => {
-  const world = new World()
-  const [stream] = world.openAcked()
-  const bytes = frameOf(`Data ${streamId} ${'x'.repeat(FLOOD_LIMITS[kind] + 2)}`)
-  world.session.receive(bytes.subarray(0, HEADER_BYTES), 0)
-  const one = bytes.subarray(HEADER_BYTES, HEADER_BYTES + 1)
-  for (let i = 0; i < FLOOD_LIMITS[kind]; i++) {
+] as const)(
+  'Session: a payload that arrives one byte per read counts against the "%s" flood limit: %s',
+  (kind, _, streamId) => {
+    const world = new World()
+    const [stream] = world.openAcked()
+    const bytes = frameOf(`Data ${streamId} ${'x'.repeat(FLOOD_LIMITS[kind] + 2)}`)
+    world.session.receive(bytes.subarray(0, HEADER_BYTES), 0)
+    const one = bytes.subarray(HEADER_BYTES, HEADER_BYTES + 1)
+    for (let i = 0; i < FLOOD_LIMITS[kind]; i++) {
+      world.session.receive(one, 0)
+      if (streamId === stream.id) stream.consumed(1)
+    }
+    expect(world.session.isClosed).toBe(false)
     world.session.receive(one, 0)
-    if (streamId === stream.id) stream.consumed(1)
-  }
-  expect(world.session.isClosed).toBe(false)
-  world.session.receive(one, 0)
-  expect(world.ends).toEqual(['flood'])
-})
+    expect(world.ends).toEqual(['flood'])
+  },
+)

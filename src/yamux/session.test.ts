@@ -185,7 +185,7 @@ test('writeLent: copies the borrowed bytes if the send window is too small to se
   stream.write(windowful)
   world.takeSent()
   const lent = new ViewSlicing(new ArrayBuffer(3)).fill(97)
-  expect(stream.writeLent(lent)).toBe(false)
+  expect(stream.writeBorrowed(lent)).toBe(false)
   lent.fill(0)
   world.peer('WindowUpdate 2 3')
   expect(world.takeSent()).toEqual(['Data 2 aaa'])
@@ -561,7 +561,7 @@ test('after a normal GoAway from the peer, existing streams continue and streams
   const [, unsent] = world.open()
   world.peer('GoAway 0 0', 'GoAway 0 0', 'Data 2 alive')
   expect(world.session.open(new Recorder(), 0)).toBeUndefined()
-  expect([world.session.canOpen, world.session.peerGone, world.peerGoAways]).toEqual([
+  expect([world.session.canOpen, world.session.hasReceivedGoAway, world.peerGoAways]).toEqual([
     false,
     true,
     1,
@@ -580,13 +580,16 @@ test('a normal GoAway is sent only once, later SYNs get RST, and existing stream
   expect(world.recorders[0]?.events).toEqual(['data alive'])
 })
 
-test.each([1, 2, 3, 4_000_000_000])('a GoAway with error code %d closes the session and its streams', (code) => {
-  const world = new World()
-  const [, events] = world.openAcked()
-  world.peer(header(FrameType.goAway << 16, 0, code), 'Ping|SYN 0 1')
-  expect([events, world.ends]).toEqual([['session-lost'], ['peer-go-away']])
-  expect(world.takeSent()).toEqual([])
-})
+test.each([1, 2, 3, 4_000_000_000])(
+  'a GoAway with error code %d closes the session and its streams',
+  (code) => {
+    const world = new World()
+    const [, events] = world.openAcked()
+    world.peer(header(FrameType.goAway << 16, 0, code), 'Ping|SYN 0 1')
+    expect([events, world.ends]).toEqual([['session-lost'], ['peer-go-away']])
+    expect(world.takeSent()).toEqual([])
+  },
+)
 
 test('a write stall timeout resets only the streams with unsent bytes', () => {
   const world = new World({ keepAliveIntervalMs: Infinity })
@@ -686,9 +689,9 @@ test('asserts on misuse: writing after end, or accepting without a handler', () 
   const world = new World()
   const [stream] = world.openAcked()
   stream.end()
-  expect(() => stream.write(bytesOf('x'))).toThrow('not called after end')
+  expect(() => stream.write(bytesOf('x'))).toThrow('must not be called after end')
   world.accepted = () => undefined
-  expect(() => world.peer('WindowUpdate|SYN 1 0')).toThrow('accepted stream has a handler')
+  expect(() => world.peer('WindowUpdate|SYN 1 0')).toThrow('accepted stream must have a handler')
 })
 
 test('malicious input never throws, and the session closes at most once', () => {

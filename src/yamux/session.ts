@@ -34,7 +34,7 @@ export interface SessionHost extends StreamWriter {
    * Called when the peer becomes unresponsive and the session keeps its streams open. The streams'
    * handlers are notified first.
    */
-  silent?(cause: YamuxError): void
+  onUnresponsive?(cause: YamuxError): void
   /**
    * Called when an unresponsive peer recovers. Any GoAway that it sent during the outage is handled
    * first.
@@ -57,7 +57,7 @@ const NOOP_CREDIT_BYTES = 1_024
 const OUTAGE_PING = 1
 
 /** After an outage, streams get this long to make progress before their deadlines apply again. */
-const CATCH_UP_MS = 10_000
+const RECOVERY_GRACE_MS = 10_000
 
 /**
  * A sans-I/O yamux session: it takes bytes and `nowMs`, and produces frames.
@@ -85,21 +85,21 @@ export class Session {
   private readonly streams: StreamSet
   private readonly decoder = new FrameDecoder()
   private readonly keepAlive: KeepAlive
-  private readonly flood = new FloodGuard()
+  private readonly floodGuard = new FloodGuard()
   private readonly acceptsStreams: boolean
   /** The stream that receives the current payload, or undefined if the payload is dropped. */
-  private receiver: MuxStream | undefined
+  private receivingStream: MuxStream | undefined
   /** An RST whose reason string is still arriving. The stream is reset once it is complete. */
   private pendingReset: ResetText<{ stream: MuxStream; hasAnswered: boolean }> | undefined
   private isReceiving = false
   private hasClosed = false
-  private isPeerGone = false
+  private isPeerGoingAway = false
   private isGoingAway = false
   private isRefusing = false
   private hasReceived = false
   private outageTimeoutMs: number
   /** When the peer became unresponsive. Undefined while it is responsive. */
-  private silentSinceMs: number | undefined
+  private unresponsiveSinceMs: number | undefined
   private resumedMs = Number.NEGATIVE_INFINITY
   private readonly rttIntervalMs: number
   /** Total bytes sent as of the last tick. */
@@ -138,7 +138,7 @@ export class Session {
 
   /** Number of active streams, whichever side opened them. Finished streams do not count. */
   get streamCount(): number {
-    return this.streams.busyCount
+    return this.streams.activeCount
   }
 
   /** Whether the maximum number of streams is open. */
@@ -148,18 +148,18 @@ export class Session {
 
   /** True if `open` would currently return a stream. */
   get canOpen(): boolean {
-    const isUsable = !this.hasClosed && !this.isPeerGone && !this.isSilent
+    const isUsable = !this.hasClosed && !this.isPeerGoingAway && !this.isUnresponsive
     return isUsable && !this.streams.isFull && this.streams.hasIds
   }
 
   /** True while the peer is unresponsive. Stays true if the session closes during the outage. */
-  get isSilent(): boolean {
-    return this.silentSinceMs !== undefined
+  get isUnresponsive(): boolean {
+    return this.unresponsiveSinceMs !== undefined
   }
 
   /** True once the peer has sent GoAway and accepts no more streams. */
-  get peerGone(): boolean {
-    return this.isPeerGone
+  get hasReceivedGoAway(): boolean {
+    return this.isPeerGoingAway
   }
 
   get isClosed(): boolean {
@@ -173,7 +173,7 @@ export class Session {
   receive(bytes: Uint8Array, nowMs: number): void {
     if (this.hasClosed) return
     const isShort = bytes.length < HEADER_BYTES && bytes.length !== this.decoder.payloadLeft
-    if (isShort && !this.countCheapFrame(this.isReadingPayload ? 'shortRead' : 'idleShortRead'))
+    if (isShort && !this.checkFloodLimit(this.isReadingPayload ? 'shortRead' : 'idleShortRead'))
       return
     assert(!this.isReceiving, 'receive must not be called reentrantly')
     this.isReceiving = true
@@ -194,22 +194,22 @@ export class Session {
   tick(nowMs: number): void {
     if (this.hasClosed) return
     this.streams.nowMs = nowMs
-    this.flood.tick()
-    const { sentBytes, pings, isCreditRttStale } = this.streams.flight
+    this.floodGuard.tick()
+    const { sentBytes, pings, isWindowRttStale } = this.streams.flight
     this.keepAlive.onSent(sentBytes > this.sentBytesAtLastTick ? nowMs : pings.sentMs)
     this.sentBytesAtLastTick = sentBytes
     const action = this.keepAlive.tick(nowMs)
-    if (this.silentSinceMs !== undefined) {
+    if (this.unresponsiveSinceMs !== undefined) {
       const shouldKeepWaiting =
-        this.streams.size > 0 && nowMs - this.silentSinceMs < this.outageTimeoutMs
+        this.streams.size > 0 && nowMs - this.unresponsiveSinceMs < this.outageTimeoutMs
       if (!shouldKeepWaiting) this.fail(new YamuxError('keep-alive-timeout'))
     } else if (action === 'dead') {
-      this.markSilent(new YamuxError('keep-alive-timeout'), nowMs)
+      this.markUnresponsive(new YamuxError('keep-alive-timeout'), nowMs)
     }
     if (this.hasClosed) return
-    const isRttDue = isCreditRttStale || nowMs - pings.sentMs >= this.rttIntervalMs
+    const isRttDue = isWindowRttStale || nowMs - pings.sentMs >= this.rttIntervalMs
     if (action === 'ping' || isRttDue) this.streams.flight.sendMarker(nowMs)
-    const hasDeadlines = !this.isSilent && nowMs - this.resumedMs >= CATCH_UP_MS
+    const hasDeadlines = !this.isUnresponsive && nowMs - this.resumedMs >= RECOVERY_GRACE_MS
     if (this.streams.size > 0) this.streams.tick(nowMs, hasDeadlines)
   }
 
@@ -217,27 +217,27 @@ export class Session {
    * Marks the peer as unresponsive. The session closes with `cause` if it has no streams to keep,
    * or if nothing was ever received, in which case there may be no connection at all.
    */
-  markSilent(cause: YamuxError, nowMs: number): void {
-    if (this.hasClosed || this.isSilent) return
+  markUnresponsive(cause: YamuxError, nowMs: number): void {
+    if (this.hasClosed || this.isUnresponsive) return
     if (this.outageTimeoutMs === 0 || !this.hasReceived) return this.fail(cause)
-    this.silentSinceMs = nowMs
+    this.unresponsiveSinceMs = nowMs
     this.streams.abortIdle(new YamuxError('refused', undefined, { cause }))
-    this.streams.silent(new YamuxError('session-lost', undefined, { cause }))
+    this.streams.notifyUnresponsive(new YamuxError('session-lost', undefined, { cause }))
     if (this.hasClosed || this.streams.size === 0) {
-      this.silentSinceMs = undefined
+      this.unresponsiveSinceMs = undefined
       return this.fail(cause)
     }
     this.host.control(TypeAndFlags.ping, 0, OUTAGE_PING)
-    this.host.silent?.(cause)
+    this.host.onUnresponsive?.(cause)
   }
 
   /**
    * Disables the outage timeout, so that the session closes as soon as the peer is unresponsive,
    * which may be immediately.
    */
-  endAtSilence(): void {
+  closeWhenUnresponsive(): void {
     this.outageTimeoutMs = 0
-    if (this.isSilent) this.fail(new YamuxError('keep-alive-timeout'))
+    if (this.isUnresponsive) this.fail(new YamuxError('keep-alive-timeout'))
   }
 
   /**
@@ -284,7 +284,7 @@ export class Session {
   close(code: GoAwayCode | undefined, error: YamuxError): void {
     if (this.hasClosed) return
     this.hasClosed = true
-    this.receiver = undefined
+    this.receivingStream = undefined
     if (code !== undefined) this.host.control(TypeAndFlags.goAway, 0, code)
     this.streams.abortIdle(new YamuxError('refused', undefined, { cause: error }))
     this.streams.abortAll(new YamuxError('session-lost', undefined, { cause: error }))
@@ -313,15 +313,15 @@ export class Session {
    * overrides the rest.
    */
   private onStreamFrame(typeAndFlags: number, streamId: number, length: number): void {
-    this.receiver = undefined
+    this.receivingStream = undefined
     if ((typeAndFlags & Flag.syn) !== 0) this.onSyn(streamId)
     const stream = this.streams.get(streamId)
     const isData = typeAndFlags >>> 16 === FrameType.data
     if (stream === undefined || stream.isIdle) {
       if (!this.streams.lateFrames.tryConsume(isData ? length : 0, this.streams.nowMs))
-        this.countCheapFrame('noop')
+        this.checkFloodLimit('noop')
     } else if ((typeAndFlags & Flag.rst) !== 0) {
-      if (this.streams.isPeerId(streamId) && !this.countUnlessForClients('cancellation')) return
+      if (this.streams.isPeerId(streamId) && !this.checkStreamFloodLimit('cancellation')) return
       const hasAck = (typeAndFlags & Flag.ack) !== 0
       // In a data frame, the length is the payload size, and the payload holds the reason.
       if (isData && length > 0) this.pendingReset = new ResetText({ stream, hasAnswered: hasAck })
@@ -337,11 +337,11 @@ export class Session {
     if (!stream.reserve(length)) {
       this.failProtocol(`data beyond the window of stream ${stream.id}`)
     } else if (length > 0) {
-      this.receiver = stream
+      this.receivingStream = stream
     } else if ((typeAndFlags & Flag.fin) !== 0) {
       this.onFin(stream)
     } else if (typeAndFlags === 0) {
-      this.countCheapFrame('noop')
+      this.checkFloodLimit('noop')
     }
   }
 
@@ -363,7 +363,7 @@ export class Session {
     this.keepAlive.onPayloadReceived()
     this.streams.flight.receivedBytes += this.decoder.payload.length
     if (this.pendingReset !== undefined) return this.onResetPayload(this.pendingReset)
-    const stream = this.receiver
+    const stream = this.receivingStream
     if (stream === undefined) return
     stream.deliver(this.decoder.payload)
     const isLast = this.decoder.payloadLeft === 0
@@ -374,7 +374,7 @@ export class Session {
     if (typeAndFlags === TypeAndFlags.windowUpdate && credit < NOOP_CREDIT_BYTES) {
       const isConfirmation =
         credit === 0 && !this.streams.isPeerId(stream.id) && stream.peerConfirmed()
-      if (!isConfirmation) this.countCheapFrame('noop')
+      if (!isConfirmation) this.checkFloodLimit('noop')
     }
     if (credit > 0) stream.onCredit(credit)
     if ((typeAndFlags & Flag.fin) !== 0) this.onFin(stream)
@@ -397,7 +397,7 @@ export class Session {
     } else if (!this.acceptsStreams || this.isRefusing || this.streams.isFull) {
       const { config, lateFrames, nowMs } = this.streams
       if (config.peerOpensForClients === true) lateFrames.expect(INITIAL_WINDOW_BYTES, nowMs)
-      if (this.countUnlessForClients('refusal')) this.host.control(TypeAndFlags.rst, id, 0)
+      if (this.checkStreamFloodLimit('refusal')) this.host.control(TypeAndFlags.rst, id, 0)
     } else {
       const stream = this.streams.offer(id)
       this.host.accepted(stream)
@@ -411,8 +411,8 @@ export class Session {
     if ((typeAndFlags & Flag.syn) === 0) {
       flight.onPong(value, streamId, nowMs)
       scheduler.run()
-      if (value === OUTAGE_PING && this.isSilent) this.resume(nowMs)
-    } else if (this.countCheapFrame('ping')) {
+      if (value === OUTAGE_PING && this.isUnresponsive) this.resume(nowMs)
+    } else if (this.checkFloodLimit('ping')) {
       this.keepAlive.onSent(nowMs)
       flight.pings.sendPong(value, nowMs)
     }
@@ -420,7 +420,7 @@ export class Session {
 
   private resume(nowMs: number): void {
     if (this.hasClosed) return
-    this.silentSinceMs = undefined
+    this.unresponsiveSinceMs = undefined
     this.resumedMs = nowMs
     this.host.resumed?.()
   }
@@ -428,8 +428,8 @@ export class Session {
   private onGoAway(code: number): void {
     if (code !== GoAwayCode.normal) {
       this.close(undefined, new YamuxError('peer-go-away', `the peer ended the session (${code})`))
-    } else if (!this.isPeerGone) {
-      this.isPeerGone = true
+    } else if (!this.isPeerGoingAway) {
+      this.isPeerGoingAway = true
       this.streams.abortIdle(new YamuxError('refused'))
       this.host.peerGoAway()
     }
@@ -437,16 +437,16 @@ export class Session {
 
   /** True if the next bytes are payload for an open stream. */
   private get isReadingPayload(): boolean {
-    return this.receiver !== undefined && this.decoder.payloadLeft > 0
+    return this.receivingStream !== undefined && this.decoder.payloadLeft > 0
   }
 
   /**
    * Counts a frame against its flood limit. Returns false if the limit was exceeded, which closes
    * the session.
    */
-  private countCheapFrame(kind: FloodKind): boolean {
+  private checkFloodLimit(kind: FloodKind): boolean {
     if (this.hasClosed) return false
-    if (this.flood.allow(kind)) return true
+    if (this.floodGuard.allow(kind)) return true
     this.fail(new YamuxError('flood', `too many frames of kind ${kind}`))
     return false
   }
@@ -455,10 +455,10 @@ export class Session {
    * Counts a cancelled or refused stream against its flood limit, unless the peer opens streams on
    * behalf of clients. Returns false if the session is closed.
    */
-  private countUnlessForClients(kind: 'cancellation' | 'refusal'): boolean {
+  private checkStreamFloodLimit(kind: 'cancellation' | 'refusal'): boolean {
     return this.streams.config.peerOpensForClients === true
       ? !this.hasClosed
-      : this.countCheapFrame(kind)
+      : this.checkFloodLimit(kind)
   }
 
   private failProtocol(rule: string): void {

@@ -90,7 +90,7 @@ export class StreamSender implements Sender {
     this.phase = 'ended'
     this.wantsDrain = false
     this.queue.clear()
-    this.scheduler.leave(this)
+    this.scheduler.dequeue(this)
   }
 
   onCredit(byteCount: number): void {
@@ -105,7 +105,7 @@ export class StreamSender implements Sender {
     this.settle()
   }
 
-  takeTurn(): void {
+  sendNextFrame(): void {
     const { flight } = this.scheduler
     this.pump(flight.frameBytes)
     this.sparseBytes = 0
@@ -224,6 +224,6 @@ export class StreamSender implements Sender {
    */
   private joinScheduler(): void {
     const hasWork = this.queue.byteLength > 0 || this.wantsDrain
-    if (hasWork && !this.isWaitingForSlot && this.window.available > 0) this.scheduler.join(this)
+    if (hasWork && !this.isWaitingForSlot && this.window.available > 0) this.scheduler.enqueue(this)
   }
 }

@@ -23,8 +23,8 @@ export class StreamSet implements StreamHost, FlightHost, BufferHolderSet {
   readonly scheduler: SendScheduler
   readonly lateFrames = new LateFrames()
   nowMs: number
-  heldBytes = 0
-  private readonly byId = new IdMap<MuxStream>()
+  bufferedBytes = 0
+  private readonly streamsById = new IdMap<MuxStream>()
   private nextId: number
   /** Total growth of all receive windows beyond their initial size. */
   private grownBytes = 0
@@ -38,20 +38,20 @@ export class StreamSet implements StreamHost, FlightHost, BufferHolderSet {
     this.flight = new FlightLimit(this, config.initialFlightBytes)
     this.scheduler = new SendScheduler(this.flight, config.writeStallTimeoutMs)
     this.nextId = config.role === 'client' ? 1 : 2
-    config.budget?.join?.(this)
+    config.budget?.register?.(this)
   }
 
   get size(): number {
-    return this.byId.size
+    return this.streamsById.size
   }
 
   /** Number of active streams, excluding finished ones that are only waiting for the peer. */
-  get busyCount(): number {
-    return this.byId.size - this.finishedCount
+  get activeCount(): number {
+    return this.streamsById.size - this.finishedCount
   }
 
   get isFull(): boolean {
-    return this.byId.size >= this.config.streamsMax
+    return this.streamsById.size >= this.config.streamsMax
   }
 
   /** True if stream IDs remain. IDs are never reused. */
@@ -65,7 +65,7 @@ export class StreamSet implements StreamHost, FlightHost, BufferHolderSet {
   }
 
   get(id: number): MuxStream | undefined {
-    return this.byId.get(id)
+    return this.streamsById.get(id)
   }
 
   open(): MuxStream {
@@ -80,42 +80,42 @@ export class StreamSet implements StreamHost, FlightHost, BufferHolderSet {
 
   /** Ticks every stream. Deadlines are enforced only if `hasDeadlines` is set. */
   tick(nowMs: number, hasDeadlines: boolean): void {
-    for (const stream of this.byId.members()) stream.tick(nowMs, hasDeadlines)
+    for (const stream of this.streamsById.members()) stream.tick(nowMs, hasDeadlines)
     if (hasDeadlines) this.scheduler.tick(nowMs)
   }
 
   /** Notifies all streams that the peer is unresponsive. */
-  silent(error: YamuxError): void {
-    for (const stream of this.byId.members()) stream.silent(error)
+  notifyUnresponsive(error: YamuxError): void {
+    for (const stream of this.streamsById.members()) stream.silent(error)
   }
 
   /** Aborts the streams that have not sent their SYN yet. */
   abortIdle(error: YamuxError): void {
-    for (const stream of this.byId.members()) if (stream.isIdle) stream.abortLocally(error)
+    for (const stream of this.streamsById.members()) if (stream.isIdle) stream.abortLocally(error)
   }
 
   /** Aborts all streams and unregisters the session from the shared memory budget. */
   abortAll(error: YamuxError): void {
-    for (const stream of this.byId.members()) stream.abortLocally(error)
-    this.config.budget?.leave?.(this)
+    for (const stream of this.streamsById.members()) stream.abortLocally(error)
+    this.config.budget?.unregister?.(this)
   }
 
   holders(): MuxStream[] {
-    return this.byId.members()
+    return this.streamsById.members()
   }
 
   // StreamHost: called by the streams.
 
   hold(byteCount: number): void {
-    const { budget, heldBytesMax } = this.config
-    this.heldBytes += byteCount
-    budget?.hold(byteCount, this.nowMs)
-    if (byteCount <= 0 || this.heldBytes <= heldBytesMax) return
-    for (const stream of selectEvictions(this, heldBytesMax, this.nowMs)) stream.evict('own')
+    const { budget, bufferedBytesMax } = this.config
+    this.bufferedBytes += byteCount
+    budget?.adjustBufferedBytes(byteCount, this.nowMs)
+    if (byteCount <= 0 || this.bufferedBytes <= bufferedBytesMax) return
+    for (const stream of selectEvictions(this, bufferedBytesMax, this.nowMs)) stream.evict('own')
   }
 
   get rttMs(): number {
-    return this.flight.creditRttMs
+    return this.flight.windowRttMs
   }
 
   get windowBytesMax(): number {
@@ -127,10 +127,10 @@ export class StreamSet implements StreamHost, FlightHost, BufferHolderSet {
   }
 
   growWindow(byteCount: number): boolean {
-    const { budget, heldBytesMax } = this.config
-    const fits =
-      this.heldBytes + this.grownBytes + byteCount <= heldBytesMax * WINDOW_GROWTH_FRACTION
-    if ((byteCount > 0 && !fits) || budget?.grow(byteCount) === false) return false
+    const { budget, bufferedBytesMax } = this.config
+    const fitsLimit =
+      this.bufferedBytes + this.grownBytes + byteCount <= bufferedBytesMax * WINDOW_GROWTH_FRACTION
+    if ((byteCount > 0 && !fitsLimit) || budget?.grow(byteCount) === false) return false
     this.grownBytes += byteCount
     return true
   }
@@ -140,12 +140,12 @@ export class StreamSet implements StreamHost, FlightHost, BufferHolderSet {
   }
 
   remove(streamId: number, wasFinished: boolean): void {
-    this.byId.delete(streamId)
+    this.streamsById.delete(streamId)
     if (wasFinished) this.finishedCount -= 1
   }
 
   private add(stream: MuxStream): MuxStream {
-    this.byId.add(stream)
+    this.streamsById.add(stream)
     return stream
   }
 }

@@ -31,7 +31,7 @@ export interface Stream {
    * Like `write`, for a buffer that the caller reuses as soon as this returns. Bytes that cannot be
    * sent immediately are copied.
    */
-  writeLent(bytes: Uint8Array): boolean
+  writeBorrowed(bytes: Uint8Array): boolean
 
   /** Half-closes the stream: sends FIN after the last written byte. Data can still arrive. */
   end(): void
@@ -99,7 +99,7 @@ export interface StreamHandler {
    * cannot wait should reset the stream and treat `error` as the cause. Otherwise the stream
    * resumes when the peer does.
    */
-  silent?(error: YamuxError): void
+  onUnresponsive?(error: YamuxError): void
   /** The final callback for a stream that ended abnormally. Not called after a local `reset`. */
   reset(error: YamuxError): void
 }

@@ -34,7 +34,7 @@ test('an agent is enrolled with the command shown on the page, then approved, re
   await page.locator('[name=labels]').fill('fleet')
   await page.getByRole('checkbox', { name: 'approval' }).check()
   await button('Create join key').click()
-  await page.getByRole('alert').getByText('Write labels as name=value').waitFor()
+  await page.getByRole('alert').getByText('Labels must have the form name=value').waitFor()
   expect(await dashboard.findAccessibilityFaults()).toEqual([])
   await page.locator('[name=labels]').fill('fleet=pumps, site = north 1')
   await page.keyboard.press('Enter')

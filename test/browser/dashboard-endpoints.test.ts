@@ -91,7 +91,7 @@ test.each([false, true])(
     const json = { durable: false, missing_nodes: [{ id: 'n2', error: 'unreachable' }] }
     await page.route('**/block', async (route) => route.fulfill({ json }))
     await page.getByRole('button', { name: 'Unblock' }).click()
-    await warning.getByText('do not enforce your last change yet: n2 (unreachable)').waitFor()
+    await warning.getByText('have not applied your last change yet: n2 (unreachable)').waitFor()
   },
 )
 
@@ -148,7 +148,7 @@ test("the network page shows replicas, allowlists and services, and a service's 
 
   await Promise.all(replicas.map(async (one) => one.stop()))
   await page.reload()
-  await page.getByText('the agent of the network is not connected').waitFor()
+  await page.getByText('the network agent is not connected').waitFor()
   await card('Target').getByRole('link', { name: 'acme' }).click()
   await page.getByRole('heading', { name: 'acme Network' }).waitFor()
   expect(dashboard.faults).toEqual([])

@@ -81,7 +81,7 @@ test('login: denies a user in the wrong group and requests from a sibling endpoi
   const url = scene.url('grafana', '/')
   await page.goto(url)
   await enter(page, 'bob')
-  await sees(page, 'No access')
+  await sees(page, 'Access denied')
   expect(scene.service.requests).toEqual([])
   await page.getByRole('link', { name: 'Sign out' }).click()
   await sees(page, 'Signed out')

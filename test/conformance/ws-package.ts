@@ -39,7 +39,7 @@ class WsTransport implements MessageTransport {
    * A client's `ws` masks payloads, and its documentation does not exclude that it does so in
    * place.
    */
-  readonly overwrites = true
+  readonly mutatesBuffers = true
   private readonly socket: WebSocket
   private handler: TransportHandler | undefined
   private failure: Error | undefined

@@ -51,7 +51,7 @@ test('image: a node limited to 128 MiB holds 1,000 tunnels', async () => {
 
 test('image: the health check passes for an agent that listens on no port', () => {
   const name = startContainer('piko-agent', ['piko:latest', 'agent', 'http', 'e', '1'])
-  expect(docker('exec', name, 'piko', 'health', '--optional')).toContain('nothing listens')
+  expect(docker('exec', name, 'piko', 'health', '--optional')).toContain('connection refused at')
 })
 
 const QEMU = '/usr/bin/qemu-aarch64-static'

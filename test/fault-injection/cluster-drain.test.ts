@@ -192,7 +192,7 @@ test('during the shutdown delay, a node fails /ready and rejects new listeners b
   await startAgent(leaving.upstream, await echoService())
   await knowsEndpoint(other, 'leaving')
   leaving.program.child.kill('SIGTERM')
-  await leaving.program.line(/"msg":"serving until load balancers notice"/)
+  await leaving.program.line(/"msg":"still serving until load balancers notice the shutdown"/)
   expect((await send(leaving.admin, { path: '/ready' })).status).toBe(503)
   const { status, headers } = await send(leaving.proxy)
   expect([status, headers.connection]).toEqual([200, 'close'])
@@ -206,7 +206,7 @@ test('the shutdown delay is capped at half of the grace period', async () => {
   const flags = ['--grace-period', '1s', '--shutdown.delay', '1h']
   const [n1] = (await startCluster(2, { flags })) as [ClusterMember, ClusterMember]
   await n1.stop()
-  expect(n1.log.fieldsOf('serving until load balancers notice')).toEqual([
+  expect(n1.log.fieldsOf('still serving until load balancers notice the shutdown')).toEqual([
     { 'at-most': '500ms' },
   ])
 })
@@ -218,7 +218,7 @@ test('a node that has had no connections for the length of the shutdown delay sh
   const clock = vi.spyOn(performance, 'now').mockImplementation(() => now() + 11 * 60_000)
   onTestFinished(() => clock.mockRestore())
   await n1.stop()
-  expect(n1.log.count('serving until load balancers notice')).toBe(1)
+  expect(n1.log.count('still serving until load balancers notice the shutdown')).toBe(1)
 })
 
 test('tunnels move and peers are notified at the start of the shutdown delay, not at its end', async () => {

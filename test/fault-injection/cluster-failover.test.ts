@@ -104,9 +104,7 @@ test('requests avoid a killed node before it is declared dead, and each POST is 
   expect(n3.log.count('node unreachable')).toBe(0)
   expect(n3.log.count('relay session lost')).toBeGreaterThan(0)
   const retries = await metricOf(n3, 'piko_proxy_retries_total{result="sent"}')
-  const logged = n3.log
-    .fieldsOf('request')
-    .map(({ request }) => request as { attempts?: number })
+  const logged = n3.log.fieldsOf('request').map(({ request }) => request as { attempts?: number })
   const again = logged.reduce((sum, { attempts = 1 }) => sum + attempts - 1, 0)
   // None if the loss of an earlier relay session was noticed before the first request.
   expect(again).toBe(retries)

@@ -105,7 +105,7 @@ test('a tunnel that connects on its first attempt notifies the tunnels that are 
   const [node] = (await startCluster(2)) as [ClusterMember, ClusterMember]
   const nodeWait = new NodeWait()
   const told = new Promise<number>((resolve) => {
-    nodeWait.waitForNewNode({ siblingCount: 1, nodeJoined: resolve, reachable() {} })
+    nodeWait.waitForNewNode({ siblingCount: 1, nodeJoined: resolve, nodesReachable() {} })
   })
   const tunnel = new ListenerTunnel(
     {

@@ -10,7 +10,7 @@ test('the demo keeps serving when a node is killed, and exits cleanly on SIGTERM
   const [, port] = await demo.line(/^ {2}curl http:\/\/localhost:(\d+) /)
   await demo.line(/Ctrl-C ends the demo/)
   process.kill(await pidOf(demo, 'n2'), 'SIGKILL')
-  await demo.line(/^n2 ended unexpectedly \(SIGKILL\); 2 of 3 nodes remain$/)
+  await demo.line(/^n2 exited unexpectedly \(SIGKILL\); 2 of 3 nodes remain$/)
   for (let i = 0; i < 6; i++) {
     expect(await get(Number(port), { 'x-piko-endpoint': 'my-demo' })).toContain('Hello')
   }

@@ -104,7 +104,7 @@ describe('state directory tests that need root', () => {
     const faults = async () => {
       passTime(10_000)
       await ticks(1)
-      return store.faults().map(({ code, text }) => [code, /E[A-Z]{4,}/.exec(text)?.[0]])
+      return store.getProblems().map(({ code, text }) => [code, /E[A-Z]{4,}/.exec(text)?.[0]])
     }
     for (const [code, harm, mend] of [
       [
@@ -134,7 +134,9 @@ describe('state directory tests that need root', () => {
     await first.program.stop('SIGKILL')
     expect(() => writeFileSync(filler, Buffer.alloc(1 << 20))).toThrow('ENOSPC')
     const fresh = new RunningProgram([BUNDLE, 'server', ...PORTS, `--state-dir=${folder}/new`])
-    expect((await fresh.ended).stderr).toContain('records.json cannot be written; free space')
+    expect((await fresh.ended).stderr).toMatch(
+      /failed to write \S*records\.json; free up disk space/,
+    )
     const next = await startNodeProcess('a', flags)
     const codes = async () => (await api(next, '/api/v1/problems')).problems.map(({ code }) => code)
     expect([await blocked(next), await codes()]).toEqual([['shop'], ['disk-unwritable']])

@@ -130,7 +130,7 @@ test('a node under load reloads renewed certificates and ignores expired or corr
   proxy.replace(authority.issue({ expired: true }))
   await node.program.line(/"certificate not renewed.*"port":"proxy".*expired on 2020-01-02/)
   proxy.spoil()
-  await node.program.line(/"certificate not renewed.*"port":"proxy".*is no PEM certificate/)
+  await node.program.line(/"certificate not renewed.*"port":"proxy".*is not a PEM certificate/)
   expect(await shownBy(node.proxy.port)).toBe(second)
   await load.more(50)
 
@@ -173,6 +173,6 @@ test('an agent presents a renewed client certificate on its next connection, and
   expect(seen[2]).not.toBe(seen[0])
   expect(seen[3]).toBe(seen[2])
   expect(log.fieldsOf('certificates not reloaded; keeping the previous ones')).toEqual([
-    { reason: expect.stringMatching(/^connect: tls: cert .* is no PEM certificate/) },
+    { reason: expect.stringMatching(/^connect: tls: cert .* is not a PEM certificate/) },
   ])
 })

@@ -21,7 +21,7 @@ test(
 
     await shell.begin(server.replace('sudo piko install', 'piko'))
     await shell.until(variable)
-    expect(await shell.until(doctor, 'No problem was found.')).toMatch(/ok +dns +\*\.piko/)
+    expect(await shell.until(doctor, 'No problems found.')).toMatch(/ok +dns +\*\.piko/)
     await shell.until(agentToken)
     await shell.begin(agent)
     await shell.until(clientToken)

@@ -12,7 +12,7 @@ import type { ChallengeSolver } from '../../src/server/features/acme/protocol/ch
 import { getRootNames } from '../../src/server/features/acme/protocol/issued-certificate.ts'
 import {
   createAlpnCertificate,
-  newPrivateKey,
+  generatePrivateKey,
 } from '../../src/server/features/acme/protocol/x509.ts'
 import { describeError } from '../../src/std/errors.ts'
 import { readCertificate, TestAuthority } from '../support/certificates.ts'
@@ -54,7 +54,7 @@ beforeEach(() => {
 function newClient(options = {}, authority = pebble): AcmeClient {
   const tls = new ClientTls({ rootCas: readFileSync(authority.directoryCa) })
   const { directory } = authority
-  const account = { accountKey: newPrivateKey(), email: 'ops@example.com' }
+  const account = { accountKey: generatePrivateKey(), email: 'ops@example.com' }
   return new AcmeClient({ directory, tls, ...account, ...options })
 }
 
@@ -136,7 +136,7 @@ test.each(['authZ', 'chalZ', 'my-order', 'finalize-order', 'certZ'])(
   'AcmeClient: a new client resumes an order that was interrupted after the %s request',
   async (step) => {
     const names = [`${step.toLowerCase()}.resume.test`]
-    const accountKey = newPrivateKey()
+    const accountKey = generatePrivateKey()
     const stop = new AbortController()
     pebble.intercept = async ({ resource }, pass) => {
       const response = await pass()
@@ -247,7 +247,7 @@ test.each([
   const { signal } = new AbortController()
   const owner = newClient()
   const { chain, key } = await owner.order(['revoked.test'], http)
-  await expect(newClient().revoke(chain, newPrivateKey(), 1, signal)).rejects.toThrow(
+  await expect(newClient().revoke(chain, generatePrivateKey(), 1, signal)).rejects.toThrow(
     'unauthorized',
   )
   const client = isOwner ? owner : newClient()
@@ -348,7 +348,7 @@ test('AcmeClient: external account binding needs the right HMAC key, and only at
   const bound = (key: string) => ({ keyId: strict.binding.keyId, hmacKey: new SecretText(key) })
   await expect(order({})).rejects.toMatchObject({ type: 'externalAccountRequired' })
   await expect(order({ binding: bound('A'.repeat(43)) })).rejects.toMatchObject({ code: 'refused' })
-  const accountKey = newPrivateKey()
+  const accountKey = generatePrivateKey()
   await order({ accountKey, binding: bound(strict.binding.hmacKey) })
   await order({ accountKey })
   expect(strict.orderCount()).toBe(2)

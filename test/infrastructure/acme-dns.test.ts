@@ -9,7 +9,7 @@ import { readResponse, writeUint16s } from '../../src/server/features/acme/dns/d
 import { createDnsSolver } from '../../src/server/features/acme/dns/dns-solver.ts'
 import { updateZone } from '../../src/server/features/acme/dns/update-zone.ts'
 import { AcmeClient } from '../../src/server/features/acme/protocol/acme-client.ts'
-import { newPrivateKey } from '../../src/server/features/acme/protocol/x509.ts'
+import { generatePrivateKey } from '../../src/server/features/acme/protocol/x509.ts'
 import { describeError } from '../../src/std/errors.ts'
 import { startShared } from '../support/clean-up.ts'
 import { BIND_OBSTACLE, KEY_ALGORITHMS, startNameServer } from '../support/name-server.ts'
@@ -46,7 +46,11 @@ const update = (changes: object, txt = {}) =>
 
 function order(pebble: Pebble, names: string[], config: object) {
   const tls = new ClientTls({ rootCas: readFileSync(pebble.directoryCa) })
-  const client = new AcmeClient({ directory: pebble.directory, tls, accountKey: newPrivateKey() })
+  const client = new AcmeClient({
+    directory: pebble.directory,
+    tls,
+    accountKey: generatePrivateKey(),
+  })
   return client.order(names, createDnsSolver({ hook: '', target: '', delayMs: 0, ...config }))
 }
 

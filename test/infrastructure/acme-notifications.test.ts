@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { assessHealth } from '../../dashboard/pages/health.ts'
-import { clusterChecks } from '../../src/cli/doctor/cluster-checks.ts'
+import { runClusterChecks } from '../../src/cli/doctor/cluster-checks.ts'
 import { listen } from '../../src/sdk/index.ts'
 import { CERTIFICATE, PROGRESS } from '../../src/server/features/acme/records.ts'
 import { DAY_MS } from '../../src/std/duration.ts'
@@ -54,19 +54,21 @@ async function statesOf(node) {
 }
 
 async function headlineOf(node) {
-  const [cluster, limits, reported] = await Promise.all(
+  const [cluster, limits, reportedProblems] = await Promise.all(
     ['cluster', 'limits', 'problems'].map(async (path) => documentOf(node, path)),
   )
-  return assessHealth({ cluster, limits, reported, nowMs: Date.now() }).problems
+  return assessHealth({ cluster, limits, reportedProblems, nowMs: Date.now() }).problems
 }
 
 /** The check alone: the whole command would also ask this machine's resolver for the names. */
 async function doctorOf(nodes) {
   const answers = nodes.map(async (node) => {
     const report = JSON.parse((await adminPage(node, '/status/node')).text)
-    return { id: node.id, sees: new Map(), report: { ...report, aheadMs: 0 } }
+    return { id: node.id, nodeStatuses: new Map(), report: { ...report, aheadMs: 0 } }
   })
-  return clusterChecks(await Promise.all(answers)).filter(({ check }) => check === 'certificates')
+  return runClusterChecks(await Promise.all(answers)).filter(
+    ({ check }) => check === 'certificates',
+  )
 }
 
 /** Whether the real rule fires, if the node's series stay as they are for 61 minutes. */

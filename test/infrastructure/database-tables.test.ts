@@ -45,11 +45,12 @@ async function load(url: string, secrets = 'a', logger = new RecordingLogger()) 
 
 const problemOf = async (node: RecordStore) =>
   eventually(() => {
-    const [fault] = node.faults()
+    const [fault] = node.getProblems()
     expect(fault?.code).toBe('database-unwritable')
     return fault
   })
-const recovers = async (node: RecordStore) => eventually(() => expect(node.faults()).toEqual([]))
+const recovers = async (node: RecordStore) =>
+  eventually(() => expect(node.getProblems()).toEqual([]))
 const block = async (node: RecordStore, key: string) =>
   eventually(async () => node.put(BLOCK, key, {}))
 
@@ -332,7 +333,7 @@ test('an idle node reports each kind of database failure with a remedy, until th
     ],
   ] as const) {
     await cause()
-    await eventually(() => expect(node.faults()[0]?.remedy).toMatch(remedy))
+    await eventually(() => expect(node.getProblems()[0]?.remedy).toMatch(remedy))
     await end()
     await recovers(node)
   }

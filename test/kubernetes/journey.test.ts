@@ -192,7 +192,8 @@ test(
     // What the controller of a cloud does for a LoadBalancer.
     const balancer = JSON.stringify({ status: { loadBalancer: { ingress: [{ ip: BALANCER }] } } })
     await shell.run(
-      `kubectl --namespace piko patch service piko-proxy --subresource status --patch '${balancer}'`,
+      'kubectl --namespace piko patch service piko-proxy ' +
+        `--subresource status --patch '${balancer}'`,
     )
     await shell.follow('Make the first admin token')
     for (const heading of ['Run agents', 'Enroll agents', 'Monitor']) await shell.follow(heading)

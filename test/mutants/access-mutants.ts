@@ -37,7 +37,7 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
   {
     name: 'port-reaches-web-server',
     file: 'src/server/access/tcp-port.ts',
-    search: 'return mayBeHttp ? MAY_BE_HTTP : undefined',
+    search: 'return mayBeHttp ? HTTP_SERVICE_DENIED : undefined',
     replace: 'return undefined',
     why: 'The client of a port writes the headers that name a caller.',
     tests: ['test/system/tcp/tcp-ports.test.ts'],

@@ -93,7 +93,7 @@ export const ACME_MUTANTS: readonly Mutant[] = [
   {
     name: 'late-renewal-advice-obeyed',
     file: 'src/server/features/acme/ordering/schedule.ts',
-    search: 'Math.min(suggestedMs, latestRenewalMs(certificate))',
+    search: 'Math.min(suggestedMs, getLatestRenewalMs(certificate))',
     replace: 'suggestedMs',
     why: 'A certificate expires because the authority advised a late renewal.',
     tests: ['src/server/features/acme/ordering/order-plan.test.ts'],
@@ -149,7 +149,7 @@ export const ACME_MUTANTS: readonly Mutant[] = [
   {
     name: 'urgent-renewals-in-a-loop',
     file: 'src/server/features/acme/ordering/schedule.ts',
-    search: 'URGENT_AGES_MS[urgentRenewals] ?? AGE_MIN_MS',
+    search: 'EARLY_RENEWAL_AGES_MS[urgentRenewals] ?? AGE_MIN_MS',
     replace: '0',
     why: 'An authority that always says "now" gets orders without end.',
     tests: ['src/server/features/acme/ordering/order-plan.test.ts'],

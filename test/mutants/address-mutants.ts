@@ -69,7 +69,7 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   {
     name: 'shared-port-trusts-other-proxies',
     file: 'src/server/tunnels/upstream-port.ts',
-    search: 'this.takenOver.get(socket) ?? this.proxies',
+    search: 'this.sharedPortProxies.get(socket) ?? this.proxies',
     replace: 'this.proxies',
     why: "An agent at the proxy port has the address of that port's load balancer.",
     tests: ['test/system/access/client-address.test.ts'],

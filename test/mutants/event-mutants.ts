@@ -7,7 +7,7 @@ export const EVENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'missed-events-not-logged',
     file: 'src/server/features/event-feed/event-sharing.ts',
-    search: 'log.addMissed(missed)',
+    search: 'log.addMissed(missedEvents)',
     replace: '',
     why: 'A node shows no events from before its start, or from a partition.',
     tests: [SIM],
@@ -31,7 +31,7 @@ export const EVENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'webhook-file-not-flushed',
     file: 'src/server/features/webhooks/webhooks.ts',
-    search: 'await this.saved.close()',
+    search: 'await this.savedState.close()',
     replace: '',
     why: 'A node that stops in order loses the events of its last second.',
     tests: [SIM],
@@ -40,24 +40,22 @@ export const EVENT_MUTANTS: readonly Mutant[] = [
     name: 'settled-at-failure',
     file: 'src/server/features/webhooks/webhook-queue.ts',
     search: 'const requestedDelayMs = Math.min(outcome.retryAfterMs, DELIVERY_TTL_MS)',
-    replace: 'const requestedDelayMs = 0\n      this.host.settled(event)',
+    replace: 'const requestedDelayMs = 0\n      this.callbacks.markSettled(event)',
     why: 'Other nodes forget an event that failed, and it ends with its sender.',
     tests: [SIM],
   },
   {
     name: 'missed-events-aged-by-date',
     file: 'src/server/features/webhooks/webhook-queue.ts',
-    search: '({ event, lane: this.getOrCreateLane(event), receivedMs: nowMs }))',
-    replace:
-      '({ event, lane: this.getOrCreateLane(event), receivedMs: ' +
-      'nowMs - Date.now() + event.timeMs }))',
+    search: 'receivedMs: nowMs,\n      }))',
+    replace: 'receivedMs: nowMs - Date.now() + event.timeMs }))',
     why: 'One start with a clock that is ahead erases the waiting events on all nodes.',
     tests: ['src/server/features/webhooks/webhook-queue.test.ts'],
   },
   {
     name: 'late-events-not-sorted',
     file: 'src/server/features/webhooks/webhook-queue.ts',
-    search: 'if (lane.needsSort) sortLane(lane)',
+    search: 'if (subjectQueue.needsSort) sortSubjectQueue(subjectQueue)',
     replace: '',
     why: 'A receiver gets `offline` before the `online` that came first.',
     tests: [SIM],

@@ -46,14 +46,15 @@ export const GOSSIP_MUTANTS: readonly Mutant[] = [
     file: 'src/gossip/gossiper.ts',
     search: 'for (const digestEntry of message.digestEntries)\n      this',
     replace:
-      "for (const digestEntry of message.digestEntries.slice(0, +(message.kind === 'ask'))) this",
+      'for (const digestEntry of message.digestEntries.slice(0, ' +
+      "+(message.kind === 'request'))) this",
     why: 'One broken path between two nodes makes each unreachable for the other.',
     tests: [SCENARIOS],
   },
   {
     name: 'no-heartbeats-passed-on',
     file: 'src/gossip/exchange.ts',
-    search: 'ours.heartbeat > theirs.heartbeat ||',
+    search: 'localEntry.heartbeat > remoteEntry.heartbeat ||',
     replace: '',
     why: 'Heartbeats travel one hop only, so detection slows down as the cluster grows.',
     tests: [EXCHANGE],
@@ -127,8 +128,8 @@ export const GOSSIP_MUTANTS: readonly Mutant[] = [
   {
     name: 'lateness-not-noticed',
     file: 'src/gossip/gossiper.ts',
-    search: 'if (!this.advanceClock(hostMs)) this.health.recordTick(latenessMs)',
-    replace: 'this.advanceClock(hostMs)',
+    search: 'if (!this.advanceClock(callerNowMs)) this.health.recordTick(latenessMs)',
+    replace: 'this.advanceClock(callerNowMs)',
     why: 'A node with little processor time does not notice it, and reports healthy nodes as gone.',
     tests: [GOSSIPER],
   },
@@ -143,7 +144,7 @@ export const GOSSIP_MUTANTS: readonly Mutant[] = [
   {
     name: 'silence-without-deviation',
     file: 'src/gossip/failure-detector.ts',
-    search: 'this.meanGapMs + DEVIATIONS * this.deviationMs',
+    search: 'this.meanGapMs + TIMEOUT_DEVIATIONS * this.deviationMs',
     replace: 'this.meanGapMs',
     why: 'A peer behind a lossy path is declared unreachable repeatedly.',
     tests: ['src/gossip/failure-detector.test.ts'],
@@ -223,8 +224,9 @@ export const GOSSIP_MUTANTS: readonly Mutant[] = [
   {
     name: 'condemned-node-accepts-its-death',
     file: 'src/gossip/local-node.ts',
-    search: "const isDeclaredDead = reported.liveness === 'dead' && reported.life === life",
-    replace: 'const isDeclaredDead = reported.life < 0 && life < 0',
+    search:
+      "const isDeclaredDead = reportedEntry.liveness === 'dead' && reportedEntry.life === life",
+    replace: 'const isDeclaredDead = reportedEntry.life < 0 && life < 0',
     why: 'A node that was unreachable for a minute never returns.',
     tests: ['src/gossip/local-node.test.ts'],
   },
@@ -239,7 +241,7 @@ export const GOSSIP_MUTANTS: readonly Mutant[] = [
   {
     name: 'snapshot-keeps-old-keys',
     file: 'src/gossip/node-state.ts',
-    search: 'for (const { key } of removed) this.drop(key)',
+    search: 'for (const { key } of removedEntries) this.drop(key)',
     replace: '',
     why: 'Endpoints that were removed while a node was unreachable stay in its table.',
     tests: ['src/gossip/node-state.test.ts'],

@@ -5,7 +5,7 @@ export const LOGIN_MUTANTS: readonly Mutant[] = [
   {
     name: 'hand-off-serves-any-browser',
     file: 'src/server/features/login/login-flow.ts',
-    search: 'hashNonce(nonce) !== handOff.browser',
+    search: 'hashNonce(nonceCookie) !== handOff.browser',
     replace: 'false',
     why: "A link logs its victim in to the attacker's account.",
     tests: ['test/system/access/login.test.ts'],
@@ -29,7 +29,7 @@ export const LOGIN_MUTANTS: readonly Mutant[] = [
   {
     name: 'missing-auth-time-passes',
     file: 'src/server/features/login/provider.ts',
-    search: "supported.includes('auth_time')",
+    search: "supportedClaims.includes('auth_time')",
     replace: 'false',
     why: 'A user who takes max_age out of the URL is not asked again.',
     tests: ['test/system/access/login-providers.test.ts'],

@@ -24,7 +24,7 @@ export const NEIGHBOUR_MUTANTS: readonly Mutant[] = [
     name: 'cancellations-of-clients-flood',
     file: 'src/yamux/session.ts',
     search: '? !this.hasClosed',
-    replace: '? this.countCheapFrame(kind)',
+    replace: '? this.checkFloodLimit(kind)',
     why: 'A client that cancels many requests ends the tunnel.',
     tests: NEIGHBOURS,
   },
@@ -33,7 +33,8 @@ export const NEIGHBOUR_MUTANTS: readonly Mutant[] = [
     file: 'src/yamux/mux-stream.ts',
     search: 'if (isBehind) this.coalescer ??= new ChunkCoalescer(TINY_BYTES, TINY_FRAMES_MAX)',
     replace:
-      "if (bytes.length < TINY_BYTES && this.heldBytes > 8_192 * bytes.length) this.evict('own')",
+      'if (bytes.length < TINY_BYTES && this.bufferedBytes > ' +
+      "8_192 * bytes.length) this.evict('own')",
     why: 'A stream of small messages is cut when its client pauses.',
     tests: NEIGHBOURS,
   },

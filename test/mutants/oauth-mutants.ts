@@ -23,7 +23,7 @@ export const OAUTH_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'stream-token-opens-any-request',
-    search: '!this.isMessage() || !MESSAGE_PATH',
+    search: '!this.isMcpMessage() || !MESSAGE_PATH',
     replace: '!MESSAGE_PATH',
     why: 'A token for /sse reads an unrelated API at /messages.',
     ...IN_RESOURCE,
@@ -44,7 +44,7 @@ export const OAUTH_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'message-names-own-metadata',
-    search: 'const metadata = this.isMessage()',
+    search: 'const metadata = this.isMcpMessage()',
     replace: 'const metadata = false',
     why: 'A client of an SSE server cannot renew its token.',
     ...IN_RESOURCE,

@@ -8,7 +8,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
   {
     name: 'window-not-checked',
     file: 'src/yamux/flow-control.ts',
-    search: 'if (byteCount > this.left) return false',
+    search: 'if (byteCount > this.remainingBytes) return false',
     replace: '',
     why: 'One listener makes a node hold any number of bytes.',
     tests: ['src/yamux/flow-control.test.ts', SESSION],
@@ -16,16 +16,16 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
   {
     name: 'credit-kept-back',
     file: 'src/yamux/flow-control.ts',
-    search: 'if (this.uncredited * 2 < this.sizeBytes) return 0',
-    replace: 'if (this.uncredited <= this.sizeBytes) return 0',
+    search: 'if (this.uncreditedBytes * 2 < this.sizeBytes) return 0',
+    replace: 'if (this.uncreditedBytes <= this.sizeBytes) return 0',
     why: 'Every large body stops after its first window.',
     tests: ['src/yamux/flow-control.test.ts'],
   },
   {
     name: 'credit-sum-wraps',
     file: 'src/yamux/flow-control.ts',
-    search: 'Math.min(UINT32_MAX, this.left + byteCount)',
-    replace: '(this.left + byteCount) >>> 0',
+    search: 'Math.min(UINT32_MAX, this.remainingBytes + byteCount)',
+    replace: '(this.remainingBytes + byteCount) >>> 0',
     why: 'Much credit from a peer stalls a stream.',
     tests: ['src/yamux/flow-control.test.ts'],
   },
@@ -64,7 +64,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
   {
     name: 'foreign-queue-taken-for-own',
     file: 'src/yamux/link-delays.ts',
-    search: 'this.probesDisagree ? sharedMs : 0',
+    search: 'this.hasCrossTraffic ? sharedMs : 0',
     replace: '0',
     why: 'A download starves beside a backup on the same line.',
     tests: ['src/yamux/link-delays.test.ts'],
@@ -88,7 +88,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
   {
     name: 'bytes-held-uncounted',
     file: 'src/yamux/stream-set.ts',
-    search: 'if (byteCount <= 0 || this.heldBytes <= heldBytesMax) return',
+    search: 'if (byteCount <= 0 || this.bufferedBytes <= bufferedBytesMax) return',
     replace: 'return',
     why: 'Slow clients make a node run out of memory.',
     tests: [LIMITS],
@@ -184,8 +184,8 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
   {
     name: 'uncertain-end-reused',
     file: 'src/http1/response-reader.ts',
-    search: 'return this.isEndUncertain || this.headReader.hadBareLineFeed',
-    replace: 'return this.isEndUncertain',
+    search: 'return this.hasAmbiguousFraming || this.headReader.hadBareLineFeed',
+    replace: 'return this.hasAmbiguousFraming',
     why: 'A line feed in a value turns the rest of the head into the next response.',
     tests: ['src/http1/response-reader.test.ts'],
   },

@@ -76,7 +76,7 @@ export const RECORD_MUTANTS: readonly Mutant[] = [
   {
     name: 'start-counts-as-agreement',
     file: 'src/server/records/local-history.ts',
-    search: '(saved.agreedAtMs ?? savedAtMs)',
+    search: '(savedHistory.agreedAtMs ?? savedAtMs)',
     replace: 'savedAtMs',
     why: 'A node that was away for months revives deleted records at its second start.',
     tests: [HISTORY],
@@ -84,7 +84,7 @@ export const RECORD_MUTANTS: readonly Mutant[] = [
   {
     name: 'brief-meeting-counts',
     file: 'src/server/records/history.ts',
-    search: 'nowMs - lastMs > SYNC_TOLERANCE_MS && !hasStayedConnected',
+    search: 'nowMs - lastSyncMs > SYNC_TOLERANCE_MS && !hasStayedConnected',
     replace: 'false',
     why: 'Two old nodes that see each other for a minute revive deleted records.',
     tests: [HISTORY],
@@ -116,7 +116,7 @@ export const RECORD_MUTANTS: readonly Mutant[] = [
   {
     name: 'deletions-forgotten-alone',
     file: 'src/server/records/replica.ts',
-    search: 'moved.length > 0 && shouldRetainTombstones(history.value, nowMs)',
+    search: 'changedRecords.length > 0 && shouldRetainTombstones(history.value, nowMs)',
     replace: 'false',
     why: 'The second of two nodes returns after a month, and revives deleted records.',
     tests: [HISTORY],
@@ -157,15 +157,15 @@ export const RECORD_MUTANTS: readonly Mutant[] = [
   {
     name: 'new-node-as-witness',
     file: 'src/server/records/history.ts',
-    search: 'missed === undefined || witness.sinceMs > missed.fromMs',
-    replace: 'missed === undefined',
+    search: 'otherAbsence === undefined || witness.sinceMs > otherAbsence.fromMs',
+    replace: 'otherAbsence === undefined',
     why: 'A new node vouches for the deleted records of one that was off for a month.',
     tests: [HISTORY],
   },
   {
     name: 'unreadable-write-acknowledged',
     file: 'src/server/records/stored-record.ts',
-    search: 'if (stored !== undefined) return stored',
+    search: 'if (storedRecord !== undefined) return storedRecord',
     replace: 'if (error === undefined) return record',
     why: 'A write is acknowledged, and stops the next start.',
     tests: ['src/server/records/stored-record.test.ts'],
@@ -173,7 +173,7 @@ export const RECORD_MUTANTS: readonly Mutant[] = [
   {
     name: 'rounded-time-loses',
     file: 'src/server/records/record.ts',
-    search: 'rounded === undefined || supersedes(rounded, parsed as never)',
+    search: 'roundedRecord === undefined || supersedes(roundedRecord, parsed as never)',
     replace: 'true',
     why: 'A node of an older release keeps its version, and nodes pull for ever.',
     tests: ['src/server/records/stored-record.test.ts'],
@@ -222,7 +222,8 @@ export const RECORD_MUTANTS: readonly Mutant[] = [
     name: 'tables-of-any-cluster',
     file: 'src/server/database/database.ts',
     search:
-      'if (!this.schemaIssues.includes(NO_OWNER)) await claimTables(client, this.fingerprints)',
+      'if (!this.schemaIssues.includes(NO_OWNER_ISSUE)) await ' +
+      'claimTables(client, this.fingerprints)',
     replace: '',
     why: 'A public rule of staging opens production.',
     tests: [TABLES],

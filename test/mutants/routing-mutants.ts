@@ -183,7 +183,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'relay-drop-does-nothing',
     file: 'src/server/relay/relay-sessions.ts',
-    search: 'this.outgoing.get(nodeId)?.conn.session.markSilent(error, performance.now())',
+    search: 'this.outgoing.get(nodeId)?.conn.session.markUnresponsive(error, performance.now())',
     replace: 'void [nodeId, error]',
     why: 'Requests to a node that died hang until their timeout.',
     tests: [RELAY_SESSIONS],
@@ -191,7 +191,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'failed-relay-does-not-suspend',
     file: 'src/server/relay/relay-sessions.ts',
-    search: 'for (const watcher of this.lostWatchers) watcher(nodeId)',
+    search: 'for (const watcher of this.sessionLostWatchers) watcher(nodeId)',
     replace: 'void nodeId',
     why: 'A node whose relay session broke is not suspended, and fails further requests.',
     tests: [RELAY_SESSIONS],
@@ -207,7 +207,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'relay-drop-not-wired',
     file: 'src/server/node/process-parts.ts',
-    search: 'onPeerGone: (id) => this.relays.drop(id)',
+    search: 'onPeerGone: (id) => this.relays.markUnresponsive(id)',
     replace: 'onPeerGone: () => {}',
     why: 'Requests in flight to a node that died fail at a timeout only.',
     tests: [NODE_PARTS],
@@ -247,8 +247,8 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'tunnel-removed-twice',
     file: 'src/server/upstreams/registry.ts',
-    search: 'present = false',
-    replace: 'present = true',
+    search: 'isRegistered = false',
+    replace: 'isRegistered = true',
     why: 'The advertised number of upstreams is permanently wrong.',
     tests: [REGISTRY],
   },
@@ -335,7 +335,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'disappeared-clients-hold-up-their-node',
     file: 'src/server/proxy/proxy-port.ts',
-    search: 'this.spliced.start()',
+    search: 'this.splicedConnections.start()',
     replace: '',
     why: 'A node whose TCP clients are gone takes the whole grace period to stop.',
     tests: [DISAPPEARED_CLIENTS],
@@ -343,7 +343,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'disappeared-clients-hold-up-the-owner',
     file: 'src/server/node/node-traffic.ts',
-    search: 'this.parts.relays.leave()',
+    search: 'this.parts.relays.prepareShutdown()',
     replace: '',
     why: 'The same happens to the node to which their connections were relayed.',
     tests: [DISAPPEARED_CLIENTS],
@@ -367,7 +367,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'session-sent-to-any-listener',
     file: 'src/server/routing/listener-router.ts',
-    search: 'if (upstream !== undefined || selector.isBound) return upstream',
+    search: 'if (upstream !== undefined || selector.requiresSessionListener) return upstream',
     replace: 'if (upstream !== undefined) return upstream',
     why: 'A service gets requests of an MCP session that it did not begin.',
     tests: [LISTENER_ROUTER],
@@ -415,7 +415,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'strangers-choose-what-is-recorded',
     file: 'src/tracing/sampler.ts',
-    search: 'clientDisagrees && this.trusted.includes(clientAddress)',
+    search: 'clientDisagrees && this.trustedCidrs.includes(clientAddress)',
     replace: 'clientDisagrees',
     why: 'Any client can have all of its requests recorded.',
     tests: ['src/tracing/sampler.test.ts'],
@@ -431,7 +431,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'workers-that-leave-get-connections',
     file: 'src/server/workers/connection-dispatcher.ts',
-    search: 'if (worker.pendingHandoff !== undefined || worker.isLeaving) continue',
+    search: 'if (worker.pendingHandoff !== undefined || worker.isDraining) continue',
     replace: 'if (worker.pendingHandoff !== undefined) continue',
     why: 'A worker that is replaced gets new clients until it ends, and cuts them.',
     tests: ['src/server/workers/connection-dispatcher.test.ts'],

@@ -82,7 +82,7 @@ export const ZONE_MUTANTS: readonly Mutant[] = [
   {
     name: 'failing-wildcard-covers-names',
     file: `${ACME}/ordering/wanted-names.ts`,
-    search: 'if (!keepsFailing(readStatus(sources, name), nowMs)) ',
+    search: 'if (!shouldFallBackToPerHost(readStatus(sources, name), nowMs))',
     replace: '',
     why: 'A missing NS record leaves all endpoints without HTTPS.',
     tests: OF_PLAN,
@@ -90,7 +90,7 @@ export const ZONE_MUTANTS: readonly Mutant[] = [
   {
     name: 'valid-wildcard-given-up',
     file: `${ACME}/ordering/wanted-names.ts`,
-    search: 'latestRenewalMs(certificate) > nowMs',
+    search: 'getLatestRenewalMs(certificate) > nowMs',
     replace: 'false',
     why: 'A few failed renewals publish the names of all endpoints, and spend the budget.',
     tests: OF_PLAN,

@@ -56,10 +56,10 @@ test('the test cluster keeps running when a node is killed, and exits when no no
     pids.push(Number((await cluster.line(new RegExp(`^${id} \\| pid (\\d+)`)))[1]))
   }
   process.kill(pids[0] as number, 'SIGKILL')
-  await cluster.line(/^n1 ended unexpectedly \(SIGKILL\); 1 of 2 nodes remain$/)
+  await cluster.line(/^n1 exited unexpectedly \(SIGKILL\); 1 of 2 nodes remain$/)
   process.kill(pids[1] as number, 'SIGKILL')
   const { code, stderr } = await cluster.ended
-  expect([code, stderr]).toEqual([1, 'piko: no node is left\n'])
+  expect([code, stderr]).toEqual([1, 'piko: all nodes have exited\n'])
 })
 
 test.each(['SIGINT', 'SIGTERM', 'SIGHUP'] as const)(
@@ -84,7 +84,7 @@ test('a port that is already in use is reported before any node starts', async (
   expect([code, stdout]).toEqual([1, ''])
   expect(stderr).toContain(
     `piko: upstream port: listen on 127.0.0.1:${port}: port ${port} is already in use; ` +
-      'stop the process that uses it or choose another port',
+      'stop the process that is using it, or choose another port',
   )
 })
 
@@ -104,7 +104,7 @@ test('SIGHUP reloads the config file, and adds nodes or stops the oldest to matc
   // A file with a mistake changes nothing.
   writeFileSync(file, 'nodes: none\n')
   cluster.child.kill('SIGHUP')
-  await cluster.line(/^not reloaded: /)
+  await cluster.line(/^reload failed: /)
   writeFileSync(file, 'nodes: 1\n')
   cluster.child.kill('SIGHUP')
   await cluster.line(/^the cluster now has 1 node$/)

@@ -44,6 +44,6 @@ test.runIf(existsSync('/dev/full'))(
   'failing to write output to a full disk is an error',
   async () => {
     const { stderr } = await checkInto('> /dev/full')
-    expect(stderr).toMatch(/^piko: the output could not be written: .*ENOSPC.*\nexit 1\n$/)
+    expect(stderr).toMatch(/^piko: failed to write output: .*ENOSPC.*\nexit 1\n$/)
   },
 )

@@ -1,7 +1,7 @@
 import { buffer } from 'node:stream/consumers'
 import {
-  openBackup as openedBackup,
-  sealBackup as sealedBackup,
+  decryptBackup as openedBackup,
+  encryptBackup as sealedBackup,
 } from '../../src/cli/backup/sealed-backup.ts'
 
 /** The bytes of a backup with these records. */

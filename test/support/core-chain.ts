@@ -18,7 +18,7 @@ import { header } from './yamux-world.ts'
  */
 
 const TURN_MS = 2
-const HTTP2 = { ...DEFAULT_CONNECTION_CONFIG, streamsMax: 1_000, heldBytesMax: Infinity }
+const HTTP2 = { ...DEFAULT_CONNECTION_CONFIG, streamsMax: 1_000, bufferedBytesMax: Infinity }
 const POST = { method: 'POST', scheme: 'http', path: '/', headers: [] }
 const OK = { status: 200, headers: [] }
 
@@ -50,7 +50,7 @@ export const FRAMINGS = {
   /** This build. */
   batched(wire) {
     const send = (pieces) => wire.sent.push(Buffer.concat(pieces))
-    return new FrameBatch({ overwrites: true, bufferedBytes: 0, send }, new SlabPool())
+    return new FrameBatch({ mutatesBuffers: true, bufferedBytes: 0, send }, new SlabPool())
   },
   /** The Go Piko: each header and each payload is a message. */
   go: (wire) => ({
@@ -111,7 +111,7 @@ export class CoreChain {
     const tunnel = { ...DEFAULT_SESSION_CONFIG, initialFlightBytes: Infinity }
     const toService = this.http2((stream) => serve(ofHttp2(stream)), false)
     const toAgent = this.yamux(FRAMINGS[framing], delayTurns, [
-      [{ ...tunnel, role: 'server', acceptStreams: false, heldBytesMax: HELD_BYTES_MAX }],
+      [{ ...tunnel, role: 'server', acceptStreams: false, bufferedBytesMax: HELD_BYTES_MAX }],
       [
         { ...tunnel, role: 'client', acceptStreams: true, peerOpensForClients: true },
         (stream) => splice(ofYamux(stream), ofHttp2(toService.open(POST, true, undefined))),

@@ -4,12 +4,12 @@ import { Strikes } from '../../src/net/limits/bans.ts'
 /** Stops the clock of the per-second ban threshold, which a busy machine is too slow to reach. */
 export function countStrikesInOneWindow(): void {
   // oxlint-disable-next-line typescript/unbound-method -- it is called with its receiver below
-  const { note } = Strikes.prototype
-  const spy = vi.spyOn(Strikes.prototype, 'note').mockImplementation(function (
+  const { record } = Strikes.prototype
+  const spy = vi.spyOn(Strikes.prototype, 'record').mockImplementation(function (
     this: Strikes,
     address,
   ) {
-    return note.call(this, address, 0)
+    return record.call(this, address, 0)
   })
   onTestFinished(() => spy.mockRestore())
 }

@@ -2,8 +2,8 @@ export const ZONE = '_acme-challenge.piko.test'
 
 /** Gives ChallengeZones `piko.test` and `other.test`, with these TXT records in the first. */
 export function delegated(zones, texts = ['one']) {
-  zones.delegate({ domains: ['piko.test', 'other.test'], nameServer: 'ns.piko.test' })
-  for (const text of texts) zones.present(text, 'piko.test', text)
+  zones.setDelegation({ domains: ['piko.test', 'other.test'], nameServer: 'ns.piko.test' })
+  for (const text of texts) zones.addTxtRecord(text, 'piko.test', text)
   return zones
 }
 

@@ -12,13 +12,13 @@ export const IDLE_MS = 60_000
 export function acceptFake(
   client: FakeSocket,
   handler: Partial<Http1Handler> & Pick<Http1Handler, 'request'>,
-  isLeaving = (): boolean => false,
+  isDraining = (): boolean => false,
 ): Http1Connection {
   return new Http1Connection(client.asSocket, {
     headBytesMax: 16_384,
     headTimeoutMs: () => HEAD_MS,
     idleTimeoutMs: () => IDLE_MS,
-    isLeaving,
+    isDraining,
     flusher: new BatchFlusher(),
     getQuota: () => new LoopQuota(Number.POSITIVE_INFINITY),
     pendingHeads: new InFlightSet(),

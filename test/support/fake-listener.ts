@@ -11,7 +11,7 @@ import type { Stream, StreamHandler } from '../../src/yamux/session.ts'
 
 /** One end of a connection in memory. Bytes arrive in a later tick of the event loop. */
 class MemoryTransport implements Transport {
-  readonly overwrites = false
+  readonly mutatesBuffers = false
   readonly bufferedBytes = 0
   private readonly peer: () => MemoryTransport
   private handler: TransportHandler | undefined

@@ -24,7 +24,7 @@ export class FakeStream implements Stream {
     return this.takes
   }
 
-  writeLent(bytes: Uint8Array): boolean {
+  writeBorrowed(bytes: Uint8Array): boolean {
     return this.write(bytes)
   }
 

@@ -59,7 +59,7 @@ export function fakeStream(first: StreamHandler): FakeStream {
       if (!isClosed) stream.written += Buffer.from(bytes).toString('latin1')
       return stream.hasRoom
     },
-    writeLent: (bytes: Uint8Array) => stream.write(bytes),
+    writeBorrowed: (bytes: Uint8Array) => stream.write(bytes),
     end: () => void (isClosed || calls.push('end')),
     finish: close('finish'),
     reset: close('reset'),
@@ -152,7 +152,7 @@ export class FakePort implements AttemptsShared {
       this.healthyOnly.push(healthyOnly)
       return this.picks.length > 1 ? this.picks.shift() : this.picks[0]
     },
-    mayAppear: () => this.disappeared,
+    mayReconnectSoon: () => this.disappeared,
     noUpstreamReply: ({ pinning }) =>
       pinning !== undefined && this.served ? ERROR_REPLIES.sharedLogin : ERROR_REPLIES.noUpstream,
     pinEnded: () => {},
@@ -160,9 +160,9 @@ export class FakePort implements AttemptsShared {
     hold: (routeKey, resume, hold) => this.holds.add(routeKey, resume, hold),
   }
 
-  readonly retryAllowance = {
-    earn: () => void (this.requestCount += 1),
-    grant: () => this.retriesLeft-- > 0,
+  readonly retryBudget = {
+    deposit: () => void (this.requestCount += 1),
+    tryWithdraw: () => this.retriesLeft-- > 0,
   }
 
   readonly telemetry = {
@@ -175,7 +175,7 @@ export class FakePort implements AttemptsShared {
   /** Gives the endpoint these upstreams. */
   appear(...picks: (FakeUpstream | undefined)[]): void {
     this.picks.splice(0, this.picks.length, ...picks)
-    this.holds.appeared(asRouteKey('e'))
+    this.holds.resumeRequests(asRouteKey('e'))
   }
 }
 

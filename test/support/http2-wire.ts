@@ -112,7 +112,7 @@ export class Http2Wire {
   }
 }
 
-/** Connects with prior knowledge. The connection ends after `silenceMs` without a byte. */
+/** Connects with prior knowledge. The connection ends after `firstByteTimeoutMs` without a byte. */
 export async function dialHttp2({ port }: HostPort, silenceMs = 0): Promise<Http2Wire> {
   const wire = new Http2Wire(connect({ host: '127.0.0.1', port, noDelay: true }))
   await once(wire.socket, 'connect')

@@ -120,7 +120,7 @@ describe('a node set up by piko init, with agents from the one-line installer', 
     expect(await server.must(install)).toContain(`edit ${ROOT}/piko/server.yaml`)
     expect(await userOf(server, 'piko-server')).toBe('piko-server')
     await eventually(async () =>
-      expect(await admin('piko server doctor')).toContain('No problem was found.'),
+      expect(await admin('piko server doctor')).toContain('No problems found.'),
     )
   })
 

@@ -81,8 +81,8 @@ const SUMMARY_PANELS = [
     title: 'On one node only',
     description:
       'Listeners whose tunnels all go to the same node even though the cluster has others. ' +
-        'Losing that node would interrupt them. This happens when the load balancer in front ' +
-        'of port 8001 keeps choosing the same node.',
+      'Losing that node would interrupt them. This happens when the load balancer in front ' +
+      'of port 8001 keeps choosing the same node.',
     unit: 'short',
     queries: { listeners: `sum(${series('piko_agent_listeners_on_one_node')})` },
     steps: [['green'], ['yellow', 1]],
@@ -194,7 +194,7 @@ const PROCESS_PANELS = [
     title: 'Event loop utilization',
     description:
       'Percentage of time that the event loop is busy. Near 100 %, requests start to queue ' +
-        'and you should add agents.',
+      'and you should add agents.',
     unit: 'percentunit',
     queries: { '{{instance}}': onlyAgents(rate('piko_event_loop_busy_seconds_total')) },
     max: 1,

@@ -116,7 +116,7 @@ const TUNNEL_PANELS = [
     title: 'Relays between nodes',
     description:
       'Requests per second that one node (row) relayed to another (column) because it had no ' +
-        'local tunnel for the endpoint.',
+      'local tunnel for the endpoint.',
     unit: 'reqps',
     query: sumBy('from, node_id', RELAYS),
     row: 'from',

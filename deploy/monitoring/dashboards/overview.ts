@@ -25,7 +25,7 @@ const SUMMARY_PANELS = [
     title: 'Nodes',
     description:
       'The number of ready nodes and the number of nodes known to the cluster. A difference ' +
-        'means that a node is starting, stopping, down or not being scraped.',
+      'means that a node is starting, stopping, down or not being scraped.',
     unit: 'short',
     queries: {
       ready: `sum(${series('piko_node_ready')})`,
@@ -228,8 +228,8 @@ const LIMIT_PANELS = [
     title: 'Limits exceeded',
     description:
       'Requests and connections that were rejected or closed because of a limit, by setting. ' +
-        'A few are normal on the public Internet, but limits.max_buffered_bytes and open_files ' +
-        'should never be exceeded.',
+      'A few are normal on the public Internet, but limits.max_buffered_bytes and open_files ' +
+      'should never be exceeded.',
     unit: 'ops',
     queries: { '{{limit}}': `sum by (limit) (${rate('piko_limits_exceeded_total')}) > 0` },
     noDataText: 'no limit exceeded',
@@ -272,7 +272,7 @@ const LIMIT_PANELS = [
     title: 'Tenants near their limits',
     description:
       'The ten tenant quotas with the highest usage on any node, as a percentage of the ' +
-        "limit. At 100 %, the tenant's traffic is rejected.",
+      "limit. At 100 %, the tenant's traffic is rejected.",
     unit: 'percentunit',
     queries: {
       '{{tenant}}: {{limit}}': topTen(`max by (tenant, limit) (${TENANT_UTILIZATION})`),

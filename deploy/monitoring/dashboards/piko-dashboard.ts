@@ -70,8 +70,8 @@ export function buildPikoDashboard(options: DashboardOptions): Dashboard {
     if (row !== '') dashboard.withRow(new RowBuilder(row))
     for (const panel of panels) dashboard.withPanel(panel)
   }
-  const built = dashboard.build()
+  const builtDashboard = dashboard.build()
   // Assign ids explicitly so that links to panels survive when Grafana reloads the file.
-  for (const [index, panel] of (built.panels ?? []).entries()) panel.id = index + 1
-  return { ...built, schemaVersion: SCHEMA_VERSION }
+  for (const [index, panel] of (builtDashboard.panels ?? []).entries()) panel.id = index + 1
+  return { ...builtDashboard, schemaVersion: SCHEMA_VERSION }
 }

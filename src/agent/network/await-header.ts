@@ -11,18 +11,18 @@ export function awaitHeader(
   stream: Stream,
   onHeader: (header: NetworkHeader) => StreamHandler | undefined,
 ): void {
-  let buffered: Uint8Array | undefined
+  let bufferedBytes: Uint8Array | undefined
   const refuse = (): void => stream.reset('the stream names no target')
   stream.attach({
     data: (bytes) => {
-      buffered = buffered === undefined ? bytes : Buffer.concat([buffered, bytes])
-      const result = decodeNetworkHeader(buffered, decodeLatin1)
+      bufferedBytes = bufferedBytes === undefined ? bytes : Buffer.concat([bufferedBytes, bytes])
+      const result = decodeNetworkHeader(bufferedBytes, decodeLatin1)
       if (result.kind === 'violation') refuse()
       if (result.kind !== 'header') return
       const { header, byteLength } = result
       stream.consumed(byteLength)
       const handler = onHeader(header)
-      if (buffered.length > byteLength) handler?.data(buffered.subarray(byteLength))
+      if (bufferedBytes.length > byteLength) handler?.data(bufferedBytes.subarray(byteLength))
     },
     end: refuse,
     drain: () => {},

@@ -14,8 +14,8 @@ interface NameQuery {
  */
 interface CallerUsage {
   /** Number of resolver threads in use by this caller's lookups, including abandoned lookups. */
-  threads: number
-  readonly queued: Set<NameQuery>
+  threadCount: number
+  readonly queuedQueries: Set<NameQuery>
 }
 
 /**
@@ -33,7 +33,7 @@ interface CallerUsage {
 export class NameResolver {
   private readonly process: Pick<ResolverProcess, 'lookup' | 'restart' | 'stop'>
   /** Maps each name with a running lookup to the queries waiting for it. */
-  private readonly running = new Map<string, Set<NameQuery>>()
+  private readonly runningLookups = new Map<string, Set<NameQuery>>()
   /** Thread usage per caller, in round-robin order. */
   private readonly usageByCaller = new Map<string, CallerUsage>()
   private sweepTimer: NodeJS.Timeout | undefined
@@ -48,22 +48,22 @@ export class NameResolver {
    */
   resolve(name: string, caller: string, callback: NameQuery['callback']): () => void {
     const query = { name, callback }
-    const usage = this.usageByCaller.get(caller) ?? { threads: 0, queued: new Set() }
-    if (this.running.get(name)?.add(query) === undefined) {
-      usage.queued.add(query)
+    const usage = this.usageByCaller.get(caller) ?? { threadCount: 0, queuedQueries: new Set() }
+    if (this.runningLookups.get(name)?.add(query) === undefined) {
+      usage.queuedQueries.add(query)
       this.usageByCaller.set(caller, usage)
       this.dispatch(caller, usage)
     }
     return () => {
-      if (usage.queued.delete(query)) this.dispatch(caller, usage)
-      else if (this.running.get(name)?.delete(query) === true) this.scheduleSweep()
+      if (usage.queuedQueries.delete(query)) this.dispatch(caller, usage)
+      else if (this.runningLookups.get(name)?.delete(query) === true) this.scheduleSweep()
     }
   }
 
   /** Stops the resolver process. The callbacks of pending queries are never called. */
   close(): void {
     clearTimeout(this.sweepTimer)
-    this.running.clear()
+    this.runningLookups.clear()
     this.usageByCaller.clear()
     this.process.stop()
   }
@@ -74,26 +74,26 @@ export class NameResolver {
 
   /** Starts as many of a caller's queued lookups as its quota allows. */
   private dispatch(caller: string, usage: CallerUsage): void {
-    for (const query of usage.queued) {
-      if (this.running.get(query.name)?.add(query) === undefined) {
-        if (usage.threads >= LOOKUPS_MAX - this.running.size) break
+    for (const query of usage.queuedQueries) {
+      if (this.runningLookups.get(query.name)?.add(query) === undefined) {
+        if (usage.threadCount >= LOOKUPS_MAX - this.runningLookups.size) break
         this.startLookup(query, usage)
         this.usageByCaller.delete(caller)
         this.usageByCaller.set(caller, usage)
       }
-      usage.queued.delete(query)
+      usage.queuedQueries.delete(query)
     }
-    if (usage.threads === 0 && usage.queued.size === 0) this.usageByCaller.delete(caller)
+    if (usage.threadCount === 0 && usage.queuedQueries.size === 0) this.usageByCaller.delete(caller)
   }
 
   private startLookup(query: NameQuery, usage: CallerUsage): void {
     const queries = new Set([query])
-    this.running.set(query.name, queries)
-    usage.threads += 1
+    this.runningLookups.set(query.name, queries)
+    usage.threadCount += 1
     this.process.lookup(query.name, (result) => {
-      if (this.running.get(query.name) !== queries) return
-      this.running.delete(query.name)
-      usage.threads -= 1
+      if (this.runningLookups.get(query.name) !== queries) return
+      this.runningLookups.delete(query.name)
+      usage.threadCount -= 1
       for (const { callback } of queries) callback(result)
       this.dispatchAll()
     })
@@ -105,12 +105,12 @@ export class NameResolver {
 
   private sweep(): void {
     this.sweepTimer = undefined
-    const abandoned = [...this.running.values()].filter(({ size }) => size === 0).length
-    if (abandoned === 0) return
-    if (abandoned < this.running.size) return this.scheduleSweep()
+    const abandonedCount = [...this.runningLookups.values()].filter(({ size }) => size === 0).length
+    if (abandonedCount === 0) return
+    if (abandonedCount < this.runningLookups.size) return this.scheduleSweep()
     this.process.restart()
-    this.running.clear()
-    for (const usage of this.usageByCaller.values()) usage.threads = 0
+    this.runningLookups.clear()
+    for (const usage of this.usageByCaller.values()) usage.threadCount = 0
     this.dispatchAll()
   }
 }

@@ -15,7 +15,7 @@ function dialerOf(...entries) {
       return () => (lookup.isCancelled = true)
     },
   })
-  const resolvers = { listed: resolverOf('listed'), chosen: resolverOf('chosen') }
+  const resolvers = { exactNames: resolverOf('listed'), otherNames: resolverOf('chosen') }
   const gate = new NetworkGate({ allow: entries }, () => {})
   const begin = (host, caller, done, port = 22) =>
     new NetworkDialer(new SocketDialer(), { gate, resolvers, caller }).dial(

@@ -21,23 +21,23 @@ import { type Addresses, ResolverProcess } from './resolver-process.ts'
  * names cannot delay the exact matches.
  */
 export class NetworkResolvers {
-  readonly listed: NameResolver
-  readonly chosen: NameResolver
+  readonly exactNames: NameResolver
+  readonly otherNames: NameResolver
 
   constructor(logger: Pick<Logger, 'warn'>) {
-    this.listed = new NameResolver(new ResolverProcess(logger))
-    this.chosen = new NameResolver(new ResolverProcess(logger))
+    this.exactNames = new NameResolver(new ResolverProcess(logger))
+    this.otherNames = new NameResolver(new ResolverProcess(logger))
   }
 
   close(): void {
-    this.listed.close()
-    this.chosen.close()
+    this.exactNames.close()
+    this.otherNames.close()
   }
 }
 
 export interface NetworkDialerOptions {
-  readonly gate: Pick<NetworkGate, 'allowed' | 'enter'>
-  readonly resolvers: Pick<NetworkResolvers, 'listed' | 'chosen'>
+  readonly gate: Pick<NetworkGate, 'allowlist' | 'register'>
+  readonly resolvers: Pick<NetworkResolvers, 'exactNames' | 'otherNames'>
   /** The caller, formatted as in TargetHeader: `203.0.113.9 as alice`. */
   readonly caller: string
 }
@@ -79,15 +79,15 @@ export class NetworkDialer implements ServiceDialer {
    */
   private withGateCheck(target: HostPort, done: DialCallback): DialCallback {
     const { gate, caller } = this.options
-    const checkedAllowlist = gate.allowed
+    const checkedAllowlist = gate.allowlist
     return (result) => {
       if (!(result instanceof Socket)) return done(result)
       const address = result.remoteAddress ?? ''
-      if (gate.allowed !== checkedAllowlist && !gate.allowed.permits(target, address)) {
+      if (gate.allowlist !== checkedAllowlist && !gate.allowlist.permits(target, address)) {
         result.destroy()
         return done(createForbiddenError(target))
       }
-      gate.enter(result, { target, address, caller })
+      gate.register(result, { target, address, caller })
       done(result)
     }
   }
@@ -97,10 +97,10 @@ export class NetworkDialer implements ServiceDialer {
    * the name resolves to, so it leaks nothing about the network.
    */
   private filterAllowed(target: HostPort, resolved: Addresses | Error): Addresses | Error {
-    const { allowed } = this.options.gate
-    if (resolved instanceof Error && allowed.matches(target)) return resolved
+    const { allowlist } = this.options.gate
+    if (resolved instanceof Error && allowlist.matches(target)) return resolved
     const addresses = resolved instanceof Error ? [] : resolved
-    const allowedAddresses = addresses.filter(({ address }) => allowed.permits(target, address))
+    const allowedAddresses = addresses.filter(({ address }) => allowlist.permits(target, address))
     return allowedAddresses.length > 0 ? allowedAddresses : createForbiddenError(target)
   }
 
@@ -110,16 +110,17 @@ export class NetworkDialer implements ServiceDialer {
     onResolved: (result: Addresses | Error) => void,
   ): () => void {
     const { gate, resolvers, caller } = this.options
-    const { allowed } = gate
+    const { allowlist } = gate
     const { host } = target
     const family = isIP(host)
-    if (family !== 0 || !allowed.mayPermit(target)) {
+    if (family !== 0 || !allowlist.mayPermit(target)) {
       queueMicrotask(() => onResolved(family === 0 ? [] : [{ address: host, family }]))
       return () => {}
     }
     // Each name in the allowlist gets its own thread quota, regardless of the caller.
-    if (allowed.matchesExactly(target)) return resolvers.listed.resolve(host, host, onResolved)
-    return resolvers.chosen.resolve(host, caller.replace(/^\S+/, clientNetwork), onResolved)
+    if (allowlist.matchesExactly(target))
+      return resolvers.exactNames.resolve(host, host, onResolved)
+    return resolvers.otherNames.resolve(host, caller.replace(/^\S+/, clientNetwork), onResolved)
   }
 }
 

@@ -26,13 +26,13 @@ export interface AdmittedConnection {
 export class NetworkGate {
   private readonly connections = new Map<Socket, AdmittedConnection>()
   private readonly onRevoked: (connection: AdmittedConnection) => void
-  list: AllowlistSettings
-  allowed: AllowList
+  settings: AllowlistSettings
+  allowlist: AllowList
 
   /** `onRevoked` is called for each connection that an allowlist change closes. */
   constructor(list: AllowlistSettings, onRevoked: (connection: AdmittedConnection) => void) {
-    this.list = list
-    this.allowed = new AllowList(list.allow)
+    this.settings = list
+    this.allowlist = new AllowList(list.allow)
     this.onRevoked = onRevoked
   }
 
@@ -41,12 +41,12 @@ export class NetworkGate {
    * changed.
    */
   replace(list: AllowlistSettings): boolean {
-    const isSame = list.allow.join() === this.list.allow.join()
-    this.list = list
+    const isSame = list.allow.join() === this.settings.allow.join()
+    this.settings = list
     if (isSame) return false
-    this.allowed = new AllowList(list.allow)
+    this.allowlist = new AllowList(list.allow)
     for (const [socket, connection] of this.connections) {
-      if (this.allowed.permits(connection.target, connection.address)) continue
+      if (this.allowlist.permits(connection.target, connection.address)) continue
       this.connections.delete(socket)
       this.onRevoked(connection)
       abortSocket(socket)
@@ -54,7 +54,7 @@ export class NetworkGate {
     return true
   }
 
-  enter(socket: Socket, connection: AdmittedConnection): void {
+  register(socket: Socket, connection: AdmittedConnection): void {
     this.connections.set(socket, connection)
     socket.once('close', () => this.connections.delete(socket))
   }

@@ -33,10 +33,17 @@ export class NetworkListener extends ConnectionListener {
       this.warn('connection ended: its target is no longer allowed', toLogFields(connection)),
     )
     const { timeoutMs, tunnel } = options
-    const shared = { timeoutMs, turn: tunnel.runtime.turn, checks: new HandshakeQueue() }
+    const sharedOptions = {
+      timeoutMs,
+      flusher: tunnel.runtime.flusher,
+      healthCheckQueue: new HandshakeQueue(),
+    }
     this.services = new NetworkServices({
       gate: this.gate,
-      optionsFor: (definition) => ({ ...shared, dialer: this.createServiceDialer(definition) }),
+      getServiceOptions: (definition) => ({
+        ...sharedOptions,
+        dialer: this.createServiceDialer(definition),
+      }),
       failed: (service, failure) => this.logFailure(failure, service.target, toLogFields(service)),
       closed: () => this.notifyIfIdle(),
     })

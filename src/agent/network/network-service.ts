@@ -19,12 +19,12 @@ export interface NetworkServiceOptions {
   readonly dialer: ServiceDialer
   /** Timeout for connecting to the target. */
   readonly timeoutMs: number
-  readonly turn: BatchFlusher
+  readonly flusher: BatchFlusher
   /**
    * Limits concurrent health checks across a network's services, so that thousands of checks cannot
    * stall the agent.
    */
-  readonly checks: HandshakeQueue
+  readonly healthCheckQueue: HandshakeQueue
 }
 
 /**
@@ -95,7 +95,7 @@ export class NetworkService {
     if (this.socketPool !== undefined) return this.socketPool
     const tls = this.loadTls()
     if (typeof tls === 'string') return tls
-    const { dialer, timeoutMs, turn: flusher } = this.options
+    const { dialer, timeoutMs, flusher } = this.options
     return (this.socketPool = new SocketPool({
       ...POOL_OPTIONS,
       address: this.target,
@@ -164,7 +164,7 @@ export class NetworkService {
       resolve()
     }
     let cancelDial = (): void => {}
-    const dequeue = this.options.checks.add('', (releaseSlot) => {
+    const dequeue = this.options.healthCheckQueue.add('', (releaseSlot) => {
       void done.then(releaseSlot)
       cancelDial = this.dialOnce(finish)
     })

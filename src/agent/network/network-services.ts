@@ -19,8 +19,8 @@ import type { NetworkGate } from './network-gate.ts'
 import { NetworkService, type NetworkServiceOptions } from './network-service.ts'
 
 export interface NetworkServicesOptions {
-  readonly gate: Pick<NetworkGate, 'list'>
-  readonly optionsFor: (definition: ServiceDefinition) => NetworkServiceOptions
+  readonly gate: Pick<NetworkGate, 'settings'>
+  readonly getServiceOptions: (definition: ServiceDefinition) => NetworkServiceOptions
   /** Called when a request does not get a complete response from its target. */
   readonly failed: (service: NetworkService, failure: ServiceFailure) => void
   /** Called when a request finishes. */
@@ -43,7 +43,7 @@ export class NetworkServices {
   private readonly options: NetworkServicesOptions
   private readonly services = new Map<string, NetworkService>()
   private readonly exchanges = new SlotSet<ServiceExchange>()
-  private readonly upgraded = new AbandonedConnections<TrackedConnection>()
+  private readonly upgradedConnections = new AbandonedConnections<TrackedConnection>()
 
   constructor(options: NetworkServicesOptions) {
     this.options = options
@@ -102,7 +102,7 @@ export class NetworkServices {
       reasons: service.reasons,
       rewrite: service.rewrite,
       tracer: NO_TRACER,
-      connections: this.upgraded,
+      connections: this.upgradedConnections,
       failed: (failure) => {
         if (failure.cause === 'service_unreachable') service.recordResult(failure.reason)
         this.options.failed(service, failure)
@@ -121,7 +121,7 @@ export class NetworkServices {
   /** Reads a node's status query from the stream and answers it. */
   handleQuery(stream: Stream): StreamHandler {
     const message = new ShortMessage(stream, QUERY_BYTES_MAX, (text) => {
-      void this.answer(stream, text ?? '')
+      void this.answerQuery(stream, text ?? '')
     })
     stream.attach(message)
     return message
@@ -129,16 +129,16 @@ export class NetworkServices {
 
   /** Starts draining, which closes upgraded connections whose client has disconnected. */
   drain(): void {
-    this.upgraded.start()
+    this.upgradedConnections.start()
   }
 
   close(): void {
-    this.upgraded.stop()
+    this.upgradedConnections.stop()
     for (const exchange of this.exchanges.members()) exchange.abort()
     for (const [key, service] of this.services) this.remove(key, service)
   }
 
-  private async answer(stream: Stream, text: string): Promise<void> {
+  private async answerQuery(stream: Stream, text: string): Promise<void> {
     const query = parseNetworkQuery(text)
     if (query === undefined) return stream.reset('the question is malformed')
     const causes = await Promise.all(
@@ -147,11 +147,11 @@ export class NetworkServices {
         return sanitizeReason(await service.getFailureCause())
       }),
     )
-    const { allow, withholdAllow } = this.options.gate.list
+    const { allow, withholdAllow } = this.options.gate.settings
     const fullAnswer =
       query.wantsList && !withholdAllow ? toAsciiJson({ allow, causes }) : undefined
-    const fits = fullAnswer !== undefined && fullAnswer.length <= ANSWER_BYTES_MAX
-    stream.write(Buffer.from(fits ? fullAnswer : toAsciiJson({ causes })))
+    const fitsSizeLimit = fullAnswer !== undefined && fullAnswer.length <= ANSWER_BYTES_MAX
+    stream.write(Buffer.from(fitsSizeLimit ? fullAnswer : toAsciiJson({ causes })))
     stream.end()
   }
 
@@ -161,7 +161,7 @@ export class NetworkServices {
       const isFull = this.services.size >= DEFINITIONS_MAX
       if (isFull || service.lastUsedMs < cutoffMs) this.remove(key, service)
     }
-    const service = new NetworkService(definition, this.options.optionsFor(definition))
+    const service = new NetworkService(definition, this.options.getServiceOptions(definition))
     this.services.set(definition.key, service)
     return service
   }

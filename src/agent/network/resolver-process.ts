@@ -88,12 +88,12 @@ export class ResolverProcess {
 
   /** Kills the child process and returns the lookups that were still pending. */
   stop(): readonly (readonly [string, LookupCallback])[] {
-    const unanswered = [...this.pending]
+    const pendingLookups = [...this.pending]
     this.pending.clear()
     // A child that failed to spawn has no PID.
     if (this.child?.pid !== undefined) this.child.kill('SIGKILL')
     this.child = undefined
-    return unanswered
+    return pendingLookups
   }
 
   private start(): void {
@@ -143,7 +143,10 @@ export class ResolverProcess {
    * process or thread limit.
    */
   private onStartFailure(reason: string): void {
-    this.logger.warn('failed to start the DNS resolver process; slow lookups may delay other lookups', { reason })
+    this.logger.warn(
+      'failed to start the DNS resolver process; slow lookups may delay other lookups',
+      { reason },
+    )
     this.nextStartMs = performance.now() + START_RETRY_MS
     for (const [name, callback] of this.stop()) lookUpInProcess(name, callback)
   }

@@ -7,7 +7,7 @@ const RESPONSES_MAX = 10
 
 export const HOST_HINT =
   'the service is rejecting requests, possibly because of their Host header: try ' +
-    '--host-header rewrite (host_header in the configuration file)'
+  '--host-header rewrite (host_header in the configuration file)'
 
 /**
  * Detects a service that rejects its first requests while their Host header differs from the
@@ -15,7 +15,7 @@ export const HOST_HINT =
  */
 export class HostHint {
   private readonly serviceHost: string
-  private remaining = RESPONSES_MAX
+  private remainingResponses = RESPONSES_MAX
 
   constructor(serviceHost: string) {
     this.serviceHost = serviceHost.toLowerCase()
@@ -23,10 +23,10 @@ export class HostHint {
 
   /** Returns true if this response should trigger the hint. */
   shouldWarn(status: number, requestHeaders: Readonly<RawHeaders>): boolean {
-    if (this.remaining === 0) return false
-    this.remaining -= 1
+    if (this.remainingResponses === 0) return false
+    this.remainingResponses -= 1
     if (headerValue(requestHeaders, 'host')?.toLowerCase() === this.serviceHost) return false
-    if (status < 400 || REJECTION_STATUSES.has(status)) this.remaining = 0
+    if (status < 400 || REJECTION_STATUSES.has(status)) this.remainingResponses = 0
     return REJECTION_STATUSES.has(status)
   }
 }

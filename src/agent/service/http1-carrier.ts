@@ -103,7 +103,7 @@ export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
     const { socket, reader, handler } = this
     const rest = reader.push(chunk)
     if (!this.isDone) handler.response.flush()
-    if (reader.violation !== undefined) handler.refusedResponse(reader.violation)
+    if (reader.violation !== undefined) handler.onInvalidResponse(reader.violation)
     else if (reader.upgraded) this.onUpgrade(rest)
     // Unexpected bytes after the response. Destroy the socket so that they cannot leak to another
     // client.
@@ -142,8 +142,8 @@ export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
     const { pool } = this.options
     if (upgrade !== undefined) return pool.dialDetachable(this)
     if (connectionId === undefined && hasBoundAuth) return pool.dial(this)
-    const bound = connectionId === undefined ? undefined : pool.takeBound(this, connectionId)
-    return bound ?? pool.acquire(this, this.handler.isReplayable)
+    const boundSocket = connectionId === undefined ? undefined : pool.takeBound(this, connectionId)
+    return boundSocket ?? pool.acquire(this, this.handler.isReplayable)
   }
 
   private createResponseReader(): ResponseReader {

@@ -128,12 +128,15 @@ test.each([
   expect(stream.calls[0]).toMatch(/\r\n\r\n$/)
 })
 
-test.each(['000', '099'])('a service response with status %s is turned into a 502', async (status) => {
-  const { request } = await start(({ id }) => [frames.head(id, [[':status', status]])])
-  const { stream, done } = request(GET)
-  await done
-  expect(stream.calls[0]).toMatch(/^HTTP\/1.1 502 /)
-})
+test.each(['000', '099'])(
+  'a service response with status %s is turned into a 502',
+  async (status) => {
+    const { request } = await start(({ id }) => [frames.head(id, [[':status', status]])])
+    const { stream, done } = request(GET)
+    await done
+    expect(stream.calls[0]).toMatch(/^HTTP\/1.1 502 /)
+  },
+)
 
 test.each([
   ['a reset', (request: Http2Request) => [...TRUNCATED(request), frames.reset(request.id, 2)]],
@@ -404,26 +407,32 @@ test.each([
   ],
   ['a non-numeric Content-Length', [OK, ['content-length', 'x']], 'invalid content-length'],
   ['no status', [['x', 'a']], 'invalid :status'],
-] as const)('a response with %s is rejected, and the reason is reported', async (_, fields, rule) => {
-  const { request } = await start(({ id }) => [frames.head(id, fields)])
-  const { stream, exchange, done } = request(GET)
-  await done
-  expect(stream.calls[0]).toMatch(/^HTTP\/1.1 502 /)
-  expect(exchange.reason).toContain(`malformed HTTP/2 response: ${rule}`)
-})
+] as const)(
+  'a response with %s is rejected, and the reason is reported',
+  async (_, fields, rule) => {
+    const { request } = await start(({ id }) => [frames.head(id, fields)])
+    const { stream, exchange, done } = request(GET)
+    await done
+    expect(stream.calls[0]).toMatch(/^HTTP\/1.1 502 /)
+    expect(exchange.reason).toContain(`malformed HTTP/2 response: ${rule}`)
+  },
+)
 
 test.each([
   [64, 200],
   [65, 502],
-])('a service that sends %i informational (1xx) responses produces the final status %i', async (length, status) => {
-  const { request } = await start((sent) => [
-    ...Array.from({ length }, () => frames.head(sent.id, [[':status', '103']])),
-    ...WHOLE(sent),
-  ])
-  const { exchange, done } = request(GET)
-  await done
-  expect(exchange.response.status).toBe(status)
-})
+])(
+  'a service that sends %i informational (1xx) responses produces the final status %i',
+  async (length, status) => {
+    const { request } = await start((sent) => [
+      ...Array.from({ length }, () => frames.head(sent.id, [[':status', '103']])),
+      ...WHOLE(sent),
+    ])
+    const { exchange, done } = request(GET)
+    await done
+    expect(exchange.response.status).toBe(status)
+  },
+)
 
 test.each([
   [NGHTTP2_REFUSED_STREAM, true],
@@ -487,11 +496,14 @@ test.each([
   ['a streaming gRPC body', post(GRPC + CHUNKED), true],
   ['announced trailers in a gRPC call', post(GRPC + CHUNKED + ANNOUNCED), false],
   ['a large gRPC head', post(GRPC + CHUNKED + field(4_097)), false],
-])('the choice between a shared and a dedicated HTTP/2 connection is correct for a request with %s', async (_, text, shares) => {
-  const { connectionOf } = await start(SILENT)
-  const connections = [await connectionOf(GET), await connectionOf(text), await connectionOf(GET)]
-  expect(connections).toEqual([0, shares ? 0 : 1, 0])
-})
+])(
+  'the choice between a shared and a dedicated HTTP/2 connection is correct for a request with %s',
+  async (_, text, shares) => {
+    const { connectionOf } = await start(SILENT)
+    const connections = [await connectionOf(GET), await connectionOf(text), await connectionOf(GET)]
+    expect(connections).toEqual([0, shares ? 0 : 1, 0])
+  },
+)
 
 test('a request uses a shared HTTP/2 connection if its headers and body arrive as two frames in one socket read', async () => {
   const { request, connectionOf, service } = await start(WHOLE)

@@ -32,7 +32,7 @@ const SINGLE_BYTE_DELAY_MS = 100
  * flow-control window can hold tens of thousands of such chunks, which causes head-of-line blocking
  * for other responses on the connection.
  */
-const TRICKLE = { chunkBytes: 64, chunks: 2_000 } as const
+const SMALL_CHUNK_FLOOD = { chunkBytes: 64, chunks: 2_000 } as const
 
 /**
  * Sends one request on a stream of an HTTP/2 connection. The tunnel carries HTTP/1.1, so this class
@@ -45,12 +45,12 @@ export class Http2Carrier implements ServiceCarrier {
   private readonly handler: ServiceCarrierHandler
   private readonly method: string
   /** Whether the tunnel accepts trailers after a response with a Content-Length. */
-  private readonly takesTrailers: boolean
+  private readonly acceptsTrailers: boolean
   private readonly connection: PooledHttp2Connection
   /** Whether the connection is shared with other clients' requests. */
   private readonly isShared: boolean
   private readonly stream: Stream
-  private heldByte: { readonly byte: Uint8Array; readonly timer: NodeJS.Timeout } | undefined
+  private bufferedByte: { readonly byte: Uint8Array; readonly timer: NodeJS.Timeout } | undefined
   /** Request bytes that the service may discard unread, counted up to the initial window size. */
   private unreadBytes = 0
   private smallChunks: WindowCounter | undefined
@@ -77,12 +77,12 @@ export class Http2Carrier implements ServiceCarrier {
     { request, isShareable }: ConnectionRequest,
     connection: PooledHttp2Connection,
   ) {
-    const { head, framing, takesTrailers, target, headers } = request
+    const { head, framing, acceptsTrailers, target, headers } = request
     this.handler = handler
     this.isShared = isShareable
     this.method = head.method
     this.connection = connection
-    this.takesTrailers = takesTrailers
+    this.acceptsTrailers = acceptsTrailers
     const isEmpty = framing.kind === 'length' && framing.bytes === 0 && !framing.hasTrailers
     this.isSending = framing.kind !== 'none' && !isEmpty
     const outgoingHead = toHttp2RequestHead(head.method, target, headers)
@@ -94,17 +94,17 @@ export class Http2Carrier implements ServiceCarrier {
   }
 
   data(bytes: Uint8Array): void {
-    const byte = this.takeHeldByte()
+    const byte = this.takeBufferedByte()
     if (byte !== undefined) return this.send(Buffer.concat([byte, bytes]))
     if (bytes.length !== 1 || !this.isShared) return this.send(bytes)
-    const timer = setTimeout(() => this.flushHeldByte(), SINGLE_BYTE_DELAY_MS)
-    this.heldByte = { byte: Uint8Array.from(bytes), timer }
+    const timer = setTimeout(() => this.flushBufferedByte(), SINGLE_BYTE_DELAY_MS)
+    this.bufferedByte = { byte: Uint8Array.from(bytes), timer }
   }
 
   end(trailers: RawHeaders): void {
     if (!this.isSending) return
     this.isSending = false
-    this.flushHeldByte()
+    this.flushBufferedByte()
     // nginx closes the connection on request trailers, and haproxy does if they arrive after its
     // response. A proxy may drop trailers (RFC 9110 §6.5.1), and gRPC requests have none.
     const sentTrailers = this.isShared ? [] : withoutHopByHop(trailers)
@@ -138,16 +138,16 @@ export class Http2Carrier implements ServiceCarrier {
     this.stream.write(bytes)
   }
 
-  private takeHeldByte(): Uint8Array | undefined {
-    const { heldByte } = this
-    if (heldByte === undefined) return undefined
-    this.heldByte = undefined
-    clearTimeout(heldByte.timer)
-    return heldByte.byte
+  private takeBufferedByte(): Uint8Array | undefined {
+    const { bufferedByte } = this
+    if (bufferedByte === undefined) return undefined
+    this.bufferedByte = undefined
+    clearTimeout(bufferedByte.timer)
+    return bufferedByte.byte
   }
 
-  private flushHeldByte(): void {
-    const byte = this.takeHeldByte()
+  private flushBufferedByte(): void {
+    const byte = this.takeBufferedByte()
     if (byte !== undefined) this.send(byte)
   }
 
@@ -166,14 +166,14 @@ export class Http2Carrier implements ServiceCarrier {
     if (this.informationalCount <= INFORMATIONAL_MAX) {
       handler.response.informational(toHttp1ResponseHead(head))
     } else {
-      handler.refusedResponse(new HttpViolation('too-many-informational'))
+      handler.onInvalidResponse(new HttpViolation('too-many-informational'))
     }
   }
 
   private onResponseHead(head: ResponseHead, hasBody: boolean): void {
     const { handler } = this
     const framedHead = this.chooseFraming(toHttp1ResponseHead(head), hasBody)
-    if (framedHead instanceof HttpViolation) return handler.refusedResponse(framedHead)
+    if (framedHead instanceof HttpViolation) return handler.onInvalidResponse(framedHead)
     const { framing } = framedHead
     if (this.unreadBytes > 0 && isGrpc(head.headers)) this.connection.countUnread(-this.unreadBytes)
     if (framing.kind === 'none') this.remainingBytes = 0
@@ -187,7 +187,7 @@ export class Http2Carrier implements ServiceCarrier {
     head: Http1ResponseHead,
     hasBody: boolean,
   ): ReturnType<typeof frameResponse> {
-    if (this.takesTrailers && hasBody) {
+    if (this.acceptsTrailers && hasBody) {
       const framing = responseBodyFraming(head, this.method)
       const hasLength = !(framing instanceof HttpViolation) && framing.kind === 'length'
       if (hasLength) return { head, framing: { ...framing, hasTrailers: true } }
@@ -197,7 +197,8 @@ export class Http2Carrier implements ServiceCarrier {
 
   private onData(bytes: Uint8Array): void {
     const { response } = this.handler
-    if (bytes.length < TRICKLE.chunkBytes && response.byteCount > 0) this.countSmallChunk()
+    if (bytes.length < SMALL_CHUNK_FLOOD.chunkBytes && response.byteCount > 0)
+      this.countSmallChunk()
     this.remainingBytes -= bytes.length
     this.uncreditedBytes += bytes.length
     response.data(bytes)
@@ -206,7 +207,8 @@ export class Http2Carrier implements ServiceCarrier {
 
   private countSmallChunk(): void {
     this.smallChunks ??= new WindowCounter()
-    if (this.smallChunks.add(performance.now()) === TRICKLE.chunks) this.connection.retire()
+    if (this.smallChunks.add(performance.now()) === SMALL_CHUNK_FLOOD.chunks)
+      this.connection.retire()
   }
 
   private onComplete(trailers: RawHeaders): void {

@@ -77,10 +77,10 @@ const HTTP1_FALLBACK_TTL_MS = 10 * 60_000
 export class Http2Pools {
   private readonly offer: Http2PoolsOptions['offer']
   private readonly handshakes: Http2PoolsOptions['handshakes']
-  private readonly shared: Http2Pool
-  private readonly dedicated: Http2Pool
+  private readonly sharedPool: Http2Pool
+  private readonly dedicatedPool: Http2Pool
   private readonly dedicatedQuota = new DedicatedConnectionQuota()
-  private readonly overflow: Http2Pool
+  private readonly overflowPool: Http2Pool
   /**
    * Number of requests waiting to dial a dedicated connection. They count towards
    * DEDICATED_CONNECTIONS_MAX.
@@ -100,7 +100,7 @@ export class Http2Pools {
   constructor({ offer, handshakes, ...options }: Http2PoolsOptions) {
     this.handshakes = handshakes
     this.offer = offer
-    const common = {
+    const commonOptions = {
       ...options,
       budget: new GrowthBudget(GROWTH_BYTES_MAX),
       http1: (socket: Socket) => {
@@ -112,9 +112,9 @@ export class Http2Pools {
       },
     }
     const idleTimeoutMs = Math.min(options.idleTimeoutMs || Infinity, DEDICATED_IDLE_TIMEOUT_MS)
-    this.shared = new Http2Pool(common)
-    this.dedicated = new Http2Pool({ ...common, streamsMax: 1, idleTimeoutMs })
-    this.overflow = new Http2Pool(common)
+    this.sharedPool = new Http2Pool(commonOptions)
+    this.dedicatedPool = new Http2Pool({ ...commonOptions, streamsMax: 1, idleTimeoutMs })
+    this.overflowPool = new Http2Pool(commonOptions)
   }
 
   /** Returns true if the request is already known to go over HTTP/1.1. */
@@ -127,55 +127,55 @@ export class Http2Pools {
   }
 
   /** Gets a connection for the request. `callback` may be called synchronously. */
-  obtain(connectionRequest: ConnectionRequest, callback: Http2AcquireCallback): void {
+  acquire(connectionRequest: ConnectionRequest, callback: Http2AcquireCallback): void {
     if (connectionRequest.needsHttp2 || this.offer === undefined)
-      return this.obtainHttp2(connectionRequest, callback)
+      return this.acquireHttp2(connectionRequest, callback)
     this.offer.check((answer) => {
-      if (answer === false) this.obtainHttp2(connectionRequest, callback)
+      if (answer === false) this.acquireHttp2(connectionRequest, callback)
       else callback(answer === true ? 'http/1.1' : answer)
     })
   }
 
   /** Closes all connections immediately. Requests waiting for one are dropped. */
   close(): void {
-    for (const pool of [this.shared, this.dedicated, this.overflow]) pool.close()
+    for (const pool of [this.sharedPool, this.dedicatedPool, this.overflowPool]) pool.close()
   }
 
   /** Returns true if the request could get a dedicated connection now. */
   hasDedicatedFor(request: ServiceRequest): boolean {
     if (!this.dedicatedQuota.permits(getSender(request))) return false
     return (
-      this.dedicated.size + this.queuedCount < DEDICATED_CONNECTIONS_MAX.all ||
+      this.dedicatedPool.size + this.queuedCount < DEDICATED_CONNECTIONS_MAX.all ||
       this.hasIdleDedicatedFor(request)
     )
   }
 
   private hasIdleDedicatedFor(request: ServiceRequest): boolean {
-    return this.dedicated.findAvailable(requiredWindowBytes(request)) !== undefined
+    return this.dedicatedPool.findAvailable(requiredWindowBytes(request)) !== undefined
   }
 
-  private obtainHttp2(connectionRequest: ConnectionRequest, callback: Http2AcquireCallback): void {
+  private acquireHttp2(connectionRequest: ConnectionRequest, callback: Http2AcquireCallback): void {
     const { request, isShareable } = connectionRequest
-    if (isShareable) this.shared.acquire(callback, requiredWindowBytes(request))
-    else if (this.hasDedicatedFor(request)) this.obtainDedicated(connectionRequest, callback)
-    else this.overflow.acquire(callback, requiredWindowBytes(request))
+    if (isShareable) this.sharedPool.acquire(callback, requiredWindowBytes(request))
+    else if (this.hasDedicatedFor(request)) this.acquireDedicated(connectionRequest, callback)
+    else this.overflowPool.acquire(callback, requiredWindowBytes(request))
   }
 
-  private obtainDedicated(
+  private acquireDedicated(
     { request, isActive }: ConnectionRequest,
     callback: Http2AcquireCallback,
   ): void {
-    const { handshakes, dedicated } = this
+    const { handshakes, dedicatedPool } = this
     const bytes = requiredWindowBytes(request)
     const sender = getSender(request)
     this.dedicatedQuota.add(sender, isActive)
     if (handshakes === undefined || this.hasIdleDedicatedFor(request))
-      return dedicated.acquire(callback, bytes)
+      return dedicatedPool.acquire(callback, bytes)
     this.queuedCount += 1
     handshakes.add(sender.address, (releaseSlot) => {
       this.queuedCount -= 1
       if (!isActive()) return releaseSlot()
-      dedicated.acquire((result) => {
+      dedicatedPool.acquire((result) => {
         releaseSlot()
         callback(result)
       }, bytes)
@@ -192,8 +192,8 @@ export class Http2Pools {
  * requests are known to be HTTP/1.1.
  */
 export function needsHttp2(request: ServiceRequest, isClientVersionKnown: boolean): boolean {
-  const { headers, framing, takesTrailers } = request
-  if (framing.kind === 'chunked' && (takesTrailers || !isClientVersionKnown)) return true
+  const { headers, framing, acceptsTrailers } = request
+  if (framing.kind === 'chunked' && (acceptsTrailers || !isClientVersionKnown)) return true
   return headerValue(headers, 'te') !== undefined || isGrpc(headers)
 }
 

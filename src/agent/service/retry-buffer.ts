@@ -22,9 +22,9 @@ export class RetryBuffer {
     if (buffer === undefined || length > BYTES_MAX) return this.drop()
     if (length > buffer.length) {
       const size = Math.min(BYTES_MAX, Math.max(length, 2 * buffer.length))
-      const grown = Buffer.allocUnsafe(size)
-      buffer.copy(grown, 0, 0, this.length)
-      this.buffer = buffer = grown
+      const newBuffer = Buffer.allocUnsafe(size)
+      buffer.copy(newBuffer, 0, 0, this.length)
+      this.buffer = buffer = newBuffer
     }
     buffer.set(bytes, this.length)
     this.length = length

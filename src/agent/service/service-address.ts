@@ -20,17 +20,17 @@ export interface ServiceAddress extends HostPort {
   readonly basePath: string
 }
 
-const PLAIN = { tls: false, h2c: false, basePath: '' }
+const PLAINTEXT_DEFAULTS = { tls: false, h2c: false, basePath: '' }
 
 /** Parses an address in one of the SERVICE_ADDRESS_FORMS. Returns undefined if it is invalid. */
 export function parseServiceAddress(addr: string): ServiceAddress | undefined {
   const path = parseUnixPath(addr)
-  if (path !== undefined) return { ...PLAIN, host: 'localhost', port: 80, path }
+  if (path !== undefined) return { ...PLAINTEXT_DEFAULTS, host: 'localhost', port: 80, path }
   const port = parsePort(addr)
-  if (port !== undefined) return { ...PLAIN, host: 'localhost', port }
+  if (port !== undefined) return { ...PLAINTEXT_DEFAULTS, host: 'localhost', port }
   const hostPort = parseHostPort(addr)
   if (hostPort !== undefined) {
-    return { ...PLAIN, ...hostPort, host: hostPort.host || 'localhost' }
+    return { ...PLAINTEXT_DEFAULTS, ...hostPort, host: hostPort.host || 'localhost' }
   }
   return /^(?:https?|h2c):\/\//i.test(addr) && URL.canParse(addr)
     ? fromUrl(new URL(addr))

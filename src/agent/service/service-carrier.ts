@@ -38,7 +38,7 @@ export interface ServiceCarrierHandler {
    */
   upgraded(service: Socket, rest: Uint8Array): void
   /** Called when the response is invalid. */
-  refusedResponse(violation: HttpViolation): void
+  onInvalidResponse(violation: HttpViolation): void
   /**
    * Retries the request. Returns false if it was already retried or its body is no longer buffered.
    * `isUnprocessed` means that the service has definitely not processed it.

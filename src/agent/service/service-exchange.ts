@@ -27,7 +27,7 @@ import type {
 import { ForbiddenDial } from '../../net/socket/tcp-connection.ts'
 import { assert } from '../../std/assert.ts'
 import { toError } from '../../std/errors.ts'
-import { peerReason, type YamuxError } from '../../yamux/errors.ts'
+import { getPeerReason, type YamuxError } from '../../yamux/errors.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 import { Http1Carrier, type Http1CarrierOptions, needsHttp1 } from './http1-carrier.ts'
 import { Http2Carrier } from './http2-carrier.ts'
@@ -53,7 +53,7 @@ export interface ServiceExchangeOptions extends Http1CarrierOptions, ReadOptions
   /** The service's HTTP/1.1 connection pool. */
   readonly pool: Http1CarrierOptions['pool'] & Pick<SocketPool, 'hasBound'>
   /** The service's HTTP/2 connection pools, if it may support HTTP/2. */
-  readonly http2: Pick<Http2Pools, 'prefersHttp1' | 'hasDedicatedFor' | 'obtain'> | undefined
+  readonly http2: Pick<Http2Pools, 'prefersHttp1' | 'hasDedicatedFor' | 'acquire'> | undefined
   /** Whether clients can half-close an upgraded connection. */
   readonly halfCloses: boolean
   /** Response timeout, restarted whenever the service accepts request bytes. 0 means no limit. */
@@ -171,7 +171,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
     this.uncreditedBytes += bytes.length
     if (state.kind === 'reading') this.readHead(state.heads, bytes)
     else if (state.kind === 'forwarding') this.forward(state, bytes)
-    if (!this.isServiceFull) this.returnCredit()
+    if (!this.hasBackpressure) this.returnCredit()
   }
 
   /**
@@ -189,7 +189,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
   }
 
   reset(error?: YamuxError): void {
-    this.reason = error && peerReason(error)
+    this.reason = error && getPeerReason(error)
     const code = error?.resetCode
     this.finish(code !== undefined && isForwardableErrorCode(code) ? code : undefined)
   }
@@ -250,24 +250,24 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
     // Nodes that support reset codes also mark requests from HTTP/2 clients.
     const isHttp2Needed = needsHttp2(request, this.stream.peerReadsResetCodes === true)
     if (http2.prefersHttp1(request, isHttp2Needed)) return this.useHttp1(state)
-    const obtain = (isShareable: boolean): void => {
+    const acquire = (isShareable: boolean): void => {
       if (this.state !== state) return
       const isActive = (): boolean => this.state === state
       const connectionRequest = { request, needsHttp2: isHttp2Needed, isShareable, isActive }
-      http2.obtain(connectionRequest, (result) => {
+      http2.acquire(connectionRequest, (result) => {
         if (this.state !== state) return
         if (result instanceof Error) this.lost(result)
         else if (result === 'http/1.1') this.useHttp1(state)
         else this.useHttp2(state, connectionRequest, result)
       })
     }
-    const sharing = getSharingPolicy(request)
-    if (sharing !== 'if-whole') obtain(sharing === 'always')
-    else if (hasCompleteBody(state)) obtain(true)
+    const sharingPolicy = getSharingPolicy(request)
+    if (sharingPolicy !== 'if-whole') acquire(sharingPolicy === 'always')
+    else if (hasCompleteBody(state)) acquire(true)
     // Wait one event-loop iteration, because the body usually follows in the next frame of the same
     // read. If it is still incomplete and no dedicated connection is available, use the shared pool
     // rather than the overflow pool.
-    else setImmediate(() => obtain(hasCompleteBody(state) || !http2.hasDedicatedFor(request)))
+    else setImmediate(() => acquire(hasCompleteBody(state) || !http2.hasDedicatedFor(request)))
   }
 
   private useHttp2(
@@ -297,7 +297,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
     }
     if (state.trailers !== undefined) carrier.end(state.trailers)
     for (const bytes of state.pending.splice(0)) this.forward(state, bytes)
-    if (!this.isServiceFull) this.returnCredit()
+    if (!this.hasBackpressure) this.returnCredit()
   }
 
   /**
@@ -364,7 +364,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
     for (const bytes of state.pending) splice.data(bytes)
   }
 
-  refusedResponse(violation: HttpViolation): void {
+  onInvalidResponse(violation: HttpViolation): void {
     this.fail(this.options.reasons.malformed(violation))
   }
 
@@ -379,7 +379,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
   }
 
   lost(error: Error | undefined, resetCode?: number): void {
-    if (error instanceof ForbiddenDial) return this.forbid(error.message)
+    if (error instanceof ForbiddenDial) return this.rejectForbidden(error.message)
     const { state } = this
     const mayBeProcessed = state.kind === 'forwarding' && state.mayBeProcessed
     const isCodeMisleading = mayBeProcessed && resetCode === ErrorCode.refusedStream
@@ -411,7 +411,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
    * Reports a failure to the node, which may try another upstream if the service was not reached.
    */
   private fail(failure: ServiceFailure, resetCode?: number): void {
-    if (this.isOver) return
+    if (this.isFinished) return
     this.options.failed(failure)
     const { stream } = this
     if (this.response.status !== 0) {
@@ -429,7 +429,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
     this.finish()
   }
 
-  private forbid(reason: string): void {
+  private rejectForbidden(reason: string): void {
     this.reason = reason
     this.options.forbidden?.(reason)
     this.stream.decline(reason, 'forbidden')
@@ -461,7 +461,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
 
   // State accessors and transitions.
 
-  private get isOver(): boolean {
+  private get isFinished(): boolean {
     return this.state.kind === 'over'
   }
 
@@ -473,14 +473,14 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
    * True while the service applies backpressure. No flow-control credit is returned to the tunnel
    * until `drained` is called.
    */
-  private get isServiceFull(): boolean {
+  private get hasBackpressure(): boolean {
     return this.state.kind === 'forwarding' && this.state.carrier?.needsDrain !== false
   }
 
   /** True if the service has accepted the body so far and the client has yet to send the rest. */
   private get isWaitingForClient(): boolean {
     const { state } = this
-    if (state.kind !== 'forwarding' || state.body.done || this.isServiceFull) return false
+    if (state.kind !== 'forwarding' || state.body.done || this.hasBackpressure) return false
     // RFC 9110 §10.1.1: the client may be waiting for the service's 100.
     const isExpecting = headerValue(state.request.headers, 'expect') !== undefined
     return !isExpecting || this.requestBytes > 0 || this.response.hasContinued
@@ -499,8 +499,8 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
   }
 
   private setState(next: State): void {
-    const allowed: readonly State['kind'][] = TRANSITIONS[this.state.kind]
-    assert(allowed.includes(next.kind), 'the state transition must be valid')
+    const allowedStates: readonly State['kind'][] = TRANSITIONS[this.state.kind]
+    assert(allowedStates.includes(next.kind), 'the state transition must be valid')
     this.state = next
     if (next.kind === 'over') this.options.closed(this)
   }

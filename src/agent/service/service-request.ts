@@ -1,4 +1,4 @@
-import { CONNECTION_ID_HEADER, CONNECTION_OVER_HEADER } from '../../protocol/piko-headers.ts'
+import { CONNECTION_ID_HEADER, CONNECTION_CLOSED_HEADER } from '../../protocol/piko-headers.ts'
 import { takeLateTrailers } from '../../protocol/late-trailers.ts'
 import { requestBodyFraming, type BodyFraming } from '../../http1/body/body-framing.ts'
 import { hasConnectionBoundAuth, isConnectionId } from '../../http/connection-bound.ts'
@@ -21,7 +21,7 @@ export interface ServiceRequest {
   readonly head: RequestHead
   readonly framing: BodyFraming
   /** Whether trailers may follow a response with a Content-Length. */
-  readonly takesTrailers: boolean
+  readonly acceptsTrailers: boolean
   /** The request target and headers as sent to the service. */
   readonly target: string
   readonly headers: RawHeaders
@@ -67,7 +67,7 @@ export function readServiceRequest(
   const connectionId = takeConnectionId(head)
   if (
     connectionId !== undefined &&
-    headerValue(head.headers, CONNECTION_OVER_HEADER) !== undefined
+    headerValue(head.headers, CONNECTION_CLOSED_HEADER) !== undefined
   ) {
     return { kind: 'connection-over', connectionId }
   }
@@ -75,15 +75,15 @@ export function readServiceRequest(
   const upgrade = getUpgradeProtocols(head.headers)
   if (basePath !== '' && mayEscapeBasePath(head.target, upgrade)) return ESCAPES_BASE_PATH
   const trace = tracer.begin(head, upgrade !== undefined)
-  let forwarded = withoutHopByHop(head.headers)
-  if (basePath !== '') forwarded = withoutPathOverrideHeaders(forwarded)
-  const headers = rewrite?.request(head.method, forwarded) ?? forwarded
+  let forwardedHeaders = withoutHopByHop(head.headers)
+  if (basePath !== '') forwardedHeaders = withoutPathOverrideHeaders(forwardedHeaders)
+  const headers = rewrite?.request(head.method, forwardedHeaders) ?? forwardedHeaders
   const hasTrailers = framing.kind === 'length' && lateTrailers === 'has-and-takes'
   return {
     kind: 'request',
     head,
     framing: hasTrailers ? { ...framing, hasTrailers } : framing,
-    takesTrailers: lateTrailers !== 'none',
+    acceptsTrailers: lateTrailers !== 'none',
     target: head.target === '*' ? '*' : `${basePath}${head.target}`,
     headers: trace?.injectHeaders(headers) ?? headers,
     upgrade,

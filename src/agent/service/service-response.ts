@@ -21,7 +21,7 @@ export class ServiceResponse implements ResponseHandler {
   private readonly stream: Stream
   /** Called once the whole body has been written to the stream. */
   private readonly onComplete: () => void
-  private chunked = false
+  private isChunked = false
   /** Whether trailers follow a Content-Length body. */
   private hasLateTrailers = false
   /** The response head, buffered so that it can share a frame with the first body chunk. */
@@ -56,7 +56,7 @@ export class ServiceResponse implements ResponseHandler {
     this.headers = withoutHopByHop(head.headers)
     // A close-delimited body must be sent chunked if spans follow it on the stream.
     const needsChunking = framing.kind === 'until-close' && this.trace?.sendsSpansToNode === true
-    this.chunked = framing.kind === 'chunked' || needsChunking
+    this.isChunked = framing.kind === 'chunked' || needsChunking
     this.hasLateTrailers = framing.kind === 'length' && framing.hasTrailers === true
     this.keepsAlive =
       framing.kind !== 'until-close' &&
@@ -70,20 +70,20 @@ export class ServiceResponse implements ResponseHandler {
 
   data(bytes: Uint8Array): void {
     this.byteCount += bytes.length
-    if (this.chunked) {
+    if (this.isChunked) {
       this.flush()
-      for (const buffer of encodeChunk(bytes)) this.writable = this.stream.writeLent(buffer)
+      for (const buffer of encodeChunk(bytes)) this.writable = this.stream.writeBorrowed(buffer)
     } else if (this.pendingHead !== '' && bytes.length <= COALESCE_BYTES_MAX) {
       this.writeWithHead(bytes)
     } else {
       this.flush()
-      this.writable = this.stream.writeLent(bytes)
+      this.writable = this.stream.writeBorrowed(bytes)
     }
   }
 
   end(trailers: RawHeaders): void {
     this.flush()
-    if (this.chunked) this.stream.write(encodeLastChunk(trailers))
+    if (this.isChunked) this.stream.write(encodeLastChunk(trailers))
     else if (this.hasLateTrailers) this.stream.write(encodeTrailers(trailers))
     const spans = this.trace?.responded({ status: this.status })
     if (spans !== undefined && spans.length > 0) this.stream.write(spans)
@@ -100,11 +100,11 @@ export class ServiceResponse implements ResponseHandler {
   /** Writes the head and the first bytes of the body as one frame. */
   private writeWithHead(bytes: Uint8Array): void {
     const { pendingHead } = this
-    const joined = Buffer.allocUnsafe(pendingHead.length + bytes.length)
-    joined.write(pendingHead, 'latin1')
-    joined.set(bytes, pendingHead.length)
+    const frame = Buffer.allocUnsafe(pendingHead.length + bytes.length)
+    frame.write(pendingHead, 'latin1')
+    frame.set(bytes, pendingHead.length)
     this.pendingHead = ''
-    this.writable = this.stream.write(joined)
+    this.writable = this.stream.write(frame)
   }
 
   private connectionHeaders(head: ResponseHead): RawHeaders {
@@ -112,7 +112,7 @@ export class ServiceResponse implements ResponseHandler {
       return ['Connection', 'Upgrade', 'Upgrade', getUpgradeProtocols(head.headers) ?? '']
     }
     if (this.hasLateTrailers) return ['Connection', `close, ${HAS_TRAILERS}`]
-    return this.chunked
+    return this.isChunked
       ? ['Transfer-Encoding', 'chunked', 'Connection', 'close']
       : ['Connection', 'close']
   }

@@ -20,18 +20,18 @@ function flipped(file: Buffer, at: number): Buffer {
   return copy
 }
 
-test('sealBackup: only the correct passphrase decrypts a backup, and each encryption produces different output', async () => {
+test('encryptBackup: only the correct passphrase decrypts a backup, and each encryption produces different output', async () => {
   expect(await openBackup(FILE, PASSPHRASE.normalize('NFD'))).toEqual(RECORDS)
   expect(await codeOf(FILE, 'another passphrase')).toBe('passphrase')
   expect(FILE.includes('the-secret')).toBe(false)
   expect((await sealBackup(RECORDS, PASSPHRASE)).equals(FILE)).toBe(false)
 })
 
-test('sealBackup: an empty backup can be encrypted', async () => {
+test('encryptBackup: an empty backup can be encrypted', async () => {
   expect(await openBackup(await sealBackup([], PASSPHRASE), PASSPHRASE)).toEqual([])
 })
 
-test('openBackup: can still read a backup in format version 1', async () => {
+test('decryptBackup: can still read a backup in format version 1', async () => {
   const lines = [
     'cGlrbyBiYWNrdXAgMQpil5f8csbwfV3I7fVv2g+d/zna9OfLGjgqkW35Awmq3Ld0vngbOm8PtG/v',
     'ok2SHvwdoTDcYXW7AzAVPzpzZYsKnfDyqYnMiXNSXnT/f21+4FrdlYrGW5RRzEyZpik=',
@@ -41,7 +41,7 @@ test('openBackup: can still read a backup in format version 1', async () => {
   ])
 })
 
-test('openBackup: any modified byte or truncation is detected', async () => {
+test('decryptBackup: any modified byte or truncation is detected', async () => {
   for (let at = 0; at < FILE.length; at++) {
     const codes = at < 'piko backup 1\n'.length ? ['foreign', 'format'] : ['damaged']
     expect(codes).toContain(await codeOf(flipped(FILE, at)))
@@ -49,13 +49,13 @@ test('openBackup: any modified byte or truncation is detected', async () => {
   }
 })
 
-test('openBackup: rejects a tampered backup even if its checksum matches', async () => {
+test('decryptBackup: rejects a tampered backup even if its checksum matches', async () => {
   const changed = flipped(FILE, 50).subarray(0, -32)
   const checksum = createHash('sha256').update(changed).digest()
   expect(await codeOf(Buffer.concat([changed, checksum]))).toBe('passphrase')
 })
 
-test('openBackup: the error for a backup in a newer format names the format version', async () => {
+test('decryptBackup: the error for a backup in a newer format names the format version', async () => {
   await expect(openBackup(Buffer.from('piko backup 2\n'), PASSPHRASE)).rejects.toThrow(
     'unsupported backup format 2',
   )

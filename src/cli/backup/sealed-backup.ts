@@ -37,7 +37,7 @@ export class BackupError extends CodedError<'foreign' | 'format' | 'damaged' | '
 /**
  * Encrypts the records and yields the file's bytes, holding at most one page of records in memory.
  */
-export async function* sealBackup(
+export async function* encryptBackup(
   pages: AsyncIterable<readonly object[]> | Iterable<readonly object[]>,
   passphrase: string,
 ): AsyncGenerator<Buffer> {
@@ -59,21 +59,21 @@ export async function* sealBackup(
   yield checksum.digest()
 }
 
-export interface OpenedBackup {
+export interface DecryptedBackup {
   readonly count: number
   /** Records are decrypted and parsed lazily, and can be iterated only once. */
   readonly records: Iterable<object>
 }
 
 /** Decrypts a backup. Rejects with a BackupError unless the whole file is authentic. */
-export async function openBackup(file: Buffer, passphrase: string): Promise<OpenedBackup> {
-  const sealed = verifyChecksum(file)
-  const key = await deriveKey(passphrase, sealed)
+export async function decryptBackup(file: Buffer, passphrase: string): Promise<DecryptedBackup> {
+  const encrypted = verifyChecksum(file)
+  const key = await deriveKey(passphrase, encrypted)
   // The authentication tag comes last, so verify the whole file in a first pass before parsing.
   let count = 0
-  for (const lines = decryptLines(sealed, key); lines.next().done !== true;) count += 1
+  for (const lines = decryptLines(encrypted, key); lines.next().done !== true;) count += 1
   function* records(): Generator<object> {
-    for (const line of decryptLines(sealed, key)) yield JSON.parse(line.toString()) as object
+    for (const line of decryptLines(encrypted, key)) yield JSON.parse(line.toString()) as object
   }
   return { count, records: records() }
 }
@@ -83,21 +83,24 @@ function verifyChecksum(file: Buffer): Buffer {
   const format = /^piko backup (\d+)\n/.exec(file.toString('latin1', 0, 32))?.[1]
   if (format === undefined) throw new BackupError('foreign', 'the file is not a Piko backup')
   if (format !== String(FORMAT)) {
-    throw new BackupError('format', `unsupported backup format ${format}; use the release that wrote it`)
+    throw new BackupError(
+      'format',
+      `unsupported backup format ${format}; use the release that wrote it`,
+    )
   }
-  const sealed = file.subarray(0, -CHECKSUM_BYTES)
-  const checksum = createHash('sha256').update(sealed).digest()
+  const encrypted = file.subarray(0, -CHECKSUM_BYTES)
+  const checksum = createHash('sha256').update(encrypted).digest()
   const isIntact = checksum.equals(file.subarray(-CHECKSUM_BYTES))
-  if (isIntact && sealed.length >= HEADER_BYTES + TAG_BYTES) return sealed
+  if (isIntact && encrypted.length >= HEADER_BYTES + TAG_BYTES) return encrypted
   throw new BackupError('damaged', 'the file is damaged or incomplete')
 }
 
 /** Yields the decrypted lines. Throws after the last line if the key is wrong. */
-function* decryptLines(sealed: Buffer, key: Buffer): Generator<Buffer> {
-  const header = sealed.subarray(0, HEADER_BYTES)
-  const body = sealed.subarray(HEADER_BYTES, -TAG_BYTES)
+function* decryptLines(encrypted: Buffer, key: Buffer): Generator<Buffer> {
+  const header = encrypted.subarray(0, HEADER_BYTES)
+  const body = encrypted.subarray(HEADER_BYTES, -TAG_BYTES)
   const cipher = createDecipheriv('aes-256-gcm', key, header.subarray(NONCE_OFFSET))
-  cipher.setAAD(header).setAuthTag(sealed.subarray(-TAG_BYTES))
+  cipher.setAAD(header).setAuthTag(encrypted.subarray(-TAG_BYTES))
   let rest = Buffer.alloc(0)
   for (let offset = 0; offset < body.length; offset += CHUNK_BYTES) {
     const plain = Buffer.concat([rest, cipher.update(body.subarray(offset, offset + CHUNK_BYTES))])

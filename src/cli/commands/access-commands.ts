@@ -9,10 +9,10 @@ import { ExitCode } from '../exit-code.ts'
 import { callApi } from '../status/admin-client.ts'
 import { apiConfig } from '../status/settings.ts'
 import { renderStatus } from '../status/status-output.ts'
-import { adminCommand } from './admin-commands.ts'
-import { listCommand } from './list-commands.ts'
+import { defineAdminCommand } from './admin-commands.ts'
+import { defineListCommand } from './list-commands.ts'
 
-const list = listCommand({
+const list = defineListCommand({
   word: 'access',
   path: 'access/rules',
   list: 'rules',
@@ -32,14 +32,14 @@ const list = listCommand({
   ],
 })
 
-const setRule = adminCommand({
+const setRule = defineAdminCommand({
   word: 'set-rule',
   arguments: '<name>',
   summary: 'Create or replace an access rule',
   description:
     'All nodes apply the rule within 2 s. Rules from the configuration file are evaluated ' +
-      'first, then rules created with this command, in name order. Without --allow, the rule ' +
-      'denies everyone.',
+    'first, then rules created with this command, in name order. Without --allow, the rule ' +
+    'denies everyone.',
   examples: [
     'piko admin set-rule www --endpoint www --allow public --rate 100/s',
     "piko admin set-rule grafana --endpoint grafana --allow login --claims 'groups: ops'",
@@ -53,7 +53,7 @@ const setRule = adminCommand({
   }),
 })
 
-const deleteRule = adminCommand({
+const deleteRule = defineAdminCommand({
   word: 'delete-rule',
   arguments: '<name>',
   summary: 'Delete an access rule',

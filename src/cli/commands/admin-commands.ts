@@ -6,7 +6,7 @@ import { type Command, defineCommand, type Invocation, NO_FLAGS } from '../comma
 import { ExitCode } from '../exit-code.ts'
 import { type ApiCall, callApi } from '../status/admin-client.ts'
 import { apiConfig } from '../status/settings.ts'
-import { renderResult, writeWarnings } from '../status/status-output.ts'
+import { renderResult, getWriteWarnings } from '../status/status-output.ts'
 import { UsageError } from '../usage.ts'
 
 interface AdminCommandOptions<Flags extends Section> {
@@ -21,7 +21,9 @@ interface AdminCommandOptions<Flags extends Section> {
 }
 
 /** Defines a command that makes one mutating admin API call and prints the response. */
-export function adminCommand<Flags extends Section>(options: AdminCommandOptions<Flags>): Command {
+export function defineAdminCommand<Flags extends Section>(
+  options: AdminCommandOptions<Flags>,
+): Command {
   const { word, call, ...helpInfo } = options
   return defineCommand({
     ...helpInfo,
@@ -31,7 +33,7 @@ export function adminCommand<Flags extends Section>(options: AdminCommandOptions
       const { config, context } = invocation
       const result = (await callApi(config, call(invocation))) as Readonly<Record<string, unknown>>
       context.print(renderResult(result, config.output))
-      for (const warning of writeWarnings(result)) context.warn(warning)
+      for (const warning of getWriteWarnings(result)) context.warn(warning)
       return ExitCode.ok
     },
   })
@@ -39,7 +41,7 @@ export function adminCommand<Flags extends Section>(options: AdminCommandOptions
 
 const tenant = text({ ifEmpty: 'refused', help: 'Tenant of the endpoint.' })
 
-const drain = adminCommand({
+const drain = defineAdminCommand({
   word: 'drain',
   arguments: '<node|local>',
   summary: 'Drain a node before maintenance',
@@ -49,32 +51,32 @@ const drain = adminCommand({
     'means the node that receives this command.',
   examples: ['piko admin drain n2'],
   flags: NO_FLAGS,
-  call: ({ positionals: [id] }) => nodeCall('POST', 'drain', id),
+  call: ({ positionals: [id] }) => buildNodeCall('POST', 'drain', id),
 })
 
-const undrain = adminCommand({
+const undrain = defineAdminCommand({
   word: 'undrain',
   arguments: '<node|local>',
   summary: 'Return a drained node to service',
   description: 'The node becomes ready again and accepts tunnels. A restart has the same effect.',
   examples: ['piko admin undrain n2'],
   flags: NO_FLAGS,
-  call: ({ positionals: [id] }) => nodeCall('DELETE', 'drain', id),
+  call: ({ positionals: [id] }) => buildNodeCall('DELETE', 'drain', id),
 })
 
-const rebalance = adminCommand({
+const rebalance = defineAdminCommand({
   word: 'rebalance',
   arguments: '<node|local>',
   summary: "Move a node's excess tunnels to other nodes",
   description:
     'Asks agents to move the tunnels above the cluster average to nodes that have fewer. No ' +
-      'requests fail. If upstream.rebalance is set, nodes do this automatically and gradually.',
+    'requests fail. If upstream.rebalance is set, nodes do this automatically and gradually.',
   examples: ['piko admin rebalance n1'],
   flags: NO_FLAGS,
-  call: ({ positionals: [id] }) => nodeCall('POST', 'rebalance', id),
+  call: ({ positionals: [id] }) => buildNodeCall('POST', 'rebalance', id),
 })
 
-const disconnect = adminCommand({
+const disconnect = defineAdminCommand({
   word: 'disconnect',
   arguments: '<tunnel>',
   summary: 'Ask an agent to close a tunnel',
@@ -91,7 +93,7 @@ const disconnect = adminCommand({
   }),
 })
 
-const block = adminCommand({
+const block = defineAdminCommand({
   word: 'block',
   arguments: '<endpoint>',
   summary: 'Temporarily block an endpoint',
@@ -108,7 +110,7 @@ const block = adminCommand({
     tenant,
   }),
   call: ({ positionals: [id = ''], flags }) => ({
-    ...endpointCall(id, flags.tenant, 'block'),
+    ...buildEndpointCall(id, flags.tenant, 'block'),
     method: 'POST',
     operation: `block endpoint ${JSON.stringify(id)}`,
     body: {
@@ -118,7 +120,7 @@ const block = adminCommand({
   }),
 })
 
-const unblock = adminCommand({
+const unblock = defineAdminCommand({
   word: 'unblock',
   arguments: '<endpoint>',
   summary: 'Unblock an endpoint',
@@ -126,13 +128,13 @@ const unblock = adminCommand({
   examples: ['piko admin unblock orders'],
   flags: section({ tenant }),
   call: ({ positionals: [id = ''], flags }) => ({
-    ...endpointCall(id, flags.tenant, 'block'),
+    ...buildEndpointCall(id, flags.tenant, 'block'),
     method: 'DELETE',
     operation: `unblock endpoint ${JSON.stringify(id)}`,
   }),
 })
 
-const capture = adminCommand({
+const capture = defineAdminCommand({
   word: 'capture',
   arguments: '<endpoint>',
   summary: 'Temporarily record all requests to an endpoint',
@@ -146,14 +148,14 @@ const capture = adminCommand({
     tenant,
   }),
   call: ({ positionals: [id = ''], flags }) => ({
-    ...endpointCall(id, flags.tenant, 'capture'),
+    ...buildEndpointCall(id, flags.tenant, 'capture'),
     method: 'POST',
     operation: `capture endpoint ${JSON.stringify(id)}`,
     body: { for: formatDuration(flags.forMs) },
   }),
 })
 
-const stopCapture = adminCommand({
+const stopCapture = defineAdminCommand({
   word: 'stop-capture',
   arguments: '<endpoint>',
   summary: 'Stop a capture early',
@@ -161,13 +163,13 @@ const stopCapture = adminCommand({
   examples: ['piko admin stop-capture orders'],
   flags: section({ tenant }),
   call: ({ positionals: [id = ''], flags }) => ({
-    ...endpointCall(id, flags.tenant, 'capture/stop'),
+    ...buildEndpointCall(id, flags.tenant, 'capture/stop'),
     method: 'POST',
     operation: `stop the capture of endpoint ${JSON.stringify(id)}`,
   }),
 })
 
-const deleteCapture = adminCommand({
+const deleteCapture = defineAdminCommand({
   word: 'delete-capture',
   arguments: '<endpoint>',
   summary: 'Delete a capture and its recorded requests',
@@ -175,13 +177,13 @@ const deleteCapture = adminCommand({
   examples: ['piko admin delete-capture orders'],
   flags: section({ tenant }),
   call: ({ positionals: [id = ''], flags }) => ({
-    ...endpointCall(id, flags.tenant, 'capture'),
+    ...buildEndpointCall(id, flags.tenant, 'capture'),
     method: 'DELETE',
     operation: `delete the capture of endpoint ${JSON.stringify(id)}`,
   }),
 })
 
-const revoke = adminCommand({
+const revoke = defineAdminCommand({
   word: 'revoke',
   arguments: '',
   summary: 'Revoke a token, or all tokens of a subject',
@@ -206,7 +208,8 @@ const revoke = adminCommand({
     }),
   }),
   call({ flags: { jti, sub, tenant: tenantId, expiresAt } }) {
-    if ((jti === '') === (sub === '')) throw new UsageError('specify exactly one of --jti and --sub')
+    if ((jti === '') === (sub === ''))
+      throw new UsageError('specify exactly one of --jti and --sub')
     const body = { jti, sub, tenant: tenantId, expires_at: expiresAt }
     const nonEmptyEntries = Object.entries(body).filter(([, value]) => value !== '')
     return {
@@ -218,7 +221,7 @@ const revoke = adminCommand({
   },
 })
 
-const unrevoke = adminCommand({
+const unrevoke = defineAdminCommand({
   word: 'unrevoke',
   arguments: '<revocation>',
   summary: 'Undo a revocation',
@@ -234,13 +237,13 @@ const unrevoke = adminCommand({
   }),
 })
 
-function nodeCall(method: 'POST' | 'DELETE', action: 'drain' | 'rebalance', id = ''): ApiCall {
+function buildNodeCall(method: 'POST' | 'DELETE', action: 'drain' | 'rebalance', id = ''): ApiCall {
   const verb = method === 'DELETE' ? 'undrain' : action
   const path = `nodes/${encodeURIComponent(id)}/${action}`
   return { operation: `${verb} node ${JSON.stringify(id)}`, method, path }
 }
 
-function endpointCall(id: string, tenantId: string, action: string) {
+function buildEndpointCall(id: string, tenantId: string, action: string) {
   const path = `endpoints/${encodeURIComponent(id)}/${action}`
   return { path, query: { tenant: tenantId } }
 }

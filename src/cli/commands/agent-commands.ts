@@ -33,7 +33,7 @@ import { type Command, defineCommand, type Invocation } from '../command.ts'
 import { resolveWorkerCount } from '../../workers/worker-count.ts'
 import { ExitCode } from '../exit-code.ts'
 import { type Program, runProgram } from '../run-program.ts'
-import { workerProgram } from '../run-worker.ts'
+import { getWorkerProgram } from '../run-worker.ts'
 import { checkArguments, UsageError, formatUsage } from '../usage.ts'
 
 const agentStartCommand = defineCommand({
@@ -180,7 +180,7 @@ const enrollCommand = defineCommand({
   summary: 'Enroll this machine and print a token',
   description:
     'Use this for custom agents; "piko agent" enrolls automatically. The first run needs a ' +
-      'join key. Each run prints a new token for the upstream port.',
+    'join key. Each run prints a new token for the upstream port.',
   examples: [
     'piko enroll --state-dir /var/lib/piko --connect.name pump-17 --connect.join-key-file join.key',
     'piko enroll --state-dir /var/lib/piko --connect.name pump-17',
@@ -225,7 +225,7 @@ async function createAgent(config: AgentConfig, logger: Logger): Promise<Program
   const count = resolveWorkerCount(config.workers)
   if (count === 1) return new (await import('../../agent/agent.ts')).Agent(config, logger)
   const { AgentGroup } = await import('../../agent/agent-group.ts')
-  return new AgentGroup(config, { count, program: workerProgram('agent', count), logger })
+  return new AgentGroup(config, { count, program: getWorkerProgram('agent', count), logger })
 }
 
 export const COMMANDS: readonly Command[] = [

@@ -9,14 +9,14 @@ import type {
   ExportedDocument,
   ImportedDocument,
 } from '../../server/features/backup/backup-operations.ts'
-import { newSealKey, openRecords } from '../../server/records/sealed-records.ts'
+import { generateExportKey, decryptRecords } from '../../server/records/sealed-records.ts'
 import { describeError } from '../../std/errors.ts'
-import { type OpenedBackup, openBackup, sealBackup } from '../backup/sealed-backup.ts'
+import { type DecryptedBackup, decryptBackup, encryptBackup } from '../backup/sealed-backup.ts'
 import { type Command, type CommandContext, defineCommand } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
 import { callApi } from '../status/admin-client.ts'
 import { type ApiConfig, apiConfig } from '../status/settings.ts'
-import { renderResult, writeWarnings } from '../status/status-output.ts'
+import { renderResult, getWriteWarnings } from '../status/status-output.ts'
 import { UsageError } from '../usage.ts'
 
 const PASSPHRASE_VARIABLE = 'PIKO_BACKUP_PASSPHRASE'
@@ -51,12 +51,14 @@ const exportCommand = defineCommand({
   async run({ config, flags, positionals: [file = ''], context }) {
     const passphrase = readPassphrase(flags.passphraseFile, context)
     if (passphrase.length < PASSPHRASE_CHARACTERS_MIN) {
-      throw new UsageError(`the passphrase must be at least ${PASSPHRASE_CHARACTERS_MIN} characters long`)
+      throw new UsageError(
+        `the passphrase must be at least ${PASSPHRASE_CHARACTERS_MIN} characters long`,
+      )
     }
     if (existsSync(file)) throw new UsageError(`${file} already exists and will not be overwritten`)
     const summary = { file, records: 0 }
     const pages = exportPages(config, (count) => (summary.records += count))
-    await writeAtomically(file, sealBackup(pages, passphrase))
+    await writeAtomically(file, encryptBackup(pages, passphrase))
     context.print(renderResult(summary, config.output))
     return ExitCode.ok
   },
@@ -96,7 +98,7 @@ const importCommand = defineCommand({
           'but does not recognize\n',
       )
     }
-    for (const warning of writeWarnings(total)) context.warn(warning)
+    for (const warning of getWriteWarnings(total)) context.warn(warning)
     return ExitCode.ok
   },
 })
@@ -108,9 +110,9 @@ const importCommand = defineCommand({
 function formatRestoreWarning(overwrites: boolean): string {
   return (
     'piko: warning: devices, join keys, tenants, rules and shares that were removed or ' +
-      'revoked after the backup ' +
-      `${overwrites ? 'have been restored' : 'may have been restored'}; review them, and ` +
-      'reapply any revocations and blocks that the cluster has lost\n'
+    'revoked after the backup ' +
+    `${overwrites ? 'have been restored' : 'may have been restored'}; review them, and ` +
+    'reapply any revocations and blocks that the cluster has lost\n'
   )
 }
 
@@ -129,14 +131,14 @@ async function* exportPages(
   const call = { operation: 'export the records', method: 'POST', path: 'records/export' } as const
   const read = async (body: Record<string, unknown>) =>
     (await callApi(config, { ...call, body })) as ExportedDocument
-  const key = newSealKey()
+  const key = generateExportKey()
   let cursor: string | undefined
   do {
     let page = await read({ cursor })
     // Only send `seal_key` if the node withheld records that it must encrypt. Older nodes reject
     // the unknown property.
     if (page.withheld !== undefined) page = await read({ cursor, seal_key: key })
-    const unsealed = page.sealed === undefined ? [] : openRecords(page.sealed, key)
+    const unsealed = page.sealed === undefined ? [] : decryptRecords(page.sealed, key)
     const records = unsealed.concat(page.records)
     onRecords(records.length)
     yield records
@@ -149,8 +151,8 @@ async function* exportPages(
  * backup.
  */
 async function writeAtomically(file: string, content: AsyncIterable<Buffer>): Promise<void> {
-  const partial = `${file}.${randomBytes(4).toString('hex')}.partial`
-  const handle = await open(partial, 'wx', 0o600)
+  const tempPath = `${file}.${randomBytes(4).toString('hex')}.partial`
+  const handle = await open(tempPath, 'wx', 0o600)
   try {
     await writeFile(handle, content)
     await handle.sync()
@@ -158,23 +160,23 @@ async function writeAtomically(file: string, content: AsyncIterable<Buffer>): Pr
     // Create the target exclusively first. A plain rename would overwrite a file created in the
     // meantime.
     await writeFile(file, '', { flag: 'wx', mode: 0o600 })
-    await rename(partial, file)
+    await rename(tempPath, file)
   } finally {
     await handle.close()
-    await rm(partial, { force: true })
+    await rm(tempPath, { force: true })
   }
 }
 
-async function readBackup(file: string, passphrase: string): Promise<OpenedBackup> {
+async function readBackup(file: string, passphrase: string): Promise<DecryptedBackup> {
   try {
-    return await openBackup(readFileSync(file), passphrase)
+    return await decryptBackup(readFileSync(file), passphrase)
   } catch (error) {
     // oxlint-disable-next-line preserve-caught-error -- the text contains that of the cause
     throw new Error(`failed to import ${file}: ${describeError(error)}; nothing was changed`)
   }
 }
 
-async function importRecords(config: ApiConfig, backup: OpenedBackup, overwrite: boolean) {
+async function importRecords(config: ApiConfig, backup: DecryptedBackup, overwrite: boolean) {
   const results: ImportedDocument[] = []
   let count = 0
   for (const batch of splitIntoBatches(backup.records)) {

@@ -5,7 +5,7 @@ import { showProgress } from '../../bench/progress-bar.ts'
 import { openLog } from '../../log/json-logger.ts'
 import { type Command, defineCommand } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
-import { stopSignal } from '../stop-signal.ts'
+import { waitForStopSignal } from '../stop-signal.ts'
 
 const benchHttpCommand = defineCommand({
   words: ['bench', 'http'],
@@ -21,8 +21,8 @@ const benchHttpCommand = defineCommand({
   ],
   root: benchHttpConfig,
   async run({ config, context }) {
-    const stopping = new AbortController()
-    void stopSignal().then(() => stopping.abort())
+    const abortController = new AbortController()
+    void waitForStopSignal().then(() => abortController.abort())
     const log = openLog(config.log)
     const bench = new HttpBench(config, log.logger)
     const { stderr } = process
@@ -30,7 +30,7 @@ const benchHttpCommand = defineCommand({
       ? showProgress(stderr, config.requests, () => bench.doneCount)
       : undefined
     try {
-      context.print(formatReport(await bench.run(stopping.signal), config.output))
+      context.print(formatReport(await bench.run(abortController.signal), config.output))
     } finally {
       hideProgress?.()
       await log.close()

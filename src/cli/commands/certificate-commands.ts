@@ -3,25 +3,25 @@ import { choice } from '../../config/schema/text-fields.ts'
 import { type Command, NO_FLAGS } from '../command.ts'
 import type { ApiCall } from '../status/admin-client.ts'
 import { UsageError } from '../usage.ts'
-import { adminCommand } from './admin-commands.ts'
+import { defineAdminCommand } from './admin-commands.ts'
 
-const renew = adminCommand({
+const renew = defineAdminCommand({
   word: 'certificate renew',
   arguments: '<name>',
   summary: 'Renew an automatic certificate now, with a new key',
   description:
     'Orders the certificate now, ignoring any retry backoff, and warns about CA rate limits ' +
-      'that the order may hit. "piko status certificates" shows the names and the order\'s ' +
-      'progress.',
+    'that the order may hit. "piko status certificates" shows the names and the order\'s ' +
+    'progress.',
   examples: [
     'piko admin certificate renew piko.example.com',
     "piko admin certificate renew '*.piko.example.com'",
   ],
   flags: NO_FLAGS,
-  call: ({ positionals: [name = ''] }) => certificateCall('renew', name),
+  call: ({ positionals: [name = ''] }) => buildCertificateCall('renew', name),
 })
 
-const revoke = adminCommand({
+const revoke = defineAdminCommand({
   word: 'certificate revoke',
   arguments: '<name>',
   summary: 'Revoke and replace an automatic certificate',
@@ -35,25 +35,25 @@ const revoke = adminCommand({
     }),
   }),
   call: ({ positionals: [name = ''], flags: { reason } }) => ({
-    ...certificateCall('revoke', name),
+    ...buildCertificateCall('revoke', name),
     body: { reason },
   }),
 })
 
-const newAccount = adminCommand({
+const newAccount = defineAdminCommand({
   word: 'certificate new-account',
   arguments: '',
   summary: 'Register a new account with the certificate authority',
   description:
     'Use this if the account key has leaked. Existing certificates stay in use, and failed ' +
-      'orders are retried immediately. CAA records with accounturi must be updated to the new ' +
-      'account URL.',
+    'orders are retried immediately. CAA records with accounturi must be updated to the new ' +
+    'account URL.',
   examples: ['piko admin certificate new-account'],
   flags: NO_FLAGS,
   call: () => ({ operation: 'register a new account', method: 'POST', path: 'acme/account' }),
 })
 
-function certificateCall(verb: 'renew' | 'revoke', name: string): ApiCall {
+function buildCertificateCall(verb: 'renew' | 'revoke', name: string): ApiCall {
   if (!/\w/.test(name)) throw new UsageError(`${JSON.stringify(name)} is not a valid host name`)
   const operation = `${verb} the certificate of ${JSON.stringify(name)}`
   return { operation, method: 'POST', path: `certificates/${encodeURIComponent(name)}/${verb}` }

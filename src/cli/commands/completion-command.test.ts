@@ -3,15 +3,15 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, expect, test } from 'vitest'
-import { allCommands } from '../commands.ts'
-import { completionScript } from './completion-command.ts'
+import { loadAllCommands } from '../commands.ts'
+import { buildCompletionScript } from './completion-command.ts'
 
-const COMMANDS = await allCommands()
+const COMMANDS = await loadAllCommands()
 const folder = mkdtempSync(join(tmpdir(), 'piko-completion-'))
 afterAll(() => rmSync(folder, { recursive: true }))
 
 const script = join(folder, 'piko.bash')
-writeFileSync(script, completionScript('bash', COMMANDS))
+writeFileSync(script, buildCompletionScript('bash', COMMANDS))
 
 /** What bash offers for the last word of a command line. */
 function offered(words: readonly string[]): string[] {
@@ -64,14 +64,14 @@ test.each(['bash', 'zsh', 'fish'] as const)(
   'the %s script has valid syntax, if that shell is installed',
   (shell) => {
     const file = join(folder, `piko.${shell}`)
-    writeFileSync(file, completionScript(shell, COMMANDS))
+    writeFileSync(file, buildCompletionScript(shell, COMMANDS))
     const parse = `! command -v ${shell} >/dev/null || ${shell} -n ${file}`
     expect(() => execFileSync('sh', ['-c', parse])).not.toThrow()
   },
 )
 
 test.each(['zsh', 'fish'] as const)('the %s script contains every command and flag', (shell) => {
-  const text = completionScript(shell, COMMANDS)
+  const text = buildCompletionScript(shell, COMMANDS)
   expect(text).toContain('proxy.bind-addr')
   for (const { summary } of COMMANDS) expect(text).toContain(summary.replaceAll("'", `'\\''`))
 })

@@ -1,4 +1,4 @@
-import { nearest } from '../../config/diagnostics/nearest.ts'
+import { findClosestMatch } from '../../config/diagnostics/nearest.ts'
 import { walkLeaves } from '../../config/schema/section.ts'
 import { definePlainCommand, NO_FLAGS } from '../command.ts'
 import type { Command } from '../command.ts'
@@ -26,11 +26,11 @@ export function createCompletionModule(allCommands: () => Promise<readonly Comma
       const word = positionals[0] as string
       const shell = SHELLS.find((candidate) => candidate === word)
       if (shell === undefined) {
-        const suggestion = nearest(word, SHELLS)
+        const suggestion = findClosestMatch(word, SHELLS)
         const hint = suggestion === undefined ? '' : `; did you mean ${suggestion}?`
         throw new UsageError(`unsupported shell ${JSON.stringify(word)}${hint}`)
       }
-      context.print(completionScript(shell, await allCommands()))
+      context.print(buildCompletionScript(shell, await allCommands()))
       return ExitCode.ok
     },
   })
@@ -61,10 +61,10 @@ type Shell = (typeof SHELLS)[number]
 /**
  * Generates the completion script for `piko` and `pico`, covering all commands, flags and choices.
  */
-export function completionScript(shell: Shell, commands: readonly Command[]): string {
+export function buildCompletionScript(shell: Shell, commands: readonly Command[]): string {
   const completions = buildCompletions(commands)
-  if (shell === 'fish') return fishScript(completions)
-  return shell === 'bash' ? bashScript(completions) : zshScript(completions)
+  if (shell === 'fish') return buildFishScript(completions)
+  return shell === 'bash' ? buildBashScript(completions) : buildZshScript(completions)
 }
 
 /** Builds the completions for every prefix of every command, including `piko` alone. */
@@ -143,7 +143,7 @@ function shellQuote(text: string): string {
 }
 
 /** Builds the bash or zsh `case` branches that complete flag values. */
-function valueCases(
+function buildValueCases(
   completions: readonly PrefixCompletion[],
   choose: (words: string) => string,
   files: string,
@@ -164,7 +164,7 @@ function prefixPattern(completions: readonly PrefixCompletion[]): string {
     .join('|')
 }
 
-function bashScript(completions: readonly PrefixCompletion[]): string {
+function buildBashScript(completions: readonly PrefixCompletion[]): string {
   const choose = (words: string) => `COMPREPLY=($(compgen -W ${shellQuote(words)} -- "$cur"))`
   const files = 'COMPREPLY=($(compgen -f -- "$cur"))'
   const cases = completions.map(({ commandPrefix, next, flags }) => {
@@ -190,7 +190,7 @@ _piko() {
   done
   COMPREPLY=()
   case "$called $prev" in
-${valueCases(completions, choose, files).join('\n')}
+${buildValueCases(completions, choose, files).join('\n')}
   esac
   case "$called" in
 ${cases.join('\n')}
@@ -202,7 +202,7 @@ complete -o default -F _piko piko pico
 `
 }
 
-function zshScript(completions: readonly PrefixCompletion[]): string {
+function buildZshScript(completions: readonly PrefixCompletion[]): string {
   const withDescription = (name: string, help: string) =>
     shellQuote(`${name.replaceAll(':', String.raw`\:`)}:${help}`)
   const cases = completions.map(({ commandPrefix, next, flags }) => {
@@ -222,7 +222,7 @@ _piko() {
     esac
   done
   case "$called $prev" in
-${valueCases(completions, (words) => `compadd -- ${words}`, '_files').join('\n')}
+${buildValueCases(completions, (words) => `compadd -- ${words}`, '_files').join('\n')}
   esac
   case "$called" in
 ${cases.join('\n')}
@@ -235,7 +235,7 @@ compdef _piko piko pico
 `
 }
 
-function fishScript(completions: readonly PrefixCompletion[]): string {
+function buildFishScript(completions: readonly PrefixCompletion[]): string {
   const lines = completions.flatMap(({ commandPrefix, next, flags }) => {
     const quotedPrefix = shellQuote(commandPrefix.trim()).replaceAll("'", '"')
     const condition = `-n ${shellQuote(`__piko_called ${quotedPrefix}`)}`

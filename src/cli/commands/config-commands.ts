@@ -1,13 +1,13 @@
 import { formatDiagnostic } from '../../config/diagnostics/format-diagnostics.ts'
 import { jsonSchema } from '../../config/describe/json-schema.ts'
 import { configFlags, loadConfig } from '../../config/read/load-config.ts'
-import { resolvedYaml } from '../../config/describe/resolved-yaml.ts'
+import { toResolvedYaml } from '../../config/describe/resolved-yaml.ts'
 import { getChildren, section, type Section } from '../../config/schema/section.ts'
 import { flag } from '../../config/schema/number-fields.ts'
 import { text } from '../../config/schema/text-fields.ts'
 import { type FileText, readText } from '../../config/schema/read-text.ts'
 import { parseYaml, normalizeLineEndings } from '../../config/read/parse-yaml.ts'
-import { nearest } from '../../config/diagnostics/nearest.ts'
+import { findClosestMatch } from '../../config/diagnostics/nearest.ts'
 import { agentConfig } from '../../agent/settings.ts'
 import { forwardConfig } from '../../forward/settings.ts'
 import { serverConfig } from '../../server/settings.ts'
@@ -37,8 +37,8 @@ const configCheckCommand = definePlainCommand({
   summary: 'Check a configuration file',
   description:
     'Validates the file and the keys and certificates it references. Prints all errors or, ' +
-      'if there are none, the resolved configuration with defaults filled in and secrets ' +
-      "masked. If the program is not given, it is inferred from the file's top-level keys.",
+    'if there are none, the resolved configuration with defaults filled in and secrets ' +
+    "masked. If the program is not given, it is inferred from the file's top-level keys.",
   examples: [
     'piko config check server.yaml',
     'piko config check server --config.path server.yaml',
@@ -54,7 +54,7 @@ const configCheckCommand = definePlainCommand({
   async run({ positionals, flags, context }) {
     const { file, named } = parseCheckArguments(positionals, flags.config.path)
     const content = readText(file)
-    const kind = named ?? guessKind(file, content)
+    const kind = named ?? inferProgram(file, content)
     const root = getProgramSchema(kind)
     const config = loadConfig(root, {
       file,
@@ -65,7 +65,7 @@ const configCheckCommand = definePlainCommand({
       onWarning: (warning) => context.warn(`${formatDiagnostic(warning)}\n`),
     })
     context.print(`# piko ${kind === 'server' ? kind : `${kind} start`}\n`)
-    context.print(resolvedYaml(root, config))
+    context.print(toResolvedYaml(root, config))
     return ExitCode.ok
   },
 })
@@ -106,7 +106,7 @@ export const COMMANDS: readonly Command[] = [configCheckCommand, configSchemaCom
 function getProgramSchema(word: string): Section {
   const schema = Object.hasOwn(CONFIG_KINDS, word) ? CONFIG_KINDS[word] : undefined
   if (schema !== undefined) return schema
-  const suggestion = nearest(word, PROGRAM_NAMES)
+  const suggestion = findClosestMatch(word, PROGRAM_NAMES)
   const hint = suggestion === undefined ? '' : `; did you mean ${suggestion}?`
   throw new UsageError(`${JSON.stringify(word)} is not one of ${PROGRAM_NAMES.join(', ')}${hint}`)
 }
@@ -116,7 +116,7 @@ function getProgramSchema(word: string): Section {
  * on a tie. An unreadable file is attributed to the first program, so that loading it reports the
  * real error.
  */
-function guessKind(file: string, content: FileText): string {
+function inferProgram(file: string, content: FileText): string {
   const root = 'text' in content ? parseYaml(normalizeLineEndings(content.text)).root : undefined
   const keys = root?.kind === 'map' ? root.entries.map(({ name }) => name) : []
   const scores = Object.entries(CONFIG_KINDS).map(([word, settings]) => {

@@ -21,8 +21,8 @@ import {
   type Check,
 } from '../doctor/check.ts'
 import { queryCluster } from '../doctor/cluster-answers.ts'
-import { clusterChecks } from '../doctor/cluster-checks.ts'
-import { nameChecks } from '../doctor/name-checks.ts'
+import { runClusterChecks } from '../doctor/cluster-checks.ts'
+import { checkPublicNames } from '../doctor/name-checks.ts'
 import { checkPiko, checkTcpConnect } from '../doctor/piko-checks.ts'
 import { checkTarget, type Network } from '../doctor/target-check.ts'
 import { ExitCode } from '../exit-code.ts'
@@ -89,12 +89,16 @@ const doctorCommand = defineCommand({
     const endpointIds = [...new Set([...positionals.slice(0, 1), ...configuredIds])]
     const [first] = endpointIds
     if (first === undefined) {
-      throw new UsageError('no endpoint specified; run piko doctor <endpoint> <addr>, or use --config.path')
+      throw new UsageError(
+        'no endpoint specified; run piko doctor <endpoint> <addr>, or use --config.path',
+      )
     }
     const target = parseTarget(config.target)
     if (target !== undefined && networks.length === 0) {
-      throw new UsageError('--target requires a network: pass <endpoint> with --allow, or configure a network ' +
-        'listener')
+      throw new UsageError(
+        '--target requires a network: pass <endpoint> with --allow, or configure a network ' +
+          'listener',
+      )
     }
     const { connect: settings, stateDir } = config
     const { url, tenantId, name, timeoutMs } = settings
@@ -112,7 +116,7 @@ const doctorCommand = defineCommand({
     await checkPiko(list, piko, stateDir === '' ? undefined : enrollment)
     const checks = [...list.checks, ...(await checkServices(services, timeoutMs))]
     if (target !== undefined) checks.push(await checkTarget(target, networks, timeoutMs))
-    return report(checks, config.output, context)
+    return printReport(checks, config.output, context)
   },
 })
 
@@ -134,8 +138,12 @@ const serverDoctorCommand = defineCommand({
   root: serverDoctorConfig,
   async run({ config, context }) {
     const { checks, answers } = await queryCluster(config)
-    const dnsChecks = answers.length === 0 ? [] : await nameChecks(config)
-    return report([...checks, ...clusterChecks(answers), ...dnsChecks], config.output, context)
+    const dnsChecks = answers.length === 0 ? [] : await checkPublicNames(config)
+    return printReport(
+      [...checks, ...runClusterChecks(answers), ...dnsChecks],
+      config.output,
+      context,
+    )
   },
 })
 
@@ -152,12 +160,15 @@ function collectListeners(
   if (endpointId === undefined) return { services, networks }
   if (addr !== undefined) services.unshift({ endpointId, addr })
   else if (allow.length > 0) networks.unshift({ endpointId, allow })
-  else throw new UsageError('<addr> is missing; it can only be omitted when checking a network with --allow')
+  else
+    throw new UsageError(
+      '<addr> is missing; it can only be omitted when checking a network with --allow',
+    )
   return { services, networks }
 }
 
 /** Prints the results and returns the exit code. */
-function report(checks: readonly Check[], format: string, context: CommandContext): number {
+function printReport(checks: readonly Check[], format: string, context: CommandContext): number {
   context.print(
     format === 'json' ? formatCheckJson(checks) : formatCheckReport(checks, context.columns),
   )

@@ -11,8 +11,8 @@ import { type Command, defineCommand } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
 import { callApi } from '../status/admin-client.ts'
 import { adminConfig, apiConfig } from '../status/settings.ts'
-import { renderStatus, writeWarnings } from '../status/status-output.ts'
-import { adminCommand } from './admin-commands.ts'
+import { renderStatus, getWriteWarnings } from '../status/status-output.ts'
+import { defineAdminCommand } from './admin-commands.ts'
 
 const createJoinKey = defineCommand({
   words: ['admin', 'join-key', 'create'],
@@ -77,7 +77,7 @@ const createJoinKey = defineCommand({
     } as const
     const created = (await callApi(config, call)) as CreatedJoinKeyDocument
     context.print(`${created.key}\n`)
-    for (const warning of writeWarnings(created)) context.warn(warning)
+    for (const warning of getWriteWarnings(created)) context.warn(warning)
     return ExitCode.ok
   },
 })
@@ -101,7 +101,7 @@ const listJoinKeys = defineCommand({
   },
 })
 
-const deleteJoinKey = adminCommand({
+const deleteJoinKey = defineAdminCommand({
   word: 'join-key delete',
   arguments: '<id>',
   summary: 'Delete a join key',
@@ -119,14 +119,14 @@ const deleteJoinKey = adminCommand({
 
 const tenantFlag = text({ ifEmpty: 'refused', help: 'Tenant of the agent.' })
 
-const approveAgent = adminCommand({
+const approveAgent = defineAdminCommand({
   word: 'agent approve',
   arguments: '<name>',
   summary: 'Approve a pending agent',
   description:
     'An agent is pending if it is new or re-imaged, or if the cluster has lost its ' +
-      "enrollment. Compare its key fingerprint with the one in the agent's log; a lost " +
-      'enrollment requires --key-fingerprint. The agent connects on its next retry.',
+    "enrollment. Compare its key fingerprint with the one in the agent's log; a lost " +
+    'enrollment requires --key-fingerprint. The agent connects on its next retry.',
   examples: ['piko admin agent approve pump-17'],
   flags: section({
     tenant: tenantFlag,
@@ -143,7 +143,7 @@ const approveAgent = adminCommand({
   }),
 })
 
-const changeAgent = adminCommand({
+const changeAgent = defineAdminCommand({
   word: 'agent change',
   arguments: '<name>',
   summary: 'Change the labels or endpoints of an enrolled agent',
@@ -177,8 +177,8 @@ const changeAgent = adminCommand({
   }),
 })
 
-function agentCommand(verb: 'remove' | 'clear', summary: string, description: string) {
-  return adminCommand({
+function defineAgentCommand(verb: 'remove' | 'clear', summary: string, description: string) {
+  return defineAdminCommand({
     word: `agent ${verb}`,
     arguments: '<name>',
     summary,
@@ -200,13 +200,13 @@ export const COMMANDS: readonly Command[] = [
   deleteJoinKey,
   approveAgent,
   changeAgent,
-  agentCommand(
+  defineAgentCommand(
     'remove',
     'Remove an enrolled agent and deny it access',
     "Within 2 s, all nodes close the agent's tunnels. Its name and key pair are rejected " +
       'until you run "piko admin agent clear".',
   ),
-  agentCommand(
+  defineAgentCommand(
     'clear',
     "Delete an agent's enrollment and free its name",
     "The agent's name and key pair can then be enrolled again with a join key. A lost device " +

@@ -39,9 +39,9 @@ const eventsCommand = defineCommand({
   summary: 'Show or follow cluster events',
   description:
     'Shows recent events from all nodes: endpoints, agents and nodes going online or ' +
-      'offline, expiring certificates, and limits being reached. With --follow, it streams new ' +
-      'events, and reconnects without missing any if the node stops; JSON output is then one ' +
-      'event per line.',
+    'offline, expiring certificates, and limits being reached. With --follow, it streams new ' +
+    'events, and reconnects without missing any if the node stops; JSON output is then one ' +
+    'event per line.',
   examples: [
     'piko status events --output table',
     'piko status events --follow --types endpoint.*,node.*',

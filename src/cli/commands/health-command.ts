@@ -14,7 +14,7 @@ import {
   toAdminTarget,
   explainFailure,
   explainWrongPort,
-  failureCode,
+  getFailureCode,
 } from '../status/admin-client.ts'
 
 /** The local URLs to try by default: first a node's, then an agent's. */
@@ -39,8 +39,7 @@ export const healthConfig = section({
     help: 'Check readiness to serve requests, not just liveness.',
   }),
   optional: flag({
-    help:
-      'Succeed if the connection is refused, since an agent may run without a metrics port.',
+    help: 'Succeed if the connection is refused, since an agent may run without a metrics port.',
   }),
   timeoutMs: duration({ default: '5s', help: 'Response timeout.' }),
   ...orFile(
@@ -91,9 +90,11 @@ async function checkHealth(config: HealthConfig): Promise<string> {
     if (result !== undefined) return result
   }
   const notListeningMessage =
-    'connection refused at ' + `${configuredUrl === '' ? LOCAL_URLS.join(' or ') : configuredUrl}`
+    'connection refused at ' + (configuredUrl === '' ? LOCAL_URLS.join(' or ') : configuredUrl)
   if (config.optional) return notListeningMessage
-  throw new HealthError(`${notListeningMessage}; check that the program is running and that --server.url is correct`)
+  throw new HealthError(
+    `${notListeningMessage}; check that the program is running and that --server.url is correct`,
+  )
 }
 
 /**
@@ -123,7 +124,7 @@ async function checkUrl(
   } catch (thrown) {
     if (thrown instanceof HealthError) throw thrown
     const error = toError(thrown)
-    if (failureCode(error) === 'ECONNREFUSED') return undefined
+    if (getFailureCode(error) === 'ECONNREFUSED') return undefined
     const reason = signal.aborted
       ? `${base} did not respond within ${formatDuration(config.timeoutMs)}`
       : explainFailure(base, error, target.tls.hasCertificate)
@@ -143,7 +144,7 @@ async function requestLocal(
   try {
     return await send({ token: '' })
   } catch (error) {
-    if (failureCode(error) === 'ECONNREFUSED' || signal.aborted) throw error
+    if (getFailureCode(error) === 'ECONNREFUSED' || signal.aborted) throw error
     const secure = new URL(base.replace('http:', 'https:'))
     return send({ url: secure, token: '', tls: new ClientTls({ insecureSkipVerify: true }) })
   }

@@ -48,15 +48,18 @@ test('a custom port appears in the URLs, and no secrets are printed', async () =
 test.each([
   [{ wildcard: 'true' }, { host: '', port: 53 }, 'for UDP and TCP.'],
   [{ 'acme.dns.bind-addr': '[::1]:8053' }, { host: '::1', port: 8053 }, 'it to port 8053.'],
-])('piko init %j enables the built-in DNS server and prints the NS record to create', async (flags, address, text) => {
-  const dir = newDir()
-  const printed = await init(dir, flags)
-  expect(printed).toMatch(/_acme-challenge\.piko\.example\.com\. +NS +piko\.example\.com\.\n/)
-  expect(printed).toContain(text)
-  const config = loadConfig(serverConfig, { file: join(dir, 'server.yaml'), files: 'check' })
-  expect(config.acme.dns.bindAddr).toEqual(address)
-  await expect(init(newDir(), { ...flags, 'acme.dns.hook': 'a' })).rejects.toThrow('not both')
-})
+])(
+  'piko init %j enables the built-in DNS server and prints the NS record to create',
+  async (flags, address, text) => {
+    const dir = newDir()
+    const printed = await init(dir, flags)
+    expect(printed).toMatch(/_acme-challenge\.piko\.example\.com\. +NS +piko\.example\.com\.\n/)
+    expect(printed).toContain(text)
+    const config = loadConfig(serverConfig, { file: join(dir, 'server.yaml'), files: 'check' })
+    expect(config.acme.dns.bindAddr).toEqual(address)
+    await expect(init(newDir(), { ...flags, 'acme.dns.hook': 'a' })).rejects.toThrow('not both')
+  },
+)
 
 test('an example.com email address causes a warning', async () => {
   expect(await init(newDir())).toContain('warning: ops@example.com')

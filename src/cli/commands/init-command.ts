@@ -75,7 +75,7 @@ type InitConfig = ConfigOf<typeof initFlags>
 const EXAMPLE_EMAIL = /[@.]example\.(com|net|org)$/i
 
 /** Returns the listen address of the node's name server, or undefined if it has none. */
-function nameServerAddress({ wildcard, acme }: InitConfig): HostPort | undefined {
+function getNameServerAddress({ wildcard, acme }: InitConfig): HostPort | undefined {
   return acme.dns.bindAddr ?? (wildcard ? { host: '', port: 53 } : undefined)
 }
 
@@ -83,7 +83,7 @@ function validateDomain(domain: string): string | undefined {
   if (/(^|\.)localhost$/i.test(domain)) {
     return (
       'no CA issues certificates for localhost; for local use, run piko server without any ' +
-        'settings'
+      'settings'
     )
   }
   const isName =
@@ -108,13 +108,13 @@ const initCommand = definePlainCommand({
   ],
   flags: initFlags,
   async run({ flags, context }) {
-    if (flags.acme.dns.hook !== '' && nameServerAddress(flags) !== undefined) {
+    if (flags.acme.dns.hook !== '' && getNameServerAddress(flags) !== undefined) {
       throw new UsageError(
         'use --wildcard or --acme.dns.hook, not both: either one obtains the wildcard certificate',
       )
     }
     writeAll(flags.dir, await generateNodeFiles(flags))
-    context.print(nextSteps(flags))
+    context.print(formatNextSteps(flags))
     if (EXAMPLE_EMAIL.test(flags.email)) {
       context.warn(
         `warning: ${flags.email} is an example address, which a certificate authority may ` +
@@ -133,7 +133,9 @@ function writeAll(dir: string, files: Readonly<Record<string, string>>): void {
     (file) => lstatSync(file, { throwIfNoEntry: false }) !== undefined,
   )
   if (existingPath !== undefined) {
-    throw new UsageError(`${existingPath} already exists, so nothing was written; choose another --dir`)
+    throw new UsageError(
+      `${existingPath} already exists, so nothing was written; choose another --dir`,
+    )
   }
   const written: string[] = []
   try {
@@ -158,7 +160,7 @@ async function generateNodeFiles(config: InitConfig): Promise<Readonly<Record<st
   const iat = Math.floor(Date.now() / 1_000)
   const claims = { sub: 'admin', exp: iat + ADMIN_TOKEN_TTL_S, iat, jti: randomUUID() }
   return {
-    'server.yaml': serverYaml(config),
+    'server.yaml': generateServerYaml(config),
     'signing.pem': signing,
     'public.pem': publicPem(await readSigningKey(signing)),
     'admin.pem': admin,
@@ -169,16 +171,16 @@ async function generateNodeFiles(config: InitConfig): Promise<Readonly<Record<st
 }
 
 /** Returns the public host, e.g. `piko.example.com`, including the port unless it is 443. */
-function publicHost({ domain, proxy }: InitConfig): string {
+function getPublicHost({ domain, proxy }: InitConfig): string {
   const { port } = proxy.bindAddr
   return domain.toLowerCase() + (port === 443 ? '' : `:${port}`)
 }
 
 /** Generates server.yaml. Paths are absolute, so that the node can start from any directory. */
-function serverYaml(config: InitConfig): string {
+function generateServerYaml(config: InitConfig): string {
   const { email, dir, acme, proxy } = config
   const file = (name: string): string => toYamlScalar(resolve(dir, name))
-  const dnsAddr = nameServerAddress(config)
+  const dnsAddr = getNameServerAddress(config)
   const acmeLines = [
     `email: ${toYamlScalar(email)}`,
     acme.directory && `directory: ${toYamlScalar(acme.directory)}`,
@@ -199,7 +201,7 @@ acme:
 proxy:
   bind_addr: ${toYamlScalar(formatHostPort(proxy.bindAddr))}
   redirect_addr: ${toYamlScalar(formatHostPort(proxy.redirectAddr))}
-  public_url: https://*.${publicHost(config)}
+  public_url: https://*.${getPublicHost(config)}
   tls:
     acme: true
   auth:
@@ -214,7 +216,7 @@ proxy:
 # For agents, which connect to the same port as clients.
 upstream:
   share_proxy_port: true
-  public_url: https://${publicHost(config)}
+  public_url: https://${getPublicHost(config)}
   bind_addr: 127.0.0.1:8001
   auth:
     ecdsa_public_key_file: ${file('public.pem')}
@@ -244,10 +246,10 @@ function toYamlScalar(value: string): string {
 }
 
 /** Formats the first setup step: DNS records and ports. */
-function networkStep(config: InitConfig): string {
+function formatNetworkStep(config: InitConfig): string {
   const domain = config.domain.toLowerCase()
   const { bindAddr, redirectAddr } = config.proxy
-  const dnsAddr = nameServerAddress(config)
+  const dnsAddr = getNameServerAddress(config)
   const records = [
     [`${domain}.`, 'A      <the public address of this machine>'],
     [`*.${domain}.`, `CNAME  ${domain}.`],
@@ -269,18 +271,18 @@ function networkStep(config: InitConfig): string {
  * Formats the instructions printed after `piko init`. Commands are indented by four spaces and can
  * be pasted as is.
  */
-function nextSteps(config: InitConfig): string {
+function formatNextSteps(config: InitConfig): string {
   const { dir, acme } = config
-  const host = publicHost(config)
+  const host = getPublicHost(config)
   const certificate =
-    acme.dns.hook === '' && nameServerAddress(config) === undefined
+    acme.dns.hook === '' && getNameServerAddress(config) === undefined
       ? 'The endpoint gets its certificate a few seconds after the agent connects.'
       : 'One certificate serves all endpoints.'
   const file = (name: string): string => shellQuote(join(dir, name))
   const token = `piko token create --key-file ${file('signing.pem')}`
   return `Wrote the settings and keys of a node to ${dir}.
 
-1. ${networkStep(config)}
+1. ${formatNetworkStep(config)}
 
 2. Start the node and check it. By doing so, you accept the certificate authority's terms.
    Without systemd, or to try it in this terminal, omit "sudo" and "install".

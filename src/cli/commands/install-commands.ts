@@ -16,11 +16,11 @@ import { LOCAL_MACHINE as machine } from '../install/machine.ts'
 import { type InstallInvocation, readAgent, readServer } from '../install/read-service.ts'
 import type { ProgramFiles, Service, ServiceNames } from '../install/service-plan.ts'
 import {
-  agentNames,
-  installPlan,
+  getAgentServiceNames,
+  planInstall,
   SERVER_NAMES,
   UNIT_DIR,
-  uninstallPlan,
+  planUninstall,
 } from '../install/service-plan.ts'
 import {
   applySteps,
@@ -45,7 +45,7 @@ interface InstallOptions extends Omit<Command, 'sections' | 'execute'> {
  * Defines a `piko install` command. Flag parsing is left to the `read` callback, because the valid
  * flags depend on the positional arguments.
  */
-function installCommand({ flags, root, read, ...helpInfo }: InstallOptions): Command {
+function defineInstallCommand({ flags, root, read, ...helpInfo }: InstallOptions): Command {
   const sections = [flags, root, configFlags]
   return {
     ...helpInfo,
@@ -63,7 +63,7 @@ function installCommand({ flags, root, read, ...helpInfo }: InstallOptions): Com
         cwd: process.cwd(),
         machine,
       })
-      const { steps, notes, isConfigFileMounted } = installPlan(service, runningProgram(), machine)
+      const { steps, notes, isConfigFileMounted } = planInstall(service, getProgramFiles(), machine)
       for (const note of notes) context.warn(`note: ${note}\n`)
       if (isDryRun) {
         context.print(formatSteps(steps))
@@ -78,10 +78,11 @@ function installCommand({ flags, root, read, ...helpInfo }: InstallOptions): Com
   }
 }
 
-function runningProgram(): ProgramFiles {
+function getProgramFiles(): ProgramFiles {
   if (isSea()) return { file: process.execPath, node: undefined }
   const file = realpathSync(process.argv[1] as string)
-  if (file.endsWith('.ts')) throw new Error('cannot install from source files; build the program first with "make piko"')
+  if (file.endsWith('.ts'))
+    throw new Error('cannot install from source files; build the program first with "make piko"')
   return { file, node: process.execPath }
 }
 
@@ -125,7 +126,7 @@ ${state}  Log:       journalctl -u ${unit}
   return ExitCode.ok
 }
 
-const installServer = installCommand({
+const installServer = defineInstallCommand({
   words: ['install', 'server'],
   arguments: '',
   summary: 'Install a node as a systemd service',
@@ -142,7 +143,7 @@ const installServer = installCommand({
   read: readServer,
 })
 
-const installAgent = installCommand({
+const installAgent = defineInstallCommand({
   words: ['install', 'agent'],
   arguments: '[http|tcp|tls|network <endpoint>] [<addr>]',
   summary: 'Install an agent as a systemd service',
@@ -174,7 +175,7 @@ const installAgent = installCommand({
 
 function uninstall(names: ServiceNames, isDryRun: boolean, context: CommandContext): number {
   if (!isDryRun) checkSystemd()
-  const { steps } = uninstallPlan(names, machine)
+  const { steps } = planUninstall(names, machine)
   if (!isDryRun) applySteps(steps)
   const doneMessage = `Removed ${names.unit}. Its state, settings and user were kept.\n`
   context.print(isDryRun ? formatSteps(steps) : doneMessage)
@@ -210,7 +211,7 @@ const uninstallAgent = definePlainCommand({
     dryRun,
   }),
   run: async ({ flags, context }) =>
-    uninstall(agentNames(flags.name || findOnlyAgent()), flags.dryRun, context),
+    uninstall(getAgentServiceNames(flags.name || findOnlyAgent()), flags.dryRun, context),
 })
 
 function findOnlyAgent(): string {
@@ -218,7 +219,9 @@ function findOnlyAgent(): string {
   const names = units.flatMap((unit) => /^piko-agent@(.+)\.service$/.exec(unit)?.[1] ?? [])
   if (names.length === 1) return names[0] as string
   throw new UsageError(
-    names.length === 0 ? 'no agent is installed' : `several agents are installed; set --name to one of ${names.join(', ')}`,
+    names.length === 0
+      ? 'no agent is installed'
+      : `several agents are installed; set --name to one of ${names.join(', ')}`,
   )
 }
 

@@ -40,7 +40,7 @@ interface ListCommandOptions<Item, Flags extends Section> {
 }
 
 /** Defines a `piko status …` command that prints a cluster-wide list from the API. */
-export function listCommand<Item, Flags extends Section>(
+export function defineListCommand<Item, Flags extends Section>(
   options: ListCommandOptions<Item, Flags>,
 ): Command {
   const { word, path = word, list = word, query, headings, row, ...helpInfo } = options
@@ -55,7 +55,8 @@ export function listCommand<Item, Flags extends Section>(
         path: typeof path === 'string' ? path : path(positionals),
         query: query?.(flags) ?? {},
       })
-      for (const [id, error] of missing) context.warn(`results from node ${id} are missing: ${error}\n`)
+      for (const [id, error] of missing)
+        context.warn(`results from node ${id} are missing: ${error}\n`)
       const document = { value: { [list]: items }, headings, rows: (items as Item[]).map(row) }
       context.print(renderStatus(document, config.output))
       return ExitCode.ok
@@ -92,7 +93,7 @@ async function fetchList(config: ApiConfig, { list, path, query }: ListRequest) 
   return { items, missing }
 }
 
-const PAGE = { limit: '1000' }
+const PAGE_QUERY = { limit: '1000' }
 
 const search = {
   search: text({
@@ -103,7 +104,7 @@ const search = {
   node: text({ ifEmpty: 'harmless', help: 'Show only entries with a tunnel to this node.' }),
 }
 
-const problems = listCommand({
+const problems = defineListCommand({
   word: 'problems',
   summary: "Show the nodes' current problems",
   description:
@@ -122,7 +123,7 @@ const problems = listCommand({
   ],
 })
 
-const endpoints = listCommand({
+const endpoints = defineListCommand({
   word: 'endpoints',
   summary: "List the cluster's endpoints",
   description:
@@ -137,7 +138,7 @@ const endpoints = listCommand({
     state: choice(['online', 'gone', 'all'], { help: 'Show only endpoints in this state.' }),
   }),
   query: ({ search: q, tenant, node, state }) => ({
-    ...PAGE,
+    ...PAGE_QUERY,
     q,
     tenant,
     node,
@@ -154,7 +155,7 @@ const endpoints = listCommand({
   ],
 })
 
-const tunnels = listCommand({
+const tunnels = defineListCommand({
   word: 'tunnels',
   summary: "List the cluster's tunnels and their agents",
   description:
@@ -169,7 +170,7 @@ const tunnels = listCommand({
     ...search,
   }),
   query: ({ search: q, endpoint, tenant, node }) => ({
-    ...PAGE,
+    ...PAGE_QUERY,
     q,
     endpoint,
     tenant,
@@ -199,7 +200,7 @@ const tunnels = listCommand({
   ],
 })
 
-const agents = listCommand({
+const agents = defineListCommand({
   word: 'agents',
   summary: "List the cluster's agents, including offline ones",
   description:
@@ -217,7 +218,7 @@ const agents = listCommand({
       help: 'Show only agents in this state.',
     }),
   }),
-  query: ({ search: q, tenant, state }) => ({ ...PAGE, q, tenant, state }),
+  query: ({ search: q, tenant, state }) => ({ ...PAGE_QUERY, q, tenant, state }),
   headings: [
     'NAME',
     'TENANT',
@@ -244,7 +245,7 @@ const agents = listCommand({
   ],
 })
 
-const blocks = listCommand({
+const blocks = defineListCommand({
   word: 'blocks',
   summary: 'List blocked endpoints',
   description: 'Lists the endpoints blocked by "piko admin block", and when each block expires.',
@@ -260,7 +261,7 @@ const blocks = listCommand({
   ],
 })
 
-const captures = listCommand({
+const captures = defineListCommand({
   word: 'captures',
   summary: 'List running and recent captures',
   description: 'Lists the captures started by "piko admin capture" in the last hour.',
@@ -276,7 +277,7 @@ const captures = listCommand({
   ],
 })
 
-const capture = listCommand({
+const capture = defineListCommand({
   word: 'capture',
   arguments: '<endpoint>',
   path: ([id = '']) => `endpoints/${encodeURIComponent(id)}/capture`,
@@ -303,7 +304,7 @@ const capture = listCommand({
   ],
 })
 
-const revocations = listCommand({
+const revocations = defineListCommand({
   word: 'revocations',
   path: 'tokens/revocations',
   summary: 'List token revocations',
@@ -314,10 +315,11 @@ const revocations = listCommand({
   row: ({ id, since, expires_at: expiresAt }: RevocationDocument) => [id, since, expiresAt ?? ''],
 })
 
-const certificates = listCommand({
+const certificates = defineListCommand({
   word: 'certificates',
   summary: 'List automatic certificates and their order status',
-  description: 'Lists each host name with its certificate state, the time of the next order attempt and ' +
+  description:
+    'Lists each host name with its certificate state, the time of the next order attempt and ' +
     "the CA's last error.",
   examples: ['piko status certificates --output table'],
   flags: section({}),

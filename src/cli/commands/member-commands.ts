@@ -4,7 +4,7 @@ import { ExitCode } from '../exit-code.ts'
 import { callApi } from '../status/admin-client.ts'
 import { apiConfig } from '../status/settings.ts'
 import { renderStatus } from '../status/status-output.ts'
-import { adminCommand } from './admin-commands.ts'
+import { defineAdminCommand } from './admin-commands.ts'
 
 const list = defineCommand({
   words: ['status', 'members'],
@@ -12,7 +12,7 @@ const list = defineCommand({
   summary: 'List the nodes that count toward quorum',
   description:
     'Without state_url, enrolling, approving and clearing agents requires a quorum: a ' +
-      'majority of these nodes, or exactly half if that includes the first node listed.',
+    'majority of these nodes, or exactly half if that includes the first node listed.',
   examples: ['piko status members --output table'],
   root: apiConfig,
   flags: NO_FLAGS,
@@ -26,15 +26,15 @@ const list = defineCommand({
   },
 })
 
-const forget = adminCommand({
+const forget = defineAdminCommand({
   word: 'forget-members',
   arguments: '',
   summary: 'Remove permanently lost nodes from the quorum',
   description:
     'The nodes that respond become the only voting members, so they can enroll agents again. ' +
-      'Make sure that the nodes shown as absent by "piko status members" are not running: if ' +
-      'they are only partitioned, both sides will enroll agents and may assign the same name ' +
-      'twice.',
+    'Make sure that the nodes shown as absent by "piko status members" are not running: if ' +
+    'they are only partitioned, both sides will enroll agents and may assign the same name ' +
+    'twice.',
   examples: ['piko admin forget-members'],
   flags: NO_FLAGS,
   call: () => ({ operation: 'forget the absent members', method: 'POST', path: 'members/forget' }),

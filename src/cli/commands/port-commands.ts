@@ -4,10 +4,10 @@ import { text } from '../../config/schema/text-fields.ts'
 import { cidrList } from '../../net/limits/settings.ts'
 import type { PortDocument } from '../../server/features/ports/port-operations.ts'
 import type { Command } from '../command.ts'
-import { adminCommand } from './admin-commands.ts'
-import { listCommand } from './list-commands.ts'
+import { defineAdminCommand } from './admin-commands.ts'
+import { defineListCommand } from './list-commands.ts'
 
-const list = listCommand({
+const list = defineListCommand({
   word: 'ports',
   summary: 'List the TCP ports that forward to endpoints',
   description: 'Lists the open ports in the port range, and the fixed ports of the queried node.',
@@ -29,14 +29,14 @@ const list = listCommand({
   ],
 })
 
-const open = adminCommand({
+const open = defineAdminCommand({
   word: 'port open',
   arguments: '<endpoint>',
   summary: 'Open a TCP port for an endpoint, for clients such as ssh',
   description:
     'All nodes listen on a port from proxy.tcp_port_range, and the command prints the host ' +
-      'and port number. Clients on this port send no token, so if the endpoint requires one, ' +
-      'specify who may connect with --networks or --public.',
+    'and port number. Clients on this port send no token, so if the endpoint requires one, ' +
+    'specify who may connect with --networks or --public.',
   examples: ['piko admin port open pump-17--ssh --for 1h --networks 203.0.113.0/24'],
   flags: section({
     for: text({
@@ -65,7 +65,7 @@ const open = adminCommand({
   }),
 })
 
-const close = adminCommand({
+const close = defineAdminCommand({
   word: 'port close',
   arguments: '<port>',
   summary: 'Close a TCP port',

@@ -2,7 +2,7 @@ import { serverConfig } from '../../server/settings.ts'
 import { resolveWorkerCount } from '../../workers/worker-count.ts'
 import { type Command, defineCommand } from '../command.ts'
 import { runProgram } from '../run-program.ts'
-import { workerProgram } from '../run-worker.ts'
+import { getWorkerProgram } from '../run-worker.ts'
 
 const serverCommand = defineCommand({
   words: ['server'],
@@ -29,7 +29,7 @@ const serverCommand = defineCommand({
         const { valueSources } = source
         if (count === 1) return new Server(resolvedConfig, logger, { valueSources })
         const { WorkerPool } = await import('../../server/workers/worker-pool.ts')
-        const program = workerProgram('server', count)
+        const program = getWorkerProgram('server', count)
         const pool = new WorkerPool({ count, program, logger: logger.child('workers') })
         return new Server(resolvedConfig, logger, { valueSources, pool })
       },

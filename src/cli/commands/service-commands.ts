@@ -8,12 +8,12 @@ import type { ServiceDocument } from '../../server/features/services/service-ope
 import { describeError } from '../../std/errors.ts'
 import type { Command } from '../command.ts'
 import { UsageError } from '../usage.ts'
-import { adminCommand } from './admin-commands.ts'
-import { listCommand } from './list-commands.ts'
+import { defineAdminCommand } from './admin-commands.ts'
+import { defineListCommand } from './list-commands.ts'
 
 const tenant = text({ ifEmpty: 'refused', help: 'Tenant of the network service and its network.' })
 
-const list = listCommand({
+const list = defineListCommand({
   word: 'services',
   summary: 'List network services',
   description: 'A network service is online while an agent in its network can reach its target.',
@@ -35,7 +35,7 @@ const list = listCommand({
   ],
 })
 
-const create = adminCommand({
+const create = defineAdminCommand({
   word: 'service create',
   arguments: '<endpoint>',
   summary: "Expose a target in an agent's network as an endpoint",
@@ -97,7 +97,7 @@ const create = adminCommand({
   },
 })
 
-const remove = adminCommand({
+const remove = defineAdminCommand({
   word: 'service delete',
   arguments: '<endpoint>',
   summary: 'Delete a network service',

@@ -7,13 +7,13 @@ import { StatusError, fetchStatus } from '../status/admin-client.ts'
 import { endpointDetail, nodeFilter, statusConfig } from '../status/settings.ts'
 import type { StatusConfig } from '../status/settings.ts'
 import {
-  clusterNodeDocument,
-  clusterNodesDocument,
-  endpointsDocument,
-  gossipNodeDocument,
-  gossipNodesDocument,
-  proxyEndpointsDocument,
-  upstreamsDocument,
+  buildClusterNodeDocument,
+  buildClusterNodesDocument,
+  buildEndpointsDocument,
+  buildGossipNodeDocument,
+  buildGossipNodesDocument,
+  buildProxyEndpointsDocument,
+  buildUpstreamsDocument,
 } from '../status/status-documents.ts'
 import type {
   ClusterNodeDetail,
@@ -44,7 +44,7 @@ interface StatusCommandOptions<Flags extends Section> {
 /**
  * Defines a `piko status …` command with the alias `piko server status …`, its name in the Go Piko.
  */
-function statusCommand<Flags extends Section>(options: StatusCommandOptions<Flags>): Command {
+function defineStatusCommand<Flags extends Section>(options: StatusCommandOptions<Flags>): Command {
   const { fetchDocument, words, ...helpInfo } = options
   return defineCommand({
     ...helpInfo,
@@ -59,7 +59,7 @@ function statusCommand<Flags extends Section>(options: StatusCommandOptions<Flag
   })
 }
 
-const clusterNodes = statusCommand({
+const clusterNodes = defineStatusCommand({
   words: ['cluster', 'nodes'],
   arguments: '',
   summary: 'Show the nodes of the cluster',
@@ -75,11 +75,11 @@ const clusterNodes = statusCommand({
   flags: nodeFilter,
   async fetchDocument({ config, flags }) {
     const nodes = await fetchStatus(config, { operation: 'cluster nodes', path: 'cluster/nodes' })
-    return clusterNodesDocument(nodes as ClusterNodeSummary[], flags.status)
+    return buildClusterNodesDocument(nodes as ClusterNodeSummary[], flags.status)
   },
 })
 
-const clusterNode = statusCommand({
+const clusterNode = defineStatusCommand({
   words: ['cluster', 'node'],
   arguments: '<id|local>',
   summary: 'Show a node and its endpoints',
@@ -95,11 +95,11 @@ const clusterNode = statusCommand({
       path: `cluster/nodes/${encodeURIComponent(id)}`,
       notFound: `unknown node ${JSON.stringify(id)}`,
     })
-    return clusterNodeDocument(node as ClusterNodeDetail)
+    return buildClusterNodeDocument(node as ClusterNodeDetail)
   },
 })
 
-const gossipNodes = statusCommand({
+const gossipNodes = defineStatusCommand({
   words: ['gossip', 'nodes'],
   arguments: '',
   summary: 'Show the gossip state of all nodes',
@@ -108,11 +108,11 @@ const gossipNodes = statusCommand({
   flags: NO_FLAGS,
   async fetchDocument({ config }) {
     const nodes = await fetchStatus(config, { operation: 'gossip nodes', path: 'gossip/nodes' })
-    return gossipNodesDocument(nodes as GossipNodeStatus[])
+    return buildGossipNodesDocument(nodes as GossipNodeStatus[])
   },
 })
 
-const gossipNode = statusCommand({
+const gossipNode = defineStatusCommand({
   words: ['gossip', 'node'],
   arguments: '<id>',
   summary: 'Show the gossip entries of a node',
@@ -126,11 +126,11 @@ const gossipNode = statusCommand({
       path: `gossip/nodes/${encodeURIComponent(id)}`,
       notFound: `unknown node ${JSON.stringify(id)}`,
     })
-    return gossipNodeDocument(node as GossipNodeDetail)
+    return buildGossipNodeDocument(node as GossipNodeDetail)
   },
 })
 
-const upstreamEndpoints = statusCommand({
+const upstreamEndpoints = defineStatusCommand({
   words: ['upstream', 'endpoints'],
   arguments: '',
   summary: "Show a node's endpoints and upstream counts",
@@ -146,12 +146,12 @@ const upstreamEndpoints = statusCommand({
   async fetchDocument({ config, flags }) {
     const request = { operation: 'upstream endpoints', path: 'upstream/endpoints' }
     return flags.verbose
-      ? upstreamsDocument(await fetchUpstreams(config, request.operation))
-      : endpointsDocument((await fetchStatus(config, request)) as EndpointCounts)
+      ? buildUpstreamsDocument(await fetchUpstreams(config, request.operation))
+      : buildEndpointsDocument((await fetchStatus(config, request)) as EndpointCounts)
   },
 })
 
-const proxyEndpoints = statusCommand({
+const proxyEndpoints = defineStatusCommand({
   words: ['proxy', 'endpoints'],
   arguments: '',
   summary: "Show a node's endpoints and upstream addresses",
@@ -162,8 +162,8 @@ const proxyEndpoints = statusCommand({
   flags: endpointDetail,
   async fetchDocument({ config, flags }) {
     const upstreams = await fetchUpstreams(config, 'proxy endpoints')
-    if (!flags.verbose) return proxyEndpointsDocument(upstreams)
-    const document = upstreamsDocument(upstreams)
+    if (!flags.verbose) return buildProxyEndpointsDocument(upstreams)
+    const document = buildUpstreamsDocument(upstreams)
     return { ...document, value: { endpoints: document.value } }
   },
 })

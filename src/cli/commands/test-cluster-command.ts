@@ -4,7 +4,7 @@ import { formatHostPort } from '../../std/host-port.ts'
 import { SerialQueue } from '../../std/serial-queue.ts'
 import { type Command, defineCommand } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
-import { stopSignal } from '../stop-signal.ts'
+import { waitForStopSignal } from '../stop-signal.ts'
 import { TestCluster } from '../test-cluster/test-cluster.ts'
 import type { BalancedAddresses } from '../test-cluster/test-cluster.ts'
 import { testClusterConfig } from '../test-cluster/settings.ts'
@@ -30,7 +30,11 @@ const testClusterCommand = defineCommand({
   root: testClusterConfig,
   async run({ config, context, source }) {
     const canReload = source.files.length > 0
-    const stopping = stopSignal(['SIGINT', 'SIGTERM', ...(canReload ? [] : (['SIGHUP'] as const))])
+    const stopping = waitForStopSignal([
+      'SIGINT',
+      'SIGTERM',
+      ...(canReload ? [] : (['SIGHUP'] as const)),
+    ])
     const printLine = (line: string): void => context.print(`${line}\n`)
     const cluster = new TestCluster(config, getOwnCommand(), printLine)
     try {
@@ -70,9 +74,14 @@ function formatSummary(nodeCount: number, addresses: BalancedAddresses): string 
     return `  ${name.padEnd(10)}http://${formatHostPort(address)}`
   })
   const nodes = nodeCount === 1 ? 'A cluster of one node' : `A cluster of ${nodeCount} nodes`
-  return ['', `${nodes} behind one load balancer:`, ...rows, '', 'Ctrl-C stops the cluster.', ''].join(
-    '\n',
-  )
+  return [
+    '',
+    `${nodes} behind one load balancer:`,
+    ...rows,
+    '',
+    'Ctrl-C stops the cluster.',
+    '',
+  ].join('\n')
 }
 
 export const COMMANDS: readonly Command[] = [testClusterCommand]

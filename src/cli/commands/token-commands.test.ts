@@ -2,7 +2,12 @@ import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { ecdsaKey, hmacKey, rsaKey, type VerificationKey } from '../../auth/verification-key.ts'
+import {
+  parseEcdsaKey,
+  createHmacKey,
+  parseRsaKey,
+  type VerificationKey,
+} from '../../auth/verification-key.ts'
 import { JwtVerifier } from '../../auth/jwt-verifier.ts'
 import { parseJwks } from '../../auth/jwks-document.ts'
 import { StaticKeys } from '../../auth/key-sources.ts'
@@ -43,10 +48,10 @@ async function verdict(token: string, keys: readonly VerificationKey[], audience
 }
 
 test.each([
-  ['ES256', 'pem', (text: string) => [ecdsaKey(text)]],
-  ['ES384', 'pem', (text: string) => [ecdsaKey(text)]],
-  ['ES512', 'pem', (text: string) => [ecdsaKey(text)]],
-  ['RS256', 'pem', (text: string) => [rsaKey(text)]],
+  ['ES256', 'pem', (text: string) => [parseEcdsaKey(text)]],
+  ['ES384', 'pem', (text: string) => [parseEcdsaKey(text)]],
+  ['ES512', 'pem', (text: string) => [parseEcdsaKey(text)]],
+  ['RS256', 'pem', (text: string) => [parseRsaKey(text)]],
   ['RS256', 'jwks', (text: string) => parseJwks(text).keys],
   ['ES256', 'jwks', (text: string) => parseJwks(text).keys],
   ['EdDSA', 'jwks', (text: string) => parseJwks(text).keys],
@@ -98,8 +103,10 @@ test('an HMAC secret both signs and verifies, and an unrestricted token allows a
   const { stdout, titles } = await piko('token', 'create', '--key', secret, '--audience=admin')
   expect(titles).toEqual(['piko token create --key *** --audience=admin'])
   const token = stdout.trim()
-  expect(await verdict(token, [hmacKey(secret)], 'admin')).toMatchObject({ listen: undefined })
-  expect(await verdict(token, [hmacKey(secret)], 'other')).toMatchObject({
+  expect(await verdict(token, [createHmacKey(secret)], 'admin')).toMatchObject({
+    listen: undefined,
+  })
+  expect(await verdict(token, [createHmacKey(secret)], 'other')).toMatchObject({
     refused: 'invalid-token',
   })
   const other = await piko('token', 'inspect', token, '--key=another', '--output=json')

@@ -46,7 +46,7 @@ const tokenFlags = section({
     ifEmpty: 'refused',
     help:
       'Print a share link for this URL instead of a token. Requires exactly one endpoint in ' +
-        '--connect.',
+      '--connect.',
   }),
   hosts: list({ ifEmpty: 'harmless', help: 'Hosts that listeners with this token may claim.' }),
   targets: allowList({
@@ -78,7 +78,9 @@ const tokenCreate = definePlainCommand({
   flags: tokenFlags,
   async run({ flags, context }) {
     if (!flags.key.isSet) {
-      throw new UsageError('a signing key is required: set --key-file; "piko key generate" creates one')
+      throw new UsageError(
+        'a signing key is required: set --key-file; "piko key generate" creates one',
+      )
     }
     const { readSigningKey, signToken } = await import('../tokens/signing-key.ts')
     const key = await readSigningKey(flags.key.reveal())
@@ -129,7 +131,8 @@ function toLinkClaims(
   flags: ConfigOf<typeof tokenFlags>,
   url: URL,
 ) {
-  if (flags.expiresInMs === 0) throw new UsageError('a share link must expire: --expires-in cannot be 0')
+  if (flags.expiresInMs === 0)
+    throw new UsageError('a share link must expire: --expires-in cannot be 0')
   const { piko } = claims as { piko?: object }
   const link = { ...claims, piko: { ...piko, connect: flags.connect[0], link: url.hostname } }
   if (flags.connect.length === 1 && readLink(link) !== undefined) return link

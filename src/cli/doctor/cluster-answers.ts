@@ -9,7 +9,7 @@ import { CheckError, CheckList, type Check } from './check.ts'
 export interface NodeResponse {
   readonly id: string
   /** The status of each cluster node as seen by this node, by node id. */
-  readonly sees: ReadonlyMap<string, string>
+  readonly nodeStatuses: ReadonlyMap<string, string>
   /** The node's diagnostic report. Undefined if the node's version does not provide one. */
   readonly report: ReportWithClockOffset | undefined
 }
@@ -37,7 +37,9 @@ export async function queryCluster(
   const entryChecks = await runQuery(async () => queryNode({ ...target, forward: '' }))
   const [local] = responses
   if (local === undefined) return { checks: entryChecks, answers: responses }
-  const peers = [...local.sees].filter(([id, status]) => id !== local.id && status === 'active')
+  const peers = [...local.nodeStatuses].filter(
+    ([id, status]) => id !== local.id && status === 'active',
+  )
   const peerChecks = await Promise.all(
     peers.map(async ([id]) => runQuery(async () => queryPeer(target, id))),
   )
@@ -83,7 +85,7 @@ async function queryLoopbackPeer(
   const view = await fetchStatus(entryNode, { operation, path: `node/${name}`, isOptional: true })
   if (view === undefined) return undefined
   const { nodes, report } = view as NodeView
-  return { id, sees: toStatusMap(nodes), report: withClockOffset(report, sentMs) }
+  return { id, nodeStatuses: toStatusMap(nodes), report: withClockOffset(report, sentMs) }
 }
 
 async function queryNode(target: StatusTarget): Promise<NodeResponse> {
@@ -94,7 +96,7 @@ async function queryNode(target: StatusTarget): Promise<NodeResponse> {
   const report = await fetchStatus(target, { operation, path: 'node', isOptional: true })
   return {
     id: (local as ClusterNodeStatus).id,
-    sees: toStatusMap(nodes),
+    nodeStatuses: toStatusMap(nodes),
     report: report === undefined ? undefined : withClockOffset(report as NodeReport, sentMs),
   }
 }

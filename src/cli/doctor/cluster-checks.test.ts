@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import type { ReportWithClockOffset, NodeResponse } from './cluster-answers.ts'
 import { PROBLEM_CODES } from '../../server/problems/problem-list.ts'
-import { clusterChecks } from './cluster-checks.ts'
+import { runClusterChecks } from './cluster-checks.ts'
 
 const REPORT: ReportWithClockOffset = {
   version: '1.0.0',
@@ -22,23 +22,23 @@ function node(
   others: readonly string[],
   report?: Partial<ReportWithClockOffset>,
 ): NodeResponse {
-  const sees = new Map(
+  const nodeStatuses = new Map(
     [id, ...others].map((other) => {
       const [seen = '', status = 'active'] = other.split(' ')
       return [seen, status]
     }),
   )
-  return { id, sees, report: { ...REPORT, ...report } }
+  return { id, nodeStatuses, report: { ...REPORT, ...report } }
 }
 
 /** What the checks find, as `status check: detail`. */
 function findingsOf(...answers: readonly NodeResponse[]): string[] {
-  return clusterChecks(answers)
+  return runClusterChecks(answers)
     .filter(({ status }) => status !== 'ok')
     .map(({ check, status, detail }) => `${status} ${check}: ${detail}`)
 }
 
-test("clusterChecks: reports a node that is missing from another node's member list", () => {
+test("runClusterChecks: reports a node that is missing from another node's member list", () => {
   expect(findingsOf(node('n1', ['n2']), node('n2', ['n1']))).toEqual([])
   expect(
     findingsOf(node('n1', ['n2', 'n3']), node('n2', ['n1']), node('n3', ['n1', 'n2'])),
@@ -48,11 +48,11 @@ test("clusterChecks: reports a node that is missing from another node's member l
   ])
 })
 
-test('clusterChecks: a node that has left is not reported as missing', () => {
+test('runClusterChecks: a node that has left is not reported as missing', () => {
   expect(findingsOf(node('n1', ['n2', 'n3 left']), node('n2', ['n1']))).toEqual([])
 })
 
-test('clusterChecks: reports version mismatches, including nodes that report no version', () => {
+test('runClusterChecks: reports version mismatches, including nodes that report no version', () => {
   const older = { ...node('n3', ['n1', 'n2']), report: undefined }
   expect(findingsOf(node('n1', ['n2', 'n3']), node('n2', ['n1', 'n3']), older)).toEqual([
     'warning versions: n1, n2: runs 1.0.0',
@@ -61,21 +61,21 @@ test('clusterChecks: reports version mismatches, including nodes that report no 
   ])
 })
 
-test('clusterChecks: node clocks are compared with each other, not with the local clock', () => {
+test('runClusterChecks: node clocks are compared with each other, not with the local clock', () => {
   const pair = (aheadMs: number) =>
     findingsOf(node('n1', ['n2'], { aheadMs: 600_000 }), node('n2', ['n1'], { aheadMs }))
   expect(pair(630_000)).toEqual([])
   expect(pair(720_000)).toEqual(['error clocks: the clock of n2 is 2m ahead of n1'])
 })
 
-test('clusterChecks: an identical finding on several nodes is listed once', () => {
+test('runClusterChecks: an identical finding on several nodes is listed once', () => {
   const report = { hmac_keys: [{ auth: 'proxy.auth', bytes: 31 }] }
   expect(findingsOf(node('n1', ['n2'], report), node('n2', ['n1'], report))).toEqual([
     'error keys: n1, n2: the HMAC key in proxy.auth has only 31 bytes, so tokens can be forged',
   ])
 })
 
-test('clusterChecks: the storage check does not pass for nodes that do not report storage', () => {
+test('runClusterChecks: the storage check does not pass for nodes that do not report storage', () => {
   expect(findingsOf(node('n1', [], { durable: undefined }))).toEqual([
     'skipped storage: n1: runs an older version that does not support this check',
   ])
@@ -84,9 +84,9 @@ test('clusterChecks: the storage check does not pass for nodes that do not repor
 const problem = (code, since = 'T1') => ({ code, subject: '', text: 'bad', remedy: 'mend', since })
 
 test.each([...Object.keys(PROBLEM_CODES), 'of-a-later-release', 'constructor'])(
-  'clusterChecks: the problem %s is merged into one finding, dated from its first occurrence',
+  'runClusterChecks: the problem %s is merged into one finding, dated from its first occurrence',
   (code) => {
-    const checks = clusterChecks([
+    const checks = runClusterChecks([
       node('n1', ['n2'], { problems: [problem(code, 'T2')] }),
       node('n2', ['n1'], { problems: [problem(code)] }),
     ])
@@ -100,13 +100,13 @@ test.each([...Object.keys(PROBLEM_CODES), 'of-a-later-release', 'constructor'])(
   },
 )
 
-test('clusterChecks: clock skew that a node already reports is not reported twice', () => {
+test('runClusterChecks: clock skew that a node already reports is not reported twice', () => {
   const late = node('n2', ['n1'], { aheadMs: -600_000, problems: [problem('clock-skew')] })
   expect(findingsOf(node('n1', ['n2']), late)).toEqual([
     'error clocks: n2: bad (clock-skew, since T1)',
   ])
 })
 
-test('clusterChecks: no check passes if no node responded', () => {
-  expect(new Set(clusterChecks([]).map(({ status }) => status))).toEqual(new Set(['skipped']))
+test('runClusterChecks: no check passes if no node responded', () => {
+  expect(new Set(runClusterChecks([]).map(({ status }) => status))).toEqual(new Set(['skipped']))
 })

@@ -83,7 +83,7 @@ const CHECKS: readonly {
 /**
  * Runs the cluster checks on the nodes' responses. If no node responded, every check is skipped.
  */
-export function clusterChecks(responses: readonly NodeResponse[]): Check[] {
+export function runClusterChecks(responses: readonly NodeResponse[]): Check[] {
   const reports = responses.flatMap(({ id, report }) => (report ? [{ ...report, id }] : []))
   return CHECKS.flatMap(({ check, ok, find }): Check[] => {
     if (responses.length === 0) return [{ check, status: 'skipped', detail: '' }]
@@ -131,13 +131,11 @@ function findNodesWithoutProblemList(
 
 /** Finds nodes that some other node does not see as active. Nodes that have left are ignored. */
 function findUnseenNodes(responses: readonly NodeResponse[]): Finding[] {
-  const allIds = new Set(
-    responses.flatMap(({ id, sees: nodeStatuses }) => [id, ...nodeStatuses.keys()]),
-  )
+  const allIds = new Set(responses.flatMap(({ id, nodeStatuses }) => [id, ...nodeStatuses.keys()]))
   return [...allIds].flatMap((id): Finding[] => {
-    if (responses.some(({ sees: nodeStatuses }) => nodeStatuses.get(id) === 'left')) return []
+    if (responses.some(({ nodeStatuses }) => nodeStatuses.get(id) === 'left')) return []
     const observers = responses.filter(
-      (response) => response.id !== id && response.sees.get(id) !== 'active',
+      (response) => response.id !== id && response.nodeStatuses.get(id) !== 'active',
     )
     if (observers.length === 0) return []
     return [
@@ -178,7 +176,8 @@ function findClockSkew(reports: readonly Report[]): Finding[] {
     {
       status: 'error',
       detail: `the clock of ${fastest.id} is ${difference} ahead of ${slowest.id}`,
-      advice: 'synchronize the clocks (NTP): token and certificate validation depends on accurate time',
+      advice:
+        'synchronize the clocks (NTP): token and certificate validation depends on accurate time',
     },
   ]
 }
@@ -214,8 +213,9 @@ function findOpenNetworks(reports: readonly Report[]): readonly Finding[] {
         status: 'warning',
         detail:
           'anyone who can reach the proxy port can connect to hosts in these agent networks: ' +
-            `${formatNameList(names)}`,
-        advice: 'add a proxy.access rule with "allow: [token]", or with "allow: []" to permit only ' +
+          formatNameList(names),
+        advice:
+          'add a proxy.access rule with "allow: [token]", or with "allow: []" to permit only ' +
           'network services',
       },
     ]

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { delegationChecks } from './delegation-checks.ts'
+import { checkDelegations } from './delegation-checks.ts'
 
 /** A string stands for an error with that code. */
 const lookup = (result) => async () => {
@@ -20,9 +20,9 @@ test.each([
     'error allow UDP and TCP traffic to reach the nodes',
   ],
   ['the host is a CNAME', ['lb.test'], { hostmaster: MAILBOX }, 'error use a host with an A'],
-])('delegationChecks: %s', async (_, alias, soa, expected) => {
+])('checkDelegations: %s', async (_, alias, soa, expected) => {
   const resolver = { resolveCname: lookup(alias), resolveSoa: lookup(soa) }
   const delegation = { domain: 'piko.test', name_server: 'ns.piko.test' }
-  const [{ status, advice }] = await delegationChecks([delegation], resolver)
+  const [{ status, advice }] = await checkDelegations([delegation], resolver)
   expect(`${status} ${advice}`.slice(0, expected.length)).toBe(expected)
 })

@@ -21,7 +21,7 @@ const NO_ZONE_CODES: ReadonlySet<string | undefined> = new Set(['ENOTFOUND', 'EN
  * Checks the NS delegations for `acme.dns.bind_addr` as a CA would see them: this machine's
  * recursive resolver must be able to follow each one to a node.
  */
-export async function delegationChecks(
+export async function checkDelegations(
   delegations: readonly Delegation[],
   resolver: Lookups = new Resolver({ timeout: 5_000, tries: 2 }),
 ): Promise<Check[]> {
@@ -50,7 +50,7 @@ async function checkDelegation(delegation: Delegation, resolver: Lookups): Promi
     if (!NO_ZONE_CODES.has(errorCode(error))) {
       return failed(
         `the DNS lookup of ${zone} failed on this machine: ` +
-          `${errorCode(error) ?? describeError(error)}`,
+          (errorCode(error) ?? describeError(error)),
         `allow UDP and TCP traffic to reach the nodes on port 53 of ${host}, including ` +
           'through any load balancer',
       )

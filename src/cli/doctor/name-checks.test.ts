@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest'
-import { acmeChecks, dnsChecks } from './name-checks.ts'
+import { checkAcmeCertificates, checkDnsRecords } from './name-checks.ts'
 
 test('a wildcard host needs its own DNS record, and IP addresses need none', async () => {
   const urls = ['https://piko.example.com', 'https://*.piko.example.com:8443']
   const others = ['http://10.0.0.1', 'http://[::1]:8000', 'http://*.localhost:8000']
-  const checks = await dnsChecks([...urls, ...others], async (name) => {
+  const checks = await checkDnsRecords([...urls, ...others], async (name) => {
     if (name === 'piko.example.com') return ['192.168.1.5']
     throw Object.assign(new Error('no such name'), { code: 'ENOTFOUND' })
   })
@@ -25,14 +25,14 @@ test('a failed ACME order is an error only if the hostname has no valid certific
     { ...failing, name: 'new' },
     { name: 'good', state: 'valid' },
   ]
-  const checks = acmeChecks({ directory: 'https://ca.example', certificates } as never)
+  const checks = checkAcmeCertificates({ directory: 'https://ca.example', certificates } as never)
   expect(checks.map(({ status, detail }) => `${status} ${detail}`)).toEqual([
     'error expired: refused',
     'error new: refused',
     'warning renewed: refused',
   ])
   const checkOf = (facts) =>
-    acmeChecks({
+    checkAcmeCertificates({
       directory: 'ca',
       certificates: [{ ...failing, name: '*.piko.test', ...facts }],
     })[0]
@@ -41,7 +41,7 @@ test('a failed ACME order is an error only if the hostname has no valid certific
   )
   expect(checkOf({ last_error: 'no answer from ca' }).advice).toContain('the nodes can reach ca')
   expect(checkOf({ expires: '2999-01-01T00:00:00Z', revoked: 'today' }).status).toBe('error')
-  expect(acmeChecks({ certificates: [] })).toEqual([])
-  const unused = acmeChecks({ directory: 'https://ca.example', certificates: [] })
+  expect(checkAcmeCertificates({ certificates: [] })).toEqual([])
+  const unused = checkAcmeCertificates({ directory: 'https://ca.example', certificates: [] })
   expect(unused).toMatchObject([{ status: 'warning' }])
 })

@@ -7,10 +7,10 @@ import { parseIp } from '../../std/ip-address.ts'
 import { callApi } from '../status/admin-client.ts'
 import type { AdminConfig } from '../status/settings.ts'
 import type { Check } from './check.ts'
-import { delegationChecks } from './delegation-checks.ts'
+import { checkDelegations } from './delegation-checks.ts'
 
 /** Resolves a host name to its addresses. Rejects if it has none. */
-export type Resolve = (name: string) => Promise<readonly string[]>
+export type ResolveHost = (name: string) => Promise<readonly string[]>
 
 /** A sample label substituted for `*` when resolving a wildcard. */
 const SAMPLE_LABEL = 'piko-doctor'
@@ -30,24 +30,27 @@ const PRIVATE_RANGES = new CidrSet([
 ])
 
 /** Checks the DNS records and automatic certificates of a cluster's public host names. */
-export async function nameChecks(config: AdminConfig): Promise<Check[]> {
+export async function checkPublicNames(config: AdminConfig): Promise<Check[]> {
   // Ignore errors: older nodes lack these routes, and other checks report an unreachable node.
   const get = async (path: string): Promise<unknown> =>
     callApi(config, { operation: `get ${path}`, method: 'GET', path }).catch(() => undefined)
   const addresses = (await get('addresses')) as AddressesDocument | undefined
   const certificates = (await get('certificates')) as CertificatesDocument | undefined
   const urls = [addresses?.upstream.url, addresses?.proxy.url].filter((url) => url !== undefined)
-  const resolve: Resolve = async (name) =>
+  const resolve: ResolveHost = async (name) =>
     (await lookup(name, { all: true })).map(({ address }) => address)
   return [
-    ...(await dnsChecks(urls, resolve)),
-    ...(await delegationChecks(certificates?.delegations ?? [])),
-    ...(certificates ? acmeChecks(certificates) : []),
+    ...(await checkDnsRecords(urls, resolve)),
+    ...(await checkDelegations(certificates?.delegations ?? [])),
+    ...(certificates ? checkAcmeCertificates(certificates) : []),
   ]
 }
 
 /** Checks that the hosts of the public URLs resolve from this machine. */
-export async function dnsChecks(urls: readonly string[], resolve: Resolve): Promise<Check[]> {
+export async function checkDnsRecords(
+  urls: readonly string[],
+  resolve: ResolveHost,
+): Promise<Check[]> {
   const hosts = [...new Set(urls.map((url) => new URL(url).hostname))].filter(
     (host) => !/(^|\.)localhost$|^\[/.test(host) && parseIp(host) === undefined,
   )
@@ -65,7 +68,8 @@ export async function dnsChecks(urls: readonly string[], resolve: Resolve): Prom
       return {
         check: 'dns',
         status: 'error',
-        detail: `${host} does not resolve on this machine: ${errorCode(error) ?? describeError(error)}`,
+        detail:
+          `${host} does not resolve on this machine: ` + (errorCode(error) ?? describeError(error)),
         advice: `create a DNS record for ${host} that points to the node or its load balancer`,
       }
     }
@@ -76,11 +80,18 @@ export async function dnsChecks(urls: readonly string[], resolve: Resolve): Prom
 /**
  * Checks the automatic certificates, if enabled. A name without a valid certificate is an error.
  */
-export function acmeChecks({ directory, certificates }: CertificatesDocument): Check[] {
+export function checkAcmeCertificates({ directory, certificates }: CertificatesDocument): Check[] {
   if (directory === undefined) return []
   if (certificates.length === 0) {
     const advice = 'list public hosts in proxy.public_url or proxy.hosts, and connect an agent'
-    return [{ check: 'acme', status: 'warning', detail: 'no host names are configured for automatic certificates', advice }]
+    return [
+      {
+        check: 'acme',
+        status: 'warning',
+        detail: 'no host names are configured for automatic certificates',
+        advice,
+      },
+    ]
   }
   const findings = certificates.flatMap((certificate): Check[] => {
     const {

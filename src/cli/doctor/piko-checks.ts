@@ -5,7 +5,7 @@ import { TLSSocket } from 'node:tls'
 import { NODE_HEADER, TENANT_HEADER } from '../../protocol/piko-headers.ts'
 import { getAdvice } from '../../sdk/connect/connect-advice.ts'
 import { PikoError } from '../../sdk/connect/piko-error.ts'
-import { listenerUrl } from '../../sdk/connect/piko-url.ts'
+import { buildListenerUrl } from '../../sdk/connect/piko-url.ts'
 import { explainWrongPort } from '../../sdk/connect/wrong-port.ts'
 import { explainTlsFailure } from '../../net/tls/explain-failure.ts'
 import {
@@ -138,7 +138,7 @@ export async function checkTcpConnect(target: SocketAddress, timeoutMs: number):
 async function probeListenerRoute(target: PikoTarget): Promise<IncomingMessage> {
   const { tls, proxyUrl, timeoutMs, token, tenantId, endpointId } = target
   const { protocol } = new URL(target.url)
-  const url = listenerUrl(target.url, endpointId)
+  const url = buildListenerUrl(target.url, endpointId)
   url.protocol = protocol
   const signal = AbortSignal.timeout(timeoutMs)
   const headers = {
@@ -185,7 +185,7 @@ function compareClocks({ headers }: IncomingMessage): string {
 
 function checkPort(rejection: DialError, target: PikoTarget): string {
   const { status, isFromNode, error, message } = rejection
-  const wrongPort = explainWrongPort(rejection, listenerUrl(target.url, target.endpointId))
+  const wrongPort = explainWrongPort(rejection, buildListenerUrl(target.url, target.endpointId))
   if (wrongPort !== undefined) throw new CheckError(wrongPort)
   if (isFromNode) return 'the upstream port of a Piko node'
   // The Go Piko sends no node header, so recognize it by its error responses.

@@ -33,21 +33,23 @@ export async function checkTarget(
         detail: `${endpointId} allows ${targetText}; connected to ${outcome}`,
       }
     }
-    const detail = `${endpointId} allows ${targetText}, but the target is unreachable: ${outcome.message}`
+    const detail =
+      `${endpointId} allows ${targetText}, but the target ` + `is unreachable: ${outcome.message}`
     const advice =
       'check that the target is running, and check DNS, routing and firewalls between it and ' +
-        'this machine'
+      'this machine'
     return { check, status: 'error', detail, advice }
   }
   const detail = `the allowlist permits neither ${targetText} nor any address that it resolves to`
-  const advice = 'add the target to the "allow" setting; a loopback or link-local address needs its own entry'
+  const advice =
+    'add the target to the "allow" setting; a loopback or link-local address needs its own entry'
   return { check, status: 'error', detail, advice }
 }
 
 /** Resolves with the address that accepted the connection, or with the error. */
-async function dial(target: HostPort, allowed: AllowList, timeoutMs: number) {
+async function dial(target: HostPort, allowlist: AllowList, timeoutMs: number) {
   const resolvers = new NetworkResolvers({ warn() {} })
-  const gate = { allowed, enter() {} }
+  const gate = { allowlist, register() {} }
   const dialer = new NetworkDialer(new SocketDialer(), { gate, resolvers, caller: '' })
   return new Promise<string | Error>((resolve) => {
     const cancel = dialer.dial(target, {}, (outcome) => {

@@ -1,7 +1,7 @@
 import { CLIENT_HEADER, NODE_HEADER, PROBE_HEADER } from '../../protocol/piko-headers.ts'
 import { connect } from '../../sdk/connect/connect.ts'
 import { PikoError } from '../../sdk/connect/piko-error.ts'
-import { listenerUrl } from '../../sdk/connect/piko-url.ts'
+import { buildListenerUrl } from '../../sdk/connect/piko-url.ts'
 import { MuxConnection, MuxShared } from '../../mux/mux-connection.ts'
 import type { Transport, TransportHandler } from '../../mux/transport.ts'
 import { HEADROOM_BYTES } from '../../mux/transport.ts'
@@ -34,7 +34,7 @@ const PACKET_BYTES = PING_COUNT * HEADER_BYTES
  */
 export async function checkTunnel(target: PikoTarget): Promise<string> {
   const { token, tenantId, tls, proxyUrl, timeoutMs } = target
-  const url = listenerUrl(target.url, target.endpointId)
+  const url = buildListenerUrl(target.url, target.endpointId)
   const options = {
     token,
     ...(tenantId !== '' && { tenantId }),
@@ -44,7 +44,8 @@ export async function checkTunnel(target: PikoTarget): Promise<string> {
   }
   let transport: Transport
   let isFromNode = false as boolean
-  const onRejected = (fields: object): void => void (isFromNode = NODE_HEADER in fields)
+  const onRejected = (responseHeaders: object): void =>
+    void (isFromNode = NODE_HEADER in responseHeaders)
   try {
     const signal = AbortSignal.timeout(timeoutMs)
     transport = await connect(url, options, {
@@ -112,8 +113,8 @@ class CountingTransport implements Transport {
     this.inner = inner
   }
 
-  get overwrites(): boolean {
-    return this.inner.overwrites
+  get mutatesBuffers(): boolean {
+    return this.inner.mutatesBuffers
   }
 
   get bufferedBytes(): number {

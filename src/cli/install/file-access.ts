@@ -61,7 +61,7 @@ const STATE_FILE = /^(records\.(json|log)|members\.json|usage|agent\.key|owner\.
 const SHARED_DIRECTORIES = /^(\/[^/]*|\/home\/[^/]+|\/var\/(tmp|lib)|\/usr\/local(\/etc)?)$/
 
 /** Whether ProtectHome or PrivateTmp hides a path from the service. */
-export function isHidden(path: string): boolean {
+export function isHiddenBySandbox(path: string): boolean {
   return /^\/(root|home|run\/user|tmp|var\/tmp)(\/|$)/.test(path)
 }
 
@@ -115,10 +115,13 @@ export function planFileAccess(files: ServiceFiles, machine: Machine): FileAcces
     machine,
   )
   const tmpfsMounts = [...(dedicatedDir === undefined ? [] : [dedicatedDir]), ...writablePaths]
-    .filter((path) => !isHidden(path) && (path === dedicatedDir || !isWithin(path, dedicatedDir)))
+    .filter(
+      (path) =>
+        !isHiddenBySandbox(path) && (path === dedicatedDir || !isWithin(path, dedicatedDir)),
+    )
     .flatMap((path) => findPrivateAncestor(path, machine) ?? [])
   const needsBindMount = (path: string): boolean =>
-    isHidden(path) || tmpfsMounts.some((mount) => isWithin(path, mount))
+    isHiddenBySandbox(path) || tmpfsMounts.some((mount) => isWithin(path, mount))
   const singleFileMounts = readPaths.filter(
     (path) => needsBindMount(path) && !isWithin(path, dedicatedDir),
   )
@@ -183,7 +186,9 @@ function planGroupAccess(
       const mode = isDirectory ? 'g=rxs' : (stat.mode & 0o100) === 0 ? 'g=r' : 'g=rx'
       steps.push(command('chgrp', '-h', user, path), command('chmod', mode, path))
     } else if (stat.gid !== serviceGid) {
-      notes.push(`the permissions of ${path} were not changed: make sure that user ${user} can read it`)
+      notes.push(
+        `the permissions of ${path} were not changed: make sure that user ${user} can read it`,
+      )
     }
   }
   return { steps, notes }

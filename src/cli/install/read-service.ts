@@ -19,7 +19,7 @@ import { checkAgentArguments } from '../commands/agent-commands.ts'
 import { checkArguments, UsageError } from '../usage.ts'
 import type { Machine } from './machine.ts'
 import type { Service, ServiceNames } from './service-plan.ts'
-import { agentNames, defaultStateDir, SERVER_NAMES } from './service-plan.ts'
+import { getAgentServiceNames, defaultStateDir, SERVER_NAMES } from './service-plan.ts'
 
 /**
  * An invocation of `piko install`. `installFlags` are the flags of the install command itself,
@@ -34,7 +34,7 @@ export interface InstallInvocation {
 }
 
 /** The settings schema of each `piko agent` subcommand. */
-export const AGENT_ROOTS: ReadonlyMap<string, Section> = new Map<string, Section>([
+export const AGENT_SCHEMAS: ReadonlyMap<string, Section> = new Map<string, Section>([
   ['start', agentConfig],
   ['http', agentHttpConfig],
   ['tcp', agentTcpConfig],
@@ -80,18 +80,20 @@ export function readServer(call: InstallInvocation): Service {
  * endpoint or configuration file. Throws a ConfigError or UsageError if the settings are invalid.
  */
 export function readAgent(call: InstallInvocation): Service {
-  const roots = [...AGENT_ROOTS.values(), call.installFlags, configFlags]
+  const roots = [...AGENT_SCHEMAS.values(), call.installFlags, configFlags]
   const { positionals, flags } = parseFlags(roots, call.argv)
   const [kind = 'start', ...rest] = positionals
-  const root = AGENT_ROOTS.get(kind)
+  const root = AGENT_SCHEMAS.get(kind)
   const file = flags.get('config.path')?.at(-1)?.text
   if (root === undefined || (kind === 'start' && file === undefined)) {
-    throw new UsageError('specify http, tcp, tls or network followed by an endpoint, or use --config.path')
+    throw new UsageError(
+      'specify http, tcp, tls or network followed by an endpoint, or use --config.path',
+    )
   }
   checkAgentArguments(kind, rest)
   const [endpoint] = rest
   const nameFromFile = basename(file ?? '').replaceAll(/^agent-|\.ya?ml$/g, '')
-  const names = agentNames(flags.get('name')?.at(-1)?.text ?? endpoint ?? nameFromFile)
+  const names = getAgentServiceNames(flags.get('name')?.at(-1)?.text ?? endpoint ?? nameFromFile)
   const { stateDir, connect } = peekSettings(root, call) as Required<Settings>
   const stateDirectory = stateDir || defaultStateDir(names)
   const stateFiles = call.machine.list(stateDirectory)
@@ -149,7 +151,7 @@ function buildService(
     copies.set(name, content)
     return join(names.privateDir, name)
   }
-  const flags = [...publicFlags(commandLine, call, root, copy)]
+  const flags = [...buildUnitFlags(commandLine, call, root, copy)]
   const configFile = file === undefined ? undefined : machine.realPath(resolve(cwd, file))
   const text = file === undefined ? '' : String(readRegularFile(file, call))
   const expands = (commandLine.flags.get('config.expand-env')?.at(-1)?.text ?? 'false') !== 'false'
@@ -199,7 +201,7 @@ function readRegularFile(path: string, { cwd, machine }: InstallInvocation): Buf
  * Yields the flags for the unit's command line. Unit files are world-readable, so secrets and
  * referenced files are replaced with paths to private copies.
  */
-function* publicFlags(
+function* buildUnitFlags(
   commandLine: CommandLine,
   call: InstallInvocation,
   root: Section,
@@ -215,7 +217,7 @@ function* publicFlags(
         yield `--${flag}=`
       } else if (field.file === true) {
         const isMissing = call.machine.stat(resolve(call.cwd, text)) === undefined
-        if (isMissing && field.options.mayBeWiped === true) continue
+        if (isMissing && field.options.mayBeErased === true) continue
         yield `--${flag}=${copy(flag, readRegularFile(text, call))}`
       } else if (flag.endsWith('.set-from-file')) {
         const [name = '', path = ''] = text.split(/:(.*)/s)

@@ -4,8 +4,8 @@ import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { run } from '../run.ts'
 import type { Machine } from './machine.ts'
-import { agentNames, installPlan, SERVER_NAMES, type Service } from './service-plan.ts'
-import { uninstallPlan } from './service-plan.ts'
+import { getAgentServiceNames, planInstall, SERVER_NAMES, type Service } from './service-plan.ts'
+import { planUninstall } from './service-plan.ts'
 import { formatSteps } from './systemd.ts'
 import { INSTALL_MARKER } from './unit-file.ts'
 
@@ -47,7 +47,7 @@ function planOf(dir: string, files = {}, changes: Partial<Service> = {}, node = 
     ...changes,
   }
   const machine = machineOf({ '/root': 0o700, [dir]: 0o700, ...ofInit, ...files })
-  const { steps, notes } = installPlan(service, { file: `${ROOT}/piko.cjs`, node }, machine)
+  const { steps, notes } = planInstall(service, { file: `${ROOT}/piko.cjs`, node }, machine)
   const changed = steps.flatMap((step) =>
     'command' in step && step.command[0].startsWith('ch') ? [step.command.at(-1)] : [],
   )
@@ -60,15 +60,18 @@ describe('systemd install plan for a server node', () => {
     [`${HOME}/100%`, [`BindReadOnlyPaths="-${HOME}/100%%"`]],
     ['/srv/closed/piko', ['TemporaryFileSystem="/srv/closed:ro"', '"-/srv/closed/piko"']],
     ['/etc/piko', ['BindPaths="/etc/piko/state"', 'TimeoutStopSec=130s']],
-  ])('with the config in %s, the service gets access only to the files that the settings reference', (dir, lines) => {
-    const { text, changed, notes } = planOf(dir, { '/srv/closed': 0o700 })
-    expect(changed).toEqual(['', '/server.yaml', '/public.pem', '/state'].map((end) => dir + end))
-    for (const line of lines) expect(text).toContain(line)
-    expect(text.match(/InaccessiblePaths=.*(signing\.pem|admin\.pem|admin\.token)/g)).toHaveLength(
-      3,
-    )
-    expect(notes).toEqual([])
-  })
+  ])(
+    'with the config in %s, the service gets access only to the files that the settings reference',
+    (dir, lines) => {
+      const { text, changed, notes } = planOf(dir, { '/srv/closed': 0o700 })
+      expect(changed).toEqual(['', '/server.yaml', '/public.pem', '/state'].map((end) => dir + end))
+      for (const line of lines) expect(text).toContain(line)
+      expect(
+        text.match(/InaccessiblePaths=.*(signing\.pem|admin\.pem|admin\.token)/g),
+      ).toHaveLength(3)
+      expect(notes).toEqual([])
+    },
+  )
 
   test('a home directory is never made accessible to the service or mounted as a whole', () => {
     const { text, changed, notes } = planOf('/root')
@@ -100,12 +103,15 @@ describe('systemd install plan for a server node', () => {
   test.each([
     ['connect.token-file', '', '--connect.token-file'],
     ['environment', 'PIKO_JOIN_KEY="a"\nHTTPS_PROXY="b"\n', 'HTTPS_PROXY'],
-  ])('a reinstall fails instead of dropping the secrets previously installed in %s', (name, content, lost) => {
-    const files = { [UNIT]: INSTALL_MARKER, [`/etc/piko-server.d/${name}`]: content }
-    expect(() => planOf('/etc/piko', files)).toThrow(`was installed with ${lost}; pass`)
-    const again = { copies: new Map([[name, '']]), variables: new Map([[lost, 'c']]) }
-    expect(planOf('/etc/piko', files, again).text).toContain('restart')
-  })
+  ])(
+    'a reinstall fails instead of dropping the secrets previously installed in %s',
+    (name, content, lost) => {
+      const files = { [UNIT]: INSTALL_MARKER, [`/etc/piko-server.d/${name}`]: content }
+      expect(() => planOf('/etc/piko', files)).toThrow(`was installed with ${lost}; pass`)
+      const again = { copies: new Map([[name, '']]), variables: new Map([[lost, 'c']]) }
+      expect(planOf('/etc/piko', files, again).text).toContain('restart')
+    },
+  )
 
   test('a hand-written systemd unit is backed up, and the install fails unless its state directory is kept', () => {
     const files = { [UNIT]: '--state-dir ${STATE_DIRECTORY}', '/var/lib/piko/records.json': '' }
@@ -134,16 +140,18 @@ describe('systemd install plan for a server node', () => {
   })
 
   test('uninstall removes only the systemd units that "piko install" wrote, and keeps the state directory', () => {
-    const { steps } = uninstallPlan(SERVER_NAMES, machineOf({ [UNIT]: INSTALL_MARKER }))
+    const { steps } = planUninstall(SERVER_NAMES, machineOf({ [UNIT]: INSTALL_MARKER }))
     expect(formatSteps(steps)).toContain(`rm -rf ${UNIT} /etc/piko-server.d\n`)
-    expect(() => uninstallPlan(SERVER_NAMES, machineOf({ [UNIT]: '' }))).toThrow(
+    expect(() => planUninstall(SERVER_NAMES, machineOf({ [UNIT]: '' }))).toThrow(
       'was not installed by piko install',
     )
   })
 })
 
 test('every agent name maps to a valid, distinct user name', () => {
-  const users = ['a.b', 'a-b', 'a'.repeat(63), 'a'.repeat(64)].map((name) => agentNames(name).user)
+  const users = ['a.b', 'a-b', 'a'.repeat(63), 'a'.repeat(64)].map(
+    (name) => getAgentServiceNames(name).user,
+  )
   expect(new Set(users).size).toBe(4)
   for (const user of users) expect(user).toMatch(/^[\w-]{1,31}$/)
 })

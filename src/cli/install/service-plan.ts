@@ -1,9 +1,20 @@
 import { createHash } from 'node:crypto'
 import { dirname, join } from 'node:path'
 import { UsageError } from '../usage.ts'
-import { findPrivateAncestor, type FileAccess, planFileAccess, isHidden } from './file-access.ts'
+import {
+  findPrivateAncestor,
+  type FileAccess,
+  planFileAccess,
+  isHiddenBySandbox,
+} from './file-access.ts'
 import { command, type Machine, type Step } from './machine.ts'
-import { quoteExecArgument, INSTALL_MARKER, NODE_DIR, PROGRAM_PATH, unitFile } from './unit-file.ts'
+import {
+  quoteExecArgument,
+  INSTALL_MARKER,
+  NODE_DIR,
+  PROGRAM_PATH,
+  generateUnitFile,
+} from './unit-file.ts'
 
 export const UNIT_DIR = '/etc/systemd/system'
 
@@ -30,7 +41,7 @@ export const SERVER_NAMES: ServiceNames = {
 
 const USER_LENGTH_MAX = 31
 
-export function agentNames(name: string): ServiceNames {
+export function getAgentServiceNames(name: string): ServiceNames {
   if (!/^\w[\w.-]{0,63}$/.test(name)) {
     const rule = 'up to 64 letters, digits, dots, - and _'
     throw new UsageError(
@@ -85,7 +96,7 @@ export interface Plan {
  * Plans the steps that install or upgrade a service. The last step asks systemd to restart it, so
  * an upgrade completes even if it drops the connection that the operator is using.
  */
-export function installPlan(
+export function planInstall(
   service: Service,
   program: ProgramFiles,
   machine: Machine,
@@ -98,7 +109,7 @@ export function installPlan(
   const hasDefaultState = stateDir === defaultStateDir(names)
   if (isHandWritten && !hasDefaultState) checkPreviousStateDir(service, previousUnit, machine)
   const isManaged = previousUnit !== undefined && !isHandWritten
-  if (isManaged) checkNothingLost(service, machine)
+  if (isManaged) checkSecretsPreserved(service, machine)
   const ownsStateDir = stateDir !== '' && !hasDefaultState
   const files = planFileAccess({ ...service, user, ownsStateDir }, machine)
   const { steps, directives, notes, changesOwners, isConfigFileMounted } = files
@@ -108,18 +119,18 @@ export function installPlan(
     ...directives,
   ]
   const commandLine = argv.map(quoteExecArgument).join(' ')
-  const text = unitFile({ ...names, commandLine, gracePeriodMs, access })
+  const text = generateUnitFile({ ...names, commandLine, gracePeriodMs, access })
   const template = join(UNIT_DIR, unit.replace(/@.*\./, '@.'))
   const mayRun = previousUnit !== undefined || machine.stat(template) !== undefined
   const backupPath = `${unitPath}.before-install`
   return {
     steps: [
-      ...programSteps(program, machine),
+      ...planProgramInstall(program, machine),
       // Stop the service first. A running service could swap files during the chown, and its
       // systemd dynamic user would prevent the permanent user from being created.
       ...(mayRun && (!isManaged || changesOwners) ? [command('systemctl', 'stop', unit)] : []),
       command('systemd-sysusers', '--inline', `u ${user} - "${names.description}"`),
-      ...privateFileSteps(service),
+      ...planPrivateFiles(service),
       ...steps,
       ...(isHandWritten ? [command('mv', unitPath, backupPath)] : []),
       { file: unitPath, content: `${INSTALL_MARKER}\n${text}`, mode: 0o644, isSecret: false },
@@ -136,7 +147,7 @@ export function installPlan(
  * Rejects a reinstall that would drop a secret file or environment variable used by the installed
  * service.
  */
-function checkNothingLost({ names, copies, variables }: Service, machine: Machine): void {
+function checkSecretsPreserved({ names, copies, variables }: Service, machine: Machine): void {
   const { unit, privateDir, program } = names
   const files = machine.list(privateDir).filter((name) => name !== 'environment')
   const environment = String(machine.read(join(privateDir, 'environment')) ?? '')
@@ -175,9 +186,9 @@ function checkPreviousStateDir(
  * Plans the installation of the program. The new file is renamed into place atomically, so a
  * running process keeps the old one.
  */
-function programSteps({ file, node }: ProgramFiles, machine: Machine): Step[] {
+function planProgramInstall({ file, node }: ProgramFiles, machine: Machine): Step[] {
   const isVisible = (path: string): boolean =>
-    !isHidden(path) && findPrivateAncestor(path, machine) === undefined
+    !isHiddenBySandbox(path) && findPrivateAncestor(path, machine) === undefined
   const copy = (from: string, to: string): Step[] => [
     command('install', '-D', '-m', '755', from, `${to}.new`),
     command('mv', '-f', `${to}.new`, to),
@@ -191,7 +202,7 @@ function programSteps({ file, node }: ProgramFiles, machine: Machine): Step[] {
   return [...steps, command('mkdir', '-p', dirname(target)), command('ln', '-sf', node, target)]
 }
 
-function privateFileSteps({ names: { privateDir, user }, copies, variables }: Service): Step[] {
+function planPrivateFiles({ names: { privateDir, user }, copies, variables }: Service): Step[] {
   const lines = Array.from(
     variables,
     ([name, value]) => `${name}="${value.replaceAll(/["\\`$]/g, String.raw`\$&`)}"\n`,
@@ -213,7 +224,7 @@ function privateFileSteps({ names: { privateDir, user }, copies, variables }: Se
  * Plans the removal of a service. Keeps the state, the user that owns it, and the program, which
  * other services may use.
  */
-export function uninstallPlan({ unit, privateDir }: ServiceNames, machine: Machine): Plan {
+export function planUninstall({ unit, privateDir }: ServiceNames, machine: Machine): Plan {
   const unitPath = join(UNIT_DIR, unit)
   if (machine.read(unitPath)?.toString().startsWith(INSTALL_MARKER) !== true) {
     throw new UsageError(`${unit} was not installed by piko install on this machine`)

@@ -37,7 +37,7 @@ CapabilityBoundingSet=`,
 }
 
 /** Generates a unit file. Used for both `piko install` and the units in deploy/systemd. */
-export function unitFile(options: UnitOptions): string {
+export function generateUnitFile(options: UnitOptions): string {
   const { program, description, user, commandLine, gracePeriodMs, access } = options
   return `[Unit]
 Description=${description}

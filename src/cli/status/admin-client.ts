@@ -47,7 +47,11 @@ export async function fetchStatus(
 ): Promise<unknown> {
   const { operation, path } = statusRequest
   const request = { path: `status/${path}`, query: { forward: config.forward || undefined } }
-  const response = await exchange(config, request, (reason) => new StatusError(operation, reason))
+  const response = await sendAdminRequest(
+    config,
+    request,
+    (reason) => new StatusError(operation, reason),
+  )
   if (response.status !== 200) {
     if (response.status === 404 && statusRequest.isOptional === true) return undefined
     const hint = explainStatus(response, config, statusRequest)
@@ -82,7 +86,7 @@ export async function callApi(config: AdminConfig, call: ApiCall): Promise<unkno
   const request = { method, path: `api/v1/${call.path}`, query, ...(method !== 'GET' && { body }) }
   const createError = (reason: string) =>
     new AdminError('request', `failed to ${operation}: ${reason}`)
-  const response = await exchange(config, request, createError)
+  const response = await sendAdminRequest(config, request, createError)
   const parsed = tryParseJson(response.text)
   if (response.status === 200 && parsed !== undefined) return parsed
   const reason = explainRefusal(response, config)
@@ -108,7 +112,7 @@ export function toAdminTarget({ server, token, tls }: AdminConfig) {
  * Sends the request. Rejects with an error from `createError` if there is no response, or if the
  * response comes from a port other than the admin port.
  */
-async function exchange(
+async function sendAdminRequest(
   config: AdminConfig,
   request: AdminRequest,
   createError: (reason: string) => Error,
@@ -133,11 +137,11 @@ async function exchange(
 export function explainFailure(url: string, error: Error, hasCertificate: boolean): string {
   const tlsFailure = explainTlsFailure(error, hasCertificate)
   if (tlsFailure !== undefined) return `${url}: ${tlsFailure}`
-  switch (failureCode(error)) {
+  switch (getFailureCode(error)) {
     case 'ECONNREFUSED':
       return (
         `connection refused at ${url}; check that the node is running and that --server.url ` +
-          'points to its admin port'
+        'points to its admin port'
       )
     case 'ENOTFOUND':
       return `cannot resolve the host in ${url}; check --server.url`
@@ -150,7 +154,7 @@ export function explainFailure(url: string, error: Error, hasCertificate: boolea
  * Returns the error code. For an AggregateError (one error per address of a host name), uses the
  * first error.
  */
-export function failureCode(cause: unknown): string | undefined {
+export function getFailureCode(cause: unknown): string | undefined {
   const [first] = cause instanceof AggregateError ? cause.errors : [cause]
   return errorCode(first)
 }

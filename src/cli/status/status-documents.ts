@@ -60,7 +60,7 @@ const NO_EXPIRY = '0001-01-01T00:00:00Z'
 /** Matches the RFC 3339 timestamps that nodes report. */
 const RFC3339_TIME = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d{1,9})?(Z|[+-]\d\d:\d\d)$/
 
-export function clusterNodesDocument(
+export function buildClusterNodesDocument(
   nodes: readonly ClusterNodeSummary[],
   status: string,
 ): StatusDocument {
@@ -80,13 +80,13 @@ export function clusterNodesDocument(
 }
 
 /** Builds the output for one node. The table lists its endpoints. */
-export function clusterNodeDocument(node: ClusterNodeDetail): StatusDocument {
+export function buildClusterNodeDocument(node: ClusterNodeDetail): StatusDocument {
   const endpoints = sortedEntries(node.endpoints ?? {})
   const value = { ...node, endpoints: new Map(endpoints) }
   return { value, headings: ['ENDPOINT', 'UPSTREAMS'], rows: endpoints }
 }
 
-export function gossipNodesDocument(nodes: readonly GossipNodeStatus[]): StatusDocument {
+export function buildGossipNodesDocument(nodes: readonly GossipNodeStatus[]): StatusDocument {
   const sortedNodes = sortById(nodes)
   return {
     value: { nodes: sortedNodes.map(gossipMetadata) },
@@ -104,7 +104,7 @@ export function gossipNodesDocument(nodes: readonly GossipNodeStatus[]): StatusD
 }
 
 /** Builds the output for one node's gossip state. The table lists its entries. */
-export function gossipNodeDocument(node: GossipNodeDetail): StatusDocument {
+export function buildGossipNodeDocument(node: GossipNodeDetail): StatusDocument {
   const entries = node.Entries ?? []
   return {
     // Use the same property names and order as the Go Piko.
@@ -129,19 +129,19 @@ function gossipMetadata({ id, addr, version, left, unreachable, expiry }: Gossip
   return { id, addr, version, left, unreachable, expiry: time }
 }
 
-export function endpointsDocument(counts: EndpointCounts): StatusDocument {
+export function buildEndpointsDocument(counts: EndpointCounts): StatusDocument {
   const rows = sortedEntries(counts)
   return { value: new Map(rows), headings: ['ENDPOINT', 'UPSTREAMS'], rows }
 }
 
 /** Builds the verbose output, with one table row per upstream. */
-export function upstreamsDocument(upstreams: EndpointUpstreams): StatusDocument {
+export function buildUpstreamsDocument(upstreams: EndpointUpstreams): StatusDocument {
   const endpoints = sortedEntries(upstreams)
   return {
     value: new Map(endpoints),
     headings: ['ENDPOINT', 'UPSTREAM', 'AFFINITY', 'SHARE'],
-    rows: endpoints.flatMap(([id, connected]) =>
-      connected.map(({ remote_addr: address, affinity, share }) => [
+    rows: endpoints.flatMap(([id, endpointUpstreams]) =>
+      endpointUpstreams.map(({ remote_addr: address, affinity, share }) => [
         id,
         address,
         affinity ?? null,
@@ -155,11 +155,12 @@ export function upstreamsDocument(upstreams: EndpointUpstreams): StatusDocument 
  * Builds the list of upstream addresses per endpoint, in the format shown in the project's earliest
  * documentation.
  */
-export function proxyEndpointsDocument(upstreams: EndpointUpstreams): StatusDocument {
+export function buildProxyEndpointsDocument(upstreams: EndpointUpstreams): StatusDocument {
   const addresses = sortedEntries(upstreams).map(
-    ([id, connected]) => [id, connected.map(({ remote_addr: address }) => address)] as const,
+    ([id, endpointUpstreams]) =>
+      [id, endpointUpstreams.map(({ remote_addr: address }) => address)] as const,
   )
-  return { ...upstreamsDocument(upstreams), value: { endpoints: new Map(addresses) } }
+  return { ...buildUpstreamsDocument(upstreams), value: { endpoints: new Map(addresses) } }
 }
 
 function sortById<Node extends { readonly id: string }>(nodes: readonly Node[]): Node[] {

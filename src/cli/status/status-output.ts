@@ -3,7 +3,7 @@ import type { ScalarTag } from 'yaml'
 import type { OutputFormat } from './settings.ts'
 import type { MissingNode } from '../../server/rpc/gather.ts'
 import { unreachable } from '../../std/assert.ts'
-import { textTable } from './text-table.ts'
+import { formatTable } from './text-table.ts'
 import type { TableRow } from './text-table.ts'
 import { escapeControls } from '../../std/terminal-text.ts'
 
@@ -60,7 +60,7 @@ export function renderStatus(document: StatusDocument, format: OutputFormat): st
     case 'json':
       return `${JSON.stringify(document.value, mapToObjectReplacer, 2)}\n`
     case 'table':
-      return textTable(document.headings, document.rows)
+      return formatTable(document.headings, document.rows)
     default:
       return unreachable(format)
   }
@@ -92,7 +92,7 @@ interface WriteResult {
 }
 
 /** Yields warnings for standard error if a write may be lost or has not reached every node. */
-export function* writeWarnings({
+export function* getWriteWarnings({
   durable,
   missing_nodes: missing = [],
   warnings = [],

@@ -12,7 +12,7 @@ const GAP = '   '
  * Numbers are right-aligned. Control characters are escaped, because ids come from the network and
  * a terminal would interpret them.
  */
-export function textTable(headings: readonly string[], rows: readonly TableRow[]): string {
+export function formatTable(headings: readonly string[], rows: readonly TableRow[]): string {
   const cells = rows.map((row) => row.map(formatCell))
   const widths = headings.map((heading, column) =>
     cells.reduce((widest, row) => Math.max(widest, width(row[column] ?? '')), width(heading)),

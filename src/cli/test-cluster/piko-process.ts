@@ -15,7 +15,7 @@ const STOP_TIMEOUT_MS = 8_000
  * Describes the unexpected exit of a `piko` process. The message is the fatal error that the
  * process printed, if any.
  */
-export class PikoEndedError extends Error {
+export class PikoExitError extends Error {
   override readonly name = 'PikoExitError'
 }
 
@@ -28,7 +28,7 @@ export class PikoEndedError extends Error {
 export class PikoProcess {
   readonly name: string
   /** Resolves once the process has exited and all of its output has been read. */
-  readonly ended: Promise<PikoEndedError>
+  readonly ended: Promise<PikoExitError>
   private readonly child: ChildProcess
   private readonly lines = new EventEmitter<{ line: [LogLine] }>()
   private fatalError: string | undefined
@@ -98,11 +98,11 @@ export class PikoProcess {
     else this.lines.emit('line', line)
   }
 
-  private async waitForExit(): Promise<PikoEndedError> {
+  private async waitForExit(): Promise<PikoExitError> {
     // Unlike 'exit', 'close' fires after all output has been read.
     const [code, signal] = (await once(this.child, 'close')) as [number | null, string | null]
     process.off('exit', this.kill)
     const exitReason = signal === null ? `exit code ${code}` : signal
-    return new PikoEndedError(this.fatalError ?? `${this.name} exited unexpectedly (${exitReason})`)
+    return new PikoExitError(this.fatalError ?? `${this.name} exited unexpectedly (${exitReason})`)
   }
 }

@@ -20,8 +20,8 @@ export class TcpBalancer {
   private readonly clients = new Set<Socket>()
   private readonly policy: BalancerPolicy
   /** Open connection counts by target port. */
-  private readonly counts = new Map<number, number>()
-  private next = 0
+  private readonly connectionCounts = new Map<number, number>()
+  private nextIndex = 0
 
   /** `targets` returns the addresses that currently accept connections. */
   constructor(targets: () => readonly HostPort[], policy: BalancerPolicy = 'round-robin') {
@@ -58,14 +58,14 @@ export class TcpBalancer {
   /** Returns the targets in the order to try them. */
   private orderTargets(): readonly HostPort[] {
     const targets = this.targets()
-    this.next = (this.next + 1) % Math.max(1, targets.length)
-    const rotated = [...targets.slice(this.next), ...targets.slice(0, this.next)]
+    this.nextIndex = (this.nextIndex + 1) % Math.max(1, targets.length)
+    const rotated = [...targets.slice(this.nextIndex), ...targets.slice(0, this.nextIndex)]
     if (this.policy === 'round-robin') return rotated
     return rotated.sort((a, b) => this.getConnectionCount(a) - this.getConnectionCount(b))
   }
 
   private getConnectionCount({ port }: HostPort): number {
-    return this.counts.get(port) ?? 0
+    return this.connectionCounts.get(port) ?? 0
   }
 
   private tryNext(client: Socket, [target, ...remainingTargets]: readonly HostPort[]): void {
@@ -74,12 +74,14 @@ export class TcpBalancer {
       return
     }
     const upstream = connect({ ...target, allowHalfOpen: true, noDelay: true })
-    const failed = (): void => this.tryNext(client, remainingTargets)
-    this.counts.set(target.port, this.getConnectionCount(target) + 1)
-    upstream.once('close', () => this.counts.set(target.port, this.getConnectionCount(target) - 1))
-    upstream.once('error', failed)
+    const onConnectError = (): void => this.tryNext(client, remainingTargets)
+    this.connectionCounts.set(target.port, this.getConnectionCount(target) + 1)
+    upstream.once('close', () =>
+      this.connectionCounts.set(target.port, this.getConnectionCount(target) - 1),
+    )
+    upstream.once('error', onConnectError)
     upstream.once('connect', () => {
-      upstream.off('error', failed)
+      upstream.off('error', onConnectError)
       joinSockets(client, upstream)
     })
   }

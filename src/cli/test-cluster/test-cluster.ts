@@ -50,7 +50,7 @@ export class TestCluster {
   /** The cluster secret. It lets nodes act on each other's behalf, e.g. to drain another node. */
   private readonly secret = randomBytes(24).toString('base64url')
   private readonly balancers: readonly (readonly [PortName, TcpBalancer])[]
-  private stopping = false
+  private isShuttingDown = false
   private fail: (error: TestClusterError) => void = () => {}
   /** Resolves when the last remaining node exits unexpectedly. */
   readonly failed = new Promise<TestClusterError>((resolve) => {
@@ -108,7 +108,7 @@ export class TestCluster {
 
   /** Stops the nodes, then the load balancers. */
   async shutdown(): Promise<void> {
-    this.stopping = true
+    this.isShuttingDown = true
     await Promise.all(this.nodes.map(async ({ process }) => process.stop()))
     await Promise.all(this.balancers.map(async ([, balancer]) => balancer.close()))
   }
@@ -160,7 +160,7 @@ export class TestCluster {
   }
 
   private spawn(id: string, join: string | undefined): PikoProcess {
-    if (this.stopping) throw new TestClusterError('ended', 'the cluster is shutting down')
+    if (this.isShuttingDown) throw new TestClusterError('ended', 'the cluster is shutting down')
     const anyPort = [...PORTS, 'cluster.gossip'].map((name) => `--${name}.bind-addr=${HOST}:0`)
     // Advertise the load balancers, since that is what users connect to.
     const publicUrls = this.balancers
@@ -193,7 +193,7 @@ export class TestCluster {
       this.printLine(`${name} | pid ${pid}: ${formatAddresses(node.addresses)}`)
     } else if (msg === 'node leaving') node.addresses = undefined
     const isWarning = level === 'warn' || level === 'error'
-    if (this.showsAllLogs || (isWarning && !this.stopping))
+    if (this.showsAllLogs || (isWarning && !this.isShuttingDown))
       this.printLine(`${name} | ${summarizeLogLine(line)}`)
   }
 
@@ -206,7 +206,7 @@ export class TestCluster {
   private handleExit(node: ClusterNode, exitError: Error): void {
     const wasReady = node.addresses !== undefined
     node.addresses = undefined
-    if (this.stopping || node.isStopping || !wasReady) return
+    if (this.isShuttingDown || node.isStopping || !wasReady) return
     const remainingCount = this.getReadyAddresses('proxy').length
     this.printLine(`${exitError.message}; ${remainingCount} of ${this.nodes.length} nodes remain`)
     if (remainingCount === 0) this.fail(new TestClusterError('ended', 'all nodes have exited'))

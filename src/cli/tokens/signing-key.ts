@@ -54,10 +54,10 @@ export async function readSigningKey(text: string): Promise<SigningKey> {
   if (block === undefined && isPublicKey(text)) {
     throw new Error('the key is a public key, but tokens must be signed with the private key')
   }
-  const key = blocks.length > 0 ? privateKey(block) : createSecretKey(text, 'utf8')
+  const key = blocks.length > 0 ? parsePrivateKey(block) : createSecretKey(text, 'utf8')
   const [algorithm] = getKeyAlgorithms(key)
   if (algorithm === undefined) throw new Error('this key type has no supported signing algorithm')
-  const id = key.type === 'secret' ? undefined : await keyId(createPublicKey(key))
+  const id = key.type === 'secret' ? undefined : await computeKeyId(createPublicKey(key))
   return { key, algorithm, id }
 }
 
@@ -82,12 +82,13 @@ export function publicPem({ key }: SigningKey): string {
 }
 
 /** Computes the JWK thumbprint (RFC 7638), which is deterministic for a given key. */
-async function keyId(key: KeyObject): Promise<string> {
+async function computeKeyId(key: KeyObject): Promise<string> {
   return calculateJwkThumbprint(key.export({ format: 'jwk' }))
 }
 
-function privateKey(block: PemBlock | undefined): KeyObject {
-  if (block?.isEncrypted === true) throw new Error('the private key is encrypted; remove its passphrase first')
+function parsePrivateKey(block: PemBlock | undefined): KeyObject {
+  if (block?.isEncrypted === true)
+    throw new Error('the private key is encrypted; remove its passphrase first')
   try {
     return createPrivateKey(block?.pem ?? '')
   } catch {

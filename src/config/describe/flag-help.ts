@@ -1,6 +1,6 @@
 import { flagName, toDisplayName } from '../schema/names.ts'
-import { getChildren, type Leaf, walkLeaves, type Section } from '../schema/section.ts'
-import { formatDefaultValue, placeholder } from './value-text.ts'
+import { getChildren, type LeafSetting, walkLeaves, type Section } from '../schema/section.ts'
+import { formatDefaultValue, formatPlaceholder } from './value-text.ts'
 import { COLUMNS, wrapText } from './wrap.ts'
 
 /** Returns the width of the flag column. A longer flag's help starts on the next line. */
@@ -14,7 +14,7 @@ const flagColumns = (columns: number): number => (columns < COLUMNS ? 28 : 40)
  *
  * Settings outside any section come first. `columns` is the terminal width.
  */
-export function flagHelp(root: Section, columns = COLUMNS): string {
+export function formatFlagHelp(root: Section, columns = COLUMNS): string {
   const leaves = [...walkLeaves(root)].filter(
     ({ setting }) => setting.options.deprecated === undefined,
   )
@@ -34,25 +34,25 @@ export function flagHelp(root: Section, columns = COLUMNS): string {
   return groups.filter((text) => text !== '').join('\n\n')
 }
 
-function formatGroup(title: string, leaves: readonly Leaf[], columns: number): string {
+function formatGroup(title: string, leaves: readonly LeafSetting[], columns: number): string {
   const lines = leaves.flatMap((leaf) => formatFlag(leaf, columns))
   return lines.length === 0 ? '' : [...wrapText('', title, columns), ...lines].join('\n')
 }
 
 function formatFlag(
-  { flag, setting }: Leaf,
+  { flag, setting }: LeafSetting,
   columns: number,
   shorten = (help: string) => help,
 ): string[] {
   if (flag === undefined) return []
   const width = flagColumns(columns)
-  const usage = `  --${flag} ${placeholder(setting)}`.trimEnd()
+  const usage = `  --${flag} ${formatPlaceholder(setting)}`.trimEnd()
   const text = `${shorten(setting.options.help)}${formatDefault(setting)}`
   if (usage.length <= width) return wrapText(`${usage.padEnd(width)}  `, text, columns)
   return [usage, ...wrapText(' '.repeat(width + 2), text, columns)]
 }
 
-function formatDefault(setting: Leaf['setting']): string {
+function formatDefault(setting: LeafSetting['setting']): string {
   if (setting.options.required === true && formatDefaultValue(setting) === undefined)
     return ' (required)'
   const defaultValue = formatDefaultValue(setting)
@@ -75,7 +75,7 @@ function toTitle(name: string): string {
  *
  *     More flags (--help-all): --proxy.* --log.*
  */
-export function basicFlagHelp(roots: readonly Section[], columns = COLUMNS): string {
+export function formatBasicFlagHelp(roots: readonly Section[], columns = COLUMNS): string {
   const leaves = roots
     .flatMap((root) => [...walkLeaves(root)])
     .filter(({ flag, setting }) => flag !== undefined && setting.options.deprecated === undefined)

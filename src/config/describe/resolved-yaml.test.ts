@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { afterAll, expect, test } from 'vitest'
 import { loadConfig } from '../read/load-config.ts'
 import { bytes, duration, flag, integer, number } from '../schema/number-fields.ts'
-import { resolvedYaml } from './resolved-yaml.ts'
+import { toResolvedYaml } from './resolved-yaml.ts'
 import { SecretText } from '../schema/secret-text.ts'
 import { type ConfigOf, items, list, section } from '../schema/section.ts'
 import { address, choice, secret, text } from '../schema/text-fields.ts'
@@ -74,7 +74,7 @@ const someConfig: fc.Arbitrary<ConfigOf<typeof root>> = fc.record({
 test('a serialized configuration loads back unchanged', () => {
   fc.assert(
     fc.property(someConfig, (config) => {
-      expect(reloaded(resolvedYaml(root, config))).toEqual(config)
+      expect(reloaded(toResolvedYaml(root, config))).toEqual(config)
     }),
     { numRuns: 150 },
   )
@@ -84,12 +84,12 @@ test.each([' \n', 'a \nb', '\n\ta', '-----BEGIN-----\nabc\n'])(
   'line breaks and whitespace in %j survive a round trip',
   (name) => {
     const config = { ...loadConfig(root, {}), name }
-    expect(reloaded(resolvedYaml(root, config)).name).toBe(name)
+    expect(reloaded(toResolvedYaml(root, config)).name).toBe(name)
   },
 )
 
 test('every setting is serialized under its YAML name', () => {
-  expect(`\n${resolvedYaml(root, loadConfig(root, {}))}`).toBe(`
+  expect(`\n${toResolvedYaml(root, loadConfig(root, {}))}`).toBe(`
 name: x
 names:
   - a
@@ -109,5 +109,5 @@ tenants: []
 test('secrets are masked in the serialized configuration', () => {
   const vault = section({ token: secret({ help }), other: secret({ help }) })
   const config = { token: new SecretText('hunter2'), other: new SecretText('') }
-  expect(resolvedYaml(vault, config)).toBe('token: "***"\nother: ""\n')
+  expect(toResolvedYaml(vault, config)).toBe('token: "***"\nother: ""\n')
 })

@@ -6,7 +6,7 @@ import { getChildren, type ConfigOf, type Section, type Setting } from '../schem
  * Serializes a configuration, including all defaults, as YAML that can be loaded again. Secrets are
  * masked.
  */
-export function resolvedYaml<Root extends Section>(root: Root, config: ConfigOf<Root>): string {
+export function toResolvedYaml<Root extends Section>(root: Root, config: ConfigOf<Root>): string {
   return stringify(serializeSection(root, config), { lineWidth: 0 })
 }
 

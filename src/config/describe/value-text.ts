@@ -1,8 +1,8 @@
 import type { Field } from '../schema/field.ts'
-import type { Leaf, List } from '../schema/section.ts'
+import type { LeafSetting, List } from '../schema/section.ts'
 
 /** Formats a setting's default value. Returns undefined if it has none. */
-export function formatDefaultValue(setting: Leaf['setting']): string | undefined {
+export function formatDefaultValue(setting: LeafSetting['setting']): string | undefined {
   if (setting.node === 'items') return undefined
   if (setting.node === 'list') return formatListDefault(setting)
   const { initial } = setting
@@ -26,9 +26,9 @@ function hasImplicitDefault({ type, options }: Field<unknown>): boolean {
 /**
  * Returns the value placeholder for help, e.g. `<duration>` or `<http|tcp>`. Empty for a boolean.
  */
-export function placeholder(setting: Leaf['setting']): string {
+export function formatPlaceholder(setting: LeafSetting['setting']): string {
   if (setting.node === 'items') return '<items>'
-  if (setting.node === 'list') return `${placeholder(setting.of)},...`
+  if (setting.node === 'list') return `${formatPlaceholder(setting.of)},...`
   if (setting.type === 'boolean') return ''
   return `<${setting.choices?.join('|') ?? setting.options.unit ?? setting.type}>`
 }

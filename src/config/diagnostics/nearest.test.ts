@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { nearest } from './nearest.ts'
+import { findClosestMatch } from './nearest.ts'
 
 const known = ['bind_addr', 'advertise_addr', 'timeout', 'access_log', 'tls', 'auth']
 
@@ -16,5 +16,5 @@ test.each([
   ['', undefined],
   ['z'.repeat(10_000), undefined],
 ])('the "did you mean" suggestion for %s is %s', (written, meant) => {
-  expect(nearest(written, known)).toBe(meant)
+  expect(findClosestMatch(written, known)).toBe(meant)
 })

@@ -2,7 +2,7 @@
  * Suggests a correction for a mistyped name: the candidate with the smallest edit distance, if it
  * is close enough.
  */
-export function nearest(input: string, candidates: Iterable<string>): string | undefined {
+export function findClosestMatch(input: string, candidates: Iterable<string>): string | undefined {
   const normalized = normalizeName(input)
   let best: string | undefined
   let bestDistance = Math.max(1, Math.floor(normalized.length / 3)) + 1

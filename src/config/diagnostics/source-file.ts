@@ -24,7 +24,7 @@ export class SourceFile {
   readonly text: string
   private readonly lines: readonly string[]
   /** The start offset of each line. */
-  private readonly starts: number[] = []
+  private readonly lineStarts: number[] = []
   /** For each line, the index of the nearest line at or above it that has a key, or -1. */
   private readonly keyLines: number[] = []
   private readonly secretKey: RegExp
@@ -36,7 +36,7 @@ export class SourceFile {
     this.lines = text.split('\n')
     let start = 0
     for (const [index, line] of this.lines.entries()) {
-      this.starts.push(start)
+      this.lineStarts.push(start)
       this.keyLines.push(KEY.test(line) ? index : (this.keyLines.at(-1) ?? -1))
       start += line.length + 1
     }
@@ -69,13 +69,13 @@ export class SourceFile {
   }
 
   private position(start: number): { index: number; offset: number } {
-    let [low, high] = [0, this.starts.length - 1]
+    let [low, high] = [0, this.lineStarts.length - 1]
     while (low < high) {
       const middle = Math.ceil((low + high) / 2)
-      if ((this.starts[middle] as number) <= start) low = middle
+      if ((this.lineStarts[middle] as number) <= start) low = middle
       else high = middle - 1
     }
-    return { index: low, offset: start - (this.starts[low] as number) }
+    return { index: low, offset: start - (this.lineStarts[low] as number) }
   }
 
   private redactLine(index: number, line: string, range: Range, hide: Redaction): string {

@@ -3,7 +3,7 @@ import type { IfEmpty } from '../schema/field.ts'
 import type { Setting } from '../schema/section.ts'
 import type { FlagOccurrence } from './flags.ts'
 import { getDisplayName, getKeyOrigin, type SettingPath } from './setting-path.ts'
-import type { Blank, YamlNode } from './yaml-tree.ts'
+import type { BlankReason, YamlNode } from './yaml-tree.ts'
 
 /** Reports settings that are present but empty, according to their `ifEmpty` policy. */
 export class EmptyValueChecker {
@@ -84,7 +84,7 @@ const EMPTY_LIST_PATTERN = /^[\s,]*$/
  * Classifies why a YAML value is empty. `stated` means an explicit empty value, such as `""` or
  * `[]`. Returns undefined if the value is not empty.
  */
-function classifyEmpty(node: YamlNode, setting: Setting): Blank | 'stated' | undefined {
+function classifyEmpty(node: YamlNode, setting: Setting): BlankReason | 'stated' | undefined {
   if (node.kind === 'list') return node.items.length === 0 ? 'stated' : undefined
   if (node.kind === 'map') return node.entries.length === 0 ? 'stated' : undefined
   if (node.kind === 'null' || node.text === '') return node.blank ?? 'stated'

@@ -3,14 +3,14 @@ import type { Field } from '../schema/field.ts'
 import type { Diagnostics, Origin } from '../diagnostics/diagnostics.ts'
 import { readValueFile } from '../schema/secret-file.ts'
 import { SecretText } from '../schema/secret-text.ts'
-import type { Child } from '../schema/section.ts'
+import type { ChildSetting } from '../schema/section.ts'
 import { getDisplayName, getKeyOrigin, type SettingPath } from './setting-path.ts'
 
 /** Looks up where each value in a section came from. */
 export interface SectionOrigins {
-  getSettingPath(child: Child): SettingPath
+  getSettingPath(child: ChildSetting): SettingPath
   /** Returns the flag that set the value, as the user typed it. */
-  getFlag(child: Child): string | undefined
+  getFlag(child: ChildSetting): string | undefined
 }
 
 interface FileContentOptions {
@@ -31,7 +31,7 @@ const SKIPPED_FILE_PLACEHOLDER = '?'.repeat(1_024)
  * settings whose files were skipped.
  */
 export function resolveFileContents(
-  children: readonly Child[],
+  children: readonly ChildSetting[],
   values: Record<string, unknown>,
   { diagnostics, origins, skipFiles }: FileContentOptions,
 ): string[] {
@@ -63,14 +63,14 @@ export function resolveFileContents(
  * Decides between a setting and its `_file` variant if both are set. A flag overrides the
  * configuration file; otherwise they conflict.
  */
-function resolveConflict(file: Child, content: Child, origins: SectionOrigins) {
+function resolveConflict(file: ChildSetting, content: ChildSetting, origins: SectionOrigins) {
   const isFlag = origins.getFlag(file) !== undefined
   if (isFlag === (origins.getFlag(content) !== undefined)) return 'neither'
   return isFlag ? 'file' : 'content'
 }
 
 function readContent(
-  { path, field, file }: { path: string; field: Field<unknown>; file: Child },
+  { path, field, file }: { path: string; field: Field<unknown>; file: ChildSetting },
   diagnostics: Diagnostics,
   origins: SectionOrigins,
 ): unknown {
@@ -81,7 +81,7 @@ function readContent(
   if (variable !== undefined) {
     const message =
       `${getDisplayName(settingPath)} contains ${variable}, but variables in referenced ` +
-        'files are not expanded'
+      'files are not expanded'
     diagnostics.report(settingPath.path, message, getOrigin(file, origins), { found: path })
     return undefined
   }
@@ -89,7 +89,7 @@ function readContent(
   if ('refused' in parsed) {
     const message =
       'refused' in read ? `${getDisplayName(settingPath)} ${read.refused}` : parsed.refused
-    if (field.options.mayBeWiped === true) {
+    if (field.options.mayBeErased === true) {
       diagnostics.warn(
         settingPath.path,
         `${message}; continuing without it`,
@@ -114,7 +114,7 @@ function readContent(
   return watchedValue ?? parsed.value
 }
 
-function getOrigin(child: Child, origins: SectionOrigins): Origin {
+function getOrigin(child: ChildSetting, origins: SectionOrigins): Origin {
   const flag = origins.getFlag(child)
   if (flag !== undefined) return { flag }
   const settingPath = origins.getSettingPath(child)
@@ -122,12 +122,12 @@ function getOrigin(child: Child, origins: SectionOrigins): Origin {
 }
 
 interface FileSettingPair {
-  readonly file: Child
-  readonly content: Child
+  readonly file: ChildSetting
+  readonly content: ChildSetting
   readonly field: Field<unknown>
 }
 
-function findFileSettingPairs(children: readonly Child[]): FileSettingPair[] {
+function findFileSettingPairs(children: readonly ChildSetting[]): FileSettingPair[] {
   return children.flatMap((file) => {
     if (file.setting.node !== 'field' || file.setting.contentOf === undefined) return []
     const { contentOf } = file.setting

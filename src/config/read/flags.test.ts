@@ -74,12 +74,15 @@ test.each([
   [['--proxy.timout', '5s'], 'unknown flag --proxy.timout', '--proxy.timeout'],
   [['--proxy.bind_addr=:1'], 'unknown flag --proxy.bind_addr', '--proxy.bind-addr'],
   [['--bind-addr', ':1'], 'unknown flag --bind-addr', '--proxy.bind-addr'],
-])('the unknown flag %j is reported with a suggestion for a similar flag', (argv, problem, suggestion) => {
-  const { problems, positionals } = parsed(...argv)
-  expect(problems).toEqual([`${problem}\n  did you mean ${suggestion}?`])
-  // The value of an unknown flag is not a positional.
-  expect(positionals).toEqual([])
-})
+])(
+  'the unknown flag %j is reported with a suggestion for a similar flag',
+  (argv, problem, suggestion) => {
+    const { problems, positionals } = parsed(...argv)
+    expect(problems).toEqual([`${problem}\n  did you mean ${suggestion}?`])
+    // The value of an unknown flag is not a positional.
+    expect(positionals).toEqual([])
+  },
+)
 
 test.each([
   [['--nothing-like-it'], 'unknown flag --nothing-like-it'],

@@ -1,8 +1,8 @@
 import { parseArgs } from 'node:util'
 import { flagName } from '../schema/names.ts'
-import { nearest } from '../diagnostics/nearest.ts'
+import { findClosestMatch } from '../diagnostics/nearest.ts'
 import type { ConfigDiagnostic } from '../diagnostics/diagnostic.ts'
-import { type Leaf, walkLeaves, type Section } from '../schema/section.ts'
+import { type LeafSetting, walkLeaves, type Section } from '../schema/section.ts'
 
 /** One occurrence of a flag: its name as typed (`--proxy.timeout`) and its value. */
 export interface FlagOccurrence {
@@ -34,12 +34,12 @@ interface OptionToken {
 }
 
 class FlagParser {
-  private readonly knownFlags = new Map<string, Leaf>()
-  private readonly yamlOnly = new Map<string, Leaf>()
+  private readonly knownFlags = new Map<string, LeafSetting>()
+  private readonly yamlOnly = new Map<string, LeafSetting>()
   private readonly flags = new Map<string, FlagOccurrence[]>()
   private readonly problems: ConfigDiagnostic[] = []
   /** Indices of arguments that are values of unknown flags. */
-  private readonly skipped = new Set<number>()
+  private readonly skippedIndices = new Set<number>()
 
   constructor(roots: readonly Section[]) {
     for (const leaf of roots.flatMap((root) => [...walkLeaves(root)])) {
@@ -63,7 +63,7 @@ class FlagParser {
     const positionals: string[] = []
     for (const token of tokens) {
       if (token.kind === 'option') this.handleOption(token)
-      else if (token.kind === 'positional' && !this.skipped.has(token.index)) {
+      else if (token.kind === 'positional' && !this.skippedIndices.has(token.index)) {
         positionals.push(token.value)
       }
     }
@@ -78,7 +78,10 @@ class FlagParser {
     // In `--timeout --insecure`, treat the value as missing rather than as `--insecure`.
     const isValueMissing = value === undefined || (!inlineValue && /^--\w/.test(value))
     if (!isValueMissing) return this.add(leaf, rawName, value)
-    this.problems.push({ ...diagnosticLocation(leaf, rawName), text: `${rawName} requires a value` })
+    this.problems.push({
+      ...diagnosticLocation(leaf, rawName),
+      text: `${rawName} requires a value`,
+    })
   }
 
   private handleUnknownFlag({ name, rawName, value, inlineValue, index }: OptionToken): void {
@@ -91,9 +94,9 @@ class FlagParser {
       const text = `${rawName} is not a flag: it can only be set in the configuration file`
       this.problems.push({ ...diagnosticLocation(yamlOnly, rawName), text })
     } else {
-      const suggestion = rawName.startsWith('--') ? this.nearestFlag(name) : undefined
+      const suggestion = rawName.startsWith('--') ? this.suggestFlag(name) : undefined
       if (suggestion !== undefined && !inlineValue && !isBoolean(this.knownFlags.get(suggestion))) {
-        this.skipped.add(index + 1)
+        this.skippedIndices.add(index + 1)
       }
       const text = `unknown flag ${rawName}`
       const hint = suggestion === undefined ? {} : { suggestion: `--${suggestion}` }
@@ -102,12 +105,14 @@ class FlagParser {
   }
 
   /** Suggests a flag for a name that is mistyped or lacks its section prefix. */
-  private nearestFlag(name: string): string | undefined {
+  private suggestFlag(name: string): string | undefined {
     const suffixMatches = [...this.knownFlags.keys()].filter((flag) => flag.endsWith(`.${name}`))
-    return suffixMatches.length === 1 ? suffixMatches[0] : nearest(name, this.knownFlags.keys())
+    return suffixMatches.length === 1
+      ? suffixMatches[0]
+      : findClosestMatch(name, this.knownFlags.keys())
   }
 
-  private add(leaf: Leaf, rawName: string, text: string): void {
+  private add(leaf: LeafSetting, rawName: string, text: string): void {
     const name = flagName(leaf.path)
     const previous = this.flags.get(name) ?? []
     this.flags.set(name, [...previous, { rawName, text }])
@@ -118,13 +123,14 @@ class FlagParser {
     )
     if (conflicting === undefined) return
     const problem =
-      `${conflicting.rawName} and ${rawName} are aliases for the same setting, ` + 'but have different values'
+      `${conflicting.rawName} and ${rawName} are aliases for the same setting, ` +
+      'but have different values'
     this.problems.push({ ...diagnosticLocation(leaf, rawName), text: problem })
   }
 }
 
 function diagnosticLocation(
-  leaf: Leaf,
+  leaf: LeafSetting,
   flag: string,
 ): { readonly flag: string; readonly path: string } {
   return { flag, path: leaf.path.join('.') }
@@ -135,6 +141,6 @@ function stripFlagPrefix(rawName: string): string {
   return rawName.replace(/^--(no-)?/, '')
 }
 
-function isBoolean(leaf: Leaf | undefined): boolean {
+function isBoolean(leaf: LeafSetting | undefined): boolean {
   return leaf?.setting.node === 'field' && leaf.setting.type === 'boolean'
 }

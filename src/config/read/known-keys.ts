@@ -1,10 +1,10 @@
-import { nearest } from '../diagnostics/nearest.ts'
-import { type Child, getChildren, walkLeaves, type Section } from '../schema/section.ts'
+import { findClosestMatch } from '../diagnostics/nearest.ts'
+import { type ChildSetting, getChildren, walkLeaves, type Section } from '../schema/section.ts'
 
 /** Looks up a section's settings by YAML key, including legacy aliases. */
 export class KnownKeys {
-  readonly children: readonly Child[]
-  private readonly byName = new Map<string, Child>()
+  readonly children: readonly ChildSetting[]
+  private readonly byName = new Map<string, ChildSetting>()
 
   constructor(section: Section) {
     this.children = getChildren(section)
@@ -19,7 +19,7 @@ export class KnownKeys {
     return this.children.map(({ name }) => name)
   }
 
-  find(name: string): Child | undefined {
+  find(name: string): ChildSetting | undefined {
     return this.byName.get(name)
   }
 
@@ -27,8 +27,8 @@ export class KnownKeys {
    * Suggests a replacement for an unknown key: a similar key in this section, or the same key in
    * one or two other sections.
    */
-  suggestion(name: string, root: Section): string | undefined {
-    const similar = nearest(name, this.names)
+  suggestKey(name: string, root: Section): string | undefined {
+    const similar = findClosestMatch(name, this.names)
     if (similar !== undefined) return similar
     const elsewhere = [...walkLeaves(root)].filter(({ path }) => path.at(-1) === name)
     if (elsewhere.length === 0 || elsewhere.length > 2) return undefined
@@ -37,15 +37,15 @@ export class KnownKeys {
 }
 
 /** Returns the YAML keys of all secrets under `root`. Source lines with these keys are masked. */
-export function secretNames(root: Section): string[] {
+export function getSecretNames(root: Section): string[] {
   return getChildren(root).flatMap(({ name, setting }) => {
-    if (setting.node === 'section') return secretNames(setting)
-    if (setting.node === 'items') return secretNames(setting.of)
+    if (setting.node === 'section') return getSecretNames(setting)
+    if (setting.node === 'items') return getSecretNames(setting.of)
     const field = setting.node === 'list' ? setting.of : setting
     return field.secret === true ? [name].concat(setting.options.aliases ?? []) : []
   })
 }
 
-export function holdsSecrets(section: Section): boolean {
-  return secretNames(section).length > 0
+export function containsSecrets(section: Section): boolean {
+  return getSecretNames(section).length > 0
 }

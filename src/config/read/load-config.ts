@@ -2,7 +2,7 @@ import type { Environment } from './expand-env.ts'
 import { Diagnostics } from '../diagnostics/diagnostics.ts'
 import { type FlagOccurrences, parseFlags } from './flags.ts'
 import { flag } from '../schema/number-fields.ts'
-import { secretNames } from './known-keys.ts'
+import { getSecretNames } from './known-keys.ts'
 import { parseYaml, normalizeLineEndings } from './parse-yaml.ts'
 import { ConfigError, type ConfigDiagnostic } from '../diagnostics/diagnostic.ts'
 import { type FileText, readText } from '../schema/read-text.ts'
@@ -187,7 +187,7 @@ function readFile(root: Section, file: string | undefined, preloaded?: FileText)
     return { problems: [{ file, path: '', text: `the file ${content.refused}` }] }
   }
   const yaml = normalizeLineEndings(content.text)
-  const source = new SourceFile(file, yaml, secretNames(root))
+  const source = new SourceFile(file, yaml, getSecretNames(root))
   const { root: node, problems } = parseYaml(yaml)
   return { source, node, problems: problems.map((problem) => locateYamlProblem(problem, source)) }
 }
@@ -196,7 +196,9 @@ function locateYamlProblem(problem: YamlDiagnostic, source: SourceFile): ConfigD
   const { range, quotesSource = false, isAboutValue = false } = problem
   if (range === undefined) return { file: source.path, path: '', text: problem.text }
   const isSecret = quotesSource && source.isSecretAt(range.start)
-  const message = isSecret ? "this secret contains YAML special characters; write it in 'single quotes'" : problem.text
+  const message = isSecret
+    ? "this secret contains YAML special characters; write it in 'single quotes'"
+    : problem.text
   const key = isSecret || isAboutValue ? source.keyBefore(range.start) : undefined
   const prefix = key === undefined ? '' : `${key}: `
   return { ...source.locate(range), path: '', text: prefix + message }

@@ -120,7 +120,10 @@ function findUnusualSpace(text: string, tokens: readonly CST.Token[]): YamlDiagn
 function findCodeFence(text: string): YamlDiagnostic | undefined {
   const start = /^\s*(?=```)/.exec(text)?.[0].length
   if (start === undefined) return undefined
-  return { text: 'the file contains Markdown code fences (```); delete those lines', range: { start, end: start + 3 } }
+  return {
+    text: 'the file contains Markdown code fences (```); delete those lines',
+    range: { start, end: start + 3 },
+  }
 }
 
 /**

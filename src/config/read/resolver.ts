@@ -5,11 +5,11 @@ import type { Environment } from './expand-env.ts'
 import { resolveFileContents, type SectionOrigins } from './file-contents.ts'
 import type { Diagnostics, Origin } from '../diagnostics/diagnostics.ts'
 import type { FlagOccurrence, FlagOccurrences } from './flags.ts'
-import { holdsSecrets, KnownKeys } from './known-keys.ts'
+import { containsSecrets, KnownKeys } from './known-keys.ts'
 import { flagName, toDisplayName } from '../schema/names.ts'
 import type { Range } from '../diagnostics/source-file.ts'
 import type { ValueSource } from '../schema/setting-values.ts'
-import type { Child, Diagnostic, Items, Section } from '../schema/section.ts'
+import type { ChildSetting, Diagnostic, Items, Section } from '../schema/section.ts'
 import { getKeyOrigin, reportMissing, reportWrongShape, type SettingPath } from './setting-path.ts'
 import { LIST_SYNTAX, ValueReader } from './value-reader.ts'
 import { VariableDefaults } from './variable-defaults.ts'
@@ -53,8 +53,8 @@ export class Resolver {
   private readonly files: FileMode
   private readonly diagnostics: Diagnostics
   private readonly emptyChecker: EmptyValueChecker
-  private readonly values: ValueReader
-  private readonly variables: VariableDefaults
+  private readonly valueReader: ValueReader
+  private readonly variableDefaults: VariableDefaults
   /** The source of each resolved value, by path. */
   readonly valueSources = new Map<string, ValueSource>()
 
@@ -65,83 +65,84 @@ export class Resolver {
     this.flags = flags
     this.diagnostics = diagnostics
     this.emptyChecker = new EmptyValueChecker(diagnostics, sources.isStored === true)
-    this.values = new ValueReader(diagnostics, {
+    this.valueReader = new ValueReader(diagnostics, {
       env: expandEnv ? env : undefined,
       readsFiles: files !== 'skip',
       emptyChecker: this.emptyChecker,
     })
-    this.variables = new VariableDefaults(env, diagnostics)
+    this.variableDefaults = new VariableDefaults(env, diagnostics)
   }
 
   /**
    * Returns the configuration in the shape of `root`. It is only valid if there are no diagnostics.
    */
   resolve(node: YamlNode | undefined): object {
-    return this.section(this.root, { path: [], node })
+    return this.resolveSection(this.root, { path: [], node })
   }
 
-  private section(section: Section, rawPath: SettingPath): object {
-    const settingPath = expandBooleanShorthand(section, rawPath)
+  private resolveSection(resolveSection: Section, rawPath: SettingPath): object {
+    const settingPath = expandBooleanShorthand(resolveSection, rawPath)
     const errorCountBefore = this.diagnostics.list.length
-    const keys = new KnownKeys(section)
+    const keys = new KnownKeys(resolveSection)
     if (
       settingPath.node !== undefined &&
       settingPath.node.kind !== 'map' &&
       settingPath.node.kind !== 'null'
     ) {
-      const switches = section.options.off === undefined ? [] : ['true', 'false']
+      const switches = resolveSection.options.off === undefined ? [] : ['true', 'false']
       const allowed = [...switches, ...keys.names].join(', ')
-      const secret = holdsSecrets(section)
+      const secret = containsSecrets(resolveSection)
       reportWrongShape(this.diagnostics, settingPath, { shape: 'a section', allowed, secret })
       return {}
     }
-    const entries = this.entries(keys, settingPath)
-    const origins = this.origins(section, settingPath, entries)
-    const values = keys.children.map(
-      (child) => [child.key, this.setting(child, origins.getSettingPath(child))] as const,
+    const matchEntries = this.matchEntries(keys, settingPath)
+    const createOrigins = this.createOrigins(resolveSection, settingPath, matchEntries)
+    const valueReader = keys.children.map(
+      (child) =>
+        [child.key, this.resolveSetting(child, createOrigins.getSettingPath(child))] as const,
     )
-    const config: Record<string, unknown> = Object.fromEntries(values)
+    const config: Record<string, unknown> = Object.fromEntries(valueReader)
     const skipFiles = this.files === 'skip'
     const { diagnostics } = this
     const skippedNames = resolveFileContents(keys.children, config, {
       diagnostics,
-      origins,
+      origins: createOrigins,
       skipFiles,
     })
-    this.variables.apply(keys.children, config, origins)
-    applyComputedDefaults(section.options.defaults?.(config) ?? {}, config, {
+    this.variableDefaults.apply(keys.children, config, createOrigins)
+    applyComputedDefaults(resolveSection.options.defaults?.(config) ?? {}, config, {
       children: keys.children,
-      origins,
+      origins: createOrigins,
     })
     const report = (results: Iterable<Diagnostic> = []): void => {
       for (const diagnostic of results) {
-        const { place, text, origin } = this.locate(diagnostic, settingPath, entries)
+        const { place, text, origin } = this.locate(diagnostic, settingPath, matchEntries)
         if (!skippedNames.includes(place.at ?? '')) diagnostics.reportSection(place, text, origin)
       }
     }
-    if (diagnostics.list.length === errorCountBefore) report(section.options.check?.(config))
+    if (diagnostics.list.length === errorCountBefore) report(resolveSection.options.check?.(config))
     if (diagnostics.list.length === errorCountBefore && this.files === 'check') {
-      report(section.options.checkFiles?.(config))
+      report(resolveSection.options.checkFiles?.(config))
     }
     if (this.diagnostics.list.length === errorCountBefore) {
-      for (const diagnostic of section.options.advise?.(config) ?? []) {
-        const { place, text, origin } = this.locate(diagnostic, settingPath, entries)
+      for (const diagnostic of resolveSection.options.advise?.(config) ?? []) {
+        const { place, text, origin } = this.locate(diagnostic, settingPath, matchEntries)
         this.diagnostics.warnSection(place, text, origin)
       }
     }
     return config
   }
 
-  private origins(
+  private createOrigins(
     { options: { printedKeys } }: Section,
     settingPath: SettingPath,
-    entries: ReadonlyMap<Child, YamlEntry>,
+    matchEntries: ReadonlyMap<ChildSetting, YamlEntry>,
   ): SectionOrigins {
-    const names = new Set(Array.from(entries.values(), ({ name }) => name))
+    const names = new Set(Array.from(matchEntries.values(), ({ name }) => name))
     const isPrinted = printedKeys?.every((name) => names.has(name)) ?? false
     return {
       getSettingPath: (child) => {
-        const entry = entries.get(child)
+        const entry = matchEntries.get(child)
         const path = [...settingPath.path, child.name]
         return { path, key: entry?.key ?? settingPath.key, node: entry?.value, isPrinted }
       },
@@ -149,11 +150,14 @@ export class Resolver {
     }
   }
 
-  private setting({ name, setting }: Child, settingPath: SettingPath): unknown {
+  private resolveSetting(
+    { name, setting: resolveSetting }: ChildSetting,
+    settingPath: SettingPath,
+  ): unknown {
     const flags = this.getFlags(settingPath.path)
     const fileSource = settingPath.node === undefined ? 'default' : 'file'
     this.valueSources.set(settingPath.path.join('.'), flags.length > 0 ? 'flag' : fileSource)
-    const { deprecated } = setting.options
+    const { deprecated } = resolveSetting.options
     if (deprecated !== undefined && (settingPath.node !== undefined || flags.length > 0)) {
       const flag = flags.at(-1)?.rawName
       const origin = flag === undefined ? getKeyOrigin(settingPath) : { flag }
@@ -163,31 +167,31 @@ export class Resolver {
         origin,
       )
     }
-    switch (setting.node) {
+    switch (resolveSetting.node) {
       case 'section':
         if (!this.hasFlagsBelow(settingPath.path))
-          this.emptyChecker.rejectEmptyNode(setting, settingPath)
-        return this.section(setting, settingPath)
+          this.emptyChecker.rejectEmptyNode(resolveSetting, settingPath)
+        return this.resolveSection(resolveSetting, settingPath)
       case 'items':
-        return this.items(setting, settingPath)
+        return this.resolveItems(resolveSetting, settingPath)
       case 'list':
-        return this.values.list(setting, settingPath, flags)
+        return this.valueReader.list(resolveSetting, settingPath, flags)
       case 'field':
-        return this.values.field(setting, settingPath, flags)
+        return this.valueReader.field(resolveSetting, settingPath, flags)
       default:
-        return unreachable(setting)
+        return unreachable(resolveSetting)
     }
   }
 
-  private items(items: Items, settingPath: SettingPath): readonly object[] {
+  private resolveItems(resolveItems: Items, settingPath: SettingPath): readonly object[] {
     const { node, path } = settingPath
-    if (this.emptyChecker.rejectEmptyNode(items, settingPath)) return []
+    if (this.emptyChecker.rejectEmptyNode(resolveItems, settingPath)) return []
     if (node === undefined || node.kind === 'null') {
-      if (items.options.required === true) reportMissing(this.diagnostics, settingPath)
+      if (resolveItems.options.required === true) reportMissing(this.diagnostics, settingPath)
       return []
     }
     if (node.kind !== 'list') {
-      const secret = holdsSecrets(items.of)
+      const secret = containsSecrets(resolveItems.of)
       reportWrongShape(this.diagnostics, settingPath, {
         shape: 'a list',
         allowed: LIST_SYNTAX,
@@ -197,16 +201,20 @@ export class Resolver {
     }
     return node.items.map((item, index) => {
       const itemPath = [...path.slice(0, -1), `${path.at(-1)}[${index}]`]
-      if (items.options.called !== undefined) {
-        this.diagnostics.setItemName(itemPath, getItemName(items.options.called, item))
+      if (resolveItems.options.itemName !== undefined) {
+        this.diagnostics.setItemName(itemPath, getItemName(resolveItems.options.itemName, item))
       }
-      return this.section(items.of, { path: itemPath, key: getItemRange(item), node: item })
+      return this.resolveSection(resolveItems.of, {
+        path: itemPath,
+        key: getItemRange(item),
+        node: item,
+      })
     })
   }
 
   /** Matches the file's entries to this section's settings, and reports unknown keys. */
-  private entries(keys: KnownKeys, settingPath: SettingPath): Map<Child, YamlEntry> {
-    const matched = new Map<Child, YamlEntry>()
+  private matchEntries(keys: KnownKeys, settingPath: SettingPath): Map<ChildSetting, YamlEntry> {
+    const matched = new Map<ChildSetting, YamlEntry>()
     const { node } = settingPath
     if (node?.kind !== 'map') return matched
     for (const entry of node.entries) {
@@ -223,7 +231,7 @@ export class Resolver {
     keys: KnownKeys,
     settingPath: SettingPath,
   ): void {
-    const suggestion = keys.suggestion(name, this.root)
+    const suggestion = keys.suggestKey(name, this.root)
     const allowed = suggestion === undefined ? keys.names.join(', ') : undefined
     const origin = { range: key, hide: 'rest' } as const
     const details = { suggestion, allowed }
@@ -245,11 +253,12 @@ export class Resolver {
   private locate(
     diagnostic: Diagnostic,
     settingPath: SettingPath,
-    entries: ReadonlyMap<Child, YamlEntry>,
+    matchEntries: ReadonlyMap<ChildSetting, YamlEntry>,
   ): LocatedDiagnostic {
     const { at, text } =
       typeof diagnostic === 'string' ? { at: undefined, text: diagnostic } : diagnostic
-    const findKey = (name?: string) => [...entries].find(([child]) => child.name === name)?.[1].key
+    const findKey = (name?: string) =>
+      [...matchEntries].find(([child]) => child.name === name)?.[1].key
     const key = findKey(at) ?? findKey(`${at}_file`) ?? settingPath.key
     const flag = at === undefined ? undefined : this.getFlags([...settingPath.path, at]).at(-1)
     const origin =
@@ -273,7 +282,7 @@ export class Resolver {
 function applyComputedDefaults(
   defaults: Readonly<Record<string, unknown>>,
   config: Record<string, unknown>,
-  { children, origins }: { children: readonly Child[]; origins: SectionOrigins },
+  { children, origins }: { children: readonly ChildSetting[]; origins: SectionOrigins },
 ): void {
   for (const child of children.filter(({ key }) => key in defaults)) {
     const isSetInFile = origins.getSettingPath(child).node?.kind === 'text'

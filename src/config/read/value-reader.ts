@@ -4,7 +4,7 @@ import type { EmptyValueChecker } from './empty-values.ts'
 import type { Field } from '../schema/field.ts'
 import type { Diagnostics, Origin } from '../diagnostics/diagnostics.ts'
 import type { FlagOccurrence } from './flags.ts'
-import { nearest } from '../diagnostics/nearest.ts'
+import { findClosestMatch } from '../diagnostics/nearest.ts'
 import type { List } from '../schema/section.ts'
 import {
   getDisplayName,
@@ -228,7 +228,7 @@ export class ValueReader {
     const mustNotBeEmpty = field.file === true || ifEmpty !== 'harmless'
     if (
       missing !== undefined &&
-      field.options.mayBeWiped !== true &&
+      field.options.mayBeErased !== true &&
       (requiresAllVariables(field, text) || (mustNotBeEmpty && /^[\s,]*$/.test(text)))
     ) {
       const [state, hint] = isEmpty ? EMPTY : INCOMPLETE
@@ -267,7 +267,7 @@ export class ValueReader {
     }
     const found = field.secret === true ? undefined : quoteTruncated((field.mask ?? maskUrls)(text))
     const { allowed, choices = [] } = field
-    const suggestion = nearest(text, choices)
+    const suggestion = findClosestMatch(text, choices)
     const details = { found, allowed, suggestion }
     this.diagnostics.report(settingPath.path, refused as string, origin, details)
     return field.initial

@@ -1,6 +1,6 @@
 import type { Diagnostics } from '../diagnostics/diagnostics.ts'
 import type { Field } from '../schema/field.ts'
-import type { Child } from '../schema/section.ts'
+import type { ChildSetting } from '../schema/section.ts'
 import type { Environment } from './expand-env.ts'
 import type { SectionOrigins } from './file-contents.ts'
 import { getDisplayName, type SettingPath } from './setting-path.ts'
@@ -23,7 +23,7 @@ export class VariableDefaults {
 
   /** Fills in one section's values. Must run after values from `_file` settings are resolved. */
   apply(
-    children: readonly Child[],
+    children: readonly ChildSetting[],
     values: Record<string, unknown>,
     origins: SectionOrigins,
   ): void {
@@ -62,7 +62,7 @@ export class VariableDefaults {
     if (sentTo !== undefined && this.overriddenUrls.has(sentTo)) {
       const message =
         `${variable} is not sent: it is meant for ${sentTo}, but a flag or the configuration ` +
-          `file sets a different URL; unset ${sentTo} to send it anyway`
+        `file sets a different URL; unset ${sentTo} to send it anyway`
       this.diagnostics.warn(settingPath.path, message, origin)
       return field.initial
     }

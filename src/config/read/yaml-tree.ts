@@ -22,20 +22,20 @@ export interface YamlText extends Range {
   readonly text: string
   /** Whether the scalar is unquoted. */
   readonly isPlain?: boolean
-  readonly blank?: Blank | undefined
+  readonly blank?: BlankReason | undefined
 }
 
 /** An empty value, `null` or `~`. The setting keeps its default. */
 export interface YamlNull extends Range {
   readonly kind: 'null'
-  readonly blank?: Blank | undefined
+  readonly blank?: BlankReason | undefined
 }
 
 /**
  * Why a YAML value is implicitly empty: its text was read as an anchor (`&`) or a comment (`#`), or
  * there was no text (`nothing`).
  */
-export type Blank = '&' | '#' | 'nothing'
+export type BlankReason = '&' | '#' | 'nothing'
 
 export interface YamlList extends Range {
   readonly kind: 'list'
@@ -84,10 +84,10 @@ export function jsonToTree(value: unknown): YamlNode {
  * Maximum number of values that YAML aliases may expand to. Protects against the billion laughs
  * attack; real files stay far below it.
  */
-const ALIASED_MAX = 20_000
+const ALIAS_EXPANSION_MAX = 20_000
 const TAGS = new Set(['str', 'int', 'float', 'bool', 'null', 'map', 'seq'])
 
-interface Anchored {
+interface AnchorEntry {
   /** The anchored node. Undefined while it is still being built, which reveals a circular alias. */
   built?: YamlNode
   count: number
@@ -100,9 +100,9 @@ export class YamlTree {
   complete = true
   readonly root: YamlNode
   /** The most recent node for each YAML anchor. Aliases reuse the node instead of copying it. */
-  private readonly anchors = new Map<string, Anchored>()
+  private readonly anchors = new Map<string, AnchorEntry>()
   /** The number of values so far, including those that aliases expand to. */
-  private count = 0
+  private valueCount = 0
   private aliasedCount = 0
 
   constructor(document: Document) {
@@ -114,22 +114,22 @@ export class YamlTree {
     if (node === null) return { kind: 'null', blank: 'nothing', ...range }
     if (isAlias(node)) return this.resolveAlias(node, range)
     this.checkTag(node, range)
-    const anchored: Anchored = { count: 0 }
+    const anchored: AnchorEntry = { count: 0 }
     if (node.anchor !== undefined) this.anchors.set(node.anchor, anchored)
-    const countBefore = this.count++
-    anchored.built = this.content(node, range)
-    anchored.count = this.count - countBefore
+    const countBefore = this.valueCount++
+    anchored.built = this.buildContent(node, range)
+    anchored.count = this.valueCount - countBefore
     return anchored.built
   }
 
-  private content(node: Node, range: Range): YamlNode {
-    if (isScalar(node)) return scalar(node, range)
+  private buildContent(node: Node, range: Range): YamlNode {
+    if (isScalar(node)) return buildScalar(node, range)
     return isSeq(node)
       ? { kind: 'list', items: node.items.map((item) => this.build(item as Node)), ...range }
-      : { kind: 'map', entries: isMap(node) ? this.entries(node.items) : [], ...range }
+      : { kind: 'map', entries: isMap(node) ? this.buildEntries(node.items) : [], ...range }
   }
 
-  private entries(pairs: readonly Pair[]): YamlEntry[] {
+  private buildEntries(pairs: readonly Pair[]): YamlEntry[] {
     const explicitEntries: YamlEntry[] = []
     const merged: YamlEntry[] = []
     const names = new Set<string>()
@@ -139,7 +139,8 @@ export class YamlTree {
       const value = this.build(pair.value as Node | null)
       const name = isScalar(pair.key) ? (pair.key.source ?? '') : ''
       if (name === '<<') merged.push(...this.mergedEntries(value, key))
-      else if (name === '') this.problems.push({ text: 'a key must be a non-empty string', range: key })
+      else if (name === '')
+        this.problems.push({ text: 'a key must be a non-empty string', range: key })
       else if (names.has(name)) {
         this.problems.push({ text: `duplicate key "${name}"`, range: key })
       } else {
@@ -173,15 +174,19 @@ export class YamlTree {
     const tag = 'tag' in node && typeof node.tag === 'string' ? node.tag : undefined
     if (tag === undefined || TAGS.has(tag.replace('tag:yaml.org,2002:', ''))) return
     const displayTag = tag.replace('tag:yaml.org,2002:', '!!')
-    this.problems.push({ text: `YAML tag ${displayTag} is not supported`, range, quotesSource: true })
+    this.problems.push({
+      text: `YAML tag ${displayTag} is not supported`,
+      range,
+      quotesSource: true,
+    })
   }
 
-  private withinLimit(count: number): boolean {
-    if (this.aliasedCount >= ALIASED_MAX) return false
-    this.count += count
-    this.aliasedCount += count
-    if (this.aliasedCount < ALIASED_MAX) return true
-    this.markIncomplete(`the file's aliases expand to more than ${ALIASED_MAX} values`)
+  private withinLimit(valueCount: number): boolean {
+    if (this.aliasedCount >= ALIAS_EXPANSION_MAX) return false
+    this.valueCount += valueCount
+    this.aliasedCount += valueCount
+    if (this.aliasedCount < ALIAS_EXPANSION_MAX) return true
+    this.markIncomplete(`the file's aliases expand to more than ${ALIAS_EXPANSION_MAX} values`)
     return false
   }
 
@@ -201,7 +206,7 @@ function describeMissingAnchor(name: string): string {
  * Converts a YAML scalar to a tree node. Plain scalars keep their source text, so `0123` and
  * `1_000` are not parsed as numbers here.
  */
-function scalar(node: Scalar, range: Range): YamlNode {
+function buildScalar(node: Scalar, range: Range): YamlNode {
   const { value, source = '', type } = node
   const blank = source === '' ? getBlankReason(node) : undefined
   if (value === null) return { kind: 'null', blank, ...range }
@@ -209,7 +214,7 @@ function scalar(node: Scalar, range: Range): YamlNode {
   return { kind: 'text', text, isPlain: type === 'PLAIN', blank, ...range }
 }
 
-function getBlankReason({ type, anchor, comment }: Scalar): Blank | undefined {
+function getBlankReason({ type, anchor, comment }: Scalar): BlankReason | undefined {
   if (type === 'QUOTE_DOUBLE' || type === 'QUOTE_SINGLE') return undefined
   if (type === 'BLOCK_LITERAL' || type === 'BLOCK_FOLDED') return 'nothing'
   if (anchor !== undefined) return '&'

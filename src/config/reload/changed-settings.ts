@@ -4,7 +4,11 @@ import { getChildren, type ConfigOf, type Section } from '../schema/section.ts'
 import { walkSettingValues, type SettingValue } from '../schema/setting-values.ts'
 
 /** Returns the settings that differ between two configurations of `root`, with their new values. */
-export function changedSettings(root: Section, before: unknown, after: unknown): SettingValue[] {
+export function findChangedSettings(
+  root: Section,
+  before: unknown,
+  after: unknown,
+): SettingValue[] {
   const old = [...walkSettingValues(root, before)]
   const current = [...walkSettingValues(root, after)]
   return current.filter((entry, index) => {
@@ -20,7 +24,7 @@ export function changedSettings(root: Section, before: unknown, after: unknown):
  * Returns the effective configuration after a reload: the startup configuration (`start`), with
  * reloadable settings taken from the latest one (`last`).
  */
-export function effectiveSettings<Root extends Section>(
+export function getEffectiveSettings<Root extends Section>(
   root: Root,
   start: ConfigOf<Root>,
   last: ConfigOf<Root>,
@@ -58,7 +62,8 @@ function isSame({ setting }: SettingValue, before: unknown, after: unknown): boo
   const [old, current] = [before as readonly unknown[], after as readonly unknown[]]
   if (old.length !== current.length) return false
   return current.every((value, index) => {
-    if (setting.node === 'items') return changedSettings(setting.of, old[index], value).length === 0
+    if (setting.node === 'items')
+      return findChangedSettings(setting.of, old[index], value).length === 0
     return toComparable(old[index], setting.of) === toComparable(value, setting.of)
   })
 }

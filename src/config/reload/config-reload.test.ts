@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { RecordingLogger } from '../../../test/support/recording-logger.ts'
-import { effectiveSettings } from './changed-settings.ts'
+import { getEffectiveSettings } from './changed-settings.ts'
 import { ConfigReload, type ReloadOutcome } from './config-reload.ts'
 import { orFile } from '../schema/file-fields.ts'
 import { loadCommand } from '../read/load-config.ts'
@@ -130,17 +130,17 @@ test('settings that workers read at startup can be reloaded without a full resta
   })
 })
 
-test('effectiveSettings: settings that need a restart keep their startup values', async () => {
+test('getEffectiveSettings: settings that need a restart keep their startup values', async () => {
   const load = (yaml: string) => running(yaml).config
   const [start, last] = [
     load('proxy: { port: 1, timeout: 1s, head_max: 1 }\n'),
     load('proxy: { port: 2, timeout: 2s, head_max: 2 }\nlog: { level: warn }\n'),
   ]
-  expect(effectiveSettings(root, start, last, false)).toMatchObject({
+  expect(getEffectiveSettings(root, start, last, false)).toMatchObject({
     proxy: { port: 1, timeoutMs: 2_000, headMax: 1 },
     log: { level: 'warn' },
   })
-  expect(effectiveSettings(root, start, last, true).proxy).toMatchObject({ port: 1, headMax: 2 })
+  expect(getEffectiveSettings(root, start, last, true).proxy).toMatchObject({ port: 1, headMax: 2 })
 })
 
 test('reloading an invalid file keeps the current configuration and logs every error', async () => {

@@ -5,7 +5,7 @@ import { ConfigError, type ConfigDiagnostic } from '../diagnostics/diagnostic.ts
 import { isReloadable } from '../schema/reload.ts'
 import type { ConfigOf, Section } from '../schema/section.ts'
 import type { SettingValue, ValueSources } from '../schema/setting-values.ts'
-import { changedSettings } from './changed-settings.ts'
+import { findChangedSettings } from './changed-settings.ts'
 
 /** A program that can apply changes to settings marked `reload` without restarting. */
 export interface Reloadable<Config> {
@@ -71,7 +71,7 @@ export class ConfigReload<Root extends Section> {
   private readonly initial: ConfigOf<Root>
   private current: ConfigOf<Root>
   /** Runs reloads one at a time. */
-  private readonly attempts = new SerialQueue()
+  private readonly reloadQueue = new SerialQueue()
   /** Whether the most recent reload succeeded. */
   isLastSuccessful = true
   /** When the active configuration was loaded, as Unix time in ms. */
@@ -95,7 +95,7 @@ export class ConfigReload<Root extends Section> {
 
   /** Reloads the configuration. `cause` is added to the log fields. Never rejects. */
   async reload(cause: Readonly<Record<string, unknown>>): Promise<void> {
-    return this.attempts.run(async () => this.tryReload(cause))
+    return this.reloadQueue.run(async () => this.tryReload(cause))
   }
 
   close(): void {
@@ -106,8 +106,8 @@ export class ConfigReload<Root extends Section> {
     try {
       const { config, files, valueSources } = this.source.load()
       this.watch.watch(files)
-      const changedSinceLast = changedSettings(this.source.root, this.current, config)
-      const changedSinceStart = changedSettings(this.source.root, this.initial, config)
+      const changedSinceLast = findChangedSettings(this.source.root, this.current, config)
+      const changedSinceStart = findChangedSettings(this.source.root, this.initial, config)
       await this.target.reload(config, valueSources)
       this.current = config
       this.isLastSuccessful = true

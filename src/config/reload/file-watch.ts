@@ -16,7 +16,7 @@ const DEBOUNCE_MS = 100
  * file.
  */
 export class FileWatch {
-  private readonly changed: (paths: readonly string[]) => void
+  private readonly onChange: (paths: readonly string[]) => void
   /** Each file's fingerprint at the last check. */
   private readonly fingerprints = new Map<string, string>()
   private readonly directoryWatchers = new Map<string, FSWatcher>()
@@ -27,8 +27,8 @@ export class FileWatch {
    * `onChange` receives the paths of all files that changed together. Watching does not keep the
    * process alive.
    */
-  constructor(changed: (paths: readonly string[]) => void) {
-    this.changed = changed
+  constructor(onChange: (paths: readonly string[]) => void) {
+    this.onChange = onChange
   }
 
   /** Replaces the set of watched files. */
@@ -89,7 +89,7 @@ export class FileWatch {
       this.fingerprints.set(path, current)
       changedPaths.push(path)
     }
-    if (changedPaths.length > 0) this.changed(changedPaths)
+    if (changedPaths.length > 0) this.onChange(changedPaths)
   }
 }
 

@@ -50,7 +50,7 @@ export interface FieldOptions<Value = unknown> {
    * Marks a one-time secret that installers erase after use. An unset variable or unusable file is
    * then treated as no value rather than as an error. An unusable file still causes a warning.
    */
-  readonly mayBeWiped?: boolean
+  readonly mayBeErased?: boolean
   /** The environment variable to read if no flag or file sets the value. */
   readonly variable?: string
   /**

@@ -6,7 +6,7 @@ import { orFile, path } from './file-fields.ts'
 import { formatDiagnostics } from '../diagnostics/format-diagnostics.ts'
 import { loadCommand, loadConfig } from '../read/load-config.ts'
 import { ConfigError } from '../diagnostics/diagnostic.ts'
-import { resolvedYaml } from '../describe/resolved-yaml.ts'
+import { toResolvedYaml } from '../describe/resolved-yaml.ts'
 import { items, section } from './section.ts'
 import { secret, text } from './text-fields.ts'
 
@@ -112,7 +112,7 @@ test("a file's content is validated like an inline value", () => {
 
 test('a configuration that references a file can be serialized and loaded again', () => {
   const key = write('key', 'hunter2\n')
-  const yaml = resolvedYaml(root, load(`auth:\n  hmac_secret_key_file: ${key}\n`))
+  const yaml = toResolvedYaml(root, load(`auth:\n  hmac_secret_key_file: ${key}\n`))
   expect(yaml).not.toContain('hmac_secret_key:')
   expect(load(yaml).auth.hmacSecretKey.reveal()).toBe('hunter2')
 })

@@ -56,12 +56,12 @@ export function orFile<const Key extends string, Value>(
   field: Field<Value>,
 ): WithFile<Key, Value> {
   const displayName = toDisplayName(yamlName(key))
-  const { reload = false, basic = false, ifEmpty = 'harmless', mayBeWiped = false } = field.options
+  const { reload = false, basic = false, ifEmpty = 'harmless', mayBeErased = false } = field.options
   const options = {
     reload,
     basic,
     ifEmpty,
-    mayBeWiped,
+    mayBeErased,
     help: `File containing the ${displayName}. An alternative to setting it inline.`,
   }
   const pair: Record<string, Field<Value> | Field<string>> = {

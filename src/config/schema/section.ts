@@ -33,7 +33,7 @@ interface ItemsOptions<Value = unknown> extends FieldOptions<Value> {
    * How to name an item in messages: `noun` plus the value of its `by` key, as in
    * `listener: orders`.
    */
-  readonly called?: { readonly noun: string; readonly by: string }
+  readonly itemName?: { readonly noun: string; readonly by: string }
 }
 
 /** A group of settings. A whole configuration is a section of nested sections. */
@@ -136,13 +136,13 @@ export function items<Fields extends Shape>(
 }
 
 /** A setting in a section, with its key in code and its YAML name. */
-export interface Child {
+export interface ChildSetting {
   readonly key: string
   readonly name: string
   readonly setting: Setting
 }
 
-export function getChildren(parent: Section): Child[] {
+export function getChildren(parent: Section): ChildSetting[] {
   return Object.entries(parent.fields).map(([key, setting]) => ({
     key,
     name: setting.options.name ?? yamlName(withoutUnit(key, setting)),
@@ -156,7 +156,7 @@ function withoutUnit(key: string, setting: Setting): string {
 }
 
 /** A setting that is not a section, with its YAML path from the root. */
-export interface Leaf {
+export interface LeafSetting {
   readonly path: readonly string[]
   /** The flag name without leading dashes. Undefined if the setting has no flag. */
   readonly flag: string | undefined
@@ -168,7 +168,7 @@ export interface Leaf {
 export function* walkLeaves(
   root: Section,
   { path = [], yamlOnly = false, reload = false }: InheritedOptions = {},
-): Generator<Leaf> {
+): Generator<LeafSetting> {
   for (const { name, setting } of getChildren(root)) {
     const inherited = {
       path: [...path, name],

@@ -61,7 +61,10 @@ const SUSPICIOUS_PATTERNS: readonly (readonly [isIn: (value: string) => boolean,
       (value) => value.startsWith('\ufeff'),
       'begins with a byte order mark, which is stripped when a secret is read from a file',
     ],
-    [(value) => /[\r\n]$/.test(value), 'ends with a line break, which is stripped when a secret is read from a file'],
+    [
+      (value) => /[\r\n]$/.test(value),
+      'ends with a line break, which is stripped when a secret is read from a file',
+    ],
     [(value) => value !== value.trim(), 'begins or ends with whitespace'],
     [isQuoted, 'is wrapped in quotes'],
     [(value) => /[\r\n]/.test(value), 'has multiple lines'],
@@ -85,9 +88,10 @@ export function bearerToken(options: FieldOptions<SecretText>): Field<SecretText
     ...secretKind,
     parse(value, name) {
       const token = normalizeToken(value)
-      const isBlank = token === '' && value !== '' && options.mayBeWiped !== true
+      const isBlank = token === '' && value !== '' && options.mayBeErased !== true
       if (isBlank) return { refused: `${name} contains only whitespace or quotes` }
-      if (/[\r\n]/.test(token)) return { refused: `${name} has multiple lines, but a token must be a single line` }
+      if (/[\r\n]/.test(token))
+        return { refused: `${name} has multiple lines, but a token must be a single line` }
       return { value: new SecretText(token) }
     },
     fromFile: (path, value) => new TokenFile(path, value),

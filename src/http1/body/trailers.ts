@@ -44,10 +44,10 @@ export function isAllowedTrailer(lowerName: string): boolean {
 export function parseTrailers(text: string): RawHeaders | HttpViolation {
   const trailers = parseFieldLines(text, 0)
   if (trailers instanceof HttpViolation || trailers.length === 0) return trailers
-  const kept: RawHeaders = []
+  const allowedTrailers: RawHeaders = []
   for (let i = 0; i < trailers.length; i += 2) {
     const name = trailers[i] as string
-    if (isAllowedTrailer(name.toLowerCase())) kept.push(name, trailers[i + 1] as string)
+    if (isAllowedTrailer(name.toLowerCase())) allowedTrailers.push(name, trailers[i + 1] as string)
   }
-  return kept
+  return allowedTrailers
 }

@@ -80,7 +80,10 @@ export class HeadReader {
     const { buffer, length } = this.pending
     if (this.allowsBareLineFeeds) {
       // The terminator may begin in the last two bytes of the previous chunk.
-      const last = findLastLineFeed(buffer.subarray(0, length), Math.max(0, previousLength - 2))
+      const last = findFinalHeaderLineFeed(
+        buffer.subarray(0, length),
+        Math.max(0, previousLength - 2),
+      )
       if (last !== -1) {
         this.hadBareLineFeed = true
         const end = last + (buffer[last + 1] === CR ? 3 : 2)
@@ -135,7 +138,7 @@ function hasBareLineFeed(bytes: Uint8Array, from: number): boolean {
 }
 
 /** Returns the index of the LF just before the first empty line (LF or CRLF), or -1. */
-function findLastLineFeed(bytes: Uint8Array, from: number): number {
+function findFinalHeaderLineFeed(bytes: Uint8Array, from: number): number {
   for (let at = bytes.indexOf(LF, from); at !== -1; at = bytes.indexOf(LF, at + 1)) {
     if (bytes[bytes[at + 1] === CR ? at + 2 : at + 1] === LF) return at
   }

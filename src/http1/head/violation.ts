@@ -26,7 +26,8 @@ const VIOLATIONS = {
   },
   'bad-status-line': {
     text: 'the status line is malformed',
-    meaning: 'RFC 9112 §4: the line must be version SP status code, optionally followed by SP reason.',
+    meaning:
+      'RFC 9112 §4: the line must be version SP status code, optionally followed by SP reason.',
   },
   'bad-version': {
     text: 'the HTTP version is neither 1.0 nor 1.1',
@@ -56,7 +57,8 @@ const VIOLATIONS = {
   },
   'two-framings': {
     text: 'Transfer-Encoding and Content-Length exclude each other',
-    meaning: 'RFC 9112 §6.3: parsers may disagree on which header wins, allowing request smuggling.',
+    meaning:
+      'RFC 9112 §6.3: parsers may disagree on which header wins, allowing request smuggling.',
   },
   'connect-body': {
     text: 'a CONNECT request cannot have a body',

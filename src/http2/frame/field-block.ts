@@ -1,7 +1,7 @@
 import { Flag, type Frame } from './frame.ts'
 
 /** A header block may span this many frames, plus one per KiB of its size. */
-const FREE_FRAMES = 16
+const BASE_FRAME_ALLOWANCE = 16
 const BYTES_PER_FRAME = 1_024
 
 /**
@@ -37,7 +37,7 @@ export class FieldBlock {
 
   /** Whether the block uses far more frames than its size requires. */
   get isOverFragmented(): boolean {
-    return this.frameCount > FREE_FRAMES + this.length / BYTES_PER_FRAME
+    return this.frameCount > BASE_FRAME_ALLOWANCE + this.length / BYTES_PER_FRAME
   }
 
   /** Appends a copy of the fragment. A view would retain the whole read buffer. */

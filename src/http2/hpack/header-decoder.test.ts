@@ -85,12 +85,15 @@ test('HeaderDecoder: an entry may take its name from the entry that it evicts (Â
 test.each([
   [65_536, list('a', 'xy')],
   [0, TOO_LARGE],
-])('HeaderDecoder: an oversized entry empties the dynamic table (header list limit %d)', (listBytesMax, result) => {
-  const decode = decoding(34)
-  decode(ADD_AB)
-  expect(decode('7e 027879', { listBytesMax })).toEqual(result)
-  expect(decode('be').kind).toBe('broken')
-})
+])(
+  'HeaderDecoder: an oversized entry empties the dynamic table (header list limit %d)',
+  (listBytesMax, result) => {
+    const decode = decoding(34)
+    decode(ADD_AB)
+    expect(decode('7e 027879', { listBytesMax })).toEqual(result)
+    expect(decode('be').kind).toBe('broken')
+  },
+)
 
 test.each([
   ['indexed', '82 82', 84],

@@ -66,12 +66,15 @@ test.each([
   [[30, 10], '2a'],
   [[20, 10, 30], '2a3e'],
   [[0, 65_536], '203fe11f'],
-])('HeaderEncoder: the table size changes %j are signalled once, as "%s" (§4.2)', (sizes, updates) => {
-  const encoder = new HeaderEncoder()
-  for (const bytes of sizes) encoder.setTableBytesMax(bytes)
-  expect(hexOf(encoder.encode([':method', 'GET']))).toBe(`${updates}82`)
-  expect(hexOf(encoder.encode([':method', 'GET']))).toBe('82')
-})
+])(
+  'HeaderEncoder: the table size changes %j are signalled once, as "%s" (§4.2)',
+  (sizes, updates) => {
+    const encoder = new HeaderEncoder()
+    for (const bytes of sizes) encoder.setTableBytesMax(bytes)
+    expect(hexOf(encoder.encode([':method', 'GET']))).toBe(`${updates}82`)
+    expect(hexOf(encoder.encode([':method', 'GET']))).toBe('82')
+  },
+)
 
 test('HeaderEncoder: encoding a header block does not overwrite the previously returned block', () => {
   const encoder = new HeaderEncoder()

@@ -12,7 +12,12 @@ export interface Indexing {
  * Sensitive headers, which are never indexed. An attacker who can inject headers and observe block
  * sizes could otherwise guess values in the dynamic table (RFC 7541 §7.1).
  */
-const CREDENTIALS = ['authorization', 'proxy-authorization', 'x-piko-authorization', 'set-cookie']
+const SENSITIVE_HEADERS = [
+  'authorization',
+  'proxy-authorization',
+  'x-piko-authorization',
+  'set-cookie',
+]
 
 /**
  * Minimum length for a cookie to be indexed. Shorter cookies could be guessed (RFC 7541 §7.1.3).
@@ -21,7 +26,7 @@ const CREDENTIALS = ['authorization', 'proxy-authorization', 'x-piko-authorizati
 const INDEXED_COOKIE_BYTES_MIN = 20
 
 /** Values of these fields rarely repeat, so indexing them would only evict useful entries. */
-const RARELY_REPEATED = [
+const RARELY_REPEATED_HEADERS = [
   ':path',
   'age',
   'content-length',
@@ -47,8 +52,8 @@ addRules(
   STATIC_TABLE.map(({ name }) => name),
   INCREMENTAL,
 )
-addRules(RARELY_REPEATED, NOT_INDEXED)
-addRules(CREDENTIALS, NEVER_INDEXED)
+addRules(RARELY_REPEATED_HEADERS, NOT_INDEXED)
+addRules(SENSITIVE_HEADERS, NEVER_INDEXED)
 
 const COOKIE = findRule('cookie')
 const SHORT_COOKIE: Indexing = { staticIndex: COOKIE.staticIndex, literal: NEVER_INDEXED }

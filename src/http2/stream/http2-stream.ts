@@ -28,7 +28,7 @@ export interface StreamHost extends SenderHost, WindowHost {
    * Adjusts the connection's count of buffered bytes. An increase may reset any stream, including
    * the calling stream.
    */
-  hold(byteCount: number): void
+  adjustBufferedBytes(byteCount: number): void
   /** Removes a closed stream. Called before the stream's handler is notified. */
   removeStream(streamId: number, state: ClosedState): void
   /** Called after a closed stream's handler has been notified. */
@@ -61,7 +61,7 @@ export class Http2Stream implements Stream, SenderHandler, BufferHolder {
   hasHead: boolean
   client = ''
   /** Bytes received but not yet consumed. */
-  heldBytes = 0
+  bufferedBytes = 0
   lastProgressMs = 0
   private readonly host: StreamHost
   private readonly method: string
@@ -72,7 +72,7 @@ export class Http2Stream implements Stream, SenderHandler, BufferHolder {
   /** Whether the server has sent any head, which means that it started processing the request. */
   private hasResponseStarted = false
   /** Whether the rest of the peer's message is being discarded. */
-  private isFinished = false
+  private isDiscardingInput = false
   /** Whether a CONNECT has succeeded, so that only DATA may follow (§8.5). */
   private isTunnel = false
   private isCloseNotified = false
@@ -100,7 +100,7 @@ export class Http2Stream implements Stream, SenderHandler, BufferHolder {
 
   /** Whether incoming data will be either delivered to a handler or discarded. */
   get isHandled(): boolean {
-    return this.handler !== undefined || this.isFinished || this.isClosed
+    return this.handler !== undefined || this.isDiscardingInput || this.isClosed
   }
 
   attach(handler: StreamHandler): void {
@@ -110,7 +110,10 @@ export class Http2Stream implements Stream, SenderHandler, BufferHolder {
   respond({ status, headers }: ResponseHead, isLast: boolean): void {
     if (this.isClosed) return
     assert(!this.hasSentHead, 'the final response head was already sent')
-    assert(status >= 200 || (status !== 101 && !isLast), 'a 1xx response must not be a 101 and must not end the stream')
+    assert(
+      status >= 200 || (status !== 101 && !isLast),
+      'a 1xx response must not be a 101 and must not end the stream',
+    )
     this.hasSentHead = status >= 200
     this.isTunnel = this.opensTunnel(status)
     this.host.sendHeaders(this.id, appendHeaders([':status', String(status)], headers), isLast)
@@ -136,31 +139,31 @@ export class Http2Stream implements Stream, SenderHandler, BufferHolder {
   }
 
   finish(): void {
-    this.isFinished = true
+    this.isDiscardingInput = true
     const droppedBytes = this.discardBuffered()
-    if (this.state === 'localEnded') this.stopPeer()
+    if (this.state === 'localEnded') this.resetUnfinishedPeer()
     else this.replenishWindow(droppedBytes)
   }
 
   reset(code: number): void {
     this.handler = undefined
-    this.isFinished = true
+    this.isDiscardingInput = true
     this.discardBuffered()
     this.abort({ kind: 'local', code, detail: 'reset by this side' })
   }
 
   consumed(byteCount: number): void {
-    if (this.isFinished || this.cause !== undefined) return
+    if (this.isDiscardingInput || this.cause !== undefined) return
     const { coalescer } = this
     assert(
-      byteCount <= this.heldBytes - coalescer.pendingBytes,
+      byteCount <= this.bufferedBytes - coalescer.pendingBytes,
       'cannot consume more bytes than were delivered',
     )
-    this.heldBytes -= byteCount
+    this.bufferedBytes -= byteCount
     this.lastProgressMs = this.host.nowMs
-    this.host.hold(-byteCount)
+    this.host.adjustBufferedBytes(-byteCount)
     this.replenishWindow(byteCount)
-    if (this.heldBytes === coalescer.pendingBytes) this.deliver(coalescer.flush())
+    if (this.bufferedBytes === coalescer.pendingBytes) this.deliver(coalescer.flush())
   }
 
   drained(): void {
@@ -170,7 +173,7 @@ export class Http2Stream implements Stream, SenderHandler, BufferHolder {
   sentEnd(): void {
     this.transition('sentEnd')
     if (this.isClosed) this.notifyClosed()
-    else if (this.isFinished) this.stopPeer()
+    else if (this.isDiscardingInput) this.resetUnfinishedPeer()
   }
 
   /** Handles a field block on an already open stream: a response head or trailers. */
@@ -196,8 +199,8 @@ export class Http2Stream implements Stream, SenderHandler, BufferHolder {
       if (this.expectedBytes < 0) return malformed('more DATA than the head allows')
       if (isLast && this.expectedBytes > 0) return malformed('less DATA than content-length')
     }
-    if (!isLast) this.replenishWindow(this.isFinished ? length : length - payload.length)
-    if (!this.isFinished && payload.length > 0) this.bufferPayload(payload)
+    if (!isLast) this.replenishWindow(this.isDiscardingInput ? length : length - payload.length)
+    if (!this.isDiscardingInput && payload.length > 0) this.bufferPayload(payload)
     if (isLast) this.onPeerEnd(NO_TRAILERS)
     return undefined
   }
@@ -207,7 +210,7 @@ export class Http2Stream implements Stream, SenderHandler, BufferHolder {
     if (this.isClosed) return
     this.window.release()
     this.transition('peerEnd')
-    if (!this.isFinished) this.handler?.end(trailers)
+    if (!this.isDiscardingInput) this.handler?.end(trailers)
     if (this.isClosed) this.notifyClosed()
   }
 
@@ -265,7 +268,7 @@ export class Http2Stream implements Stream, SenderHandler, BufferHolder {
     }
     if (isLast && !this.hasHead) return malformed('a 1xx that ends the stream')
     if (isLast && (this.expectedBytes ?? 0) > 0) return malformed('less DATA than content-length')
-    if (!this.isFinished) this.handler?.head?.(head, this.hasHead && !isLast)
+    if (!this.isDiscardingInput) this.handler?.head?.(head, this.hasHead && !isLast)
     if (isLast) this.onPeerEnd(NO_TRAILERS)
     return undefined
   }
@@ -281,10 +284,10 @@ export class Http2Stream implements Stream, SenderHandler, BufferHolder {
 
   private bufferPayload(payload: Uint8Array): void {
     const { coalescer } = this
-    const isConsumerLagging = this.heldBytes > 0
-    this.heldBytes += payload.length
+    const isConsumerLagging = this.bufferedBytes > 0
+    this.bufferedBytes += payload.length
     if (!isConsumerLagging) this.lastProgressMs = this.host.nowMs
-    this.host.hold(payload.length)
+    this.host.adjustBufferedBytes(payload.length)
     if (this.isClosed) return
     const chunk = coalescer.add(payload, isConsumerLagging)
     if (chunk !== undefined || coalescer.isFull) this.deliver(coalescer.flush())
@@ -292,7 +295,7 @@ export class Http2Stream implements Stream, SenderHandler, BufferHolder {
   }
 
   private deliver(bytes: Uint8Array): void {
-    if (bytes.length > 0 && !this.isFinished) this.handler?.data(bytes)
+    if (bytes.length > 0 && !this.isDiscardingInput) this.handler?.data(bytes)
   }
 
   private replenishWindow(byteCount: number): void {
@@ -302,14 +305,14 @@ export class Http2Stream implements Stream, SenderHandler, BufferHolder {
   }
 
   private discardBuffered(): number {
-    const { heldBytes } = this
-    this.heldBytes = 0
+    const { bufferedBytes } = this
+    this.bufferedBytes = 0
     this.coalescer.flush()
-    if (heldBytes > 0) this.host.hold(-heldBytes)
-    return heldBytes
+    if (bufferedBytes > 0) this.host.adjustBufferedBytes(-bufferedBytes)
+    return bufferedBytes
   }
 
-  private stopPeer(): void {
+  private resetUnfinishedPeer(): void {
     this.host.writer.reset(this.id, this.host.isServer ? ErrorCode.none : ErrorCode.cancel)
     this.close('aborted', undefined)
   }

@@ -35,13 +35,13 @@ export class StreamSet implements StreamHost, BufferHolderSet {
   rttMs = 0
   /** The highest stream ID that the client has used. Higher IDs are idle. */
   lastId = -1
-  heldBytes = 0
+  bufferedBytes = 0
   private readonly host: StreamSetHost
   private readonly onEmpty: () => void
   private readonly encoder = new HeaderEncoder()
   private readonly streams = new IdMap<Http2Stream>()
-  private readonly closed = new ClosedStreams()
-  private grownBytes = 0
+  private readonly closedStreams = new ClosedStreams()
+  private windowGrowthBytes = 0
 
   constructor(
     config: ConnectionConfig,
@@ -55,7 +55,7 @@ export class StreamSet implements StreamHost, BufferHolderSet {
     this.onEmpty = onEmpty
     this.writer = new FrameWriter(host)
     this.flood = new FloodGuard(config)
-    config.budget?.join?.(this)
+    config.budget?.register?.(this)
   }
 
   get size(): number {
@@ -77,7 +77,7 @@ export class StreamSet implements StreamHost, BufferHolderSet {
 
   getState(id: number): StreamState {
     if (id > this.lastId || id % 2 === 0) return 'idle'
-    return this.streams.get(id)?.state ?? this.closed.getState(id)
+    return this.streams.get(id)?.state ?? this.closedStreams.getState(id)
   }
 
   add(id: number, method: string, expectedBytes?: number): Http2Stream {
@@ -90,7 +90,7 @@ export class StreamSet implements StreamHost, BufferHolderSet {
   /** Marks an ID as closed without creating a stream, so that later frames for it are ignored. */
   discard(id: number): void {
     this.lastId = Math.max(id, this.lastId)
-    this.closed.add(id, 'resetLocally')
+    this.closedStreams.add(id, 'resetLocally')
   }
 
   /** Applies the peer's new settings. Returns false if a window overflows (RFC 9113 §6.9.2). */
@@ -111,7 +111,11 @@ export class StreamSet implements StreamHost, BufferHolderSet {
     if (writeStallTimeoutMs === 0 || this.size === 0) return
     for (const stream of this.members()) {
       if (stream.sender.stalledMs(this.nowMs) < writeStallTimeoutMs) continue
-      stream.abort({ kind: 'stalled', code: ErrorCode.cancel, detail: 'write timeout: the peer is not reading' })
+      stream.abort({
+        kind: 'stalled',
+        code: ErrorCode.cancel,
+        detail: 'write timeout: the peer is not reading',
+      })
     }
   }
 
@@ -127,26 +131,26 @@ export class StreamSet implements StreamHost, BufferHolderSet {
     return this.streams.members()
   }
 
-  hold(byteCount: number): void {
-    const { budget, heldBytesMax } = this.config
-    this.heldBytes += byteCount
-    budget?.hold(byteCount, this.nowMs)
-    if (byteCount <= 0 || this.heldBytes <= heldBytesMax) return
-    for (const stream of selectEvictions(this, heldBytesMax, this.nowMs)) stream.evict('own')
+  adjustBufferedBytes(byteCount: number): void {
+    const { budget, bufferedBytesMax } = this.config
+    this.bufferedBytes += byteCount
+    budget?.adjustBufferedBytes(byteCount, this.nowMs)
+    if (byteCount <= 0 || this.bufferedBytes <= bufferedBytesMax) return
+    for (const stream of selectEvictions(this, bufferedBytesMax, this.nowMs)) stream.evict('own')
   }
 
   growWindow(byteCount: number): boolean {
-    const { budget, heldBytesMax } = this.config
-    const usedBytes = this.heldBytes + this.grownBytes + byteCount
-    if (byteCount > 0 && usedBytes > heldBytesMax * WINDOW_GROWTH_FRACTION) return false
+    const { budget, bufferedBytesMax } = this.config
+    const usedBytes = this.bufferedBytes + this.windowGrowthBytes + byteCount
+    if (byteCount > 0 && usedBytes > bufferedBytesMax * WINDOW_GROWTH_FRACTION) return false
     if (budget?.grow(byteCount) === false && byteCount > 0) return false
-    this.grownBytes += byteCount
+    this.windowGrowthBytes += byteCount
     return true
   }
 
   removeStream(streamId: number, state: ClosedState): void {
     this.streams.delete(streamId)
-    this.closed.add(streamId, state)
+    this.closedStreams.add(streamId, state)
   }
 
   streamRemoved(): void {

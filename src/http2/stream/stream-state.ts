@@ -41,35 +41,52 @@ export type Verdict =
  * One row of the state transition table. `never` marks an impossible transition, which fails an
  * assertion.
  */
-type Row = Record<FrameEvent, Verdict> & Record<StreamEvent, StreamState | 'never'>
+type StateRules = Record<FrameEvent, Verdict> & Record<StreamEvent, StreamState | 'never'>
 
-const FINAL = { peerEnd: 'never', peerReset: 'never', sentEnd: 'never', aborted: 'never' } as const
-const LIVE = {
+const NO_TRANSITIONS = {
+  peerEnd: 'never',
+  peerReset: 'never',
+  sentEnd: 'never',
+  aborted: 'never',
+} as const
+const ACTIVE_STATE_RULES = {
   windowUpdate: 'take',
   reset: 'take',
   peerReset: 'resetByPeer',
   aborted: 'resetLocally',
 } as const
-const CLOSED = { ...FINAL, windowUpdate: 'ignore', reset: 'ignore' } as const
+const CLOSED_STATE_RULES = { ...NO_TRANSITIONS, windowUpdate: 'ignore', reset: 'ignore' } as const
 
 export const STATES = {
   /** Only a server accepts HEADERS on an idle stream, and only with an odd ID. */
-  idle: { ...FINAL, headers: 'take', data: 'fail', windowUpdate: 'fail', reset: 'fail' },
-  open: { ...LIVE, headers: 'take', data: 'take', peerEnd: 'peerEnded', sentEnd: 'localEnded' },
-  localEnded: { ...LIVE, headers: 'take', data: 'take', peerEnd: 'ended', sentEnd: 'never' },
+  idle: { ...NO_TRANSITIONS, headers: 'take', data: 'fail', windowUpdate: 'fail', reset: 'fail' },
+  open: {
+    ...ACTIVE_STATE_RULES,
+    headers: 'take',
+    data: 'take',
+    peerEnd: 'peerEnded',
+    sentEnd: 'localEnded',
+  },
+  localEnded: {
+    ...ACTIVE_STATE_RULES,
+    headers: 'take',
+    data: 'take',
+    peerEnd: 'ended',
+    sentEnd: 'never',
+  },
   peerEnded: {
-    ...LIVE,
+    ...ACTIVE_STATE_RULES,
     headers: 'resetClosed',
     data: 'resetClosed',
     peerEnd: 'never',
     sentEnd: 'ended',
   },
-  ended: { ...CLOSED, headers: 'failClosed', data: 'failClosed' },
-  resetByPeer: { ...CLOSED, headers: 'resetClosed', data: 'resetClosed' },
-  resetLocally: { ...CLOSED, headers: 'ignore', data: 'ignore' },
-  skipped: { ...CLOSED, headers: 'fail', data: 'failClosed' },
-  forgotten: { ...CLOSED, headers: 'ignore', data: 'ignore' },
-} as const satisfies Record<StreamState, Row>
+  ended: { ...CLOSED_STATE_RULES, headers: 'failClosed', data: 'failClosed' },
+  resetByPeer: { ...CLOSED_STATE_RULES, headers: 'resetClosed', data: 'resetClosed' },
+  resetLocally: { ...CLOSED_STATE_RULES, headers: 'ignore', data: 'ignore' },
+  skipped: { ...CLOSED_STATE_RULES, headers: 'fail', data: 'failClosed' },
+  forgotten: { ...CLOSED_STATE_RULES, headers: 'ignore', data: 'ignore' },
+} as const satisfies Record<StreamState, StateRules>
 
 const SLOTS = 64
 

@@ -30,7 +30,7 @@ export interface ReceivedHead {
 export type Expectation = 'none' | 'continue' | 'unknown'
 
 /** The handler of an in-flight request, which is notified of client-side events. */
-export interface InFlight {
+export interface InFlightHandler {
   /**
    * Called when the client's connection or stream has closed. `resetCode` is the HTTP/2 error code
    * to forward to the service.
@@ -105,7 +105,7 @@ export interface ClientRequest {
   readonly body: RequestBody
   readonly response: ResponseWriter
   /** Registers the handler to notify when the connection closes. */
-  begin(inFlight: InFlight): void
+  begin(inFlight: InFlightHandler): void
   /**
    * Sends a final response. On HTTP/1.1 this closes the connection without reading more requests.
    */

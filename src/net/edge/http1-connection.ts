@@ -21,7 +21,7 @@ export interface Http1Port {
   /** The keep-alive timeout between requests; 0 disables it. */
   readonly idleTimeoutMs: () => number
   /** Whether the node is draining. If so, connections close after their next request. */
-  readonly isLeaving: () => boolean
+  readonly isDraining: () => boolean
   readonly flusher: BatchFlusher
   readonly getQuota: (socket: Socket) => LoopQuota
   /** Tracks the deadlines of connections that are waiting for a complete head. */
@@ -109,7 +109,7 @@ export class Http1Connection implements RequestHandler, WithDeadline {
   /** Whether the client has sent FIN. It may still be reading the response. */
   private isHalfClosed = false
   /** Whether the in-flight request is the last one on this connection. */
-  private isLast = false
+  private isLastRequest = false
   /** When the periodic timer first found the connection idle, or 0 if it has not yet. */
   private idleSinceMs = 0
   slot = 0
@@ -124,7 +124,7 @@ export class Http1Connection implements RequestHandler, WithDeadline {
     socket.on('error', () => socket.destroy())
     socket.once('close', this.onClose)
     this.awaitHead()
-    this.listen()
+    this.addSocketListeners()
   }
 
   /** Whether a request is in flight or the connection has been upgraded. */
@@ -141,7 +141,10 @@ export class Http1Connection implements RequestHandler, WithDeadline {
 
   /** Whether the connection closes after the current response. */
   get closesAfterResponse(): boolean {
-    return this.isLast || (this.isHalfClosed && this.pipelinedBytes + this.reader.unreadBytes === 0)
+    return (
+      this.isLastRequest ||
+      (this.isHalfClosed && this.pipelinedBytes + this.reader.unreadBytes === 0)
+    )
   }
 
   /**
@@ -154,7 +157,7 @@ export class Http1Connection implements RequestHandler, WithDeadline {
 
   /** Makes the in-flight request the last one on this connection. */
   disableKeepAlive(): void {
-    this.isLast = true
+    this.isLastRequest = true
   }
 
   /** Rejects the request and closes the connection. A response must not have been started. */
@@ -200,7 +203,7 @@ export class Http1Connection implements RequestHandler, WithDeadline {
     if (!request.body.isComplete) return
     if (this.pipelinedBytes > 0 && this.quota.isExhausted)
       this.quota.wait(() => this.responded(request))
-    else this.next()
+    else this.startNextRequest()
   }
 
   /** Detaches the socket for a protocol upgrade. Returns the bytes received after the request. */
@@ -224,9 +227,9 @@ export class Http1Connection implements RequestHandler, WithDeadline {
    */
   reattach(early: Buffer): void {
     if (this.state.kind !== 'detached') return
-    this.listen()
+    this.addSocketListeners()
     this.pipelined.push(early)
-    this.next()
+    this.startNextRequest()
   }
 
   // Methods called by RequestReader.
@@ -234,7 +237,7 @@ export class Http1Connection implements RequestHandler, WithDeadline {
   head(head: RequestHead, framing: BodyFraming): void {
     this.stopHeadDeadline()
     const request = new Http1Request(this, head, framing)
-    this.isLast = !request.isKeepAlive || this.port.isLeaving()
+    this.isLastRequest = !request.isKeepAlive || this.port.isDraining()
     this.state = { kind: 'inFlight', request }
     if (!request.isUpgrade) return this.port.handler.request(request)
     // Defer until the current chunk is parsed, so that the bytes after the request are known.
@@ -255,7 +258,7 @@ export class Http1Connection implements RequestHandler, WithDeadline {
     if (request.isResponded) setImmediate(() => this.responded(request))
   }
 
-  private listen(): void {
+  private addSocketListeners(): void {
     this.socket.on('data', this.onData).on('end', this.onEnd).on('drain', this.onDrain)
     this.socket.resume()
   }
@@ -289,7 +292,7 @@ export class Http1Connection implements RequestHandler, WithDeadline {
     return bytes
   }
 
-  private next(): void {
+  private startNextRequest(): void {
     this.idleSinceMs = 0
     this.state = { kind: 'idle' }
     this.reader.next()
@@ -307,7 +310,7 @@ export class Http1Connection implements RequestHandler, WithDeadline {
     const isInBody = state.kind === 'inFlight'
     const head = isInBody ? undefined : this.reader.lastHead
     const reply = this.port.handler.malformed({ socket, violation, head })
-    this.isLast = true
+    this.isLastRequest = true
     if (reply === undefined) socket.destroy()
     else if (!isInBody) this.replyAndClose(reply)
     else if (state.request.isResponded) this.close()
@@ -339,7 +342,7 @@ export class Http1Connection implements RequestHandler, WithDeadline {
     if (state.kind !== 'inFlight' || reader.isStopped) return
     if (state.request.body.isComplete) return state.request.response.probe()
     reader.stop()
-    this.isLast = true
+    this.isLastRequest = true
     // The client already has its response and abandoned the rest of the body.
     if (state.request.isResponded) this.close()
     else state.request.malformed(ERROR_REPLIES.cutBody)

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net'
-import type { Ticking } from '../loop/coarse-timer.ts'
+import type { Tickable } from '../loop/coarse-timer.ts'
 import { Http1Connection, type Http1Port } from './http1-connection.ts'
 
 /**
@@ -9,7 +9,7 @@ import { Http1Connection, type Http1Port } from './http1-connection.ts'
 const DRAIN_GRACE_MS = 500
 
 /** The open HTTP/1.1 connections of a port. */
-export class Http1Connections implements Ticking {
+export class Http1Connections implements Tickable {
   private readonly port: Http1Port
   private readonly connections = new Map<Socket, Http1Connection>()
 
@@ -67,8 +67,8 @@ export class Http1Connections implements Ticking {
    * Closes each connection after its last response. `closeUnused` is called after a grace period,
    * to close connections that have not sent any data.
    */
-  drain(closeSilent: () => void): void {
-    setTimeout(closeSilent, DRAIN_GRACE_MS).unref()
+  drain(closeUnused: () => void): void {
+    setTimeout(closeUnused, DRAIN_GRACE_MS).unref()
     this.closeWhenIdle()
   }
 

@@ -7,7 +7,7 @@ import type { RequestHead } from '../../http1/head/head-parser.ts'
 import type { LocalReply } from '../http/local-reply.ts'
 import type {
   ClientRequest,
-  InFlight,
+  InFlightHandler,
   ReceivedHead,
   Expectation,
   RequestBody,
@@ -26,7 +26,7 @@ interface RequestConnection extends WritableConnection {
 export class Http1Request implements ClientRequest {
   private readonly connection: RequestConnection
   private readonly connectionOptions: ConnectionOptions
-  private inFlight: InFlight | undefined
+  private inFlight: InFlightHandler | undefined
   readonly head: ReceivedHead
   readonly expectation: Expectation
   readonly hasBody: boolean
@@ -64,7 +64,7 @@ export class Http1Request implements ClientRequest {
     return this.connectionOptions.upgrade && headerValue(this.head.headers, 'upgrade') !== undefined
   }
 
-  begin(inFlight: InFlight): void {
+  begin(inFlight: InFlightHandler): void {
     this.inFlight = inFlight
     if (this.socket.destroyed) inFlight.clientDone()
   }

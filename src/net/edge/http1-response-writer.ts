@@ -187,7 +187,7 @@ export class Http1ResponseWriter implements ResponseWriter, Flushable {
     else socket.destroy()
   }
 
-  flushTurn(): void {
+  flushWrites(): void {
     this.isFlushScheduled = false
     this.flush()
     this.connection.socket.uncork()

@@ -80,7 +80,7 @@ export class LocalServer {
     this.options = options
     // Pace the 408 responses. Thousands of connections may time out together, and closing them at
     // once would cause a reconnect storm.
-    const timedOut = new PacedQueue((connection: Http1Connection) => {
+    const timeoutQueue = new PacedQueue((connection: Http1Connection) => {
       if (!connection.isReadingHead) return
       handler.headTimedOut?.(connection.socket)
       connection.replyAndClose(this.withErrorHeaders(ERROR_REPLIES.requestTimeout))
@@ -89,7 +89,7 @@ export class LocalServer {
       headBytesMax: HEAD_BYTES_MAX,
       headTimeoutMs: () => timeoutMs,
       idleTimeoutMs: () => IDLE_TIMEOUT_MS,
-      isLeaving: () => false,
+      isDraining: () => false,
       flusher: new BatchFlusher(),
       getQuota: (socket) => guard?.getQuota(socket) ?? new LoopQuota(),
       pendingHeads: new InFlightSet(),
@@ -100,7 +100,7 @@ export class LocalServer {
           handler.malformed?.(socket) === true
             ? undefined
             : this.withErrorHeaders(violationResponse(violation.code)),
-        headTimedOut: (connection) => timedOut.enqueue(connection),
+        headTimedOut: (connection) => timeoutQueue.enqueue(connection),
         headFlooded: (socket) => handler.headFlooded?.(socket),
       },
     })

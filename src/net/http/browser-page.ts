@@ -19,7 +19,10 @@ const ERROR_TEXTS: Readonly<Partial<Record<number, Pick<BrowserPage, 'title' | '
   403: { title: 'Access denied', text: 'You do not have permission to access this page.' },
   429: { title: 'Too many requests', text: 'Wait a moment, then try again.' },
   502: { title: 'Service offline', text: 'The service cannot be reached. Try again later.' },
-  503: { title: 'Service unavailable', text: 'The service is temporarily unavailable. Try again later.' },
+  503: {
+    title: 'Service unavailable',
+    text: 'The service is temporarily unavailable. Try again later.',
+  },
   504: { title: 'No response', text: 'The service took too long to respond. Try again later.' },
 }
 

@@ -13,7 +13,7 @@ export interface HeadRewriteSettings {
   readonly responseHeaders: HeaderChanges
 }
 
-export interface RewrittenService {
+export interface RewriteTarget {
   /** The service's own Host value, as returned by `formatServiceHost`. */
   readonly host: string
   /** The prefix added to every request path. */
@@ -36,13 +36,13 @@ const LOCATION = /^(https?:)?\/\/([^/?#]*)(.*)$/i
 
 /** Rewrites headers between a listener and its HTTP service: Host, Location and custom rules. */
 export class HeadRewrite {
-  private readonly service: RewrittenService
+  private readonly service: RewriteTarget
   private readonly hostHeader: string
   private readonly requestRules: HeaderRules
   private readonly responseRules: HeaderRules
 
   /** Returns undefined if the settings require no rewriting. */
-  static of(settings: HeadRewriteSettings, service: RewrittenService): HeadRewrite | undefined {
+  static of(settings: HeadRewriteSettings, service: RewriteTarget): HeadRewrite | undefined {
     const hasRules = [settings.requestHeaders, settings.responseHeaders].some(
       ({ set, setFromFile, remove }) => set.length + setFromFile.length + remove.length > 0,
     )
@@ -50,7 +50,7 @@ export class HeadRewrite {
     return isNeeded ? new HeadRewrite(settings, service) : undefined
   }
 
-  private constructor(settings: HeadRewriteSettings, service: RewrittenService) {
+  private constructor(settings: HeadRewriteSettings, service: RewriteTarget) {
     const onFileError = (reason: string): void =>
       service.logger?.warn('header file is invalid; keeping the previous value', { reason })
     this.service = service

@@ -82,34 +82,35 @@ export class HeaderRules {
 
   /** Removes all headers that any rule sets or removes. */
   strip(headers: Readonly<RawHeaders>): RawHeaders {
-    const kept: RawHeaders = []
+    const remainingHeaders: RawHeaders = []
     for (let i = 0; i < headers.length; i += 2) {
       const name = headers[i] as string
-      if (!this.strippedNames.has(normalizeName(name))) kept.push(name, headers[i + 1] as string)
+      if (!this.strippedNames.has(normalizeName(name)))
+        remainingHeaders.push(name, headers[i + 1] as string)
     }
-    return kept
+    return remainingHeaders
   }
 
   apply(headers: Readonly<RawHeaders>): RawHeaders {
     const { set, setFromFile } = this.changes
-    const changed = this.strip(headers)
+    const updatedHeaders = this.strip(headers)
     // Surrounding whitespace is not part of a value, and would make an HTTP/2 message malformed.
-    for (const [name, value] of set) changed.push(name, value.trim())
+    for (const [name, value] of set) updatedHeaders.push(name, value.trim())
     if (performance.now() - this.lastReadMs >= FILE_CACHE_TTL_MS) this.readFiles()
     for (const [name, path] of setFromFile) {
       const value = this.fileValues.get(path)
-      if (value !== undefined) changed.push(name, value)
+      if (value !== undefined) updatedHeaders.push(name, value)
     }
-    return changed
+    return updatedHeaders
   }
 
   private readFiles(): void {
     this.lastReadMs = performance.now()
     const errors: string[] = []
     for (const [, path] of this.changes.setFromFile) {
-      const read = readHeaderFile(path)
-      if ('value' in read) this.fileValues.set(path, read.value)
-      else errors.push(read.error)
+      const result = readHeaderFile(path)
+      if ('value' in result) this.fileValues.set(path, result.value)
+      else errors.push(result.error)
     }
     const text = errors.join('; ')
     if (text !== '' && text !== this.lastErrors) this.onFileError(text)

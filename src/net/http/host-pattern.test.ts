@@ -32,6 +32,6 @@ test.each([
 
 test('hostPattern: rejects a host with a port, and explains why', () => {
   expect(hostPattern({ help: 'A host.' }).parse('app.example.com:8443', 'host')).toEqual({
-    refused: 'host has a port: a host counts on every port',
+    refused: 'host must not include a port: a host name matches on every port',
   })
 })

@@ -16,7 +16,8 @@ export function hostPattern(options: FieldOptions<string> & EmptyPolicy): Field<
     json: { type: 'string' },
     parse(text, name) {
       if (text === '') return { value: '' }
-      if (/:\d+$/.test(text)) return { refused: `${name} must not include a port: a host name matches on every port` }
+      if (/:\d+$/.test(text))
+        return { refused: `${name} must not include a port: a host name matches on every port` }
       const value = parseHostPattern(text)
       return value === undefined ? { refused: `${name} is not a valid host name` } : { value }
     },

@@ -40,7 +40,7 @@ export class RequestRewrite {
    * Data received after the request, buffered until a 101 arrives. Bounded by the flow-control
    * window. Undefined after a 101.
    */
-  private heldBack: Uint8Array[] | undefined = []
+  private bufferedChunks: Uint8Array[] | undefined = []
   private isUpgrade = false
   /** The original request headers, before rewriting. */
   headers: RawHeaders = []
@@ -51,20 +51,20 @@ export class RequestRewrite {
   }
 
   push(bytes: Uint8Array): void {
-    const { body, heldBack, handler } = this
+    const { body, bufferedChunks, handler } = this
     if (body === undefined) return this.readHead(bytes)
-    const end = heldBack === undefined ? bytes.length : body.push(bytes)
+    const end = bufferedChunks === undefined ? bytes.length : body.push(bytes)
     if (body.violation !== undefined) return this.reject(body.violation)
     if (end > 0) handler.data(bytes.subarray(0, end))
-    if (end < bytes.length) heldBack?.push(bytes.subarray(end))
+    if (end < bytes.length) bufferedChunks?.push(bytes.subarray(end))
   }
 
   /** Call when the service responds with 101. Forwards the data buffered after the request. */
   upgraded(): void {
     if (!this.isUpgrade) return
-    const { heldBack = [] } = this
-    this.heldBack = undefined
-    for (const bytes of heldBack) this.handler.data(bytes)
+    const { bufferedChunks = [] } = this
+    this.bufferedChunks = undefined
+    for (const bytes of bufferedChunks) this.handler.data(bytes)
   }
 
   private readHead(bytes: Uint8Array): void {

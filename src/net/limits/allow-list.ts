@@ -22,13 +22,13 @@ const PORT_MAX = 65_535
 const ENTRY = /^(?:\[([^\]]*:[^\]]*)\]|([^:]+)):(?:\*|(\d+)(?:-(\d+))?)$/
 
 /** Loopback and link-local addresses, which include cloud metadata services. */
-const LOCAL = ['127.0.0.0/8', '169.254.0.0/16', '::1', 'fe80::/10', 'fd00:ec2::254']
+const LOCAL_CIDRS = ['127.0.0.0/8', '169.254.0.0/16', '::1', 'fe80::/10', 'fd00:ec2::254']
 
 /** Unspecified addresses. The kernel treats 0.0.0.0 and :: as the local machine. */
-const UNSPECIFIED = ['0.0.0.0/8', '::']
+const UNSPECIFIED_CIDRS = ['0.0.0.0/8', '::']
 
-const LOCAL_PREFIXES = LOCAL.map((cidr) => parsePrefix(cidr) as Prefix)
-const UNSPECIFIED_PREFIXES = UNSPECIFIED.map((cidr) => parsePrefix(cidr) as Prefix)
+const LOCAL_PREFIXES = LOCAL_CIDRS.map((cidr) => parsePrefix(cidr) as Prefix)
+const UNSPECIFIED_PREFIXES = UNSPECIFIED_CIDRS.map((cidr) => parsePrefix(cidr) as Prefix)
 
 /**
  * An allowlist of the targets (see `parseTarget`) that an agent may dial or a token may request. A
@@ -115,7 +115,8 @@ function parseEntry(text: string): Entry | string {
   if (host.includes('/')) return 'a CIDR range must be a network address and a prefix length'
   const wildcard = host.startsWith('*.') ? '*.' : ''
   const name = parseTargetName(host.slice(wildcard.length))
-  if (name === 'localhost') return 'loopback cannot be allowed by host name: use 127.0.0.1 instead of localhost'
+  if (name === 'localhost')
+    return 'loopback cannot be allowed by host name: use 127.0.0.1 instead of localhost'
   if (name === undefined) return 'the host must be an IP address or a host name'
   return { name: wildcard + name, firstPort, lastPort }
 }

@@ -49,7 +49,7 @@ export class Bans {
   configure({ banMs, tarpitMax }: Pick<BansOptions, 'banMs' | 'tarpitMax'>): void {
     this.banMs = banMs
     this.banList.firstBanMs = banMs
-    this.tarpit.heldMax = tarpitMax
+    this.tarpit.socketsMax = tarpitMax
   }
 
   /** Bans an IP. Its new connections are tarpitted; existing ones are unaffected. */
@@ -134,7 +134,7 @@ export class Bans {
 }
 
 /** Maximum number of tracked IPs. Above it, the oldest ban is evicted. */
-const TRACKED_MAX = 10_000
+const TRACKED_IPS_MAX = 10_000
 
 /** The longest ban, as a multiple of the first one. */
 const DURATION_FACTOR_MAX = 8
@@ -158,7 +158,7 @@ export class BanList {
   /** The duration of a first ban. */
   firstBanMs: number
   /** Keyed by IP, oldest ban first. */
-  private readonly bans = new BoundedMap<string, Ban>(TRACKED_MAX)
+  private readonly bans = new BoundedMap<string, Ban>(TRACKED_IPS_MAX)
 
   constructor(firstBanMs: number) {
     this.firstBanMs = firstBanMs

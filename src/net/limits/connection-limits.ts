@@ -3,10 +3,10 @@ import { Server as TlsServer } from 'node:tls'
 import type { Bans } from './bans.ts'
 import type { DescriptorReserve } from './descriptor-reserve.ts'
 import type { CidrSet } from './cidr-set.ts'
-import { MOVED, onceClosedOrMoved } from '../socket/moved-connection.ts'
+import { TRANSFERRED_EVENT, onceClosedOrTransferred } from '../socket/moved-connection.ts'
 import { peerAddress } from '../socket/peer-address.ts'
 import type { YoungGenerationGc } from '../loop/young-generation-gc.ts'
-import { SilentConnections } from './first-byte-wait.ts'
+import { FirstByteWaiter } from './first-byte-wait.ts'
 import { PacedQueue } from './paced-queue.ts'
 
 /**
@@ -75,14 +75,14 @@ export class ConnectionLimits {
   private maxPerAddress: number
   /** The listening server. Node drops connections above `max` right after accepting them. */
   private server: Server | undefined
-  private silent: SilentConnections | undefined
+  private firstByteWaiter: FirstByteWaiter | undefined
   private readonly countByAddress = new Map<string, number>()
   private openCount = 0
   /**
    * The number of open connections transferred to another port. Node still counts them against this
    * server's limit.
    */
-  private movedCount = 0
+  private transferredCount = 0
   private emptySinceMs = performance.now()
   private onEmpty: (() => void) | undefined
 
@@ -96,7 +96,7 @@ export class ConnectionLimits {
   configure({ max, maxPerAddress }: Pick<ConnectionLimitsOptions, 'max' | 'maxPerAddress'>): void {
     this.max = max
     this.maxPerAddress = maxPerAddress
-    this.limitServer()
+    this.updateMaxConnections()
   }
 
   /** When the port last had an open connection, or when it was created if it never had one. */
@@ -122,38 +122,39 @@ export class ConnectionLimits {
     if (port.handOver !== undefined)
       return this.handOver(server, port.rejectionResponse, port.handOver)
     this.server = server
-    this.limitServer()
+    this.updateMaxConnections()
     server.on('drop', (dropped) => onExceeded('max_connections', dropped?.remoteAddress ?? ''))
     const rejectionResponse = server instanceof TlsServer ? '' : port.rejectionResponse
     const listeners = server.rawListeners('connection')
     const dispatch = (socket: Socket): void => {
       for (const listener of listeners) listener.call(server, socket)
     }
-    const accepted = new PacedQueue((socket: Socket) => {
+    const acceptQueue = new PacedQueue((socket: Socket) => {
       socket.off('error', destroySocket)
       if (!socket.destroyed) dispatch(socket)
     })
     const resolveClient = port.resolveClient ?? ((_socket, next) => next(false))
     const onFirstByte = (socket: Socket): void =>
       resolveClient(socket, (isProxied) => {
-        if (!isProxied || this.isWithinLimits(socket, rejectionResponse)) accepted.enqueue(socket)
+        if (!isProxied || this.isWithinLimits(socket, rejectionResponse))
+          acceptQueue.enqueue(socket)
       })
-    const silent = new SilentConnections({
+    const firstByteWaiter = new FirstByteWaiter({
       firstByteTimeoutMs: port.firstByteTimeoutMs,
       onFirstByte,
       onTimeout: (socket) => port.onFirstByteTimeout(peerAddress(socket)),
     })
-    this.silent = silent
+    this.firstByteWaiter = firstByteWaiter
     server.removeAllListeners('connection')
     server.on('connection', (socket: Socket) => {
       if (this.options.reserve?.isReserved(socket) === true) return this.closeForReserve(socket)
       this.track(socket)
-      socket.once(MOVED, () => this.trackMoved(socket))
+      socket.once(TRANSFERRED_EVENT, () => this.trackTransferred(socket))
       if (!this.isWithinLimits(socket, rejectionResponse)) return
       this.options.youngGc?.add(CONNECTION_BYTES)
       // Add an error listener, since the socket may fail while it waits for its first byte.
       socket.on('error', destroySocket)
-      silent.add(socket)
+      firstByteWaiter.add(socket)
     })
   }
 
@@ -200,31 +201,31 @@ export class ConnectionLimits {
 
   /** Closes connections that have not sent anything yet. Call when the port shuts down. */
   close(): void {
-    this.silent?.close()
+    this.firstByteWaiter?.close()
   }
 
   private track(socket: Socket): void {
     this.openCount += 1
-    onceClosedOrMoved(socket, () => {
+    onceClosedOrTransferred(socket, () => {
       this.openCount -= 1
       this.emptySinceMs = performance.now()
       if (this.openCount === 0) this.onEmpty?.()
     })
   }
 
-  private trackMoved(socket: Socket): void {
-    this.movedCount += 1
-    this.limitServer()
+  private trackTransferred(socket: Socket): void {
+    this.transferredCount += 1
+    this.updateMaxConnections()
     socket.once('close', () => {
-      this.movedCount -= 1
-      this.limitServer()
+      this.transferredCount -= 1
+      this.updateMaxConnections()
     })
   }
 
   /** Sets `maxConnections`, so Node drops excess connections before creating a Socket for them. */
-  private limitServer(): void {
+  private updateMaxConnections(): void {
     if (this.server === undefined) return
-    const maxConnections = this.max === 0 ? undefined : this.max + this.movedCount
+    const maxConnections = this.max === 0 ? undefined : this.max + this.transferredCount
     Object.assign(this.server, { maxConnections })
   }
 
@@ -246,7 +247,7 @@ export class ConnectionLimits {
       return false
     }
     this.countByAddress.set(address, count + 1)
-    onceClosedOrMoved(socket, () => this.releaseAddress(address))
+    onceClosedOrTransferred(socket, () => this.releaseAddress(address))
     if (bans?.tarpitIfBanned(socket, address) !== true) return true
     onExceeded('flood_ban', address)
     return false

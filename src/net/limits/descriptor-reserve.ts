@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import type { Socket } from 'node:net'
 
 /** File descriptors reserved so that the admin port keeps working when all others are in use. */
-const RESERVED = 32
+const RESERVED_DESCRIPTORS = 32
 /** Caps the reserve at 1/8 of the file descriptor limit, for processes with a low limit. */
 const RESERVE_DIVISOR = 8
 
@@ -16,7 +16,8 @@ export class DescriptorReserve {
 
   /** `limit` is the maximum number of file descriptors that the process may open. */
   constructor(limit: number = openFilesLimit()) {
-    this.firstReservedFd = limit - Math.min(RESERVED, Math.floor(limit / RESERVE_DIVISOR))
+    this.firstReservedFd =
+      limit - Math.min(RESERVED_DESCRIPTORS, Math.floor(limit / RESERVE_DIVISOR))
   }
 
   /** Whether the socket's file descriptor is in the reserved range. */

@@ -1,13 +1,13 @@
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
-import { SilentConnections } from './first-byte-wait.ts'
+import { FirstByteWaiter } from './first-byte-wait.ts'
 
-/** Starts a server that records the SilentConnections callbacks in order. */
+/** Starts a server that records the FirstByteWaiter callbacks in order. */
 async function listening(firstByteTimeoutMs: () => number) {
   const told: string[] = []
   let heard = (): void => {}
-  const silent = new SilentConnections({
+  const silent = new FirstByteWaiter({
     firstByteTimeoutMs,
     onFirstByte: (socket) => {
       told.push(`spoke ${String(socket.read())}`)
@@ -33,7 +33,7 @@ async function listening(firstByteTimeoutMs: () => number) {
   return { told, silent, come, spoken }
 }
 
-test('SilentConnections: the first bytes are still readable in `onFirstByte`', async () => {
+test('FirstByteWaiter: the first bytes are still readable in `onFirstByte`', async () => {
   const { told, silent, come, spoken } = await listening(() => 0)
   const { client, socket } = await come()
   expect(told).toEqual([])

@@ -6,7 +6,7 @@ import type { Socket } from 'node:net'
  */
 const CLOSE_INTERVAL_MS = 10
 
-export interface SilentConnectionsOptions {
+export interface FirstByteWaiterOptions {
   /** The timeout for a client's first byte; 0 disables it. */
   readonly firstByteTimeoutMs: () => number
   /** Called when the first bytes arrive. They remain buffered in the socket. */
@@ -20,13 +20,13 @@ export interface SilentConnectionsOptions {
  * state is then allocated only for connections that send data, which halves the memory and CPU cost
  * of ten thousand idle connections. Timed-out connections are closed one at a time.
  */
-export class SilentConnections {
-  private readonly options: SilentConnectionsOptions
+export class FirstByteWaiter {
+  private readonly options: FirstByteWaiterOptions
   /** The accept time of each connection, oldest first. */
   private readonly acceptedAtMs = new Map<Socket, number>()
   private timer: NodeJS.Timeout | undefined
 
-  constructor(options: SilentConnectionsOptions) {
+  constructor(options: FirstByteWaiterOptions) {
     this.options = options
   }
 

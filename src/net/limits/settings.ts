@@ -57,7 +57,7 @@ export const connectionLimitFields = {
     reload: true,
     help:
       'IP addresses and CIDR ranges exempt from the per-IP limit, such as your load ' +
-        'balancers. Defaults to the private ranges; a custom list replaces the defaults.',
+      'balancers. Defaults to the private ranges; a custom list replaces the defaults.',
   }),
 }
 
@@ -69,6 +69,6 @@ export const trustedHopsField = integer({
   reload: true,
   help:
     'Number of trusted proxies (see trusted_proxies) that each request passes through, such ' +
-      'as 2 for a CDN in front of a load balancer. The client IP is at most this many entries ' +
-      'from the right of X-Forwarded-For.',
+    'as 2 for a CDN in front of a load balancer. The client IP is at most this many entries ' +
+    'from the right of X-Forwarded-For.',
 })

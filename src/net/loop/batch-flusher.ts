@@ -1,6 +1,6 @@
 /** An object that batches output during an event-loop iteration and writes it at the end. */
 export interface Flushable {
-  flushTurn(): void
+  flushWrites(): void
 }
 
 /**
@@ -10,9 +10,9 @@ export interface Flushable {
 export class BatchFlusher {
   private pending: Flushable[] = []
   private readonly run = (): void => {
-    const due = this.pending
+    const batch = this.pending
     this.pending = []
-    for (const flushable of due) flushable.flushTurn()
+    for (const flushable of batch) flushable.flushWrites()
   }
 
   /** Schedules a flush. `flushable` must not be added again until it has been flushed. */

@@ -1,5 +1,5 @@
 /** An object that is called about once per second to check its timeouts. */
-export interface Ticking {
+export interface Tickable {
   tick(nowMs: number): void
 }
 
@@ -16,15 +16,18 @@ const SLICES = 20
  * registered, and does not keep the process alive.
  */
 export class CoarseTimer {
-  private readonly slices: readonly Set<Ticking>[] = Array.from({ length: SLICES }, () => new Set())
+  private readonly slices: readonly Set<Tickable>[] = Array.from(
+    { length: SLICES },
+    () => new Set(),
+  )
   private nextSlice = 0
   private tickIndex = 0
   private size = 0
   private timer: NodeJS.Timeout | undefined
 
   /** Registers an object to be ticked. Returns a function that unregisters it. */
-  add(member: Ticking): () => void {
-    const slice = this.slices[this.nextSlice] as Set<Ticking>
+  add(member: Tickable): () => void {
+    const slice = this.slices[this.nextSlice] as Set<Tickable>
     this.nextSlice = (this.nextSlice + 1) % SLICES
     slice.add(member)
     this.size += 1
@@ -36,7 +39,7 @@ export class CoarseTimer {
 
   private tickSlice(): void {
     const nowMs = performance.now()
-    for (const member of this.slices[this.tickIndex] as Set<Ticking>) member.tick(nowMs)
+    for (const member of this.slices[this.tickIndex] as Set<Tickable>) member.tick(nowMs)
     this.tickIndex = (this.tickIndex + 1) % SLICES
   }
 

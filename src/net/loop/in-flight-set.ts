@@ -1,7 +1,7 @@
-import { SlotSet, type Slotted } from './slot-set.ts'
+import { SlotSet, type SlotSetMember } from './slot-set.ts'
 
 /** An in-flight operation with a deadline, tracked by an InFlightSet. */
-export interface WithDeadline extends Slotted {
+export interface WithDeadline extends SlotSetMember {
   /** The deadline as a `performance.now()` timestamp, or Infinity for none. */
   deadlineMs: number
   /** Called when the deadline passes, after `deadlineMs` has been reset to Infinity. */

@@ -29,7 +29,7 @@ export class LoopQuota {
   private usedMs = 0
   private readonly queue = new Set<() => void>()
   private isRefillScheduled = false
-  private isServing = false
+  private isResumingWaiters = false
 
   constructor(quotaMs = CLIENT_QUOTA_MS) {
     this.quotaMs = quotaMs
@@ -37,7 +37,7 @@ export class LoopQuota {
 
   /** Whether new work must be deferred with `wait`. */
   get isExhausted(): boolean {
-    return this.usedMs >= this.quotaMs || (this.queue.size > 0 && !this.isServing)
+    return this.usedMs >= this.quotaMs || (this.queue.size > 0 && !this.isResumingWaiters)
   }
 
   /** Charges the time since `startMs`, a `performance.now()` timestamp, to the quota. */
@@ -62,13 +62,13 @@ export class LoopQuota {
     const { queue, quotaMs } = this
     this.isRefillScheduled = false
     this.usedMs = Math.min(Math.max(0, this.usedMs - quotaMs), DEBT_ITERATIONS_MAX * quotaMs)
-    this.isServing = true
+    this.isResumingWaiters = true
     for (const resume of queue) {
       if (this.usedMs >= quotaMs) break
       queue.delete(resume)
       resume()
     }
-    this.isServing = false
+    this.isResumingWaiters = false
     if (queue.size > 0 || this.usedMs >= quotaMs) this.scheduleRefill()
   }
 }

@@ -1,5 +1,5 @@
 /** An object that can be stored in a SlotSet. */
-export interface Slotted {
+export interface SlotSetMember {
   /** The object's index in the set's array. Only the set may write it. */
   slot: number
 }
@@ -11,7 +11,7 @@ export interface Slotted {
  *
  * A `Set` would create garbage each time it rehashes. This one uses swap-remove on an array.
  */
-export class SlotSet<T extends Slotted> {
+export class SlotSet<T extends SlotSetMember> {
   protected readonly slots: T[] = []
 
   get size(): number {

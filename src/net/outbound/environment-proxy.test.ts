@@ -33,6 +33,9 @@ test.each<[string, Record<string, string>, string | undefined]>([
   ['http://piko.example', { HTTP_PROXY: 'socks5://proxy' }, 'HTTP_PROXY is unusable'],
   ['http://piko.example', { HTTP_PROXY: 'http://[proxy' }, 'HTTP_PROXY is unusable'],
   ['http://piko.example', { ALL_PROXY: 'socks5://proxy' }, undefined],
-])('environmentProxy: for %s with the environment %o, the result is %s', (target, env, expected) => {
-  expect(chosen(target, env)).toBe(expected)
-})
+])(
+  'environmentProxy: for %s with the environment %o, the result is %s',
+  (target, env, expected) => {
+    expect(chosen(target, env)).toBe(expected)
+  },
+)

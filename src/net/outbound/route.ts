@@ -83,6 +83,7 @@ export function networkError(
 ): DialError {
   if (cause instanceof DialError) return cause
   const failure = explainTlsFailure(cause, tls?.hasCertificate ?? false)
-  const text = failure === undefined ? `no response from ${destination}` : `${url.origin}: ${failure}`
+  const text =
+    failure === undefined ? `no response from ${destination}` : `${url.origin}: ${failure}`
   return new DialError('network', text, { cause })
 }

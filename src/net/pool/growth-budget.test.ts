@@ -3,10 +3,10 @@ import { GrowthBudget } from './growth-budget.ts'
 
 test('GrowthBudget: buffered bytes count toward the window growth limit, and exceeding the limit only denies growth', () => {
   const budget = new GrowthBudget(100)
-  budget.hold(40)
+  budget.adjustBufferedBytes(40)
   expect([budget.grow(61), budget.grow(60), budget.grow(1)]).toEqual([false, true, false])
-  budget.hold(500)
+  budget.adjustBufferedBytes(500)
   expect([budget.grow(-60), budget.grow(1)]).toEqual([true, false])
-  budget.hold(-540)
+  budget.adjustBufferedBytes(-540)
   expect(budget.grow(100)).toBe(true)
 })

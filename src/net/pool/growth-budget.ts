@@ -11,7 +11,7 @@ export class GrowthBudget implements ReceiveBudget {
     this.remainingBytes = bytesMax
   }
 
-  hold(byteCount: number): void {
+  adjustBufferedBytes(byteCount: number): void {
     this.remainingBytes -= byteCount
   }
 

@@ -29,7 +29,7 @@ export class HandshakeQueue {
    * The dials waiting for a handshake slot. Each belongs to a request, so the request limits bound
    * this queue.
    */
-  private readonly queued = new FairQueue<StartDial>(Number.POSITIVE_INFINITY)
+  private readonly dialQueue = new FairQueue<StartDial>(Number.POSITIVE_INFINITY)
   private prefersShortest = false
   /** The number of free handshake slots. Always 0 while dials are queued. */
   private freeSlots = HANDSHAKES_MAX
@@ -45,12 +45,12 @@ export class HandshakeQueue {
    */
   add(client: string, start: StartDial): () => void {
     if (this.isFull) {
-      this.queued.add(client, start)
+      this.dialQueue.add(client, start)
     } else {
       this.freeSlots -= 1
       this.run(start)
     }
-    return () => this.queued.remove(client, start)
+    return () => this.dialQueue.remove(client, start)
   }
 
   private run(start: StartDial): void {
@@ -68,8 +68,8 @@ export class HandshakeQueue {
   }
 
   private reassignSlot(): void {
-    if (this.queued.size > 0) this.prefersShortest = !this.prefersShortest
-    const next = this.prefersShortest ? this.queued.nextFromShortest() : this.queued.next()
+    if (this.dialQueue.size > 0) this.prefersShortest = !this.prefersShortest
+    const next = this.prefersShortest ? this.dialQueue.nextFromShortest() : this.dialQueue.next()
     if (next === undefined) this.freeSlots += 1
     else this.run(next)
   }

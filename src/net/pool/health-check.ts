@@ -59,18 +59,19 @@ export class HealthCheck {
     const dialer = this.options.dialer()
     let socket: Socket | undefined
     let isDone = false
-    const end = (failure: string | undefined): void => {
+    const finishCheck = (failure: string | undefined): void => {
       if (isDone) return
       this.cancel()
       this.recordResult(failure)
     }
-    const timeout = setTimeout(() => end('no response within 5s'), CHECK_TIMEOUT_MS).unref()
+    const timeout = setTimeout(() => finishCheck('no response within 5s'), CHECK_TIMEOUT_MS).unref()
     const cancelDial = dialer.dial(address, {}, (outcome) => {
-      if (!(outcome instanceof Socket)) return end(describeServiceFailure(outcome, address, dialer))
+      if (!(outcome instanceof Socket))
+        return finishCheck(describeServiceFailure(outcome, address, dialer))
       socket = outcome.on('error', () => {})
       probe(socket, target, headers()).then(
-        (status) => end(status >= 200 && status < 400 ? undefined : `status ${status}`),
-        (error: unknown) => end(describeError(error)),
+        (status) => finishCheck(status >= 200 && status < 400 ? undefined : `status ${status}`),
+        (error: unknown) => finishCheck(describeError(error)),
       )
     })
     this.cancel = () => {

@@ -30,10 +30,10 @@ export function createHttp2Bridge(accept: (connection: Duplex) => void): Server 
   const openSession = (): ClientHttp2Session => {
     const connection = new MemoryConnection()
     accept(connection.peer)
-    const opened = connect('http://localhost', { createConnection: () => connection })
+    const newSession = connect('http://localhost', { createConnection: () => connection })
     // Node 20.19 does not destroy a disconnected session while it still has streams.
-    connection.once('close', () => opened.destroy())
-    return opened.on('error', () => {})
+    connection.once('close', () => newSession.destroy())
+    return newSession.on('error', () => {})
   }
   return createServer({ requestTimeout: 0 }, (request, response) => {
     if (session === undefined || session.closed || session.destroyed) session = openSession()
@@ -138,10 +138,10 @@ function forwardResponse(
 }
 
 /** Converts raw headers or trailers to the format that node:http2 expects, and calls `send`. */
-function sendHeaders<Sent>(
+function sendHeaders<Result>(
   rawHeaders: Readonly<RawHeaders>,
-  send: (headers: OutgoingHttpHeaders) => Sent,
-): Sent {
+  send: (headers: OutgoingHttpHeaders) => Result,
+): Result {
   const values = groupByName(rawHeaders)
   try {
     return send(Object.fromEntries(values))

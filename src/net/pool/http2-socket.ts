@@ -50,7 +50,7 @@ export class Http2Socket implements Flushable {
     this.isFlushScheduled = true
   }
 
-  flushTurn(): void {
+  flushWrites(): void {
     this.isFlushScheduled = false
     this.output.flush()
   }

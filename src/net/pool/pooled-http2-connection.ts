@@ -32,7 +32,7 @@ const UNREAD_BYTES_MAX = 6 * 1024 * 1024
  * If a request is cancelled after this long without data from the service, the connection is
  * presumed dead and is drained.
  */
-const SILENCE_MS = 1_000
+const UNRESPONSIVE_AFTER_MS = 1_000
 
 /** The timeout for the service to send SETTINGS (RFC 9113 §3.4) that allow at least one stream. */
 const SETTINGS_TIMEOUT_MS = 10_000
@@ -80,7 +80,7 @@ export class PooledHttp2Connection implements ConnectionHost {
    * When the oldest request since the last data from the service was sent. Used to detect a dead
    * connection.
    */
-  private silentSinceMs: number | undefined
+  private awaitingDataSinceMs: number | undefined
   /**
    * Whether a request has completed on this connection. If so, a later failure may be an idle close
    * by the service.
@@ -97,7 +97,7 @@ export class PooledHttp2Connection implements ConnectionHost {
       headersMax: HEADERS_MAX,
       // Disable the buffer limit, so that a slow client's stream is never reset. Flow control
       // already bounds memory use.
-      heldBytesMax: Number.POSITIVE_INFINITY,
+      bufferedBytesMax: Number.POSITIVE_INFINITY,
       budget: options.budget,
     }
     this.core = new ClientConnection(config, this, performance.now())
@@ -142,7 +142,7 @@ export class PooledHttp2Connection implements ConnectionHost {
     const stream = this.core.open({ method, scheme, authority, path, headers }, hasBody, handler)
     assert(stream !== undefined, 'the connection must have capacity for the request')
     this.lastUsedMs = performance.now()
-    this.silentSinceMs ??= this.lastUsedMs
+    this.awaitingDataSinceMs ??= this.lastUsedMs
     return stream
   }
 
@@ -152,9 +152,10 @@ export class PooledHttp2Connection implements ConnectionHost {
     stream.reset(code)
     if (isClosed) return
     // Drain an unresponsive connection, so that new requests are not sent to a dead peer.
-    const isSilent = performance.now() - (this.silentSinceMs ?? Infinity) > SILENCE_MS
+    const isUnresponsive =
+      performance.now() - (this.awaitingDataSinceMs ?? Infinity) > UNRESPONSIVE_AFTER_MS
     this.countReset()
-    if (isSilent) this.retire()
+    if (isUnresponsive) this.retire()
   }
 
   /**
@@ -220,7 +221,7 @@ export class PooledHttp2Connection implements ConnectionHost {
   }
 
   private afterRead(): void {
-    this.silentSinceMs = undefined
+    this.awaitingDataSinceMs = undefined
     if (this.isStarting && this.core.peerSettings !== undefined && this.core.canOpen) {
       clearTimeout(this.settingsTimer)
       this.settingsTimer = undefined

@@ -146,7 +146,7 @@ export class PooledSocket implements Flushable {
     socket.write(bytes, 'latin1')
   }
 
-  flushTurn(): void {
+  flushWrites(): void {
     this.socket?.uncork()
   }
 
@@ -207,7 +207,7 @@ export class PooledSocket implements Flushable {
     this.hasReceived = idle.hasReceived
     this.idleSinceMs = idle.idleSinceMs
     this.retireAtMs = idle.retireAtMs
-    idle.flushTurn()
+    idle.flushWrites()
     const socket = idle.detach()
     idle.socket = undefined
     this.connect(socket.resume())

@@ -64,12 +64,12 @@ export class SocketPool {
    * Idle sockets that are pinned to one client connection (NTLM or Negotiate authentication), keyed
    * by the connection's id, oldest first.
    */
-  private readonly bound = new Map<string, PooledSocket>()
+  private readonly pinnedSockets = new Map<string, PooledSocket>()
   /**
    * Sockets waiting for a TLS handshake slot. If the same client releases a connection in the
    * meantime, a waiting socket reuses that connection instead.
    */
-  private readonly queued = new FairQueue<PooledSocket>(Number.POSITIVE_INFINITY)
+  private readonly waitingSockets = new FairQueue<PooledSocket>(Number.POSITIVE_INFINITY)
   /**
    * All sockets read into this buffer. Received bytes are processed or copied before the next read.
    */
@@ -110,16 +110,16 @@ export class SocketPool {
 
   /** Whether an idle socket is pinned to this client connection. */
   hasBound(connectionId: string): boolean {
-    return this.bound.has(connectionId)
+    return this.pinnedSockets.has(connectionId)
   }
 
   /**
    * Takes the idle socket that is pinned to this client connection, regardless of its idle time.
    */
   takeBound(user: PooledSocketHandler, connectionId: string): PooledSocket | undefined {
-    const pooled = this.bound.get(connectionId)
+    const pooled = this.pinnedSockets.get(connectionId)
     if (pooled === undefined) return undefined
-    this.bound.delete(connectionId)
+    this.pinnedSockets.delete(connectionId)
     if (!pooled.isUsable) return undefined
     pooled.user = user
     pooled.receivedBytes = 0
@@ -128,8 +128,8 @@ export class SocketPool {
 
   /** Closes the socket that is pinned to a client connection, once that connection has closed. */
   unbind(connectionId: string): void {
-    this.bound.get(connectionId)?.destroy()
-    this.bound.delete(connectionId)
+    this.pinnedSockets.get(connectionId)?.destroy()
+    this.pinnedSockets.delete(connectionId)
   }
 
   /**
@@ -141,7 +141,8 @@ export class SocketPool {
     if (reuse === 'none' || (reuse === 'idempotent' && !isReplayable)) return this.dial(user)
     // A client that already has dials queued gets no idle socket. Otherwise its burst would take
     // every connection that other clients release.
-    const hasQueuedDials = this.queued.size > 0 && this.queued.peek(user.client ?? '') !== undefined
+    const hasQueuedDials =
+      this.waitingSockets.size > 0 && this.waitingSockets.peek(user.client ?? '') !== undefined
     const idleMaxMs = isReplayable ? Number.POSITIVE_INFINITY : this.safeIdleMs()
     const pooled = hasQueuedDials ? undefined : this.take(user, idleMaxMs)
     if (pooled === undefined) return this.dialOrQueue(user, isReplayable)
@@ -161,18 +162,18 @@ export class SocketPool {
     const pooled = this.dial(user)
     if (!mustQueue) return pooled
     pooled.isReplayable = isReplayable
-    this.queued.add(user.client ?? '', pooled)
+    this.waitingSockets.add(user.client ?? '', pooled)
     return pooled
   }
 
   /** If `released` is still idle, hands its connection to the client's first queued socket. */
-  private handOverToQueued(client: string, released: PooledSocket): void {
-    const pooled = this.queued.peek(client)
-    const at = this.idle.lastIndexOf(released)
-    if (pooled === undefined || at < 0 || !released.isUsable) return
+  private handOverToQueued(client: string, releasedSocket: PooledSocket): void {
+    const pooled = this.waitingSockets.peek(client)
+    const at = this.idle.lastIndexOf(releasedSocket)
+    if (pooled === undefined || at < 0 || !releasedSocket.isUsable) return
     this.idle.splice(at, 1)
     if (!pooled.isReplayable) this.checkBeforeWriting(pooled)
-    pooled.takeOver(released)
+    pooled.takeOver(releasedSocket)
   }
 
   /** Opens a new connection. Writes are queued until it is established. */
@@ -195,8 +196,10 @@ export class SocketPool {
    * retry.
    */
   private safeIdleMs(): number {
-    const isKnown = performance.now() < this.earlyCloseExpiresAtMs
-    return isKnown ? Math.min(SAFE_IDLE_MS, this.earlyCloseMs * EARLY_CLOSE_FRACTION) : SAFE_IDLE_MS
+    const hasEstimate = performance.now() < this.earlyCloseExpiresAtMs
+    return hasEstimate
+      ? Math.min(SAFE_IDLE_MS, this.earlyCloseMs * EARLY_CLOSE_FRACTION)
+      : SAFE_IDLE_MS
   }
 
   /**
@@ -206,8 +209,8 @@ export class SocketPool {
   private recordIdleClose({ idleSinceMs }: PooledSocket): void {
     const nowMs = performance.now()
     const idleMs = nowMs - idleSinceMs
-    const isKnown = nowMs < this.earlyCloseExpiresAtMs
-    this.earlyCloseMs = isKnown ? Math.min(this.earlyCloseMs, idleMs) : idleMs
+    const hasEstimate = nowMs < this.earlyCloseExpiresAtMs
+    this.earlyCloseMs = hasEstimate ? Math.min(this.earlyCloseMs, idleMs) : idleMs
     this.earlyCloseExpiresAtMs = nowMs + EARLY_CLOSE_TTL_MS
   }
 
@@ -265,7 +268,7 @@ export class SocketPool {
     const client = pooled.user?.client ?? ''
     let cancel: (() => void) | undefined
     const dequeue = handshakes.add(client, (release) => {
-      this.queued.remove(client, pooled)
+      this.waitingSockets.remove(client, pooled)
       const cancelDial = this.open(options, (outcome) => {
         if (outcome instanceof Socket) outcome.once('secureConnect', release).once('close', release)
         else release()
@@ -277,7 +280,7 @@ export class SocketPool {
       }
     })
     return () => {
-      this.queued.remove(client, pooled)
+      this.waitingSockets.remove(client, pooled)
       dequeue()
       cancel?.()
     }
@@ -325,14 +328,14 @@ export class SocketPool {
   /** Returns a socket to the pool after a complete exchange. */
   release(pooled: PooledSocket): void {
     // NTLM and Negotiate authenticate the connection, so a pinned socket has no maximum age.
-    const isLimited = pooled.boundTo === undefined
-    const isOld = isLimited && pooled.retireAtMs <= performance.now()
-    const isFull = isLimited && this.idle.length >= this.options.idleMax
-    if (this.closed || isFull || isOld || pooled.isUnreusable || !pooled.isUsable) {
+    const isUnpinned = pooled.boundTo === undefined
+    const isExpired = isUnpinned && pooled.retireAtMs <= performance.now()
+    const isFull = isUnpinned && this.idle.length >= this.options.idleMax
+    if (this.closed || isFull || isExpired || pooled.isUnreusable || !pooled.isUsable) {
       pooled.destroy()
       return
     }
-    if (this.queued.size > 0) {
+    if (this.waitingSockets.size > 0) {
       const client = pooled.user?.client ?? ''
       // Hand the socket over asynchronously, because it may still be closed if extra bytes follow
       // the response.
@@ -342,15 +345,15 @@ export class SocketPool {
     pooled.reused = true
     pooled.idleSinceMs = performance.now()
     if (pooled.boundTo === undefined) this.idle.push(pooled)
-    else this.keepBound(pooled.boundTo, pooled)
+    else this.keepPinned(pooled.boundTo, pooled)
     this.sweeper ??= setInterval(() => this.sweep(), SWEEP_INTERVAL_MS).unref()
   }
 
   /** Closes the idle sockets. Sockets in use are closed when they are released. */
   close(): void {
     this.closed = true
-    for (const pooled of [...this.idle.splice(0), ...this.bound.values()]) pooled.destroy()
-    this.bound.clear()
+    for (const pooled of [...this.idle.splice(0), ...this.pinnedSockets.values()]) pooled.destroy()
+    this.pinnedSockets.clear()
     this.stopSweeping()
   }
 
@@ -358,25 +361,28 @@ export class SocketPool {
    * Pins a socket to a client connection, so that all its requests use the authenticated
    * connection. Pinned sockets have a separate limit, so they do not displace other idle sockets.
    */
-  private keepBound(connectionId: string, pooled: PooledSocket): void {
+  private keepPinned(connectionId: string, pooled: PooledSocket): void {
     this.unbind(connectionId)
-    this.bound.set(connectionId, pooled)
-    if (this.bound.size <= this.options.idleMax) return
-    for (const oldest of this.bound.keys()) return this.unbind(oldest)
+    this.pinnedSockets.set(connectionId, pooled)
+    if (this.pinnedSockets.size <= this.options.idleMax) return
+    for (const oldest of this.pinnedSockets.keys()) return this.unbind(oldest)
   }
 
   /** Closes sockets that have exceeded the idle timeout. The oldest sockets come first. */
   private sweep(): void {
     const oldestMs = performance.now() - this.options.idleTimeoutMs
-    const keep = this.idle.findIndex(({ idleSinceMs }) => idleSinceMs >= oldestMs)
-    for (const pooled of this.idle.splice(0, keep === -1 ? this.idle.length : keep)) {
+    const firstFreshIndex = this.idle.findIndex(({ idleSinceMs }) => idleSinceMs >= oldestMs)
+    for (const pooled of this.idle.splice(
+      0,
+      firstFreshIndex === -1 ? this.idle.length : firstFreshIndex,
+    )) {
       pooled.destroy()
     }
-    for (const [connectionId, { idleSinceMs }] of this.bound) {
+    for (const [connectionId, { idleSinceMs }] of this.pinnedSockets) {
       if (idleSinceMs >= oldestMs) break
       this.unbind(connectionId)
     }
-    if (this.idle.length + this.bound.size === 0) this.stopSweeping()
+    if (this.idle.length + this.pinnedSockets.size === 0) this.stopSweeping()
   }
 
   private stopSweeping(): void {

@@ -12,10 +12,10 @@ export function joinSockets(a: Socket, b: Socket): void {
     socket.on('error', () => socket.destroy())
     // Propagate an abort as a reset, not a clean close. A socket that sent FIN and then rejects
     // writes also counts as aborted; otherwise the other side would keep writing forever.
-    const closed = (): void => {
+    const onClose = (): void => {
       if (!socket.readableEnded || !socket.writableFinished) other.resetAndDestroy()
     }
-    if (socket.destroyed) closed()
-    else socket.once('close', closed)
+    if (socket.destroyed) onClose()
+    else socket.once('close', onClose)
   }
 }

@@ -35,16 +35,16 @@ export async function listen(
       },
     )
   })
-  const bound = server.address()
-  if (bound === null || typeof bound === 'string')
+  const boundAddress = server.address()
+  if (boundAddress === null || typeof boundAddress === 'string')
     throw new TypeError('the server is not a TCP server')
-  return { host: address.host, port: bound.port }
+  return { host: address.host, port: boundAddress.port }
 }
 
 /** Returns the port that a server is bound to, or 0 if it is not listening. */
 export function boundPort(server: Server): number {
-  const bound = server.address()
-  return bound === null || typeof bound === 'string' ? 0 : bound.port
+  const boundAddress = server.address()
+  return boundAddress === null || typeof boundAddress === 'string' ? 0 : boundAddress.port
 }
 
 /** Hands a server a connection that another process accepted. */
@@ -56,8 +56,8 @@ export function adoptConnection(server: Server, socket: Socket): void {
 
 const PRIVILEGED_PORT_HINT =
   'ports below 1024 require privileges: on Linux, set ' +
-    'AmbientCapabilities=CAP_NET_BIND_SERVICE in the systemd unit, or lower the ' +
-    'net.ipv4.ip_unprivileged_port_start sysctl'
+  'AmbientCapabilities=CAP_NET_BIND_SERVICE in the systemd unit, or lower the ' +
+  'net.ipv4.ip_unprivileged_port_start sysctl'
 
 /** Builds the error for a failed bind. `inUseHint` is the suggested fix if the port is in use. */
 export function listenError(
@@ -66,10 +66,17 @@ export function listenError(
   cause: Error,
   inUseHint = 'stop the process that is using it, or choose another port',
 ): ListenError {
-  return new ListenError('listen', explain(address, portName, cause, inUseHint), { cause })
+  return new ListenError('listen', formatListenError(address, portName, cause, inUseHint), {
+    cause,
+  })
 }
 
-function explain(address: HostPort, portName: string, cause: Error, inUseHint: string): string {
+function formatListenError(
+  address: HostPort,
+  portName: string,
+  cause: Error,
+  inUseHint: string,
+): string {
   const prefix = `${portName} port: listen on ${formatHostPort(address)}`
   switch (errorCode(cause)) {
     case 'EADDRINUSE':

@@ -71,10 +71,10 @@ const ATTEMPT_DELAY_MAX_MS = 2_000
 /** Maximum number of addresses to try for one host name. */
 const ADDRESSES_MAX = 32
 /** How long an address is deprioritized after it failed to connect within its attempt delay. */
-const AVOID_MS = 60_000
-const AVOIDED_MAX = 1_024
+const DEPRIORITIZE_MS = 60_000
+const DEPRIORITIZED_ADDRESSES_MAX = 1_024
 
-const SYSTEM: DialerHost = {
+const SYSTEM_CALLS: DialerHost = {
   lookup: (host, callback) => lookupName(host, { all: true }, callback),
   connect: connectTcp,
 }
@@ -95,9 +95,11 @@ const SYSTEM: DialerHost = {
 export class SocketDialer {
   private readonly host: DialerHost
   /** Maps each deprioritized address to the time until which it is tried last. */
-  private readonly avoided = new BoundedMap<string, number>(AVOIDED_MAX)
+  private readonly deprioritizedUntilMs = new BoundedMap<string, number>(
+    DEPRIORITIZED_ADDRESSES_MAX,
+  )
 
-  constructor(host: DialerHost = SYSTEM) {
+  constructor(host: DialerHost = SYSTEM_CALLS) {
     this.host = host
   }
 
@@ -141,8 +143,8 @@ export class SocketDialer {
     const race = new DialRace(addresses, {
       connect: ({ address, family }) =>
         this.host.connect({ ...options, host: address, port, family, autoSelectFamily: false }),
-      slow: ({ address }) => this.avoid(address),
-      connected: ({ address }) => this.avoided.delete(address),
+      slow: ({ address }) => this.deprioritize(address),
+      connected: ({ address }) => this.deprioritizedUntilMs.delete(address),
       done,
     })
     race.next()
@@ -159,17 +161,17 @@ export class SocketDialer {
     const longer = first.length >= second.length ? first : second
     const interleaved = longer.flatMap((_, i) => [first[i] ?? [], second[i] ?? []].flat())
     const nowMs = performance.now()
-    const isAvoided = ({ address }: LookupAddress): boolean =>
-      (this.avoided.get(address) ?? 0) > nowMs
-    return [...interleaved.filter((a) => !isAvoided(a)), ...interleaved.filter(isAvoided)].slice(
-      0,
-      ADDRESSES_MAX,
-    )
+    const isDeprioritized = ({ address }: LookupAddress): boolean =>
+      (this.deprioritizedUntilMs.get(address) ?? 0) > nowMs
+    return [
+      ...interleaved.filter((a) => !isDeprioritized(a)),
+      ...interleaved.filter(isDeprioritized),
+    ].slice(0, ADDRESSES_MAX)
   }
 
-  private avoid(address: string): void {
-    this.avoided.delete(address)
-    this.avoided.set(address, performance.now() + AVOID_MS)
+  private deprioritize(address: string): void {
+    this.deprioritizedUntilMs.delete(address)
+    this.deprioritizedUntilMs.set(address, performance.now() + DEPRIORITIZE_MS)
   }
 }
 
@@ -185,7 +187,7 @@ interface RaceHost {
 class DialRace {
   private readonly addresses: readonly LookupAddress[]
   private readonly host: RaceHost
-  private readonly running = new Set<Socket>()
+  private readonly pendingSockets = new Set<Socket>()
   private readonly errors: Error[] = []
   private startedCount = 0
   private attemptDelayMs = ATTEMPT_DELAY_MS
@@ -203,7 +205,7 @@ class DialRace {
     if (address === undefined) return
     this.startedCount += 1
     const socket = this.host.connect(address)
-    this.running.add(socket)
+    this.pendingSockets.add(socket)
     socket.once('connect', () => this.onConnected(socket, address))
     socket.on('error', (error) => this.onFailed(socket, address, error))
     if (this.startedCount === this.addresses.length) return
@@ -217,12 +219,12 @@ class DialRace {
   /** Destroys the sockets of all attempts in progress. */
   end(): void {
     clearTimeout(this.timer)
-    for (const socket of this.running) socket.destroy()
-    this.running.clear()
+    for (const socket of this.pendingSockets) socket.destroy()
+    this.pendingSockets.clear()
   }
 
   private onConnected(socket: Socket, address: LookupAddress): void {
-    if (!this.running.delete(socket)) return
+    if (!this.pendingSockets.delete(socket)) return
     this.end()
     socket.removeAllListeners('error')
     this.host.connected(address)
@@ -230,11 +232,11 @@ class DialRace {
   }
 
   private onFailed(socket: Socket, address: LookupAddress, error: Error): void {
-    if (!this.running.delete(socket)) return
+    if (!this.pendingSockets.delete(socket)) return
     this.errors.push(error)
     this.host.slow(address)
     if (this.startedCount < this.addresses.length) this.next()
-    else if (this.running.size === 0) this.host.done(combineErrors(this.errors))
+    else if (this.pendingSockets.size === 0) this.host.done(combineErrors(this.errors))
   }
 }
 

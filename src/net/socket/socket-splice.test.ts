@@ -27,7 +27,7 @@ class FakeStream implements Stream {
     return this.takes
   }
 
-  writeLent(bytes: Uint8Array): boolean {
+  writeBorrowed(bytes: Uint8Array): boolean {
     return this.write(bytes)
   }
 

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net'
-import { peerReason, type YamuxError } from '../../yamux/errors.ts'
+import { getPeerReason, type YamuxError } from '../../yamux/errors.ts'
 import { abortSocket } from './abort-socket.ts'
 import { closeGracefully } from './close-gracefully.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
@@ -119,7 +119,7 @@ export class Splice implements StreamHandler, TrackedConnection {
   }
 
   reset(error?: YamuxError): void {
-    if (error !== undefined) this.peerReason = peerReason(error)
+    if (error !== undefined) this.peerReason = getPeerReason(error)
     if (error?.code === 'ended') this.finish()
     else abortSocket(this.socket)
   }

@@ -138,11 +138,11 @@ export class TcpConnection implements StreamHandler, TrackedConnection {
     clearTimeout(this.timer)
     this.socket = socket
     let failure: ServiceFailure | undefined
-    const ended = (error?: Error): void => {
+    const onServiceEnded = (error?: Error): void => {
       failure ??= this.detectEmptyResponse(socket, error)
     }
-    socket.once('end', ended)
-    socket.once('error', ended)
+    socket.once('end', onServiceEnded)
+    socket.once('error', onServiceEnded)
     if (this.options.preface !== undefined) socket.write(this.options.preface)
     this.stream.confirm()
     this.options.connected?.(socket)

@@ -34,8 +34,13 @@ export class ClientTls {
   /** Throws a TlsError when a certificate or key is invalid. */
   constructor(options: ClientTlsOptions = {}) {
     const { rootCas, cert, key, serverName, insecureSkipVerify = false } = options
-    if (cert !== undefined && key === undefined) throw new TlsError('key', 'missing key: a client certificate requires its private key')
-    if (key !== undefined && cert === undefined) throw new TlsError('certificate', 'missing cert: a private key requires its client certificate')
+    if (cert !== undefined && key === undefined)
+      throw new TlsError('key', 'missing key: a client certificate requires its private key')
+    if (key !== undefined && cert === undefined)
+      throw new TlsError(
+        'certificate',
+        'missing cert: a private key requires its client certificate',
+      )
     this.hasCertificate = cert !== undefined
     this.serverName = serverName
     this.rejectUnauthorized = !insecureSkipVerify

@@ -10,7 +10,7 @@ const HANDSHAKE_REFUSED =
 const NO_TLS = 'it does not speak TLS; a URL that begins with http:// reaches it'
 
 /** Explanations for Node's certificate verification errors, by error code. */
-const BY_CODE: Readonly<Record<string, string>> = {
+const EXPLANATIONS_BY_CODE: Readonly<Record<string, string>> = {
   UNABLE_TO_VERIFY_LEAF_SIGNATURE: UNKNOWN_CA,
   UNABLE_TO_GET_ISSUER_CERT_LOCALLY: UNKNOWN_CA,
   UNABLE_TO_GET_ISSUER_CERT: UNKNOWN_CA,
@@ -22,7 +22,7 @@ const BY_CODE: Readonly<Record<string, string>> = {
 }
 
 /** Explanations for OpenSSL handshake errors and received alerts, matched by message. */
-const BY_REASON: readonly (readonly [RegExp, string])[] = [
+const EXPLANATIONS_BY_REASON: readonly (readonly [RegExp, string])[] = [
   [/wrong version number|packet length too long|http request/, NO_TLS],
   [/alert certificate required/, 'it asks for a client certificate'],
   // TLS 1.2 has no dedicated alert for a missing client certificate.
@@ -40,11 +40,14 @@ const BY_REASON: readonly (readonly [RegExp, string])[] = [
 export function explainTlsFailure(error: Error, hasCertificate: boolean): string | undefined {
   const code = errorCode(error) ?? ''
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID') return describeNameMismatch(error)
-  const explanation = BY_CODE[code]
+  const explanation = EXPLANATIONS_BY_CODE[code]
   if (explanation !== undefined) return explanation
   const reason = /SSL routines:[^:]*:([^:]+)/.exec(error.message)?.[1]
   if (reason !== undefined) {
-    return BY_REASON.find(([pattern]) => pattern.test(reason))?.[1] ?? `TLS failed: ${reason}`
+    return (
+      EXPLANATIONS_BY_REASON.find(([pattern]) => pattern.test(reason))?.[1] ??
+      `TLS failed: ${reason}`
+    )
   }
   // Node's servers close without an alert when they reject a client certificate.
   if (code !== 'ECONNRESET' || !hasCertificate) return undefined

@@ -13,10 +13,13 @@ export interface HandshakeFailure {
 }
 
 /** Explanations for OpenSSL handshake errors and received alerts, matched by message. */
-const BY_REASON: readonly (readonly [RegExp, string])[] = [
+const EXPLANATIONS_BY_REASON: readonly (readonly [RegExp, string])[] = [
   [/peer did not return a certificate/, 'no client certificate'],
   [/alert (unknown ca|bad certificate|certificate)/, 'the client does not trust the certificate'],
-  [/unsupported protocol|no shared cipher/, 'the client and server have no TLS version or cipher in common'],
+  [
+    /unsupported protocol|no shared cipher/,
+    'the client and server have no TLS version or cipher in common',
+  ],
   [/no application protocol/, 'the client does not offer HTTP/1.1'],
 ]
 
@@ -26,7 +29,7 @@ export function handshakeFailure(
   socket: TLSSocket,
   hadNoCertificate = false,
 ): HandshakeFailure {
-  const isPlain = PLAIN_CODES.has(errorCode(error) ?? '')
+  const isPlain = PLAINTEXT_ERROR_CODES.has(errorCode(error) ?? '')
   return {
     clientIp: peerAddress(getUnderlyingSocket(socket) ?? socket),
     reason: isPlain
@@ -36,16 +39,16 @@ export function handshakeFailure(
   }
 }
 
-const CLOSED = 'the client closed the connection; it may not trust the certificate'
+const CLIENT_CLOSED_REASON = 'the client closed the connection; it may not trust the certificate'
 
 /** OpenSSL's error codes for receiving plaintext. */
-const PLAIN_CODES = new Set(['ERR_SSL_HTTP_REQUEST', 'ERR_SSL_WRONG_VERSION_NUMBER'])
+const PLAINTEXT_ERROR_CODES = new Set(['ERR_SSL_HTTP_REQUEST', 'ERR_SSL_WRONG_VERSION_NUMBER'])
 
 /** The OpenSSL errors when the server has no certificate, in TLS 1.2 and 1.3 respectively. */
-const WITHOUT_CERTIFICATE = /no shared cipher|no suitable signature algorithm/
+const NO_CERTIFICATE_ERRORS = /no shared cipher|no suitable signature algorithm/
 
 function describeReason(error: Error, socket: TLSSocket, hadNoCertificate: boolean): string {
-  if (hadNoCertificate && WITHOUT_CERTIFICATE.test(error.message)) {
+  if (hadNoCertificate && NO_CERTIFICATE_ERRORS.test(error.message)) {
     return socket.servername
       ? `no certificate for ${socket.servername} yet; see piko status certificates`
       : 'the client names no host (SNI), and the port has no tls.cert'
@@ -53,8 +56,8 @@ function describeReason(error: Error, socket: TLSSocket, hadNoCertificate: boole
   // Node sets this to a code such as CERT_HAS_EXPIRED when it verifies the client certificate.
   const verifyError: unknown = socket.authorizationError
   if (typeof verifyError === 'string') return `client certificate: ${verifyError}`
-  if (errorCode(error) === 'ECONNRESET') return CLOSED
+  if (errorCode(error) === 'ECONNRESET') return CLIENT_CLOSED_REASON
   const reason = /SSL routines:[^:]*:([^:]+)/.exec(error.message)?.[1]
   if (reason === undefined) return toError(error).message
-  return BY_REASON.find(([pattern]) => pattern.test(reason))?.[1] ?? reason
+  return EXPLANATIONS_BY_REASON.find(([pattern]) => pattern.test(reason))?.[1] ?? reason
 }

@@ -81,8 +81,8 @@ function readCertificates(file: PemFile): { pem: Buffer; certificates: X509Certi
     try {
       return new X509Certificate(pem)
     } catch {
-      const which = `certificate ${index + 1} is truncated or corrupt`
-      throw pemFileError(file, `is invalid: ${which}; copy the file again`)
+      const reason = `certificate ${index + 1} is truncated or corrupt`
+      throw pemFileError(file, `is invalid: ${reason}; copy the file again`)
     }
   })
   return { pem: Buffer.from(blocks.map(({ pem }) => pem).join('')), certificates }

@@ -75,7 +75,7 @@ export class ServerTls {
     this.files = files
     this.certificateFor = certificateFor
     this.tickets = tickets
-    this.current = load(files)
+    this.current = loadFiles(files)
   }
 
   /** The default certificate. Undefined if `cert` is not set. */
@@ -144,8 +144,8 @@ export class ServerTls {
    * certificate would be replaced by one that has expired by `nowMs`.
    */
   renew(nowMs: number): boolean {
-    const next = load(this.files)
-    if (isSame(next, this.current)) return false
+    const next = loadFiles(this.files)
+    if (hasSameContents(next, this.current)) return false
     const expiresMs = next.certificate?.expiresMs ?? Number.POSITIVE_INFINITY
     if (expiresMs <= nowMs && (this.current.certificate?.expiresMs ?? 0) > nowMs) {
       const date = new Date(expiresMs).toISOString()
@@ -181,7 +181,7 @@ interface LoadedFiles {
   readonly ca: Buffer | undefined
 }
 
-function load(files: ServerTlsFiles): LoadedFiles {
+function loadFiles(files: ServerTlsFiles): LoadedFiles {
   const { clientCas } = files
   const ca = clientCas === '' ? undefined : readCaBundle(clientCas, 'client cas')
   const read = files.isNamed === true ? readNamedCertificate : readCertificate
@@ -204,7 +204,7 @@ function toContextOptions(
   }
 }
 
-function isSame(left: LoadedFiles, right: LoadedFiles): boolean {
+function hasSameContents(left: LoadedFiles, right: LoadedFiles): boolean {
   const isSameCa = left.ca === undefined || right.ca === undefined || left.ca.equals(right.ca)
   if (left.certificate === undefined || right.certificate === undefined) return isSameCa
   return (

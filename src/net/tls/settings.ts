@@ -92,13 +92,13 @@ export function serverTlsSection(
       ifEmpty: 'harmless',
       help:
         'Additional certificates, selected by SNI. An exact name takes precedence over a ' +
-          'wildcard. The default certificate (`cert`) is used for all other names.',
+        'wildcard. The default certificate (`cert`) is used for all other names.',
     }),
     acme: flag({
       ifEmpty: 'deliberate',
       help:
         'Obtain certificates from the CA configured in the `acme` section, for names not ' +
-          'covered by `cert` or `certs`. Enables TLS.',
+        'covered by `cert` or `certs`. Enables TLS.',
     }),
     clientCas: path({
       ifEmpty: 'deliberate',
@@ -124,16 +124,21 @@ export function serverTlsSection(
     ],
     *check(tls) {
       yield* checkCertAndKeySet(tls)
-      if (tls.enabled && !hasTls(tls)) yield { at: 'enabled', text: 'missing cert: "enabled" is true, but "cert" is not set' }
+      if (tls.enabled && !hasTls(tls))
+        yield { at: 'enabled', text: 'missing cert: "enabled" is true, but "cert" is not set' }
       const duplicate = tls.certs.find(({ cert }, i) =>
         tls.certs.some((c, j) => j < i && c.cert === cert),
       )
       if (duplicate !== undefined)
         yield { at: 'certs', text: `"certs" lists ${duplicate.cert} twice` }
       if (tls.cert !== '' || tls.key !== '' || tls.acme) return
-      if (tls.clientCas !== '') yield { at: 'client_cas', text: 'missing cert: "client_cas" requires "cert"' }
+      if (tls.clientCas !== '')
+        yield { at: 'client_cas', text: 'missing cert: "client_cas" requires "cert"' }
       if (tls.certs.length > 0) {
-        yield { at: 'certs', text: 'missing cert: "certs" requires "cert" as the default certificate' }
+        yield {
+          at: 'certs',
+          text: 'missing cert: "certs" requires "cert" as the default certificate',
+        }
       }
     },
   })
@@ -156,9 +161,9 @@ export function proxyTlsSection(client: ReturnType<typeof clientTlsSection>) {
   const passthrough = choice(['off', 'on', 'unauthenticated'], {
     help:
       'Pass TLS connections for `piko agent tls` endpoints through to the service, which ' +
-        'terminates TLS. Piko cannot read this traffic and does not check tokens. On a port ' +
-        'that requires tokens or client certificates, use `unauthenticated` instead of `on`. ' +
-        'Passthrough does not require a certificate on the port.',
+      'terminates TLS. Piko cannot read this traffic and does not check tokens. On a port ' +
+      'that requires tokens or client certificates, use `unauthenticated` instead of `on`. ' +
+      'Passthrough does not require a certificate on the port.',
   })
   return section(
     { ...fields, passthrough },
@@ -180,8 +185,10 @@ export function passthroughAuthError(credentials: string): string {
 }
 
 function* checkCertAndKeySet({ cert, key }: { cert: string; key: string }): Iterable<Diagnostic> {
-  if (cert === '' && key !== '') yield { at: 'key', text: 'missing cert: "key" is set, but "cert" is not' }
-  if (key === '' && cert !== '') yield { at: 'cert', text: 'missing key: "cert" is set, but "key" is not' }
+  if (cert === '' && key !== '')
+    yield { at: 'key', text: 'missing cert: "key" is set, but "cert" is not' }
+  if (key === '' && cert !== '')
+    yield { at: 'cert', text: 'missing key: "cert" is set, but "key" is not' }
 }
 
 function* checkCertificateFiles(

@@ -58,9 +58,10 @@ function* systemCertificates(env: Environment, { files, directories }: TrustLoca
   const { SSL_CERT_FILE: file = '', SSL_CERT_DIR: directory = '' } = env
   yield* extractCertificates(readFirst(file === '' ? files : [file]))
   for (const path of directory === '' ? directories : directory.split(':')) {
-    for (const entry of listDirectory(path)) yield* extractCertificates(read(join(path, entry)))
+    for (const entry of listDirectory(path))
+      yield* extractCertificates(readBundle(join(path, entry)))
   }
-  yield* extractCertificates(read(env['NODE_EXTRA_CA_CERTS'] ?? ''))
+  yield* extractCertificates(readBundle(env['NODE_EXTRA_CA_CERTS'] ?? ''))
   // macOS and Windows have no CA bundle files, but newer versions of Node can read their trust
   // stores.
   if (process.platform !== 'linux' && 'getCACertificates' in tls) {
@@ -70,14 +71,14 @@ function* systemCertificates(env: Environment, { files, directories }: TrustLoca
 
 function readFirst(paths: readonly string[]): string {
   for (const path of paths) {
-    const text = read(path)
+    const text = readBundle(path)
     if (text !== '') return text
   }
   return ''
 }
 
 /** Reads a CA bundle. Returns an empty string if the file is missing or too large. */
-function read(path: string): string {
+function readBundle(path: string): string {
   try {
     const stats = statSync(path)
     return stats.isFile() && stats.size <= FILE_BYTES_MAX ? readFileSync(path, 'latin1') : ''

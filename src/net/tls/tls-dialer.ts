@@ -49,13 +49,13 @@ export class TlsDialer {
 }
 
 function awaitHandshake(socket: TLSSocket, done: DialCallback): void {
-  const failed = (error: Error): void => {
-    socket.removeListener('secureConnect', connected).on('error', () => {})
+  const onError = (error: Error): void => {
+    socket.removeListener('secureConnect', onSecureConnect).on('error', () => {})
     done(error)
   }
-  const connected = (): void => {
-    socket.removeListener('error', failed)
+  const onSecureConnect = (): void => {
+    socket.removeListener('error', onError)
     done(socket)
   }
-  socket.once('secureConnect', connected).once('error', failed)
+  socket.once('secureConnect', onSecureConnect).once('error', onError)
 }

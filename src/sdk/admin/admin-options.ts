@@ -38,8 +38,5 @@ export function toAdminTarget(options: AdminOptions): AdminTarget {
 function parseHttpUrl(text: string): URL {
   const url = URL.canParse(text) ? new URL(text) : undefined
   if (url?.protocol === 'http:' || url?.protocol === 'https:') return url
-  throw new PikoError(
-    'invalid-option',
-    `url: ${redactUrl(text)} is not an http or https URL`,
-  )
+  throw new PikoError('invalid-option', `url: ${redactUrl(text)} is not an http or https URL`)
 }

@@ -90,22 +90,22 @@ export class AdminPort {
   async open(request: AdminRequest): Promise<IncomingMessage> {
     const { url, signal } = this.target
     const timeoutMs = this.target.timeoutMs + (request.waitMs ?? 0)
-    const attempt = new AbortController()
-    const removeAbortHook = onAbort(signal, () => attempt.abort())
+    const abortController = new AbortController()
+    const removeAbortHook = onAbort(signal, () => abortController.abort())
     const timeoutError = new DialError(
       'network',
       `no response from ${url.origin} within ${timeoutMs} ms`,
     )
-    const timer = setTimeout(() => attempt.abort(timeoutError), timeoutMs)
+    const timer = setTimeout(() => abortController.abort(timeoutError), timeoutMs)
     try {
-      const response = await this.send(request, attempt.signal)
+      const response = await this.send(request, abortController.signal)
       if (response.statusCode !== 200) throw await readDialError(response)
       response.once('close', removeAbortHook)
       return response
     } catch (caught) {
       removeAbortHook()
       if (signal?.aborted === true) throw createAbortError(signal)
-      throw toAdminError(attempt.signal.aborted ? timeoutError : caught, this.target)
+      throw toAdminError(abortController.signal.aborted ? timeoutError : caught, this.target)
     } finally {
       clearTimeout(timer)
     }

@@ -39,5 +39,5 @@ test('EventParser: limits the memory used by an unterminated event', () => {
   const parser = new EventParser()
   const mebibyte = 'x'.repeat(1024 * 1024)
   for (let i = 0; i < 4; i++) expect(parser.read(mebibyte)).toEqual([])
-  expect(() => parser.read('x')).toThrow('too long')
+  expect(() => parser.read('x')).toThrow('exceeds the size limit')
 })

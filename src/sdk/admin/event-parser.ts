@@ -19,7 +19,8 @@ export class EventParser {
   read(chunk: string): readonly ServerSentEvent[] {
     const blocks = (this.buffer + chunk).split(/\r?\n\r?\n/)
     this.buffer = blocks.pop() ?? ''
-    if (this.buffer.length > EVENT_CHARACTERS_MAX) throw new RangeError('server-sent event exceeds the size limit')
+    if (this.buffer.length > EVENT_CHARACTERS_MAX)
+      throw new RangeError('server-sent event exceeds the size limit')
     return blocks.flatMap((block) => {
       const event = parseBlock(block)
       return event.id === undefined && event.data === '' ? [] : [event]
@@ -28,11 +29,11 @@ export class EventParser {
 }
 
 function parseBlock(block: string): ServerSentEvent {
-  const values = (name: string): string[] =>
+  const getFieldValues = (name: string): string[] =>
     Array.from(block.matchAll(new RegExp(`^${name}: ?(.*)$`, 'gm')), ([, value = '']) => value)
   return {
-    id: values('id').at(-1),
-    type: values('event').at(-1) ?? 'message',
-    data: values('data').join('\n'),
+    id: getFieldValues('id').at(-1),
+    type: getFieldValues('event').at(-1) ?? 'message',
+    data: getFieldValues('data').join('\n'),
   }
 }

@@ -44,7 +44,7 @@ test('events: reconnects after an idle timeout, but not while the application is
   void stream.next().then(({ value }) => later.push(value))
   while (later.length === 0) await vi.advanceTimersByTimeAsync(10_000)
   expect(later).toMatchObject([{ id: '2' }])
-  expect(reasons).toEqual(['the node has gone silent'])
+  expect(reasons).toEqual(['the event stream timed out: no data from the node'])
   await stream.return()
 })
 
@@ -77,6 +77,6 @@ test('events: retries until aborted when no node is reachable', async () => {
 test('events: the error for an invalid option names the option', async () => {
   await expect(idsOf(1, { url: 'localhost:8002' })).rejects.toMatchObject({
     code: 'invalid-option',
-    message: 'url: localhost:8002 is neither an http nor an https URL',
+    message: 'url: localhost:8002 is not an http or https URL',
   })
 })

@@ -105,7 +105,10 @@ async function* readEventStream(
     for (;;) {
       // The timer runs only while waiting for the node, not while the application handles an event.
       const idleTimer = setTimeout(
-        () => response.destroy(new PikoError('connection-lost', 'the event stream timed out: no data from the node')),
+        () =>
+          response.destroy(
+            new PikoError('connection-lost', 'the event stream timed out: no data from the node'),
+          ),
         IDLE_TIMEOUT_MS,
       )
       const chunk = await chunks.next().finally(() => clearTimeout(idleTimer))

@@ -35,7 +35,7 @@ test('buildAuthorizationHeaders: times out a token function that never settles',
   const { signal } = DEADLINE
   await expect(buildAuthorizationHeaders(never, { timeoutMs: 1, signal })).rejects.toMatchObject({
     code: 'token-failed',
-    message: 'the token function took over 1 ms',
+    message: 'the token function timed out after 1 ms',
   })
 })
 

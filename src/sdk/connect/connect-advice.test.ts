@@ -20,8 +20,8 @@ test.each([
   [
     '401: unknown tenant',
     ORDERS,
-    'connect.tenant_id is "umbrella", which the port does not know, or the token is for another ' +
-      'one: "acme"',
+    'connect.tenant_id is "umbrella", which the server does not recognize, or the token is for ' +
+      'a different tenant: "acme"',
   ],
   ['503: node is leaving', ORDERS, undefined],
 ])('getAdvice: %s', (message, credential, expected) => {

@@ -26,7 +26,7 @@ interface QuotedClaims {
 
 const HOST_ADVICE =
   'the piko.hosts claim of connect.token must include the host; if the server has tenants, ' +
-    'the tenant’s "hosts" setting must include it too'
+  'the tenant’s "hosts" setting must include it too'
 
 /**
  * Returns the troubleshooting hint for a rejection as an `advice` log field, or an empty object if
@@ -89,10 +89,11 @@ function explainInvalidToken({ nbf }: QuotedClaims): string {
   const notYetValid = `is not valid${formatClaimTime(' before ', nbf)}`
   if (aheadMs > 0)
     return `connect.token ${notYetValid}; check for clock skew, or set auth.leeway on the server`
-  const skewHint = aheadMs > -CLOCK_SKEW_MS ? `, or it ${notYetValid} according to the node's clock` : ''
+  const skewHint =
+    aheadMs > -CLOCK_SKEW_MS ? `, or it ${notYetValid} according to the node's clock` : ''
   return (
     'connect.token was signed with a key that the server does not trust, or it has the wrong ' +
-      `audience or issuer${skewHint}`
+    `audience or issuer${skewHint}`
   )
 }
 
@@ -103,7 +104,9 @@ function formatClaimTime(prefix: string, seconds: number | undefined): string {
 
 function describeTokenTenant({ piko }: QuotedClaims): string {
   const tenant = piko?.tenant_id
-  return tenant === undefined ? '' : `, or the token is for a different tenant: ${JSON.stringify(tenant)}`
+  return tenant === undefined
+    ? ''
+    : `, or the token is for a different tenant: ${JSON.stringify(tenant)}`
 }
 
 function describePermissions({ piko }: QuotedClaims): string {

@@ -18,7 +18,8 @@ export const PIKO_ERRORS = {
    */
   'connections-taken': {
     retryable: false,
-    text: "this listener's connections are already consumed by a 'connection' handler, serve() " +
+    text:
+      "this listener's connections are already consumed by a 'connection' handler, serve() " +
       'or forwardTo()',
   },
   /** The application's `signal` was aborted. */

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { dialUrl, listenerUrl, parseProxyUrl, redactUrl } from './piko-url.ts'
+import { buildDialUrl, buildListenerUrl, parseProxyUrl, redactUrl } from './piko-url.ts'
 
 test.each([
   ['http://localhost:8001', 'e', 'ws://localhost:8001/piko/v1/upstream/e'],
@@ -9,18 +9,21 @@ test.each([
   ['http://a:1/behind/lb', 'e', 'ws://a:1/behind/lb/piko/v1/upstream/e'],
   ['http://a:1/behind/lb/', 'e', 'ws://a:1/behind/lb/piko/v1/upstream/e'],
   ['http://a:1', 'a/b ?#ü', 'ws://a:1/piko/v1/upstream/a%2Fb%20%3F%23%C3%BC'],
-])('listenerUrl: for server %s and endpoint %s, returns %s', (server, endpointId, expected) => {
-  expect(listenerUrl(server, endpointId).href).toBe(expected)
-})
+])(
+  'buildListenerUrl: for server %s and endpoint %s, returns %s',
+  (server, endpointId, expected) => {
+    expect(buildListenerUrl(server, endpointId).href).toBe(expected)
+  },
+)
 
-test('dialUrl: returns the TCP route', () => {
-  expect(dialUrl('https://piko.example/lb', 'a b').href).toBe(
+test('buildDialUrl: returns the TCP route', () => {
+  expect(buildDialUrl('https://piko.example/lb', 'a b').href).toBe(
     'wss://piko.example/lb/_piko/v1/tcp/a%20b',
   )
 })
 
-test.each(['ftp://a', 'localhost:8001', 'a', ''])('listenerUrl: rejects %s', (server) => {
-  expect(() => listenerUrl(server, 'e')).toThrow(
+test.each(['ftp://a', 'localhost:8001', 'a', ''])('buildListenerUrl: rejects %s', (server) => {
+  expect(() => buildListenerUrl(server, 'e')).toThrow(
     expect.objectContaining({ code: 'invalid-option', retryable: false }),
   )
 })

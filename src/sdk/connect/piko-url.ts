@@ -6,7 +6,7 @@ import { PikoError } from './piko-error.ts'
  * Builds the URL that a listener for `endpointId` connects to, by appending the route to the path
  * of `serverUrl`. Throws a PikoError if `serverUrl` is not an http(s) or ws(s) URL.
  */
-export function listenerUrl(serverUrl: string, endpointId: string): URL {
+export function buildListenerUrl(serverUrl: string, endpointId: string): URL {
   return buildRouteUrl(serverUrl, `/piko/v1/upstream/${encodeURIComponent(endpointId)}`)
 }
 
@@ -14,7 +14,7 @@ export function listenerUrl(serverUrl: string, endpointId: string): URL {
  * Builds the proxy port URL for TCP connections to `endpointId`. Throws a PikoError if `serverUrl`
  * is invalid.
  */
-export function dialUrl(serverUrl: string, endpointId: string): URL {
+export function buildDialUrl(serverUrl: string, endpointId: string): URL {
   return buildRouteUrl(serverUrl, `/_piko/v1/tcp/${encodeURIComponent(endpointId)}`)
 }
 
@@ -22,7 +22,7 @@ export function dialUrl(serverUrl: string, endpointId: string): URL {
  * Builds the URL at which an agent enrolls and obtains tokens. Throws a PikoError if `serverUrl` is
  * invalid.
  */
-export function enrollmentUrl(serverUrl: string): URL {
+export function buildEnrollmentUrl(serverUrl: string): URL {
   return new URL(buildRouteUrl(serverUrl, ENROLLMENT_PATH).href.replace(/^ws/, 'http'))
 }
 

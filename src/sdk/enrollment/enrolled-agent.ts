@@ -9,10 +9,10 @@ import { shapeValidator } from '../../std/shape.ts'
 import type { ConnectTarget } from '../connect/connect.ts'
 import type { Enrollment } from '../connect/connect-options.ts'
 import { PikoError } from '../connect/piko-error.ts'
-import { enrollmentUrl } from '../connect/piko-url.ts'
+import { buildEnrollmentUrl } from '../connect/piko-url.ts'
 import { loadOrCreateKey, saveName, saveReceipt, loadName, loadReceipt } from './state-dir.ts'
 import { sendEnrollmentRequest } from './enrollment-request.ts'
-import { defaultAgentName, machineId } from './machine.ts'
+import { defaultAgentName, getMachineId } from './machine.ts'
 
 export interface EnrolledAgentOptions extends Omit<ConnectTarget, 'token' | 'tenantId'> {
   readonly url: string
@@ -48,7 +48,7 @@ interface CachedToken {
 
 /** Holds an enrolled agent's key pair and the token that all of its listeners share. */
 export class EnrolledAgent {
-  readonly enrollment: Enrollment = Object.assign(async () => this.token(), {
+  readonly enrollment: Enrollment = Object.assign(async () => this.getToken(), {
     renewed: async () => this.getFreshToken(),
     refused: (reason: PikoError) => this.onRejected(reason),
   })
@@ -57,25 +57,25 @@ export class EnrolledAgent {
   private name: string
   private readonly key: KeyObject
   private readonly machine: string
-  private cached: CachedToken | undefined
+  private cachedToken: CachedToken | undefined
   private pendingFetch: Promise<string> | undefined
 
   /** Loads or generates the key pair. Throws a PikoError. */
   constructor(options: EnrolledAgentOptions) {
     this.options = options
-    this.url = enrollmentUrl(options.url)
+    this.url = buildEnrollmentUrl(options.url)
     this.name = options.name || (loadName(options.stateDir) ?? defaultAgentName())
     if (!isAgentName(this.name)) {
       const text = `name: ${JSON.stringify(this.name)} is invalid; it must have ${AGENT_NAME_RULE}`
       throw new PikoError('invalid-option', text)
     }
     this.key = loadOrCreateKey(options.stateDir, this.joinKey !== undefined)
-    this.machine = options.isProbe === true ? '' : machineId(options.stateDir)
+    this.machine = options.isProbe === true ? '' : getMachineId(options.stateDir)
   }
 
   /** The token most recently given to listeners, or '' if there is none. */
   get lastToken(): string {
-    return this.cached?.token ?? ''
+    return this.cachedToken?.token ?? ''
   }
 
   private get joinKey(): string | undefined {
@@ -83,33 +83,34 @@ export class EnrolledAgent {
   }
 
   private async getFreshToken(): Promise<string> {
-    if (this.cached !== undefined && this.cached.elapsedFraction() < CACHE_FRACTION)
-      return this.cached.token
+    if (this.cachedToken !== undefined && this.cachedToken.elapsedFraction() < CACHE_FRACTION)
+      return this.cachedToken.token
     return (this.pendingFetch ??= this.fetchToken())
   }
 
-  private async token(): Promise<string> {
+  private async getToken(): Promise<string> {
     return this.getFreshToken().catch((error: unknown) => {
-      const { cached } = this
+      const { cachedToken } = this
       const isTransient = error instanceof PikoError && error.retryable
-      if (isTransient && cached !== undefined && cached.elapsedFraction() < 1) return cached.token
+      if (isTransient && cachedToken !== undefined && cachedToken.elapsedFraction() < 1)
+        return cachedToken.token
       throw error
     })
   }
 
   private onRejected({ status, message }: PikoError): boolean {
     if (status !== 401 || message.endsWith(': endpoint not permitted')) return false
-    this.cached = undefined
+    this.cachedToken = undefined
     return true
   }
 
   private async fetchToken(): Promise<string> {
     try {
-      this.cached = await this.runEnrollment().catch(async (error: unknown) =>
+      this.cachedToken = await this.runEnrollment().catch(async (error: unknown) =>
         this.retryWithEnrolledName(error),
       )
       this.pendingFetch = undefined
-      return this.cached.token
+      return this.cachedToken.token
     } catch (error) {
       setTimeout(() => (this.pendingFetch = undefined), FAILURE_CACHE_MS).unref()
       throw error
@@ -126,7 +127,8 @@ export class EnrolledAgent {
     const name = parseEnrolledAs(error.message)
     if (name === undefined) throw error
     if (this.options.name !== '') {
-      const advice = `use that name, omit the name, or use a different state directory for ${this.name}`
+      const advice =
+        'use that name, omit the name, or use a different ' + `state directory for ${this.name}`
       throw new PikoError(error.code, `${error.message}; ${advice}`, { status: error.status })
     }
     this.name = name
@@ -156,14 +158,14 @@ export class EnrolledAgent {
       receipt: isProbe ? undefined : loadReceipt(stateDir),
     }
     const [monotonicMs, wallClockMs] = [performance.now(), Date.now()]
-    const issued = await sendEnrollmentRequest({ ...target, body, parse: parseToken })
-    const { token, expires_in: lifetimeS, receipt } = issued
+    const tokenResponse = await sendEnrollmentRequest({ ...target, body, parse: parseToken })
+    const { token: getToken, expires_in: lifetimeS, receipt } = tokenResponse
     if (!isProbe) {
       saveName(stateDir, name)
       if (receipt !== undefined) saveReceipt(stateDir, receipt)
     }
     // Use both clocks: the monotonic clock stops during sleep, and the wall clock can be set back.
     const ageMs = () => Math.max(performance.now() - monotonicMs, Date.now() - wallClockMs)
-    return { token, elapsedFraction: () => ageMs() / (lifetimeS * 1_000) }
+    return { token: getToken, elapsedFraction: () => ageMs() / (lifetimeS * 1_000) }
   }
 }

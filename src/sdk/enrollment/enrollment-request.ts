@@ -47,7 +47,9 @@ export async function sendEnrollmentRequest<Result>(
   } catch (error) {
     if (error instanceof PikoError) throw error
     if (stopSignal?.aborted === true) throw new PikoError('aborted')
-    const cause = timeoutSignal.aborted ? new Error(`timed out after ${timeoutMs} ms`) : toError(error)
+    const cause = timeoutSignal.aborted
+      ? new Error(`timed out after ${timeoutMs} ms`)
+      : toError(error)
     throw toConnectError(networkError(options, cause, url.origin))
   }
 }

@@ -15,15 +15,15 @@ export function defaultAgentName(): string {
  * - A hash of the state directory's path, which distinguishes copies of the directory on one
  *   machine.
  */
-export function machineId(stateDir: string): string {
-  return `${digest(`${hostname()} ${bootId()}`)}--${digest(realpathSync(stateDir))}`
+export function getMachineId(stateDir: string): string {
+  return `${digest(`${hostname()} ${readBootId()}`)}--${digest(realpathSync(stateDir))}`
 }
 
 function digest(text: string): string {
   return createHash('sha256').update(text).digest('base64url').slice(0, 16)
 }
 
-function bootId(): string {
+function readBootId(): string {
   try {
     return readFileSync('/proc/sys/kernel/random/boot_id', 'utf8')
   } catch {

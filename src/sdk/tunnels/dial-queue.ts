@@ -29,12 +29,12 @@ interface ServerQueue {
    */
   readonly first: Set<QueuedDial>
   readonly additional: Set<QueuedDial>
-  inFlight: number
+  inFlightCount: number
   /**
    * Functions that release the slots of failed dials. A dial that reached no node keeps its slot
    * until SLOT_TIMEOUT_MS elapses or another dial reaches a node.
    */
-  readonly failedSlots: Set<() => void>
+  readonly failedSlotReleases: Set<() => void>
   /** Set while dials are paused for listeners that already have a tunnel. */
   pauseTimer: NodeJS.Timeout | undefined
 }
@@ -93,8 +93,8 @@ export class DialQueue {
     const queue: ServerQueue = {
       first: new Set(),
       additional: new Set(),
-      inFlight: 0,
-      failedSlots: new Set(),
+      inFlightCount: 0,
+      failedSlotReleases: new Set(),
       pauseTimer: undefined,
     }
     this.queues.set(origin, queue)
@@ -102,7 +102,7 @@ export class DialQueue {
   }
 
   private dispatch(origin: string, queue: ServerQueue): void {
-    while (queue.inFlight < DIALS_MAX) {
+    while (queue.inFlightCount < DIALS_MAX) {
       const candidates =
         queue.first.size > 0 || queue.pauseTimer !== undefined ? queue.first : queue.additional
       const [tunnel] = candidates
@@ -112,7 +112,7 @@ export class DialQueue {
     }
     if (queue.first.size + queue.additional.size >= DIALS_MAX)
       this.overload.markOverloaded(performance.now())
-    if (queue.inFlight === 0 && queue.pauseTimer === undefined) this.queues.delete(origin)
+    if (queue.inFlightCount === 0 && queue.pauseTimer === undefined) this.queues.delete(origin)
   }
 
   private startDial(origin: string, queue: ServerQueue, tunnel: QueuedDial): void {
@@ -121,15 +121,15 @@ export class DialQueue {
       if (!hasSlot) return
       hasSlot = false
       clearTimeout(slotTimer)
-      queue.failedSlots.delete(releaseSlot)
-      queue.inFlight -= 1
+      queue.failedSlotReleases.delete(releaseSlot)
+      queue.inFlightCount -= 1
       this.dispatch(origin, queue)
     }
     const slotTimer = setTimeout(releaseSlot, SLOT_TIMEOUT_MS).unref()
-    queue.inFlight += 1
+    queue.inFlightCount += 1
     const onDialDone = (hasReachedNode: boolean): void => {
-      if (hasSlot) queue.failedSlots.add(releaseSlot)
-      if (hasReachedNode) for (const release of queue.failedSlots) release()
+      if (hasSlot) queue.failedSlotReleases.add(releaseSlot)
+      if (hasReachedNode) for (const release of queue.failedSlotReleases) release()
     }
     void tunnel.dial().then(onDialDone)
   }

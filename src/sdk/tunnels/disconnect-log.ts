@@ -11,7 +11,7 @@ export interface Disconnect {
   readonly reason: PikoError
   readonly retryMs: number
   /** True if the disconnect is expected, and so never logged as a warning. */
-  readonly isNormal: boolean
+  readonly isExpected: boolean
   /** Extra log fields that tell the operator how to fix the problem. */
   readonly advice?: Readonly<Record<string, string>> | undefined
 }
@@ -47,12 +47,15 @@ export class DisconnectLog {
 
   /** Logs that an unresponsive tunnel closed without recovering. */
   logClosed(error: Error): void {
-    this.logger?.warn('unresponsive tunnel closed', { ...this.logFields, reason: describeError(error) })
+    this.logger?.warn('unresponsive tunnel closed', {
+      ...this.logFields,
+      reason: describeError(error),
+    })
   }
 
-  write({ reason, retryMs, isNormal, advice }: Disconnect): void {
+  write({ reason, retryMs, isExpected, advice }: Disconnect): void {
     const text = describeError(reason)
-    const level = !isNormal && this.lastReason.isNew(text, performance.now()) ? 'warn' : 'debug'
+    const level = !isExpected && this.lastReason.isNew(text, performance.now()) ? 'warn' : 'debug'
     this.logger?.[level]('disconnected', {
       ...this.logFields,
       reason: text,

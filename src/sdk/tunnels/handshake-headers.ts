@@ -1,9 +1,9 @@
 import {
   AVOID_HEADER,
   CLIENT_HEADER,
-  HOLDS_HEADER,
+  TUNNEL_COUNT_HEADER,
   HOSTS_HEADER,
-  MOVES_HEADER,
+  REPLACES_TUNNEL_HEADER,
   WANTS_NODES_HEADER,
 } from '../../protocol/piko-headers.ts'
 import type { ListenerTunnelOptions } from './listener-tunnel-options.ts'
@@ -12,7 +12,7 @@ import type { ListenerTunnelOptions } from './listener-tunnel-options.ts'
  * Number of dials that avoid a node after it starts shutting down. The number is limited because
  * that node may be the only reachable one.
  */
-const AVOIDED_DIALS = 3
+const AVOID_DIAL_COUNT = 3
 
 /** Builds the handshake headers for each of a tunnel's dials. */
 export class HandshakeHeaders {
@@ -20,16 +20,16 @@ export class HandshakeHeaders {
   /** The node that is shutting down, and how many more dials should avoid it. */
   private stoppingNode = { node: '', dials: 0 }
   /** True if the next tunnel replaces one whose node asked the listener to reconnect elsewhere. */
-  isMoving = false
+  isReplacement = false
 
   constructor(options: ListenerTunnelOptions) {
     this.options = options
   }
 
   /** Records that a node has asked the listener to reconnect elsewhere. */
-  moveFrom(node: string): void {
-    this.stoppingNode = { node, dials: AVOIDED_DIALS }
-    this.isMoving = true
+  avoidDrainingNode(node: string): void {
+    this.stoppingNode = { node, dials: AVOID_DIAL_COUNT }
+    this.isReplacement = true
   }
 
   /**
@@ -37,14 +37,16 @@ export class HandshakeHeaders {
    * already connected to. To allow a duplicate tunnel instead, pass `extraTunnelCount`, the number
    * of duplicates that are already open.
    */
-  next(heldCount: number | undefined): Record<string, string> {
+  next(extraTunnelCount: number | undefined): Record<string, string> {
     const { announcement, hosts = [], wantsNodes, siblings } = this.options
-    const avoidedNodes = this.avoided(heldCount === undefined ? (siblings?.() ?? []) : [])
+    const avoidedNodes = this.nextAvoidedNodes(
+      extraTunnelCount === undefined ? (siblings?.() ?? []) : [],
+    )
     return {
       ...(wantsNodes !== undefined && { [WANTS_NODES_HEADER]: String(wantsNodes()) }),
-      ...(heldCount !== undefined && { [HOLDS_HEADER]: String(heldCount) }),
+      ...(extraTunnelCount !== undefined && { [TUNNEL_COUNT_HEADER]: String(extraTunnelCount) }),
       ...(avoidedNodes.length > 0 && { [AVOID_HEADER]: avoidedNodes.join(',') }),
-      ...(this.isMoving && { [MOVES_HEADER]: '1' }),
+      ...(this.isReplacement && { [REPLACES_TUNNEL_HEADER]: '1' }),
       ...(hosts.length > 0 && { [HOSTS_HEADER]: hosts.join(', ') }),
       ...announcement,
       // Announces make-before-break support to nodes that do not read the announcement header.
@@ -56,7 +58,7 @@ export class HandshakeHeaders {
    * Returns the IDs of the nodes that this dial should avoid. Those nodes reject the dial with a
    * 503.
    */
-  private avoided(siblings: readonly string[]): readonly string[] {
+  private nextAvoidedNodes(siblings: readonly string[]): readonly string[] {
     const { node, dials } = this.stoppingNode
     this.stoppingNode.dials = Math.max(0, dials - 1)
     return dials > 0 ? [...siblings, node] : siblings

@@ -33,7 +33,7 @@ export interface ListenerTunnelOptions extends ConnectTarget {
   /** Coordinates the tunnels that are waiting to redial. Shared by all tunnels in the process. */
   readonly nodeWait?: NodeWait
   /** Limits concurrent dials. Shared by all tunnels in the process. */
-  readonly dials?: DialQueue
+  readonly dialQueue?: DialQueue
   /** Returns an extra reconnect delay, so that other tunnels reconnect first. */
   readonly extraDelayMs?: () => number
   /** Whether the token comes from a file, which may be updated after startup. */

@@ -14,7 +14,7 @@ import { HandshakeHeaders } from './handshake-headers.ts'
 import { DialQueue, type QueuedDial } from './dial-queue.ts'
 import { DisconnectLog } from './disconnect-log.ts'
 import { PikoError } from '../connect/piko-error.ts'
-import { listenerUrl, redactUrl } from '../connect/piko-url.ts'
+import { buildListenerUrl, redactUrl } from '../connect/piko-url.ts'
 import {
   NO_HANDSHAKE_INFO,
   parseHandshakeInfo,
@@ -97,27 +97,27 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
   private readonly options: ListenerTunnelOptions
   private readonly handler: ListenerTunnelHandler
   private readonly url: URL
-  private readonly redial: RedialBackoff
+  private readonly redialBackoff: RedialBackoff
   private readonly nodeWait: NodeWait
-  private readonly dials: DialQueue
-  private readonly retired = new RetiredSessions()
+  private readonly dialQueue: DialQueue
+  private readonly retiredSessions = new RetiredSessions()
   private state: TunnelState = { kind: 'closed' }
   private hasConnected = false
   private clusterNodes = 1
   private readonly handshakeHeaders: HandshakeHeaders
   private readonly log: DisconnectLog
   private limitLog: RepeatFilter | undefined
-  private keepsAlive = true
+  private keepsProcessAlive = true
 
   /** Throws a PikoError if the URL is invalid. */
   constructor(options: ListenerTunnelOptions, handler: ListenerTunnelHandler) {
     this.options = options
     this.handler = handler
-    this.url = listenerUrl(options.url, options.endpointId)
+    this.url = buildListenerUrl(options.url, options.endpointId)
     this.handshakeHeaders = new HandshakeHeaders(options)
-    this.redial = new RedialBackoff(options.backoff)
+    this.redialBackoff = new RedialBackoff(options.backoff)
     this.nodeWait = options.nodeWait ?? new NodeWait()
-    this.dials = options.dials ?? new DialQueue()
+    this.dialQueue = options.dialQueue ?? new DialQueue()
     this.log = new DisconnectLog(options.logger, this.logFields)
   }
 
@@ -173,7 +173,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
    * new node only if its listener has another tunnel.
    */
   get siblingCount(): number {
-    return Math.max(1, this.siblings.length)
+    return Math.max(1, this.siblingNodes.length)
   }
 
   nodeJoined(nodeCount: number, withinMs: number): void {
@@ -191,14 +191,14 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
    * use other tunnels.
    */
   retireOldSessions(): void {
-    this.retired.goAway()
+    this.retiredSessions.goAway()
   }
 
   /** Sets whether the tunnel keeps the process alive, which it does by default. */
-  keepAlive(keepsAlive: boolean): void {
-    this.keepsAlive = keepsAlive
-    if (this.state.kind === 'connected') this.state.transport.keepAlive(keepsAlive)
-    if ('timer' in this.state) this.state.timer[keepsAlive ? 'ref' : 'unref']()
+  keepAlive(keepsProcessAlive: boolean): void {
+    this.keepsProcessAlive = keepsProcessAlive
+    if (this.state.kind === 'connected') this.state.transport.keepAlive(keepsProcessAlive)
+    if ('timer' in this.state) this.state.timer[keepsProcessAlive ? 'ref' : 'unref']()
   }
 
   /** Connects, and reconnects until `drain`, `destroy` or a permanent rejection. */
@@ -206,7 +206,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     this.nodeWait.remove(this)
     if (this.state.kind !== 'queued')
       this.state = { kind: 'queued', timer: this.createProcessRefTimer() }
-    this.dials.add(this.url.origin, this, this.siblings.length === 0)
+    this.dialQueue.add(this.url.origin, this, this.siblingNodes.length === 0)
   }
 
   async dial(): Promise<boolean> {
@@ -228,20 +228,20 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
    * are done and the server has closed the tunnel.
    */
   async drain(): Promise<void> {
-    if (this.state.kind === 'connected') this.retired.add(this.state.conn)
+    if (this.state.kind === 'connected') this.retiredSessions.add(this.state.conn)
     this.stop()
-    await this.retired.drain()
+    await this.retiredSessions.drain()
   }
 
   /** Closes the tunnel and all its streams immediately. */
   destroy(): void {
-    if (this.state.kind === 'connected') this.retired.add(this.state.conn)
+    if (this.state.kind === 'connected') this.retiredSessions.add(this.state.conn)
     this.stop()
-    this.retired.destroy()
+    this.retiredSessions.destroy()
   }
 
   private stop(): void {
-    if (this.state.kind === 'queued') this.dials.delete(this.url.origin, this)
+    if (this.state.kind === 'queued') this.dialQueue.delete(this.url.origin, this)
     if (this.state.kind === 'connecting') this.state.abort.abort()
     if ('timer' in this.state) clearTimeout(this.state.timer)
     this.nodeWait.remove(this)
@@ -253,7 +253,9 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     try {
       const transport = await connect(this.url, this.options, {
         signal,
-        headers: this.handshakeHeaders.next(this.mayHold ? this.retired.heldCount : undefined),
+        headers: this.handshakeHeaders.next(
+          this.shouldKeepDuplicate ? this.retiredSessions.duplicateCount : undefined,
+        ),
         onUpgrade: (headers) => this.onHandshakeAccepted(parseHandshakeInfo(headers), result),
         onRejected: (headers) => this.onHandshakeRejected(headers, result),
       })
@@ -268,7 +270,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
 
   private rejectOutdatedNode(transport: WebSocketTransport, result: DialResult): void {
     transport.destroy()
-    const message = `the node does not support the "${this.options.requiredFeature}" feature: upgrade the node`
+    const message = `the node lacks the feature ${this.options.requiredFeature}: upgrade it`
     this.retry(new PikoError('unavailable', message), result)
   }
 
@@ -276,11 +278,11 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
    * Whether to keep a duplicate tunnel open to an already connected node. The extra connection
    * makes a least-connections load balancer pick a different node.
    */
-  private get mayHold(): boolean {
-    return this.redial.isStuck && this.retired.heldCount < EXTRA_TUNNELS_MAX
+  private get shouldKeepDuplicate(): boolean {
+    return this.redialBackoff.isStuck && this.retiredSessions.duplicateCount < EXTRA_TUNNELS_MAX
   }
 
-  private get siblings(): readonly string[] {
+  private get siblingNodes(): readonly string[] {
     return this.options.siblings?.() ?? []
   }
 
@@ -293,13 +295,14 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
 
   private onHandshakeRejected(headers: IncomingHttpHeaders, result: DialResult): void {
     result.isFromNode = parseHandshakeInfo(headers).node !== undefined
-    result.retryAfterMs = this.redial.retryAfterDelayMs(headers['retry-after'])
-    if (result.retryAfterMs > 0) this.dials.pauseAdditional(this.url.origin, result.retryAfterMs)
-    this.onTurnedAway(headers[OTHER_NODES_HEADER], result)
+    result.retryAfterMs = this.redialBackoff.retryAfterDelayMs(headers['retry-after'])
+    if (result.retryAfterMs > 0)
+      this.dialQueue.pauseAdditional(this.url.origin, result.retryAfterMs)
+    this.onOtherNodesHeader(headers[OTHER_NODES_HEADER], result)
   }
 
   /** Handles a rejection that reports how many other nodes could accept the tunnel. */
-  private onTurnedAway(otherNodes: unknown, result: DialResult): void {
+  private onOtherNodesHeader(otherNodes: unknown, result: DialResult): void {
     const count = Number(otherNodes)
     if (typeof otherNodes !== 'string' || !Number.isSafeInteger(count)) return
     result.needsOtherNode = true
@@ -331,16 +334,16 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     }
     const { runtime, windowBytesMax = SESSION_CONFIG.windowBytesMax } = this.options
     const { peerAddress } = transport
-    transport.keepAlive(this.keepsAlive)
+    transport.keepAlive(this.keepsProcessAlive)
     let renewal: TokenRenewal | undefined
     const conn: MuxConnection = new MuxConnection(
       transport,
       {
         accepted: (stream) => this.handler.accepted(stream, halfCloses, peerAddress, features),
         peerGoAway: () => this.onGoAway(conn, renewal?.lastError),
-        gaveUp: (error) => this.onStreamReset(error),
-        silent: (cause) => {
-          this.retired.addSilent(conn)
+        onStreamAborted: (error) => this.onStreamReset(error),
+        onUnresponsive: (cause) => {
+          this.retiredSessions.addUnresponsive(conn)
           this.onLost(conn, cause)
           this.log.logUnresponsive(conn.session.streamCount)
         },
@@ -350,14 +353,19 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
         },
         closed: (error) => {
           renewal?.stop()
-          this.retired.delete(conn)
-          if (conn.session.isSilent) this.log.logClosed(error)
+          this.retiredSessions.delete(conn)
+          if (conn.session.isUnresponsive) this.log.logClosed(error)
           else this.onLost(conn, error)
         },
       },
       {
         runtime,
-        config: { ...SESSION_CONFIG, ...nodeConfig, windowBytesMax, overload: this.dials.overload },
+        config: {
+          ...SESSION_CONFIG,
+          ...nodeConfig,
+          windowBytesMax,
+          overload: this.dialQueue.overload,
+        },
       },
     )
     if (Number.isFinite(renewInMs)) renewal = new TokenRenewal(conn, this.options)
@@ -368,12 +376,12 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     this.nodeWait.reportClusterSize(this.clusterNodes)
     if (this.isDuplicate(result.nodeInfo)) return this.continueSearch(conn, result)
     this.retireOldSessions()
-    this.redial.resetSearch()
-    this.handshakeHeaders.isMoving = false
+    this.redialBackoff.resetSearch()
+    this.handshakeHeaders.isReplacement = false
     this.state = { kind: 'connected', conn, transport, openedMs: performance.now(), result }
     this.log.reset()
     // Log one info line per listener. Additional tunnels are only of interest for debugging.
-    const level = this.siblings.length === 0 ? 'info' : 'debug'
+    const level = this.siblingNodes.length === 0 ? 'info' : 'debug'
     this.options.logger?.[level]('connected', {
       ...this.logFields,
       ...toNodeLogFields(result.nodeInfo),
@@ -383,7 +391,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
 
   /** Returns true if another of the listener's tunnels is connected to this node. */
   private isDuplicate({ node }: HandshakeInfo): boolean {
-    return node !== undefined && this.siblings.includes(node)
+    return node !== undefined && this.siblingNodes.includes(node)
   }
 
   /**
@@ -392,9 +400,9 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
    * requests, which steers the balancer elsewhere. Otherwise the session drains and closes.
    */
   private continueSearch(conn: MuxConnection, result: DialResult): void {
-    if (this.mayHold) this.retired.hold(conn)
+    if (this.shouldKeepDuplicate) this.retiredSessions.addDuplicate(conn)
     else {
-      this.retired.add(conn)
+      this.retiredSessions.add(conn)
       retireSession(conn)
     }
     result.needsOtherNode = true
@@ -440,10 +448,10 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
   private onGoAway(conn: MuxConnection, renewalError: string | undefined): void {
     const result = this.getDialResult(conn)
     if (result === undefined) return
-    this.retired.add(conn)
-    this.handshakeHeaders.moveFrom(result.nodeInfo.node ?? '')
+    this.retiredSessions.add(conn)
+    this.handshakeHeaders.avoidDrainingNode(result.nodeInfo.node ?? '')
     // New requests can switch to the other tunnels immediately.
-    if (this.siblings.length > 0) conn.retire()
+    if (this.siblingNodes.length > 0) conn.retire()
     const text =
       renewalError &&
       `the node is closing the tunnel because its token was not renewed: ${renewalError}`
@@ -453,7 +461,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
   private onLost(conn: MuxConnection, { code, message, cause }: YamuxError): void {
     // After an unexpected disconnect, the next tunnel is an ordinary reconnect, not a planned
     // replacement.
-    if (code !== 'peer-go-away') this.handshakeHeaders.isMoving = false
+    if (code !== 'peer-go-away') this.handshakeHeaders.isReplacement = false
     const result = this.getDialResult(conn)
     if (result !== undefined)
       this.retry(new PikoError('connection-lost', message, { cause }), result)
@@ -466,37 +474,39 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     const isDraining = reason.code === 'draining'
     const resetAfterMs = BACKOFF_RESET_MS[isDraining ? 'draining' : 'lost']
     if (wasConnected && performance.now() - state.openedMs > resetAfterMs)
-      this.redial.resetFailures()
+      this.redialBackoff.resetFailures()
     // Set the state first, because `extraDelayMs` checks whether any tunnel is connected.
     this.state = { kind: 'closed' }
     const extraMs = wasConnected && !isDraining ? (this.options.extraDelayMs?.() ?? 0) : 0
     const retryMs = Math.round(Math.max(this.retryDelayMs(result), result.retryAfterMs) + extraMs)
-    if (!this.redial.isStuck && this.retired.heldCount > 0) this.retireOldSessions()
+    if (!this.redialBackoff.isStuck && this.retiredSessions.duplicateCount > 0)
+      this.retireOldSessions()
     this.scheduleDial(retryMs, !wasConnected && !result.needsOtherNode)
     // While the listener has another open tunnel, it is normal to be rejected by a busy or already
     // connected node.
-    const isNormal = (result.needsOtherNode || result.retryAfterMs > 0) && this.siblings.length > 0
-    this.log.write({ reason, retryMs, isNormal, advice: this.options.getAdvice?.(reason) })
+    const isExpected =
+      (result.needsOtherNode || result.retryAfterMs > 0) && this.siblingNodes.length > 0
+    this.log.write({ reason, retryMs, isExpected, advice: this.options.getAdvice?.(reason) })
     this.handler.disconnected(reason, retryMs)
   }
 
   private scheduleDial(delayMs: number, hasFailed: boolean): void {
     const timer = setTimeout(() => this.start(), delayMs)
-    if (!this.keepsAlive) timer.unref()
+    if (!this.keepsProcessAlive) timer.unref()
     this.state = { kind: 'waiting', timer, hasFailed }
   }
 
   private createProcessRefTimer(): NodeJS.Timeout {
     const timer = setInterval(() => {}, PROCESS_REF_INTERVAL_MS)
-    return this.keepsAlive ? timer : timer.unref()
+    return this.keepsProcessAlive ? timer : timer.unref()
   }
 
   private retryDelayMs(result: DialResult): number {
     if (!result.needsOtherNode) {
       this.nodeWait.waitAfterFailure(this)
-      return this.redial.nextFailureDelayMs()
+      return this.redialBackoff.nextFailureDelayMs()
     }
-    if (this.clusterNodes > this.siblingCount) return this.redial.nextSearchDelayMs()
+    if (this.clusterNodes > this.siblingCount) return this.redialBackoff.nextSearchDelayMs()
     return this.nodeWait.waitForNewNode(this)
   }
 

@@ -33,7 +33,7 @@ const WAKE_BASE_MS = 200
  */
 export class NodeWait {
   private readonly waiters = new Set<NodeWaiter>()
-  private readonly failed = new Set<NodeWaiter>()
+  private readonly failedWaiters = new Set<NodeWaiter>()
   /** Tunnels whose backoff was cut short and that have not failed since. */
   private readonly wokenEarly = new WeakSet<NodeWaiter>()
   private readonly random: Random
@@ -58,21 +58,21 @@ export class NodeWait {
    * tight loop if it kept failing while others succeed.
    */
   waitAfterFailure(waiter: NodeWaiter): void {
-    if (!this.wokenEarly.delete(waiter)) this.failed.add(waiter)
+    if (!this.wokenEarly.delete(waiter)) this.failedWaiters.add(waiter)
   }
 
   remove(waiter: NodeWaiter): void {
     this.waiters.delete(waiter)
-    this.failed.delete(waiter)
+    this.failedWaiters.delete(waiter)
   }
 
   /** Called when a node reports the cluster size. Wakes the tunnels that can now connect. */
   reportClusterSize(nodeCount: number): void {
-    const failed = [...this.failed]
-    this.failed.clear()
-    for (const waiter of failed) {
+    const failedWaiters = [...this.failedWaiters]
+    this.failedWaiters.clear()
+    for (const waiter of failedWaiters) {
       this.wokenEarly.add(waiter)
-      waiter.nodesReachable(withinMs(failed.length))
+      waiter.nodesReachable(withinMs(failedWaiters.length))
     }
     const waiters = [...this.waiters].filter(({ siblingCount }) => siblingCount < nodeCount)
     for (const waiter of waiters) {

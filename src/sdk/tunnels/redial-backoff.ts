@@ -72,8 +72,8 @@ export class RedialBackoff {
         ? exponentialDelayMs(this.searchDials, SEARCH_BACKOFF)
         : SLOW_SEARCH_MS
     this.searchDials += 1
-    const isSecondNext = this.searchDials % 2 === 1
-    if (isSecondNext) return 0
+    const isSecondOfPair = this.searchDials % 2 === 1
+    if (isSecondOfPair) return 0
     // Add jitter, since a round-robin balancer could otherwise keep two listeners on the same
     // nodes.
     return Math.round(delayMs * (0.5 + this.random()))

@@ -12,11 +12,11 @@ export class RetiredSessions {
    * Duplicate sessions that are kept open to steer a least-connections load balancer to another
    * node. They have not been sent a GoAway, so they still serve requests.
    */
-  private readonly held = new Set<MuxConnection>()
+  private readonly duplicates = new Set<MuxConnection>()
   private onEmpty: (() => void) | undefined
 
-  get heldCount(): number {
-    return this.held.size
+  get duplicateCount(): number {
+    return this.duplicates.size
   }
 
   add(session: MuxConnection): void {
@@ -24,9 +24,9 @@ export class RetiredSessions {
   }
 
   /** Adds a duplicate session, which keeps serving requests until `goAway` is called. */
-  hold(session: MuxConnection): void {
+  addDuplicate(session: MuxConnection): void {
     this.sessions.add(session)
-    this.held.add(session)
+    this.duplicates.add(session)
   }
 
   /**
@@ -34,23 +34,23 @@ export class RetiredSessions {
    * the outage, because their requests may already have been retried elsewhere and must not run
    * twice.
    */
-  addSilent(session: MuxConnection): void {
+  addUnresponsive(session: MuxConnection): void {
     this.sessions.add(session)
-    this.held.delete(session)
+    this.duplicates.delete(session)
     session.goAway()
   }
 
   /** Removes a session that has closed. */
   delete(session: MuxConnection): void {
     this.sessions.delete(session)
-    this.held.delete(session)
+    this.duplicates.delete(session)
     if (this.sessions.size === 0) this.onEmpty?.()
   }
 
   /** Sends GoAway on all sessions, so that new requests go elsewhere. */
   goAway(): void {
     for (const session of this.sessions) session.retire()
-    this.held.clear()
+    this.duplicates.clear()
   }
 
   /** Resolves once every session has finished its streams and closed, or become unresponsive. */
@@ -78,7 +78,7 @@ export class RetiredSessions {
 function shutDownSession(session: MuxConnection): void {
   session.goAway()
   retireSession(session)
-  session.session.endAtSilence()
+  session.session.closeWhenUnresponsive()
 }
 
 /**

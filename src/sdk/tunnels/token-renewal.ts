@@ -40,7 +40,7 @@ export class TokenRenewal {
   lastError: string | undefined
   private readonly conn: MuxConnection
   private readonly options: TokenRenewalOptions
-  private readonly stopped = new AbortController()
+  private readonly stopController = new AbortController()
   private timer: NodeJS.Timeout | undefined
   /** When the token function started failing, as a `performance.now()` timestamp. */
   private failingSinceMs: number | undefined
@@ -52,8 +52,8 @@ export class TokenRenewal {
 
   /** Schedules the next renewal. Does nothing if `renewInMs` is infinite. */
   schedule(renewInMs: number): void {
-    const { isClosed, peerGone } = this.conn.session
-    if (renewInMs === Number.POSITIVE_INFINITY || isClosed || peerGone) return
+    const { isClosed, hasReceivedGoAway } = this.conn.session
+    if (renewInMs === Number.POSITIVE_INFINITY || isClosed || hasReceivedGoAway) return
     this.timer =
       renewInMs > WAIT_MAX_MS
         ? setTimeout(() => this.send(''), WAIT_MAX_MS / 2)
@@ -64,12 +64,12 @@ export class TokenRenewal {
   /** Stops renewing. Called when the session closes. */
   stop(): void {
     clearTimeout(this.timer)
-    this.stopped.abort()
+    this.stopController.abort()
   }
 
   private async renew(): Promise<void> {
     const { token, connectTimeoutMs: timeoutMs } = this.options
-    const { signal } = this.stopped
+    const { signal } = this.stopController
     const source = (isEnrollment(token) ? token.renewed : undefined) ?? token
     try {
       const { authorization } = await buildAuthorizationHeaders(source, { timeoutMs, signal })

@@ -11,7 +11,8 @@ export const DEFAULT_TUNNELS = 2
 /** How many node notices are remembered, so that each is logged only once. */
 const NOTICES_MAX = 16
 
-const HOSTS_IGNORED = 'this node is too old to support custom domains ("hosts"), so it will not route them to ' +
+const HOSTS_IGNORED_WARNING =
+  'this node is too old to support custom domains ("hosts"), so it will not route them to ' +
   'the endpoint'
 
 /** Non-urgent dials are jittered over this time, since many listeners may dial at once. */
@@ -61,9 +62,9 @@ export class TunnelGroup {
   private readonly options: TunnelGroupOptions
   private readonly handler: TunnelGroupHandler
   private readonly tunnels: ListenerTunnel[] = []
-  private readonly openedBefore = new WeakSet<ListenerTunnel>()
+  private readonly previouslyConnected = new WeakSet<ListenerTunnel>()
   private readonly spreadMonitor: NodeSpreadMonitor
-  private readonly notices = new Set<string>()
+  private readonly loggedNotices = new Set<string>()
   /** The URL that clients use to reach the endpoint, or undefined if no node has reported it. */
   publicUrl: string | undefined
   /**
@@ -73,7 +74,7 @@ export class TunnelGroup {
   private isShared = false
   private isUp = false
   private isClosing = false
-  private keepsAlive = true
+  private keepsProcessAlive = true
 
   /** Throws a PikoError if the URL is invalid. */
   constructor(options: TunnelGroupOptions, handler: TunnelGroupHandler) {
@@ -103,7 +104,7 @@ export class TunnelGroup {
    * Returns the RTT of each open tunnel. `node` is empty for a Go Piko server, which reports no
    * node ID.
    */
-  roundTrips(): { readonly node: string; readonly rttMs: number }[] {
+  getRtts(): { readonly node: string; readonly rttMs: number }[] {
     return this.tunnels.flatMap(({ node = '', rttMs }) =>
       rttMs === undefined ? [] : [{ node, rttMs }],
     )
@@ -137,9 +138,9 @@ export class TunnelGroup {
   }
 
   /** Sets whether the tunnels keep the process alive, which they do by default. */
-  keepAlive(keepsAlive: boolean): void {
-    this.keepsAlive = keepsAlive
-    for (const tunnel of this.tunnels) tunnel.keepAlive(keepsAlive)
+  keepAlive(keepsProcessAlive: boolean): void {
+    this.keepsProcessAlive = keepsProcessAlive
+    for (const tunnel of this.tunnels) tunnel.keepAlive(keepsProcessAlive)
   }
 
   private markClosing(): void {
@@ -153,13 +154,14 @@ export class TunnelGroup {
     }
     // Ask to be notified of new nodes only while fewer tunnels exist than configured. An existing
     // tunnel looks for a new node by itself.
-    const wantsNodes = (): number => (this.tunnels.length < this.wantedCount ? this.wantedCount : 0)
+    const wantsNodes = (): number =>
+      this.tunnels.length < this.desiredTunnelCount ? this.desiredTunnelCount : 0
     const extraDelayMs = (): number => this.extraDelayMs(tunnel)
     const tunnel: ListenerTunnel = new ListenerTunnel(
       { ...this.options, wantsNodes, siblings, extraDelayMs },
       this.createHandler(() => tunnel),
     )
-    tunnel.keepAlive(this.keepsAlive)
+    tunnel.keepAlive(this.keepsProcessAlive)
     this.tunnels.push(tunnel)
     return tunnel
   }
@@ -175,7 +177,7 @@ export class TunnelGroup {
     }
   }
 
-  private get wantedCount(): number {
+  private get desiredTunnelCount(): number {
     return this.options.tunnels ?? DEFAULT_TUNNELS
   }
 
@@ -185,11 +187,11 @@ export class TunnelGroup {
       other.retireOldSessions()
       other.dialEarly(EARLY_DIAL_MS, true)
     }
-    const count = Math.min(this.wantedCount, tunnel.nodeCount)
+    const count = Math.min(this.desiredTunnelCount, tunnel.nodeCount)
     while (!this.isClosing && this.tunnels.length < count) this.addTunnel().start()
     this.updateSpread(tunnel)
-    if (this.openedBefore.has(tunnel)) this.handler.reconnected?.()
-    this.openedBefore.add(tunnel)
+    if (this.previouslyConnected.has(tunnel)) this.handler.reconnected?.()
+    this.previouslyConnected.add(tunnel)
     const isFirst = !this.isUp
     this.isUp = true
     if (isFirst) this.handler.connected()
@@ -203,7 +205,7 @@ export class TunnelGroup {
   private onHandshakeAccepted({ notice, publicUrl, otherMachines, features }: HandshakeInfo): void {
     this.publicUrl = publicUrl
     const { hosts = [] } = this.options
-    if (hosts.length > 0 && !features.has('claimed-hosts')) this.warnOnce(HOSTS_IGNORED)
+    if (hosts.length > 0 && !features.has('claimed-hosts')) this.warnOnce(HOSTS_IGNORED_WARNING)
     if (otherMachines > 0 && !this.isShared) {
       this.isShared = true
       this.options.logger?.info('other machines also serve this endpoint and share its requests', {
@@ -215,8 +217,8 @@ export class TunnelGroup {
   }
 
   private warnOnce(notice: string): void {
-    if (this.notices.has(notice) || this.notices.size >= NOTICES_MAX) return
-    this.notices.add(notice)
+    if (this.loggedNotices.has(notice) || this.loggedNotices.size >= NOTICES_MAX) return
+    this.loggedNotices.add(notice)
     const { logger, endpointId } = this.options
     logger?.warn('notice of a node', { 'endpoint-id': endpointId, notice })
   }
@@ -225,9 +227,9 @@ export class TunnelGroup {
     this.handler.tunnelDown?.(reason)
     this.updateSpread(tunnel)
     if (this.isConnected) return
-    const [first] = this.tunnels
+    const [primaryTunnel] = this.tunnels
     // The last open tunnel was lost, so the primary tunnel should stop waiting and redial now.
-    if (this.isUp && first !== tunnel) first?.dialEarly(EARLY_DIAL_MS, false)
+    if (this.isUp && primaryTunnel !== tunnel) primaryTunnel?.dialEarly(EARLY_DIAL_MS, false)
     this.isUp = false
     this.handler.disconnected(reason, retryMs)
   }
@@ -242,14 +244,16 @@ export class TunnelGroup {
     if (this.tunnels.some((other) => other !== tunnel && other.isConnected)) {
       return random * JITTER_MS
     }
-    const [first] = this.tunnels
-    return tunnel === first || first?.isFailing === true ? 0 : (0.5 + random) * JITTER_MS
+    const [primaryTunnel] = this.tunnels
+    return tunnel === primaryTunnel || primaryTunnel?.isFailing === true
+      ? 0
+      : (0.5 + random) * JITTER_MS
   }
 
   private updateSpread({ nodeCount }: ListenerTunnel): void {
     if (this.isClosing) return
     const nodes = this.tunnels.flatMap(({ node }) => node ?? [])
-    this.spreadMonitor.update(nodes, nodeCount, this.wantedCount)
+    this.spreadMonitor.update(nodes, nodeCount, this.desiredTunnelCount)
   }
 
   /**

@@ -67,7 +67,11 @@ const NO_POLICY: EndpointPolicy = {
   isTlsPassthrough: false,
   balancing: undefined,
 }
-const NO_CHOICE: RuleSelection = { rules: [], fallsBackToProxyAuth: true, why: 'no-match' }
+const EMPTY_RULE_SELECTION: RuleSelection = {
+  rules: [],
+  fallsBackToProxyAuth: true,
+  why: 'no-match',
+}
 const NO_PROOFS: readonly Proof[] = []
 
 export function createAccessCheck(request: EdgeRequest, client: Client): AccessCheck {
@@ -84,7 +88,7 @@ export function createAccessCheck(request: EdgeRequest, client: Client): AccessC
     port: undefined,
     routeKey: NO_ENDPOINT,
     policy: NO_POLICY,
-    ruleSelection: NO_CHOICE,
+    ruleSelection: EMPTY_RULE_SELECTION,
     proofs: NO_PROOFS,
     caller: undefined,
     isAdmitted: false,

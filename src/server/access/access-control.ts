@@ -29,7 +29,7 @@ import { selectRules } from './rules/rule-selection.ts'
 import type { RuleRates } from './rules/rule-rates.ts'
 import { buildServiceRequest } from './service-request.ts'
 import { authorizesClients, type PortLookup, checkPortAccess, type TcpPort } from './tcp-port.ts'
-import { PUBLIC_NEIGHBOUR, findPublicNeighbour } from './public-neighbour.ts'
+import { SHARED_ORIGIN_DENIED, findPublicNeighbour } from './public-neighbour.ts'
 
 /** The result of access control: forward the request to its service, or send a local reply. */
 export type Decision =
@@ -57,14 +57,14 @@ export type Decision =
 
 export interface AccessControlOptions {
   readonly gate: ProxyGate
-  readonly revoked: RevokedTokens
+  readonly revokedTokens: RevokedTokens
   readonly quotas: TenantQuotas
   readonly tenants: TenantDirectory
   readonly policies: EndpointPolicies
   /**
    * Resolves a case-insensitive host label to an endpoint id. See ClusterTable.resolveHostLabel.
    */
-  readonly endpointOfLabel: (prefix: string, label: string) => string | undefined
+  readonly resolveHostLabel: (prefix: string, label: string) => string | undefined
   /** Whether the endpoint may be an HTTP service. See ClusterTable.mayServeHttp. */
   readonly mayServeHttp: (routeKey: RouteKey) => boolean
   readonly hosts: HostDirectory
@@ -81,10 +81,10 @@ interface Step {
   readonly run: (check: AccessCheck) => Verdict | Promise<Verdict>
 }
 
-const HTTP_ONLY = requestError(403, 'the rules of this endpoint admit HTTP requests only')
+const HTTP_ONLY_REPLY = requestError(403, 'the rules of this endpoint admit HTTP requests only')
 
 /** A 421 makes the client retry the request on a new connection (RFC 9110 §15.5.20). */
-const MISDIRECTED = requestError(421, 'this endpoint takes TLS connections that pass through')
+const MISDIRECTED_REPLY = requestError(421, 'this endpoint takes TLS connections that pass through')
 
 /**
  * Decides whether a client may access an endpoint, both on arrival and while it stays connected.
@@ -93,7 +93,7 @@ export class AccessControl {
   private readonly options: AccessControlOptions
   private readonly token: ProxyTokenAuth
   private readonly links: ShareLinks
-  private readonly ruleCheck: RuleEvaluator
+  private readonly ruleEvaluator: RuleEvaluator
 
   /** The access control pipeline. The first step that returns a reply stops it. */
   private readonly steps: readonly Step[] = [
@@ -109,7 +109,7 @@ export class AccessControl {
     { when: 'always', run: (check) => this.token.recheckRevocation(check) },
     { when: 'always', run: (check) => this.requireToken(check) },
     { when: 'always', run: (check) => this.enforceRules(check) },
-    { when: 'always', run: (check) => this.guardSession(check) },
+    { when: 'always', run: (check) => this.rejectSharedOriginSession(check) },
     // Only authorized requests count against a rate limit, so unauthenticated clients cannot
     // exhaust it.
     { when: 'once', run: (check) => this.enforceRateLimits(check) },
@@ -124,11 +124,16 @@ export class AccessControl {
   private readonly repeatedSteps = this.steps.filter(({ when }) => when === 'always')
 
   constructor(options: AccessControlOptions) {
-    const { gate, methods, revoked, mayServeHttp } = options
+    const { gate, methods, revokedTokens, mayServeHttp } = options
     this.options = options
     this.token = new ProxyTokenAuth(gate)
     this.links = new ShareLinks(gate, options.areLinksEnabled)
-    this.ruleCheck = new RuleEvaluator({ methods, revoked, mayServeHttp, token: this.token })
+    this.ruleEvaluator = new RuleEvaluator({
+      methods,
+      revoked: revokedTokens,
+      mayServeHttp,
+      token: this.token,
+    })
   }
 
   /**
@@ -155,10 +160,7 @@ export class AccessControl {
   decideTls(request: EdgeRequest, client: Client): Decision | undefined {
     const check = createAccessCheck(request, client)
     const verdict = firstReply(this.steps, ({ run }) => run(check))
-    assert(
-      !(verdict instanceof Promise),
-      'access control must be synchronous for TLS connections',
-    )
+    assert(!(verdict instanceof Promise), 'access control must be synchronous for TLS connections')
     return check.policy.isTlsPassthrough ? this.toDecision(check, verdict) : undefined
   }
 
@@ -166,21 +168,23 @@ export class AccessControl {
    * Runs access control for a connection to a TCP port. `lookUpPort` returns the port's current
    * configuration when the connection is re-evaluated.
    */
-  decidePort(request: EdgeRequest, client: Client, port: TcpPort, current: PortLookup): Decision {
+  decidePort(
+    request: EdgeRequest,
+    client: Client,
+    port: TcpPort,
+    lookUpPort: PortLookup,
+  ): Decision {
     const check = createAccessCheck(request, client)
     const { untilMs } = port
     check.tenantId = port.tenantId
     check.incarnation = port.incarnation
-    check.port = current
+    check.port = lookUpPort
     // Store the port's expiry time with the connection's credentials. A worker process has no other
     // way to learn that the port has expired.
     if (untilMs)
       check.proofs = [{ method: 'public', caller: undefined, expiresAtMs: () => untilMs }]
     const verdict = firstReply(this.steps, ({ run }) => run(check))
-    assert(
-      !(verdict instanceof Promise),
-      'access control must be synchronous for TCP connections',
-    )
+    assert(!(verdict instanceof Promise), 'access control must be synchronous for TCP connections')
     return this.toDecision(check, verdict)
   }
 
@@ -207,7 +211,9 @@ export class AccessControl {
     let target = request.isNamedByHost ? this.options.hosts.find(request.host) : undefined
     if (target === undefined) return undefined
     if (target.paths !== undefined) {
-      const pathMatch = request.isTcp ? MISDIRECTED : matchHostPath(target.paths, request.target)
+      const pathMatch = request.isTcp
+        ? MISDIRECTED_REPLY
+        : matchHostPath(target.paths, request.target)
       if (!('mount' in pathMatch)) {
         check.request = { ...request, endpointId: undefined }
         return pathMatch
@@ -233,14 +239,14 @@ export class AccessControl {
    * use the same endpoint. Errors do not reveal to unauthenticated clients which ids exist.
    */
   private findEndpoint(check: AccessCheck): Verdict {
-    const { tenants, endpointOfLabel } = this.options
+    const { tenants, resolveHostLabel } = this.options
     const { request, tenantId } = check
     const { endpointId: requestedId, isNamedByHost } = request
     if (requestedId === undefined)
       return this.token.authorize(check) ?? ERROR_REPLIES.missingEndpoint
     const namespace = tenants.getNamespace(tenantId)
     const endpointId = isNamedByHost
-      ? endpointOfLabel(tenantPrefix(namespace), requestedId)
+      ? resolveHostLabel(tenantPrefix(namespace), requestedId)
       : requestedId
     if (endpointId === undefined) return this.token.authorize(check) ?? ERROR_REPLIES.ambiguous
     if (endpointId !== requestedId) check.request = { ...request, endpointId }
@@ -266,12 +272,12 @@ export class AccessControl {
     check.policy = policy
     // The proxy port terminates this TLS connection itself and checks each request separately.
     if (request.protocol === 'TLS' && !policy.isTlsPassthrough && !check.isAdmitted)
-      return MISDIRECTED
+      return MISDIRECTED_REPLY
     check.ruleSelection = selectRules(
       policy.rules,
       mount ? { ...request, target: mount.target } : request,
     )
-    return check.ruleSelection.why === 'http-only' ? HTTP_ONLY : undefined
+    return check.ruleSelection.why === 'http-only' ? HTTP_ONLY_REPLY : undefined
   }
 
   private serveInternalPath(check: AccessCheck): Verdict | Promise<Verdict> {
@@ -295,14 +301,14 @@ export class AccessControl {
   }
 
   private enforceRules(check: AccessCheck): Verdict | Promise<Verdict> {
-    return firstReply(check.ruleSelection.rules, (rule) => this.ruleCheck.run(check, rule))
+    return firstReply(check.ruleSelection.rules, (rule) => this.ruleEvaluator.evaluate(check, rule))
   }
 
   /**
    * Rejects a cookie session if a public endpoint is served on the same host, and so shares the
    * origin. Checked on every request, because rules can change at run time.
    */
-  private guardSession(check: AccessCheck): Verdict {
+  private rejectSharedOriginSession(check: AccessCheck): Verdict {
     const { hosts, policies, tenants } = this.options
     const { request, tenantId, proofs } = check.original ?? check
     if (!hosts.hasPaths || proofs.every(({ expiresAtMs }) => expiresAtMs === undefined))
@@ -310,9 +316,9 @@ export class AccessControl {
     const paths = hosts.findConfigured(request.host)?.paths ?? []
     const neighbour = findPublicNeighbour(paths, request.endpointId ?? '', {
       getRules: (id) => policies.get(tenants.toRouteKey(tenantId, id)).rules,
-      isOpen: lacksKeys(check),
+      isAuthDisabled: lacksKeys(check),
     })
-    return neighbour && { ...PUBLIC_NEIGHBOUR, detail: `${neighbour.endpointId} is public` }
+    return neighbour && { ...SHARED_ORIGIN_DENIED, detail: `${neighbour.endpointId} is public` }
   }
 
   private enforceRateLimits({ ruleSelection, routeKey }: AccessCheck): Verdict {
@@ -339,7 +345,7 @@ export class AccessControl {
     if (typeof release === 'string') {
       return { request, routeKey, reply: requestError(429, `too many ${release} of the tenant`) }
     }
-    return { request, routeKey, check, release, rate: quotas.getRate(tenantId) }
+    return { request, routeKey, check, release, rate: quotas.getBandwidthLimiter(tenantId) }
   }
 }
 
@@ -377,7 +383,7 @@ function applyFilters(check: AccessCheck): Verdict {
  * connection to another host with the same certificate.
  */
 function rejectMisdirected({ policy, request }: AccessCheck): Verdict {
-  return policy.isTlsPassthrough && !request.isTcp ? MISDIRECTED : undefined
+  return policy.isTlsPassthrough && !request.isTcp ? MISDIRECTED_REPLY : undefined
 }
 
 /** Builds the reply for an access method whose promise rejected. */

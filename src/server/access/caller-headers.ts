@@ -1,6 +1,6 @@
 import { type RawHeaders, headerValue, headerValues } from '../../http/headers.ts'
 import { PATH_OVERRIDE_HEADERS } from '../../http/request-path.ts'
-import { startsWithSpellingOf, isSpellingOf } from '../edge/identity-headers.ts'
+import { hasHeaderPrefix, isHeaderVariant } from '../edge/identity-headers.ts'
 import type { Caller } from './caller.ts'
 import { hasPath } from './rules/rule-selection.ts'
 import type { AccessRule } from './rules/settings.ts'
@@ -34,12 +34,12 @@ const PIKO_IDENTITY_HEADERS = ['x-forwarded-user', 'x-forwarded-email', 'x-forwa
  * Services verify these headers themselves, so they are forwarded unless a forward auth server
  * replaces them.
  */
-const CREDENTIALS = new Set(['authorization', 'cookie'])
+const CREDENTIAL_HEADERS = new Set(['authorization', 'cookie'])
 
 /** The maximum size of an identity header's value. Many servers reject longer headers. */
 const VALUE_BYTES_MAX = 8_000
 
-const NONE: Readonly<RawHeaders> = []
+const NO_HEADERS: Readonly<RawHeaders> = []
 
 /** Caches the reserved-header predicate for each endpoint's rule list. */
 const reservedHeaderCache = new WeakMap<readonly AccessRule[], (name: string) => boolean>()
@@ -71,7 +71,7 @@ export function parseForwardAuthCaller(headers: Readonly<RawHeaders>): Caller | 
 export function isForwardAuthHeader(name: string): boolean {
   return (
     matchesAnyName(name, FORWARD_NAMES) ||
-    FORWARD_PREFIXES.some((start) => startsWithSpellingOf(name, start))
+    FORWARD_PREFIXES.some((start) => hasHeaderPrefix(name, start))
   )
 }
 
@@ -105,7 +105,7 @@ export function withoutNamedHeaders(
  * could identify someone else.
  */
 export function buildCallerHeaders(caller: Caller | undefined): Readonly<RawHeaders> {
-  if (caller === undefined) return NONE
+  if (caller === undefined) return NO_HEADERS
   const cached = callerHeaderCache.get(caller)
   if (cached !== undefined) return cached
   const { subject, name = subject, email = '', groups = [] } = caller
@@ -127,14 +127,14 @@ function buildReservedMatcher(rules: readonly AccessRule[]): (name: string) => b
   const names = [
     ...PIKO_IDENTITY_HEADERS,
     ...(rules.some(hasPath) ? PATH_OVERRIDE_HEADERS : []),
-    ...forwardedNames.filter((name) => !CREDENTIALS.has(name)),
+    ...forwardedNames.filter((name) => !CREDENTIAL_HEADERS.has(name)),
   ]
   const hasForward = rules.some(({ allow }) => allow.includes('forward'))
   return (name) => matchesAnyName(name, names) || (hasForward && isForwardAuthHeader(name))
 }
 
 function matchesAnyName(name: string, lowerNames: readonly string[]): boolean {
-  return lowerNames.some((lowerName) => isSpellingOf(name, lowerName))
+  return lowerNames.some((lowerName) => isHeaderVariant(name, lowerName))
 }
 
 /** Removes the matching headers. Returns the same array if none match. */
@@ -142,13 +142,13 @@ function removeHeaders(
   headers: Readonly<RawHeaders>,
   shouldRemove: (name: string) => boolean,
 ): Readonly<RawHeaders> {
-  let kept: RawHeaders | undefined
+  let keptHeaders: RawHeaders | undefined
   for (let i = 0; i < headers.length; i += 2) {
     const name = headers[i] as string
-    if (shouldRemove(name)) kept ??= headers.slice(0, i)
-    else kept?.push(name, headers[i + 1] as string)
+    if (shouldRemove(name)) keptHeaders ??= headers.slice(0, i)
+    else keptHeaders?.push(name, headers[i + 1] as string)
   }
-  return kept ?? headers
+  return keptHeaders ?? headers
 }
 
 /**

@@ -1,5 +1,5 @@
 import type { CallerSettings } from '../../auth/caller-settings.ts'
-import { getAliases, type Claims, claimValues } from '../../auth/claims.ts'
+import { getAliases, type Claims, getClaimValues } from '../../auth/claims.ts'
 import type { Revocable } from '../../auth/revoked-tokens.ts'
 
 /**
@@ -16,21 +16,21 @@ export interface Caller extends Revocable {
 }
 
 /** The maximum length of an email address (RFC 5321 §4.5.3.1.3). */
-const EMAIL_MAX = 254
+const EMAIL_LENGTH_MAX = 254
 /** The maximum length of a subject (OpenID Connect Core §2). */
-const NAME_MAX = 255
+const NAME_LENGTH_MAX = 255
 
 /** Builds a caller from the verified claims of a login, an access token or any other token. */
 export function callerFromClaims(claims: Claims, settings: CallerSettings): Caller {
   const { nameClaim, emailClaim, groupsClaim } = settings
   const { iss, sub, jti, iat } = claims
-  const [name = ''] = nameClaim === '' ? [] : claimValues(claims, nameClaim)
+  const [name = ''] = nameClaim === '' ? [] : getClaimValues(claims, nameClaim)
   return {
-    issuer: typeof iss === 'string' && iss.length <= NAME_MAX ? iss : undefined,
+    issuer: typeof iss === 'string' && iss.length <= NAME_LENGTH_MAX ? iss : undefined,
     subject: typeof sub === 'string' ? sub : '',
-    name: name === '' || name.length > NAME_MAX ? undefined : name,
+    name: name === '' || name.length > NAME_LENGTH_MAX ? undefined : name,
     email: getVerifiedEmail(claims, settings),
-    groups: claimValues(claims, groupsClaim || 'groups'),
+    groups: getClaimValues(claims, groupsClaim || 'groups'),
     aliases: getAliases(claims, [nameClaim, emailClaim]),
     claims,
     tokenId: typeof jti === 'string' ? jti : undefined,
@@ -51,7 +51,7 @@ export function getCallerValues(caller: Caller, name: string): readonly string[]
     case 'groups':
       return caller.groups ?? []
     default:
-      return claimValues(caller.claims ?? {}, name)
+      return getClaimValues(caller.claims ?? {}, name)
   }
 }
 
@@ -61,8 +61,8 @@ export function getCallerValues(caller: Caller, name: string): readonly string[]
  */
 function getVerifiedEmail(claims: Claims, settings: CallerSettings): string | undefined {
   const claim = settings.emailClaim || 'email'
-  const [email] = claimValues(claims, claim)
-  const [flag] = claim === 'email' ? claimValues(claims, 'email_verified') : []
+  const [email] = getClaimValues(claims, claim)
+  const [flag] = claim === 'email' ? getClaimValues(claims, 'email_verified') : []
   const isVerified = flag === undefined ? settings.trustEmail : flag === 'true'
-  return isVerified && email !== undefined && email.length <= EMAIL_MAX ? email : undefined
+  return isVerified && email !== undefined && email.length <= EMAIL_LENGTH_MAX ? email : undefined
 }

@@ -121,7 +121,7 @@ test('TrustedProxies: warns once per reason about an unverified client IP and me
   for (const line of ['192.0.2.1', '192.0.2.1, 10.0.0.1', '192.0.2.2, 10.0.0.3', 'a', 'b']) {
     proxies.resolveClient(socketFrom('::ffff:10.0.0.2'), ['x-forwarded-for', line])
   }
-  expect(log.injectHeaders("the client's address is in doubt")).toMatchObject([
+  expect(log.fieldsOf("the client's address is in doubt")).toMatchObject([
     { 'client-ip': '10.0.0.1', entry: '192.0.2.1', setting: 'upstream.trusted_hops' },
     { 'client-ip': '10.0.0.2', entry: 'a', setting: 'upstream.trusted_hops' },
   ])

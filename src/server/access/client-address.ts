@@ -39,7 +39,8 @@ export interface ProxyTrust {
 }
 
 const UNVERIFIED_REASONS = {
-  unread: 'the address is a trusted proxy, but X-Forwarded-For has more entries than trusted_hops ' +
+  unread:
+    'the address is a trusted proxy, but X-Forwarded-For has more entries than trusted_hops ' +
     'allows',
   malformed: 'the X-Forwarded-For entry added by this proxy is not a valid IP address',
 } as const
@@ -68,8 +69,8 @@ const ENTRY_CHARACTERS_MAX = 72
 export class TrustedProxies {
   private readonly port: 'proxy' | 'upstream'
   private readonly logger: Pick<Logger, 'warn'>
-  private readonly trusted = new CidrSet([])
-  private readonly repeats = new RepeatFilter(WARNING_INTERVAL_MS)
+  private readonly trustedCidrs = new CidrSet([])
+  private readonly repeatFilter = new RepeatFilter(WARNING_INTERVAL_MS)
   private hops = 1
 
   constructor(port: 'proxy' | 'upstream', settings: ProxyTrust, logger: Pick<Logger, 'warn'>) {
@@ -79,13 +80,13 @@ export class TrustedProxies {
   }
 
   configure({ trustedProxies, trustedHops }: ProxyTrust): void {
-    this.trusted.replace(trustedProxies)
+    this.trustedCidrs.replace(trustedProxies)
     this.hops = trustedHops
-    this.repeats.clear()
+    this.repeatFilter.clear()
   }
 
   includes(address: string): boolean {
-    return this.trusted.includes(address)
+    return this.trustedCidrs.includes(address)
   }
 
   resolveClient(socket: Socket, headers: Readonly<RawHeaders>): ClientAddress {
@@ -114,7 +115,7 @@ export class TrustedProxies {
     address: string,
     entry: string,
   ): void {
-    if (!this.repeats.isNew(reason, performance.now())) return
+    if (!this.repeatFilter.isNew(reason, performance.now())) return
     this.logger.warn("the client's address is in doubt", {
       'client-ip': address,
       reason: UNVERIFIED_REASONS[reason],
@@ -160,7 +161,7 @@ const PLAIN_IPV6 = /^(?:[1-9a-f][\da-f]{0,3}:){7}[1-9a-f][\da-f]{0,3}$/
 const BRACKETED_OR_WITH_PORT = /^(?:\[(.*:.*)\](?::\d{1,5})?|([\d.]+):\d{1,5})$/
 
 /** An IPv6 zone id identifies one of the proxy's interfaces (RFC 4007 §11). */
-const ZONED = /^(.*:.*)%[\w.-]+$/
+const IPV6_WITH_ZONE = /^(.*:.*)%[\w.-]+$/
 
 /**
  * Parses an entry into a canonical IP address, converting IPv4-mapped addresses to IPv4. Returns
@@ -171,6 +172,6 @@ function parseEntryAddress(entry: string): string | undefined {
   if (entry.length > ENTRY_CHARACTERS_MAX) return undefined
   const [, bracketed, beforePort] = BRACKETED_OR_WITH_PORT.exec(entry) ?? []
   const host = bracketed ?? beforePort ?? entry
-  const bytes = parseIp(ZONED.exec(host)?.[1] ?? host)
+  const bytes = parseIp(IPV6_WITH_ZONE.exec(host)?.[1] ?? host)
   return bytes && formatIp(bytes)
 }

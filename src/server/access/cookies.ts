@@ -23,11 +23,11 @@ const SHARED_CACHE_DIRECTIVE =
 /** Reads and writes a cookie that Piko sets, such as a session cookie. */
 export class Cookie {
   private readonly name: string
-  private readonly start: string
+  private readonly namePrefix: string
 
   constructor(name: string) {
     this.name = name
-    this.start = `${PREFIX}${name}=`
+    this.namePrefix = `${PREFIX}${name}=`
   }
 
   /**
@@ -41,16 +41,16 @@ export class Cookie {
 
   /** Returns the cookie's value from the request headers. */
   read(headers: Readonly<RawHeaders>): string | undefined {
-    const { start } = this
+    const { namePrefix } = this
     for (let i = 0; i < headers.length; i += 2) {
       if (!isHeader(headers[i] as string, 'cookie')) continue
       const line = headers[i + 1] as string
-      for (let at = line.indexOf(start); at >= 0; at = line.indexOf(start, at + 1)) {
+      for (let at = line.indexOf(namePrefix); at >= 0; at = line.indexOf(namePrefix, at + 1)) {
         // Require a cookie boundary: a sibling host could set a cookie with this string inside its
         // name or value.
         if (at > 0 && line[at - 1] !== ';' && !line.startsWith('; ', at - 2)) continue
         const end = line.indexOf(';', at)
-        return line.slice(at + start.length, end < 0 ? line.length : end)
+        return line.slice(at + namePrefix.length, end < 0 ? line.length : end)
       }
     }
     return undefined
@@ -62,7 +62,7 @@ export class Cookie {
    */
   set(value: string, maxAgeMs: number): string {
     const seconds = Math.max(0, Math.ceil(maxAgeMs / 1_000))
-    return `${this.start}${value}; Path=/; Max-Age=${seconds}; Secure; HttpOnly; SameSite=Lax`
+    return `${this.namePrefix}${value}; Path=/; Max-Age=${seconds}; Secure; HttpOnly; SameSite=Lax`
   }
 
   clear(): string {
@@ -75,29 +75,29 @@ export function withoutPikoCookies(
   headers: Readonly<RawHeaders>,
   cookiePattern = PIKO_COOKIE,
 ): Readonly<RawHeaders> {
-  let kept: RawHeaders | undefined
+  let keptHeaders: RawHeaders | undefined
   for (let i = 0; i < headers.length; i += 2) {
     const name = headers[i] as string
     const value = headers[i + 1] as string
     if (!isHeader(name, 'cookie') || !value.includes(PREFIX)) {
-      kept?.push(name, value)
+      keptHeaders?.push(name, value)
       continue
     }
-    kept ??= headers.slice(0, i)
+    keptHeaders ??= headers.slice(0, i)
     const otherCookies = value.split(';').filter((cookie) => !cookiePattern.test(cookie))
-    if (otherCookies.length > 0) kept.push(name, otherCookies.join(';').trimStart())
+    if (otherCookies.length > 0) keptHeaders.push(name, otherCookies.join(';').trimStart())
   }
-  return kept ?? headers
+  return keptHeaders ?? headers
 }
 
 /** Removes the Set-Cookie headers with which a service would set one of Piko's cookies. */
 export function withoutForgedCookies(headers: RawHeaders, cookiePattern = PIKO_COOKIE): RawHeaders {
-  let kept = headers
+  let keptHeaders = headers
   for (let i = headers.length - 2; i >= 0; i -= 2) {
     if (!isHeader(headers[i] as string, 'set-cookie')) continue
-    if (cookiePattern.test(headers[i + 1] as string)) kept = kept.toSpliced(i, 2)
+    if (cookiePattern.test(headers[i + 1] as string)) keptHeaders = keptHeaders.toSpliced(i, 2)
   }
-  return kept
+  return keptHeaders
 }
 
 /**
@@ -105,7 +105,7 @@ export function withoutForgedCookies(headers: RawHeaders, cookiePattern = PIKO_C
  * this for requests with Authorization (RFC 9111 §3.5), but not for cookie-authenticated ones.
  */
 export function withPrivateCaching(headers: Readonly<RawHeaders>): RawHeaders {
-  const kept: RawHeaders = []
+  const keptHeaders: RawHeaders = []
   let directives = 'private'
   for (let i = 0; i < headers.length; i += 2) {
     const name = headers[i] as string
@@ -113,8 +113,8 @@ export function withPrivateCaching(headers: Readonly<RawHeaders>): RawHeaders {
     if (isHeader(name, 'cache-control')) {
       const otherDirectives = value.replace(SHARED_CACHE_DIRECTIVE, '').replace(/^[\s,]+/, '')
       if (otherDirectives !== '') directives += `, ${otherDirectives}`
-    } else if (name.length < 15 || !CDN_CACHE_HEADER.test(name)) kept.push(name, value)
+    } else if (name.length < 15 || !CDN_CACHE_HEADER.test(name)) keptHeaders.push(name, value)
   }
-  kept.push('Cache-Control', directives)
-  return kept
+  keptHeaders.push('Cache-Control', directives)
+  return keptHeaders
 }

@@ -56,9 +56,9 @@ test('EndpointPolicies: caches the results of filter providers until a change oc
   }
   expect(asked()).toEqual([SHOP, WIKI])
   expect(asked()).toEqual([])
-  policies.changed(WIKI)
+  policies.invalidate(WIKI)
   expect(asked()).toEqual([WIKI])
-  policies.changed()
+  policies.invalidate()
   expect(asked()).toEqual([SHOP, WIKI])
   policies.add(() => undefined)
   expect(asked()).toEqual([SHOP, WIKI])

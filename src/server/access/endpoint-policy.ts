@@ -56,7 +56,7 @@ export class EndpointPolicies {
 
   constructor(options: EndpointPoliciesOptions) {
     this.options = options
-    options.accessRules.watch(() => this.changed())
+    options.accessRules.watch(() => this.invalidate())
   }
 
   /** Registers a callback that runs whenever a policy is invalidated. */
@@ -67,17 +67,17 @@ export class EndpointPolicies {
   /** Filters run in the order in which their providers were added. */
   add(provider: FilterProvider): void {
     this.filterProviders.push(provider)
-    this.changed()
+    this.invalidate()
   }
 
   /**
    * Invalidates an endpoint's policy, or all policies if `routeKey` is omitted. Open connections
    * are then re-evaluated.
    */
-  changed(routeKey?: RouteKey): void {
+  invalidate(routeKey?: RouteKey): void {
     if (routeKey === undefined) this.cache.clear()
     else this.cache.delete(routeKey)
-    for (const changed of this.watchers) changed(routeKey)
+    for (const invalidate of this.watchers) invalidate(routeKey)
   }
 
   get(routeKey: RouteKey): EndpointPolicy {

@@ -11,7 +11,7 @@ import { clientTlsSection } from '../../net/tls/settings.ts'
 import { isLoopback } from '../../std/host-port.ts'
 import { claimList, type AccessRule } from './rules/settings.ts'
 
-const NOT_SECURE = 'must begin with https://; only localhost may use http://'
+const HTTPS_REQUIRED_MESSAGE = 'must begin with https://; only localhost may use http://'
 
 const providerFields = {
   issuer: url({
@@ -66,7 +66,8 @@ export const proxyLoginSection = section(
     ...providerFields,
   },
   {
-    help: 'The OIDC provider for access rules that allow "login" or "oauth". "login" also ' +
+    help:
+      'The OIDC provider for access rules that allow "login" or "oauth". "login" also ' +
       'requires client_id.',
     check: (login) => validateProvider(login),
   },
@@ -150,22 +151,32 @@ export function* validateLogins(config: {
 function validateProxyLogin(proxy: ProxyLoginSettings): string | undefined {
   const oauthRule = proxy.access.find(({ allow }) => allow.includes('oauth'))
   if (oauthRule !== undefined && proxy.login.issuer === '') {
-    return `the access rule for ${oauthRule.endpoint} allows "oauth", but proxy.login.issuer is ` +
+    return (
+      `the access rule for ${oauthRule.endpoint} allows "oauth", but proxy.login.issuer is ` +
       'not set'
+    )
   }
   if (!hasLogin(proxy.login)) {
     const rule = proxy.access.find(({ allow }) => allow.includes('login'))
-    return rule && `the access rule for ${rule.endpoint} allows "login", but proxy.login.client_id is not set`
+    return (
+      rule &&
+      `the access rule for ${rule.endpoint} allows "login", but proxy.login.client_id is not set`
+    )
   }
   const origin = getCallbackOrigin(proxy)
   if (origin === undefined) {
-    return 'proxy.login requires proxy.login.url, or a wildcard proxy.public_url such as ' +
+    return (
+      'proxy.login requires proxy.login.url, or a wildcard proxy.public_url such as ' +
       'https://*.piko.example.com'
+    )
   }
   if (proxy.publicUrl === '') return undefined
   const publicUrl = new URL(proxy.publicUrl)
   if (!isSecureUrl(publicUrl)) {
-    return `browsers store the proxy.login cookie only over TLS: proxy.public_url ${NOT_SECURE}`
+    return (
+      'browsers store the proxy.login cookie only over TLS: ' +
+      `proxy.public_url ${HTTPS_REQUIRED_MESSAGE}`
+    )
   }
   const isShared = publicUrl.hostname === new URL(origin).hostname
   return isShared ? 'proxy.login.url must use a different host than proxy.public_url' : undefined
@@ -180,13 +191,14 @@ function* validateProvider(
 ): Generator<Diagnostic> {
   yield* validateCallerSettings(login)
   if (hasLogin(login) && login.issuer === '') yield 'missing issuer'
-  if (!hasLogin(login) && login.clientSecret.isSet) yield 'client_secret is set, but client_id is missing'
+  if (!hasLogin(login) && login.clientSecret.isSet)
+    yield 'client_secret is set, but client_id is missing'
 }
 
 function validateUrl(name: string, value: string): string | undefined {
   if (value === '') return undefined
   if (/[*?#@]/.test(value)) return `${name} must not contain *, ?, # or @`
-  return isSecureUrl(new URL(value)) ? undefined : `${name} ${NOT_SECURE}`
+  return isSecureUrl(new URL(value)) ? undefined : `${name} ${HTTPS_REQUIRED_MESSAGE}`
 }
 
 function validateNoPath(value: string): string | undefined {

@@ -4,8 +4,8 @@ import type { Counter } from '../../metrics/counter.ts'
 import type { Family } from '../../metrics/family.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
 import type { LocalReply } from '../../net/http/local-reply.ts'
-import type { Ticking } from '../../net/loop/coarse-timer.ts'
-import { SlotSet, type Slotted } from '../../net/loop/slot-set.ts'
+import type { Tickable } from '../../net/loop/coarse-timer.ts'
+import { SlotSet, type SlotSetMember } from '../../net/loop/slot-set.ts'
 import { callerName } from '../edge/edge-request.ts'
 import { displayName } from '../tenants/route-key.ts'
 import type { AccessCheck } from './access-check.ts'
@@ -23,11 +23,11 @@ export interface AbortableExchange {
    * Aborts the exchange in a way that the client cannot mistake for a complete response. Returns
    * false if the caller must retry in a second.
    */
-  cut(reason: LocalReply): boolean
+  abort(reason: LocalReply): boolean
 }
 
 /** A request, upgrade, TCP or TLS connection, tracked from admission until it closes. */
-export class OpenConnection implements Slotted {
+export class OpenConnection implements SlotSetMember {
   readonly check: AccessCheck
   readonly kind: ConnectionKind
   readonly exchange: () => AbortableExchange
@@ -37,7 +37,7 @@ export class OpenConnection implements Slotted {
   isStale = false
   slot = 0
   private byteCount = -1
-  private usedAtMs = 0
+  private lastActiveAtMs = 0
 
   constructor(check: AccessCheck, kind: ConnectionKind, exchange: () => AbortableExchange) {
     this.exchange = exchange
@@ -54,10 +54,10 @@ export class OpenConnection implements Slotted {
     if (!check.proofs.some(({ expiresAtMs }) => expiresAtMs)) return
     const { requestBytes, responseBytes } = this.exchange()
     const byteCount = requestBytes + responseBytes
-    if (byteCount !== this.byteCount) this.usedAtMs = nowMs
+    if (byteCount !== this.byteCount) this.lastActiveAtMs = nowMs
     this.byteCount = byteCount
     const validProofs = check.proofs.filter(
-      ({ expiresAtMs }) => !expiresAtMs || nowMs < expiresAtMs(this.usedAtMs),
+      ({ expiresAtMs }) => !expiresAtMs || nowMs < expiresAtMs(this.lastActiveAtMs),
     )
     if (validProofs.length === check.proofs.length) return
     check.proofs = validProofs
@@ -82,12 +82,12 @@ const LOG_LINES_MAX = 20
  * affected by a change are re-evaluated and closed if they would now be denied. Every policy change
  * is reported here, so a feature that rejects new requests also closes open ones.
  */
-export class OpenConnections implements Ticking {
+export class OpenConnections implements Tickable {
   private readonly options: OpenConnectionsOptions
-  private readonly open = new SlotSet<OpenConnection>()
+  private readonly connections = new SlotSet<OpenConnection>()
   private readonly closedCounters: Family<Counter>
   private readonly changedEndpoints = new Set<RouteKey>()
-  private hasAllChanged = false
+  private isAllStale = false
 
   constructor(options: OpenConnectionsOptions) {
     this.options = options
@@ -101,21 +101,21 @@ export class OpenConnections implements Ticking {
 
   add(check: AccessCheck, kind: ConnectionKind, exchange: () => AbortableExchange): OpenConnection {
     const connection = new OpenConnection(check, kind, exchange)
-    this.open.add(connection)
+    this.connections.add(connection)
     return connection
   }
 
   remove(connection: OpenConnection): void {
-    this.open.remove(connection)
+    this.connections.remove(connection)
   }
 
   /**
    * Marks an endpoint's connections for re-evaluation, or all connections if `routeKey` is omitted.
    */
-  changed(routeKey?: RouteKey): void {
+  invalidate(routeKey?: RouteKey): void {
     if (routeKey !== undefined && this.changedEndpoints.size < CHANGED_ENDPOINTS_MAX) {
       this.changedEndpoints.add(routeKey)
-    } else this.hasAllChanged = true
+    } else this.isAllStale = true
   }
 
   tick(): void {
@@ -126,23 +126,23 @@ export class OpenConnections implements Ticking {
    * Re-evaluates connections now instead of at the next tick. Returns the connections it closed.
    */
   reevaluate(): readonly OpenConnection[] {
-    const { changedEndpoints, hasAllChanged } = this
+    const { changedEndpoints, isAllStale } = this
     const nowMs = Date.now()
-    const connections = this.open.members()
+    const connections = this.connections.members()
     for (const connection of connections) {
-      connection.isStale ||= hasAllChanged || changedEndpoints.has(connection.check.routeKey)
+      connection.isStale ||= isAllStale || changedEndpoints.has(connection.check.routeKey)
       connection.dropExpiredProofs(nowMs)
     }
     changedEndpoints.clear()
-    this.hasAllChanged = false
+    this.isAllStale = false
     const closed: OpenConnection[] = []
     for (const connection of connections) {
       const reply = connection.isStale
         ? this.options.access.reevaluate(connection.check)
         : undefined
       connection.isStale = reply !== undefined
-      if (reply === undefined || !connection.exchange().cut(reply)) continue
-      this.open.remove(connection)
+      if (reply === undefined || !connection.exchange().abort(reply)) continue
+      this.connections.remove(connection)
       this.closedCounters.with(connection.kind).inc()
       if (closed.push(connection) <= LOG_LINES_MAX) this.log(connection, reply)
     }

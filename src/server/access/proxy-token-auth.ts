@@ -1,7 +1,7 @@
 import type { CallerSettings } from '../../auth/caller-settings.ts'
 import { type Credentials, findCredentials, hasTenantHeader } from '../../auth/credentials.ts'
 import { DENIALS, type Denied, denyEndpoint } from '../../auth/denial.ts'
-import { allows, type Grant } from '../../auth/grant.ts'
+import { allowsEndpoint, type Grant } from '../../auth/grant.ts'
 import { UNKNOWN_ISSUER } from '../../auth/issuer-verifiers.ts'
 import { whenResolved } from '../../auth/port-gate.ts'
 import type { ProxyGate } from '../../auth/proxy-gate.ts'
@@ -60,7 +60,8 @@ export class ProxyTokenAuth {
       check.tenantId ||= gate.findTenantByHost(request.host)
       return undefined
     }
-    if (gate.isOpen && hostTenantId === '' && !hasTenantHeader(request.headers)) return undefined
+    if (gate.isAuthDisabled && hostTenantId === '' && !hasTenantHeader(request.headers))
+      return undefined
     const credentials = findCredentials(request.headers, check.clientAddress)
     return whenResolved(this.verify(credentials, request.host, hostTenantId), (outcome) => {
       check.token = { credentials, outcome }
@@ -135,12 +136,12 @@ export class ProxyTokenAuth {
     credentials: Credentials,
     host: string,
     hostTenantId: string,
-  ): ReturnType<ProxyGate['examine']> {
-    if (hostTenantId === '') return this.gate.examine(credentials, host)
+  ): ReturnType<ProxyGate['authenticate']> {
+    if (hostTenantId === '') return this.gate.authenticate(credentials, host)
     if (credentials.tenantId !== '' && credentials.tenantId !== hostTenantId) {
       return { refused: 'unknown-tenant' }
     }
-    return this.gate.examine({ ...credentials, tenantId: hostTenantId }, host)
+    return this.gate.authenticate({ ...credentials, tenantId: hostTenantId }, host)
   }
 
   /**
@@ -176,7 +177,7 @@ export function hasPikoToken({ token }: AccessCheck): boolean {
 
 /** Whether the Authorization header holds a Piko token, which must be hidden from the service. */
 export function hasPikoTokenInAuthorization({ token }: AccessCheck): boolean {
-  return token?.credentials.field === 'authorization' && mayBePikoToken(token)
+  return token?.credentials.tokenHeader === 'authorization' && mayBePikoToken(token)
 }
 
 function findDenial({ token, request: { endpointId } }: AccessCheck): Denied | undefined {
@@ -185,7 +186,7 @@ function findDenial({ token, request: { endpointId } }: AccessCheck): Denied | u
   if ('refused' in outcome) return outcome
   const { grant } = outcome
   if (grant === undefined || endpointId === undefined) return undefined
-  return allows(grant, 'connect', endpointId)
+  return allowsEndpoint(grant, 'connect', endpointId)
     ? undefined
     : denyEndpoint(grant, 'connect', endpointId)
 }
@@ -196,10 +197,10 @@ function findDenial({ token, request: { endpointId } }: AccessCheck): Denied | u
  */
 function mayBePikoToken({ credentials, outcome }: TokenResult): boolean {
   if (!('refused' in outcome)) return outcome.grant !== undefined
-  return typeof credentials.token === 'string' && !isForeign(outcome)
+  return typeof credentials.token === 'string' && !isForeignToken(outcome)
 }
 
-function isForeign({ refused, failed }: Denied): boolean {
+function isForeignToken({ refused, failed }: Denied): boolean {
   if (refused === 'unknown-key') return true
   return refused === 'invalid-token' && (failed === undefined || FOREIGN_CLAIMS.has(failed.claim))
 }

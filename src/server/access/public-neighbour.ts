@@ -7,7 +7,7 @@ import { AccessRules } from './rules/access-rules.ts'
 import { hasPath } from './rules/rule-selection.ts'
 import type { AccessRule } from './rules/settings.ts'
 
-export const PUBLIC_NEIGHBOUR = requestError(
+export const SHARED_ORIGIN_DENIED = requestError(
   403,
   'sessions are refused beside a public endpoint of this host: see share_origin',
 )
@@ -15,7 +15,7 @@ export const PUBLIC_NEIGHBOUR = requestError(
 export interface NeighbourLookup {
   readonly getRules: (endpointId: string) => readonly AccessRule[]
   /** Whether `proxy.auth` allows unauthenticated requests. */
-  readonly isOpen: boolean
+  readonly isAuthDisabled: boolean
 }
 
 /**
@@ -26,7 +26,7 @@ export interface NeighbourLookup {
 export function findPublicNeighbour(
   paths: readonly PathTarget[],
   endpointId: string,
-  { getRules, isOpen }: NeighbourLookup,
+  { getRules, isAuthDisabled }: NeighbourLookup,
 ): PathTarget | undefined {
   return paths.find((neighbour) => {
     const id = neighbour.endpointId
@@ -35,14 +35,17 @@ export function findPublicNeighbour(
       : id === endpointId
     if (isSame || neighbour.sharesOrigin) return false
     const rules = getRules(id)
-    return rules.some(({ allow }) => allow.includes('public')) || (isOpen && rules.every(hasPath))
+    return (
+      rules.some(({ allow }) => allow.includes('public')) ||
+      (isAuthDisabled && rules.every(hasPath))
+    )
   })
 }
 
 /** Reports hosts on which the configured rules would cause every login session to be rejected. */
 export function* validateSharedOrigins(
   { hosts, access }: { hosts: readonly HostRule[]; access: readonly AccessRule[] },
-  { isOpen, hasNamespaces }: { isOpen: boolean; hasNamespaces: boolean },
+  { isOpen: isAuthDisabled, hasNamespaces }: { isOpen: boolean; hasNamespaces: boolean },
 ): Generator<Diagnostic> {
   const directory = new HostDirectory(hosts, () => undefined)
   const rules = new AccessRules(access)
@@ -52,12 +55,15 @@ export function* validateSharedOrigins(
       rules.get(toRouteKey(hasNamespaces ? tenantId : '', id))
     for (const { endpointId } of paths) {
       if (!getRules(endpointId).some(({ allow }) => allow.includes('login'))) continue
-      const neighbour = findPublicNeighbour(paths, endpointId, { getRules, isOpen })?.endpointId
+      const neighbour = findPublicNeighbour(paths, endpointId, {
+        getRules,
+        isAuthDisabled,
+      })?.endpointId
       if (neighbour === undefined) continue
       const text =
         `hosts: on ${host}, pages of the public endpoint ${neighbour} could use the login ` +
-          `sessions of ${endpointId}; move ${neighbour} to its own host, or set share_origin ` +
-          'in its host rule'
+        `sessions of ${endpointId}; move ${neighbour} to its own host, or set share_origin ` +
+        'in its host rule'
       yield { at: 'proxy', text }
     }
   }

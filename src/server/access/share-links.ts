@@ -25,7 +25,7 @@ import {
  * Matches the share link query parameter, even if a buggy client put `&` in the path or escaped the
  * separator.
  */
-const PARAMETER = new RegExp(`([?&]|&amp;|%3[Ff])${LINK_PARAMETER}=([^&]*)(&?)`)
+const LINK_PARAMETER_PATTERN = new RegExp(`([?&]|&amp;|%3[Ff])${LINK_PARAMETER}=([^&]*)(&?)`)
 
 /**
  * Matches only share link cookies. Other Piko cookies may belong to a Piko dashboard behind the
@@ -45,9 +45,12 @@ const INVALID_PAGE = {
   text: 'Check that you copied the whole link, or ask the sender for a new one.',
 }
 
-const LINKS_OFF = requestError(403, 'links are off: see proxy.links')
-const NEEDS_HTTPS = requestError(403, 'a link needs HTTPS')
-const TOO_LONG = requestError(403, `a link's token has at most ${LINK_CHARACTERS_MAX} characters`)
+const LINKS_DISABLED = requestError(403, 'links are off: see proxy.links')
+const HTTPS_REQUIRED = requestError(403, 'a link needs HTTPS')
+const TOKEN_TOO_LONG = requestError(
+  403,
+  `a link's token has at most ${LINK_CHARACTERS_MAX} characters`,
+)
 const CROSS_ORIGIN_DENIED = requestError(403, 'pages of other origins may not use this link')
 const METHOD_NOT_ALLOWED: LocalReply = {
   ...requestError(405, 'a link is opened with GET'),
@@ -93,7 +96,7 @@ export class ShareLinks {
   authenticate(check: AccessCheck, hostTenantId: string): Verdict | Promise<Verdict> {
     const { request } = check
     check.request = withoutLinkTokens(request)
-    const urlToken = PARAMETER.exec(request.target)?.[2]
+    const urlToken = LINK_PARAMETER_PATTERN.exec(request.target)?.[2]
     if (urlToken !== undefined) return this.exchangeForCookie(check, urlToken, hostTenantId)
     if (!this.isEnabled || request.isTcp || hasPikoToken(check)) return undefined
     const cookieToken = getLinkCookie(request).read(request.headers)
@@ -110,9 +113,9 @@ export class ShareLinks {
     const { request } = check
     const { method, headers } = request
     if ((method !== 'GET' && method !== 'HEAD') || request.isTcp) return METHOD_NOT_ALLOWED
-    if (!this.isEnabled) return LINKS_OFF
-    if (token.length > LINK_CHARACTERS_MAX) return TOO_LONG
-    if (!acceptsSecureCookie(check)) return NEEDS_HTTPS
+    if (!this.isEnabled) return LINKS_DISABLED
+    if (token.length > LINK_CHARACTERS_MAX) return TOKEN_TOO_LONG
+    if (!acceptsSecureCookie(check)) return HTTPS_REQUIRED
     return whenResolved(this.verify(check, token, hostTenantId), (outcome) => {
       if ('refused' in outcome) return toDenialReply(this.gate.refuse(outcome), request)
       const maxAgeMs = this.gate.getLinkExpiryMs(outcome) - Date.now() + COOKIE_GRACE_MS
@@ -149,7 +152,7 @@ export class ShareLinks {
       }
       const { tenantId } = outcome
       const expiresAtMs = (): number => this.gate.getLinkExpiryMs(outcome)
-      check.token = { credentials: { token, field: undefined, tenantId, address }, outcome }
+      check.token = { credentials: { token, tokenHeader: undefined, tenantId, address }, outcome }
       check.tenantId = tenantId
       check.proofs = [{ method: 'token', caller: undefined, expiresAtMs }]
     })
@@ -160,8 +163,8 @@ export class ShareLinks {
     token: string,
     hostTenantId: string,
   ): Identity | Denied | Promise<Identity | Denied> {
-    const credentials = { token, field: undefined, tenantId: hostTenantId, address }
-    return whenResolved(this.gate.examineLink(credentials, request.host), (outcome) => {
+    const credentials = { token, tokenHeader: undefined, tenantId: hostTenantId, address }
+    return whenResolved(this.gate.authenticateLink(credentials, request.host), (outcome) => {
       if ('refused' in outcome) return outcome
       const { endpointId: requestedId = '', isNamedByHost } = request
       const found = outcome.grant?.connect?.[0] ?? ''
@@ -192,12 +195,15 @@ export function withoutLinkTokens(request: EdgeRequest): EdgeRequest {
   let headers = withoutPikoCookies(request.headers, LINK_COOKIE)
   // The token can appear in Referer, because a service worker can serve the link's URL without
   // contacting Piko.
-  if (PARAMETER.test(headerValue(headers, 'referer') ?? ''))
+  if (LINK_PARAMETER_PATTERN.test(headerValue(headers, 'referer') ?? ''))
     headers = withoutHeader(headers, 'referer')
-  target = target.replace(PARAMETER, (_, before: string, __, after: string) => after && before)
+  target = target.replace(
+    LINK_PARAMETER_PATTERN,
+    (_, before: string, __, after: string) => after && before,
+  )
   // A valid link never has the parameter twice, so drop everything from a second occurrence on.
-  const second = target.search(PARAMETER)
-  return { ...request, headers, target: second < 0 ? target : target.slice(0, second) }
+  const secondIndex = target.search(LINK_PARAMETER_PATTERN)
+  return { ...request, headers, target: secondIndex < 0 ? target : target.slice(0, secondIndex) }
 }
 
 /**

@@ -27,8 +27,8 @@ export type PortLookup = () => TcpPort | undefined
 
 const PORT_CLOSED = requestError(403, 'the port is closed')
 const ADDRESS_NOT_ALLOWED = requestError(403, 'the port takes no connections from this address')
-const NEEDS_CLAIMS = requestError(403, 'the rule asks for claims, which no client of a port has')
-const MAY_BE_HTTP = requestError(
+const CLAIMS_REQUIRED = requestError(403, 'the rule asks for claims, which no client of a port has')
+const HTTP_SERVICE_DENIED = requestError(
   403,
   'the rule names callers to a web server, so a port leads only to a connected TCP or TLS agent',
 )
@@ -62,10 +62,7 @@ export function checkPortAccess(port: TcpPort | undefined, access: AccessRequest
  * if the service could be a web server, because that server trusts Piko's identity headers and a
  * raw TCP client could forge them.
  */
-export function checkPortReplacesToken(
-  rule: AccessRule,
-  mayBeHttp: boolean,
-): LocalReply | undefined {
-  if (rule.claims.length > 0) return NEEDS_CLAIMS
-  return mayBeHttp ? MAY_BE_HTTP : undefined
+export function checkTokenExemption(rule: AccessRule, mayBeHttp: boolean): LocalReply | undefined {
+  if (rule.claims.length > 0) return CLAIMS_REQUIRED
+  return mayBeHttp ? HTTP_SERVICE_DENIED : undefined
 }

@@ -6,7 +6,7 @@ import { DENIALS } from '../../auth/denial.ts'
 import type { Identity } from '../../auth/port-gate.ts'
 import { headerValue } from '../../http/headers.ts'
 import type { Logger } from '../../log/logger.ts'
-import { probeReply } from '../../metrics/metrics-server.ts'
+import { respondToProbe } from '../../metrics/metrics-server.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
 import type { LocalRequest, Reply } from '../../net/edge/local-request.ts'
 import { LocalServer, type ConnectionGuard } from '../../net/edge/local-server.ts'
@@ -62,7 +62,7 @@ export interface AdminServerOptions {
 }
 
 interface AdminPortGuard extends ConnectionGuard {
-  attach(server: Server, silenceMs: () => number, resolveClient?: ClientResolver): void
+  attach(server: Server, firstByteTimeoutMs: () => number, resolveClient?: ClientResolver): void
   /**
    * Closes the connection if its client IP has sent too many bad tokens. Returns true if it did.
    */
@@ -102,16 +102,20 @@ export class AdminServer {
     const { operations, metrics, isLoopbackPort, logger, security, guard } = options
     this.options = options
     this.publicPaths = new Set(['/health', '/ready', ...(options.openMetrics ? ['/metrics'] : [])])
-    this.api = new Api({ operations, rules: { isOpen: this.isOpen, isLoopbackPort }, logger })
+    this.api = new Api({
+      operations,
+      rules: { isAuthDisabled: this.isAuthDisabled, isLoopbackPort },
+      logger,
+    })
     this.server = new LocalServer({
       name: 'admin',
       timeoutMs: REQUEST_TIMEOUT_MS,
       security,
       guard: {
-        attach: (server, silenceMs) =>
+        attach: (server, firstByteTimeoutMs) =>
           guard.attach(
             server,
-            silenceMs,
+            firstByteTimeoutMs,
             optionalProxyProtocol(options.balancers, REQUEST_TIMEOUT_MS),
           ),
         getQuota: guard.getQuota,
@@ -147,8 +151,8 @@ export class AdminServer {
     await this.server.close()
   }
 
-  private get isOpen(): boolean {
-    return this.options.gate.isOpen && this.options.login === undefined
+  private get isAuthDisabled(): boolean {
+    return this.options.gate.isAuthDisabled && this.options.login === undefined
   }
 
   private get isReady(): boolean {
@@ -159,15 +163,15 @@ export class AdminServer {
     const { gate, login, guard, isAllowedHost } = this.options
     if (!URL.canParse(request.url, BASE_URL)) return NOT_FOUND
     const url = new URL(request.url, BASE_URL)
-    const wrongPort = wrongPortResponse('admin', url.pathname)
-    if (wrongPort !== undefined) return wrongPort
+    const wrongPortReply = wrongPortResponse('admin', url.pathname)
+    if (wrongPortReply !== undefined) return wrongPortReply
     if (isForOtherNode(request, this.options.nodeId)) return MISDIRECTED
     // Health probes never use `?forward`, so a request with that parameter always requires
     // authentication.
     const isProbe = !url.searchParams.has('forward') && this.publicPaths.has(url.pathname)
     if (isProbe) return this.serveProbeOrStatus(request, url)
     const { host = '' } = request.headers
-    if (this.isOpen && !isAllowedHost(host)) return unknownHostResponse(host)
+    if (this.isAuthDisabled && !isAllowedHost(host)) return unknownHostResponse(host)
     const publicReply =
       login?.serveLoginPath(request, url) ?? this.serveDashboardFile(request, url.pathname)
     if (publicReply !== undefined) return publicReply
@@ -181,7 +185,7 @@ export class AdminServer {
       )
       return { ...reply, headers: { ...reply.headers, ...session.responseHeaders } } as Reply
     }
-    if (login !== undefined && gate.isOpen) return LOGIN_REQUIRED
+    if (login !== undefined && gate.isAuthDisabled) return LOGIN_REQUIRED
     const credentials = findCredentials(request.rawHeaders, peerAddress(request.socket))
     const identity = await gate.admit(credentials, scope)
     if ('refused' in identity) {
@@ -217,7 +221,7 @@ export class AdminServer {
 
   private buildSignInDocument(request: LocalRequest): SignInDocument {
     const { gate, login } = this.options
-    return { takes_tokens: !gate.isOpen, login: login?.describe(request) }
+    return { takes_tokens: !gate.isAuthDisabled, login: login?.describe(request) }
   }
 
   private async forward(request: LocalRequest, url: URL, nodeId: string): Promise<Reply> {
@@ -235,7 +239,7 @@ export class AdminServer {
     const { metrics, status } = this.options
     if (!isRead(request)) return NOT_ALLOWED
     const { isReady } = this
-    const probe = await probeReply(request, url.pathname, { metrics, isReady })
+    const probe = await respondToProbe(request, url.pathname, { metrics, isReady })
     if (probe !== undefined) return probe
     const statusValue = await getStatusPage(status, url)
     if (statusValue === undefined) return NOT_FOUND

@@ -19,14 +19,14 @@ export function optionalProxyProtocol(
   getSettings: () => LoadBalancerSettings,
   timeoutMs: number,
 ): ClientResolver {
-  const trusted = new CidrSet([])
+  const trustedCidrs = new CidrSet([])
   let cachedCidrs: readonly string[] = []
   return (socket, next) => {
     const { proxyProtocol, trustedProxies } = getSettings()
-    if (cachedCidrs !== trustedProxies) trusted.replace(trustedProxies)
+    if (cachedCidrs !== trustedProxies) trustedCidrs.replace(trustedProxies)
     cachedCidrs = trustedProxies
     const peer = { host: peerAddress(socket), port: socket.remotePort ?? 0 }
-    if (!proxyProtocol || !trusted.includes(peer.host)) return next(false)
+    if (!proxyProtocol || !trustedCidrs.includes(peer.host)) return next(false)
     readProxiedClient(socket, {
       timeoutMs,
       done: () => {

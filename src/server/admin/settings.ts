@@ -19,7 +19,7 @@ export const adminSection = section(
       ifEmpty: 'harmless',
       help:
         'Address that other nodes use to forward status requests to this node. Detected ' +
-          'automatically if empty.',
+        'automatically if empty.',
     }),
     tls: serverTlsSection(clientTlsSection('the admin ports of other nodes')),
     auth: authSection,
@@ -31,7 +31,7 @@ export const adminSection = section(
     openMetrics: flag({
       help:
         'Whether /metrics is public, like /health and /ready: no token is required and any ' +
-          'Host header is accepted.',
+        'Host header is accepted.',
     }),
     rememberGoneMs: duration({
       default: '24h',
@@ -66,8 +66,8 @@ export const adminSection = section(
           reload: true,
           help:
             'How long to ban a client IP that sends more than 100 invalid tokens within one ' +
-              'second. A banned client gets no response. If the flood continues, the ban grows ' +
-              'to at most eight times this duration. 0 disables bans.',
+            'second. A banned client gets no response. If the flood continues, the ban grows ' +
+            'to at most eight times this duration. 0 disables bans.',
         }),
       },
       { help: 'Limits for clients of the admin port.' },

@@ -83,8 +83,8 @@ export interface UpstreamDetail {
  * any string, including `__proto__`.
  */
 export function serializeStatus(value: unknown): string {
-  return JSON.stringify(value, (_key, nested: unknown) =>
-    nested instanceof Map ? Object.fromEntries(nested) : nested,
+  return JSON.stringify(value, (_key, nestedValue: unknown) =>
+    nestedValue instanceof Map ? Object.fromEntries(nestedValue) : nestedValue,
   )
 }
 
@@ -101,7 +101,7 @@ interface StatusPageParams {
 }
 
 /** Status page routes. A capture group, if present, is the node id. */
-const PAGES: readonly (readonly [RegExp, StatusPage])[] = [
+const STATUS_PAGES: readonly (readonly [RegExp, StatusPage])[] = [
   [
     /^\/status\/upstream\/endpoints$/,
     (status, { verbose }) => (verbose ? status.upstreamDetails() : status.upstreamEndpoints()),
@@ -116,7 +116,7 @@ const PAGES: readonly (readonly [RegExp, StatusPage])[] = [
 
 /** Returns the data for the status page at `url`, or undefined if there is no such page. */
 export function getStatusPage(status: StatusSource, url: URL): unknown {
-  for (const [pattern, page] of PAGES) {
+  for (const [pattern, page] of STATUS_PAGES) {
     const match = pattern.exec(url.pathname)
     const id = match === null ? undefined : decodeSegment(match[1] ?? '')
     if (id !== undefined) return page(status, { id, verbose: url.searchParams.has('verbose') })

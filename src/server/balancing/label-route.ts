@@ -37,12 +37,12 @@ export function selectRoutedLabels(
   labels: ReadonlyMap<string, string>,
 ): ReadonlyMap<string, string> {
   const names = new Set(routes.flatMap((route) => [...route.labels.keys()]))
-  const routed = [...labels].filter(([name]) => names.has(name))
+  const routedLabels = [...labels].filter(([name]) => names.has(name))
   // Gossip values are small, so put the labels that a route matches first to make sure they fit.
-  const matched = routed.filter(([name, value]) =>
+  const matchedLabels = routedLabels.filter(([name, value]) =>
     routes.some((route) => route.labels.get(name) === value),
   )
-  return new Map([...matched, ...routed])
+  return new Map([...matchedLabels, ...routedLabels])
 }
 
 function matches({ header, value }: LabelRoute, headers: Readonly<RawHeaders>): boolean {

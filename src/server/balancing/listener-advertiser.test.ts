@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { parseAffinityMode } from '../../protocol/affinity-mode.ts'
-import { UNANNOUNCED } from '../../protocol/agent-announcement.ts'
+import { DEFAULT_ANNOUNCEMENT } from '../../protocol/agent-announcement.ts'
 import { ClusterTable } from '../../cluster/cluster-table.ts'
 import { listenerKey } from '../../cluster/node.ts'
 import { asRouteKey } from '../../cluster/route-key.ts'
@@ -18,12 +18,12 @@ function tunnel(listenerId: string, affinity = 'none', weight = 100): LocalUpstr
     open: () => undefined,
     remoteAddress: '192.0.2.1:50000',
     agent: {
-      ...UNANNOUNCED,
+      ...DEFAULT_ANNOUNCEMENT,
       affinity: parseAffinityMode(affinity) ?? expect.fail(affinity),
       weight,
     },
     listenerId,
-    watchGone: () => () => {},
+    watchClose: () => () => {},
   }
 }
 

@@ -27,7 +27,7 @@ export interface ListenerAdvertiserOptions {
 export class ListenerAdvertiser {
   private readonly options: ListenerAdvertiserOptions
   /** The gossip entries currently advertised for each endpoint's listeners, by gossip key. */
-  private readonly advertised = new Map<RouteKey, ReadonlyMap<string, string>>()
+  private readonly advertisedEntries = new Map<RouteKey, ReadonlyMap<string, string>>()
   /** Weight and priority overrides set by operators, by listener id. */
   private readonly overrides = new Map<string, Partial<ListenerBalancing>>()
 
@@ -41,19 +41,19 @@ export class ListenerAdvertiser {
    */
   update(routeKey: RouteKey): void {
     const { registry, membership } = this.options
-    const previous = this.advertised.get(routeKey) ?? NO_ENTRIES
+    const previousEntries = this.advertisedEntries.get(routeKey) ?? NO_ENTRIES
     const upstreams = registry.getUpstreams(routeKey)
-    if (upstreams.length === 0 && previous.size === 0) return
-    const current = this.shouldAdvertise(routeKey, upstreams)
+    if (upstreams.length === 0 && previousEntries.size === 0) return
+    const currentEntries = this.shouldAdvertise(routeKey, upstreams)
       ? this.buildGossipEntries(routeKey, upstreams)
       : NO_ENTRIES
     // Store the new entries before advertising them, because each gossip change makes the cluster
     // table call `update` again.
-    if (current.size > 0) this.advertised.set(routeKey, current)
-    else this.advertised.delete(routeKey)
-    for (const [key, value] of current)
-      if (previous.get(key) !== value) membership.advertise(key, value)
-    for (const key of previous.keys()) if (!current.has(key)) membership.withdraw(key)
+    if (currentEntries.size > 0) this.advertisedEntries.set(routeKey, currentEntries)
+    else this.advertisedEntries.delete(routeKey)
+    for (const [key, value] of currentEntries)
+      if (previousEntries.get(key) !== value) membership.advertise(key, value)
+    for (const key of previousEntries.keys()) if (!currentEntries.has(key)) membership.withdraw(key)
   }
 
   /** Applies reloaded balancing rules. */

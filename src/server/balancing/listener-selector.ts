@@ -62,7 +62,7 @@ export class ListenerSelector {
    * Whether the request must go to the listener that holds its MCP session. Other instances of the
    * service would not recognize the session.
    */
-  get isBound(): boolean {
+  get requiresSessionListener(): boolean {
     return this.hasSession && this.mode.kind === 'mcp'
   }
 

@@ -16,11 +16,12 @@ const affinityRuleSection = section({
     allowed: AFFINITY_MODES,
     help:
       'Affinity mode. client: requests from the same client IP go to the same listener. ' +
-        'header:<name>: requests with the same header value go to the same listener. ' +
-        'cookie:<name>: Piko sets a cookie that keeps each browser on one listener. mcp: each ' +
-        'Model Context Protocol session stays on one listener. none: no affinity, even if the ' +
-        'listeners request it.',
-    check: (mode) => (parseAffinityMode(mode) === undefined ? 'mode is not a valid affinity mode' : undefined),
+      'header:<name>: requests with the same header value go to the same listener. ' +
+      'cookie:<name>: Piko sets a cookie that keeps each browser on one listener. mcp: each ' +
+      'Model Context Protocol session stays on one listener. none: no affinity, even if the ' +
+      'listeners request it.',
+    check: (mode) =>
+      parseAffinityMode(mode) === undefined ? 'mode is not a valid affinity mode' : undefined,
   }),
 })
 
@@ -31,7 +32,7 @@ export const affinitySetting = items(affinityRuleSection, {
     'Session affinity (sticky sessions) for endpoints with several listeners. The first rule ' +
     'that matches the endpoint applies. If none matches, the affinity requested by its ' +
     'listeners is used.',
-  called: { noun: 'endpoint', by: 'endpoint' },
+  itemName: { noun: 'endpoint', by: 'endpoint' },
   reload: true,
 })
 
@@ -79,7 +80,7 @@ export const routesSetting = items(routeRuleSection, {
   help:
     'Routes matching requests to agents with certain labels, such as a canary. All other ' +
     "requests go to the endpoint's other agents. The first matching rule applies.",
-  called: { noun: 'endpoint', by: 'endpoint' },
+  itemName: { noun: 'endpoint', by: 'endpoint' },
   reload: true,
 })
 
@@ -93,18 +94,20 @@ interface BalancingConfig {
 /** Reports rules that never apply because an earlier rule shadows them. */
 export function* findShadowedRules({ affinity, routes }: BalancingConfig): Generator<Diagnostic> {
   for (const [i, { endpoint }] of affinity.entries()) {
-    const winner = affinity.slice(0, i).find((earlier) => isCovered(endpoint, earlier.endpoint))
-    if (winner !== undefined)
-      yield { at: 'affinity', text: formatShadowedWarning('affinity', endpoint, winner) }
+    const shadowingRule = affinity
+      .slice(0, i)
+      .find((earlier) => isCovered(endpoint, earlier.endpoint))
+    if (shadowingRule !== undefined)
+      yield { at: 'affinity', text: formatShadowedWarning('affinity', endpoint, shadowingRule) }
   }
   for (const [i, { endpoint, match }] of routes.entries()) {
-    const winner = routes.slice(0, i).find((earlier) => {
+    const shadowingRule = routes.slice(0, i).find((earlier) => {
       const isSameHeader = earlier.match.header.toLowerCase() === match.header.toLowerCase()
       const isWider = earlier.match.value === '' || earlier.match.value === match.value
       return isSameHeader && isWider && isCovered(endpoint, earlier.endpoint)
     })
-    if (winner !== undefined)
-      yield { at: 'routes', text: formatShadowedWarning('routes', endpoint, winner) }
+    if (shadowingRule !== undefined)
+      yield { at: 'routes', text: formatShadowedWarning('routes', endpoint, shadowingRule) }
   }
 }
 
@@ -119,8 +122,8 @@ function isCovered(endpoint: string, wider: string): boolean {
 function formatShadowedWarning(
   setting: string,
   endpoint: string,
-  winner: { endpoint: string },
+  shadowingRule: { endpoint: string },
 ): string {
-  const reason = `it is shadowed by the earlier rule for ${winner.endpoint}`
+  const reason = `it is shadowed by the earlier rule for ${shadowingRule.endpoint}`
   return `the ${setting} rule for ${endpoint} never applies: ${reason}`
 }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { UNANNOUNCED } from '../../protocol/agent-announcement.ts'
+import { DEFAULT_ANNOUNCEMENT } from '../../protocol/agent-announcement.ts'
 import { ClusterTable } from '../../cluster/cluster-table.ts'
 import { listenerKey } from '../../cluster/node.ts'
 import { asRouteKey } from '../../cluster/route-key.ts'
@@ -27,7 +27,8 @@ function shares(
     }
   }
   const members = local.map(
-    (name) => ({ agent: UNANNOUNCED, listenerId: name.repeat(32) }) as unknown as LocalUpstream,
+    (name) =>
+      ({ agent: DEFAULT_ANNOUNCEMENT, listenerId: name.repeat(32) }) as unknown as LocalUpstream,
   )
   const { affinity, upstreams } = computeUpstreamShares(
     {

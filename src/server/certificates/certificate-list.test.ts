@@ -22,7 +22,7 @@ const automatic = (name, validity, facts = {}) => ({
     ...facts,
   },
 })
-const codesOf = (list) => list.faults().map(({ code }) => code)
+const codesOf = (list) => list.problems().map(({ code }) => code)
 
 test.each([
   ['a year', 365 * DAY_MS, 14 * DAY_MS],
@@ -73,7 +73,7 @@ test('CertificateList: 10,000 names produce one problem and one time series', as
   ]
   const [list, metrics] = [new CertificateList(() => certificates), new Metrics()]
   list.registerMetrics(metrics)
-  expect(list.faults()).toMatchObject([
+  expect(list.problems()).toMatchObject([
     {
       subject: 'proxy acme',
       text: expect.stringMatching(/late\.test .*10000 more/),

@@ -1,7 +1,7 @@
 import type { Metrics } from '../../metrics/metrics.ts'
-import { cachedByCost } from '../../net/loop/cached-by-cost.ts'
+import { memoizeByCost } from '../../net/loop/memoize-by-cost.ts'
 import { DAY_MS } from '../../std/duration.ts'
-import type { Fault } from '../problems/problem-list.ts'
+import type { ProblemDetails } from '../problems/problem-list.ts'
 
 /**
  * Warning thresholds, in days before expiry. They scale down for certificates with a lifetime
@@ -75,20 +75,20 @@ export interface CertificateIssue extends ListedCertificate {
  * showing the most urgent certificate, so 10,000 names cost no more than one.
  */
 export class CertificateList {
-  private readonly current: () => {
+  private readonly getSnapshot: () => {
     readonly all: readonly ListedCertificate[]
-    readonly troubles: readonly CertificateIssue[]
-    readonly faults: readonly Fault[]
+    readonly issues: readonly CertificateIssue[]
+    readonly problems: readonly ProblemDetails[]
   }
   /** When the grace period of each pending order ends, keyed by name and certificate expiry. */
   private graceDeadlines = new Map<string, number>()
 
   constructor(listCertificates: () => readonly ListedCertificate[]) {
-    this.current = cachedByCost(() => {
+    this.getSnapshot = memoizeByCost(() => {
       const nowMs = Date.now()
       const all = listCertificates()
       const issues = this.findIssues(all, nowMs)
-      return { all, troubles: issues, faults: toFaults(issues) }
+      return { all, issues: issues, problems: toProblems(issues) }
     })
   }
 
@@ -96,30 +96,32 @@ export class CertificateList {
    * Returns the certificates that need attention: configured ones first, then sorted by urgency.
    */
   issues(): readonly CertificateIssue[] {
-    return this.current().troubles
+    return this.getSnapshot().issues
   }
 
-  faults(): readonly Fault[] {
-    return this.current().faults
+  problems(): readonly ProblemDetails[] {
+    return this.getSnapshot().problems
   }
 
   registerMetrics(metrics: Metrics): void {
     metrics.gauge(
       'piko_tls_certificate_expiry_timestamp_seconds',
       "Expiry time of a port's certificate.",
-      () => this.series(({ expiresMs }) => expiresMs),
+      () => this.buildSeries(({ expiresMs }) => expiresMs),
     )
     metrics.gauge(
       'piko_tls_certificate_lifetime_seconds',
       "Total validity period of a port's certificate.",
-      () => this.series(lifetimeMs),
+      () => this.buildSeries(lifetimeMs),
     )
   }
 
-  private series(getMs: (validity: Validity) => number) {
+  private buildSeries(getMs: (validity: Validity) => number) {
     const nowMs = Date.now()
-    const valid = this.current().all.filter(({ validity }) => validity !== undefined)
-    return groupBy(valid, formatLocation).flatMap((group) => {
+    const issuedCertificates = this.getSnapshot().all.filter(
+      ({ validity }) => validity !== undefined,
+    )
+    return groupBy(issuedCertificates, formatLocation).flatMap((group) => {
       const { port, file, automatic, validity } = group.reduce((first, other) =>
         daysLeft(other.validity, nowMs) < daysLeft(first.validity, nowMs) ? other : first,
       )
@@ -209,7 +211,7 @@ function formatLocation({ port, file, automatic }: ListedCertificate): string {
  * Converts issues to problems. The messages use absolute times, so that they are identical on all
  * nodes.
  */
-function toFaults(issues: readonly CertificateIssue[]): Fault[] {
+function toProblems(issues: readonly CertificateIssue[]): ProblemDetails[] {
   return groupBy(issues, (certificate) => `${certificate.code} ${formatLocation(certificate)}`).map(
     (group) => {
       const [first] = group

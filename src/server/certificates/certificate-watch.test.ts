@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { EventBus } from '../events/event-bus.ts'
 import { CertificateList } from './certificate-list.ts'
-import { CertificateWatch, NAMES_PER_HOUR_MAX } from './certificate-watch.ts'
+import { CertificateWatch, EVENTS_PER_HOUR_MAX } from './certificate-watch.ts'
 
 const DAY_MS = 86_400_000
 
@@ -59,7 +59,7 @@ test('CertificateWatch: limits the hostnames reported per hour and reports confi
   const many = Array.from({ length: 45 }, (_, i) => failing(`${i}.test`, 2))
   const heard = watch('n1', [...many, failing('own.test', 5, true)])
   vi.advanceTimersByTime(5_000)
-  expect([heard.length, heard[0].subject]).toEqual([NAMES_PER_HOUR_MAX, 'own.test'])
+  expect([heard.length, heard[0].subject]).toEqual([EVENTS_PER_HOUR_MAX, 'own.test'])
   vi.advanceTimersByTime(3_600_000)
-  expect(new Set(heard.map(({ subject }) => subject)).size).toBe(2 * NAMES_PER_HOUR_MAX)
+  expect(new Set(heard.map(({ subject }) => subject)).size).toBe(2 * EVENTS_PER_HOUR_MAX)
 })

@@ -14,7 +14,7 @@ const HOUR_MS = 3_600_000
  * The maximum number of expiry events per hour for automatic certificates. Further events are
  * deferred to the next hour, so that they do not flood the event log.
  */
-export const NAMES_PER_HOUR_MAX = 20
+export const EVENTS_PER_HOUR_MAX = 20
 
 /**
  * The capacity of the event deduplication set. An event must be remembered for as long as it could
@@ -28,8 +28,8 @@ export class CertificateWatch {
   private readonly list: Pick<CertificateList, 'issues'>
   /** Whether any node has already emitted the event with this id. */
   private readonly isAlreadyEmitted: (id: string) => boolean
-  private readonly reported = new BoundedSet<string>(REPORTED_MAX)
-  private hour = { endsMs: 0, names: 0 }
+  private readonly reportedKeys = new BoundedSet<string>(REPORTED_MAX)
+  private rateWindow = { endsMs: 0, names: 0 }
   private timer: NodeJS.Timeout | undefined
 
   constructor(
@@ -53,14 +53,14 @@ export class CertificateWatch {
 
   private check(): void {
     const nowMs = performance.now()
-    if (nowMs >= this.hour.endsMs) this.hour = { endsMs: nowMs + HOUR_MS, names: 0 }
+    if (nowMs >= this.rateWindow.endsMs) this.rateWindow = { endsMs: nowMs + HOUR_MS, names: 0 }
     for (const issue of this.list.issues()) {
       const isAutomatic = issue.automatic !== undefined
-      if (isAutomatic && this.hour.names >= NAMES_PER_HOUR_MAX) continue
+      if (isAutomatic && this.rateWindow.names >= EVENTS_PER_HOUR_MAX) continue
       const event = this.buildNewEvent(issue)
       if (event === undefined) continue
       // Events emitted by other nodes count too, which makes the limit cluster-wide.
-      if (isAutomatic) this.hour.names += 1
+      if (isAutomatic) this.rateWindow.names += 1
       if (!this.isAlreadyEmitted(event.id)) this.bus.emit(event)
     }
   }
@@ -78,7 +78,7 @@ export class CertificateWatch {
       ? [automatic.name]
       : [this.bus.nodeId, port, ...(file ? [file] : [])]
     const parts = [...subjectParts, String(validity.expiresMs), String(days)]
-    if (!this.reported.add(parts.join(' '))) return undefined
+    if (!this.reportedKeys.add(parts.join(' '))) return undefined
     const type = 'certificate.expiring'
     const id = deriveEventId(type, ...parts)
     const expires = new Date(validity.expiresMs).toISOString()

@@ -50,7 +50,7 @@ interface PortFiles extends ServerTlsFiles {
 /** The pending ACME challenges that a CA is about to validate. */
 export interface Challenges extends AlpnChallenges {
   /** Returns the response to an HTTP-01 challenge. */
-  keyAuthorizationOf(name: string, token: string): string | undefined
+  getKeyAuthorization(name: string, token: string): string | undefined
 }
 
 /** A listener whose hosts may need certificates. */
@@ -165,7 +165,7 @@ export class PortTls {
     const files = this.files().map((location) => {
       const remedy =
         `renew or remove the certificate files in ${location.port}.tls; nodes reload changed ` +
-          'files immediately'
+        'files immediately'
       return Object.assign(location, { remedy })
     })
     return [...files, ...this.providers.flatMap((provider) => provider.listCertificates())]
@@ -187,7 +187,7 @@ export class PortTls {
   }
 
   /** The client TLS configuration for connecting to other nodes' admin ports, if they use TLS. */
-  get forward(): ClientTls {
+  get clientTls(): ClientTls {
     return this.client.current
   }
 
@@ -210,18 +210,19 @@ export class PortTls {
         }
       } catch (error) {
         const logFields = { ...toLogFields(certificate), reason: describeError(error) }
-        this.logger.error('failed to reload certificate; keeping the previous one', logFields)
+        this.logger.error('certificate not renewed; the one before stays in use', logFields)
       }
     }
   }
 
   /** Loads the certificates for the given ports atomically: if one fails, nothing changes. */
   private loadPorts(config: PortTlsSettings, ports: readonly SecuredPort[]): void {
-    const secured = ports.filter((port) => hasTls(config[port].tls))
-    const loaded = secured.flatMap((port) => this.load(port, config[port].tls))
-    const kept = this.certificates.filter(({ port }) => !ports.includes(port))
-    this.certificates = [...kept, ...loaded]
-    for (const { port, tls, file } of loaded) if (file === undefined) this.ports.set(port, tls)
+    const tlsPorts = ports.filter((port) => hasTls(config[port].tls))
+    const loadedCertificates = tlsPorts.flatMap((port) => this.load(port, config[port].tls))
+    const keptCertificates = this.certificates.filter(({ port }) => !ports.includes(port))
+    this.certificates = [...keptCertificates, ...loadedCertificates]
+    for (const { port, tls, file } of loadedCertificates)
+      if (file === undefined) this.ports.set(port, tls)
   }
 
   private load(port: SecuredPort, files: PortFiles): PortCertificate[] {

@@ -48,7 +48,7 @@ export async function connect(
 export function buildTlsOptions(values: ConnectionValues): ConnectionOptions | false {
   const { sslmode, sslrootcert, sslcertmode } = values
   if (sslmode === 'disable') return false
-  const read = (name: 'sslrootcert' | 'sslcrl' | 'sslcert' | 'sslkey') => {
+  const readPemFile = (name: 'sslrootcert' | 'sslcrl' | 'sslcert' | 'sslkey') => {
     const path = values[name]
     try {
       return path === undefined ? undefined : readFileSync(path, 'utf8')
@@ -58,10 +58,10 @@ export function buildTlsOptions(values: ConnectionValues): ConnectionOptions | f
   }
   const verifiesCaOnly = sslmode === 'require' ? sslrootcert !== undefined : sslmode === 'verify-ca'
   return {
-    ca: read('sslrootcert'),
+    ca: readPemFile('sslrootcert'),
     // Split the file, because Node.js reads only the first CRL in a string.
-    crl: read('sslcrl')?.split(/(?=-----BEGIN X509 CRL)/),
-    ...(sslcertmode !== 'disable' && { cert: read('sslcert'), key: read('sslkey') }),
+    crl: readPemFile('sslcrl')?.split(/(?=-----BEGIN X509 CRL)/),
+    ...(sslcertmode !== 'disable' && { cert: readPemFile('sslcert'), key: readPemFile('sslkey') }),
     passphrase: values.sslpassword,
     minVersion: values.ssl_min_protocol_version as SecureVersion | undefined,
     maxVersion: values.ssl_max_protocol_version as SecureVersion | undefined,
@@ -101,20 +101,20 @@ function buildClientConfig(values: ConnectionValues, ssl: ConnectionOptions | fa
 async function authenticate(client: Client, values: ConnectionValues): Promise<void> {
   const { connection } = client
   const authMethods = values.require_auth?.split(',')
-  let refusal: Error | undefined
-  let state: 'unasked' | 'proving' | 'done' = 'unasked'
-  const refuse = (text: string) => {
-    refusal ??= createRequirementError(text)
+  let authError: Error | undefined
+  let authState: 'unasked' | 'proving' | 'done' = 'unasked'
+  const abortAuth = (text: string) => {
+    authError ??= createRequirementError(text)
     connection.stream.destroy()
   }
   const onAuthRequest = (method: string, hasChannelBinding = false) => {
-    state = method === 'scram-sha-256' ? 'proving' : 'done'
+    authState = method === 'scram-sha-256' ? 'proving' : 'done'
     const isAllowed = authMethods?.[0]?.startsWith('!')
       ? !authMethods.includes(`!${method}`)
       : (authMethods?.includes(method) ?? true)
-    if (!isAllowed) refuse(`the server's login method is ${method}, which require_auth forbids`)
+    if (!isAllowed) abortAuth(`the server's login method is ${method}, which require_auth forbids`)
     if (values.channel_binding === 'require' && !hasChannelBinding) {
-      refuse(`channel_binding is required, and the server's login method ${method} has none`)
+      abortAuth(`channel_binding is required, and the server's login method ${method} has none`)
     }
   }
   connection.on('authenticationCleartextPassword', () => onAuthRequest('password'))
@@ -125,15 +125,15 @@ async function authenticate(client: Client, values: ConnectionValues): Promise<v
   })
   // `pg` verifies the server's SCRAM signature in this message and fails the connection on a
   // mismatch.
-  connection.on('authenticationSASLFinal', () => void (state = 'done'))
+  connection.on('authenticationSASLFinal', () => void (authState = 'done'))
   connection.on('authenticationOk', () => {
-    if (state === 'unasked') onAuthRequest('none')
-    if (state === 'proving') refuse('the server has not proved that it knows the password')
+    if (authState === 'unasked') onAuthRequest('none')
+    if (authState === 'proving') abortAuth('the server has not proved that it knows the password')
   })
   await client.connect().catch((error: unknown) => {
-    throw refusal ?? error
+    throw authError ?? error
   })
-  if (refusal !== undefined) throw refusal
+  if (authError !== undefined) throw authError
 }
 
 const SESSION_QUERY = `
@@ -164,12 +164,16 @@ async function checkSession(client: Client, values: ConnectionValues): Promise<v
   if (path !== undefined && normalize(path) !== normalize(session.path)) {
     const remedy =
       'remove search_path from the "options" parameter to keep using the existing tables; ' +
-        'behind a connection pooler, select a schema with ALTER ROLE … SET search_path'
+      'behind a connection pooler, select a schema with ALTER ROLE … SET search_path'
     throw new DatabaseError('unmet', 'a pooler drops the search_path of options', remedy)
   }
   if (schema !== undefined && schema !== session.schema) {
     const text = `the parameter schema says public, and the default schema is ${session.schema}`
-    throw new DatabaseError('unmet', text, 'remove the "schema" parameter from state_url to keep using the existing tables')
+    throw new DatabaseError(
+      'unmet',
+      text,
+      'remove the "schema" parameter from state_url to keep using the existing tables',
+    )
   }
 }
 

@@ -11,7 +11,7 @@ test.each([
   const seen = Array.from(attempts, (attempt, second) => {
     if (attempt === 'x') health.recordFailure(new Error('down'), 'db/piko', second * 1_000)
     else health.recordSuccess(second * 1_000)
-    return health.fault === undefined ? ' ' : '!'
+    return health.problem === undefined ? ' ' : '!'
   })
   expect(seen.join('')).toBe(expected)
 })

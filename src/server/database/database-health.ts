@@ -1,5 +1,5 @@
 import { CodedError, describeError, errorCode } from '../../std/errors.ts'
-import type { Fault } from '../problems/problem-list.ts'
+import type { ProblemDetails } from '../problems/problem-list.ts'
 
 /**
  * The debounce period for database health. The problem is raised after failing for this long, and
@@ -22,8 +22,11 @@ const POOLER_HINT = 'if a dump or restore ran through a connection pooler, resta
 /** Suggested fixes, matched by SQLSTATE code or class, or by TLS error code. */
 const REMEDIES: readonly (readonly [code: RegExp, remedy: string])[] = [
   [/^25006$/, 'point state_url at the primary, or turn off default_transaction_read_only'],
-  [/^42501$/, 'grant the database user SELECT, INSERT, UPDATE and DELETE on the piko_* tables, or ' +
-    'CREATE if they do not exist yet'],
+  [
+    /^42501$/,
+    'grant the database user SELECT, INSERT, UPDATE and DELETE on the piko_* tables, or ' +
+      'CREATE if they do not exist yet',
+  ],
   [/^53100$/, 'free up disk space on the database server'],
   [/^53300$/, 'raise max_connections, or close other connections to the database'],
   [/^28...$/, "correct the user and password in state_url, or the server's pg_hba.conf"],
@@ -34,7 +37,10 @@ const REMEDIES: readonly (readonly [code: RegExp, remedy: string])[] = [
   ],
   [/^4[02]P01$/, `wait for the running restore to finish; ${POOLER_HINT}`],
   [/^08P01$/, 'edit state_url to remove the parameter that the connection pooler does not support'],
-  [/^55P03$/, 'wait for the session that is locking the piko_* tables to finish, or terminate that session'],
+  [
+    /^55P03$/,
+    'wait for the session that is locking the piko_* tables to finish, or terminate that session',
+  ],
   [/^XX00.$/, 'repair the database, or restore a backup'],
   [/CERT|TLS|SSL|SIGNATURE/, "correct sslrootcert in state_url, or the server's certificate"],
 ]
@@ -42,10 +48,12 @@ const REMEDIES: readonly (readonly [code: RegExp, remedy: string])[] = [
 export function findRemedy(error: unknown): string {
   if (error instanceof DatabaseError && error.remedy !== undefined) return error.remedy
   const match = REMEDIES.find(([code]) => code.test(errorCode(error) ?? ''))
-  return match?.[1] ?? 'check that the database in state_url is running and reachable from this node'
+  return (
+    match?.[1] ?? 'check that the database in state_url is running and reachable from this node'
+  )
 }
 
-export function toDatabaseFault(error: unknown, location: string): Fault {
+export function toDatabaseProblem(error: unknown, location: string): ProblemDetails {
   const text = `the database ${location} is not writable: ${describeError(error)}`
   return { code: 'database-unwritable', text, remedy: findRemedy(error) }
 }
@@ -59,19 +67,19 @@ export function toDatabaseFault(error: unknown, location: string): Fault {
  *     problem                                  ├─────────────────┤
  */
 export class DatabaseHealth {
-  fault: Fault | undefined
+  problem: ProblemDetails | undefined
   private failureSpan: { readonly firstMs: number; readonly lastMs: number } | undefined
 
   recordFailure(error: unknown, location: string, nowMs: number): void {
     this.failureSpan = { firstMs: this.failureSpan?.firstMs ?? nowMs, lastMs: nowMs }
     if (nowMs - this.failureSpan.firstMs < DEBOUNCE_MS) return
-    this.fault = toDatabaseFault(error, location)
+    this.problem = toDatabaseProblem(error, location)
   }
 
   recordSuccess(nowMs: number): void {
     if (this.failureSpan === undefined || nowMs - this.failureSpan.lastMs < DEBOUNCE_MS) return
     this.failureSpan = undefined
-    this.fault = undefined
+    this.problem = undefined
   }
 
   /** Whether an operation has failed recently. */

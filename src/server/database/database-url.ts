@@ -15,7 +15,7 @@ const URL_PATTERN = new RegExp(
   String.raw`^${USER_PATTERN}${LOCATION_PATTERN}(?:\?(?<query>[^#]*))?$`,
 )
 
-const MALFORMED =
+const MALFORMED_URL_MESSAGE =
   'the URL is malformed; name one host, and percent-encode / ? # and % in the password'
 
 const AUTH_METHODS = ['password', 'md5', 'gss', 'sspi', 'scram-sha-256', 'oauth', 'none']
@@ -47,13 +47,15 @@ export class DatabaseUrl {
    * Maps each parameter that was read from an environment variable to the name used for it in error
    * messages.
    */
-  private readonly variables = new Map<ParameterName, string>()
+  private readonly variableLabels = new Map<ParameterName, string>()
 
   constructor(url: string, env: NodeJS.ProcessEnv = process.env) {
     const parts = URL_PATTERN.exec(url.trim())?.groups
     if (parts === undefined) {
       this.errors.push(
-        /^postgres(ql)?:\/\//.test(url) ? MALFORMED : 'the URL does not begin with postgres://',
+        /^postgres(ql)?:\/\//.test(url)
+          ? MALFORMED_URL_MESSAGE
+          : 'the URL does not begin with postgres://',
       )
       return
     }
@@ -71,22 +73,23 @@ export class DatabaseUrl {
   }
 
   private readQuery(query: string): void {
-    const seen = new Map<string, string>()
+    const seenParameters = new Map<string, string>()
     for (const [index, pair] of query.split('&').entries()) {
       if (pair === '') continue
       const [name = '', value = ''] = pair.split(/=(.*)/s).map((part) => unescape(part))
       // Do not print an unknown parameter name that could be part of a password with an unencoded ?
       // or &.
-      const isSecret = query.includes('@') || seen.has('password') || seen.has('sslpassword')
+      const isSecret =
+        query.includes('@') || seenParameters.has('password') || seenParameters.has('sslpassword')
       const isSafeToShow = isParameterName(name) || (!isSecret && /^[\w.-]{1,64}$/.test(name))
       const label = isSafeToShow ? `the parameter ${name}` : `parameter number ${index + 1}`
-      if ((seen.get(name) ?? value) !== value) this.errors.push(`${label} is given twice`)
+      if ((seenParameters.get(name) ?? value) !== value) this.errors.push(`${label} is given twice`)
       const embeddedName = /[?;](\w+)=/.exec(pair)?.[1] ?? ''
       if (isParameterName(embeddedName)) this.errors.push(`${label} is not followed by &`)
       if (!isParameterName(name) && pair.includes('@') && this.values.user === undefined) {
-        this.errors.push(MALFORMED)
+        this.errors.push(MALFORMED_URL_MESSAGE)
       }
-      seen.set(name, value)
+      seenParameters.set(name, value)
       this.applyParameter(name, value, label)
     }
   }
@@ -96,7 +99,7 @@ export class DatabaseUrl {
       const value = variable === undefined ? undefined : env[variable]
       if (!value || !isParameterName(name) || name in this.values) continue
       if (name === 'requiressl' && 'sslmode' in this.values) continue
-      this.variables.set(name, `the variable ${variable}`)
+      this.variableLabels.set(name, `the variable ${variable}`)
       this.applyParameter(name, value, this.getLabel(name))
     }
   }
@@ -179,6 +182,6 @@ export class DatabaseUrl {
   }
 
   private getLabel(name: ParameterName): string {
-    return this.variables.get(name) ?? `the parameter ${name}`
+    return this.variableLabels.get(name) ?? `the parameter ${name}`
   }
 }

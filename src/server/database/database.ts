@@ -7,7 +7,7 @@ import { connect } from './connect.ts'
 import { DatabaseError } from './database-health.ts'
 import { DatabaseUrl } from './database-url.ts'
 import { claimTables, computeFingerprint } from './table-owner.ts'
-import { NO_OWNER, migrateTables } from './table-schema.ts'
+import { NO_OWNER_ISSUE, migrateTables } from './table-schema.ts'
 
 /**
  * The retryable SQLSTATE codes: deadlock and serialization failure. In both cases the statement was
@@ -17,7 +17,7 @@ import { NO_OWNER, migrateTables } from './table-schema.ts'
 const CONFLICT_CODES: ReadonlySet<string | undefined> = new Set(['40P01', '40001'])
 const ATTEMPTS_MAX = 50
 
-const DISK_FULL = '53100'
+const DISK_FULL_CODE = '53100'
 
 /**
  * A health check that verifies that the database is writable, without changing any data:
@@ -155,20 +155,21 @@ export class Database {
 
   private async run<Result>(work: (client: Client) => Promise<Result>): Promise<Result> {
     try {
-      const result = await work(this.client ?? (await this.open()))
+      const result = await work(this.client ?? (await this.openConnection()))
       this.lastError = undefined
       return result
     } catch (error) {
       this.lastError = toError(error)
-      this.isDiskFull ||= errorCode(error) === DISK_FULL
+      this.isDiskFull ||= errorCode(error) === DISK_FULL_CODE
       this.disconnect()
       throw error
     }
   }
 
-  private async open(): Promise<Client> {
+  private async openConnection(): Promise<Client> {
     const { values, errors } = new DatabaseUrl(this.url.reveal())
-    if (errors.length > 0) throw new DatabaseError('url', errors.join('; '), 'fix the URL in state_url')
+    if (errors.length > 0)
+      throw new DatabaseError('url', errors.join('; '), 'fix the URL in state_url')
     const client = await connect(values, (newClient) => this.setClient(newClient))
     await this.ensureTablesOn(client, [])
     return client
@@ -186,10 +187,11 @@ export class Database {
 
   private async ensureTablesOn(client: Client, knownIssues: readonly string[]): Promise<void> {
     this.schemaIssues = await migrateTables(client, knownIssues)
-    if (!this.schemaIssues.includes(NO_OWNER)) await claimTables(client, this.fingerprints)
+    if (!this.schemaIssues.includes(NO_OWNER_ISSUE)) await claimTables(client, this.fingerprints)
     const reason = this.schemaIssues.join('; ')
     if (reason !== '' && reason !== this.loggedIssues) {
-      const remedy = 'start one node with a database user that owns the tables, connected to a writable ' +
+      const remedy =
+        'start one node with a database user that owns the tables, connected to a writable ' +
         'primary'
       this.logger?.warn('the tables are not migrated', { database: this.location, reason, remedy })
     }

@@ -26,7 +26,7 @@ export const stateFields = {
       check: (url) => (url.isSet ? new DatabaseUrl(url.reveal()).errors[0] : undefined),
       help:
         'URL of a PostgreSQL database that stores the state for all nodes, as an alternative ' +
-          'to state_dir. Nodes keep serving traffic while the database is down.',
+        'to state_dir. Nodes keep serving traffic while the database is down.',
     }),
   ),
 }
@@ -34,16 +34,17 @@ export const stateFields = {
 /** Yields a validation error if the node can neither use nor create `state_dir`. */
 export function* validateStateDir(stateDir: string): Generator<Diagnostic> {
   if (stateDir === '') return
-  const target = resolve(stateDir)
-  let existing = target
-  while (!existsSync(existing) && dirname(existing) !== existing) existing = dirname(existing)
+  const targetPath = resolve(stateDir)
+  let existingPath = targetPath
+  while (!existsSync(existingPath) && dirname(existingPath) !== existingPath)
+    existingPath = dirname(existingPath)
   const toDiagnostic = (cause: string) => ({
     at: 'state_dir',
-    text: `state dir: ${existing} ${cause}`,
+    text: `state dir: ${existingPath} ${cause}`,
   })
   try {
-    if (!statSync(existing).isDirectory()) yield toDiagnostic('is not a directory')
-    else accessSync(existing, existing === target ? constants.X_OK : constants.W_OK)
+    if (!statSync(existingPath).isDirectory()) yield toDiagnostic('is not a directory')
+    else accessSync(existingPath, existingPath === targetPath ? constants.X_OK : constants.W_OK)
   } catch {
     yield toDiagnostic('is not writable by this user')
   }

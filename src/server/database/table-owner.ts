@@ -4,7 +4,7 @@ import type { SecretText } from '../../config/schema/secret-text.ts'
 import { errorCode } from '../../std/errors.ts'
 import { DatabaseError } from './database-health.ts'
 
-const READ_ONLY = '25006'
+const READ_ONLY_CODE = '25006'
 
 /** Returns the fingerprint that identifies a secret in `piko_cluster` without revealing it. */
 export function computeFingerprint(secret: SecretText | undefined): string {
@@ -42,13 +42,13 @@ export async function claimTables(
   // The lock ensures that only one of two racing clusters wins. A multi-statement query cannot take
   // parameters, but interpolation is safe because a fingerprint has only letters, digits and
   // dashes.
-  const claim = `
+  const claimSql = `
     SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
     LOCK piko_cluster IN EXCLUSIVE MODE;
     INSERT INTO piko_cluster SELECT '${current}' FROM piko_cluster
     HAVING count(*) = 0 OR bool_or(mark IN ('${fingerprints.join("', '")}')) ON CONFLICT DO NOTHING`
-  await client.query(claim).catch((error: unknown) => {
-    if (errorCode(error) !== READ_ONLY) throw error
+  await client.query(claimSql).catch((error: unknown) => {
+    if (errorCode(error) !== READ_ONLY_CODE) throw error
   })
   await readAndVerify()
 }

@@ -8,7 +8,7 @@ import { TRIGGERS, extractCounterSql } from './table-triggers.ts'
  * increase it only for changes that break earlier releases. For an additive change, add an
  * invariant below instead.
  */
-const FORMAT = 1
+const SCHEMA_VERSION = 1
 
 /** The advisory lock key: "piko" in ASCII. */
 const ADVISORY_LOCK_KEY = 0x70_69_6b_6f
@@ -100,14 +100,14 @@ interface Invariant {
   readonly repair: string
 }
 
-export const NO_OWNER = 'the tables do not record which cluster owns them'
+export const NO_OWNER_ISSUE = 'the tables do not record which cluster owns them'
 
 /** The schema invariants, in the order in which they are checked and repaired. */
 const INVARIANTS: readonly Invariant[] = [
   {
     issue: 'the piko_format table must have exactly one row',
     condition: '(SELECT count(*) = 1 FROM piko_format)',
-    repair: `DELETE FROM piko_format; INSERT INTO piko_format VALUES (${FORMAT});`,
+    repair: `DELETE FROM piko_format; INSERT INTO piko_format VALUES (${SCHEMA_VERSION});`,
   },
   {
     issue: 'piko_records is missing its unique constraints on id and revision',
@@ -137,7 +137,8 @@ const INVARIANTS: readonly Invariant[] = [
       ALTER TABLE piko_usage ADD PRIMARY KEY (id);`,
   },
   {
-    issue: 'the piko_head table must have exactly one row, and its revision must not be behind ' +
+    issue:
+      'the piko_head table must have exactly one row, and its revision must not be behind ' +
       'piko_records',
     condition: HEAD_IS_VALID,
     repair: `
@@ -155,7 +156,7 @@ const INVARIANTS: readonly Invariant[] = [
       CREATE UNIQUE INDEX IF NOT EXISTS piko_format_one_row ON piko_format ((true));`,
   },
   {
-    issue: NO_OWNER,
+    issue: NO_OWNER_ISSUE,
     condition: allExist(`'piko_cluster', 'piko_cluster_pkey'`),
     // Copy the grants from `piko_head` to the new table, so that nodes with a restricted user keep
     // working.
@@ -199,7 +200,7 @@ const MIGRATION = `
   SELECT set_config('search_path', coalesce(${SCHEMA_OID}::regnamespace::text, ''), true);
   DO $mend$ DECLARE item record; BEGIN
     IF NOT ${allExist(BASE_TABLES)} THEN ${CREATE_TABLES} END IF;
-    IF EXISTS (SELECT FROM piko_format WHERE format > ${FORMAT}) THEN RETURN; END IF;
+    IF EXISTS (SELECT FROM piko_format WHERE format > ${SCHEMA_VERSION}) THEN RETURN; END IF;
     ${INVARIANTS.map(
       ({ condition, repair }) => `
       BEGIN
@@ -220,7 +221,7 @@ interface InspectionRow {
   readonly holds: readonly boolean[]
 }
 
-const UNDEFINED_TABLE = '42P01'
+const UNDEFINED_TABLE_CODE = '42P01'
 /**
  * The SQLSTATE codes for a read-only transaction and a full disk. Nodes can still read in both
  * cases.
@@ -246,21 +247,22 @@ export async function migrateTables(
   } catch (error) {
     if (issues === undefined || !UNWRITABLE_CODES.has(errorCode(error))) throw error
   }
-  const remaining = await findSchemaIssues(client)
-  if (remaining === undefined) throw new Error('the tables were dropped')
-  return remaining
+  const remainingIssues = await findSchemaIssues(client)
+  if (remainingIssues === undefined) throw new Error('the tables were dropped')
+  return remainingIssues
 }
 
 /** Returns the violated invariants, or undefined if a table is missing. */
 async function findSchemaIssues(client: ClientBase): Promise<readonly string[] | undefined> {
   const result = await client.query<InspectionRow>(INSPECT_SCHEMA).catch((error: unknown) => {
-    if (errorCode(error) !== UNDEFINED_TABLE) throw error
+    if (errorCode(error) !== UNDEFINED_TABLE_CODE) throw error
   })
   const row = result?.rows[0]
   if (row === undefined || !row.is_there) return undefined
-  if ((row.format ?? 0) > FORMAT) {
-    const text = `the tables have format ${row.format}, and this release reads format ${FORMAT}`
-    throw new DatabaseError('newer-format', text, 'upgrade to the release that created the tables')
+  if ((row.format ?? 0) > SCHEMA_VERSION) {
+    const text =
+      `the tables have format ${row.format}, and this release ` + `reads format ${SCHEMA_VERSION}`
+    throw new DatabaseError('newer-format', text, 'upgrade to the release that wrote the tables')
   }
   return INVARIANTS.filter((_, index) => row.holds[index] !== true).map(({ issue }) => issue)
 }

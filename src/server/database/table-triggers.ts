@@ -70,7 +70,7 @@ const MERGE_FUNCTION = `
 const TABLES = ['piko_cluster', 'piko_format', 'piko_head', 'piko_records', 'piko_usage']
 const IS_MANUAL_EDIT = 'NEW.revision = OLD.revision AND NEW.record <> OLD.record'
 
-const DEFINITIONS: readonly (readonly [
+const TRIGGER_DEFINITIONS: readonly (readonly [
   name: string,
   event: string,
   table: string,
@@ -94,11 +94,11 @@ const DEFINITIONS: readonly (readonly [
  * nodes notice corruption while they still hold the record.
  */
 export const TRIGGERS = {
-  count: DEFINITIONS.length,
-  names: [...new Set(DEFINITIONS.map(([name]) => `'${name}'`))].join(', '),
+  count: TRIGGER_DEFINITIONS.length,
+  names: [...new Set(TRIGGER_DEFINITIONS.map(([name]) => `'${name}'`))].join(', '),
   create:
     MERGE_FUNCTION +
-    DEFINITIONS.map(
+    TRIGGER_DEFINITIONS.map(
       ([name, event, table, when]) => `
       DROP TRIGGER IF EXISTS ${name} ON ${table};
       CREATE TRIGGER ${name} ${event} ON ${table} FOR EACH ${when} EXECUTE PROCEDURE piko_merge();`,

@@ -16,9 +16,12 @@ export interface ParameterRule {
 }
 
 const TLS_VERSIONS = ['TLSv1', 'TLSv1.1', 'TLSv1.2', 'TLSv1.3']
-const NO_KERBEROS = 'Piko has no Kerberos'
+const NO_KERBEROS_REASON = 'Piko has no Kerberos'
 const UNSUPPORTED_AUTH_REASON = 'Piko logs in with a password or a certificate'
-const MILLISECONDS = { pattern: /^\d+$/, ignored: 'the value must be an integer number of milliseconds' }
+const MILLISECONDS_RULE = {
+  pattern: /^\d+$/,
+  ignored: 'the value must be an integer number of milliseconds',
+}
 const FIXED_TIMEOUT_REASON = 'Piko polls the database and uses a fixed 5 s timeout'
 
 /**
@@ -62,10 +65,10 @@ export const PARAMETERS = {
   min_protocol_version: { variable: 'PGMINPROTOCOLVERSION', values: ['3.0'] },
 
   // Parameters of the `pg` driver.
-  query_timeout: MILLISECONDS,
-  statement_timeout: MILLISECONDS,
-  lock_timeout: MILLISECONDS,
-  idle_in_transaction_session_timeout: MILLISECONDS,
+  query_timeout: MILLISECONDS_RULE,
+  statement_timeout: MILLISECONDS_RULE,
+  lock_timeout: MILLISECONDS_RULE,
+  idle_in_transaction_session_timeout: MILLISECONDS_RULE,
   uselibpqcompat: { values: ['true'] },
 
   // Prisma's parameter.
@@ -83,8 +86,8 @@ export const PARAMETERS = {
   sslkeylogfile: { refused: 'Piko writes no keys of TLS sessions' },
   requirepeer: { variable: 'PGREQUIREPEER', refused: "Piko cannot check a socket's user" },
   replication: { variable: 'PGREPLICATION', refused: 'Piko needs an ordinary connection' },
-  krbsrvname: { variable: 'PGKRBSRVNAME', refused: NO_KERBEROS },
-  gsslib: { variable: 'PGGSSLIB', refused: NO_KERBEROS },
+  krbsrvname: { variable: 'PGKRBSRVNAME', refused: NO_KERBEROS_REASON },
+  gsslib: { variable: 'PGGSSLIB', refused: NO_KERBEROS_REASON },
   scram_client_key: { refused: UNSUPPORTED_AUTH_REASON },
   scram_server_key: { refused: UNSUPPORTED_AUTH_REASON },
   oauth_issuer: { refused: UNSUPPORTED_AUTH_REASON },
@@ -98,7 +101,11 @@ export const PARAMETERS = {
   keepalives_interval: { ignored: FIXED_TIMEOUT_REASON },
   keepalives_count: { ignored: FIXED_TIMEOUT_REASON },
   tcp_user_timeout: { ignored: FIXED_TIMEOUT_REASON },
-  client_encoding: { variable: 'PGCLIENTENCODING', values: ['UTF8'], ignored: 'Piko always uses the UTF8 client encoding' },
+  client_encoding: {
+    variable: 'PGCLIENTENCODING',
+    values: ['UTF8'],
+    ignored: 'Piko always uses the UTF8 client encoding',
+  },
   sslcompression: {
     variable: 'PGSSLCOMPRESSION',
     values: ['0'],

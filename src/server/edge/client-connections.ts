@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net'
 import type { LocalReply } from '../../net/http/local-reply.ts'
 import { PacedQueue, scheduleThrottled } from '../../net/limits/paced-queue.ts'
-import type { Ticking } from '../../net/loop/coarse-timer.ts'
+import type { Tickable } from '../../net/loop/coarse-timer.ts'
 import { InFlightSet } from '../../net/loop/in-flight-set.ts'
 import type { BatchFlusher } from '../../net/loop/batch-flusher.ts'
 import type { ClientRequest } from '../../net/edge/client-request.ts'
@@ -38,14 +38,14 @@ export interface ClientConnectionsHandler
 export interface ClientConnectionsOptions {
   readonly settings: ConnectionSettings
   readonly memory: UploadMemory
-  readonly turn: BatchFlusher
+  readonly flusher: BatchFlusher
   readonly clients: Http2ConnectionOptions['clients']
-  readonly isLeaving: () => boolean
+  readonly isDraining: () => boolean
   readonly handler: ClientConnectionsHandler
 }
 
 /** The proxy port's open HTTP/1.1 and HTTP/2 connections. */
-export class ClientConnections implements Ticking {
+export class ClientConnections implements Tickable {
   private settings: ConnectionSettings
   private readonly memory: UploadMemory
   private readonly http1: Http1Connections
@@ -54,9 +54,9 @@ export class ClientConnections implements Ticking {
   constructor({
     settings,
     memory,
-    turn: flusher,
+    flusher,
     clients,
-    isLeaving,
+    isDraining,
     handler,
   }: ClientConnectionsOptions) {
     this.memory = memory
@@ -71,9 +71,9 @@ export class ClientConnections implements Ticking {
       headBytesMax: settings.http.maxHeaderBytes,
       headTimeoutMs: () => this.settings.http.readHeaderTimeoutMs,
       idleTimeoutMs: () => this.settings.http.idleTimeoutMs,
-      isLeaving,
+      isDraining,
       flusher,
-      getQuota: clients.shareOf,
+      getQuota: clients.getQuota,
       pendingHeads: new InFlightSet(),
       handler: {
         request: (request) => handler.request(request),
@@ -84,7 +84,7 @@ export class ClientConnections implements Ticking {
       },
     })
     this.http2 = new Http2Connections(toHttp2Limits(settings, memory), {
-      turn: flusher,
+      flusher: flusher,
       clients,
       handler,
     })
@@ -104,7 +104,7 @@ export class ClientConnections implements Ticking {
   }
 
   /** Returns the sockets of HTTP/1.1 clients that are waiting for a response. */
-  responding(): Iterable<Socket> {
+  respondingSockets(): Iterable<Socket> {
     return this.http1.respondingSockets()
   }
 
@@ -117,13 +117,13 @@ export class ClientConnections implements Ticking {
    * Starts draining: sends GOAWAY to HTTP/2 clients so that they reconnect, and keeps serving
    * requests.
    */
-  leave(): void {
-    this.http2.leave()
+  startDraining(): void {
+    this.http2.startDraining()
   }
 
   /** Cancels draining: new HTTP/2 connections no longer receive a GOAWAY. */
-  stay(): void {
-    this.http2.stay()
+  stopDraining(): void {
+    this.http2.stopDraining()
   }
 
   /** Hands an HTTP/1.1 connection with an in-flight request over to the caller. */
@@ -132,9 +132,9 @@ export class ClientConnections implements Ticking {
   }
 
   /** Closes each connection once its in-flight requests have completed. */
-  drain(closeSilent: () => void): void {
+  drain(closeUnusedConnections: () => void): void {
     this.http2.drain()
-    this.http1.drain(closeSilent)
+    this.http1.drain(closeUnusedConnections)
   }
 
   destroy(): void {

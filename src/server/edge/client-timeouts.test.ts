@@ -16,7 +16,7 @@ function halfClosed(differences: object = {}, timeoutMs = TIMEOUT_MS) {
     destroy: () => void events.push('destroy'),
     ...differences,
   }
-  const connections = { responding: () => [socket as unknown as Socket] }
+  const connections = { respondingSockets: () => [socket as unknown as Socket] }
   return { socket, events, clients: new HalfClosedClients(connections, timeoutMs) }
 }
 

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net'
-import type { CoarseTimer, Ticking } from '../../net/loop/coarse-timer.ts'
+import type { CoarseTimer, Tickable } from '../../net/loop/coarse-timer.ts'
 import { toBodyRateLimits, SlowBodies, type SlowBodyLimit } from './slow-bodies.ts'
 import { StalledReaders, type RespondingConnections } from './stalled-readers.ts'
 
@@ -69,7 +69,7 @@ interface WriteProgress {
  * A TCP reset closes it sooner. Only a read or a write reports a reset, and the socket is no longer
  * read, so an empty write is made once a second.
  */
-export class HalfClosedClients implements Ticking {
+export class HalfClosedClients implements Tickable {
   private readonly connections: RespondingConnections
   private readonly progress = new WeakMap<Socket, WriteProgress>()
   private timeoutMs: number
@@ -85,7 +85,7 @@ export class HalfClosedClients implements Ticking {
   }
 
   tick(nowMs: number): void {
-    for (const socket of this.connections.responding()) {
+    for (const socket of this.connections.respondingSockets()) {
       const isWaiting = socket.readableEnded && socket.writableLength === 0
       if (!isWaiting || !socket.writable) continue
       if (this.hasTimedOut(socket, nowMs)) socket.destroy()

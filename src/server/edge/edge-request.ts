@@ -146,7 +146,7 @@ export function isAgentHost(host: string, agentHost: string | undefined): boolea
  * Whether the request is a listener opening a tunnel. On other hosts, the same paths belong to
  * services.
  */
-export function isListenerDial(request: EdgeRequest, { agentHost }: EdgeSettings): boolean {
+export function isTunnelRequest(request: EdgeRequest, { agentHost }: EdgeSettings): boolean {
   if (request.isNamedByHost) return false
   return isAgentHost(request.host, agentHost) && isListenerPath(request.target)
 }

@@ -47,7 +47,7 @@ export function buildForwardedHead(
   headers.push('X-Forwarded-Proto', forwardedProto ?? client.scheme)
   const { requestId, addedHeaders } = request
   if (addedHeaders !== undefined) headers.push(...addedHeaders)
-  if (requestId?.isClients === false) headers.push('X-Request-Id', requestId.id)
+  if (requestId?.isFromClient === false) headers.push('X-Request-Id', requestId.id)
   headers.push(LOOP_HEADER[0], LOOP_HEADER[1])
   if (request.body === 'chunked') headers.push('Transfer-Encoding', 'chunked')
   else if (lacksLength(request)) headers.push('Content-Length', '0')
@@ -148,14 +148,14 @@ function classifyHeader(
 function withoutTokenCopies({ headers, token, hasAuthorization }: ReceivedHeaders): RawHeaders {
   if (token === '' || !hasAuthorization) return headers
   const secret = stripAuthScheme(token)
-  const kept: RawHeaders = []
+  const keptHeaders: RawHeaders = []
   for (let i = 0; i < headers.length; i += 2) {
     const name = headers[i] as string
     const value = headers[i + 1] as string
     if (!isHeader(name, 'authorization') || stripAuthScheme(value) !== secret)
-      kept.push(name, value)
+      keptHeaders.push(name, value)
   }
-  return kept
+  return keptHeaders
 }
 
 /** Returns the part of an Authorization value after the scheme. */

@@ -27,7 +27,7 @@ export type HeaderKind =
   | 'look-alike'
 
 /** Maps exact header names to their kind. */
-const KINDS: Readonly<Record<string, HeaderKind>> = {
+const HEADER_KINDS: Readonly<Record<string, HeaderKind>> = {
   host: 'host',
   authorization: 'authorization',
   [ENDPOINT_HEADER]: 'endpoint',
@@ -82,7 +82,7 @@ const PIKO_PREFIXES = ['x-piko-', 'x-pico-'] as const
 
 /** Known names indexed by length, so that most request headers need few comparisons. */
 const NAMES_BY_LENGTH: readonly (readonly string[] | undefined)[] = indexByLength([
-  ...Object.keys(KINDS),
+  ...Object.keys(HEADER_KINDS),
   ...IDENTITY_HEADERS,
 ])
 
@@ -103,7 +103,7 @@ export function getHeaderKind(name: string): HeaderKind {
  * Whether `name` equals `lowerName`, ignoring case and treating any punctuation as `-`, as some
  * servers do.
  */
-export function isSpellingOf(name: string, lowerName: string): boolean {
+export function isHeaderVariant(name: string, lowerName: string): boolean {
   return name.length === lowerName.length && matchPrefix(name, lowerName) !== 'none'
 }
 
@@ -111,12 +111,12 @@ export function isSpellingOf(name: string, lowerName: string): boolean {
  * Whether `name` starts with `lowerPrefix`, ignoring case and treating any punctuation as `-`, as
  * some servers do.
  */
-export function startsWithSpellingOf(name: string, lowerPrefix: string): boolean {
+export function hasHeaderPrefix(name: string, lowerPrefix: string): boolean {
   return matchPrefix(name, lowerPrefix) !== 'none'
 }
 
 function getMatchedKind(candidate: string, match: 'exact' | 'look-alike'): HeaderKind {
-  const kind = KINDS[candidate] ?? 'identity'
+  const kind = HEADER_KINDS[candidate] ?? 'identity'
   if (match === 'exact') return kind
   return kind === 'endpoint' || kind === 'token' ? 'private' : 'look-alike'
 }

@@ -4,7 +4,7 @@ import { isHeader, withoutHeader, type RawHeaders } from '../../http/headers.ts'
 const REQUEST_ID_HEADER = 'x-request-id'
 
 /** A valid client-supplied id: up to 128 printable ASCII characters, without spaces. */
-const WELL_FORMED = /^[!-~]{1,128}$/
+const REQUEST_ID_PATTERN = /^[!-~]{1,128}$/
 
 const ID_BYTES = 8
 
@@ -12,29 +12,29 @@ const ID_BYTES = 8
 export interface RequestId {
   readonly id: string
   /** True if the client, or a proxy in front of Piko, supplied the id. */
-  readonly isClients: boolean
+  readonly isFromClient: boolean
 }
 
 /** Generates ids for requests that lack one. Each has 64 random bits, so it cannot be guessed. */
 export class RequestIds {
   /** A pool of random bytes. Fetching them separately for each id would dominate the cost. */
-  private readonly random = Buffer.alloc(512 * ID_BYTES)
-  private used = this.random.length
+  private readonly randomPool = Buffer.alloc(512 * ID_BYTES)
+  private usedBytes = this.randomPool.length
 
   /** Returns the client's id if it sent a well-formed one (`clientId`), and a new id otherwise. */
   getOrCreate(clientId: string | undefined): RequestId {
     return clientId === undefined
-      ? { id: this.next(), isClients: false }
-      : { id: clientId, isClients: true }
+      ? { id: this.next(), isFromClient: false }
+      : { id: clientId, isFromClient: true }
   }
 
   private next(): string {
-    if (this.used === this.random.length) {
-      randomFillSync(this.random)
-      this.used = 0
+    if (this.usedBytes === this.randomPool.length) {
+      randomFillSync(this.randomPool)
+      this.usedBytes = 0
     }
-    this.used += ID_BYTES
-    return this.random.toString('hex', this.used - ID_BYTES, this.used)
+    this.usedBytes += ID_BYTES
+    return this.randomPool.toString('hex', this.usedBytes - ID_BYTES, this.usedBytes)
   }
 }
 
@@ -43,7 +43,7 @@ export function isRequestIdHeader(name: string): boolean {
 }
 
 export function isRequestId(value: string): boolean {
-  return WELL_FORMED.test(value)
+  return REQUEST_ID_PATTERN.test(value)
 }
 
 /** Removes all request id headers, so that the service gets only the id that is logged. */

@@ -1,4 +1,4 @@
-import type { Ticking } from '../../net/loop/coarse-timer.ts'
+import type { Tickable } from '../../net/loop/coarse-timer.ts'
 
 /** A request whose body is still being received. */
 export interface IncomingBody {
@@ -48,7 +48,7 @@ interface BodyProgress {
  * Aborts requests whose clients send the body too slowly. All requests are polled once a second.
  * Time spent waiting for the upstream does not count.
  */
-export class SlowBodies implements Ticking {
+export class SlowBodies implements Tickable {
   private options: SlowBodiesOptions
   private readonly progressByBody = new Map<IncomingBody, BodyProgress>()
 

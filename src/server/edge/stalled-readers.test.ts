@@ -23,7 +23,9 @@ function watched(
   const socket = new FakeConnection()
   let exceeded = 0
   const stalled = new StalledReaders({
-    connections: { responding: () => (socket.destroyed ? [] : [socket as unknown as Socket]) },
+    connections: {
+      respondingSockets: () => (socket.destroyed ? [] : [socket as unknown as Socket]),
+    },
     timeoutMs,
     onExceeded: () => void (exceeded += 1),
   })

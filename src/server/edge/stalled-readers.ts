@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net'
-import type { Ticking } from '../../net/loop/coarse-timer.ts'
+import type { Tickable } from '../../net/loop/coarse-timer.ts'
 import { getWriteQueueBytes } from '../../net/socket/queued-bytes.ts'
 
 /**
@@ -7,7 +7,7 @@ import { getWriteQueueBytes } from '../../net/socket/queued-bytes.ts'
  * because their protocols detect dead clients themselves.
  */
 export interface RespondingConnections {
-  responding(): Iterable<Socket>
+  respondingSockets(): Iterable<Socket>
 }
 
 export interface StalledReadersOptions {
@@ -28,7 +28,7 @@ interface SendProgress {
  * Closes connections whose clients do not read their pending response. All busy connections are
  * polled once a second, which avoids a timer per response.
  */
-export class StalledReaders implements Ticking {
+export class StalledReaders implements Tickable {
   private readonly connections: RespondingConnections
   private readonly onExceeded: () => void
   private readonly progress = new WeakMap<Socket, SendProgress>()
@@ -46,7 +46,7 @@ export class StalledReaders implements Ticking {
 
   tick(nowMs: number): void {
     if (this.timeoutMs === 0) return
-    for (const socket of this.connections.responding()) {
+    for (const socket of this.connections.respondingSockets()) {
       if (socket.writableLength === 0) this.progress.delete(socket)
       else if (nowMs - this.getStalledSinceMs(socket, nowMs) >= this.timeoutMs) {
         this.onExceeded()

@@ -16,25 +16,28 @@ export const EVENT_TYPES = {
   'problem.raised': "A node has a problem that needs an operator's attention.",
   'problem.cleared': 'A problem on a node was resolved.',
   'endpoint.online': 'An endpoint has a connected agent and is serving requests.',
-  'endpoint.offline': 'An endpoint has had no connected agent on any node for the duration set in `events.settle`.',
+  'endpoint.offline':
+    'An endpoint has had no connected agent on any node for the duration set in `events.settle`.',
   'tunnel.connected': 'An agent or SDK program opened a tunnel to a node.',
   'tunnel.disconnected': 'An agent or SDK program lost or closed its tunnel to a node.',
   'agent.enrolled': 'An agent enrolled with a join key. It may still be pending approval.',
   'agent.reenrolled':
     'A re-imaged device took over the name of an enrolled agent, using a new key pair.',
-  'agent.waiting': 'An agent that was re-imaged, or whose enrollment record was lost, is now pending approval.',
+  'agent.waiting':
+    'An agent that was re-imaged, or whose enrollment record was lost, is now pending approval.',
   'agent.duplicated': 'The identity of an enrolled agent is in use on several machines.',
   'port.opened': 'An operator opened a TCP port for an endpoint.',
   'port.closed':
     "An endpoint's TCP port was closed because an operator closed it, it expired, or its " +
-      'tenant was removed.',
+    'tenant was removed.',
   'certificate.expiring':
     'The certificate for a port or host name expires within 14 days, 7 days or 1 day.',
   'certificate.issued': 'An automatic certificate was issued or renewed for a host name.',
   'certificate.failed': 'An order for an automatic certificate failed and will be retried.',
   'config.reloaded': 'A node reloaded its configuration.',
   'config.rejected': 'A node rejected an invalid configuration and kept the previous one.',
-  'limit.exceeded': 'A node rejected a request or closed a connection because a limit was exceeded.',
+  'limit.exceeded':
+    'A node rejected a request or closed a connection because a limit was exceeded.',
   'token.revoked': 'A token was revoked.',
 } as const satisfies Readonly<Record<string, string>>
 

@@ -5,19 +5,24 @@ import { getSerial, type PikoEvent } from './event.ts'
  * within each list is preserved, because that order is causal even when clocks are skewed.
  */
 export function interleave<Item>(
-  received: readonly Item[],
-  missed: readonly Item[],
+  receivedItems: readonly Item[],
+  missedItems: readonly Item[],
   getTimeMs: (item: Item) => number,
 ): Item[] {
-  const merged: Item[] = []
-  let next = 0
-  for (const item of received) {
-    for (; next < missed.length && getTimeMs(missed[next] as Item) <= getTimeMs(item); next++) {
-      merged.push(missed[next] as Item)
+  const mergedItems: Item[] = []
+  let missedIndex = 0
+  for (const item of receivedItems) {
+    for (
+      ;
+      missedIndex < missedItems.length &&
+      getTimeMs(missedItems[missedIndex] as Item) <= getTimeMs(item);
+      missedIndex++
+    ) {
+      mergedItems.push(missedItems[missedIndex] as Item)
     }
-    merged.push(item)
+    mergedItems.push(item)
   }
-  return [...merged, ...missed.slice(next)]
+  return [...mergedItems, ...missedItems.slice(missedIndex)]
 }
 
 /**
@@ -28,13 +33,13 @@ export function sortPerNode<Item>(
   items: readonly Item[],
   getEvent: (item: Item) => PikoEvent,
 ): Item[] {
-  const latestFirst = new Map<string, Item[]>()
-  const sorted = items.toSorted((a, b) => getSerial(getEvent(a)) - getSerial(getEvent(b)))
-  for (const item of sorted.toReversed()) {
+  const stacksByNode = new Map<string, Item[]>()
+  const sortedItems = items.toSorted((a, b) => getSerial(getEvent(a)) - getSerial(getEvent(b)))
+  for (const item of sortedItems.toReversed()) {
     const { nodeId } = getEvent(item)
-    const nodeItems = latestFirst.get(nodeId) ?? []
-    latestFirst.set(nodeId, nodeItems)
+    const nodeItems = stacksByNode.get(nodeId) ?? []
+    stacksByNode.set(nodeId, nodeItems)
     nodeItems.push(item)
   }
-  return items.map((item) => latestFirst.get(getEvent(item).nodeId)?.pop() as Item)
+  return items.map((item) => stacksByNode.get(getEvent(item).nodeId)?.pop() as Item)
 }

@@ -28,7 +28,7 @@ class FakeTransport implements MessageTransport {
   readonly messages: string[] = []
   closeCode: number | undefined
   readonly bufferedBytes = 0
-  readonly overwrites = false
+  readonly mutatesBuffers = false
 
   start(handler: TransportHandler): void {
     this.handler = handler

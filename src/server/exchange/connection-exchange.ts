@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net'
 import type { ConnectionCounters, CountedConnection } from '../../metrics/connection-metrics.ts'
 import { spliceStreams } from '../../mux/stream-splice.ts'
-import type { InFlight } from '../../net/edge/client-request.ts'
+import type { InFlightHandler } from '../../net/edge/client-request.ts'
 import { type LocalReply, serializeReply } from '../../net/http/local-reply.ts'
 import { tagProxyPort } from '../../net/http/port-routes.ts'
 import { abortSocket } from '../../net/socket/abort-socket.ts'
@@ -17,7 +17,7 @@ import type { Stream, StreamHandler } from '../../yamux/session.ts'
 import { Attempts, type AttemptsOptions, type Route } from '../routing/attempts.ts'
 import type { ClientExchange } from '../routing/client-exchange.ts'
 import type { Upstream } from '../upstreams/upstream.ts'
-import { CLIENT_KEEP_ALIVE_MS, WaitingSocket } from './waiting-socket.ts'
+import { CLIENT_KEEP_ALIVE_IDLE_MS, WaitingSocket } from './waiting-socket.ts'
 
 /** A TCP client's pending WebSocket upgrade. */
 interface PendingWebSocket {
@@ -55,7 +55,7 @@ const TLS_ALERTS = new Map([
   [403, 49], // access_denied
   [421, 112], // unrecognized_name
 ])
-const INTERNAL_ERROR = 80
+const TLS_ALERT_INTERNAL_ERROR = 80
 
 /**
  * Proxies an opaque byte stream: TCP on a dedicated port, TCP inside a WebSocket, or TLS
@@ -68,7 +68,7 @@ const INTERNAL_ERROR = 80
  *            └─ no upstream: error response, TLS alert or reset ─▶ closed
  */
 export class ConnectionExchange
-  implements ClientExchange, InFlight, TrackedConnection, CountedConnection
+  implements ClientExchange, InFlightHandler, TrackedConnection, CountedConnection
 {
   private readonly socket: Socket
   private readonly options: ConnectionExchangeOptions
@@ -125,7 +125,7 @@ export class ConnectionExchange
     this.attempts.reply(reply)
   }
 
-  cut(reason: LocalReply): boolean {
+  abort(reason: LocalReply): boolean {
     if (this.status === 101) abortSocket(this.socket)
     else if (this.attempts.isDone) return false
     else this.reply(reason)
@@ -157,7 +157,7 @@ export class ConnectionExchange
     this.status = status
     if (this.isTcpPort) return abortSocket(this.socket)
     // A fatal alert is the only response that a TLS client can read.
-    const alert = Buffer.of(21, 3, 3, 0, 2, 2, TLS_ALERTS.get(status) ?? INTERNAL_ERROR)
+    const alert = Buffer.of(21, 3, 3, 0, 2, 2, TLS_ALERTS.get(status) ?? TLS_ALERT_INTERNAL_ERROR)
     this.socket.write(this.isRawSocket ? alert : serializeReply(tagProxyPort(reply)))
     this.waitingSocket.close()
   }
@@ -186,8 +186,8 @@ export class ConnectionExchange
     // Nothing is written before the splice, so there is nothing to resume.
   }
 
-  silent(error: YamuxError): void {
-    this.attempts.silent(error)
+  onUnresponsive(error: YamuxError): void {
+    this.attempts.onUnresponsive(error)
   }
 
   reset(error: YamuxError): void {
@@ -226,7 +226,7 @@ export class ConnectionExchange
   private markConnected(): void {
     this.status = 101
     this.attempts.done()
-    this.socket.setKeepAlive(true, CLIENT_KEEP_ALIVE_MS)
+    this.socket.setKeepAlive(true, CLIENT_KEEP_ALIVE_IDLE_MS)
     this.options.counters.opened(this)
     this.options.connections.add(this)
   }

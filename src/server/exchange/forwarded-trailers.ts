@@ -8,12 +8,12 @@ import { getHeaderKind } from '../edge/identity-headers.ts'
  * trailers.
  */
 export function filterTrailers(trailers: Readonly<RawHeaders>): RawHeaders {
-  const kept: RawHeaders = []
+  const keptTrailers: RawHeaders = []
   for (let i = 0; i < trailers.length; i += 2) {
     const name = trailers[i] as string
     const isOrdinary = getHeaderKind(name) === 'ordinary' && !isForwardAuthHeader(name)
     if (isOrdinary && isAllowedTrailer(name.toLowerCase()))
-      kept.push(name, trailers[i + 1] as string)
+      keptTrailers.push(name, trailers[i + 1] as string)
   }
-  return kept
+  return keptTrailers
 }

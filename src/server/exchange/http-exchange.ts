@@ -7,7 +7,7 @@ import { ERROR_REPLIES, type LocalReply } from '../../net/http/local-reply.ts'
 import { decodeLatin1, encodeLatin1 } from '../../net/http/latin1.ts'
 import type { YamuxError } from '../../yamux/errors.ts'
 import type { Stream } from '../../yamux/session.ts'
-import type { ClientRequest, RequestBody, InFlight } from '../../net/edge/client-request.ts'
+import type { ClientRequest, RequestBody, InFlightHandler } from '../../net/edge/client-request.ts'
 import type { EdgeRequest } from '../edge/edge-request.ts'
 import type { IncomingBody, SlowBodies } from '../edge/slow-bodies.ts'
 import { Attempts, type AttemptsOptions, type Route } from '../routing/attempts.ts'
@@ -22,7 +22,7 @@ export interface HttpExchangeOptions {
   readonly isUpgrade: boolean
   readonly headBytesMax: number
   readonly slowBodies: SlowBodies
-  readonly budget: Pick<BufferBudget, 'keep'>
+  readonly budget: Pick<BufferBudget, 'reserve'>
   /**
    * Called when a complete response is dropped to free buffer memory before the client has read it.
    */
@@ -39,7 +39,9 @@ export interface HttpExchangeOptions {
  * socket has accepted it. Failures propagate in both directions: a client disconnect resets the
  * stream, and a truncated response aborts the client connection instead of ending cleanly.
  */
-export class HttpExchange implements ClientExchange, ClientResponseHandler, IncomingBody, InFlight {
+export class HttpExchange
+  implements ClientExchange, ClientResponseHandler, IncomingBody, InFlightHandler
+{
   private readonly body: RequestBody
   private readonly framing: EdgeRequest['body']
   private readonly options: HttpExchangeOptions
@@ -118,7 +120,7 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
    * Aborts the exchange. A request that the upstream has fully received may still get its response,
    * since the service will act on it anyway. If that response is streamed, a later call aborts it.
    */
-  cut(reason: LocalReply): boolean {
+  abort(reason: LocalReply): boolean {
     if (this.attempts.isDone) return false
     if (this.status === 0 && this.isUploaded && this.attempts.letUpstreamFinish(reason))
       return false
@@ -135,7 +137,7 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
     stream.write(encodeLatin1(useLateTrailers ? withLateTrailers(head, hasTrailers) : head))
     if (framing === 'none') return
     if (this.upload !== undefined) {
-      this.upload.redirect(stream, framing)
+      this.upload.replayTo(stream, framing)
     } else {
       this.startUpload(stream, framing)
       this.options.slowBodies.watch(this)
@@ -196,8 +198,8 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
     this.upload?.resume()
   }
 
-  silent(error: YamuxError): void {
-    this.attempts.silent(error)
+  onUnresponsive(error: YamuxError): void {
+    this.attempts.onUnresponsive(error)
   }
 
   reset(error: YamuxError): void {
@@ -255,7 +257,7 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
    * for them so far, but it is about to close.
    */
   private reserveBufferedTail(): void {
-    const { uncreditedBytes: heldBytes, attempts, options } = this
+    const { uncreditedBytes: bufferedBytes, attempts, options } = this
     const client = attempts.stream?.client ?? ''
     let isEvicted = false
     const evict = (): void => {
@@ -265,8 +267,8 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
       this.response.truncate(EVICTED_RESPONSE)
     }
     this.drained()
-    this.releaseBufferedTail = options.budget.keep({
-      heldBytes,
+    this.releaseBufferedTail = options.budget.reserve({
+      bufferedBytes,
       client,
       lastProgressMs: performance.now(),
       evict,

@@ -1,6 +1,6 @@
 import type { BodyHandler } from '../../http1/body/body-decoder.ts'
 import type { RawHeaders } from '../../http/headers.ts'
-import type { InFlight } from '../../net/edge/client-request.ts'
+import type { InFlightHandler } from '../../net/edge/client-request.ts'
 import { encodeChunk, encodeLastChunk } from '../../net/http/chunked-body.ts'
 import { ERROR_REPLIES, type LocalReply } from '../../net/http/local-reply.ts'
 import type { EdgeRequest } from '../edge/edge-request.ts'
@@ -36,7 +36,7 @@ export function bodyPreventsUpgrade({ body, isTcp }: EdgeRequest, { expectation 
  * Buffers the whole body of an upgrade request, so that it can be replayed if an upstream fails and
  * separated from the bytes that follow it.
  */
-export class UpgradeBody implements InFlight, BodyHandler {
+export class UpgradeBody implements InFlightHandler, BodyHandler {
   private readonly request: Http1Request
   private readonly options: UpgradeBodyOptions
   private readonly timer: NodeJS.Timeout | undefined

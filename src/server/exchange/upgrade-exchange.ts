@@ -5,7 +5,7 @@ import type { ResponseHead } from '../../http1/head/head-parser.ts'
 import { formatResponseHead } from '../../http1/head/head-writer.ts'
 import { getUpgradeProtocols, withoutHopByHop } from '../../http/hop-by-hop.ts'
 import { type ResponseHandler, ResponseReader } from '../../http1/response-reader.ts'
-import type { InFlight } from '../../net/edge/client-request.ts'
+import type { InFlightHandler } from '../../net/edge/client-request.ts'
 import { encodeChunk, encodeLastChunk } from '../../net/http/chunked-body.ts'
 import { type LocalReply, serializeReply, renderReply } from '../../net/http/local-reply.ts'
 import { decodeLatin1, encodeLatin1 } from '../../net/http/latin1.ts'
@@ -21,7 +21,7 @@ import type { Stream } from '../../yamux/session.ts'
 import { Attempts, type AttemptsOptions, type Route } from '../routing/attempts.ts'
 import type { ClientExchange } from '../routing/client-exchange.ts'
 import { malformedResponse, parseReportedFailure, TRUNCATED_RESPONSE } from '../routing/failure.ts'
-import { CLIENT_KEEP_ALIVE_MS, WaitingSocket } from './waiting-socket.ts'
+import { CLIENT_KEEP_ALIVE_IDLE_MS, WaitingSocket } from './waiting-socket.ts'
 
 export interface UpgradeExchangeOptions {
   /** The request body, framed as declared in the head. Empty if there is none. */
@@ -60,7 +60,7 @@ type State =
  *        ├─────other response──▶ responding ──▶ kept, closing
  *        └─────error response──▶ closing
  */
-export class UpgradeExchange implements ClientExchange, InFlight, TrackedConnection {
+export class UpgradeExchange implements ClientExchange, InFlightHandler, TrackedConnection {
   private readonly socket: Socket
   private readonly options: UpgradeExchangeOptions
   private readonly reader: ResponseReader
@@ -110,7 +110,7 @@ export class UpgradeExchange implements ClientExchange, InFlight, TrackedConnect
     this.attempts.reply(reply)
   }
 
-  cut(reason: LocalReply): boolean {
+  abort(reason: LocalReply): boolean {
     if (this.state.kind === 'spliced') abortSocket(this.socket)
     else if (this.attempts.isDone) return false
     else this.reply(reason)
@@ -179,8 +179,8 @@ export class UpgradeExchange implements ClientExchange, InFlight, TrackedConnect
     // Only the head and the body are written before the splice, so there is nothing to resume.
   }
 
-  silent(error: YamuxError): void {
-    this.attempts.silent(error)
+  onUnresponsive(error: YamuxError): void {
+    this.attempts.onUnresponsive(error)
   }
 
   reset(error: YamuxError): void {
@@ -215,7 +215,7 @@ export class UpgradeExchange implements ClientExchange, InFlight, TrackedConnect
     this.options.onDeclined()
     const isChunked = framing.kind === 'chunked'
     const isKeepAlive =
-      framing.kind !== 'until-close' && this.waitingSocket.isQuiet && mayKeepAlive()
+      framing.kind !== 'until-close' && this.waitingSocket.hasNoEarlyData && mayKeepAlive()
     const connection = ['Connection', isKeepAlive ? 'keep-alive' : 'close']
     const coding = isChunked ? ['Transfer-Encoding', 'chunked'] : []
     this.state = { kind: 'responding', isChunked, isKeepAlive }
@@ -252,7 +252,7 @@ export class UpgradeExchange implements ClientExchange, InFlight, TrackedConnect
     const earlyData = this.waitingSocket.stopWaiting()
     if (earlyData.length > 0) stream.write(earlyData)
     socket.off('drain', this.returnCredit)
-    socket.setKeepAlive(true, CLIENT_KEEP_ALIVE_MS)
+    socket.setKeepAlive(true, CLIENT_KEEP_ALIVE_IDLE_MS)
     const splice = new Splice(stream, socket)
     this.state = { kind: 'spliced', splice }
     this.options.connections.add(this)

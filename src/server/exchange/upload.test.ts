@@ -21,7 +21,7 @@ test('Upload: buffers the end of a body that arrives between two upstream attemp
   expect(upload.rewind()).toBe(true)
   upload.end([])
   const pieces: Uint8Array[] = []
-  upload.redirect(streamInto(pieces), 'chunked')
+  upload.replayTo(streamInto(pieces), 'chunked')
   expect(Buffer.concat(pieces).toString()).toMatch(/^fff6\r\n.{65526}\r\n0\r\n\r\n$/)
 })
 
@@ -34,6 +34,6 @@ test.each([
   upload.end(['a', 'b'])
   upload.rewind()
   const pieces: Uint8Array[] = []
-  upload.redirect(streamInto(pieces), next)
+  upload.replayTo(streamInto(pieces), next)
   expect(Buffer.concat(pieces).toString()).toBe(text)
 })

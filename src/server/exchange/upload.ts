@@ -69,8 +69,11 @@ export class Upload implements BodyHandler {
    * Replays the body on another stream from the first byte. The new framing may differ only in how
    * the body ends.
    */
-  redirect(stream: Stream, framing: UploadFraming): void {
-    assert(this.replayBuffer !== undefined, 'cannot retry an upload whose replay buffer was dropped')
+  replayTo(stream: Stream, framing: UploadFraming): void {
+    assert(
+      this.replayBuffer !== undefined,
+      'cannot retry an upload whose replay buffer was dropped',
+    )
     this.isRewound = false
     this.stream = stream
     this.framing = framing

@@ -38,7 +38,7 @@ export class WaitingSocket {
   }
 
   /** Whether the client has sent nothing since its upgrade request. */
-  get isQuiet(): boolean {
+  get hasNoEarlyData(): boolean {
     return this.earlyBytes === 0
   }
 
@@ -66,4 +66,4 @@ export class WaitingSocket {
 }
 
 /** The idle time before TCP keep-alive probes start on an upgraded or raw connection. */
-export const CLIENT_KEEP_ALIVE_MS = 15_000
+export const CLIENT_KEEP_ALIVE_IDLE_MS = 15_000

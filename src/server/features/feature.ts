@@ -163,7 +163,7 @@ export interface FeatureParts extends ExclusiveHooks {
    * Handles requests for a host that the node serves itself instead of proxying. The proxy port
    * consults this handler on every request, so a disabled feature should leave it undefined.
    */
-  readonly ownHost?: InternalHostHandler | undefined
+  readonly internalHost?: InternalHostHandler | undefined
   /** An observer that is notified of each completed request. */
   readonly watcher?: RequestWatcher
   /** Provides certificates for ports with `tls.acme`, in addition to those loaded from files. */
@@ -188,7 +188,7 @@ export interface FeatureParts extends ExclusiveHooks {
    * Called when graceful shutdown begins. The node keeps serving RPCs at least until the promise
    * resolves. Must not reject. Primary process only.
    */
-  leave?(): void | Promise<void>
+  beginShutdown?(): void | Promise<void>
   /**
    * Called during shutdown, after the last request has finished and while RPCs to peers still work.
    */

@@ -45,7 +45,10 @@ export class SavedState {
     if (this.file === undefined) return {}
     const content = await this.file.read().catch((error: unknown) => {
       if (errorCode(error) === 'newer-format') throw error
-      this.options.logger.error('failed to read the state file', { path: this.path, reason: describeError(error) })
+      this.options.logger.error('failed to read the state file', {
+        path: this.path,
+        reason: describeError(error),
+      })
     })
     const { timers = SYSTEM_TIMERS } = this.options
     this.cancelTimer = timers.every(SAVE_INTERVAL_MS, () => void this.save())

@@ -38,14 +38,17 @@ export class HostDirectory {
   hasPaths = false
   /** The rules for each host, longest path first. */
   private readonly rules = new Map<string, HostRule[]>()
-  private readonly findClaimant: (name: string) => RouteKey | undefined
+  private readonly findClaimingEndpoint: (name: string) => RouteKey | undefined
 
   /**
    * `findClaimingEndpoint` returns the endpoint whose listeners claim a host name (see
    * ClusterTable).
    */
-  constructor(rules: readonly HostRule[], findClaimant: (name: string) => RouteKey | undefined) {
-    this.findClaimant = findClaimant
+  constructor(
+    rules: readonly HostRule[],
+    findClaimingEndpoint: (name: string) => RouteKey | undefined,
+  ) {
+    this.findClaimingEndpoint = findClaimingEndpoint
     this.configure(rules)
   }
 
@@ -73,7 +76,7 @@ export class HostDirectory {
     const name = normalizeHost(host)
     const rules = findByHost(this.rules, name)
     if (rules !== undefined) return buildHostTarget(rules, host)
-    const routeKey = this.findClaimant(name)
+    const routeKey = this.findClaimingEndpoint(name)
     return routeKey === undefined ? undefined : { ...splitRouteKey(routeKey), hasLabel: false }
   }
 }

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { loadValue } from '../../config/read/load-config.ts'
 import { serverConfig } from '../settings.ts'
 import { HostDirectory } from './host-directory.ts'
-import { matchHostPath, RESOURCE_METADATA, withPrefixedLocation } from './host-paths.ts'
+import { matchHostPath, RESOURCE_METADATA_PATH, withPrefixedLocation } from './host-paths.ts'
 
 const load = (hosts: object[], access: object[] = []) =>
   loadValue(serverConfig, { proxy: { hosts, access }, upstream: {} }).proxy.hosts
@@ -26,10 +26,10 @@ test.each([
   ['a.test', '/api?x=/..', 'a-api /?x=/..'],
   ['a.test', '/api/v1/a%2Fb', 'a-api /v1/a%2Fb'],
   ['a.test', '/api/v2/x', 'v2 /api/v2/x'],
-  ['a.test', RESOURCE_METADATA, `a ${RESOURCE_METADATA}`],
-  ['a.test', `${RESOURCE_METADATA}/x`, `a ${RESOURCE_METADATA}/x`],
-  ['a.test', `${RESOURCE_METADATA}/api`, `a-api ${RESOURCE_METADATA}`],
-  ['a.test', `${RESOURCE_METADATA}/api/x`, `a-api ${RESOURCE_METADATA}/x`],
+  ['a.test', RESOURCE_METADATA_PATH, `a ${RESOURCE_METADATA_PATH}`],
+  ['a.test', `${RESOURCE_METADATA_PATH}/x`, `a ${RESOURCE_METADATA_PATH}/x`],
+  ['a.test', `${RESOURCE_METADATA_PATH}/api`, `a-api ${RESOURCE_METADATA_PATH}`],
+  ['a.test', `${RESOURCE_METADATA_PATH}/api/x`, `a-api ${RESOURCE_METADATA_PATH}/x`],
   ['a.test', '/api/v%32', 400],
   ['only.test', '/api//x', 'api /api//x'],
   ['only.test', '/', 404],

@@ -27,9 +27,9 @@ export interface PathMatch {
 }
 
 /** The well-known path that is inserted between a resource's host and its path (RFC 9728 §3.1). */
-export const RESOURCE_METADATA = '/.well-known/oauth-protected-resource'
+export const RESOURCE_METADATA_PATH = '/.well-known/oauth-protected-resource'
 
-const NO_PATH = requestError(404, 'no endpoint has this path of the host')
+const PATH_NOT_FOUND = requestError(404, 'no endpoint has this path of the host')
 const AMBIGUOUS_PATH = badRequest('the path can be read in several ways')
 
 /**
@@ -43,13 +43,13 @@ export function matchHostPath(
 ): PathMatch | LocalReply {
   const pathMatch = findLongestMatch(paths, target)
   const isUnmatched =
-    pathMatch === NO_PATH || ('mount' in pathMatch && pathMatch.mount.prefix === '')
-  if (!isUnmatched || !target.startsWith(`${RESOURCE_METADATA}/`)) return pathMatch
-  const resourceMatch = findLongestMatch(paths, target.slice(RESOURCE_METADATA.length))
+    pathMatch === PATH_NOT_FOUND || ('mount' in pathMatch && pathMatch.mount.prefix === '')
+  if (!isUnmatched || !target.startsWith(`${RESOURCE_METADATA_PATH}/`)) return pathMatch
+  const resourceMatch = findLongestMatch(paths, target.slice(RESOURCE_METADATA_PATH.length))
   if (!('mount' in resourceMatch)) return resourceMatch
   const { endpoint, mount } = resourceMatch
   const rest = mount.isStripped ? mount.target.replace(/^\/(?=\?|$)/, '') : mount.target
-  return { endpoint, mount: { ...mount, target: RESOURCE_METADATA + rest } }
+  return { endpoint, mount: { ...mount, target: RESOURCE_METADATA_PATH + rest } }
 }
 
 /**
@@ -68,7 +68,7 @@ function findLongestMatch(paths: readonly PathTarget[], target: string): PathMat
     if (isStripped && /^\/[/\\]/.test(rest)) return AMBIGUOUS_PATH
     return { endpoint, mount: { prefix, isStripped, target: rest } }
   }
-  return NO_PATH
+  return PATH_NOT_FOUND
 }
 
 /**
@@ -122,14 +122,14 @@ export function withPrefixedLocation(
 }
 
 /** Splits a URI reference (RFC 3986 §4.2). Browsers treat a backslash as a slash. */
-const REFERENCE = /^((?:[a-z][a-z\d+.-]*:)?(?:[/\\]{2}([^/\\?#]*))?)(.*)$/is
+const URI_REFERENCE = /^((?:[a-z][a-z\d+.-]*:)?(?:[/\\]{2}([^/\\?#]*))?)(.*)$/is
 
 function addPrefixToLocation(
   location: string,
   { prefix, target }: Mount,
   forwarded: ForwardedUrl,
 ): string {
-  const [, start = '', authority, rest = ''] = REFERENCE.exec(location) ?? []
+  const [, start = '', authority, rest = ''] = URI_REFERENCE.exec(location) ?? []
   const isSameHost = forwarded.hosts.some(
     (host) => normalizeHost(host) === normalizeHost(authority ?? ''),
   )

@@ -12,8 +12,8 @@ export const LABEL_PLACEHOLDER = '{1}'
  * Matches a valid path prefix. Its segments must need no URL escaping, and all services must
  * interpret them the same way.
  */
-const PATH = /^(?:\/[\w.~@+=,-]*[\w~@+=,-])*\/?$/
-const PATH_MAX = 200
+const PATH_PREFIX_PATTERN = /^(?:\/[\w.~@+=,-]*[\w~@+=,-])*\/?$/
+const PATH_LENGTH_MAX = 200
 
 const ruleSection = section(
   {
@@ -75,7 +75,7 @@ export type HostRule = ConfigOf<typeof ruleSection>
 export const hostRules = items(ruleSection, {
   ifEmpty: 'harmless',
   reload: true,
-  called: { noun: 'host', by: 'host' },
+  itemName: { noun: 'host', by: 'host' },
   help:
     'Maps custom domains to endpoints. For a host without a rule, the first label is the ' +
     'endpoint id.',
@@ -87,11 +87,14 @@ export function getPathPrefix({ path }: { readonly path: string }): string {
 }
 
 function validatePath(path: string): string | undefined {
-  if (path.length > PATH_MAX) return `path must be at most ${PATH_MAX} characters long`
+  if (path.length > PATH_LENGTH_MAX)
+    return `path must be at most ${PATH_LENGTH_MAX} characters long`
   if (/\/_piko(?:\/|$)/i.test(path)) return 'path must not contain the segment _piko'
-  if (PATH.test(path)) return undefined
-  return 'path must look like /api/v1: it may contain only letters, digits and ._~@+=,- and no ' +
+  if (PATH_PREFIX_PATTERN.test(path)) return undefined
+  return (
+    'path must look like /api/v1: it may contain only letters, digits and ._~@+=,- and no ' +
     'segment may end in a dot'
+  )
 }
 
 /** Reports path rules that conflict with another rule for the same host. */
@@ -106,11 +109,16 @@ export function* findConflictingHostRules(rules: readonly HostRule[]): Generator
     const prefix = getPathPrefix(rule)
     const differsOnlyInCase = (other: string): boolean =>
       `${prefix}/`.toLowerCase().startsWith(`${other}/`.toLowerCase()) && !prefix.startsWith(other)
-    const conflicting = sameHostRules
+    const conflictingPrefix = sameHostRules
       .map((other) => getPathPrefix(other))
       .find((other) => differsOnlyInCase(other))
-    if (conflicting === undefined) continue
-    yield { at: 'hosts', text: `hosts: the paths ${path} and ${conflicting} on ${host} overlap, but differ in case` }
+    if (conflictingPrefix === undefined) continue
+    yield {
+      at: 'hosts',
+      text:
+        `hosts: the paths ${path} and ${conflictingPrefix} on ` +
+        `${host} overlap, but differ in case`,
+    }
   }
 }
 
@@ -119,12 +127,12 @@ export function* findDuplicateHostRules(rules: readonly HostRule[]): Generator<D
   const firstRules = new Map<string, HostRule>()
   for (const rule of rules) {
     const hostAndPath = rule.host + getPathPrefix(rule)
-    const winner = firstRules.get(hostAndPath)
-    if (winner === undefined) firstRules.set(hostAndPath, rule)
+    const firstRule = firstRules.get(hostAndPath)
+    if (firstRule === undefined) firstRules.set(hostAndPath, rule)
     else {
       const warning =
         `the second rule for ${hostAndPath} never applies: the first rule sends its requests to ` +
-        `the endpoint ${winner.endpoint}`
+        `the endpoint ${firstRule.endpoint}`
       yield { at: 'hosts', text: warning }
     }
   }
@@ -137,7 +145,11 @@ export function* findUnknownTenants(
 ): Generator<Diagnostic> {
   for (const { host, tenant } of rules) {
     if (tenant === '' || tenants.some(({ id }) => id === tenant)) continue
-    yield { at: 'proxy', text: `hosts: the rule for ${host} refers to the tenant ${tenant}, which is not in ` +
-      'upstream.tenants' }
+    yield {
+      at: 'proxy',
+      text:
+        `hosts: the rule for ${host} refers to the tenant ${tenant}, which is not in ` +
+        'upstream.tenants',
+    }
   }
 }

@@ -47,7 +47,7 @@ export const LIMITS = [
 export type Limit = (typeof LIMITS)[number]
 
 /** Called when a limit is exceeded, with the total count since startup and the latest client IP. */
-export type LimitReport = (
+export type LimitExceededCallback = (
   limit: Limit,
   details: { readonly total: number; readonly client_ip?: string },
 ) => void
@@ -59,11 +59,11 @@ const LOG_INTERVAL_MS = 10_000
 export class ExceededLimits {
   private readonly counters: Family<Counter>
   private readonly logger: Logger
-  private readonly report: LimitReport
+  private readonly report: LimitExceededCallback
   private readonly lastLoggedMs = new Map<Limit, number>()
 
   /** `report` is rate limited together with the log: it is called whenever a warning is logged. */
-  constructor(metrics: Metrics, logger: Logger, report: LimitReport = () => {}) {
+  constructor(metrics: Metrics, logger: Logger, report: LimitExceededCallback = () => {}) {
     this.logger = logger
     this.report = report
     this.counters = metrics.counterFamily(

@@ -6,7 +6,7 @@ import { BufferBudget } from '../../mux/buffer-budget.ts'
 import type { GossipPortLimits } from '../membership/gossip-port.ts'
 import type { YoungGenerationGc } from '../../net/loop/young-generation-gc.ts'
 import type { YamuxError } from '../../yamux/errors.ts'
-import { ExceededLimits, type Limit, type LimitReport } from './exceeded-limits.ts'
+import { ExceededLimits, type Limit, type LimitExceededCallback } from './exceeded-limits.ts'
 import { createPortGuard } from './port-guard.ts'
 import type { PortGuard, PortLimits } from './port-guard.ts'
 import { recordSessionLimit } from './session-limit.ts'
@@ -16,7 +16,7 @@ import { bufferedBytesMax } from './settings.ts'
  * Everything that a port needs to enforce limits: its connection limiter, the node's buffer budget
  * and the violation counters.
  */
-export interface PortBounds {
+export interface PortLimiters {
   readonly guard: PortGuard
   readonly exceeded: ExceededLimits
   readonly budget: BufferBudget
@@ -39,12 +39,12 @@ export interface LimitSettings {
 export type SharedPort = 'proxy' | 'upstream' | 'gossip'
 
 /** Hooks to the other processes of a multi-process node. */
-export interface OtherProcesses {
+export interface ProcessHooks {
   /**
    * Hands a new connection over to a worker process. Undefined if this process serves connections
    * itself.
    */
-  readonly take?:
+  readonly handOver?:
     | ((port: SharedPort, socket: Socket, ended: () => void, tcpPort?: string) => void)
     | undefined
   /** Called for each address that this process bans. */
@@ -55,8 +55,8 @@ export interface NodeLimitsOptions {
   readonly metrics: Metrics
   readonly youngGc: YoungGenerationGc
   readonly logger: Logger
-  readonly report: LimitReport
-  readonly processes?: OtherProcesses | undefined
+  readonly report: LimitExceededCallback
+  readonly processes?: ProcessHooks | undefined
 }
 
 export type PortName = 'proxy' | 'upstream' | 'admin'
@@ -72,7 +72,7 @@ export class NodeLimits {
    * separate guard with the proxy port's limits.
    */
   private readonly guards: (readonly [PortName, PortGuard])[] = []
-  private readonly processes: OtherProcesses
+  private readonly processes: ProcessHooks
 
   constructor(config: LimitSettings, options: NodeLimitsOptions) {
     const { metrics, youngGc, logger, report, processes = {} } = options
@@ -84,7 +84,7 @@ export class NodeLimits {
     metrics.gauge(
       'piko_buffered_bytes',
       'Bytes of responses buffered for clients and of HTTP/2 uploads buffered for services.',
-      () => this.budget.heldBytes,
+      () => this.budget.bufferedBytes,
     )
   }
 
@@ -92,9 +92,9 @@ export class NodeLimits {
    * Creates the guard for a port. If `isServedHere` is true, this process serves the port's
    * connections instead of handing them to a worker.
    */
-  forPort(port: PortName, isServedHere = false): PortBounds {
+  forPort(port: PortName, isServedHere = false): PortLimiters {
     const { exceeded, budget, youngGc } = this
-    const { take, onBan } = this.processes
+    const { handOver, onBan } = this.processes
     const guard = createPortGuard(port, {
       limits: getPortLimits(this.config, port),
       exceeded,
@@ -102,7 +102,7 @@ export class NodeLimits {
       onBan: onBan && ((address) => onBan(port, address)),
       ...(port !== 'admin' &&
         !isServedHere && {
-          handOver: take && ((...connection) => take(port, ...connection)),
+          handOver: handOver && ((...connection) => handOver(port, ...connection)),
         }),
     })
     this.guards.push([port, guard])

@@ -19,7 +19,7 @@ export interface PortGuard {
    * Applies the limits to a server. `firstByteTimeoutMs` is how long a new connection may wait
    * before sending data. `resolveClient` determines the client IP behind a load balancer.
    */
-  attach(server: Server, silenceMs: () => number, resolveClient?: ClientResolver): void
+  attach(server: Server, firstByteTimeoutMs: () => number, resolveClient?: ClientResolver): void
   /**
    * Applies the limits to a connection transferred from another port. Returns false if the
    * connection is refused, or tarpitted because its address is banned.
@@ -29,7 +29,7 @@ export interface PortGuard {
    * Applies the limits to a connection on the TCP port `name`, and calls `next` if this process
    * serves it.
    */
-  acceptBare(
+  acceptRawTcp(
     socket: Socket,
     port: { name: string; resolveClient: ClientResolver | undefined },
     next: () => void,
@@ -83,8 +83,8 @@ export interface PortLimits {
  * The maximum number of tarpitted connections from banned addresses. They may also take up at most
  * 1/TARPIT_DIVISOR of the connection limit.
  */
-const HELD_MAX = 8_192
-const HELD_DIVISOR = 8
+const TARPIT_MAX = 8_192
+const TARPIT_DIVISOR = 8
 
 const TOO_MANY_CONNECTIONS = serializeReply({
   status: 429,
@@ -92,7 +92,7 @@ const TOO_MANY_CONNECTIONS = serializeReply({
   kind: 'request',
 })
 
-const BANNED = requestError(429, 'this address is banned for a flood')
+const BANNED_REPLY = requestError(429, 'this address is banned for a flood')
 
 /**
  * For each port, the limit that is reported as exceeded when a new connection times out without
@@ -123,7 +123,7 @@ export function createPortGuard(
   const { limits, exceeded, youngGc, handOver, onBan } = options
   const exempt = new CidrSet(limits.exempt)
   const bans = new Bans({ ...toBanLimits(limits), exempt, onBan })
-  const turns = new ClientQuotas(exempt)
+  const quotas = new ClientQuotas(exempt)
   const connections = new ConnectionLimits({
     ...toConnectionLimits(limits),
     exempt,
@@ -151,7 +151,7 @@ export function createPortGuard(
         },
       }),
     admit: (socket) => connections.admit(socket, TOO_MANY_CONNECTIONS.toString()),
-    acceptBare: (socket, { name, resolveClient }, next) => {
+    acceptRawTcp: (socket, { name, resolveClient }, next) => {
       const toWorker = handOver && ((_: Socket, ended: () => void) => handOver(socket, ended, name))
       connections.acceptRawTcp(socket, { resolveClient, handOver: toWorker }, next)
     },
@@ -161,7 +161,7 @@ export function createPortGuard(
       connections.configure(toConnectionLimits(newLimits))
     },
     isExempt: (address) => address === '' || exempt.includes(address),
-    getQuota: (socket) => turns.getQuota(socket),
+    getQuota: (socket) => quotas.getQuota(socket),
     ...createBanMethods(port, bans, exceeded),
     waitUntilEmpty: async () => connections.waitUntilEmpty(),
     close: () => {
@@ -192,10 +192,10 @@ function createBanMethods(
     ban: (address) => bans.ban(address),
     adoptBan: (address) => bans.adopt(address),
     checkBan: ({ address, clientIp }) => {
-      const leftMs = clientIp === address ? 0 : bans.remainingMs(clientIp)
-      if (leftMs === 0) return undefined
+      const remainingMs = clientIp === address ? 0 : bans.remainingMs(clientIp)
+      if (remainingMs === 0) return undefined
       exceeded.record(`${port}.limits.flood_ban`, clientIp)
-      return { ...BANNED, headers: { 'Retry-After': String(Math.ceil(leftMs / 1_000)) } }
+      return { ...BANNED_REPLY, headers: { 'Retry-After': String(Math.ceil(remainingMs / 1_000)) } }
     },
     bans: () => bans.list(),
     unban: (address) => bans.lift(address),
@@ -219,6 +219,6 @@ function toConnectionLimits({ maxConnections: max, maxConnectionsPerAddress }: P
 }
 
 function toBanLimits({ maxConnections, floodBanMs }: PortLimits) {
-  const heldQuota = maxConnections === 0 ? HELD_MAX : maxConnections / HELD_DIVISOR
-  return { banMs: floodBanMs, tarpitMax: Math.min(HELD_MAX, heldQuota) }
+  const tarpitQuota = maxConnections === 0 ? TARPIT_MAX : maxConnections / TARPIT_DIVISOR
+  return { banMs: floodBanMs, tarpitMax: Math.min(TARPIT_MAX, tarpitQuota) }
 }

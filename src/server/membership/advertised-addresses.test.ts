@@ -69,9 +69,9 @@ test.each([
 const OTHERS = { ...DUAL, join: ['10.0.0.2'] }
 
 test.each([
-  [{ join: ['10.0.0.2'] }, 'the port listens only on loopback'],
-  [{ join: ['nodes'] }, 'the port listens only on loopback'],
-  [{ has: ['fd00::1'], join: ['fd00::2'], bind: '0.0.0.0:8003' }, 'listens only on loopback'],
+  [{ join: ['10.0.0.2'] }, 'no non-loopback address that the port listens on'],
+  [{ join: ['nodes'] }, 'no non-loopback address that the port listens on'],
+  [{ has: ['fd00::1'], join: ['fd00::2'], bind: '0.0.0.0:8003' }, 'no non-loopback address'],
   [{ ...OTHERS, advertise: '127.0.0.1:8003' }, '127.0.0.1 is a loopback address'],
   [{ ...OTHERS, advertise: 'me:8003', names: { me: ['127.0.1.1'] } }, 'me is a loopback address'],
   [{ advertise: 'me:8003' }, 'cannot resolve me (ENOTFOUND)'],

@@ -19,7 +19,7 @@ interface AdvertisingOptions {
   readonly onResolveRetry: (name: string, reason: string) => void
 }
 
-const SETTING = 'cluster.gossip.advertise_addr'
+const ADVERTISE_ADDR_SETTING = 'cluster.gossip.advertise_addr'
 const LOOPBACK = '127.0.0.1'
 
 /**
@@ -92,25 +92,27 @@ export class AdvertisedAddresses {
     return new AdvertisedAddresses(host, hosts)
   }
 
-  gossip(bound: HostPort, configured: HostPort | undefined): HostPort {
-    return { host: this.gossipHost, port: choosePort(bound, configured) }
+  gossip(bound: HostPort, configuredAddress: HostPort | undefined): HostPort {
+    return { host: this.gossipHost, port: choosePort(bound, configuredAddress) }
   }
 
   /** Returns the address to advertise for the proxy port or the admin port. */
-  forPort(bound: HostPort, configured: HostPort | undefined): HostPort {
-    const configuredHost = [configured?.host ?? '', bound.host].find(
+  forPort(bound: HostPort, configuredAddress: HostPort | undefined): HostPort {
+    const configuredHost = [configuredAddress?.host ?? '', bound.host].find(
       (host) => !isWildcardAddress(host),
     )
     const host =
       configuredHost ??
       this.hosts.find((localIp) => supportsIpFamily(bound.host, localIp)) ??
       LOOPBACK
-    return { host, port: choosePort(bound, configured) }
+    return { host, port: choosePort(bound, configuredAddress) }
   }
 }
 
-function choosePort(bound: HostPort, configured: HostPort | undefined): number {
-  return configured === undefined || configured.port === 0 ? bound.port : configured.port
+function choosePort(bound: HostPort, configuredAddress: HostPort | undefined): number {
+  return configuredAddress === undefined || configuredAddress.port === 0
+    ? bound.port
+    : configuredAddress.port
 }
 
 /**
@@ -123,11 +125,11 @@ async function resolveJoinTargets({
 }: AdvertisingOptions): Promise<string[]> {
   if (config.join.length === 0) return []
   const timeout = timers.wait(LOOKUP_TIMEOUT_MS)
-  const lists = config.join.map(async (joinAddress) => {
+  const lookups = config.join.map(async (joinAddress) => {
     const host = parseHostPort(joinAddress)?.host ?? joinAddress
     return Promise.race([network.resolve(host).catch(() => [host]), timeout.then(() => [host])])
   })
-  return (await Promise.all(lists)).flat().filter((target) => !isWildcardAddress(target))
+  return (await Promise.all(lookups)).flat().filter((target) => !isWildcardAddress(target))
 }
 
 /** Returns the source addresses that this machine would use to reach the targets. */
@@ -148,15 +150,17 @@ function ipv4First(a: string, b: string): number {
 }
 
 function rankHosts(sources: readonly string[], localIps: readonly string[]): string[] {
-  const local = new CidrSet(NON_ROUTABLE_CIDRS)
-  const ranked = PREFERRED_CIDRS.flatMap((cidrs) => {
+  const nonRoutableCidrs = new CidrSet(NON_ROUTABLE_CIDRS)
+  const rankedIps = PREFERRED_CIDRS.flatMap((cidrs) => {
     const set = new CidrSet(cidrs)
-    return localIps.filter((address) => set.includes(address) && !local.includes(address))
+    return localIps.filter(
+      (address) => set.includes(address) && !nonRoutableCidrs.includes(address),
+    )
   })
   // A route may start at a link-local IPv4 address, which works within one link. A link-local IPv6
   // address needs a zone (`%eth0`), which means nothing to another machine.
-  const routed = sources.filter((source) => !isLoopback(source) && !source.includes('%'))
-  return [...routed, ...ranked]
+  const routeSourceIps = sources.filter((source) => !isLoopback(source) && !source.includes('%'))
+  return [...routeSourceIps, ...rankedIps]
 }
 
 /**
@@ -168,11 +172,17 @@ function chooseHost(
   candidates: readonly string[],
   hosts: readonly string[],
 ): string {
-  const usable = candidates.filter((host) => supportsIpFamily(bound, host)).toSorted(ipv4First)
-  const localIp = hosts.find((host) => usable.includes(host))
+  const usableHosts = candidates.filter((host) => supportsIpFamily(bound, host)).toSorted(ipv4First)
+  const localIp = hosts.find((host) => usableHosts.includes(host))
   // Accept a configured address of the other IP family, because NAT may translate it.
-  const translated = candidates === hosts ? undefined : candidates[0]
-  return localIp ?? usable.find((host) => !isLoopback(host)) ?? usable[0] ?? translated ?? LOOPBACK
+  const natHost = candidates === hosts ? undefined : candidates[0]
+  return (
+    localIp ??
+    usableHosts.find((host) => !isLoopback(host)) ??
+    usableHosts[0] ??
+    natHost ??
+    LOOPBACK
+  )
 }
 
 /**
@@ -208,9 +218,9 @@ function createUnreachableError(
 ): ListenError {
   const cause =
     configuredHost === undefined
-      ? 'the port listens only on loopback addresses of this machine'
+      ? 'this machine has no non-loopback address that the port listens on'
       : `${configuredHost} is a loopback address`
-  const remedy = `set ${SETTING} to an address that the other nodes can reach`
+  const remedy = `set ${ADVERTISE_ADDR_SETTING} to an address that the other nodes can reach`
   return new ListenError(
     'listen',
     `gossip port: not reachable from ${remoteTarget}: ${cause}; ${remedy}`,

@@ -131,7 +131,10 @@ export class ClusterJoin {
     resolveJoinAddress(joinAddress, addresses.advertised.port).then(
       (resolvedAddresses) => this.handleResolved(joinAddress, resolvedAddresses),
       (error: unknown) => {
-        logger.debug('failed to resolve join address', { joinAddress, reason: describeError(error) })
+        logger.debug('failed to resolve join address', {
+          joinAddress,
+          reason: describeError(error),
+        })
         this.readiness.recordLookupFailure(joinAddress, toError(error), this.options.timers.nowMs())
         this.evaluate()
       },
@@ -146,8 +149,10 @@ export class ClusterJoin {
       .map(formatHostPort)
       .map((address) => ({ address, isLocal: localAddresses.includes(address) }))
     readiness.recordLookup(joinAddress, resolvedAddresses, nowMs)
-    const others = resolvedAddresses.filter(({ isLocal }) => !isLocal).map(({ address }) => address)
-    this.options.contact(others, nowMs)
+    const remoteAddresses = resolvedAddresses
+      .filter(({ isLocal }) => !isLocal)
+      .map(({ address }) => address)
+    this.options.contact(remoteAddresses, nowMs)
     this.evaluate()
   }
 
@@ -228,7 +233,7 @@ export class ClusterJoin {
     const logFields = this.getProgressFields(nowMs)
     if (verdict === 'unsynced') {
       logger.warn(
-        'starting without the cluster state; revoked tokens may be accepted',
+        'starting without the state of the cluster; revoked tokens may be admitted',
         logFields,
       )
     } else if (isAlone) logger.info('no other nodes found yet; retrying', logFields)

@@ -40,16 +40,16 @@ test('DatagramCipher: evicts the least recently active sender at the sender limi
   const keys = new KeyRing(['s3cret'])
   const [reader, loud] = [new DatagramCipher(keys), new DatagramCipher(keys)]
   const packet = Buffer.from('news')
-  const fromNewSender = () => new DatagramCipher(keys).seal(packet)
-  const [fromLoud, fromQuiet] = [loud.seal(packet), fromNewSender()]
-  for (const sealed of [fromLoud, fromQuiet, loud.seal(packet)]) {
-    expect(reader.open(sealed)).toEqual(packet)
+  const fromNewSender = () => new DatagramCipher(keys).encrypt(packet)
+  const [fromLoud, fromQuiet] = [loud.encrypt(packet), fromNewSender()]
+  for (const sealed of [fromLoud, fromQuiet, loud.encrypt(packet)]) {
+    expect(reader.decrypt(sealed)).toEqual(packet)
   }
-  for (let senders = 2; senders < 4_096; senders++) reader.open(fromNewSender())
-  expect(reader.open(fromQuiet)).toBeUndefined()
-  reader.open(fromNewSender())
-  expect(reader.open(fromLoud)).toBeUndefined()
-  expect(reader.open(fromQuiet)).toEqual(packet)
+  for (let senders = 2; senders < 4_096; senders++) reader.decrypt(fromNewSender())
+  expect(reader.decrypt(fromQuiet)).toBeUndefined()
+  reader.decrypt(fromNewSender())
+  expect(reader.decrypt(fromLoud)).toBeUndefined()
+  expect(reader.decrypt(fromQuiet)).toEqual(packet)
 })
 
 test('DatagramCipher: each node, including the sender, accepts an encrypted packet exactly once', () => {
@@ -60,12 +60,12 @@ test('DatagramCipher: each node, including the sender, accepts an encrypted pack
     DatagramCipher,
   ]
   const packet = Buffer.from('news')
-  const sealed = sender.seal(packet)
-  expect(first.open(sealed)).toEqual(packet)
-  expect(second.open(sealed)).toEqual(packet)
-  expect(first.open(sealed)).toBeUndefined()
-  expect(sender.open(sealed)).toEqual(packet)
-  expect(sender.open(sealed)).toBeUndefined()
+  const sealed = sender.encrypt(packet)
+  expect(first.decrypt(sealed)).toEqual(packet)
+  expect(second.decrypt(sealed)).toEqual(packet)
+  expect(first.decrypt(sealed)).toBeUndefined()
+  expect(sender.decrypt(sealed)).toEqual(packet)
+  expect(sender.decrypt(sealed)).toBeUndefined()
   expect([first.replays, second.replays, sender.replays]).toEqual([1, 0, 1])
 })
 
@@ -73,10 +73,10 @@ test('DatagramCipher: a forged datagram does not cause the genuine datagram to b
   const keys = new KeyRing(['s3cret'])
   const sender = new DatagramCipher(keys)
   const reader = new DatagramCipher(keys)
-  const sealed = sender.seal(Buffer.from('news'))
+  const sealed = sender.encrypt(Buffer.from('news'))
   const forged = Buffer.from(sealed)
   forged[forged.length - 1] = (forged.at(-1) as number) ^ 1
-  expect(reader.open(forged)).toBeUndefined()
+  expect(reader.decrypt(forged)).toBeUndefined()
   expect(reader.replays).toBe(0)
-  expect(reader.open(sealed)).toEqual(Buffer.from('news'))
+  expect(reader.decrypt(sealed)).toEqual(Buffer.from('news'))
 })

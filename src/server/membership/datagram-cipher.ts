@@ -54,7 +54,7 @@ export class DatagramCipher {
     this.keys = keys
   }
 
-  seal(packet: Uint8Array): Buffer {
+  encrypt(packet: Uint8Array): Buffer {
     const { id, packetKey } = this.keys.current
     const nonce = Buffer.alloc(NONCE_BYTES)
     this.noncePrefix.copy(nonce)
@@ -68,12 +68,12 @@ export class DatagramCipher {
    * Decrypts a datagram. Returns undefined if it is a replay, was tampered with, or uses an unknown
    * key.
    */
-  open(sealed: Buffer): Buffer | undefined {
-    if (sealed.length < ENCRYPTION_OVERHEAD_BYTES) return undefined
-    const id = sealed.subarray(0, KEY_ID_BYTES)
+  decrypt(datagram: Buffer): Buffer | undefined {
+    if (datagram.length < ENCRYPTION_OVERHEAD_BYTES) return undefined
+    const id = datagram.subarray(0, KEY_ID_BYTES)
     const key = this.keys.find(id)
     if (key === undefined) return undefined
-    const nonce = sealed.subarray(KEY_ID_BYTES, KEY_ID_BYTES + NONCE_BYTES)
+    const nonce = datagram.subarray(KEY_ID_BYTES, KEY_ID_BYTES + NONCE_BYTES)
     const sender = nonce.toString('latin1', 0, NONCE_PREFIX_BYTES)
     const counter = nonce.readUIntBE(NONCE_PREFIX_BYTES, COUNTER_BYTES)
     // Check for a replay before decrypting, so that replayed datagrams cost almost no CPU.
@@ -81,7 +81,7 @@ export class DatagramCipher {
       this.replays += 1
       return undefined
     }
-    const packet = decrypt(sealed, key)
+    const packet = decrypt(datagram, key)
     // Record the counter only after authentication, or a forged datagram could block the real one.
     if (packet !== undefined) this.recordCounter(sender, counter)
     return packet
@@ -104,31 +104,32 @@ export class DatagramCipher {
  *               highest − WINDOW                 highest
  */
 export class ReplayWindow {
-  private highest = -1
+  private highestCounter = -1
   /** A bitmap in which bit `counter % WINDOW_SIZE` is set if that counter was accepted. */
-  private readonly seen = new Uint32Array(WINDOW_SIZE / 32)
+  private readonly seenBitmap = new Uint32Array(WINDOW_SIZE / 32)
 
   isFresh(counter: number): boolean {
-    if (counter > this.highest) return true
+    if (counter > this.highestCounter) return true
     return (
-      counter > this.highest - WINDOW_SIZE && (this.getWord(counter) & getBitMask(counter)) === 0
+      counter > this.highestCounter - WINDOW_SIZE &&
+      (this.getWord(counter) & getBitMask(counter)) === 0
     )
   }
 
   accept(counter: number): void {
     // Slide the window, clearing bits left over from the previous wraparound.
-    if (counter - this.highest >= WINDOW_SIZE) this.seen.fill(0)
-    else for (let next = this.highest + 1; next < counter; next++) this.clearBit(next)
-    this.highest = Math.max(this.highest, counter)
-    this.seen[getWordIndex(counter)] = this.getWord(counter) | getBitMask(counter)
+    if (counter - this.highestCounter >= WINDOW_SIZE) this.seenBitmap.fill(0)
+    else for (let next = this.highestCounter + 1; next < counter; next++) this.clearBit(next)
+    this.highestCounter = Math.max(this.highestCounter, counter)
+    this.seenBitmap[getWordIndex(counter)] = this.getWord(counter) | getBitMask(counter)
   }
 
   private clearBit(counter: number): void {
-    this.seen[getWordIndex(counter)] = this.getWord(counter) & ~getBitMask(counter)
+    this.seenBitmap[getWordIndex(counter)] = this.getWord(counter) & ~getBitMask(counter)
   }
 
   private getWord(counter: number): number {
-    return this.seen[getWordIndex(counter)] as number
+    return this.seenBitmap[getWordIndex(counter)] as number
   }
 }
 
@@ -140,11 +141,11 @@ function getBitMask(counter: number): number {
   return 1 << (counter % 32)
 }
 
-function decrypt(sealed: Buffer, { id, packetKey }: ClusterKey): Buffer | undefined {
-  const nonce = sealed.subarray(KEY_ID_BYTES, KEY_ID_BYTES + NONCE_BYTES)
+function decrypt(datagram: Buffer, { id, packetKey }: ClusterKey): Buffer | undefined {
+  const nonce = datagram.subarray(KEY_ID_BYTES, KEY_ID_BYTES + NONCE_BYTES)
   const decipher = createDecipheriv(ALGORITHM, packetKey, nonce)
-  decipher.setAAD(id).setAuthTag(sealed.subarray(-TAG_BYTES))
-  const plaintext = decipher.update(sealed.subarray(KEY_ID_BYTES + NONCE_BYTES, -TAG_BYTES))
+  decipher.setAAD(id).setAuthTag(datagram.subarray(-TAG_BYTES))
+  const plaintext = decipher.update(datagram.subarray(KEY_ID_BYTES + NONCE_BYTES, -TAG_BYTES))
   try {
     return Buffer.concat([plaintext, decipher.final()])
   } catch {

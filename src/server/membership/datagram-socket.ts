@@ -20,7 +20,7 @@ interface DatagramSocketHandler {
 type Family = 'udp4' | 'udp6'
 
 /** Limits the number of connected sockets, because the kernel scans a port's sockets linearly. */
-const CONNECTED_MAX = 256
+const CONNECTED_SOCKETS_MAX = 256
 
 /** The connected sockets are closed once there has been no flood for this long. */
 const COOLDOWN_MS = 10_000
@@ -41,7 +41,8 @@ const COOLDOWN_MS = 10_000
  *               unknown senders ─▶ dropped by the kernel
  *
  * A new node is an unknown sender, so its datagrams can be lost during a flood. With more than
- * CONNECTED_MAX known nodes, the shared socket stays open, and the flood is read and dropped.
+ * CONNECTED_SOCKETS_MAX known nodes, the shared socket stays open, and the flood is read and
+ * dropped.
  *
  * A port bound to `::` has one shared socket per IP family, because whether a single socket
  * receives both depends on system settings.
@@ -52,10 +53,10 @@ const COOLDOWN_MS = 10_000
 export class DatagramSocket {
   private readonly handler: DatagramSocketHandler
   private readonly limiter: DatagramRateLimiter
-  private readonly connected = new Map<string, Socket>()
+  private readonly connectedSockets = new Map<string, Socket>()
   private address: HostPort = { host: '', port: 0 }
   /** The shared sockets. Empty while a flood is being shed. */
-  private shared: ReadonlyMap<Family, Socket> = new Map()
+  private sharedSockets: ReadonlyMap<Family, Socket> = new Map()
   private isShedding = false
   private isClosed = false
   private reopenTimer: NodeJS.Timeout | undefined
@@ -71,7 +72,7 @@ export class DatagramSocket {
   async bind(address: HostPort): Promise<void> {
     this.address = address
     try {
-      this.shared = await this.bindShared()
+      this.sharedSockets = await this.bindShared()
     } catch (cause) {
       const description = `${formatHostPort(address)} (UDP)`
       throw new ListenError('listen', `gossip port: failed to listen on ${description}`, { cause })
@@ -80,9 +81,9 @@ export class DatagramSocket {
 
   /** Sends a datagram. Delivery is not guaranteed. */
   send(address: string, bytes: Uint8Array): void {
-    if (this.shared.size > 0) {
+    if (this.sharedSockets.size > 0) {
       const { host, port } = parseNodeAddress(address)
-      this.shared.get(familyOf(host))?.send(bytes, port, host)
+      this.sharedSockets.get(getSocketType(host))?.send(bytes, port, host)
     } else {
       void this.sendConnected(address, bytes)
     }
@@ -108,13 +109,13 @@ export class DatagramSocket {
   /** Switches to the connected sockets until the next rate limit window starts. */
   private async startShedding(): Promise<void> {
     const nodes = this.limiter.knownAddresses
-    if (nodes.size > CONNECTED_MAX) return
+    if (nodes.size > CONNECTED_SOCKETS_MAX) return
     this.isShedding = true
     clearTimeout(this.cooldownTimer)
     await this.connectAll(nodes)
     if (this.isClosed) return
     void this.closeShared()
-    this.reopenAfter(this.limiter.window.endsMs - performance.now())
+    this.reopenAfter(this.limiter.window.resetsAtMs - performance.now())
   }
 
   private reopenAfter(delayMs: number): void {
@@ -122,23 +123,23 @@ export class DatagramSocket {
   }
 
   private async reopen(): Promise<void> {
-    const shared = await this.bindShared().catch(() => undefined)
-    if (this.isClosed) return shared?.forEach((socket) => void socket.close())
+    const sharedSockets = await this.bindShared().catch(() => undefined)
+    if (this.isClosed) return sharedSockets?.forEach((socket) => void socket.close())
     // Another program may have taken the port in the meantime, so try again later.
-    if (shared === undefined) return this.reopenAfter(COOLDOWN_MS)
-    this.shared = shared
+    if (sharedSockets === undefined) return this.reopenAfter(COOLDOWN_MS)
+    this.sharedSockets = sharedSockets
     this.isShedding = false
     this.cooldownTimer = setTimeout(() => this.closeConnected(), COOLDOWN_MS)
   }
 
   private async connectAll(nodes: ReadonlySet<string>): Promise<void> {
-    for (const [address, socket] of this.connected) {
+    for (const [address, socket] of this.connectedSockets) {
       if (nodes.has(address)) continue
-      this.connected.delete(address)
+      this.connectedSockets.delete(address)
       socket.close()
     }
-    const missing = [...nodes].filter((address) => !this.connected.has(address))
-    await Promise.all(missing.map(async (address) => this.connect(address)))
+    const unconnectedAddresses = [...nodes].filter((address) => !this.connectedSockets.has(address))
+    await Promise.all(unconnectedAddresses.map(async (address) => this.connect(address)))
   }
 
   /**
@@ -147,42 +148,44 @@ export class DatagramSocket {
    */
   private async sendConnected(address: string, bytes: Uint8Array): Promise<void> {
     if (this.isClosed) return
-    const hasRoom = this.connected.size < CONNECTED_MAX
-    if (hasRoom && !this.connected.has(address)) await this.connect(address)
-    this.connected.get(address)?.send(bytes)
+    const hasRoom = this.connectedSockets.size < CONNECTED_SOCKETS_MAX
+    if (hasRoom && !this.connectedSockets.has(address)) await this.connect(address)
+    this.connectedSockets.get(address)?.send(bytes)
   }
 
   private async connect(address: string): Promise<void> {
     const { host, port } = parseNodeAddress(address)
     if (!supportsIpFamily(this.address.host, host)) return
-    const socket = await this.bindSocket(familyOf(host)).catch(() => undefined)
+    const socket = await this.bindSocket(getSocketType(host)).catch(() => undefined)
     if (socket === undefined) return
     const failure = await new Promise<Error | undefined>((resolve) => {
       const done: (error?: Error) => void = resolve
       socket.connect(port, host, done)
     })
     // Connecting fails if there is no route to the address.
-    if (failure !== undefined || this.isClosed || this.connected.has(address)) socket.close()
-    else this.connected.set(address, socket)
+    if (failure !== undefined || this.isClosed || this.connectedSockets.has(address)) socket.close()
+    else this.connectedSockets.set(address, socket)
   }
 
   private closeConnected(): void {
-    for (const socket of this.connected.values()) socket.close()
-    this.connected.clear()
+    for (const socket of this.connectedSockets.values()) socket.close()
+    this.connectedSockets.clear()
   }
 
   private async closeShared(): Promise<void> {
-    const sockets = [...this.shared.values()]
-    this.shared = new Map()
+    const sockets = [...this.sharedSockets.values()]
+    this.sharedSockets = new Map()
     await Promise.all(sockets.map(async (socket) => once(socket.close(), 'close')))
   }
 
   private async bindShared(): Promise<ReadonlyMap<Family, Socket>> {
     const { host } = this.address
-    const first = await this.bindSocket(familyOf(host))
-    const shared = new Map([[familyOf(host), first]])
+    const first = await this.bindSocket(getSocketType(host))
+    const sharedSockets = new Map([[getSocketType(host), first]])
     try {
-      return host === '::' ? shared.set('udp4', await this.bindSocket('udp4')) : shared
+      return host === '::'
+        ? sharedSockets.set('udp4', await this.bindSocket('udp4'))
+        : sharedSockets
     } catch (error) {
       first.close()
       throw error
@@ -209,7 +212,7 @@ export class DatagramSocket {
   }
 }
 
-function familyOf(host: string): Family {
+function getSocketType(host: string): Family {
   return isIPv6(host) ? 'udp6' : 'udp4'
 }
 

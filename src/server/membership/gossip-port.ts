@@ -178,7 +178,7 @@ export class GossipPort {
 
   /** Sends a datagram. Delivery is not guaranteed. */
   send(address: string, bytes: Uint8Array): void {
-    if (!this.isClosed) this.datagramSocket.send(address, this.cipher?.seal(bytes) ?? bytes)
+    if (!this.isClosed) this.datagramSocket.send(address, this.cipher?.encrypt(bytes) ?? bytes)
   }
 
   /** Opens a stream to another node, and returns a function that cancels the dial. */
@@ -311,7 +311,7 @@ export class GossipPort {
 
   private decrypt(bytes: Buffer): Buffer | undefined {
     if (this.isClosed) return undefined
-    return this.cipher === undefined ? bytes : this.cipher.open(bytes)
+    return this.cipher === undefined ? bytes : this.cipher.decrypt(bytes)
   }
 
   private handleDroppedDatagram(address: string): void {

@@ -45,11 +45,11 @@ export class IdConflicts {
 
   /** Formats the conflict error. `holder` is the other node's address, or '' if unknown. */
   describe(holder: string): string {
-    const other = holder === '' ? 'another node' : `the node at ${holder}`
+    const otherNode = holder === '' ? 'another node' : `the node at ${holder}`
     return (
       `cluster: node id "${this.nodeId}" of this node (${this.localAddress}) is already in ` +
-        `use by ${other}; give each node a unique ID with cluster.node_id or ` +
-        'cluster.node_id_prefix'
+      `use by ${otherNode}; give each node a unique ID with cluster.node_id or ` +
+      'cluster.node_id_prefix'
     )
   }
 }

@@ -1,7 +1,7 @@
 import type { DigestEntry } from '../../gossip/digest.ts'
 
 /** How often a node that receives no datagrams probes other nodes over TCP. */
-const ROUND_MS = 1_000
+const PROBE_INTERVAL_MS = 1_000
 /**
  * How many new addresses each round probes, in addition to those that responded in the previous
  * round.
@@ -48,7 +48,7 @@ export class IsolationDetector {
   /** Returns the addresses to probe now. Call this while no datagrams are arriving. */
   getDueProbes(getAddresses: () => readonly string[], nowMs: number): string[] {
     if (nowMs < this.nextRoundMs) return []
-    this.nextRoundMs = nowMs + ROUND_MS
+    this.nextRoundMs = nowMs + PROBE_INTERVAL_MS
     const addresses = getAddresses()
     const start = this.nextIndex % Math.max(1, addresses.length)
     this.nextIndex = start + ADDRESSES_PER_ROUND

@@ -13,7 +13,7 @@ import { errorCode } from '../../std/errors.ts'
 import { formatHostPort } from '../../std/host-port.ts'
 import { SYSTEM_TIMERS } from '../../net/loop/timers.ts'
 import { RELAY_VERSION } from '../relay/preamble.ts'
-import type { Fault } from '../problems/problem-list.ts'
+import type { ProblemDetails } from '../problems/problem-list.ts'
 import { ClusterJoin } from './cluster-join.ts'
 import { ENCRYPTION_OVERHEAD_BYTES } from './datagram-cipher.ts'
 import { IsolationDetector } from './isolation-detector.ts'
@@ -29,21 +29,21 @@ import type { GossipAddresses } from './local-addresses.ts'
 import type { ClusterConfig } from './settings.ts'
 import { SyncCounters, runSync } from './sync-stream.ts'
 
-const UNSYNCED_FAULT: Fault = {
+const UNSYNCED_PROBLEM: ProblemDetails = {
   code: 'uninformed',
   text:
     "the node is serving without having synced the cluster's records, so it may accept " +
     'revoked tokens',
   remedy:
     'make sure that every address in cluster.join is reachable, or remove stale addresses; ' +
-      'the log lists the addresses that are not responding',
+    'the log lists the addresses that are not responding',
 }
 
-const ISOLATED_FAULT: Fault = {
+const ISOLATED_PROBLEM: ProblemDetails = {
   code: 'isolated',
   text:
     'the node is not ready: other nodes are running, but their UDP datagrams are not ' +
-      "reaching this node's gossip port",
+    "reaching this node's gossip port",
   remedy: 'allow UDP traffic to the gossip port between the nodes',
 }
 
@@ -127,10 +127,10 @@ export class Membership implements GossipHost {
     return this.components?.join.isUnsynced === true
   }
 
-  faults(): readonly Fault[] {
+  getProblems(): readonly ProblemDetails[] {
     return [
-      ...(this.isUnsynced ? [UNSYNCED_FAULT] : []),
-      ...(this.isIsolated ? [ISOLATED_FAULT] : []),
+      ...(this.isUnsynced ? [UNSYNCED_PROBLEM] : []),
+      ...(this.isIsolated ? [ISOLATED_PROBLEM] : []),
     ]
   }
 
@@ -169,7 +169,7 @@ export class Membership implements GossipHost {
 
   /** Resolves when this node may serve. Rejects with a JoinError (see `ClusterJoin.wait`). */
   async join(): Promise<void> {
-    const { join, gossiper } = this.running
+    const { join, gossiper } = this.runningComponents
     if (this.options.config.join.length === 0) return join.cancel()
     await join.wait()
     // If no other node has responded, claim the node ID without confirmation.
@@ -179,13 +179,13 @@ export class Membership implements GossipHost {
   /** Sets one of this node's keys in both the local routing table and gossip. */
   advertise(key: string, value: string): void {
     this.options.table.upsertKey(this.options.nodeId, key, value, performance.now())
-    this.running.gossiper.upsertLocal(key, value)
+    this.runningComponents.gossiper.upsertLocal(key, value)
   }
 
   /** Removes one of this node's keys. */
   withdraw(key: string): void {
     this.options.table.deleteKey(this.options.nodeId, key, performance.now())
-    this.running.gossiper.deleteLocal(key)
+    this.runningComponents.gossiper.deleteLocal(key)
   }
 
   /** Advertises the local upstream count for an endpoint. */
@@ -194,7 +194,7 @@ export class Membership implements GossipHost {
     const key = endpointKey(routeKey)
     if (upstreamCount === 0) return this.withdraw(key)
     table.upsertKey(nodeId, key, String(upstreamCount), performance.now())
-    const isAdvertised = this.running.gossiper.upsertLocal(key, String(upstreamCount))
+    const isAdvertised = this.runningComponents.gossiper.upsertLocal(key, String(upstreamCount))
     if (!isAdvertised) logger.error('too many endpoints to advertise', { 'endpoint-id': routeKey })
   }
 
@@ -219,7 +219,7 @@ export class Membership implements GossipHost {
 
   /** Leaves the cluster. Resolves once enough peers have acknowledged, or after one second. */
   async leave(): Promise<void> {
-    const { join, gossiper } = this.running
+    const { join, gossiper } = this.runningComponents
     join.cancel()
     const peers = [...this.options.table.nodes()].filter(({ status }) => status === 'reachable')
     gossiper.leave(performance.now())
@@ -252,12 +252,16 @@ export class Membership implements GossipHost {
   requestSync(address: string, message: Uint8Array): void {
     this.options.port.dial(address, StreamKind.sync, (outcome) => {
       if (outcome instanceof Socket) this.runSync(outcome, message)
-      else this.options.logger.debug('failed to connect to node for gossip sync', { address, reason: outcome.message })
+      else
+        this.options.logger.debug('failed to connect to node for gossip sync', {
+          address,
+          reason: outcome.message,
+        })
     })
   }
 
   resolve(joinAddress: string): void {
-    this.running.join.resolveAndContact(joinAddress)
+    this.runningComponents.join.resolveAndContact(joinAddress)
   }
 
   event(event: MembershipEvent): void {
@@ -267,7 +271,9 @@ export class Membership implements GossipHost {
       case 'claimed':
         return
       case 'reborn':
-        return this.options.logger.info('node incremented its gossip incarnation', { 'node-id': event.id })
+        return this.options.logger.info('node incremented its gossip incarnation', {
+          'node-id': event.id,
+        })
       case 'reflected':
         this.options.logger.info('join address loops back to this node', {
           address: event.address,
@@ -280,7 +286,7 @@ export class Membership implements GossipHost {
     }
   }
 
-  private get running(): RunningComponents {
+  private get runningComponents(): RunningComponents {
     assert(this.components !== undefined, 'membership must be started first')
     return this.components
   }
@@ -315,7 +321,7 @@ export class Membership implements GossipHost {
       catchUp:
         catchUp &&
         (async (nodeId) => {
-          if (this.running.join.isSyncing) await catchUp(nodeId)
+          if (this.runningComponents.join.isSyncing) await catchUp(nodeId)
         }),
       sleep: async (delayMs) => SYSTEM_TIMERS.wait(delayMs),
     })
@@ -353,24 +359,24 @@ export class Membership implements GossipHost {
       firstMessage,
       bytesMax: DEFAULT_GOSSIP.syncBytesMax,
       counters: this.syncs,
-      receive: (message) => this.running.gossiper.receiveSync(message, performance.now()),
+      receive: (message) => this.runningComponents.gossiper.receiveSync(message, performance.now()),
     })
   }
 
   private schedule(): void {
-    const delayMs = Math.max(0, this.running.gossiper.deadline - performance.now())
+    const delayMs = Math.max(0, this.runningComponents.gossiper.deadline - performance.now())
     this.timer = setTimeout(() => this.tick(), delayMs)
   }
 
   private tick(): void {
-    this.running.gossiper.tick(performance.now())
+    this.runningComponents.gossiper.tick(performance.now())
     this.checkIsolation()
     this.checkLeaveAcks?.()
     this.schedule()
   }
 
   private checkIsolation(): void {
-    const { gossiper } = this.running
+    const { gossiper } = this.runningComponents
     if (gossiper.isReceiving) return this.isolation.recordTraffic()
     for (const address of this.isolation.getDueProbes(
       () => gossiper.getCandidateAddresses(),
@@ -384,7 +390,7 @@ export class Membership implements GossipHost {
     const { nodeId, logger } = this.options
     const response = await this.probeNode(address)
     if (typeof response === 'string' || response.sender.id === nodeId) return
-    if (this.running.gossiper.isReceiving) return
+    if (this.runningComponents.gossiper.isReceiving) return
     const wasIsolated = this.isIsolated
     this.isolation.recordResponse(address, response.sender, performance.now())
     if (wasIsolated || !this.isIsolated) return
@@ -395,7 +401,7 @@ export class Membership implements GossipHost {
     await new Promise<void>((resolve) => {
       const timeout = setTimeout(resolve, LEAVE_TIMEOUT_MS)
       this.checkLeaveAcks = () => {
-        if (this.running.gossiper.leaveAckCount < requiredAcks) return
+        if (this.runningComponents.gossiper.leaveAckCount < requiredAcks) return
         clearTimeout(timeout)
         resolve()
       }

@@ -40,14 +40,17 @@ test('Readiness: syncing from a peer that is still starting does not make a node
   expect(readiness.decide(TIMEOUT_MS)).toEqual({ kind: 'unsynced' })
 })
 
-test.each(['ENOTFOUND', 'ENODATA'])('Readiness: a cluster cold start does not wait for a join hostname that fails with %s', (code) => {
-  const readiness = readinessOf([OWN, OTHER, THIRD], { join: ['a', 'b'] })
-  readiness.recordResult(OTHER.address, 'merged')
-  readiness.recordResult(THIRD.address, 'refused')
-  expect(readiness.decide(200)).toEqual(WAIT)
-  readiness.recordLookupFailure('b', failure(code), 200)
-  expect(readiness.decide(200)).toEqual({ kind: 'cold' })
-})
+test.each(['ENOTFOUND', 'ENODATA'])(
+  'Readiness: a cluster cold start does not wait for a join hostname that fails with %s',
+  (code) => {
+    const readiness = readinessOf([OWN, OTHER, THIRD], { join: ['a', 'b'] })
+    readiness.recordResult(OTHER.address, 'merged')
+    readiness.recordResult(THIRD.address, 'refused')
+    expect(readiness.decide(200)).toEqual(WAIT)
+    readiness.recordLookupFailure('b', failure(code), 200)
+    expect(readiness.decide(200)).toEqual({ kind: 'cold' })
+  },
+)
 
 test('Readiness: a DNS failure is not treated as an empty cluster', () => {
   const [shared, unshared] = [true, false].map((needsRecords) => {

@@ -176,12 +176,15 @@ export class Readiness {
 
   /** Formats each address with its result for the log, as in `10.0.0.1:8003 (no answer)`. */
   formatResults(): string {
-    const names = [...this.lookups].flatMap(([joinAddress, lookup]) => {
+    const unresolvedNames = [...this.lookups].flatMap(([joinAddress, lookup]) => {
       if (lookup.kind === 'found') return []
-      return `${joinAddress} (${lookup.kind === 'failed' ? lookup.reason : 'DNS lookup in progress'})`
+      return (
+        `${joinAddress} (` +
+        `${lookup.kind === 'failed' ? lookup.reason : 'DNS lookup in progress'})`
+      )
     })
     const format = (address: string) => `${address} (${SYNC_RESULTS[this.getResult(address)].text})`
-    return [...this.addresses().map(format), ...names].join(', ')
+    return [...this.addresses().map(format), ...unresolvedNames].join(', ')
   }
 
   formatElapsed(nowMs: number): string {
@@ -205,10 +208,10 @@ export class Readiness {
   }
 
   private addresses(): string[] {
-    const listed = [...this.lookups.values()].flatMap((lookup) =>
+    const resolvedAddresses = [...this.lookups.values()].flatMap((lookup) =>
       lookup.kind === 'found' ? lookup.addresses : [],
     )
-    return [...new Set([...listed, ...this.peers])]
+    return [...new Set([...resolvedAddresses, ...this.peers])]
   }
 
   private getResult(address: string): SyncResult {

@@ -4,10 +4,13 @@
  * node often enough to notice in time. `getLastUsedMs` returns the last time that any port had an
  * open connection.
  */
-export async function waitForBalancers(delayMs: number, lastUsedMs: () => number): Promise<void> {
+export async function waitForBalancers(
+  delayMs: number,
+  getLastUsedMs: () => number,
+): Promise<void> {
   const deadlineMs = performance.now() + delayMs
   for (;;) {
-    const remainingMs = Math.min(deadlineMs, lastUsedMs() + delayMs) - performance.now()
+    const remainingMs = Math.min(deadlineMs, getLastUsedMs() + delayMs) - performance.now()
     if (remainingMs <= 0) return
     await new Promise((resolve) => setTimeout(resolve, remainingMs))
   }

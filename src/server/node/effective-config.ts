@@ -1,4 +1,4 @@
-import { effectiveSettings } from '../../config/reload/changed-settings.ts'
+import { getEffectiveSettings } from '../../config/reload/changed-settings.ts'
 import {
   settingRows,
   type SourcedConfig,
@@ -28,7 +28,7 @@ export class EffectiveConfig {
 
   /** Returns the settings that would be in effect after reloading `config`. */
   previewReload(config: ServerConfig): ServerConfig {
-    return effectiveSettings(serverConfig, this.initial.config, config, this.hasWorkers)
+    return getEffectiveSettings(serverConfig, this.initial.config, config, this.hasWorkers)
   }
 
   reload(config: ServerConfig, valueSources: ValueSources): void {

@@ -116,18 +116,21 @@ export class Features {
 
   /** Builds the features and registers their hooks. `primary` is undefined in a worker. */
   constructor(node: NodeServices, primary: PrimaryServices | undefined) {
-    const built = FEATURES.flatMap(({ build }) => build(node, primary) ?? [])
-    this.operations = [...built.flatMap(({ operations }) => operations), getOpenApi.bind(node)]
-    this.features = built.map(({ parts }) => parts)
+    const builtFeatures = FEATURES.flatMap(({ build }) => build(node, primary) ?? [])
+    this.operations = [
+      ...builtFeatures.flatMap(({ operations }) => operations),
+      getOpenApi.bind(node),
+    ]
+    this.features = builtFeatures.map(({ parts }) => parts)
     for (const feature of this.features) {
       const { handlers = [], recordHandlers = [], filterFor, watcher, certificates } = feature
       node.relays.calls.handle(...handlers)
       node.records.registerKinds(...(feature.recordKinds ?? []))
       node.records.handle(...recordHandlers)
       if (filterFor !== undefined) node.policies.add(filterFor)
-      const { accessMethod, ownHost } = feature
+      const { accessMethod, internalHost } = feature
       if (accessMethod !== undefined) node.accessRules.methods.set(accessMethod.name, accessMethod)
-      if (ownHost !== undefined) node.internalHosts.push(ownHost)
+      if (internalHost !== undefined) node.internalHosts.push(internalHost)
       if (watcher !== undefined) node.telemetry.watch(watcher)
       if (certificates !== undefined) node.tls.add(certificates)
     }
@@ -181,8 +184,8 @@ export class Features {
     for (const feature of this.features) feature.reload?.(config)
   }
 
-  async leave(): Promise<void> {
-    await Promise.all(this.features.map(async (feature) => feature.leave?.()))
+  async beginShutdown(): Promise<void> {
+    await Promise.all(this.features.map(async (feature) => feature.beginShutdown?.()))
   }
 
   async flush(): Promise<void> {

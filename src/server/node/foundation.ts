@@ -8,7 +8,7 @@ import { YoungGenerationGc } from '../../net/loop/young-generation-gc.ts'
 import type { NodeCallsOptions } from '../rpc/node-calls.ts'
 import { PortTls } from '../certificates/port-tls.ts'
 import { EventBus } from '../events/event-bus.ts'
-import { type OtherProcesses, NodeLimits } from '../limits/node-limits.ts'
+import { type ProcessHooks, NodeLimits } from '../limits/node-limits.ts'
 import type { OtherWorkers } from '../relay/relay-sessions.ts'
 import type { ServerConfig } from '../settings.ts'
 import { TenantQuotas } from '../tenants/quotas.ts'
@@ -18,7 +18,7 @@ import { WebPageGuard } from './web-page-guard.ts'
 
 /** Gives this process access to the other processes of a node with workers (server/workers). */
 export interface NodeProcesses
-  extends OtherProcesses, Pick<OtherWorkers, 'forwardCall' | 'callWorkers'> {
+  extends ProcessHooks, Pick<OtherWorkers, 'forwardCall' | 'callWorkers'> {
   /** Number of processes that serve traffic. Undefined if this is the only one. */
   readonly count?: number
   /** The TLS session ticket secret, which the primary process passes to its workers. */

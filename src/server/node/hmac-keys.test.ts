@@ -44,7 +44,7 @@ test('HMAC keys: warns about each key shorter than 32 bytes, including tenant ke
   expect(warnings.map((text) => text.split(':')[0])).toEqual([
     'hmac_secret_key of proxy.auth has fewer than 32 bytes',
     'hmac_secret_key of upstream.auth has fewer than 32 bytes',
-    'hmac_secret_key of auth section of tenant a has fewer than 32 bytes',
+    'hmac_secret_key of the auth section of tenant a has fewer than 32 bytes',
   ])
 })
 

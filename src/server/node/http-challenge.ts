@@ -12,10 +12,10 @@ const CHALLENGE_PATH = '/.well-known/acme-challenge/'
  */
 export function httpChallengeReply(
   { host, target }: { readonly host: string; readonly target: string },
-  challenges: Pick<Challenges, 'keyAuthorizationOf'>,
+  challenges: Pick<Challenges, 'getKeyAuthorization'>,
 ): LocalReply | undefined {
   if (!target.startsWith(CHALLENGE_PATH)) return undefined
-  const body = challenges.keyAuthorizationOf(
+  const body = challenges.getKeyAuthorization(
     normalizeHost(host),
     target.slice(CHALLENGE_PATH.length),
   )

@@ -85,17 +85,18 @@ export async function fetchUpstreamDetails(
   nodeId: string,
 ): Promise<ReadonlyMap<string, readonly UpstreamDetail[]>> {
   const entries = await calls.call(nodeId, UPSTREAMS_CALL, null)
-  const merged = new Map<string, readonly UpstreamDetail[]>()
-  for (const [name, details] of entries) merged.set(name, [...(merged.get(name) ?? []), ...details])
-  for (const [name, details] of merged) {
+  const detailsByEndpoint = new Map<string, readonly UpstreamDetail[]>()
+  for (const [name, details] of entries)
+    detailsByEndpoint.set(name, [...(detailsByEndpoint.get(name) ?? []), ...details])
+  for (const [name, details] of detailsByEndpoint) {
     const total = details.reduce((sum, { share }) => sum + share, 0)
     if (total <= 1.01) continue
-    merged.set(
+    detailsByEndpoint.set(
       name,
       details.map(({ remote_addr, affinity, share }) => {
         return { remote_addr, affinity, share: Math.round((share / total) * 1_000) / 1_000 }
       }),
     )
   }
-  return merged
+  return detailsByEndpoint
 }

@@ -3,7 +3,7 @@ import { formatHostPort, type HostPort, isLoopback } from '../../std/host-port.t
 import type { PortAccess } from '../features/feature.ts'
 import {
   gossipBypassesAuth,
-  isOpen,
+  allowsUnauthenticated,
   listPortAuthSettings,
   type PortSettings,
   getAccessRules,
@@ -83,14 +83,14 @@ export function describePortAccess(settings: PortSettings): PortAccess[] {
 
 /** Describes which hosts can access a port and which credentials they need. */
 function describeAccess(port: PortName, host: string, settings: PortSettings): string {
-  const isShared = port === 'upstream' && settings.upstream.shareProxyPort === true
-  const isLocal = isLoopback(host) && (!isShared || isLoopback(settings.proxy.bindAddr.host))
+  const sharesProxyPort = port === 'upstream' && settings.upstream.shareProxyPort === true
+  const isLocal = isLoopback(host) && (!sharesProxyPort || isLoopback(settings.proxy.bindAddr.host))
   const hosts = isLocal ? 'this machine' : EVERY_HOST
   if (port === 'gossip') {
     if (settings.cluster.secret.isSet) return `${hosts} with cluster.secret`
     return gossipBypassesAuth(settings) ? 'closed: cluster.secret is not set' : hosts
   }
-  if (isOpen(settings, port)) return hosts
+  if (allowsUnauthenticated(settings, port)) return hosts
   if (port === 'proxy' && getAccessRules(settings).length > 0)
     return `${hosts} allowed by the access rules`
   const authSettings = listPortAuthSettings(settings, port)
@@ -104,5 +104,8 @@ function describeAccess(port: PortName, host: string, settings: PortSettings): s
       ? ['a client certificate']
       : []),
   ]
-  return `${hosts} with ${requirements.join(' and ')}${isShared ? ', through the proxy port' : ''}`
+  return (
+    `${hosts} with ${requirements.join(' and ')}` +
+    (sharesProxyPort ? ', through the proxy port' : '')
+  )
 }

@@ -57,6 +57,6 @@ export class NodeTracing {
 }
 
 function toSamplerOptions({ tracing, proxy }: ServerConfig): SamplerOptions {
-  const trusted = [...proxy.trustedProxies, ...tracing.trust]
-  return { sampleRate: resolveSampleRate(tracing), trusted }
+  const trustedCidrs = [...proxy.trustedProxies, ...tracing.trust]
+  return { sampleRate: resolveSampleRate(tracing), trustedCidrs }
 }

@@ -40,11 +40,11 @@ export interface Traffic {
    * Starts draining. Clients and listeners are told to reconnect to other nodes, but existing
    * traffic is still served.
    */
-  leave(): void
+  startDraining(): void
   /** Cancels draining: new connections are served again. */
-  stay(): void
+  stopDraining(): void
   /** Asks listeners that support make-before-break to open their replacement tunnel now. */
-  moveListeners(options: ShutdownOptions): void
+  migrateListeners(options: ShutdownOptions): void
   /** Stops accepting clients. Resolves when all in-flight requests have completed. */
   finishRequests(): Promise<void>
   /**
@@ -91,29 +91,29 @@ export class NodeTraffic implements Traffic {
     this.parts.gracePeriodMs = config.gracePeriodMs
     listenerAdvertiser.configure(config.proxy)
     this.parts.accessRules.configure(config.proxy.access)
-    this.parts.policies.changed()
+    this.parts.policies.invalidate()
     webPages.reload(config)
     tls.renew()
     tracing?.reload(config)
     this.parts.features.reload(config)
   }
 
-  leave(): void {
-    this.parts.proxy.leave()
-    this.parts.upstream.leave()
+  startDraining(): void {
+    this.parts.proxy.startDraining()
+    this.parts.upstream.startDraining()
   }
 
-  stay(): void {
-    this.parts.upstream.stay()
-    this.parts.proxy.stay()
+  stopDraining(): void {
+    this.parts.upstream.stopDraining()
+    this.parts.proxy.stopDraining()
   }
 
-  moveListeners(options: ShutdownOptions): void {
+  migrateListeners(options: ShutdownOptions): void {
     this.parts.upstream.tunnels.redial({ reason: 'stops-soon', ...this.toDrainOptions(options) })
   }
 
   async finishRequests(): Promise<void> {
-    this.parts.relays.leave()
+    this.parts.relays.prepareShutdown()
     for (const tunnel of this.parts.upstream.tunnels.all()) tunnel.endAtSilence()
     await this.parts.proxy.drain()
   }

@@ -4,7 +4,7 @@ import type { AccessRules } from '../access/rules/access-rules.ts'
 import { selectRules, hasPath } from '../access/rules/rule-selection.ts'
 import { displayName } from '../tenants/route-key.ts'
 import type { EndpointRegistry } from '../upstreams/registry.ts'
-import { isOpen, type PortSettings } from './port-exposure.ts'
+import { allowsUnauthenticated, type PortSettings } from './port-exposure.ts'
 
 /** RPC that lists which of a node's endpoints are agent networks. */
 const NETWORKS_CALL = defineCall<null, readonly RouteKey[]>({
@@ -39,7 +39,7 @@ export async function findOpenNetworks(
 ): Promise<readonly string[] | undefined> {
   const isPublic = (routeKey: RouteKey): boolean => {
     const [rule] = selectRules(accessRules.get(routeKey), TCP_CONNECTION_REQUEST).rules
-    if (rule === undefined) return isOpen(settings, 'proxy')
+    if (rule === undefined) return allowsUnauthenticated(settings, 'proxy')
     return rule.allow.includes('public') && rule.networks.length === 0 && !hasPath(rule)
   }
   const networks = await calls.call(nodeId, NETWORKS_CALL, null).catch(() => undefined)

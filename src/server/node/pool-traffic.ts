@@ -1,4 +1,4 @@
-import { changedSettings } from '../../config/reload/changed-settings.ts'
+import { findChangedSettings } from '../../config/reload/changed-settings.ts'
 import { SecretText } from '../../config/schema/secret-text.ts'
 import { MergedMetrics } from '../../metrics/merged-metrics.ts'
 import { serializeSettings } from '../../workers/serialize-settings.ts'
@@ -7,7 +7,7 @@ import type { Membership } from '../membership/membership.ts'
 import { serverConfig, type ServerConfig } from '../settings.ts'
 import type { SheddingUpstreams, NodeTunnels } from '../tunnels/rebalancer.ts'
 import type { NodeRedial } from '../tunnels/tunnel-set.ts'
-import type { DialledListeners } from '../tunnels/upstream-demand.ts'
+import type { HandshakeObservations } from '../tunnels/upstream-demand.ts'
 import type { WorkerPool } from '../workers/worker-pool.ts'
 import {
   type ShutdownOptions,
@@ -27,7 +27,7 @@ export class PoolTraffic implements Traffic {
   private readonly parts: ProcessParts
   private readonly membership: Membership
   private config: ServerConfig
-  private isLeaving = false
+  private isDraining = false
 
   constructor(parts: ProcessParts, pool: WorkerPool, membership: Membership) {
     this.local = new NodeTraffic(parts)
@@ -44,7 +44,7 @@ export class PoolTraffic implements Traffic {
   async start(): Promise<void> {
     const { pool, membership } = this
     const { nodeId, events, limits, ticketSecret, records, relays } = this.parts
-    records.subscribe((changed) => pool.workers.notify('recordsChanged', changed))
+    records.subscribe((changedRecords) => pool.workers.notify('recordsChanged', changedRecords))
     await pool.start({
       nodeId,
       ticketSecret,
@@ -53,10 +53,10 @@ export class PoolTraffic implements Traffic {
       calls: relays.calls,
       announcer: membership,
       settings: () => this.serializeWorkerSettings(this.config),
-      isLeaving: () => this.isLeaving,
+      isDraining: () => this.isDraining,
       graceMs: () => this.config.gracePeriodMs,
       records: () => records.all(),
-      syncAsked: (socket) => membership.acceptSync(socket),
+      onSyncStream: (socket) => membership.acceptSync(socket),
     })
   }
 
@@ -70,8 +70,8 @@ export class PoolTraffic implements Traffic {
    * rejects and changes nothing.
    */
   async reload(config: ServerConfig): Promise<void> {
-    const changed = changedSettings(serverConfig, this.config, config)
-    const needsNewWorkers = changed.some(({ reload }) => reload === 'workers')
+    const changes = findChangedSettings(serverConfig, this.config, config)
+    const needsNewWorkers = changes.some(({ reload }) => reload === 'workers')
     if (needsNewWorkers) {
       await this.pool.startCanary(this.serializeWorkerSettings(config))
       this.parts.tls.replace(config)
@@ -79,27 +79,27 @@ export class PoolTraffic implements Traffic {
     this.local.reload(config)
     this.config = config
     await this.pool.workers.request('reload', this.serializeWorkerSettings(config))
-    void this.pool.replaceOld()
+    void this.pool.replaceOutdated()
   }
 
-  leave(): void {
-    this.isLeaving = true
-    this.local.leave()
+  startDraining(): void {
+    this.isDraining = true
+    this.local.startDraining()
     this.pool.workers.notify('leave', null)
   }
 
-  stay(): void {
-    this.isLeaving = false
-    this.local.stay()
+  stopDraining(): void {
+    this.isDraining = false
+    this.local.stopDraining()
     this.pool.workers.notify('stay', null)
   }
 
-  moveListeners(options: ShutdownOptions): void {
+  migrateListeners(options: ShutdownOptions): void {
     this.pool.workers.notify('moveListeners', options)
   }
 
   async finishRequests(): Promise<void> {
-    this.pool.leave()
+    this.pool.beginShutdown()
     await Promise.all([
       this.local.finishRequests(),
       this.pool.workers.request('finishRequests', null),
@@ -143,14 +143,14 @@ export class PoolTunnels implements NodeTunnels {
     return this.pool.workers.load.tunnels
   }
 
-  get stayingCount(): number {
+  get activeCount(): number {
     return this.pool.workers.load.stayingTunnels
   }
 
   get workers(): SheddingUpstreams[] {
-    const serving = [...this.pool.workers.all()].filter(({ isRetiring }) => !isRetiring)
-    return serving.map(({ load, process }) => ({
-      stayingCount: load.stayingTunnels,
+    const activeWorkers = [...this.pool.workers.all()].filter(({ isRetiring }) => !isRetiring)
+    return activeWorkers.map(({ load, process }) => ({
+      activeCount: load.stayingTunnels,
       redial: (request) => process.channel.notify('redial', request),
     }))
   }
@@ -164,7 +164,7 @@ export class PoolTunnels implements NodeTunnels {
 }
 
 /** Aggregates the workers' listener reconnection state for the rebalancer. */
-export class PoolListeners implements DialledListeners {
+export class PoolListeners implements HandshakeObservations {
   private readonly pool: WorkerPool
 
   constructor(pool: WorkerPool) {
@@ -175,7 +175,7 @@ export class PoolListeners implements DialledListeners {
     return this.pool.workers.load.hasStuckListener
   }
 
-  get movedHereMs(): number {
+  get lastReplacementMs(): number {
     return performance.now() - this.pool.workers.load.movedHereAgoMs
   }
 }
@@ -188,7 +188,7 @@ export class PoolListeners implements DialledListeners {
 export function deriveWorkerSettings(
   config: ServerConfig,
   count: number,
-  isText: boolean,
+  isTextLog: boolean,
 ): ServerConfig {
   const { proxy, upstream, cluster, limits, log } = config
   const perWorker = (limit: number): number => Math.ceil(limit / count)
@@ -210,7 +210,7 @@ export function deriveWorkerSettings(
       gossip: { ...cluster.gossip, maxConnections: perWorker(cluster.gossip.maxConnections) },
     },
     limits: { ...limits, maxBufferedBytes: perWorker(bufferedBytesMax(limits.maxBufferedBytes)) },
-    log: { ...log, format: isText ? 'text' : 'json' },
+    log: { ...log, format: isTextLog ? 'text' : 'json' },
     // Only the primary process persists the node's state.
     stateDir: '',
     stateUrl: new SecretText(''),

@@ -16,19 +16,20 @@ function warningsOf(...argv: string[]): Record<string, string> {
 test('exposureWarnings: reports each unauthenticated port with its address, the risk and the settings that secure it', () => {
   expect(warningsOf('--proxy.bind-addr=10.0.0.1:80')).toEqual({
     proxy:
-      'the proxy port is open: every host that reaches 10.0.0.1:80 can send requests to every ' +
-      'endpoint; set proxy.auth or proxy.tls.client_cas, or a loopback address as proxy.bind_addr',
+      'the proxy port is open: any host that can reach 10.0.0.1:80 can send requests to every ' +
+      'endpoint; set proxy.auth or proxy.tls.client_cas, or set proxy.bind_addr to a loopback ' +
+      'address',
     upstream:
-      'the upstream port is open: every host that reaches :8001 can register as an upstream of ' +
-      'every endpoint; set upstream.auth or upstream.tls.client_cas, or a loopback address as ' +
-      'upstream.bind_addr',
+      'the upstream port is open: any host that can reach :8001 can register as an upstream for ' +
+      'any endpoint; set upstream.auth or upstream.tls.client_cas, or set ' +
+      'upstream.bind_addr to a loopback address',
     admin:
-      'the admin port is open: every host that reaches :8002 can read status and metrics; set ' +
-      'admin.auth or admin.tls.client_cas, or a loopback address as admin.bind_addr',
+      'the admin port is open: any host that can reach :8002 can read status and metrics; set ' +
+      'admin.auth or admin.tls.client_cas, or set admin.bind_addr to a loopback address',
     gossip:
-      'the gossip port is open: every host that reaches :8003 (UDP and TCP) can join the ' +
+      'the gossip port is open: any host that can reach :8003 (UDP and TCP) can join the ' +
       'cluster, register upstreams and send requests to every endpoint; set cluster.secret, or ' +
-      'a loopback address as cluster.gossip.bind_addr',
+      'set cluster.gossip.bind_addr to a loopback address',
   })
 })
 
@@ -62,9 +63,9 @@ test.each(['proxy', 'upstream', 'admin'])(
 test('exposureWarnings: a gossip port that would bypass authentication is closed unless cluster.insecure is set', () => {
   const key = `--proxy.auth.hmac-secret-key=${KEY}`
   expect(warningsOf(key)['gossip']).toBe(
-    'the gossip port, :8003, is closed to other nodes: without cluster.secret every host that ' +
-      'reaches it would get around proxy.auth; set cluster.secret, or a loopback address as ' +
-      'cluster.gossip.bind_addr; cluster.insecure opens it',
+    'the gossip port, :8003, is closed to other nodes: without cluster.secret, any host that ' +
+      'can reach it could bypass proxy.auth; set cluster.secret, or set ' +
+      'cluster.gossip.bind_addr to a loopback address; to open it anyway, set cluster.insecure',
   )
   expect(warningsOf(key, '--cluster.insecure')['gossip']).toContain('the gossip port is open')
 })
@@ -82,15 +83,18 @@ describe('tenant configuration that behaves differently from the Go implementati
   test('the tenant namespace warning explains how to set upstream.tenant_namespaces', () => {
     expect(namespaces()).toEqual([
       'upstream.tenants: each tenant has its own endpoint namespace, so requests that specify ' +
-        'no tenant get 502, whereas the Go Piko routes them; set upstream.tenant_namespaces to ' +
-        'false to share all endpoints as the Go Piko does, or to true to keep them separate and ' +
-        'silence this warning',
+        'no tenant get 502 (the Go implementation of Piko routes them); set ' +
+        'upstream.tenant_namespaces to false to share all endpoints, or to true to keep them ' +
+        'separate and silence this warning',
     ])
   })
 
-  test.each(['true', 'false'])('no tenant namespace warning is logged if tenant_namespaces is explicitly set to %s', (given) => {
-    expect(namespaces(`--upstream.tenant-namespaces=${given}`)).toEqual([])
-  })
+  test.each(['true', 'false'])(
+    'no tenant namespace warning is logged if tenant_namespaces is explicitly set to %s',
+    (given) => {
+      expect(namespaces(`--upstream.tenant-namespaces=${given}`)).toEqual([])
+    },
+  )
 })
 
 test('exposureWarnings: does not warn about tenants if none are configured', () => {
@@ -114,10 +118,10 @@ test('exposureWarnings: warns about * in allowed_origins, even on a loopback por
     ),
   ).toEqual({
     proxy:
-      '* in proxy.allowed_origins: any web page can open connections to any TCP ' +
+      'proxy.allowed_origins contains *, so any web page can open connections to any TCP ' +
       `endpoint through a visitor's browser; ${advice}`,
     upstream:
-      '* in upstream.allowed_origins: any web page can register as an upstream ' +
+      'upstream.allowed_origins contains *, so any web page can register as an upstream ' +
       `through a visitor's browser with a token or certificate; ${advice}`,
   })
 })
@@ -145,6 +149,6 @@ test.each([
     writeFileSync(file, `proxy: {access: ${rules}}`)
     const texts = [...exposureWarnings(loadConfig(serverConfig, { argv: [], file }))]
     expect(texts.some(({ text }) => text.includes('that no access rule protects'))).toBe(isOpen)
-    expect(texts.at(-1)?.text).toContain('would get around proxy.access')
+    expect(texts.at(-1)?.text).toContain('could bypass proxy.access')
   },
 )

@@ -1,7 +1,7 @@
 import { type AuthConfig, isAuthEnabled } from '../../auth/settings.ts'
 import { hasTls } from '../../net/tls/settings.ts'
 import { formatHostPort, type HostPort, isLoopback } from '../../std/host-port.ts'
-import { findRuleGaps } from '../access/rules/rule-warnings.ts'
+import { findPermissiveRules } from '../access/rules/rule-warnings.ts'
 import type { AccessRule } from '../access/rules/settings.ts'
 import { hasPath } from '../access/rules/rule-selection.ts'
 import { isInRange, type TcpPortSettings } from '../proxy/tcp-port-settings.ts'
@@ -79,13 +79,18 @@ export function* findPortConflicts(
   ]
   for (const [index, { name, host, port }] of ports.entries()) {
     if (isInRange(tcpPortRange, port)) {
-      yield { at: name, text: `proxy.tcp_port_range includes the port ${port}, which is already used by ${name}` }
+      yield {
+        at: name,
+        text: `proxy.tcp_port_range includes the port ${port}, which is already used by ${name}`,
+      }
     }
-    const other = ports
+    const conflictingPort = ports
       .slice(0, index)
-      .find((earlier) => earlier.port === port && hostsOverlap(earlier.host, host))
-    if (port === 0 || other === undefined) continue
-    const text = `${other.name} and ${name} cannot both listen on port ${port}; change one of the addresses`
+      .find((earlierPort) => earlierPort.port === port && hostsOverlap(earlierPort.host, host))
+    if (port === 0 || conflictingPort === undefined) continue
+    const text =
+      `${conflictingPort.name} and ${name} cannot both listen on ` +
+      `port ${port}; change one of the addresses`
     yield { at: name, text }
   }
 }
@@ -132,10 +137,11 @@ export function* exposureWarnings(settings: PortSettings): Generator<ExposureWar
 export function* openPortWarnings(settings: PortSettings): Generator<ExposureWarning> {
   for (const port of PORTS) {
     const { bindAddr } = settings[port]
-    if (isLoopback(bindAddr.host) || !isOpen(settings, port)) continue
+    if (isLoopback(bindAddr.host) || !allowsUnauthenticated(settings, port)) continue
     const address = formatHostPort(bindAddr)
     const risk =
-      `the ${port} port is open: any host that can reach ${address} can ${OPEN_PORT_RISKS[port]}`
+      `the ${port} port is open: any host that can reach ` +
+      `${address} can ${OPEN_PORT_RISKS[port]}`
     const text =
       port === 'proxy' && getAccessRules(settings).length > 0
         ? `${risk} that no access rule protects; add a non-public rule for the endpoint "*" at ` +
@@ -151,7 +157,10 @@ export function* openPortWarnings(settings: PortSettings): Generator<ExposureWar
  * Returns whether unauthenticated clients can use the port. For the proxy port, checks whether they
  * can reach endpoints that have no specific access rule.
  */
-export function isOpen(settings: PortSettings, port: (typeof PORTS)[number]): boolean {
+export function allowsUnauthenticated(
+  settings: PortSettings,
+  port: (typeof PORTS)[number],
+): boolean {
   const hasAuth = listPortAuthSettings(settings, port).length > 0
   if (port !== 'proxy' || settings.proxy.tls.clientCas !== '') return !hasAuth
   const { tenants, tenantNamespaces } = settings.upstream
@@ -179,7 +188,11 @@ export function ruleWarnings(
   const tenantIds = settings.upstream.tenantNamespaces === false ? [] : tenants.map(({ id }) => id)
   const hasAuth = isAuthEnabled(auth)
   return [
-    ...findRuleGaps(getAccessRules(settings), { trustedProxies, hasKeys: hasAuth, tenantIds }),
+    ...findPermissiveRules(getAccessRules(settings), {
+      trustedProxies,
+      hasKeys: hasAuth,
+      tenantIds,
+    }),
   ]
 }
 
@@ -187,8 +200,8 @@ export function ruleWarnings(
 export function findPlaintextTokenPorts(settings: PortSettings): string[] {
   return PORTS.filter((port) => {
     const { bindAddr, tls } = settings[port]
-    const isShared = port === 'proxy' && settings.upstream.shareProxyPort === true
-    const acceptsTokens = isShared || listPortAuthSettings(settings, port).length > 0
+    const sharesProxyPort = port === 'proxy' && settings.upstream.shareProxyPort === true
+    const acceptsTokens = sharesProxyPort || listPortAuthSettings(settings, port).length > 0
     return !isLoopback(bindAddr.host) && !hasTls(tls) && acceptsTokens
   })
 }
@@ -211,7 +224,7 @@ function* originWarnings(settings: PortSettings): Generator<ExposureWarning> {
       listPortAuthSettings(settings, port).length > 0 ? ' with a token or certificate' : ''
     const text =
       `${port}.allowed_origins contains *, so any web page can ` +
-        `${ANY_ORIGIN_RISKS[port]}${condition}; list the origins of your own pages instead`
+      `${ANY_ORIGIN_RISKS[port]}${condition}; list the origins of your own pages instead`
     yield { text, port, address: formatHostPort(bindAddr) }
   }
 }
@@ -224,9 +237,9 @@ function* tenantWarning({ upstream }: PortSettings): Generator<ExposureWarning> 
   if (upstream.tenants.length === 0 || upstream.tenantNamespaces !== undefined) return
   const text =
     'upstream.tenants: each tenant has its own endpoint namespace, so requests that specify ' +
-      'no tenant get 502 (the Go implementation of Piko routes them); set ' +
-      'upstream.tenant_namespaces to false to share all endpoints, or to true to keep them ' +
-      'separate and silence this warning'
+    'no tenant get 502 (the Go implementation of Piko routes them); set ' +
+    'upstream.tenant_namespaces to false to share all endpoints, or to true to keep them ' +
+    'separate and silence this warning'
   yield { text, port: 'upstream', address: formatHostPort(upstream.bindAddr) }
 }
 
@@ -235,18 +248,18 @@ function* gossipWarning(settings: PortSettings): Generator<ExposureWarning> {
   if (secret.isSet || isLoopback(gossip.bindAddr.host)) return
   const address = formatHostPort(gossip.bindAddr)
   const warning = { port: 'gossip', address }
-  const advice = 'set cluster.secret, or set cluster.gossip.bind_addr to a loopback address'
+  const remedy = 'set cluster.secret, or set cluster.gossip.bind_addr to a loopback address'
   if (gossipBypassesAuth(settings)) {
     const authSettings = listAuthSettings(settings).join(', ')
     const text =
       `the gossip port, ${address}, is closed to other nodes: without cluster.secret, any ` +
-        `host that can reach it could bypass ${authSettings}; ${advice}; to open it anyway, ` +
-        'set cluster.insecure'
+      `host that can reach it could bypass ${authSettings}; ${remedy}; to open it anyway, ` +
+      'set cluster.insecure'
     yield { ...warning, text }
   } else {
     const text =
       `the gossip port is open: any host that can reach ${address} (UDP and TCP) can join ` +
-        `the cluster, register upstreams and send requests to every endpoint; ${advice}`
+      `the cluster, register upstreams and send requests to every endpoint; ${remedy}`
     yield { ...warning, text }
   }
 }

@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { createServer } from 'node:net'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { UNANNOUNCED } from '../../protocol/agent-announcement.ts'
+import { DEFAULT_ANNOUNCEMENT } from '../../protocol/agent-announcement.ts'
 import { NO_FEATURES } from '../../protocol/features.ts'
 import { PROXY_ADDRESS_KEY, endpointKey } from '../../cluster/node.ts'
 import { loadConfig } from '../../config/read/load-config.ts'
@@ -27,7 +27,7 @@ const upserted = (key: string, value: string) =>
 
 test('PrimaryParts: aborts requests relayed to an expired or unreachable node', () => {
   const { membership, relays } = builtNode()
-  const drop = vi.spyOn(relays, 'drop')
+  const drop = vi.spyOn(relays, 'markUnresponsive')
   membership.event({ type: 'unreachable', id: 'n2' })
   membership.event({ type: 'expired', id: 'n3', generation: 1, life: 0 })
   expect(drop.mock.calls).toEqual([['n2'], ['n3']])
@@ -35,7 +35,7 @@ test('PrimaryParts: aborts requests relayed to an expired or unreachable node', 
 
 test('PrimaryParts: does not abort requests relayed to a node that leaves gracefully', () => {
   const { membership, relays } = builtNode()
-  const drop = vi.spyOn(relays, 'drop')
+  const drop = vi.spyOn(relays, 'markUnresponsive')
   membership.event({ type: 'left', id: 'n2', generation: 1, life: 0 })
   expect(drop).not.toHaveBeenCalled()
 })
@@ -66,9 +66,9 @@ test('PrimaryParts: advertises a local endpoint and resumes the requests waiting
     streamCount: 0,
     open: () => undefined,
     remoteAddress: '192.0.2.1:50000',
-    agent: UNANNOUNCED,
+    agent: DEFAULT_ANNOUNCEMENT,
     listenerId: '',
-    watchGone: () => () => {},
+    watchClose: () => () => {},
   })
   remove()
   expect(advertised.mock.calls).toEqual([

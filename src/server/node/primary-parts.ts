@@ -16,7 +16,7 @@ import { registerClusterMetrics } from '../membership/cluster-metrics.ts'
 import { ClusterStatus } from '../membership/cluster-status.ts'
 import { StreamKind } from '../membership/gossip-port.ts'
 import { Membership, type Announcer } from '../membership/membership.ts'
-import { type Fault, ProblemList, toProblemReport } from '../problems/problem-list.ts'
+import { type ProblemDetails, ProblemList, toProblemReport } from '../problems/problem-list.ts'
 import { registerRecordMetrics } from '../records/record-metrics.ts'
 import type { ServerConfig } from '../settings.ts'
 import { type NodeTunnels, Rebalancer } from '../tunnels/rebalancer.ts'
@@ -92,11 +92,11 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
     })
     relays.calls.handle(...this.records.handlers)
     registerRecordMetrics(this.metrics, this.records)
-    this.problems.watch(() => this.records.faults())
-    this.problems.watch(() => membership.faults())
-    this.problems.watch(() => this.accessRules.faults)
-    this.problems.watch(() => this.certificates.faults())
-    this.problems.watch(() => getReloadFaults(this.reloadFailure))
+    this.problems.watch(() => this.records.getProblems())
+    this.problems.watch(() => membership.getProblems())
+    this.problems.watch(() => this.accessRules.problems)
+    this.problems.watch(() => this.certificates.problems())
+    this.problems.watch(() => getReloadProblems(this.reloadFailure))
     this.certificates.registerMetrics(this.metrics)
     this.configuration = new EffectiveConfig(config, {
       valueSources,
@@ -132,12 +132,12 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
   drain(): () => void {
     const { admin, traffic, membership, tunnels } = this
     admin.markDraining()
-    traffic.leave()
+    traffic.startDraining()
     membership.announceDraining()
     tunnels.redial({ reason: 'node-drains' })
     return () => {
       membership.announceServing()
-      traffic.stay()
+      traffic.stopDraining()
       admin.markReady()
     }
   }
@@ -151,7 +151,7 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
       ...this.limits.forPort('proxy', true),
       proxy: () => this.configuration.effective.proxy,
       proxyPort: () => this.proxy.port,
-      keyAuthorizationOf: (name, token) => this.tls.challenges?.keyAuthorizationOf(name, token),
+      getKeyAuthorization: (name, token) => this.tls.challenges?.getKeyAuthorization(name, token),
     })
   }
 
@@ -183,7 +183,7 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
       balancers: () => this.configuration.effective.proxy,
       logger: this.logger.child('admin'),
       security: tls.security('admin'),
-      forwardTls: () => tls.forward,
+      forwardTls: () => tls.clientTls,
       gate: authentication.admin,
       login: this.features.adminLogin,
       isAllowedHost: webPages.isAdminHost,
@@ -202,13 +202,13 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
 function toNodeProcesses(pool: WorkerPool | undefined): NodeProcesses {
   if (pool === undefined) return {}
   return {
-    take: pool.take,
+    handOver: pool.take,
     callWorkers: async (name, body) =>
       pool.workers.request('call', { name, body }, READ_TIMEOUT_MS),
   }
 }
 
-function getReloadFaults(reason: string | undefined): Fault[] {
+function getReloadProblems(reason: string | undefined): ProblemDetails[] {
   if (reason === undefined) return []
   const text = `The previous settings, keys and certificates are still in effect: ${reason}.`
   const remedy =

@@ -95,18 +95,18 @@ export abstract class ProcessParts extends Routing implements NodeServices {
     onEndpointAvailable: (routeKey) => this.router.appeared(routeKey),
     onHostClaimChanged: (host) => this.claimedHosts.check(host),
     onPeerReady: () => this.upstream.tunnels.redial({ reason: 'peer-joined' }),
-    onPeerGone: (id) => this.relays.drop(id),
+    onPeerGone: (id) => this.relays.markUnresponsive(id),
   }
 
   readonly closeRejectedTunnels = oncePerMicrotask(() => {
     const { policies, upstream, logger } = this
-    const rejected = [...upstream.tunnels.all()].filter(
+    const rejectedTunnels = [...upstream.tunnels.all()].filter(
       ({ routeKey }) => policies.checkListener(routeKey) !== undefined,
     )
-    for (const tunnel of rejected) tunnel.end()
-    if (rejected.length === 0) return
+    for (const tunnel of rejectedTunnels) tunnel.end()
+    if (rejectedTunnels.length === 0) return
     const text = 'closed tunnels whose endpoints no longer accept listeners'
-    logger.child('upstream').info(text, { tunnels: rejected.length })
+    logger.child('upstream').info(text, { tunnels: rejectedTunnels.length })
   })
 
   /** Subscribes the components to changes in routing state. */
@@ -149,12 +149,12 @@ export abstract class ProcessParts extends Routing implements NodeServices {
     // listener. Also refresh the load balancing policy, since one listener's requirements affect
     // the others.
     table.listeners.watch((routeKey) => {
-      policies.changed(routeKey)
+      policies.invalidate(routeKey)
       listenerAdvertiser.update(routeKey)
       router.appeared(routeKey)
     })
-    table.tlsEndpoints.watch((routeKey) => policies.changed(routeKey))
-    policies.watch((routeKey) => this.openConnections.changed(routeKey))
+    table.tlsEndpoints.watch((routeKey) => policies.invalidate(routeKey))
+    policies.watch((routeKey) => this.openConnections.invalidate(routeKey))
     this.relays.calls.handle(upstreamsHandler({ registry, table, balancingRules }))
     this.relays.calls.handle(networksHandler(registry))
   }
@@ -186,7 +186,7 @@ export abstract class ProcessParts extends Routing implements NodeServices {
       tenantHosts: { get: (id) => tenants.get(id)?.hosts },
       emit: (event) => this.events.emit(event),
       usage: {
-        tunnelOpened: (...opened) => this.features.tunnelOpened(...opened),
+        tunnelOpened: (...args) => this.features.tunnelOpened(...args),
       },
       logger: this.logger.child('upstream'),
       metrics: this.metrics,
@@ -194,7 +194,7 @@ export abstract class ProcessParts extends Routing implements NodeServices {
         publicUrl: config.proxy.publicUrl,
         tenants,
       }),
-      uncertified: (listener) => this.tls.findUncertifiedHosts(listener),
+      findUncertifiedHosts: (listener) => this.tls.findUncertifiedHosts(listener),
       agentHost: () => this.agentHost,
       isPassthroughEnabled: config.proxy.tls.passthrough !== 'off',
       proxyTimeoutMs: config.proxy.timeoutMs,
@@ -212,11 +212,11 @@ export abstract class ProcessParts extends Routing implements NodeServices {
     return new AccessControl({
       areLinksEnabled,
       gate: authentication.proxy,
-      revoked: authentication.revoked,
+      revokedTokens: authentication.revoked,
       policies: this.policies,
       quotas: this.quotas,
       tenants: this.tenants,
-      endpointOfLabel: (prefix, label) => table.resolveHostLabel(prefix, label, performance.now()),
+      resolveHostLabel: (prefix, label) => table.resolveHostLabel(prefix, label, performance.now()),
       mayServeHttp: (routeKey) => table.mayServeHttp(routeKey),
       hosts: this.hosts,
       internalHosts: this.internalHosts,
@@ -241,7 +241,7 @@ export abstract class ProcessParts extends Routing implements NodeServices {
       origins: this.webPages.proxy,
       access: this.access,
       openConnections: this.openConnections,
-      turn: runtime.turn,
+      flusher: runtime.flusher,
       timer: runtime.timer,
       ...this.limits.forPort('proxy'),
       windowBytesMax: config.stream.maxWindowSize,

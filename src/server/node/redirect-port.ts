@@ -8,18 +8,18 @@ import {
   type LoadBalancerSettings,
   optionalProxyProtocol,
 } from '../admin/optional-proxy-protocol.ts'
-import type { PortBounds } from '../limits/node-limits.ts'
+import type { PortLimiters } from '../limits/node-limits.ts'
 import { httpChallengeReply } from './http-challenge.ts'
 
 const HEAD_TIMEOUT_MS = 10_000
 
-export interface RedirectPortOptions extends Pick<PortBounds, 'guard' | 'exceeded'> {
+export interface RedirectPortOptions extends Pick<PortLimiters, 'guard' | 'exceeded'> {
   /** Returns the current proxy port settings. */
   readonly proxy: () => LoadBalancerSettings & { readonly publicUrl: string }
   /** Returns the proxy port number, which is used if `public_url` is not set. */
   readonly proxyPort: () => number
   /** Returns the key authorization for a pending ACME HTTP-01 challenge (RFC 8555 §8.3). */
-  readonly keyAuthorizationOf: (name: string, token: string) => string | undefined
+  readonly getKeyAuthorization: (name: string, token: string) => string | undefined
 }
 
 /**
@@ -34,7 +34,8 @@ export function createRedirectServer(options: RedirectPortOptions): LocalServer 
     name: 'redirect',
     timeoutMs: HEAD_TIMEOUT_MS,
     guard: {
-      attach: (server, silenceMs) => guard.attach(server, silenceMs, resolveClient),
+      attach: (server, firstByteTimeoutMs) =>
+        guard.attach(server, firstByteTimeoutMs, resolveClient),
       getQuota: guard.getQuota,
       close: () => guard.close(),
     },
@@ -54,8 +55,8 @@ function buildReply({ url, headers }: LocalRequest, options: RedirectPortOptions
   if (!url.startsWith('/')) return badRequest('invalid target')
   const challenge = httpChallengeReply({ host: name, target: url }, options)
   if (challenge !== undefined) return challenge
-  const fields = { Location: `https://${name}${portSuffix(options)}${url}` }
-  return { status: 308, error: '', kind: 'empty', headers: fields }
+  const responseHeaders = { Location: `https://${name}${portSuffix(options)}${url}` }
+  return { status: 308, error: '', kind: 'empty', headers: responseHeaders }
 }
 
 function isValidHost(name: string): boolean {

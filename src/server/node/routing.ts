@@ -27,7 +27,8 @@ export class Routing extends Foundation {
     limits: this.limits.forGossip(),
     youngGc: this.youngGc,
     handOver:
-      this.processes.take && ((socket) => this.processes.take?.('gossip', socket, () => {})),
+      this.processes.handOver &&
+      ((socket) => this.processes.handOver?.('gossip', socket, () => {})),
   })
   readonly table: ClusterTable = new ClusterTable(
     this.nodeId,

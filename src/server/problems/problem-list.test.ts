@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { FAULTS_PER_CODE_MAX, ProblemList, TEXT_LENGTH_MAX } from './problem-list.ts'
+import { PROBLEMS_PER_CODE_MAX, ProblemList, TEXT_LENGTH_MAX } from './problem-list.ts'
 
 const DISK = { code: 'disk-unwritable', text: 'full', remedy: 'free space' }
 const rules = (count) =>
@@ -37,16 +37,16 @@ test('ProblemList: reading the current problems does not consume pending changes
 
 test('ProblemList: summarizes problems beyond the per-code limit without hiding problems with other codes', () => {
   const { world, list } = scene()
-  world.faults = rules(FAULTS_PER_CODE_MAX)
+  world.faults = rules(PROBLEMS_PER_CODE_MAX)
   expect(list.current().map(({ subject }) => subject)).toEqual(world.faults.map((f) => f.subject))
-  world.faults = [...rules(FAULTS_PER_CODE_MAX + 1), DISK]
-  expect(list.current().slice(FAULTS_PER_CODE_MAX)).toMatchObject([
+  world.faults = [...rules(PROBLEMS_PER_CODE_MAX + 1), DISK]
+  expect(list.current().slice(PROBLEMS_PER_CODE_MAX)).toMatchObject([
     { code: 'invalid-rule', text: '1 more of this kind', remedy: DISK.remedy },
     DISK,
   ])
   list.takeChanges()
   world.faults = [...rules(10_000), DISK]
-  expect(list.current()).toHaveLength(FAULTS_PER_CODE_MAX + 2)
+  expect(list.current()).toHaveLength(PROBLEMS_PER_CODE_MAX + 2)
   expect(list.takeChanges()).toEqual({ raised: [], cleared: [] })
 })
 

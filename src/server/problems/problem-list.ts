@@ -3,7 +3,7 @@ export const PROBLEM_CODES = {
   uninformed: "The node is serving without having synced the cluster's records.",
   isolated:
     'The node is not ready: other nodes are alive, but no UDP packets are reaching its ' +
-      'gossip port.',
+    'gossip port.',
   'invalid-rule': 'A stored access rule is invalid and denies all requests.',
   'port-unavailable':
     'A TCP port cannot be bound, or a TCP port from the config file is denying all clients.',
@@ -20,7 +20,7 @@ export const PROBLEM_CODES = {
 export type ProblemCode = keyof typeof PROBLEM_CODES
 
 /** An ongoing error condition that an operator needs to fix, as reported by a component. */
-export interface Fault {
+export interface ProblemDetails {
   readonly code: ProblemCode
   /** Distinguishes problems with the same code, for example by certificate name. */
   readonly subject?: string
@@ -31,7 +31,7 @@ export interface Fault {
 }
 
 /** An active problem and the time it was first seen (Unix time in ms). */
-export interface Problem extends Fault {
+export interface Problem extends ProblemDetails {
   readonly sinceMs: number
 }
 
@@ -60,13 +60,13 @@ export function toProblemReport({
 }
 
 /** Returns a component's current problems. It is called often, so it must not do I/O. */
-export type FaultSource = () => readonly Fault[]
+export type ProblemSource = () => readonly ProblemDetails[]
 
 /**
  * Maximum number of problems listed per code. This keeps a flood of one kind of problem from hiding
  * the others.
  */
-export const FAULTS_PER_CODE_MAX = 20
+export const PROBLEMS_PER_CODE_MAX = 20
 /** Maximum length of a problem description, which may quote errors from other programs. */
 export const TEXT_LENGTH_MAX = 1_000
 
@@ -75,31 +75,31 @@ export const TEXT_LENGTH_MAX = 1_000
  * as its component returns it, so components never need to clear problems explicitly.
  */
 export class ProblemList {
-  private readonly sources: FaultSource[] = []
+  private readonly sources: ProblemSource[] = []
   private readonly dateMs: () => number
   /** Current problems, keyed by code and subject. */
   private problems = new Map<string, Problem>()
   /** Snapshot of `problems` at the last call to `takeChanges`. */
-  private reported = this.problems
+  private reportedProblems = this.problems
 
   constructor(dateMs: () => number) {
     this.dateMs = dateMs
   }
 
-  watch(source: FaultSource): void {
+  watch(source: ProblemSource): void {
     this.sources.push(source)
   }
 
   current(): readonly Problem[] {
-    const previous = this.problems
+    const previousProblems = this.problems
     this.problems = new Map()
-    for (const fault of limitPerCode(this.sources.flatMap((source) => source()))) {
-      const id = `${fault.code} ${fault.subject ?? ''}`
+    for (const problem of limitPerCode(this.sources.flatMap((source) => source()))) {
+      const id = `${problem.code} ${problem.subject ?? ''}`
       this.problems.set(id, {
-        ...fault,
-        text: truncate(fault.text),
-        remedy: truncate(fault.remedy),
-        sinceMs: previous.get(id)?.sinceMs ?? this.dateMs(),
+        ...problem,
+        text: truncate(problem.text),
+        remedy: truncate(problem.remedy),
+        sinceMs: previousProblems.get(id)?.sinceMs ?? this.dateMs(),
       })
     }
     return [...this.problems.values()]
@@ -108,9 +108,12 @@ export class ProblemList {
   /** Returns the problems raised and cleared since the last call. */
   takeChanges(): { readonly raised: readonly Problem[]; readonly cleared: readonly Problem[] } {
     this.current()
-    const { reported, problems } = this
-    this.reported = problems
-    return { raised: difference(problems, reported), cleared: difference(reported, problems) }
+    const { reportedProblems, problems } = this
+    this.reportedProblems = problems
+    return {
+      raised: difference(problems, reportedProblems),
+      cleared: difference(reportedProblems, problems),
+    }
   }
 }
 
@@ -118,14 +121,14 @@ export class ProblemList {
  * Keeps up to PROBLEMS_PER_CODE_MAX problems per code, and replaces the rest with one entry that
  * counts them.
  */
-function limitPerCode(faults: readonly Fault[]): Fault[] {
-  return [...new Set(faults.map(({ code }) => code))].flatMap((code) => {
-    const sameCode = faults.filter((fault) => fault.code === code)
-    const firstOmitted = sameCode[FAULTS_PER_CODE_MAX]
-    if (firstOmitted === undefined) return sameCode
-    const text = `${sameCode.length - FAULTS_PER_CODE_MAX} more of this kind`
-    return sameCode
-      .slice(0, FAULTS_PER_CODE_MAX)
+function limitPerCode(problems: readonly ProblemDetails[]): ProblemDetails[] {
+  return [...new Set(problems.map(({ code }) => code))].flatMap((code) => {
+    const problemsWithCode = problems.filter((problem) => problem.code === code)
+    const firstOmitted = problemsWithCode[PROBLEMS_PER_CODE_MAX]
+    if (firstOmitted === undefined) return problemsWithCode
+    const text = `${problemsWithCode.length - PROBLEMS_PER_CODE_MAX} more of this kind`
+    return problemsWithCode
+      .slice(0, PROBLEMS_PER_CODE_MAX)
       .concat({ code, subject: '…', text, remedy: firstOmitted.remedy })
   })
 }

@@ -3,7 +3,7 @@ import {
   ClientLimits,
   HEAD_WAIT_MS_MAX,
   MEMORY_WAIT_MS_MAX,
-  REQUESTS_MIN,
+  REQUEST_LIMIT_MIN,
 } from './client-limits.ts'
 
 beforeEach(() => void vi.useFakeTimers())
@@ -34,7 +34,7 @@ const outcomeOf = (deciding) =>
 
 test("ClientLimits: limits a client's in-flight requests", () => {
   const { ask, noted } = limited()
-  const admitted = Array.from({ length: REQUESTS_MIN }, () => ask(CLIENT))
+  const admitted = Array.from({ length: REQUEST_LIMIT_MIN }, () => ask(CLIENT))
   expect(new Set(admitted.map(outcomeOf))).toEqual(new Set(['goes on']))
   expect([ask(CLIENT), ask(OTHER)].map(outcomeOf)).toEqual([429, 'goes on'])
   admitted[0].release()
@@ -43,12 +43,15 @@ test("ClientLimits: limits a client's in-flight requests", () => {
   expect([...noted]).toEqual(['requests_per_address'])
 })
 
-test.each([0, 2 * REQUESTS_MIN])('ClientLimits: a per-client connection limit of %d raises the in-flight request limit ' +
-  'above its minimum', (max) => {
-  const { ask } = limited(max)
-  for (let i = 0; i < REQUESTS_MIN; i++) void ask(CLIENT)
-  expect(outcomeOf(ask(CLIENT))).toBe('goes on')
-})
+test.each([0, 2 * REQUEST_LIMIT_MIN])(
+  'ClientLimits: a per-client connection limit of %d raises the in-flight request limit ' +
+    'above its minimum',
+  (max) => {
+    const { ask } = limited(max)
+    for (let i = 0; i < REQUEST_LIMIT_MIN; i++) void ask(CLIENT)
+    expect(outcomeOf(ask(CLIENT))).toBe('goes on')
+  },
+)
 
 test.each([
   ['bytes', 'a'.repeat(60_000)],
@@ -72,7 +75,7 @@ test.each([
 test('ClientLimits: no limit applies to an exempt address', () => {
   const { ask, crowding } = limited()
   crowding.add(EXEMPT)
-  const asked = Array.from({ length: REQUESTS_MIN + 1 }, () => ask(EXEMPT, 'a'.repeat(60_000)))
+  const asked = Array.from({ length: REQUEST_LIMIT_MIN + 1 }, () => ask(EXEMPT, 'a'.repeat(60_000)))
   expect(new Set(asked.map(outcomeOf))).toEqual(new Set(['goes on']))
 })
 

@@ -12,7 +12,7 @@ import type { Decision } from '../access/access-control.ts'
  * The minimum for the per-client limit on concurrent requests. It equals the default
  * `max_connections_per_address`, since an HTTP/1.1 connection carries one request at a time.
  */
-export const REQUESTS_MIN = 4_096
+export const REQUEST_LIMIT_MIN = 4_096
 
 /**
  * Request heads up to this cost are never throttled. The cost is the head's size in bytes plus a
@@ -46,13 +46,19 @@ const BURST_MS = 500
 export const HEAD_WAIT_MS_MAX = 2_000
 export const MEMORY_WAIT_MS_MAX = 10_000
 
-const RETRY = { 'Retry-After': '1' } as const
-const TOO_MANY = { ...requestError(429, 'too many requests from this address'), headers: RETRY }
-const TOO_COSTLY = {
-  ...requestError(429, 'too many large heads from this address'),
-  headers: RETRY,
+const RETRY_AFTER_HEADER = { 'Retry-After': '1' } as const
+const TOO_MANY_REQUESTS = {
+  ...requestError(429, 'too many requests from this address'),
+  headers: RETRY_AFTER_HEADER,
 }
-const BUFFERS_FULL = { ...requestError(503, 'too many buffered bytes'), headers: RETRY }
+const TOO_MANY_LARGE_HEADS = {
+  ...requestError(429, 'too many large heads from this address'),
+  headers: RETRY_AFTER_HEADER,
+}
+const BUFFERS_FULL = {
+  ...requestError(503, 'too many buffered bytes'),
+  headers: RETRY_AFTER_HEADER,
+}
 
 export interface ClientLimitsOptions {
   readonly budget: Pick<BufferBudget, 'isThrottled'>
@@ -81,7 +87,7 @@ type PendingDecision = Decision | Promise<Decision>
 export class ClientLimits {
   private readonly options: ClientLimitsOptions
   /** The number of delayed or in-flight requests per client. */
-  private readonly counts = new Map<string, number>()
+  private readonly requestCounts = new Map<string, number>()
   /** Each client's token bucket for oversized request heads, least recently used first. */
   private readonly buckets = new Map<string, number>()
 
@@ -96,15 +102,15 @@ export class ClientLimits {
   admit(address: string, request: EdgeRequest, decide: () => PendingDecision): PendingDecision {
     const { isExempt, connectionsMax, budget, exceeded } = this.options
     const client = clientNetwork(address)
-    const count = this.counts.get(client) ?? 0
-    if (count >= Math.max(REQUESTS_MIN, connectionsMax() || Infinity) && !isExempt(address)) {
+    const count = this.requestCounts.get(client) ?? 0
+    if (count >= Math.max(REQUEST_LIMIT_MIN, connectionsMax() || Infinity) && !isExempt(address)) {
       exceeded.record('requests_per_address', address)
-      return { request, reply: TOO_MANY }
+      return { request, reply: TOO_MANY_REQUESTS }
     }
     const costlyBytes = estimateHeadCost(request) - ORDINARY_HEAD_BYTES
     const waitMs = costlyBytes <= 0 || isExempt(address) ? 0 : this.charge(client, costlyBytes)
     if (waitMs > 0) exceeded.record('costly_heads', address)
-    this.counts.set(client, count + 1)
+    this.requestCounts.set(client, count + 1)
     const pending =
       waitMs > 0 || (budget.isThrottled(address) && !isExempt(address))
         ? this.delay(address, waitMs).then(async (reply) =>
@@ -139,7 +145,7 @@ export class ClientLimits {
     const { budget, exceeded } = this.options
     // Delay a rejection too. Otherwise the client would send its next costly head immediately.
     if (waitMs > 0) await SYSTEM_TIMERS.wait(Math.min(waitMs, HEAD_WAIT_MS_MAX))
-    if (waitMs > HEAD_WAIT_MS_MAX) return TOO_COSTLY
+    if (waitMs > HEAD_WAIT_MS_MAX) return TOO_MANY_LARGE_HEADS
     if (budget.isThrottled(address)) exceeded.record('limits.max_buffered_bytes', address)
     for (let ms = 0; budget.isThrottled(address); ms += THROTTLE_CACHE_MS) {
       if (ms >= MEMORY_WAIT_MS_MAX) return BUFFERS_FULL
@@ -163,9 +169,9 @@ export class ClientLimits {
   }
 
   private decrement(client: string): void {
-    const count = (this.counts.get(client) ?? 0) - 1
-    if (count > 0) this.counts.set(client, count)
-    else this.counts.delete(client)
+    const count = (this.requestCounts.get(client) ?? 0) - 1
+    if (count > 0) this.requestCounts.set(client, count)
+    else this.requestCounts.delete(client)
   }
 }
 

@@ -21,7 +21,7 @@ import { formatHostPort } from '../../std/host-port.ts'
 import { acceptWebSocket, validateHandshake } from '../../websocket/accept.ts'
 import {
   callerName,
-  isListenerDial,
+  isTunnelRequest,
   isDownload,
   checkForwardingLoop,
   readEdgeRequest,
@@ -66,16 +66,16 @@ export interface DispatchOptions {
   readonly openConnections: OpenConnections
   readonly edge: () => EdgeSettings
   /** Takes over a listener's tunnel request and its connection. */
-  readonly onListenerDial: (request: Http1Request) => void
+  readonly onTunnelRequest: (request: Http1Request) => void
   /** Serves a download of the Piko program. */
   readonly download: (clientRequest: ClientRequest, target: string, client: Client) => void
   /** Returns the current settings. */
   readonly config: () => ProxyConfig
   /** Whether the node is draining, in which case each response closes its connection. */
-  readonly isLeaving: () => boolean
+  readonly isDraining: () => boolean
 }
 
-const NEEDS_HTTP1: LocalReply = {
+const HTTP1_REQUIRED: LocalReply = {
   status: 426,
   error: 'listeners connect with a WebSocket over HTTP/1.1',
   kind: 'request',
@@ -107,9 +107,9 @@ export class Dispatch {
   request(clientRequest: ClientRequest): void {
     const request = readEdgeRequest(clientRequest.head, this.options.edge())
     if ('error' in request) return this.refuse(clientRequest, { ...request, kind: 'request' })
-    if (isListenerDial(request, this.options.edge())) {
-      if (clientRequest instanceof Http1Request) return this.options.onListenerDial(clientRequest)
-      return this.refuse(clientRequest, NEEDS_HTTP1)
+    if (isTunnelRequest(request, this.options.edge())) {
+      if (clientRequest instanceof Http1Request) return this.options.onTunnelRequest(clientRequest)
+      return this.refuse(clientRequest, HTTP1_REQUIRED)
     }
     if (isDownload(request, this.options.edge())) return this.download(clientRequest, request)
     const refusal = findRejection(request, clientRequest.expectation)
@@ -129,7 +129,7 @@ export class Dispatch {
     if ('error' in request || checkForwardingLoop(request.headers) !== undefined)
       return handleAsRequest()
     const edge = this.options.edge()
-    if (isListenerDial(request, edge) || isDownload(request, edge)) return handleAsRequest()
+    if (isTunnelRequest(request, edge) || isDownload(request, edge)) return handleAsRequest()
     const upgrade = getUpgradeProtocols(request.headers)
     if (upgrade === undefined || bodyPreventsUpgrade(request, clientRequest))
       return handleAsRequest()
@@ -153,7 +153,7 @@ export class Dispatch {
    * passthrough endpoint, it is rejected with `fallbackReply`. If that is undefined, returns false
    * and leaves the socket untouched.
    */
-  tls(socket: Socket, request: EdgeRequest, fallbackReply: LocalReply | undefined): boolean {
+  handleTls(socket: Socket, request: EdgeRequest, fallbackReply: LocalReply | undefined): boolean {
     const client = this.options.routes.resolveClient(socket, request.headers)
     const decision =
       this.options.access.decideTls(request, client) ??
@@ -165,13 +165,17 @@ export class Dispatch {
   }
 
   /** Handles a connection to a TCP port. The client may not have sent anything yet. */
-  port(socket: Socket, port: TcpPort, current: PortLookup): void {
+  handleTcpPort(socket: Socket, handleTcpPort: TcpPort, lookUpPort: PortLookup): void {
     const { routes, access } = this.options
-    const request = toPortRequest(port)
+    const request = toPortRequest(handleTcpPort)
     const peer = routes.resolveClient(socket, request.headers)
     // On a TCP port, only a PROXY protocol header can identify the client behind a proxy.
     const client = { ...peer, isAddressUnverified: peer.isProxy && !hasProxiedPeer(socket) }
-    this.proxyRawSocket(client, access.decidePort(request, client, port, current), 'tcp')
+    this.proxyRawSocket(
+      client,
+      access.decidePort(request, client, handleTcpPort, lookUpPort),
+      'tcp',
+    )
     socket.resume()
   }
 
@@ -184,7 +188,7 @@ export class Dispatch {
   }
 
   private refuse(clientRequest: ClientRequest, reply: LocalReply): void {
-    this.options.refused.request(clientRequest.head, clientRequest.socket, reply)
+    this.options.refused.recordRequest(clientRequest.head, clientRequest.socket, reply)
     clientRequest.replyAndClose(reply)
   }
 
@@ -235,7 +239,7 @@ export class Dispatch {
     decision: Decision,
     { upgrade, body }: { upgrade: string; body: Uint8Array },
   ): void {
-    const { connections, config, isLeaving } = this.options
+    const { connections, config, isDraining } = this.options
     const attempts = this.buildAttemptsOptions(
       client,
       decision,
@@ -249,7 +253,7 @@ export class Dispatch {
       headBytesMax: config().http.maxHeaderBytes,
       connections,
       onDeclined: () => void (clientRequest.isUpgradeDeclined = true),
-      mayKeepAlive: () => !isLeaving() && clientRequest.isKeepAlive,
+      mayKeepAlive: () => !isDraining() && clientRequest.isKeepAlive,
       onKeepAlive: (earlyData) => clientRequest.reattach(earlyData),
     })
     clientRequest.begin(exchange)

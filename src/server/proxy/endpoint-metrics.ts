@@ -161,10 +161,10 @@ export class EndpointMetrics {
     const busiest = [...this.candidates].toSorted(([, a], [, b]) => b - a).slice(0, count)
     const idlest = [...this.slots].toSorted(([, a], [, b]) => a.recentRequests - b.recentRequests)
     for (const [i, [routeKey, requests]] of busiest.entries()) {
-      const [replaced, series] = idlest[i] as [RouteKey, EndpointSeries]
+      const [evictedKey, series] = idlest[i] as [RouteKey, EndpointSeries]
       if (requests <= series.recentRequests) return
       series.remove()
-      this.slots.delete(replaced)
+      this.slots.delete(evictedKey)
       this.assignSlot(routeKey).recentRequests = requests
     }
   }

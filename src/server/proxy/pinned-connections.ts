@@ -22,7 +22,7 @@ interface PinCandidate {
    * Whether the connection may be pinned. False for upgrades, which get a dedicated connection to
    * the service, and for HTTP/2, where several users may share one connection.
    */
-  readonly mayBind: boolean
+  readonly mayPin: boolean
   readonly headers: Readonly<RawHeaders>
   readonly client: ClientInfo
   readonly routeKey: RouteKey
@@ -58,21 +58,22 @@ export class PinnedConnections {
    */
   forRequest({
     socket,
-    mayBind,
+    mayPin,
     headers,
     client,
     routeKey,
   }: PinCandidate): PinnedRequest | undefined {
     if (this.policy === 'off') return undefined
-    const existing = this.bySocket.size === 0 ? undefined : this.bySocket.get(socket)
+    const pinnedConnection = this.bySocket.size === 0 ? undefined : this.bySocket.get(socket)
     const hasBoundAuth = hasConnectionBoundAuth(headers)
-    if (!hasBoundAuth && existing?.getPin(routeKey) === undefined) return undefined
-    const isShared = !mayBind || this.isShared(headers, client)
-    if (!hasBoundAuth) return isShared ? undefined : new PinnedRequest(routeKey, existing)
-    const isBound = !isShared && (existing === undefined || existing.hasRoom(routeKey))
+    if (!hasBoundAuth && pinnedConnection?.getPin(routeKey) === undefined) return undefined
+    const isShared = !mayPin || this.isShared(headers, client)
+    if (!hasBoundAuth) return isShared ? undefined : new PinnedRequest(routeKey, pinnedConnection)
+    const isBound =
+      !isShared && (pinnedConnection === undefined || pinnedConnection.hasRoom(routeKey))
     return new PinnedRequest(
       routeKey,
-      isBound ? (existing ?? this.pinConnection(socket)) : undefined,
+      isBound ? (pinnedConnection ?? this.pinConnection(socket)) : undefined,
     )
   }
 

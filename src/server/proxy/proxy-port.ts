@@ -57,7 +57,7 @@ export interface ProxyPortOptions extends UploadMemory {
   readonly origins: OriginCheck
   readonly telemetry: RequestTelemetry
   readonly tcpCounters: ConnectionCounters
-  readonly turn: BatchFlusher
+  readonly flusher: BatchFlusher
   readonly timer: CoarseTimer
   readonly guard: PortGuard
   readonly exceeded: ExceededLimits
@@ -85,24 +85,24 @@ export class ProxyPort {
   private readonly proxies: TrustedProxies
   private readonly routes: RequestRoutes
   /** Upgraded, TCP and TLS connections. */
-  private readonly spliced = new AbandonedConnections<TrackedConnection>()
+  private readonly splicedConnections = new AbandonedConnections<TrackedConnection>()
   private readonly dispatch: Dispatch
   private readonly passthrough: TlsPassthrough | undefined
   private readonly proxyProtocol: ProxyProtocol | undefined
   private readonly stopTickCallbacks: readonly (() => void)[]
-  private edge: EdgeSettings
+  private edgeSettings: EdgeSettings
   private readonly requestIds = new RequestIds()
-  private isLeaving = false
+  private isDraining = false
 
   constructor(options: ProxyPortOptions) {
     const { config, security, upstreams, timer, exceeded, guard } = options
     const proxies = new TrustedProxies('proxy', config, options.logger)
-    const refused = new RefusedRequests({ ...options, proxies })
+    const refusedRequests = new RefusedRequests({ ...options, proxies })
     this.proxies = proxies
     this.config = config
     this.options = options
-    this.edge = this.buildEdgeSettings()
-    this.connections = this.createConnections(refused)
+    this.edgeSettings = this.buildEdgeSettings()
+    this.connections = this.createConnections(refusedRequests)
     const { connections } = this
     this.stopTickCallbacks = [timer.add(connections), timer.add(options.openConnections)]
     this.timeouts = new ClientTimeouts(config.http, {
@@ -120,42 +120,46 @@ export class ProxyPort {
       },
       config,
     )
-    this.dispatch = this.createDispatch(refused)
+    this.dispatch = this.createDispatch(refusedRequests)
     this.server = createSocketServer({
       security,
       handshakeTimeoutMs: config.http.readHeaderTimeoutMs,
       http1: connections.acceptHttp1,
       http2: config.http2.enabled ? connections.acceptHttp2 : undefined,
     })
-    const headerMs = (): number => this.config.http.readHeaderTimeoutMs
+    const headerTimeoutMs = (): number => this.config.http.readHeaderTimeoutMs
     if (config.tls.passthrough !== 'off') {
       this.passthrough = new TlsPassthrough({
         dispatch: this.dispatch,
         policies: options.policies,
         hasCertificate: security !== undefined,
         agentHost: options.agentHost,
-        helloMs: headerMs,
+        helloTimeoutMs: headerTimeoutMs,
       })
       this.passthrough.attach(this.server)
     }
     if (config.proxyProtocol) {
       const { metrics, logger } = options
       const { trustedProxies } = config
-      this.proxyProtocol = new ProxyProtocol({ trustedProxies, headerMs, metrics, logger })
+      this.proxyProtocol = new ProxyProtocol({ trustedProxies, headerTimeoutMs, metrics, logger })
     }
-    guard.attach(this.server, headerMs, this.proxyProtocol?.resolveClient)
+    guard.attach(this.server, headerTimeoutMs, this.proxyProtocol?.resolveClient)
     this.tcpPorts = new TcpPorts(config, {
       admit: (socket, name, next) =>
-        guard.acceptBare(socket, { name, resolveClient: this.proxyProtocol?.resolveClient }, next),
-      dispatch: (...connection) => this.dispatch.port(...connection),
-      changed: () => options.openConnections.changed(),
+        guard.acceptRawTcp(
+          socket,
+          { name, resolveClient: this.proxyProtocol?.resolveClient },
+          next,
+        ),
+      dispatch: (...connection) => this.dispatch.handleTcpPort(...connection),
+      changed: () => options.openConnections.invalidate(),
     })
   }
 
   async listen(address: HostPort): Promise<HostPort> {
-    const bound = await listen(this.server, address, 'proxy')
+    const boundAddress = await listen(this.server, address, 'proxy')
     await this.tcpPorts.listen()
-    return bound
+    return boundAddress
   }
 
   get port(): number {
@@ -170,7 +174,7 @@ export class ProxyPort {
   /** Applies changed settings to new requests. Existing connections stay open. */
   reload(config: ProxyConfig): void {
     this.config = config
-    this.edge = this.buildEdgeSettings()
+    this.edgeSettings = this.buildEdgeSettings()
     this.proxies.configure(config)
     this.routes.configure(config)
     this.proxyProtocol?.configure(config.trustedProxies)
@@ -190,29 +194,29 @@ export class ProxyPort {
   /**
    * Starts draining: requests are still served, but each connection is closed after its response.
    */
-  leave(): void {
-    this.isLeaving = true
-    this.connections.leave()
+  startDraining(): void {
+    this.isDraining = true
+    this.connections.startDraining()
   }
 
   /** Cancels draining: connections are kept alive again. */
-  stay(): void {
-    this.isLeaving = false
-    this.connections.stay()
+  stopDraining(): void {
+    this.isDraining = false
+    this.connections.stopDraining()
   }
 
   /** Stops accepting connections. Resolves once all in-flight requests have completed. */
   async drain(): Promise<void> {
     const { connections, server } = this
-    this.leave()
+    this.startDraining()
     const { guard } = this.options
     connections.drain(() => guard.close())
     // Do not wait for the server's close event: it would also wait for tunnels, which close later.
     server.close()
     this.tcpPorts.close()
-    this.spliced.start()
+    this.splicedConnections.start()
     await guard.waitUntilEmpty()
-    this.spliced.stop()
+    this.splicedConnections.stop()
     this.timeouts.stop()
     for (const stop of this.stopTickCallbacks) stop()
   }
@@ -231,24 +235,24 @@ export class ProxyPort {
     return { headersMax: http.maxHeaders, ids: this.requestIds, endpointHeader, agentHost }
   }
 
-  private createConnections(refused: RefusedRequests): ClientConnections {
-    const { config, turn, guard, exceeded, budget, windowBytesMax } = this.options
+  private createConnections(refusedRequests: RefusedRequests): ClientConnections {
+    const { config, flusher, guard, exceeded, budget, windowBytesMax } = this.options
     return new ClientConnections({
       settings: config,
       memory: { budget, windowBytesMax },
-      turn,
+      flusher,
       clients: {
-        shareOf: guard.getQuota,
+        getQuota: guard.getQuota,
         isExempt: guard.isExempt,
         isProxy: (address) => this.proxies.includes(address),
       },
-      isLeaving: () => this.isLeaving,
+      isDraining: () => this.isDraining,
       handler: {
         request: (request) => this.dispatch.request(request),
         upgrade: (request) => this.dispatch.upgrade(request),
-        malformed: (request) => refused.malformed(request),
-        refused: (socket, cause) => refused.http2(socket, cause),
-        headTimedOut: (socket) => refused.headTimedOut(socket),
+        malformed: (request) => refusedRequests.malformed(request),
+        refused: (socket, cause) => refusedRequests.recordHttp2(socket, cause),
+        headTimedOut: (socket) => refusedRequests.headTimedOut(socket),
         headFlooded: (socket) => guard.ban(peerAddress(socket)),
         flooded: (socket) => guard.flooded(peerAddress(socket)),
         stalled: () => exceeded.record('proxy.http.write_timeout'),
@@ -258,13 +262,13 @@ export class ProxyPort {
     })
   }
 
-  private createDispatch(refused: RefusedRequests): Dispatch {
+  private createDispatch(refusedRequests: RefusedRequests): Dispatch {
     const { upstreams, retryBudget, telemetry, tracer, access, guard } = this.options
     const { budget, exceeded } = this.options
     return new Dispatch({
       shared: {
         upstreams,
-        retryAllowance: retryBudget,
+        retryBudget: retryBudget,
         telemetry,
         tracer,
         waiting: new InFlightSet(),
@@ -279,9 +283,9 @@ export class ProxyPort {
       }),
       memory: { budget, evicted: (client) => exceeded.record('limits.max_buffered_bytes', client) },
       routes: this.routes,
-      refused,
-      edge: () => this.edge,
-      onListenerDial: (request) =>
+      refused: refusedRequests,
+      edge: () => this.edgeSettings,
+      onTunnelRequest: (request) =>
         this.options.upstreamPort.takeOver(
           this.connections.remove(request.socket),
           request,
@@ -292,10 +296,10 @@ export class ProxyPort {
       origins: this.options.origins,
       slowBodies: this.timeouts.slowBodies,
       counters: this.options.tcpCounters,
-      connections: this.spliced,
+      connections: this.splicedConnections,
       openConnections: this.options.openConnections,
       config: () => this.config,
-      isLeaving: () => this.isLeaving,
+      isDraining: () => this.isDraining,
     })
   }
 }

@@ -13,7 +13,7 @@ const WARNING_INTERVAL_MS = 60_000
 export interface ProxyProtocolOptions {
   readonly trustedProxies: readonly string[]
   /** The timeout for receiving the PROXY header. 0 disables it. */
-  readonly headerMs: () => number
+  readonly headerTimeoutMs: () => number
   readonly metrics: Metrics
   readonly logger: Logger
 }
@@ -25,12 +25,12 @@ export interface ProxyProtocolOptions {
 export class ProxyProtocol {
   private readonly options: ProxyProtocolOptions
   private readonly missingHeaderCounter: Counter
-  private readonly repeats = new RepeatFilter(WARNING_INTERVAL_MS)
-  private trusted: CidrSet
+  private readonly repeatFilter = new RepeatFilter(WARNING_INTERVAL_MS)
+  private trustedCidrs: CidrSet
 
   constructor(options: ProxyProtocolOptions) {
     this.options = options
-    this.trusted = new CidrSet(options.trustedProxies)
+    this.trustedCidrs = new CidrSet(options.trustedProxies)
     this.missingHeaderCounter = options.metrics.counter(
       'piko_proxy_protocol_errors_total',
       'Connections from trusted proxies that were closed because they did not start with a ' +
@@ -39,7 +39,7 @@ export class ProxyProtocol {
   }
 
   configure(trustedProxies: readonly string[]): void {
-    this.trusted = new CidrSet(trustedProxies)
+    this.trustedCidrs = new CidrSet(trustedProxies)
   }
 
   /**
@@ -48,9 +48,9 @@ export class ProxyProtocol {
    */
   readonly resolveClient = (socket: Socket, next: (isProxied: boolean) => void): void => {
     const address = peerAddress(socket)
-    if (!this.trusted.includes(address)) return next(false)
+    if (!this.trustedCidrs.includes(address)) return next(false)
     readProxiedClient(socket, {
-      timeoutMs: this.options.headerMs(),
+      timeoutMs: this.options.headerTimeoutMs(),
       done: (hasHeader) => {
         if (hasHeader) return next(peerAddress(socket) !== address)
         this.refuse(address)
@@ -61,7 +61,7 @@ export class ProxyProtocol {
 
   private refuse(address: string): void {
     this.missingHeaderCounter.inc()
-    if (!this.repeats.isNew(address, performance.now())) return
+    if (!this.repeatFilter.isNew(address, performance.now())) return
     this.options.logger.warn('closed a connection that did not start with a PROXY header', {
       'client-ip': address,
       setting: 'proxy.proxy_protocol',

@@ -60,7 +60,7 @@ export class RefusedRequests {
   }
 
   /** Records a rejected request whose head could be parsed. */
-  request(head: ReceivedHead, socket: Socket, { status, error }: Refusal): void {
+  recordRequest(head: ReceivedHead, socket: Socket, { status, error }: Refusal): void {
     const { telemetry, exceeded, proxies } = this.options
     const address = proxies.resolveClient(socket, head.headers).clientIp
     if (status === 431) exceeded.record('proxy.http.max_headers', address)
@@ -88,7 +88,7 @@ export class RefusedRequests {
     const { code } = violation
     const reply = violationResponse(code)
     if (head !== undefined) {
-      this.request(toReceivedHead(head), socket, reply)
+      this.recordRequest(toReceivedHead(head), socket, reply)
     } else {
       const limit = LIMITS_BY_VIOLATION[code]
       const address = peerAddress(socket)
@@ -110,7 +110,7 @@ export class RefusedRequests {
    * Records an HTTP/2 request or connection that ServerConnection rejected. These never lead to a
    * ban.
    */
-  http2(socket: Socket, { kind, detail }: Pick<CloseCause, 'kind' | 'detail'>): void {
+  recordHttp2(socket: Socket, { kind, detail }: Pick<CloseCause, 'kind' | 'detail'>): void {
     const address = peerAddress(socket)
     if (kind === 'head-too-large') {
       this.options.exceeded.record('proxy.http.max_header_bytes', address)

@@ -53,9 +53,9 @@ export class RequestRoutes {
   }
 
   /** Builds the route for an admitted request. `upgrade` is the protocol it requests, if any. */
-  build(client: Client, allowed: AllowedDecision, upgrade: string | undefined): Route {
+  build(client: Client, decision: AllowedDecision, upgrade: string | undefined): Route {
     const { pins, selectors } = this.options
-    const { request, routeKey, check, rate } = allowed
+    const { request, routeKey, check, rate } = decision
     const { policy, mount } = check
     const extraHeaders = check.proofs.find(
       ({ responseHeaders }) => responseHeaders,
@@ -65,9 +65,11 @@ export class RequestRoutes {
     const selector =
       policy.balancing && selectors.forRequest(routeKey, policy.balancing, headers, client)
     let forwardedRequest =
-      selector?.isBound === true ? { ...request, headers: withoutMcpTag(headers) } : request
-    const mayBind = upgrade === undefined && protocol !== 'HTTP/2.0'
-    let hook = buildResponseHook(allowed, selector)
+      selector?.requiresSessionListener === true
+        ? { ...request, headers: withoutMcpTag(headers) }
+        : request
+    const mayPin = upgrade === undefined && protocol !== 'HTTP/2.0'
+    let hook = buildResponseHook(decision, selector)
     if (mount?.isStripped === true) {
       const [forwardedUrl, innerHook] = [buildForwardedUrl(forwardedRequest, client, mount), hook]
       forwardedRequest = withStrippedPrefix(forwardedRequest, mount, forwardedUrl)
@@ -87,7 +89,7 @@ export class RequestRoutes {
       proxyHeader: isTcp ? proxyHeaderFor(socket, client.clientIp) : undefined,
       triedNodes: new Set(),
       healthyOnly: false,
-      pinning: isTcp ? undefined : pins.forRequest({ socket, mayBind, headers, client, routeKey }),
+      pinning: isTcp ? undefined : pins.forRequest({ socket, mayPin, headers, client, routeKey }),
       selector,
       head: isTcp ? '' : buildForwardedHead(forwardedRequest, client, upgrade),
       rate,

@@ -159,9 +159,9 @@ export class RequestTelemetry implements RequestObserver {
       attempts,
       reason: outcome.reason,
       requestId: request.requestId?.id,
-      isClientsId: request.requestId?.isClients,
+      isRequestIdFromClient: request.requestId?.isFromClient,
       traceId: outcome.traceId,
-      requestFields: headers,
+      requestHeaders: headers,
       responseHeaders: outcome.responseHeaders,
     })
   }

@@ -84,8 +84,8 @@ export const proxySection = section(
       reload: true,
       help:
         'Addresses or CIDR ranges (10.0.0.0/8) of the load balancers in front of Piko. Their ' +
-          'client identity headers (X-Forwarded-*, X-Real-IP, Forwarded, …) are passed to ' +
-          'services. See also proxy.forwarded.',
+        'client identity headers (X-Forwarded-*, X-Real-IP, Forwarded, …) are passed to ' +
+        'services. See also proxy.forwarded.',
     }),
     trustedHops: trustedHopsField,
     proxyProtocol: flag({
@@ -183,8 +183,8 @@ export const proxySection = section(
         reload: true,
         help:
           'Idle timeout while reading a request body, until the response starts. A client ' +
-            'that exceeds it gets a 408. Time spent waiting for the upstream to read does not ' +
-            'count. 0 disables the timeout.',
+          'that exceeds it gets a 408. Time spent waiting for the upstream to read does not ' +
+          'count. 0 disables the timeout.',
       }),
       readHeaderTimeoutMs: duration({
         default: '10s',
@@ -205,8 +205,8 @@ export const proxySection = section(
         reload: true,
         help:
           'Idle timeout for a response after the client has half-closed its connection. The ' +
-            'client is then treated as disconnected, since a half-close can look the same as a ' +
-            'full close. 0 disables the timeout.',
+          'client is then treated as disconnected, since a half-close can look the same as a ' +
+          'full close. 0 disables the timeout.',
       }),
       idleTimeoutMs: duration({
         default: '5m',
@@ -282,10 +282,16 @@ export const proxySection = section(
       yield* findConflictingHostRules(hosts)
       if (!isAuthEnabled(auth)) yield* findTokenRulesWithoutKeys(access)
       if (links && !isAuthEnabled(auth)) {
-        yield { at: 'links', text: 'links: share links are enabled, but proxy.auth has no keys to verify them' }
+        yield {
+          at: 'links',
+          text: 'links: share links are enabled, but proxy.auth has no keys to verify them',
+        }
       }
       if (proxyProtocol && trustedProxies.length === 0) {
-        yield { at: 'proxyProtocol', text: 'proxy protocol: proxy_protocol is enabled, but trusted_proxies is empty' }
+        yield {
+          at: 'proxyProtocol',
+          text: 'proxy protocol: proxy_protocol is enabled, but trusted_proxies is empty',
+        }
       }
       if (tls.passthrough === 'on' && isAuthEnabled(auth)) {
         yield { at: 'tls', text: `tls: ${passthroughAuthError('tokens')}` }

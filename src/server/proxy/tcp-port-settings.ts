@@ -42,10 +42,10 @@ const portSection = section(
 export const tcpPortsSetting = items(portSection, {
   ifEmpty: 'harmless',
   reload: true,
-  called: { noun: 'endpoint', by: 'endpoint' },
+  itemName: { noun: 'endpoint', by: 'endpoint' },
   help:
     'TCP ports that each forward to one endpoint, for clients such as ssh and psql. If the ' +
-      'endpoint requires a token, the port must set "networks" or "public".',
+    'endpoint requires a token, the port must set "networks" or "public".',
 })
 
 /** The `proxy.tcp_port_range` setting. */
@@ -86,7 +86,8 @@ export function* validateTcpPorts(
   }
   for (const { endpoint, tenant } of tcpPorts) {
     if (tenant === '' || tenants.some(({ id }) => id === tenant)) continue
-    const message = `tcp_ports: the port for ${endpoint} refers to the tenant ${tenant}, which is not in ` +
+    const message =
+      `tcp_ports: the port for ${endpoint} refers to the tenant ${tenant}, which is not in ` +
       'upstream.tenants'
     yield { at: 'proxy', text: message }
   }

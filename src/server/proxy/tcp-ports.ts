@@ -63,9 +63,9 @@ export class TcpPorts {
    * The ports from the config file. The key includes the endpoint, so reassigning a port to another
    * endpoint closes its open connections.
    */
-  private fixed = new Map<string, TcpPort & { readonly address: HostPort }>()
+  private staticPorts = new Map<string, TcpPort & { readonly address: HostPort }>()
   /** The ports opened at run time, by port number. */
-  private readonly opened = new Map<string, TcpPort>()
+  private readonly dynamicPorts = new Map<string, TcpPort>()
   private readonly listeners = new Map<string, PortListener>()
   private readonly sockets = new Set<Socket>()
   /** The reconciliation timer. Defined only while listening. */
@@ -85,7 +85,7 @@ export class TcpPorts {
   configure({ tcpPorts, tcpPortRange, tls }: TcpPortsSettings): void {
     this.requiresClientCerts = tls.clientCas !== ''
     this.range = tcpPortRange
-    this.fixed = new Map(
+    this.staticPorts = new Map(
       tcpPorts.map(({ bindAddr: address, endpoint, tenant, networks, public: isPublic }) => [
         `${formatHostPort(address)} ${tenant}/${endpoint}`,
         { address, endpointId: endpoint, tenantId: tenant, networks, isPublic },
@@ -96,36 +96,36 @@ export class TcpPorts {
 
   /** Opens a port from `proxy.tcp_port_range`, or closes it if `port` is undefined. */
   set(number: number, port: TcpPort | undefined): void {
-    if (port === undefined) this.opened.delete(String(number))
-    else this.opened.set(String(number), port)
+    if (port === undefined) this.dynamicPorts.delete(String(number))
+    else this.dynamicPorts.set(String(number), port)
     this.changed()
   }
 
   /** Lists the ports that have not expired. */
   list(): ListedPort[] {
-    const fixed = Array.from(this.fixed, ([name, port]) => {
+    const staticEntries = Array.from(this.staticPorts, ([name, port]) => {
       const { server, failure } = this.listeners.get(name) ?? {}
       const number = (server && boundPort(server)) || port.address.port
       return { port, number, isFixed: true, failure }
     })
-    const opened = [...this.opened]
+    const dynamicEntries = [...this.dynamicPorts]
       .filter(([, port]) => !hasExpired(port))
       .map(([name, port]) => {
         const isOutside = !isInRange(this.range, Number(name))
         const failure = isOutside ? OUTSIDE_RANGE : this.listeners.get(name)?.failure
         return { port, number: Number(name), isFixed: false, failure }
       })
-    return [...fixed, ...opened].toSorted((a, b) => a.number - b.number)
+    return [...staticEntries, ...dynamicEntries].toSorted((a, b) => a.number - b.number)
   }
 
   /** Starts listening. If a port fails to bind, the error is recorded and binding is retried. */
   async listen(): Promise<void> {
     this.timer = setInterval(() => this.reconcile(), RECONCILE_INTERVAL_MS).unref()
-    await this.settled()
+    await this.waitUntilBound()
   }
 
   /** Resolves once every port is listening or has failed to bind. */
-  async settled(): Promise<void> {
+  async waitUntilBound(): Promise<void> {
     this.reconcile()
     await Promise.all(
       Array.from(this.listeners.values(), async ({ listenAttempt }) => listenAttempt),
@@ -158,7 +158,7 @@ export class TcpPorts {
 
   private get(name: string): TcpPort | undefined {
     const isRangePort = isInRange(this.range, Number(name))
-    const port = (isRangePort ? this.opened : this.fixed).get(name)
+    const port = (isRangePort ? this.dynamicPorts : this.staticPorts).get(name)
     if (port === undefined || hasExpired(port)) return undefined
     return authorizesClients(port) || !this.requiresClientCerts ? port : undefined
   }
@@ -175,22 +175,25 @@ export class TcpPorts {
   private reconcile(): void {
     if (this.timer === undefined) return
     for (const name of this.listeners.keys()) if (!this.get(name)) this.unbind(name)
-    for (const [name, { address }] of this.fixed) if (this.get(name)) this.bind(name, address)
-    for (const name of this.opened.keys()) {
+    for (const [name, { address }] of this.staticPorts) if (this.get(name)) this.bind(name, address)
+    for (const name of this.dynamicPorts.keys()) {
       if (this.get(name)) this.bind(name, { host: this.host, port: Number(name) })
     }
   }
 
   private bind(name: string, address: HostPort): void {
-    const existing = this.listeners.get(name)
-    if (existing !== undefined && (existing.failure === undefined || existing.server.listening))
+    const existingListener = this.listeners.get(name)
+    if (
+      existingListener !== undefined &&
+      (existingListener.failure === undefined || existingListener.server.listening)
+    )
       return
     const server = createServer({ pauseOnConnect: true, noDelay: true }, (socket) =>
       this.accept(socket, name),
     )
     const listener: PortListener = {
       server,
-      failure: existing?.failure,
+      failure: existingListener?.failure,
       listenAttempt: Promise.resolve(),
     }
     const attempt = async (): Promise<void> => {

@@ -14,11 +14,11 @@ export interface TlsPassthroughOptions {
   /** The host at which listeners register. It is never passed through to a service. */
   readonly agentHost: () => string | undefined
   /** The timeout for receiving the ClientHello. */
-  readonly helloMs: () => number
+  readonly helloTimeoutMs: () => number
 }
 
 /** The reply when the SNI name is unknown and this port cannot terminate TLS. */
-const UNKNOWN_NAME: LocalReply = {
+const UNKNOWN_SERVER_NAME: LocalReply = {
   status: 421,
   error: 'no endpoint with a certificate of its own has this name',
   kind: 'request',
@@ -57,13 +57,13 @@ export class TlsPassthrough {
   }
 
   private accept(socket: Socket, next: () => void): void {
-    const { policies, hasCertificate, helloMs } = this.options
+    const { policies, hasCertificate, helloTimeoutMs } = this.options
     if (hasCertificate && !policies.hasTlsEndpoints) return next()
     const reader = new ClientHelloReader()
     let hello: ClientHello
     let isDecided = false
     readFirstBytes(socket, {
-      timeoutMs: helloMs(),
+      timeoutMs: helloTimeoutMs(),
       onChunk: (chunk) => {
         hello = reader.read(chunk)
         return hello !== undefined
@@ -85,9 +85,9 @@ export class TlsPassthrough {
   /** Returns false if the port should terminate TLS for the connection instead. */
   private tryPassThrough(socket: Socket, host = ''): boolean {
     const { dispatch, hasCertificate, agentHost } = this.options
-    const fallbackReply = hasCertificate ? undefined : UNKNOWN_NAME
+    const fallbackReply = hasCertificate ? undefined : UNKNOWN_SERVER_NAME
     const request = toTlsRequest(host, !isAgentHost(host, agentHost()))
-    if (!dispatch.tls(socket, request, fallbackReply)) return false
+    if (!dispatch.handleTls(socket, request, fallbackReply)) return false
     this.track(socket)
     this.connectionCount += 1
     socket.once('close', () => (this.connectionCount -= 1))

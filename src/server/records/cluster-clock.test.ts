@@ -49,7 +49,7 @@ test.each([
   'ClusterClock: with the clock offsets $aheads, the nodes accept time-dependent writes: $takes',
   async (row) => {
     const { nodes } = await clusterWith(...row.aheads)
-    expect(nodes.map((node) => node.faults().length)).toEqual(row.faults)
+    expect(nodes.map((node) => node.getProblems().length)).toEqual(row.faults)
     expect(await Promise.all(nodes.map(takesTimed))).toEqual(row.takes)
   },
 )
@@ -70,7 +70,7 @@ test.each([YEARS_MS, -YEARS_MS, -10 * MINUTE_MS])(
     expect(nodes[1].getStats().clockOffsetMs).toBeCloseTo(jumpMs, -4)
     clocks[1].aheadMs = 0
     await compareAgain()
-    expect(nodes.flatMap((node) => node.faults())).toEqual([])
+    expect(nodes.flatMap((node) => node.getProblems())).toEqual([])
   },
 )
 
@@ -84,7 +84,7 @@ test('ClusterClock: ignores the clock of a node that is no longer in the cluster
   const { cluster, nodes } = await clusterWith(0, YEARS_MS)
   cluster.cut('n1')
   passTime(31_000)
-  expect(nodes[0].faults()).toEqual([])
+  expect(nodes[0].getProblems()).toEqual([])
 })
 
 test.each([YEARS_MS, -YEARS_MS])(

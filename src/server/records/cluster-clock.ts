@@ -2,7 +2,7 @@ import type { ClusterNode } from '../../cluster/node.ts'
 import type { Timers } from '../../net/loop/timers.ts'
 import { DAY_MS, formatDuration } from '../../std/duration.ts'
 import { type Calls, defineCall, handler, noBody } from '../rpc/call.ts'
-import type { Fault } from '../problems/problem-list.ts'
+import type { ProblemDetails } from '../problems/problem-list.ts'
 import type { WriteResult } from './record-backend.ts'
 import { RecordError } from './record-set.ts'
 
@@ -20,7 +20,7 @@ const SAMPLE_TTL_MS = 30_000
  */
 const PEERS_MAX = 6
 
-const READ_CLOCK = defineCall<null, number>({ name: 'clock', parse: noBody, merge: 'primary' })
+const READ_CLOCK_CALL = defineCall<null, number>({ name: 'clock', parse: noBody, merge: 'primary' })
 
 interface ClusterClockOptions {
   readonly nodeId: string
@@ -66,7 +66,7 @@ export interface ClusterTime {
  * immediately, and a jump of another clock at the next comparison.
  */
 export class ClusterClock {
-  readonly handler = handler(READ_CLOCK, () => this.options.timers.dateMs())
+  readonly handler = handler(READ_CLOCK_CALL, () => this.options.timers.dateMs())
   private readonly options: ClusterClockOptions
   /** The latest sample from each clock, by source name: `node a`, `the database`. */
   private readonly samples = new Map<string, ClockSample>()
@@ -105,7 +105,9 @@ export class ClusterClock {
    */
   async samplePeer(nodeId: string): Promise<void> {
     if (!this.getCapablePeerIds().includes(nodeId)) return
-    const dateMs = await this.options.calls.call(nodeId, READ_CLOCK, null).catch(() => Number.NaN)
+    const dateMs = await this.options.calls
+      .call(nodeId, READ_CLOCK_CALL, null)
+      .catch(() => Number.NaN)
     this.recordSample(`node ${nodeId}`, dateMs)
   }
 
@@ -119,35 +121,38 @@ export class ClusterClock {
   }
 
   read(): ClusterTime {
-    const local = this.sampleLocalClock()
-    const others = this.estimateRemoteTimes(local.atMs).sort((a, b) => a - b)
-    const offsetMs = local.dateMs - (others[others.length >> 1] ?? local.dateMs)
-    const all = [local.dateMs, ...others]
-    const agreedMs = all.find(
-      (timeMs) => 2 * filterWithin(all, timeMs, SKEW_MAX_MS).length > all.length,
+    const localSample = this.sampleLocalClock()
+    const remoteTimes = this.estimateRemoteTimes(localSample.atMs).sort((a, b) => a - b)
+    const offsetMs =
+      localSample.dateMs - (remoteTimes[remoteTimes.length >> 1] ?? localSample.dateMs)
+    const allTimes = [localSample.dateMs, ...remoteTimes]
+    const agreedMs = allTimes.find(
+      (timeMs) => 2 * filterWithin(allTimes, timeMs, SKEW_MAX_MS).length > allTimes.length,
     )
-    if (agreedMs === local.dateMs) return { ...toTimeRange([agreedMs]), offsetMs, status: 'agreed' }
+    if (agreedMs === localSample.dateMs)
+      return { ...toTimeRange([agreedMs]), offsetMs, status: 'agreed' }
     if (agreedMs !== undefined) {
-      const isSevere = Math.abs(local.dateMs - agreedMs) > SEVERE_SKEW_MS
+      const isSevere = Math.abs(localSample.dateMs - agreedMs) > SEVERE_SKEW_MS
       return { ...toTimeRange([agreedMs]), offsetMs, status: isSevere ? 'far-off' : 'disputed' }
     }
-    const steady = this.lastAgreedSample
-      ? filterWithin(all, extrapolate(this.lastAgreedSample, local.atMs), SEVERE_SKEW_MS)
+    const steadyTimes = this.lastAgreedSample
+      ? filterWithin(allTimes, extrapolate(this.lastAgreedSample, localSample.atMs), SEVERE_SKEW_MS)
       : []
-    const isSevere = Math.abs(offsetMs) > SEVERE_SKEW_MS && !steady.includes(local.dateMs)
-    const span = toTimeRange(steady.length > 0 ? steady : all)
+    const isSevere =
+      Math.abs(offsetMs) > SEVERE_SKEW_MS && !steadyTimes.includes(localSample.dateMs)
+    const span = toTimeRange(steadyTimes.length > 0 ? steadyTimes : allTimes)
     return { ...span, offsetMs, status: isSevere ? 'far-off' : 'disputed' }
   }
 
   /** The `clock-skew` problem, or undefined if the local clock agrees with the majority. */
-  get fault(): Fault | undefined {
+  get problem(): ProblemDetails | undefined {
     const { status, offsetMs } = this.read()
     if (status === 'agreed') return undefined
     const skewMs = Math.round(Math.abs(offsetMs) / 1_000) * 1_000
     const skew =
       skewMs < 2 * DAY_MS ? formatDuration(skewMs) : `${Math.round(skewMs / DAY_MS)} days`
-    const [only, ...more] = this.samples.keys()
-    const others = more.length === 0 ? `that of ${only}` : 'the others'
+    const [onlySource, ...otherSources] = this.samples.keys()
+    const others = otherSources.length === 0 ? `that of ${onlySource}` : 'the others'
     const direction = offsetMs > 0 ? 'ahead of' : 'behind'
     return {
       code: 'clock-skew',
@@ -167,14 +172,17 @@ export class ClusterClock {
   async rejectIfSkewed(): Promise<void> {
     await this.compare()
     if (!this.isSeverelySkewed) return
-    const text = `this change depends on time, and ${this.fault?.text}; set it, or use another node`
+    const text =
+      `this change depends on time, and ${this.problem?.text}; ` + 'set it, or use another node'
     throw new RecordError('wrong-clock', text)
   }
 
   /** The clock skew warnings to include in the response to a time-dependent write. */
   get skewWarnings(): Pick<WriteResult, 'warnings'> {
-    const { fault } = this
-    return fault ? { warnings: [`${fault.text}, so the timestamps of this change may be wrong`] } : {}
+    const { problem } = this
+    return problem
+      ? { warnings: [`${problem.text}, so the timestamps of this change may be wrong`] }
+      : {}
   }
 
   private sampleLocalClock(): ClockSample {

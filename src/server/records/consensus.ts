@@ -108,7 +108,7 @@ interface Round {
 export class Consensus {
   readonly voter: Voter
   readonly handlers = [
-    handler(POLL_CALL, async ({ stamp }) => this.vote(stamp)),
+    handler(POLL_CALL, async ({ stamp }) => this.buildVote(stamp)),
     handler(ACCEPT_CALL, async ({ decision, after }) => this.accept(decision, after)),
   ]
   /** The most recent poll result, or undefined before the first poll. */
@@ -117,7 +117,7 @@ export class Consensus {
   /** Whether the cluster may contain nodes that this node has not discovered. */
   isInDoubt = (): boolean => false
   private readonly options: ConsensusOptions
-  private readonly rounds = new SerialQueue()
+  private readonly roundQueue = new SerialQueue()
   /**
    * The last proposal that this process committed as the proposer. Cleared when a new prepare or
    * accept phase starts.
@@ -134,7 +134,7 @@ export class Consensus {
    * The IDs of voters that did not respond to the last poll. They are skipped when starting the
    * next proposal, to avoid waiting for a timeout.
    */
-  private readonly unresponsive = new Set<string>()
+  private readonly unresponsiveIds = new Set<string>()
 
   constructor(options: ConsensusOptions) {
     this.options = options
@@ -145,7 +145,7 @@ export class Consensus {
    * The ballot of the last proposal that this node committed. This node has applied that commit and
    * all earlier ones.
    */
-  get stamp(): Ballot | undefined {
+  get committedBallot(): Ballot | undefined {
     return this.lastCommitted?.stamp
   }
 
@@ -165,22 +165,23 @@ export class Consensus {
   }
 
   /** Returns the IDs of the reachable nodes that support voting, starting with the local node. */
-  voters(): string[] {
-    const capable = this.getPeers().filter(
+  getVoterIds(): string[] {
+    const votingPeers = this.getPeers().filter(
       (node) => node.status === 'reachable' && supportsVoting(node),
     )
-    return [this.options.nodeId, ...capable.map(({ id }) => id)]
+    return [this.options.nodeId, ...votingPeers.map(({ id }) => id)]
   }
 
   /** Reads the state of the voters, without requesting a promise. Never rejects. */
-  async poll(ids = this.voters()): Promise<PollResult> {
+  async poll(ids = this.getVoterIds()): Promise<PollResult> {
     if (this.isJoining && this.options.replica.hasFinishedStartup) this.recordStartupPeers()
-    const answers = await this.requestVotes(ids, undefined)
-    const reachable = this.voters()
-    for (const id of this.unresponsive) if (!reachable.includes(id)) this.unresponsive.delete(id)
-    for (const id of ids) this.unresponsive.add(id)
-    for (const { nodeId } of answers) this.unresponsive.delete(nodeId)
-    this.lastPoll = this.tallyVotes(answers)
+    const votes = await this.requestVotes(ids, undefined)
+    const reachableIds = this.getVoterIds()
+    for (const id of this.unresponsiveIds)
+      if (!reachableIds.includes(id)) this.unresponsiveIds.delete(id)
+    for (const id of ids) this.unresponsiveIds.add(id)
+    for (const { nodeId } of votes) this.unresponsiveIds.delete(nodeId)
+    this.lastPoll = this.tallyVotes(votes)
     return this.lastPoll
   }
 
@@ -193,7 +194,7 @@ export class Consensus {
    * committed, and `not-confirmed` means that the outcome is unknown.
    */
   async commit(draft: () => readonly SharedRecord[]): Promise<readonly SharedRecord[]> {
-    return this.rounds.run(async () => {
+    return this.roundQueue.run(async () => {
       const round = await this.beginRound(await this.pollResponsiveFirst())
       const records = draft()
       if (round !== undefined && records.length > 0) {
@@ -209,7 +210,7 @@ export class Consensus {
    * like `commit`.
    */
   async reconcile(): Promise<void> {
-    await this.rounds.run(async () => {
+    await this.roundQueue.run(async () => {
       const poll = await this.poll()
       if (needsReconcile(poll)) await this.changeMembers(poll, (members) => members)
     })
@@ -220,13 +221,16 @@ export class Consensus {
    * if there is no quorum.
    */
   async removeAbsentMembers(): Promise<readonly string[]> {
-    return this.rounds.run(async () => {
+    return this.roundQueue.run(async () => {
       const poll = await this.poll()
-      const absent = findAbsentMembers(poll.members, poll.votes)
+      const absentMembers = findAbsentMembers(poll.members, poll.votes)
       if (!poll.hasQuorum) await this.prepare(poll, computeNextMembers([], poll.votes))
-      else await this.changeMembers(poll, (members) => members.filter((id) => !absent.includes(id)))
+      else
+        await this.changeMembers(poll, (members) =>
+          members.filter((id) => !absentMembers.includes(id)),
+        )
       await this.poll()
-      return absent
+      return absentMembers
     })
   }
 
@@ -235,14 +239,14 @@ export class Consensus {
    * bootstrapping a separate cluster without them.
    */
   private recordStartupPeers(): void {
-    const getPeers = this.getPeers().flatMap((node) => (supportsVoting(node) ? node.id : []))
-    this.knownMembers = [...new Set([...this.knownMembers, this.options.nodeId, ...getPeers])]
+    const peerIds = this.getPeers().flatMap((node) => (supportsVoting(node) ? node.id : []))
+    this.knownMembers = [...new Set([...this.knownMembers, this.options.nodeId, ...peerIds])]
     this.isJoining = this.isInDoubt()
   }
 
   private async pollResponsiveFirst(): Promise<PollResult> {
-    const poll = await this.poll(this.voters().filter((id) => !this.unresponsive.has(id)))
-    return poll.hasQuorum || this.unresponsive.size === 0 ? poll : this.poll()
+    const poll = await this.poll(this.getVoterIds().filter((id) => !this.unresponsiveIds.has(id)))
+    return poll.hasQuorum || this.unresponsiveIds.size === 0 ? poll : this.poll()
   }
 
   /**
@@ -251,7 +255,7 @@ export class Consensus {
    */
   private async beginRound(poll: PollResult): Promise<Round | undefined> {
     if (!poll.hasQuorum) throw createNoQuorumError(poll)
-    if (isAlone(poll)) return undefined
+    if (isSingleNodeCluster(poll)) return undefined
     const { lastCommitted } = this
     const isStillProposer =
       lastCommitted &&
@@ -285,11 +289,11 @@ export class Consensus {
       }),
     )
     if (forcedMembers === undefined && !poll.hasQuorum) throw createUnconfirmedError()
-    const { members, votes: answers, latest } = poll
+    const { members, votes, latest } = poll
     const { former, records = [] } = latest ?? {}
     const content = forcedMembers === undefined ? { members, former } : { members: forcedMembers }
-    const before = { votes: answers, last: { stamp, members, records: [] } }
-    const round = await this.propose(before, { ...content, records })
+    const initialRound = { votes: votes, last: { stamp, members, records: [] } }
+    const round = await this.propose(initialRound, { ...content, records })
     void this.voter.applyCommitted(records)
     if (round.last.former === undefined) return round
     return this.propose(round, { members, records: [] })
@@ -301,21 +305,21 @@ export class Consensus {
    */
   private async changeMembers(
     poll: PollResult,
-    edit: (members: readonly string[]) => readonly string[],
+    editMembers: (members: readonly string[]) => readonly string[],
   ) {
     const initialRound = await this.beginRound(poll)
     if (initialRound === undefined) return
-    const former = initialRound.last.members
+    const previousMembers = initialRound.last.members
     // Commit a no-op first, and add only the nodes that accept it. A new voter that cannot accept
     // proposals could block the quorum.
-    const round = await this.propose(initialRound, { members: former, records: [] })
+    const round = await this.propose(initialRound, { members: previousMembers, records: [] })
     const acceptedIds = getNodeIds(round.votes)
     const isEligible = (vote: Vote) =>
       acceptedIds.includes(vote.nodeId) || vote.phase === 'stopping'
-    const members = edit(computeNextMembers(former, poll.votes.filter(isEligible)))
-    if (areEqual(members, former)) return
-    const joint = await this.propose(round, { members, former, records: [] })
-    await this.propose(joint, { members, records: [] })
+    const members = editMembers(computeNextMembers(previousMembers, poll.votes.filter(isEligible)))
+    if (haveSameIds(members, previousMembers)) return
+    const jointRound = await this.propose(round, { members, former: previousMembers, records: [] })
+    await this.propose(jointRound, { members, records: [] })
   }
 
   /**
@@ -327,33 +331,35 @@ export class Consensus {
     const decision = { ...content, stamp: { ...last.stamp, count: last.stamp.count + 1 } }
     const after = last.stamp
     this.lastCommitted = undefined
-    const answers = await collectFulfilled(getNodeIds(participants), async (id) =>
+    const votes = await collectFulfilled(getNodeIds(participants), async (id) =>
       id === nodeId
         ? this.accept(decision, after)
         : calls.call(id, ACCEPT_CALL, { decision, after }, ACCEPT_TIMEOUT_MS),
     )
-    if (!isQuorum(decision, answers)) throw createUnconfirmedError()
+    if (!isQuorum(decision, votes)) throw createUnconfirmedError()
     this.lastCommitted = decision
-    return { votes: answers, last: decision }
+    return { votes: votes, last: decision }
   }
 
-  private async requestVotes(ids: readonly string[], stamp: Ballot | undefined): Promise<Vote[]> {
+  private async requestVotes(ids: readonly string[], ballot: Ballot | undefined): Promise<Vote[]> {
     const { nodeId, calls } = this.options
     return collectFulfilled(ids, async (id) =>
-      id === nodeId ? this.vote(stamp) : calls.call(id, POLL_CALL, { stamp }),
+      id === nodeId ? this.buildVote(ballot) : calls.call(id, POLL_CALL, { stamp: ballot }),
     )
   }
 
-  private tallyVotes(answers: readonly Vote[]): PollResult {
+  private tallyVotes(votes: readonly Vote[]): PollResult {
     const { nodeId, nodes, replica } = this.options
-    const latest = findLatestProposal(answers.map(({ accepted }) => accepted))
-    const left = new Set([...nodes()].filter(({ status }) => status === 'left').map(({ id }) => id))
-    this.knownMembers = latest?.members ?? this.knownMembers.filter((id) => !left.has(id))
+    const latest = findLatestProposal(votes.map(({ accepted }) => accepted))
+    const departedIds = new Set(
+      [...nodes()].filter(({ status }) => status === 'left').map(({ id }) => id),
+    )
+    this.knownMembers = latest?.members ?? this.knownMembers.filter((id) => !departedIds.has(id))
     const members = this.knownMembers.length > 0 ? this.knownMembers : [nodeId]
-    const mayBootstrap = replica.hasFinishedStartup && answers.every(({ isInDoubt }) => !isInDoubt)
+    const mayBootstrap = replica.hasFinishedStartup && votes.every(({ isInDoubt }) => !isInDoubt)
     const hasEnoughVotes =
-      (latest !== undefined || mayBootstrap) && isQuorum(latest ?? { members }, answers)
-    return { votes: answers, latest, members, hasQuorum: hasEnoughVotes && this.hasLegacyQuorum() }
+      (latest !== undefined || mayBootstrap) && isQuorum(latest ?? { members }, votes)
+    return { votes: votes, latest, members, hasQuorum: hasEnoughVotes && this.hasLegacyQuorum() }
   }
 
   /**
@@ -362,34 +368,34 @@ export class Consensus {
    * nodes.
    */
   private hasLegacyQuorum(): boolean {
-    const getPeers = this.getPeers()
-    if (getPeers.every(supportsVoting)) return true
-    const ids = [this.options.nodeId, ...getPeers.map(({ id }) => id)].sort()
-    const unreachableIds = getPeers.flatMap(({ id, status }) => (status === 'reachable' ? [] : id))
+    const peers = this.getPeers()
+    if (peers.every(supportsVoting)) return true
+    const ids = [this.options.nodeId, ...peers.map(({ id }) => id)].sort()
+    const unreachableIds = peers.flatMap(({ id, status }) => (status === 'reachable' ? [] : id))
     return isMajority(ids, unreachableIds)
   }
 
-  private async accept(decision: Proposal, after: Ballot | undefined): Promise<Vote> {
-    await this.voter.accept(decision, after)
-    return this.vote(undefined)
+  private async accept(proposal: Proposal, previousBallot: Ballot | undefined): Promise<Vote> {
+    await this.voter.accept(proposal, previousBallot)
+    return this.buildVote(undefined)
   }
 
   /**
    * Builds this node's response to a poll, prepare or accept request. Only a prepare response
    * includes all records of the accepted proposal; other responses include at most one.
    */
-  private async vote(stamp: Ballot | undefined): Promise<Vote> {
+  private async buildVote(ballot: Ballot | undefined): Promise<Vote> {
     const { voter, options } = this
-    if (stamp !== undefined) await voter.promise(stamp)
+    if (ballot !== undefined) await voter.promise(ballot)
     const { accepted } = voter.persistedState
-    const running = options.replica.hasFinishedStartup ? 'serving' : 'starting'
+    const runningPhase = options.replica.hasFinishedStartup ? 'serving' : 'starting'
     return {
       ...voter.persistedState,
-      accepted: stamp
+      accepted: ballot
         ? accepted
         : accepted && { ...accepted, records: accepted.records.slice(0, 1) },
       nodeId: options.nodeId,
-      phase: this.isStopping ? 'stopping' : running,
+      phase: this.isStopping ? 'stopping' : runningPhase,
       hasDisk: voter.hasDisk,
       isInDoubt: this.isInDoubt(),
     }
@@ -402,12 +408,12 @@ export class Consensus {
  * apply those records again, possibly months later.
  */
 export function needsReconcile(poll: PollResult): boolean {
-  const { votes: answers, latest, members, hasQuorum } = poll
-  if (!hasQuorum || isAlone(poll)) return false
+  const { votes, latest, members, hasQuorum } = poll
+  if (!hasQuorum || isSingleNodeCluster(poll)) return false
   if (latest === undefined || latest.former !== undefined || latest.records.length > 0) return true
   const isLagging = ({ phase, accepted }: Vote) =>
     phase === 'serving' && compareBallots(accepted?.stamp, latest.stamp) !== 0
-  return answers.some(isLagging) || !areEqual(computeNextMembers(members, answers), members)
+  return votes.some(isLagging) || !haveSameIds(computeNextMembers(members, votes), members)
 }
 
 /** Whether the node runs a release that supports consensus. */
@@ -415,17 +421,17 @@ export function supportsVoting({ features }: ClusterNode): boolean {
   return features.has('votes')
 }
 
-function isAlone({ latest, members, votes: answers }: PollResult): boolean {
-  const isOnlyOne = answers.filter(({ phase }) => phase !== 'starting').length === 1
-  return latest === undefined && members.length === 1 && isOnlyOne
+function isSingleNodeCluster({ latest, members, votes }: PollResult): boolean {
+  const hasOneActiveVoter = votes.filter(({ phase }) => phase !== 'starting').length === 1
+  return latest === undefined && members.length === 1 && hasOneActiveVoter
 }
 
 /** Explains in one sentence why the node has no quorum. */
-export function describeNoQuorum({ members, votes: answers }: PollResult): string {
-  const absent = findAbsentMembers(members, answers)
-  if (absent.length === 0) return 'the node has not found all of its cluster'
-  const count = `${members.length - absent.length} of the ${members.length} nodes that count`
-  return `the node reaches ${count}, which is no majority (absent: ${absent.join(', ')})`
+export function describeNoQuorum({ members, votes }: PollResult): string {
+  const absentMembers = findAbsentMembers(members, votes)
+  if (absentMembers.length === 0) return 'the node has not found all of its cluster'
+  const count = `${members.length - absentMembers.length} of the ${members.length} nodes that count`
+  return `the node reaches ${count}, which is no majority (absent: ${absentMembers.join(', ')})`
 }
 
 function createNoQuorumError(poll: PollResult): RecordError {
@@ -441,11 +447,11 @@ function findLatestProposal(proposals: readonly (Proposal | undefined)[]): Propo
   return proposals.reduce((a, b) => (compareBallots(b?.stamp, a?.stamp) > 0 ? b : a), undefined)
 }
 
-function getNodeIds(answers: readonly Vote[]): string[] {
-  return answers.map(({ nodeId }) => nodeId)
+function getNodeIds(votes: readonly Vote[]): string[] {
+  return votes.map(({ nodeId }) => nodeId)
 }
 
-function areEqual(left: readonly string[], right: readonly string[]): boolean {
+function haveSameIds(left: readonly string[], right: readonly string[]): boolean {
   return left.length === right.length && left.every((id, i) => id === right[i])
 }
 

@@ -2,8 +2,8 @@ import type { Logger } from '../../log/logger.ts'
 import { describeError, toError } from '../../std/errors.ts'
 import { SerialQueue } from '../../std/serial-queue.ts'
 import type { Timers } from '../../net/loop/timers.ts'
-import { DatabaseHealth, toDatabaseFault, findRemedy } from '../database/database-health.ts'
-import type { Fault } from '../problems/problem-list.ts'
+import { DatabaseHealth, toDatabaseProblem, findRemedy } from '../database/database-health.ts'
+import type { ProblemDetails } from '../problems/problem-list.ts'
 import { isWitness, mayBeDeleted } from './history.ts'
 import {
   type WriteResultWithRecords,
@@ -29,7 +29,7 @@ const WRITE_ATTEMPTS_MAX = 20
  * The maximum age of a write for it to trigger the unknown writer warning. Older writes may come
  * from a restored backup.
  */
-const FRESH_MS = 10_000
+const RECENT_WRITE_MS = 10_000
 
 interface DatabaseBackendOptions extends Pick<ReplicationOptions, 'nodeId' | 'nodes'> {
   readonly table: RecordTable
@@ -74,7 +74,7 @@ export class DatabaseBackend implements RecordBackend {
    * The records whose latest local version has not been seen in the database yet, by ID. `hasRow`
    * is set if the database is known to have an older version.
    */
-  private readonly unconfirmed = new Map<string, RecordId & { readonly hasRow?: boolean }>()
+  private readonly unconfirmedRecords = new Map<string, RecordId & { readonly hasRow?: boolean }>()
   private state: 'reading' | 'uploading' | 'closed' = 'reading'
   private readonly queue = new SerialQueue()
   /**
@@ -83,7 +83,7 @@ export class DatabaseBackend implements RecordBackend {
    */
   private failure: Error | undefined
   private loggedReason: string | undefined
-  private purgedMs = 0
+  private lastPurgeWatermarkMs = 0
   private hasSeenUnknownWriter = false
   private readonly health = new DatabaseHealth()
 
@@ -95,11 +95,11 @@ export class DatabaseBackend implements RecordBackend {
    * The current database problem, if any. A node that has never read the tables reports a failure
    * immediately, without debouncing.
    */
-  get fault(): Fault | undefined {
+  get problem(): ProblemDetails | undefined {
     const { failure, hasRead, health, options } = this
     return hasRead || failure === undefined
-      ? health.fault
-      : toDatabaseFault(failure, options.table.location)
+      ? health.problem
+      : toDatabaseProblem(failure, options.table.location)
   }
 
   /**
@@ -107,7 +107,7 @@ export class DatabaseBackend implements RecordBackend {
    * needed.
    */
   markUnconfirmed(records: readonly RecordId[]): void {
-    for (const record of records) this.unconfirmed.set(formatRecordId(record), record)
+    for (const record of records) this.unconfirmedRecords.set(formatRecordId(record), record)
   }
 
   /** Makes one attempt to read the table, then polls it in the background. Never rejects. */
@@ -133,19 +133,19 @@ export class DatabaseBackend implements RecordBackend {
 
   async write(draft: () => readonly SharedRecord[]): Promise<WriteResultWithRecords> {
     const records = await this.request(async () => {
-      const written: SharedRecord[] = []
+      const writtenRecords: SharedRecord[] = []
       for (let attempt = 0; attempt < WRITE_ATTEMPTS_MAX; attempt++) {
         await this.readChanges()
-        const drafted = draft()
-        const committed = await this.options.table.put(drafted, this.cursor)
-        void this.options.replica.merge(committed, false)
-        written.push(...committed)
-        if (committed.length === drafted.length) return written
+        const draftedRecords = draft()
+        const committedRecords = await this.options.table.put(draftedRecords, this.cursor)
+        void this.options.replica.merge(committedRecords, false)
+        writtenRecords.push(...committedRecords)
+        if (committedRecords.length === draftedRecords.length) return writtenRecords
       }
       throw new RecordError('not-confirmed', 'other nodes keep changing this; try again')
     })
-    const { missing } = await this.options.replicator.push(records)
-    return { records, ...toWriteResult(true, missing) }
+    const { missing: missingNodes } = await this.options.replicator.push(records)
+    return { records, ...toWriteResult(true, missingNodes) }
   }
 
   async refresh(): Promise<number> {
@@ -157,17 +157,17 @@ export class DatabaseBackend implements RecordBackend {
     expected: SharedRecord | undefined,
   ): Promise<WriteResult | undefined> {
     const { set } = this.options.replica
-    const { records, ...written } = await this.write(() =>
+    const { records, ...result } = await this.write(() =>
       isNewerThan(set.latest(record.kind, record.key), expected) ? [] : [record],
     )
-    return records.length === 0 ? undefined : written
+    return records.length === 0 ? undefined : result
   }
 
   private async run(): Promise<void> {
     const { health, options } = this
     // Track elapsed loop time rather than wall-clock time, which may jump.
     let nowMs = 0
-    let probedMs = 0
+    let lastProbeMs = 0
     for (;;) {
       const [delayMs, startMs] = [this.isUp ? POLL_INTERVAL_MS : RETRY_MS, performance.now()]
       await options.timers.wait(delayMs)
@@ -176,10 +176,10 @@ export class DatabaseBackend implements RecordBackend {
       await this.sync()
       const isDue =
         hasWriteFailed ||
-        nowMs - probedMs >= (health.hasRecentFailure ? RETRY_MS : PROBE_INTERVAL_MS)
+        nowMs - lastProbeMs >= (health.hasRecentFailure ? RETRY_MS : PROBE_INTERVAL_MS)
       const error = this.failure ?? (isDue ? await this.probe() : undefined)
       nowMs += Math.max(delayMs, performance.now() - startMs)
-      if (isDue) probedMs = nowMs
+      if (isDue) lastProbeMs = nowMs
       if (error !== undefined) health.recordFailure(error, options.table.location, nowMs)
       else if (isDue) health.recordSuccess(nowMs)
     }
@@ -231,18 +231,18 @@ export class DatabaseBackend implements RecordBackend {
     const { table, replica } = this.options
     await this.readChanges()
     if (this.state !== 'uploading') return false
-    const missing: SharedRecord[] = []
-    for (const [id, { kind, key }] of this.unconfirmed) {
+    const missingRecords: SharedRecord[] = []
+    for (const [id, { kind, key }] of this.unconfirmedRecords) {
       const record = replica.set.latest(kind, key)
-      if (record === undefined) this.unconfirmed.delete(id)
-      else if (missing.push(record) === ROWS_MAX) break
+      if (record === undefined) this.unconfirmedRecords.delete(id)
+      else if (missingRecords.push(record) === ROWS_MAX) break
     }
-    if (missing.length > 0) return (await table.put(missing, this.cursor)).length > 0
+    if (missingRecords.length > 0) return (await table.put(missingRecords, this.cursor)).length > 0
     const { sinceMs } = replica.history.value
     if (sinceMs < this.cursor.sinceMs) await table.markPopulatedSince(sinceMs, this.cursor)
     const { gcWatermarkMs } = replica.history
-    if (gcWatermarkMs > this.purgedMs) await table.purge(gcWatermarkMs)
-    this.purgedMs = gcWatermarkMs
+    if (gcWatermarkMs > this.lastPurgeWatermarkMs) await table.purge(gcWatermarkMs)
+    this.lastPurgeWatermarkMs = gcWatermarkMs
     return false
   }
 
@@ -261,8 +261,8 @@ export class DatabaseBackend implements RecordBackend {
       for (const record of records) {
         const { kind, key } = record
         if (!isNewerThan(replica.set.latest(kind, key), record))
-          this.unconfirmed.delete(formatRecordId(record))
-        else this.unconfirmed.set(formatRecordId(record), { kind, key, hasRow: true })
+          this.unconfirmedRecords.delete(formatRecordId(record))
+        else this.unconfirmedRecords.set(formatRecordId(record), { kind, key, hasRow: true })
       }
       this.cursor = cursor
       isFullRead ||= isReset
@@ -290,13 +290,13 @@ export class DatabaseBackend implements RecordBackend {
     const { replica } = this.options
     const { nowMs, current: local } = replica.history
     const remote = { sinceMs: this.cursor.sinceMs }
-    const candidates = isWitness(remote, local) ? [...this.unconfirmed.values()] : []
-    const dropped = candidates
+    const candidates = isWitness(remote, local) ? [...this.unconfirmedRecords.values()] : []
+    const deletedRecords = candidates
       .flatMap(({ kind, key, hasRow }) =>
         hasRow === true ? [] : (replica.set.latest(kind, key) ?? []),
       )
       .filter((record) => mayBeDeleted(record, { absent: local, witness: remote }, nowMs))
-    replica.drop(dropped)
+    replica.drop(deletedRecords)
     replica.history.recordSync(remote)
   }
 
@@ -310,7 +310,7 @@ export class DatabaseBackend implements RecordBackend {
     const { nodeId: localId, nodes, logger, table } = this.options
     const knownIds = new Set([localId, ...Array.from(nodes(), ({ id }) => id)])
     const foreignRecord = records.find(
-      ({ nodeId, counter }) => !knownIds.has(nodeId) && Math.abs(nowMs - counter) < FRESH_MS,
+      ({ nodeId, counter }) => !knownIds.has(nodeId) && Math.abs(nowMs - counter) < RECENT_WRITE_MS,
     )
     if (foreignRecord === undefined) return
     this.hasSeenUnknownWriter = true

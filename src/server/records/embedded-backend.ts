@@ -169,10 +169,10 @@ export class EmbeddedBackend implements RecordBackend {
   ): Promise<WriteResult | undefined> {
     const { replica, nodeId, coordinator } = this.options
     const body = { record, seen: expected, exclusion }
-    const written = await this.callCoordinator(coordinator(), SWAP_CALL, body, SWAP_TIMEOUT_MS)
-    if (written === null) return undefined
+    const result = await this.callCoordinator(coordinator(), SWAP_CALL, body, SWAP_TIMEOUT_MS)
+    if (result === null) return undefined
     const durable = await replica.merge([record], false)
-    const missing = (written.missing_nodes ?? []).filter(({ id }) => id !== nodeId)
+    const missing = (result.missing_nodes ?? []).filter(({ id }) => id !== nodeId)
     return toWriteResult(durable, missing)
   }
 
@@ -205,8 +205,8 @@ export class EmbeddedBackend implements RecordBackend {
       .map((id) => ({ id, error: EXPIRED_VOTER_MESSAGE }))
   }
 
-  private hasChanged({ kind, key }: RecordId, seen: SharedRecord | undefined): boolean {
-    return isNewerThan(this.options.replica.set.latest(kind, key), seen)
+  private hasChanged({ kind, key }: RecordId, expected: SharedRecord | undefined): boolean {
+    return isNewerThan(this.options.replica.set.latest(kind, key), expected)
   }
 
   /**
@@ -225,18 +225,18 @@ export class EmbeddedBackend implements RecordBackend {
   private async commitPending(): Promise<void> {
     this.isCommitting = true
     while (this.pendingWrites.length > 0) {
-      const batch = this.nextBatch()
+      const batch = this.takeNextBatch()
       try {
         const records = await this.consensus.commit(() => this.selectUnchanged(batch))
-        this.committedBallot = this.consensus.stamp
-        const written = records.length > 0 ? this.applyAndReplicate(records) : undefined
+        this.committedBallot = this.consensus.committedBallot
+        const result = records.length > 0 ? this.applyAndReplicate(records) : undefined
         for (const { record, resolve } of batch) {
-          resolve(record && written && records.includes(record) ? written : null)
+          resolve(record && result && records.includes(record) ? result : null)
         }
       } catch (error) {
-        const isMinority = error instanceof RecordError && error.code === 'minority'
+        const hasNoQuorum = error instanceof RecordError && error.code === 'minority'
         for (const { resolve, reject } of batch) {
-          if (isMinority) resolve({ minority: error.message })
+          if (hasNoQuorum) resolve({ minority: error.message })
           else reject(error)
         }
       }
@@ -244,7 +244,7 @@ export class EmbeddedBackend implements RecordBackend {
     this.isCommitting = false
   }
 
-  private nextBatch(): PendingWrite[] {
+  private takeNextBatch(): PendingWrite[] {
     let length = 0
     const end = this.pendingWrites.findIndex(({ record }) => {
       length += record === undefined ? 0 : serializeCanonical(record).length

@@ -7,7 +7,7 @@ import {
   coverAllUpTo,
   coversVersion,
   mergeReplacedVersions,
-  parseReplaced,
+  parseReplacedVersions,
 } from './replaced-versions.ts'
 
 /**
@@ -147,13 +147,14 @@ export function getHistoryAsOf(history: History, nowMs: number): History {
  * deletions that it missed. If `witness` was offline too, it qualifies only if it came back before
  * the second replica went offline, or went offline clearly later.
  */
-export function isWitness(witness: History, { absence: missed }: History): boolean {
+export function isWitness(witness: History, { absence: otherAbsence }: History): boolean {
   if (witness.isLone === true) return false
-  if (missed === undefined || witness.sinceMs > missed.fromMs) return false
+  if (otherAbsence === undefined || witness.sinceMs > otherAbsence.fromMs) return false
   const { absence: witnessAbsence } = witness
-  if (witnessAbsence === undefined || witnessAbsence.toMs <= missed.fromMs) return true
+  if (witnessAbsence === undefined || witnessAbsence.toMs <= otherAbsence.fromMs) return true
   return (
-    witnessAbsence.fromMs > missed.fromMs + SYNC_TOLERANCE_MS && witnessAbsence.fromMs < missed.toMs
+    witnessAbsence.fromMs > otherAbsence.fromMs + SYNC_TOLERANCE_MS &&
+    witnessAbsence.fromMs < otherAbsence.toMs
   )
 }
 
@@ -191,14 +192,14 @@ export function mergeHistories(
   remote: History,
   { nowMs, hasStayedConnected }: { readonly nowMs: number; readonly hasStayedConnected: boolean },
 ): History {
-  const times = [local, remote].flatMap(({ isLone, agreedAtMs = nowMs }) =>
+  const syncTimes = [local, remote].flatMap(({ isLone, agreedAtMs = nowMs }) =>
     isLone ? [] : agreedAtMs,
   )
-  const lastMs = times.length === 0 ? nowMs : Math.max(...times)
-  const isOutOfSync = nowMs - lastMs > SYNC_TOLERANCE_MS && !hasStayedConnected
+  const lastSyncMs = syncTimes.length === 0 ? nowMs : Math.max(...syncTimes)
+  const isOutOfSync = nowMs - lastSyncMs > SYNC_TOLERANCE_MS && !hasStayedConnected
   return {
     sinceMs: Math.min(local.sinceMs, remote.sinceMs),
-    agreedAtMs: isOutOfSync ? lastMs : nowMs,
+    agreedAtMs: isOutOfSync ? lastSyncMs : nowMs,
     replaced: mergeReplacedVersions(
       getReplacedVersions(local, nowMs),
       getReplacedVersions(remote, nowMs),
@@ -224,7 +225,7 @@ function expireAbsence(absence: Absence | undefined, nowMs: number): Absence | u
   return nowMs - absence.fromMs > TOMBSTONE_TTL_MS ? { ...absence, toMs: nowMs } : undefined
 }
 
-const parseFields = shapeValidator({
+const parseHistoryShape = shapeValidator({
   sinceMs: 'integer',
   agreedAtMs: 'integer?',
   replaced: 'object?',
@@ -243,14 +244,14 @@ const parseWatermark = shapeValidator({
  * (0.2.0 has no history).
  */
 export function parseHistory(value: unknown): History | undefined {
-  const fields = parseFields(value)
+  const fields = parseHistoryShape(value)
   if (fields === undefined) return undefined
   const { sinceMs, agreedAtMs, replaced, absence, horizon } = fields
   return {
     sinceMs,
     isLone: (value as History).isLone === true ? true : undefined,
     agreedAtMs,
-    replaced: parseReplaced(replaced),
+    replaced: parseReplacedVersions(replaced),
     absence: parseAbsence(absence),
     horizon: parseWatermark(horizon),
   }

@@ -75,16 +75,24 @@ export class LocalHistory {
    * Restores the persisted sync history. Older releases did not store the last sync time, so it
    * defaults to `savedAtMs`.
    */
-  restore(saved: History, savedAtMs: number): void {
-    const agreedAtMs = saved.isLone === true ? undefined : (saved.agreedAtMs ?? savedAtMs)
-    this.value = { ...saved, agreedAtMs, replaced: saved.replaced ?? coverAllUpTo(savedAtMs) }
+  restore(savedHistory: History, savedAtMs: number): void {
+    const agreedAtMs =
+      savedHistory.isLone === true ? undefined : (savedHistory.agreedAtMs ?? savedAtMs)
+    this.value = {
+      ...savedHistory,
+      agreedAtMs,
+      replaced: savedHistory.replaced ?? coverAllUpTo(savedAtMs),
+    }
     // Warn if the downtime is implausible. A single node has no peers to compare clocks with, so
     // this is its only way to detect a wrong clock.
-    const stoppedMs = this.options.timers.dateMs() - savedAtMs
-    if (stoppedMs >= -SKEW_MAX_MS && stoppedMs <= TOMBSTONE_TTL_MS) return
-    const when = stoppedMs < 0 ? 'in the future' : 'more than 30 days ago'
+    const downtimeMs = this.options.timers.dateMs() - savedAtMs
+    if (downtimeMs >= -SKEW_MAX_MS && downtimeMs <= TOMBSTONE_TTL_MS) return
+    const when = downtimeMs < 0 ? 'in the future' : 'more than 30 days ago'
     const logFields = { 'last-run': new Date(savedAtMs).toJSON() }
-    this.options.logger.warn(`the node's last run appears to be ${when}; check the system clock`, logFields)
+    this.options.logger.warn(
+      `the node's last run appears to be ${when}; check the system clock`,
+      logFields,
+    )
   }
 
   /** Advances the GC watermark by the uptime since the last tick. */
@@ -96,19 +104,21 @@ export class LocalHistory {
   }
 
   /** Updates the history after a full sync with another replica. */
-  recordSync(other: History): void {
+  recordSync(remoteHistory: History): void {
     const { nowMs } = this
-    const runningMs = this.options.timers.nowMs()
+    const monotonicMs = this.options.timers.nowMs()
     const hasStayedConnected =
-      runningMs - (this.reconnectedAtMs ?? runningMs) >= RECONNECT_PERIOD_MS
-    const merged = mergeHistories(getHistoryAsOf(this.value, nowMs), other, {
+      monotonicMs - (this.reconnectedAtMs ?? monotonicMs) >= RECONNECT_PERIOD_MS
+    const mergedHistory = mergeHistories(getHistoryAsOf(this.value, nowMs), remoteHistory, {
       nowMs,
       hasStayedConnected,
     })
-    this.reconnectedAtMs = isInSync(merged, nowMs) ? undefined : (this.reconnectedAtMs ?? runningMs)
-    const before = this.fingerprint(nowMs)
-    this.value = merged
-    if (this.fingerprint(nowMs) !== before) void this.options.save()
+    this.reconnectedAtMs = isInSync(mergedHistory, nowMs)
+      ? undefined
+      : (this.reconnectedAtMs ?? monotonicMs)
+    const previousFingerprint = this.fingerprint(nowMs)
+    this.value = mergedHistory
+    if (this.fingerprint(nowMs) !== previousFingerprint) void this.options.save()
   }
 
   /**

@@ -14,17 +14,17 @@ export function findMemberId({ ids }: Vote, members: readonly string[]): string 
 
 /** Returns the IDs of the members that did not vote. */
 export function findAbsentMembers(members: readonly string[], votes: readonly Vote[]): string[] {
-  const present = new Set(votes.map((vote) => findMemberId(vote, members)))
-  return members.filter((id) => !present.has(id))
+  const presentIds = new Set(votes.map((vote) => findMemberId(vote, members)))
+  return members.filter((id) => !presentIds.has(id))
 }
 
 /**
  * Whether more than half of the members are present. If exactly half are, the first member breaks
  * the tie.
  */
-export function isMajority(members: readonly string[], absent: readonly string[]): boolean {
-  const margin = members.length - 2 * absent.length
-  return margin > 0 || (margin === 0 && !absent.includes(members[0] as string))
+export function isMajority(members: readonly string[], absentIds: readonly string[]): boolean {
+  const margin = members.length - 2 * absentIds.length
+  return margin > 0 || (margin === 0 && !absentIds.includes(members[0] as string))
 }
 
 /**
@@ -60,21 +60,29 @@ export function computeNextMembers(
   votes: readonly Vote[],
 ): readonly string[] {
   const needsDisk = votes.some(({ hasDisk }) => hasDisk)
-  const eligible = votes.filter(
+  const eligibleVotes = votes.filter(
     ({ phase, hasDisk }) => phase !== 'stopping' && hasDisk >= needsDisk,
   )
   const findVoteFor = (id: string) =>
-    eligible.find(({ nodeId }) => nodeId === id) ??
-    eligible.find((vote) => findMemberId(vote, members) === id)
-  const kept = members.flatMap((id) => findVoteFor(id) ?? [])
-  const added = eligible.filter((vote) => vote.phase === 'serving' && !kept.includes(vote))
-  const present = [...kept, ...added].map(({ nodeId }) => nodeId)
-  if (present.length === 0) return members
-  const absent = findAbsentMembers(members, votes)
-  const retainedCount = Math.max(0, Math.min(absent.length - added.length, present.length - 1))
-  const retainedAbsent = new Set(absent.slice(0, retainedCount))
-  const remaining = members.flatMap(
-    (id) => findVoteFor(id)?.nodeId ?? (retainedAbsent.has(id) ? id : []),
+    eligibleVotes.find(({ nodeId }) => nodeId === id) ??
+    eligibleVotes.find((vote) => findMemberId(vote, members) === id)
+  const existingMemberVotes = members.flatMap((id) => findVoteFor(id) ?? [])
+  const newMemberVotes = eligibleVotes.filter(
+    (vote) => vote.phase === 'serving' && !existingMemberVotes.includes(vote),
   )
-  return [...remaining, ...added.map(({ nodeId }) => nodeId).sort()].slice(0, MEMBERS_MAX)
+  const presentIds = [...existingMemberVotes, ...newMemberVotes].map(({ nodeId }) => nodeId)
+  if (presentIds.length === 0) return members
+  const absentIds = findAbsentMembers(members, votes)
+  const retainedCount = Math.max(
+    0,
+    Math.min(absentIds.length - newMemberVotes.length, presentIds.length - 1),
+  )
+  const retainedAbsentIds = new Set(absentIds.slice(0, retainedCount))
+  const remainingIds = members.flatMap(
+    (id) => findVoteFor(id)?.nodeId ?? (retainedAbsentIds.has(id) ? id : []),
+  )
+  return [...remainingIds, ...newMemberVotes.map(({ nodeId }) => nodeId).sort()].slice(
+    0,
+    MEMBERS_MAX,
+  )
 }

@@ -20,9 +20,9 @@ const LOG_BYTES_MIN = 1024 * 1024
  */
 const PROBE_BYTES = 4096
 
-const REMEDY =
+const CORRUPTION_REMEDY =
   'restore the directory from a backup, or move records.json and records.log aside to resync ' +
-    'the records from the other nodes'
+  'the records from the other nodes'
 
 const parseEntry = shapeValidator({
   atMs: 'integer',
@@ -81,8 +81,8 @@ export class RecordFiles implements RecordStorage {
     this.path = join(directory, 'records.json')
     this.logPath = join(directory, 'records.log')
     this.probePath = join(directory, 'probe')
-    this.snapshot = new StateFile(this.path, { hasChecksum: true, remedy: REMEDY })
-    this.log = new StateFile(this.logPath, { remedy: REMEDY })
+    this.snapshot = new StateFile(this.path, { hasChecksum: true, remedy: CORRUPTION_REMEDY })
+    this.log = new StateFile(this.logPath, { remedy: CORRUPTION_REMEDY })
     this.logger = logger
   }
 
@@ -100,39 +100,40 @@ export class RecordFiles implements RecordStorage {
    * corrupt.
    */
   async read(parse: RecordParser): Promise<SavedRecords | undefined> {
-    const saved = await this.readSnapshot(parse)
+    const snapshot = await this.readSnapshot(parse)
     const logEntries = await this.readLog(parse)
-    const last = logEntries.at(-1)
-    this.generation = Math.max(saved?.generation ?? 0, last?.generation ?? 0)
-    if (last === undefined) return saved
-    if (saved === undefined)
+    const lastEntry = logEntries.at(-1)
+    this.generation = Math.max(snapshot?.generation ?? 0, lastEntry?.generation ?? 0)
+    if (lastEntry === undefined) return snapshot
+    if (snapshot === undefined)
       throw this.log.createCorruptionError('the matching snapshot, records.json, is missing')
-    if ((saved.generation ?? this.generation) < this.generation) {
+    if ((snapshot.generation ?? this.generation) < this.generation) {
       throw this.log.createCorruptionError('the log is newer than the snapshot in records.json')
     }
     const isLogNewer =
-      last.generation === undefined
-        ? last.atMs >= saved.savedAtMs
-        : last.generation === saved.generation
-    if (!isLogNewer && saved.savedAtMs - last.atMs > TOMBSTONE_TTL_MS) {
+      lastEntry.generation === undefined
+        ? lastEntry.atMs >= snapshot.savedAtMs
+        : lastEntry.generation === snapshot.generation
+    if (!isLogNewer && snapshot.savedAtMs - lastEntry.atMs > TOMBSTONE_TTL_MS) {
       // Only 0.2.0 writes a snapshot without removing the log. This log is older than the tombstone
       // TTL, so replaying it could resurrect deleted records.
       this.logger.warn('ignoring a write-ahead log that is much older than the snapshot', {
         path: this.logPath,
       })
-      return saved
+      return snapshot
     }
     return {
-      savedAtMs: Math.max(last.atMs, saved.savedAtMs),
-      history: (isLogNewer ? last.history : undefined) ?? saved.history,
-      records: [saved.records, ...logEntries.map(({ records }) => records)].flat(),
+      savedAtMs: Math.max(lastEntry.atMs, snapshot.savedAtMs),
+      history: (isLogNewer ? lastEntry.history : undefined) ?? snapshot.history,
+      records: [snapshot.records, ...logEntries.map(({ records }) => records)].flat(),
     }
   }
 
   async append(records: readonly SharedRecord[], atMs: number, history: History): Promise<void> {
     if (this.snapshotBytes === 0) throw new Error('the first snapshot has not been written yet')
     await this.detectTruncation()
-    if (this.isTruncated) throw new Error('another program has removed or truncated the record files')
+    if (this.isTruncated)
+      throw new Error('another program has removed or truncated the record files')
     const entry = { atMs, generation: this.generation, line: this.logLines + 1, history, records }
     const line = Buffer.from(`${withChecksum(JSON.stringify(entry))}\n`)
     const file = await open(this.logPath, constants.O_WRONLY | constants.O_CREAT, OWNER_ONLY.file)
@@ -210,7 +211,9 @@ export class RecordFiles implements RecordStorage {
     return lines.flatMap((line, index) => {
       const json = tryParseJson(line)
       if (json === undefined && index === lines.length - 1 && isTorn(line)) {
-        this.logger.warn('dropped an incomplete entry at the end of the write-ahead log', { path: this.logPath })
+        this.logger.warn('dropped an incomplete entry at the end of the write-ahead log', {
+          path: this.logPath,
+        })
         return []
       }
       const position = `line ${index + 1} of ${lines.length}`
@@ -221,7 +224,9 @@ export class RecordFiles implements RecordStorage {
         throw this.log.createCorruptionError(`${position} is corrupt`)
       }
       if (entry.line !== undefined && entry.line !== index + 1) {
-        throw this.log.createCorruptionError(`${position}: line number mismatch (the entry was written as line ${entry.line})`)
+        throw this.log.createCorruptionError(
+          `${position}: line number mismatch (the entry was written as line ${entry.line})`,
+        )
       }
       const { atMs, generation, history } = entry
       return { atMs, generation, history: parseHistory(history), records }

@@ -26,8 +26,12 @@ export function registerRecordMetrics(metrics: Metrics, records: RecordStore): v
     'How far the clock of this node is ahead of the median of other nodes and the database.',
     () => records.getStats().clockOffsetMs / 1_000,
   )
-  metrics.gauge('piko_database_up', 'Whether the PostgreSQL database at state_url is available (1) or not (0).', () => {
-    const { isDatabaseUp } = records.getStats()
-    return isDatabaseUp === undefined ? [] : [{ labels: {}, value: Number(isDatabaseUp) }]
-  })
+  metrics.gauge(
+    'piko_database_up',
+    'Whether the PostgreSQL database at state_url is available (1) or not (0).',
+    () => {
+      const { isDatabaseUp } = records.getStats()
+      return isDatabaseUp === undefined ? [] : [{ labels: {}, value: Number(isDatabaseUp) }]
+    },
+  )
 }

@@ -129,8 +129,9 @@ export class RecordReplicator {
       if (records.some(isMissing)) throw new Error('the node has not taken it')
       const isExpired = ({ expiresAtMs = Infinity }: SharedRecord) =>
         expiresAtMs <= this.options.timers.dateMs()
-      const fault = records.some(isExpired) ? replica.clock.fault : undefined
-      if (fault !== undefined) throw new Error(`it takes the change for ended: ${fault.text}`)
+      const clockProblem = records.some(isExpired) ? replica.clock.problem : undefined
+      if (clockProblem !== undefined)
+        throw new Error(`it takes the change for ended: ${clockProblem.text}`)
       return { isSaved, isEnforced: records.every(({ kind }) => replica.kinds.has(kind)) }
     }),
     handler(HAND_OVER_CALL, async (_, { nodeId }) => void (await this.pull(nodeId))),
@@ -138,12 +139,12 @@ export class RecordReplicator {
   private readonly options: ReplicationOptions
   private readonly replica: Replica
   /** The peers that `tick` is currently pulling from. */
-  private readonly pulls = new Set<string>()
+  private readonly activePulls = new Set<string>()
   /**
    * For each peer, the number of consecutive ticks in which its digest differed from the local one.
    */
   private mismatchTicks = new Map<string, number>()
-  private readonly advertised = new Map([[LATER_RECORDS_KEY, '']])
+  private readonly advertisedDigests = new Map([[LATER_RECORDS_KEY, '']])
 
   constructor(options: ReplicationOptions, replica: Replica) {
     this.options = options
@@ -162,8 +163,8 @@ export class RecordReplicator {
     // digests.
     const keys = { [LATER_RECORDS_KEY]: laterDigest, [RECORDS_KEY]: `${digest} ${highestCounter}` }
     for (const [key, value] of Object.entries(keys)) {
-      if (this.advertised.get(key) !== value) this.options.advertise(key, value)
-      this.advertised.set(key, value)
+      if (this.advertisedDigests.get(key) !== value) this.options.advertise(key, value)
+      this.advertisedDigests.set(key, value)
     }
   }
 
@@ -185,7 +186,7 @@ export class RecordReplicator {
       this.mismatchTicks.set(id, count)
       const isNewer = Number(records.split(' ')[1]) > set.highestCounter
       const isDue = isNewer || count % MISMATCH_TICKS === 0 || (!isInSync && count === 1)
-      if (isDue && !this.pulls.has(id)) void this.tryPull(id)
+      if (isDue && !this.activePulls.has(id)) void this.tryPull(id)
     }
   }
 
@@ -302,8 +303,8 @@ export class RecordReplicator {
   /** Waits up to FETCH_WAIT_MS for a legacy node to pull this node's records. */
   private async waitForLegacyPull(): Promise<void> {
     for (let waitedMs = 0; waitedMs < FETCH_WAIT_MS; waitedMs += FETCH_CHECK_MS) {
-      const legacy = this.peers().filter(isLegacy)
-      if (legacy.length === 0 || legacy.some((node) => this.hasSameDigest(node))) return
+      const legacyPeers = this.peers().filter(isLegacy)
+      if (legacyPeers.length === 0 || legacyPeers.some((node) => this.hasSameDigest(node))) return
       await this.options.timers.wait(FETCH_CHECK_MS)
     }
   }
@@ -321,8 +322,8 @@ export class RecordReplicator {
    * Whether the peer holds the same versions as this node, for all kinds that its release supports.
    */
   private isInSyncWith(node: ClusterNode): boolean {
-    const hasLater = isLegacy(node) || node.laterRecords === this.replica.set.laterDigest
-    return hasLater && this.hasSameDigest(node)
+    const hasSameLaterDigest = isLegacy(node) || node.laterRecords === this.replica.set.laterDigest
+    return hasSameLaterDigest && this.hasSameDigest(node)
   }
 
   /**
@@ -335,14 +336,14 @@ export class RecordReplicator {
   }
 
   private async tryPull(nodeId: string): Promise<void> {
-    this.pulls.add(nodeId)
+    this.activePulls.add(nodeId)
     try {
       await this.pull(nodeId)
     } catch (error) {
       const logFields = { 'node-id': nodeId, reason: describeError(error) }
       this.options.logger.debug('failed to pull records from peer', logFields)
     } finally {
-      this.pulls.delete(nodeId)
+      this.activePulls.delete(nodeId)
     }
   }
 

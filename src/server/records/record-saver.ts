@@ -1,7 +1,7 @@
 import type { Logger } from '../../log/logger.ts'
 import { describeError } from '../../std/errors.ts'
 import { CoalescedWrites, SerialQueue } from '../../std/serial-queue.ts'
-import type { Fault } from '../problems/problem-list.ts'
+import type { ProblemDetails } from '../problems/problem-list.ts'
 import type { History } from './history.ts'
 import { type SharedRecord, type RecordParser, formatRecordId } from './record.ts'
 
@@ -67,7 +67,7 @@ export class RecordSaver {
   /** Keeps writes and probes from overlapping. */
   private readonly storageQueue = new SerialQueue()
   /** The newest version of each record that has not been persisted yet. */
-  private readonly unsaved = new Map<string, SharedRecord>()
+  private readonly unsavedRecords = new Map<string, SharedRecord>()
   private isSnapshotDue = false
   private isCompacting = false
   /** The latest sync history that is consistent with the records on disk. */
@@ -87,7 +87,7 @@ export class RecordSaver {
   }
 
   /** The `disk-unwritable` problem, set while writes or probes are failing. */
-  get fault(): Fault | undefined {
+  get problem(): ProblemDetails | undefined {
     const reason = this.writeError ?? this.probeError
     if (reason === undefined) return undefined
     return {
@@ -98,14 +98,14 @@ export class RecordSaver {
   }
 
   get unsavedCount(): number {
-    return this.unsaved.size
+    return this.unsavedRecords.size
   }
 
   /**
    * Resolves with whether these records and all earlier ones have been persisted. Never rejects.
    */
   async save(records: readonly SharedRecord[]): Promise<boolean> {
-    for (const record of records) this.unsaved.set(formatRecordId(record), record)
+    for (const record of records) this.unsavedRecords.set(formatRecordId(record), record)
     return this.writes.run(async () => this.storageQueue.run(async () => this.write()))
   }
 
@@ -149,7 +149,7 @@ export class RecordSaver {
 
   private async write(): Promise<boolean> {
     const { storage, content, history, nowMs } = this.options
-    const records = [...this.unsaved.values()]
+    const records = [...this.unsavedRecords.values()]
     let { isSnapshotDue } = this
     this.isSnapshotDue = false
     this.lastAttemptMs = nowMs()
@@ -163,16 +163,16 @@ export class RecordSaver {
       ? await captureError(storage.replace(content()))
       : appendError
     if (isSnapshotDue && replaceError !== undefined) this.isSnapshotDue = true
-    this.report(replaceError)
+    this.recordWriteResult(replaceError)
     if (appendError !== undefined && replaceError !== undefined) return false
     for (const record of records) {
-      if (this.unsaved.get(formatRecordId(record)) === record)
-        this.unsaved.delete(formatRecordId(record))
+      if (this.unsavedRecords.get(formatRecordId(record)) === record)
+        this.unsavedRecords.delete(formatRecordId(record))
     }
     return true
   }
 
-  private report(reason: string | undefined): void {
+  private recordWriteResult(reason: string | undefined): void {
     const { storage, logger } = this.options
     const { path } = storage
     if (reason !== undefined) this.failureCount += 1

@@ -41,8 +41,8 @@ const LATE_TOMBSTONE_MS = 3_600_000
  * The number of digest buckets per group. There are two groups: the record kinds that 0.2.0
  * supports, and all newer kinds.
  */
-const GROUP_BUCKETS = 64
-const BUCKETS = 2 * GROUP_BUCKETS
+const BUCKETS_PER_GROUP = 64
+const BUCKET_COUNT = 2 * BUCKETS_PER_GROUP
 /** The target page size, well below the RPC size limit. */
 const PAGE_BYTES = 1024 * 1024
 
@@ -120,14 +120,14 @@ export interface RecordPage {
  */
 export class RecordSet {
   private readonly kinds = new Map<string, KindIndex>()
-  private readonly buckets = Array.from({ length: BUCKETS }, () => new Set<Entry>())
+  private readonly buckets = Array.from({ length: BUCKET_COUNT }, () => new Set<Entry>())
   /** The purgeable entries, which are not in any bucket. */
   private readonly purgeableEntries = new Set<Entry>()
   /**
    * The XOR of the hashes in each bucket. It is order-independent, and XORing a hash again removes
    * it.
    */
-  private readonly digests = new BigUint64Array(BUCKETS)
+  private readonly digests = new BigUint64Array(BUCKET_COUNT)
   /**
    * The latest past phase transition of any record. `expire` has nothing to do between this time
    * and `nextTransitionMs`.
@@ -190,7 +190,7 @@ export class RecordSet {
    * supersedes the current one even if the local clock is slow. Throws a RecordError if the record
    * exceeds a limit.
    */
-  draft(record: NewRecord, nowMs: number, budget = Number.POSITIVE_INFINITY): SharedRecord {
+  draft(record: NewRecord, nowMs: number, countLimit = Number.POSITIVE_INFINITY): SharedRecord {
     const { kind, key, value, expiresAtMs } = record
     const previous = this.entry(kind, key)
     const counter = Math.max(nowMs, this.highestCounter + 1, (previous?.record.counter ?? 0) + 1)
@@ -202,27 +202,27 @@ export class RecordSet {
     const previousKeptUntilMs =
       previous === undefined ? 0 : (previous.record.keptUntilMs ?? tombstoneExpiryMs)
     const retainUntilMs = value === undefined ? tombstoneExpiryMs : expiresAtMs
-    const drafted = {
+    const draftedRecord = {
       ...record,
       value: value && (JSON.parse(JSON.stringify(value)) as RecordValue),
       counter,
       keptUntilMs: retainUntilMs && Math.max(retainUntilMs, previousKeptUntilMs),
     }
-    this.checkLimits(drafted, budget)
-    return drafted
+    this.checkLimits(draftedRecord, countLimit)
+    return draftedRecord
   }
 
   /** Throws a RecordError if these drafts together would exceed the kind's count or size limit. */
-  checkCapacity(kind: string, drafts: readonly SharedRecord[], budget: number): void {
-    let [addedCount, grownBytes] = [0, 0]
+  checkCapacity(kind: string, drafts: readonly SharedRecord[], countLimit: number): void {
+    let [addedCount, addedBytes] = [0, 0]
     // Deletions are always allowed, even if the kind is full, because they free up space.
     for (const record of drafts.filter(({ value }) => value !== undefined)) {
       const previous = this.entry(kind, record.key)
       if (previous?.phase !== 'live') addedCount += 1
-      grownBytes += estimateMemoryBytes(serializeCanonical(record)) - (previous?.byteLength ?? 0)
+      addedBytes += estimateMemoryBytes(serializeCanonical(record)) - (previous?.byteLength ?? 0)
     }
-    const isFull = addedCount > 0 && this.liveCount(kind) + addedCount > budget
-    if (isFull || !this.makeRoom(kind, grownBytes)) {
+    const isFull = addedCount > 0 && this.liveCount(kind) + addedCount > countLimit
+    if (isFull || !this.ensureCapacity(kind, addedBytes)) {
       throw new RecordError('too-many', `the cluster has no room for another ${kind}`)
     }
   }
@@ -236,7 +236,7 @@ export class RecordSet {
    * so that it is replicated again.
    */
   merge(records: Iterable<SharedRecord>, nowMs: number, isBounded = true): SharedRecord[] {
-    const stored: SharedRecord[] = []
+    const storedRecords: SharedRecord[] = []
     for (const incoming of records) {
       const existing = this.latest(incoming.kind, incoming.key)
       if (existing === undefined && isBounded && !this.hasRoomFor(incoming.kind)) continue
@@ -244,9 +244,9 @@ export class RecordSet {
       if (record === existing) continue
       this.set(createEntry(record, nowMs))
       this.onVersionStored(record, existing)
-      stored.push(record)
+      storedRecords.push(record)
     }
-    return stored
+    return storedRecords
   }
 
   /**
@@ -257,14 +257,14 @@ export class RecordSet {
     if (this.lastTransitionMs <= nowMs && nowMs < this.nextTransitionMs) return []
     this.lastTransitionMs = Number.NEGATIVE_INFINITY
     this.nextTransitionMs = Number.POSITIVE_INFINITY
-    const moved: Entry[] = []
+    const changedEntries: Entry[] = []
     for (const entry of this.entries()) {
       const phase = getPhase(entry.record, nowMs)
       if (phase === entry.phase) this.trackTransitions(entry)
-      else moved.push({ ...entry, phase })
+      else changedEntries.push({ ...entry, phase })
     }
-    for (const entry of moved) this.set(entry)
-    return moved.map(({ record }) => record)
+    for (const entry of changedEntries) this.set(entry)
+    return changedEntries.map(({ record }) => record)
   }
 
   /**
@@ -307,12 +307,12 @@ export class RecordSet {
    * versions.
    */
   get digest(): string {
-    return this.combineDigests(0, GROUP_BUCKETS)
+    return this.combineDigests(0, BUCKETS_PER_GROUP)
   }
 
   /** The digest of the record kinds added after 0.2.0, or '' if the set has no such records. */
   get laterDigest(): string {
-    const digest = this.combineDigests(GROUP_BUCKETS, BUCKETS)
+    const digest = this.combineDigests(BUCKETS_PER_GROUP, BUCKET_COUNT)
     return digest === EMPTY_DIGEST ? '' : digest
   }
 
@@ -340,13 +340,15 @@ export class RecordSet {
     let byteLength = 0
     // A 0.2.0 node sends only the first group of buckets, because it does not support the newer
     // record kinds.
-    const endBucket = peerDigests.length === GROUP_BUCKETS ? GROUP_BUCKETS : BUCKETS
+    const endBucket = peerDigests.length === BUCKETS_PER_GROUP ? BUCKETS_PER_GROUP : BUCKET_COUNT
     for (let bucket = Math.max(0, firstBucket); bucket < endBucket; bucket++) {
-      const extra = retainedByPeer.filter((entry) => entry.bucket === bucket)
-      if (localDigests[bucket] === peerDigests[bucket] && extra.length === 0) continue
+      const extraEntries = retainedByPeer.filter((entry) => entry.bucket === bucket)
+      if (localDigests[bucket] === peerDigests[bucket] && extraEntries.length === 0) continue
       if (byteLength >= PAGE_BYTES) return { records, nextBucket: bucket }
       const firstId = bucket === firstBucket ? (after ?? '') : ''
-      const entries = [...(this.buckets[bucket] ?? []), ...extra].filter(({ id }) => id > firstId)
+      const entries = [...(this.buckets[bucket] ?? []), ...extraEntries].filter(
+        ({ id }) => id > firstId,
+      )
       for (const { id, record, byteLength: entryBytes } of entries.sort(byId)) {
         records.push(record)
         byteLength += entryBytes
@@ -369,14 +371,14 @@ export class RecordSet {
   /**
    * Returns whether a kind can grow by `grownBytes`, evicting its purgeable versions if necessary.
    */
-  private makeRoom(kind: string, grownBytes: number): boolean {
-    const fits = () => (this.kinds.get(kind)?.byteLength ?? 0) + grownBytes <= KIND_BYTES_MAX
-    if (grownBytes <= 0 || fits()) return true
+  private ensureCapacity(kind: string, addedBytes: number): boolean {
+    const fits = () => (this.kinds.get(kind)?.byteLength ?? 0) + addedBytes <= KIND_BYTES_MAX
+    if (addedBytes <= 0 || fits()) return true
     for (const entry of this.purgeableEntries) if (entry.record.kind === kind) this.remove(entry)
     return fits()
   }
 
-  private checkLimits(record: SharedRecord, budget: number): void {
+  private checkLimits(record: SharedRecord, countLimit: number): void {
     const { kind, key, value } = record
     if (!isRecordKey(key)) throw new RecordError('invalid-key', `the id of a ${kind} is too long`)
     const valueBytes = value === undefined ? 0 : Buffer.byteLength(JSON.stringify(value))
@@ -384,7 +386,7 @@ export class RecordSet {
       const text = `the ${kind} has ${valueBytes} bytes, ${RECORD_BYTES_MAX} are allowed`
       throw new RecordError('too-large', text)
     }
-    this.checkCapacity(kind, [record], budget)
+    this.checkCapacity(kind, [record], countLimit)
   }
 
   private set(entry: Entry): void {
@@ -397,7 +399,8 @@ export class RecordSet {
     this.updateTotals(index, entry, 1)
     this.trackTransitions(entry)
     this.getContainer(entry).add(entry)
-    if (entry.bucket < GROUP_BUCKETS) this.highestCounter = Math.max(this.highestCounter, counter)
+    if (entry.bucket < BUCKETS_PER_GROUP)
+      this.highestCounter = Math.max(this.highestCounter, counter)
   }
 
   private remove(entry: Entry): void {
@@ -453,12 +456,12 @@ function formatDigest(digest: bigint): string {
 function createEntry(record: SharedRecord, nowMs: number): Entry {
   const id = formatRecordId(record)
   const text = serializeCanonical(record)
-  const firstBucket = LEGACY_KINDS.includes(record.kind) ? 0 : GROUP_BUCKETS
+  const firstBucket = LEGACY_KINDS.includes(record.kind) ? 0 : BUCKETS_PER_GROUP
   return {
     id,
     record,
     byteLength: estimateMemoryBytes(text),
-    bucket: firstBucket + (sha256(id).readUInt8() % GROUP_BUCKETS),
+    bucket: firstBucket + (sha256(id).readUInt8() % BUCKETS_PER_GROUP),
     hash: sha256(text).readBigUInt64BE(),
     phase: getPhase(record, nowMs),
   }

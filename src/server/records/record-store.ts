@@ -2,7 +2,7 @@ import { DAY_MS } from '../../std/duration.ts'
 import { shapeValidator } from '../../std/shape.ts'
 import type { CallHandler } from '../rpc/call.ts'
 import type { Database } from '../database/database.ts'
-import type { Fault } from '../problems/problem-list.ts'
+import type { ProblemDetails } from '../problems/problem-list.ts'
 import { toStoredRecord } from './stored-record.ts'
 import { type ClusterTime, ClusterClock } from './cluster-clock.ts'
 import { DatabaseBackend } from './database-backend.ts'
@@ -261,11 +261,13 @@ export class RecordStore {
     let result: WriteResult | undefined
     for (const { kind } of this.replica.kinds.values()) {
       if (kind.getTenantId === undefined) continue
-      const owned = this.list(kind).filter(({ key, value }) => {
+      const tenantRecords = this.list(kind).filter(({ key, value }) => {
         return kind.getTenantId?.(key, value) === tenantId
       })
-      while (owned.length > 0) {
-        const deletions = owned.splice(0, DELETIONS_PER_WRITE).map(({ key }) => [key, {}] as const)
+      while (tenantRecords.length > 0) {
+        const deletions = tenantRecords
+          .splice(0, DELETIONS_PER_WRITE)
+          .map(({ key }) => [key, {}] as const)
         result = await this.putAll(kind, deletions)
       }
     }
@@ -394,7 +396,8 @@ export class RecordStore {
     const { options } = this
     for (let attempt = 0; this.database?.hasRead === false && this.state === 'running'; attempt++) {
       if (await this.pullFromReadyPeer()) break
-      if (attempt === 0) options.logger.warn('waiting to load records from the database or from a ready node')
+      if (attempt === 0)
+        options.logger.warn('waiting to load records from the database or from a ready node')
       await options.timers.wait(TICK_MS)
     }
     this.replica.hasFinishedStartup = true
@@ -425,9 +428,9 @@ export class RecordStore {
   }
 
   /** Returns the current problems with the disk, the database and the clock. */
-  faults(): readonly Fault[] {
-    const faults = [this.replica.saver?.fault, this.database?.fault, this.clock.fault]
-    return faults.filter((fault) => fault !== undefined)
+  getProblems(): readonly ProblemDetails[] {
+    const problems = [this.replica.saver?.problem, this.database?.problem, this.clock.problem]
+    return problems.filter((problem) => problem !== undefined)
   }
 
   private get nowMs(): number {

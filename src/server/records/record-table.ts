@@ -111,12 +111,12 @@ export class RecordTable {
    * Reads the next batch of changes after a cursor. Rejects if a row is corrupt, rather than
    * skipping what might be a revocation.
    */
-  async readChanges(after: Cursor, parse: RecordParser): Promise<Changes> {
-    const { rows, last } = await this.read(after)
-    const { lineage } = last
-    const nowMs = Number(last.now_ms)
-    const sinceMs = Number(last.since_ms ?? Number.POSITIVE_INFINITY)
-    const isValid = lineage === after.lineage && Number(last.head) >= after.revision
+  async readChanges(cursor: Cursor, parse: RecordParser): Promise<Changes> {
+    const { rows, last: lastRow } = await this.read(cursor)
+    const { lineage } = lastRow
+    const nowMs = Number(lastRow.now_ms)
+    const sinceMs = Number(lastRow.since_ms ?? Number.POSITIVE_INFINITY)
+    const isValid = lineage === cursor.lineage && Number(lastRow.head) >= cursor.revision
     const records = (isValid ? rows : []).flatMap(({ record, revision }) => {
       const parsed = record === null ? [] : parse(tryParseJson(record))
       if (parsed !== undefined) return parsed
@@ -133,7 +133,7 @@ export class RecordTable {
       this.wasCorrupt = false
       return { records: [], cursor: { lineage, revision: 0, sinceMs }, isReset: true, nowMs }
     }
-    const revision = Number(last.revision ?? after.revision)
+    const revision = Number(lastRow.revision ?? cursor.revision)
     return { records, cursor: { lineage, revision, sinceMs }, isReset: false, nowMs }
   }
 
@@ -182,11 +182,11 @@ export class RecordTable {
   }
 
   /** Reads the rows after a cursor. If `piko_head` is corrupt, repairs it and retries once. */
-  private async read(after: Cursor): Promise<{ rows: readonly ChangedRow[]; last: ChangedRow }> {
+  private async read(cursor: Cursor): Promise<{ rows: readonly ChangedRow[]; last: ChangedRow }> {
     for (let attempt = 0; attempt < 2; attempt++) {
-      const rows = await this.database.query<ChangedRow>(CHANGES_QUERY, [after.revision, ROWS_MAX])
-      const last = rows.at(-1)
-      if (last?.is_sound === true) return { rows, last }
+      const rows = await this.database.query<ChangedRow>(CHANGES_QUERY, [cursor.revision, ROWS_MAX])
+      const lastRow = rows.at(-1)
+      if (lastRow?.is_sound === true) return { rows, last: lastRow }
       this.wasCorrupt = true
       await this.database.ensureTables()
     }

@@ -35,7 +35,7 @@ export interface SharedRecord {
   readonly keptUntilMs?: number | undefined
 }
 
-const KEY_CHARACTERS_MAX = 512
+const KEY_LENGTH_MAX = 512
 const KIND_PATTERN = /^[!-~]{1,64}$/
 
 export type RecordId = Pick<SharedRecord, 'kind' | 'key'>
@@ -99,8 +99,8 @@ export function parseRecord(
   parsed: unknown,
   findKind: KindLookup = () => undefined,
 ): SharedRecord | undefined {
-  const exact = parseStrict(parsed, findKind)
-  if (exact !== undefined || !isObject(parsed)) return exact
+  const strictRecord = parseStrict(parsed, findKind)
+  if (strictRecord !== undefined || !isObject(parsed)) return strictRecord
   const { kind, value } = parsed
   const needsRounding =
     isObject(value) && typeof kind === 'string' && !isValidValue(findKind(kind), value)
@@ -108,9 +108,10 @@ export function parseRecord(
     ...roundTimestamps(parsed),
     value: needsRounding ? roundTimestamps(value) : value,
   }
-  const rounded = parseStrict(normalized, findKind)
-  if (rounded === undefined || supersedes(rounded, parsed as never)) return rounded
-  return { ...rounded, nodeId: `${rounded.nodeId}+` }
+  const roundedRecord = parseStrict(normalized, findKind)
+  if (roundedRecord === undefined || supersedes(roundedRecord, parsed as never))
+    return roundedRecord
+  return { ...roundedRecord, nodeId: `${roundedRecord.nodeId}+` }
 }
 
 function parseStrict(parsed: unknown, findKind: KindLookup): SharedRecord | undefined {
@@ -141,7 +142,7 @@ function roundTimestamps(fields: RecordValue): RecordValue {
 }
 
 export function isRecordKey(key: unknown): key is string {
-  return typeof key === 'string' && key !== '' && key.length <= KEY_CHARACTERS_MAX
+  return typeof key === 'string' && key !== '' && key.length <= KEY_LENGTH_MAX
 }
 
 export function sha256(text: string): Buffer {

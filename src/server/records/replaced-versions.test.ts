@@ -3,7 +3,7 @@ import {
   coverAllUpTo,
   coversVersion,
   mergeReplacedVersions,
-  parseReplaced,
+  parseReplacedVersions,
 } from './replaced-versions.ts'
 
 const of = (nodeId, counter) => ({ floor: 0, writers: [{ nodeId, counter }] })
@@ -13,7 +13,7 @@ test('ReplacedVersions: tracks a separate version watermark for each writer', ()
   const covered = (nodeId) =>
     [3, 7, 8].filter((counter) => coversVersion(both, { nodeId, counter }))
   expect(['a', 'b', 'c'].map(covered)).toEqual([[3, 7], [3], []])
-  expect(parseReplaced(JSON.parse(JSON.stringify(both)))).toEqual(both)
+  expect(parseReplacedVersions(JSON.parse(JSON.stringify(both)))).toEqual(both)
 })
 
 test('ReplacedVersions: stays bounded in size, and still treats the versions of evicted writers as replaced', () => {
@@ -25,8 +25,8 @@ test('ReplacedVersions: stays bounded in size, and still treats the versions of 
   expect(versions.every((version) => coversVersion(all, version))).toBe(true)
 })
 
-test('parseReplaced: returns undefined for a malformed version vector, so all versions are treated as replaced', () => {
+test('parseReplacedVersions: returns undefined for a malformed version vector, so all versions are treated as replaced', () => {
   for (const value of [undefined, { floor: 0 }, { floor: 0, writers: [{ nodeId: 'a' }] }]) {
-    expect(parseReplaced(value)).toBeUndefined()
+    expect(parseReplacedVersions(value)).toBeUndefined()
   }
 })

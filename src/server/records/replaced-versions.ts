@@ -58,11 +58,11 @@ export function mergeReplacedVersions(
   return { floor: writers[WRITERS_MAX]?.counter ?? floor, writers: writers.slice(0, WRITERS_MAX) }
 }
 
-const parseFields = shapeValidator({ floor: 'integer', writers: 'list' })
+const parseVectorShape = shapeValidator({ floor: 'integer', writers: 'list' })
 const parseWriter = shapeValidator({ nodeId: 'text', counter: 'integer' })
 
-export function parseReplaced(value: unknown): ReplacedVersions | undefined {
-  const { floor, writers: rawWriters = [] } = parseFields(value) ?? {}
+export function parseReplacedVersions(value: unknown): ReplacedVersions | undefined {
+  const { floor, writers: rawWriters = [] } = parseVectorShape(value) ?? {}
   const writers = rawWriters.slice(0, WRITERS_MAX).flatMap((writer) => parseWriter(writer) ?? [])
   return floor === undefined || writers.length < rawWriters.length ? undefined : { floor, writers }
 }

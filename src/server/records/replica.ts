@@ -64,18 +64,18 @@ export class Replica {
     parseRecord(parsed, (name) => this.kinds.get(name)?.kind)
 
   handle(...handlers: readonly RecordHandler[]): void {
-    for (const added of handlers) {
-      const { kind } = added
+    for (const newHandler of handlers) {
+      const { kind } = newHandler
       const existing = this.kinds.get(kind.name)
       assert(
         existing === undefined || existing.kind === kind,
         `a different record kind is already registered as ${kind.name}`,
       )
-      const combined = recordHandler(kind, (key, record) => {
+      const combinedHandler = recordHandler(kind, (key, record) => {
         existing?.changed(key, record)
-        added.changed(key, record)
+        newHandler.changed(key, record)
       })
-      this.kinds.set(kind.name, combined)
+      this.kinds.set(kind.name, combinedHandler)
     }
   }
 
@@ -91,17 +91,20 @@ export class Replica {
   async load(): Promise<void> {
     const { storage, logger } = this.options
     if (storage === undefined) return
-    const saved = await storage.read(this.parse)
-    const { records = [] } = saved ?? {}
-    if (saved !== undefined) this.history.restore(saved.history, saved.savedAtMs)
+    const savedRecords = await storage.read(this.parse)
+    const { records = [] } = savedRecords ?? {}
+    if (savedRecords !== undefined)
+      this.history.restore(savedRecords.history, savedRecords.savedAtMs)
     // Merge without a size limit, or the next snapshot would erase the records that did not fit.
     // Pass time 0, so that even an expired tombstone overrides the older version of its record.
     this.set.merge(records, 0, false)
     this.expire()
     this.notify([...this.set.all()])
-    const unknown = new Set(records.map(({ kind }) => kind).filter((kind) => !this.kinds.has(kind)))
-    if (unknown.size > 0) {
-      const logFields = { path: storage.path, kinds: [...unknown].join(', ') }
+    const unknownKinds = new Set(
+      records.map(({ kind }) => kind).filter((kind) => !this.kinds.has(kind)),
+    )
+    if (unknownKinds.size > 0) {
+      const logFields = { path: storage.path, kinds: [...unknownKinds].join(', ') }
       logger.warn('records of unknown kinds are stored but have no effect on this node', logFields)
     }
     const history = () => this.history.value
@@ -113,7 +116,7 @@ export class Replica {
     const isSaved = await storage.replace(content()).then(
       () => true,
       (cause: unknown) => {
-        if (saved !== undefined && DISK_FULL_CODES.has(errorCode(cause))) return false
+        if (savedRecords !== undefined && DISK_FULL_CODES.has(errorCode(cause))) return false
         const remedy = 'free up disk space for state_dir, or make the directory writable'
         throw new Error(`failed to write ${storage.path}; ${remedy}`, { cause })
       },
@@ -142,9 +145,10 @@ export class Replica {
     if (set.liveCount(kind) >= budget) this.expire()
     const record = { kind, key, value: value as RecordValue, expiresAtMs, nodeId: options.nodeId }
     const previous = set.latest(kind, key)
-    const drafted = { ...set.draft(record, nowMs, budget), value: record.value }
-    if (step !== undefined && previous !== undefined) drafted.counter = previous.counter + step
-    return toStoredRecord(drafted, this.parse)
+    const draftedRecord = { ...set.draft(record, nowMs, budget), value: record.value }
+    if (step !== undefined && previous !== undefined)
+      draftedRecord.counter = previous.counter + step
+    return toStoredRecord(draftedRecord, this.parse)
   }
 
   /**
@@ -174,17 +178,17 @@ export class Replica {
    * Drops records that were deleted while this node was offline, and whose tombstones have since
    * been purged.
    */
-  drop(dropped: readonly SharedRecord[]): void {
-    if (dropped.length === 0) return
-    const kinds = [...new Set(dropped.map(({ kind }) => kind))].join(', ')
+  drop(droppedRecords: readonly SharedRecord[]): void {
+    if (droppedRecords.length === 0) return
+    const kinds = [...new Set(droppedRecords.map(({ kind }) => kind))].join(', ')
     const text = 'dropped records that were deleted from the cluster while this node was offline'
-    this.options.logger.warn(text, { records: dropped.length, kinds })
-    for (const record of dropped) this.set.drop(record)
-    this.notify(dropped)
+    this.options.logger.warn(text, { records: droppedRecords.length, kinds })
+    for (const record of droppedRecords) this.set.drop(record)
+    this.notify(droppedRecords)
     // Workers can only merge versions, so each dropped record is sent to them as a short-lived
     // tombstone.
     const keptUntilMs = this.nowMs + DROP_TOMBSTONE_TTL_MS
-    const tombstones = dropped.map(({ kind, key, counter, nodeId }) => {
+    const tombstones = droppedRecords.map(({ kind, key, counter, nodeId }) => {
       return { kind, key, counter: counter + 1, nodeId, keptUntilMs }
     })
     for (const subscriber of this.subscribers) subscriber(tombstones)
@@ -197,12 +201,13 @@ export class Replica {
    */
   expire(): void {
     const { set, history, nowMs } = this
-    const moved = set.expire(nowMs)
-    this.notify(moved)
-    if (nowMs < this.lastExpireMs) for (const subscriber of this.subscribers) subscriber(moved)
+    const changedRecords = set.expire(nowMs)
+    this.notify(changedRecords)
+    if (nowMs < this.lastExpireMs)
+      for (const subscriber of this.subscribers) subscriber(changedRecords)
     this.lastExpireMs = nowMs
-    if (moved.length > 0 && shouldRetainTombstones(history.value, nowMs)) {
-      void this.merge(set.renewTombstones(moved, nowMs), false)
+    if (changedRecords.length > 0 && shouldRetainTombstones(history.value, nowMs)) {
+      void this.merge(set.renewTombstones(changedRecords, nowMs), false)
     }
     if (history.gcWatermarkMs > this.lastPurgeWatermarkMs) set.purge(history.gcWatermarkMs)
     this.lastPurgeWatermarkMs = history.gcWatermarkMs

@@ -33,26 +33,26 @@ export function planRestore(
   target: RestoreTarget,
 ): RestorePlan {
   const { set, nowMs, getLimit } = target
-  const planned = new Map<string, SharedRecord>()
+  const plannedRecords = new Map<string, SharedRecord>()
   const counts = new Map<string, number>()
   const skipped = { expired: 0, unchanged: 0, changed: 0, deleted: 0 }
   for (const record of backup) {
     const { kind, key } = record
-    const alreadyPlanned = planned.get(formatRecordId(record))
-    const outcome = planRecord(record, alreadyPlanned ?? set.latest(kind, key), overwrites, target)
+    const plannedRecord = plannedRecords.get(formatRecordId(record))
+    const outcome = planRecord(record, plannedRecord ?? set.latest(kind, key), overwrites, target)
     if (typeof outcome === 'string') {
       skipped[outcome] += 1
       continue
     }
-    planned.set(formatRecordId(record), outcome)
-    if ((alreadyPlanned ?? set.get(kind, key, nowMs)) !== undefined) continue
+    plannedRecords.set(formatRecordId(record), outcome)
+    if ((plannedRecord ?? set.get(kind, key, nowMs)) !== undefined) continue
     const count = (counts.get(kind) ?? set.liveCount(kind)) + 1
     counts.set(kind, count)
     if (count > getLimit(kind) || !set.hasRoomFor(kind, counts.size - 1)) {
       throw new RecordError('too-many', `the cluster has no room for another ${kind}`)
     }
   }
-  return { records: [...planned.values()], skipped }
+  return { records: [...plannedRecords.values()], skipped }
 }
 
 function planRecord(

@@ -4,7 +4,7 @@ const NONCE_BYTES = 12
 const TAG_BYTES = 16
 
 /** Generates a random hex-encoded key for a single export. */
-export function newSealKey(): string {
+export function generateExportKey(): string {
   return randomBytes(32).toString('hex')
 }
 
@@ -12,7 +12,7 @@ export function newSealKey(): string {
  * Encrypts records that contain private keys, for export through the admin API. Returns the nonce,
  * the AES-256-GCM ciphertext and the tag, concatenated and base64-encoded.
  */
-export function sealRecords(records: readonly object[], key: string): string {
+export function encryptRecords(records: readonly object[], key: string): string {
   const nonce = randomBytes(NONCE_BYTES)
   const cipher = createCipheriv('aes-256-gcm', Buffer.from(key, 'hex'), nonce)
   const parts = [nonce, cipher.update(JSON.stringify(records)), cipher.final(), cipher.getAuthTag()]
@@ -23,7 +23,7 @@ export function sealRecords(records: readonly object[], key: string): string {
  * Decrypts the result of `encryptRecords`. Throws if the key is wrong or the data was tampered
  * with.
  */
-export function openRecords(sealed: string, key: string): object[] {
+export function decryptRecords(sealed: string, key: string): object[] {
   const bytes = Buffer.from(sealed, 'base64')
   const nonce = bytes.subarray(0, NONCE_BYTES)
   const cipher = createDecipheriv('aes-256-gcm', Buffer.from(key, 'hex'), nonce)

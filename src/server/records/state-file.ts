@@ -125,19 +125,19 @@ export class StateFile {
   }
 
   private async replace(chunks: Iterable<string>): Promise<void> {
-    const temporary = `${this.path}.new`
+    const temporaryPath = `${this.path}.new`
     try {
-      const file = await open(temporary, 'w', OWNER_ONLY.file)
+      const file = await open(temporaryPath, 'w', OWNER_ONLY.file)
       try {
         await writeFile(file, chunks)
       } finally {
         await syncAndClose(file)
       }
-      await rename(temporary, this.path)
+      await rename(temporaryPath, this.path)
     } catch (error) {
       // Remove the partial temporary file, which would otherwise use up the remaining space on a
       // full disk.
-      await rm(temporary, { force: true }).catch(() => {})
+      await rm(temporaryPath, { force: true }).catch(() => {})
       throw error
     }
     await syncParentDirectory(this.path)

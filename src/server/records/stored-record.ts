@@ -15,16 +15,16 @@ const DEPTH_MAX = 64
  */
 export function toStoredRecord(record: SharedRecord, parse: RecordParser): SharedRecord {
   const error = findValidationError(record, 'it', 0)
-  const stored = error === undefined ? parse(JSON.parse(JSON.stringify(record))) : undefined
-  if (stored !== undefined) return stored
+  const storedRecord = error === undefined ? parse(JSON.parse(JSON.stringify(record))) : undefined
+  if (storedRecord !== undefined) return storedRecord
   const reason = error ?? 'its members do not have the types of this kind'
   throw new RecordError('invalid-value', `the ${record.kind} cannot be stored: ${reason}`)
 }
 
 function findValidationError(value: unknown, name: string, depth: number): string | undefined {
   if (typeof value === 'number') {
-    const largest = name.endsWith('Ms') ? Number.MAX_SAFE_INTEGER : Number.MAX_VALUE
-    return Math.abs(value) <= largest ? undefined : `${name.slice(0, 100)} is ${value}`
+    const maxValue = name.endsWith('Ms') ? Number.MAX_SAFE_INTEGER : Number.MAX_VALUE
+    return Math.abs(value) <= maxValue ? undefined : `${name.slice(0, 100)} is ${value}`
   }
   if (typeof value !== 'object' || value === null) return undefined
   if (depth > DEPTH_MAX) return `it is nested more than ${DEPTH_MAX} levels deep`

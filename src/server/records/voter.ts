@@ -92,17 +92,20 @@ export class Voter {
    */
   async load(file: VoterFile): Promise<void> {
     const content = await file.read()
-    const loaded = content === undefined ? { ids: [] } : parseVoterState(content)
-    if (loaded === undefined)
-      throw file.createCorruptionError('the voter state is invalid')
+    const loadedState = content === undefined ? { ids: [] } : parseVoterState(content)
+    if (loadedState === undefined) throw file.createCorruptionError('the voter state is invalid')
     const { nodeId } = this.options
-    const { members = [], former = [] } = loaded.accepted ?? {}
-    const ids = loaded.ids
+    const { members = [], former = [] } = loadedState.accepted ?? {}
+    const ids = loadedState.ids
       .filter((id) => id !== nodeId)
       .filter(
         (id, i, all) => i >= all.length - PREVIOUS_IDS_MAX || [...members, ...former].includes(id),
       )
-    this.state = { ids: [...ids, nodeId], promised: loaded.promised, accepted: loaded.accepted }
+    this.state = {
+      ids: [...ids, nodeId],
+      promised: loadedState.promised,
+      accepted: loadedState.accepted,
+    }
     this.file = file
   }
 

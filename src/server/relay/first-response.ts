@@ -127,7 +127,7 @@ export class FirstResponse implements StreamHandler {
    * conservative because it includes the request head, so a request that cannot be retried is never
    * failed.
    */
-  silent(error: YamuxError): void {
+  onUnresponsive(error: YamuxError): void {
     const isReplayable = this.relay.receivedBytes <= RETRY_BUFFER_BYTES_MAX
     if (this.kind === 'request' && !(isReplayable && isIdempotent(this.method))) return
     this.splicedTunnel?.tunnel.reset()
@@ -202,11 +202,11 @@ class RelayedConnection implements TrackedConnection {
 
   /** Wraps the splice handlers so that they detect when the connection closes. */
   watch({ fromA, fromB }: SplicedHandlers): SplicedHandlers {
-    const wrapped = { fromA: this.wrapHandler(fromA), fromB: this.wrapHandler(fromB) }
-    this.relay.attach(wrapped.fromA)
+    const wrappedHandlers = { fromA: this.wrapHandler(fromA), fromB: this.wrapHandler(fromB) }
+    this.relay.attach(wrappedHandlers.fromA)
     return {
-      ...wrapped,
-      fromB: { ...wrapped.fromB, reset: (error) => this.handleTunnelReset(error, fromB) },
+      ...wrappedHandlers,
+      fromB: { ...wrappedHandlers.fromB, reset: (error) => this.handleTunnelReset(error, fromB) },
     }
   }
 

@@ -58,7 +58,7 @@ export type RelayedPin =
 export const RELAY_VERSION = 1
 const HEADER_BYTES = 5
 const STRING_FIELDS = 3
-const KINDS: readonly TrafficKind[] = ['request', 'connection']
+const TRAFFIC_KINDS: readonly TrafficKind[] = ['request', 'connection']
 
 /** Kind values for pinned requests. Sent only to nodes that advertise `connection-id`. */
 const PIN_KINDS = { first: 2, pinned: 3, single: 4, over: 5 } as const
@@ -123,11 +123,8 @@ export const PREAMBLE_BYTES_MAX =
 export function encodePreamble(preamble: RelayPreamble): Uint8Array {
   const endpoint = Buffer.from(preamble.routeKey)
   const tenant = Buffer.from(preamble.tenantId)
-  const longest = Math.max(endpoint.length, tenant.length)
-  assert(
-    longest <= STRING_BYTES_MAX,
-    'the route key and tenant ID must fit in the preamble',
-  )
+  const longestLength = Math.max(endpoint.length, tenant.length)
+  assert(longestLength <= STRING_BYTES_MAX, 'the route key and tenant ID must fit in the preamble')
   const address = Buffer.from(preamble.clientAddress).subarray(0, STRING_BYTES_MAX)
   const strings = [endpoint, tenant, address]
   const { trace, pinning, listenerId, proxyHeader } = preamble
@@ -163,7 +160,7 @@ export function encodeCallPreamble({ name, callerId }: CallPreamble): Uint8Array
 
 function encodeKind({ kind, pinning, hasTarget }: RelayPreamble): number {
   if (hasTarget === true) return TARGET_KIND
-  return pinning === undefined ? KINDS.indexOf(kind) : PIN_KINDS[pinning.step]
+  return pinning === undefined ? TRAFFIC_KINDS.indexOf(kind) : PIN_KINDS[pinning.step]
 }
 
 function decodePin(kind: number, id: Uint8Array): RelayedPin | undefined {
@@ -216,7 +213,7 @@ export function decodePreamble(bytes: Uint8Array): PreambleProgress {
     routeKey: asRouteKey(readString(HEADER_BYTES, endpoint)),
     tenantId,
     clientAddress: readString(HEADER_BYTES + endpoint + tenant, address),
-    kind: kind === TARGET_KIND ? 'connection' : (KINDS[kind] ?? 'request'),
+    kind: kind === TARGET_KIND ? 'connection' : (TRAFFIC_KINDS[kind] ?? 'request'),
     hasTarget: kind === TARGET_KIND ? true : undefined,
     pinning: decodePin(kind, bytes.subarray(stringsEnd, idEnd)),
     trace: isTraced ? decodeTrace(bytes.subarray(idEnd, traceEnd)) : undefined,

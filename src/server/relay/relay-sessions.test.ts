@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { connect, createServer, type Socket } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
-import { UNANNOUNCED } from '../../protocol/agent-announcement.ts'
+import { DEFAULT_ANNOUNCEMENT } from '../../protocol/agent-announcement.ts'
 import { NO_FEATURES } from '../../protocol/features.ts'
 import { RecordingLogger } from '../../../test/support/recording-logger.ts'
 import { StallingLink } from '../../../test/support/stalling-link.ts'
@@ -56,7 +56,7 @@ function relaySessions({ to, registry, lost, dialled }: SessionsOptions = {}): R
       dialled?.push(address)
       return new TcpTransport(connect(to as HostPort))
     },
-    budget: { hold: () => true, grow: () => true },
+    budget: { adjustBufferedBytes: () => true, grow: () => true },
     limited: () => {},
     isAuthenticated: false,
   })
@@ -134,7 +134,7 @@ const SILENT_STREAM: Stream = {
   attach: () => {},
   flushOpen: () => {},
   write: () => true,
-  writeLent: () => true,
+  writeBorrowed: () => true,
   end: () => {},
   finish: () => {},
   reset: () => {},
@@ -153,9 +153,9 @@ function silentTunnel(listenerId: string, opened: () => void): LocalUpstream {
       return SILENT_STREAM
     },
     remoteAddress: '192.0.2.1:50000',
-    agent: UNANNOUNCED,
+    agent: DEFAULT_ANNOUNCEMENT,
     listenerId,
-    watchGone: () => () => {},
+    watchClose: () => () => {},
   }
 }
 
@@ -229,7 +229,7 @@ test('RelaySessions: drain waits for the requests that other nodes relayed here'
 test('RelaySessions: drop() immediately fails in-flight requests to a 0.3.0 node', async () => {
   const { relay, ends, lost } = await requestInFlight()
   expect(relay.inFlight('owner')).toBe(1)
-  relay.drop('owner')
+  relay.markUnresponsive('owner')
   expect(ends).toEqual(['session-lost'])
   expect(relay.inFlight('owner')).toBe(0)
   expect(lost).toEqual([])
@@ -269,7 +269,7 @@ async function stalledRelay() {
         data: (bytes) => events.push(Buffer.from(bytes).toString()),
         end() {},
         drain() {},
-        silent: () => events.push('silent'),
+        onUnresponsive: () => events.push('silent'),
         reset: ({ code }) => events.push(code),
       })
     stream?.write(REQUEST)
@@ -286,13 +286,13 @@ async function stalledRelay() {
 /** Simulates the keep-alive timeout, which takes 6 s. */
 function fallSilent(sessions: Iterable<{ conn }>): void {
   for (const { conn } of sessions) {
-    conn.session.markSilent(new YamuxError('keep-alive-timeout'), performance.now())
+    conn.session.markUnresponsive(new YamuxError('keep-alive-timeout'), performance.now())
   }
 }
 
 test('RelaySessions: after drop(), existing streams stay on the old session and new requests use a new session', async () => {
   const { relay, link, tunnels, dialled, request, stream, events } = await stalledRelay()
-  relay.drop('owner')
+  relay.markUnresponsive('owner')
   expect(events).toEqual(['silent'])
   request()
   await eventually(() => expect([tunnels.length, dialled.length]).toEqual([2, 2]))
@@ -316,8 +316,8 @@ test('RelaySessions: the destination node refuses a request that was delayed by 
 test('RelaySessions: a stopping node does not wait for an unresponsive session', async () => {
   const { owner, relay, events } = await stalledRelay()
   fallSilent([...owner.incoming, ...relay.allOutgoing])
-  relay.leave()
+  relay.prepareShutdown()
   expect(events).toEqual(['silent', 'session-lost'])
-  owner.leave()
+  owner.prepareShutdown()
   await owner.drain()
 })

@@ -32,18 +32,18 @@ const SHARED_CONFIG = {
   // could starve the others. The per-tunnel limits still bound the number of streams, and the
   // node's memory budget bounds the buffered bytes.
   streamsMax: Number.POSITIVE_INFINITY,
-  heldBytesMax: Number.POSITIVE_INFINITY,
+  bufferedBytesMax: Number.POSITIVE_INFINITY,
   // Short keep-alives detect an unresponsive peer sooner than gossip does.
   keepAliveIntervalMs: 2_000,
   keepAliveTimeoutMs: 4_000,
   rttIntervalMs: 30_000,
 }
-const DIALER_CONFIG = { ...SHARED_CONFIG, role: 'client', acceptStreams: false } as const
+const OUTBOUND_CONFIG = { ...SHARED_CONFIG, role: 'client', acceptStreams: false } as const
 /**
  * The session configuration for inbound relay sessions. The peer's features are unknown here. Reset
  * codes are still safe to send, because a node without `reset-codes` treats them as plain resets.
  */
-const OWNER_CONFIG = {
+const INBOUND_CONFIG = {
   ...SHARED_CONFIG,
   role: 'server',
   acceptStreams: true,
@@ -120,13 +120,13 @@ export class RelaySessions {
    * second time.
    */
   private readonly workerDependencies: RelayDependencies
-  private readonly lostWatchers: ((nodeId: string) => void)[] = []
+  private readonly sessionLostWatchers: ((nodeId: string) => void)[] = []
   /**
    * How long a session keeps its streams open while the peer is unresponsive. Set to 0 during
    * shutdown.
    */
   private outageTimeoutMs: number
-  private isLeaving = false
+  private isDraining = false
   private onDrained: (() => void) | undefined
 
   constructor(options: RelaySessionsOptions) {
@@ -144,13 +144,13 @@ export class RelaySessions {
     const open = (worker: RelayPeer): Stream | undefined =>
       this.openStream(worker, NOOP_STREAM_HANDLER)
     this.nodeDependencies = { ...shared, received, workers: choice && { choice, open } }
-    const fromWorkers =
+    const workerRequestCounter =
       choice &&
       metrics.counter(
         'piko_workers_relayed_requests_total',
         'Requests and connections that one worker of this node forwarded to another.',
       )
-    this.workerDependencies = { ...shared, received: fromWorkers, workers: undefined }
+    this.workerDependencies = { ...shared, received: workerRequestCounter, workers: undefined }
   }
 
   /** The number of requests and connections that peers have relayed to this node. */
@@ -160,7 +160,7 @@ export class RelaySessions {
 
   /** Calls `watcher` whenever a session to a peer breaks, stops responding or cannot be opened. */
   watchLost(watcher: (nodeId: string) => void): void {
-    this.lostWatchers.push(watcher)
+    this.sessionLostWatchers.push(watcher)
   }
 
   /** Returns the number of in-flight requests and connections to a peer. */
@@ -207,19 +207,20 @@ export class RelaySessions {
    * Marks the session to a peer as unresponsive immediately, without waiting for the keep-alive
    * timeout. Called when gossip reports the peer as dead or unreachable.
    */
-  drop(nodeId: string): void {
+  markUnresponsive(nodeId: string): void {
     const error = new YamuxError('closed', 'the node is gone')
-    this.outgoing.get(nodeId)?.conn.session.markSilent(error, performance.now())
+    this.outgoing.get(nodeId)?.conn.session.markUnresponsive(error, performance.now())
   }
 
   /**
    * Prepares for shutdown: starts closing abandoned connections, and stops waiting for unresponsive
    * sessions to recover.
    */
-  leave(): void {
+  prepareShutdown(): void {
     this.connections.start()
     this.outageTimeoutMs = 0
-    for (const { conn } of [...this.incoming, ...this.allOutgoing]) conn.session.endAtSilence()
+    for (const { conn } of [...this.incoming, ...this.allOutgoing])
+      conn.session.closeWhenUnresponsive()
   }
 
   /**
@@ -228,7 +229,7 @@ export class RelaySessions {
    * that no new stream is in transit.
    */
   async drain(): Promise<void> {
-    this.isLeaving = true
+    this.isDraining = true
     if (this.incoming.size === 0) return
     const done = new Promise<void>((resolve) => {
       this.onDrained = resolve
@@ -249,7 +250,7 @@ export class RelaySessions {
     const { outageTimeoutMs } = this
     const session = new IncomingSession(
       transport,
-      { runtime, config: { ...OWNER_CONFIG, budget, windowBytesMax, outageTimeoutMs } },
+      { runtime, config: { ...INBOUND_CONFIG, budget, windowBytesMax, outageTimeoutMs } },
       {
         relayed: (stream) => void new RelayedRequest(stream, dependencies),
         limited,
@@ -257,7 +258,7 @@ export class RelaySessions {
       },
     )
     this.incoming.add(session)
-    if (this.isLeaving) session.conn.goAway()
+    if (this.isDraining) session.conn.goAway()
   }
 
   private getOrCreateSession(peer: RelayPeer): OutgoingSession {
@@ -265,7 +266,7 @@ export class RelaySessions {
     if (
       existing !== undefined &&
       existing.address === peer.gossipAddress &&
-      !existing.conn.session.peerGone
+      !existing.conn.session.hasReceivedGoAway
     )
       return existing
     const { runtime, budget, windowBytesMax, dial, limited, logger } = this.options
@@ -279,11 +280,11 @@ export class RelaySessions {
       {
         transport: dial(peer.gossipAddress),
         runtime,
-        config: { ...DIALER_CONFIG, budget, windowBytesMax, ...peerConfig },
+        config: { ...OUTBOUND_CONFIG, budget, windowBytesMax, ...peerConfig },
       },
       {
         limited,
-        silent: (silent, cause) => this.handleOutgoingSilent(silent, cause),
+        silent: (silent, cause) => this.handleOutgoingUnresponsive(silent, cause),
         resumed: () => logger.info('relay session recovered', { 'node-id': peer.id }),
         closed: (closed, error) => this.handleOutgoingClosed(closed, error),
       },
@@ -298,7 +299,7 @@ export class RelaySessions {
     if (this.incoming.size === 0) this.onDrained?.()
   }
 
-  private handleOutgoingSilent(session: OutgoingSession, cause: YamuxError): void {
+  private handleOutgoingUnresponsive(session: OutgoingSession, cause: YamuxError): void {
     const logFields = { 'node-id': session.nodeId, streams: session.conn.session.streamCount }
     this.options.logger.warn('relay session silent', logFields)
     this.retireSession(session, cause)
@@ -316,13 +317,14 @@ export class RelaySessions {
     const { nodeId } = session
     if (this.outgoing.get(nodeId) !== session) return
     this.outgoing.delete(nodeId)
-    if (!isExpectedClose(session, error)) for (const watcher of this.lostWatchers) watcher(nodeId)
+    if (!isExpectedClose(session, error))
+      for (const watcher of this.sessionLostWatchers) watcher(nodeId)
   }
 }
 
 /** Whether the close was expected: this node closed the session, or the peer had sent a GoAway. */
 function isExpectedClose({ conn }: OutgoingSession, error: YamuxError): boolean {
-  return error.code === 'closed' || conn.session.peerGone
+  return error.code === 'closed' || conn.session.hasReceivedGoAway
 }
 
 interface SessionHandler<Session> {
@@ -367,11 +369,11 @@ class IncomingSession implements MuxConnectionHandler {
    * Sends a GoAway when the peer becomes unresponsive. A request that arrives after the outage may
    * already have been retried on another node.
    */
-  silent(): void {
+  onUnresponsive(): void {
     this.conn.goAway()
   }
 
-  gaveUp(error: YamuxError): void {
+  onStreamAborted(error: YamuxError): void {
     this.handler.limited(error)
   }
 
@@ -408,7 +410,7 @@ class OutgoingSession implements MuxConnectionHandler {
     this.closeWhenIdle()
   }
 
-  silent(cause: YamuxError): void {
+  onUnresponsive(cause: YamuxError): void {
     this.handler.silent(this, cause)
   }
 
@@ -417,7 +419,7 @@ class OutgoingSession implements MuxConnectionHandler {
     this.closeWhenIdle()
   }
 
-  gaveUp(error: YamuxError): void {
+  onStreamAborted(error: YamuxError): void {
     this.handler.limited(error)
   }
 

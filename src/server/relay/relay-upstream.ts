@@ -92,8 +92,8 @@ class RelayedResponse implements StreamHandler {
     this.handler.drain()
   }
 
-  silent(error: YamuxError): void {
-    if (this.refusal === undefined) this.handler.silent?.(error)
+  onUnresponsive(error: YamuxError): void {
+    if (this.refusal === undefined) this.handler.onUnresponsive?.(error)
     else this.handleRefusal(this.refusal)
   }
 

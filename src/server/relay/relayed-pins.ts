@@ -3,7 +3,7 @@ import type { LocalUpstream } from '../upstreams/upstream.ts'
 import type { RelayedPin } from './preamble.ts'
 
 /** The maximum number of remote client connections tracked per tunnel. */
-const PER_TUNNEL_MAX = 4_096
+const PINS_PER_TUNNEL_MAX = 4_096
 
 /**
  * Tracks which local tunnel each relayed client connection is pinned to, for connection-based
@@ -26,7 +26,7 @@ export class RelayedPins {
   pin(upstream: LocalUpstream, connectionId: string): void {
     const ids = this.byTunnel.get(upstream) ?? new Set()
     this.byTunnel.set(upstream, ids.add(connectionId))
-    if (ids.size <= PER_TUNNEL_MAX) return
+    if (ids.size <= PINS_PER_TUNNEL_MAX) return
     for (const oldest of ids) return void ids.delete(oldest)
   }
 

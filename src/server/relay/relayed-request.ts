@@ -46,11 +46,11 @@ export interface RelayDependencies {
 export interface RelayWorkers {
   readonly choice: {
     /** Returns the worker to forward a request to, or undefined to handle it in this process. */
-    workerFor(preamble: RelayPreamble): ClusterNode | undefined
+    selectWorker(preamble: RelayPreamble): ClusterNode | undefined
     /** Whether another worker has a healthy upstream for the endpoint. */
     hasHealthyUpstream(routeKey: RouteKey): boolean
     /** Records that a worker's upstreams could not reach their service. */
-    declined(worker: ClusterNode, routeKey: RouteKey): void
+    recordServiceFailure(worker: ClusterNode, routeKey: RouteKey): void
   }
   open(worker: ClusterNode): Stream | undefined
 }
@@ -119,7 +119,7 @@ export class RelayedRequest implements StreamHandler {
   /** Forwards the request to another worker if one should handle it. Returns whether it did. */
   private forwardToWorker(preamble: RelayPreamble): boolean {
     const { workers } = this.dependencies
-    const worker = workers?.choice.workerFor(preamble)
+    const worker = workers?.choice.selectWorker(preamble)
     const stream = worker && workers?.open(worker)
     if (workers === undefined || worker === undefined || stream === undefined) return false
     stream.client = preamble.clientAddress
@@ -129,7 +129,7 @@ export class RelayedRequest implements StreamHandler {
         stream.attach(fromB)
         const isFailure = bytes[0] === RelayVerdict.declined && preamble.hasTarget !== true
         if (!isFailure) return fromB.data(bytes)
-        workers.choice.declined(worker, preamble.routeKey)
+        workers.choice.recordServiceFailure(worker, preamble.routeKey)
         const verdict = this.hasSibling(preamble) ? RelayVerdict.sibling : RelayVerdict.declined
         fromB.data(Uint8Array.of(verdict, ...bytes.subarray(1)))
       },

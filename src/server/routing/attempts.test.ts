@@ -300,7 +300,7 @@ describe('connection-based authentication', () => {
 
   test('Attempts: pins the connection to the upstream that accepted the request', () => {
     const { client, pinning: pinnedRequest } = pinning(false)
-    pinnedRequest.picked = { kind: 'node', nodeId: 'n3' }
+    pinnedRequest.pendingPin = { kind: 'node', nodeId: 'n3' }
     const upstream = fakeUpstream()
     started([upstream], {}, { pinning: pinnedRequest })
     expect(client.getPin(asRouteKey('e'))).toEqual({ kind: 'node', nodeId: 'n3' })

@@ -26,7 +26,7 @@ import { openStream } from '../upstreams/open-stream.ts'
 import type { BandwidthLimiter } from '../upstreams/bandwidth-limiter.ts'
 import type { Upstream } from '../upstreams/upstream.ts'
 import type { ClientExchange, RequestObserver, Outcome } from './client-exchange.ts'
-import type { Hold } from './endpoint-holds.ts'
+import type { HoldOptions } from './endpoint-holds.ts'
 import { isUnprocessed, timeoutReply, lostStreamReply } from './failure.ts'
 import type { BalancedSearch } from './listener-router.ts'
 import type { RequestTrace, RequestTracer } from './request-trace.ts'
@@ -39,7 +39,7 @@ export interface UpstreamSource {
    * Whether an upstream is likely to become available soon, because the endpoint had one very
    * recently.
    */
-  mayAppear(search: BalancedSearch): boolean
+  mayReconnectSoon(search: BalancedSearch): boolean
   /** Returns the error reply for a request that has no upstream. */
   noUpstreamReply(search: BalancedSearch): LocalReply
   /** Called when a client connection that was pinned to the endpoint has closed. */
@@ -47,23 +47,23 @@ export interface UpstreamSource {
   /** Whether the endpoint has any upstreams, regardless of their capabilities. */
   isServed(routeKey: RouteKey): boolean
   /** Holds a request until its endpoint has an upstream. See `EndpointHolds.add`. */
-  hold(routeKey: RouteKey, resume: () => void, hold: Hold): number | undefined
+  hold(routeKey: RouteKey, resume: () => void, hold: HoldOptions): number | undefined
 }
 
 /** Limits retries to a fraction of each endpoint's requests. Implemented by RetryBudget. */
 export interface RetryLimit {
   /** Adds credit to the endpoint's retry budget. Called for each new request. */
-  earn(routeKey: RouteKey): void
+  deposit(routeKey: RouteKey): void
   /**
    * Withdraws one retry from the endpoint's retry budget. Returns false if the budget is exhausted.
    */
-  grant(routeKey: RouteKey): boolean
+  tryWithdraw(routeKey: RouteKey): boolean
 }
 
 /** The dependencies that all of a port's requests share. */
 export interface AttemptsShared {
   readonly upstreams: UpstreamSource
-  readonly retryAllowance: RetryLimit
+  readonly retryBudget: RetryLimit
   readonly telemetry: RequestObserver
   /** The requests that are waiting for a response and have a timeout. */
   readonly waiting: InFlightSet<Attempts>
@@ -186,13 +186,13 @@ export class Attempts implements WithDeadline {
 
   /** Starts looking for an upstream. */
   start(route: Route): void {
-    const { retryAllowance, upstreams, tracer } = this.options.shared
+    const { retryBudget, upstreams, tracer } = this.options.shared
     this.route = route
     const trace = tracer?.begin(this.options.request, route, this.startedMs)
     if (trace !== undefined) route.trace = trace
-    retryAllowance.earn(route.routeKey)
+    retryBudget.deposit(route.routeKey)
     if (this.attempt(route)) return
-    if (!upstreams.mayAppear(route) || !this.hold(route)) this.giveUp(route)
+    if (!upstreams.mayReconnectSoon(route) || !this.holdRequest(route)) this.giveUp(route)
   }
 
   /** Call when response bytes arrive. */
@@ -269,7 +269,7 @@ export class Attempts implements WithDeadline {
    * Called when the stream's session stops responding. A retryable request moves to another
    * upstream. Any other request keeps waiting, since the service may be processing it.
    */
-  silent(error: YamuxError): void {
+  onUnresponsive(error: YamuxError): void {
     const mayRetry = this.state === 'waiting' && this.isRetryable(error)
     if (!mayRetry || this.exchange.rewind?.() === false) return
     this.stream?.reset()
@@ -408,7 +408,7 @@ export class Attempts implements WithDeadline {
     }
     if (this.attempt(route)) return true
     const isServed = this.options.shared.upstreams.isServed(routeKey)
-    if (pinning === undefined || !isServed) return this.hold(route)
+    if (pinning === undefined || !isServed) return this.holdRequest(route)
     this.giveUp(route)
     return true
   }
@@ -427,14 +427,14 @@ export class Attempts implements WithDeadline {
   }
 
   private attempt(route: Route): boolean {
-    const { upstreams, retryAllowance } = this.options.shared
+    const { upstreams, retryBudget } = this.options.shared
     const upstream = upstreams.pick(route)
     if (upstream === undefined) return route.pinning?.abandon() === true
-    if (this.attemptCount > 0 && !retryAllowance.grant(route.routeKey)) return false
-    const opened = openStream(upstream, upstreams, route, this.exchange)
-    if (opened === undefined) return false
-    if ('forbidden' in opened) this.reply(requestError(403, opened.forbidden))
-    else this.begin(route, opened.stream, opened.upstream)
+    if (this.attemptCount > 0 && !retryBudget.tryWithdraw(route.routeKey)) return false
+    const result = openStream(upstream, upstreams, route, this.exchange)
+    if (result === undefined) return false
+    if ('forbidden' in result) this.reply(requestError(403, result.forbidden))
+    else this.begin(route, result.stream, result.upstream)
     return true
   }
 
@@ -446,7 +446,11 @@ export class Attempts implements WithDeadline {
     this.upstream = upstream
     this.state = 'waiting'
     const pinnedHead = pinning === undefined ? head : pinning.prepareHead(head)
-    this.exchange.begin(stream, this.trace?.attempted(pinnedHead, upstream) ?? pinnedHead, upstream)
+    this.exchange.begin(
+      stream,
+      this.trace?.startAttempt(pinnedHead, upstream) ?? pinnedHead,
+      upstream,
+    )
     pinning?.started()
   }
 
@@ -455,19 +459,19 @@ export class Attempts implements WithDeadline {
    * again immediately, as the last tunnels of a draining node do. The request is then held again,
    * until its deadline.
    */
-  private hold(route: Route): boolean {
+  private holdRequest(route: Route): boolean {
     const resume = (): void => {
       // The client disconnected while the request was held.
       if (this.isDone) return
       // A node that failed earlier may have recovered too.
       route.triedNodes.clear()
-      if (!this.attempt(route) && !this.hold(route)) this.giveUp(route)
+      if (!this.attempt(route) && !this.holdRequest(route)) this.giveUp(route)
     }
     const { shared, clientAddress } = this.options
-    const hold = { clientAddress, deadlineMs: this.holdDeadlineMs }
-    const untilMs = shared.upstreams.hold(route.routeKey, resume, hold)
-    this.holdDeadlineMs ??= untilMs
-    return untilMs !== undefined
+    const holdRequest = { clientAddress, deadlineMs: this.holdDeadlineMs }
+    const holdUntilMs = shared.upstreams.hold(route.routeKey, resume, holdRequest)
+    this.holdDeadlineMs ??= holdUntilMs
+    return holdUntilMs !== undefined
   }
 
   private giveUp(route: Route): void {

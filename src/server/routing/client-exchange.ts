@@ -15,7 +15,7 @@ export interface ClientExchange extends StreamHandler {
    * Called when the tunnel becomes unresponsive. Must call `Attempts.onUnresponsive`, so that a
    * retryable request is sent to another upstream.
    */
-  silent(error: YamuxError): void
+  onUnresponsive(error: YamuxError): void
   /**
    * Called when a stream to an upstream has been opened. Writes the request head and body to it.
    */

@@ -27,7 +27,7 @@ test('EndpointHolds: when an endpoint comes online, each held request resumes on
   const resume = () => void (++count < 100 && holds.add(SHOP, resume))
   holds.add(SHOP, resume)
   holds.add(SHOP, resume)
-  holds.appeared(SHOP)
+  holds.resumeRequests(SHOP)
   expect(count).toBe(2)
 })
 
@@ -48,9 +48,9 @@ test.each([
     expect(added.indexOf(undefined)).toBe(max)
     expect(holds.add(SHOP, other, { clientAddress: '203.0.113.9' })).toBeDefined()
     expect([greedy.mock.calls.length, other.mock.calls.length]).toEqual([1, 0])
-    holds.appeared(SHOP)
+    holds.resumeRequests(SHOP)
     expect(other).toHaveBeenCalledOnce()
-    for (let i = 0; i < 20; i++) holds.appeared(endpointOf(i))
+    for (let i = 0; i < 20; i++) holds.resumeRequests(endpointOf(i))
     expect([greedy.mock.calls.length, other.mock.calls.length]).toEqual([max, 1])
   },
 )

@@ -8,7 +8,7 @@ import { ERROR_REPLIES, type ErrorCause, type LocalReply } from '../../net/http/
 import { isDialFailure } from '../../net/socket/dial-failure.ts'
 import { describeError } from '../../std/errors.ts'
 import { formatDuration } from '../../std/duration.ts'
-import { peerReason, type YamuxError, type YamuxErrorCode } from '../../yamux/errors.ts'
+import { getPeerReason, type YamuxError, type YamuxErrorCode } from '../../yamux/errors.ts'
 
 /**
  * Maps stream-level errors to error causes. Any other code means that the underlying connection
@@ -47,7 +47,7 @@ export function lostStreamReply(error: YamuxError, nodeId: string | undefined): 
 /** Describes a stream error. A relay forwards the reset code but not the agent's message. */
 function describeStreamError(error: YamuxError): string {
   if (error.resetCode === undefined) return describeError(error)
-  return peerReason(error) ?? `the service reset the stream with code ${error.resetCode}`
+  return getPeerReason(error) ?? `the service reset the stream with code ${error.resetCode}`
 }
 
 export function malformedResponse({ message }: HttpViolation): LocalReply {

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { fakeUpstream, routeTo } from '../../../test/support/fake-upstream.ts'
 import { NO_AFFINITY, type AffinityMode } from '../../protocol/affinity-mode.ts'
-import { UNANNOUNCED } from '../../protocol/agent-announcement.ts'
+import { DEFAULT_ANNOUNCEMENT } from '../../protocol/agent-announcement.ts'
 import { ClusterTable } from '../../cluster/cluster-table.ts'
 import { listenerKey } from '../../cluster/node.ts'
 import { asRouteKey } from '../../cluster/route-key.ts'
@@ -89,9 +89,9 @@ test('ListenerRouter: prefers a local tunnel to a relay', () => {
   const tunnel = Object.assign(fakeUpstream(), {
     streamCount: 0,
     remoteAddress: '192.0.2.1:50000',
-    agent: UNANNOUNCED,
+    agent: DEFAULT_ANNOUNCEMENT,
     listenerId: B,
-    watchGone: () => () => {},
+    watchClose: () => () => {},
   })
   registry.add(E, tunnel)
   expect(router.pick(search(COOKIE, B)) === tunnel).toBe(true)
@@ -107,7 +107,7 @@ test('ListenerRouter: holds an MCP request whose listener has disconnected, then
   table.upsertKey('n1', 'endpoint:e', '1', 0)
   const request = search(MCP, B)
   expect(router.pick(request)).toBe(undefined)
-  expect(router.mayAppear(request)).toBe(true)
+  expect(router.mayReconnectSoon(request)).toBe(true)
   expect(router.noUpstreamReply(request)).toBe(SESSION_GONE)
 })
 

@@ -83,7 +83,7 @@ export class ListenerRouter {
       !isRoutedElsewhere(selector, sessionListener, listeners)
     const upstream = isKept ? this.findUpstream({ search, selector }, sessionListener) : undefined
     if (upstream !== undefined) this.recordOutcome(selector, 'kept')
-    if (upstream !== undefined || selector.isBound) return upstream
+    if (upstream !== undefined || selector.requiresSessionListener) return upstream
     return this.choose({ search, selector, listeners }, 'moved')
   }
 
@@ -179,14 +179,14 @@ export class ListenerRouter {
   private relayTo(search: UpstreamSearch, { id, nodes }: ListenerTarget): Upstream | undefined {
     const { table, relay } = this.options
     const { routeKey, triedNodes } = search
-    const untried = nodes.filter(
+    const untriedNodes = nodes.filter(
       (node) => node !== table.localNode && !triedNodes.has(toTriedKey(node, id)),
     )
     const nowMs = performance.now()
-    const healthyNodes = untried.filter(
+    const healthyNodes = untriedNodes.filter(
       (node) => !node.isLeaving && !this.isNodeEjected(node, nowMs),
     )
-    const node = this.findLeastBusy(healthyNodes.length > 0 ? healthyNodes : untried)
+    const node = this.findLeastBusy(healthyNodes.length > 0 ? healthyNodes : untriedNodes)
     if (node === undefined) return undefined
     triedNodes.add(toTriedKey(node, id))
     const unreachable = (): void =>
@@ -218,11 +218,11 @@ const MATCH_ALL = (): boolean => true
 
 /** Whether a label route sends the request away from its session's listener. */
 function isRoutedElsewhere(
-  { isBound, isPreferred }: ListenerSelector,
+  { requiresSessionListener, isPreferred }: ListenerSelector,
   listener: ListenerTarget,
   { targets }: EndpointListeners,
 ): boolean {
-  return !isBound && !isPreferred(listener) && targets.some(isPreferred)
+  return !requiresSessionListener && !isPreferred(listener) && targets.some(isPreferred)
 }
 
 /** Returns the key in `triedNodes` for reaching a listener through a node. */

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { UNANNOUNCED } from '../../protocol/agent-announcement.ts'
+import { DEFAULT_ANNOUNCEMENT } from '../../protocol/agent-announcement.ts'
 import { ClusterTable } from '../../cluster/cluster-table.ts'
 import { endpointKey, FEATURES_KEY } from '../../cluster/node.ts'
 import { PinnedConnection, PinnedRequest } from '../upstreams/connection-pin.ts'
@@ -18,9 +18,9 @@ function upstream(...features: ('connection-id' | 'connection-per-stream')[]) {
     streamCount: 0,
     open: () => undefined,
     remoteAddress: '192.0.2.1:50000',
-    agent: { ...UNANNOUNCED, features: new Set(features) },
+    agent: { ...DEFAULT_ANNOUNCEMENT, features: new Set(features) },
     listenerId: '',
-    watchGone: (gone: () => void) => {
+    watchClose: (gone: () => void) => {
       watchers.add(gone)
       return () => watchers.delete(gone)
     },

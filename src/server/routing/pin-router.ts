@@ -38,7 +38,7 @@ export class PinRouter {
   }
 
   pick(search: UpstreamSearch, pinning: PinnedRequest): Upstream | undefined {
-    pinning.picked = undefined
+    pinning.pendingPin = undefined
     pinning.sendsConnectionId = false
     if (pinning.pin !== undefined) return this.pickPinned(search, pinning, pinning.pin)
     return this.pickTunnel(search, pinning) ?? this.pickNode(search, pinning)
@@ -75,7 +75,7 @@ export class PinRouter {
     const tunnel = registry.pickMatching(routeKey, ({ agent }) => isolatesClients(agent))
     if (tunnel !== undefined && tunnel.agent.features.has('connection-id')) {
       pinning.sendsConnectionId = true
-      pinning.picked = { kind: 'tunnel', tunnel }
+      pinning.pendingPin = { kind: 'tunnel', tunnel }
     }
     return tunnel
   }
@@ -90,11 +90,11 @@ export class PinRouter {
     const { routeKey, triedNodes } = search
     const lacksPinning = ({ features }: ClusterNode): boolean => !features.has('connection-id')
     const oldNodes = table.candidates(routeKey).filter(lacksPinning)
-    const avoided = new Set([...triedNodes, ...oldNodes.map(({ id }) => id)])
+    const excludedNodeIds = new Set([...triedNodes, ...oldNodes.map(({ id }) => id)])
     const nowMs = performance.now()
-    const node = table.choose(routeKey, nowMs, { ...search, triedNodes: avoided })
+    const node = table.choose(routeKey, nowMs, { ...search, triedNodes: excludedNodeIds })
     if (node !== undefined) {
-      pinning.picked = { kind: 'node', nodeId: node.id }
+      pinning.pendingPin = { kind: 'node', nodeId: node.id }
       return relay(node, search, toRelayedPin(pinning, 'first'))
     }
     const oldNode = table.choose(routeKey, nowMs, search)

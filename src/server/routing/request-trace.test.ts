@@ -46,9 +46,9 @@ function begun(parent?: TraceParent) {
 
 test('RequestTrace: each attempt is a child span of the request span', () => {
   const { trace, spans } = begun()
-  trace.attempted(HEAD, fakeUpstream())
+  trace.startAttempt(HEAD, fakeUpstream())
   trace.failed('refused')
-  trace.attempted(HEAD, fakeUpstream())
+  trace.startAttempt(HEAD, fakeUpstream())
   trace.responded()
   trace.ended(OUTCOME)
   trace.ended(OUTCOME)
@@ -68,9 +68,9 @@ test("RequestTrace: propagates the client's trace id with the attempt as the par
   const { trace, spans } = begun({ traceId, spanId: 'b'.repeat(16), isSampled: true })
   const { spanId } = trace.attempt
   const traceparent = `traceparent: 00-${traceId}-${spanId}-01`
-  expect(trace.attempted(HEAD, fakeUpstream())).toContain(traceparent)
+  expect(trace.startAttempt(HEAD, fakeUpstream())).toContain(traceparent)
   const reader = Object.assign(fakeUpstream(), { readsTrace: true })
-  expect(trace.attempted(HEAD, reader)).toContain(`x-piko-trace: 00-${traceId}-${spanId}-01`)
+  expect(trace.startAttempt(HEAD, reader)).toContain(`x-piko-trace: 00-${traceId}-${spanId}-01`)
   trace.ended({ ...OUTCOME, status: 502 })
   expect(spans.at(-1)).toMatchObject({ traceId, parentId: 'b'.repeat(16), error: 'status 502' })
 })
@@ -78,7 +78,7 @@ test("RequestTrace: propagates the client's trace id with the attempt as the par
 test("RequestTrace: the only data accepted after a response is the agent's trace spans", () => {
   const { trace, spans } = begun()
   expect(trace.received(Buffer.from('x'))).toBe(false)
-  trace.attempted(HEAD, fakeUpstream())
+  trace.startAttempt(HEAD, fakeUpstream())
   const call = formatServiceCall({
     parentId: trace.attempt.spanId,
     agentId: '1'.repeat(16),

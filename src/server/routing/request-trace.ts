@@ -48,9 +48,9 @@ export class RequestTracer {
   /** Starts a trace for the request. Returns undefined if the request is not sampled. */
   begin(request: EdgeRequest, search: UpstreamSearch, startedMs: number): RequestTrace | undefined {
     const { sampler, spans } = this.options
-    const sampled = sampler.sample(request.headers, search.clientAddress)
-    if (sampled === undefined) return undefined
-    const { parent } = sampled
+    const samplingResult = sampler.sample(request.headers, search.clientAddress)
+    if (samplingResult === undefined) return undefined
+    const { parent } = samplingResult
     const { attributes } = this
     return new RequestTrace({ request, search, startedMs, parent, attributes, spans })
   }
@@ -110,7 +110,7 @@ export class RequestTrace {
   }
 
   /** Starts an attempt's span. Returns the head with the trace context added. */
-  attempted(head: string, upstream: Upstream): string {
+  startAttempt(head: string, upstream: Upstream): string {
     const { options, attempt } = this
     this.startMs = this.nowMs()
     this.sentMs = this.startMs
@@ -173,7 +173,7 @@ export class RequestTrace {
       kind: 'server',
       startMs: startedMs + this.offsetMs,
       endMs: this.nowMs(),
-      common: this.commonAttributes(status),
+      sharedAttributes: this.commonAttributes(status),
       attributes: this.outcomeAttributes(outcome),
       error,
     })
@@ -192,7 +192,7 @@ export class RequestTrace {
       kind: 'client',
       startMs,
       endMs: this.endMs ?? this.nowMs(),
-      common: this.commonAttributes(status),
+      sharedAttributes: this.commonAttributes(status),
       attributes: attemptCount > 1 ? { 'http.request.resend_count': attemptCount - 1 } : {},
       error,
     })

@@ -9,14 +9,14 @@ const SHOP = asRouteKey('shop')
 /** A budget with only the given number of retries left. */
 function allowanceWith(saved: number): RetryBudget {
   const allowance = new RetryBudget(new Metrics())
-  for (let i = saved; i < BALANCE_MAX; i++) allowance.grant(SHOP)
+  for (let i = saved; i < BALANCE_MAX; i++) allowance.tryWithdraw(SHOP)
   return allowance
 }
 
 test('RetryBudget: accumulated retry tokens are capped at one burst', () => {
   const allowance = allowanceWith(BALANCE_MAX)
-  for (let i = 0; i < 100; i++) allowance.earn(SHOP)
-  const granted = Array.from({ length: BALANCE_MAX + 5 }, () => allowance.grant(SHOP))
+  for (let i = 0; i < 100; i++) allowance.deposit(SHOP)
+  const granted = Array.from({ length: BALANCE_MAX + 5 }, () => allowance.tryWithdraw(SHOP))
   expect(granted.filter(Boolean)).toHaveLength(BALANCE_MAX)
 })
 
@@ -26,8 +26,8 @@ test('RetryBudget: during a long outage, retries are limited to a fraction of th
       const allowance = allowanceWith(10)
       let retries = 0
       for (const fails of failures) {
-        allowance.earn(SHOP)
-        if (fails && allowance.grant(SHOP)) retries += 1
+        allowance.deposit(SHOP)
+        if (fails && allowance.tryWithdraw(SHOP)) retries += 1
       }
       expect(retries).toBeLessThanOrEqual(failures.length * 0.2 + 10)
     }),
@@ -37,8 +37,8 @@ test('RetryBudget: during a long outage, retries are limited to a fraction of th
 test('RetryBudget: always grants retries if one request in five fails', () => {
   const allowance = allowanceWith(1)
   const granted = Array.from({ length: 1_000 }, (_, i) => {
-    allowance.earn(SHOP)
-    return i % 5 !== 0 || allowance.grant(SHOP)
+    allowance.deposit(SHOP)
+    return i % 5 !== 0 || allowance.tryWithdraw(SHOP)
   })
   expect(granted).not.toContain(false)
 })
@@ -46,10 +46,10 @@ test('RetryBudget: always grants retries if one request in five fails', () => {
 test('RetryBudget: counts granted and denied retries', async () => {
   const metrics = new Metrics()
   const allowance = new RetryBudget(metrics)
-  const granted = Array.from({ length: 1_001 }, () => allowance.grant(SHOP))
+  const granted = Array.from({ length: 1_001 }, () => allowance.tryWithdraw(SHOP))
   expect(granted.indexOf(false)).toBe(1_000)
-  for (let i = 0; i < 5; i++) allowance.earn(SHOP)
-  expect(allowance.grant(SHOP)).toBe(true)
+  for (let i = 0; i < 5; i++) allowance.deposit(SHOP)
+  expect(allowance.tryWithdraw(SHOP)).toBe(true)
   const text = await metrics.text()
   expect(text).toContain('piko_proxy_retries_total{result="sent"} 1001')
   expect(text).toContain('piko_proxy_retries_total{result="denied"} 1')
@@ -58,14 +58,14 @@ test('RetryBudget: counts granted and denied retries', async () => {
 test('RetryBudget: each endpoint has its own retry budget', () => {
   const allowance = allowanceWith(0)
   const other = asRouteKey('other')
-  for (let i = 0; i < 100; i++) allowance.earn(other)
-  expect([allowance.grant(SHOP), allowance.grant(other)]).toEqual([false, true])
+  for (let i = 0; i < 100; i++) allowance.deposit(other)
+  expect([allowance.tryWithdraw(SHOP), allowance.tryWithdraw(other)]).toEqual([false, true])
 })
 
 test('RetryBudget: tracks a bounded number of endpoints', () => {
   const allowance = allowanceWith(0)
-  for (let i = 1; i < ENDPOINTS_MAX; i++) allowance.grant(asRouteKey(`e${i}`))
-  expect(allowance.grant(SHOP)).toBe(false)
-  allowance.grant(asRouteKey('last'))
-  expect(allowance.grant(SHOP)).toBe(true)
+  for (let i = 1; i < ENDPOINTS_MAX; i++) allowance.tryWithdraw(asRouteKey(`e${i}`))
+  expect(allowance.tryWithdraw(SHOP)).toBe(false)
+  allowance.tryWithdraw(asRouteKey('last'))
+  expect(allowance.tryWithdraw(SHOP)).toBe(true)
 })

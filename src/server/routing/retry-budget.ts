@@ -25,8 +25,8 @@ export const ENDPOINTS_MAX = 10_000
  * cannot starve the others. No clock is needed.
  */
 export class RetryBudget {
-  private readonly sent: Counter
-  private readonly denied: Counter
+  private readonly sentCounter: Counter
+  private readonly deniedCounter: Counter
   /**
    * Each endpoint's remaining retries. Endpoints at the full balance (BALANCE_MAX) have no entry.
    */
@@ -38,17 +38,17 @@ export class RetryBudget {
       'Retries on another upstream after a failure, by whether they were sent or denied.',
       ['result'],
     )
-    this.sent = total.with('sent')
-    this.denied = total.with('denied')
+    this.sentCounter = total.with('sent')
+    this.deniedCounter = total.with('denied')
   }
 
   /** The number of retries sent. */
   get sentCount(): number {
-    return this.sent.value
+    return this.sentCounter.value
   }
 
   /** Adds credit to the endpoint's retry budget. Called for each new request. */
-  earn(routeKey: RouteKey): void {
+  deposit(routeKey: RouteKey): void {
     const balance = this.balances.size === 0 ? undefined : this.balances.get(routeKey)
     if (balance === undefined) return
     if (balance + RETRY_RATIO >= BALANCE_MAX) this.balances.delete(routeKey)
@@ -58,14 +58,14 @@ export class RetryBudget {
   /**
    * Withdraws one retry from the endpoint's retry budget. Returns false if the budget is exhausted.
    */
-  grant(routeKey: RouteKey): boolean {
+  tryWithdraw(routeKey: RouteKey): boolean {
     const balance = this.balances.get(routeKey) ?? BALANCE_MAX
     if (balance < 1) {
-      this.denied.inc()
+      this.deniedCounter.inc()
       return false
     }
     this.balances.set(routeKey, balance - 1)
-    this.sent.inc()
+    this.sentCounter.inc()
     return true
   }
 }

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { fakeUpstream, routeTo } from '../../../test/support/fake-upstream.ts'
-import { UNANNOUNCED } from '../../protocol/agent-announcement.ts'
+import { DEFAULT_ANNOUNCEMENT } from '../../protocol/agent-announcement.ts'
 import { ClusterTable } from '../../cluster/cluster-table.ts'
 import { endpointKey, FEATURES_KEY } from '../../cluster/node.ts'
 import { asRouteKey } from '../../cluster/route-key.ts'
@@ -29,9 +29,9 @@ function tunnel(streamCount = 0): LocalUpstream {
   return Object.assign(fakeUpstream(), {
     streamCount,
     remoteAddress: '192.0.2.1:50000',
-    agent: UNANNOUNCED,
+    agent: DEFAULT_ANNOUNCEMENT,
     listenerId: '',
-    watchGone: () => () => {},
+    watchClose: () => () => {},
   })
 }
 
@@ -182,11 +182,11 @@ test('Router: an endpoint counts as served if it has local or remote upstreams',
 
 test('Router: expects an endpoint to reappear after its node becomes unreachable', () => {
   const { router, table, join } = world()
-  expect(router.mayAppear(search())).toBe(false)
+  expect(router.mayReconnectSoon(search())).toBe(false)
   join('n2', 1)
   table.upsertKey('n2', endpointKey(E), '0', performance.now())
   table.markUnreachable('n2', performance.now())
-  expect(router.mayAppear(search())).toBe(true)
+  expect(router.mayReconnectSoon(search())).toBe(true)
 })
 
 test('Router: resumes a held request exactly once when its endpoint appears', () => {

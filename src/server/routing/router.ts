@@ -9,7 +9,7 @@ import { SESSION_GONE } from '../balancing/listener-selector.ts'
 import { NOOP_STREAM_HANDLER, type ConnectionPin } from '../upstreams/connection-pin.ts'
 import type { EndpointRegistry } from '../upstreams/registry.ts'
 import type { Upstream, UpstreamSearch } from '../upstreams/upstream.ts'
-import { EndpointHolds, type Hold } from './endpoint-holds.ts'
+import { EndpointHolds, type HoldOptions } from './endpoint-holds.ts'
 import { type BalancedSearch, ListenerRouter } from './listener-router.ts'
 import { PinRouter } from './pin-router.ts'
 import type { RelayedPin, RelayPreamble } from '../relay/preamble.ts'
@@ -96,15 +96,18 @@ export class Router {
    * Whether an upstream is likely to become available soon, so that the request should wait for
    * one.
    */
-  mayAppear({ routeKey, selector }: BalancedSearch): boolean {
-    return selector?.isBound === true || this.table.disappearedRecently(routeKey, performance.now())
+  mayReconnectSoon({ routeKey, selector }: BalancedSearch): boolean {
+    return (
+      selector?.requiresSessionListener === true ||
+      this.table.disappearedRecently(routeKey, performance.now())
+    )
   }
 
   /** Returns the error reply for a request that has no upstream. */
   noUpstreamReply({ routeKey, pinning, selector }: BalancedSearch): LocalReply {
     if (!this.isServed(routeKey)) return ERROR_REPLIES.noUpstream
     if (pinning !== undefined) return ERROR_REPLIES.sharedLogin
-    if (selector?.isBound !== true) return ERROR_REPLIES.noUpstream
+    if (selector?.requiresSessionListener !== true) return ERROR_REPLIES.noUpstream
     this.listeners.recordLost(selector)
     return SESSION_GONE
   }
@@ -115,7 +118,7 @@ export class Router {
   }
 
   /** Queues a request until its endpoint has an upstream. See `EndpointHolds.add`. */
-  hold(routeKey: RouteKey, resume: () => void, hold?: Hold): number | undefined {
+  hold(routeKey: RouteKey, resume: () => void, hold?: HoldOptions): number | undefined {
     return this.holds.add(routeKey, resume, hold)
   }
 
@@ -129,7 +132,7 @@ export class Router {
    * upstream.
    */
   appeared(routeKey: RouteKey): void {
-    this.holds.appeared(routeKey)
+    this.holds.resumeRequests(routeKey)
   }
 
   /**
@@ -143,8 +146,8 @@ export class Router {
       const listeners = this.table.listeners.get(routeKey)
       if (listeners !== undefined) return this.listeners.pick(search, selector, listeners)
     }
-    const healthy = this.registry.pick(routeKey) ?? this.pickNode(search)
-    if (healthy !== undefined || search.healthyOnly === true) return healthy
+    const healthyUpstream = this.registry.pick(routeKey) ?? this.pickNode(search)
+    if (healthyUpstream !== undefined || search.healthyOnly === true) return healthyUpstream
     return this.registry.pickEjected(routeKey)
   }
 
@@ -177,8 +180,15 @@ export class Router {
     const trace = isTraced ? requestTrace.attempt : undefined
     const proxyHeader = node.features.has('proxy-headers') ? header : undefined
     const hasLateTrailers = search.hasLateTrailers === true && node.features.has('late-trailers')
-    const negotiated = { trace, proxyHeader, hasLateTrailers, hasTarget }
-    const preamble = { routeKey, clientAddress, kind, tenantId: '', ...routing, ...negotiated }
+    const negotiatedOptions = { trace, proxyHeader, hasLateTrailers, hasTarget }
+    const preamble = {
+      routeKey,
+      clientAddress,
+      kind,
+      tenantId: '',
+      ...routing,
+      ...negotiatedOptions,
+    }
     // For a network endpoint, one unreachable target is not a service failure: other targets may
     // still be reachable.
     return this.relays.upstream(node, preamble, hasTarget ? () => {} : serviceUnreachable)

@@ -17,7 +17,7 @@ export interface CallPreamble {
 export type CallResponse = { readonly result?: unknown } | { readonly error: string }
 
 /** The maximum number of concurrent inbound RPCs, across all RPC names. */
-const CALLS_MAX = 256
+const INBOUND_CALLS_MAX = 256
 
 /** The error for RPCs that need an authenticated peer in a cluster without a secret. */
 export const SECRET_NEEDED_MESSAGE =
@@ -49,9 +49,12 @@ export class CallHandlers {
   }
 
   handle(...handlers: readonly CallHandler[]): void {
-    for (const added of handlers) {
-      assert(!this.handlers.has(added.name), `a handler for ${added.name} is already registered`)
-      this.handlers.set(added.name, added)
+    for (const newHandler of handlers) {
+      assert(
+        !this.handlers.has(newHandler.name),
+        `a handler for ${newHandler.name} is already registered`,
+      )
+      this.handlers.set(newHandler.name, newHandler)
     }
   }
 
@@ -95,7 +98,7 @@ export class CallHandlers {
 
   private async buildResponse(call: CallPreamble, message: ReadMessage): Promise<CallResponse> {
     if (message.kind !== 'value') return { error: `the body of the call is ${message.reason}` }
-    if (this.inFlight > CALLS_MAX) return { error: 'the node responds to too many calls' }
+    if (this.inFlight > INBOUND_CALLS_MAX) return { error: 'the node responds to too many calls' }
     const respond = this.options.forwardCall ?? this.respond
     return respond(call, message.value)
   }

@@ -17,7 +17,7 @@ export class CallMessageReader implements StreamHandler, BufferHolder, BufferHol
   /** The stream being read. The caller must set this before the first byte arrives. */
   stream: Stream | undefined
   readonly client = ''
-  heldBytes = 0
+  bufferedBytes = 0
   lastProgressMs = 0
   private chunks: Uint8Array[] = []
   private isFinished = false
@@ -31,12 +31,12 @@ export class CallMessageReader implements StreamHandler, BufferHolder, BufferHol
   data(bytes: Uint8Array): void {
     this.stream?.consumed(bytes.length)
     if (this.isFinished) return
-    this.heldBytes += bytes.length
+    this.bufferedBytes += bytes.length
     this.lastProgressMs = performance.now()
     this.chunks.push(bytes)
-    this.budget.join?.(this)
-    this.budget.hold(bytes.length, this.lastProgressMs)
-    if (this.heldBytes > CALL_BYTES_MAX) {
+    this.budget.register?.(this)
+    this.budget.adjustBufferedBytes(bytes.length, this.lastProgressMs)
+    if (this.bufferedBytes > CALL_BYTES_MAX) {
       this.finish({ kind: 'invalid', reason: `more than ${CALL_BYTES_MAX} bytes` })
     }
   }
@@ -61,7 +61,7 @@ export class CallMessageReader implements StreamHandler, BufferHolder, BufferHol
    * Fails the RPC as soon as the relay session becomes unresponsive, instead of waiting for it to
    * recover.
    */
-  silent(error: YamuxError): void {
+  onUnresponsive(error: YamuxError): void {
     this.reset(error)
     this.stream?.reset()
   }
@@ -79,8 +79,8 @@ export class CallMessageReader implements StreamHandler, BufferHolder, BufferHol
   private finish(message: CallMessage): void {
     if (this.isFinished) return
     this.isFinished = true
-    this.budget.leave?.(this)
-    this.budget.hold(-this.heldBytes, this.lastProgressMs)
+    this.budget.unregister?.(this)
+    this.budget.adjustBufferedBytes(-this.bufferedBytes, this.lastProgressMs)
     this.chunks = []
     this.done(message)
   }

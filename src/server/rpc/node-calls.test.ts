@@ -18,7 +18,7 @@ import { NodeCalls } from './node-calls.ts'
 import { RelaySessions } from '../relay/relay-sessions.ts'
 import { eventually } from '../../../test/support/eventually.ts'
 
-const BUDGET = { hold: () => true, grow: () => true }
+const BUDGET = { adjustBufferedBytes: () => true, grow: () => true }
 
 /** An RPC that accepts any body. */
 const named = (name: string, needsSecret = false) =>

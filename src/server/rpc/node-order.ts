@@ -23,16 +23,16 @@ export class NodeOrder {
   /** The local node's rank by age. The node with rank 0 is the coordinator. */
   get rank(): number {
     const { nodeId, nodes } = this.dependencies
-    const all = [...nodes()]
-    const self = all.find(({ id }) => id === nodeId)
+    const allNodes = [...nodes()]
+    const self = allNodes.find(({ id }) => id === nodeId)
     if (self === undefined) return 0
-    return this.filterPeers(all).filter((node) => this.isBefore(node, self)).length
+    return this.filterPeers(allNodes).filter((node) => this.isBefore(node, self)).length
   }
 
   /** Returns the IDs of the peers that exchange events with this node, oldest first. */
   peers(): readonly string[] {
-    const filterPeers = this.filterPeers([...this.dependencies.nodes()])
-    return filterPeers.toSorted((a, b) => (this.isBefore(a, b) ? -1 : 1)).map(({ id }) => id)
+    const peers = this.filterPeers([...this.dependencies.nodes()])
+    return peers.toSorted((a, b) => (this.isBefore(a, b) ? -1 : 1)).map(({ id }) => id)
   }
 
   /**
@@ -41,9 +41,9 @@ export class NodeOrder {
    */
   firstWith(feature: NodeFeature): string {
     const { nodeId, nodes } = this.dependencies
-    const all = [...nodes()]
-    const filterPeers = this.filterPeers(all).filter(({ features }) => features.has(feature))
-    const candidates = [...all.filter(({ id }) => id === nodeId), ...filterPeers]
+    const allNodes = [...nodes()]
+    const peers = this.filterPeers(allNodes).filter(({ features }) => features.has(feature))
+    const candidates = [...allNodes.filter(({ id }) => id === nodeId), ...peers]
     return candidates.toSorted((a, b) => (this.isBefore(a, b) ? -1 : 1))[0]?.id ?? nodeId
   }
 

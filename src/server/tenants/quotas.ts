@@ -122,7 +122,8 @@ export class TenantQuotas {
     if (tenant === undefined) return void this.usages.delete(id)
     if (usage === undefined) return void this.usages.set(id, this.createUsage(tenant))
     const { limits } = tenant
-    if (limits.bytesPerSecond !== usage.limits.bytesPerSecond) usage.rate = this.newRate(limits)
+    if (limits.bytesPerSecond !== usage.limits.bytesPerSecond)
+      usage.rate = this.createBandwidthLimiter(limits)
     usage.limits = limits
     this.markChangedIfInUse(usage)
   }
@@ -205,7 +206,7 @@ export class TenantQuotas {
   }
 
   /** Returns the tenant's bandwidth limiter, or undefined if it is unlimited. */
-  getRate(tenantId: string): BandwidthLimiter | undefined {
+  getBandwidthLimiter(tenantId: string): BandwidthLimiter | undefined {
     return this.usages.get(tenantId)?.rate
   }
 
@@ -254,12 +255,14 @@ export class TenantQuotas {
       connections: 0,
       drainingTunnels: 0,
       requests: 0,
-      rate: this.newRate(limits),
+      rate: this.createBandwidthLimiter(limits),
     }
   }
 
   /** Splits the bandwidth limit equally between the node's processes. */
-  private newRate({ bytesPerSecond }: TenantConfig['limits']): BandwidthLimiter | undefined {
+  private createBandwidthLimiter({
+    bytesPerSecond,
+  }: TenantConfig['limits']): BandwidthLimiter | undefined {
     return bytesPerSecond > 0 ? new BandwidthLimiter(bytesPerSecond / this.processCount) : undefined
   }
 

@@ -1,6 +1,6 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import {
-  UNANNOUNCED,
+  DEFAULT_ANNOUNCEMENT,
   parseAgent,
   type AgentAnnouncement,
 } from '../../protocol/agent-announcement.ts'
@@ -17,7 +17,7 @@ import type { Logger } from '../../log/logger.ts'
 import type { Counter } from '../../metrics/counter.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
 
-const EMPTY = {}
+const NO_ENTRIES = {}
 
 /**
  * Handles feature negotiation in the tunnel handshake: parses the agent's `x-piko-agent` header and
@@ -44,12 +44,12 @@ export class AgentAnnouncements {
     logFields: Readonly<Record<string, string>>,
   ): AgentAnnouncement {
     const header = headers[AGENT_HEADER]
-    if (typeof header !== 'string') return UNANNOUNCED
+    if (typeof header !== 'string') return DEFAULT_ANNOUNCEMENT
     const agent = parseAgent(header, String(headers[LABELS_HEADER] ?? ''))
     if (!('error' in agent)) return agent
     this.ignoredCounter.inc()
     this.logger.warn('x-piko-agent ignored', { ...logFields, reason: agent.error })
-    return UNANNOUNCED
+    return DEFAULT_ANNOUNCEMENT
   }
 
   /**
@@ -57,7 +57,7 @@ export class AgentAnnouncements {
    * agent that its announcement was understood.
    */
   responseHeaders(agent: AgentAnnouncement): Readonly<Record<string, string>> {
-    if (agent === UNANNOUNCED) return EMPTY
+    if (agent === DEFAULT_ANNOUNCEMENT) return NO_ENTRIES
     return { [NODE_FEATURES_HEADER]: NODE_FEATURES_VALUE }
   }
 }
@@ -71,7 +71,7 @@ export function buildNoticeHeader(
   warnings: readonly (string | undefined)[],
 ): Readonly<Record<string, string>> {
   const text = warnings.filter((warning) => warning !== undefined).join('; ')
-  if (text === '' || !agent.features.has('notices')) return EMPTY
+  if (text === '' || !agent.features.has('notices')) return NO_ENTRIES
   return { [NOTICE_HEADER]: serializeNotice(text) }
 }
 
@@ -79,14 +79,17 @@ export function buildNoticeHeader(
  * Whether the listener supports make-before-break: when asked to reconnect, it opens a new tunnel
  * before closing the old one. On the wire, this feature is called `moves-first`.
  */
-export function movesFirst(headers: IncomingHttpHeaders, agent: AgentAnnouncement): boolean {
+export function supportsMakeBeforeBreak(
+  headers: IncomingHttpHeaders,
+  agent: AgentAnnouncement,
+): boolean {
   return headers[CLIENT_HEADER] !== undefined || agent.features.has('moves-first')
 }
 
 /** Returns the log fields that describe an agent. */
 export function toAgentLogFields(agent: AgentAnnouncement): Readonly<Record<string, string>> {
   const { listenerId, name, version, platform } = agent
-  if (agent === UNANNOUNCED) return EMPTY
+  if (agent === DEFAULT_ANNOUNCEMENT) return NO_ENTRIES
   const labels = Array.from(agent.labels, ([key, value]) => `${key}=${value}`).join(',')
   return {
     'listener-id': listenerId,

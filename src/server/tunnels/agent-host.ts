@@ -34,7 +34,9 @@ export function* validateAgentHost({ proxy, upstream }: AgentHostSettings): Iter
       'requires upstream.public_url with a non-wildcard host, such as https://piko.example.com',
     )
   } else if (proxy.hosts.some((rule) => rule.host === host)) {
-    yield toDiagnostic(`reserves ${host} for agents, but that host is also in proxy.hosts; remove it there`)
+    yield toDiagnostic(
+      `reserves ${host} for agents, but that host is also in proxy.hosts; remove it there`,
+    )
   }
   if (!isAuthEnabled(upstream.auth) && upstream.tenants.length === 0) {
     yield toDiagnostic(

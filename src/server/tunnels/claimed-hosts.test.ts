@@ -48,7 +48,7 @@ test('ClaimedHosts: when two endpoints claim a host, the lower route key wins an
   hosts.open([HOST], WIKI)
   expect([logger.messages, hosts.getConflictWarning([HOST], WIKI)]).toEqual([[], undefined])
   const end = hosts.open([HOST], SHOP)
-  const advice = `claimed hosts that lead to other endpoints: ${HOST} (acme/shop)`
+  const advice = `some claimed hosts are already routed to other endpoints: ${HOST} (acme/shop)`
   expect([hasSessionTo(HOST), hosts.getConflictWarning([HOST], WIKI)]).toEqual([SHOP, advice])
   hosts.check(HOST)
   expect(logger.messages).toEqual([advice])

@@ -35,8 +35,8 @@ export interface ClaimedHostsOptions {
  */
 export class ClaimedHosts {
   private readonly options: ClaimedHostsOptions
-  private readonly tunnels = new Map<string, Map<RouteKey, number>>()
-  private readonly repeats = new RepeatFilter(WARNING_INTERVAL_MS, TRACKED_WARNINGS_MAX)
+  private readonly claimCounts = new Map<string, Map<RouteKey, number>>()
+  private readonly repeatFilter = new RepeatFilter(WARNING_INTERVAL_MS, TRACKED_WARNINGS_MAX)
 
   constructor(options: ClaimedHostsOptions) {
     this.options = options
@@ -44,19 +44,19 @@ export class ClaimedHosts {
 
   /** Registers a new tunnel's host claims. Returns a function that releases them. */
   open(hosts: readonly string[], routeKey: RouteKey): () => void {
-    const claimed = hosts.filter((host) => this.claim(host, routeKey))
+    const claimedHosts = hosts.filter((host) => this.claim(host, routeKey))
     return () => {
-      if (claimed.length === 0) return
-      const release = (): void => claimed.forEach((host) => this.release(host, routeKey))
+      if (claimedHosts.length === 0) return
+      const release = (): void => claimedHosts.forEach((host) => this.release(host, routeKey))
       setTimeout(release, this.options.lingerMs).unref()
     }
   }
 
   /** Warns if a local listener claims the host but it maps to another endpoint. */
   check(host: string): void {
-    for (const routeKey of this.tunnels.get(host)?.keys() ?? []) {
+    for (const routeKey of this.claimCounts.get(host)?.keys() ?? []) {
       const warning = this.getConflictWarning([host], routeKey)
-      if (warning === undefined || !this.repeats.isNew(warning, performance.now())) continue
+      if (warning === undefined || !this.repeatFilter.isNew(warning, performance.now())) continue
       this.options.logger.warn(warning, { 'endpoint-id': displayName(routeKey) })
     }
   }
@@ -78,22 +78,22 @@ export class ClaimedHosts {
   }
 
   private claim(host: string, routeKey: RouteKey): boolean {
-    const claims = this.tunnels.get(host) ?? new Map<RouteKey, number>()
-    if (claims.size === 0 && this.tunnels.size >= HOSTS_MAX) {
+    const claims = this.claimCounts.get(host) ?? new Map<RouteKey, number>()
+    if (claims.size === 0 && this.claimCounts.size >= HOSTS_MAX) {
       this.options.logger.error('too many claimed hosts', { host, 'at-most': HOSTS_MAX })
       return false
     }
-    this.tunnels.set(host, claims.set(routeKey, (claims.get(routeKey) ?? 0) + 1))
+    this.claimCounts.set(host, claims.set(routeKey, (claims.get(routeKey) ?? 0) + 1))
     this.changed(host, claims)
     return true
   }
 
   private release(host: string, routeKey: RouteKey): void {
-    const claims = this.tunnels.get(host) ?? new Map<RouteKey, number>()
+    const claims = this.claimCounts.get(host) ?? new Map<RouteKey, number>()
     const count = (claims.get(routeKey) ?? 0) - 1
     if (count > 0) return void claims.set(routeKey, count)
     claims.delete(routeKey)
-    if (claims.size === 0) this.tunnels.delete(host)
+    if (claims.size === 0) this.claimCounts.delete(host)
     this.changed(host, claims)
   }
 

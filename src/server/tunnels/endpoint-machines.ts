@@ -15,7 +15,7 @@ export class EndpointMachines {
   private readonly logger: Logger
   /** For each endpoint, the number of local tunnels by machine name. */
   private readonly machines = new Map<RouteKey, Map<string, number>>()
-  private readonly logged = new BoundedSet<RouteKey>(LOGGED_ENDPOINTS_MAX)
+  private readonly loggedEndpoints = new BoundedSet<RouteKey>(LOGGED_ENDPOINTS_MAX)
 
   constructor(logger: Logger) {
     this.logger = logger
@@ -72,10 +72,13 @@ export class EndpointMachines {
     machines: readonly string[],
     logFields: Readonly<Record<string, string>>,
   ): void {
-    if (machines.length === 1 || !this.logged.add(routeKey)) return
-    this.logger.info('endpoint has listeners on several machines; requests are load balanced across them', {
-      ...logFields,
-      machines: machines.join(', '),
-    })
+    if (machines.length === 1 || !this.loggedEndpoints.add(routeKey)) return
+    this.logger.info(
+      'endpoint has listeners on several machines; requests are load balanced across them',
+      {
+        ...logFields,
+        machines: machines.join(', '),
+      },
+    )
   }
 }

@@ -16,34 +16,35 @@ function advice(served: readonly string[] = []) {
 
 test('EndpointNameWarnings: warns once about an id that is not a valid host label', () => {
   const { advice: names, logger } = advice()
-  for (let i = 0; i < 3; i++) names.registered(asRouteKey('a b'), 'a b', { 'endpoint-id': 'a b' })
-  names.registered(asRouteKey('shop'), 'shop', {})
+  for (let i = 0; i < 3; i++) names.onRegistered(asRouteKey('a b'), 'a b', { 'endpoint-id': 'a b' })
+  names.onRegistered(asRouteKey('shop'), 'shop', {})
   expect(logger.messages).toEqual([
-    'the endpoint id is not a valid host name label: clients must send it in x-piko-endpoint',
+    'the endpoint id is not a valid host name label, so clients ' +
+      'must send it in the x-piko-endpoint header',
   ])
 })
 
 test('EndpointNameWarnings: warns about endpoint IDs that differ only by case', () => {
   const { advice: names, logger } = advice(['Shop', 'shop', 'SHOP', 'sHOP', 'shoP'])
-  names.registered(asRouteKey('shop'), 'shop', {})
+  names.onRegistered(asRouteKey('shop'), 'shop', {})
   expect(logger.messages).toEqual([
-    'this endpoint differs from Shop, SHOP, sHOP, … by case only: ' +
-      'clients must select it with x-piko-endpoint',
+    'this endpoint id differs from Shop, SHOP, sHOP, … by case only, so ' +
+      'clients must select it with the x-piko-endpoint header',
   ])
 })
 
 test('EndpointNameWarnings: compares endpoint IDs only within a tenant', () => {
   const { advice: names, logger } = advice(['acme\u001fShop', 'shop'])
-  names.registered(asRouteKey('other\u001fshop'), 'shop', {})
+  names.onRegistered(asRouteKey('other\u001fshop'), 'shop', {})
   expect(logger.messages).toEqual([])
-  names.registered(asRouteKey('acme\u001fshop'), 'shop', {})
+  names.onRegistered(asRouteKey('acme\u001fshop'), 'shop', {})
   expect(logger.messages.length).toBe(1)
 })
 
 test('EndpointNameWarnings: repeats a warning after the deduplication cache overflows', () => {
   const { advice: names, logger } = advice()
-  for (let i = 0; i <= 1_000; i++) names.registered(asRouteKey(`a ${i}`), `a ${i}`, {})
-  names.registered(asRouteKey('a 0'), 'a 0', {})
+  for (let i = 0; i <= 1_000; i++) names.onRegistered(asRouteKey(`a ${i}`), `a ${i}`, {})
+  names.onRegistered(asRouteKey('a 0'), 'a 0', {})
   expect(logger.messages.length).toBe(1_002)
 })
 

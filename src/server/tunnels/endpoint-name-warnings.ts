@@ -22,7 +22,7 @@ export type CaseVariants = (prefix: string, endpointId: string) => readonly stri
 export class EndpointNameWarnings {
   private readonly caseVariants: CaseVariants
   private readonly logger: Logger
-  private readonly warned = new BoundedSet<string>(WARNED_ENDPOINTS_MAX)
+  private readonly warnedEndpoints = new BoundedSet<string>(WARNED_ENDPOINTS_MAX)
 
   constructor(caseVariants: CaseVariants, logger: Logger) {
     this.caseVariants = caseVariants
@@ -30,14 +30,14 @@ export class EndpointNameWarnings {
   }
 
   /** Logs any warning for a newly registered endpoint, once per route key. */
-  registered(
+  onRegistered(
     routeKey: RouteKey,
     endpointId: string,
     logFields: Readonly<Record<string, string>>,
   ): void {
     const isLabel = isHostLabel(endpointId)
     const warning = isLabel ? this.getCaseWarning(routeKey, endpointId) : INVALID_HOST_LABEL_WARNING
-    if (warning === undefined || !this.warned.add(routeKey)) return
+    if (warning === undefined || !this.warnedEndpoints.add(routeKey)) return
     this.logger.warn(warning, logFields)
   }
 
@@ -48,11 +48,11 @@ export class EndpointNameWarnings {
   getCaseWarning(routeKey: RouteKey, endpointId: string): string | undefined {
     const variants = this.caseVariants(routeKey.slice(0, -endpointId.length), endpointId)
     if (variants.length === 0) return undefined
-    const shown = variants.slice(0, LISTED_IDS_MAX).join(', ')
+    const listedIds = variants.slice(0, LISTED_IDS_MAX).join(', ')
     const more = variants.length > LISTED_IDS_MAX ? ', …' : ''
     return (
-      `this endpoint id differs from ${shown}${more} by case only, so clients must select it ` +
-        'with the x-piko-endpoint header'
+      `this endpoint id differs from ${listedIds}${more} by case only, so clients must select it ` +
+      'with the x-piko-endpoint header'
     )
   }
 }

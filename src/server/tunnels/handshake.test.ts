@@ -59,14 +59,17 @@ class World {
       isExempt: () => false,
       exceeded: (limit) => this.exceeded.push(limit),
     })
-    const tunnels = { isRenewing: () => false, hasJustOpened: () => options.hasJustOpened === true }
+    const tunnels = {
+      isReconnectExpected: () => false,
+      hasJustOpened: () => options.hasJustOpened === true,
+    }
     const exceeded = (tenantId: string, limit: string): void => {
       this.exceeded.push(`${tenantId} ${limit}`)
     }
     const tenant = { id: 'acme', limits: TENANT_LIMITS }
     const block = createBlockFilter(Number.POSITIVE_INFINITY)
     this.handshake = new Handshake({
-      gate: this.gate({ grant: undefined, tenantId: '', field: undefined, ...identity }),
+      gate: this.gate({ grant: undefined, tenantId: '', tokenHeader: undefined, ...identity }),
       origins: { validate: () => options.foreignOrigin } as unknown as OriginCheck,
       quotas: new TenantQuotas([tenant as never], exceeded),
       tenants: new TenantDirectory([], options.tenantNamespaces),
@@ -206,8 +209,8 @@ test("Handshake: the registration contains the listener's details", async () => 
     clientIp: '192.0.2.1',
     clientPort: 50_000,
     agent: { listenerId: LISTENER_ID, name: 'web' },
-    movesFirst: true,
-    isSoleTunnel: true,
+    isMakeBeforeBreak: true,
+    wantsMoreNodes: true,
   })
 })
 
@@ -236,11 +239,11 @@ test('Handshake: a listener that announces no features is registered without mak
   expect(registration).toMatchObject({
     routeKey: 'shop',
     expiresAtMs: Infinity,
-    movesFirst: false,
-    isSoleTunnel: false,
+    isMakeBeforeBreak: false,
+    wantsMoreNodes: false,
   })
   const older = await world.register('/piko/v1/upstream/shop', { 'x-piko-client': '1' })
-  expect(older).toMatchObject({ movesFirst: true })
+  expect(older).toMatchObject({ isMakeBeforeBreak: true })
 })
 
 test('Handshake: without tenant namespaces, the route key is the plain endpoint id', async () => {
@@ -251,7 +254,7 @@ test('Handshake: without tenant namespaces, the route key is the plain endpoint 
 test('Handshake: a draining node redirects listeners to other nodes before it checks any limit', async () => {
   const world = new World({ liveNodes: 2, maxTunnels: 1 })
   world.limits.opened('192.0.2.9')
-  world.handshake.leave()
+  world.handshake.startDraining()
   expect(await world.register('/piko/v1/upstream/shop')).toEqual({
     status: 503,
     error: 'node is leaving',

@@ -3,7 +3,7 @@ import { parseHosts } from '../../protocol/claimed-hosts.ts'
 import { HOSTS_HEADER } from '../../protocol/piko-headers.ts'
 import { findCredentials, type Credentials } from '../../auth/credentials.ts'
 import { DENIALS, denyEndpoint } from '../../auth/denial.ts'
-import { allows } from '../../auth/grant.ts'
+import { allowsEndpoint } from '../../auth/grant.ts'
 import { ANY_HOST, coversHost } from '../../auth/host-grant.ts'
 import { whenResolved, type Identity, type PortGate } from '../../auth/port-gate.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
@@ -17,7 +17,7 @@ import type { Release, TenantQuotas } from '../tenants/quotas.ts'
 import type { TenantDirectory } from '../tenants/tenant-directory.ts'
 import { endpointIdError } from '../../net/endpoint-id.ts'
 import { toRouteKey } from '../tenants/route-key.ts'
-import { movesFirst, type AgentAnnouncements } from './agent-announcements.ts'
+import { supportsMakeBeforeBreak, type AgentAnnouncements } from './agent-announcements.ts'
 import type { Placement } from './placement.ts'
 import { computeTokenSchedule } from './token-expiry.ts'
 import type { TunnelLimits } from './tunnel-limits.ts'
@@ -51,14 +51,14 @@ export interface Registration extends AdmittedToken {
   /** The client's source port, or 0 behind a proxy that reports only the IP. */
   readonly clientPort: number
   readonly agent: AgentAnnouncement
-  readonly movesFirst: boolean
+  readonly isMakeBeforeBreak: boolean
   /**
    * Whether the listener wants tunnels to more nodes than are currently live. It is asked to
    * reconnect when a node joins.
    */
-  readonly isSoleTunnel: boolean
+  readonly wantsMoreNodes: boolean
   /** Whether this tunnel replaces one that is being drained. */
-  readonly isMove: boolean
+  readonly isReplacement: boolean
   /** Releases the tunnel's slot in its tenant's quota. Idempotent. */
   readonly release: Release
 }
@@ -90,20 +90,20 @@ export interface HandshakeOptions {
  */
 export class Handshake {
   private readonly options: HandshakeOptions
-  private isLeaving = false
+  private isDraining = false
 
   constructor(options: HandshakeOptions) {
     this.options = options
   }
 
   /** Starts draining: new listeners get a 503, so that they connect to another node. */
-  leave(): void {
-    this.isLeaving = true
+  startDraining(): void {
+    this.isDraining = true
   }
 
   /** Cancels draining: new listeners are accepted again. */
-  stay(): void {
-    this.isLeaving = false
+  stopDraining(): void {
+    this.isDraining = false
   }
 
   /** Authorizes a listener for its endpoint, or returns the error to send. */
@@ -128,11 +128,11 @@ export class Handshake {
     // address could delay the renewal until the tunnel closes.
     const queueKey = `tunnels of ${clientNetwork(clientIp)}`
     const credentials = { ...findCredentials(['authorization', authorization], queueKey), tenantId }
-    return whenResolved(this.admit(credentials, endpointId, hosts), (authorized) => {
-      if ('error' in authorized) return authorized
-      if (authorized.identity.tenantId !== tenantId) return DENIALS['unknown-tenant']
+    return whenResolved(this.admit(credentials, endpointId, hosts), (listener) => {
+      if ('error' in listener) return listener
+      if (listener.identity.tenantId !== tenantId) return DENIALS['unknown-tenant']
       return (
-        this.options.policies.checkListener(routeKey) ?? this.toAdmittedToken(authorized.identity)
+        this.options.policies.checkListener(routeKey) ?? this.toAdmittedToken(listener.identity)
       )
     })
   }
@@ -150,7 +150,7 @@ export class Handshake {
     return whenResolved(gate.admit(credentials), (identity) => {
       if ('refused' in identity) return DENIALS[identity.refused]
       const { grant, tenantId } = identity
-      if (grant !== undefined && !allows(grant, 'listen', endpointId)) {
+      if (grant !== undefined && !allowsEndpoint(grant, 'listen', endpointId)) {
         return DENIALS[gate.refuse(denyEndpoint(grant, 'listen', endpointId)).refused]
       }
       const error = endpointIdError(endpointId, this.options.tenants.getNamespace(tenantId))
@@ -179,10 +179,10 @@ export class Handshake {
     if (filterReply !== undefined) return filterReply
     const redirectReason = this.findRedirectReason(request, routeKey, agent)
     if (redirectReason !== undefined) {
-      const headers = placement.redirectHeaders(this.isLeaving)
+      const headers = placement.redirectHeaders(this.isDraining)
       return { status: 503, error: redirectReason, headers }
     }
-    const limitError = limits.refusal(clientIp)
+    const limitError = limits.checkLimits(clientIp)
     if (limitError !== undefined) return limitError
     const release = quotas.openTunnel(tenantId, endpointId)
     if (typeof release === 'string') {
@@ -199,9 +199,9 @@ export class Handshake {
       clientIp,
       clientPort: withPeerPort(request.socket, clientIp).port,
       agent,
-      movesFirst: movesFirst(request.headers, agent),
-      isSoleTunnel: placement.isShortOfNodes(request.headers),
-      isMove: placement.isMove(request.headers),
+      isMakeBeforeBreak: supportsMakeBeforeBreak(request.headers, agent),
+      wantsMoreNodes: placement.wantsMoreNodes(request.headers),
+      isReplacement: placement.isReplacement(request.headers),
       release,
     }
   }
@@ -212,7 +212,7 @@ export class Handshake {
    */
   readmit({ tenantId, endpointId, clientIp }: Registration): Release | undefined {
     const { limits, quotas } = this.options
-    if (this.isLeaving || limits.refusal(clientIp) !== undefined) return undefined
+    if (this.isDraining || limits.checkLimits(clientIp) !== undefined) return undefined
     const release = quotas.openTunnel(tenantId, endpointId)
     return typeof release === 'string' ? undefined : release
   }
@@ -239,15 +239,15 @@ export class Handshake {
     const tenantHostPatterns =
       tenantId === '' ? ANY_HOST : (this.options.tenantHosts.get(tenantId) ?? [])
     const agentHost = this.options.agentHost?.()
-    const denied = hosts.find(
+    const deniedHost = hosts.find(
       (host) =>
         host === agentHost ||
         !coversHost(grant.hosts, host) ||
         !coversHost(tenantHostPatterns, host),
     )
-    return denied === undefined
+    return deniedHost === undefined
       ? undefined
-      : { status: 403, error: `host not permitted: ${denied}` }
+      : { status: 403, error: `host not permitted: ${deniedHost}` }
   }
 
   private findRedirectReason(
@@ -255,7 +255,7 @@ export class Handshake {
     routeKey: RouteKey,
     { listenerId }: AgentAnnouncement,
   ): string | undefined {
-    if (this.isLeaving) return 'node is leaving'
+    if (this.isDraining) return 'node is leaving'
     const { placement, tunnels } = this.options
     return placement.findRedirectReason(headers, { routeKey, listenerId }, tunnels)
   }

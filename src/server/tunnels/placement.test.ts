@@ -14,11 +14,11 @@ function placement(liveNodes = 2, hasMost = false): Placement {
   )
 }
 
-function tunnels({ isRenewing = false, hasJustOpened = false } = {}): TunnelSet {
+function tunnels({ isReconnectExpected = false, hasJustOpened = false } = {}): TunnelSet {
   return {
-    isRenewing: () => isRenewing,
+    isReconnectExpected: () => isReconnectExpected,
     hasJustOpened: () => hasJustOpened,
-    hasStaying: () => hasJustOpened,
+    hasActiveTunnel: () => hasJustOpened,
   } as unknown as TunnelSet
 }
 
@@ -32,20 +32,26 @@ test.each([
   [{ 'x-piko-wants-nodes': '3' }, 2, true],
   [{ 'x-piko-wants-nodes': '3' }, 3, false],
   [{ 'x-piko-wants-nodes': 'many' }, 1, false],
-])('Placement: a listener that sends the headers %j in a %i-node cluster needs tunnels to ' +
-  'more nodes: %s', (...row) => {
-  const [headers, liveNodes, isShort] = row
-  expect(placement(liveNodes).isShortOfNodes(headers)).toBe(isShort)
-})
+])(
+  'Placement: a listener that sends the headers %j in a %i-node cluster needs tunnels to ' +
+    'more nodes: %s',
+  (...row) => {
+    const [headers, liveNodes, isShort] = row
+    expect(placement(liveNodes).wantsMoreNodes(headers)).toBe(isShort)
+  },
+)
 
-test.each(['n%2F1', 'n2, n%2F1', ' n%2F1 ,n2'])('Placement: redirects a listener whose x-piko-avoid header %j lists the local node', (nodes) => {
-  const headers = { 'x-piko-avoid': nodes }
-  const why = placement().findRedirectReason(headers, LISTENER, tunnels())
-  expect(why).toBe('the listener avoids this node')
-  // A listener that was asked to reconnect with a fresh token may use any node.
-  const renewing = tunnels({ isRenewing: true, hasJustOpened: true })
-  expect(placement().findRedirectReason(headers, LISTENER, renewing)).toBeUndefined()
-})
+test.each(['n%2F1', 'n2, n%2F1', ' n%2F1 ,n2'])(
+  'Placement: redirects a listener whose x-piko-avoid header %j lists the local node',
+  (nodes) => {
+    const headers = { 'x-piko-avoid': nodes }
+    const why = placement().findRedirectReason(headers, LISTENER, tunnels())
+    expect(why).toBe('the listener avoids this node')
+    // A listener that was asked to reconnect with a fresh token may use any node.
+    const renewing = tunnels({ isReconnectExpected: true, hasJustOpened: true })
+    expect(placement().findRedirectReason(headers, LISTENER, renewing)).toBeUndefined()
+  },
+)
 
 test('Placement: accepts a listener whose x-piko-avoid header lists only other nodes', () => {
   const headers = { 'x-piko-avoid': 'n2,n%2F11,n/1' }

@@ -5,7 +5,7 @@ import type { RebalanceConfig } from '../../cluster/rebalance.ts'
 import { asRouteKey } from '../../cluster/route-key.ts'
 import { RecordingLogger } from '../../../test/support/recording-logger.ts'
 import { Rebalancer } from './rebalancer.ts'
-import type { Rebalancing } from './tunnel-set.ts'
+import type { RebalanceRequest } from './tunnel-set.ts'
 
 beforeEach(() => void vi.useFakeTimers())
 afterEach(() => void vi.useRealTimers())
@@ -15,18 +15,18 @@ class World {
   readonly logger = new RecordingLogger()
   readonly table = new ClusterTable('n1', { random: Math.random, inFlight: () => 0 })
   readonly upstreams = {
-    stayingCount: 0,
-    redial: (why: Rebalancing): void => {
+    activeCount: 0,
+    redial: (why: RebalanceRequest): void => {
       const endpoints = ['endpoint-0', 'endpoint-1'].map(asRouteKey)
       if (why.reason === 'peer-seeks') {
         this.lent.push([why.count, endpoints.map((routeKey) => why.there.includes(routeKey))])
       } else this.shed.push(why.count)
-      this.upstreams.stayingCount -= why.count
+      this.upstreams.activeCount -= why.count
     },
   }
   /** Upstreams sent to a requesting node, and which endpoints it already served. */
   readonly lent: [number, boolean[]][] = []
-  readonly listeners = { hasStuckListener: false, movedHereMs: Number.NEGATIVE_INFINITY }
+  readonly listeners = { hasStuckListener: false, lastReplacementMs: Number.NEGATIVE_INFINITY }
   /** The gossip keys that this node advertised. */
   readonly advertised: string[] = []
   /** The number of upstreams shed in each round. */
@@ -34,7 +34,7 @@ class World {
   readonly rebalancer: Rebalancer
 
   constructor(stayingCount: number, config: Partial<RebalanceConfig> = {}) {
-    this.upstreams.stayingCount = stayingCount
+    this.upstreams.activeCount = stayingCount
     const { table, upstreams, listeners, logger } = this
     this.rebalancer = new Rebalancer({
       config: { threshold: 0.2, shedRate: 0.1, minConns: 10, ...config },

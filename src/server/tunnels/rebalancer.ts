@@ -7,20 +7,20 @@ import {
   type RebalanceConfig,
 } from '../../cluster/rebalance.ts'
 import type { Logger } from '../../log/logger.ts'
-import type { Rebalancing, NodeRedial } from './tunnel-set.ts'
-import { UpstreamDemand, type DialledListeners } from './upstream-demand.ts'
+import type { RebalanceRequest, NodeRedial } from './tunnel-set.ts'
+import { UpstreamDemand, type HandshakeObservations } from './upstream-demand.ts'
 
 /** How often a node compares its load with its peers. */
 const INTERVAL_MS = 1_000
 
 /** The maximum number of upstreams to hand over per round to a peer that has requested more. */
-const LENT_MAX = 50
+const DONATED_MAX = 50
 
 export interface RebalancerOptions {
   readonly config: RebalanceConfig
   readonly table: ClusterTable
   readonly upstreams: SheddingUpstreams
-  readonly listeners: DialledListeners
+  readonly listeners: HandshakeObservations
   /** Advertises one of this node's gossip keys. */
   readonly advertise: (key: string, value: string) => void
   readonly logger: Logger
@@ -29,8 +29,8 @@ export interface RebalancerOptions {
 /** The upstreams of this node or of one of its workers. */
 export interface SheddingUpstreams {
   /** The number of active upstreams, excluding those that are draining. */
-  readonly stayingCount: number
-  redial(request: Rebalancing): void
+  readonly activeCount: number
+  redial(request: RebalanceRequest): void
   /** Each worker's upstreams, if the node has workers. */
   readonly workers?: readonly SheddingUpstreams[]
 }
@@ -43,7 +43,7 @@ export interface SheddingUpstreams {
 export class Rebalancer {
   private readonly options: RebalancerOptions
   private readonly demand: UpstreamDemand
-  private seeksUpstreams = false
+  private isRequestingUpstreams = false
   private timer: NodeJS.Timeout | undefined
 
   constructor(options: RebalancerOptions) {
@@ -61,22 +61,29 @@ export class Rebalancer {
 
   private rebalance(): void {
     const { config, table, upstreams, logger } = this.options
-    const peers = getStayingPeers(table)
+    const peers = getAvailablePeers(table)
     const peerCounts = peers.map(({ count }) => count)
     this.updateDemand(peerCounts)
-    const seeker = this.seeksUpstreams ? undefined : findSeeker(peers)
-    if (config.threshold === 0 && seeker === undefined) return
-    const local = upstreams.stayingCount
-    const excess = upstreamsToShed(local, peerCounts, config)
-    const lent =
-      seeker === undefined
+    const requestingPeer = this.isRequestingUpstreams ? undefined : findRequestingPeer(peers)
+    if (config.threshold === 0 && requestingPeer === undefined) return
+    const localCount = upstreams.activeCount
+    const excessCount = upstreamsToShed(localCount, peerCounts, config)
+    const donatedCount =
+      requestingPeer === undefined
         ? 0
-        : Math.min(upstreamsToDonate(local, seeker.count, peerCounts.length + 1), LENT_MAX)
-    const count = Math.max(excess, lent)
+        : Math.min(
+            upstreamsToDonate(localCount, requestingPeer.count, peerCounts.length + 1),
+            DONATED_MAX,
+          )
+    const count = Math.max(excessCount, donatedCount)
     if (count === 0) return this.balanceWorkers(peerCounts)
-    logger.info('rebalancing', { upstreams: local, 'sent-away': count })
-    if (seeker !== undefined && lent > excess) {
-      upstreams.redial({ reason: 'peer-seeks', count, there: [...seeker.node.endpoints.keys()] })
+    logger.info('rebalancing', { upstreams: localCount, 'sent-away': count })
+    if (requestingPeer !== undefined && donatedCount > excessCount) {
+      upstreams.redial({
+        reason: 'peer-seeks',
+        count,
+        there: [...requestingPeer.node.endpoints.keys()],
+      })
     } else upstreams.redial({ reason: 'node-has-too-many', count })
   }
 
@@ -88,30 +95,32 @@ export class Rebalancer {
     const { config, upstreams, logger } = this.options
     const { workers } = upstreams
     if (workers === undefined) return
-    const staying = workers.map(({ stayingCount }) => stayingCount)
-    const counts = upstreamsToHandOver(staying, peerCounts, config)
+    const activeCounts = workers.map(({ activeCount }) => activeCount)
+    const counts = upstreamsToHandOver(activeCounts, peerCounts, config)
     for (const [i, count] of counts.entries()) {
       if (count === 0) continue
-      logger.info('rebalancing workers', { upstreams: staying[i], 'sent-away': count })
+      logger.info('rebalancing workers', { upstreams: activeCounts[i], 'sent-away': count })
       workers[i]?.redial({ reason: 'worker-has-too-many', count })
     }
   }
 
   /** Advertises whether this node requests upstreams from its peers. */
   private updateDemand(peerCounts: readonly number[]): void {
-    const seeksUpstreams = this.demand.isActive(performance.now(), () => this.hasFewest(peerCounts))
-    if (seeksUpstreams === this.seeksUpstreams) return
-    this.seeksUpstreams = seeksUpstreams
-    this.options.advertise(SEEKS_UPSTREAMS_KEY, String(seeksUpstreams))
+    const isRequestingUpstreams = this.demand.isActive(performance.now(), () =>
+      this.hasFewestUpstreams(peerCounts),
+    )
+    if (isRequestingUpstreams === this.isRequestingUpstreams) return
+    this.isRequestingUpstreams = isRequestingUpstreams
+    this.options.advertise(SEEKS_UPSTREAMS_KEY, String(isRequestingUpstreams))
   }
 
   /**
    * Whether this node has the fewest upstreams and some peer has more. A least-connections load
    * balancer then sends all new tunnels here.
    */
-  private hasFewest(peerCounts: readonly number[]): boolean {
-    const local = this.options.upstreams.stayingCount
-    return Math.min(...peerCounts) >= local && Math.max(...peerCounts) > local
+  private hasFewestUpstreams(peerCounts: readonly number[]): boolean {
+    const localCount = this.options.upstreams.activeCount
+    return Math.min(...peerCounts) >= localCount && Math.max(...peerCounts) > localCount
   }
 }
 
@@ -125,12 +134,12 @@ interface Peer {
  * Finds the peer that is requesting upstreams. If there are several, picks the one with the fewest
  * tunnels.
  */
-function findSeeker(peers: readonly Peer[]): Peer | undefined {
+function findRequestingPeer(peers: readonly Peer[]): Peer | undefined {
   return peers.filter(({ node }) => node.seeksUpstreams).sort((a, b) => a.count - b.count)[0]
 }
 
 /** Returns the peers that can accept listeners: those that are reachable and not draining. */
-export function getStayingPeers(table: ClusterTable): readonly Peer[] {
+export function getAvailablePeers(table: ClusterTable): readonly Peer[] {
   const nodes = [...table.nodes()].filter((node) => {
     const isOther = node !== table.localNode && !node.isWorker
     return isOther && node.status === 'reachable' && !node.isLeaving
@@ -144,7 +153,7 @@ export function hasMostTunnels(table: ClusterTable): boolean {
     (node) => node === table.localNode || node.isWorker,
   )
   const count = localProcesses.reduce((sum, node) => sum + table.countTunnels(node), 0)
-  return getStayingPeers(table).every((peer) => peer.count < count)
+  return getAvailablePeers(table).every((peer) => peer.count < count)
 }
 
 /** A node's tunnels across all of its workers. */

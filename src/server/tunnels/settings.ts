@@ -62,7 +62,7 @@ const limitsSection = section(
       reload: 'workers',
       help:
         'Maximum concurrent requests and connections per tunnel. Excess requests are sent to ' +
-          'another upstream.',
+        'another upstream.',
     }),
     maxUnackedStreams: integer({
       default: 256,
@@ -100,7 +100,9 @@ const rebalanceSection = section(
       default: 0.005,
       min: 0,
       max: 1,
-      help: 'Upstreams to shed per second, as a fraction of the average number of upstreams per node.',
+      help:
+        'Upstreams to shed per second, as a fraction of the ' +
+        'average number of upstreams per node.',
     }),
     minConns: integer({
       default: 50,

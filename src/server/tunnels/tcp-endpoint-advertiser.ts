@@ -27,7 +27,7 @@ export function isTcpOnly({ features }: Pick<AgentAnnouncement, 'features'>): bo
  */
 export class TcpEndpointAdvertiser {
   private readonly options: TcpEndpointAdvertiserOptions
-  private readonly advertised = new Set<RouteKey>()
+  private readonly advertisedEndpoints = new Set<RouteKey>()
 
   constructor(options: TcpEndpointAdvertiserOptions) {
     this.options = options
@@ -42,12 +42,12 @@ export class TcpEndpointAdvertiser {
     const { registry, membership, processCount } = this.options
     const upstreams = registry.getUpstreams(routeKey)
     if (upstreams.length === 0 || !upstreams.every(({ agent }) => isTcpOnly(agent))) {
-      if (this.advertised.delete(routeKey)) membership.withdraw(tcpKey(routeKey))
+      if (this.advertisedEndpoints.delete(routeKey)) membership.withdraw(tcpKey(routeKey))
     } else if (
-      !this.advertised.has(routeKey) &&
-      this.advertised.size < TCP_ENDPOINTS_MAX / processCount
+      !this.advertisedEndpoints.has(routeKey) &&
+      this.advertisedEndpoints.size < TCP_ENDPOINTS_MAX / processCount
     ) {
-      this.advertised.add(routeKey)
+      this.advertisedEndpoints.add(routeKey)
       membership.advertise(tcpKey(routeKey), 'true')
     }
   }

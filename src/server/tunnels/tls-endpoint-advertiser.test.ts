@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { UNANNOUNCED } from '../../protocol/agent-announcement.ts'
+import { DEFAULT_ANNOUNCEMENT } from '../../protocol/agent-announcement.ts'
 import { asRouteKey } from '../../cluster/route-key.ts'
 import type { LocalUpstream } from '../upstreams/upstream.ts'
 import { TlsEndpointAdvertiser } from './tls-endpoint-advertiser.ts'
@@ -10,7 +10,9 @@ afterEach(() => void vi.useRealTimers())
 const SHOP = asRouteKey('shop')
 
 function upstream(feature: 'serves-tls' | 'notices'): LocalUpstream {
-  return { agent: { ...UNANNOUNCED, features: new Set([feature]) } } as unknown as LocalUpstream
+  return {
+    agent: { ...DEFAULT_ANNOUNCEMENT, features: new Set([feature]) },
+  } as unknown as LocalUpstream
 }
 
 test('TlsEndpointAdvertiser: advertises an endpoint until shortly after its last TLS agent disconnects', () => {

@@ -18,7 +18,7 @@ export interface TlsEndpointAdvertiserOptions {
 /** Advertises the endpoints whose services terminate TLS themselves (`piko agent tls`). */
 export class TlsEndpointAdvertiser {
   private readonly options: TlsEndpointAdvertiserOptions
-  private readonly advertised = new Set<RouteKey>()
+  private readonly advertisedEndpoints = new Set<RouteKey>()
 
   constructor(options: TlsEndpointAdvertiserOptions) {
     this.options = options
@@ -29,19 +29,19 @@ export class TlsEndpointAdvertiser {
    * upstreams change.
    */
   update(routeKey: RouteKey): void {
-    const { advertised } = this
+    const { advertisedEndpoints } = this
     const hasTls = this.hasTls(routeKey)
-    if (hasTls === advertised.has(routeKey)) return
+    if (hasTls === advertisedEndpoints.has(routeKey)) return
     if (!hasTls) {
       setTimeout(() => this.withdraw(routeKey), this.options.lingerMs).unref()
       return
     }
-    advertised.add(routeKey)
+    advertisedEndpoints.add(routeKey)
     this.options.membership.advertise(tlsKey(routeKey), 'true')
   }
 
   private withdraw(routeKey: RouteKey): void {
-    if (this.hasTls(routeKey) || !this.advertised.delete(routeKey)) return
+    if (this.hasTls(routeKey) || !this.advertisedEndpoints.delete(routeKey)) return
     this.options.membership.withdraw(tlsKey(routeKey))
   }
 

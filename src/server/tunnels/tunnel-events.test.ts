@@ -1,13 +1,13 @@
 import { expect, test } from 'vitest'
-import { UNANNOUNCED } from '../../protocol/agent-announcement.ts'
+import { DEFAULT_ANNOUNCEMENT } from '../../protocol/agent-announcement.ts'
 import { asRouteKey } from '../../cluster/route-key.ts'
 import type { Registration } from './handshake.ts'
 import { TunnelEvents, type TunnelEnd } from './tunnel-events.ts'
 
-const LOST: TunnelEnd = { code: 'connection-lost', wasAskedToMove: false, hasExpired: false }
-const MOVED: TunnelEnd = { code: 'closed', wasAskedToMove: true, hasExpired: false }
+const LOST: TunnelEnd = { code: 'connection-lost', wasAskedToReconnect: false, hasExpired: false }
+const MOVED: TunnelEnd = { code: 'closed', wasAskedToReconnect: true, hasExpired: false }
 
-function registration(listenerId: string, isMove = false): Registration {
+function registration(listenerId: string, isReplacement = false): Registration {
   return {
     endpointId: 'shop',
     hosts: [],
@@ -17,10 +17,15 @@ function registration(listenerId: string, isMove = false): Registration {
     expiresAtMs: Number.POSITIVE_INFINITY,
     clientIp: '192.0.2.1',
     clientPort: 50_000,
-    agent: { ...UNANNOUNCED, listenerId, name: 'vm1', labels: new Map([['region', 'eu']]) },
-    movesFirst: listenerId !== '',
-    isSoleTunnel: false,
-    isMove,
+    agent: {
+      ...DEFAULT_ANNOUNCEMENT,
+      listenerId,
+      name: 'vm1',
+      labels: new Map([['region', 'eu']]),
+    },
+    isMakeBeforeBreak: listenerId !== '',
+    wantsMoreNodes: false,
+    isReplacement,
     release: () => {},
   }
 }

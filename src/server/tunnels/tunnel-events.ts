@@ -6,7 +6,7 @@ import type { Registration } from './handshake.ts'
 export interface TunnelEnd {
   readonly code: YamuxErrorCode
   /** Whether the node had asked the listener to open a replacement tunnel. */
-  readonly wasAskedToMove: boolean
+  readonly wasAskedToReconnect: boolean
   readonly hasExpired: boolean
 }
 
@@ -28,16 +28,17 @@ export class TunnelEvents {
 
   /** Reports a new tunnel. Returns a function that reports its close. */
   opened(registration: Registration): (end: TunnelEnd) => void {
-    const { agent, routeKey, endpointId, tenantId, movesFirst, isMove } = registration
+    const { agent, routeKey, endpointId, tenantId, isMakeBeforeBreak, isReplacement } = registration
     const subject = { subject: endpointId, tenantId }
     const data = toEventData(registration)
     const listener = agent.listenerId === '' ? '' : `${agent.listenerId} ${routeKey}`
     const isFirst = this.count(listener, 1) === 1
-    if (isFirst && !isMove) this.emit({ type: 'tunnel.connected', ...subject, data })
-    return ({ code, wasAskedToMove, hasExpired }) => {
+    if (isFirst && !isReplacement) this.emit({ type: 'tunnel.connected', ...subject, data })
+    return ({ code, wasAskedToReconnect, hasExpired }) => {
       const isLast = this.count(listener, -1) === 0
-      const hasMoved = movesFirst && wasAskedToMove && code === 'closed' && !hasExpired
-      if (!isLast || hasMoved) return
+      const wasReplaced =
+        isMakeBeforeBreak && wasAskedToReconnect && code === 'closed' && !hasExpired
+      if (!isLast || wasReplaced) return
       const reason = hasExpired ? 'token-expired' : code
       this.emit({ type: 'tunnel.disconnected', ...subject, data: { ...data, reason } })
     }

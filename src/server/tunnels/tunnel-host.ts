@@ -110,12 +110,12 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
   private release: Release
   private isDraining = false
   private unregister = (): void => {}
-  private endPresence: ((end: TunnelEnd) => void) | undefined
+  private releasePresence: ((end: TunnelEnd) => void) | undefined
   private isRenewing = false
   private hasExpired = false
 
   constructor(transport: Transport, registration: Registration, host: TunnelHost) {
-    const { endpointId, routeKey, tenantId, clientIp, agent, movesFirst } = registration
+    const { endpointId, routeKey, tenantId, clientIp, agent, isMakeBeforeBreak } = registration
     const { tunnels, limits, nameWarnings, runtime, sessionConfig, logger } = host.options
     this.host = host
     this.registration = registration
@@ -133,7 +133,7 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
       remoteAddress: formatHostPort({ host: clientIp, port: registration.clientPort }),
       routeKey,
       agent,
-      movesFirst,
+      isMakeBeforeBreak,
       config: sessionConfig,
       outageTimeoutMs: host.options.outageTimeoutMs,
       acceptsStreams: registration.renewsToken,
@@ -142,20 +142,20 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
       hosts: registration.hosts,
       grant: registration.grant,
     })
-    tunnels.add(this.tunnel, registration.isSoleTunnel && movesFirst)
+    tunnels.add(this.tunnel, registration.wantsMoreNodes && isMakeBeforeBreak)
     logger.info('upstream connected', { ...this.logFields, ...toAgentLogFields(agent) })
-    nameWarnings.registered(routeKey, endpointId, this.logFields)
+    nameWarnings.onRegistered(routeKey, endpointId, this.logFields)
     this.publish(registration)
   }
 
-  leaving(): void {
+  onDeregistered(): void {
     this.unregister()
-    this.yieldSlot()
+    this.moveToDrainingLimits()
   }
 
   silent(): void {
     const { tunnel } = this
-    if (!this.yieldSlot()) return tunnel.endAtSilence()
+    if (!this.moveToDrainingLimits()) return tunnel.endAtSilence()
     const logFields = { ...this.logFields, streams: tunnel.streamCount }
     this.host.options.logger.warn('upstream silent', logFields)
     this.unpublish('keep-alive-timeout')
@@ -165,7 +165,7 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
     const { handshake, limits, tunnels, logger } = this.host.options
     const { tunnel, registration } = this
     logger.info('upstream is responsive again', this.logFields)
-    if (tunnel.hasLeft) return
+    if (tunnel.isDeregistered) return
     const release = handshake.readmit(registration)
     if (release === undefined) return tunnels.redial({ reason: 'lost-its-place', tunnel })
     this.releaseNodeSlot()
@@ -173,14 +173,14 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
     this.release = release
     this.isDraining = false
     if (this.isRenewing) release()
-    this.publish({ ...registration, isMove: false })
+    this.publish({ ...registration, isReplacement: false })
   }
 
   gaveUp(error: YamuxError): void {
     recordSessionLimit(this.host.options.exceeded, error, this.registration.clientIp)
   }
 
-  full(): void {
+  onStreamLimit(): void {
     const { exceeded } = this.host.options
     exceeded.record('upstream.limits.max_streams_per_tunnel', this.registration.clientIp)
   }
@@ -190,7 +190,7 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
     this.host.options.registry.serviceUnreachable(this.tunnel)
   }
 
-  cut(streams: number): void {
+  onForceClosed(streams: number): void {
     this.host.options.logger.warn('ending a tunnel before the node', { ...this.logFields, streams })
   }
 
@@ -226,14 +226,14 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
     this.host.options.logger.warn('upstream token not renewed', { ...this.logFields, reason })
   }
 
-  violated(): void {
+  onProtocolViolation(): void {
     this.tunnel.end()
   }
 
   expiring(): void {
     // A make-before-break listener opens its new tunnel before closing this one, so release the
     // tenant quota now.
-    if (this.registration.movesFirst) this.release()
+    if (this.registration.isMakeBeforeBreak) this.release()
     this.isRenewing = true
     this.host.options.tunnels.redial({ reason: 'token-expires', tunnel: this.tunnel })
   }
@@ -258,7 +258,7 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
       usage.tunnelOpened(tenantId, endpointId, this.tunnel),
       events.opened(registration),
     ]
-    this.endPresence = (end) => cleanups.forEach((cleanup) => cleanup(end))
+    this.releasePresence = (end) => cleanups.forEach((cleanup) => cleanup(end))
     this.unregister = registry.add(routeKey, this.tunnel)
   }
 
@@ -266,21 +266,25 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
    * Removes the tunnel from routing and releases everything that `publish` recorded. Idempotent.
    */
   private unpublish(code: TunnelEnd['code']): void {
-    const { endPresence, hasExpired } = this
-    this.endPresence = undefined
+    const { releasePresence, hasExpired } = this
+    this.releasePresence = undefined
     this.unregister()
-    endPresence?.({ code, wasAskedToMove: this.isRenewing || this.tunnel.isLeaving, hasExpired })
+    releasePresence?.({
+      code,
+      wasAskedToReconnect: this.isRenewing || this.tunnel.isDraining,
+      hasExpired,
+    })
   }
 
   /**
    * Counts the tunnel against the draining limits instead of the regular ones, which makes room for
    * the listener's next tunnel. Returns false if too many tunnels are already draining.
    */
-  private yieldSlot(): boolean {
+  private moveToDrainingLimits(): boolean {
     if (this.isDraining) return true
     const { drainingLimits, quotas } = this.host.options
     const { clientIp, tenantId } = this.registration
-    if (drainingLimits.refusal(clientIp) !== undefined) return false
+    if (drainingLimits.checkLimits(clientIp) !== undefined) return false
     const releaseTenantDraining = quotas.addDrainingTunnel(tenantId)
     if (releaseTenantDraining === undefined) return false
     this.releaseNodeSlot()

@@ -28,7 +28,7 @@ export class TunnelLimits {
   }
 
   /** Returns the error to send if a new tunnel from this address would exceed a limit. */
-  refusal(address: string): UpstreamError | undefined {
+  checkLimits(address: string): UpstreamError | undefined {
     const { maxTunnels, maxTunnelsPerAddress, exceeded } = this.options
     if (maxTunnels > 0 && this.count >= maxTunnels) {
       exceeded('max_tunnels', address)

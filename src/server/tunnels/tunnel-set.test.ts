@@ -1,9 +1,9 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { UNANNOUNCED } from '../../protocol/agent-announcement.ts'
+import { DEFAULT_ANNOUNCEMENT } from '../../protocol/agent-announcement.ts'
 import { asRouteKey, type RouteKey } from '../../cluster/route-key.ts'
 import { Metrics } from '../../metrics/metrics.ts'
 import { TunnelSet, type DrainOptions } from './tunnel-set.ts'
-import type { DrainNotice, Tunnel } from './tunnel.ts'
+import type { TunnelDrainOptions, Tunnel } from './tunnel.ts'
 
 beforeEach(() => void vi.useFakeTimers())
 afterEach(() => void vi.useRealTimers())
@@ -16,27 +16,27 @@ const LISTENER = { routeKey: SHOP, listenerId: 'a'.repeat(32) }
 class FakeTunnel {
   readonly agent
   readonly routeKey: RouteKey
-  readonly movesFirst: boolean
+  readonly isMakeBeforeBreak: boolean
   readonly openedMs = performance.now()
   streamCount = 0
-  isLeaving = false
+  isDraining = false
   /** The drain notices received, with their times. */
-  readonly notices: { readonly atMs: number; readonly notice: DrainNotice }[] = []
+  readonly notices: { readonly atMs: number; readonly notice: TunnelDrainOptions }[] = []
   renewals = 0
   ends = 0
 
-  constructor({ routeKey = SHOP, listenerId = '', movesFirst = false } = {}) {
-    this.agent = { ...UNANNOUNCED, listenerId }
+  constructor({ routeKey = SHOP, listenerId = '', isMakeBeforeBreak = false } = {}) {
+    this.agent = { ...DEFAULT_ANNOUNCEMENT, listenerId }
     this.routeKey = routeKey
-    this.movesFirst = movesFirst
+    this.isMakeBeforeBreak = isMakeBeforeBreak
   }
 
-  get isStaying(): boolean {
-    return !this.isLeaving
+  get isActive(): boolean {
+    return !this.isDraining
   }
 
-  drain(notice: DrainNotice): void {
-    this.isLeaving = true
+  drain(notice: TunnelDrainOptions): void {
+    this.isDraining = true
     this.notices.push({ atMs: performance.now(), notice })
   }
 
@@ -56,9 +56,9 @@ class World {
   readonly metrics = new Metrics()
   readonly set = new TunnelSet(this.metrics)
 
-  add(options: FakeTunnelOptions = {}, isSoleTunnel = false): FakeTunnel {
+  add(options: FakeTunnelOptions = {}, wantsMoreNodes = false): FakeTunnel {
     const tunnel = new FakeTunnel(options)
-    this.set.add(asTunnel(tunnel), isSoleTunnel)
+    this.set.add(asTunnel(tunnel), wantsMoreNodes)
     return tunnel
   }
 
@@ -97,11 +97,11 @@ test('TunnelSet: counts open streams and non-draining upstreams', () => {
   const [first, second] = [world.add(), world.add()]
   first.streamCount = 2
   second.streamCount = 3
-  expect([world.set.streamCount, world.set.stayingCount]).toEqual([5, 2])
-  second.isLeaving = true
-  expect(world.set.stayingCount).toBe(1)
+  expect([world.set.streamCount, world.set.activeCount]).toEqual([5, 2])
+  second.isDraining = true
+  expect(world.set.activeCount).toBe(1)
   world.remove(second)
-  expect([world.set.streamCount, world.set.stayingCount]).toEqual([2, 1])
+  expect([world.set.streamCount, world.set.activeCount]).toEqual([2, 1])
 })
 
 test('TunnelSet: drain completes immediately if there are no tunnels', async () => {
@@ -161,13 +161,13 @@ test('TunnelSet: drain skips a tunnel that has already closed', () => {
 })
 
 test.each([
-  { withinMs: 60_000, lastCallMs: 55_000, endMs: 59_000 },
-  { withinMs: 10_000, lastCallMs: 5_000, endMs: 9_000 },
-  { withinMs: 2_000, lastCallMs: 1_000, endMs: 1_500 },
+  { withinMs: 60_000, deregisterAfterMs: 55_000, endMs: 59_000 },
+  { withinMs: 10_000, deregisterAfterMs: 5_000, endMs: 9_000 },
+  { withinMs: 2_000, deregisterAfterMs: 1_000, endMs: 1_500 },
 ])(
-  'TunnelSet: a drain of $withinMs ms stops new requests after $lastCallMs ms and closes ' +
+  'TunnelSet: a drain of $withinMs ms stops new requests after $deregisterAfterMs ms and closes ' +
     'after $endMs ms',
-  ({ withinMs, lastCallMs, endMs }) => {
+  ({ withinMs, deregisterAfterMs, endMs }) => {
     const startMs = performance.now()
     const world = new World()
     const [tunnel] = world.addMany(20)
@@ -175,8 +175,8 @@ test.each([
     vi.advanceTimersByTime(withinMs)
     const { atMs = 0, notice } = tunnel?.notices[0] ?? {}
     // The deadlines are the node's, however late a listener is asked.
-    expect(atMs + (notice?.lastCallMs ?? 0) - startMs).toBeCloseTo(lastCallMs, 3)
-    expect(atMs + (notice?.endMs ?? 0) - startMs).toBeCloseTo(endMs, 3)
+    expect(atMs + (notice?.deregisterAfterMs ?? 0) - startMs).toBeCloseTo(deregisterAfterMs, 3)
+    expect(atMs + (notice?.forceCloseAfterMs ?? 0) - startMs).toBeCloseTo(endMs, 3)
   },
 )
 
@@ -191,12 +191,12 @@ test('TunnelSet: each drain notice checks whether its own endpoint is served els
 
 test('TunnelSet: shutdown drains make-before-break listeners before the remaining listeners', () => {
   const world = new World()
-  const moving = world.addMany(1_000, { movesFirst: true })
+  const moving = world.addMany(1_000, { isMakeBeforeBreak: true })
   const others = world.addMany(10)
   world.set.redial({ reason: 'stops-soon', ...drainOptions() })
   vi.advanceTimersByTime(2_001)
   expect([noticed(moving), noticed(others)]).toEqual([1_000, 0])
-  const late = world.add({ movesFirst: true })
+  const late = world.add({ isMakeBeforeBreak: true })
   void world.stop(drainOptions())
   vi.advanceTimersByTime(20_000)
   expect([noticed(others), late.notices.length]).toEqual([10, 1])
@@ -207,11 +207,15 @@ test('TunnelSet: rebalancing asks only non-draining listeners to reconnect, and 
   const world = new World()
   const tunnels = world.addMany(5)
   world.set.redial({ reason: 'node-has-too-many', count: 2 })
-  expect([noticed(tunnels), world.set.stayingCount]).toEqual([2, 3])
+  expect([noticed(tunnels), world.set.activeCount]).toEqual([2, 3])
   world.set.redial({ reason: 'node-has-too-many', count: 2 })
-  expect([noticed(tunnels), world.set.stayingCount]).toEqual([4, 1])
+  expect([noticed(tunnels), world.set.activeCount]).toEqual([4, 1])
   const { notice } = tunnels.find(({ notices }) => notices.length > 0)?.notices[0] ?? {}
-  expect(notice).toMatchObject({ hasOthers: true, lastCallMs: 60_000, endMs: Infinity })
+  expect(notice).toMatchObject({
+    hasOthers: true,
+    deregisterAfterMs: 60_000,
+    forceCloseAfterMs: Infinity,
+  })
   expect(notice?.isServedElsewhere()).toBe(false)
   expect(await world.metrics.text()).toContain('piko_upstreams_rebalanced_total 4')
 })
@@ -227,7 +231,9 @@ test('TunnelSet: when a peer requests upstreams, listeners of endpoints that the
   const world = new World()
   const tunnels = [
     world.add({ routeKey: SHOP }),
-    ...[SHOP, SHOP, WIKI, WIKI, WIKI].map((routeKey) => world.add({ routeKey, movesFirst: true })),
+    ...[SHOP, SHOP, WIKI, WIKI, WIKI].map((routeKey) =>
+      world.add({ routeKey, isMakeBeforeBreak: true }),
+    ),
   ]
   world.set.redial({ reason: 'peer-seeks', count: 2, there: [WIKI] })
   expect(tunnels.map(({ notices }) => notices.length)).toEqual([0, 1, 1, 0, 0, 0])
@@ -243,7 +249,7 @@ test('TunnelSet: listeners with a single tunnel are asked to reconnect once when
   const other = world.add()
   world.set.redial({ reason: 'peer-joined' })
   world.remove(gone)
-  leaving.isLeaving = true
+  leaving.isDraining = true
   vi.advanceTimersByTime(100)
   const counts = [sole, gone, leaving, other].map(({ notices }) => notices.length)
   expect(counts).toEqual([1, 0, 0, 0])
@@ -270,9 +276,9 @@ test('TunnelSet: hasJustOpened is true for 2 s after a listener opens a tunnel',
   expect(set.hasJustOpened(LISTENER)).toBe(true)
   expect(set.hasJustOpened({ ...LISTENER, routeKey: WIKI })).toBe(false)
   expect(set.hasJustOpened({ ...LISTENER, listenerId: 'b'.repeat(32) })).toBe(false)
-  tunnel.isLeaving = true
+  tunnel.isDraining = true
   expect(set.hasJustOpened(LISTENER)).toBe(false)
-  tunnel.isLeaving = false
+  tunnel.isDraining = false
   vi.advanceTimersByTime(2_000)
   expect(set.hasJustOpened(LISTENER)).toBe(false)
 })
@@ -291,13 +297,16 @@ test('TunnelSet: a listener with an expiring token may open its next tunnel on t
   const world = new World()
   vi.advanceTimersByTime(10_000)
   const tunnel = world.add(LISTENER)
-  expect(world.set.isRenewing(LISTENER)).toBe(false)
+  expect(world.set.isReconnectExpected(LISTENER)).toBe(false)
   world.set.redial({ reason: 'token-expires', tunnel: asTunnel(tunnel) })
   expect(tunnel.renewals).toBe(1)
-  expect([world.set.isRenewing(LISTENER), world.set.hasJustOpened(LISTENER)]).toEqual([true, false])
-  expect(world.set.isRenewing({ ...LISTENER, listenerId: '' })).toBe(false)
+  expect([world.set.isReconnectExpected(LISTENER), world.set.hasJustOpened(LISTENER)]).toEqual([
+    true,
+    false,
+  ])
+  expect(world.set.isReconnectExpected({ ...LISTENER, listenerId: '' })).toBe(false)
   world.remove(tunnel)
-  expect(world.set.isRenewing(LISTENER)).toBe(false)
+  expect(world.set.isReconnectExpected(LISTENER)).toBe(false)
 })
 
 test('TunnelSet: end() closes every tunnel and cancels pending drain notices', () => {
@@ -319,7 +328,7 @@ test('TunnelSet: a node drain notifies listeners one at a time, and cancelling t
   const tunnels = world.addMany(100)
   world.set.redial({ reason: 'node-drains' })
   vi.advanceTimersByTime(250)
-  world.set.stay()
+  world.set.stopDraining()
   const asked = noticed(tunnels)
   vi.advanceTimersByTime(60_000)
   expect(asked).toBeCloseTo(50, -1)

@@ -18,27 +18,27 @@ const DRAIN_INTERVAL_MS = 5
  * The maximum time to ask all make-before-break listeners to reconnect, however many there are. It
  * is short because containers are killed soon after the stop signal.
  */
-const MOVE_WITHIN_MS = 2_000
+const DRAIN_SPREAD_MS_MAX = 2_000
 
 /**
  * How long before the shutdown deadline the node stops routing requests to tunnels whose endpoint
  * is served by another node.
  */
-const LAST_CALL_MS = 5_000
+const DEREGISTER_LEAD_MS = 5_000
 /**
  * How long before the shutdown deadline tunnels are force-closed, even with requests in flight, so
  * that their listeners reconnect to another node.
  */
-const FORCE_CLOSE_MS = 1_000
+const FORCE_CLOSE_LEAD_MS = 1_000
 
 /**
  * The options for draining a tunnel while the node keeps running. The tunnel is never force-closed.
  */
-const REBALANCE_NOTICE = {
+const REBALANCE_DRAIN_OPTIONS = {
   hasOthers: true,
   isServedElsewhere: () => false,
-  lastCallMs: 60_000,
-  endMs: Number.POSITIVE_INFINITY,
+  deregisterAfterMs: 60_000,
+  forceCloseAfterMs: Number.POSITIVE_INFINITY,
 } as const
 
 export interface DrainOptions {
@@ -57,7 +57,7 @@ export interface DrainOptions {
 /**
  * A request to make `count` randomly chosen listeners reconnect. It is plain, serializable data.
  */
-export type Rebalancing =
+export type RebalanceRequest =
   /** The node has too many upstreams compared with its peers. */
   | { readonly reason: 'node-has-too-many'; readonly count: number }
   /** The worker has too many upstreams. The node's other workers may also take them. */
@@ -72,7 +72,7 @@ export type Rebalancing =
  * A reconnect request that applies to the whole node, and is therefore forwarded to its workers.
  */
 export type NodeRedial =
-  | Rebalancing
+  | RebalanceRequest
   /**
    * An operator is draining the node. All listeners are asked to reconnect to other nodes, unless
    * `stopDraining` is called first.
@@ -120,16 +120,16 @@ export class TunnelSet {
   /** The tunnels of each listener that announces an id. */
   private readonly byListener = new Map<string, Set<Tunnel>>()
   /** Tunnels whose listeners would open another if there were more nodes. */
-  private readonly soleTunnels = new Set<Tunnel>()
+  private readonly tunnelsWantingMoreNodes = new Set<Tunnel>()
   /** Tunnels whose listeners were asked to reconnect with a fresh token. */
-  private readonly renewing = new Set<Tunnel>()
+  private readonly renewingTunnels = new Set<Tunnel>()
   /** Tunnels that were already drained in the first shutdown phase (`stops-soon`). */
-  private readonly moved = new Set<Tunnel>()
+  private readonly earlyDrainedTunnels = new Set<Tunnel>()
   /** Listeners that this node's other workers have asked to reconnect. */
-  readonly expected = new ExpectedListeners()
+  readonly expectedListeners = new ExpectedListeners()
   private readonly rebalancedCounter: Counter
   private onEmpty: (() => void) | undefined
-  private readonly stopDrainNotices: (() => void)[] = []
+  private readonly drainCancellers: (() => void)[] = []
   private stopRedials = (): void => {}
   private cancelNodeDrain = (): void => {}
   private onRedialRequested: (listeners: readonly ListenerRef[]) => void = () => {}
@@ -147,7 +147,7 @@ export class TunnelSet {
     metrics.gauge(
       'piko_upstreams_silent_tunnels',
       'Tunnels whose listener has stopped responding and whose streams are being kept open.',
-      () => [...this.tunnels].filter(({ isSilent }) => isSilent).length,
+      () => [...this.tunnels].filter(({ isUnresponsive }) => isUnresponsive).length,
     )
   }
 
@@ -155,21 +155,21 @@ export class TunnelSet {
    * Adds a tunnel. If `wantsMoreNodes` is true, its listener is asked to reconnect when another
    * node joins.
    */
-  add(tunnel: Tunnel, isSoleTunnel: boolean): void {
+  add(tunnel: Tunnel, wantsMoreNodes: boolean): void {
     this.tunnels.add(tunnel)
     const { listenerId } = tunnel.agent
     if (listenerId !== '') {
       const siblings = this.byListener.get(listenerId) ?? new Set()
       this.byListener.set(listenerId, siblings.add(tunnel))
     }
-    if (isSoleTunnel) this.soleTunnels.add(tunnel)
+    if (wantsMoreNodes) this.tunnelsWantingMoreNodes.add(tunnel)
   }
 
   remove(tunnel: Tunnel): void {
     this.tunnels.delete(tunnel)
-    this.soleTunnels.delete(tunnel)
-    this.renewing.delete(tunnel)
-    this.moved.delete(tunnel)
+    this.tunnelsWantingMoreNodes.delete(tunnel)
+    this.renewingTunnels.delete(tunnel)
+    this.earlyDrainedTunnels.delete(tunnel)
     const siblings = this.byListener.get(tunnel.agent.listenerId)
     siblings?.delete(tunnel)
     if (siblings?.size === 0) this.byListener.delete(tunnel.agent.listenerId)
@@ -182,41 +182,47 @@ export class TunnelSet {
   redial(request: RedialReason): void {
     switch (request.reason) {
       case 'node-has-too-many':
-        return this.rebalance(pickRandom(this.staying, request.count))
+        return this.rebalance(pickRandom(this.activeTunnels, request.count))
       case 'worker-has-too-many': {
-        const tunnels = pickRandom(this.staying, request.count)
+        const tunnels = pickRandom(this.activeTunnels, request.count)
         this.onRedialRequested(tunnels.map(toListenerRef))
         return this.rebalance(tunnels)
       }
       case 'peer-seeks':
-        return this.rebalance(pickAbsentFirst(this.staying, request.count, new Set(request.there)))
+        return this.rebalance(
+          pickTunnelsForPeer(this.activeTunnels, request.count, new Set(request.there)),
+        )
       case 'node-drains':
-        this.cancelNodeDrain = this.shedOneByOne(this.staying)
+        this.cancelNodeDrain = this.drainOneByOne(this.activeTunnels)
         return
       case 'peer-joined':
         // Restart the reconnect requests from the beginning. Tunnels stay in the set until they
         // close, so any that were not reached the previous time are included.
         this.stopRedials()
-        this.stopRedials = this.shedOneByOne([...this.soleTunnels])
+        this.stopRedials = this.drainOneByOne([...this.tunnelsWantingMoreNodes])
         return
       case 'token-expires':
-        this.renewing.add(request.tunnel)
+        this.renewingTunnels.add(request.tunnel)
         this.onRedialRequested([toListenerRef(request.tunnel)])
         return request.tunnel.renew()
       case 'operator-asks':
       case 'has-notice':
       case 'lost-its-place':
-        return request.tunnel.drain(REBALANCE_NOTICE)
+        return request.tunnel.drain(REBALANCE_DRAIN_OPTIONS)
       case 'stops-soon': {
         if (request.toWorkers === true)
           this.onRedialRequested(Array.from(this.tunnels, toListenerRef))
-        const moving = [...this.tunnels].filter(({ movesFirst }) => movesFirst)
-        for (const tunnel of moving) this.moved.add(tunnel)
-        return this.sendAway(moving, request, MOVE_WITHIN_MS)
+        const makeBeforeBreakTunnels = [...this.tunnels].filter(
+          ({ isMakeBeforeBreak }) => isMakeBeforeBreak,
+        )
+        for (const tunnel of makeBeforeBreakTunnels) this.earlyDrainedTunnels.add(tunnel)
+        return this.drainForShutdown(makeBeforeBreakTunnels, request, DRAIN_SPREAD_MS_MAX)
       }
       case 'stops': {
-        const remaining = [...this.tunnels].filter((tunnel) => !this.moved.has(tunnel))
-        return this.sendAway(remaining, request, Number.POSITIVE_INFINITY)
+        const remainingTunnels = [...this.tunnels].filter(
+          (tunnel) => !this.earlyDrainedTunnels.has(tunnel),
+        )
+        return this.drainForShutdown(remainingTunnels, request, Number.POSITIVE_INFINITY)
       }
     }
   }
@@ -225,7 +231,7 @@ export class TunnelSet {
    * Cancels an operator's drain. Listeners that have not been asked to reconnect yet stay
    * connected.
    */
-  stay(): void {
+  stopDraining(): void {
     this.cancelNodeDrain()
   }
 
@@ -240,10 +246,10 @@ export class TunnelSet {
   }
 
   /** Whether the listener was asked to reconnect and may return to this node. */
-  isRenewing(listener: ListenerRef): boolean {
-    if (this.expected.has(listener, performance.now())) return true
+  isReconnectExpected(listener: ListenerRef): boolean {
+    if (this.expectedListeners.has(listener, performance.now())) return true
     const { routeKey, listenerId } = listener
-    for (const { routeKey: renewingKey, agent } of this.renewing) {
+    for (const { routeKey: renewingKey, agent } of this.renewingTunnels) {
       if (renewingKey === routeKey && agent.listenerId === listenerId) return true
     }
     return false
@@ -251,14 +257,17 @@ export class TunnelSet {
 
   /** Whether the listener has an active tunnel that was opened within JUST_OPENED_MS. */
   hasJustOpened(listener: ListenerRef): boolean {
-    return this.hasStaying(listener, performance.now() - JUST_OPENED_MS)
+    return this.hasActiveTunnel(listener, performance.now() - JUST_OPENED_MS)
   }
 
   /** Whether the listener has an active (not draining) tunnel that was opened after `sinceMs`. */
-  hasStaying({ routeKey, listenerId }: ListenerRef, sinceMs = Number.NEGATIVE_INFINITY): boolean {
+  hasActiveTunnel(
+    { routeKey, listenerId }: ListenerRef,
+    sinceMs = Number.NEGATIVE_INFINITY,
+  ): boolean {
     for (const tunnel of this.byListener.get(listenerId) ?? []) {
-      const isStaying = tunnel.isStaying && !this.renewing.has(tunnel)
-      if (isStaying && tunnel.routeKey === routeKey && tunnel.openedMs > sinceMs) return true
+      const isActive = tunnel.isActive && !this.renewingTunnels.has(tunnel)
+      if (isActive && tunnel.routeKey === routeKey && tunnel.openedMs > sinceMs) return true
     }
     return false
   }
@@ -279,34 +288,34 @@ export class TunnelSet {
   }
 
   /** The number of active tunnels, excluding those that are draining or unresponsive. */
-  get stayingCount(): number {
+  get activeCount(): number {
     let count = 0
-    for (const tunnel of this.tunnels) if (tunnel.isStaying) count += 1
+    for (const tunnel of this.tunnels) if (tunnel.isActive) count += 1
     return count
   }
 
   /** Closes every tunnel, aborting in-flight requests. */
   end(): void {
-    for (const stop of this.stopDrainNotices) stop()
+    for (const stop of this.drainCancellers) stop()
     this.stopRedials()
     for (const tunnel of this.tunnels) tunnel.end()
   }
 
-  private get staying(): Tunnel[] {
-    return [...this.tunnels].filter(({ isStaying }) => isStaying)
+  private get activeTunnels(): Tunnel[] {
+    return [...this.tunnels].filter(({ isActive }) => isActive)
   }
 
   private rebalance(tunnels: readonly Tunnel[]): void {
-    for (const tunnel of tunnels) tunnel.drain(REBALANCE_NOTICE)
+    for (const tunnel of tunnels) tunnel.drain(REBALANCE_DRAIN_OPTIONS)
     this.rebalancedCounter.inc(tunnels.length)
   }
 
   /** Drains the tunnels one at a time. Returns a function that cancels the rest. */
-  private shedOneByOne(tunnels: readonly Tunnel[]): () => void {
+  private drainOneByOne(tunnels: readonly Tunnel[]): () => void {
     return stagger(tunnels, {
       withinMs: tunnels.length * DRAIN_INTERVAL_MS,
       visit: (tunnel) => {
-        if (this.tunnels.has(tunnel) && tunnel.isStaying) tunnel.drain(REBALANCE_NOTICE)
+        if (this.tunnels.has(tunnel) && tunnel.isActive) tunnel.drain(REBALANCE_DRAIN_OPTIONS)
       },
     })
   }
@@ -315,15 +324,15 @@ export class TunnelSet {
    * Drains the tunnels for shutdown. The drains are staggered over at most `spreadMaxMs`, to avoid
    * a thundering herd on the other nodes.
    */
-  private sendAway(
+  private drainForShutdown(
     tunnels: readonly Tunnel[],
     { hasOthers, isServedElsewhere, withinMs }: DrainOptions,
     spreadMaxMs: number,
   ): void {
     if (tunnels.length === 0) return
     const nowMs = performance.now()
-    const lastCallAtMs = nowMs + Math.max(withinMs / 2, withinMs - LAST_CALL_MS)
-    const endAtMs = nowMs + Math.max(withinMs * 0.75, withinMs - FORCE_CLOSE_MS)
+    const deregisterAtMs = nowMs + Math.max(withinMs / 2, withinMs - DEREGISTER_LEAD_MS)
+    const forceCloseAtMs = nowMs + Math.max(withinMs * 0.75, withinMs - FORCE_CLOSE_LEAD_MS)
     const stop = stagger(tunnels, {
       withinMs: hasOthers
         ? Math.min(tunnels.length * DRAIN_INTERVAL_MS, withinMs / 4, spreadMaxMs)
@@ -333,12 +342,12 @@ export class TunnelSet {
         tunnel.drain({
           hasOthers,
           isServedElsewhere: () => isServedElsewhere(tunnel.routeKey),
-          lastCallMs: lastCallAtMs - performance.now(),
-          endMs: endAtMs - performance.now(),
+          deregisterAfterMs: deregisterAtMs - performance.now(),
+          forceCloseAfterMs: forceCloseAtMs - performance.now(),
         })
       },
     })
-    this.stopDrainNotices.push(stop)
+    this.drainCancellers.push(stop)
   }
 }
 
@@ -346,16 +355,16 @@ export class TunnelSet {
  * Randomly picks up to `count` make-before-break tunnels to hand over to a peer. Endpoints in
  * `peerEndpoints` are picked last, since their listeners may already have a tunnel to that peer.
  */
-function pickAbsentFirst(
+function pickTunnelsForPeer(
   tunnels: Tunnel[],
   count: number,
   peerEndpoints: ReadonlySet<RouteKey>,
 ): Tunnel[] {
-  const movable = tunnels.filter(({ movesFirst }) => movesFirst)
-  const absent = movable.filter(({ routeKey }) => !peerEndpoints.has(routeKey))
-  const present = movable.filter(({ routeKey }) => peerEndpoints.has(routeKey))
-  const first = pickRandom(absent, count)
-  return [...first, ...pickRandom(present, count - first.length)]
+  const candidates = tunnels.filter(({ isMakeBeforeBreak }) => isMakeBeforeBreak)
+  const notServedByPeer = candidates.filter(({ routeKey }) => !peerEndpoints.has(routeKey))
+  const servedByPeer = candidates.filter(({ routeKey }) => peerEndpoints.has(routeKey))
+  const preferredTunnels = pickRandom(notServedByPeer, count)
+  return [...preferredTunnels, ...pickRandom(servedByPeer, count - preferredTunnels.length)]
 }
 
 /** Removes up to `count` random entries from `tunnels` and returns them. */

@@ -34,7 +34,7 @@ export interface TunnelTokenHandler {
   /** Called when the token has expired. Always follows `expiring`, and is the last callback. */
   expired(): void
   /** Called when the listener violates the protocol by opening a stream that was not expected. */
-  violated(): void
+  onProtocolViolation(): void
 }
 
 /**
@@ -53,8 +53,8 @@ export class TunnelToken {
   private state: 'ready' | 'busy' | 'over'
   /** True if the token is about to expire and the listener has not yet been asked to reconnect. */
   private isExpiryDue = false
-  private answeredMs = Number.NEGATIVE_INFINITY
-  private deadline: NodeJS.Timeout | undefined
+  private lastAnswerMs = Number.NEGATIVE_INFINITY
+  private receiveTimer: NodeJS.Timeout | undefined
 
   constructor(schedule: TokenSchedule, isRenewable: boolean, handler: TunnelTokenHandler) {
     this.handler = handler
@@ -66,13 +66,13 @@ export class TunnelToken {
   accepted(stream: Stream): void {
     // Listeners must wait RENEWAL_PAUSE_MS between renewals. Enforce only half of that, since their
     // timers may fire early.
-    const isEarly = performance.now() - this.answeredMs < RENEWAL_PAUSE_MS / 2
+    const isEarly = performance.now() - this.lastAnswerMs < RENEWAL_PAUSE_MS / 2
     if (this.state !== 'ready' || isEarly) {
       stream.reset()
-      return this.handler.violated()
+      return this.handler.onProtocolViolation()
     }
     this.state = 'busy'
-    this.deadline = setTimeout(
+    this.receiveTimer = setTimeout(
       () => this.refuse(stream, 'the token did not arrive'),
       RECEIVE_TIMEOUT_MS,
     )
@@ -84,7 +84,7 @@ export class TunnelToken {
     this.state = 'over'
     this.isExpiryDue = false
     this.expiry.stop()
-    clearTimeout(this.deadline)
+    clearTimeout(this.receiveTimer)
   }
 
   private watch(schedule: TokenSchedule): TokenExpiry {
@@ -101,7 +101,7 @@ export class TunnelToken {
   }
 
   private read(stream: Stream, authorization: string | undefined): void {
-    clearTimeout(this.deadline)
+    clearTimeout(this.receiveTimer)
     if (authorization === undefined)
       return this.refuse(stream, 'the token is incomplete or too long')
     if (authorization === '') return this.completeRenewal(stream, undefined)
@@ -131,7 +131,7 @@ export class TunnelToken {
   }
 
   private answer(stream: Stream, answer: RenewalAnswer): void {
-    this.answeredMs = performance.now()
+    this.lastAnswerMs = performance.now()
     stream.write(Buffer.from(serializeRenewalAnswer(answer)))
     stream.finish()
   }

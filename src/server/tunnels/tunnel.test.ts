@@ -1,13 +1,13 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { FakeListener } from '../../../test/support/fake-listener.ts'
-import { UNANNOUNCED, type AgentAnnouncement } from '../../protocol/agent-announcement.ts'
+import { DEFAULT_ANNOUNCEMENT, type AgentAnnouncement } from '../../protocol/agent-announcement.ts'
 import { asRouteKey } from '../../cluster/route-key.ts'
 import { Counter } from '../../metrics/counter.ts'
 import { MuxShared } from '../../mux/mux-connection.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 import type { UpstreamLimits } from './settings.ts'
 import { buildTunnelSessionConfig } from './tunnel-session-config.ts'
-import { Tunnel, type DrainNotice, type TunnelHandler } from './tunnel.ts'
+import { Tunnel, type TunnelDrainOptions, type TunnelHandler } from './tunnel.ts'
 
 beforeEach(() => void vi.useFakeTimers())
 afterEach(() => void vi.useRealTimers())
@@ -36,14 +36,14 @@ class TunnelPair {
   /** How each request ended. */
   readonly ends: string[] = []
 
-  constructor({ movesFirst = false, agent = UNANNOUNCED } = {}) {
+  constructor({ isMakeBeforeBreak = false, agent = DEFAULT_ANNOUNCEMENT } = {}) {
     const { events } = this
     const handler: TunnelHandler = {
-      leaving: () => events.push('leaving'),
+      onDeregistered: () => events.push('leaving'),
       gaveUp: ({ code }) => events.push(`gave up: ${code}`),
-      full: () => events.push('full'),
+      onStreamLimit: () => events.push('full'),
       serviceUnreachable: () => events.push('service unreachable'),
-      cut: (streamCount) => events.push(`cut with ${streamCount}`),
+      onForceClosed: (streamCount) => events.push(`cut with ${streamCount}`),
       accepted: (stream) => stream.reset(),
       closed: ({ code }) => events.push(`closed: ${code}`),
     }
@@ -53,8 +53,12 @@ class TunnelPair {
       remoteAddress: '192.0.2.1:50000',
       agent,
       requests: this.requests,
-      movesFirst,
-      config: buildTunnelSessionConfig(LIMITS, { hold: () => true, grow: () => true }, 262_144),
+      isMakeBeforeBreak,
+      config: buildTunnelSessionConfig(
+        LIMITS,
+        { adjustBufferedBytes: () => true, grow: () => true },
+        262_144,
+      ),
       acceptsStreams: false,
       tokenExpiresAtMs: Number.POSITIVE_INFINITY,
       tenantId: '',
@@ -77,12 +81,12 @@ class TunnelPair {
     return stream
   }
 
-  drain(notice: Partial<DrainNotice> = {}): void {
+  drain(notice: Partial<TunnelDrainOptions> = {}): void {
     this.tunnel.drain({
       hasOthers: true,
       isServedElsewhere: () => false,
-      lastCallMs: 55_000,
-      endMs: 59_000,
+      deregisterAfterMs: 55_000,
+      forceCloseAfterMs: 59_000,
       ...notice,
     })
     settle()
@@ -113,7 +117,10 @@ test('Tunnel: reports a request that the listener could not deliver to its servi
 })
 
 test('Tunnel: supports TCP connect confirmation if its agent announced that feature', () => {
-  const agent: AgentAnnouncement = { ...UNANNOUNCED, features: new Set(['confirms-connections']) }
+  const agent: AgentAnnouncement = {
+    ...DEFAULT_ANNOUNCEMENT,
+    features: new Set(['confirms-connections']),
+  }
   expect([new TunnelPair().tunnel.confirms, new TunnelPair({ agent }).tunnel.confirms]).toEqual([
     false,
     true,
@@ -123,8 +130,8 @@ test('Tunnel: supports TCP connect confirmation if its agent announced that feat
 test('Tunnel: notifies watchers when it closes, unless they have unsubscribed', () => {
   const { tunnel, listener, events } = new TunnelPair()
   const gone: string[] = []
-  tunnel.watchGone(() => gone.push('first'))
-  tunnel.watchGone(() => gone.push('second'))()
+  tunnel.watchClose(() => gone.push('first'))
+  tunnel.watchClose(() => gone.push('second'))()
   settle()
   listener.disappear()
   settle()
@@ -133,10 +140,10 @@ test('Tunnel: notifies watchers when it closes, unless they have unsubscribed', 
 })
 
 test('Tunnel: a make-before-break listener keeps getting requests until it has reconnected elsewhere', () => {
-  const pair = new TunnelPair({ movesFirst: true })
+  const pair = new TunnelPair({ isMakeBeforeBreak: true })
   pair.drain()
   expect([pair.listener.events, pair.events]).toEqual([['asked to leave'], []])
-  expect([pair.tunnel.isLeaving, pair.tunnel.canOpen]).toEqual([true, true])
+  expect([pair.tunnel.isDraining, pair.tunnel.canOpen]).toEqual([true, true])
   const request = pair.request()
   pair.listener.leave()
   settle()
@@ -149,7 +156,7 @@ test('Tunnel: a make-before-break listener keeps getting requests until it has r
 })
 
 test('Tunnel: a draining tunnel closes as soon as it is idle if its listener has not reconnected within 15 s', () => {
-  const pair = new TunnelPair({ movesFirst: true })
+  const pair = new TunnelPair({ isMakeBeforeBreak: true })
   const request = pair.request()
   pair.drain()
   vi.advanceTimersByTime(14_900)
@@ -163,9 +170,9 @@ test('Tunnel: a draining tunnel closes as soon as it is idle if its listener has
 })
 
 test('Tunnel: is not force-closed during a drain if its listener supports make-before-break', () => {
-  const pair = new TunnelPair({ movesFirst: true })
+  const pair = new TunnelPair({ isMakeBeforeBreak: true })
   pair.request()
-  pair.drain({ lastCallMs: 3_000, endMs: 5_000 })
+  pair.drain({ deregisterAfterMs: 3_000, forceCloseAfterMs: 5_000 })
   vi.advanceTimersByTime(60_000)
   expect(pair.events).toEqual([])
 })
@@ -183,7 +190,7 @@ test('Tunnel: a busy draining tunnel gets requests while no other node serves it
   const first = pair.request()
   pair.drain()
   const second = pair.request()
-  expect([pair.tunnel.isLeaving, pair.events, pair.listener.events]).toEqual([true, [], []])
+  expect([pair.tunnel.isDraining, pair.events, pair.listener.events]).toEqual([true, [], []])
   first.end()
   second.end()
   pair.listener.finish()
@@ -205,7 +212,7 @@ test('Tunnel: a busy draining tunnel gets no more requests once another node ser
   expect(pair.events).toEqual(['leaving', 'closed: closed'])
 })
 
-test('Tunnel: a draining tunnel rechecks after lastCallMs whether another node serves its endpoint', () => {
+test('Tunnel: a draining tunnel rechecks after deregisterAfterMs whether another node serves its endpoint', () => {
   let isServedElsewhere = false
   const pair = new TunnelPair()
   pair.request()
@@ -234,13 +241,13 @@ test('Tunnel: force-closes a continuously busy tunnel shortly before the node st
 test('Tunnel: is never force-closed for rebalancing', () => {
   const pair = new TunnelPair()
   pair.request()
-  pair.drain({ lastCallMs: 60_000, endMs: Number.POSITIVE_INFINITY })
+  pair.drain({ deregisterAfterMs: 60_000, forceCloseAfterMs: Number.POSITIVE_INFINITY })
   vi.advanceTimersByTime(600_000)
   expect(pair.events).toEqual([])
 })
 
 test('Tunnel: when draining with no other node available, stops accepting requests and closes after the last request', () => {
-  const pair = new TunnelPair({ movesFirst: true })
+  const pair = new TunnelPair({ isMakeBeforeBreak: true })
   const request = pair.request()
   pair.drain({ hasOthers: false })
   expect([pair.events, pair.listener.events]).toEqual([['leaving'], []])
@@ -253,8 +260,8 @@ test('Tunnel: when draining with no other node available, stops accepting reques
 test('Tunnel: a second drain replaces the deadlines of the first', () => {
   const pair = new TunnelPair()
   pair.request()
-  pair.drain({ endMs: 5_000 })
-  pair.drain({ endMs: 50_000 })
+  pair.drain({ forceCloseAfterMs: 5_000 })
+  pair.drain({ forceCloseAfterMs: 50_000 })
   vi.advanceTimersByTime(10_000)
   expect(pair.events).toEqual([])
   vi.advanceTimersByTime(50_000)
@@ -262,11 +269,11 @@ test('Tunnel: a second drain replaces the deadlines of the first', () => {
 })
 
 test('Tunnel: asks a make-before-break listener to open a new tunnel when its token is about to expire', () => {
-  const [own, foreign] = [new TunnelPair({ movesFirst: true }), new TunnelPair()]
+  const [own, foreign] = [new TunnelPair({ isMakeBeforeBreak: true }), new TunnelPair()]
   for (const { tunnel } of [own, foreign]) tunnel.renew()
   settle()
   expect([own.listener.events, foreign.listener.events]).toEqual([['asked to leave'], []])
-  expect([own.tunnel.isLeaving, own.tunnel.canOpen]).toEqual([false, true])
+  expect([own.tunnel.isDraining, own.tunnel.canOpen]).toEqual([false, true])
 })
 
 test('Tunnel: stops accepting requests when its token expires, and closes after the grace period', () => {

@@ -19,7 +19,7 @@ import type { TunnelSessionConfig } from './tunnel-session-config.ts'
  * How long a draining listener has to open a tunnel to another node. It is generous because many
  * listeners may reconnect at once.
  */
-const MOVE_TIMEOUT_MS = 15_000
+const RECONNECT_TIMEOUT_MS = 15_000
 
 const ID_BYTES = 8
 
@@ -30,7 +30,7 @@ export interface TunnelHandler {
   /**
    * Called at most once, when the tunnel stops accepting new requests. In-flight requests continue.
    */
-  leaving(): void
+  onDeregistered(): void
   /**
    * Called when the listener becomes unresponsive. The tunnel accepts no new requests, and
    * in-flight requests wait.
@@ -46,14 +46,14 @@ export interface TunnelHandler {
    */
   gaveUp(error: YamuxError): void
   /** Called when the tunnel reaches its stream limit. */
-  full(): void
+  onStreamLimit(): void
   /** Called when the listener could not deliver a request or connection to its service. */
   serviceUnreachable(): void
   /**
    * Called when a draining tunnel is force-closed with streams still in flight, so that its
    * listener reconnects to another node.
    */
-  cut(streamCount: number): void
+  onForceClosed(streamCount: number): void
   /** Called when the listener opens a stream, which requires `acceptsStreams`. */
   accepted(stream: Stream): void
   /** Called exactly once, when the tunnel has closed. No further callbacks follow. */
@@ -61,7 +61,7 @@ export interface TunnelHandler {
 }
 
 /** The parameters for draining one tunnel. */
-export interface DrainNotice {
+export interface TunnelDrainOptions {
   /** Whether there is another node that the listener can reconnect to. */
   readonly hasOthers: boolean
   /** Whether another node now has an upstream for the same endpoint. */
@@ -70,12 +70,12 @@ export interface DrainNotice {
    * The delay after which the tunnel stops getting new requests, provided that another node serves
    * the endpoint.
    */
-  readonly lastCallMs: number
+  readonly deregisterAfterMs: number
   /**
    * The delay after which the tunnel is force-closed, even with requests in flight, so that the
    * listener reconnects to another node.
    */
-  readonly endMs: number
+  readonly forceCloseAfterMs: number
 }
 
 export interface TunnelOptions {
@@ -88,7 +88,7 @@ export interface TunnelOptions {
   /**
    * Whether the listener supports make-before-break: it opens a new tunnel before closing this one.
    */
-  readonly movesFirst: boolean
+  readonly isMakeBeforeBreak: boolean
   readonly config: TunnelSessionConfig
   /**
    * How long to keep streams open while the listener is unresponsive. Applies only if the listener
@@ -146,26 +146,26 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
   /**
    * Whether the listener supports make-before-break: it opens a new tunnel before closing this one.
    */
-  readonly movesFirst: boolean
-  private wasAskedToLeave = false
+  readonly isMakeBeforeBreak: boolean
+  private isDrainRequested = false
   /**
    * True once the tunnel has been removed from routing and is only finishing in-flight requests.
    */
-  hasLeft = false
+  isDeregistered = false
   private cancelTimers: (() => void) | undefined
-  private readonly goneWatchers = new Set<() => void>()
+  private readonly closeWatchers = new Set<() => void>()
   private requestCount = 0
   private declinedCount = 0
   /** When the last request was sent, as a `performance.now()` timestamp. */
   private lastRequestMs: number | undefined
 
   constructor(transport: Transport, handler: TunnelHandler, options: TunnelOptions) {
-    const { runtime, routeKey, remoteAddress, requests, movesFirst, config } = options
+    const { runtime, routeKey, remoteAddress, requests, isMakeBeforeBreak, config } = options
     this.agent = options.agent
     this.listenerId = options.agent.listenerId || randomBytes(LISTENER_ID_BYTES).toString('hex')
     this.routeKey = routeKey
     this.remoteAddress = remoteAddress
-    this.movesFirst = movesFirst
+    this.isMakeBeforeBreak = isMakeBeforeBreak
     this.tokenExpiresAtMs = options.tokenExpiresAtMs
     this.tenantId = options.tenantId
     this.hosts = options.hosts
@@ -176,7 +176,7 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
     this.conn = new MuxConnection(transport, this, {
       runtime,
       config: {
-        ...(movesFirst ? config.native : config.foreign),
+        ...(isMakeBeforeBreak ? config.native : config.foreign),
         acceptStreams: options.acceptsStreams,
         outageTimeoutMs: survivesOutages ? options.outageTimeoutMs : 0,
         peerReadsEnded: options.agent.features.has('ends-in-order'),
@@ -211,7 +211,7 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
    * so there is no separate feature flag.
    */
   get halfCloses(): boolean {
-    return this.movesFirst
+    return this.isMakeBeforeBreak
   }
 
   get canOpen(): boolean {
@@ -230,7 +230,7 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
       this.requestCount += 1
       this.lastRequestMs = performance.now()
     }
-    if (this.conn.session.isFull) this.handler.full()
+    if (this.conn.session.isFull) this.handler.onStreamLimit()
     return stream
   }
 
@@ -248,29 +248,29 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
     }
   }
 
-  watchGone(onGone: () => void): () => void {
-    this.goneWatchers.add(onGone)
-    return () => this.goneWatchers.delete(onGone)
+  watchClose(onClosed: () => void): () => void {
+    this.closeWatchers.add(onClosed)
+    return () => this.closeWatchers.delete(onClosed)
   }
 
   /** Whether the listener was asked to reconnect to another node. */
-  get isLeaving(): boolean {
-    return this.wasAskedToLeave
+  get isDraining(): boolean {
+    return this.isDrainRequested
   }
 
   /** Whether the listener is unresponsive. Its streams are kept open in case it recovers. */
-  get isSilent(): boolean {
-    return this.conn.session.isSilent
+  get isUnresponsive(): boolean {
+    return this.conn.session.isUnresponsive
   }
 
   /** When the listener last sent data, as a `performance.now()` timestamp. */
-  get heardMs(): number {
+  get lastReceivedMs(): number {
     return this.conn.session.lastReceivedMs
   }
 
   /** Whether the tunnel is in normal service: not draining, deregistered or unresponsive. */
-  get isStaying(): boolean {
-    return !this.wasAskedToLeave && !this.hasLeft && !this.isSilent
+  get isActive(): boolean {
+    return !this.isDrainRequested && !this.isDeregistered && !this.isUnresponsive
   }
 
   /**
@@ -284,28 +284,35 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
    *   never becomes idle, it is force-closed shortly before the node stops.
    * - An unresponsive listener cannot be notified, so its tunnel is closed immediately.
    */
-  drain({ hasOthers, isServedElsewhere, lastCallMs, endMs }: DrainNotice): void {
-    if (this.isSilent) return this.end()
-    this.wasAskedToLeave = true
+  drain({
+    hasOthers,
+    isServedElsewhere,
+    deregisterAfterMs,
+    forceCloseAfterMs,
+  }: TunnelDrainOptions): void {
+    if (this.isUnresponsive) return this.end()
+    this.isDrainRequested = true
     this.cancelTimers?.()
-    if (!hasOthers) return this.leaveAndEndWhenIdle()
+    if (!hasOthers) return this.deregisterAndCloseWhenIdle()
     const timers = [
       setTimeout(() => {
-        if (isServedElsewhere()) this.leaveAndEndWhenIdle()
-      }, lastCallMs),
-      ...(this.movesFirst ? [setTimeout(() => this.endAtNextIdle(), MOVE_TIMEOUT_MS)] : []),
+        if (isServedElsewhere()) this.deregisterAndCloseWhenIdle()
+      }, deregisterAfterMs),
+      ...(this.isMakeBeforeBreak
+        ? [setTimeout(() => this.closeWhenIdle(), RECONNECT_TIMEOUT_MS)]
+        : []),
       // Make-before-break listeners are never force-closed: by the deadline, they have either
       // reconnected or are unable to.
-      ...(this.movesFirst || endMs === Number.POSITIVE_INFINITY
+      ...(this.isMakeBeforeBreak || forceCloseAfterMs === Number.POSITIVE_INFINITY
         ? []
-        : [setTimeout(() => this.endUnlessLeft(), endMs)]),
+        : [setTimeout(() => this.forceCloseIfRegistered(), forceCloseAfterMs)]),
     ]
     this.cancelTimers = () => {
       for (const timer of timers) clearTimeout(timer)
     }
-    if (this.movesFirst) this.conn.goAway()
-    else if (isServedElsewhere()) this.leaveAndEndWhenIdle()
-    else this.endAtNextIdle()
+    if (this.isMakeBeforeBreak) this.conn.goAway()
+    else if (isServedElsewhere()) this.deregisterAndCloseWhenIdle()
+    else this.closeWhenIdle()
   }
 
   /**
@@ -314,7 +321,7 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
    * reconnect only when this tunnel closes.
    */
   renew(): void {
-    if (this.movesFirst) this.conn.goAway()
+    if (this.isMakeBeforeBreak) this.conn.goAway()
   }
 
   /**
@@ -324,7 +331,7 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
     this.cancelTimers?.()
     const graceTimer = setTimeout(() => this.end(), graceMs)
     this.cancelTimers = () => clearTimeout(graceTimer)
-    this.leaveAndEndWhenIdle()
+    this.deregisterAndCloseWhenIdle()
   }
 
   /**
@@ -340,10 +347,10 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
    * recover.
    */
   endAtSilence(): void {
-    this.conn.session.endAtSilence()
+    this.conn.session.closeWhenUnresponsive()
   }
 
-  silent(): void {
+  onUnresponsive(): void {
     this.handler.silent()
   }
 
@@ -367,21 +374,21 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
    * In-flight requests are allowed to finish.
    */
   peerGoAway(): void {
-    this.leaveAndEndWhenIdle()
+    this.deregisterAndCloseWhenIdle()
   }
 
-  gaveUp(error: YamuxError): void {
+  onStreamAborted(error: YamuxError): void {
     this.handler.gaveUp(error)
   }
 
   closed(error: YamuxError): void {
     this.cancelTimers?.()
     this.handler.closed(error)
-    for (const onGone of this.goneWatchers) onGone()
+    for (const onClosed of this.closeWatchers) onClosed()
   }
 
   /** Keeps accepting requests, and closes the tunnel as soon as none is in flight. */
-  private endAtNextIdle(): void {
+  private closeWhenIdle(): void {
     this.conn.whenIdle(() => this.end())
   }
 
@@ -389,17 +396,17 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
    * Force-closes the tunnel if it is still accepting requests. Otherwise it stays open, so that its
    * in-flight requests can finish.
    */
-  private endUnlessLeft(): void {
-    if (this.hasLeft) return
-    this.handler.cut(this.streamCount)
+  private forceCloseIfRegistered(): void {
+    if (this.isDeregistered) return
+    this.handler.onForceClosed(this.streamCount)
     this.end()
   }
 
   /** Stops accepting requests, and closes the tunnel once those in flight have finished. */
-  private leaveAndEndWhenIdle(): void {
-    if (!this.hasLeft) {
-      this.hasLeft = true
-      this.handler.leaving()
+  private deregisterAndCloseWhenIdle(): void {
+    if (!this.isDeregistered) {
+      this.isDeregistered = true
+      this.handler.onDeregistered()
     }
     this.conn.whenIdle(() => this.end())
   }

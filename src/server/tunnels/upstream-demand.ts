@@ -11,14 +11,14 @@ const PROGRESS_TIMEOUT_MS = 6_000
 const COOLDOWN_MS = 600_000
 
 /** What a node has observed in recent tunnel handshakes. */
-export interface DialledListeners {
+export interface HandshakeObservations {
   /**
    * Whether the load balancer keeps routing a listener to this node although it needs a tunnel to
    * another.
    */
   readonly hasStuckListener: boolean
   /** When a listener last connected here after another node asked it to reconnect. */
-  readonly movedHereMs: number
+  readonly lastReplacementMs: number
 }
 
 /**
@@ -39,11 +39,11 @@ export interface DialledListeners {
  *    (test/fault-injection/cluster-spread.test.ts).
  */
 export class UpstreamDemand {
-  private readonly listeners: DialledListeners
+  private readonly listeners: HandshakeObservations
   private sinceMs: number | undefined
   private cooldownUntilMs = Number.NEGATIVE_INFINITY
 
-  constructor(listeners: DialledListeners) {
+  constructor(listeners: HandshakeObservations) {
     this.listeners = listeners
   }
 
@@ -52,13 +52,13 @@ export class UpstreamDemand {
    * whether this node has the fewest upstreams and some peer has more.
    */
   isActive(nowMs: number, canReceive: () => boolean): boolean {
-    const { hasStuckListener, movedHereMs } = this.listeners
+    const { hasStuckListener, lastReplacementMs } = this.listeners
     if (!hasStuckListener || nowMs < this.cooldownUntilMs || !canReceive()) {
       this.sinceMs = undefined
       return false
     }
     this.sinceMs ??= nowMs
-    if (nowMs - Math.max(this.sinceMs, movedHereMs) <= PROGRESS_TIMEOUT_MS) return true
+    if (nowMs - Math.max(this.sinceMs, lastReplacementMs) <= PROGRESS_TIMEOUT_MS) return true
     this.cooldownUntilMs = nowMs + COOLDOWN_MS
     return false
   }

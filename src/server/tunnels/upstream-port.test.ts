@@ -101,7 +101,7 @@ class World {
       }),
       tenantHosts: new Map(),
       publicUrls: new PublicUrls({ publicUrl: '', tenants: new Map() }),
-      uncertified: () => [],
+      findUncertifiedHosts: () => [],
       isPassthroughEnabled: false,
       emit: (event) => this.events.push(event),
       usage: { tunnelOpened: () => () => {} },
@@ -110,7 +110,7 @@ class World {
       limits: LIMITS,
       guard: this.guard(),
       exceeded: new ExceededLimits(metrics, logger),
-      budget: { hold: () => true, grow: () => true },
+      budget: { adjustBufferedBytes: () => true, grow: () => true },
       windowBytesMax: 262_144,
       outageTimeoutMs: 120_000,
       shedding: this.shedding,
@@ -244,7 +244,7 @@ test('UpstreamPort: the tunnel limit counts only open tunnels', async () => {
 test('UpstreamPort: a draining node refuses new listeners and keeps its tunnels', async () => {
   const world = await World.open()
   await world.listener()
-  world.port.leave()
+  world.port.startDraining()
   await expect(world.listener()).rejects.toThrow('node is leaving')
   expect(world.registry.upstreamCount).toBe(1)
 })
@@ -253,7 +253,7 @@ test('UpstreamPort: drain completes when the last tunnel closes', async () => {
   const world = await World.open()
   await world.listener()
   await world.port.drain({ hasOthers: false, isServedElsewhere: () => false, withinMs: 10_000 })
-  expect([world.registry.upstreamCount, world.port.tunnels.stayingCount]).toEqual([0, 0])
+  expect([world.registry.upstreamCount, world.port.tunnels.activeCount]).toEqual([0, 0])
 })
 
 test('UpstreamPort: a rejection includes the node id', async () => {

@@ -15,7 +15,7 @@ import type { PortSecurity } from '../../net/edge/socket-server.ts'
 import { type LocalReply, requestError } from '../../net/http/local-reply.ts'
 import type { OriginCheck } from '../../net/http/origin-check.ts'
 import { isDownloadPath, isEnrollmentPath } from '../../net/http/port-routes.ts'
-import { moveConnection } from '../../net/socket/moved-connection.ts'
+import { markTransferred } from '../../net/socket/moved-connection.ts'
 import { peerAddress } from '../../net/socket/peer-address.ts'
 import { formatDuration } from '../../std/duration.ts'
 import type { ReceiveBudget } from '../../std/receive-budget.ts'
@@ -73,7 +73,7 @@ export interface UpstreamPortOptions {
   readonly tenantHosts: { get(tenantId: string): readonly string[] | undefined }
   readonly publicUrls: PublicUrls
   /** Returns a listener's host names that have no certificate. */
-  readonly uncertified: (listener: CertifiedListener) => readonly UncertifiedHost[]
+  readonly findUncertifiedHosts: (listener: CertifiedListener) => readonly UncertifiedHost[]
   /** The host at which listeners register on the proxy port. */
   readonly agentHost?: () => string | undefined
   /** Whether TLS passthrough is enabled on this node. */
@@ -118,7 +118,10 @@ export interface DownloadRoute {
 const PASSTHROUGH_OFF_WARNING =
   'TLS passthrough is disabled on this node (proxy.tls.passthrough is off)'
 
-const NEEDS_WEBSOCKET: UpstreamError = { status: 426, error: 'listeners connect with a WebSocket' }
+const WEBSOCKET_REQUIRED: UpstreamError = {
+  status: 426,
+  error: 'listeners connect with a WebSocket',
+}
 
 /**
  * The minimum interval between log lines for the same client IP and rejection reason. Rejected
@@ -143,14 +146,14 @@ export class UpstreamPort {
   downloads: DownloadRoute | undefined
   readonly proxies: TrustedProxies
   /** Connections that arrived through the proxy port, mapped to that port's trusted proxies. */
-  private readonly takenOver = new WeakMap<Socket, TrustedProxies>()
+  private readonly sharedPortProxies = new WeakMap<Socket, TrustedProxies>()
   private readonly placement: Placement
   private readonly guard: PortGuard
   private readonly exceeded: ExceededLimits
   private readonly nameWarnings: EndpointNameWarnings
   private readonly claimedHosts: ClaimedHosts
   private readonly publicUrls: PublicUrls
-  private readonly uncertified: UpstreamPortOptions['uncertified']
+  private readonly findUncertifiedHosts: UpstreamPortOptions['findUncertifiedHosts']
   private readonly isPassthroughEnabled: boolean
   /** The current value of `proxy.timeout`. */
   proxyTimeoutMs: number
@@ -176,7 +179,7 @@ export class UpstreamPort {
     this.nameWarnings = new EndpointNameWarnings(options.caseVariants, logger)
     this.claimedHosts = options.claimedHosts
     this.publicUrls = options.publicUrls
-    this.uncertified = options.uncertified
+    this.findUncertifiedHosts = options.findUncertifiedHosts
     this.isPassthroughEnabled = options.isPassthroughEnabled
     this.proxyTimeoutMs = options.proxyTimeoutMs
     this.endpointMachines = new EndpointMachines(logger)
@@ -226,8 +229,8 @@ export class UpstreamPort {
    */
   takeOver(connection: Http1Connection, request: Http1Request, proxies: TrustedProxies): void {
     const { socket } = request
-    this.takenOver.set(socket, proxies)
-    moveConnection(socket)
+    this.sharedPortProxies.set(socket, proxies)
+    markTransferred(socket)
     if (this.guard.admit(socket)) return this.server.takeOver(connection, request)
     connection.handOver()
     socket.pause()
@@ -239,26 +242,26 @@ export class UpstreamPort {
   }
 
   /** Starts draining: new listeners get a 503. Existing tunnels stay open. */
-  leave(): void {
-    this.handshake.leave()
+  startDraining(): void {
+    this.handshake.startDraining()
   }
 
   /** Cancels draining: new listeners are accepted again, and no more are asked to reconnect. */
-  stay(): void {
-    this.tunnels.stay()
-    this.handshake.stay()
+  stopDraining(): void {
+    this.tunnels.stopDraining()
+    this.handshake.stopDraining()
   }
 
   /** Asks all listeners to reconnect to other nodes. Resolves once all tunnels have closed. */
   async drain(options: DrainOptions): Promise<void> {
-    this.leave()
+    this.startDraining()
     this.tunnels.redial({ reason: 'stops', ...options })
     await this.tunnels.waitUntilEmpty()
   }
 
   /** Closes every tunnel, aborting anything still in flight. */
   async close(): Promise<void> {
-    this.leave()
+    this.startDraining()
     this.tunnels.end()
     await this.server.close()
   }
@@ -283,14 +286,18 @@ export class UpstreamPort {
   private handleRequest(request: LocalRequest): undefined {
     const { enrollment } = this
     const { socket, rawHeaders, url } = request
-    const client = (this.takenOver.get(socket) ?? this.proxies).resolveClient(socket, rawHeaders)
+    const client = (this.sharedPortProxies.get(socket) ?? this.proxies).resolveClient(
+      socket,
+      rawHeaders,
+    )
     const { clientIp: address } = client
     const banReply = this.guard.checkBan(client)
     if (banReply !== undefined) this.refuse(request, banReply, address)
     else if (isDownloadPath(url)) {
       const isSecure = clientUsesTls(client.isProxy, rawHeaders, this.scheme)
       void this.serveDownload(request, { clientIp: address, isSecure })
-    } else if (enrollment === undefined || !isEnrollmentPath(url)) this.handleDial(request, address)
+    } else if (enrollment === undefined || !isEnrollmentPath(url))
+      this.handleHandshake(request, address)
     else
       void enrollment.respond(request, address).then((reply) => this.replyAndClose(request, reply))
   }
@@ -312,7 +319,7 @@ export class UpstreamPort {
     })
   }
 
-  private handleDial(request: LocalRequest, address: string): undefined {
+  private handleHandshake(request: LocalRequest, address: string): undefined {
     const { socket, signal, isUpgrade } = request
     const isAdditionalTunnel = isUpgrade && this.placement.isAdditionalTunnel(request.headers)
     if (isAdditionalTunnel && this.shedding.isShedding(performance.now())) {
@@ -323,21 +330,25 @@ export class UpstreamPort {
     // Wait one event-loop iteration to detect abandoned handshakes. If the listener gave up while
     // its connection was queued, the FIN is read only after the request.
     afterNextPoll(() => {
-      void whenResolved(this.handshake.authorize(request, address), (authorized) => {
+      void whenResolved(this.handshake.authorize(request, address), (authorizedListener) => {
         if (socket.destroyed || signal.aborted) return
-        if (this.guard.closeIfBadTokenFlood(socket, authorized, address)) return
-        if ('error' in authorized) return this.refuse(request, authorized, address)
-        if (!isUpgrade) return this.refuse(request, NEEDS_WEBSOCKET, address)
+        if (this.guard.closeIfBadTokenFlood(socket, authorizedListener, address)) return
+        if ('error' in authorizedListener) return this.refuse(request, authorizedListener, address)
+        if (!isUpgrade) return this.refuse(request, WEBSOCKET_REQUIRED, address)
         if (!isAdditionalTunnel) this.shedding.recordFirstDial(performance.now())
         if (socket.readableEnded) socket.destroy()
-        else this.open(request, authorized, address)
+        else this.open(request, authorizedListener, address)
       })
     })
   }
 
-  private open(request: LocalRequest, authorized: AuthorizedListener, address: string): void {
+  private open(
+    request: LocalRequest,
+    authorizedListener: AuthorizedListener,
+    address: string,
+  ): void {
     const { socket } = request
-    const registration = this.handshake.register(request, authorized, address)
+    const registration = this.handshake.register(request, authorizedListener, address)
     if ('error' in registration) return this.refuse(request, registration, address)
     const { agent, routeKey, endpointId, hosts, release } = registration
     socket.once('close', release)
@@ -345,8 +356,10 @@ export class UpstreamPort {
     // Claim the hosts temporarily, only to detect conflicts for the warnings. The tunnel makes its
     // own claims once it opens.
     const unclaim = this.claimedHosts.open(hosts, routeKey)
-    const uncertified = this.uncertified(registration)
-    const uncertifiedHosts = uncertified.filter(({ isFinal }) => isFinal).map(({ host }) => host)
+    const hostsWithoutCertificate = this.findUncertifiedHosts(registration)
+    const uncertifiedHosts = hostsWithoutCertificate
+      .filter(({ isFinal }) => isFinal)
+      .map(({ host }) => host)
     const warnings = [
       this.nameWarnings.getCaseWarning(routeKey, endpointId),
       this.claimedHosts.getConflictWarning(hosts, routeKey),
@@ -354,7 +367,7 @@ export class UpstreamPort {
         ? PASSTHROUGH_OFF_WARNING
         : undefined,
       getTimeoutWarning(agent, this.proxyTimeoutMs),
-      ...uncertified.map(({ notice }) => notice),
+      ...hostsWithoutCertificate.map(({ notice }) => notice),
     ]
     const headers = {
       ...this.placement.headers(),
@@ -447,6 +460,6 @@ function getTimeoutWarning(agent: AgentAnnouncement, proxyTimeoutMs: number): st
   if (proxyTimeoutMs === 0 || timeoutMs <= proxyTimeoutMs) return undefined
   return (
     `the listener's timeout of ${formatDuration(timeoutMs)} exceeds the node's ` +
-      `proxy.timeout, so requests get a 504 after ${formatDuration(proxyTimeoutMs)}`
+    `proxy.timeout, so requests get a 504 after ${formatDuration(proxyTimeoutMs)}`
   )
 }

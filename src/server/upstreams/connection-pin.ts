@@ -1,5 +1,5 @@
 import type { AgentAnnouncement } from '../../protocol/agent-announcement.ts'
-import { CONNECTION_ID_HEADER, CONNECTION_OVER_HEADER } from '../../protocol/piko-headers.ts'
+import { CONNECTION_ID_HEADER, CONNECTION_CLOSED_HEADER } from '../../protocol/piko-headers.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 
@@ -8,7 +8,7 @@ export interface PinnableTunnel {
   readonly canOpen: boolean
   open(handler: StreamHandler): Stream | undefined
   /** Calls `onClosed` when the tunnel closes. Returns a function that unsubscribes. */
-  watchGone(onGone: () => void): () => void
+  watchClose(onClosed: () => void): () => void
 }
 
 /** Where a pinned connection's requests go: a local tunnel, or the node that has the tunnel. */
@@ -50,7 +50,7 @@ export class PinnedConnection {
 
   pin(routeKey: RouteKey, pin: ConnectionPin): void {
     this.pins.get(routeKey)?.unwatch()
-    const unwatch = pin.kind === 'tunnel' ? pin.tunnel.watchGone(() => this.end(false)) : () => {}
+    const unwatch = pin.kind === 'tunnel' ? pin.tunnel.watchClose(() => this.end(false)) : () => {}
     this.pins.set(routeKey, { pin, unwatch })
   }
 
@@ -64,18 +64,18 @@ export class PinnedConnection {
    * Closes the client connection because its pinned tunnel is unreachable. The client then
    * reconnects and logs in again.
    */
-  lost(): void {
+  abort(): void {
     this.end(true)
   }
 
   /** Call when the client connection has closed. Returns the pins that it had. */
   closed(): readonly (readonly [routeKey: RouteKey, pin: ConnectionPin])[] {
-    const ended = Array.from(this.pins, ([routeKey, { pin, unwatch }]) => {
+    const releasedPins = Array.from(this.pins, ([routeKey, { pin, unwatch }]) => {
       unwatch()
       return [routeKey, pin] as const
     })
     this.pins.clear()
-    return ended
+    return releasedPins
   }
 }
 
@@ -93,7 +93,7 @@ export class PinnedRequest {
   readonly pin: ConnectionPin | undefined
   private readonly routeKey: RouteKey
   /** The pin to create once the selected upstream has accepted the request. */
-  picked: ConnectionPin | undefined
+  pendingPin: ConnectionPin | undefined
   /** Whether the selected upstream expects the connection id in the head. */
   sendsConnectionId = false
 
@@ -111,8 +111,8 @@ export class PinnedRequest {
 
   /** Call when the selected upstream has accepted the request. */
   started(): void {
-    if (this.picked !== undefined && this.pin === undefined) {
-      this.client?.pin(this.routeKey, this.picked)
+    if (this.pendingPin !== undefined && this.pin === undefined) {
+      this.client?.pin(this.routeKey, this.pendingPin)
     }
   }
 
@@ -124,7 +124,7 @@ export class PinnedRequest {
       this.client?.unpin(this.routeKey)
       return false
     }
-    this.client?.lost()
+    this.client?.abort()
     return true
   }
 }
@@ -134,7 +134,7 @@ export class PinnedRequest {
  * closes the matching service connection and resets the stream.
  */
 export function endPin(tunnel: PinnableTunnel, connectionId: string): void {
-  const head = `OPTIONS * HTTP/1.1\r\nHost: piko\r\n${CONNECTION_OVER_HEADER}: true\r\n\r\n`
+  const head = `OPTIONS * HTTP/1.1\r\nHost: piko\r\n${CONNECTION_CLOSED_HEADER}: true\r\n\r\n`
   tunnel
     .open(NOOP_STREAM_HANDLER)
     ?.write(Buffer.from(withConnectionId(head, connectionId), 'latin1'))

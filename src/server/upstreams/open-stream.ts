@@ -44,8 +44,8 @@ export function openStream<Request extends StreamRequest, Target extends Upstrea
     if (upstream.nodeId === undefined && (upstream.dialsTargets === true) !== hasTarget) {
       return { forbidden: describeTargetMismatch(hasTarget) }
     }
-    const paced = rate === undefined ? upstream : new PacedUpstream(upstream, rate)
-    const stream = paced.open(handler, request.kind)
+    const throttledUpstream = rate === undefined ? upstream : new PacedUpstream(upstream, rate)
+    const stream = throttledUpstream.open(handler, request.kind)
     if (stream === undefined) continue
     stream.client = request.clientIp
     if (upstream.readsProxyHeader === true) stream.write(proxyHeader ?? UNKNOWN_CLIENT_HEADER)

@@ -28,8 +28,8 @@ export class PacedUpstream implements Upstream {
   }
 
   open(handler: StreamHandler, kind?: StreamKind): Stream | undefined {
-    const paced = new PacedStream(handler, this.rate)
-    return paced.open(this.upstream, kind) ? paced : undefined
+    const pacedStream = new PacedStream(handler, this.rate)
+    return pacedStream.open(this.upstream, kind) ? pacedStream : undefined
   }
 }
 
@@ -51,7 +51,7 @@ class PacedStream implements Stream {
   /** Consumed bytes for which the peer has not received flow control credit yet. */
   private uncreditedBytes = 0
   private isFull = false
-  private waitsToWrite = false
+  private isWriteThrottled = false
 
   constructor(handler: StreamHandler, rate: BandwidthLimiter) {
     this.handler = handler
@@ -77,8 +77,8 @@ class PacedStream implements Stream {
     return this.afterWrite(bytes.length, this.stream.write(bytes))
   }
 
-  writeLent(bytes: Uint8Array): boolean {
-    return this.afterWrite(bytes.length, this.stream.writeLent(bytes))
+  writeBorrowed(bytes: Uint8Array): boolean {
+    return this.afterWrite(bytes.length, this.stream.writeBorrowed(bytes))
   }
 
   end(): void {
@@ -144,7 +144,7 @@ class PacedStream implements Stream {
   private readonly fromPeer: Required<StreamHandler> = {
     opened: () => this.handler.opened?.(),
     confirmed: () => this.handler.confirmed?.(),
-    silent: (error) => this.handler.silent?.(error),
+    onUnresponsive: (error) => this.handler.onUnresponsive?.(error),
     data: (bytes) => {
       this.incoming.use(bytes.length)
       this.handler.data(bytes)
@@ -155,7 +155,7 @@ class PacedStream implements Stream {
     },
     drain: () => {
       this.isFull = false
-      if (!this.waitsToWrite) this.handler.drain()
+      if (!this.isWriteThrottled) this.handler.drain()
     },
     reset: (error) => {
       this.close()
@@ -166,11 +166,11 @@ class PacedStream implements Stream {
   private afterWrite(byteCount: number, hasRoom: boolean): boolean {
     this.outgoing.use(byteCount)
     this.isFull = !hasRoom
-    if (!this.waitsToWrite && this.rate.isOverdrawn) {
-      this.waitsToWrite = true
+    if (!this.isWriteThrottled && this.rate.isOverdrawn) {
+      this.isWriteThrottled = true
       this.rate.wait(() => this.resumeWriting())
     }
-    return !this.isFull && !this.waitsToWrite
+    return !this.isFull && !this.isWriteThrottled
   }
 
   private get stream(): Stream {
@@ -186,7 +186,7 @@ class PacedStream implements Stream {
   }
 
   private resumeWriting(): void {
-    this.waitsToWrite = false
+    this.isWriteThrottled = false
     this.outgoing.reserve(WRITE_QUANTUM_BYTES)
     if (!this.isFull && !this.isClosed) this.handler.drain()
   }

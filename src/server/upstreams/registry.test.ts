@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { UNANNOUNCED } from '../../protocol/agent-announcement.ts'
+import { DEFAULT_ANNOUNCEMENT } from '../../protocol/agent-announcement.ts'
 import { EndpointRegistry } from './registry.ts'
 import type { LocalUpstream } from './upstream.ts'
 import { asRouteKey } from '../../cluster/route-key.ts'
@@ -13,9 +13,9 @@ function upstream(canOpen = true, streamCount = 0): LocalUpstream {
     streamCount,
     open: () => undefined,
     remoteAddress: '192.0.2.1:50000',
-    agent: UNANNOUNCED,
+    agent: DEFAULT_ANNOUNCEMENT,
     listenerId: String(upstreamCount),
-    watchGone: () => () => {},
+    watchClose: () => () => {},
   }
 }
 

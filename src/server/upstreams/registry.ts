@@ -12,11 +12,11 @@ export type EndpointHandler = (routeKey: RouteKey, upstreamCount: number) => voi
 const EJECTION_TIMES = { ejectMs: 1_000, ejectMaxMs: 30_000 }
 
 /** The maximum number of upstreams that least-requests load balancing compares for one request. */
-const COMPARED_MAX = 8
+const CANDIDATES_MAX = 8
 
 /**
  * One endpoint's upstreams. `pick` chooses the one with the fewest in-flight requests, breaking
- * ties round-robin. With more than COMPARED_MAX upstreams, each pick compares a different subset:
+ * ties round-robin. With more than CANDIDATES_MAX upstreams, each pick compares a different subset:
  *
  *     [ a  b  c  d  e ]      next = 2: compared in the order c, d, e, a, …
  */
@@ -29,11 +29,15 @@ class UpstreamGroup {
     let best: LocalUpstream | undefined
     let bestCount = Number.POSITIVE_INFINITY
     let bestIndex = this.next
-    for (let compared = 0, i = 0; i < members.length && compared < COMPARED_MAX; i++) {
+    for (
+      let candidateCount = 0, i = 0;
+      i < members.length && candidateCount < CANDIDATES_MAX;
+      i++
+    ) {
       const index = (this.next + i) % members.length
       const member = members[index] as LocalUpstream
       if (!member.canOpen || !isEligible(member)) continue
-      compared += 1
+      candidateCount += 1
       const { streamCount } = member
       if (streamCount >= bestCount) continue
       best = member
@@ -57,7 +61,7 @@ export class EndpointRegistry {
    */
   private readonly ejections = new OutlierEjection<string>(EJECTION_TIMES)
   /** The key of each upstream in `ejections`. */
-  private readonly keys = new WeakMap<LocalUpstream, string>()
+  private readonly ejectionKeys = new WeakMap<LocalUpstream, string>()
   private total = 0
 
   /** Creates a registry and registers its metrics. */
@@ -110,13 +114,13 @@ export class EndpointRegistry {
       this.groups.set(routeKey, group)
     }
     group.members.push(upstream)
-    this.keys.set(upstream, listenerKey({ routeKey, listenerId: upstream.listenerId }))
+    this.ejectionKeys.set(upstream, listenerKey({ routeKey, listenerId: upstream.listenerId }))
     this.total += 1
     this.changed(routeKey, group)
-    let present = true
+    let isRegistered = true
     return () => {
-      if (present) this.remove(routeKey, upstream)
-      present = false
+      if (isRegistered) this.remove(routeKey, upstream)
+      isRegistered = false
     }
   }
 
@@ -173,7 +177,7 @@ export class EndpointRegistry {
   }
 
   private getEjectionKey(upstream: LocalUpstream): string {
-    const key = this.keys.get(upstream)
+    const key = this.ejectionKeys.get(upstream)
     assert(key !== undefined, 'the upstream must be registered')
     return key
   }

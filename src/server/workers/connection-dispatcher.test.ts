@@ -64,7 +64,7 @@ test('ConnectionDispatcher: a draining worker keeps its connections and gets no 
   const dispatch = dispatchTo(leaving, other)
   const { ended } = accept(dispatch)
   dispatch.confirmHandoff(leaving, leaving.last)
-  dispatch.leave(leaving)
+  dispatch.startDraining(leaving)
   for (let i = 0; i < 3; i++) {
     accept(dispatch)
     dispatch.confirmHandoff(other, other.last)
@@ -110,7 +110,7 @@ test('ConnectionDispatcher: reassigns a connection that was lost during the hand
   const [full, other] = [new FakeWorker(), new FakeWorker()]
   const dispatch = dispatchTo(full, other)
   const { socket } = accept(dispatch)
-  await Promise.all([dispatch.recover(full), dispatch.recover(full)])
+  await Promise.all([dispatch.recoverLostHandoff(full), dispatch.recoverLostHandoff(full)])
   expect([other.taken, socket.destroyed]).toEqual([full.taken, false])
   accept(dispatch)
   expect(full.taken).toHaveLength(2)
@@ -120,7 +120,7 @@ test('ConnectionDispatcher: does not reassign a connection whose handoff is only
   const [slow, other] = [new FakeWorker(), new FakeWorker()]
   const dispatch = dispatchTo(slow, other)
   accept(dispatch)
-  const recovered = dispatch.recover(slow)
+  const recovered = dispatch.recoverLostHandoff(slow)
   dispatch.confirmHandoff(slow, slow.last)
   await recovered
   expect([slow.taken.length, other.taken.length]).toEqual([1, 0])

@@ -29,7 +29,7 @@ interface WorkerState {
   /** The connection being handed off. The next handoff waits until this one is acknowledged. */
   pendingHandoff: Connection | undefined
   /** True if the worker is draining and gets no new connections. */
-  isLeaving: boolean
+  isDraining: boolean
 }
 
 /**
@@ -72,15 +72,15 @@ export class ConnectionDispatcher {
       connections: new Map(),
       counts,
       pendingHandoff: undefined,
-      isLeaving: false,
+      isDraining: false,
     })
     this.dispatchQueued()
   }
 
   /** Starts draining a worker: it gets no new connections, but keeps its existing ones. */
-  leave(receiver: ConnectionReceiver): void {
+  startDraining(receiver: ConnectionReceiver): void {
     const worker = this.workers.get(receiver)
-    if (worker !== undefined) worker.isLeaving = true
+    if (worker !== undefined) worker.isDraining = true
   }
 
   /** Completes a handoff that the worker acknowledged, closing this process's file descriptor. */
@@ -99,7 +99,7 @@ export class ConnectionDispatcher {
    * Node.js silently drops a message carrying a socket if the receiver has no free file descriptor.
    * Without this check, the worker would never get another connection.
    */
-  async recover(receiver: ConnectionReceiver): Promise<void> {
+  async recoverLostHandoff(receiver: ConnectionReceiver): Promise<void> {
     const worker = this.workers.get(receiver)
     const connection = worker?.pendingHandoff
     if (worker === undefined || connection === undefined) return
@@ -189,11 +189,12 @@ export class ConnectionDispatcher {
   }
 
   private pickWorker(port: SharedPort): WorkerState | undefined {
-    let best: WorkerState | undefined
+    let leastLoaded: WorkerState | undefined
     for (const worker of this.workers.values()) {
-      if (worker.pendingHandoff !== undefined || worker.isLeaving) continue
-      if (best === undefined || worker.counts[port] < best.counts[port]) best = worker
+      if (worker.pendingHandoff !== undefined || worker.isDraining) continue
+      if (leastLoaded === undefined || worker.counts[port] < leastLoaded.counts[port])
+        leastLoaded = worker
     }
-    return best
+    return leastLoaded
   }
 }

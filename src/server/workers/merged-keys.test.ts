@@ -19,19 +19,19 @@ function advertised() {
 
 test("MergedKeys: sums an endpoint's upstream counts across workers", () => {
   const { keys, merged } = advertised()
-  merged.change('w1', [{ key: endpointKey(SHOP), value: '2' }])
-  merged.change('w2', [{ key: endpointKey(SHOP), value: '3' }])
+  merged.applyChanges('w1', [{ key: endpointKey(SHOP), value: '2' }])
+  merged.applyChanges('w2', [{ key: endpointKey(SHOP), value: '3' }])
   expect(keys.get(SHOP)).toBe('5')
   merged.remove('w1')
   expect(keys.get(SHOP)).toBe('3')
-  merged.change('w2', [{ key: endpointKey(SHOP) }])
+  merged.applyChanges('w2', [{ key: endpointKey(SHOP) }])
   expect(keys.get(SHOP)).toBe('0')
 })
 
 test('MergedKeys: keeps advertising a TLS or host key while at least one worker has it', () => {
   const { keys, merged } = advertised()
   for (const worker of ['w1', 'w2']) {
-    merged.change(worker, [
+    merged.applyChanges(worker, [
       { key: tlsKey(SHOP), value: 'true' },
       { key: hostKey('a.example'), value: worker },
     ])
@@ -49,9 +49,9 @@ test('MergedKeys: advertises an endpoint as TCP-only if every worker that serves
     { key: tcpKey(SHOP), value: 'true' },
     { key: endpointKey(SHOP), value: '1' },
   ]
-  merged.change('w1', [mark, count])
+  merged.applyChanges('w1', [mark, count])
   expect([...keys.keys()]).toEqual([mark.key, SHOP])
-  merged.change('w2', [count])
+  merged.applyChanges('w2', [count])
   expect(keys.has(mark.key)).toBe(false)
   merged.remove('w2')
   expect(keys.has(mark.key)).toBe(true)
@@ -61,7 +61,7 @@ test('MergedKeys: advertises an endpoint as TCP-only if every worker that serves
 
 test('MergedKeys: sends a new worker the gossip keys of all other workers', () => {
   const { merged } = advertised()
-  merged.change('w1', [{ key: endpointKey(SHOP), value: '2' }])
+  merged.applyChanges('w1', [{ key: endpointKey(SHOP), value: '2' }])
   expect([...merged.tableChanges()]).toEqual([
     { type: 'upserted', id: 'w1', key: endpointKey(SHOP), value: '2' },
   ])

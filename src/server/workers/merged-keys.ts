@@ -23,7 +23,7 @@ export class MergedKeys {
   }
 
   /** Applies a worker's key changes. */
-  change(workerId: string, changes: readonly KeyChange[]): void {
+  applyChanges(workerId: string, changes: readonly KeyChange[]): void {
     for (const { key, value } of changes) {
       const values = this.keys.get(key) ?? new Map<string, string>()
       if (value === undefined) values.delete(workerId)
@@ -37,7 +37,7 @@ export class MergedKeys {
   /** Removes all keys of a worker that has exited. */
   remove(workerId: string): void {
     const keys = [...this.keys].filter(([, values]) => values.has(workerId))
-    this.change(
+    this.applyChanges(
       workerId,
       keys.map(([key]) => ({ key })),
     )
@@ -52,16 +52,19 @@ export class MergedKeys {
 
   private announce(key: string, values: readonly string[]): void {
     const { announcer } = this
-    const parsed = parseNodeKey(key)
-    const [lowest] = values
-    if (parsed.kind === 'tcp') this.announceTcp(parsed.routeKey)
-    else if (parsed.kind === 'endpoint') {
-      this.announceTcp(parsed.routeKey)
-      announcer.advertiseEndpoint(parsed.routeKey, sum(values))
-    } else if (parsed.kind === 'host') {
-      announcer.advertiseHost(parsed.host, lowest === undefined ? undefined : asRouteKey(lowest))
-    } else if (lowest === undefined) announcer.withdraw(key)
-    else announcer.advertise(key, lowest)
+    const parsedKey = parseNodeKey(key)
+    const [firstValue] = values
+    if (parsedKey.kind === 'tcp') this.announceTcp(parsedKey.routeKey)
+    else if (parsedKey.kind === 'endpoint') {
+      this.announceTcp(parsedKey.routeKey)
+      announcer.advertiseEndpoint(parsedKey.routeKey, sum(values))
+    } else if (parsedKey.kind === 'host') {
+      announcer.advertiseHost(
+        parsedKey.host,
+        firstValue === undefined ? undefined : asRouteKey(firstValue),
+      )
+    } else if (firstValue === undefined) announcer.withdraw(key)
+    else announcer.advertise(key, firstValue)
   }
 
   private announceTcp(routeKey: RouteKey): void {

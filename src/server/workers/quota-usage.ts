@@ -13,15 +13,15 @@ export class QuotaUsage {
   }
 
   /** Records a worker's current usage. Returns the ids of the updated tenants. */
-  update(workerId: string, changed: readonly ProcessUsage[]): string[] {
-    for (const usage of changed) {
+  update(workerId: string, changedUsage: readonly ProcessUsage[]): string[] {
+    for (const usage of changedUsage) {
       const byWorker = this.usageByTenant.get(usage.tenantId) ?? new Map<string, ProcessUsage>()
       if (usage.connections + usage.requests > 0) byWorker.set(workerId, usage)
       else byWorker.delete(workerId)
       if (byWorker.size > 0) this.usageByTenant.set(usage.tenantId, byWorker)
       else this.usageByTenant.delete(usage.tenantId)
     }
-    return changed.map(({ tenantId }) => tenantId)
+    return changedUsage.map(({ tenantId }) => tenantId)
   }
 
   /** Clears a worker's usage. Returns the ids of the affected tenants. */

@@ -37,25 +37,28 @@ export class RollingRestart {
    * Replaces all workers whose settings version is lower than `getVersion()`. If a restart is
    * already running, it picks up the new version and this call returns immediately.
    */
-  async run(version: () => number): Promise<void> {
-    if (this.isRunning || this.findOutdated(version()) === undefined) return
+  async run(getVersion: () => number): Promise<void> {
+    if (this.isRunning || this.findOutdated(getVersion()) === undefined) return
     this.isRunning = true
     const { pool, logger } = this
     const startedMs = performance.now()
     try {
       for (
-        let old = this.findOutdated(version());
-        old !== undefined;
-        old = this.findOutdated(version())
+        let outdatedWorker = this.findOutdated(getVersion());
+        outdatedWorker !== undefined;
+        outdatedWorker = this.findOutdated(getVersion())
       ) {
         if (this.activeWorkers.length <= pool.count) await pool.launch()
-        await pool.retire(old)
+        await pool.retire(outdatedWorker)
       }
       const seconds = Math.round((performance.now() - startedMs) / 1_000)
       if (!pool.isShuttingDown) logger.info('workers replaced', { workers: pool.count, seconds })
     } catch (error) {
       const reason = describeError(error)
-      logger.error('failed to replace workers; the old workers keep running with the previous settings', { reason })
+      logger.error(
+        'failed to replace workers; the old workers keep running with the previous settings',
+        { reason },
+      )
     } finally {
       this.isRunning = false
     }

@@ -6,7 +6,7 @@ import { createSocketDir } from './socket-dir.ts'
 const UNUSABLE = [
   ['/no/such/folder', 'ENOENT'],
   ['/dev/null', 'ENOTDIR'],
-  [`/tmp${'/.'.repeat(40)}`, 'too long for a socket'],
+  [`/tmp${'/.'.repeat(40)}`, 'path too long for a socket'],
 ]
 
 test.each(UNUSABLE)('createSocketDir: skips %s and uses the next candidate', async (place) => {

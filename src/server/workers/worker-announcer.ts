@@ -10,8 +10,8 @@ import type { KeyChange } from './worker-messages.ts'
  */
 export class WorkerAnnouncer implements Announcer {
   private readonly table: ClusterTable
-  private readonly send: (pending: readonly KeyChange[]) => void
-  private pending = new Map<string, KeyChange>()
+  private readonly send: (pendingChanges: readonly KeyChange[]) => void
+  private pendingChanges = new Map<string, KeyChange>()
 
   constructor(table: ClusterTable, send: (changes: readonly KeyChange[]) => void) {
     this.table = table
@@ -40,13 +40,13 @@ export class WorkerAnnouncer implements Announcer {
   }
 
   private enqueue(change: KeyChange): void {
-    if (this.pending.size === 0) queueMicrotask(() => this.flush())
-    this.pending.set(change.key, change)
+    if (this.pendingChanges.size === 0) queueMicrotask(() => this.flush())
+    this.pendingChanges.set(change.key, change)
   }
 
   private flush(): void {
-    const changes = [...this.pending.values()]
-    this.pending = new Map()
+    const changes = [...this.pendingChanges.values()]
+    this.pendingChanges = new Map()
     this.send(changes)
   }
 }

@@ -74,10 +74,10 @@ export class WorkerGroup {
     const { stayingTunnels: totalTunnels } = this.load
     let remaining = count
     for (const worker of this.workers.values()) {
-      const proportional = Math.ceil(
+      const proportionalCount = Math.ceil(
         (count * worker.load.stayingTunnels) / Math.max(1, totalTunnels),
       )
-      const portion = Math.min(remaining, proportional)
+      const portion = Math.min(remaining, proportionalCount)
       if (portion > 0) yield [worker, portion]
       remaining -= portion
     }

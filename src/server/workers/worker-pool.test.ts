@@ -17,8 +17,8 @@ const NODE: WorkerPoolDeps = {
   settings: () => ({}),
   records: () => [],
   hourEndCallback() {},
-  syncAsked: (socket) => socket.destroy(),
-  isLeaving: () => false,
+  onSyncStream: (socket) => socket.destroy(),
+  isDraining: () => false,
   graceMs: () => 1_000,
 }
 
@@ -66,7 +66,7 @@ test('WorkerPool: keeps the existing workers if a worker cannot start with new s
   })`)
   await pool.start(NODE)
   await expect(pool.startCanary({ isBad: true })).rejects.toThrow('the process ended before')
-  await pool.replaceOld()
+  await pool.replaceOutdated()
   expect(Array.from(pool.workers.all(), ({ version }) => version)).toEqual([0, 0])
   expect(logger.messages).toEqual(['worker started', 'worker started'])
 })
@@ -81,7 +81,7 @@ test('WorkerPool: kills an unresponsive worker when the grace period expires', a
   // It sends all the time, so it is not frozen.
   const { pool } = poolOf(beginning('setInterval(() => process.send({ id: 0 }), 100)'))
   await pool.start(NODE)
-  pool.leave()
+  pool.beginShutdown()
   const closed = pool.workers.request('close', null)
   pool.abort()
   expect(await closed).toEqual([])

@@ -40,11 +40,11 @@ export interface WorkerPoolDeps {
   readonly settings: () => object
   readonly records: () => readonly SharedRecord[]
   /** Handles a gossip sync stream opened by another node. */
-  readonly syncAsked: (socket: Socket) => void
+  readonly onSyncStream: (socket: Socket) => void
   /**
    * Returns whether the node is draining, in which case listeners must reconnect to other nodes.
    */
-  readonly isLeaving: () => boolean
+  readonly isDraining: () => boolean
   /** Returns the grace period for a worker that is being replaced. */
   readonly graceMs: () => number
 }
@@ -85,7 +85,7 @@ export class WorkerPool {
   constructor(options: WorkerPoolOptions) {
     this.options = options
     this.supervisor = new WorkerSupervisor(options.logger)
-    this.gossipStreams = createServer((socket) => this.node?.syncAsked(socket))
+    this.gossipStreams = createServer((socket) => this.node?.onSyncStream(socket))
     this.rollingRestart = new RollingRestart(this, options.logger)
   }
 
@@ -140,12 +140,12 @@ export class WorkerPool {
   }
 
   /** Performs a rolling restart of the workers that were started before the latest canary. */
-  async replaceOld(): Promise<void> {
+  async replaceOutdated(): Promise<void> {
     await this.rollingRestart.run(() => this.version)
   }
 
   /** Begins shutdown: workers that exit are no longer restarted. */
-  leave(): void {
+  beginShutdown(): void {
     this.isShuttingDown = true
     if (this.workers.isEmpty) this.dispatcher.close()
   }
@@ -163,7 +163,7 @@ export class WorkerPool {
 
   /** Stops all workers and waits for them to exit. */
   async end(): Promise<void> {
-    this.leave()
+    this.beginShutdown()
     this.workers.notify('end', null)
     const processes = Array.from(this.workers.all(), ({ process }) => process)
     await Promise.all(processes.map(async (process) => process.waitForExit(EXIT_TIMEOUT_MS)))
@@ -210,7 +210,7 @@ export class WorkerPool {
     const { nodeId, ticketSecret, records } = node
     try {
       const options = { nodeId, ticketSecret, count: this.count, path, gossipPath: this.gossipPath }
-      await channel.request('begin', { ...options, settings, isLeaving: node.isLeaving() })
+      await channel.request('begin', { ...options, settings, isLeaving: node.isDraining() })
     } catch (error) {
       process.kill()
       throw error
@@ -234,7 +234,7 @@ export class WorkerPool {
     const { receiver, process } = worker
     const { channel } = process
     worker.isRetiring = true
-    this.dispatcher.leave(receiver)
+    this.dispatcher.startDraining(receiver)
     // Release the worker's quota usage now, so that its listeners do not hit their tenant's limits
     // when they reconnect.
     this.broadcastUsage(worker.id, this.quotaUsage.remove(worker.id))
@@ -272,7 +272,7 @@ export class WorkerPool {
       ended: (connections) =>
         withWorker(({ receiver }) => this.dispatcher.recordClosed(receiver, connections)),
       keysChanged: (changes) => {
-        this.keys?.change(id, changes)
+        this.keys?.applyChanges(id, changes)
         const tableChanges = changes.map((change) => toTableChange(id, change))
         this.workers.notify('tableChanged', tableChanges, id)
       },
@@ -285,7 +285,7 @@ export class WorkerPool {
       loaded: (load) =>
         withWorker((worker) => {
           worker.load = load
-          void this.dispatcher.recover(worker.receiver)
+          void this.dispatcher.recoverLostHandoff(worker.receiver)
         }),
       tenantsUsed: (usage) =>
         withWorker((worker) => {

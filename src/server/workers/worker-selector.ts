@@ -24,7 +24,7 @@ export class WorkerSelector {
    * Returns the worker to forward the request to, or undefined to handle it here. A request is
    * forwarded only if this worker has no suitable healthy upstream.
    */
-  workerFor({ routeKey, pinning, listenerId }: RelayPreamble): ClusterNode | undefined {
+  selectWorker({ routeKey, pinning, listenerId }: RelayPreamble): ClusterNode | undefined {
     const { registry } = this.deps
     const table = this.deps.table()
     const siblings = table.candidates(routeKey).filter(({ isWorker }) => isWorker)
@@ -37,9 +37,9 @@ export class WorkerSelector {
     }
     const { connectionId } = pinning ?? {}
     if (connectionId !== undefined) {
-      const local = registry.has(routeKey) ? [table.localNode] : []
-      const chosen = pickWorkerByHash(connectionId, [...siblings, ...local])
-      return chosen === table.localNode ? undefined : chosen
+      const localNodes = registry.has(routeKey) ? [table.localNode] : []
+      const selectedWorker = pickWorkerByHash(connectionId, [...siblings, ...localNodes])
+      return selectedWorker === table.localNode ? undefined : selectedWorker
     }
     if (
       upstreams.some(
@@ -48,8 +48,8 @@ export class WorkerSelector {
     ) {
       return undefined
     }
-    const chosen = table.choose(routeKey, performance.now())
-    return chosen?.isWorker === true ? chosen : siblings[0]
+    const selectedWorker = table.choose(routeKey, performance.now())
+    return selectedWorker?.isWorker === true ? selectedWorker : siblings[0]
   }
 
   /**
@@ -62,7 +62,7 @@ export class WorkerSelector {
   }
 
   /** Records that none of the worker's upstreams could reach their service. */
-  declined(worker: ClusterNode, routeKey: RouteKey): void {
+  recordServiceFailure(worker: ClusterNode, routeKey: RouteKey): void {
     this.deps.table().recordServiceFailure(worker.id, routeKey, performance.now())
   }
 }
@@ -76,8 +76,8 @@ function pickWorkerByHash(
   workers: readonly ClusterNode[],
 ): ClusterNode | undefined {
   const hash = hashString(connectionId)
-  const scored = workers.map((worker) => {
+  const scoredWorkers = workers.map((worker) => {
     return { worker, score: computeScore(hashToUnitInterval(hash, hashString(worker.id)), 1) }
   })
-  return scored.toSorted((a, b) => b.score - a.score)[0]?.worker
+  return scoredWorkers.toSorted((a, b) => b.score - a.score)[0]?.worker
 }

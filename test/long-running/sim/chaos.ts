@@ -140,8 +140,8 @@ export class Chaos {
   }
 
   private pause(process: SimProcess, durationMs: number): void {
-    const { unreachableAfterMaxMs, forgetAfterMs } = this.world.config
-    if (durationMs > unreachableAfterMaxMs + forgetAfterMs) {
+    const { unreachableAfterMaxMs, removeAfterMs } = this.world.config
+    if (durationMs > unreachableAfterMaxMs + removeAfterMs) {
       this.reached('a pause was longer than dead nodes are remembered')
     }
     process.pause()

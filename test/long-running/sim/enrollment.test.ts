@@ -36,7 +36,7 @@ async function cluster(size, hasRandomIds = false) {
   return { run, sim: run.sim, sites: run.sites, ask, operate, heal }
 }
 
-const faultsOf = ({ node }) => node.members.faults().map(({ code }) => code)
+const faultsOf = ({ node }) => node.members.getProblems().map(({ code }) => code)
 
 test('a node without quorum rejects enrollments immediately, and still does after a long partition and a restart', async () => {
   const { run, sim, sites, ask, operate, heal } = await cluster(3, true)

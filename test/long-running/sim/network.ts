@@ -46,7 +46,7 @@ export class Network {
     streamBytes: 0,
     lost: 0,
     duplicated: 0,
-    heldBack: 0,
+    bufferedChunks: 0,
     onTooLarge: 0,
   }
   private readonly queue: EventQueue
@@ -145,7 +145,7 @@ export class Network {
     const quality = this.qualityOf(from, to)
     let delayMs = quality.latencyMs + this.random() * quality.jitterMs
     if (this.random() < quality.reordering) {
-      this.counts.heldBack += 1
+      this.counts.bufferedChunks += 1
       delayMs += this.random() * HELD_BACK_MS
     }
     this.queue.schedule(delayMs, () => {

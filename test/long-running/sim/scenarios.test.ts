@@ -176,7 +176,7 @@ test('cluster: a snapshot that is too large for a packet is fetched over a strea
     heal
     agree within 3s
   `,
-    { config: { deletedKeyMs: 1_000, packetsPerAnswerMax: 1 } },
+    { config: { keyTombstoneTtlMs: 1_000, packetsPerAnswerMax: 1 } },
   )
   expect(outcome).toBe(AS_TOLD)
 })

@@ -70,9 +70,9 @@ function drawConfig(random: Random): Partial<GossipConfig> {
     syncTimeoutMs: 1_000,
     unreachableAfterMinMs: 2_000,
     unreachableAfterMaxMs: 3_000,
-    forgetAfterMs: pick(random, [1_500, 4_000]),
-    tombstoneMs: pick(random, [4_000, 60_000]),
-    deletedKeyMs: pick(random, [300, 2_000]),
+    removeAfterMs: pick(random, [1_500, 4_000]),
+    nodeTombstoneTtlMs: pick(random, [4_000, 60_000]),
+    keyTombstoneTtlMs: pick(random, [300, 2_000]),
     rejoinIntervalMs: pick(random, [300, 1_000]),
   }
 }

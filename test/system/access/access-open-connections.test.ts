@@ -106,7 +106,7 @@ function sessionAt(id, issuer, session = {}) {
   const origin = `https://${id}.piko.test`
   const user = { subject: `user of ${id}`, groups: ['ops'], claims: {}, issuedAtMs: Date.now() }
   const sessions = new Sessions('proxy', config, [CLUSTER_SECRET])
-  const cookie = sessions.write({ ...user, ...session }, `${origin} ${id}`, Date.now())
+  const cookie = sessions.buildSetCookie({ ...user, ...session }, `${origin} ${id}`, Date.now())
   return { cookie: cookie.split(';')[0], origin }
 }
 

@@ -21,7 +21,7 @@ test('basic auth accepts the users in an htpasswd file, and picks up changes to 
   onTestFinished(async () => service.close())
   await startAgent(node.upstream, service)
   await node.program.line(/"upstream connected"/)
-  await node.program.line(/line 2 is not a name and a bcrypt hash/)
+  await node.program.line(/line 2 is not a user name and a bcrypt hash/)
   const status = async (user: string, password: string) =>
     (await send(node.proxy, { headers: basic(user, password) })).status
 

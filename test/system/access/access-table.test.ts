@@ -174,7 +174,7 @@ async function viaPorts(admin: HostPort, endpointIds: readonly string[]): Promis
 test.each(Object.keys(WAYS))(
   '%s: for every protocol and proxy chain, only requests that a rule allows reach the service',
   async (way) => {
-skipWithout('loopback range')
+    skipWithout('loopback range')
     const table = await accessTable()
     const { proxy, upstream, admin } = await WAYS[way]!(table.yaml)
     const rows = await table.rows(proxy)

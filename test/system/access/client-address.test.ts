@@ -46,7 +46,7 @@ async function addressOf(node, at, headers) {
 }
 
 test('behind HAProxy and nginx, access rules and logs use the real client IP', async ({ skip }) => {
-skipWithout('loopback range')
+  skipWithout('loopback range')
   const obstacle = whyNot('haproxy') ?? whyNot('nginx')
   if (obstacle !== undefined) skip(obstacle)
   const trust = { trusted_proxies: ['127.0.0.8', '127.0.0.9'], trusted_hops: 2 }

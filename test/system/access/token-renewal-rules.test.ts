@@ -39,7 +39,7 @@ class Pair {
       renewalRefused: (reason) => this.events.push(reason),
       expiring: note('expiring'),
       expired: note('expired'),
-      violated: note('violated'),
+      onProtocolViolation: note('violated'),
     })
     const handler = { accepted: (stream) => token.accepted(stream), peerGoAway() {}, closed() {} }
     const config = { ...DEFAULT_SESSION_CONFIG, role: 'server', acceptStreams: true } as const

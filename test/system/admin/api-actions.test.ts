@@ -116,7 +116,7 @@ test('disconnecting a tunnel makes the agent open a new one, without failing a r
 })
 
 test('a ban can be listed and lifted through another node', async () => {
-skipWithout('loopback range')
+  skipWithout('loopback range')
   const flags = [...FLAGS, '--proxy.limits.exempt=192.0.2.1']
   const [n1, n2] = (await startCluster(2, { flags })) as [ClusterMember, ClusterMember]
   const api = new ApiClient(n1)

@@ -192,7 +192,8 @@ test('every API operation responds as the OpenAPI document specifies, across a t
   }
 
   await api.get('getOpenApi')
-  // These succeed only with a certificate authority: test/infrastructure/acme-admin-actions.test.ts.
+  // These succeed only with a certificate authority:
+  // test/infrastructure/acme-admin-actions.test.ts.
   const levers = ['renewCertificate', 'revokeCertificate', 'replaceAcmeAccount']
   for (const id of levers) {
     expect(await api.call(id, { params: { name: 'a.test' } })).toMatchObject({ status: 409 })

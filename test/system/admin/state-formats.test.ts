@@ -6,8 +6,8 @@ import { join } from 'node:path'
 import { connect } from 'node:tls'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { run } from '../../../src/cli/run.ts'
-import { webhookKey } from '../../../src/server/features/webhooks/webhook.ts'
-import { openRecords } from '../../../src/server/records/sealed-records.ts'
+import { getWebhookKey } from '../../../src/server/features/webhooks/webhook.ts'
+import { decryptRecords } from '../../../src/server/records/sealed-records.ts'
 import { formatHostPort } from '../../../src/std/host-port.ts'
 import { releases } from '../../releases/releases.ts'
 import { expectRecords, expectUsage, MADE_UP, StoredState } from '../../releases/stored-state.ts'
@@ -133,7 +133,7 @@ describe.each(StoredState.all())('state written by $version', (stored) => {
     const folder = stored.copyOf('node')
     const receiver = await TestReceiver.start()
     // Events wait under a hash of the URL, and this receiver has another port.
-    const keyOf = (url: string) => webhookKey({ url, events: [], tenants: [] })
+    const keyOf = (url: string) => getWebhookKey({ url, events: [], tenants: [] })
     const saved = stored.read('node/webhooks.json')
     const [before, now] = [expected.webhookUrl, `http://127.0.0.1:${receiver.port}/piko`].map(keyOf)
     writeFileSync(join(folder, 'webhooks.json'), saved.replace(before, now))
@@ -192,7 +192,7 @@ describe.each(StoredState.all())('state written by $version', (stored) => {
     stored.setClock()
     const node = await startServer()
     const { records, sealed } = JSON.parse(stored.read('export.json'))
-    const body = { records: [...records, ...openRecords(sealed, MADE_UP.sealKey)] }
+    const body = { records: [...records, ...decryptRecords(sealed, MADE_UP.sealKey)] }
     const result = await new ApiClient(node).get('importRecords', { body })
     expect(result).toMatchObject({ restored: body.records.length, unknown_kinds: [] })
     await expectRecords(node, { ...expected, records: stored.recordsInForce })

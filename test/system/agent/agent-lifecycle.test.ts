@@ -183,9 +183,7 @@ test("narrowing an agent's listen patterns closes only the tunnels that are no l
   expect(agents[0].labels).toEqual({ site: 'basel' })
   await change('--drop-labels')
   expect((await api.get('getAgent', PUMP)).labels).toEqual({})
-  expect(log.fieldsOf('upstream disconnected')).toMatchObject([
-    { 'endpoint-id': 'pump-1--ssh' },
-  ])
+  expect(log.fieldsOf('upstream disconnected')).toMatchObject([{ 'endpoint-id': 'pump-1--ssh' }])
 
   const valves = await makeJoinKey(nodes[0], { names: 'valve-*' })
   expect(await outcomeOf(enrollAt(url, 'valve-7', valves))).toMatch('409: valve-7 overlaps')

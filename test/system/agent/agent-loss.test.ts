@@ -86,9 +86,7 @@ test('when an agent is killed, in-flight GETs are retried on its replica and POS
 
   await agent.stop('SIGKILL')
   const answers = await Promise.all(waiting)
-  expect(n1.log.fieldsOf('upstream disconnected')).toMatchObject([
-    { reason: 'connection-lost' },
-  ])
+  expect(n1.log.fieldsOf('upstream disconnected')).toMatchObject([{ reason: 'connection-lost' }])
   const texts = answers.map(({ status, body }) => `${status} ${body.toString()}`)
   const expected = ['200 replica', '502 {"error":"upstream unreachable"}\n']
   expect(texts).toEqual([...expected, ...expected])

@@ -189,9 +189,9 @@ test('a reload applies a changed request header value', async () => {
 test.each([
   [{ hostHeader: 'a b' }, /host/],
   [{ health: { path: 'healthz' } }, /path/],
-  [{ requestHeaders: { set: { a: 'hidden\r\nb: c' } } }, /one line/],
+  [{ requestHeaders: { set: { a: 'hidden\r\nb: c' } } }, /a single line/],
   [{ requestHeaders: { set: { 'Content-Length': '1' } } }, /cannot be changed/],
-  [{ requestHeaders: { setFromFile: { a: fileWith('hidden\nb') } } }, /one line/],
+  [{ requestHeaders: { setFromFile: { a: fileWith('hidden\nb') } } }, /a single line/],
   [{ requestHeaders: { setFromFile: { a: newPath('missing') } } }, /cannot be read/],
   [{ responseHeaders: { remove: ['Transfer-Encoding'] } }, /cannot be changed/],
 ])('invalid settings are rejected without printing their values (%#)', async (options, message) => {

@@ -152,7 +152,7 @@ test('with a cluster secret, an unencrypted or replayed datagram gets no reply',
     stranger.send(n1, foreign)
     stranger.send(n1, own)
     // Only what is sealed anew is answered, unreadably and within its own length.
-    const asked = member.seal(open)
+    const asked = member.encrypt(open)
     const answer = await stranger.sendAndHear(n1, asked)
     expect(answer.length).toBeLessThanOrEqual(asked.length)
   }

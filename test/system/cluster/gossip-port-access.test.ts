@@ -201,7 +201,7 @@ test('without a cluster secret, a stored access rule closes the gossip port at s
   expect(log.messages.filter((text) => text.includes('the gossip port'))).toEqual([
     expect.stringContaining('is closed to other nodes'),
   ])
-  expect(await server.summary()).toContain('closed: cluster.secret is not set')
+  expect(await server.formatSummary()).toContain('closed: cluster.secret is not set')
 })
 
 /** Two nodes without a secret. The second one has joined the first. */

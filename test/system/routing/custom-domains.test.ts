@@ -154,7 +154,7 @@ test('when two endpoints claim the same host, one wins and the other gets a noti
   await claim(first, 'alpha', 'app.customer.com')
   await until(async () => (await ask(second, 'app.customer.com')) === 'alpha')
   const loser = await claim(second, 'beta', 'app.customer.com')
-  const told = 'claimed hosts that lead to other endpoints: app.customer.com (alpha)'
+  const told = 'some claimed hosts are already routed to other endpoints: app.customer.com (alpha)'
   await loser.log.logged('notice of a node')
   expect(loser.log.fieldsOf('notice of a node')).toMatchObject([{ notice: told }])
   expect(second.log.count(told)).toBe(1)

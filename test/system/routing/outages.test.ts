@@ -112,7 +112,7 @@ function hasten() {
     const busy = [...new Set(receive.mock.contexts)].filter(({ streamCount }) => streamCount > 0)
     for (const session of busy) {
       if (!ends.some((end) => fits[end](session.streams.config))) continue
-      session.markSilent(new YamuxError('keep-alive-timeout'), performance.now())
+      session.markUnresponsive(new YamuxError('keep-alive-timeout'), performance.now())
     }
   }
 }

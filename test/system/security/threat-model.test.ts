@@ -103,7 +103,7 @@ test('A client that sends its headers slowly, sends nothing or sends endless hea
 })
 
 test("Invalid tokens do not lock out valid clients, and a flood of them bans the sender's IP", async () => {
-skipWithout('loopback range')
+  skipWithout('loopback range')
   const node = await startServer([...AUTH('proxy'), '--proxy.limits.exempt=192.0.2.1'])
   countStrikesInOneWindow()
   const stranger = connect({

@@ -121,8 +121,8 @@ const WAYS = {
 }
 
 describe.each(Object.keys(WAYS))('TCP ports (%s)', (way) => {
-skipWithout('loopback range')
   test('a TCP port carries server-first data and half-closes for allowlisted IPs, until it is closed or expires', async () => {
+    skipWithout('loopback range')
     const { piko, service } = await WAYS[way](CLOSED)
     const port = await piko.open()
     const { client, served } = await greeted(service, piko.dial(port))
@@ -160,7 +160,7 @@ skipWithout('loopback range')
   })
 
   test("a TCP port takes the client IP from a trusted proxy's PROXY header", async () => {
-skipWithout('loopback range')
+    skipWithout('loopback range')
     const trust = { trusted_proxies: ['127.0.0.9'], proxy_protocol: true }
     const limits = { exempt: [], max_connections_per_address: 1 }
     const { piko, service } = await WAYS[way]({ ...trust, limits })
@@ -217,7 +217,7 @@ test.each([
 )
 
 test("a TCP port's allowlist replaces a rule's token requirement, except for an HTTP listener", async () => {
-skipWithout('loopback range')
+  skipWithout('loopback range')
   const [tcp, web] = [await start(rule({ allow: ['token'] })), await start(CLOSED)]
   expect(await tcp.refusal({})).toMatch(/^409 .* needs networks or public/)
   await greeted(await serve(tcp), tcp.dial(await tcp.open()))
@@ -234,7 +234,7 @@ skipWithout('loopback range')
 test('a draining node still accepts TCP port connections, and lets open ones finish', async () => {
   const piko = await start({}, ['--grace-period', '1m'])
   const [service, port] = [await serve(piko), await piko.open()]
-  piko.node.server.parts.traffic.leave()
+  piko.node.server.parts.traffic.startDraining()
   const { client, served } = await greeted(service, piko.dial(port))
   const stopped = piko.node.stop()
   await piko.node.log.logged('node leaving', 1)
@@ -309,7 +309,7 @@ test("a TCP port counts against its tenant's quota, and is closed when the tenan
 })
 
 test('fixed TCP ports follow config reloads, and a port that is in use is a problem until it is free', async () => {
-skipWithout('loopback range')
+  skipWithout('loopback range')
   const own = ownHost()
   const squatter = createServer().listen(19_000, own.host)
   await once(squatter, 'listening')
@@ -355,7 +355,7 @@ test('TCP ports opened concurrently on two nodes get distinct numbers, and both 
 })
 
 test('TCP ports and the reuse cooldown of closed ones survive a restart, and backups include ports', async () => {
-skipWithout('loopback range')
+  skipWithout('loopback range')
   const [own, state] = [ownHost(), ['--state-dir', stateFolder()]]
   const proxy = { tcp_port_range: '20000-20001', public_url: 'https://*.piko.test' }
   const before = await start(proxy, state, own)

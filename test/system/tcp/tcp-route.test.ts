@@ -245,9 +245,7 @@ test('a stopping node does not wait for TCP clients that have disconnected', asy
   client.socket.terminate()
   await peer.ending()
   await edge.stop()
-  expect(edge.log.fieldsOf('grace period is over; cutting what is still in flight')).toEqual(
-    [],
-  )
+  expect(edge.log.fieldsOf('grace period is over; cutting what is still in flight')).toEqual([])
 })
 
 test.each(PLACEMENTS)(
@@ -264,9 +262,7 @@ test.each(PLACEMENTS)(
     client.socket.close()
     await expect.poll(async () => metricOf(owner, OPEN_STREAMS)).toBe(0)
     await owner.stop()
-    expect(
-      owner.log.fieldsOf('grace period is over; cutting what is still in flight'),
-    ).toEqual([])
+    expect(owner.log.fieldsOf('grace period is over; cutting what is still in flight')).toEqual([])
     expect(owner.log.fieldsOf('ending a tunnel before the node')).toEqual([])
   },
 )

@@ -4,7 +4,11 @@ import { connect as connectTcp, createServer } from 'node:net'
 import { connect } from 'node:tls'
 import { expect, onTestFinished, test } from 'vitest'
 import { loadConfig } from '../../../src/config/read/load-config.ts'
-import { CERTIFICATE, CHALLENGE, challengeKey } from '../../../src/server/features/acme/records.ts'
+import {
+  CERTIFICATE,
+  CHALLENGE,
+  getChallengeRecordKey,
+} from '../../../src/server/features/acme/records.ts'
 import { serverConfig } from '../../../src/server/settings.ts'
 import { readCertificate, TestAuthority } from '../../support/certificates.ts'
 import { eventually } from '../../support/eventually.ts'
@@ -149,7 +153,7 @@ test.each([
   async (_, flags, header) => {
     const { addresses, records, store } = await startNode(flags)
     const serial = await store(NAME)
-    const key = challengeKey('tls-alpn-01', NAME)
+    const key = getChallengeRecordKey('tls-alpn-01', NAME)
     const asAuthority = { servername: NAME, ALPNProtocols: ['acme-tls/1'] }
     for (const keyAuthorization of ['first.key', 'second.key']) {
       await records.put(CHALLENGE, key, { name: NAME, keyAuthorization })
@@ -184,7 +188,7 @@ test('client_cas is enforced with ACME certificates', async () => {
 test('the redirect port answers HTTP-01 challenges for the matching host, and redirects everything else to HTTPS', async () => {
   const url = '--proxy.public-url=https://*.example.com:8443'
   const { addresses, records } = await startNode([REDIRECT, url])
-  await records.put(CHALLENGE, challengeKey('http-01', 't'), {
+  await records.put(CHALLENGE, getChallengeRecordKey('http-01', 't'), {
     name: NAME,
     keyAuthorization: 't.k',
   })
@@ -205,7 +209,7 @@ test('the redirect port answers HTTP-01 challenges for the matching host, and re
 
 test('the proxy port answers HTTP-01 challenges over TLS, using a placeholder certificate until it has a real one', async () => {
   const { addresses, records, store } = await startNode()
-  const key = challengeKey('http-01', 't')
+  const key = getChallengeRecordKey('http-01', 't')
   await records.put(CHALLENGE, key, { name: NAME, keyAuthorization: 't.k' })
   const ask = async (host, token) => {
     const tls = { servername: NAME, rejectUnauthorized: false }

@@ -278,7 +278,7 @@ test('a TLS agent gets a notice when passthrough is disabled on its node', async
   const { edge, agent } = await startNodes(await httpsService(), 'one node', [])
   await agent.log.logged('notice of a node')
   expect(agent.log.fieldsOf('notice of a node')).toMatchObject([
-    { notice: 'this node does not pass TLS connections through: proxy.tls.passthrough is off' },
+    { notice: 'TLS passthrough is disabled on this node (proxy.tls.passthrough is off)' },
   ])
   const { status } = await send(edge.addresses.proxy, { headers: { 'x-piko-endpoint': ENDPOINT } })
   expect(status).toBe(421)

@@ -1,6 +1,6 @@
 import type { RouteKey } from '../../../cluster/route-key.ts'
 import { compileEndpointPattern } from '../../balancing/endpoint-pattern.ts'
-import type { Fault } from '../../problems/problem-list.ts'
+import type { ProblemDetails } from '../../problems/problem-list.ts'
 import { splitRouteKey } from '../../tenants/route-key.ts'
 import type { AccessMethod } from '../access-method.ts'
 import { type AccessRule, getRuleScopes } from './settings.ts'
@@ -24,7 +24,7 @@ export class AccessRules {
   /** The rules created at run time. Updated by `setRuntimeRules`. */
   runtimeRules: readonly AccessRule[] = []
   /** The problems to report to the operator: one for each invalid stored rule. */
-  faults: readonly Fault[] = []
+  problems: readonly ProblemDetails[] = []
   private fileRules: readonly AccessRule[]
   private rules: readonly AccessRule[] = []
   /** The rules without a wildcard, by lowercase endpoint id. */
@@ -50,7 +50,7 @@ export class AccessRules {
   /** Replaces the rules created at run time. */
   setRuntimeRules(runtimeRules: readonly AccessRule[]): void {
     this.runtimeRules = runtimeRules
-    this.faults = runtimeRules
+    this.problems = runtimeRules
       .flatMap(({ invalid }) => invalid?.name ?? [])
       .map((name) => ({
         code: 'invalid-rule',
@@ -58,7 +58,7 @@ export class AccessRules {
         text: `access rule ${name} is invalid and denies all requests`,
         remedy:
           'run "piko status access" to see why, then fix the rule with "piko admin set-rule" ' +
-            'or remove it with "piko admin delete-rule"',
+          'or remove it with "piko admin delete-rule"',
       }))
     this.rebuildIndex()
   }

@@ -13,7 +13,7 @@ export interface ClaimCondition {
  * Matches `name: value`. A claim name may contain colons (`cognito:groups`), but not a colon
  * followed by a space.
  */
-const PAIR = /^(.+?): (.+)$/s
+const CLAIM_PAIR = /^(.+?): (.+)$/s
 
 /**
  * Matches `*@example.com`, which accepts every address in that domain but not in its subdomains.
@@ -27,7 +27,7 @@ const WILDCARD = /(?<!\\)\*/
  * Detects YAML syntax in a flag value. A flag takes one pair as a plain string, so brackets and
  * quotes would become part of the claim.
  */
-const FILE_SYNTAX = /^\{.*\}$|: (?:\[.*\]|'.*'|".*")$/s
+const YAML_SYNTAX = /^\{.*\}$|: (?:\[.*\]|'.*'|".*")$/s
 
 const conditionCache = new WeakMap<readonly string[], readonly ClaimCondition[]>()
 
@@ -40,7 +40,7 @@ export function parseClaimConditions(pairs: readonly string[]): readonly ClaimCo
   if (cached !== undefined) return cached
   const byName = new Map<string, string[]>()
   for (const pair of pairs) {
-    const [, name = '', value = ''] = PAIR.exec(pair) ?? []
+    const [, name = '', value = ''] = CLAIM_PAIR.exec(pair) ?? []
     byName.set(name, [...(byName.get(name) ?? []), value])
   }
   const conditions = Array.from(byName, ([name, values]) => buildCondition(name, values))
@@ -63,9 +63,9 @@ export function findUnmetCondition(
 
 /** Validates a `name: value` pair. Returns an error message if no caller could satisfy it. */
 export function validateClaimPair(pair: string): string | undefined {
-  const [, name, value = ''] = PAIR.exec(pair) ?? []
+  const [, name, value = ''] = CLAIM_PAIR.exec(pair) ?? []
   if (name === undefined) return 'a claim needs a name and a value'
-  if (FILE_SYNTAX.test(pair)) {
+  if (YAML_SYNTAX.test(pair)) {
     return "write a claim without brackets or quotes, once for each value: --claims 'groups: ops'"
   }
   if (DOMAIN_PATTERN.test(value)) return undefined
@@ -81,10 +81,10 @@ function buildCondition(name: string, values: readonly string[]): ClaimCondition
   const domains = new Set(
     values.flatMap((value) => DOMAIN_PATTERN.exec(lowercaseEmail(value))?.[1] ?? []),
   )
-  const exact = new Set(values.map((value) => normalize(value.replaceAll('\\*', '*'))))
+  const exactValues = new Set(values.map((value) => normalize(value.replaceAll('\\*', '*'))))
   // Split at the first @, so that a value such as a@b@example.com matches no domain.
   const getDomain = (value: string): string => lowercaseEmail(value.slice(value.indexOf('@')))
   const accepts = (value: string): boolean =>
-    exact.has(normalize(value)) || (domains.size > 0 && domains.has(getDomain(value)))
+    exactValues.has(normalize(value)) || (domains.size > 0 && domains.has(getDomain(value)))
   return { name, values, accepts }
 }

@@ -17,7 +17,7 @@ async function replyOf({
     challenge: () => requestError(401, 'password required'),
   }
   const received = { method: 'GET', body: 'none', headers: [], ...request }
-  return new RuleEvaluator({ methods: new Map([['basic', basic]]), revoked }).run(
+  return new RuleEvaluator({ methods: new Map([['basic', basic]]), revoked }).evaluate(
     createAccessCheck(received, { clientIp: '10.0.0.1', isAddressUnverified }),
     { allow: ['basic'], claims: [], networks: [], ...rule },
   )
@@ -70,11 +70,14 @@ test.each([
   ['chunked', [], 401],
   ['none', ['Upgrade', 'websocket'], 401],
   ['none', ['X-HTTP-Method-Override', 'DELETE'], 401],
-])('RuleEvaluator: a CORS preflight with body %s and headers %j gets status %i', async (body, more, status) => {
-  const headers = ['Origin', 'https://a.test', 'Access-Control-Request-Method', 'PUT', ...more]
-  const request = { method: 'OPTIONS', body, headers }
-  expect(await statusOf({ rule: { preflight: true }, request })).toBe(status)
-})
+])(
+  'RuleEvaluator: a CORS preflight with body %s and headers %j gets status %i',
+  async (body, more, status) => {
+    const headers = ['Origin', 'https://a.test', 'Access-Control-Request-Method', 'PUT', ...more]
+    const request = { method: 'OPTIONS', body, headers }
+    expect(await statusOf({ rule: { preflight: true }, request })).toBe(status)
+  },
+)
 
 const asking = (challenge?: string) => ({
   ...requestError(401, 'no'),

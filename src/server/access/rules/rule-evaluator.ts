@@ -11,7 +11,7 @@ import type { AccessMethod, Proof } from '../access-method.ts'
 import type { Verdict } from '../access-request.ts'
 import type { Caller } from '../caller.ts'
 import { hasBearer, lacksKeys, type ProxyTokenAuth } from '../proxy-token-auth.ts'
-import { authorizesClients, checkPortReplacesToken } from '../tcp-port.ts'
+import { authorizesClients, checkTokenExemption } from '../tcp-port.ts'
 import { findUnmetCondition } from './claim-conditions.ts'
 import type { AccessRule, AccessMethodName } from './settings.ts'
 
@@ -32,7 +32,7 @@ interface Refusal {
 const ACCESS_DENIED = requestError(403, 'access denied')
 const ADDRESS_NOT_ALLOWED = requestError(403, 'access denied from this address')
 const CLAIMS_NOT_MET = requestError(403, 'access denied to this caller')
-const NO_PROOF = requestError(
+const REAUTHENTICATION_REQUIRED = requestError(
   401,
   'the session has ended, or the rule asks for more than was shown at the opening',
 )
@@ -52,7 +52,7 @@ export class RuleEvaluator {
   }
 
   /** Evaluates the rule. On success, adds the accepted credentials to `check.proofs`. */
-  run(check: AccessCheck, rule: AccessRule): Verdict | Promise<Verdict> {
+  evaluate(check: AccessCheck, rule: AccessRule): Verdict | Promise<Verdict> {
     if (!this.isInNetworks(check, rule)) return ADDRESS_NOT_ALLOWED
     if (rule.allow.includes('public')) return this.options.token.rejectInvalidToken(check)
     if (rule.preflight && isPreflight(check.request)) return undefined
@@ -66,11 +66,11 @@ export class RuleEvaluator {
    * attached to its listener, so the listener's protocol is not checked again.
    */
   private checkTcpPort({ port, original, routeKey }: AccessCheck, rule: AccessRule): Verdict {
-    const current = port?.()
-    if (current === undefined || !authorizesClients(current)) return ACCESS_DENIED
+    const currentPort = port?.()
+    if (currentPort === undefined || !authorizesClients(currentPort)) return ACCESS_DENIED
     const isAlreadyAdmitted =
       original?.ruleSelection.rules.some(({ allow }) => allow.includes('token')) === true
-    return checkPortReplacesToken(rule, !isAlreadyAdmitted && this.options.mayServeHttp(routeKey))
+    return checkTokenExemption(rule, !isAlreadyAdmitted && this.options.mayServeHttp(routeKey))
   }
 
   private isInNetworks(
@@ -137,10 +137,10 @@ export class RuleEvaluator {
     check: AccessCheck,
     rule: AccessRule,
   ): Refusal | undefined {
-    const unmet = findUnmetCondition(rule.claims, caller)
-    if (unmet === undefined) return undefined
-    const isUnverified = unmet.name === 'email' && caller?.email === undefined
-    const claim = `the claim ${unmet.name}${caller?.issuer ? ` of ${caller.issuer}` : ''}`
+    const unmetCondition = findUnmetCondition(rule.claims, caller)
+    if (unmetCondition === undefined) return undefined
+    const isUnverified = unmetCondition.name === 'email' && caller?.email === undefined
+    const claim = `the claim ${unmetCondition.name}${caller?.issuer ? ` of ${caller.issuer}` : ''}`
     const detail = isUnverified
       ? `${claim} is missing or unverified (see email_verified and trust_email)`
       : `${claim} does not match any of the values that the rule requires`
@@ -153,7 +153,7 @@ export class RuleEvaluator {
     const { methods, token } = this.options
     const tokenDenial = rule.allow.includes('token') ? token.authorize(check) : undefined
     if (tokenDenial !== undefined && hasBearer(check)) return tokenDenial
-    if (check.original !== undefined) return NO_PROOF
+    if (check.original !== undefined) return REAUTHENTICATION_REQUIRED
     const replies = rule.allow.flatMap(
       (methodName) => methods.get(methodName)?.challenge(check, rule) ?? [],
     )
@@ -184,7 +184,7 @@ function isPreflight({ method, body, isTcp, headers }: EdgeRequest): boolean {
   return isPlain && has('origin') && has('access-control-request-method')
 }
 
-const CHALLENGE = /^www-authenticate$/i
+const CHALLENGE_HEADER = /^www-authenticate$/i
 
 /**
  * Combines the challenges of a rule's methods into one reply. Returns the first reply that is not a
@@ -199,13 +199,15 @@ export function joinChallenges(replies: readonly LocalReply[]): LocalReply {
   // Order matters: clients read only the first challenge per scheme, and some only the very first.
   const bearers = [...challenges].filter((challenge) => challenge.startsWith('Bearer '))
   if (bearers.length > 0) challenges.delete('Bearer')
-  const otherHeaders = Object.entries(first.headers ?? {}).filter(([name]) => !CHALLENGE.test(name))
+  const otherHeaders = Object.entries(first.headers ?? {}).filter(
+    ([name]) => !CHALLENGE_HEADER.test(name),
+  )
   const all = [...new Set([...bearers, ...challenges])]
   return { ...first, headers: { ...Object.fromEntries(otherHeaders), 'WWW-Authenticate': all } }
 }
 
 /** Returns a reply's challenges. A Piko 401 without WWW-Authenticate implies `Bearer`. */
 function getChallenges({ headers = {} }: LocalReply): string[] {
-  const entries = Object.entries(headers).filter(([name]) => CHALLENGE.test(name))
+  const entries = Object.entries(headers).filter(([name]) => CHALLENGE_HEADER.test(name))
   return entries.length === 0 ? ['Bearer'] : entries.flatMap(([, values]) => values)
 }

@@ -10,7 +10,7 @@ export interface RuleRatesOptions {
 
 export const BUCKETS_MAX = 50_000
 
-const SWEEP_MS = 1_000
+const SWEEP_INTERVAL_MS = 1_000
 
 /**
  * Enforces the `rate` of access rules, with one token bucket per rule and endpoint. The burst size
@@ -61,7 +61,7 @@ export class RuleRates {
   }
 
   private sweep(nowMs: number): void {
-    if (nowMs - this.lastSweepMs < SWEEP_MS) return
+    if (nowMs - this.lastSweepMs < SWEEP_INTERVAL_MS) return
     this.lastSweepMs = nowMs
     for (const [key, fullAtMs] of this.buckets) if (fullAtMs <= nowMs) this.buckets.delete(key)
   }

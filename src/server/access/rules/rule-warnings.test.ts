@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { runPiko } from '../../../../test/support/run-piko.ts'
 import { settingsFile } from '../../../../test/support/piko.ts'
 import { loadValue } from '../../../config/read/load-config.ts'
-import { findRuleGaps } from './rule-warnings.ts'
+import { findPermissiveRules } from './rule-warnings.ts'
 import { accessRuleSection } from './settings.ts'
 
 function gapsOf(rules, surroundings) {
@@ -10,7 +10,7 @@ function gapsOf(rules, surroundings) {
     loadValue(accessRuleSection, { endpoint: '*', allow: [], ...rule }),
   )
   const usual = { trustedProxies: [], hasKeys: false, tenantIds: [] }
-  return [...findRuleGaps(loaded, { ...usual, ...surroundings })]
+  return [...findPermissiveRules(loaded, { ...usual, ...surroundings })]
 }
 
 test.each([
@@ -22,7 +22,7 @@ test.each([
   ['10.1.0.0/24', '10.1.1.0/24', 0],
   ['fd00::/8', '10.0.0.0/8', 0],
 ])(
-  'findRuleGaps: the CIDR range %s with trusted proxies %s produces %i warnings',
+  'findPermissiveRules: the CIDR range %s with trusted proxies %s produces %i warnings',
   (network, proxies, count) => {
     expect(gapsOf([{ networks: [network] }], { trustedProxies: [proxies] })).toHaveLength(count)
   },
@@ -43,10 +43,13 @@ test.each([
   ['a rule that is no stricter than proxy.auth', [{ allow: ['token'] }], true, undefined],
   ['a public rule', [{ allow: ['public'] }], false, undefined],
   ['a rule for one endpoint', [{ endpoint: 'wiki' }], false, undefined],
-])('findRuleGaps: warns only about tenants that no access rule covers, given %s', (_, rules, hasKeys, words) => {
-  const expected = words === undefined ? [] : [expect.stringContaining(words)]
-  expect(gapsOf(rules, { hasKeys, tenantIds: ['acme', 'zeta'] })).toEqual(expected)
-})
+])(
+  'findPermissiveRules: warns only about tenants that no access rule covers, given %s',
+  (_, rules, hasKeys, words) => {
+    const expected = words === undefined ? [] : [expect.stringContaining(words)]
+    expect(gapsOf(rules, { hasKeys, tenantIds: ['acme', 'zeta'] })).toEqual(expected)
+  },
+)
 
 test('"piko config check" warns about gaps in access rules, and about uncovered tenants only if tenant namespaces are enabled', async () => {
   const access = [{ endpoint: '*', allow: ['public'], networks: ['10.0.0.0/8'] }]

@@ -6,12 +6,15 @@ import { matchPathPrefix, splitPath } from '../../../http/request-path.ts'
 
 /** Reports rules that never apply because an earlier rule shadows them. */
 export function* findShadowedAccessRules(rules: readonly AccessRule[]): Generator<Diagnostic> {
-  const covers = rules.map((rule) => buildCoverageCheck(rule))
+  const coverageChecks = rules.map((rule) => buildCoverageCheck(rule))
   for (const [i, rule] of rules.entries()) {
-    const first = covers.findIndex((isCovered) => isCovered(rule))
+    const first = coverageChecks.findIndex((isCovered) => isCovered(rule))
     if (first < 0 || first >= i) continue
-    const winner = formatRuleName(rules[first] as AccessRule, first)
-    yield { at: 'access', text: `${formatRuleName(rule, i)} never applies: it is shadowed by ${winner}` }
+    const shadowingRule = formatRuleName(rules[first] as AccessRule, first)
+    yield {
+      at: 'access',
+      text: `${formatRuleName(rule, i)} never applies: it is shadowed by ${shadowingRule}`,
+    }
   }
 }
 
@@ -38,10 +41,10 @@ export interface RuleContext {
 }
 
 /** A warning lists at most this many rules or tenants, and gives a count for the rest. */
-const NAMES_MAX = 5
+const LISTED_NAMES_MAX = 5
 
 /** Warns about rules that are more permissive than they look. */
-export function* findRuleGaps(
+export function* findPermissiveRules(
   rules: readonly AccessRule[],
   context: RuleContext,
 ): Generator<string> {
@@ -105,8 +108,8 @@ function isStricterThanProxyAuth(
 }
 
 function formatNames(names: readonly string[]): string {
-  const more = names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : ''
-  return names.slice(0, NAMES_MAX).join(', ') + more
+  const more = names.length > LISTED_NAMES_MAX ? ` and ${names.length - LISTED_NAMES_MAX} more` : ''
+  return names.slice(0, LISTED_NAMES_MAX).join(', ') + more
 }
 
 /**

@@ -22,7 +22,7 @@ export const ACCESS_METHOD_NAMES = [
 ] as const
 export type AccessMethodName = (typeof ACCESS_METHOD_NAMES)[number]
 
-const RATE = /^([1-9]\d{0,8})\/([smh])$/
+const RATE_PATTERN = /^([1-9]\d{0,8})\/([smh])$/
 const WINDOWS_MS: Readonly<Record<string, number>> = { s: 1_000, m: 60_000, h: 3_600_000 }
 
 const FORWARD_HEADERS_MAX = 16
@@ -39,7 +39,7 @@ const RESERVED_HEADERS = new RegExp(
 )
 
 /** Matches a valid OAuth scope (RFC 6749 §3.3). */
-const SCOPE = /^[\x21\x23-\x5b\x5d-\x7e]+$/
+const SCOPE_PATTERN = /^[\x21\x23-\x5b\x5d-\x7e]+$/
 
 /**
  * Declares a setting that lists claims and their accepted values, in the format that
@@ -106,7 +106,7 @@ const ruleFields = {
     help:
       'Rate limit for requests admitted by this rule, per node and endpoint, shared by all ' +
       'callers. Excess requests get a 429.',
-    check: (rate) => (rate === '' || RATE.test(rate) ? undefined : 'rate is not a rate'),
+    check: (rate) => (rate === '' || RATE_PATTERN.test(rate) ? undefined : 'rate is not a rate'),
   }),
   preflight: flag({
     help:
@@ -126,19 +126,21 @@ const ruleFields = {
     of: text({ ifEmpty: 'refused', help: 'A header name.', check: validateForwardHeader }),
     help:
       "Headers to copy from the auth server's response into the request to the service, such " +
-        'as Authorization. Client headers with these names are removed. Used by the "forward" ' +
-        'method.',
+      'as Authorization. Client headers with these names are removed. Used by the "forward" ' +
+      'method.',
   }),
   audiences: list({
     ifEmpty: 'harmless',
-    help: 'Token audiences to accept in addition to the endpoint\'s URL. Used by the "oauth" method.',
+    help:
+      "Token audiences to accept in addition to the endpoint's " +
+      'URL. Used by the "oauth" method.',
   }),
   scopes: list({
     ifEmpty: 'refused',
     of: text({
       ifEmpty: 'refused',
       help: 'A scope.',
-      check: (scope) => (SCOPE.test(scope) ? undefined : 'not a scope'),
+      check: (scope) => (SCOPE_PATTERN.test(scope) ? undefined : 'not a scope'),
     }),
     help: 'Required scopes; the token must have all of them. Used by the "oauth" method.',
   }),
@@ -190,7 +192,7 @@ export function getRuleScopes(rule: AccessRule): readonly RuleScope[] {
 export const accessSetting = items(accessRuleSection, {
   ifEmpty: 'deliberate',
   reload: true,
-  called: { noun: 'endpoint', by: 'endpoint' },
+  itemName: { noun: 'endpoint', by: 'endpoint' },
   help:
     'Access rules for endpoints. The first rule that matches the endpoint, tenant and path ' +
     'applies. If none matches, proxy.auth applies.',
@@ -219,7 +221,7 @@ export function toRuleSettings(rule: AccessRule): RuleSettings {
 export function parseRate({
   rate,
 }: Pick<AccessRule, 'rate'>): { requests: number; windowMs: number } | undefined {
-  const [, requests, unit = ''] = RATE.exec(rate) ?? []
+  const [, requests, unit = ''] = RATE_PATTERN.exec(rate) ?? []
   const windowMs = WINDOWS_MS[unit]
   return windowMs === undefined ? undefined : { requests: Number(requests), windowMs }
 }

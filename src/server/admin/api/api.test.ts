@@ -7,7 +7,7 @@ import { flag, integer, list, optional, text, stringEnum } from './schema.ts'
 function statusOf(
   scope: Scope,
   headers: Readonly<Record<string, string>>,
-  rules = { isOpen: true, isLoopbackPort: true },
+  rules = { isAuthDisabled: true, isLoopbackPort: true },
 ): number {
   const rawHeaders = Object.entries(headers).flat()
   return authorizeCaller({ headers, rawHeaders }, scope, rules)?.status ?? 200
@@ -35,13 +35,13 @@ test.each([
 )
 
 test('authorizeCaller: without authentication, a non-loopback port allows reads but not writes', () => {
-  const rules = { isOpen: true, isLoopbackPort: false }
+  const rules = { isAuthDisabled: true, isLoopbackPort: false }
   expect(statusOf('write', LOCAL, rules)).toBe(403)
   expect(statusOf('read', LOCAL, rules)).toBe(200)
 })
 
 test('authorizeCaller: with authentication, a remote caller with an accepted token may write', () => {
-  const rules = { isOpen: false, isLoopbackPort: false }
+  const rules = { isAuthDisabled: false, isLoopbackPort: false }
   expect(statusOf('write', { host: 'node-1:8002' }, rules)).toBe(200)
 })
 
@@ -57,8 +57,8 @@ test.each([
   // A proxy with TLS has changed the host.
   [{ ...LOCAL, 'sec-fetch-site': 'same-origin', origin: 'https://piko.example' }, 200],
 ])('authorizeCaller: a browser request with headers %j gets %i', (headers, status) => {
-  for (const isOpen of [true, false]) {
-    expect(statusOf('read', headers, { isOpen, isLoopbackPort: true })).toBe(status)
+  for (const isAuthDisabled of [true, false]) {
+    expect(statusOf('read', headers, { isAuthDisabled, isLoopbackPort: true })).toBe(status)
   }
 })
 
@@ -70,9 +70,9 @@ test.each([
   'authorizeCaller: the error for %j explains why the request was denied',
   (headers, isLoopbackPort, cause) => {
     const request = { headers, rawHeaders: Object.entries(headers).flat() }
-    expect(authorizeCaller(request, 'write', { isOpen: true, isLoopbackPort })?.error).toMatch(
-      cause,
-    )
+    expect(
+      authorizeCaller(request, 'write', { isAuthDisabled: true, isLoopbackPort })?.error,
+    ).toMatch(cause)
   },
 )
 

@@ -70,15 +70,19 @@ export class Api {
     return pathname === API_PREFIX || pathname.startsWith(`${API_PREFIX}/`)
   }
 
-  async handle(authenticated: AuthenticatedRequest): Promise<Reply> {
-    const { request, url } = authenticated
+  async handle(authenticatedRequest: AuthenticatedRequest): Promise<Reply> {
+    const { request, url } = authenticatedRequest
     const method = request.method === 'HEAD' ? 'GET' : request.method
     const match = this.routes.find(method, url.pathname)
     if ('methods' in match) return routeErrorReply(`${method} ${url.pathname}`, match.methods)
     let auditFields: AuditFields = {}
-    const result = await this.execute(match, authenticated, (fields) => (auditFields = fields))
+    const result = await this.execute(
+      match,
+      authenticatedRequest,
+      (newAuditFields) => (auditFields = newAuditFields),
+    )
     if (match.operation.scope === 'write')
-      this.audit(match, authenticated, { result, about: auditFields })
+      this.audit(match, authenticatedRequest, { result, about: auditFields })
     return result instanceof ApiError ? requestError(result.status, result.error) : result
   }
 
@@ -119,15 +123,15 @@ export class Api {
     { request, identity }: AuthenticatedRequest,
     { result, about: auditFields }: { readonly result: unknown; readonly about: AuditFields },
   ): void {
-    const isRefused = result instanceof ApiError
+    const isRejected = result instanceof ApiError
     this.options.logger.info('admin action', {
       operation: operation.id,
       ...toTargetLogFields(Object.fromEntries(pathParams)),
       ...auditFields,
       ...toCallerLogFields(identity),
       'client-ip': peerAddress(request.socket),
-      outcome: isRefused ? 'refused' : 'done',
-      ...(isRefused && { status: result.status, reason: result.error }),
+      outcome: isRejected ? 'refused' : 'done',
+      ...(isRejected && { status: result.status, reason: result.error }),
     })
   }
 }
@@ -188,9 +192,9 @@ async function readJson(request: LocalRequest): Promise<unknown> {
   return new ApiError(400, `the body is nested more than ${BODY_DEPTH_MAX} levels deep`)
 }
 
-function exceedsDepth(value: unknown, levels: number): boolean {
+function exceedsDepth(value: unknown, maxDepth: number): boolean {
   if (typeof value !== 'object' || value === null) return false
-  return levels === 0 || Object.values(value).some((child) => exceedsDepth(child, levels - 1))
+  return maxDepth === 0 || Object.values(value).some((child) => exceedsDepth(child, maxDepth - 1))
 }
 
 function routeErrorReply(requestLine: string, methods: readonly string[]): Reply {
@@ -203,7 +207,7 @@ function routeErrorReply(requestLine: string, methods: readonly string[]): Reply
 
 interface CallerRules {
   /** Whether authentication is disabled on the admin port. */
-  readonly isOpen: boolean
+  readonly isAuthDisabled: boolean
   /** Whether the port is bound to a loopback address. */
   readonly isLoopbackPort: boolean
 }
@@ -227,10 +231,11 @@ const INDIRECT_REQUEST_ERROR =
 export function authorizeCaller(
   request: OriginRequest,
   scope: Scope,
-  { isOpen, isLoopbackPort }: CallerRules,
+  { isAuthDisabled, isLoopbackPort }: CallerRules,
 ): ApiError | undefined {
   if (isCrossOriginRequest(request)) return new ApiError(403, CROSS_SITE_ERROR)
-  if (scope === 'read' || !isOpen || (isLoopbackPort && isLocalRequest(request))) return undefined
+  if (scope === 'read' || !isAuthDisabled || (isLoopbackPort && isLocalRequest(request)))
+    return undefined
   const tokenRequirement = scope === 'write' ? 'with the claim piko.admin: write' : 'that reads'
   const cause = isLoopbackPort ? INDIRECT_REQUEST_ERROR : OPEN_PORT_ERROR
   return new ApiError(403, `${cause}, or set admin.auth and send a token ${tokenRequirement}`)

@@ -66,7 +66,7 @@ export class EventStream<Data> {
    * Resolves when the write buffer has drained or the client has disconnected. Await this to honor
    * backpressure.
    */
-  async drained(): Promise<void> {
+  async waitForDrain(): Promise<void> {
     const { body } = this
     if (!this.isOpen || !body.writableNeedDrain) return
     await new Promise<void>((resolve) => {
@@ -79,9 +79,9 @@ export class EventStream<Data> {
   }
 
   /** Calls `callback` when the stream closes, or immediately if it is already closed. */
-  onClose(closed: () => void): void {
-    if (this.isOpen) this.body.once('close', closed)
-    else closed()
+  onClose(callback: () => void): void {
+    if (this.isOpen) this.body.once('close', callback)
+    else callback()
   }
 
   private write(text: string): void {

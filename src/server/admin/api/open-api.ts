@@ -27,7 +27,7 @@ export function buildOpenApiDocument(operations: readonly DescribedOperation[]):
     const path = (paths[operation.path] ??= {})
     path[operation.method.toLowerCase()] = buildOperation(operation, components)
   }
-  const errors = { 'application/json': { schema: components.toReference(errorSchema.json) } }
+  const errorContent = { 'application/json': { schema: components.toReference(errorSchema.json) } }
   return {
     openapi: '3.1.0',
     info: {
@@ -48,7 +48,7 @@ export function buildOpenApiDocument(operations: readonly DescribedOperation[]):
     paths,
     components: {
       securitySchemes: { token: { type: 'http', scheme: 'bearer', bearerFormat: 'JWT' } },
-      responses: { Error: { description: 'The request was rejected.', content: errors } },
+      responses: { Error: { description: 'The request was rejected.', content: errorContent } },
       schemas: components.schemas,
     },
   }
@@ -111,7 +111,7 @@ class Components {
   toReference(schema: JsonSchema): Json {
     const { title, additionalProperties, ...rest } = schema
     const { items, properties } = rest
-    const converted = {
+    const convertedSchema = {
       ...rest,
       ...(items !== undefined && { items: this.toReference(items) }),
       ...(typeof additionalProperties === 'object' && {
@@ -123,8 +123,8 @@ class Components {
         ),
       }),
     }
-    if (title === undefined) return converted
-    this.schemas[title] = converted
+    if (title === undefined) return convertedSchema
+    this.schemas[title] = convertedSchema
     return { $ref: `#/components/schemas/${title}` }
   }
 }

@@ -129,11 +129,11 @@ export function operation<
   Query extends PropertySchemas,
   Body,
 >(definition: JsonOperationDefinition<Context, Params, Query, Body, Result>): Operation<Context> {
-  const described = { ...definition, isStream: false }
+  const metadata = { ...definition, isStream: false }
   return {
-    ...described,
+    ...metadata,
     bind: (context) => ({
-      ...described,
+      ...metadata,
       respond: async (request) => {
         try {
           return await definition.respond(context, request as ApiRequest<Params, Query, Body>)
@@ -153,11 +153,11 @@ export function eventOperation<
   Params extends PropertySchemas,
   Query extends PropertySchemas,
 >(definition: StreamOperationDefinition<Context, Params, Query, Event>): Operation<Context> {
-  const described = { ...definition, response: definition.event, isStream: true }
+  const metadata = { ...definition, response: definition.event, isStream: true }
   return {
-    ...described,
+    ...metadata,
     bind: (context) => ({
-      ...described,
+      ...metadata,
       respond: () => undefined,
       stream: (request, events) =>
         definition.stream(context, request as ApiRequest<Params, Query, undefined>, events),

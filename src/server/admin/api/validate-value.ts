@@ -79,8 +79,8 @@ function validateObject(schema: JsonSchema, value: unknown, location: string): s
     return `${location} must be an object`
   }
   const { properties = {}, required = [], additionalProperties = true } = schema
-  const missing = required.find((name) => !Object.hasOwn(value, name))
-  if (missing !== undefined) return `${location} needs ${missing}`
+  const missingName = required.find((name) => !Object.hasOwn(value, name))
+  if (missingName !== undefined) return `${location} needs ${missingName}`
   return findFirstError(Object.entries(value), ([name, property]) => {
     const propertySchema = Object.hasOwn(properties, name) ? properties[name] : additionalProperties
     if (propertySchema === false)
@@ -96,8 +96,8 @@ function unknownPropertyError(
   location: string,
   knownNames: readonly string[],
 ): string {
-  const allowed = knownNames.length === 0 ? 'it has no members' : `known: ${knownNames.join(', ')}`
-  return `${location} has no ${JSON.stringify(name.slice(0, 100))}; ${allowed}`
+  const hint = knownNames.length === 0 ? 'it has no members' : `known: ${knownNames.join(', ')}`
+  return `${location} has no ${JSON.stringify(name.slice(0, 100))}; ${hint}`
 }
 
 function findFirstError<Item>(

@@ -22,23 +22,23 @@ export class GrpcResponseWriter extends Http2ResponseWriter {
    * Bytes promised by Content-Length that have not been sent yet. Trailers can be sent only when
    * this is 0.
    */
-  private missingBytes = 0
-  private hasRoom = true
+  private remainingBytes = 0
+  private isWritable = true
 
   override head(head: ResponseHead, framing?: BodyFraming): void {
     super.head(head)
     if (framing === undefined || head.status !== 200 || !isGrpc(head.headers)) return
-    if (framing.kind === 'length') this.missingBytes = framing.bytes
+    if (framing.kind === 'length') this.remainingBytes = framing.bytes
     this.messages = new GrpcMessageBuffer((bytes) => {
-      this.missingBytes -= bytes.length
-      this.hasRoom = super.data(bytes)
+      this.remainingBytes -= bytes.length
+      this.isWritable = super.data(bytes)
     })
   }
 
   override data(bytes: Uint8Array): boolean {
     if (this.messages === undefined) return super.data(bytes)
     this.messages.push(bytes)
-    return this.hasRoom
+    return this.isWritable
   }
 
   override end(trailers: Readonly<RawHeaders>): void {
@@ -56,14 +56,14 @@ export class GrpcResponseWriter extends Http2ResponseWriter {
   }
 
   override abort(reason?: LocalReply): void {
-    const canSendTrailers = this.messages !== undefined && this.missingBytes <= 0
+    const canSendTrailers = this.messages !== undefined && this.remainingBytes <= 0
     if (!canSendTrailers || reason === undefined || reason.resetCode !== undefined)
       super.abort(reason)
     else super.end(buildGrpcStatusTrailers(reason))
   }
 
   override drained(): void {
-    this.hasRoom = true
+    this.isWritable = true
     super.drained()
   }
 }

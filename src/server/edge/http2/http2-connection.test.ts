@@ -76,8 +76,8 @@ function connected(limits: Partial<Http2Limits> = {}, opening = [PREFACE, frames
     socket.asSocket,
     { ...LIMITS, budget, ...limits },
     {
-      turn: new BatchFlusher(),
-      clients: { shareOf: () => new LoopQuota(), isExempt: () => false, isProxy: () => false },
+      flusher: new BatchFlusher(),
+      clients: { getQuota: () => new LoopQuota(), isExempt: () => false, isProxy: () => false },
       handler: {
         request: (request) => {
           requests.push(request)
@@ -319,16 +319,16 @@ test('Http2Connection: passes the reason to the request when the node resets its
 test('Http2Connection: buffers a request body within the buffer budget and sends WINDOW_UPDATE once it is read', async () => {
   const { budget, send, sent, last } = connected()
   await send(post(1), ...upload(1, 256))
-  expect([await sent(), budget.heldBytes]).toEqual([[], 256 * KIB])
+  expect([await sent(), budget.bufferedBytes]).toEqual([[], 256 * KIB])
   last().body.read({ data: () => {}, end: () => {} })
-  expect([await sent(), budget.heldBytes]).toEqual([Array(2).fill('WINDOW 1 131072'), 0])
+  expect([await sent(), budget.bufferedBytes]).toEqual([Array(2).fill('WINDOW 1 131072'), 0])
 })
 
 test('Http2Connection: releases the buffer budget used by a fully received body that is never read', async () => {
   const { budget, send, last } = connected()
   await send(post(1), frames.data(1, 'unread', { end: true }))
   respond(last()).end([])
-  expect(budget.heldBytes).toBe(0)
+  expect(budget.bufferedBytes).toBe(0)
 })
 
 test('Http2Connection: resets a stream whose body exceeds the buffer budget', async () => {
@@ -347,7 +347,7 @@ test('Http2Connection: pauses a client whose uploads fill the buffer budget, wit
   expect([heard, socket.isPaused()]).toEqual([['held too much'], true])
   last().body.read({ data: () => {}, end: () => {} })
   await expect.poll(() => socket.isPaused()).toBe(false)
-  expect([heard, budget.heldBytes]).toEqual([['held too much'], 144 * KIB])
+  expect([heard, budget.bufferedBytes]).toEqual([['held too much'], 144 * KIB])
 })
 
 test('Http2Connection: a malformed request gets a 400 that names the invalid header', async () => {
@@ -388,7 +388,7 @@ test('Http2Connection: a small body chunk does not retain the whole read buffer'
 
 test("Http2Connection: a draining node serves a connection's first request and a request that races with GOAWAY", async () => {
   const { connection, requests, send, sent } = connected()
-  connection.leave()
+  connection.startDraining()
   expect(await sent()).toEqual([])
   await send(get(1))
   expect(await sent()).toEqual([`GOAWAY ${LAST_ID}`, 'PING'])

@@ -10,7 +10,7 @@ import { THROTTLE_CACHE_MS } from '../../../mux/buffer-budget.ts'
 import type { ClientRequest } from '../../../net/edge/client-request.ts'
 import { violationResponse } from '../../../net/edge/violation-response.ts'
 import { badRequest, renderReply } from '../../../net/http/local-reply.ts'
-import type { Ticking } from '../../../net/loop/coarse-timer.ts'
+import type { Tickable } from '../../../net/loop/coarse-timer.ts'
 import type { Flushable, BatchFlusher } from '../../../net/loop/batch-flusher.ts'
 import type { LoopQuota } from '../../../net/loop/loop-quota.ts'
 import { closeGracefully } from '../../../net/socket/close-gracefully.ts'
@@ -41,9 +41,9 @@ export interface Http2ConnectionHandler {
 }
 
 export interface Http2ConnectionOptions {
-  readonly turn: BatchFlusher
+  readonly flusher: BatchFlusher
   readonly clients: {
-    readonly shareOf: (socket: Socket) => LoopQuota
+    readonly getQuota: (socket: Socket) => LoopQuota
     /** Whether the address is exempt from per-client limits, because many clients may share it. */
     readonly isExempt: (address: string) => boolean
     /** Whether the address is in `proxy.trusted_proxies`. */
@@ -53,18 +53,18 @@ export interface Http2ConnectionOptions {
 }
 
 /** For fairness, a connection dispatches at most this many requests per event-loop iteration. */
-const REQUESTS_PER_TURN_MAX = 32
+const REQUESTS_PER_ITERATION_MAX = 32
 
 /**
  * For fairness, at most this many frames are processed per event-loop iteration. One read can
  * contain thousands.
  */
-const FRAMES_PER_TURN_MAX = 256
+const FRAMES_PER_ITERATION_MAX = 256
 
 /** The idle time before TCP keep-alive probes start. */
-const TCP_KEEP_ALIVE_MS = 60_000
+const TCP_KEEP_ALIVE_IDLE_MS = 60_000
 
-const STALLED: CloseCause = {
+const STALLED_CAUSE: CloseCause = {
   kind: 'stalled',
   code: ErrorCode.cancel,
   detail: 'the peer is not reading',
@@ -80,13 +80,13 @@ const STALLED: CloseCause = {
  * Requests stay queued until the whole read is processed, so a request that is reset in the same
  * read never reaches a tunnel.
  */
-export class Http2Connection implements ServerHost, RequestConnection, Flushable, Ticking {
+export class Http2Connection implements ServerHost, RequestConnection, Flushable, Tickable {
   readonly socket: Socket
-  private readonly turn: BatchFlusher
+  private readonly flusher: BatchFlusher
   private readonly handler: Http2ConnectionHandler
   private readonly output: SocketOutput
   private readonly core: ServerConnection
-  private readonly share: LoopQuota
+  private readonly quota: LoopQuota
   /**
    * The buffer budget key for uploads. They are accounted separately from responses, because a
    * client whose socket is paused cannot send window updates for its responses.
@@ -97,7 +97,7 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
   /** True while the client is throttled for exceeding its CPU time or buffer memory quota. */
   private isThrottled = false
   /** The unprocessed remainder of a large read. The socket is paused until it is consumed. */
-  private unread: Uint8Array = NO_BYTES
+  private unreadBytes: Uint8Array = NO_BYTES
   private queuedRequests: Http2Request[] = []
   /** Buffered responses and closed requests to flush at the end of this event-loop iteration. */
   private pendingFlushes: Flushable[] = []
@@ -106,9 +106,9 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
    * How many requests may be dispatched per event-loop iteration. Starts at 1, as for HTTP/1.1,
    * grows by one with each completed request, and shrinks by one with each stream reset.
    */
-  private requestsPerTurn = 1
-  private hasServed = false
-  private isLeaving = false
+  private requestsPerIteration = 1
+  private hasReceivedRequest = false
+  private isDraining = false
   private idleSinceMs = performance.now()
   /**
    * The stream whose headers are still incomplete, and when the wait began. Id 0 means that the
@@ -117,14 +117,14 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
   private pendingHead: { readonly id: number; readonly sinceMs: number } | undefined
 
   constructor(socket: Socket, limits: Http2Limits, options: Http2ConnectionOptions) {
-    const { turn, clients, handler } = options
+    const { flusher, clients, handler } = options
     const address = peerAddress(socket)
-    this.share = clients.shareOf(socket)
+    this.quota = clients.getQuota(socket)
     this.uploadBudgetKey = `uploads of ${clientNetwork(address)}`
     this.isExempt = clients.isExempt(address)
     this.socket = socket
     this.limits = limits
-    this.turn = turn
+    this.flusher = flusher
     this.handler = handler
     this.output = new SocketOutput(socket, {
       congested: (isCongested) => this.core.setCongested(isCongested),
@@ -132,7 +132,7 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
     const config = buildConnectionConfig(() => this.limits, clients.isProxy(address))
     this.core = new ServerConnection(config, this, this.idleSinceMs)
     this.pendingHead = { id: 0, sinceMs: this.idleSinceMs }
-    socket.setKeepAlive(true, TCP_KEEP_ALIVE_MS)
+    socket.setKeepAlive(true, TCP_KEEP_ALIVE_IDLE_MS)
     socket.on('data', (bytes: Buffer) => this.onData(bytes)).resume()
     socket.once('close', () => this.core.onTransportClosed())
   }
@@ -150,9 +150,9 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
    * Sends GOAWAY so that the client reconnects (RFC 9113 §6.8). On a new connection, GOAWAY is
    * delayed until the first request arrives, to avoid a reconnect loop.
    */
-  leave(): void {
-    this.isLeaving = true
-    if (this.hasServed) this.core.goAway(performance.now())
+  startDraining(): void {
+    this.isDraining = true
+    if (this.hasReceivedRequest) this.core.goAway(performance.now())
   }
 
   /** Stops accepting requests, and closes once the in-flight ones have completed. */
@@ -173,7 +173,11 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
     core.tick(nowMs)
     if (this.hasHeadTimedOut(nowMs)) {
       this.handler.headTimedOut(this.socket)
-      core.fail({ kind: 'local', code: ErrorCode.none, detail: 'timed out waiting for request headers' })
+      core.fail({
+        kind: 'local',
+        code: ErrorCode.none,
+        detail: 'timed out waiting for request headers',
+      })
     } else if (
       core.streamCount === 0 &&
       idleTimeoutMs > 0 &&
@@ -183,10 +187,10 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
     }
   }
 
-  flushTurn(): void {
+  flushWrites(): void {
     if (this.hasBacklog) this.processBacklog(true)
     // The loop also visits entries that are added while it runs.
-    for (const flushable of this.pendingFlushes) flushable.flushTurn()
+    for (const flushable of this.pendingFlushes) flushable.flushWrites()
     this.pendingFlushes = []
     this.isFlushScheduled = false
     this.output.flush()
@@ -208,7 +212,7 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
     const { headersMax } = this.limits
     stream.client = this.uploadBudgetKey
     this.queuedRequests.push(new Http2Request(this, stream, { head, hasBody, headersMax }))
-    this.markServed()
+    this.markRequestReceived()
   }
 
   headTooLarge(stream: Stream): void {
@@ -216,7 +220,7 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
     this.handler.refused(this.socket, { kind: 'head-too-large', detail: response.error })
     // The method is unknown, and a response to HEAD must have no body.
     stream.respond({ status: response.status, headers: withDate([]) }, true)
-    this.markServed()
+    this.markRequestReceived()
   }
 
   malformed(stream: Stream, { rule, text }: Malformed, headerList: Readonly<RawHeaders>): void {
@@ -247,13 +251,13 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
   }
 
   ended(cause: CloseCause | undefined, wasDispatched: boolean): void {
-    const { handler, socket, requestsPerTurn } = this
+    const { handler, socket, requestsPerIteration } = this
     if (this.core.streamCount === 0) this.idleSinceMs = performance.now()
     if (cause === undefined) {
-      this.requestsPerTurn = Math.min(requestsPerTurn + 1, REQUESTS_PER_TURN_MAX)
+      this.requestsPerIteration = Math.min(requestsPerIteration + 1, REQUESTS_PER_ITERATION_MAX)
       return
     }
-    this.requestsPerTurn = Math.max(requestsPerTurn - 1, 1)
+    this.requestsPerIteration = Math.max(requestsPerIteration - 1, 1)
     if (cause.isConnectionLevel === true) return
     if (cause.kind === 'stalled') handler.stalled()
     else if (cause.kind === 'held-too-much') handler.bufferLimitExceeded(socket)
@@ -262,7 +266,7 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
 
   private onData(bytes: Buffer): void {
     const hadBacklog = this.hasBacklog
-    this.unread = bytes
+    this.unreadBytes = bytes
     this.processBacklog(!hadBacklog)
     if (this.hasBacklog && !this.isThrottled) this.scheduleFlush()
   }
@@ -272,15 +276,16 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
    * neither while the client is throttled.
    */
   private processBacklog(mayDispatch: boolean): void {
-    const { share, socket } = this
-    const hadUnread = this.unread.length > 0
+    const { quota, socket } = this
+    const hadUnread = this.unreadBytes.length > 0
     if (!this.isThrottled && !this.throttleIfNeeded()) {
       const sinceMs = performance.now()
-      if (hadUnread) this.unread = this.core.receive(this.unread, sinceMs, FRAMES_PER_TURN_MAX)
-      if (mayDispatch) this.dispatchQueued(sinceMs + share.quotaMs)
-      share.charge(sinceMs)
+      if (hadUnread)
+        this.unreadBytes = this.core.receive(this.unreadBytes, sinceMs, FRAMES_PER_ITERATION_MAX)
+      if (mayDispatch) this.dispatchQueued(sinceMs + quota.quotaMs)
+      quota.charge(sinceMs)
     }
-    if (this.unread.length > 0) socket.pause()
+    if (this.unreadBytes.length > 0) socket.pause()
     else if (hadUnread && socket.isPaused()) socket.resume()
   }
 
@@ -289,7 +294,7 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
    * `unthrottle` is called later.
    */
   private throttleIfNeeded(): boolean {
-    if (this.share.isExhausted) this.share.wait(this.unthrottle)
+    if (this.quota.isExhausted) this.quota.wait(this.unthrottle)
     else if (this.isOverUploadBudget) {
       this.handler.bufferLimitExceeded(this.socket)
       setTimeout(this.unthrottle, THROTTLE_CACHE_MS).unref()
@@ -303,7 +308,8 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
    * consumed it.
    */
   private get isOverUploadBudget(): boolean {
-    if (this.isExempt || this.core.heldBytes === 0 || this.queuedRequests.length > 0) return false
+    if (this.isExempt || this.core.bufferedBytes === 0 || this.queuedRequests.length > 0)
+      return false
     return this.limits.budget.isThrottled(this.uploadBudgetKey)
   }
 
@@ -314,13 +320,13 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
   }
 
   private get hasBacklog(): boolean {
-    return this.unread.length > 0 || this.queuedRequests.length > 0
+    return this.unreadBytes.length > 0 || this.queuedRequests.length > 0
   }
 
   private dispatchQueued(deadlineMs: number): void {
-    if (this.queuedRequests.length === 0 || this.unread.length > 0) return
+    if (this.queuedRequests.length === 0 || this.unreadBytes.length > 0) return
     this.queuedRequests = this.queuedRequests.filter(({ isClosed }) => !isClosed)
-    for (let count = this.requestsPerTurn; count > 0; count--) {
+    for (let count = this.requestsPerIteration; count > 0; count--) {
       const request = this.queuedRequests.shift()
       if (request === undefined) return
       if (request.isClosed) continue
@@ -330,10 +336,10 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
     }
   }
 
-  private markServed(): void {
-    if (this.hasServed) return
-    this.hasServed = true
-    if (this.isLeaving) this.leave()
+  private markRequestReceived(): void {
+    if (this.hasReceivedRequest) return
+    this.hasReceivedRequest = true
+    if (this.isDraining) this.startDraining()
   }
 
   private hasHeadTimedOut(nowMs: number): boolean {
@@ -354,14 +360,14 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
    */
   private closeStalled(): void {
     this.handler.stalled()
-    this.core.fail(STALLED)
+    this.core.fail(STALLED_CAUSE)
     this.destroy()
   }
 
   private scheduleFlush(): void {
     if (this.isFlushScheduled) return
     this.isFlushScheduled = true
-    this.turn.add(this)
+    this.flusher.add(this)
   }
 }
 

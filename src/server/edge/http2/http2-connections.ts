@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net'
-import type { Ticking } from '../../../net/loop/coarse-timer.ts'
+import type { Tickable } from '../../../net/loop/coarse-timer.ts'
 import { Http2Connection } from './http2-connection.ts'
 import type { Http2ConnectionOptions } from './http2-connection.ts'
 import type { Http2Limits } from './http2-limits.ts'
@@ -8,11 +8,11 @@ import type { Http2Limits } from './http2-limits.ts'
 const GOAWAY_GRACE_MS = 500
 
 /** The proxy port's open HTTP/2 connections. */
-export class Http2Connections implements Ticking {
+export class Http2Connections implements Tickable {
   private readonly connections = new Set<Http2Connection>()
   private readonly options: Http2ConnectionOptions
   private limits: Http2Limits
-  private isLeaving = false
+  private isDraining = false
 
   constructor(limits: Http2Limits, options: Http2ConnectionOptions) {
     this.limits = limits
@@ -38,26 +38,26 @@ export class Http2Connections implements Ticking {
     const connection = new Http2Connection(socket, this.limits, this.options)
     this.connections.add(connection)
     socket.once('close', () => this.connections.delete(connection))
-    if (this.isLeaving) connection.leave()
+    if (this.isDraining) connection.startDraining()
   }
 
   /**
    * Starts draining: sends GOAWAY to all clients, and keeps serving requests until they reconnect.
    */
-  leave(): void {
-    if (this.isLeaving) return
-    this.isLeaving = true
-    for (const connection of this.connections) connection.leave()
+  startDraining(): void {
+    if (this.isDraining) return
+    this.isDraining = true
+    for (const connection of this.connections) connection.startDraining()
   }
 
   /** Cancels draining: new connections no longer receive a GOAWAY. */
-  stay(): void {
-    this.isLeaving = false
+  stopDraining(): void {
+    this.isDraining = false
   }
 
   /** Closes each connection once its in-flight requests have completed. */
   drain(): void {
-    this.leave()
+    this.startDraining()
     const close = (): void => {
       for (const connection of this.connections) connection.close()
     }

@@ -36,7 +36,7 @@ export function buildConnectionConfig(
   isShared: boolean,
 ): ConnectionConfig {
   const limits = getLimits()
-  const { windowBytes, heldBytesMax, goAwayGraceMs } = DEFAULT_CONNECTION_CONFIG
+  const { windowBytes, bufferedBytesMax, goAwayGraceMs } = DEFAULT_CONNECTION_CONFIG
   return {
     streamsMax: limits.maxConcurrentStreams,
     headBytesMax: limits.headBytesMax,
@@ -46,7 +46,7 @@ export function buildConnectionConfig(
     windowBytes,
     windowBytesMax: limits.windowBytesMax,
     // Leave room for every stream's initial window in addition to the windows that have grown.
-    heldBytesMax: Math.max(heldBytesMax, 2 * limits.maxConcurrentStreams * windowBytes),
+    bufferedBytesMax: Math.max(bufferedBytesMax, 2 * limits.maxConcurrentStreams * windowBytes),
     budget: limits.budget,
     isShared,
     resetsMax: limits.maxResets,

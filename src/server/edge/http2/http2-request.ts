@@ -15,7 +15,7 @@ import type {
   ClientRequest,
   ReceivedHead,
   Expectation,
-  InFlight,
+  InFlightHandler,
   RequestBody,
 } from '../../../net/edge/client-request.ts'
 import { violationResponse } from '../../../net/edge/violation-response.ts'
@@ -69,7 +69,7 @@ export class Http2Request implements ClientRequest, Flushable {
   private readonly connection: RequestConnection
   private readonly stream: Stream
   private readonly headersMax: number
-  private inFlight: InFlight | undefined
+  private inFlight: InFlightHandler | undefined
   private resetReply: LocalReply | undefined
   readonly head: ReceivedHead
   readonly body: Http2RequestBody
@@ -88,7 +88,7 @@ export class Http2Request implements ClientRequest, Flushable {
     this.body = new Http2RequestBody(stream, hasBody)
     const Writer = isGrpc(head.headers) ? GrpcResponseWriter : Http2ResponseWriter
     this.response = new Writer(stream, {
-      turn: connection,
+      flusher: connection,
       isHead: head.method === 'HEAD',
       reset: (code) => this.reset(code),
     })
@@ -110,7 +110,7 @@ export class Http2Request implements ClientRequest, Flushable {
     return expected.toLowerCase() === '100-continue' ? 'continue' : 'unknown'
   }
 
-  begin(inFlight: InFlight): void {
+  begin(inFlight: InFlightHandler): void {
     this.inFlight = inFlight
     // The stream may already have closed, in which case the close must be reported again.
     if (this.isClosed) this.connection.flushLater(this)
@@ -125,7 +125,7 @@ export class Http2Request implements ClientRequest, Flushable {
    * Notifies the exchange that the stream has closed. The notification is deferred, because a write
    * by the exchange itself may have closed the stream.
    */
-  flushTurn(): void {
+  flushWrites(): void {
     if (this.resetReply !== undefined) this.inFlight?.reply(this.resetReply)
     const { cause } = this.stream
     this.inFlight?.clientDone(cause && toForwardedResetCode(cause))

@@ -17,7 +17,7 @@ import type { Flushable } from '../../../net/loop/batch-flusher.ts'
 const BUFFERED_BYTES_MAX = 4_096
 
 export interface Http2ResponseWriterOptions {
-  readonly turn: { flushLater(flushable: Flushable): void }
+  readonly flusher: { flushLater(flushable: Flushable): void }
   /** Whether the request method is HEAD. */
   readonly isHead: boolean
   /** Resets the stream with this `ErrorCode`. */
@@ -52,7 +52,7 @@ export class Http2ResponseWriter implements ResponseWriter, Flushable {
   head({ status, headers }: ResponseHead): void {
     this.headersSent = true
     this.pendingHead = { status, headers: withDate(headers) }
-    this.options.turn.flushLater(this)
+    this.options.flusher.flushLater(this)
   }
 
   data(bytes: Uint8Array): boolean {
@@ -61,7 +61,7 @@ export class Http2ResponseWriter implements ResponseWriter, Flushable {
       this.pendingBytes = bytes
       return true
     }
-    this.flushTurn()
+    this.flushWrites()
     return this.stream.write(bytes)
   }
 
@@ -78,8 +78,8 @@ export class Http2ResponseWriter implements ResponseWriter, Flushable {
 
   sendReply(reply: LocalReply): SentResponse {
     const { status, resetCode = ErrorCode.internal } = reply
-    // Send a 502 instead of forwarding an INTERNAL_ERROR reset. It carries the same information,
-    // and browsers can display it.
+    // Send a 502 instead of forwarding an TLS_ALERT_INTERNAL_ERROR reset. It carries the same
+    // information, and browsers can display it.
     if (resetCode !== ErrorCode.internal) return this.sendReset(status, resetCode)
     const { headers, body } = renderReply(reply)
     this.head({ status, headers })
@@ -89,12 +89,12 @@ export class Http2ResponseWriter implements ResponseWriter, Flushable {
   }
 
   abort(reason?: LocalReply): void {
-    this.flushTurn()
+    this.flushWrites()
     this.options.reset(reason?.resetCode ?? ErrorCode.internal)
   }
 
   /** Sends the buffered head and chunk, since the rest of the body may take minutes to arrive. */
-  flushTurn(): void {
+  flushWrites(): void {
     const { pendingBytes } = this
     this.pendingBytes = NO_BYTES
     this.sendHead(false)

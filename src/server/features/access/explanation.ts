@@ -70,7 +70,7 @@ export function explain(node: NodeServices, query: ExplainQuery): Explanation | 
     accessRules.get(tenants.toRouteKey(tenantId, id))
   const rules = getRules(endpointId)
   const choice = selectRules(rules, { target, isTcp: tcpId !== undefined, headers: [] })
-  const portDefault = authentication.proxy.isOpen
+  const portDefault = authentication.proxy.isAuthDisabled
     ? CALLER_DESCRIPTIONS.public
     : CALLER_DESCRIPTIONS.token
   const acceptsShareLinks = node.config.proxy.links && tcpId === undefined
@@ -85,10 +85,10 @@ export function explain(node: NodeServices, query: ExplainQuery): Explanation | 
   const admits = isClosed
     ? 'nobody'
     : restrictions.join('; of those only ') || CALLER_DESCRIPTIONS.public
-  const isOpen = !isAuthEnabled(node.config.proxy.auth)
+  const isAuthDisabled = !isAuthEnabled(node.config.proxy.auth)
   const publicNeighborId = findPublicNeighbour(hostTarget?.paths ?? [], endpointId, {
     getRules,
-    isOpen,
+    isAuthDisabled,
   })?.endpointId
   const rejectsSessions = publicNeighborId !== undefined && restrictions.length > 0
   const note = rejectsSessions

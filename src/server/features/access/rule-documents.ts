@@ -32,7 +32,9 @@ export const RULE_SETTINGS = {
     }),
   ),
   tenant: optional(
-    nonEmpty(text('The tenant that the rule applies to; `*` matches any characters.', { maxLength: 64 })),
+    nonEmpty(
+      text('The tenant that the rule applies to; `*` matches any characters.', { maxLength: 64 }),
+    ),
   ),
   path: optional(
     nonEmpty(
@@ -68,8 +70,10 @@ export const ruleSchema = object(
     ),
     admits: text('A human-readable description of who is allowed.'),
     invalid: optional(
-      text('The validation error, if this stored rule is invalid. An invalid rule denies all ' +
-        'requests.'),
+      text(
+        'The validation error, if this stored rule is invalid. An invalid rule denies all ' +
+          'requests.',
+      ),
     ),
     ...RULE_SETTINGS,
   },

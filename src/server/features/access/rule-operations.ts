@@ -60,7 +60,7 @@ const listAccessRules = operation({
   scope: 'read',
   summary:
     'Lists the access rules: first those from the configuration, then those created through ' +
-      'the API, sorted by name.',
+    'the API, sorted by name.',
   query: {
     invalid: optional(flag('Return only stored rules that fail validation on this node.')),
   },

@@ -33,7 +33,7 @@ export const acme = defineFeature({
   operations: OPERATIONS,
   build: (node, primary) => {
     const { records } = node
-    const manager = primary && new LazyManager(node, primary)
+    const manager = primary && new LazyCertificateManager(node, primary)
     const zones = primary && new DelegatedZones(node, primary)
     const { parts, challengeHandler } = createCertificateServing(records)
     const notices = new CertificateNotices(node, primary)
@@ -41,8 +41,8 @@ export const acme = defineFeature({
       ...parts,
       certificates: {
         certificateFor: parts.certificateFor,
-        listCertificates: () => manager?.listed() ?? [],
-        findUncertifiedHosts: (listener) => notices.uncertified(listener),
+        listCertificates: () => manager?.listCertificates() ?? [],
+        findUncertifiedHosts: (listener) => notices.findUncertifiedHosts(listener),
       },
       tunnelOpened: (_tenantId, _endpointId, tunnel) => notices.onTunnelOpened(tunnel),
       list: () => ({ certificates: [], ...manager?.list(), ...zones?.listDelegations() }),
@@ -66,7 +66,7 @@ export const acme = defineFeature({
         zones?.reload(config)
       },
       close: () => zones?.close(),
-      leave: () => manager?.stop(),
+      beginShutdown: () => manager?.stop(),
       flush: async () => manager?.stopped,
     }
   },
@@ -77,7 +77,7 @@ export const acme = defineFeature({
  * never load that code. The import happens at startup or, on a node with workers, after a
  * configuration reload.
  */
-class LazyManager {
+class LazyCertificateManager {
   /** Set by `stop`. Resolves once the ordering lease has been released. */
   stopped: Promise<void> | undefined
   private readonly node: NodeServices
@@ -118,12 +118,12 @@ class LazyManager {
     return {
       directory,
       account_url: account?.url,
-      certificates: manager?.plan().toDocuments() ?? [],
+      certificates: manager?.computePlan().toDocuments() ?? [],
     }
   }
 
-  listed(): readonly ListedCertificate[] {
-    return (this.directory !== undefined && this.manager?.plan().listed()) || []
+  listCertificates(): readonly ListedCertificate[] {
+    return (this.directory !== undefined && this.manager?.computePlan().listCertificates()) || []
   }
 
   async load(): Promise<void> {

@@ -33,19 +33,31 @@ const certificate = object('Certificate', 'A host name that gets an automatic ce
   expires: optional(
     time('When the certificate expires or expired. Omitted if there is no certificate.'),
   ),
-  revoked: optional(time('When an operator revoked the current certificate. It is served until it has been replaced.')),
+  revoked: optional(
+    time(
+      'When an operator revoked the current certificate. It is served until it has been replaced.',
+    ),
+  ),
   next_attempt: optional(
     time('When the next order or renewal is due. Omitted if the name is no longer needed.'),
   ),
-  explanation_url: optional(text('The URL of a page on which the CA explains its suggested renewal time.')),
+  explanation_url: optional(
+    text('The URL of a page on which the CA explains its suggested renewal time.'),
+  ),
   failures: integer('The number of consecutive failed attempts.'),
-  last_error: optional(text('The error from the last order attempt, or the reason why no order is attempted.')),
+  last_error: optional(
+    text('The error from the last order attempt, or the reason why no order is attempted.'),
+  ),
 })
 
-const delegation = object('Delegation', 'An NS record that delegates dns-01 challenges to the Piko nodes.', {
-  domain: text('The delegated domain. The NS record belongs at `_acme-challenge.<domain>`.'),
-  name_server: text('The name server that the record must point to.'),
-})
+const delegation = object(
+  'Delegation',
+  'An NS record that delegates dns-01 challenges to the Piko nodes.',
+  {
+    domain: text('The delegated domain. The NS record belongs at `_acme-challenge.<domain>`.'),
+    name_server: text('The name server that the record must point to.'),
+  },
+)
 
 export const certificateList = object('Certificates', 'The automatic certificates.', {
   directory: optional(text("The CA's directory URL. Omitted if no port has `tls.acme`.")),

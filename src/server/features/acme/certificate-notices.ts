@@ -1,4 +1,4 @@
-import { cachedByCost } from '../../../net/loop/cached-by-cost.ts'
+import { memoizeByCost } from '../../../net/loop/memoize-by-cost.ts'
 import { formatTimestamp } from '../../admin/api/schema.ts'
 import type { CertifiedListener, UncertifiedHost } from '../../certificates/port-tls.ts'
 import type { ServerConfig } from '../../settings.ts'
@@ -8,7 +8,7 @@ import type { Tunnel } from '../../tunnels/tunnel.ts'
 import type { NodeServices, PrimaryServices } from '../feature.ts'
 import { loadBudget } from './ordering/order-plan.ts'
 import {
-  isPublic,
+  isPublicName,
   createNameSources,
   WantedNames,
   type NameSources,
@@ -32,8 +32,8 @@ export class CertificateNotices {
   private readonly primary: PrimaryServices | undefined
   /** The most recently loaded configuration. Only used in workers. */
   private workerConfig: ServerConfig
-  private readonly wanted = cachedByCost(() => new WantedNames(this.sources, Date.now()))
-  private readonly budget = cachedByCost(() => loadBudget(this.sources, Date.now()))
+  private readonly getWantedNames = memoizeByCost(() => new WantedNames(this.sources, Date.now()))
+  private readonly getBudget = memoizeByCost(() => loadBudget(this.sources, Date.now()))
   /**
    * Tunnels whose host names are still waiting to be admitted under the weekly certificate budget.
    */
@@ -50,7 +50,7 @@ export class CertificateNotices {
     this.workerConfig = config
   }
 
-  uncertified(listener: CertifiedListener): UncertifiedHost[] {
+  findUncertifiedHosts(listener: CertifiedListener): UncertifiedHost[] {
     const { asked, unasked } = this.findUncoveredNames(listener)
     return [
       ...asked.flatMap((host) => this.findRefusal(host, listener) ?? []),
@@ -60,13 +60,13 @@ export class CertificateNotices {
 
   /** Called when a tunnel connects. Returns a function to call when the tunnel closes. */
   onTunnelOpened(tunnel: Tunnel): () => void {
-    const readsNotices = tunnel.movesFirst && tunnel.agent.features.has('notices')
-    const names = (readsNotices ? this.findUncoveredNames(tunnel).asked : []).filter(
-      (name) => this.isNew(name) && this.findRefusal(name, tunnel) === undefined,
+    const supportsNotices = tunnel.isMakeBeforeBreak && tunnel.agent.features.has('notices')
+    const names = (supportsNotices ? this.findUncoveredNames(tunnel).asked : []).filter(
+      (name) => this.isNewName(name) && this.findRefusal(name, tunnel) === undefined,
     )
     if (names.length > 0) {
       this.pendingTunnels.set(tunnel, names)
-      this.timer ??= setTimeout(() => this.check(), CHECK_INTERVAL_MS).unref()
+      this.timer ??= setTimeout(() => this.checkPendingTunnels(), CHECK_INTERVAL_MS).unref()
     }
     return () => void this.pendingTunnels.delete(tunnel)
   }
@@ -87,13 +87,15 @@ export class CertificateNotices {
     if (!this.config.proxy.tls.acme || agent.features.has('serves-tls')) {
       return { asked: [], unasked: [] }
     }
-    const wanted = this.wanted()
+    const wantedNames = this.getWantedNames()
     const isUncovered = (name: string) =>
-      isPublic(name) &&
-      !wanted.isCovered('proxy', name) &&
+      isPublicName(name) &&
+      !wantedNames.isCovered('proxy', name) &&
       !this.node.records.get(CERTIFICATE, name)
-    const explicitNames = [...hosts, ...wanted.hostsInRules(routeKey)].filter(isUncovered)
-    const derivedNames = wanted.getEndpointNames(routeKey).filter(isUncovered)
+    const explicitNames = [...hosts, ...wantedNames.getConfiguredHosts(routeKey)].filter(
+      isUncovered,
+    )
+    const derivedNames = wantedNames.getEndpointNames(routeKey).filter(isUncovered)
     if (!isTcpOnly(agent))
       return { asked: [...new Set([...derivedNames, ...explicitNames])], unasked: [] }
     return {
@@ -103,12 +105,12 @@ export class CertificateNotices {
   }
 
   private findRefusal(host: string, { routeKey }: CertifiedListener): UncertifiedHost | undefined {
-    const ineligibleReason = this.wanted().getIneligibleReason(host)
+    const ineligibleReason = this.getWantedNames().getIneligibleReason(host)
     if (ineligibleReason !== undefined) {
       return { host, notice: `${host} gets no certificate: ${ineligibleReason}`, isFinal: true }
     }
-    if (!this.isNew(host)) return undefined
-    const deferral = this.budget().findDeferral(host, splitRouteKey(routeKey).tenantId)
+    if (!this.isNewName(host)) return undefined
+    const deferral = this.getBudget().findDeferral(host, splitRouteKey(routeKey).tenantId)
     if (deferral === undefined) return undefined
     const { reason, retryAtMs } = deferral
     const retryClause = retryAtMs === undefined ? '' : ` before ${formatTimestamp(retryAtMs)}`
@@ -120,18 +122,19 @@ export class CertificateNotices {
    * Whether the host name has no certificate and has not been counted against the weekly
    * certificate budget yet.
    */
-  private isNew(name: string): boolean {
+  private isNewName(name: string): boolean {
     const { records } = this.node
     if (records.get(CERTIFICATE, name) !== undefined) return false
     return records.get(PROGRESS, name)?.value.directory !== this.config.acme.directory
   }
 
-  private check(): void {
+  private checkPendingTunnels(): void {
     let redials = 0
     for (const [tunnel, names] of this.pendingTunnels) {
       const isRefused = names.some((name) => this.findRefusal(name, tunnel) !== undefined)
-      if (isRefused || !names.some((name) => this.isNew(name))) this.pendingTunnels.delete(tunnel)
-      if (!isRefused || !tunnel.isStaying) continue
+      if (isRefused || !names.some((name) => this.isNewName(name)))
+        this.pendingTunnels.delete(tunnel)
+      if (!isRefused || !tunnel.isActive) continue
       this.node.upstream.tunnels.redial({ reason: 'has-notice', tunnel })
       if (++redials >= REDIALS_MAX) break
     }

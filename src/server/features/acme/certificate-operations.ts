@@ -76,7 +76,8 @@ const replaceAcmeAccount = operation({
   path: '/acme/account',
   scope: 'write',
   summary: 'Registers a new ACME account to replace the current one.',
-  description: 'Existing certificates stay in use. Failed certificate orders are retried immediately.',
+  description:
+    'Existing certificates stay in use. Failed certificate orders are retried immediately.',
   response: acmeAccount,
   respond: async (context: CertificateContext) =>
     context.getAdminActions()?.replaceAccount() ?? NO_ACME,

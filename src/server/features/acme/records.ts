@@ -56,7 +56,10 @@ export const REVOCATION = defineRecordKind({
 })
 
 /** Returns a key that identifies one specific certificate of a host name. */
-export function certificateKey(name: string, certificate: StoredCertificate | undefined): string {
+export function getCertificateRecordKey(
+  name: string,
+  certificate: StoredCertificate | undefined,
+): string {
   return `${name} ${certificate?.receivedMs ?? certificate?.notAfterMs ?? 0}`
 }
 
@@ -74,7 +77,7 @@ export const CHALLENGE = defineRecordKind({
  * Returns the key of a CHALLENGE record. `subject` is the host name for tls-alpn-01, and the token
  * for other challenge types.
  */
-export function challengeKey(type: ChallengeType, subject: string): string {
+export function getChallengeRecordKey(type: ChallengeType, subject: string): string {
   return `${type} ${subject}`
 }
 
@@ -164,8 +167,8 @@ export const PROGRESS = defineRecordKind({
   hasPrivateKeys: true,
 })
 
-type ValueOf<Kind> = Kind extends RecordKind<infer Value> ? Value : never
+type RecordValue<Kind> = Kind extends RecordKind<infer Value> ? Value : never
 
-export type StoredCertificate = ValueOf<typeof CERTIFICATE>
-export type StoredAccount = ValueOf<typeof ACCOUNT>
-export type OrderProgress = ValueOf<typeof PROGRESS>
+export type StoredCertificate = RecordValue<typeof CERTIFICATE>
+export type StoredAccount = RecordValue<typeof ACCOUNT>
+export type OrderProgress = RecordValue<typeof PROGRESS>

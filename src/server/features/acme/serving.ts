@@ -3,10 +3,10 @@ import { recordHandler } from '../../records/record-kind.ts'
 import type { RecordStore } from '../../records/record-store.ts'
 import type { FeatureParts } from '../feature.ts'
 import { createAlpnCertificate, createSelfSigned } from './protocol/x509.ts'
-import { CERTIFICATE, CHALLENGE, challengeKey } from './records.ts'
+import { CERTIFICATE, CHALLENGE, getChallengeRecordKey } from './records.ts'
 
-const ALPN_PREFIX = challengeKey('tls-alpn-01', '')
-const HTTP_PREFIX = challengeKey('http-01', '')
+const ALPN_PREFIX = getChallengeRecordKey('tls-alpn-01', '')
+const HTTP_PREFIX = getChallengeRecordKey('http-01', '')
 
 /**
  * Supplies a process's ports with certificates and challenge responses from the records. It is
@@ -46,13 +46,13 @@ export function createCertificateServing(records: Pick<RecordStore, 'get'>) {
     challenges: {
       isPending: () => pendingAlpn.size > 0,
       getCertificate: (name) => {
-        const value = records.get(CHALLENGE, challengeKey('tls-alpn-01', name))?.value
+        const value = records.get(CHALLENGE, getChallengeRecordKey('tls-alpn-01', name))?.value
         return (
           value && getCachedPair(value, () => createAlpnCertificate(name, value.keyAuthorization))
         )
       },
-      keyAuthorizationOf: (name, token) => {
-        const value = records.get(CHALLENGE, challengeKey('http-01', token))?.value
+      getKeyAuthorization: (name, token) => {
+        const value = records.get(CHALLENGE, getChallengeRecordKey('http-01', token))?.value
         return value?.name === name ? value.keyAuthorization : undefined
       },
     },

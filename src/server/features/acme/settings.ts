@@ -22,7 +22,8 @@ const rfc2136Section = section(
     }),
     zone: text({
       ifEmpty: 'harmless',
-      help: 'DNS zone in which to create the TXT records. By default Piko queries the name ' +
+      help:
+        'DNS zone in which to create the TXT records. By default Piko queries the name ' +
         'server for it.',
     }),
     keyName: text({ ifEmpty: 'harmless', help: 'Name of the TSIG key that signs the updates.' }),
@@ -80,8 +81,8 @@ const dnsSection = section(
       of: text({ ifEmpty: 'harmless', check: validateDomain, help: 'A domain.' }),
       help:
         'Domains that are delegated to the built-in name server (requires bind_addr). ' +
-          'Defaults to the base domain of the wildcard in proxy.public_url. Other domains get ' +
-          'one certificate per host name.',
+        'Defaults to the base domain of the wildcard in proxy.public_url. Other domains get ' +
+        'one certificate per host name.',
     }),
     nameServer: text({
       ifEmpty: 'harmless',
@@ -89,8 +90,8 @@ const dnsSection = section(
       check: (name) => (name === '' ? undefined : validateDomain(name)),
       help:
         'Host name that the NS records point to (requires bind_addr). Defaults to the base ' +
-          'domain of the wildcard in proxy.public_url, or else the first entry of domains. ' +
-          'Must not be a CNAME.',
+        'domain of the wildcard in proxy.public_url, or else the first entry of domains. ' +
+        'Must not be a CNAME.',
     }),
     hook: path({
       ifEmpty: 'harmless',
@@ -103,7 +104,7 @@ const dnsSection = section(
         name === '' || DNS_NAME.test(name) ? undefined : '"target" must be a valid DNS name',
       help:
         'DNS name at which hook or rfc2136 creates the TXT records. Set this if your ' +
-          '_acme-challenge names are CNAMEs that point to another name.',
+        '_acme-challenge names are CNAMEs that point to another name.',
     }),
     delayMs: duration({
       default: '30s',
@@ -120,7 +121,8 @@ const dnsSection = section(
       if (target !== '' && hook === '' && rfc2136.server === undefined) {
         yield { at: 'target', text: '"target" requires "hook" or "rfc2136"' }
       }
-      if (hook !== '' && rfc2136.server !== undefined) yield '"hook" and "rfc2136" are mutually exclusive'
+      if (hook !== '' && rfc2136.server !== undefined)
+        yield '"hook" and "rfc2136" are mutually exclusive'
     },
   },
 )
@@ -131,7 +133,8 @@ function* validateHook(hook: string): Generator<Diagnostic> {
     if (!statSync(hook).isFile()) yield { at: 'hook', text: `the hook ${hook} is not a file` }
     accessSync(hook, constants.X_OK)
   } catch (error) {
-    const reason = errorCode(error) === 'ENOENT' ? 'does not exist' : 'is not executable; run chmod +x on it'
+    const reason =
+      errorCode(error) === 'ENOENT' ? 'does not exist' : 'is not executable; run chmod +x on it'
     yield { at: 'hook', text: `the hook ${hook} ${reason}` }
   }
 }
@@ -166,7 +169,9 @@ export const acmeSection = section(
     email: text({
       ifEmpty: 'harmless',
       check: (email) =>
-        /^([^\s@,?]+@[^\s@,?]+)?$/.test(email) ? undefined : '"email" must be a single email address',
+        /^([^\s@,?]+@[^\s@,?]+)?$/.test(email)
+          ? undefined
+          : '"email" must be a single email address',
       help: 'Contact email address for the CA.',
     }),
     directory: url({
@@ -187,15 +192,15 @@ export const acmeSection = section(
       of: choice(CHALLENGE_TYPES, { help: 'A challenge type.' }),
       help:
         'ACME challenge types to use, in order; after a failure Piko tries the next one. The ' +
-          'default is dns-01 (if acme.dns is set), tls-alpn-01, then http-01 (if ' +
-          'proxy.redirect_addr is set). With dns.bind_addr, dns-01 is tried last.',
+        'default is dns-01 (if acme.dns is set), tls-alpn-01, then http-01 (if ' +
+        'proxy.redirect_addr is set). With dns.bind_addr, dns-01 is tried last.',
     }),
     dns: dnsSection,
     profile: text({
       ifEmpty: 'harmless',
       help:
         "Certificate profile to request, such as Let's Encrypt's tlsserver or shortlived. " +
-          "Must be listed in the CA's directory. By default the CA chooses.",
+        "Must be listed in the CA's directory. By default the CA chooses.",
     }),
     preferredChain: text({
       ifEmpty: 'harmless',
@@ -209,8 +214,8 @@ export const acmeSection = section(
       max: 100_000,
       help:
         'Maximum number of new host names per domain that get a certificate within 7 days. ' +
-          "Orders for further endpoints are deferred. Let's Encrypt allows 50. Renewals do not " +
-          'count.',
+        "Orders for further endpoints are deferred. Let's Encrypt allows 50. Renewals do not " +
+        'count.',
     }),
   },
   {
@@ -221,7 +226,10 @@ export const acmeSection = section(
     *check({ directory, challenges, dns }) {
       if (directory === '') yield { at: 'directory', text: '"directory" is required' }
       if (challenges.includes('dns-01') && !hasDns(dns)) {
-        yield { at: 'challenges', text: 'the dns-01 challenge requires dns.bind_addr, dns.hook or dns.rfc2136' }
+        yield {
+          at: 'challenges',
+          text: 'the dns-01 challenge requires dns.bind_addr, dns.hook or dns.rfc2136',
+        }
       }
       if (dns.bindAddr !== undefined && (dns.hook !== '' || dns.rfc2136.server !== undefined)) {
         yield { at: 'dns', text: '"bind_addr" cannot be combined with "hook" or "rfc2136"' }

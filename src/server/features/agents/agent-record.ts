@@ -201,7 +201,7 @@ export function getSharedPatterns({ listen, shared = [] }: AgentRecord): readonl
  * Returns a key pair's fingerprint for display: the first 16 bytes of the public key's SHA-256
  * hash, in hex.
  */
-export function keyFingerprint(publicKey: string): string {
+export function getKeyFingerprint(publicKey: string): string {
   return createHash('sha256').update(publicKey, 'base64url').digest('hex').slice(0, 32)
 }
 

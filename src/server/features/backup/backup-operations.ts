@@ -14,7 +14,7 @@ import {
 
 const record = dictionary('A record and its version. Treat it as opaque.', { json: {} })
 
-const exported = object('ExportedRecords', 'A page of replicated records.', {
+const exportedSchema = object('ExportedRecords', 'A page of replicated records.', {
   records: list('Up to about 1 MiB of records. A page other than the last may be empty.', record),
   withheld: optional(
     integer(
@@ -33,7 +33,7 @@ const exported = object('ExportedRecords', 'A page of replicated records.', {
   ),
 })
 
-const imported = object('ImportedRecords', 'The result of an import.', {
+const importedSchema = object('ImportedRecords', 'The result of an import.', {
   restored: integer('The number of records written.'),
   unchanged: integer('The number of records that the cluster already had.'),
   changed_since: integer('The number of records skipped because the cluster has a newer version.'),
@@ -41,13 +41,16 @@ const imported = object('ImportedRecords', 'The result of an import.', {
     'The number of records skipped because they were deleted after the backup.',
   ),
   expired: integer('The number of records skipped because they have expired.'),
-  unknown_kinds: list("Imported record kinds that this node's version does not support. They are stored but " +
-    'have no effect.', text('A kind.')),
+  unknown_kinds: list(
+    "Imported record kinds that this node's version does not support. They are stored but " +
+      'have no effect.',
+    text('A kind.'),
+  ),
   ...WRITE_RESULT_PROPERTIES,
 })
 
-export type ExportedDocument = InferValue<typeof exported>
-export type ImportedDocument = InferValue<typeof imported>
+export type ExportedDocument = InferValue<typeof exportedSchema>
+export type ImportedDocument = InferValue<typeof importedSchema>
 
 interface BackupService {
   exportPage(after?: string, sealKey?: string): Promise<ExportedDocument | ApiError>
@@ -79,7 +82,7 @@ const exportRecords = operation({
     ),
   }),
   auditFields: ({ cursor }) => ({ page: cursor === undefined ? 'first' : 'further' }),
-  response: exported,
+  response: exportedSchema,
   respond: async (service: BackupService, { body }) =>
     service.exportPage(body.cursor, body.seal_key),
 })
@@ -105,7 +108,7 @@ const importRecords = operation({
     records: String(records.length),
     overwrite: String(overwrite),
   }),
-  response: imported,
+  response: importedSchema,
   respond: async (service: BackupService, { body }) =>
     service.importBatch(body.records, body.overwrite ?? false),
 })

@@ -2,7 +2,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import { ApiError } from '../../admin/api/operation.ts'
 import { RECORD_BYTES_MAX } from '../../records/record-set.ts'
 import { formatRecordId, type SharedRecord } from '../../records/record.ts'
-import { sealRecords } from '../../records/sealed-records.ts'
+import { encryptRecords } from '../../records/sealed-records.ts'
 import { definePrimaryFeature, type NodeServices } from '../feature.ts'
 import {
   BACKUP_OPERATIONS,
@@ -11,10 +11,10 @@ import {
 } from './backup-operations.ts'
 import { RecordOrder } from './record-order.ts'
 
-const STARTING = 'the node is starting and may lack records; ask again when it is ready'
+const STARTING_MESSAGE = 'the node is starting and may lack records; ask again when it is ready'
 const PAGE_BYTES = 1024 * 1024
 /** How many IDs to index, or to look up for a page, before yielding to the event loop. */
-const IDS_MAX = 5_000
+const IDS_PER_BATCH_MAX = 5_000
 /** How long the sorted index is cached after the last page was requested. */
 const INDEX_TTL_MS = 60_000
 
@@ -52,16 +52,16 @@ class Backup {
    * writes never cause other records to be skipped, and any node can serve the next page.
    */
   async exportPage(after = '', sealKey?: string): Promise<ExportedDocument | ApiError> {
-    if (!this.hasJoined) return new ApiError(503, STARTING)
+    if (!this.hasJoined) return new ApiError(503, STARTING_MESSAGE)
     const records: SharedRecord[] = []
     let [byteLength, count] = [0, 0]
-    for (const id of (await this.order()).after(after)) {
+    for (const id of (await this.getSortedIds()).after(after)) {
       const record = this.node.records.getActive(id)
       if (record !== undefined) {
         records.push(record)
         byteLength += Buffer.byteLength(JSON.stringify(record))
       }
-      if (byteLength >= PAGE_BYTES || ++count === IDS_MAX) {
+      if (byteLength >= PAGE_BYTES || ++count === IDS_PER_BATCH_MAX) {
         return { ...this.buildPage(records, sealKey), next: formatRecordId(id) }
       }
     }
@@ -72,7 +72,7 @@ class Backup {
     rawRecords: readonly unknown[],
     overwrites: boolean,
   ): Promise<ImportedDocument | ApiError> {
-    if (!this.hasJoined) return new ApiError(503, STARTING)
+    if (!this.hasJoined) return new ApiError(503, STARTING_MESSAGE)
     const { records: store } = this.node
     // Clamp version counters to the current time. Later writes increment the highest counter, so a
     // backup file must not be able to exhaust the range.
@@ -93,7 +93,7 @@ class Backup {
     }
   }
 
-  private async order(): Promise<RecordOrder> {
+  private async getSortedIds(): Promise<RecordOrder> {
     if (this.index === undefined) {
       const order = new RecordOrder()
       const end = setTimeout(() => (this.index = undefined), INDEX_TTL_MS).unref()
@@ -117,7 +117,7 @@ class Backup {
     )
     if (privateRecords.length === 0) return { records }
     if (sealKey === undefined) return { records, withheld: privateRecords.length }
-    return { records, sealed: sealRecords(privateRecords, sealKey) }
+    return { records, sealed: encryptRecords(privateRecords, sealKey) }
   }
 
   private parseRecords(
@@ -138,9 +138,9 @@ class Backup {
 }
 
 async function buildIndex(order: RecordOrder, records: readonly SharedRecord[]): Promise<void> {
-  for (let offset = 0; offset < records.length; offset += IDS_MAX) {
+  for (let offset = 0; offset < records.length; offset += IDS_PER_BATCH_MAX) {
     await nextTurn()
-    addToIndex(order, records.slice(offset, offset + IDS_MAX))
+    addToIndex(order, records.slice(offset, offset + IDS_PER_BATCH_MAX))
   }
 }
 

@@ -41,7 +41,7 @@ const block = object('Block', 'A temporary block that stops all nodes from servi
   reason: optional(text('The reason given by the operator.')),
 })
 
-const blocked = object('Blocked', 'The result of blocking an endpoint.', {
+const blockResult = object('Blocked', 'The result of blocking an endpoint.', {
   until: time('When the block expires.'),
   ...WRITE_RESULT_PROPERTIES,
 })
@@ -49,7 +49,7 @@ const blocked = object('Blocked', 'The result of blocking an endpoint.', {
 const blockList = object('Blocks', 'The blocked endpoints.', { blocks: list('The blocks.', block) })
 
 export type BlockDocument = InferValue<typeof block>
-export type BlockedDocument = InferValue<typeof blocked>
+export type BlockedDocument = InferValue<typeof blockResult>
 export type BlocksDocument = InferValue<typeof blockList>
 
 type BlockServices = Pick<NodeServices, 'records' | 'tenants'>
@@ -90,7 +90,7 @@ const blockEndpoint = operation({
     duration,
     ...(reason !== undefined && { 'block-reason': reason }),
   }),
-  response: blocked,
+  response: blockResult,
   respond: async (
     { records, tenants }: BlockServices,
     { params: { id }, query: { tenant }, body },
@@ -104,8 +104,8 @@ const blockEndpoint = operation({
     const { earliestMs, latestMs } = await records.getClusterTime()
     const value = { sinceMs: earliestMs, reason: body.reason }
     const expiresAtMs = Math.ceil(latestMs + durationMs)
-    const written = await records.put(BLOCK, tenants.toRouteKey(tenant, id), value, expiresAtMs)
-    return { until: formatTimestamp(expiresAtMs), ...written }
+    const writeResult = await records.put(BLOCK, tenants.toRouteKey(tenant, id), value, expiresAtMs)
+    return { until: formatTimestamp(expiresAtMs), ...writeResult }
   },
 })
 
@@ -137,7 +137,7 @@ export const blocks = defineFeature({
     tenants,
     recordHandlers: [
       recordHandler(BLOCK, (routeKey, record) => {
-        policies.changed(asRouteKey(routeKey))
+        policies.invalidate(asRouteKey(routeKey))
         if (record !== undefined) closeRejectedTunnels()
       }),
     ],
@@ -148,18 +148,18 @@ export const blocks = defineFeature({
   }),
 })
 
-const BLOCKED = { status: 403, error: 'endpoint is blocked', kind: 'request' } as const
+const BLOCKED_REPLY = { status: 403, error: 'endpoint is blocked', kind: 'request' } as const
 
 /**
  * The response to a blocked endpoint's listeners. Agents retry after a 503, so they reconnect soon
  * after the block expires.
  */
-const BLOCKED_LISTENER = { ...BLOCKED, status: 503 } as const
+const BLOCKED_LISTENER_REPLY = { ...BLOCKED_REPLY, status: 503 } as const
 
 /** Returns a filter that rejects requests and listeners until `expiresAtMs` (Unix time in ms). */
 export function createBlockFilter(expiresAtMs: number): RequestFilter {
   return {
-    request: () => (Date.now() < expiresAtMs ? BLOCKED : undefined),
-    listener: () => (Date.now() < expiresAtMs ? BLOCKED_LISTENER : undefined),
+    request: () => (Date.now() < expiresAtMs ? BLOCKED_REPLY : undefined),
+    listener: () => (Date.now() < expiresAtMs ? BLOCKED_LISTENER_REPLY : undefined),
   }
 }

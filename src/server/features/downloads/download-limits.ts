@@ -35,7 +35,7 @@ export interface Download {
  */
 export class DownloadLimits {
   private readonly options: DownloadLimitsOptions
-  private readonly running = new Set<Download>()
+  private readonly activeDownloads = new Set<Download>()
   /** The token bucket that all downloads share. */
   private bucket: number | undefined
 
@@ -48,15 +48,17 @@ export class DownloadLimits {
    * limit instead.
    */
   admit(download: Download): 'client' | 'node' | undefined {
-    const { running, options } = this
+    const { activeDownloads, options } = this
     const client = clientNetwork(download.address)
-    const clientDownloads = [...running].filter(({ address }) => clientNetwork(address) === client)
+    const clientDownloads = [...activeDownloads].filter(
+      ({ address }) => clientNetwork(address) === client,
+    )
     if (clientDownloads.length >= Math.ceil(CLIENT_DOWNLOADS_MAX / options.processCount))
       return 'client'
-    if (running.size >= Math.ceil(DOWNLOADS_MAX / options.processCount)) return 'node'
+    if (activeDownloads.size >= Math.ceil(DOWNLOADS_MAX / options.processCount)) return 'node'
     if (download.signal.aborted) return undefined
-    running.add(download)
-    download.signal.addEventListener('abort', () => running.delete(download))
+    activeDownloads.add(download)
+    download.signal.addEventListener('abort', () => activeDownloads.delete(download))
     return undefined
   }
 
@@ -77,11 +79,14 @@ export class DownloadLimits {
       clearTimeout(timer)
       await this.waitForTokens(chunk.length)
       if (signal.aborted) return
-      const offeredMs = performance.now()
+      const yieldedAtMs = performance.now()
       timer = setTimeout(() => download.abort(), remainingMs)
       yield chunk
-      const earnedMs = (1_000 * chunk.length) / BYTES_PER_SECOND_MIN
-      remainingMs = Math.min(LAG_MS_MAX, remainingMs + earnedMs - (performance.now() - offeredMs))
+      const allowedMs = (1_000 * chunk.length) / BYTES_PER_SECOND_MIN
+      remainingMs = Math.min(
+        LAG_MS_MAX,
+        remainingMs + allowedMs - (performance.now() - yieldedAtMs),
+      )
     }
   }
 

@@ -33,7 +33,7 @@ const CHUNK_BYTES = 65_536
  */
 export class ProgramFiles {
   private runningFiles: Promise<ProgramFile[]> | undefined
-  private listing: Promise<ProgramFile[]> | undefined
+  private pendingListing: Promise<ProgramFile[]> | undefined
 
   /**
    * Lists the files. Rereads the directory each time, but concurrent calls share one read. Never
@@ -41,8 +41,8 @@ export class ProgramFiles {
    */
   async list(dir: string): Promise<readonly ProgramFile[]> {
     this.runningFiles ??= listRunningFiles()
-    this.listing ??= listReleaseFiles(dir).finally(() => (this.listing = undefined))
-    return (await Promise.all([this.listing, this.runningFiles])).flat()
+    this.pendingListing ??= listReleaseFiles(dir).finally(() => (this.pendingListing = undefined))
+    return (await Promise.all([this.pendingListing, this.runningFiles])).flat()
   }
 }
 
@@ -90,10 +90,12 @@ async function listReleaseFiles(dir: string): Promise<ProgramFile[]> {
  */
 async function statProgramFile(
   path: string,
-  listed: Pick<ProgramFile, 'name' | 'sha256'>,
+  checksumEntry: Pick<ProgramFile, 'name' | 'sha256'>,
 ): Promise<ProgramFile[]> {
   const stats = await stat(path).catch(() => undefined)
   if (stats?.isFile() !== true || stats.size === 0) return []
   const { size } = stats
-  return [{ ...listed, byteCount: size, read: () => createReadStream(path, { end: size - 1 }) }]
+  return [
+    { ...checksumEntry, byteCount: size, read: () => createReadStream(path, { end: size - 1 }) },
+  ]
 }

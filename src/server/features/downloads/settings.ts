@@ -19,7 +19,7 @@ export const downloadsSection = section(
       reload: true,
       help:
         'Directory containing checksums.txt and the executables built by `make release` for ' +
-          'this version. They are served to machines without Node.js.',
+        'this version. They are served to machines without Node.js.',
     }),
     maxRate: bytes({
       default: '8MiB',

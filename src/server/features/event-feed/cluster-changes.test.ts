@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { ClusterChanges, type Report, type Subject } from './cluster-changes.ts'
+import { ClusterChanges, type LastEvent, type Subject } from './cluster-changes.ts'
 
 const SHOP = { kind: 'endpoint', name: 'shop' } as const
 const N2 = { kind: 'node', name: 'n2' } as const
@@ -13,14 +13,14 @@ class World {
   readonly changes = new ClusterChanges({
     settleMs: 10_000,
     rank: () => this.rank,
-    report: ({ name, type, last }) => {
+    emit: ({ name, type, last }) => {
       this.said.push(`${type} ${name}`)
       return `${last}>${type}`
     },
   })
 
-  constructor(known?: readonly Report[]) {
-    if (known !== undefined) this.changes.begin(known, 0)
+  constructor(known?: readonly LastEvent[]) {
+    if (known !== undefined) this.changes.start(known, 0)
   }
 
   pass(ms: number): void {
@@ -84,7 +84,7 @@ test('ClusterChanges: the state that exists when the first node starts reporting
   const world = new World()
   world.is(SHOP, 'online')
   world.is(N2, 'up')
-  world.changes.begin(undefined, 0)
+  world.changes.start(undefined, 0)
   world.pass(60_000)
   expect(world.newly()).toEqual([])
   world.is(SHOP, 'offline')
@@ -105,7 +105,7 @@ test('ClusterChanges: reports a node joining, becoming unreachable, returning, d
     'node.joined n2',
   ])
   world.is(N2, 'unreachable')
-  world.changes.forget(N2)
+  world.changes.evict(N2)
   world.is(N2, 'up')
   expect(world.newly()).toEqual(['node.unreachable n2', 'node.joined n2'])
 })
@@ -115,7 +115,7 @@ test('ClusterChanges: a newer node reports a change only if the oldest node has 
   world.rank = 1
   world.is(SHOP, 'online')
   world.is(N2, 'up')
-  world.changes.recordPeerReport({ ...SHOP, type: 'endpoint.online', id: 'e1' }, 0)
+  world.changes.recordPeerEvent({ ...SHOP, type: 'endpoint.online', id: 'e1' }, 0)
   world.pass(4_500)
   expect(world.newly()).toEqual([])
   world.pass(500)
@@ -134,7 +134,7 @@ test('ClusterChanges: two nodes that report the same change use the same event I
   const ids = [new World(known), new World(known)].map((world) => {
     world.is(SHOP, 'offline')
     world.pass(10_000)
-    return Array.from(world.changes.reports())
+    return Array.from(world.changes.getLastEvents())
   })
   expect(ids[0]).toEqual([{ ...SHOP, type: 'endpoint.offline', id: 'e1>endpoint.offline' }])
   expect(ids[1]).toEqual(ids[0])
@@ -151,8 +151,8 @@ test('ClusterChanges: memory for offline endpoints is bounded', () => {
   for (let i = 0; i < 20_010; i++) {
     const subject = { kind: 'endpoint', name: `e${i}` } as const
     const type = 'endpoint.offline'
-    world.changes.recordPeerReport({ ...subject, type, id: `${i}` }, 0)
+    world.changes.recordPeerEvent({ ...subject, type, id: `${i}` }, 0)
   }
-  const names = Array.from(world.changes.reports(), ({ name }) => name)
+  const names = Array.from(world.changes.getLastEvents(), ({ name }) => name)
   expect([names.length, names[0]]).toEqual([20_000, 'e10'])
 })

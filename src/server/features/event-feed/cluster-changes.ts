@@ -11,7 +11,7 @@ export interface Subject {
 }
 
 /** The last event emitted for a node or an endpoint. */
-export interface Report extends Subject {
+export interface LastEvent extends Subject {
   readonly type: EventType
   /** The event ID, or '' if this node never received it. */
   readonly id: string
@@ -43,19 +43,19 @@ function isGone(last: EventType | undefined, type: EventType): boolean {
  * The failover delay for emitting an event. A node waits this long for each older node, which gives
  * the older nodes a chance to emit the event first.
  */
-const TAKEOVER_DELAY_MS = 5_000
+const FAILOVER_DELAY_MS = 5_000
 
 /**
  * The maximum number of offline endpoints to track. An endpoint's last event is needed to derive
  * the ID of its next event.
  */
-const OFFLINE_MAX = 20_000
+const OFFLINE_ENDPOINTS_MAX = 20_000
 
 interface SubjectRecord extends Subject {
   state: SubjectState | undefined
   /** When the subject's state started to differ from its last event. */
   sinceMs: number
-  last: Pick<Report, 'type' | 'id'> | undefined
+  lastEvent: Pick<LastEvent, 'type' | 'id'> | undefined
 }
 
 export interface ClusterChangesOptions {
@@ -74,9 +74,9 @@ export interface ClusterChangesOptions {
    * Whether this node has yet to sync the last events from some peer. That peer may already have
    * emitted events for its endpoints.
    */
-  readonly isBehind?: () => boolean
+  readonly hasUnsyncedPeer?: () => boolean
   /** Emits an event and returns its ID. `last` is the ID of the subject's previous event, or ''. */
-  readonly report: (change: Subject & { type: EventType; last: string }) => string
+  readonly emit: (change: Subject & { type: EventType; last: string }) => string
 }
 
 /**
@@ -94,19 +94,19 @@ export class ClusterChanges {
   private readonly options: ClusterChangesOptions
   private readonly subjects = new Map<string, SubjectRecord>()
   /** The nodes and endpoints whose state has changed since their last event. */
-  private readonly pending = new Set<SubjectRecord>()
-  private readonly offline = new Set<SubjectRecord>()
+  private readonly pendingSubjects = new Set<SubjectRecord>()
+  private readonly offlineEndpoints = new Set<SubjectRecord>()
   /** Whether this node has started emitting events. */
-  hasBegun = false
+  isStarted = false
 
   constructor(options: ClusterChangesOptions) {
     this.options = options
   }
 
   /** Yields the last event of each node and endpoint. */
-  *reports(): Generator<Report> {
-    for (const { kind, name, last } of this.subjects.values()) {
-      if (last !== undefined) yield { kind, name, ...last }
+  *getLastEvents(): Generator<LastEvent> {
+    for (const { kind, name, lastEvent } of this.subjects.values()) {
+      if (lastEvent !== undefined) yield { kind, name, ...lastEvent }
     }
   }
 
@@ -114,13 +114,13 @@ export class ClusterChanges {
    * Starts emitting events. `knownEvents` holds each subject's last event, as fetched from the
    * running peers. If it is undefined, events are emitted only for future changes.
    */
-  begin(knownReports: Iterable<Report> | undefined, nowMs: number): void {
-    assert(!this.hasBegun, 'start must be called only once')
-    this.mergeReports(knownReports ?? [], nowMs)
-    this.hasBegun = true
+  start(knownEvents: Iterable<LastEvent> | undefined, nowMs: number): void {
+    assert(!this.isStarted, 'start must be called only once')
+    this.mergeLastEvents(knownEvents ?? [], nowMs)
+    this.isStarted = true
     for (const record of this.subjects.values()) {
       const type = getDueEventType(record)
-      if (knownReports === undefined && type !== undefined) record.last = { type, id: '' }
+      if (knownEvents === undefined && type !== undefined) record.lastEvent = { type, id: '' }
       this.reevaluate(record, nowMs)
     }
   }
@@ -129,16 +129,16 @@ export class ClusterChanges {
    * Merges in the last events that this node has missed. A subject's existing event is replaced
    * only if its ID is in `staleIds`.
    */
-  mergeReports(
-    missedReports: Iterable<Report>,
+  mergeLastEvents(
+    missedEvents: Iterable<LastEvent>,
     nowMs: number,
     staleIds?: ReadonlySet<string>,
   ): void {
-    for (const report of missedReports) {
+    for (const missedEvent of missedEvents) {
       // Keep an event that a peer has broadcast in the meantime, because it is newer.
-      const last = this.subjects.get(toSubjectKey(report))?.last
+      const last = this.subjects.get(toSubjectKey(missedEvent))?.lastEvent
       if (last === undefined || staleIds?.has(last.id) === true)
-        this.recordPeerReport(report, nowMs)
+        this.recordPeerEvent(missedEvent, nowMs)
     }
   }
 
@@ -150,58 +150,58 @@ export class ClusterChanges {
   }
 
   /** Records an event emitted by another node. */
-  recordPeerReport({ type, id, ...subject }: Report, nowMs: number): void {
+  recordPeerEvent({ type, id, ...subject }: LastEvent, nowMs: number): void {
     const record = this.getOrCreateRecord(subject)
-    record.last = { type, id }
+    record.lastEvent = { type, id }
     record.state ??= subject.kind === 'endpoint' ? 'offline' : undefined
     this.reevaluate(record, nowMs)
   }
 
   /** Called when a node that has been gone for a long time is evicted from the cluster table. */
-  forget(subject: Subject): void {
+  evict(subject: Subject): void {
     const record = this.subjects.get(toSubjectKey(subject))
     // If the node is up or draining, it has restarted with the same ID, so keep its record.
     if (record?.state === 'left' || record?.state === 'unreachable') this.drop(record)
   }
 
   tick(nowMs: number): void {
-    if (this.pending.size === 0) return
+    if (this.pendingSubjects.size === 0) return
     const rank = this.options.rank()
-    for (const record of this.pending) this.reportIfDue(record, nowMs, rank)
+    for (const record of this.pendingSubjects) this.emitIfDue(record, nowMs, rank)
   }
 
   private getOrCreateRecord({ kind, name }: Subject): SubjectRecord {
     const key = toSubjectKey({ kind, name })
     const existing = this.subjects.get(key)
     if (existing !== undefined) return existing
-    const record = { kind, name, state: undefined, sinceMs: 0, last: undefined }
+    const record = { kind, name, state: undefined, sinceMs: 0, lastEvent: undefined }
     this.subjects.set(key, record)
     return record
   }
 
   private reevaluate(record: SubjectRecord, nowMs: number): void {
-    if (!this.hasBegun) return
+    if (!this.isStarted) return
     if (getDueEventType(record) === undefined) {
-      this.pending.delete(record)
+      this.pendingSubjects.delete(record)
       this.trackOffline(record)
       return
     }
-    this.offline.delete(record)
-    if (!this.pending.has(record)) record.sinceMs = nowMs
-    this.pending.add(record)
-    this.reportIfDue(record, nowMs, this.options.rank())
+    this.offlineEndpoints.delete(record)
+    if (!this.pendingSubjects.has(record)) record.sinceMs = nowMs
+    this.pendingSubjects.add(record)
+    this.emitIfDue(record, nowMs, this.options.rank())
   }
 
-  private reportIfDue(record: SubjectRecord, nowMs: number, rank: number | undefined): void {
+  private emitIfDue(record: SubjectRecord, nowMs: number, rank: number | undefined): void {
     if (rank === undefined) return void (record.sinceMs = nowMs)
-    const { settleMs, report } = this.options
+    const { settleMs, emit } = this.options
     const type = getDueEventType(record)
     assert(type !== undefined, 'a pending subject must have an event to emit')
-    const settleDelayMs = type === 'endpoint.offline' ? settleMs : 0
-    if (nowMs - record.sinceMs < settleDelayMs + rank * TAKEOVER_DELAY_MS) return
-    if (type === 'endpoint.online' && this.options.isBehind?.() === true) return
-    const { kind, name, last } = record
-    record.last = { type, id: report({ kind, name, type, last: last?.id ?? '' }) }
+    const debounceMs = type === 'endpoint.offline' ? settleMs : 0
+    if (nowMs - record.sinceMs < debounceMs + rank * FAILOVER_DELAY_MS) return
+    if (type === 'endpoint.online' && this.options.hasUnsyncedPeer?.() === true) return
+    const { kind, name, lastEvent } = record
+    record.lastEvent = { type, id: emit({ kind, name, type, last: lastEvent?.id ?? '' }) }
     this.reevaluate(record, nowMs)
   }
 
@@ -210,21 +210,22 @@ export class ClusterChanges {
    * OFFLINE_ENDPOINTS_MAX.
    */
   private trackOffline(record: SubjectRecord): void {
-    if (record.state !== 'offline') return void this.offline.delete(record)
-    this.offline.add(record)
-    const [oldest] = this.offline
-    if (this.offline.size > OFFLINE_MAX && oldest !== undefined) this.drop(oldest)
+    if (record.state !== 'offline') return void this.offlineEndpoints.delete(record)
+    this.offlineEndpoints.add(record)
+    const [oldest] = this.offlineEndpoints
+    if (this.offlineEndpoints.size > OFFLINE_ENDPOINTS_MAX && oldest !== undefined)
+      this.drop(oldest)
   }
 
   private drop(record: SubjectRecord): void {
     this.subjects.delete(toSubjectKey(record))
-    this.pending.delete(record)
-    this.offline.delete(record)
+    this.pendingSubjects.delete(record)
+    this.offlineEndpoints.delete(record)
   }
 }
 
-function getDueEventType({ state, last }: SubjectRecord): EventType | undefined {
-  return state === undefined ? undefined : NEXT_EVENT[state](last?.type)
+function getDueEventType({ state, lastEvent }: SubjectRecord): EventType | undefined {
+  return state === undefined ? undefined : NEXT_EVENT[state](lastEvent?.type)
 }
 
 function toSubjectKey({ kind, name }: Subject): string {

@@ -1,15 +1,15 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { FakeCalls } from '../../../../test/support/fake-calls.ts'
 import { listHandler } from '../../rpc/peer-pages.ts'
-import type { Report } from './cluster-changes.ts'
-import { fetchPeerReports, REPORTS_CALL } from './cluster-events.ts'
+import type { LastEvent } from './cluster-changes.ts'
+import { fetchLastEvents, LAST_EVENTS_CALL } from './cluster-events.ts'
 
 beforeEach(() => void vi.useFakeTimers())
 afterEach(() => void vi.useRealTimers())
 
 /** Other nodes: what each has reported, undefined while it starts, 'old' for an older build. */
 class World {
-  readonly others: Record<string, readonly Report[] | undefined | 'old'>
+  readonly others: Record<string, readonly LastEvent[] | undefined | 'old'>
   isOldest = false
 
   constructor(others: World['others']) {
@@ -17,18 +17,18 @@ class World {
   }
 
   /** What a node that starts learns. */
-  async learns(): Promise<readonly Report[] | undefined> {
+  async learns(): Promise<readonly LastEvent[] | undefined> {
     const calls = new FakeCalls()
     for (const id of Object.keys(this.others)) {
       calls.handle(
         id,
-        listHandler(REPORTS_CALL, () => this.others[id] as Report[] | undefined),
+        listHandler(LAST_EVENTS_CALL, () => this.others[id] as LastEvent[] | undefined),
       )
     }
-    const learned = fetchPeerReports({
+    const learned = fetchLastEvents({
       calls: calls.from('new'),
       peers: () => Object.keys(this.others).filter((id) => this.others[id] !== 'old'),
-      hasOthers: () => Object.keys(this.others).length > 0,
+      hasLivePeers: () => Object.keys(this.others).length > 0,
       isOldest: () => this.isOldest,
     })
     await vi.advanceTimersByTimeAsync(11_000)
@@ -36,26 +36,26 @@ class World {
   }
 }
 
-const REPORTS = Array.from({ length: 12_000 }, (_, i): Report => {
+const REPORTS = Array.from({ length: 12_000 }, (_, i): LastEvent => {
   return { kind: 'endpoint', name: `e${i}`, type: 'endpoint.online', id: `${i}` }
 })
 
-test('fetchPeerReports: a starting node learns from its running peers which changes were already reported', async () => {
+test('fetchLastEvents: a starting node learns from its running peers which changes were already reported', async () => {
   expect(await new World({ n2: undefined, n3: REPORTS }).learns()).toEqual(REPORTS)
 })
 
-test('fetchPeerReports: a node without peers treats all cluster state as not yet reported', async () => {
+test('fetchLastEvents: a node without peers treats all cluster state as not yet reported', async () => {
   expect(await new World({}).learns()).toEqual([])
 })
 
-test('fetchPeerReports: when all nodes are starting, the oldest node treats all cluster state as not yet reported', async () => {
+test('fetchLastEvents: when all nodes are starting, the oldest node treats all cluster state as not yet reported', async () => {
   const world = new World({ n2: undefined, n3: undefined })
   expect(await world.learns()).toBeUndefined()
   world.isOldest = true
   expect(await world.learns()).toEqual([])
 })
 
-test('fetchPeerReports: if all peers run an older release, the existing cluster state counts as already reported', async () => {
+test('fetchLastEvents: if all peers run an older release, the existing cluster state counts as already reported', async () => {
   const world = new World({ n2: 'old' })
   world.isOldest = true
   expect(await world.learns()).toBeUndefined()

@@ -7,10 +7,15 @@ import { listHandler, readList, defineListCall } from '../../rpc/peer-pages.ts'
 import { deriveEventId, type EventBus } from '../../events/event-bus.ts'
 import type { NewEvent, PikoEvent } from '../../events/event.ts'
 import { toRouteKey, splitRouteKey } from '../../tenants/route-key.ts'
-import { ClusterChanges, type Report, type Subject, type SubjectState } from './cluster-changes.ts'
+import {
+  ClusterChanges,
+  type LastEvent,
+  type Subject,
+  type SubjectState,
+} from './cluster-changes.ts'
 
 /** How often to check whether a pending state change is due to be emitted as an event. */
-const TICK_MS = 500
+const CHECK_INTERVAL_MS = 500
 
 export interface ClusterEventsOptions {
   readonly table: ClusterTable
@@ -19,7 +24,7 @@ export interface ClusterEventsOptions {
   readonly order: NodeOrder
   readonly isIsolated: () => boolean
   /** Whether this node has yet to sync the last events from some peer. */
-  readonly isBehind: () => boolean
+  readonly hasUnsyncedPeer: () => boolean
   /**
    * The debounce period: how long an endpoint must have no upstreams before `endpoint.offline` is
    * emitted.
@@ -29,8 +34,8 @@ export interface ClusterEventsOptions {
 
 /** Watches the routing table and emits an event whenever a node or an endpoint changes state. */
 export class ClusterEvents implements ClusterTableWatcher {
-  readonly handler = listHandler(REPORTS_CALL, () =>
-    this.changes.hasBegun ? this.changes.reports() : undefined,
+  readonly handler = listHandler(LAST_EVENTS_CALL, () =>
+    this.changes.isStarted ? this.changes.getLastEvents() : undefined,
   )
   private readonly options: ClusterEventsOptions
   private readonly changes: ClusterChanges
@@ -47,17 +52,17 @@ export class ClusterEvents implements ClusterTableWatcher {
     this.changes = new ClusterChanges({
       settleMs,
       rank: () => (isIsolated() ? undefined : order.rank),
-      isBehind: options.isBehind,
-      report: ({ kind, name, type, last }) => {
+      hasUnsyncedPeer: options.hasUnsyncedPeer,
+      emit: ({ kind, name, type, last }) => {
         const id = last === '' ? {} : { id: deriveEventId(type, kind, name, last) }
         return bus.emit({ type, ...toEventSubject({ kind, name }), ...id }).id
       },
     })
-    this.timer = setInterval(() => this.changes.tick(performance.now()), TICK_MS).unref()
+    this.timer = setInterval(() => this.changes.tick(performance.now()), CHECK_INTERVAL_MS).unref()
     table.watch(this)
     bus.subscribe((event) => {
-      const report = event.nodeId === bus.nodeId ? undefined : toReport(event)
-      if (report !== undefined) this.changes.recordPeerReport(report, performance.now())
+      const report = event.nodeId === bus.nodeId ? undefined : toLastEvent(event)
+      if (report !== undefined) this.changes.recordPeerEvent(report, performance.now())
     })
   }
 
@@ -65,35 +70,37 @@ export class ClusterEvents implements ClusterTableWatcher {
    * Fetches the last event of each node and endpoint from the peers, then starts emitting events.
    * Uses the events saved on disk if the peers have none.
    */
-  async begin(saved: readonly Report[]): Promise<void> {
+  async start(savedEvents: readonly LastEvent[]): Promise<void> {
     const { table, order, calls } = this.options
-    const reports = await fetchPeerReports({
+    const lastEvents = await fetchLastEvents({
       calls,
       peers: () => order.peers(),
-      hasOthers: () => table.activeNodeCount > 1,
+      hasLivePeers: () => table.activeNodeCount > 1,
       isOldest: () => order.rank === 0,
     })
-    const isFirst = reports?.length === 0
-    if (isFirst) this.savedIds = new Set(saved.map(({ id }) => id))
-    this.changes.begin(isFirst ? saved : reports, performance.now())
+    const isFirstNode = lastEvents?.length === 0
+    if (isFirstNode) this.savedIds = new Set(savedEvents.map(({ id }) => id))
+    this.changes.start(isFirstNode ? savedEvents : lastEvents, performance.now())
   }
 
   /**
    * Syncs the last event of each endpoint from a peer, to fill in what this node missed at startup.
    */
-  async catchUp(nodeId: string): Promise<void> {
-    const reports = (await readList(this.options.calls, nodeId, REPORTS_CALL)) ?? []
-    const endpointReports = (reports as readonly Report[]).filter(({ kind }) => kind === 'endpoint')
-    this.changes.mergeReports(endpointReports, performance.now(), this.savedIds)
+  async syncFromPeer(nodeId: string): Promise<void> {
+    const lastEvents = (await readList(this.options.calls, nodeId, LAST_EVENTS_CALL)) ?? []
+    const endpointEvents = (lastEvents as readonly LastEvent[]).filter(
+      ({ kind }) => kind === 'endpoint',
+    )
+    this.changes.mergeLastEvents(endpointEvents, performance.now(), this.savedIds)
   }
 
   /**
    * Returns the `endpoint.online` event of each online endpoint, or undefined if this node has not
    * started emitting events.
    */
-  getOnlineReports(): Report[] | undefined {
-    if (!this.changes.hasBegun) return undefined
-    return [...this.changes.reports()].filter(({ type }) => type === 'endpoint.online')
+  getOnlineEvents(): LastEvent[] | undefined {
+    if (!this.changes.isStarted) return undefined
+    return [...this.changes.getLastEvents()].filter(({ type }) => type === 'endpoint.online')
   }
 
   close(): void {
@@ -105,8 +112,8 @@ export class ClusterEvents implements ClusterTableWatcher {
     if (state !== undefined) this.setState({ kind: 'node', name: node.id }, state)
   }
 
-  nodeForgotten(id: string): void {
-    this.changes.forget({ kind: 'node', name: id })
+  nodeRemoved(id: string): void {
+    this.changes.evict({ kind: 'node', name: id })
   }
 
   endpointChanged(routeKey: RouteKey, isServed: boolean): void {
@@ -137,7 +144,7 @@ function toEventSubject({ kind, name }: Subject): Pick<NewEvent, 'subject' | 'te
  * Converts a node or endpoint state change event to a LastEvent. Returns undefined for other
  * events.
  */
-function toReport({ type, id, subject, tenantId }: PikoEvent): Report | undefined {
+function toLastEvent({ type, id, subject, tenantId }: PikoEvent): LastEvent | undefined {
   if (type === 'node.uninformed') return undefined
   if (type.startsWith('node.')) return { kind: 'node', name: subject, type, id }
   if (!type.startsWith('endpoint.')) return undefined
@@ -148,9 +155,9 @@ function toReport({ type, id, subject, tenantId }: PikoEvent): Report | undefine
  * RPC that fetches the last event of each node and endpoint. A node that is still starting returns
  * no list.
  */
-export const REPORTS_CALL = defineListCall('event-reports')
+export const LAST_EVENTS_CALL = defineListCall('event-reports')
 
-const RETRY_MS = 500
+const RETRY_INTERVAL_MS = 500
 
 /**
  * How long a starting node retries fetching the last events from its peers before it proceeds
@@ -158,12 +165,12 @@ const RETRY_MS = 500
  */
 const FETCH_TIMEOUT_MS = 10_000
 
-interface FetchReportsOptions {
+interface FetchLastEventsOptions {
   readonly calls: Calls
   /** Returns the IDs of the live peers that accept RPCs, oldest first. */
   readonly peers: () => readonly string[]
   /** Whether any other node is alive. */
-  readonly hasOthers: () => boolean
+  readonly hasLivePeers: () => boolean
   /** Whether this node is the oldest. */
   readonly isOldest: () => boolean
 }
@@ -177,20 +184,20 @@ interface FetchReportsOptions {
  *     a running peer responds                          that peer's last events
  *     only older releases, or no peer responds         undefined: emit only for future changes
  */
-export async function fetchPeerReports(
-  options: FetchReportsOptions,
-): Promise<readonly Report[] | undefined> {
-  const { calls, peers, hasOthers, isOldest } = options
+export async function fetchLastEvents(
+  options: FetchLastEventsOptions,
+): Promise<readonly LastEvent[] | undefined> {
+  const { calls, peers, hasLivePeers, isOldest } = options
   for (const deadlineMs = performance.now() + FETCH_TIMEOUT_MS; performance.now() < deadlineMs;) {
-    if (!hasOthers()) return []
+    if (!hasLivePeers()) return []
     let areAllStarting = true
     for (const nodeId of peers()) {
-      const reports = await readList(calls, nodeId, REPORTS_CALL).catch(() => null)
-      if (reports !== undefined && reports !== null) return reports as readonly Report[]
-      areAllStarting &&= reports === undefined
+      const lastEvents = await readList(calls, nodeId, LAST_EVENTS_CALL).catch(() => null)
+      if (lastEvents !== undefined && lastEvents !== null) return lastEvents as readonly LastEvent[]
+      areAllStarting &&= lastEvents === undefined
     }
     if (areAllStarting && peers().length > 0 && isOldest()) return []
-    await new Promise<void>((resolve) => void setTimeout(resolve, RETRY_MS).unref())
+    await new Promise<void>((resolve) => void setTimeout(resolve, RETRY_INTERVAL_MS).unref())
   }
   return undefined
 }

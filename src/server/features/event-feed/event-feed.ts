@@ -5,7 +5,7 @@ import { CertificateWatch } from '../../certificates/certificate-watch.ts'
 import { waitForLastEvents } from '../../events/last-events.ts'
 import { definePrimaryFeature, type NodeServices } from '../feature.ts'
 import { SavedState } from '../saved-state.ts'
-import type { Report } from './cluster-changes.ts'
+import type { LastEvent } from './cluster-changes.ts'
 import { ClusterEvents } from './cluster-events.ts'
 import { EventLog } from './event-log.ts'
 import { EVENT_OPERATIONS } from './event-operations.ts'
@@ -13,7 +13,7 @@ import { EventSharing } from './event-sharing.ts'
 import { EventView } from './event-view.ts'
 
 /** How often the node checks for peers that it has not synced with. */
-const TICK_MS = 500
+const SYNC_CHECK_INTERVAL_MS = 500
 
 /**
  * Makes the events of the whole cluster available through every node's admin API.
@@ -27,9 +27,9 @@ export const eventFeed = definePrimaryFeature({
   build: ({ config, events: bus, table, calls, logger }, primary) => {
     const { order, isIsolated } = primary
     const log = new EventLog(randomUUID().slice(0, 8))
-    const onPeerMet = async (nodeId: string): Promise<void> => {
-      await cluster.catchUp(nodeId)
-      saved.state.markChanged()
+    const onPeerDiscovered = async (nodeId: string): Promise<void> => {
+      await cluster.syncFromPeer(nodeId)
+      savedEvents.state.markChanged()
     }
     const sharing = new EventSharing({
       calls,
@@ -37,38 +37,38 @@ export const eventFeed = definePrimaryFeature({
       timers: SYSTEM_TIMERS,
       bus,
       log,
-      beforeRead: onPeerMet,
+      beforeRead: onPeerDiscovered,
     })
-    const { shared } = sharing
+    const { peerLists } = sharing
     const cluster = new ClusterEvents({
       table,
       bus,
       calls,
       order,
       isIsolated,
-      isBehind: () => shared.isBehind,
+      hasUnsyncedPeer: () => peerLists.isBehind,
       settleMs: config.events.settleMs,
     })
     const certificates = new CertificateWatch(bus, primary.certificates, (id) => log.has(id))
-    const saved = new SavedReports({ config, events: bus, logger }, () =>
-      cluster.getOnlineReports(),
+    const savedEvents = new SavedOnlineEvents({ config, events: bus, logger }, () =>
+      cluster.getOnlineEvents(),
     )
     let timer: NodeJS.Timeout | undefined
     return {
       view: new EventView(bus, log),
-      handlers: [...shared.handlers, cluster.handler],
-      load: async () => saved.load(),
+      handlers: [...peerLists.handlers, cluster.handler],
+      load: async () => savedEvents.load(),
       start: async () => {
-        timer = setInterval(() => void shared.tick(), TICK_MS).unref()
-        await cluster.begin(saved.loaded)
-        saved.state.markChanged()
+        timer = setInterval(() => void peerLists.tick(), SYNC_CHECK_INTERVAL_MS).unref()
+        await cluster.start(savedEvents.loadedEvents)
+        savedEvents.state.markChanged()
         sharing.start()
         certificates.start()
-        void shared.tick()
+        void peerLists.tick()
       },
       flush: async () => {
-        await waitForLastEvents(() => !shared.updates.isBusy)
-        await saved.state.close()
+        await waitForLastEvents(() => !peerLists.updates.isBusy)
+        await savedEvents.state.close()
       },
       close: () => {
         clearInterval(timer)
@@ -79,27 +79,29 @@ export const eventFeed = definePrimaryFeature({
   },
 })
 
-const parseSaved = shapeValidator({ name: 'text', id: 'text' })
+const parseSavedEvent = shapeValidator({ name: 'text', id: 'text' })
 
 /**
  * Persists the last `endpoint.online` events in `state_dir`, so that they are not emitted again
  * after a restart.
  */
-class SavedReports {
+class SavedOnlineEvents {
   /** The events that were loaded from the state file at startup. */
-  loaded: readonly Report[] = []
+  loadedEvents: readonly LastEvent[] = []
   readonly state: SavedState
 
   /** `getOnlineEvents` returns undefined until the node has started emitting events. */
   constructor(
     { config, events, logger }: Pick<NodeServices, 'config' | 'events' | 'logger'>,
-    online: () => readonly Report[] | undefined,
+    getOnlineEvents: () => readonly LastEvent[] | undefined,
   ) {
     this.state = new SavedState({
       stateDir: config.stateDir,
       name: 'online-endpoints.json',
       logger: logger.child('events'),
-      content: () => ({ online: (online() ?? this.loaded).map(({ name, id }) => ({ name, id })) }),
+      content: () => ({
+        online: (getOnlineEvents() ?? this.loadedEvents).map(({ name, id }) => ({ name, id })),
+      }),
     })
     events.subscribe(({ type }) => {
       if (type.startsWith('endpoint.')) this.state.markChanged()
@@ -108,8 +110,8 @@ class SavedReports {
 
   async load(): Promise<void> {
     const { online } = await this.state.load()
-    this.loaded = (Array.isArray(online) ? online : [])
-      .flatMap((saved) => parseSaved(saved) ?? [])
+    this.loadedEvents = (Array.isArray(online) ? online : [])
+      .flatMap((entry) => parseSavedEvent(entry) ?? [])
       .map(({ name, id }) => ({ kind: 'endpoint', name, type: 'endpoint.online', id }))
   }
 }

@@ -18,10 +18,10 @@ test('EventLog: a reader resumes after the last event that it received', () => {
     string,
     string,
   ]
-  expect(idsOf(log.after(b))).toBe('cd')
-  expect(idsOf(log.after(d))).toBe('')
+  expect(idsOf(log.getEventsAfter(b))).toBe('cd')
+  expect(idsOf(log.getEventsAfter(d))).toBe('')
   // The first one is forgotten, so that some events may be missing: the reader gets all.
-  expect(idsOf(log.after(a))).toBe('bcd')
+  expect(idsOf(log.getEventsAfter(a))).toBe('bcd')
   expect(['a', 'b'].map((id) => log.has(id))).toEqual([false, true])
 })
 
@@ -30,17 +30,17 @@ test('EventLog: a reader that fails over from another node misses no events', ()
   const [old, a, b] = [event('o', 1_000), event('a', 20_000), event('b', 20_001)]
   for (const added of [old, a, b]) first.add(added)
   for (const added of [old, b, a]) second.add(added)
-  expect(idsOf(second.after(first.getPosition(a)))).toBe('b')
-  expect(idsOf(second.after('a'))).toBe('b')
-  expect(idsOf(first.after(first.getPosition(b)))).toBe('')
+  expect(idsOf(second.getEventsAfter(first.getPosition(a)))).toBe('b')
+  expect(idsOf(second.getEventsAfter('a'))).toBe('b')
+  expect(idsOf(first.getEventsAfter(first.getPosition(b)))).toBe('')
 })
 
 test('EventLog: resuming from the end of an empty log returns all later events', () => {
   const log = new EventLog('l1')
-  const { end } = log
+  const { latestPosition } = log
   log.add(event('a'))
-  expect(idsOf(log.after(end))).toBe('a')
-  expect(idsOf(log.after(log.end))).toBe('')
+  expect(idsOf(log.getEventsAfter(latestPosition))).toBe('a')
+  expect(idsOf(log.getEventsAfter(log.latestPosition))).toBe('')
 })
 
 test('EventLog: backfilled events from before startup are ordered before newer events', () => {

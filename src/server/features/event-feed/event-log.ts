@@ -23,12 +23,12 @@ export class EventLog {
    * A unique ID for this log, included in every cursor. Needed because each node, and each restart,
    * may order events differently.
    */
-  private readonly name: string
+  private readonly logId: string
   /** The events by ID, oldest first. */
   private readonly events: BoundedMap<string, PikoEvent>
 
-  constructor(name: string, eventsMax = EVENTS_MAX) {
-    this.name = name
+  constructor(logId: string, eventsMax = EVENTS_MAX) {
+    this.logId = logId
     this.events = new BoundedMap(eventsMax)
   }
 
@@ -42,10 +42,10 @@ export class EventLog {
 
   /** Inserts events that this node has missed, in timestamp order. */
   addMissed(events: readonly PikoEvent[]): void {
-    const missed = events.filter(({ id }) => !this.has(id))
-    const all = interleave(this.all(), missed, ({ timeMs }) => timeMs)
+    const missedEvents = events.filter(({ id }) => !this.has(id))
+    const mergedEvents = interleave(this.all(), missedEvents, ({ timeMs }) => timeMs)
     this.events.clear()
-    for (const event of all) this.events.set(event.id, event)
+    for (const event of mergedEvents) this.events.set(event.id, event)
   }
 
   /** Returns all events, oldest first. */
@@ -54,11 +54,11 @@ export class EventLog {
   }
 
   getPosition({ id }: Pick<PikoEvent, 'id'>): string {
-    return `${id}.${this.name}`
+    return `${id}.${this.logId}`
   }
 
   /** The cursor of the newest event. */
-  get end(): string {
+  get latestPosition(): string {
     return this.getPosition(this.all().at(-1) ?? { id: '' })
   }
 
@@ -67,12 +67,12 @@ export class EventLog {
    * bare event ID, a few events may be repeated to avoid gaps. If the cursor's event has been
    * evicted, returns all events.
    */
-  after(position: string): readonly PikoEvent[] {
-    const [id, name] = position.split('.')
+  getEventsAfter(position: string): readonly PikoEvent[] {
+    const [id, logId] = position.split('.')
     const events = this.all()
     const index = events.findIndex((event) => event.id === id)
     const last = events[index]
-    if (last === undefined || name === this.name) return events.slice(index + 1)
+    if (last === undefined || logId === this.logId) return events.slice(index + 1)
     const sinceMs = last.timeMs - OVERLAP_MS
     return events.filter(({ timeMs }, i) => i > index || (i < index && timeMs >= sinceMs))
   }

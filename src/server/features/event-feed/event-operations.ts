@@ -36,7 +36,9 @@ const filter = {
     ),
   ),
   tenant: optional(mayBeEmpty(text('Only events of this tenant.'))),
-  subject: optional(mayBeEmpty(text('Only events about this node, endpoint, port, limit or token.'))),
+  subject: optional(
+    mayBeEmpty(text('Only events about this node, endpoint, port, limit or token.')),
+  ),
 }
 
 /** The filters of an event query. */

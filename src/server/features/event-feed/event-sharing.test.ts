@@ -19,7 +19,7 @@ function twoNodes() {
       order: { peers: () => [`n${2 - index}`], startedMs: () => 0, mayReturn: () => true },
       timers: SYSTEM_TIMERS,
     })
-    calls.handle(id, ...sharing.shared.handlers)
+    calls.handle(id, ...sharing.peerLists.handlers)
     bus.subscribe(({ type, subject, nodeId }) => heard.push(`${nodeId}: ${type} ${subject}`))
     return { bus, log, heard, sharing }
   })
@@ -49,7 +49,7 @@ test('EventSharing: every node receives each event exactly once', () => {
 test('EventSharing: ignores malformed events and events from a newer release', async () => {
   const { first } = twoNodes()
   const receive = (messages: unknown[]) =>
-    first.sharing.shared.handlers[0]?.run(messages, { nodeId: 'n2' })
+    first.sharing.peerLists.handlers[0]?.run(messages, { nodeId: 'n2' })
   const event = first.bus.emit({ type: 'node.left', subject: 'n3' })
   const malformed = [
     null,
@@ -68,7 +68,7 @@ test('EventSharing: ignores malformed events and events from a newer release', a
 test('EventSharing: a starting node syncs the events that its peers already have', async () => {
   const { first, second } = twoNodes()
   const event = first.bus.emit({ type: 'node.left', subject: 'n3' })
-  await second.sharing.shared.tick()
+  await second.sharing.peerLists.tick()
   expect(second.log.all()).toEqual([event])
   expect(second.heard).toEqual([])
 })
@@ -76,7 +76,7 @@ test('EventSharing: a starting node syncs the events that its peers already have
 test('EventSharing: an event that was already synced is still delivered when its broadcast arrives', async () => {
   const { first, second } = twoNodes()
   first.bus.emit({ type: 'node.left', subject: 'n3' })
-  await second.sharing.shared.tick()
+  await second.sharing.peerLists.tick()
   first.sharing.start()
   expect(second.heard).toEqual(['n1: node.left n3'])
   expect(second.log.all()).toHaveLength(1)

@@ -17,7 +17,7 @@ interface EventSharingOptions extends PeerListsDependencies, Pick<PeerListsOptio
  * cluster.
  */
 export class EventSharing {
-  readonly shared: PeerLists<PikoEvent>
+  readonly peerLists: PeerLists<PikoEvent>
   private readonly log: EventLog
   /**
    * The IDs of events that a sync added to the log without delivering them to subscribers. If the
@@ -36,7 +36,7 @@ export class EventSharing {
       // ID.
       if (this.undeliveredIds.delete(event.id) || !log.has(event.id)) bus.deliver(event)
     }
-    this.shared = new PeerLists({
+    this.peerLists = new PeerLists({
       ...options,
       updates: { name: 'events', onMessage },
       digest: { name: 'event-log-digest', ids: () => log.all().map(({ id }) => id) },
@@ -47,22 +47,24 @@ export class EventSharing {
     bus.subscribe((event) => {
       log.add(event)
       if (event.nodeId !== bus.nodeId) return
-      if (this.startupBuffer === undefined) this.shared.updates.send(event)
+      if (this.startupBuffer === undefined) this.peerLists.updates.send(event)
       else this.startupBuffer.push(event)
     })
   }
 
   /** Starts broadcasting events. Call this once the node has discovered its peers. */
   start(): void {
-    for (const event of this.startupBuffer ?? []) this.shared.updates.send(event)
+    for (const event of this.startupBuffer ?? []) this.peerLists.updates.send(event)
     this.startupBuffer = undefined
   }
 
   private addMissed(items: readonly unknown[]): void {
     const { log } = this
-    const missed = items.flatMap((item) => parseEvent(item) ?? []).filter(({ id }) => !log.has(id))
-    log.addMissed(missed)
-    for (const { id } of missed) this.undeliveredIds.add(id)
+    const missedEvents = items
+      .flatMap((item) => parseEvent(item) ?? [])
+      .filter(({ id }) => !log.has(id))
+    log.addMissed(missedEvents)
+    for (const { id } of missedEvents) this.undeliveredIds.add(id)
     for (const id of this.undeliveredIds) if (!log.has(id)) this.undeliveredIds.delete(id)
   }
 }

@@ -32,19 +32,19 @@ export class EventView {
       stream.send({ id, type: event.type, data: toEventDocument(event) })
     }
     for (let backlog = this.getBacklog(search, start); backlog.length > 0;) {
-      const { end } = this.log
+      const { latestPosition } = this.log
       for (const event of backlog) {
         send(event)
-        await stream.drained()
+        await stream.waitForDrain()
       }
-      backlog = this.log.after(end)
+      backlog = this.log.getEventsAfter(latestPosition)
     }
-    stream.sendLastEventId(this.log.end)
+    stream.sendLastEventId(this.log.latestPosition)
     stream.onClose(this.bus.subscribe(send))
   }
 
   private getBacklog(search: EventSearch, { after, last }: EventStart): readonly PikoEvent[] {
-    if (after !== undefined) return this.log.after(after)
+    if (after !== undefined) return this.log.getEventsAfter(after)
     const events = this.log.all().filter((event) => matches(event, search))
     return events.slice(Math.max(0, events.length - last))
   }
@@ -52,6 +52,6 @@ export class EventView {
 
 function matches(event: PikoEvent, { types, tenant, subject }: EventSearch): boolean {
   const tenants = tenant === undefined ? [] : [tenant]
-  const isSubject = subject === undefined || subject === event.subject
-  return isSubject && matchesFilter(event, { events: types, tenants })
+  const matchesSubject = subject === undefined || subject === event.subject
+  return matchesSubject && matchesFilter(event, { events: types, tenants })
 }

@@ -4,7 +4,7 @@ import { type RawHeaders, headerValues, isHeader } from '../../../http/headers.t
 import { withoutHopByHop } from '../../../http/hop-by-hop.ts'
 import { type LocalReply, requestError } from '../../../net/http/local-reply.ts'
 import { clientNetwork } from '../../../std/client-network.ts'
-import { FairShares } from '../../../std/fair-shares.ts'
+import { FairSemaphore } from '../../../std/fair-semaphore.ts'
 import { getHeaderKind } from '../../edge/identity-headers.ts'
 import type { AccessMethod, Proof } from '../../access/access-method.ts'
 import type { Verdict, AccessRequest } from '../../access/access-request.ts'
@@ -32,7 +32,7 @@ class ForwardAuth implements AccessMethod {
   private readonly node: NodeServices
   private readonly client: ForwardClient
   /** In-flight requests by auth server URL. Idle entries are removed. */
-  private readonly inFlight = new Map<string, FairShares>()
+  private readonly inFlight = new Map<string, FairSemaphore>()
 
   constructor(node: NodeServices, client: ForwardClient) {
     this.node = node
@@ -48,21 +48,22 @@ class ForwardAuth implements AccessMethod {
       detail: `${url.host}: ${reason}`,
     })
     const client = clientNetwork(accessRequest.clientAddress)
-    const shares = this.inFlight.get(forwardUrl) ?? new FairShares(IN_FLIGHT_MAX)
-    if (!shares.tryAcquire(client)) return failureReply('too many requests are waiting for the auth server')
-    this.inFlight.set(forwardUrl, shares)
+    const limiter = this.inFlight.get(forwardUrl) ?? new FairSemaphore(IN_FLIGHT_MAX)
+    if (!limiter.tryAcquire(client))
+      return failureReply('too many requests are waiting for the auth server')
+    this.inFlight.set(forwardUrl, limiter)
     try {
       const response = await this.client.send(
         url,
         buildAuthHeaders(accessRequest, rule, this.getEndpointHost(accessRequest)),
       )
       if (typeof response === 'string') return failureReply(response)
-      const { status, fields: headers } = response
+      const { status, headers } = response
       if (status >= 200 && status < 300) return toProof(headers, accessRequest, rule)
       return toDenial(response) ?? failureReply(`status ${status}`)
     } finally {
-      shares.release(client)
-      if (shares.isUnused) this.inFlight.delete(forwardUrl)
+      limiter.release(client)
+      if (limiter.isUnused) this.inFlight.delete(forwardUrl)
     }
   }
 
@@ -146,7 +147,7 @@ function buildAuthHeaders(
  * Passes a redirect or denial through to the client unchanged. Returns undefined for any other
  * status, which counts as an auth server failure.
  */
-function toDenial({ status, fields: headers, body }: ForwardResponse): Verdict {
+function toDenial({ status, headers, body }: ForwardResponse): Verdict {
   if (![301, 302, 303, 307, 308, 401, 403, 429].includes(status)) return undefined
   const passedHeaders = groupHeadersByName(
     withoutHopByHop(headers),

@@ -19,7 +19,7 @@ const SETTINGS_PATH = 'proxy: forward: tls'
 /** A response from a forward auth server. */
 export interface ForwardResponse {
   readonly status: number
-  readonly fields: Readonly<RawHeaders>
+  readonly headers: Readonly<RawHeaders>
   readonly body: Uint8Array
 }
 
@@ -72,7 +72,7 @@ export class ForwardClient {
       }
       const response = await sendRequest({ ...request, connections }).catch(retryOnReset)
       const body = await readBytes(response, BODY_BYTES_MAX)
-      return { status: response.statusCode ?? 0, fields: response.rawHeaders, body }
+      return { status: response.statusCode ?? 0, headers: response.rawHeaders, body }
     } catch (error) {
       return signal.aborted ? 'the request timed out' : this.describeFailure(toError(error), url)
     }

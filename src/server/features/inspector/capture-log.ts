@@ -36,32 +36,36 @@ export class CaptureLog {
   readonly id = randomUUID()
   private readonly requests = new Map<number, Buffer>()
   private byteLength = 0
-  private last = 0
+  private lastSequenceNumber = 0
 
   add(request: CapturedRequestDocument): void {
     const json = encode(request)
-    this.last += 1
-    this.requests.set(this.last, json)
+    this.lastSequenceNumber += 1
+    this.requests.set(this.lastSequenceNumber, json)
     this.byteLength += json.length
-    for (const [number, { length }] of this.requests) {
+    for (const [sequenceNumber, { length }] of this.requests) {
       if (this.requests.size <= REQUESTS_MAX && this.byteLength <= BYTES_MAX) return
-      this.requests.delete(number)
+      this.requests.delete(sequenceNumber)
       this.byteLength -= length
     }
   }
 
   /** Returns a page of the requests after the given sequence number. */
   readPage(after: number): CapturePart {
-    const { id: logId, requests, last: newest } = this
+    const { id: logId, requests, lastSequenceNumber: newest } = this
     const pageRequests: CapturedRequestDocument[] = []
     let byteLength = 0
     let last = after
-    for (let number = Math.max(after, newest - requests.size) + 1; number <= newest; number++) {
-      const json = requests.get(number) as Buffer
+    for (
+      let sequenceNumber = Math.max(after, newest - requests.size) + 1;
+      sequenceNumber <= newest;
+      sequenceNumber++
+    ) {
+      const json = requests.get(sequenceNumber) as Buffer
       byteLength += json.length
       if (byteLength > PAGE_BYTES) break
       pageRequests.push(JSON.parse(json.toString()) as CapturedRequestDocument)
-      last = number
+      last = sequenceNumber
     }
     return {
       logId,

@@ -51,7 +51,9 @@ const capturedRequest = object('CapturedRequest', 'A captured request.', {
 
 const capturedRequests = object('CapturedRequests', 'A capture and one page of its requests.', {
   ...captureProperties,
-  bodies: flag('Whether the responding node records request and response bodies (`admin.inspector.bodies`).'),
+  bodies: flag(
+    'Whether the responding node records request and response bodies (`admin.inspector.bodies`).',
+  ),
   requests: list('The requests after the cursor, oldest first.', capturedRequest),
   total: integer('The number of requests stored for this capture, across all nodes.'),
   dropped: integer('The number of older requests that were evicted to make room.'),
@@ -60,7 +62,7 @@ const capturedRequests = object('CapturedRequests', 'A capture and one page of i
   missing_nodes: list('Nodes that did not respond. Their requests are missing.', missingNode),
 })
 
-const deleted = object(
+const deleteResult = object(
   'DeletedCapture',
   'The result of deleting a capture and its requests.',
   WRITE_RESULT_PROPERTIES,
@@ -71,7 +73,7 @@ export type CapturesDocument = InferValue<typeof captures>
 export type CapturedBodyDocument = InferValue<typeof body>
 export type CapturedRequestDocument = InferValue<typeof capturedRequest>
 export type CapturedRequestsDocument = InferValue<typeof capturedRequests>
-export type DeletedCaptureDocument = InferValue<typeof deleted>
+export type DeletedCaptureDocument = InferValue<typeof deleteResult>
 
 /**
  * Manages captures. `stop`, `delete` and `read` return undefined if the endpoint has no capture.
@@ -134,7 +136,7 @@ const stopCapture = operation({
   ...ENDPOINT_PARAMETERS,
   response: capture,
   respond: async (store: CaptureStore, { params: { id }, query: { tenant } }) =>
-    (await store.stop({ id, tenant })) ?? noCapture(id),
+    (await store.stop({ id, tenant })) ?? createNoCaptureError(id),
 })
 
 const deleteCapture = operation({
@@ -144,9 +146,9 @@ const deleteCapture = operation({
   scope: 'write',
   summary: 'Deletes a capture and its requests, even if it is still running.',
   ...ENDPOINT_PARAMETERS,
-  response: deleted,
+  response: deleteResult,
   respond: async (store: CaptureStore, { params: { id }, query: { tenant } }) =>
-    (await store.delete({ id, tenant })) ?? noCapture(id),
+    (await store.delete({ id, tenant })) ?? createNoCaptureError(id),
 })
 
 const readCapture = operation({
@@ -165,10 +167,10 @@ const readCapture = operation({
   },
   response: capturedRequests,
   respond: async (store: CaptureStore, { params: { id }, query: { tenant, cursor } }) =>
-    (await store.read({ id, tenant }, cursor)) ?? noCapture(id),
+    (await store.read({ id, tenant }, cursor)) ?? createNoCaptureError(id),
 })
 
-function noCapture(id: string): ApiError {
+function createNoCaptureError(id: string): ApiError {
   const quotedId = JSON.stringify(id.slice(0, 100))
   return new ApiError(404, `endpoint ${quotedId} has no capture; GET /api/v1/captures lists all`)
 }

@@ -55,9 +55,9 @@ export class CaptureRecorder implements RequestWatcher {
     const existing = this.recordings.get(routeKey)
     clearTimeout(existing?.expiry)
     const ttlMs = Math.min(schedule.keptUntilMs - Date.now(), TIMER_MAX_MS)
-    const expiry = setTimeout(() => this.delete(routeKey), ttlMs).unref()
+    const expiryTimer = setTimeout(() => this.delete(routeKey), ttlMs).unref()
     const log = existing?.schedule.id === schedule.id ? existing.log : new CaptureLog()
-    this.recordings.set(routeKey, { schedule, log, expiry })
+    this.recordings.set(routeKey, { schedule, log, expiry: expiryTimer })
     this.isActive = true
   }
 
@@ -85,8 +85,8 @@ export class CaptureRecorder implements RequestWatcher {
   }
 
   /** An upgraded connection may last for days, so it is recorded when it opens. */
-  connected(outcome: Outcome, useSoFar: () => RequestUsage): void {
-    this.record(outcome, useSoFar().durationMs)
+  connected(outcome: Outcome, getUsage: () => RequestUsage): void {
+    this.record(outcome, getUsage().durationMs)
   }
 
   finished(outcome: Outcome, { durationMs }: RequestUsage): void {
@@ -167,7 +167,7 @@ const DECODERS: Readonly<Record<string, (bytes: Uint8Array) => Uint8Array>> = {
 
 /** Control characters that do not occur in text. */
 // oxlint-disable-next-line no-control-regex -- the pattern is meant to match them
-const BINARY = /[\x00-\x08\x0b\x0c\x0e-\x1f\x7f]/
+const BINARY_CHARACTERS = /[\x00-\x08\x0b\x0c\x0e-\x1f\x7f]/
 
 /** Keeps the first BODY_BYTES_MAX bytes of a body. */
 export class BodyExcerpt {
@@ -216,7 +216,7 @@ function decodeText(bytes: Uint8Array): { readonly text: string } | undefined {
   try {
     // Use stream mode, because the last character may be truncated.
     const text = new TextDecoder('utf-8', { fatal: true }).decode(bytes, { stream: true })
-    return BINARY.test(text) ? undefined : { text }
+    return BINARY_CHARACTERS.test(text) ? undefined : { text }
   } catch {
     return undefined
   }

@@ -1,16 +1,16 @@
-import { FieldSelection, withoutQuery } from '../../../log/field-selection.ts'
+import { HeaderSelection, withoutQuery } from '../../../log/field-selection.ts'
 import type { RequestDocument } from './request-operations.ts'
 import type { Outcome } from '../../routing/client-exchange.ts'
 
 /** Formats requests for the admin API, without query strings or credentials. */
 export class RequestDocuments {
   private readonly nodeId: string
-  private readonly headerSelection: FieldSelection
+  private readonly headerSelection: HeaderSelection
 
   /** `shownHeaders` lists the names of the headers to include; `*` includes all. */
   constructor(nodeId: string, shownHeaders: readonly string[]) {
     this.nodeId = nodeId
-    this.headerSelection = new FieldSelection({ allowList: shownHeaders, blockList: [] })
+    this.headerSelection = new HeaderSelection({ allowList: shownHeaders, blockList: [] })
   }
 
   build(outcome: Outcome, durationMs: number): RequestDocument {

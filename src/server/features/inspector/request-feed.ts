@@ -10,7 +10,7 @@ import {
   REQUEST_OPERATIONS,
 } from './request-operations.ts'
 import { gather, reachableIds } from '../../rpc/gather.ts'
-import { SHOWN_PER_SECOND, RequestTap, type RequestBatch } from './request-tap.ts'
+import { STREAMED_PER_SECOND_MAX, RequestTap, type RequestBatch } from './request-tap.ts'
 
 const parseQuery = shapeValidator({ viewerId: 'text', filter: 'object' })
 const parseFilter = shapeValidator({
@@ -79,8 +79,8 @@ class RequestFeed implements RequestStreamer {
     const { requests: merged, skipped } = mergeBatches(results)
     const requests = merged.toSorted((a, b) => (a.time < b.time ? -1 : 1))
     return {
-      requests: requests.slice(0, SHOWN_PER_SECOND),
-      skipped: skipped + Math.max(0, requests.length - SHOWN_PER_SECOND),
+      requests: requests.slice(0, STREAMED_PER_SECOND_MAX),
+      skipped: skipped + Math.max(0, requests.length - STREAMED_PER_SECOND_MAX),
       missing_nodes: missing,
     }
   }

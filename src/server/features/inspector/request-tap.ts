@@ -8,7 +8,7 @@ import { RequestDocuments } from './request-documents.ts'
 /**
  * The maximum number of requests per second that are streamed to one viewer (an admin API client).
  */
-export const SHOWN_PER_SECOND = 50
+export const STREAMED_PER_SECOND_MAX = 50
 
 /** A viewer that has not polled for this long is evicted. */
 const VIEWER_TIMEOUT_MS = 5_000
@@ -40,10 +40,10 @@ export interface RequestBatch {
 
 interface Viewer {
   readonly filter: RequestFilter
-  askedMs: number
+  lastPollMs: number
   requests: RequestDocument[]
   skipped: number
-  readonly matched: WindowCounter
+  readonly rateCounter: WindowCounter
 }
 
 /**
@@ -70,8 +70,8 @@ export class RequestTap implements RequestWatcher {
       const emptyBatch = { requests: [], skipped: 0 }
       this.viewers.set(viewerId, {
         filter,
-        askedMs: nowMs,
-        matched: new WindowCounter(),
+        lastPollMs: nowMs,
+        rateCounter: new WindowCounter(),
         ...emptyBatch,
       })
       this.isActive = true
@@ -89,14 +89,14 @@ export class RequestTap implements RequestWatcher {
     let document: RequestDocument | undefined
     for (const viewer of this.viewers.values()) {
       if (!matches(viewer.filter, outcome)) continue
-      if (viewer.matched.add(secondMs) > SHOWN_PER_SECOND) viewer.skipped += 1
+      if (viewer.rateCounter.add(secondMs) > STREAMED_PER_SECOND_MAX) viewer.skipped += 1
       else viewer.requests.push((document ??= this.documents.build(outcome, durationMs)))
     }
   }
 
   private evictIdleViewers(nowMs: number): void {
-    for (const [id, { askedMs }] of this.viewers) {
-      if (nowMs - askedMs > VIEWER_TIMEOUT_MS) this.viewers.delete(id)
+    for (const [id, { lastPollMs }] of this.viewers) {
+      if (nowMs - lastPollMs > VIEWER_TIMEOUT_MS) this.viewers.delete(id)
     }
     this.isActive = this.viewers.size > 0
   }

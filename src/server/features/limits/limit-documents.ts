@@ -19,77 +19,73 @@ const quota = (description: string) =>
     limit: optional(integer('The limit. Omitted if unlimited.')),
   })
 
-const nodeLimits = object(
-  'NodeLimits',
-  "A node's rejection counts and quota usage.",
-  {
-    node_id: text('The node ID.'),
-    ports: optional(
-      list(
-        'Who can access each port. Omitted by 0.2.0 nodes.',
-        object('', '', {
-          port: stringEnum('The port.', ['proxy', 'upstream', 'admin', 'gossip']),
-          access: text('A human-readable description, such as `every host with a token`.'),
-          open: flag('Whether the port accepts any client that can reach the machine.'),
-        }),
-      ),
-    ),
-    exceeded: list(
-      'Limits that were exceeded since the node started.',
+const nodeLimits = object('NodeLimits', "A node's rejection counts and quota usage.", {
+  node_id: text('The node ID.'),
+  ports: optional(
+    list(
+      'Who can access each port. Omitted by 0.2.0 nodes.',
       object('', '', {
-        limit: text("The limit's name. For a configurable limit, this is the name of its setting."),
-        total: integer('How many times the limit was exceeded.'),
+        port: stringEnum('The port.', ['proxy', 'upstream', 'admin', 'gossip']),
+        access: text('A human-readable description, such as `every host with a token`.'),
+        open: flag('Whether the port accepts any client that can reach the machine.'),
       }),
     ),
-    refusals: list(
-      'Requests and listeners that were rejected as unauthorized.',
-      object('', '', {
-        port,
-        reason: text('The reason for the rejection.'),
-        total: integer('The number of rejections.'),
-      }),
-    ),
-    bans: list(
-      'IP addresses that are temporarily banned for flooding a port. Connections from these ' +
-        'addresses get no response.',
-      object('', '', {
-        port,
-        address: text('The banned address.'),
-        until: time('When the ban expires.'),
-      }),
-    ),
-    tenants: list(
-      "Each tenant's quota usage on this node.",
-      object('', '', {
-        id: text('The tenant ID.'),
-        endpoints: quota('Endpoints.'),
-        connections: quota('Tunnels.'),
-        requests: quota('Requests in flight.'),
-      }),
-    ),
-    certificates: list(
-      'The certificate files of the ports.',
-      object('', '', {
-        port,
-        expires_at: time('When the certificate expires.'),
-        renew_by: optional(
-          time(
-            'The time from which the upcoming expiry is reported as a problem. Omitted by ' +
-              'nodes older than 0.4.0.',
-          ),
+  ),
+  exceeded: list(
+    'Limits that were exceeded since the node started.',
+    object('', '', {
+      limit: text("The limit's name. For a configurable limit, this is the name of its setting."),
+      total: integer('How many times the limit was exceeded.'),
+    }),
+  ),
+  refusals: list(
+    'Requests and listeners that were rejected as unauthorized.',
+    object('', '', {
+      port,
+      reason: text('The reason for the rejection.'),
+      total: integer('The number of rejections.'),
+    }),
+  ),
+  bans: list(
+    'IP addresses that are temporarily banned for flooding a port. Connections from these ' +
+      'addresses get no response.',
+    object('', '', {
+      port,
+      address: text('The banned address.'),
+      until: time('When the ban expires.'),
+    }),
+  ),
+  tenants: list(
+    "Each tenant's quota usage on this node.",
+    object('', '', {
+      id: text('The tenant ID.'),
+      endpoints: quota('Endpoints.'),
+      connections: quota('Tunnels.'),
+      requests: quota('Requests in flight.'),
+    }),
+  ),
+  certificates: list(
+    'The certificate files of the ports.',
+    object('', '', {
+      port,
+      expires_at: time('When the certificate expires.'),
+      renew_by: optional(
+        time(
+          'The time from which the upcoming expiry is reported as a problem. Omitted by ' +
+            'nodes older than 0.4.0.',
         ),
-      }),
-    ),
-    key_sets: list(
-      'The key sets (JWKS) used to verify tokens.',
-      object('', '', {
-        url: text('The URL of the key set.'),
-        keys: integer('The number of keys in use.'),
-        loaded: flag('Whether the last attempt to load the key set succeeded.'),
-      }),
-    ),
-  },
-)
+      ),
+    }),
+  ),
+  key_sets: list(
+    'The key sets (JWKS) used to verify tokens.',
+    object('', '', {
+      url: text('The URL of the key set.'),
+      keys: integer('The number of keys in use.'),
+      loaded: flag('Whether the last attempt to load the key set succeeded.'),
+    }),
+  ),
+})
 
 export const limitList = object(
   'Limits',
@@ -100,7 +96,7 @@ export const limitList = object(
   },
 )
 
-export const unbanned = object('Unbanned', 'The result of lifting a ban.', {
+export const unbanResult = object('Unbanned', 'The result of lifting a ban.', {
   address: text('The unbanned address.'),
   nodes: list('The nodes that had banned the address.', text('')),
   missing_nodes: list(
@@ -111,4 +107,4 @@ export const unbanned = object('Unbanned', 'The result of lifting a ban.', {
 
 export type NodeLimitsDocument = InferValue<typeof nodeLimits>
 export type LimitsDocument = InferValue<typeof limitList>
-export type UnbannedDocument = InferValue<typeof unbanned>
+export type UnbannedDocument = InferValue<typeof unbanResult>

@@ -4,7 +4,7 @@ import { defineCall, noBody, textBody, handler } from '../../rpc/call.ts'
 import { gather, reachableIds } from '../../rpc/gather.ts'
 import { getFirstWarningMs } from '../../certificates/certificate-list.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
-import { limitList, unbanned, type NodeLimitsDocument } from './limit-documents.ts'
+import { limitList, unbanResult, type NodeLimitsDocument } from './limit-documents.ts'
 
 type Port = NodeLimitsDocument['bans'][number]['port']
 
@@ -51,7 +51,10 @@ function toQuotaDocument({ used, limit }: { readonly used: number; readonly limi
 
 /** Merges the reports of a node's processes into one. */
 function mergeLimits(documents: readonly NodeLimitsDocument[]): NodeLimitsDocument {
-  const [first, ...others] = documents as readonly [NodeLimitsDocument, ...NodeLimitsDocument[]]
+  const [first, ...otherDocuments] = documents as readonly [
+    NodeLimitsDocument,
+    ...NodeLimitsDocument[],
+  ]
   return {
     ...first,
     exceeded: sumByKey(
@@ -68,15 +71,17 @@ function mergeLimits(documents: readonly NodeLimitsDocument[]): NodeLimitsDocume
       ).values(),
     ],
     tenants: first.tenants.map((tenant) => {
-      const parts = others.flatMap(({ tenants }) => tenants.filter(({ id }) => id === tenant.id))
-      const used = (quota: 'endpoints' | 'connections' | 'requests') => ({
+      const parts = otherDocuments.flatMap(({ tenants }) =>
+        tenants.filter(({ id }) => id === tenant.id),
+      )
+      const sumQuota = (quota: 'endpoints' | 'connections' | 'requests') => ({
         ...tenant[quota],
         used: parts.reduce((sum, part) => sum + part[quota].used, tenant[quota].used),
       })
       const [endpoints, connections, requests] = [
-        used('endpoints'),
-        used('connections'),
-        used('requests'),
+        sumQuota('endpoints'),
+        sumQuota('connections'),
+        sumQuota('requests'),
       ]
       return { id: tenant.id, endpoints, connections, requests }
     }),
@@ -86,12 +91,12 @@ function mergeLimits(documents: readonly NodeLimitsDocument[]): NodeLimitsDocume
 /** Merges items with the same key by summing their totals. */
 function sumByKey<Item extends { readonly total: number }>(
   items: readonly Item[],
-  keyOf: (item: Item) => string,
+  getKey: (item: Item) => string,
 ): Item[] {
   const byKey = new Map<string, Item>()
   for (const item of items) {
-    const total = item.total + (byKey.get(keyOf(item))?.total ?? 0)
-    byKey.set(keyOf(item), { ...item, total })
+    const total = item.total + (byKey.get(getKey(item))?.total ?? 0)
+    byKey.set(getKey(item), { ...item, total })
   }
   return [...byKey.values()]
 }
@@ -133,7 +138,7 @@ const liftBan = operation({
   scope: 'write',
   summary: 'Lifts all bans on an address, on every node and port.',
   params: { address: text('The address that was banned.') },
-  response: unbanned,
+  response: unbanResult,
   respond: async ({ table, calls }: LimitServices, { params: { address } }) => {
     const { results, missing } = await gather(calls, reachableIds(table), UNBAN_CALL, address)
     return { address, nodes: results.flat(), missing_nodes: missing }

@@ -29,15 +29,15 @@ const MISSING_CLAIMS = {
  */
 export class DashboardLogin implements AdminLogin {
   private readonly config: AdminLoginConfig
-  private readonly shared: SharedOptions
+  private readonly sharedOptions: SharedOptions
   private readonly site: Site
   private readonly requirements: ClaimRequirements
   private readonly flow: LoginFlow
 
-  constructor(config: AdminLoginConfig, leewayMs: number, shared: SharedOptions) {
+  constructor(config: AdminLoginConfig, leewayMs: number, sharedOptions: SharedOptions) {
     const url = new URL(config.url).href.replace(/\/+$/, '')
     this.config = config
-    this.shared = shared
+    this.sharedOptions = sharedOptions
     this.site = { url, key: '' }
     this.requirements = new ClaimRequirements(
       [{ claims: config.read }, { claims: config.write }],
@@ -45,7 +45,7 @@ export class DashboardLogin implements AdminLogin {
     )
     const getRequirements = (): ClaimRequirements => this.requirements
     this.flow = new LoginFlow({
-      ...shared,
+      ...sharedOptions,
       port: 'admin',
       config,
       callbackUrl: url,
@@ -61,7 +61,7 @@ export class DashboardLogin implements AdminLogin {
     const { flow, site } = this
     switch (pathname) {
       case LOGIN_PATH:
-        return flow.begin(site, `${PAGES_PATH}#${searchParams.get('page') ?? ''}`, rawHeaders)
+        return flow.startLogin(site, `${PAGES_PATH}#${searchParams.get('page') ?? ''}`, rawHeaders)
       case CALLBACK_PATH:
         return flow.callback({ query: searchParams, clientAddress: peerAddress(socket) })
       case HAND_OFF_PATH:
@@ -87,8 +87,8 @@ export class DashboardLogin implements AdminLogin {
     return {
       hasEnded: () =>
         Date.now() >= sessions.getConnectionExpiryMs(session, Date.now()) ||
-        this.shared.isRevoked(session, this.site),
-      identity: { grant: toGrant(session, admin), tenantId: '', field: undefined },
+        this.sharedOptions.isRevoked(session, this.site),
+      identity: { grant: toGrant(session, admin), tenantId: '', tokenHeader: undefined },
       responseHeaders: { 'cache-control': 'no-store', ...(cookie && { 'set-cookie': cookie }) },
     }
   }
@@ -101,9 +101,9 @@ export class DashboardLogin implements AdminLogin {
   }
 
   private findSession({ rawHeaders }: LocalRequest): Session | undefined {
-    const { site, flow, shared, requirements } = this
+    const { site, flow, sharedOptions, requirements } = this
     const session = flow.sessions.find(rawHeaders, getSiteId(site), Date.now())
-    if (session === undefined || shared.isRevoked(session, site)) return undefined
+    if (session === undefined || sharedOptions.isRevoked(session, site)) return undefined
     // A session stores only the claims that were required at login. If the requirements have
     // changed since then, force a new login, unless the session already has write access.
     const isOutdated =

@@ -58,15 +58,15 @@ export class EndpointLogin implements AccessMethod {
    */
   readonly filter: RequestFilter = {
     stripHeaders: withoutPikoCookies,
-    response: (fields, _status, { request: { caller } }) => {
-      const sanitized = withoutForgedCookies(fields)
+    response: (headers, _status, { request: { caller } }) => {
+      const sanitizedHeaders = withoutForgedCookies(headers)
       return caller !== undefined && 'chosenFor' in caller
-        ? withPrivateCaching(sanitized)
-        : sanitized
+        ? withPrivateCaching(sanitizedHeaders)
+        : sanitizedHeaders
     },
   }
 
-  constructor(node: LoginServices, callbackUrl: string, shared: SharedOptions) {
+  constructor(node: LoginServices, callbackUrl: string, sharedOptions: SharedOptions) {
     const config = node.config.proxy.login
     const getRequirements = ({ key }: Site): ClaimRequirements =>
       this.getRequirements(key as RouteKey)
@@ -74,7 +74,7 @@ export class EndpointLogin implements AccessMethod {
     this.callbackHost = normalizeHost(new URL(callbackUrl).host)
     const { leewayMs } = node.config.proxy.auth
     this.flow = new LoginFlow({
-      ...shared,
+      ...sharedOptions,
       port: 'proxy',
       config,
       callbackUrl,
@@ -119,8 +119,8 @@ export class EndpointLogin implements AccessMethod {
     const remainingHeaders = withoutPikoCookies(headers)
     const expiresAtMs = (usedAtMs: number): number =>
       sessions.getConnectionExpiryMs(session, usedAtMs)
-    const satisfies = (other: AccessRule): boolean =>
-      !this.isOutdated(session, other, accessRequest.routeKey)
+    const satisfies = (otherRule: AccessRule): boolean =>
+      !this.isOutdated(session, otherRule, accessRequest.routeKey)
     return {
       method: this.name,
       caller: session,
@@ -156,7 +156,7 @@ export class EndpointLogin implements AccessMethod {
     // Convert the decoded query parameter back to the raw bytes that a request target holds.
     const returnTarget = Buffer.from(query.get('return') ?? '/').toString('latin1')
     return this.flow
-      .begin(site, returnTarget, headers)
+      .startLogin(site, returnTarget, headers)
       .then((reply) => toWorkerSafeRedirect(reply, headers))
   }
 

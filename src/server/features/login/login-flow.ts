@@ -14,7 +14,7 @@ import type { LoginConfig } from '../../access/login-settings.ts'
 import { Cookie } from '../../access/cookies.ts'
 import type { Logouts } from './logouts.ts'
 import { isCrossOrigin } from '../../access/cross-origin.ts'
-import { type ProviderFailure, publicFailure } from './provider-failure.ts'
+import { type ProviderFailure, createPublicFailure } from './provider-failure.ts'
 import { type Callback, type LoginChallenge, OidcProvider } from './provider.ts'
 import { Seal } from './seal.ts'
 import { isWorkerScriptRequest, placeholderWorkerReply } from '../../access/service-workers.ts'
@@ -101,10 +101,10 @@ export class LoginFlow {
   readonly sessions: Sessions
   private readonly options: LoginFlowOptions
   private readonly provider: OidcProvider
-  private readonly attempts: Seal<LoginAttempt>
-  private readonly handOffs: Seal<HandOff>
+  private readonly stateSeal: Seal<LoginAttempt>
+  private readonly handOffSeal: Seal<HandOff>
   /** The nonce cookie, shared by all login attempts and tabs of a browser. */
-  private readonly nonce: Cookie
+  private readonly nonceCookie: Cookie
 
   constructor(options: LoginFlowOptions) {
     const { port, config, callbackUrl, secrets, leewayMs, logger } = options
@@ -118,9 +118,9 @@ export class LoginFlow {
       leewayMs,
       logger,
     })
-    this.attempts = new Seal(secrets, ['state', port, config.issuer, config.clientId])
-    this.handOffs = new Seal(secrets, ['hand-off', port, config.issuer, config.clientId])
-    this.nonce = new Cookie(`${port}-nonce`)
+    this.stateSeal = new Seal(secrets, ['state', port, config.issuer, config.clientId])
+    this.handOffSeal = new Seal(secrets, ['hand-off', port, config.issuer, config.clientId])
+    this.nonceCookie = new Cookie(`${port}-nonce`)
   }
 
   /**
@@ -131,7 +131,7 @@ export class LoginFlow {
     site: Site,
     { method, target, headers }: { method: string; target: string; headers: Readonly<RawHeaders> },
   ): LocalReply | Promise<LocalReply> {
-    if (isPageNavigation(method, headers)) return this.begin(site, target, headers)
+    if (isPageNavigation(method, headers)) return this.startLogin(site, target, headers)
     if (isWorkerScriptRequest(method, headers)) return placeholderWorkerReply(site.prefix ?? '')
     const loginUrl = site.url + LOGIN_PATH
     const referrer = headerValue(headers, 'referer') ?? ''
@@ -154,29 +154,29 @@ export class LoginFlow {
   }
 
   /** Starts a login: redirects the browser to the provider, to return to `target` afterwards. */
-  async begin(site: Site, target: string, fields: Readonly<RawHeaders>): Promise<LocalReply> {
-    const existingNonce = this.nonce.read(fields) ?? ''
-    const nonce = /^[\w-]{43}$/.test(existingNonce) ? existingNonce : randomToken()
+  async startLogin(site: Site, target: string, headers: Readonly<RawHeaders>): Promise<LocalReply> {
+    const existingNonce = this.nonceCookie.read(headers) ?? ''
+    const nonceCookie = /^[\w-]{43}$/.test(existingNonce) ? existingNonce : randomToken()
     // After a logout or a revocation, force reauthentication so that the provider does not silently
     // sign the same user in again.
-    const previousSession = this.sessions.find(fields, getSiteId(site), Date.now(), site.prefix)
+    const previousSession = this.sessions.find(headers, getSiteId(site), Date.now(), site.prefix)
     const forceLogin =
       previousSession === undefined
-        ? this.sessions.signedOut.forPathPrefix(site.prefix).read(fields) !== undefined
+        ? this.sessions.signedOutCookie.forPathPrefix(site.prefix).read(headers) !== undefined
         : this.options.isRevoked(previousSession, site)
-    const returnState = { site, path: sanitizeReturnPath(target), browser: hashNonce(nonce) }
+    const returnState = { site, path: sanitizeReturnPath(target), browser: hashNonce(nonceCookie) }
     return this.redirectToProvider(returnState, forceLogin, [
-      this.nonce.set(nonce, ATTEMPT_TTL_MS + HAND_OFF_TTL_MS),
+      this.nonceCookie.set(nonceCookie, ATTEMPT_TTL_MS + HAND_OFF_TTL_MS),
     ])
   }
 
   async callback(callback: Callback): Promise<LocalReply> {
-    const attempt = this.attempts.open(callback.query.get('state') ?? '', '')
+    const attempt = this.stateSeal.decrypt(callback.query.get('state') ?? '', '')
     if (attempt === undefined) return browserPage(NO_ATTEMPT)
     const { site, path, browser, freshSinceMs } = attempt
     if (Date.now() > attempt.untilMs) return this.expiredPage(site.url + path)
     const requirements = this.options.getRequirements(site)
-    const identity = await this.provider.redeem(callback, attempt, requirements.areMissingIn)
+    const identity = await this.provider.redeemCode(callback, attempt, requirements.needsUserinfo)
     if ('failure' in identity) return this.failurePage(identity, site.url + path)
     const nowMs = Date.now()
     const session = { ...requirements.toUser(identity), issuedAtMs: nowMs }
@@ -187,47 +187,50 @@ export class LoginFlow {
       this.options.isRevoked({ ...session, issuedAtMs, renewedAtMs: nowMs }, site)
     if (wasRevoked(authenticatedAtMs) && !wasRevoked(nowMs))
       return this.redirectToProvider({ site, path, browser }, true)
-    if (this.sessions.write(session, '', nowMs, site.prefix).length > COOKIE_BYTES_MAX) {
+    if (this.sessions.buildSetCookie(session, '', nowMs, site.prefix).length > COOKIE_BYTES_MAX) {
       const reason = 'the claims required by the access rules do not fit in a cookie'
-      return this.failurePage(publicFailure('refused', reason), site.url + path)
+      return this.failurePage(createPublicFailure('refused', reason), site.url + path)
     }
     const handOff = { session, path, browser, untilMs: nowMs + HAND_OFF_TTL_MS }
-    const ticket = this.handOffs.seal(handOff, getSiteId(site))
+    const ticket = this.handOffSeal.encrypt(handOff, getSiteId(site))
     return redirect(`${site.url}${HAND_OFF_PATH}?ticket=${ticket}`)
   }
 
-  handOff(site: Site, query: URLSearchParams, fields: Readonly<RawHeaders>): LocalReply {
+  handOff(site: Site, query: URLSearchParams, headers: Readonly<RawHeaders>): LocalReply {
     const { sessions, options } = this
-    const handOff = this.handOffs.open(query.get('ticket') ?? '', getSiteId(site))
+    const handOff = this.handOffSeal.decrypt(query.get('ticket') ?? '', getSiteId(site))
     if (handOff === undefined) return browserPage(NO_ATTEMPT)
     const returnTo = site.url + handOff.path
     const nowMs = Date.now()
     if (nowMs > handOff.untilMs) return this.expiredPage(returnTo)
-    const nonce = this.nonce.read(fields)
-    if (nonce === undefined) return browserPage({ ...NO_COOKIE, link: retryLink(returnTo) })
+    const nonceCookie = this.nonceCookie.read(headers)
+    if (nonceCookie === undefined) return browserPage({ ...NO_COOKIE, link: retryLink(returnTo) })
     // The nonce differs if two tabs started a login at once and the other tab overwrote the nonce
     // cookie. Redirect to the page, which restarts the login if necessary.
-    if (hashNonce(nonce) !== handOff.browser) return redirect(returnTo)
+    if (hashNonce(nonceCookie) !== handOff.browser) return redirect(returnTo)
     this.countLogin('done')
     options.logger.info('logged in', { subject: handOff.session.subject, url: site.url })
-    const cookie = sessions.write(handOff.session, getSiteId(site), nowMs, site.prefix)
-    return redirect(returnTo, [cookie, sessions.signedOut.forPathPrefix(site.prefix).clear()])
+    const cookie = sessions.buildSetCookie(handOff.session, getSiteId(site), nowMs, site.prefix)
+    return redirect(returnTo, [cookie, sessions.signedOutCookie.forPathPrefix(site.prefix).clear()])
   }
 
   /**
    * Logs out and shows a confirmation page. Redirecting to the site would just start another login.
    */
-  logout(site: Site, fields: Readonly<RawHeaders>): LocalReply {
-    if (isCrossOrigin(fields, new URL(site.url).origin)) {
+  logout(site: Site, headers: Readonly<RawHeaders>): LocalReply {
+    if (isCrossOrigin(headers, new URL(site.url).origin)) {
       const link = { href: site.url + LOGOUT_PATH, text: 'Sign out' }
       return browserPage({ status: 403, title: 'Sign out?', text: CROSS_SITE_LOGOUT, link })
     }
     const link = { href: `${site.url}/`, text: 'Sign in again' }
     const page = browserPage({ status: 200, title: 'Signed out', text: SIGNED_OUT, link })
-    const session = this.sessions.find(fields, getSiteId(site), Date.now(), site.prefix)
+    const session = this.sessions.find(headers, getSiteId(site), Date.now(), site.prefix)
     if (session !== undefined) this.options.logouts.add(session)
-    const signedOut = this.sessions.signedOut.forPathPrefix(site.prefix)
-    const cookies = [this.sessions.cookie.forPathPrefix(site.prefix).clear(), this.nonce.clear()]
+    const signedOut = this.sessions.signedOutCookie.forPathPrefix(site.prefix)
+    const cookies = [
+      this.sessions.cookie.forPathPrefix(site.prefix).clear(),
+      this.nonceCookie.clear(),
+    ]
     return withCookies(page, [...cookies, signedOut.set('1', this.options.config.lifetimeMs)])
   }
 
@@ -238,11 +241,11 @@ export class LoginFlow {
   ): Promise<LocalReply> {
     const nowMs = Date.now()
     const challenge = { verifier: randomToken(), freshSinceMs: forceLogin ? nowMs : undefined }
-    const state = this.attempts.seal(
+    const state = this.stateSeal.encrypt(
       { ...returnState, ...challenge, untilMs: nowMs + ATTEMPT_TTL_MS },
       '',
     )
-    const url = await this.provider.authorizationUrl(state, challenge)
+    const url = await this.provider.buildAuthorizationUrl(state, challenge)
     if (!(url instanceof URL)) return this.failurePage(url, returnState.site.url + returnState.path)
     return redirect(url.href, cookies)
   }
@@ -321,10 +324,10 @@ export function getSiteId({ url, key }: Site): string {
  * and `/\x` cannot become open redirects.
  */
 export function sanitizeReturnPath(target: string): string {
-  const escaped = target.replace(/[^\x21-\x7e]/g, (char) =>
+  const escapedTarget = target.replace(/[^\x21-\x7e]/g, (char) =>
     char > '\xff' ? '' : `%${char.charCodeAt(0).toString(16).padStart(2, '0')}`,
   )
-  const candidates = [escaped, escaped.replace(/\?.*/, '')]
+  const candidates = [escapedTarget, escapedTarget.replace(/\?.*/, '')]
   return candidates.find((path) => path.startsWith('/') && path.length <= PATH_MAX) ?? '/'
 }
 
@@ -333,8 +336,8 @@ function withCookies(reply: LocalReply, cookies: readonly string[]): LocalReply 
 }
 
 function redirect(location: string, cookies: readonly string[] = []): LocalReply {
-  const fields = { Location: location, 'Cache-Control': 'no-store' }
-  return withCookies(localReply(302, { ...fields, 'Referrer-Policy': 'no-referrer' }), cookies)
+  const headers = { Location: location, 'Cache-Control': 'no-store' }
+  return withCookies(localReply(302, { ...headers, 'Referrer-Policy': 'no-referrer' }), cookies)
 }
 
 function retryLink(href: string): BrowserPage['link'] {

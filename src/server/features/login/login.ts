@@ -15,15 +15,15 @@ export const login = defineFeature({
     const callbackUrl = hasLogin(proxy.login) ? getCallbackOrigin(proxy) : undefined
     if (callbackUrl === undefined && !hasLogin(admin.login)) return {}
     const hasDashboard = primary !== undefined && hasLogin(admin.login)
-    const shared = buildSharedOptions(node)
+    const sharedOptions = buildSharedOptions(node)
     const adminLogin = hasDashboard
-      ? new DashboardLogin(admin.login, admin.auth.leewayMs, shared)
+      ? new DashboardLogin(admin.login, admin.auth.leewayMs, sharedOptions)
       : undefined
-    const handlers = [shared.logouts.handler]
+    const handlers = [sharedOptions.logouts.handler]
     if (callbackUrl === undefined) return { adminLogin, handlers }
-    const method = new EndpointLogin(node, callbackUrl, shared)
-    const { ownHost, filter } = method
-    return { adminLogin, handlers, accessMethod: method, ownHost, filterFor: () => filter }
+    const method = new EndpointLogin(node, callbackUrl, sharedOptions)
+    const { ownHost: internalHost, filter } = method
+    return { adminLogin, handlers, accessMethod: method, internalHost, filterFor: () => filter }
   },
 })
 

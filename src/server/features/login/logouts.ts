@@ -2,7 +2,7 @@ import { BoundedMap } from '../../../std/bounded-map.ts'
 import { defineCall, handler, textBody } from '../../rpc/call.ts'
 import { gather, reachableIds } from '../../rpc/gather.ts'
 import type { NodeServices } from '../feature.ts'
-import { type Session, sessionId } from './sessions.ts'
+import { type Session, getSessionId } from './sessions.ts'
 
 /** RPC that notifies every process of a node that the session with this ID has logged out. */
 const LOGGED_OUT_CALL = defineCall<string, null>({
@@ -13,7 +13,7 @@ const LOGGED_OUT_CALL = defineCall<string, null>({
 })
 
 /** The maximum number of logged-out session IDs that a process keeps. */
-const REMEMBERED_MAX = 50_000
+const LOGOUTS_MAX = 50_000
 
 /**
  * Tracks logged-out sessions. The browser deletes its cookie, but may still have WebSockets open on
@@ -22,7 +22,7 @@ const REMEMBERED_MAX = 50_000
  */
 export class Logouts {
   private readonly node: Pick<NodeServices, 'calls' | 'table'>
-  private readonly ids = new BoundedMap<string, null>(REMEMBERED_MAX)
+  private readonly ids = new BoundedMap<string, null>(LOGOUTS_MAX)
   readonly handler = handler(LOGGED_OUT_CALL, (id) => this.remember(id))
 
   constructor(node: Pick<NodeServices, 'calls' | 'table'>) {
@@ -30,12 +30,12 @@ export class Logouts {
   }
 
   has(session: Session): boolean {
-    return this.ids.size > 0 && this.ids.has(sessionId(session))
+    return this.ids.size > 0 && this.ids.has(getSessionId(session))
   }
 
   add(session: Session): void {
     const { calls, table } = this.node
-    const id = sessionId(session)
+    const id = getSessionId(session)
     this.remember(id)
     void gather(calls, reachableIds(table), LOGGED_OUT_CALL, id)
   }

@@ -39,19 +39,26 @@ export function toProviderFailure(error: unknown): ProviderFailure {
   const { error: code, error_description: description, cause } = error as Record<string, unknown>
   const providerMessage = [code, description].filter((part) => typeof part === 'string').join(': ')
   if (providerMessage !== '')
-    return publicFailure(code === 'access_denied' ? 'denied' : 'refused', providerMessage)
+    return createPublicFailure(code === 'access_denied' ? 'denied' : 'refused', providerMessage)
   if (cause instanceof Error && VALIDATION_ERROR_CODES.has(errorCode(error) ?? '')) {
     // Do not include the whole cause chain, which may contain a token.
-    return publicFailure('refused', describeMismatch(cause.cause) ?? cause.message)
+    return createPublicFailure('refused', describeMismatch(cause.cause) ?? cause.message)
   }
   const status = cause instanceof Response ? ` (status ${cause.status})` : ''
   const reason = (describeError(error) + status).slice(0, REASON_MAX)
   if (errorCode(error) !== ISSUER_MISMATCH) return { failure: 'unavailable', reason }
-  return { failure: 'refused', reason, note: "the provider's issuer does not match the configured issuer" }
+  return {
+    failure: 'refused',
+    reason,
+    note: "the provider's issuer does not match the configured issuer",
+  }
 }
 
 /** Creates a failure whose reason may be shown in the browser. */
-export function publicFailure(failure: ProviderFailure['failure'], text: string): ProviderFailure {
+export function createPublicFailure(
+  failure: ProviderFailure['failure'],
+  text: string,
+): ProviderFailure {
   const reason = text.slice(0, REASON_MAX)
   return { failure, reason, note: reason }
 }

@@ -11,11 +11,11 @@ import type { Logger } from '../../../log/logger.ts'
 import { readBytes, sendRequest } from '../../../net/outbound/http-request.ts'
 import { ClientTlsFiles } from '../../../net/tls/client-tls-files.ts'
 import { clientNetwork } from '../../../std/client-network.ts'
-import { FairShares } from '../../../std/fair-shares.ts'
+import { FairSemaphore } from '../../../std/fair-semaphore.ts'
 import { RepeatFilter } from '../../../std/repeat-filter.ts'
 import { isObject } from '../../../std/shape.ts'
 import { isSecureUrl, type LoginConfig } from '../../access/login-settings.ts'
-import { toProviderFailure, type ProviderFailure, publicFailure } from './provider-failure.ts'
+import { toProviderFailure, type ProviderFailure, createPublicFailure } from './provider-failure.ts'
 
 /** A user's claims, from the ID token and the userinfo endpoint. */
 export interface ProvidedClaims {
@@ -92,10 +92,10 @@ export class OidcProvider {
   private readonly leewayMs: number
   private readonly logger: Logger
   private readonly tls: ClientTlsFiles
-  private readonly warnings = new RepeatFilter(WARNING_INTERVAL_MS)
+  private readonly warningFilter = new RepeatFilter(WARNING_INTERVAL_MS)
   private discovery: Promise<Client> | undefined
   private discoveryExpiresAtMs = 0
-  private readonly codeExchanges = new FairShares(CODE_EXCHANGES_MAX)
+  private readonly codeExchanges = new FairSemaphore(CODE_EXCHANGES_MAX)
 
   /** Throws a TlsError if the TLS files cannot be loaded. */
   constructor({ config, redirectUri, settingsPath, leewayMs, logger }: ProviderOptions) {
@@ -107,7 +107,7 @@ export class OidcProvider {
   }
 
   /** Builds the provider URL at which a browser logs in. */
-  async authorizationUrl(
+  async buildAuthorizationUrl(
     state: string,
     { verifier, freshSinceMs }: LoginChallenge,
   ): Promise<URL | ProviderFailure> {
@@ -133,7 +133,7 @@ export class OidcProvider {
    * Exchanges a callback's authorization code for tokens. Also fetches userinfo if `needsUserinfo`
    * returns true for the ID token.
    */
-  async redeem(
+  async redeemCode(
     { query, clientAddress }: Callback,
     { verifier, freshSinceMs }: LoginChallenge,
     needsUserinfo: (claims: Claims) => boolean,
@@ -160,7 +160,7 @@ export class OidcProvider {
           return this.logFailure(staleLoginFailure(authenticatedAtMs, freshSinceMs))
       }
       const userinfo = needsUserinfo(idToken)
-        ? await this.userinfo(client, tokens.access_token, idToken.sub)
+        ? await this.fetchUserinfo(client, tokens.access_token, idToken.sub)
         : {}
       this.warnAboutDistributedClaims({ ...userinfo, ...idToken })
       return { idToken, userinfo, authenticatedAtMs }
@@ -176,7 +176,7 @@ export class OidcProvider {
    * the access token, as AD FS does for tokens issued for one of its APIs. Only the ID token's
    * claims are then used, which can only reduce access.
    */
-  private async userinfo(
+  private async fetchUserinfo(
     { library, configuration, metadata }: Client,
     token: string,
     subject: string,
@@ -204,7 +204,7 @@ export class OidcProvider {
     const claims = Object.keys(names).join(', ').slice(0, 100)
     const reason =
       `the provider sent ${claims} as distributed claims, which Piko does not fetch; this ` +
-        'happens when a user has too many groups'
+      'happens when a user has too many groups'
     this.warn('login lacks claims', reason, { subject: String(sub) })
   }
 
@@ -267,14 +267,15 @@ export class OidcProvider {
     })
     const bytes = await readBytes(response, RESPONSE_BYTES_MAX)
     const { statusCode: status = 0 } = response
-    if (status >= 500 || status === 429) throw new Error(`${url.pathname} responded with status ${status}`)
+    if (status >= 500 || status === 429)
+      throw new Error(`${url.pathname} responded with status ${status}`)
     const responseHeaders = { 'content-type': response.headers['content-type'] ?? '' }
     return new Response(bytes.length === 0 ? null : bytes, { status, headers: responseHeaders })
   }
 
   private logFailure(result: ProviderFailure): ProviderFailure {
     const { failure, reason } = result
-    if (this.warnings.isNew(failure, performance.now())) {
+    if (this.warningFilter.isNew(failure, performance.now())) {
       this.logger.warn('login failed', { issuer: this.config.issuer, failure, reason })
     }
     return result
@@ -285,7 +286,7 @@ export class OidcProvider {
     reason: string,
     logFields: Readonly<Record<string, string>> = {},
   ): void {
-    if (!this.warnings.isNew(reason, performance.now())) return
+    if (!this.warningFilter.isNew(reason, performance.now())) return
     this.logger.warn(message, { issuer: this.config.issuer, reason, ...logFields })
   }
 }
@@ -323,16 +324,19 @@ const NO_AUTH_TIME =
  */
 function getAuthenticationTime(
   { iat, auth_time: authTime }: OpenId.IDToken,
-  { claims_supported: supported }: IssuerMetadata,
+  { claims_supported: supportedClaims }: IssuerMetadata,
 ): number | undefined {
   if (authTime !== undefined) return Date.now() - Math.max(0, iat - authTime) * 1_000
-  return Array.isArray(supported) && supported.includes('auth_time') ? 0 : undefined
+  return Array.isArray(supportedClaims) && supportedClaims.includes('auth_time') ? 0 : undefined
 }
 
 function staleLoginFailure(authenticatedAtMs: number, sinceMs: number): ProviderFailure {
   const actual = authenticatedAtMs > 0 ? new Date(authenticatedAtMs).toISOString() : 'none'
   const expected = `after ${new Date(sinceMs).toISOString()}`
-  return publicFailure('stale', `auth_time of the ID token: expected ${expected}, found ${actual}`)
+  return createPublicFailure(
+    'stale',
+    `auth_time of the ID token: expected ${expected}, found ${actual}`,
+  )
 }
 
 /**

@@ -30,18 +30,18 @@ export class Seal<Value> {
     )
   }
 
-  seal(value: Value, siteId: string): string {
+  encrypt(value: Value, siteId: string): string {
     const salt = randomBytes(SALT_BYTES)
     const cipher = createCipheriv(CIPHER, deriveKey(this.keys[0] as Buffer, salt, siteId), NONCE)
-    const encrypted = [cipher.update(JSON.stringify(value)), cipher.final()]
-    return Buffer.concat([salt, ...encrypted, cipher.getAuthTag()]).toString('base64url')
+    const ciphertext = [cipher.update(JSON.stringify(value)), cipher.final()]
+    return Buffer.concat([salt, ...ciphertext, cipher.getAuthTag()]).toString('base64url')
   }
 
   /**
    * Decrypts a value. Returns undefined if it was tampered with or was encrypted for a different
    * site ID.
    */
-  open(text: string, siteId: string): Value | undefined {
+  decrypt(text: string, siteId: string): Value | undefined {
     const bytes = Buffer.from(text, 'base64url')
     if (bytes.length <= SALT_BYTES + TAG_BYTES || bytes.toString('base64url') !== text) {
       return undefined

@@ -23,7 +23,7 @@ const userOf = (idToken, userinfo, ...rules: string[][]) =>
 
 test('Sessions: activity extends the idle timeout but not the absolute lifetime', () => {
   const sessions = new Sessions('proxy', CONFIG, ['secret'])
-  let fields = sent(sessions.write(SESSION, 'here', 0))
+  let fields = sent(sessions.buildSetCookie(SESSION, 'here', 0))
   expect(sessions.renewIfDue(sessions.find(fields, 'here', 99), 'here', 99)).toBeUndefined()
   expect(sessions.find(fields, 'here', 1_000)).toBeUndefined()
   for (const nowMs of [999, 1_998, 2_499]) {
@@ -35,14 +35,14 @@ test('Sessions: activity extends the idle timeout but not the absolute lifetime'
 
 test('Sessions: a cached cookie is valid only for its own site and only if it matches in full', () => {
   const sessions = new Sessions('proxy', CONFIG, ['secret'])
-  const [name, line] = sent(sessions.write(SESSION, 'here', 0))
+  const [name, line] = sent(sessions.buildSetCookie(SESSION, 'here', 0))
   expect(sessions.find([name, line], 'here', 0)).toBeDefined()
   expect(sessions.find([name, line], 'there', 0)).toBeUndefined()
   expect(sessions.find([name, line.replace('=', '=A')], 'here', 0)).toBeUndefined()
 })
 
 test('Sessions: rejects sessions from another port, provider or client', () => {
-  const [, line] = sent(new Sessions('proxy', CONFIG, ['secret']).write(SESSION, '', 0))
+  const [, line] = sent(new Sessions('proxy', CONFIG, ['secret']).buildSetCookie(SESSION, '', 0))
   for (const [port, more] of [
     ['admin'],
     ['proxy', { issuer: 'x' }],
@@ -55,7 +55,9 @@ test('Sessions: rejects sessions from another port, provider or client', () => {
 
 test('Sessions: the decryption cache is bounded, and evicted sessions remain valid', () => {
   const sessions = new Sessions('proxy', CONFIG, ['secret'])
-  const all = Array.from({ length: CACHE_SIZE_MAX + 1 }, () => sent(sessions.write(SESSION, '', 0)))
+  const all = Array.from({ length: CACHE_SIZE_MAX + 1 }, () =>
+    sent(sessions.buildSetCookie(SESSION, '', 0)),
+  )
   for (const fields of all) sessions.find(fields, '', 0)
   expect(sessions.cachedCount).toBe(CACHE_SIZE_MAX)
   expect(sessions.find(all[0], '', 0)).toBeDefined()
@@ -71,7 +73,11 @@ test('ClaimRequirements: the cookie stays small for a user in 200 groups, even i
     [`groups: ${groups[150]}`],
   )
   expect(meets(user, `groups: ${groups[150]}`)).toBe(true)
-  const cookie = new Sessions('proxy', CONFIG, ['s']).write({ ...user, issuedAtMs: 0 }, '', 0)
+  const cookie = new Sessions('proxy', CONFIG, ['s']).buildSetCookie(
+    { ...user, issuedAtMs: 0 },
+    '',
+    0,
+  )
   expect(cookie.length).toBeLessThan(1_000)
 })
 
@@ -114,13 +120,13 @@ test.each([
   'ClaimRequirements: with %j, the rule %j and %j, userinfo is needed: %s',
   (idToken, claims, settings, isNeeded) => {
     const demands = new ClaimRequirements([{ claims }], { ...USUAL, ...settings })
-    expect(demands.areMissingIn({ sub: 'ann', ...idToken })).toBe(isNeeded)
+    expect(demands.needsUserinfo({ sub: 'ann', ...idToken })).toBe(isNeeded)
   },
 )
 
 test("Sessions: a long-lived connection's idle timeout is extended by its own traffic and by other requests in the session", () => {
   const sessions = new Sessions('proxy', CONFIG, ['secret'])
-  const session = sessions.find(sent(sessions.write(SESSION, '', 0)), '', 0)
+  const session = sessions.find(sent(sessions.buildSetCookie(SESSION, '', 0)), '', 0)
   expect([0, 700, 2_000].map((ms) => sessions.getConnectionExpiryMs(session, ms))).toEqual([
     1_000, 1_700, 2_500,
   ])

@@ -37,7 +37,7 @@ const RENEWAL_INTERVAL_MS = 300_000
 const CACHE_KEY_LENGTH = 12
 
 /** Returns an ID for a session that stays the same across renewals. */
-export function sessionId({ issuedAtMs, subject }: Session): string {
+export function getSessionId({ issuedAtMs, subject }: Session): string {
   return `${issuedAtMs} ${subject}`
 }
 
@@ -50,7 +50,7 @@ export class Sessions {
    * A marker cookie that is set at logout and cleared at the next login. It keeps the user logged
    * out even if an in-flight response sets the session cookie again.
    */
-  readonly signedOut: Cookie
+  readonly signedOutCookie: Cookie
   private readonly config: LoginConfig
   private readonly seal: Seal<Session>
   /**
@@ -62,18 +62,18 @@ export class Sessions {
   private readonly cache = new BoundedMap<string, CachedSession>(CACHE_SIZE_MAX)
   /** The time of each session's latest renewal seen by this process, by session ID. */
   private readonly renewals = new BoundedMap<string, number>(CACHE_SIZE_MAX)
-  private readonly loggedOut: { has(session: Session): boolean }
+  private readonly loggedOutSessions: { has(session: Session): boolean }
 
   constructor(
     port: string,
     config: LoginConfig,
     secrets: readonly string[],
-    loggedOut: Sessions['loggedOut'] = new Set(),
+    loggedOutSessions: Sessions['loggedOutSessions'] = new Set(),
   ) {
-    this.loggedOut = loggedOut
+    this.loggedOutSessions = loggedOutSessions
     this.config = config
     this.cookie = new Cookie(`${port}-session`)
-    this.signedOut = new Cookie(`${port}-signed-out`)
+    this.signedOutCookie = new Cookie(`${port}-signed-out`)
     const purpose = ['session', port, config.issuer, config.clientId]
     this.seal = new Seal(secrets.slice(0, 1), purpose)
     this.previousSeal = new Seal(secrets.slice(1), purpose)
@@ -94,10 +94,10 @@ export class Sessions {
     prefix = '',
   ): Session | undefined {
     const text = this.cookie.forPathPrefix(prefix).read(headers)
-    const signedOut = this.signedOut.forPathPrefix(prefix)
-    if (text === undefined || signedOut.read(headers) !== undefined) return undefined
-    const session = this.open(text, siteId)
-    if (session === undefined || this.loggedOut.has(session)) return undefined
+    const signedOutCookie = this.signedOutCookie.forPathPrefix(prefix)
+    if (text === undefined || signedOutCookie.read(headers) !== undefined) return undefined
+    const session = this.decrypt(text, siteId)
+    if (session === undefined || this.loggedOutSessions.has(session)) return undefined
     return nowMs < this.getExpiryMs(session) ? session : undefined
   }
 
@@ -106,16 +106,24 @@ export class Sessions {
    * data at `usedAtMs`.
    */
   getConnectionExpiryMs(session: Session, usedAtMs: number): number {
-    if (this.loggedOut.has(session)) return 0
-    const renewedAtMs = Math.max(usedAtMs, this.renewals.get(sessionId(session)) ?? 0)
+    if (this.loggedOutSessions.has(session)) return 0
+    const renewedAtMs = Math.max(usedAtMs, this.renewals.get(getSessionId(session)) ?? 0)
     return this.getExpiryMs({ issuedAtMs: session.issuedAtMs, renewedAtMs })
   }
 
   /** Returns the Set-Cookie value for a session that is renewed now. */
-  write(session: Omit<Session, 'renewedAtMs'>, siteId: string, nowMs: number, prefix = ''): string {
-    const renewed = { ...session, renewedAtMs: nowMs }
+  buildSetCookie(
+    session: Omit<Session, 'renewedAtMs'>,
+    siteId: string,
+    nowMs: number,
+    prefix = '',
+  ): string {
+    const renewedSession = { ...session, renewedAtMs: nowMs }
     const cookie = this.cookie.forPathPrefix(prefix)
-    return cookie.set(this.seal.seal(renewed, siteId), this.getExpiryMs(renewed) - nowMs)
+    return cookie.set(
+      this.seal.encrypt(renewedSession, siteId),
+      this.getExpiryMs(renewedSession) - nowMs,
+    )
   }
 
   /** Returns a Set-Cookie value that renews the session, or undefined if renewal is not due yet. */
@@ -125,11 +133,11 @@ export class Sessions {
       nowMs - session.renewedAtMs < renewAfterMs && !this.sealedWithPreviousSecret.has(session)
     if (isRecent) return undefined
     this.recordRenewal(session, nowMs)
-    return this.write(session, siteId, nowMs, prefix)
+    return this.buildSetCookie(session, siteId, nowMs, prefix)
   }
 
   private recordRenewal(session: Session, atMs: number): void {
-    const id = sessionId(session)
+    const id = getSessionId(session)
     const latestMs = Math.max(atMs, this.renewals.get(id) ?? 0)
     this.renewals.delete(id)
     this.renewals.set(id, latestMs)
@@ -142,12 +150,12 @@ export class Sessions {
     return Math.min(issuedAtMs + this.config.lifetimeMs, renewedAtMs + this.config.idleTimeoutMs)
   }
 
-  private open(text: string, siteId: string): Session | undefined {
+  private decrypt(text: string, siteId: string): Session | undefined {
     const { cache } = this
     const cached = cache.get(text.slice(-CACHE_KEY_LENGTH))
     if (cached?.text === text && cached.siteId === siteId) return cached.session
-    const current = this.seal.open(text, siteId)
-    const session = current ?? this.previousSeal.open(text, siteId)
+    const current = this.seal.decrypt(text, siteId)
+    const session = current ?? this.previousSeal.decrypt(text, siteId)
     if (session === undefined) return undefined
     if (current === undefined) this.sealedWithPreviousSecret.add(session)
     this.recordRenewal(session, session.renewedAtMs)

@@ -27,7 +27,7 @@ export interface User extends Caller {
  */
 const GROUPS_BYTES_MAX = 1_024
 
-const ALWAYS_KEPT = new Set(['sub', 'email', 'groups'])
+const DEDICATED_CLAIMS = new Set(['sub', 'email', 'groups'])
 
 /** An ID token with none of these claims has no profile information beyond the subject. */
 const PROFILE_CLAIMS = ['email', 'groups', 'name', 'preferred_username', 'upn', 'unique_name']
@@ -54,7 +54,7 @@ export class ClaimRequirements {
    * Whether the userinfo endpoint must be queried. True if the ID token lacks a claim that a rule
    * or setting refers to, or has no profile claims at all (OIDC Core §5.4).
    */
-  readonly areMissingIn = (idToken: Claims): boolean => {
+  readonly needsUserinfo = (idToken: Claims): boolean => {
     const { nameClaim, emailClaim, groupsClaim } = this.settings
     const caller = callerFromClaims(idToken, this.settings)
     const configuredClaims = [nameClaim, emailClaim && 'email', groupsClaim && 'groups'].filter(
@@ -77,10 +77,12 @@ export class ClaimRequirements {
     const email = tokenCaller.email ?? userinfoCaller.email
     const claims = new Map<string, string[]>()
     for (const { name, accepts } of conditions) {
-      const kept = claims.get(name) ?? []
+      const storedValues = claims.get(name) ?? []
       // Store only one matching value per condition, since that is enough to satisfy the rule.
-      const value = kept.some(accepts) ? undefined : getCallerValues(caller, name).find(accepts)
-      claims.set(name, value === undefined ? kept : [...kept, value])
+      const value = storedValues.some(accepts)
+        ? undefined
+        : getCallerValues(caller, name).find(accepts)
+      claims.set(name, value === undefined ? storedValues : [...storedValues, value])
     }
     const { issuer, name, groups = [], aliases = [] } = caller
     const isRequired = (group: string): boolean =>
@@ -93,7 +95,7 @@ export class ClaimRequirements {
       // Omit aliases that equal `name` or `email`, since revocations already match on those.
       aliases: aliases.filter((alias) => alias !== name && alias !== email),
       groups: [groups, groups.filter(isRequired)].find(fitsInCookie) ?? claims.get('groups') ?? [],
-      claims: Object.fromEntries([...claims].filter(([claim]) => !ALWAYS_KEPT.has(claim))),
+      claims: Object.fromEntries([...claims].filter(([claim]) => !DEDICATED_CLAIMS.has(claim))),
       chosenFor: this.digest,
     }
   }

@@ -47,22 +47,22 @@ class ClusterView implements ClusterInfoProvider {
   async summary(): Promise<ClusterDocument> {
     const { table } = this.services
     const nodes = await this.nodes()
-    const active = nodes.filter(({ status }) => status === 'active')
+    const activeNodes = nodes.filter(({ status }) => status === 'active')
     const localActiveIds = formatActiveIds(this.getNodeStatuses())
     return {
       node_id: table.localNode.id,
       version: VERSION,
       nodes: {
-        active: active.length,
+        active: activeNodes.length,
         unreachable: nodes.filter(({ status }) => status === 'unreachable').length,
         left: nodes.filter(({ status }) => status === 'left').length,
       },
-      agreeing_nodes: active.filter(
+      agreeing_nodes: activeNodes.filter(
         ({ report }) => report && formatActiveIds(report) === localActiveIds,
       ).length,
       endpoints: table.endpointCount,
-      tunnels: sum(active, ({ tunnels }) => tunnels),
-      requests_in_flight: sum(active, ({ report }) => report?.requests_in_flight ?? 0),
+      tunnels: sum(activeNodes, ({ tunnels }) => tunnels),
+      requests_in_flight: sum(activeNodes, ({ report }) => report?.requests_in_flight ?? 0),
     }
   }
 
@@ -92,7 +92,7 @@ class ClusterView implements ClusterInfoProvider {
     return {
       ...this.processStats.read(),
       draining: table.localNode.isLeaving,
-      tunnels: upstream.tunnels.stayingCount,
+      tunnels: upstream.tunnels.activeCount,
       requests_in_flight: proxy.requestCount,
       streams_in_flight: upstream.tunnels.streamCount,
       relayed_out: router.relayedCount,
@@ -133,8 +133,8 @@ function mergeReports(reports: readonly NodeReport[]): NodeReport {
 
 /** Returns the IDs of the nodes that a node sees as active, as a sorted string for comparison. */
 function formatActiveIds({ sees }: Pick<NodeReport, 'sees'>): string {
-  const active = Object.keys(sees).filter((id) => sees[id] === 'active')
-  return active.sort().join('\n')
+  const activeIds = Object.keys(sees).filter((id) => sees[id] === 'active')
+  return activeIds.sort().join('\n')
 }
 
 function sum<Item>(items: Iterable<Item>, getValue: (item: Item) => number): number {
@@ -151,17 +151,17 @@ const LOAD_WINDOW_MS = 5_000
 
 /** Reports the process's build, start time, event loop utilization and memory use. */
 class ProcessStats {
-  private previous = performance.eventLoopUtilization()
-  private last = this.previous
+  private previousSample = performance.eventLoopUtilization()
+  private lastSample = this.previousSample
   readonly stop = SYSTEM_TIMERS.every(LOAD_WINDOW_MS, () => {
-    this.previous = this.last
-    this.last = performance.eventLoopUtilization()
+    this.previousSample = this.lastSample
+    this.lastSample = performance.eventLoopUtilization()
   })
 
   read() {
     const { version, commit } = buildInfo()
     const { rss, heapUsed } = process.memoryUsage()
-    const { utilization } = performance.eventLoopUtilization(this.previous)
+    const { utilization } = performance.eventLoopUtilization(this.previousSample)
     return {
       version,
       ...(commit !== undefined && { commit }),

@@ -49,11 +49,11 @@ const listMembers = operation({
   respond: async ({ consensus }: MemberServices): Promise<MembersDocument> => {
     if (consensus === undefined) return { decided_by: 'database', has_majority: true, members: [] }
     const { members, votes, hasQuorum } = await consensus.poll()
-    const absent = findAbsentMembers(members, votes)
+    const absentMembers = findAbsentMembers(members, votes)
     return {
       decided_by: 'nodes',
       has_majority: hasQuorum,
-      members: members.map((id) => ({ id, present: !absent.includes(id) })),
+      members: members.map((id) => ({ id, present: !absentMembers.includes(id) })),
     }
   },
 })
@@ -65,11 +65,11 @@ const forgetMembers = operation({
   scope: 'write',
   summary:
     'Removes unresponsive members from the voter set. Use this only for nodes that are ' +
-      'permanently gone.',
+    'permanently gone.',
   description:
     'This works even without a quorum. If the removed nodes are only partitioned, it causes ' +
-      'a split brain: both sides can enroll agents and may assign the same name twice. A ' +
-      'removed node becomes a member again when it reconnects.',
+    'a split brain: both sides can enroll agents and may assign the same name twice. A ' +
+    'removed node becomes a member again when it reconnects.',
   response: object('ForgottenMembers', 'The new voter set, made up of the nodes that responded.', {
     forgotten: list('The members that were removed.', text('A node ID.')),
     members: list('The current members.', text('A node ID.')),
@@ -96,14 +96,14 @@ function build(node: NodeServices, primary: PrimaryServices) {
     timers: SYSTEM_TIMERS,
     logger: node.logger.child('records'),
   })
-  primary.problems.watch(() => watch.faults())
+  primary.problems.watch(() => watch.getProblems())
   return {
     consensus,
     hasJoined: () => watch.isRunning,
     handlers: watch.handlers,
     load: async () => watch.load(),
     restore: async () => watch.restore(),
-    leave: async () => watch.leave(),
+    beginShutdown: async () => watch.leave(),
     close: () => watch.close(),
   }
 }

@@ -3,7 +3,7 @@ import type { Timers } from '../../../net/loop/timers.ts'
 import { describeError } from '../../../std/errors.ts'
 import { type Calls, defineCall, handler, noBody } from '../../rpc/call.ts'
 import type { NodeOrder } from '../../rpc/node-order.ts'
-import type { Fault } from '../../problems/problem-list.ts'
+import type { ProblemDetails } from '../../problems/problem-list.ts'
 import {
   type Consensus,
   type PollResult,
@@ -62,7 +62,7 @@ export class MemberWatch {
   private isChecking = false
   /** The reachable voters at the last quorum check, and the time of that check. */
   private lastCheck = { voters: '', atMs: 0 }
-  private minoritySinceMs: number | undefined
+  private quorumLostAtMs: number | undefined
 
   constructor(options: MemberWatchOptions) {
     this.options = options
@@ -84,7 +84,7 @@ export class MemberWatch {
    */
   async restore(): Promise<void> {
     this.cancelTimer = this.options.timers.every(TICK_MS, () => this.tick())
-    await this.check()
+    await this.checkVoters()
   }
 
   /**
@@ -106,33 +106,34 @@ export class MemberWatch {
    * Returns a problem if quorum is lost. It is suppressed on a node without a `state_dir`, which
    * cannot enroll agents anyway, and while the coordinator might be running an older release.
    */
-  faults(): readonly Fault[] {
+  getProblems(): readonly ProblemDetails[] {
     const { consensus, timers, file } = this.options
     const { lastPoll } = consensus
-    const minorityDurationMs = timers.nowMs() - (this.minoritySinceMs ?? Number.POSITIVE_INFINITY)
-    if (lastPoll?.hasQuorum !== false || minorityDurationMs < PROBLEM_AFTER_MS) return []
+    const quorumLostForMs = timers.nowMs() - (this.quorumLostAtMs ?? Number.POSITIVE_INFINITY)
+    if (lastPoll?.hasQuorum !== false || quorumLostForMs < PROBLEM_AFTER_MS) return []
     if (file === undefined || consensus.isStopping || !consensus.getPeers().every(supportsVoting))
       return []
     const text = `${describeNoQuorum(lastPoll)}, so it cannot enroll, approve or clear agents`
     const remedy =
       'bring the unreachable nodes back online or restore network connectivity; if they are ' +
-        'permanently gone, run "piko admin forget-members"'
+      'permanently gone, run "piko admin forget-members"'
     return [{ code: 'minority', text, remedy }]
   }
 
   private tick(): void {
     const { consensus, timers } = this.options
     const { lastPoll } = consensus
-    if (lastPoll?.hasQuorum === false) this.minoritySinceMs ??= timers.nowMs()
-    else this.minoritySinceMs = undefined
-    const voters = consensus.voters()
+    if (lastPoll?.hasQuorum === false) this.quorumLostAtMs ??= timers.nowMs()
+    else this.quorumLostAtMs = undefined
+    const voters = consensus.getVoterIds()
     const isStable =
       lastPoll?.hasQuorum === true &&
       lastPoll.votes.length === voters.length &&
       !needsReconcile(lastPoll) &&
       (consensus.voter.persistedState.accepted?.records.length ?? 0) === 0
     const isDue = !isStable && timers.nowMs() - this.lastCheck.atMs >= RETRY_MS
-    if (!this.isChecking && (isDue || voters.join() !== this.lastCheck.voters)) void this.check()
+    if (!this.isChecking && (isDue || voters.join() !== this.lastCheck.voters))
+      void this.checkVoters()
   }
 
   /**
@@ -141,8 +142,8 @@ export class MemberWatch {
    */
   private async leaveVoterSet(): Promise<void> {
     for (let attempt = 0; attempt < LEAVE_ATTEMPTS; attempt++) {
-      const poll = await this.check()
-      const hasMissingVotes = poll.votes.length < this.options.consensus.voters().length
+      const poll = await this.checkVoters()
+      const hasMissingVotes = poll.votes.length < this.options.consensus.getVoterIds().length
       if (poll.hasQuorum ? !needsReconcile(poll) : !hasMissingVotes) return
     }
   }
@@ -151,20 +152,25 @@ export class MemberWatch {
    * Polls the voters and, if the voter set is out of date, asks the coordinator to reconcile it.
    * Never rejects.
    */
-  private async check(): Promise<PollResult> {
+  private async checkVoters(): Promise<PollResult> {
     const { nodeId, consensus, calls, order, timers, logger } = this.options
-    const voters = consensus.voters().join()
+    const voters = consensus.getVoterIds().join()
     this.isChecking = true
     let poll = await consensus.poll()
-    const serving = poll.votes.flatMap((vote) => (vote.phase === 'serving' ? vote.nodeId : []))
-    const leader = [order.firstWith('votes'), ...serving.sort()].find((id) => serving.includes(id))
+    const servingIds = poll.votes.flatMap((vote) => (vote.phase === 'serving' ? vote.nodeId : []))
+    const leader = [order.firstWith('votes'), ...servingIds.sort()].find((id) =>
+      servingIds.includes(id),
+    )
     if (leader !== undefined && needsReconcile(poll)) {
       const reconciliation =
         leader === nodeId
           ? consensus.reconcile()
           : calls.call(leader, RECONCILE_CALL, null, RECONCILE_TIMEOUT_MS)
       await reconciliation.catch((error: unknown) => {
-        logger.debug('failed to reconcile the voter set', { 'node-id': leader, reason: describeError(error) })
+        logger.debug('failed to reconcile the voter set', {
+          'node-id': leader,
+          reason: describeError(error),
+        })
       })
       poll = await consensus.poll()
     }

@@ -1,6 +1,6 @@
 import { upstreamsToShed } from '../../../cluster/rebalance.ts'
 import { noBody, defineCall, handler, type Call } from '../../rpc/call.ts'
-import { getStayingPeers } from '../../tunnels/rebalancer.ts'
+import { getAvailablePeers } from '../../tunnels/rebalancer.ts'
 import { type NodeServices, type PrimaryServices, definePrimaryFeature } from '../feature.ts'
 import { unknownNodeError } from './cluster-operations.ts'
 import { operation, type ApiError } from '../../admin/api/operation.ts'
@@ -50,7 +50,7 @@ const SHED_TO_AVERAGE = { threshold: Number.EPSILON, shedRate: 1, minConns: 0 }
 class NodeActions {
   readonly handlers = [
     handler(DRAIN_CALL, () => this.requireRunning().drain()),
-    handler(UNDO_CALL, () => this.requireRunning().undo()),
+    handler(UNDO_CALL, () => this.requireRunning().cancelDrain()),
     handler(REBALANCE_CALL, () => this.requireRunning().rebalance()),
   ]
   private readonly node: NodeServices
@@ -71,7 +71,7 @@ class NodeActions {
     return node === undefined ? unknownNodeError(id) : calls.call(node.id, call, null)
   }
 
-  leave(): void {
+  beginShutdown(): void {
     this.isStopping = true
   }
 
@@ -82,15 +82,15 @@ class NodeActions {
 
   private drain(): DrainDocument {
     const { table, logger } = this.node
-    if (getStayingPeers(table).length === 0) throw new Error('no other node can take its tunnels')
+    if (getAvailablePeers(table).length === 0) throw new Error('no other node can take its tunnels')
     if (this.undoDrain !== undefined) return this.getDrainStatus()
-    const logFields = { tunnels: this.primary.tunnels.stayingCount }
+    const logFields = { tunnels: this.primary.tunnels.activeCount }
     logger.child('upstream').info("draining at an operator's request", logFields)
     this.undoDrain = this.primary.drain()
     return this.getDrainStatus()
   }
 
-  private undo(): DrainDocument {
+  private cancelDrain(): DrainDocument {
     if (this.undoDrain === undefined) return this.getDrainStatus()
     this.node.logger.child('upstream').info("drain cancelled at an operator's request")
     this.undoDrain()
@@ -101,8 +101,8 @@ class NodeActions {
   private rebalance(): RebalanceDocument {
     const { nodeId, table } = this.node
     const { tunnels } = this.primary
-    const others = getStayingPeers(table).map(({ count }) => count)
-    const moving = upstreamsToShed(tunnels.stayingCount, others, SHED_TO_AVERAGE)
+    const peerTunnelCounts = getAvailablePeers(table).map(({ count }) => count)
+    const moving = upstreamsToShed(tunnels.activeCount, peerTunnelCounts, SHED_TO_AVERAGE)
     tunnels.redial({ reason: 'node-has-too-many', count: moving })
     return { id: nodeId, moving }
   }
@@ -123,8 +123,8 @@ const drainNode = operation({
   summary: 'Drains a node before maintenance.',
   description:
     'The node keeps serving clients but fails its readiness check, so load balancers choose ' +
-      'other nodes. Its tunnels reconnect to other nodes without failing any requests. The ' +
-      'drain lasts until it is cancelled or the node restarts.',
+    'other nodes. Its tunnels reconnect to other nodes without failing any requests. The ' +
+    'drain lasts until it is cancelled or the node restarts.',
   params,
   response: drain,
   respond: async (actions: NodeActions, { params: { id } }) => actions.forward(id, DRAIN_CALL),
@@ -146,7 +146,8 @@ const rebalanceNode = operation({
   method: 'POST',
   path: '/nodes/{id}/rebalance',
   scope: 'write',
-  summary: 'Rebalances a node by asking its tunnels above the cluster average to reconnect to other ' +
+  summary:
+    'Rebalances a node by asking its tunnels above the cluster average to reconnect to other ' +
     'nodes.',
   params,
   response: rebalance,

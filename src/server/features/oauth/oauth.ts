@@ -1,7 +1,7 @@
 import { TOKEN_HEADER } from '../../../protocol/piko-headers.ts'
 import { DENIALS, type Denied } from '../../../auth/denial.ts'
 import type { CallerSettings } from '../../../auth/caller-settings.ts'
-import { type Claims, claimValues } from '../../../auth/claims.ts'
+import { type Claims, getClaimValues } from '../../../auth/claims.ts'
 import { type Grant, type GrantContext, readTokenIdentity } from '../../../auth/grant.ts'
 import { type ProviderVerifier, UNKNOWN_ISSUER } from '../../../auth/issuer-verifiers.ts'
 import { whenResolved } from '../../../auth/port-gate.ts'
@@ -133,7 +133,7 @@ class OAuthMethod implements AccessMethod {
       candidateResource.accepts(token.audiences, (target) => this.findRule(accessRequest, target))
     if (!isAudienceAccepted(resource)) {
       const { audiences: found, subject } = token
-      const failed = { claim: 'aud', found, expected: resource.audiences(), subject }
+      const failed = { claim: 'aud', found, expected: resource.getAudiences(), subject }
       return this.refuse({ refused: 'invalid-token', failed }, resource)
     }
     if (!hasScopes(token, rule)) return resource.challenge(NO_SCOPE, 'insufficient_scope')
@@ -144,8 +144,9 @@ class OAuthMethod implements AccessMethod {
         withoutHeader(accessRequest.request.headers, 'authorization'),
         TOKEN_HEADER,
       ),
-      satisfies: (other) =>
-        isAudienceAccepted(this.getResource(accessRequest, other)) && hasScopes(token, other),
+      satisfies: (otherRule) =>
+        isAudienceAccepted(this.getResource(accessRequest, otherRule)) &&
+        hasScopes(token, otherRule),
     }
   }
 
@@ -230,24 +231,29 @@ function readAccessToken(
   context: GrantContext,
   header: Claims,
 ): AccessToken | Denied {
-  const names = readTokenIdentity(claims, context)
-  const { subject } = names
-  const denied = (claim: string, found: unknown, expected: string): Denied => ({
+  const identity = readTokenIdentity(claims, context)
+  const { subject } = identity
+  const deny = (claim: string, found: unknown, expected: string): Denied => ({
     refused: 'invalid-token',
     failed: { claim, found, expected, subject },
   })
   if (!isAccessToken(claims, header)) {
-    return denied('typ', header['typ'], 'an access token (typ at+jwt, or a JWT with a scope or scp claim)')
+    return deny(
+      'typ',
+      header['typ'],
+      'an access token (typ at+jwt, or a JWT with a scope or scp claim)',
+    )
   }
   // RFC 9449 §7.2: a sender-constrained token must not be accepted as a bearer token.
-  if ('cnf' in claims) return denied('cnf', claims['cnf'], 'a bearer token that is not sender-constrained')
-  if (subject === undefined || subject === '') return denied('sub', claims['sub'], 'a name')
+  if ('cnf' in claims)
+    return deny('cnf', claims['cnf'], 'a bearer token that is not sender-constrained')
+  if (subject === undefined || subject === '') return deny('sub', claims['sub'], 'a name')
   return {
-    ...names,
+    ...identity,
     ...NO_PERMISSIONS,
     caller: callerFromClaims(claims, settings),
-    audiences: claimValues(claims, 'aud').map(normalizeAudience),
-    scopes: claimValues(claims, 'scope' in claims ? 'scope' : 'scp').flatMap((scopes) =>
+    audiences: getClaimValues(claims, 'aud').map(normalizeAudience),
+    scopes: getClaimValues(claims, 'scope' in claims ? 'scope' : 'scp').flatMap((scopes) =>
       scopes.split(' '),
     ),
   }

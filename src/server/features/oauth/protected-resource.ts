@@ -1,7 +1,7 @@
 import { withoutQuery } from '../../../log/field-selection.ts'
 import { type LocalReply, localReply } from '../../../net/http/local-reply.ts'
 import type { EdgeRequest } from '../../edge/edge-request.ts'
-import { type Mount, RESOURCE_METADATA } from '../../hosts/host-paths.ts'
+import { type Mount, RESOURCE_METADATA_PATH } from '../../hosts/host-paths.ts'
 import type { AccessRule } from '../../access/rules/settings.ts'
 
 /** The session query parameter of MCP's SSE transport, in the spellings that the SDKs use. */
@@ -37,7 +37,7 @@ export const PREFLIGHT_REPLY = localReply(204, {
  * the stream, and the stream tells it where to post its messages:
  *
  *     GET  /sse                     the resource
- *     POST /messages?sessionId=…    the same token
+ *     POST /messages?getSessionId=…    the same token
  */
 export class ProtectedResource {
   /** The resource's origin. Undefined if the request's host is not configured for this endpoint. */
@@ -57,12 +57,12 @@ export class ProtectedResource {
     rule: AccessRule,
     { prefix = '', isStripped = false }: Partial<Mount> = {},
   ) {
-    const quotable = target.replaceAll(/[^!#-[\]-~]/g, percentEncode)
-    const path = withoutQuery(quotable)
+    const escapedTarget = target.replaceAll(/[^!#-[\]-~]/g, percentEncode)
+    const path = withoutQuery(escapedTarget)
     this.origin = origin
     this.method = method
     this.path = path === '/' || path === '*' ? '' : path
-    this.query = getQueryString(quotable)
+    this.query = getQueryString(escapedTarget)
     this.rule = rule
     const longerPath = rule.path.length > prefix.length ? rule.path : prefix
     this.rulePath = isStripped ? prefix + rule.path : longerPath
@@ -77,12 +77,12 @@ export class ProtectedResource {
     findRule: (target: string) => AccessRule | undefined,
   ): boolean {
     const { origin, path, query } = this
-    if (this.audiences().some((audience) => tokenAudiences.includes(audience))) return true
+    if (this.getAudiences().some((audience) => tokenAudiences.includes(audience))) return true
     if (origin === undefined) return false
     // A query string may select a tenant (RFC 8707 §2), so a token issued for one query is not
     // valid for another.
     if (tokenAudiences.includes(normalizeAudience(origin + path + query))) return true
-    if (!this.isMessage() || !MESSAGE_PATH.test(path)) return false
+    if (!this.isMcpMessage() || !MESSAGE_PATH.test(path)) return false
     const target = path.replace(MESSAGE_PATH, '/sse')
     const stream = normalizeAudience(origin + target)
     if (
@@ -99,7 +99,7 @@ export class ProtectedResource {
    * that the rule covers. Other ancestor URLs are not accepted, since a service may resolve
    * `/mcp/../admin`.
    */
-  audiences(): string[] {
+  getAudiences(): string[] {
     const { origin, path, rule } = this
     const resourceUrls = origin === undefined ? [] : [origin + path, origin + this.rulePath]
     return [...resourceUrls, ...rule.audiences].map(normalizeAudience)
@@ -134,9 +134,9 @@ export class ProtectedResource {
    */
   challenge(refusal: LocalReply, error?: 'invalid_token' | 'insufficient_scope'): LocalReply {
     const { origin, path, query, rule } = this
-    const metadata = this.isMessage()
+    const metadata = this.isMcpMessage()
       ? undefined
-      : origin && origin + RESOURCE_METADATA + path + query
+      : origin && origin + RESOURCE_METADATA_PATH + path + query
     const parameters = Object.entries({
       error,
       scope: rule.scopes.join(' '),
@@ -150,7 +150,7 @@ export class ProtectedResource {
     return withCorsHeaders({ ...refusal, headers })
   }
 
-  private isMessage(): boolean {
+  private isMcpMessage(): boolean {
     if (this.method !== 'POST') return false
     return [...new URLSearchParams(this.query).keys()].some((name) => SESSION_PARAMETER.test(name))
   }
@@ -160,16 +160,18 @@ export class ProtectedResource {
    * either drop the stream's query from the message URL or repeat it there.
    */
   private matchesStreamQuery(stream: string): boolean {
-    const granted = new URLSearchParams(getQueryString(stream))
-    const isGranted = ([name, value]: [string, string]): boolean =>
-      SESSION_PARAMETER.test(name) || granted.getAll(name).includes(value)
-    return granted.size === 0 || [...new URLSearchParams(this.query)].every(isGranted)
+    const streamParameters = new URLSearchParams(getQueryString(stream))
+    const isStreamParameter = ([name, value]: [string, string]): boolean =>
+      SESSION_PARAMETER.test(name) || streamParameters.getAll(name).includes(value)
+    return (
+      streamParameters.size === 0 || [...new URLSearchParams(this.query)].every(isStreamParameter)
+    )
   }
 }
 
 export function withCorsHeaders(reply: LocalReply): LocalReply {
-  const exposed = { 'Access-Control-Expose-Headers': 'WWW-Authenticate, Retry-After' }
-  return { ...reply, headers: { ...reply.headers, ...ANY_ORIGIN, ...exposed } }
+  const exposeHeaders = { 'Access-Control-Expose-Headers': 'WWW-Authenticate, Retry-After' }
+  return { ...reply, headers: { ...reply.headers, ...ANY_ORIGIN, ...exposeHeaders } }
 }
 
 /**
@@ -177,8 +179,8 @@ export function withCorsHeaders(reply: LocalReply): LocalReply {
  * resource that it describes. Returns undefined for any other URL.
  */
 export function parseMetadataTarget(target: string): string | undefined {
-  if (!target.startsWith(RESOURCE_METADATA)) return undefined
-  const rest = target.slice(RESOURCE_METADATA.length)
+  if (!target.startsWith(RESOURCE_METADATA_PATH)) return undefined
+  const rest = target.slice(RESOURCE_METADATA_PATH.length)
   if (rest === '' || rest.startsWith('?')) return `/${rest}`
   return rest.startsWith('/') ? rest : undefined
 }

@@ -46,10 +46,10 @@ interface QueuedCheck extends PasswordCheck {
  */
 export class BcryptThread {
   private readonly queue = new FairQueue<QueuedCheck>(QUEUE_MAX)
-  private readonly guesses = new GuessBudget()
+  private readonly guessLimiter = new GuessBudget()
   private readonly onError: (error: Error) => void
   private thread: Worker | undefined
-  private running: QueuedCheck | undefined
+  private runningCheck: QueuedCheck | undefined
   private runningSinceMs = 0
 
   constructor(onError: (error: Error) => void) {
@@ -58,7 +58,7 @@ export class BcryptThread {
 
   async compare(request: PasswordCheck): Promise<Comparison> {
     const { client } = request
-    if (this.guesses.isExhausted(client, performance.now())) return 'limited'
+    if (this.guessLimiter.isExhausted(client, performance.now())) return 'limited'
     return new Promise((done) => {
       this.queue.add(client, { ...request, done })?.done('busy')
       this.runNext()
@@ -66,19 +66,19 @@ export class BcryptThread {
   }
 
   private runNext(): void {
-    if (this.running !== undefined) return
+    if (this.runningCheck !== undefined) return
     this.runningSinceMs = performance.now()
-    this.running = this.nextToHash(this.runningSinceMs)
-    if (this.running === undefined) return this.thread?.unref()
+    this.runningCheck = this.dequeueNextCheck(this.runningSinceMs)
+    if (this.runningCheck === undefined) return this.thread?.unref()
     this.thread ??= this.startWorker()
     this.thread.ref()
-    this.thread.postMessage([this.running.password, this.running.hash], [])
+    this.thread.postMessage([this.runningCheck.password, this.runningCheck.hash], [])
   }
 
   /** Resolves the queued checks that need no hashing, and returns the first one that does. */
-  private nextToHash(nowMs: number): QueuedCheck | undefined {
+  private dequeueNextCheck(nowMs: number): QueuedCheck | undefined {
     for (let check = this.queue.next(); check !== undefined; check = this.queue.next()) {
-      if (this.guesses.isExhausted(check.client, nowMs)) check.done('limited')
+      if (this.guessLimiter.isExhausted(check.client, nowMs)) check.done('limited')
       else if (check.isKnown()) check.done('same')
       else return check
     }
@@ -86,12 +86,12 @@ export class BcryptThread {
   }
 
   private finish(comparison: Comparison): void {
-    if (this.running !== undefined && comparison === 'different') {
+    if (this.runningCheck !== undefined && comparison === 'different') {
       const nowMs = performance.now()
-      this.guesses.charge(this.running.client, nowMs - this.runningSinceMs, nowMs)
+      this.guessLimiter.charge(this.runningCheck.client, nowMs - this.runningSinceMs, nowMs)
     }
-    this.running?.done(comparison)
-    this.running = undefined
+    this.runningCheck?.done(comparison)
+    this.runningCheck = undefined
     this.runNext()
   }
 

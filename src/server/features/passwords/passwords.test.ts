@@ -3,7 +3,7 @@ import { HTPASSWD } from '../../../../test/support/htpasswd.ts'
 import { parseUsers } from '../../../auth/users-file.ts'
 import { BcryptThread, QUEUE_MAX } from './bcrypt-thread.ts'
 import { BURST_MS } from './guess-budget.ts'
-import { MISSES_MAX, USER_CLIENTS_MAX, UserList } from './passwords.ts'
+import { FAILED_ATTEMPTS_MAX, USER_CLIENTS_MAX, UserList } from './passwords.ts'
 
 const thread = new BcryptThread((error) => expect.fail(error.message))
 const hashes = parseUsers(`${HTPASSWD.bob}\n${HTPASSWD.ann}`).hashes ?? new Map()
@@ -46,7 +46,7 @@ async function remembering() {
   const users = new UserList(hashes, own)
   await users.check('bob', 'secret', 'nat')
   const limit = (client) => {
-    for (let i = 0; i < 100; i++) own.guesses.charge(client, BURST_MS, performance.now())
+    for (let i = 0; i < 100; i++) own.guessLimiter.charge(client, BURST_MS, performance.now())
   }
   const guess = async (user, address, count) => {
     const one = async (_, i) => users.check(user, `guess ${i}`, address)
@@ -87,7 +87,7 @@ test('a logged-in user stays authenticated at a rate-limited IP until that IP se
   await guess('ann', 'nat', 100)
   await guess('bob', 'stranger', 10)
   // The same wrong passwords again are no further guesses.
-  for (let i = 0; i < 10; i++) await guess('bob', 'nat', MISSES_MAX)
+  for (let i = 0; i < 10; i++) await guess('bob', 'nat', FAILED_ATTEMPTS_MAX)
   expect(users.check('bob', 'secret', 'nat')).toBe('same')
   await users.check('bob', 'one more', 'nat')
   expect(await users.check('bob', 'secret', 'nat')).toBe('limited')

@@ -33,13 +33,13 @@ const BUSY = { ...DENIALS.busy, error: 'too many passwords to verify' } as const
  * The response to a rate-limited client. It counts towards an IP ban, because these rejections are
  * immediate and a flood of them could saturate the event loop.
  */
-const LIMITED = {
+const RATE_LIMITED = {
   ...DENIALS['invalid-token'],
   status: 429,
   error: 'too many wrong passwords',
   headers: { 'Retry-After': '5' },
 }
-const REFUSALS = { different: WRONG_PASSWORD, busy: BUSY, limited: LIMITED } as const
+const REFUSALS = { different: WRONG_PASSWORD, busy: BUSY, limited: RATE_LIMITED } as const
 const NO_USERS = { ...DENIALS.unavailable, error: 'the users file cannot be read' } as const
 
 /**
@@ -57,8 +57,8 @@ class Passwords implements AccessMethod {
   private readonly logger: Logger
   private readonly thread: BcryptThread
   /** The user lists by file path. Undefined for a file that cannot be read. */
-  private lists = new Map<string, UserList | undefined>()
-  private readonly files = new FileWatch(() => this.read([...this.lists.keys()]))
+  private userLists = new Map<string, UserList | undefined>()
+  private readonly files = new FileWatch(() => this.read([...this.userLists.keys()]))
 
   constructor(rules: AccessRules, logger: Logger) {
     this.logger = logger
@@ -75,12 +75,12 @@ class Passwords implements AccessMethod {
     rule: AccessRule,
   ): Proof | Verdict | Promise<Proof | Verdict> {
     const { headers } = accessRequest.request
-    const [, encoded] = BASIC.exec(headerValue(headers, 'authorization') ?? '') ?? []
-    if (encoded === undefined) return undefined
+    const [, encodedCredentials] = BASIC.exec(headerValue(headers, 'authorization') ?? '') ?? []
+    if (encodedCredentials === undefined) return undefined
     const [, user, password = ''] =
-      /^([^:]*):(.*)$/s.exec(Buffer.from(encoded, 'base64').toString()) ?? []
+      /^([^:]*):(.*)$/s.exec(Buffer.from(encodedCredentials, 'base64').toString()) ?? []
     if (user === undefined) return WRONG_PASSWORD
-    const users = this.lists.get(rule.usersFile)
+    const users = this.userLists.get(rule.usersFile)
     if (users === undefined) return NO_USERS
     return whenResolved(users.check(user, password, accessRequest.clientAddress), (comparison) => {
       if (comparison !== 'same') return REFUSALS[comparison]
@@ -95,7 +95,7 @@ class Passwords implements AccessMethod {
 
   private read(paths: readonly string[]): void {
     this.files.watch(paths)
-    this.lists = new Map(Array.from(new Set(paths), (path) => [path, this.loadUserList(path)]))
+    this.userLists = new Map(Array.from(new Set(paths), (path) => [path, this.loadUserList(path)]))
   }
 
   private loadUserList(path: string): UserList | undefined {
@@ -120,7 +120,7 @@ export const USER_CLIENTS_MAX = 1_000
  * How many distinct wrong passwords a client may send for a user before it is evicted from the
  * password cache.
  */
-export const MISSES_MAX = 3
+export const FAILED_ATTEMPTS_MAX = 3
 
 /** A user's most recently accepted password. */
 interface AcceptedPassword {
@@ -145,7 +145,7 @@ export class UserList {
   private readonly thread: Pick<BcryptThread, 'compare'>
   private readonly salt = randomBytes(16).toString('base64')
   /** The cache of verified passwords, keyed by user name. */
-  private readonly accepted = new Map<string, AcceptedPassword>()
+  private readonly acceptedPasswords = new Map<string, AcceptedPassword>()
   /**
    * In-flight password checks by user and client. Identical requests share one check, because a
    * page load sends the same password many times at once. Only the latest check is shared;
@@ -169,12 +169,12 @@ export class UserList {
     const checkKey = `${user}:${client}`
     const latest = this.checks.get(checkKey)
     if (latest?.key === key) return latest.outcome
-    const isKnown = (): boolean => this.accepted.get(user)?.key === key
+    const isKnown = (): boolean => this.acceptedPasswords.get(user)?.key === key
     const outcome = this.thread.compare({ client, password, hash, isKnown }).then((comparison) => {
       if (this.checks.get(checkKey)?.key === key) this.checks.delete(checkKey)
       if (comparison !== 'same') return comparison
       if (!this.hashes.has(user)) return 'different'
-      this.remember(user, key, client)
+      this.cachePassword(user, key, client)
       return comparison
     })
     this.checks.set(checkKey, { key, outcome })
@@ -186,19 +186,19 @@ export class UserList {
    * recorded as a failed attempt.
    */
   private isCached(user: string, key: string, client: string): boolean {
-    const accepted = this.accepted.get(user)
-    const misses = accepted?.clients.get(client)
-    if (accepted === undefined || misses === undefined) return false
-    if (accepted.key === key) return true
-    if (!misses.includes(key)) misses.push(key)
-    if (misses.length > MISSES_MAX) accepted.clients.delete(client)
+    const acceptedPassword = this.acceptedPasswords.get(user)
+    const failedAttempts = acceptedPassword?.clients.get(client)
+    if (acceptedPassword === undefined || failedAttempts === undefined) return false
+    if (acceptedPassword.key === key) return true
+    if (!failedAttempts.includes(key)) failedAttempts.push(key)
+    if (failedAttempts.length > FAILED_ATTEMPTS_MAX) acceptedPassword.clients.delete(client)
     return false
   }
 
-  private remember(user: string, key: string, client: string): void {
-    const previous = this.accepted.get(user)
+  private cachePassword(user: string, key: string, client: string): void {
+    const previous = this.acceptedPasswords.get(user)
     const clients =
       previous?.key === key ? previous.clients : new BoundedMap<string, string[]>(USER_CLIENTS_MAX)
-    this.accepted.set(user, { key, clients: clients.set(client, []) })
+    this.acceptedPasswords.set(user, { key, clients: clients.set(client, []) })
   }
 }

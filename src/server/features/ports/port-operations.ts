@@ -3,7 +3,7 @@ import { DAY_MS, parseDuration } from '../../../std/duration.ts'
 import { isHostLabel } from '../../../std/host-label.ts'
 import { parseHostPort } from '../../../std/host-port.ts'
 import { selectRules } from '../../access/rules/rule-selection.ts'
-import { authorizesClients, checkPortReplacesToken, type TcpPort } from '../../access/tcp-port.ts'
+import { authorizesClients, checkTokenExemption, type TcpPort } from '../../access/tcp-port.ts'
 import {
   ENDPOINT_PARAMETERS,
   validateEndpoint,
@@ -98,7 +98,7 @@ const listPorts = operation({
       .list()
       .filter(({ port }) => (endpoint ?? port.endpointId) === port.endpointId)
       .filter(({ port }) => (tenant ?? port.tenantId) === port.tenantId)
-      .map((listed) => toPortDocument(context, listed)),
+      .map((portEntry) => toPortDocument(context, portEntry)),
   }),
 })
 
@@ -143,24 +143,24 @@ const openPort = operation({
     const error = validateEndpoint(tenants, tenant, id)
     if (error !== undefined) return error
     const incarnation = tenants.getIncarnation(tenant)
-    const requested = { endpointId: id, tenantId: tenant, incarnation, networks, isPublic }
-    const cause = diagnosePort(context.node, requested)
+    const requestedPort = { endpointId: id, tenantId: tenant, incarnation, networks, isPublic }
+    const cause = diagnosePort(context.node, requestedPort)
     if (cause !== undefined)
       return new ApiError(409, `${JSON.stringify(id)} gets no port: ${cause}`)
     // Use a lower bound on the cluster's time, so that clock skew can neither extend the port's
     // lifetime nor shorten a cooldown.
     const nowMs = await records.getTrustedTimeMs()
-    const port = { ...requested, untilMs: durationMs && Math.ceil(nowMs + durationMs) }
+    const port = { ...requestedPort, untilMs: durationMs && Math.ceil(nowMs + durationMs) }
     const allocation = await allocatePort(context, port, nowMs)
     if (allocation instanceof ApiError) return allocation
-    const { number, written } = allocation
+    const { number, written: writeResult } = allocation
     const address = toPortAddress(context, port, number)
     const data = { port: number, networks, public: isPublic, until: address.until }
     events.emit({ type: 'port.opened', subject: id, tenantId: tenant, data })
-    await proxy.tcpPorts.settled()
-    const failure = proxy.tcpPorts.list().find((listed) => listed.number === number)?.failure
-    const warnings = [...(written.warnings ?? []), failure ?? []].flat()
-    return { ...address, ...written, ...(warnings.length > 0 && { warnings }) }
+    await proxy.tcpPorts.waitUntilBound()
+    const failure = proxy.tcpPorts.list().find((portEntry) => portEntry.number === number)?.failure
+    const warnings = [...(writeResult.warnings ?? []), failure ?? []].flat()
+    return { ...address, ...writeResult, ...(warnings.length > 0 && { warnings }) }
   },
 })
 
@@ -170,7 +170,8 @@ const closePort = operation({
   path: '/ports/{port}',
   scope: 'write',
   summary: 'Closes a port that was opened from `proxy.tcp_port_range`.',
-  description: "The port's connections are closed within 2 s. The port number is not reused for an hour.",
+  description:
+    "The port's connections are closed within 2 s. The port number is not reused for an hour.",
   params: { port: text('The port number.', { maxLength: 5 }) },
   response: object('TcpPortClosed', 'The port is closed.', WRITE_RESULT_PROPERTIES),
   respond: async ({ node: { records } }: PortContext, { params: { port } }) => {
@@ -201,15 +202,16 @@ export function diagnosePort(node: NodeServices, port: TcpPort): string | undefi
   const [rule] = choice.rules
   if (choice.why === 'http-only') return 'the rules of the endpoint admit HTTP requests only'
   if (rule?.allow.length === 0) return 'the rule of the endpoint admits nobody'
-  const isOpen = rule?.allow.includes('public') ?? (authentication.proxy.isOpen && tenantId === '')
+  const allowsAnonymous =
+    rule?.allow.includes('public') ?? (authentication.proxy.isAuthDisabled && tenantId === '')
   if (!authorizesClients(port) && node.config.proxy.tls.clientCas !== '') {
     return 'clients need a certificate, so the port needs networks or public'
   }
-  if (isOpen) return undefined
+  if (allowsAnonymous) return undefined
   if (!authorizesClients(port))
     return 'the endpoint needs a token, so the port needs networks or public'
   const isHttp = table.getServingNodes(routeKey).length > 0 && table.mayServeHttp(routeKey)
-  return rule && checkPortReplacesToken(rule, isHttp)?.error
+  return rule && checkTokenExemption(rule, isHttp)?.error
 }
 
 function validatePortRequest(
@@ -220,9 +222,9 @@ function validatePortRequest(
     return 'for must be a duration from 1ms to a year: 1h'
   }
   if (networks.length > NETWORKS_MAX) return `a port has at most ${NETWORKS_MAX} networks`
-  const invalid = networks.find((network) => !isIpOrCidr(network))
-  if (invalid !== undefined)
-    return `networks: ${JSON.stringify(invalid)} is not an address or a network`
+  const invalidNetwork = networks.find((network) => !isIpOrCidr(network))
+  if (invalidNetwork !== undefined)
+    return `networks: ${JSON.stringify(invalidNetwork)} is not an address or a network`
   return isPublic && networks.length > 0 ? PUBLIC_WITH_NETWORKS : undefined
 }
 
@@ -249,16 +251,16 @@ async function allocatePort(
     if (proxy.tcpPorts.list().filter(({ isFixed }) => !isFixed).length >= TCP_PORTS_MAX) {
       return new ApiError(409, `at most ${TCP_PORTS_MAX} ports of the range are open at once`)
     }
-    const free = numbers.filter(hasCooledDown)
-    const oldestMs = Math.min(...free.map(getClosedAtMs))
-    const oldest = free.filter((number) => getClosedAtMs(number) === oldestMs)
-    const number = oldest[Math.floor(Math.random() * oldest.length)]
+    const freeNumbers = numbers.filter(hasCooledDown)
+    const oldestMs = Math.min(...freeNumbers.map(getClosedAtMs))
+    const leastRecentlyUsed = freeNumbers.filter((number) => getClosedAtMs(number) === oldestMs)
+    const number = leastRecentlyUsed[Math.floor(Math.random() * leastRecentlyUsed.length)]
     if (number === undefined) {
       return new ApiError(409, 'each port of proxy.tcp_port_range is open, or rests for an hour')
     }
     const { swap } = await records.readForSwap(PORT, String(number))
-    const written = hasCooledDown(number) ? await swap({ value: port }) : undefined
-    if (written !== undefined) return { number, written }
+    const writeResult = hasCooledDown(number) ? await swap({ value: port }) : undefined
+    if (writeResult !== undefined) return { number, written: writeResult }
   }
   return new ApiError(409, 'other requests are opening ports; try again')
 }
@@ -276,8 +278,8 @@ function toPortAddress(
   return { host: host.replaceAll(/[[\]]/g, ''), port, until }
 }
 
-function toPortDocument(context: PortContext, listed: ListedPort): PortDocument {
-  const { port, number, isFixed, failure } = listed
+function toPortDocument(context: PortContext, portEntry: ListedPort): PortDocument {
+  const { port, number, isFixed, failure } = portEntry
   return {
     ...toPortAddress(context, port, number),
     endpoint_id: port.endpointId,

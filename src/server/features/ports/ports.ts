@@ -1,6 +1,6 @@
 import { displayName } from '../../tenants/route-key.ts'
 import type { TcpPort } from '../../access/tcp-port.ts'
-import type { Fault } from '../../problems/problem-list.ts'
+import type { ProblemDetails } from '../../problems/problem-list.ts'
 import { hasExpired } from '../../proxy/tcp-ports.ts'
 import { recordHandler } from '../../records/record-kind.ts'
 import { defineFeature, type NodeServices } from '../feature.ts'
@@ -57,7 +57,7 @@ export const ports = defineFeature({
  * Reports the TCP ports that cannot accept connections. A port opened through the API and later
  * blocked by an access rule is not reported, since the operator intended that.
  */
-function findPortProblems(node: NodeServices): Fault[] {
+function findPortProblems(node: NodeServices): ProblemDetails[] {
   return node.proxy.tcpPorts.list().flatMap(({ port, number, isFixed, failure }) => {
     const cause = failure ?? (isFixed ? diagnosePort(node, port) : undefined)
     if (cause === undefined) return []

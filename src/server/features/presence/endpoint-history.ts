@@ -2,8 +2,8 @@ import type { RouteKey } from '../../../cluster/route-key.ts'
 
 /** The retention time and the maximum number of offline endpoints in the history. */
 export interface HistoryLimits {
-  readonly rememberMs: number
-  readonly goneMax: number
+  readonly retentionMs: number
+  readonly offlineMax: number
 }
 
 /** An endpoint that has, or recently had, an upstream on some node. Times are Unix time in ms. */
@@ -27,9 +27,9 @@ const RECONNECT_GRACE_MS = 10_000
  */
 export class EndpointHistory {
   private readonly limits: HistoryLimits
-  private readonly online = new Map<RouteKey, EndpointRecord>()
+  private readonly onlineEndpoints = new Map<RouteKey, EndpointRecord>()
   /** The offline endpoints, in the order in which they went offline. */
-  private gone = new Map<RouteKey, EndpointRecord & { readonly goneSinceMs: number }>()
+  private offlineEndpoints = new Map<RouteKey, EndpointRecord & { readonly goneSinceMs: number }>()
 
   constructor(limits: HistoryLimits) {
     this.limits = limits
@@ -44,14 +44,14 @@ export class EndpointHistory {
 
   get(routeKey: RouteKey, nowMs: number): EndpointRecord | undefined {
     this.evictExpired(nowMs)
-    return this.online.get(routeKey) ?? this.gone.get(routeKey)
+    return this.onlineEndpoints.get(routeKey) ?? this.offlineEndpoints.get(routeKey)
   }
 
   /** Yields the endpoints in the given state. */
   *records(state: 'online' | 'gone' | 'all', nowMs: number): Generator<EndpointRecord> {
     this.evictExpired(nowMs)
-    if (state !== 'gone') yield* this.online.values()
-    if (state !== 'online') yield* this.gone.values()
+    if (state !== 'gone') yield* this.onlineEndpoints.values()
+    if (state !== 'online') yield* this.offlineEndpoints.values()
   }
 
   /**
@@ -61,35 +61,37 @@ export class EndpointHistory {
    */
   merge(records: Iterable<EndpointRecord>, nowMs: number): void {
     for (const record of records) this.mergeRecord(record, nowMs)
-    this.gone = new Map([...this.gone].sort(([, a], [, b]) => a.goneSinceMs - b.goneSinceMs))
+    this.offlineEndpoints = new Map(
+      [...this.offlineEndpoints].sort(([, a], [, b]) => a.goneSinceMs - b.goneSinceMs),
+    )
     this.evictExpired(nowMs)
   }
 
   private mergeRecord(record: EndpointRecord, nowMs: number): void {
     const { routeKey } = record
-    const online = this.online.get(routeKey)
-    const gone = this.gone.get(routeKey)
-    const existing = online ?? gone ?? record
+    const onlineRecord = this.onlineEndpoints.get(routeKey)
+    const offlineRecord = this.offlineEndpoints.get(routeKey)
+    const existing = onlineRecord ?? offlineRecord ?? record
     const firstSeenMs = Math.min(record.firstSeenMs, existing.firstSeenMs)
-    if (online === undefined) {
-      const goneSinceMs = gone?.goneSinceMs ?? record.goneSinceMs ?? nowMs
-      this.gone.set(routeKey, { ...existing, firstSeenMs, goneSinceMs })
+    if (onlineRecord === undefined) {
+      const goneSinceMs = offlineRecord?.goneSinceMs ?? record.goneSinceMs ?? nowMs
+      this.offlineEndpoints.set(routeKey, { ...existing, firstSeenMs, goneSinceMs })
       return
     }
     // If the endpoint is online at the peer too, keep the earlier start time.
     const isOnline = record.goneSinceMs === undefined
     const onlineSinceMs = isOnline
-      ? Math.min(record.onlineSinceMs, online.onlineSinceMs)
-      : online.onlineSinceMs
-    this.online.set(routeKey, { ...online, firstSeenMs, onlineSinceMs })
+      ? Math.min(record.onlineSinceMs, onlineRecord.onlineSinceMs)
+      : onlineRecord.onlineSinceMs
+    this.onlineEndpoints.set(routeKey, { ...onlineRecord, firstSeenMs, onlineSinceMs })
   }
 
   private markOnline(routeKey: RouteKey, nowMs: number): void {
-    if (this.online.has(routeKey)) return
-    const existing = this.gone.get(routeKey)
-    this.gone.delete(routeKey)
+    if (this.onlineEndpoints.has(routeKey)) return
+    const existing = this.offlineEndpoints.get(routeKey)
+    this.offlineEndpoints.delete(routeKey)
     const isReconnect = existing !== undefined && nowMs - existing.goneSinceMs < RECONNECT_GRACE_MS
-    this.online.set(routeKey, {
+    this.onlineEndpoints.set(routeKey, {
       routeKey,
       firstSeenMs: existing?.firstSeenMs ?? nowMs,
       onlineSinceMs: isReconnect ? existing.onlineSinceMs : nowMs,
@@ -98,10 +100,10 @@ export class EndpointHistory {
   }
 
   private markOffline(routeKey: RouteKey, nowMs: number): void {
-    const record = this.online.get(routeKey)
+    const record = this.onlineEndpoints.get(routeKey)
     if (record === undefined) return
-    this.online.delete(routeKey)
-    this.gone.set(routeKey, { ...record, goneSinceMs: nowMs })
+    this.onlineEndpoints.delete(routeKey)
+    this.offlineEndpoints.set(routeKey, { ...record, goneSinceMs: nowMs })
   }
 
   /**
@@ -109,10 +111,10 @@ export class EndpointHistory {
    * limit.
    */
   private evictExpired(nowMs: number): void {
-    const { rememberMs, goneMax } = this.limits
-    for (const [routeKey, { goneSinceMs }] of this.gone) {
-      if (this.gone.size <= goneMax && nowMs - goneSinceMs <= rememberMs) return
-      this.gone.delete(routeKey)
+    const { retentionMs, offlineMax } = this.limits
+    for (const [routeKey, { goneSinceMs }] of this.offlineEndpoints) {
+      if (this.offlineEndpoints.size <= offlineMax && nowMs - goneSinceMs <= retentionMs) return
+      this.offlineEndpoints.delete(routeKey)
     }
   }
 }

@@ -22,7 +22,10 @@ import { network, tunnel } from './tunnel-operations.ts'
 const endpointProperties = {
   id: text('The endpoint ID, which clients use to address the endpoint.'),
   tenant_id: text("The endpoint's tenant; empty if it has none."),
-  state: stringEnum('`online` if the endpoint has a tunnel to an active node, and `gone` if it is offline.', ['online', 'gone']),
+  state: stringEnum(
+    '`online` if the endpoint has a tunnel to an active node, and `gone` if it is offline.',
+    ['online', 'gone'],
+  ),
   tunnels: integer('The number of tunnels across all active nodes.'),
   nodes: list('The active nodes that have a tunnel for the endpoint.', text('')),
   labels: optional(
@@ -33,10 +36,10 @@ const endpointProperties = {
     ),
   ),
   network: optional(network),
-  via: optional(text('For a network service: the ID of the network endpoint through which it is reached.')),
-  first_seen: time(
-    "When the endpoint first had a tunnel, within the cluster's retained history.",
+  via: optional(
+    text('For a network service: the ID of the network endpoint through which it is reached.'),
   ),
+  first_seen: time("When the endpoint first had a tunnel, within the cluster's retained history."),
   online_since: time('When the endpoint last came online. Outages shorter than 10 s are ignored.'),
   gone_since: optional(time('When the endpoint lost its last tunnel.')),
 }

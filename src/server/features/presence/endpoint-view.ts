@@ -20,10 +20,10 @@ import { HistorySync } from './history-sync.ts'
 import { ENDPOINT_CALL } from './tunnel-view.ts'
 
 /** The maximum number of offline endpoints that the API lists. */
-const GONE_MAX = 20_000
+const OFFLINE_ENDPOINTS_MAX = 20_000
 
 /** The nodes that an endpoint is currently connected to, and its total number of tunnels. */
-interface Presence {
+interface EndpointConnections {
   readonly nodes: readonly ClusterNode[]
   readonly tunnels: number
 }
@@ -42,8 +42,8 @@ class EndpointView implements EndpointLookup {
   constructor(node: NodeServices, primary: PrimaryServices) {
     const { config, table, calls, logger } = node
     const history = new EndpointHistory({
-      rememberMs: config.admin.rememberGoneMs,
-      goneMax: GONE_MAX,
+      retentionMs: config.admin.rememberGoneMs,
+      offlineMax: OFFLINE_ENDPOINTS_MAX,
     })
     const sync = new HistorySync({ table, calls, history, logger: logger.child('admin') })
     this.node = node
@@ -67,25 +67,29 @@ class EndpointView implements EndpointLookup {
     sort,
     ...page
   }: EndpointSearch): Promise<EndpointsDocument> {
-    const part = q === '' ? undefined : q?.toLowerCase()
+    const searchTerm = q === '' ? undefined : q?.toLowerCase()
     const labelMatches =
-      part === undefined ? undefined : await this.primary.features.endpointLabels?.findByLabel(part)
-    const matching = Array.from(this.history.records(state, Date.now())).filter(({ routeKey }) => {
-      if (part === undefined && tenant === undefined && node === undefined) return true
-      const { endpointId, tenantId } = splitRouteKey(routeKey)
-      return (
-        (part === undefined ||
-          endpointId.toLowerCase().includes(part) ||
-          labelMatches?.has(routeKey) === true) &&
-        (tenant === undefined || tenantId === tenant) &&
-        (node === undefined || this.isOnNode(node, routeKey))
-      )
-    })
-    const getKey = (record: EndpointRecord): SortKey => this.sortKey(record, sort)
-    const { items, next } = paginate(matching, { ...page, getKey })
+      searchTerm === undefined
+        ? undefined
+        : await this.primary.features.endpointLabels?.findByLabel(searchTerm)
+    const matchingRecords = Array.from(this.history.records(state, Date.now())).filter(
+      ({ routeKey }) => {
+        if (searchTerm === undefined && tenant === undefined && node === undefined) return true
+        const { endpointId, tenantId } = splitRouteKey(routeKey)
+        return (
+          (searchTerm === undefined ||
+            endpointId.toLowerCase().includes(searchTerm) ||
+            labelMatches?.has(routeKey) === true) &&
+          (tenant === undefined || tenantId === tenant) &&
+          (node === undefined || this.isOnNode(node, routeKey))
+        )
+      },
+    )
+    const getKey = (record: EndpointRecord): SortKey => this.getSortKey(record, sort)
+    const { items, next } = paginate(matchingRecords, { ...page, getKey })
     return {
       endpoints: await this.toDocuments(items),
-      total: matching.length,
+      total: matchingRecords.length,
       next,
     }
   }
@@ -94,7 +98,7 @@ class EndpointView implements EndpointLookup {
     const routeKey = toRouteKey(tenant, id)
     const record = this.history.get(routeKey, Date.now())
     if (record === undefined) return undefined
-    const nodeIds = this.getPresence(routeKey).nodes.map((node) => node.id)
+    const nodeIds = this.getConnections(routeKey).nodes.map((node) => node.id)
     const [[summary], { results, missing }] = await Promise.all([
       this.toDocuments([record]),
       gather(this.node.calls, nodeIds, ENDPOINT_CALL, routeKey),
@@ -112,7 +116,7 @@ class EndpointView implements EndpointLookup {
 
   async waitUntilOnline({ id, tenant }: EndpointName, signal: AbortSignal): Promise<boolean> {
     const routeKey = toRouteKey(tenant, id)
-    if (this.getPresence(routeKey).tunnels > 0) return true
+    if (this.getConnections(routeKey).tunnels > 0) return true
     if (signal.aborted) return false
     const waiters = this.waiters.get(routeKey) ?? new Set()
     this.waiters.set(routeKey, waiters)
@@ -132,15 +136,15 @@ class EndpointView implements EndpointLookup {
     return this.node.table.node(nodeId)?.endpoints.has(routeKey) === true
   }
 
-  private sortKey(record: EndpointRecord, sort: EndpointSearch['sort']): SortKey {
+  private getSortKey(record: EndpointRecord, sort: EndpointSearch['sort']): SortKey {
     const { routeKey, goneSinceMs, onlineSinceMs } = record
     const { endpointId, tenantId } = splitRouteKey(routeKey)
     const name = `${endpointId}\n${tenantId}`
-    if (sort === 'tunnels') return [-this.getPresence(routeKey).tunnels, name]
+    if (sort === 'tunnels') return [-this.getConnections(routeKey).tunnels, name]
     return [sort === 'recent' ? -(goneSinceMs ?? onlineSinceMs) : 0, name]
   }
 
-  private getPresence(routeKey: RouteKey): Presence {
+  private getConnections(routeKey: RouteKey): EndpointConnections {
     const nodes = this.node.table.getServingNodes(routeKey)
     const tunnels = nodes.reduce((sum, { endpoints }) => sum + (endpoints.get(routeKey) ?? 0), 0)
     return { nodes, tunnels }
@@ -161,7 +165,7 @@ class EndpointView implements EndpointLookup {
   }
 
   private toDocument({ routeKey, ...times }: EndpointRecord): Omit<EndpointDocument, 'labels'> {
-    const { nodes, tunnels } = this.getPresence(routeKey)
+    const { nodes, tunnels } = this.getConnections(routeKey)
     const { endpointId, tenantId } = splitRouteKey(routeKey)
     const { firstSeenMs, onlineSinceMs, goneSinceMs } = times
     const network = this.node.table.networkByService.get(routeKey)

@@ -66,7 +66,9 @@ export const tunnel = object('Tunnel', 'A connection from a listener to a node.'
   ),
   in_flight: integer('The number of requests and connections in flight.'),
   requests: integer('The total number of requests and connections received.'),
-  declined: integer('The number of requests and connections that the agent could not forward to its service.'),
+  declined: integer(
+    'The number of requests and connections that the agent could not forward to its service.',
+  ),
   received_bytes: integer('Bytes received from the agent.'),
   sent_bytes: integer('Bytes sent to the agent.'),
   token_expires_at: optional(
@@ -94,7 +96,7 @@ const tunnels = object('Tunnels', "A page of the cluster's tunnels, sorted by en
   missing_nodes: list('Nodes that did not respond. Their tunnels are missing.', missingNode),
 })
 
-const disconnected = object('Disconnected', 'The agent has been asked to reconnect.', {
+const disconnectResult = object('Disconnected', 'The agent has been asked to reconnect.', {
   id: text('The tunnel ID.'),
   in_flight: integer('The number of in-flight requests, which finish before the tunnel closes.'),
 })
@@ -102,7 +104,7 @@ const disconnected = object('Disconnected', 'The agent has been asked to reconne
 export type AgentDocument = InferValue<typeof agent>
 export type TunnelDocument = InferValue<typeof tunnel>
 export type TunnelsDocument = InferValue<typeof tunnels>
-export type DisconnectedDocument = InferValue<typeof disconnected>
+export type DisconnectedDocument = InferValue<typeof disconnectResult>
 
 /** The filters and paging options of a tunnel search. */
 export interface TunnelSearch {
@@ -161,7 +163,7 @@ const getTunnel = operation({
   params,
   response: tunnel,
   respond: async (view: TunnelLookup, { params: { id } }) =>
-    (await view.get(id)) ?? unknownTunnel(id),
+    (await view.get(id)) ?? createUnknownTunnelError(id),
 })
 
 const disconnectTunnel = operation({
@@ -172,15 +174,15 @@ const disconnectTunnel = operation({
   summary: 'Asks an agent to replace a tunnel.',
   description:
     'The agent first opens a new tunnel, to a different node if possible. In-flight requests ' +
-      'finish normally. To keep an agent from reconnecting, revoke its token or block its ' +
-      'endpoint.',
+    'finish normally. To keep an agent from reconnecting, revoke its token or block its ' +
+    'endpoint.',
   params,
-  response: disconnected,
+  response: disconnectResult,
   respond: async (view: TunnelLookup, { params: { id } }) =>
-    (await view.disconnect(id)) ?? unknownTunnel(id),
+    (await view.disconnect(id)) ?? createUnknownTunnelError(id),
 })
 
-function unknownTunnel(id: string): ApiError {
+function createUnknownTunnelError(id: string): ApiError {
   const quotedId = JSON.stringify(id.slice(0, 100))
   return new ApiError(404, `no tunnel ${quotedId}: it has closed, or its node does not respond`)
 }

@@ -1,4 +1,4 @@
-import { UNANNOUNCED } from '../../../protocol/agent-announcement.ts'
+import { DEFAULT_ANNOUNCEMENT } from '../../../protocol/agent-announcement.ts'
 import { asRouteKey } from '../../../cluster/route-key.ts'
 import { shapeValidator } from '../../../std/shape.ts'
 import { compareCodeUnits } from '../../../std/natural-order.ts'
@@ -88,20 +88,20 @@ class TunnelView implements TunnelLookup {
 
   async search(search: TunnelSearch): Promise<TunnelsDocument> {
     const { table, calls } = this.node
-    const gathered = await gather(calls, reachableIds(table, search.node), SEARCH_CALL, search)
+    const gatherResult = await gather(calls, reachableIds(table, search.node), SEARCH_CALL, search)
     const page = paginate(
-      gathered.results.flatMap(({ tunnels }) => tunnels),
+      gatherResult.results.flatMap(({ tunnels }) => tunnels),
       {
         ...search,
         ...SORT_OPTIONS,
-        getKey: ({ endpoint_id: endpointId, id }) => sortKey(endpointId, id),
+        getKey: ({ endpoint_id: endpointId, id }) => toSortKey(endpointId, id),
       },
     )
     return {
       tunnels: page.items,
-      total: gathered.results.reduce((sum, { total }) => sum + total, 0),
+      total: gatherResult.results.reduce((sum, { total }) => sum + total, 0),
       next: page.next,
-      missing_nodes: gathered.missing,
+      missing_nodes: gatherResult.missing,
     }
   }
 
@@ -130,21 +130,24 @@ class TunnelView implements TunnelLookup {
    */
   private searchLocal(search: TunnelSearch): LocalSearch {
     const q = search.q?.toLowerCase()
-    const matching = Array.from(this.node.upstream.tunnels.all()).filter(
+    const matchingTunnels = Array.from(this.node.upstream.tunnels.all()).filter(
       (tunnel) =>
         (search.endpoint === undefined || getEndpointId(tunnel) === search.endpoint) &&
         (search.tenant === undefined || tunnel.tenantId === search.tenant) &&
         (q === undefined ||
           getSearchableStrings(tunnel).some((text) => text.toLowerCase().includes(q))),
     )
-    const { items } = paginate(matching, {
+    const { items } = paginate(matchingTunnels, {
       ...search,
       ...SORT_OPTIONS,
       // Return one extra item, so that the caller can tell whether there is a next page.
       limit: search.limit + 1,
-      getKey: (tunnel) => sortKey(getEndpointId(tunnel), this.getTunnelId(tunnel)),
+      getKey: (tunnel) => toSortKey(getEndpointId(tunnel), this.getTunnelId(tunnel)),
     })
-    return { tunnels: items.map((tunnel) => this.toDocument(tunnel)), total: matching.length }
+    return {
+      tunnels: items.map((tunnel) => this.toDocument(tunnel)),
+      total: matchingTunnels.length,
+    }
   }
 
   private async listLocalByEndpoint(routeKey: string): Promise<readonly TunnelDocument[]> {
@@ -193,7 +196,7 @@ class TunnelView implements TunnelLookup {
       endpoint_id: getEndpointId(tunnel),
       tenant_id: tunnel.tenantId,
       remote_addr: tunnel.remoteAddress,
-      ...(agent !== UNANNOUNCED && { agent: toAgentDocument(tunnel) }),
+      ...(agent !== DEFAULT_ANNOUNCEMENT && { agent: toAgentDocument(tunnel) }),
       ...(tunnel.dialsTargets && { network: {} }),
       ...(agent.features.has('tcp-only') && { tcp_only: true }),
       connected_at: formatTimestamp(record.connectedAtMs),
@@ -207,8 +210,8 @@ class TunnelView implements TunnelLookup {
       ...(Number.isFinite(tokenExpiresAtMs) && {
         token_expires_at: formatTimestamp(tokenExpiresAtMs),
       }),
-      moving: tunnel.isLeaving || tunnel.hasLeft,
-      ...(tunnel.isSilent && { silent: true }),
+      moving: tunnel.isDraining || tunnel.isDeregistered,
+      ...(tunnel.isUnresponsive && { silent: true }),
     }
   }
 }
@@ -234,6 +237,6 @@ function getEndpointId({ routeKey }: Tunnel): string {
   return splitRouteKey(routeKey).endpointId
 }
 
-function sortKey(endpointId: string, id: string): SortKey {
+function toSortKey(endpointId: string, id: string): SortKey {
   return [0, `${endpointId}\n${id}`]
 }

@@ -9,7 +9,7 @@ import { PROBLEM_CODES, toProblemReport } from '../../problems/problem-list.ts'
 import { definePrimaryFeature, type NodeServices } from '../feature.ts'
 
 /** How often the node checks for raised or cleared problems. */
-const TICK_MS = 1_000
+const CHECK_INTERVAL_MS = 1_000
 
 const problem = object('Problem', 'A current problem on a node.', {
   node_id: text('The node ID.'),
@@ -82,13 +82,13 @@ export const problems = definePrimaryFeature({
     // Report problems only while the node is serving. During startup and shutdown, missing peers
     // and stores are expected.
     let isServing = false
-    const stop = SYSTEM_TIMERS.every(TICK_MS, () => isServing && reportChanges())
+    const stop = SYSTEM_TIMERS.every(CHECK_INTERVAL_MS, () => isServing && reportChanges())
     return {
       table,
       calls,
       handlers: [handler(PROBLEMS_CALL, () => primary.problems.current().map(toProblemReport))],
       start: async () => void (isServing = true),
-      leave: stop,
+      beginShutdown: stop,
       close: stop,
     }
   },
@@ -104,17 +104,18 @@ const parseReport = shapeValidator({
 
 /** Fetches one node's problems. Never rejects. */
 async function fetchProblems(calls: Calls, id: string): Promise<ProblemsDocument> {
-  const missing = (error: string) => ({ problems: [], missing_nodes: [{ id, error }] })
+  const toMissingNode = (error: string) => ({ problems: [], missing_nodes: [{ id, error }] })
   try {
     const response = await calls.call(id, PROBLEMS_CALL, null)
     const reports = Array.isArray(response) ? response.map(parseReport) : [undefined]
-    if (!reports.every((report) => report !== undefined)) return missing('its list is malformed')
+    if (!reports.every((report) => report !== undefined))
+      return toMissingNode('its list is malformed')
     const documents = reports.map(({ code, subject, remedy, since, ...report }) => {
       return { node_id: id, code, subject, text: report.text, remedy, since }
     })
     return { problems: documents, missing_nodes: [] }
   } catch (error) {
     const hint = errorCode(error) === 'failed' ? '; releases before 0.4.0 list no problems' : ''
-    return missing(toError(error).message + hint)
+    return toMissingNode(toError(error).message + hint)
   }
 }

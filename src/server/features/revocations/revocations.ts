@@ -45,7 +45,7 @@ const revocationList = object('Revocations', 'The revoked tokens.', {
   revocations: list('The revocations.', revocation),
 })
 
-const revoked = object('Revoked', 'The tokens are revoked.', {
+const revokeResult = object('Revoked', 'The tokens are revoked.', {
   id: text('The revocation ID, which is needed to undo the revocation.'),
   tunnels: integer('The number of tunnels closed.'),
   tcp_connections: integer('The number of client TCP connections closed.'),
@@ -54,7 +54,7 @@ const revoked = object('Revoked', 'The tokens are revoked.', {
   ...WRITE_RESULT_PROPERTIES,
 })
 
-const restored = object('Restored', 'The tokens are valid again.', WRITE_RESULT_PROPERTIES)
+const restoreResult = object('Restored', 'The tokens are valid again.', WRITE_RESULT_PROPERTIES)
 
 const request = object('RevokeRequest', 'The tokens to revoke. Set either `jti` or `sub`.', {
   jti: optional(nonEmpty(text('The ID of a single token (its `jti` claim).', { maxLength: 255 }))),
@@ -115,7 +115,7 @@ const revokeTokens = operation({
     ...(sub !== undefined && { 'revoked-sub': sub }),
     ...(tenant !== undefined && { 'revoked-tenant': tenant }),
   }),
-  response: revoked,
+  response: revokeResult,
   respond: async (context: RevocationContext, { body }) => {
     const { records, tenants, events, authentication, connections } = context
     const { jti, sub, tenant: tenantId = '', expires_at: expiresAt } = body
@@ -134,10 +134,18 @@ const revokeTokens = operation({
     // An expired token is still accepted within the clock skew leeway, so extend the revocation by
     // that leeway.
     const recordExpiresAtMs = expiresAtMs && expiresAtMs + Math.ceil(authentication.leewayMs)
-    const written = await records.put(REVOCATION, id, { sinceMs: latestMs }, recordExpiresAtMs)
+    const writeResult = await records.put(REVOCATION, id, { sinceMs: latestMs }, recordExpiresAtMs)
     events.emit({ type: 'token.revoked', subject: value, tenantId, data: { claim } })
-    const { ended, missing } = await connections.countClusterWide(id, written.missing_nodes ?? [])
-    return { id, ...ended, ...written, ...(missing.length > 0 && { missing_nodes: missing }) }
+    const { ended: closedCounts, missing } = await connections.countClusterWide(
+      id,
+      writeResult.missing_nodes ?? [],
+    )
+    return {
+      id,
+      ...closedCounts,
+      ...writeResult,
+      ...(missing.length > 0 && { missing_nodes: missing }),
+    }
   },
 })
 
@@ -148,7 +156,7 @@ const restoreTokens = operation({
   scope: 'write',
   summary: 'Undoes a revocation.',
   params: { id: text('The revocation ID.') },
-  response: restored,
+  response: restoreResult,
   respond: async ({ records }: RevocationContext, { params: { id } }) =>
     records.get(REVOCATION, id) === undefined
       ? new ApiError(404, 'no such revocation; GET /api/v1/tokens/revocations lists all')

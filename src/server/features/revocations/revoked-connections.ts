@@ -58,7 +58,7 @@ export class RevokedConnections {
 
   private readonly closeRevoked = oncePerMicrotask(() => {
     const { openConnections, upstream, logger } = this.node
-    const ended = sumCounts([])
+    const closedCounts = sumCounts([])
     // Handle client connections first, because closing a tunnel also closes the connections on it.
     for (const { check, kind } of openConnections.reevaluate()) {
       // A TLS passthrough connection has no token.
@@ -67,15 +67,16 @@ export class RevokedConnections {
       this.countIfRevoked(
         { grant: request.caller ?? request.grant, tenantId },
         COUNTER_BY_KIND[kind],
-        ended,
+        closedCounts,
       )
     }
     for (const tunnel of Array.from(upstream.tunnels.all())) {
-      if (this.closedTunnels.has(tunnel) || !this.countIfRevoked(tunnel, 'tunnels', ended)) continue
+      if (this.closedTunnels.has(tunnel) || !this.countIfRevoked(tunnel, 'tunnels', closedCounts))
+        continue
       this.closedTunnels.add(tunnel)
       tunnel.end()
     }
-    const { tunnels, tcp_connections: tcp, websockets, streams } = ended
+    const { tunnels, tcp_connections: tcp, websockets, streams } = closedCounts
     if (tunnels + tcp + websockets + streams === 0) return
     const logFields = { tunnels, 'tcp-connections': tcp, websockets, streams }
     logger.child('auth').info('ended connections of revoked tokens', logFields)
@@ -88,7 +89,7 @@ export class RevokedConnections {
   /** Called when a revocation is created or repeated. */
   onRevoked(id: string): void {
     this.counts.delete(id)
-    this.node.openConnections.changed()
+    this.node.openConnections.invalidate()
     this.closeRevoked()
   }
 
@@ -107,9 +108,9 @@ export class RevokedConnections {
     const results: Partial<ClosedCounts>[] = []
     const missing = [...unsyncedNodes]
     const fetchCounts = async (node: string): Promise<void> => {
-      const ended = await calls.call(node, CLOSED_COUNTS_CALL, id)
-      results.push(ended)
-      if (ended.streams === undefined && id.includes('@'))
+      const closedCounts = await calls.call(node, CLOSED_COUNTS_CALL, id)
+      results.push(closedCounts)
+      if (closedCounts.streams === undefined && id.includes('@'))
         missing.push({ id: node, error: SUB_ONLY_WARNING })
     }
     const markMissing = (node: string, error: unknown): void =>

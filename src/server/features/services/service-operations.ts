@@ -141,12 +141,12 @@ const listServices = operation({
     next: optional(text('The `cursor` for the next page. Omitted on the last page.')),
   }),
   respond: async (context: ServiceContext, { query: { id, via, tenant, ...page } }) => {
-    const matching = context.node.records.list(SERVICE).filter(({ key, value }) => {
+    const matchingRecords = context.node.records.list(SERVICE).filter(({ key, value }) => {
       if (via !== undefined && getNetworkId(value) !== via) return false
       const { tenantId, endpointId } = splitRouteKey(asRouteKey(key))
       return (tenant ?? tenantId) === tenantId && (id ?? endpointId) === endpointId
     })
-    const { items, next } = paginate(matching, { ...page, getKey: ({ key }) => [0, key] })
+    const { items, next } = paginate(matchingRecords, { ...page, getKey: ({ key }) => [0, key] })
     const getState = await context.states.probe(items.map(({ key }) => asRouteKey(key)))
     const services = items.map((record) =>
       toServiceDocument(record, getState(asRouteKey(record.key))),
@@ -163,8 +163,8 @@ const createService = operation({
   summary: "Exposes a target in an agent's network as an endpoint, on all nodes.",
   description:
     'The agent does not have to be connected, but its allowlist must permit the target. ' +
-      'Returns 409 if a network service or a connected listener already uses the name. Once ' +
-      'the service exists, listeners for that name are rejected.',
+    'Returns 409 if a network service or a connected listener already uses the name. Once ' +
+    'the service exists, listeners for that name are rejected.',
   query: ENDPOINT_PARAMETERS.query,
   body: object('NewService', 'A network service.', {
     id: nonEmpty(ENDPOINT_PARAMETERS.params.id),
@@ -270,17 +270,17 @@ function validateService(
 /** Converts the settings to a record, or returns a validation error message. */
 function parseService(settings: ServiceSettings): Service | string {
   const { via, protocol, host, server_name: name, root_cas: pem } = settings
-  const skipsVerify = settings.insecure_skip_verify === true
+  const skipVerify = settings.insecure_skip_verify === true
   const target = parseTarget(settings.target)
   if (target === undefined) return `target must be ${TARGET_FORMS}`
-  if (protocol !== 'https' && (name !== undefined || pem !== undefined || skipsVerify)) {
+  if (protocol !== 'https' && (name !== undefined || pem !== undefined || skipVerify)) {
     return 'server_name, root_cas and insecure_skip_verify are for the protocol https'
   }
   if (host !== undefined && protocol === 'tcp') return 'host is for the protocols http and https'
   if (host !== undefined && !isHostHeader(host)) {
     return 'host must be preserve, rewrite, or a host such as app.internal:8080'
   }
-  if (skipsVerify && pem !== undefined) return 'root_cas have no effect with insecure_skip_verify'
+  if (skipVerify && pem !== undefined) return 'root_cas have no effect with insecure_skip_verify'
   const serverName = name && parseTargetName(name)
   if (name !== undefined && serverName === undefined) return 'server_name must be a host name'
   const rootCas = pem && normalizeCertificates(pem)
@@ -294,7 +294,7 @@ function parseService(settings: ServiceSettings): Service | string {
     ...(host !== undefined && { host }),
     ...(serverName !== undefined && { serverName }),
     ...(rootCas !== undefined && { rootCas }),
-    ...(skipsVerify && { insecureSkipVerify: true }),
+    ...(skipVerify && { insecureSkipVerify: true }),
     sinceMs: Date.now(),
   }
 }

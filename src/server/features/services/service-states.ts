@@ -22,7 +22,8 @@ const PROBE_CALL = defineCall<readonly RouteKey[], readonly ProbeResult[]>({
   merge: (results) => results.flat(),
 })
 
-const TOO_OLD = 'the network agent is too old to support https or Host rewriting; upgrade the agent'
+const AGENT_TOO_OLD =
+  'the network agent is too old to support https or Host rewriting; upgrade the agent'
 
 /**
  * Checks whether network services can reach their targets. Agents are queried on demand; there is
@@ -43,10 +44,10 @@ export class ServiceStates {
   /** Probes the given services, and returns a function that looks up the state of each. */
   async probe(routeKeys: readonly RouteKey[]): Promise<(routeKey: RouteKey) => ServiceState> {
     const { table, calls } = this.node
-    const getOwners = (key: RouteKey) =>
+    const getServingNodes = (key: RouteKey) =>
       table.getServingNodes(table.networkByService.get(key) ?? key)
     const nodeIds = routeKeys
-      .flatMap(getOwners)
+      .flatMap(getServingNodes)
       .filter(({ features }) => features.has('services'))
       .map(({ id }) => id)
     const { results } = await gather(calls, [...new Set(nodeIds)], PROBE_CALL, routeKeys)
@@ -58,11 +59,11 @@ export class ServiceStates {
       const cause = causes.find((text) => text !== '')
       // Older nodes do not support probes, so a service with an upstream on such a node is assumed
       // to be reachable.
-      const owners = table.getServingNodes(routeKey)
-      const isReached =
-        causes.includes('') || owners.some(({ features }) => !features.has('services'))
-      if (isReached && owners.length > 0) return { state: 'online', cause }
-      const agentState = owners.length > 0 ? 'is not responding' : 'is not connected'
+      const servingNodes = table.getServingNodes(routeKey)
+      const isReachable =
+        causes.includes('') || servingNodes.some(({ features }) => !features.has('services'))
+      if (isReachable && servingNodes.length > 0) return { state: 'online', cause }
+      const agentState = servingNodes.length > 0 ? 'is not responding' : 'is not connected'
       return { state: 'offline', cause: cause ?? `the network agent ${agentState}` }
     }
   }
@@ -91,7 +92,7 @@ async function probeThroughTunnel(
   entries: readonly ServiceEntry[],
 ): Promise<readonly ProbeResult[]> {
   if (!tunnel.agent.features.has('network-services')) {
-    return entries.map(({ routeKey, needsHttp }) => [routeKey, needsHttp ? TOO_OLD : ''])
+    return entries.map(({ routeKey, needsHttp }) => [routeKey, needsHttp ? AGENT_TOO_OLD : ''])
   }
   const services = entries.map(({ definition }) => definition)
   const answer = await askNetwork(tunnel, { wantsList: false, services })

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { UNANNOUNCED } from '../../../protocol/agent-announcement.ts'
+import { DEFAULT_ANNOUNCEMENT } from '../../../protocol/agent-announcement.ts'
 import { ClusterTable } from '../../../cluster/cluster-table.ts'
 import { YamuxError } from '../../../yamux/errors.ts'
 import { toRouteKey } from '../../tenants/route-key.ts'
@@ -19,7 +19,7 @@ function world() {
       canOpen: true,
       dialsTargets: true,
       streamCount: 0,
-      agent: UNANNOUNCED,
+      agent: DEFAULT_ANNOUNCEMENT,
       listenerId: digit.repeat(32),
       remoteAddress: `agent ${digit}`,
       open: (handler) => ({

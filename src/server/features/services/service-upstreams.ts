@@ -236,7 +236,7 @@ class ServiceUpstream implements LocalUpstream {
     const stream = this.tunnel.open({
       opened: () => handler.opened?.(),
       confirmed: () => handler.confirmed?.(),
-      silent: (error) => handler.silent?.(error),
+      onUnresponsive: (error) => handler.onUnresponsive?.(error),
       data: (bytes) => handler.data(bytes),
       end: () => handler.end(),
       drain: () => handler.drain(),
@@ -256,8 +256,8 @@ class ServiceUpstream implements LocalUpstream {
     if (!this.entry.isStale) this.registry.serviceUnreachable(this)
   }
 
-  watchGone(gone: () => void): () => void {
-    return this.tunnel.watchGone(gone)
+  watchClose(gone: () => void): () => void {
+    return this.tunnel.watchClose(gone)
   }
 
   private selectHeader(stream: Stream, kind: StreamKind | undefined): Uint8Array {

@@ -32,7 +32,7 @@ export const services = defineFeature({
       handlers: [states.handler],
       recordHandlers: [
         recordHandler(SERVICE, (key, record) => {
-          node.policies.changed(asRouteKey(key))
+          node.policies.invalidate(asRouteKey(key))
           upstreams.set(asRouteKey(key), record?.value)
           if (record !== undefined) node.closeRejectedTunnels()
         }),

@@ -45,11 +45,14 @@ const weight = integer(
   },
 )
 
-const priority = integer('The failover priority. Lower numbers are preferred; listeners with higher numbers are ' +
-  'standbys.', {
-  minimum: 1,
-  maximum: PRIORITY_MAX,
-})
+const priority = integer(
+  'The failover priority. Lower numbers are preferred; listeners with higher numbers are ' +
+    'standbys.',
+  {
+    minimum: 1,
+    maximum: PRIORITY_MAX,
+  },
+)
 
 const share = object('Share', "An operator's override of a listener's weight or priority.", {
   listener_id: text('The listener ID.'),
@@ -90,7 +93,7 @@ const setListenerShare = operation({
   summary: 'Sets the weight or the priority of a listener.',
   description:
     "Overrides the agent's configured values until the agent restarts, for at most a year. A " +
-      'listener with weight 0 gets no new requests but keeps its sticky sessions.',
+    'listener with weight 0 gets no new requests but keeps its sticky sessions.',
   params,
   body: object('ShareRequest', 'The override. At least one property is required.', {
     weight: optional(weight),
@@ -109,8 +112,13 @@ const setListenerShare = operation({
       return new ApiError(400, 'the body has neither a weight nor a priority')
     }
     const sinceMs = Date.now()
-    const written = await records.put(SHARE, id, { sinceMs, ...body }, sinceMs + OVERRIDE_TTL_MS)
-    return { until: formatTimestamp(sinceMs + OVERRIDE_TTL_MS), ...written }
+    const writeResult = await records.put(
+      SHARE,
+      id,
+      { sinceMs, ...body },
+      sinceMs + OVERRIDE_TTL_MS,
+    )
+    return { until: formatTimestamp(sinceMs + OVERRIDE_TTL_MS), ...writeResult }
   },
 })
 

@@ -157,8 +157,8 @@ const putTenant = operation({
   summary: 'Creates a tenant, or replaces all of its settings.',
   description:
     'Changing keys does not close existing tunnels; revoke their tokens to close them. ' +
-      'Tunnels that claim a host that is no longer in `hosts` are closed. A tenant defined in ' +
-      'the configuration cannot be changed.',
+    'Tunnels that claim a host that is no longer in `hosts` are closed. A tenant defined in ' +
+    'the configuration cannot be changed.',
   params: {
     id: text('The tenant ID: up to 64 characters from `A-Z a-z 0-9 . _ -`.', {
       pattern: '^[A-Za-z0-9._-]{1,64}$',
@@ -177,7 +177,7 @@ const deleteTenant = operation({
   summary: 'Deletes a tenant that was created through the API, and closes its tunnels.',
   description:
     "Also deletes the tenant's enrolled agents, join keys and network services. If the " +
-      'status is 503, retry the request to complete the deletion.',
+    'status is 503, retry the request to complete the deletion.',
   params,
   response: writeResult,
   respond: async (store: TenantStore, { params: { id } }) => store.delete(id),

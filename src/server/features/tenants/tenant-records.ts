@@ -52,23 +52,26 @@ class TenantRecords {
    * The IDs of deleted tenants whose tunnels still have to be closed, even if the ID has since been
    * reused.
    */
-  private readonly deleted = new Set<string>()
+  private readonly deletedTenantIds = new Set<string>()
 
   /**
    * Closes the tunnels of deleted tenants, and tunnels whose claimed hosts are no longer permitted.
    */
   private readonly closeInvalidTunnels = oncePerMicrotask(() => {
     const { upstream, tenants, logger } = this.node
-    const refused = [...upstream.tunnels.all()].filter(({ tenantId, hosts }) => {
+    const invalidTunnels = [...upstream.tunnels.all()].filter(({ tenantId, hosts }) => {
       if (tenantId === '') return false
-      const permitted = tenants.get(tenantId)?.hosts ?? []
-      return this.deleted.has(tenantId) || hosts.some((host) => !coversHost(permitted, host))
+      const permittedHosts = tenants.get(tenantId)?.hosts ?? []
+      return (
+        this.deletedTenantIds.has(tenantId) ||
+        hosts.some((host) => !coversHost(permittedHosts, host))
+      )
     })
-    this.deleted.clear()
-    for (const tunnel of refused) tunnel.end()
-    if (refused.length === 0) return
+    this.deletedTenantIds.clear()
+    for (const tunnel of invalidTunnels) tunnel.end()
+    if (invalidTunnels.length === 0) return
     const text = 'closed tunnels whose tenant was deleted or whose hosts are no longer permitted'
-    logger.child('upstream').info(text, { tunnels: refused.length })
+    logger.child('upstream').info(text, { tunnels: invalidTunnels.length })
   })
 
   constructor(node: NodeServices) {
@@ -109,10 +112,10 @@ class TenantRecords {
     if (tenants.isFromFile(id)) return configuredTenantError(id)
     // Delete the tenant record first, which revokes all access. If deleting its other records
     // fails, a retry completes the cleanup.
-    const deleted = records.get(TENANT, id) && (await records.delete(TENANT, id))
+    const deleteResult = records.get(TENANT, id) && (await records.delete(TENANT, id))
     const cleanup = await records.deleteTenantRecords(id)
-    const written = deleted ?? cleanup
-    return written === undefined ? unknownTenantError(id) : { id, ...written }
+    const writeResult = deleteResult ?? cleanup
+    return writeResult === undefined ? unknownTenantError(id) : { id, ...writeResult }
   }
 
   /**
@@ -120,10 +123,10 @@ class TenantRecords {
    * among other tenants are ignored.
    */
   private findDomainConflict(tenant: TenantConfig): string | undefined {
-    const taken = getTenantDomains(tenant).find((domain) =>
+    const conflictingDomain = getTenantDomains(tenant).find((domain) =>
       this.node.authentication.getDomainClaimants(domain).some((id) => id !== tenant.id),
     )
-    return taken && `${taken} is defined twice`
+    return conflictingDomain && `${conflictingDomain} is defined twice`
   }
 
   private onRecordChanged(id: string, value: TenantValue | undefined): void {
@@ -136,8 +139,8 @@ class TenantRecords {
     authentication.setTenant(id, tenant)
     quotas.setTenant(id, tenant)
     if (previousIncarnation === undefined) return
-    this.node.openConnections.changed()
-    if (previousIncarnation !== incarnation) this.deleted.add(id)
+    this.node.openConnections.invalidate()
+    if (previousIncarnation !== incarnation) this.deletedTenantIds.add(id)
     this.closeInvalidTunnels()
   }
 
@@ -147,7 +150,10 @@ class TenantRecords {
     const logFields = { 'tenant-id': id, reason: tenant }
     this.node.logger
       .child('records')
-      .warn('a tenant created on another node failed validation on this node and is not served', logFields)
+      .warn(
+        'a tenant created on another node failed validation on this node and is not served',
+        logFields,
+      )
     return undefined
   }
 

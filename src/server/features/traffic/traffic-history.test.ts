@@ -6,22 +6,22 @@ test('TrafficHistory: each time bucket holds the counter increments from its int
   history.sample([160, 3], 7)
   history.sample([160, 3], 8)
   history.sample([170, 5], 9)
-  expect(history.since(0)).toEqual([
+  expect(history.getStepsSince(0)).toEqual([
     { step: 7, counts: [60, 0] },
     { step: 9, counts: [10, 2] },
   ])
-  expect(history.since(8)).toEqual([{ step: 9, counts: [10, 2] }])
+  expect(history.getStepsSince(8)).toEqual([{ step: 9, counts: [10, 2] }])
 })
 
 test('TrafficHistory: at capacity, the newest time bucket overwrites the oldest', () => {
   const history = new TrafficHistory([0])
   for (let step = 1; step <= STEPS + 2; step++) history.sample([step], step)
-  const steps = history.since(0).map(({ step }) => step)
+  const steps = history.getStepsSince(0).map(({ step }) => step)
   expect([steps[0], steps.length, steps.at(-1)]).toEqual([3, STEPS, STEPS + 2])
 })
 
 test('TrafficHistory: a counter that was reset counts from zero', () => {
   const history = new TrafficHistory([100])
   history.sample([4], 1)
-  expect(history.since(0)).toEqual([{ step: 1, counts: [4] }])
+  expect(history.getStepsSince(0)).toEqual([{ step: 1, counts: [4] }])
 })

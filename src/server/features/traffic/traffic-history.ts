@@ -24,25 +24,25 @@ export class TrafficHistory {
   /** A ring buffer with one row of counts per step. */
   private readonly counts: Uint32Array
   private readonly steps = new Float64Array(STEPS)
-  private last: readonly number[]
+  private lastTotals: readonly number[]
   private nextRow = 0
 
   /** `totals` are the current counter values. */
   constructor(totals: readonly number[]) {
     this.width = totals.length
     this.counts = new Uint32Array(STEPS * totals.length)
-    this.last = totals
+    this.lastTotals = totals
   }
 
   sample(totals: readonly number[], step: number): void {
     const offset = this.nextRow * this.width
     for (let i = 0; i < this.width; i++) {
-      const [total, last] = [totals[i] as number, this.last[i] as number]
+      const [total, lastTotal] = [totals[i] as number, this.lastTotals[i] as number]
       // A counter that has decreased was reset.
-      this.counts[offset + i] = total >= last ? total - last : total
+      this.counts[offset + i] = total >= lastTotal ? total - lastTotal : total
     }
     this.steps[this.nextRow] = step
-    this.last = totals
+    this.lastTotals = totals
     this.nextRow = (this.nextRow + 1) % STEPS
   }
 
@@ -60,7 +60,7 @@ export class TrafficHistory {
   }
 
   /** Returns the steps from `firstStep` on, oldest first, omitting those with no counts. */
-  since(firstStep: number): TrafficStep[] {
+  getStepsSince(firstStep: number): TrafficStep[] {
     const result: TrafficStep[] = []
     for (let i = 0; i < STEPS; i++) {
       const row = (this.nextRow + i) % STEPS

@@ -27,12 +27,10 @@ const point = object('TrafficPoint', 'The traffic in one 10-second interval.', {
   p50_ms: optional(number('The median latency. Omitted if there were no requests.')),
   p99_ms: optional(number('The 99th percentile latency.')),
   retries: integer('The number of requests retried on another upstream. Not tracked per endpoint.'),
-  limited: integer(
-    'The number of times that a limit was exceeded. Not tracked per endpoint.',
-  ),
+  limited: integer('The number of times that a limit was exceeded. Not tracked per endpoint.'),
 })
 
-const failing = object('FailingEndpoint', 'An endpoint with failed requests.', {
+const failingEndpoint = object('FailingEndpoint', 'An endpoint with failed requests.', {
   endpoint_id: text('The endpoint ID.'),
   tenant_id: text("The endpoint's tenant; empty if it has none."),
   requests: integer(
@@ -54,7 +52,7 @@ const traffic = object('Traffic', 'The traffic of the last 15 minutes, on all no
   failing: list(
     'The 20 endpoints with the most errors and 5xx responses in the last minute. Empty when ' +
       'filtering by endpoint.',
-    failing,
+    failingEndpoint,
   ),
   missing_nodes: list('Nodes that did not respond. Their traffic is missing.', missingNode),
 })

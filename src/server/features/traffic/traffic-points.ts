@@ -110,12 +110,12 @@ export function sumByEndpoint(reports: readonly EndpointErrors[]): EndpointError
     const { routeKey } = report
     const merged = byEndpoint.get(routeKey) ?? { routeKey, requests: 0, errors: {} }
     const requests = merged.requests + report.requests
-    const both = [merged, report]
+    const reportsToMerge = [merged, report]
     byEndpoint.set(routeKey, {
       routeKey,
       requests,
-      errors: sumErrors(both),
-      statuses: sumStatuses(both),
+      errors: sumErrors(reportsToMerge),
+      statuses: sumStatuses(reportsToMerge),
     })
   }
   return [...byEndpoint.values()]
@@ -162,14 +162,14 @@ export function quantile(
 ): number | undefined {
   const total = sum(counts)
   if (total === 0) return undefined
-  let below = 0
+  let countBelow = 0
   for (const [i, bound] of bounds.entries()) {
     const count = counts[i] as number
-    if (count > 0 && below + count >= total * fraction) {
+    if (count > 0 && countBelow + count >= total * fraction) {
       const lower = i === 0 ? 0 : (bounds[i - 1] as number)
-      return lower + ((total * fraction - below) / count) * (bound - lower)
+      return lower + ((total * fraction - countBelow) / count) * (bound - lower)
     }
-    below += count
+    countBelow += count
   }
   return bounds.at(-1)
 }

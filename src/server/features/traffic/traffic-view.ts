@@ -76,13 +76,13 @@ export class TrafficView implements TrafficReader {
     handler(MINUTES_CALL, () => this.getLocalLastMinute()),
   ]
   private readonly options: TrafficViewOptions
-  private readonly node: TrafficHistory
+  private readonly nodeHistory: TrafficHistory
   private readonly endpoints = new Map<RouteKey, TrafficHistory>()
   private timer: NodeJS.Timeout | undefined
 
   constructor(options: TrafficViewOptions) {
     this.options = options
-    this.node = new TrafficHistory(this.readNodeTotals())
+    this.nodeHistory = new TrafficHistory(this.readNodeTotals())
     this.scheduleSample()
   }
 
@@ -90,18 +90,20 @@ export class TrafficView implements TrafficReader {
     clearTimeout(this.timer)
   }
 
-  async read({ endpoint, tenant, node }: TrafficSearch): Promise<TrafficDocument> {
+  async read({ endpoint, tenant, node: nodeHistory }: TrafficSearch): Promise<TrafficDocument> {
     const { table, calls } = this.options
-    const nodeIds = reachableIds(table, node)
+    const nodeIds = reachableIds(table, nodeHistory)
     const body = endpoint === undefined ? null : toRouteKey(tenant, endpoint)
     const [{ results, missing }, failing] = await Promise.all([
       gather(calls, nodeIds, TRAFFIC_CALL, body),
       endpoint === undefined ? this.fetchFailing(nodeIds) : [],
     ])
-    const last = getLastStep(PUBLISH_DELAY_MS)
-    const visibleReports = results.flat().filter(({ step }) => step > last - STEPS && step <= last)
+    const lastStep = getLastStep(PUBLISH_DELAY_MS)
+    const visibleReports = results
+      .flat()
+      .filter(({ step }) => step > lastStep - STEPS && step <= lastStep)
     return {
-      points: buildPoints(visibleReports, last),
+      points: buildPoints(visibleReports, lastStep),
       errors: sumErrors(visibleReports),
       statuses: sumStatuses(visibleReports),
       failing,
@@ -112,9 +114,9 @@ export class TrafficView implements TrafficReader {
   async byEndpoint(): Promise<EndpointTrafficDocument> {
     const { table, calls } = this.options
     const { results, missing } = await gather(calls, reachableIds(table), MINUTES_CALL, null)
-    const busiest = sumByEndpoint(results.flat()).sort((a, b) => b.requests - a.requests)
+    const busiestEndpoints = sumByEndpoint(results.flat()).sort((a, b) => b.requests - a.requests)
     return {
-      endpoints: busiest.slice(0, ENDPOINTS_MAX).map(toEndpointDocument),
+      endpoints: busiestEndpoints.slice(0, ENDPOINTS_MAX).map(toEndpointDocument),
       missing_nodes: missing,
     }
   }
@@ -126,15 +128,15 @@ export class TrafficView implements TrafficReader {
   }
 
   private getLocalLastMinute(): readonly EndpointErrors[] {
-    const first = getLastStep(0) - FAILING_STEPS + 1
+    const firstStep = getLastStep(0) - FAILING_STEPS + 1
     return Array.from(this.endpoints, ([routeKey, history]) => {
-      return toEndpointErrors(routeKey, history.totalSince(first))
+      return toEndpointErrors(routeKey, history.totalSince(firstStep))
     })
   }
 
   private getLocalReports(routeKey: string | null): readonly StepReport[] {
-    const history = routeKey === null ? this.node : this.endpoints.get(asRouteKey(routeKey))
-    return history?.since(getLastStep(0) - STEPS).map(toStepReport) ?? []
+    const history = routeKey === null ? this.nodeHistory : this.endpoints.get(asRouteKey(routeKey))
+    return history?.getStepsSince(getLastStep(0) - STEPS).map(toStepReport) ?? []
   }
 
   private scheduleSample(): void {
@@ -146,7 +148,7 @@ export class TrafficView implements TrafficReader {
   }
 
   private sample(step: number): void {
-    this.node.sample(this.readNodeTotals(), step)
+    this.nodeHistory.sample(this.readNodeTotals(), step)
     const sampledKeys = new Set<RouteKey>()
     for (const [routeKey, totals] of this.options.telemetry.endpointTotals()) {
       if (sampledKeys.size >= ENDPOINTS_MAX) break

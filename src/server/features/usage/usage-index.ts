@@ -53,18 +53,18 @@ interface NewestCopy {
  * nodes are listed in the order of `indexes`.
  */
 export function findNewestCopies(indexes: readonly UsageIndex[]): Map<string, NewestCopy> {
-  const newest = new Map<string, NewestCopy>()
+  const newestCopies = new Map<string, NewestCopy>()
   for (const index of indexes) {
     for (const entry of index.sheets) {
-      const current = newest.get(entry.id)
+      const current = newestCopies.get(entry.id)
       if (current === undefined || isNewer(entry, current.entry)) {
-        newest.set(entry.id, { entry, holders: [index] })
+        newestCopies.set(entry.id, { entry, holders: [index] })
       } else if (!isNewer(current.entry, entry)) {
         current.holders.push(index)
       }
     }
   }
-  return newest
+  return newestCopies
 }
 
 /**
@@ -83,19 +83,19 @@ interface Gap {
  * - A bucket is known to have existed, but no index has a copy. Its whole hour is missing.
  */
 export function findGaps(indexes: readonly UsageIndex[]): Gap[] {
-  const newest = findNewestCopies(indexes)
+  const newestCopies = findNewestCopies(indexes)
   const activeIds = new Set(indexes.flatMap((index) => index.counting ?? []))
   const gaps = new Map<string, Gap>()
   const add = (id: string, nodeId: string, sinceMs: number): void => {
     const key = `${parseHourMs(id)} ${nodeId}`
     if (sinceMs < (gaps.get(key)?.sinceMs ?? Infinity)) gaps.set(key, { nodeId, sinceMs })
   }
-  for (const [id, { entry }] of newest) {
+  for (const [id, { entry }] of newestCopies) {
     const { nodeId = '', openAtMs } = entry
     if (openAtMs !== undefined && !activeIds.has(id)) add(id, nodeId, openAtMs)
   }
   for (const { id, nodeId } of indexes.flatMap(({ lost = [] }) => lost)) {
-    if (!newest.has(id)) add(id, nodeId, parseHourMs(id))
+    if (!newestCopies.has(id)) add(id, nodeId, parseHourMs(id))
   }
   return [...gaps.values()].toSorted((a, b) => a.sinceMs - b.sinceMs)
 }

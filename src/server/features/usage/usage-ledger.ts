@@ -43,7 +43,7 @@ const CURRENT_HOUR_CALL = defineCall<null, readonly SentBucket[]>({
 })
 
 /** How often the node checks whether a replication round is due. */
-const TICK_MS = 1_000
+const CHECK_INTERVAL_MS = 1_000
 
 /**
  * The maximum number of endpoints in a usage sum RPC response; only the busiest are included. The
@@ -88,7 +88,7 @@ interface UsageLedgerOptions extends UsageReplicatorOptions {
    * Returns the time used to expire buckets. This is the record store's GC watermark rather than
    * the local clock, so a clock that runs ahead cannot erase usage data.
    */
-  readonly certainMs: () => number
+  readonly getGcWatermarkMs: () => number
 }
 
 /**
@@ -134,7 +134,7 @@ export class UsageLedger {
   /** Fetches under-replicated usage buckets from peers, and starts periodic replication. */
   async restore(): Promise<void> {
     const tick = () => void this.copies.tick(performance.now(), Date.now())
-    this.timers.push(setInterval(tick, TICK_MS).unref())
+    this.timers.push(setInterval(tick, CHECK_INTERVAL_MS).unref())
     await Promise.all([this.save(), this.copies.restore(Date.now())])
   }
 
@@ -154,14 +154,14 @@ export class UsageLedger {
    * retried at the next interval.
    */
   private async save(): Promise<void> {
-    const { store, database, certainMs, logger } = this.options
+    const { store, database, getGcWatermarkMs, logger } = this.options
     try {
       await this.storeBuckets(await this.collectCurrent())
-      await database?.save(store, Date.now(), certainMs())
+      await database?.save(store, Date.now(), getGcWatermarkMs())
     } catch (error) {
       logger.error('failed to save usage data', { reason: describeError(error) })
     }
-    await store.evict(certainMs())
+    await store.evict(getGcWatermarkMs())
   }
 
   /** Collects each process's current bucket. During shutdown they are marked as final. */
@@ -181,7 +181,7 @@ export class UsageLedger {
     // those that some node has. A loss then shows up immediately, rather than after the next
     // replication round.
     const bucketRefs =
-      callerId === nodeId ? [...this.copies.knownBuckets.values()] : this.copies.lost
+      callerId === nodeId ? [...this.copies.knownBuckets.values()] : this.copies.lostBuckets
     return {
       nodeId,
       sheets: store.entries(fromMs, toMs),
@@ -237,7 +237,7 @@ export class UsageLedger {
     const { calls, store } = this.options
     const period: Period = { fromMs: 0, toMs: Date.now() }
     const { sheets } = await calls.call(nodeId, INDEX_CALL, period)
-    const missing = store.newerThan(sheets, period.fromMs, period.toMs)
-    for (const batch of store.batches(missing)) await calls.call(nodeId, STORE_CALL, batch)
+    const missingIds = store.findNewerBuckets(sheets, period.fromMs, period.toMs)
+    for (const batch of store.batches(missingIds)) await calls.call(nodeId, STORE_CALL, batch)
   }
 }

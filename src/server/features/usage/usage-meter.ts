@@ -24,7 +24,7 @@ interface OpenConnection {
   /** Returns the connection's total usage so far. */
   readonly read: () => RequestUsage
   /** The connection's usage that has already been added to a bucket. */
-  counted: RequestUsage
+  countedUsage: RequestUsage
 }
 
 interface OpenTunnel {
@@ -34,7 +34,7 @@ interface OpenTunnel {
   countedUntilMs: number
 }
 
-const NO_USE: RequestUsage = { requestBytes: 0, responseBytes: 0, durationMs: 0 }
+const ZERO_USAGE: RequestUsage = { requestBytes: 0, responseBytes: 0, durationMs: 0 }
 
 /**
  * Meters the usage of tenants and endpoints in this process, in one bucket per hour.
@@ -58,21 +58,21 @@ export class UsageMeter implements RequestWatcher {
   /** Returns a snapshot of the current hour's bucket. */
   read(): BucketJson {
     this.rollOver()
-    this.countOpen()
+    this.countOpenConnections()
     return this.bucket.toJson()
   }
 
-  finished({ request, attempts }: RequestOutcome, use: RequestUsage): void {
+  finished({ request, attempts }: RequestOutcome, requestUsage: RequestUsage): void {
     this.rollOver()
     const usage = this.getCounters(request, attempts > 0)
     usage.requests += 1
     const connection = this.connections.get(request)
     if (connection !== undefined) this.connections.delete(request)
-    addUse(usage, use, connection?.counted ?? NO_USE)
+    addUsageDelta(usage, requestUsage, connection?.countedUsage ?? ZERO_USAGE)
   }
 
   connected({ request }: RequestOutcome, read: () => RequestUsage): void {
-    this.connections.set(request, { read, counted: NO_USE })
+    this.connections.set(request, { read, countedUsage: ZERO_USAGE })
   }
 
   /**
@@ -92,17 +92,17 @@ export class UsageMeter implements RequestWatcher {
   private rollOver(): void {
     const remainingMs = this.bucket.endMs - Date.now()
     if (remainingMs > 0 && remainingMs <= 2 * HOUR_MS) return
-    this.countOpen()
+    this.countOpenConnections()
     this.hourEndCallback(this.bucket.toJson())
     this.bucket = new UsageBucket(Date.now())
   }
 
   /** Adds the usage of open connections and tunnels since they were last counted. */
-  private countOpen(): void {
+  private countOpenConnections(): void {
     for (const [request, connection] of this.connections) {
-      const use = connection.read()
-      addUse(this.getCounters(request, true), use, connection.counted)
-      connection.counted = use
+      const requestUsage = connection.read()
+      addUsageDelta(this.getCounters(request, true), requestUsage, connection.countedUsage)
+      connection.countedUsage = requestUsage
     }
     for (const tunnel of this.tunnels) this.addTunnelTime(tunnel)
   }
@@ -122,9 +122,9 @@ export class UsageMeter implements RequestWatcher {
 /**
  * Adds the difference between a request's total usage and the part that has already been counted.
  */
-function addUse(usage: Usage, use: RequestUsage, counted: RequestUsage): void {
-  usage.receivedBytes += use.requestBytes - counted.requestBytes
-  usage.sentBytes += use.responseBytes - counted.responseBytes
+function addUsageDelta(usage: Usage, requestUsage: RequestUsage, countedUsage: RequestUsage): void {
+  usage.receivedBytes += requestUsage.requestBytes - countedUsage.requestBytes
+  usage.sentBytes += requestUsage.responseBytes - countedUsage.responseBytes
   // Round the totals rather than their difference, so that rounding errors do not accumulate.
-  usage.connectionMs += Math.round(use.durationMs) - Math.round(counted.durationMs)
+  usage.connectionMs += Math.round(requestUsage.durationMs) - Math.round(countedUsage.durationMs)
 }

@@ -53,7 +53,7 @@ export class UsageReplicator {
   /** Every usage bucket from the last two weeks that has appeared in any node's index, by ID. */
   readonly knownBuckets = new Map<string, BucketRef>()
   /** The known usage buckets that no reachable node had in the last replication round. */
-  lost: readonly BucketRef[] = []
+  lostBuckets: readonly BucketRef[] = []
   private readonly options: UsageReplicatorOptions
   /**
    * The comma-separated IDs of the nodes that were reachable in the last replication round. Used to
@@ -102,22 +102,24 @@ export class UsageReplicator {
         ),
       )
     } catch (error) {
-      logger.warn('failed to replicate usage data; retrying in a minute', { reason: describeError(error) })
+      logger.warn('failed to replicate usage data; retrying in a minute', {
+        reason: describeError(error),
+      })
     } finally {
       this.isBusy = false
     }
   }
 
   private trackBuckets(indexes: readonly UsageIndex[], fromMs: number): void {
-    const heldIds = new Set<string>()
+    const availableIds = new Set<string>()
     for (const { nodeId: holder, sheets, lost = [] } of indexes) {
-      for (const { id } of sheets) heldIds.add(id)
+      for (const { id } of sheets) availableIds.add(id)
       for (const { id, nodeId = holder } of [...sheets, ...lost])
         this.knownBuckets.set(id, { id, nodeId })
     }
     for (const id of this.knownBuckets.keys())
       if (parseHourMs(id) + HOUR_MS <= fromMs) this.knownBuckets.delete(id)
-    this.lost = [...this.knownBuckets.values()].filter(({ id }) => !heldIds.has(id))
+    this.lostBuckets = [...this.knownBuckets.values()].filter(({ id }) => !availableIds.has(id))
   }
 
   /**
@@ -132,15 +134,15 @@ export class UsageReplicator {
       .filter(({ copies }) => copies === 'takes')
       .map((index) => index.nodeId)
     receivers.sort()
-    const wanted = new Map<string, string[]>()
+    const idsByHolder = new Map<string, string[]>()
     for (const { entry, holders } of findNewestCopies(indexes).values()) {
       const [{ nodeId: holder, copies }] = holders
       if (holders.length > 1 || copies === undefined || !store.shouldFetch(entry)) continue
       if (!fetchFromAll && (receivers.find((id) => id > holder) ?? receivers[0]) !== nodeId)
         continue
-      if (wanted.get(holder)?.push(entry.id) === undefined) wanted.set(holder, [entry.id])
+      if (idsByHolder.get(holder)?.push(entry.id) === undefined) idsByHolder.set(holder, [entry.id])
     }
-    return wanted
+    return idsByHolder
   }
 
   private async fetch(peerId: string, ids: readonly string[]): Promise<void> {

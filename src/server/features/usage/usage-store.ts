@@ -108,12 +108,12 @@ export class UsageStore {
    * Returns the IDs of the buckets in this period that are missing from `remoteEntries` or are
    * newer than the remote copy.
    */
-  newerThan(others: readonly BucketEntry[], fromMs: number, toMs: number): string[] {
-    const otherEntries = new Map(others.map((entry) => [entry.id, entry]))
-    const newer = this.entries(fromMs, toMs).filter((entry) =>
+  findNewerBuckets(remoteEntries: readonly BucketEntry[], fromMs: number, toMs: number): string[] {
+    const otherEntries = new Map(remoteEntries.map((entry) => [entry.id, entry]))
+    const newerEntries = this.entries(fromMs, toMs).filter((entry) =>
       isNewer(entry, otherEntries.get(entry.id)),
     )
-    return newer.map(({ id }) => id)
+    return newerEntries.map(({ id }) => id)
   }
 
   /**
@@ -126,8 +126,10 @@ export class UsageStore {
   }
 
   get(id: string): BucketJson | undefined {
-    const stored = this.buckets.get(id)
-    return stored === undefined ? undefined : (JSON.parse(stored.json.toString()) as BucketJson)
+    const storedBucket = this.buckets.get(id)
+    return storedBucket === undefined
+      ? undefined
+      : (JSON.parse(storedBucket.json.toString()) as BucketJson)
   }
 
   /** Yields the buckets with these IDs in RPC-sized batches. Unknown IDs are skipped. */
@@ -208,9 +210,9 @@ export class UsageStore {
    */
   async evict(nowMs: number): Promise<void> {
     const { bytesMax = BYTES_MAX, directory, logger } = this.options
-    const oldest = formatHour(nowMs - RETENTION_MS)
+    const oldestHour = formatHour(nowMs - RETENTION_MS)
     for (const id of [...this.buckets.keys()].toSorted()) {
-      const isTooOld = id < oldest
+      const isTooOld = id < oldestHour
       if (!isTooOld && this.bytes <= bytesMax) return
       if (!isTooOld) logger.warn('usage data evicted early: memory limit exceeded', { bucket: id })
       this.bytes -= this.buckets.get(id)?.json.length ?? 0

@@ -47,10 +47,10 @@ export class UsageTable {
    * Writes the buckets that are newer in the local store than in the database, and deletes expired
    * rows.
    */
-  async save(store: UsageStore, nowMs: number, certainMs: number): Promise<void> {
+  async save(store: UsageStore, nowMs: number, gcWatermarkMs: number): Promise<void> {
     const period = { fromMs: nowMs - RETENTION_MS, toMs: nowMs + HOUR_MS }
     const { sheets } = await this.index(period)
-    for (const id of store.newerThan(sheets, period.fromMs, period.toMs)) {
+    for (const id of store.findNewerBuckets(sheets, period.fromMs, period.toMs)) {
       const bucket = store.get(id)
       if (bucket === undefined) continue
       const { nodeId, sinceMs, openAtMs } = bucket
@@ -61,7 +61,7 @@ export class UsageTable {
     // wrong clock cannot erase all data.
     await this.database.queryIfUp(
       'DELETE FROM piko_usage WHERE since_ms < least($2, extract(epoch FROM now()) * 1000) - $1',
-      [RETENTION_MS + HOUR_MS, certainMs],
+      [RETENTION_MS + HOUR_MS, gcWatermarkMs],
     )
   }
 

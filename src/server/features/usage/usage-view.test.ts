@@ -22,7 +22,14 @@ class FakeCluster {
     const calls = this.calls.from(nodeId)
     const meter = new UsageMeter()
     const logger = new RecordingLogger()
-    const ledger = new UsageLedger({ nodeId, table, store, calls, logger, certainMs: Date.now })
+    const ledger = new UsageLedger({
+      nodeId,
+      table,
+      store,
+      calls,
+      logger,
+      getGcWatermarkMs: Date.now,
+    })
     this.calls.handle(
       nodeId,
       createMeterReporter({ nodeId, calls }, meter).handler,

@@ -52,14 +52,14 @@ export class UsageView implements UsageReader {
     // Include the previous hour, because a gap that starts in its last minute may extend into the
     // period.
     const period = { fromMs: fromMs - HOUR_MS, toMs }
-    const gathered = await this.fetchIndexes(period)
+    const indexes = await this.fetchIndexes(period)
     const sum = new UsageSum()
     const missing = await Promise.all(
-      Array.from(assignBuckets(gathered.results, fromMs), async ([holder, ids]) =>
+      Array.from(assignBuckets(indexes.results, fromMs), async ([holder, ids]) =>
         this.addTo(sum, holder, { ids, tenant, endpoint }),
       ),
     )
-    const sinceMs = Math.min(nowMs, ...gathered.results.map((index) => index.sinceMs))
+    const sinceMs = Math.min(nowMs, ...indexes.results.map((index) => index.sinceMs))
     return {
       from: formatTimestamp(fromMs),
       to: formatTimestamp(toMs),
@@ -73,10 +73,10 @@ export class UsageView implements UsageReader {
         const { tenantId, endpointId } = splitRouteKey(routeKey)
         return { tenant_id: tenantId, endpoint_id: endpointId, ...toCountsDocument(usage) }
       }),
-      gaps: findGaps(gathered.results)
+      gaps: findGaps(indexes.results)
         .filter((gap) => gap.sinceMs + SAVE_INTERVAL_MS > fromMs)
         .map((gap) => ({ node_id: gap.nodeId, since: formatTimestamp(gap.sinceMs) })),
-      missing_nodes: [...this.listUnreachable(), ...gathered.missing, ...missing.flat()],
+      missing_nodes: [...this.listUnreachable(), ...indexes.missing, ...missing.flat()],
     }
   }
 
@@ -90,7 +90,7 @@ export class UsageView implements UsageReader {
     try {
       return { ...nodes, results: [...nodes.results, await this.database.index(period)] }
     } catch (error) {
-      return { ...nodes, missing: [...nodes.missing, missingDatabase(error)] }
+      return { ...nodes, missing: [...nodes.missing, toMissingDatabase(error)] }
     }
   }
 
@@ -106,7 +106,7 @@ export class UsageView implements UsageReader {
     if (holder === DATABASE_ID && this.database !== undefined) {
       return this.database.addTo(sum, request.ids, request).then(
         () => [],
-        (error: unknown) => [missingDatabase(error)],
+        (error: unknown) => [toMissingDatabase(error)],
       )
     }
     const { results, missing } = await gather(this.calls, [holder], SUM_CALL, request)
@@ -136,7 +136,7 @@ function assignBuckets(indexes: readonly UsageIndex[], fromMs: number): Map<stri
   return ids
 }
 
-function missingDatabase(error: unknown): MissingNode {
+function toMissingDatabase(error: unknown): MissingNode {
   return { id: DATABASE_ID, error: describeError(error) }
 }
 

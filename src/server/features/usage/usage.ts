@@ -35,9 +35,10 @@ export const usage = defineFeature({
     const directory = config.stateDir === '' ? '' : join(config.stateDir, 'usage')
     const store = new UsageStore({ directory, logger })
     const database = primary?.database && new UsageTable(primary.database)
-    const certainMs = () => node.records.gcWatermarkMs
+    const getGcWatermarkMs = () => node.records.gcWatermarkMs
     const ledger =
-      primary && new UsageLedger({ nodeId, table, calls, store, database, certainMs, logger })
+      primary &&
+      new UsageLedger({ nodeId, table, calls, store, database, getGcWatermarkMs, logger })
     const meter = new UsageMeter()
     const reporter = createMeterReporter(node, meter)
     if (primary === undefined) setTimeout(() => void reporter.send(), FIRST_SEND_MS).unref()

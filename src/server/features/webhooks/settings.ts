@@ -14,8 +14,8 @@ const webhookSection = section(
         followsFile: true,
         help:
           'Secret used to sign the requests (Standard Webhooks): whsec_ followed by 24 to 64 ' +
-            'random bytes in base64. To rotate the secret, set the new and the old one, ' +
-            'separated by a space.',
+          'random bytes in base64. To rotate the secret, set the new and the old one, ' +
+          'separated by a space.',
       }),
     ),
     events: list({
@@ -50,11 +50,11 @@ const webhookSection = section(
 export const webhookItems = items(webhookSection, {
   ifEmpty: 'harmless',
   reload: true,
-  called: { noun: 'webhook', by: 'url' },
+  itemName: { noun: 'webhook', by: 'url' },
   help:
     'URLs to notify of events, such as nodes, endpoints and agents going online or offline, ' +
-      'expiring certificates and exceeded limits. Must be the same on all nodes; only one node ' +
-      'sends each event.',
+    'expiring certificates and exceeded limits. Must be the same on all nodes; only one node ' +
+    'sends each event.',
 })
 
 export type WebhookConfig = ConfigOf<typeof webhookSection>

@@ -41,10 +41,10 @@ class World {
           this.requests.push({ event: sent, node, endsMs: this.nowMs + this.latencyMs })
           this.requestsMost = Math.max(this.requestsMost, this.requests.length)
         },
-        settled: ({ id }) => {
-          for (const other of this.nodes) if (other !== node) other.settled(id)
+        onSettled: ({ id }) => {
+          for (const other of this.nodes) if (other !== node) other.markSettled(id)
         },
-        dropped: ({ id }, reason) => this.dropped.push(`${id} ${reason}`),
+        onDropped: ({ id }, reason) => this.dropped.push(`${id} ${reason}`),
       },
       () => 0.5,
     )
@@ -70,7 +70,7 @@ class World {
       for (const { event: sent, node } of ended) {
         const isAccepted = this.isReceiverUp && sent.id !== this.refused
         if (isAccepted) this.accepted.push(sent.id)
-        node.completed(sent, isAccepted ? { kind: 'accepted' } : this.failure, this.nowMs)
+        node.onDeliveryResult(sent, isAccepted ? { kind: 'accepted' } : this.failure, this.nowMs)
       }
       if (this.nowMs % 500 < stepMs) for (const node of this.nodes) node.tick(this.nowMs)
     }
@@ -164,7 +164,7 @@ test('WebhookQueue: drops the oldest events when more than 10,000 are queued', (
 
 test('WebhookQueue: does not resend an event that arrives after a peer has delivered it', () => {
   const world = new World()
-  world.nodes[0]?.settled('e1')
+  world.nodes[0]?.markSettled('e1')
   world.add(event('e1'), event('e2'))
   world.pass(100)
   expect(world.accepted).toEqual(['e2'])

@@ -55,23 +55,23 @@ export type DeliveryOutcome =
 export type DropReason = 'expired' | 'full' | 'gone'
 
 /** The callbacks through which the queue performs I/O. */
-export interface WebhookQueueHost {
+export interface WebhookQueueCallbacks {
   /**
    * Sends the event. The implementation must report the result by calling
    * `WebhookQueue.onDeliveryResult`.
    */
   send(event: PikoEvent): void
   /** Called when the event has been delivered or abandoned, so that peers can drop it too. */
-  settled(event: PikoEvent): void
+  onSettled(event: PikoEvent): void
   /** Called when the queued events have changed. */
-  changed?(): void
+  onQueueChanged?(): void
   /** Called when an event is abandoned without being delivered. */
-  dropped(event: PikoEvent, reason: DropReason): void
+  onDropped(event: PikoEvent, reason: DropReason): void
 }
 
 interface QueuedEvent {
   readonly event: PikoEvent
-  readonly lane: Lane
+  readonly subjectQueue: SubjectQueue
   readonly receivedMs: number
 }
 
@@ -79,7 +79,7 @@ interface QueuedEvent {
  * The FIFO queue of events for one subject (such as a node or an endpoint). Only the first event is
  * in flight at any time.
  */
-interface Lane {
+interface SubjectQueue {
   readonly key: string
   readonly events: Map<string, QueuedEvent>
   /** The highest event serial number seen from each node. */
@@ -104,12 +104,12 @@ interface Lane {
  * rejected event delays only the events of its own subject.
  */
 export class WebhookQueue {
-  private readonly host: WebhookQueueHost
+  private readonly callbacks: WebhookQueueCallbacks
   private readonly random: Random
   /** The queued events by ID, oldest first. */
-  private readonly queued = new Map<string, QueuedEvent>()
+  private readonly queuedEvents = new Map<string, QueuedEvent>()
   /** The per-subject queues in round-robin order: the most recently tried come last. */
-  private readonly lanes = new Map<string, Lane>()
+  private readonly subjectQueues = new Map<string, SubjectQueue>()
   /**
    * The IDs of events that were delivered or dropped on any node. Used to ignore those events if a
    * peer sends them again.
@@ -119,24 +119,24 @@ export class WebhookQueue {
   private leaderFromMs = Number.POSITIVE_INFINITY
   private pausedUntilMs = 0
   /** Maps the ID of each in-flight event to its subject's queue. */
-  private readonly inFlight = new Map<string, Lane>()
+  private readonly inFlight = new Map<string, SubjectQueue>()
   private concurrencyLimit = REQUESTS_MAX
   private retriesLeft = RETRIES_PER_TICK_MAX
   private isGone = false
 
-  constructor(host: WebhookQueueHost, random: Random) {
-    this.host = host
+  constructor(callbacks: WebhookQueueCallbacks, random: Random) {
+    this.callbacks = callbacks
     this.random = random
     this.receiverBackoff = new Backoff(RECEIVER_BACKOFF, random)
   }
 
   get size(): number {
-    return this.queued.size
+    return this.queuedEvents.size
   }
 
   /** Yields the undelivered events, oldest first. */
   *events(): Generator<PikoEvent> {
-    for (const { event } of this.queued.values()) yield event
+    for (const { event } of this.queuedEvents.values()) yield event
   }
 
   /** Returns the IDs of the most recently delivered or abandoned events. */
@@ -146,28 +146,36 @@ export class WebhookQueue {
 
   add(event: PikoEvent, nowMs: number): void {
     if (!this.isNew(event)) return
-    this.append({ event, lane: this.getOrCreateLane(event), receivedMs: nowMs })
+    this.append({ event, subjectQueue: this.getOrCreateSubjectQueue(event), receivedMs: nowMs })
     this.trim()
     this.send(nowMs)
   }
 
   /** Inserts events from a peer's queue or from disk, in timestamp order. */
   addMissed(events: readonly PikoEvent[], nowMs: number): void {
-    const missed = events
+    const missedEvents = events
       .filter((event) => this.isNew(event))
-      .map((event) => ({ event, lane: this.getOrCreateLane(event), receivedMs: nowMs }))
-    if (missed.length === 0) return
-    const merged = interleave([...this.queued.values()], missed, ({ event }) => event.timeMs)
-    this.queued.clear()
-    for (const { events: laneEvents } of this.lanes.values()) laneEvents.clear()
-    for (const queued of merged) this.append(queued)
+      .map((event) => ({
+        event,
+        subjectQueue: this.getOrCreateSubjectQueue(event),
+        receivedMs: nowMs,
+      }))
+    if (missedEvents.length === 0) return
+    const mergedEvents = interleave(
+      [...this.queuedEvents.values()],
+      missedEvents,
+      ({ event }) => event.timeMs,
+    )
+    this.queuedEvents.clear()
+    for (const { events: subjectEvents } of this.subjectQueues.values()) subjectEvents.clear()
+    for (const queuedEvents of mergedEvents) this.append(queuedEvents)
     this.trim()
   }
 
   /** Marks an event as delivered or abandoned. */
-  settled(id: string): void {
+  markSettled(id: string): void {
     this.settledEventIds.add(id)
-    this.remove(this.queued.get(id))
+    this.remove(this.queuedEvents.get(id))
   }
 
   /** Sets whether this node is the leader. Call it whenever that may have changed. */
@@ -177,30 +185,30 @@ export class WebhookQueue {
   }
 
   /** Handles the result of a delivery attempt. */
-  completed(event: PikoEvent, outcome: DeliveryOutcome, nowMs: number): void {
-    const lane = this.inFlight.get(event.id)
-    assert(lane !== undefined, 'a delivery must complete only once')
+  onDeliveryResult(event: PikoEvent, outcome: DeliveryOutcome, nowMs: number): void {
+    const subjectQueue = this.inFlight.get(event.id)
+    assert(subjectQueue !== undefined, 'a delivery must complete only once')
     this.inFlight.delete(event.id)
-    lane.isSending = false
-    lane.isRefused = outcome.kind === 'refused'
+    subjectQueue.isSending = false
+    subjectQueue.isRefused = outcome.kind === 'refused'
     if (outcome.kind === 'accepted') {
       this.receiverBackoff.reset()
       this.concurrencyLimit = Math.min(REQUESTS_MAX, this.concurrencyLimit + 1)
       this.retriesLeft = RETRIES_PER_TICK_MAX
-      lane.backoff.reset()
-      this.host.settled(event)
-      this.settled(event.id)
+      subjectQueue.backoff.reset()
+      this.callbacks.onSettled(event)
+      this.markSettled(event.id)
     } else if (outcome.kind === 'gone') {
       this.isGone = true
     } else {
       const requestedDelayMs = Math.min(outcome.retryAfterMs, DELIVERY_TTL_MS)
-      lane.retryAtMs = nowMs + Math.max(requestedDelayMs, lane.backoff.nextMs())
+      subjectQueue.retryAtMs = nowMs + Math.max(requestedDelayMs, subjectQueue.backoff.nextMs())
       if (outcome.kind === 'failed')
-        this.slowDown(nowMs + Math.max(requestedDelayMs, this.receiverBackoff.nextMs()))
+        this.backOff(nowMs + Math.max(requestedDelayMs, this.receiverBackoff.nextMs()))
     }
     // Move this subject's queue to the end of the round-robin order.
-    this.lanes.delete(lane.key)
-    if (lane.events.size > 0) this.lanes.set(lane.key, lane)
+    this.subjectQueues.delete(subjectQueue.key)
+    if (subjectQueue.events.size > 0) this.subjectQueues.set(subjectQueue.key, subjectQueue)
     this.send(nowMs)
   }
 
@@ -212,8 +220,8 @@ export class WebhookQueue {
   tick(nowMs: number): void {
     const limitMs = this.isLeader ? DELIVERY_TTL_MS : FOLLOWER_TTL_MS
     this.retriesLeft = RETRIES_PER_TICK_MAX
-    for (const queued of this.queued.values()) {
-      if (nowMs - queued.receivedMs >= limitMs) this.drop(queued, 'expired')
+    for (const queuedEvents of this.queuedEvents.values()) {
+      if (nowMs - queuedEvents.receivedMs >= limitMs) this.drop(queuedEvents, 'expired')
     }
     this.send(nowMs)
   }
@@ -226,53 +234,54 @@ export class WebhookQueue {
     if (nowMs < this.leaderFromMs) return
     if (this.isGone) return this.dropAll()
     if (nowMs < this.pausedUntilMs) return
-    for (const lane of this.lanes.values()) {
+    for (const subjectQueue of this.subjectQueues.values()) {
       if (this.inFlight.size >= this.concurrencyLimit) return
-      if (lane.needsSort) sortLane(lane)
-      const [first] = lane.events.values()
-      if (first === undefined || lane.isSending || nowMs < lane.retryAtMs) continue
-      if (lane.isRefused && this.retriesLeft-- <= 0) continue
-      lane.isSending = true
-      this.inFlight.set(first.event.id, lane)
-      this.host.send(first.event)
+      if (subjectQueue.needsSort) sortSubjectQueue(subjectQueue)
+      const [first] = subjectQueue.events.values()
+      if (first === undefined || subjectQueue.isSending || nowMs < subjectQueue.retryAtMs) continue
+      if (subjectQueue.isRefused && this.retriesLeft-- <= 0) continue
+      subjectQueue.isSending = true
+      this.inFlight.set(first.event.id, subjectQueue)
+      this.callbacks.send(first.event)
     }
   }
 
   private isNew({ id }: PikoEvent): boolean {
-    return !this.queued.has(id) && !this.settledEventIds.has(id)
+    return !this.queuedEvents.has(id) && !this.settledEventIds.has(id)
   }
 
-  private append(queued: QueuedEvent): void {
-    const { event, lane } = queued
-    if (getSerial(event) < (lane.serials.get(event.nodeId) ?? 0)) lane.needsSort = true
-    else lane.serials.set(event.nodeId, getSerial(event))
-    lane.events.set(event.id, queued)
-    this.queued.set(event.id, queued)
-    this.host.changed?.()
+  private append(queuedEvents: QueuedEvent): void {
+    const { event, subjectQueue } = queuedEvents
+    if (getSerial(event) < (subjectQueue.serials.get(event.nodeId) ?? 0))
+      subjectQueue.needsSort = true
+    else subjectQueue.serials.set(event.nodeId, getSerial(event))
+    subjectQueue.events.set(event.id, queuedEvents)
+    this.queuedEvents.set(event.id, queuedEvents)
+    this.callbacks.onQueueChanged?.()
   }
 
   private trim(): void {
-    for (const oldest of this.queued.values()) {
-      if (this.queued.size <= QUEUE_MAX) return
+    for (const oldest of this.queuedEvents.values()) {
+      if (this.queuedEvents.size <= QUEUE_MAX) return
       this.drop(oldest, 'full')
     }
   }
 
-  private slowDown(untilMs: number): void {
+  private backOff(untilMs: number): void {
     this.concurrencyLimit = 1
     this.pausedUntilMs = Math.max(this.pausedUntilMs, untilMs)
   }
 
   private dropAll(): void {
-    for (const queued of this.queued.values()) this.drop(queued, 'gone')
+    for (const queuedEvents of this.queuedEvents.values()) this.drop(queuedEvents, 'gone')
   }
 
-  private getOrCreateLane({ tenantId, subject }: PikoEvent): Lane {
+  private getOrCreateSubjectQueue({ tenantId, subject }: PikoEvent): SubjectQueue {
     const key = `${tenantId}/${subject}`
-    const existing = this.lanes.get(key)
+    const existing = this.subjectQueues.get(key)
     if (existing !== undefined) return existing
     const backoff = new Backoff(EVENT_BACKOFF, this.random)
-    const lane = {
+    const subjectQueue = {
       key,
       events: new Map(),
       serials: new Map(),
@@ -282,33 +291,34 @@ export class WebhookQueue {
       isSending: false,
       isRefused: false,
     }
-    this.lanes.set(key, lane)
-    return lane
+    this.subjectQueues.set(key, subjectQueue)
+    return subjectQueue
   }
 
-  private drop(queued: QueuedEvent, reason: DropReason): void {
-    this.settled(queued.event.id)
+  private drop(queuedEvents: QueuedEvent, reason: DropReason): void {
+    this.markSettled(queuedEvents.event.id)
     if (!this.isLeader) return
-    this.host.dropped(queued.event, reason)
+    this.callbacks.onDropped(queuedEvents.event, reason)
     // No need to notify peers of an overflow, since their queues overflow in the same way.
-    if (reason !== 'full') this.host.settled(queued.event)
+    if (reason !== 'full') this.callbacks.onSettled(queuedEvents.event)
   }
 
-  private remove(queued: QueuedEvent | undefined): void {
-    if (queued === undefined) return
-    const { event, lane } = queued
-    this.queued.delete(event.id)
-    this.host.changed?.()
-    lane.events.delete(event.id)
+  private remove(queuedEvents: QueuedEvent | undefined): void {
+    if (queuedEvents === undefined) return
+    const { event, subjectQueue } = queuedEvents
+    this.queuedEvents.delete(event.id)
+    this.callbacks.onQueueChanged?.()
+    subjectQueue.events.delete(event.id)
     // Keep an empty subject queue while its request is in flight, so that the subject's next event
     // waits for that request.
-    if (lane.events.size === 0 && !lane.isSending) this.lanes.delete(lane.key)
+    if (subjectQueue.events.size === 0 && !subjectQueue.isSending)
+      this.subjectQueues.delete(subjectQueue.key)
   }
 }
 
-function sortLane(lane: Lane): void {
-  const sorted = sortPerNode([...lane.events.values()], ({ event }) => event)
-  lane.events.clear()
-  for (const queued of sorted) lane.events.set(queued.event.id, queued)
-  lane.needsSort = false
+function sortSubjectQueue(subjectQueue: SubjectQueue): void {
+  const sorted = sortPerNode([...subjectQueue.events.values()], ({ event }) => event)
+  subjectQueue.events.clear()
+  for (const queuedEvent of sorted) subjectQueue.events.set(queuedEvent.event.id, queuedEvent)
+  subjectQueue.needsSort = false
 }

@@ -10,7 +10,7 @@ import {
   WebhookQueue,
   type DropReason,
   type DeliveryOutcome,
-  type WebhookQueueHost,
+  type WebhookQueueCallbacks,
 } from './webhook-queue.ts'
 import { classifyResponse, type WebhookReceiver, type WebhookResponse } from './webhook-receiver.ts'
 import { buildSignatureHeaders } from './webhook-signature.ts'
@@ -19,7 +19,7 @@ import { buildSignatureHeaders } from './webhook-signature.ts'
 export interface WebhookSystem {
   readonly timers: Timers
   readonly random: Random
-  readonly receiverAt: (url: URL) => Receiver
+  readonly createReceiver: (url: URL) => Receiver
 }
 
 type Receiver = Pick<WebhookReceiver, 'post' | 'close'>
@@ -31,14 +31,14 @@ export interface WebhookOptions extends WebhookSystem {
    * Notifies peers that the event has been delivered or dropped, so that they can remove it from
    * their queues.
    */
-  readonly settled: (event: PikoEvent) => void
+  readonly onSettled: (event: PikoEvent) => void
   /** Called when the queued events have changed. */
-  readonly changed: () => void
+  readonly onQueueChanged: () => void
   readonly counters: Readonly<Record<'sent' | 'failed' | 'dropped', Counter>>
 }
 
 /** One configured webhook: its queue, and delivery to its receiver. */
-export class Webhook implements WebhookQueueHost {
+export class Webhook implements WebhookQueueCallbacks {
   readonly queue: WebhookQueue
   readonly host: string
   config: WebhookConfig
@@ -51,7 +51,7 @@ export class Webhook implements WebhookQueueHost {
     this.options = options
     this.config = options.config
     this.host = url.host
-    this.receiver = options.receiverAt(url)
+    this.receiver = options.createReceiver(url)
     this.queue = new WebhookQueue(this, options.random)
   }
 
@@ -67,19 +67,19 @@ export class Webhook implements WebhookQueueHost {
     this.receiver.post(body, buildSignatureHeaders(message, this.config.secret.reveal())).then(
       (response) => this.onResponse(event, response),
       (error: unknown) =>
-        this.completed(event, { kind: 'failed', retryAfterMs: 0 }, describeError(error)),
+        this.onDeliveryResult(event, { kind: 'failed', retryAfterMs: 0 }, describeError(error)),
     )
   }
 
-  settled(event: PikoEvent): void {
-    this.options.settled(event)
+  onSettled(event: PikoEvent): void {
+    this.options.onSettled(event)
   }
 
-  changed(): void {
-    this.options.changed()
+  onQueueChanged(): void {
+    this.options.onQueueChanged()
   }
 
-  dropped({ id, type, subject }: PikoEvent, reason: DropReason): void {
+  onDropped({ id, type, subject }: PikoEvent, reason: DropReason): void {
     const { logger, counters } = this.options
     counters.dropped.inc()
     const logFields = { webhook: this.host, event: type, subject, id }
@@ -92,10 +92,10 @@ export class Webhook implements WebhookQueueHost {
 
   private onResponse(event: PikoEvent, response: WebhookResponse): void {
     const reason = `the receiver responded with status ${response.status}`
-    this.completed(event, classifyResponse(response, this.options.timers.dateMs()), reason)
+    this.onDeliveryResult(event, classifyResponse(response, this.options.timers.dateMs()), reason)
   }
 
-  private completed(event: PikoEvent, outcome: DeliveryOutcome, reason: string): void {
+  private onDeliveryResult(event: PikoEvent, outcome: DeliveryOutcome, reason: string): void {
     const { logger, counters } = this.options
     const logFields = { webhook: this.host, id: event.id, reason }
     if (outcome.kind === 'accepted') {
@@ -113,7 +113,7 @@ export class Webhook implements WebhookQueueHost {
       )
     }
     this.isFailing = outcome.kind !== 'accepted'
-    this.queue.completed(event, outcome, this.options.timers.nowMs())
+    this.queue.onDeliveryResult(event, outcome, this.options.timers.nowMs())
   }
 }
 
@@ -127,7 +127,7 @@ const DROP_MESSAGES = {
  * Returns a key that identifies the webhook on all nodes without revealing its URL, which may
  * contain a password.
  */
-export function webhookKey({ url, events, tenants }: WebhookConfig): string {
+export function getWebhookKey({ url, events, tenants }: WebhookConfig): string {
   return createHash('sha256')
     .update(JSON.stringify([url, events, tenants]))
     .digest('base64url')

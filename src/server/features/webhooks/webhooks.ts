@@ -13,7 +13,7 @@ import { definePrimaryFeature } from '../feature.ts'
 import { SavedState, type SavedStateOptions } from '../saved-state.ts'
 import type { WebhookConfig } from './settings.ts'
 import { WebhookReceiver } from './webhook-receiver.ts'
-import { Webhook, webhookKey, type WebhookSystem } from './webhook.ts'
+import { Webhook, getWebhookKey, type WebhookSystem } from './webhook.ts'
 
 const TICK_MS = 500
 
@@ -46,16 +46,16 @@ interface WebhooksOptions extends WebhookSystem, Pick<SavedStateOptions, 'stateD
 export class Webhooks {
   readonly handlers: readonly CallHandler[]
   private readonly options: WebhooksOptions
-  private readonly shared: PeerLists<SettledMessage>
+  private readonly peerLists: PeerLists<SettledMessage>
   private readonly webhooks = new Map<string, Webhook>()
-  private readonly saved: SavedState
+  private readonly savedState: SavedState
   private readonly counters
   private readonly cancelTimer: () => void
 
   constructor(options: WebhooksOptions) {
     this.options = options
     const { bus, metrics } = options
-    this.shared = new PeerLists({
+    this.peerLists = new PeerLists({
       ...options,
       updates: {
         name: 'webhook-settled',
@@ -80,11 +80,11 @@ export class Webhooks {
         },
       ],
     })
-    this.handlers = this.shared.handlers
-    this.saved = new SavedState({
+    this.handlers = this.peerLists.handlers
+    this.savedState = new SavedState({
       ...options,
       name: 'webhooks.json',
-      content: () => this.content(),
+      content: () => this.buildSavedState(),
     })
     bus.subscribe((event) => this.add(event))
     this.counters = createCounters(metrics)
@@ -104,19 +104,19 @@ export class Webhooks {
     const isDone = () => [...this.webhooks.values()].every(({ queue }) => queue.size === 0)
     const { order, timers } = this.options
     if (order.peers().length === 0) await waitForLastEvents(isDone, timers)
-    await this.saved.close()
+    await this.savedState.close()
   }
 
   /** Applies the configured webhooks. Unchanged webhooks keep their queued events. */
   reload({ webhooks: configs }: Pick<ServerConfig, 'webhooks'>): void {
-    const configured = new Map(configs.map((config) => [webhookKey(config), config]))
+    const configsByKey = new Map(configs.map((config) => [getWebhookKey(config), config]))
     for (const [key, webhook] of this.webhooks) {
-      if (configured.has(key)) continue
+      if (configsByKey.has(key)) continue
       webhook.close()
       this.webhooks.delete(key)
-      this.saved.markChanged()
+      this.savedState.markChanged()
     }
-    for (const [key, config] of configured) {
+    for (const [key, config] of configsByKey) {
       const webhook = this.webhooks.get(key)
       if (webhook === undefined) this.webhooks.set(key, this.create(key, config))
       else webhook.reload(config)
@@ -125,15 +125,15 @@ export class Webhooks {
 
   /** Loads the events that were still queued when the node stopped. */
   async load(): Promise<void> {
-    const { waiting } = await this.saved.load()
+    const { waiting: savedQueues } = await this.savedState.load()
     for (const key of this.webhooks.keys()) {
-      const events = (waiting as Readonly<Record<string, unknown>> | null | undefined)?.[key]
+      const events = (savedQueues as Readonly<Record<string, unknown>> | null | undefined)?.[key]
       if (Array.isArray(events)) this.addMissed(events, key)
     }
   }
 
   async restore(): Promise<void> {
-    if (this.webhooks.size > 0) await this.shared.tick()
+    if (this.webhooks.size > 0) await this.peerLists.tick()
   }
 
   close(): void {
@@ -146,8 +146,8 @@ export class Webhooks {
     return new Webhook({
       ...this.options,
       config,
-      settled: ({ id }) => this.shared.updates.send({ webhook: key, id }),
-      changed: () => this.saved.markChanged(),
+      onSettled: ({ id }) => this.peerLists.updates.send({ webhook: key, id }),
+      onQueueChanged: () => this.savedState.markChanged(),
       counters: {
         sent: this.counters.sent.with(host),
         failed: this.counters.failed.with(host),
@@ -157,7 +157,7 @@ export class Webhooks {
   }
 
   /** Returns the contents of the state file: the queued events, by webhook key. */
-  private content(): object {
+  private buildSavedState(): object {
     const lists = Array.from(
       this.webhooks,
       ([key, { queue }]) => [key, [...queue.events()]] as const,
@@ -193,13 +193,13 @@ export class Webhooks {
   }
 
   private onSettledByPeer(ids: readonly unknown[], key: string): void {
-    for (const id of ids) if (typeof id === 'string') this.webhooks.get(key)?.queue.settled(id)
+    for (const id of ids) if (typeof id === 'string') this.webhooks.get(key)?.queue.markSettled(id)
   }
 
   private tick(): void {
     if (this.webhooks.size === 0) return
     const nowMs = this.options.timers.nowMs()
-    void this.shared.tick()
+    void this.peerLists.tick()
     const isOldest = this.options.order.rank === 0
     for (const { queue } of this.webhooks.values()) {
       queue.setLeader(isOldest, nowMs)
@@ -219,7 +219,7 @@ export const webhooks = definePrimaryFeature({
       stateDir: config.stateDir,
       timers: SYSTEM_TIMERS,
       random: Math.random,
-      receiverAt: (url) => new WebhookReceiver(url),
+      createReceiver: (url) => new WebhookReceiver(url),
     })
     manager.reload(config)
     return manager

@@ -9,7 +9,7 @@ import { formatDiagnostics } from '../../../../src/config/diagnostics/format-dia
 import { loadConfig } from '../../../../src/config/read/load-config.ts'
 import { ConfigError } from '../../../../src/config/diagnostics/diagnostic.ts'
 import { walkLeaves } from '../../../../src/config/schema/section.ts'
-import type { Leaf, Section } from '../../../../src/config/schema/section.ts'
+import type { LeafSetting, Section } from '../../../../src/config/schema/section.ts'
 import { serverConfig } from '../../../../src/server/settings.ts'
 import { damaged, mostly } from '../damage.ts'
 import { fuzzTarget } from '../fuzz-target.ts'
@@ -35,7 +35,7 @@ const documents = fc.nat(ROOTS.length - 1).chain((root) => {
 })
 
 /** Valid values of a setting. */
-function rightText(setting: Leaf['setting']): fc.Arbitrary<string> {
+function rightText(setting: LeafSetting['setting']): fc.Arbitrary<string> {
   if (setting.node === 'items') return fc.constant('[]')
   if (setting.node === 'list') return fc.constantFrom('[]', '[10.0.0.1]', 'a')
   const texts = [setting.format(setting.initial), ...(setting.choices ?? [])]

@@ -15,7 +15,12 @@ import {
 import { blows, cuts, mostly, pieces, struck } from '../damage.ts'
 import { fuzzTarget } from '../fuzz-target.ts'
 
-const LIMITS = { streamsMax: 4, heldBytesMax: 1_500, headBytesMax: 400, writeStallTimeoutMs: 9_000 }
+const LIMITS = {
+  streamsMax: 4,
+  bufferedBytesMax: 1_500,
+  headBytesMax: 400,
+  writeStallTimeoutMs: 9_000,
+}
 
 const field = mostly(
   fc.constantFrom<Http2Field>(['a', 'b'], ['te', 'trailers'], ['content-length', '5']),
@@ -67,7 +72,10 @@ class Program implements ServerHost {
 
   constructor(isServer: boolean, seed: number) {
     this.random = seededRandom(seed)
-    const budget = { hold: (bytes: number) => (this.heldBytes += bytes) >= 0, grow: () => true }
+    const budget = {
+      adjustBufferedBytes: (bytes: number) => (this.heldBytes += bytes) >= 0,
+      grow: () => true,
+    }
     const config = { ...DEFAULT_CONNECTION_CONFIG, ...LIMITS, budget }
     this.connection = new (isServer ? ServerConnection : ClientConnection)(config, this, 0)
     this.connection.receive(Buffer.concat([...(isServer ? [PREFACE] : []), frames.settings()]), 0)
@@ -77,7 +85,7 @@ class Program implements ServerHost {
   act(nowMs: number): void {
     const { connection, random } = this
     ok(connection.streamCount <= LIMITS.streamsMax, 'streams are bounded')
-    ok(this.heldBytes >= 0 && this.heldBytes <= LIMITS.heldBytesMax, 'held bytes are bounded')
+    ok(this.heldBytes >= 0 && this.heldBytes <= LIMITS.bufferedBytesMax, 'held bytes are bounded')
     this.open()
     this.useAny()
     if (random() < 0.2) connection.setCongested(random() < 0.5)
@@ -93,7 +101,7 @@ class Program implements ServerHost {
   }
 
   write(): void {
-    ok(!this.isOver, 'writeLent is not called after end')
+    ok(!this.isOver, 'writeBorrowed must not be called after end')
   }
 
   request(stream: Stream): void {

@@ -3,12 +3,12 @@ import { createHmac, createPublicKey, generateKeyPairSync, sign, verify } from '
 import type { KeyObject } from 'node:crypto'
 import { deepStrictEqual, strictEqual } from 'node:assert/strict'
 import fc from 'fast-check'
-import { allows } from '../../../../src/auth/grant.ts'
+import { allowsEndpoint } from '../../../../src/auth/grant.ts'
 import type { Scope } from '../../../../src/auth/grant.ts'
 import { JwtVerifier } from '../../../../src/auth/jwt-verifier.ts'
 import type { Verdict } from '../../../../src/auth/jwt-verifier.ts'
 import { StaticKeys } from '../../../../src/auth/key-sources.ts'
-import { ecdsaKey, hmacKey, rsaKey } from '../../../../src/auth/verification-key.ts'
+import { parseEcdsaKey, createHmacKey, parseRsaKey } from '../../../../src/auth/verification-key.ts'
 import { RecordingLogger } from '../../../support/recording-logger.ts'
 import { blows, mostly, struck } from '../damage.ts'
 import { fuzzTarget } from '../fuzz-target.ts'
@@ -97,7 +97,11 @@ export const jwt = fuzzTarget('jwt', inputs, async (input) => {
   const token = tokenOf(input)
   const logger = new RecordingLogger()
   const verifier = new JwtVerifier({
-    keys: new StaticKeys([hmacKey(SECRET), rsaKey(RSA_PEM), ecdsaKey(pem(EC.publicKey))]),
+    keys: new StaticKeys([
+      createHmacKey(SECRET),
+      parseRsaKey(RSA_PEM),
+      parseEcdsaKey(pem(EC.publicKey)),
+    ]),
     audience: AUDIENCE,
     issuer: '',
     requireEndpoints,
@@ -187,7 +191,7 @@ function comparePermissions(
   for (const scope of scopes) {
     for (const id of ids) {
       const may = mayNaively(own, scope, id) ?? !expected.requireEndpoints
-      strictEqual(allows(verdict, scope, id), may, `${scope} ${id}`)
+      strictEqual(allowsEndpoint(verdict, scope, id), may, `${scope} ${id}`)
     }
   }
 }

@@ -17,7 +17,7 @@ const CONFIG: Omit<SessionConfig, 'role'> = {
   ...DEFAULT_SESSION_CONFIG,
   acceptStreams: true,
   streamsMax: STREAMS_MAX,
-  heldBytesMax: HELD_BYTES_MAX,
+  bufferedBytesMax: HELD_BYTES_MAX,
   unackedMax: 2,
 }
 

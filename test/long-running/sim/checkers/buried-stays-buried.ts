@@ -25,7 +25,7 @@ export function buriedStaysBuried(world: World): Checker {
         if (event.type !== 'joined' || grave === undefined) continue
         // A clock that jumps forward ages tombstones, so only the first half of their life is
         // certain.
-        const isRemembered = world.nowMs - grave.at < world.config.tombstoneMs / 2
+        const isRemembered = world.nowMs - grave.at < world.config.nodeTombstoneTtlMs / 2
         if (isRemembered && compareIncarnations(event, grave) <= 0) {
           world.fail(name, `${process.id} took ${event.id} back as the incarnation it had buried`)
         }

@@ -31,13 +31,13 @@ export function noZombies(world: World): Checker {
     const running = [...world.processes.values()]
     for (const { process: ended, at } of world.endings) {
       if (givenUp.has(ended) || running.length === 0) continue
-      if (world.nowMs - at < world.config.forgetAfterMs) continue
+      if (world.nowMs - at < world.config.removeAfterMs) continue
       if (running.every((observer) => holdsGone(observer, ended))) givenUp.add(ended)
     }
   }
 
   const checkForgotten = ({ process }: Step): void => {
-    const boundMs = noticeBoundMs(world) + world.config.forgetAfterMs
+    const boundMs = noticeBoundMs(world) + world.config.removeAfterMs
     for (const { process: ended, at } of world.endings) {
       if (world.nowMs - Math.max(at, process.awakeSince) < boundMs) continue
       if (process.gossiper.cluster.peer(ended.id)?.generation !== generationOf(ended)) continue
@@ -60,7 +60,7 @@ export function noZombies(world: World): Checker {
  * packet counts as new while its address proof is valid.
  */
 function noticeBoundMs({ config }: World): number {
-  return config.forgetAfterMs + 3 * config.unreachableAfterMaxMs + 1_000
+  return config.removeAfterMs + 3 * config.unreachableAfterMaxMs + 1_000
 }
 
 function isRoutable(observer: SimProcess, ended: SimProcess): boolean {

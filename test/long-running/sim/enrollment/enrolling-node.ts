@@ -93,8 +93,14 @@ export class EnrollingNode extends SimNode {
     const shared = { nodeId, calls, order, timers, logger }
     this.members = new MemberWatch({ ...shared, consensus, file, isInDoubt })
     const registrar = new Registrar(this.services, { order } as PrimaryServices, this.roster)
+    const memberParts = {
+      handlers: this.members.handlers,
+      load: async () => this.members.load(),
+      restore: async () => this.members.restore(),
+      beginShutdown: async () => this.members.leave(),
+    }
     // The simulation has no tunnels.
-    this.features.push(this.members, registrar, { handlers: [handler(IS_ONLINE, () => false)] })
+    this.features.push(memberParts, registrar, { handlers: [handler(IS_ONLINE, () => false)] })
   }
 
   /** Resolves with `enrolled`, or with the status and the text of the refusal. Never rejects. */

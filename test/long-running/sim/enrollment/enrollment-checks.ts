@@ -1,5 +1,5 @@
 import type { AgentRecord } from '../../../../src/server/features/agents/agent-record.ts'
-import { enrollmentId } from '../../../../src/server/features/agents/enrollment/agent-index.ts'
+import { getEnrollmentId } from '../../../../src/server/features/agents/enrollment/agent-index.ts'
 import type { RecordWorld } from '../records/record-world.ts'
 import type { AgentWatch, EnrollingNode } from './enrolling-node.ts'
 
@@ -18,7 +18,7 @@ export class EnrollmentChecks implements AgentWatch {
   /** The ids of the join keys that let a re-imaged device take its name. */
   readonly reenrolling = new Set<string>()
   private readonly sim: RecordWorld
-  /** All enrollments, by `enrollmentId`. */
+  /** All enrollments, by `getEnrollmentId`. */
   private readonly seen = new Map<string, { readonly key: string; readonly agent: AgentRecord }>()
   /** The enrollments that an operator has begun to clear. */
   private readonly marked = new Set<string>()
@@ -33,7 +33,7 @@ export class EnrollmentChecks implements AgentWatch {
   holds(node: EnrollingNode, key: string, agent: AgentRecord | undefined): void {
     if (agent === undefined) return
     const { sim, seen } = this
-    const id = enrollmentId({ key, agent })
+    const id = getEnrollmentId({ key, agent })
     const removed = this.removedAt.get(node) ?? new Set()
     this.removedAt.set(node, removed)
     if (agent.state === 'removed') removed.add(id)
@@ -57,7 +57,7 @@ export class EnrollmentChecks implements AgentWatch {
 
   /** Notes that an operator got a 200 for removing or clearing this agent. */
   ended(key: string, agent: AgentRecord, how: 'removed' | 'cleared'): void {
-    const id = enrollmentId({ key, agent })
+    const id = getEnrollmentId({ key, agent })
     if (this.acknowledged.get(id) !== 'cleared') this.acknowledged.set(id, how)
   }
 
@@ -65,7 +65,7 @@ export class EnrollmentChecks implements AgentWatch {
   amissAt({ id: nodeId, roster }: EnrollingNode): string | undefined {
     for (const [id, { key }] of this.seen) {
       const agent = roster.get(key)
-      const held = agent !== undefined && enrollmentId({ key, agent }) === id ? agent : undefined
+      const held = agent !== undefined && getEnrollmentId({ key, agent }) === id ? agent : undefined
       const end = this.acknowledged.get(id)
       if (held === undefined && !this.marked.has(id)) return `${nodeId} has lost ${id}`
       if (held !== undefined && end === 'cleared') return `${nodeId} has the cleared ${id}`

@@ -10,7 +10,7 @@ import { waitForLastEvents } from '../../../../src/server/events/last-events.ts'
 import { EventLog } from '../../../../src/server/features/event-feed/event-log.ts'
 import { EventSharing } from '../../../../src/server/features/event-feed/event-sharing.ts'
 import type { FeatureParts } from '../../../../src/server/features/feature.ts'
-import { webhookKey } from '../../../../src/server/features/webhooks/webhook.ts'
+import { getWebhookKey } from '../../../../src/server/features/webhooks/webhook.ts'
 import { Webhooks } from '../../../../src/server/features/webhooks/webhooks.ts'
 import { ClusterJoin, JoinError } from '../../../../src/server/membership/cluster-join.ts'
 import { InitialSync } from '../../../../src/server/membership/initial-sync.ts'
@@ -133,12 +133,12 @@ export class SimNode {
       metrics: new Metrics(),
       logger,
       random: sim.random,
-      receiverAt: () => ({ post, close: () => {} }),
+      createReceiver: () => ({ post, close: () => {} }),
       stateDir: disk === undefined ? '' : 'disk',
       ...(disk && { openFile: () => disk.webhookFile(pause) }),
     })
     this.webhooks.reload({ webhooks: [WEBHOOK] })
-    const parts = [this.records, this.sharing.shared, this.webhooks]
+    const parts = [this.records, this.sharing.peerLists, this.webhooks]
     this.handlers = parts.flatMap(({ handlers }) => handlers)
   }
 
@@ -175,7 +175,7 @@ export class SimNode {
     }
     const restored = [this.webhooks, ...this.features].map(async (one) => one.restore?.())
     await Promise.race([Promise.all(restored), timers.wait(RESTORE_MS)])
-    timers.every(CATCH_UP_TICK_MS, () => void this.sharing.shared.tick())
+    timers.every(CATCH_UP_TICK_MS, () => void this.sharing.peerLists.tick())
     this.sharing.start()
     this.watch.serves(this)
     if (this.isUninformed) this.bus.emit({ type: 'node.uninformed', subject: this.id })
@@ -187,8 +187,8 @@ export class SimNode {
   async flush(): Promise<void> {
     this.state = 'stopping'
     this.advertise(LEAVING_KEY, 'true')
-    for (const feature of this.features) await feature.leave?.()
-    const sent = waitForLastEvents(() => !this.sharing.shared.updates.isBusy, this.timers)
+    for (const feature of this.features) await feature.beginShutdown?.()
+    const sent = waitForLastEvents(() => !this.sharing.peerLists.updates.isBusy, this.timers)
     await Promise.all([sent, this.webhooks.flush()])
   }
 
@@ -216,7 +216,7 @@ export class SimNode {
 
   /** The ids of the events that wait for the webhook now. */
   async waiting(): Promise<string[]> {
-    const events = await this.respond('webhook-events', { of: webhookKey(WEBHOOK), from: 0 }, '')
+    const events = await this.respond('webhook-events', { of: getWebhookKey(WEBHOOK), from: 0 }, '')
     return (events as { id: string }[]).map(({ id }) => id)
   }
 

@@ -77,7 +77,8 @@ export function writeName(name: string): Buffer {
     Buffer.of(0),
   ])
   const areLabelsValid = parts.every(({ length }) => length > 0 && length <= LABEL_BYTES_MAX)
-  if (!areLabelsValid || bytes.length > NAME_BYTES_MAX) throw new Error(`${name} is not a valid DNS name`)
+  if (!areLabelsValid || bytes.length > NAME_BYTES_MAX)
+    throw new Error(`${name} is not a valid DNS name`)
   return bytes
 }
 
@@ -107,7 +108,8 @@ export function readResponse(bytes: Buffer): DnsResponse {
     const data = bytes.subarray(dataStart, offset)
     records.push({ name, ...fields, ttl: bytes.readUInt32BE(end + 4), data, start, dataStart })
   }
-  if (offset !== bytes.length) throw new RangeError('the DNS message length does not match its records')
+  if (offset !== bytes.length)
+    throw new RangeError('the DNS message length does not match its records')
   return { bytes, code: bytes.readUInt8(3) & 0x0f, records }
 }
 

@@ -55,11 +55,13 @@ export function verifySignature(
 ): string | undefined {
   const record = records.at(-1)
   const additionalCount = bytes.readUInt16BE(10)
-  if (record?.type !== TYPE.tsig || additionalCount === 0) return "the server's response is not signed"
+  if (record?.type !== TYPE.tsig || additionalCount === 0)
+    return "the server's response is not signed"
   const { end } = readName(bytes, record.dataStart)
   const macEnd = end + 10 + bytes.readUInt16BE(end + 8)
   const error = bytes.readUInt16BE(macEnd + 2)
-  if (error !== 0) return TSIG_ERRORS[error] ?? `the server rejected the TSIG signature with error ${error}`
+  if (error !== 0)
+    return TSIG_ERRORS[error] ?? `the server rejected the TSIG signature with error ${error}`
   const unsigned = Buffer.from(bytes.subarray(0, record.start))
   unsigned.writeUInt16BE(bytes.readUInt16BE(macEnd), 0)
   unsigned.writeUInt16BE(additionalCount - 1, 10)

@@ -69,13 +69,14 @@ export async function updateZone(
         : { ...change, zone: target.zone }
     const data = Buffer.concat([Buffer.of(change.value.length), Buffer.from(change.value)])
     // RFC 2136: class IN adds a record to an RRset (§2.5.1), and class NONE deletes one (§2.5.4).
-    const isAdded = change.action === 'present'
-    const classAndTtl = isAdded
+    const isAddition = change.action === 'present'
+    const classAndTtl = isAddition
       ? { class: CLASS.internet, ttl: TTL_SECONDS }
       : { class: CLASS.none, ttl: 0 }
     const updates = [{ name, type: TYPE.txt, data, ...classAndTtl }]
     const { code } = await sendRequest({ opcode: OPCODE.update, name: zone, updates })
-    if (code !== 0) throw new Error(`the server responded with ${RCODE_NAMES[code] ?? code} for the zone ${zone}`)
+    if (code !== 0)
+      throw new Error(`the server responded with ${RCODE_NAMES[code] ?? code} for the zone ${zone}`)
   } catch (cause) {
     const message = `failed to update ${change.name} on the name server ${formatHostPort(server)}`
     throw new Error(message, { cause })
@@ -156,7 +157,9 @@ async function exchange(
  */
 async function send(server: HostPort, message: Buffer, signal: AbortSignal): Promise<Buffer> {
   const socket = addAbortSignal(signal, connect({ ...server, timeout: IDLE_TIMEOUT_MS }))
-  socket.once('timeout', () => socket.destroy(new Error("timed out waiting for the server's response")))
+  socket.once('timeout', () =>
+    socket.destroy(new Error("timed out waiting for the server's response")),
+  )
   socket.write(Buffer.concat([writeUint16s(message.length), message]))
   let received = Buffer.of()
   for await (const chunk of socket as AsyncIterable<Buffer>) {

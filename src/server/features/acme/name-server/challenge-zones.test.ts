@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { dnsQuery, edns, delegated, ZONE } from '../../../../../test/support/dns-queries.ts'
 import { readResponse, TYPE } from '../dns/dns-message.ts'
-import { ChallengeZones, MESSAGE_BYTES_MAX, VALUES_MAX } from './challenge-zones.ts'
+import { ChallengeZones, MESSAGE_BYTES_MAX, TXT_VALUES_MAX } from './challenge-zones.ts'
 
 const CODES = ['ok', 'FORMERR', 'SERVFAIL', 'NXDOMAIN', 'NOTIMP', 'REFUSED']
 const TYPES = new Map(Object.entries(TYPE).map(([name, type]) => [type, name]))
@@ -73,7 +73,7 @@ test('ChallengeZones: sends no negative DNS responses until the challenge record
 
 test('ChallengeZones: withdrawing one challenge keeps the other challenges', () => {
   const zones = delegated(new ChallengeZones(), ['one', 'two'])
-  zones.withdraw('one')
+  zones.removeTxtRecord('one')
   const { records } = readResponse(zones.respond(dnsQuery(), 'udp'))
   expect(records.map(({ data }) => String(data.subarray(1)))).toEqual(['two'])
 })
@@ -85,7 +85,7 @@ test.each([
   [8, [edns({ size: 100 })], 'udp', 8],
   [21, [edns({ size: 4_096 })], 'udp', 21],
   [22, [edns({ size: 4_096 })], 'udp', 0],
-  [VALUES_MAX + 1, [edns({ size: 512 })], 'tcp', VALUES_MAX],
+  [TXT_VALUES_MAX + 1, [edns({ size: 512 })], 'tcp', TXT_VALUES_MAX],
 ])(
   'ChallengeZones: a response with %i TXT values is truncated only if it exceeds the size ' +
     'limit (%#)',

@@ -14,7 +14,7 @@ const QUERY_RECORDS_MAX = 3
  * The maximum number of challenges served at once; the oldest are evicted. At most eight orders run
  * concurrently.
  */
-export const VALUES_MAX = 64
+export const TXT_VALUES_MAX = 64
 
 const PREFIX = '_acme-challenge.'
 /** The placeholder mailbox in the SOA record. `piko doctor` uses it to recognize a Piko node. */
@@ -101,18 +101,18 @@ export class ChallengeZones {
    * queries get SERVFAIL.
    */
   private zones: { readonly names: ReadonlySet<string>; readonly server: Buffer } | undefined
-  private readonly values = new BoundedMap<string, { zone: string; text: string }>(VALUES_MAX)
+  private readonly values = new BoundedMap<string, { zone: string; text: string }>(TXT_VALUES_MAX)
 
-  delegate({ domains, nameServer }: Delegation): void {
+  setDelegation({ domains, nameServer }: Delegation): void {
     this.zones = { names: new Set(domains.map(toZoneName)), server: writeName(nameServer) }
   }
 
   /** Adds a TXT record under a caller-chosen key. `text` must not exceed 255 bytes. */
-  present(key: string, domain: string, text: string): void {
+  addTxtRecord(key: string, domain: string, text: string): void {
     this.values.set(key, { zone: toZoneName(domain), text })
   }
 
-  withdraw(key: string): void {
+  removeTxtRecord(key: string): void {
     this.values.delete(key)
   }
 
@@ -151,8 +151,8 @@ export class ChallengeZones {
     // name's wire format is one byte longer than its string form.
     const ownerOffset = HEADER_BYTES + question.length - 4 - (zone.length + 1)
     const buildRecord = (kind: number, ...data: readonly Buffer[]): Buffer => {
-      const fields = { type: kind, class: CLASS.internet, ttl: TTL_SECONDS }
-      return writeRecord({ name: ownerOffset, ...fields, data: Buffer.concat(data) })
+      const recordFields = { type: kind, class: CLASS.internet, ttl: TTL_SECONDS }
+      return writeRecord({ name: ownerOffset, ...recordFields, data: Buffer.concat(data) })
     }
     const soa = buildRecord(TYPE.soa, this.zones.server, writeName(MAILBOX), SOA_NUMBERS)
     if (name !== zone) return { code: RCODE.noSuchName, authority: soa }
@@ -184,26 +184,26 @@ function hasWellFormedOptions(data: Buffer): boolean {
   return offset === data.length
 }
 
-const MALFORMED: Query = { question: Buffer.of(), name: '', options: [] }
+const MALFORMED_QUERY: Query = { question: Buffer.of(), name: '', options: [] }
 
 /** Parses a query. The section counts are checked first, to bound the parsing work. */
 function readQuery(bytes: Buffer): Query {
   const [questions, additional] = [bytes.readUInt16BE(4), bytes.readUInt16BE(10)]
   const count = bytes.readUInt16BE(6) + bytes.readUInt16BE(8) + additional
   if (bytes.length > MESSAGE_BYTES_MAX || questions > 1 || count > QUERY_RECORDS_MAX) {
-    return MALFORMED
+    return MALFORMED_QUERY
   }
   try {
     const { records } = readResponse(bytes)
     const options = records.slice(count - additional).filter(({ type }) => type === TYPE.opt)
-    if (questions === 0) return { ...MALFORMED, options }
+    if (questions === 0) return { ...MALFORMED_QUERY, options }
     const { name, end, isCompressed } = readName(bytes, HEADER_BYTES)
     // The question holds the first name in the message, so a compression pointer in it is invalid
     // (RFC 1035 §4.1.4).
-    if (isCompressed) return MALFORMED
+    if (isCompressed) return MALFORMED_QUERY
     return { question: bytes.subarray(HEADER_BYTES, end + 4), name, options }
   } catch {
-    return MALFORMED
+    return MALFORMED_QUERY
   }
 }
 
@@ -254,6 +254,6 @@ function writeResponse(
  */
 function writeOptRecord(queryOpt: DnsRecord, code: number): Buffer {
   const ttl = ((code >> 4) << 24) | (queryOpt.ttl & DNSSEC_OK)
-  const fields = { type: TYPE.opt, class: MESSAGE_BYTES_MAX, ttl }
-  return writeRecord({ name: '.', ...fields, data: Buffer.of() })
+  const recordFields = { type: TYPE.opt, class: MESSAGE_BYTES_MAX, ttl }
+  return writeRecord({ name: '.', ...recordFields, data: Buffer.of() })
 }

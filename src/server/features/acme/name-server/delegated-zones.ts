@@ -4,11 +4,11 @@ import type { ServerConfig } from '../../../settings.ts'
 import type { NodeServices, PrimaryServices } from '../../feature.ts'
 import type { CertificatesDocument } from '../certificate-documents.ts'
 import { computeTxtValue } from '../protocol/challenge-solver.ts'
-import { CHALLENGE, challengeKey } from '../records.ts'
+import { CHALLENGE, getChallengeRecordKey } from '../records.ts'
 import { getDelegation } from '../settings.ts'
 import type { NameServer } from './name-server.ts'
 
-const KEY_PREFIX = challengeKey('dns-01', '')
+const KEY_PREFIX = getChallengeRecordKey('dns-01', '')
 
 /**
  * Runs the NameServer on a node with `acme.dns.bind_addr`, and keeps it up to date with the
@@ -49,7 +49,7 @@ export class DelegatedZones {
 
   reload(config: ServerConfig): void {
     const delegation = getDelegation(config)
-    if (this.isStarted && delegation !== undefined) this.server?.zones.delegate(delegation)
+    if (this.isStarted && delegation !== undefined) this.server?.zones.setDelegation(delegation)
   }
 
   /** Lists the NS records that the operator must create, for the admin API. */
@@ -68,7 +68,7 @@ export class DelegatedZones {
     if (this.server === undefined || !key.startsWith(KEY_PREFIX)) return
     const { zones } = this.server
     const value = this.node.records.get(CHALLENGE, key)?.value
-    if (value === undefined) zones.withdraw(key)
-    else zones.present(key, value.name, computeTxtValue(value))
+    if (value === undefined) zones.removeTxtRecord(key)
+    else zones.addTxtRecord(key, value.name, computeTxtValue(value))
   }
 }

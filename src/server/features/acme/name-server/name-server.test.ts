@@ -34,7 +34,7 @@ async function answered(socket) {
 }
 
 test('NameServer: at the connection limit, evicts the oldest connection of the client with the most connections', async () => {
-skipWithout('loopback range')
+  skipWithout('loopback range')
   const { dial, exceeded } = await start()
   const [quiet, oldest] = [await dial('127.0.0.2'), await dial()]
   await Promise.all(Array.from({ length: CONNECTIONS_MAX - 2 }, async () => dial()))

@@ -38,10 +38,13 @@ test.each([
   ],
   ['a greater length', framed(Buffer.alloc(MESSAGE_BYTES_MAX + 1)).subarray(0, 2), 0, true],
   ['a query and an empty message', Buffer.concat([framed(QUERY), Buffer.alloc(2)]), 1, true],
-])('QueryLimits: sends the expected responses on a TCP connection with %s', (_, sent, answers, isLast) => {
-  const read = new QueryLimits(delegated(new ChallengeZones()), () => {}).createStreamReader('')
-  expect(read(sent, 0)).toEqual({ bytes: times(answers, framed(ANSWER)), isLast })
-})
+])(
+  'QueryLimits: sends the expected responses on a TCP connection with %s',
+  (_, sent, answers, isLast) => {
+    const read = new QueryLimits(delegated(new ChallengeZones()), () => {}).createStreamReader('')
+    expect(read(sent, 0)).toEqual({ bytes: times(answers, framed(ANSWER)), isLast })
+  },
+)
 
 test('QueryLimits: closes connections that exceed the TCP rate limit', () => {
   const limits = new QueryLimits({ respond: () => ANSWER }, () => {})

@@ -8,7 +8,7 @@ import { sha256 } from '../../../records/record.ts'
 import type { NodeServices } from '../../feature.ts'
 import { AcmeClient } from '../protocol/acme-client.ts'
 import { AcmeError } from '../protocol/acme-error.ts'
-import { newPrivateKey } from '../protocol/x509.ts'
+import { generatePrivateKey } from '../protocol/x509.ts'
 import { ACCOUNT, getAccountId, type StoredAccount } from '../records.ts'
 
 /** The minimum time between two automatic replacements of an unusable account. */
@@ -16,7 +16,7 @@ const REPLACE_INTERVAL_MIN_MS = DAY_MS
 
 /** The cluster's ACME account, registered with the CA and stored in the records. */
 export interface Account {
-  readonly getClient: AcmeClient
+  readonly client: AcmeClient
   /**
    * The hash of the account key. It identifies the account even if the key is re-registered and
    * gets a new account URL.
@@ -34,13 +34,13 @@ export interface Account {
 export class AccountManager {
   private readonly node: Pick<NodeServices, 'config' | 'records'>
   private readonly logger: Logger
-  private readonly trust: ClientTlsFiles
+  private readonly tlsFiles: ClientTlsFiles
   private readonly recordKey: string
   /** Serializes account changes, so that concurrent orders create only one account. */
-  private readonly changes = new SerialQueue()
+  private readonly changeQueue = new SerialQueue()
   /** The cached client, and the account key, TLS settings and EAB key that it was created with. */
   private cachedClient:
-    | { readonly parts: readonly unknown[]; readonly getClient: AcmeClient }
+    | { readonly parts: readonly unknown[]; readonly client: AcmeClient }
     | undefined
   /**
    * The private key for the next account registration. Retries reuse this key until it has been
@@ -54,7 +54,7 @@ export class AccountManager {
     const settings = { cert: '', key: '', rootCas, serverName: '', insecureSkipVerify: false }
     this.node = node
     this.logger = logger
-    this.trust = new ClientTlsFiles(settings, 'acme', logger)
+    this.tlsFiles = new ClientTlsFiles(settings, 'acme', logger)
     this.recordKey = getAccountId(directory)
   }
 
@@ -63,7 +63,7 @@ export class AccountManager {
    * account. Do not use this client for orders.
    */
   async getClient(): Promise<AcmeClient> {
-    return this.getClientForKey(this.stored?.key ?? (this.nextKey ??= newPrivateKey()))
+    return this.getClientForKey(this.storedAccount?.key ?? (this.nextKey ??= generatePrivateKey()))
   }
 
   /**
@@ -83,7 +83,9 @@ export class AccountManager {
       return result
     } catch (error) {
       if (!(error instanceof AcmeError) || error.code !== 'account') throw error
-      const next = await this.changes.run(async () => this.replaceUnusable(key, error, signal))
+      const next = await this.changeQueue.run(async () =>
+        this.replaceUnusableAccount(key, error, signal),
+      )
       return task(await this.resolveAccount(next.key, signal))
     }
   }
@@ -93,8 +95,8 @@ export class AccountManager {
    * rejects the registration, the old account is kept.
    */
   async replaceAccount(signal: AbortSignal): Promise<string> {
-    return this.changes.run(async () => {
-      const account = await this.registerNext(signal)
+    return this.changeQueue.run(async () => {
+      const account = await this.registerNewAccount(signal)
       await this.node.records.put(ACCOUNT, this.recordKey, account)
       this.nextKey = undefined
       return account.url
@@ -103,12 +105,12 @@ export class AccountManager {
 
   /** Backfills the account URL if the stored record does not have one. */
   async backfillUrl(signal: AbortSignal): Promise<void> {
-    const { stored } = this
-    if (stored !== undefined && stored.url === undefined)
-      await this.resolveAccount(stored.key, signal)
+    const { storedAccount } = this
+    if (storedAccount !== undefined && storedAccount.url === undefined)
+      await this.resolveAccount(storedAccount.key, signal)
   }
 
-  private get stored(): StoredAccount | undefined {
+  private get storedAccount(): StoredAccount | undefined {
     return this.node.records.get(ACCOUNT, this.recordKey)?.value
   }
 
@@ -118,13 +120,14 @@ export class AccountManager {
    */
   private async fetchLatest(): Promise<StoredAccount | undefined> {
     await this.node.records.compareAndSet(ACCOUNT, this.recordKey, () => undefined, 'best-effort')
-    return this.stored
+    return this.storedAccount
   }
 
   private async getOrCreateKey(signal: AbortSignal): Promise<string> {
-    const createFirst = async (): Promise<StoredAccount> =>
-      (await this.fetchLatest()) ?? this.compareAndSwap(undefined, await this.registerNext(signal))
-    return (this.stored ?? (await this.changes.run(createFirst))).key
+    const createFirstAccount = async (): Promise<StoredAccount> =>
+      (await this.fetchLatest()) ??
+      this.compareAndSwap(undefined, await this.registerNewAccount(signal))
+    return (this.storedAccount ?? (await this.changeQueue.run(createFirstAccount))).key
   }
 
   /**
@@ -132,18 +135,19 @@ export class AccountManager {
    * and updates the stored record if the URL has changed.
    */
   private async resolveAccount(key: string, signal: AbortSignal): Promise<Account> {
-    const getClient = this.getClientForKey(key)
-    const url = await getClient.register(signal)
-    const { stored } = this
-    if (stored?.key === key && stored.url !== url) {
-      await this.compareAndSwap(key, { ...stored, url })
+    const client = this.getClientForKey(key)
+    const url = await client.register(signal)
+    const { storedAccount } = this
+    if (storedAccount?.key === key && storedAccount.url !== url) {
+      await this.compareAndSwap(key, { ...storedAccount, url })
       const reason = 'the CA no longer recognizes the previous account'
-      if (stored.url !== undefined) this.logger.warn('acme account replaced', { url, reason })
+      if (storedAccount.url !== undefined)
+        this.logger.warn('acme account replaced', { url, reason })
     }
-    return { getClient, id: sha256(key).toString('hex') }
+    return { client, id: sha256(key).toString('hex') }
   }
 
-  private async replaceUnusable(
+  private async replaceUnusableAccount(
     unusableKey: string,
     cause: AcmeError,
     signal: AbortSignal,
@@ -157,15 +161,15 @@ export class AccountManager {
         formatTimestamp(allowedAtMs)
       throw new AcmeError('account', message, { cause })
     }
-    const registered = await this.registerNext(signal)
-    const next = await this.compareAndSwap(current?.key, { ...registered, replacedMs: Date.now() })
+    const newAccount = await this.registerNewAccount(signal)
+    const next = await this.compareAndSwap(current?.key, { ...newAccount, replacedMs: Date.now() })
     this.logger.warn('acme account replaced', { url: next.url, reason: describeError(cause) })
     return next
   }
 
-  private async registerNext(signal: AbortSignal): Promise<{ key: string; url: string }> {
-    if (this.nextKey === this.stored?.key) this.nextKey = undefined
-    const key = (this.nextKey ??= newPrivateKey())
+  private async registerNewAccount(signal: AbortSignal): Promise<{ key: string; url: string }> {
+    if (this.nextKey === this.storedAccount?.key) this.nextKey = undefined
+    const key = (this.nextKey ??= generatePrivateKey())
     try {
       return { key, url: await this.getClientForKey(key).register(signal) }
     } catch (error) {
@@ -188,24 +192,24 @@ export class AccountManager {
       (current) => (current?.key === expectedKey ? { value } : undefined),
       'best-effort',
     )
-    const { stored } = this
-    if (stored === undefined)
+    const { storedAccount } = this
+    if (storedAccount === undefined)
       throw new Error(
         'the account created by another node has not been replicated to this node yet',
       )
-    if (stored.key === this.nextKey) this.nextKey = undefined
-    return stored
+    if (storedAccount.key === this.nextKey) this.nextKey = undefined
+    return storedAccount
   }
 
   private getClientForKey(accountKey: string): AcmeClient {
     const { directory, email, externalAccount } = this.node.config.acme
-    const tls = this.trust.current
+    const tls = this.tlsFiles.current
     const parts = [accountKey, tls, externalAccount.hmacKey.reveal()]
     if (this.cachedClient?.parts.every((part, index) => part === parts[index]) !== true) {
       const binding = externalAccount.keyId === '' ? undefined : externalAccount
       const options = { directory, tls, accountKey, email: email || undefined, binding }
-      this.cachedClient = { parts, getClient: new AcmeClient(options) }
+      this.cachedClient = { parts, client: new AcmeClient(options) }
     }
-    return this.cachedClient.getClient
+    return this.cachedClient.client
   }
 }

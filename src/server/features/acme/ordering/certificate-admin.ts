@@ -13,7 +13,7 @@ import {
   type RevokedDocument,
 } from '../certificate-documents.ts'
 import { AcmeError } from '../protocol/acme-error.ts'
-import { CERTIFICATE, REQUEST, REVOCATION, certificateKey } from '../records.ts'
+import { CERTIFICATE, REQUEST, REVOCATION, getCertificateRecordKey } from '../records.ts'
 import type { OrderRunner } from './order-runner.ts'
 import type { OrderPlan, PlannedName } from './order-plan.ts'
 import { getRecentIssuanceTimes, isBackingOff } from './schedule.ts'
@@ -48,41 +48,43 @@ export class CertificateAdmin {
 
   async renew(name: string): Promise<RequestedDocument | ApiError> {
     const plan = this.deps.plan()
-    const planned = plan.names.get(name)
-    if (planned !== undefined) return { name, ...(await this.requestOrder(planned)) }
-    const listed = plan.toDocuments().find((certificate) => certificate.name === name)
-    if (listed === undefined) return noCertificateError(name, plan)
+    const plannedName = plan.names.get(name)
+    if (plannedName !== undefined) return { name, ...(await this.requestOrder(plannedName)) }
+    const certificateEntry = plan.toDocuments().find((certificate) => certificate.name === name)
+    if (certificateEntry === undefined) return createNoCertificateError(name, plan)
     const notNeededMessage = `nothing needs ${name} now; it is renewed when its endpoint is online`
     return new ApiError(
       409,
-      listed.state === 'ineligible' ? String(listed.last_error) : notNeededMessage,
+      certificateEntry.state === 'ineligible'
+        ? String(certificateEntry.last_error)
+        : notNeededMessage,
     )
   }
 
   async revoke(name: string, reason: RevocationReason): Promise<RevokedDocument | ApiError> {
     const { config, records, orders, plan, logger } = this.deps
     const certificate = records.get(CERTIFICATE, name)?.value
-    if (certificate === undefined) return noCertificateError(name, plan())
+    if (certificate === undefined) return createNoCertificateError(name, plan())
     const { chain, key, directory } = certificate
     if (directory !== config.acme.directory) {
       return new ApiError(409, `another authority has issued the certificate: ${directory}`)
     }
     const client = await orders.accounts.getClient()
-    const refusal = await callCa(async (signal) =>
+    const result = await callCa(async (signal) =>
       client.revoke(chain, key, REVOCATION_REASONS[reason], signal),
     )
-    if (refusal instanceof ApiError) return refusal
+    if (result instanceof ApiError) return result
     logger.warn('certificate revoked', { name, reason })
     const revocation = { revokedMs: Date.now() }
     await records.put(
       REVOCATION,
-      certificateKey(name, certificate),
+      getCertificateRecordKey(name, certificate),
       revocation,
       certificate.notAfterMs,
     )
-    const planned = plan().names.get(name)
-    if (planned !== undefined)
-      return { name, next: 'renewal', ...(await this.requestOrder(planned)) }
+    const plannedName = plan().names.get(name)
+    if (plannedName !== undefined)
+      return { name, next: 'renewal', ...(await this.requestOrder(plannedName)) }
     return { name, next: 'removal', ...(await records.delete(CERTIFICATE, name)) }
   }
 
@@ -98,15 +100,18 @@ export class CertificateAdmin {
     return { account_url: url }
   }
 
-  private async requestOrder(planned: PlannedName): Promise<Omit<RequestedDocument, 'name'>> {
-    const writeResult = await this.deps.records.putAll(REQUEST, [toRequestRecord(planned)])
-    const warnings = [...getRateLimitWarnings(planned, Date.now()), ...(writeResult.warnings ?? [])]
+  private async requestOrder(plannedName: PlannedName): Promise<Omit<RequestedDocument, 'name'>> {
+    const writeResult = await this.deps.records.putAll(REQUEST, [toRequestRecord(plannedName)])
+    const warnings = [
+      ...getRateLimitWarnings(plannedName, Date.now()),
+      ...(writeResult.warnings ?? []),
+    ]
     return { ...writeResult, ...(warnings.length > 0 && { warnings }) }
   }
 }
 
 function toRequestRecord({ name, certificate }: PlannedName) {
-  const value = { id: randomUUID(), certificate: certificateKey(name, certificate) }
+  const value = { id: randomUUID(), certificate: getCertificateRecordKey(name, certificate) }
   return [name, { value, expiresAtMs: Date.now() + DAY_MS }] as const
 }
 
@@ -114,8 +119,8 @@ function toRequestRecord({ name, certificate }: PlannedName) {
  * Yields a warning for each CA rate limit that an order may hit now. These are estimates, since
  * only the CA has the real counts.
  */
-export function* getRateLimitWarnings(planned: PlannedName, nowMs: number): Generator<string> {
-  const { name, certificate, isRenewal, progress, deferral } = planned
+export function* getRateLimitWarnings(plannedName: PlannedName, nowMs: number): Generator<string> {
+  const { name, certificate, isRenewal, progress, deferral } = plannedName
   const { isLimited = false, retryMs = 0, error, failedValidations = 0 } = progress ?? {}
   if (isLimited && retryMs > nowMs) {
     yield `the CA is rate-limiting orders until ${formatTimestamp(retryMs)}: ${error}`
@@ -141,7 +146,7 @@ export function* getRateLimitWarnings(planned: PlannedName, nowMs: number): Gene
   }
 }
 
-function noCertificateError(name: string, { names }: OrderPlan): ApiError {
+function createNoCertificateError(name: string, { names }: OrderPlan): ApiError {
   if (names.has(name)) return new ApiError(409, `${name} has no certificate yet`)
   const wildcard = name.replace(/^[^.]+/, '*')
   const hint = names.has(wildcard) ? `${wildcard} covers it` : 'piko status certificates lists all'

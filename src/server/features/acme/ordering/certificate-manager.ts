@@ -14,8 +14,8 @@ import { OrderLease } from './order-lease.ts'
 import { OrderPlan, type PlannedName } from './order-plan.ts'
 import {
   getOrderDueMs,
-  hasFailedWithOtherSettings,
-  latestRenewalMs,
+  hasSettingsChangedSinceFailure,
+  getLatestRenewalMs,
   isBackingOff,
 } from './schedule.ts'
 import { getChallengeTypes, createNameSources } from './wanted-names.ts'
@@ -40,11 +40,11 @@ const WARNING_INTERVAL_MS = 3_600_000
  * A job category with its own concurrency limit, so that a flood of new endpoints never delays a
  * renewal. Host names from the configuration always use the `renewals` category.
  */
-type Lane = 'renewals' | 'new' | 'renewal-info'
+type JobCategory = 'renewals' | 'new' | 'renewal-info'
 
 interface Job {
-  readonly planned: PlannedName
-  readonly lane: Lane
+  readonly plannedName: PlannedName
+  readonly category: JobCategory
 }
 
 /**
@@ -64,13 +64,13 @@ export class CertificateManager {
   private readonly primary: PrimaryServices
   private readonly logger: Logger
   private readonly lease: OrderLease
-  private readonly orders: OrderRunner
+  private readonly orderRunner: OrderRunner
   /** Maps the host name of each running job to the job's category. */
-  private readonly running = new Map<string, Lane>()
+  private readonly runningJobs = new Map<string, JobCategory>()
   /**
    * The host names that are skipped for BACKOFF_MS because their order state could not be saved.
    */
-  private readonly backingOff = new Set<string>()
+  private readonly namesInBackoff = new Set<string>()
   /**
    * Maps each host name to the hash of the settings used for this node's last order attempt. A
    * settings change bypasses the retry backoff only once. Otherwise, two nodes with different
@@ -87,12 +87,17 @@ export class CertificateManager {
     this.primary = primary
     this.logger = node.logger.child('acme')
     this.lease = new OrderLease(node.records, node.nodeId, SYSTEM_TIMERS)
-    this.orders = new OrderRunner(node, this.logger)
-    const { orders, logger } = this
-    this.adminActions = new CertificateAdmin({ ...node, orders, logger, plan: () => this.plan() })
+    this.orderRunner = new OrderRunner(node, this.logger)
+    const { orderRunner, logger } = this
+    this.adminActions = new CertificateAdmin({
+      ...node,
+      orders: orderRunner,
+      logger,
+      plan: () => this.computePlan(),
+    })
   }
 
-  plan(): OrderPlan {
+  computePlan(): OrderPlan {
     return new OrderPlan(
       createNameSources(this.node, this.primary.configuration.effective),
       Date.now(),
@@ -119,12 +124,12 @@ export class CertificateManager {
     // Wait until this node's ports are open, because it cannot answer challenges before then. The
     // proxy address is empty until that point.
     if (this.node.table.localNode.proxyAddress === '') return undefined
-    if (this.running.size > 0) await this.lease.hold()
+    if (this.runningJobs.size > 0) await this.lease.acquireOrRenew()
     if (performance.now() < this.nextPlanMs) return undefined
     const jobs = this.findDueJobs().filter((job) => this.isSafeToRun(job))
-    if (jobs.length === 0) return this.running.size === 0 ? this.lease.release() : undefined
+    if (jobs.length === 0) return this.runningJobs.size === 0 ? this.lease.release() : undefined
     if (!this.lease.isHeld && (await this.isSuperseded())) return undefined
-    const signal = await this.lease.hold()
+    const signal = await this.lease.acquireOrRenew()
     for (const job of jobs) if (signal !== undefined && !this.isStopped) this.startJob(job, signal)
     return undefined
   }
@@ -134,36 +139,38 @@ export class CertificateManager {
    * certificates that already exist. Such a node still renews certificates in the last sixth of
    * their lifetime, because its peers may never come back.
    */
-  private isSafeToRun({ planned: { isRenewal, certificate } }: Job): boolean {
+  private isSafeToRun({ plannedName: { isRenewal, certificate } }: Job): boolean {
     if (!this.primary.isUnsynced() && !this.primary.isIsolated()) return true
-    if (isRenewal && certificate && latestRenewalMs(certificate) <= Date.now()) return true
+    if (isRenewal && certificate && getLatestRenewalMs(certificate) <= Date.now()) return true
     this.warn('certificate orders are paused until the other nodes are reachable and synced', {})
     return false
   }
 
   private findDueJobs(): Job[] {
     const [previousPlan, startedMs] = [this.lastPlan, performance.now()]
-    const plan = this.plan()
+    const plan = this.computePlan()
     this.lastPlan = plan
     this.nextPlanMs = startedMs + PLAN_DELAY_FACTOR * (performance.now() - startedMs)
-    this.logUnordered(plan)
+    this.warnAboutBlockedOrders(plan)
     const nowMs = Date.now()
-    let settings: string | undefined
-    const hasNewSettings = (planned: PlannedName): boolean => {
-      if (!isBackingOff(planned)) return false
-      settings ??= hashSettings(this.primary.configuration.effective)
+    let settingsHash: string | undefined
+    const hasNewSettings = (plannedName: PlannedName): boolean => {
+      if (!isBackingOff(plannedName)) return false
+      settingsHash ??= hashSettings(this.primary.configuration.effective)
       return (
-        hasFailedWithOtherSettings(planned, settings) &&
-        this.lastSettingsHashes.get(planned.name) !== settings
+        hasSettingsChangedSinceFailure(plannedName, settingsHash) &&
+        this.lastSettingsHashes.get(plannedName.name) !== settingsHash
       )
     }
-    return [...plan.names.values()].flatMap((planned) => {
-      const { name, deferral } = planned
+    return [...plan.names.values()].flatMap((plannedName) => {
+      const { name, deferral } = plannedName
       // Order only host names that appear in two consecutive plans. Gossip may announce an endpoint
       // shortly before announcing that it uses TLS passthrough and needs no certificate.
       if (previousPlan?.names.has(name) !== true || deferral !== undefined) return []
-      const lane = findDueLane(planned, nowMs, hasNewSettings(planned))
-      return lane && !this.running.has(name) && !this.backingOff.has(name) ? { planned, lane } : []
+      const category = findDueJobCategory(plannedName, nowMs, hasNewSettings(plannedName))
+      return category && !this.runningJobs.has(name) && !this.namesInBackoff.has(name)
+        ? { plannedName, category }
+        : []
     })
   }
 
@@ -171,29 +178,33 @@ export class CertificateManager {
    * Starts a job unless its category is at the concurrency limit. A skipped job is retried with the
    * next order plan.
    */
-  private startJob({ planned, lane }: Job, signal: AbortSignal): void {
-    const { name } = planned
-    if ([...this.running.values()].filter((other) => other === lane).length >= JOBS_MAX) return
-    this.running.set(name, lane)
-    const { orders } = this
+  private startJob({ plannedName, category }: Job, signal: AbortSignal): void {
+    const { name } = plannedName
+    if ([...this.runningJobs.values()].filter((other) => other === category).length >= JOBS_MAX)
+      return
+    this.runningJobs.set(name, category)
+    const { orderRunner } = this
     const config = this.primary.configuration.effective
     const options = {
       challengeTypes: getChallengeTypes(config, name),
       settings: hashSettings(config),
     }
-    if (lane !== 'renewal-info') this.lastSettingsHashes.set(name, options.settings)
+    if (category !== 'renewal-info') this.lastSettingsHashes.set(name, options.settings)
     void (
-      lane === 'renewal-info'
-        ? orders.refreshRenewalInfo(planned, signal)
-        : orders.order(planned, options, signal)
+      category === 'renewal-info'
+        ? orderRunner.refreshRenewalInfo(plannedName, signal)
+        : orderRunner.order(plannedName, options, signal)
     )
       .catch((error: unknown) => {
         if (signal.aborted) return
-        this.warn('failed to save the certificate order state', { name, reason: describeError(error) })
-        this.backingOff.add(name)
-        SYSTEM_TIMERS.after(BACKOFF_MS, () => this.backingOff.delete(name))
+        this.warn('failed to save the certificate order state', {
+          name,
+          reason: describeError(error),
+        })
+        this.namesInBackoff.add(name)
+        SYSTEM_TIMERS.after(BACKOFF_MS, () => this.namesInBackoff.delete(name))
       })
-      .finally(() => this.running.delete(name))
+      .finally(() => this.runningJobs.delete(name))
   }
 
   /**
@@ -218,7 +229,7 @@ export class CertificateManager {
   }
 
   /** Logs warnings for names that need a certificate but cannot be ordered now. */
-  private logUnordered({ names, ineligibleWildcards }: OrderPlan): void {
+  private warnAboutBlockedOrders({ names, ineligibleWildcards }: OrderPlan): void {
     const [host] = ineligibleWildcards
     if (host !== undefined) {
       this.warn('a certificate for a wildcard host requires acme.dns', { host })
@@ -237,13 +248,13 @@ export class CertificateManager {
 }
 
 /** Returns the category of the job that is due for a host name, or undefined if no job is due. */
-function findDueLane(
-  planned: PlannedName,
+function findDueJobCategory(
+  plannedName: PlannedName,
   nowMs: number,
   hasNewSettings: boolean,
-): Lane | undefined {
-  const { isRenewal, source, progress } = planned
-  if (hasNewSettings || getOrderDueMs(planned) <= nowMs)
+): JobCategory | undefined {
+  const { isRenewal, source, progress } = plannedName
+  if (hasNewSettings || getOrderDueMs(plannedName) <= nowMs)
     return isRenewal || source === 'settings' ? 'renewals' : 'new'
   const canPollAri = isRenewal && progress?.retryMs === undefined
   return canPollAri && (progress?.askMs ?? 0) <= nowMs ? 'renewal-info' : undefined

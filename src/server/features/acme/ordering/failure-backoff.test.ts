@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { DAY_MS } from '../../../../std/duration.ts'
 import { AcmeError } from '../protocol/acme-error.ts'
-import { progressAfterIssue, retryDelayMs } from './schedule.ts'
+import { resetProgressAfterIssuance, getRetryDelayMs } from './schedule.ts'
 import { toAriFailureUpdate, toFailureUpdate } from './failure-backoff.ts'
 
 const MINUTE_MS = 60_000
@@ -83,12 +83,15 @@ test.each([
 test.each([
   ['a day', undefined, DAY_MS],
   ['half of the time that the certificate has left', lasting(20 * HOUR_MS), 10 * HOUR_MS],
-])('toFailureUpdate: an ACME order stuck in "processing" is kept for %s', (_, certificate, keptMs) => {
-  const begun = { orderUrl: 'u', orderKey: 'k', orderedMs: 0 }
-  const all = attempts([failure('timeout')], { untilMs: 2 * DAY_MS, certificate, begun })
-  const dropped = all.find(({ orderKey }) => orderKey === undefined)
-  expect(dropped).toBe(all.find(({ nowMs }) => nowMs >= keptMs))
-})
+])(
+  'toFailureUpdate: an ACME order stuck in "processing" is kept for %s',
+  (_, certificate, keptMs) => {
+    const begun = { orderUrl: 'u', orderKey: 'k', orderedMs: 0 }
+    const all = attempts([failure('timeout')], { untilMs: 2 * DAY_MS, certificate, begun })
+    const dropped = all.find(({ orderKey }) => orderKey === undefined)
+    expect(dropped).toBe(all.find(({ nowMs }) => nowMs >= keptMs))
+  },
+)
 
 test('toFailureUpdate: a single failure after a long downtime does not discard the ACME order', () => {
   const begun = { orderUrl: 'u', orderKey: 'k', orderedMs: 0 }
@@ -109,17 +112,19 @@ test('toAriFailureUpdate: retries transient errors four times with backoff, and 
   expect(toAriFailureUpdate(FRESH, failure('refused', { status: 404 }), 0).askMs).toBe(6 * HOUR_MS)
 })
 
-test('progressAfterIssue: counts consecutive urgent renewals and resets the count after a normal renewal', () => {
-  const after = (facts) => progressAfterIssue({ ...FRESH, ...facts }, lasting(1)).urgentRenewals
+test('resetProgressAfterIssuance: counts consecutive urgent renewals and resets the count after a normal renewal', () => {
+  const after = (facts) =>
+    resetProgressAfterIssuance({ ...FRESH, ...facts }, lasting(1)).urgentRenewals
   expect([after({ urgentRenewals: 2, urgentMs: 1 }), after({ urgentRenewals: 2 })]).toEqual([
     3,
     undefined,
   ])
 })
 
-test('retryDelayMs: keeps retrying frequently just after the certificate has expired', () => {
+test('getRetryDelayMs: keeps retrying frequently just after the certificate has expired', () => {
   const progress = { replacesMs: 1_000, failures: 40, failedValidations: 40 }
   const hoursAfter = (hours) =>
-    retryDelayMs({ progress }, { isValidation: true, nowMs: 1_000 + hours * 3_600_000 }) / 3_600_000
+    getRetryDelayMs({ progress }, { isValidation: true, nowMs: 1_000 + hours * 3_600_000 }) /
+    3_600_000
   expect([0, 8, 1_000].map(hoursAfter)).toEqual([1, 2, 24])
 })

@@ -6,7 +6,7 @@ import { DAY_MS } from '../../../../std/duration.ts'
 import { describeError } from '../../../../std/errors.ts'
 import { AcmeError, isPermanent, type AcmeErrorCode } from '../protocol/acme-error.ts'
 import type { OrderProgress } from '../records.ts'
-import { retryDelayMs, WEEK_MS, type NameStatus } from './schedule.ts'
+import { getRetryDelayMs, WEEK_MS, type NameStatus } from './schedule.ts'
 
 const HOUR_MS = 3_600_000
 const ERROR_CHARACTERS_MAX = 1_000
@@ -33,9 +33,9 @@ interface FailureClass {
    */
   readonly isValidation?: true
   /** Whether the failure is specific to the challenge type, so that another type may succeed. */
-  readonly blamesChallenge?: true
+  readonly isChallengeSpecific?: true
   /** Whether the failure is specific to the order, so that resuming the order would fail again. */
-  readonly blamesOrder?: true
+  readonly isOrderSpecific?: true
 }
 
 const FAILURE_CLASSES = {
@@ -44,10 +44,10 @@ const FAILURE_CLASSES = {
   account: {},
   timeout: {},
   refused: {},
-  solver: { blamesChallenge: true },
-  undecided: { isValidation: true, blamesChallenge: true },
-  validation: { isValidation: true, blamesChallenge: true, blamesOrder: true },
-  certificate: { isValidation: true, blamesOrder: true },
+  solver: { isChallengeSpecific: true },
+  undecided: { isValidation: true, isChallengeSpecific: true },
+  validation: { isValidation: true, isChallengeSpecific: true, isOrderSpecific: true },
+  certificate: { isValidation: true, isOrderSpecific: true },
 } as const satisfies Record<AcmeErrorCode, FailureClass>
 
 /** A partial OrderProgress that clears all fields of the current order. */
@@ -71,20 +71,24 @@ export function toFailureUpdate(
 ): Partial<OrderProgress> & { failures: number; error: string; retryMs: number } {
   const { failures, failedValidations = 0 } = status.progress
   const acmeError = error instanceof AcmeError ? error : undefined
-  const { isValidation = false, blamesChallenge, blamesOrder = false } = classifyFailure(acmeError)
+  const {
+    isValidation = false,
+    isChallengeSpecific,
+    isOrderSpecific = false,
+  } = classifyFailure(acmeError)
   const { isRateLimit = false, retryAfterMs = 0 } = acmeError ?? {}
-  const backoffMs = retryDelayMs(status, { isValidation, nowMs })
+  const backoffMs = getRetryDelayMs(status, { isValidation, nowMs })
   // Cap Retry-After at an hour for an outage, which may end early. For a rate limit, honour it for
   // up to a week.
-  const requestedMs = Math.min(retryAfterMs, isRateLimit ? WEEK_MS : HOUR_MS)
+  const caDelayMs = Math.min(retryAfterMs, isRateLimit ? WEEK_MS : HOUR_MS)
   return {
-    ...toOrderUpdate(status, blamesOrder, nowMs),
+    ...toOrderUpdate(status, isOrderSpecific, nowMs),
     failures: failures + 1,
     error: describeError(error).slice(0, ERROR_CHARACTERS_MAX),
-    retryMs: Math.ceil(nowMs + Math.max(backoffMs, requestedMs)),
-    isLimited: (isRateLimit && requestedMs >= backoffMs) || undefined,
+    retryMs: Math.ceil(nowMs + Math.max(backoffMs, caDelayMs)),
+    isLimited: (isRateLimit && caDelayMs >= backoffMs) || undefined,
     ...(isValidation && { failedValidations: failedValidations + 1 }),
-    ...(blamesChallenge && { challenge: nextType }),
+    ...(isChallengeSpecific && { challenge: nextType }),
   }
 }
 
@@ -93,7 +97,7 @@ function classifyFailure(acmeError: AcmeError | undefined): FailureClass {
   // No HTTP status means that the CA did not reject a request, but marked the order as invalid.
   if (acmeError.code === 'refused' && acmeError.status === undefined)
     return FAILURE_CLASSES.validation
-  return isPermanent(acmeError) ? { blamesOrder: true } : FAILURE_CLASSES[acmeError.code]
+  return isPermanent(acmeError) ? { isOrderSpecific: true } : FAILURE_CLASSES[acmeError.code]
 }
 
 /**

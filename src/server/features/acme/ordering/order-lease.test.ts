@@ -11,14 +11,14 @@ function leaseOf(lease) {
 test('OrderLease: the lease is held while renewals succeed, and is given up before it expires if the backend is unreachable', async () => {
   const backend = vi.fn(async () => true)
   const lease = leaseOf(backend)
-  const signal = await lease.hold()
+  const signal = await lease.acquireOrRenew()
   for (let round = 0; round < 4; round++) {
     vi.advanceTimersByTime(LEASE_TTL_MS / 2)
-    expect(await lease.hold()).toBe(signal)
+    expect(await lease.acquireOrRenew()).toBe(signal)
   }
   backend.mockRejectedValue(new Error('away'))
   vi.advanceTimersByTime(LEASE_TTL_MS / 2)
-  await expect(lease.hold()).rejects.toThrow('away')
+  await expect(lease.acquireOrRenew()).rejects.toThrow('away')
   expect(signal.aborted).toBe(false)
   vi.advanceTimersByTime(LEASE_TTL_MS / 2 - 1)
   expect(signal.aborted).toBe(true)
@@ -26,8 +26,8 @@ test('OrderLease: the lease is held while renewals succeed, and is given up befo
 
 test('OrderLease: the local lease term ends when another node acquires the lease', async () => {
   const lease = leaseOf(vi.fn().mockResolvedValueOnce(true).mockResolvedValue(false))
-  const signal = await lease.hold()
+  const signal = await lease.acquireOrRenew()
   vi.advanceTimersByTime(LEASE_TTL_MS / 2)
-  expect(await lease.hold()).toBeUndefined()
+  expect(await lease.acquireOrRenew()).toBeUndefined()
   expect(signal.aborted).toBe(true)
 })

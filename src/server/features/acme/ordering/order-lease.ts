@@ -48,7 +48,7 @@ export class OrderLease {
    * not hold the lease. May reject with a RecordError, in which case the current term continues
    * until its deadline.
    */
-  async hold(): Promise<AbortSignal | undefined> {
+  async acquireOrRenew(): Promise<AbortSignal | undefined> {
     const { records, nodeId, timers } = this
     const nowMs = timers.nowMs()
     if (nowMs < this.lastRequestMs + RENEW_INTERVAL_MS) return this.term?.controller.signal

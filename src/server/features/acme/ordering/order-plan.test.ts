@@ -11,7 +11,7 @@ import { CERTIFICATE, PROGRESS } from '../records.ts'
 import { canPublishTxt } from '../settings.ts'
 import { OrderPlan } from './order-plan.ts'
 import { getOrderDueMs, computeStatus, WEEK_MS } from './schedule.ts'
-import { FAILING_NAMES_MAX, registeredDomain } from './weekly-budget.ts'
+import { FAILING_NAMES_MAX, getRegisteredDomain } from './weekly-budget.ts'
 
 const directory = 'https://localhost/dir'
 const NOW_MS = 1_000 * DAY_MS
@@ -141,7 +141,7 @@ test('OrderPlan: lists hostnames that cannot get a certificate, but alerts only 
     '-a.piko.test': 'ineligible',
     'my_app.piko.test': 'ineligible',
   })
-  expect(planOf(scene).listed()).toMatchObject([{ automatic: { name: '*.all.test' } }])
+  expect(planOf(scene).listCertificates()).toMatchObject([{ automatic: { name: '*.all.test' } }])
   expect(Object.values(plan({ ...scene, allowsWildcards: true }))).not.toContain('ineligible')
 })
 
@@ -175,7 +175,7 @@ test('OrderPlan: lists exactly the certificates that clients need, including exp
       'new.piko.test': progress({ failures: 2 }),
       'stuck.piko.test': progress({ failures: 3 }),
     },
-  }).listed()
+  }).listCertificates()
   expect(listed).toMatchObject([
     { automatic: { name: 'fine.piko.test', isOrderPending: true } },
     { automatic: { isOrderPending: false, error: 'down' }, validity: { expiresMs: NOW_MS - 1 } },
@@ -221,16 +221,22 @@ test("OrderPlan: a tenant may use half of a shared domain's certificate rate lim
 test.each([
   [FAILING_NAMES_MAX - 1, 'pending'],
   [FAILING_NAMES_MAX, 'deferred'],
-])("OrderPlan: when orders fail for %i of a tenant's claimed hosts, its next hostname is %s", (count, state) => {
-  const failing = Array.from({ length: count }, (_, i) => `made-up-${i}.test`)
-  const claims = [...failing, 'next.test'].map((host) => [hostKey(host), keyOf('x/a')])
-  const keys = { ...Object.fromEntries(claims), [hostKey('other.test')]: keyOf('y/a') }
-  const progresses = Object.fromEntries(failing.map((name) => [name, progress({ failures: 1 })]))
-  expect(plan({ keys, progresses })).toMatchObject({ 'next.test': state, 'other.test': 'pending' })
-})
+])(
+  "OrderPlan: when orders fail for %i of a tenant's claimed hosts, its next hostname is %s",
+  (count, state) => {
+    const failing = Array.from({ length: count }, (_, i) => `made-up-${i}.test`)
+    const claims = [...failing, 'next.test'].map((host) => [hostKey(host), keyOf('x/a')])
+    const keys = { ...Object.fromEntries(claims), [hostKey('other.test')]: keyOf('y/a') }
+    const progresses = Object.fromEntries(failing.map((name) => [name, progress({ failures: 1 })]))
+    expect(plan({ keys, progresses })).toMatchObject({
+      'next.test': state,
+      'other.test': 'pending',
+    })
+  },
+)
 
-test('registeredDomain: recognizes common two-label public suffixes', () => {
-  const found = ['a.b.example.com', '*.piko.example.co.uk', 'a.co.com'].map(registeredDomain)
+test('getRegisteredDomain: recognizes common two-label public suffixes', () => {
+  const found = ['a.b.example.com', '*.piko.example.co.uk', 'a.co.com'].map(getRegisteredDomain)
   expect(found).toEqual(['example.com', 'example.co.uk', 'co.com'])
 })
 

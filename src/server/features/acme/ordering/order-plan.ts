@@ -11,7 +11,7 @@ import {
   type NameSources,
   type PortName,
 } from './wanted-names.ts'
-import { registeredDomain, WeeklyBudget, type Deferral } from './weekly-budget.ts'
+import { getRegisteredDomain, WeeklyBudget, type Deferral } from './weekly-budget.ts'
 
 /**
  * How many times a host name's first order may fail before a problem is reported. This gives every
@@ -37,22 +37,26 @@ export class OrderPlan {
   readonly names = new Map<string, PlannedName>()
   /** The wildcard hosts for which no certificate can be ordered. */
   readonly ineligibleWildcards: readonly string[]
-  private readonly ineligible: WantedNames['ineligible']
+  private readonly ineligibleNames: WantedNames['ineligible']
   private readonly sources: NameSources
   private readonly nowMs: number
 
   constructor(sources: NameSources, nowMs: number) {
     this.sources = sources
     this.nowMs = nowMs
-    const { names, ineligible } = new WantedNames(sources, nowMs).addOnline()
-    this.ineligible = ineligible
-    this.ineligibleWildcards = [...ineligible.keys()].filter(isWildcard)
-    for (const [name, wanted] of names) this.names.set(name, { ...wanted, ...this.getStatus(name) })
+    const { names, ineligible: ineligibleNames } = new WantedNames(
+      sources,
+      nowMs,
+    ).addOnlineEndpoints()
+    this.ineligibleNames = ineligibleNames
+    this.ineligibleWildcards = [...ineligibleNames.keys()].filter(isWildcard)
+    for (const [name, wantedName] of names)
+      this.names.set(name, { ...wantedName, ...this.getStatus(name) })
     const newNames = [...this.names.values()].filter(
       (entry) => !entry.isRenewal && !entry.progress && entry.requestId === undefined,
     )
     if (newNames.length === 0) return
-    const budget = this.budget()
+    const budget = this.buildBudget()
     for (const entry of newNames)
       this.names.set(entry.name, { ...entry, deferral: budget.admit(entry) })
   }
@@ -62,9 +66,9 @@ export class OrderPlan {
    * certificates that are no longer needed.
    */
   toDocuments(): CertificateDocument[] {
-    const unneeded = this.sources.records
+    const unneededCertificates = this.sources.records
       .list(CERTIFICATE)
-      .filter(({ key }) => !this.names.has(key) && !this.ineligible.has(key))
+      .filter(({ key }) => !this.names.has(key) && !this.ineligibleNames.has(key))
     return [
       ...Array.from(this.names.values(), (planned) => {
         const { name, source, progress, deferral, revokedMs } = planned
@@ -81,13 +85,13 @@ export class OrderPlan {
           last_error: deferral?.reason ?? progress?.error,
         }
       }),
-      ...Array.from(this.ineligible.values(), ({ name, source, reason }) => {
-        const fields = { state: 'ineligible', failures: 0, last_error: reason } as const
-        return { name, source, ...fields, ...formatValidity(getValidity(this.getStatus(name))) }
+      ...Array.from(this.ineligibleNames.values(), ({ name, source, reason }) => {
+        const properties = { state: 'ineligible', failures: 0, last_error: reason } as const
+        return { name, source, ...properties, ...formatValidity(getValidity(this.getStatus(name))) }
       }),
-      ...Array.from(unneeded, ({ key: name }) => {
-        const fields = { state: 'valid', source: 'endpoint', failures: 0 } as const
-        return { name, ...fields, ...formatValidity(getValidity(this.getStatus(name))) }
+      ...Array.from(unneededCertificates, ({ key: name }) => {
+        const properties = { state: 'valid', source: 'endpoint', failures: 0 } as const
+        return { name, ...properties, ...formatValidity(getValidity(this.getStatus(name))) }
       }),
     ].sort((a, b) => (a.name < b.name ? -1 : 1))
   }
@@ -97,7 +101,7 @@ export class OrderPlan {
    * only if it once had a certificate. Otherwise a listener could trigger an alert just by choosing
    * an invalid name.
    */
-  listed(): ListedCertificate[] {
+  listCertificates(): ListedCertificate[] {
     const planned = Array.from(this.names.values(), (entry) => {
       const { progress, deferral, revokedMs } = entry
       const validity = revokedMs ? { expiresMs: revokedMs, isRevoked: true } : getValidity(entry)
@@ -108,7 +112,7 @@ export class OrderPlan {
         error: deferral?.reason ?? progress?.error,
       })
     })
-    const ineligibleEntries = [...this.ineligible.values()].flatMap((entry) => {
+    const ineligibleEntries = [...this.ineligibleNames.values()].flatMap((entry) => {
       const validity = getValidity(this.getStatus(entry.name))
       return validity
         ? toListedCertificate(entry, validity, { isOrderPending: false, error: entry.reason })
@@ -121,14 +125,14 @@ export class OrderPlan {
     return readStatus(this.sources, name)
   }
 
-  private budget(): WeeklyBudget {
-    const budget = loadBudget(this.sources, this.nowMs)
+  private buildBudget(): WeeklyBudget {
+    const buildBudget = loadBudget(this.sources, this.nowMs)
     for (const entry of this.names.values()) {
       const isFailing =
         entry.source === 'endpoint' && !entry.isRenewal && getState(entry) === 'failing'
-      if (isFailing) budget.countFailing(entry.tenantId)
+      if (isFailing) buildBudget.recordFailingOrder(entry.tenantId)
     }
-    return budget
+    return buildBudget
   }
 }
 
@@ -162,7 +166,7 @@ function createSharedDomainCheck(
   const tenantCounts = new Map<string, number>()
   for (const tenantDomains of tenants.map(getTenantDomains)) {
     for (const domain of new Set(
-      (tenantDomains.length > 0 ? tenantDomains : publicHosts).map(registeredDomain),
+      (tenantDomains.length > 0 ? tenantDomains : publicHosts).map(getRegisteredDomain),
     )) {
       tenantCounts.set(domain, (tenantCounts.get(domain) ?? 0) + 1)
     }

@@ -14,9 +14,9 @@ import { AccountManager, type Account } from './account-manager.ts'
 import { RecordSolver } from './record-solver.ts'
 import {
   getOrderDueMs,
-  hasFailedWithOtherSettings,
+  hasSettingsChangedSinceFailure,
   getRecentIssuanceTimes,
-  progressAfterIssue,
+  resetProgressAfterIssuance,
   WEEK_MS,
   type NameStatus,
 } from './schedule.ts'
@@ -80,23 +80,27 @@ export class OrderRunner {
 
   /** Orders or renews the certificate, unless another node has just done so. */
   async order(
-    wanted: WantedName,
+    wantedName: WantedName,
     orderSettings: OrderSettings,
     signal: AbortSignal,
   ): Promise<void> {
     const { challengeTypes, settings } = orderSettings
-    const attempt = await this.loadAttempt(wanted, signal)
-    if (getOrderDueMs(attempt) > Date.now() && !hasFailedWithOtherSettings(attempt, settings))
+    const attempt = await this.loadAttempt(wantedName, signal)
+    if (getOrderDueMs(attempt) > Date.now() && !hasSettingsChangedSinceFailure(attempt, settings))
       return
-    const types = isWildcard(wanted.name) ? (['dns-01'] as const) : challengeTypes
+    const types = isWildcard(wantedName.name) ? (['dns-01'] as const) : challengeTypes
     const savedIndex = types.findIndex((type) => type === attempt.progress.challenge)
     const typeIndex = savedIndex === -1 ? 0 : savedIndex
     const challenge = types[typeIndex] as ChallengeType
     const { requestId } = attempt
-    await this.save(attempt, { challenge, settings, ...(requestId && { requestId, ...NO_ORDER }) })
-    let issued: IssuedCertificate
+    await this.saveProgress(attempt, {
+      challenge,
+      settings,
+      ...(requestId && { requestId, ...NO_ORDER }),
+    })
+    let issuedCertificate: IssuedCertificate
     try {
-      issued = await this.obtain(attempt, challenge)
+      issuedCertificate = await this.obtainCertificate(attempt, challenge)
     } catch (error) {
       signal.throwIfAborted()
       return this.recordFailure(
@@ -105,15 +109,15 @@ export class OrderRunner {
         types[(typeIndex + 1) % types.length] as ChallengeType,
       )
     }
-    return this.recordSuccess(attempt, issued)
+    return this.recordSuccess(attempt, issuedCertificate)
   }
 
   /**
    * Asks the CA for its suggested renewal window, and saves a random time within it (RFC 9773
    * §4.2).
    */
-  async refreshRenewalInfo(wanted: WantedName, signal: AbortSignal): Promise<void> {
-    const attempt = await this.loadAttempt(wanted, signal)
+  async refreshRenewalInfo(wantedName: WantedName, signal: AbortSignal): Promise<void> {
+    const attempt = await this.loadAttempt(wantedName, signal)
     const { name, certificate, progress } = attempt
     if (certificate === undefined || (progress.askMs ?? 0) > Date.now()) return
     let change: Partial<OrderProgress>
@@ -124,7 +128,7 @@ export class OrderRunner {
       this.logger.debug('renewal information not available', { name, reason: describeError(error) })
       change = toAriFailureUpdate(progress, error, Date.now())
     }
-    await this.save(attempt, change)
+    await this.saveProgress(attempt, change)
     // Ignore errors: if the account is unusable, the next order replaces it.
     await this.accounts.backfillUrl(signal).catch(() => {})
   }
@@ -133,25 +137,28 @@ export class OrderRunner {
    * Reads the latest records for a name. The previous lease holder's last writes may not have
    * reached this node yet, so a no-op compare-and-set fetches them first.
    */
-  private async loadAttempt(wanted: WantedName, signal: AbortSignal): Promise<Attempt> {
+  private async loadAttempt(wantedName: WantedName, signal: AbortSignal): Promise<Attempt> {
     const { records, config } = this.node
-    const { name, source, tenantId } = wanted
+    const { name, source, tenantId } = wantedName
     const { directory } = config.acme
     await records.compareAndSet(PROGRESS, name, () => undefined, 'best-effort')
     await records.compareAndSet(CERTIFICATE, name, () => undefined, 'best-effort')
     const status = readStatus(this.node, name)
-    const renewed = status.isRenewal ? status.certificate : undefined
+    const currentCertificate = status.isRenewal ? status.certificate : undefined
     const progress = status.progress ?? {
       directory,
-      replacesMs: renewed?.notAfterMs ?? 0,
-      admittedMs: renewed === undefined ? Date.now() : 0,
+      replacesMs: currentCertificate?.notAfterMs ?? 0,
+      admittedMs: currentCertificate === undefined ? Date.now() : 0,
       tenantId,
       failures: 0,
     }
     return { name, source, tenantId, ...status, progress, signal }
   }
 
-  private async obtain(attempt: Attempt, challenge: ChallengeType): Promise<IssuedCertificate> {
+  private async obtainCertificate(
+    attempt: Attempt,
+    challenge: ChallengeType,
+  ): Promise<IssuedCertificate> {
     const { name, isRenewal, signal } = attempt
     this.logger.info(isRenewal ? 'renewing certificate' : 'ordering certificate', {
       name,
@@ -164,7 +171,7 @@ export class OrderRunner {
   }
 
   private async obtainWithAccount(
-    { getClient, id }: Account,
+    { client, id }: Account,
     attempt: Attempt,
     solver: ChallengeSolver,
   ): Promise<IssuedCertificate> {
@@ -172,15 +179,15 @@ export class OrderRunner {
     const { orderUrl: url, orderKey: key, orderAccount = id, orderFailures = 0 } = progress
     const { profile, preferredChain } = this.node.config.acme
     const canResume = url !== undefined && key !== undefined && orderAccount === id
-    return getClient.order([name], solver, {
+    return client.order([name], solver, {
       replaces: isRenewal ? certificate?.chain : undefined,
       profile,
       preferredChain,
       resume: canResume ? { url, key } : undefined,
       onlyIfFinalized: orderFailures >= ORDER_FAILURES_MAX,
-      onPlaced: async (placed) => {
-        const order = { orderUrl: placed.url, orderKey: placed.key, orderAccount: id }
-        await this.save(attempt, { ...NO_ORDER, ...order, orderedMs: Date.now() })
+      onPlaced: async (placedOrder) => {
+        const order = { orderUrl: placedOrder.url, orderKey: placedOrder.key, orderAccount: id }
+        await this.saveProgress(attempt, { ...NO_ORDER, ...order, orderedMs: Date.now() })
       },
       signal,
     })
@@ -195,9 +202,12 @@ export class OrderRunner {
    * Saves the certificate, then the progress. The certificate is written even if the lease has been
    * lost, since it is valid either way. `computeStatus` handles a crash between the two writes.
    */
-  private async recordSuccess(attempt: Attempt, issued: IssuedCertificate): Promise<void> {
+  private async recordSuccess(
+    attempt: Attempt,
+    issuedCertificate: IssuedCertificate,
+  ): Promise<void> {
     const { name, tenantId, isRenewal, progress } = attempt
-    const { chain, key, notBeforeMs, notAfterMs } = issued
+    const { chain, key, notBeforeMs, notAfterMs } = issuedCertificate
     const { directory } = progress
     const receivedMs = Date.now()
     const earlierMs = isRenewal ? getRecentIssuanceTimes(attempt.certificate, receivedMs) : []
@@ -215,8 +225,8 @@ export class OrderRunner {
     // The CA's rate limit counts a new host name from the issuance of its first certificate, so
     // restart the 7-day rate limit window now.
     const admittedMs = progress.replacesMs === 0 ? Date.now() : progress.admittedMs
-    await this.save(
-      { ...attempt, progress: progressAfterIssue(progress, certificate) },
+    await this.saveProgress(
+      { ...attempt, progress: resetProgressAfterIssuance(progress, certificate) },
       { admittedMs },
     )
   }
@@ -230,7 +240,7 @@ export class OrderRunner {
     const { name, tenantId, certificate } = attempt
     const change = toFailureUpdate(attempt, { error, nextType, nowMs: Date.now() })
     const { failures, error: reason, retryMs } = change
-    await this.save(attempt, change)
+    await this.saveProgress(attempt, change)
     const next = formatTimestamp(retryMs)
     this.logger.warn('certificate not issued; retrying', { name, reason, 'next-attempt': next })
     const expires = certificate && formatTimestamp(certificate.notAfterMs)
@@ -242,7 +252,7 @@ export class OrderRunner {
    * Saves the order state, unless the lease has been lost. The record is kept until the certificate
    * has expired, the 7-day rate limit window has ended, and a day has passed since the next retry.
    */
-  private async save(attempt: Attempt, change: Partial<OrderProgress>): Promise<void> {
+  private async saveProgress(attempt: Attempt, change: Partial<OrderProgress>): Promise<void> {
     attempt.signal.throwIfAborted()
     const progress = { ...attempt.progress, ...change }
     const { replacesMs, admittedMs, retryMs = 0 } = progress

@@ -4,7 +4,7 @@ import { describeError } from '../../../../std/errors.ts'
 import type { NodeServices } from '../../feature.ts'
 import { HAS_CHALLENGE } from '../calls.ts'
 import type { Challenge, ChallengeSolver } from '../protocol/challenge-solver.ts'
-import { CHALLENGE, challengeKey } from '../records.ts'
+import { CHALLENGE, getChallengeRecordKey } from '../records.ts'
 import type { ChallengeType } from '../settings.ts'
 
 /** The TTL of a challenge record, in case cleanup never runs. Longer than any validation takes. */
@@ -83,6 +83,6 @@ export class RecordSolver implements ChallengeSolver {
   }
 
   private getRecordKey({ name, token }: Challenge): string {
-    return challengeKey(this.type, this.type === 'tls-alpn-01' ? name : token)
+    return getChallengeRecordKey(this.type, this.type === 'tls-alpn-01' ? name : token)
   }
 }

@@ -43,7 +43,7 @@ const AGE_MIN_MS = 6 * HOUR_MS
  * is replaced immediately, but a CA that always requests immediate renewal cannot cause a renewal
  * loop.
  */
-const URGENT_AGES_MS = [0, 10 * MINUTE_MS, HOUR_MS]
+const EARLY_RENEWAL_AGES_MS = [0, 10 * MINUTE_MS, HOUR_MS]
 
 /**
  * Certificates with a shorter lifetime than this are renewed halfway through it, as Let's Encrypt
@@ -76,17 +76,17 @@ export interface NameStatus<Certificate extends Validity = StoredCertificate> {
 export function computeStatus<Certificate extends Validity>(
   directory: string,
   certificate: Certificate | undefined,
-  saved: OrderProgress | undefined,
+  savedProgress: OrderProgress | undefined,
 ): NameStatus<Certificate> {
   const isRenewal = certificate?.directory === directory
-  if (saved?.directory !== directory) return { certificate, isRenewal, progress: undefined }
+  if (savedProgress?.directory !== directory) return { certificate, isRenewal, progress: undefined }
   // If a node crashed right after storing the certificate, the saved state still describes the
   // completed order. That order must not be resumed.
-  const isDone = isRenewal && saved.replacesMs !== certificate.notAfterMs
+  const isDone = isRenewal && savedProgress.replacesMs !== certificate.notAfterMs
   return {
     certificate,
     isRenewal,
-    progress: isDone ? progressAfterIssue(saved, certificate) : saved,
+    progress: isDone ? resetProgressAfterIssuance(savedProgress, certificate) : savedProgress,
   }
 }
 
@@ -94,7 +94,7 @@ export function computeStatus<Certificate extends Validity>(
  * Returns the order state to store after a certificate has been issued, with the order and failure
  * fields reset.
  */
-export function progressAfterIssue(
+export function resetProgressAfterIssuance(
   progress: OrderProgress,
   { notAfterMs }: Validity,
 ): OrderProgress {
@@ -125,15 +125,15 @@ export function getOrderDueMs(status: NameStatus<Validity>): number {
   const lifetimeMs = notAfterMs - notBeforeMs
   const renewBeforeMs = lifetimeMs / (lifetimeMs < SHORT_LIFETIME_MS ? 2 : 3)
   const suggestedMs = progress?.renewMs ?? notAfterMs - renewBeforeMs
-  const earliestMs = earliestRenewalMs(certificate, progress)
-  return Math.round(Math.max(earliestMs, Math.min(suggestedMs, latestRenewalMs(certificate))))
+  const earliestMs = getEarliestRenewalMs(certificate, progress)
+  return Math.round(Math.max(earliestMs, Math.min(suggestedMs, getLatestRenewalMs(certificate))))
 }
 
-function earliestRenewalMs(certificate: Validity, progress: OrderProgress | undefined): number {
+function getEarliestRenewalMs(certificate: Validity, progress: OrderProgress | undefined): number {
   const { notBeforeMs, notAfterMs, receivedMs = notBeforeMs } = certificate
   const { urgentMs = Infinity, urgentRenewals = 0 } = progress ?? {}
   const defaultMs = receivedMs + Math.min(AGE_MIN_MS, (notAfterMs - receivedMs) / 3)
-  const soonestMs = receivedMs + (URGENT_AGES_MS[urgentRenewals] ?? AGE_MIN_MS)
+  const soonestMs = receivedMs + (EARLY_RENEWAL_AGES_MS[urgentRenewals] ?? AGE_MIN_MS)
   return Math.min(defaultMs, Math.max(urgentMs, soonestMs))
 }
 
@@ -162,7 +162,7 @@ export function isBackingOff({ progress }: NameStatus<Validity>): boolean {
  * Whether the order is in retry backoff and the settings have changed since the failure. The new
  * settings may have fixed the cause.
  */
-export function hasFailedWithOtherSettings(
+export function hasSettingsChangedSinceFailure(
   status: NameStatus<Validity>,
   settings: string,
 ): boolean {
@@ -170,7 +170,7 @@ export function hasFailedWithOtherSettings(
 }
 
 /** Returns the latest time to start a renewal, leaving a sixth of the lifetime for retries. */
-export function latestRenewalMs({ notBeforeMs, notAfterMs }: Validity): number {
+export function getLatestRenewalMs({ notBeforeMs, notAfterMs }: Validity): number {
   return notAfterMs - (notAfterMs - notBeforeMs) / 6
 }
 
@@ -182,18 +182,20 @@ export function latestRenewalMs({ notBeforeMs, notAfterMs }: Validity): number {
  *   several attempts.
  * - 1/4 of the time until or since the certificate's expiry (at least 1 h).
  */
-export function retryDelayMs(
+export function getRetryDelayMs(
   { certificate, isRenewal, progress }: NameStatus<Validity>,
   { isValidation, nowMs }: { readonly isValidation: boolean; readonly nowMs: number },
 ): number {
   const delayMs = isValidation
     ? (VALIDATION_DELAYS_MS[progress?.failedValidations ?? 0] ?? DAY_MS)
     : exponentialDelayMs(progress?.failures ?? 0, RETRY_BACKOFF)
-  const renewed = isRenewal ? certificate : undefined
+  const currentCertificate = isRenewal ? certificate : undefined
   // After expiry the certificate record is gone, so fall back to the expiry time in the order
   // state.
-  const expiryMs = renewed?.notAfterMs ?? (progress?.replacesMs || Infinity)
-  const lifetimeMs = renewed ? renewed.notAfterMs - renewed.notBeforeMs : Infinity
-  const nearExpiryMs = Math.max(HOUR_MS, Math.abs(expiryMs - nowMs) / 4)
-  return Math.min(delayMs, Math.max(1_000, lifetimeMs / 20), nearExpiryMs)
+  const expiryMs = currentCertificate?.notAfterMs ?? (progress?.replacesMs || Infinity)
+  const lifetimeMs = currentCertificate
+    ? currentCertificate.notAfterMs - currentCertificate.notBeforeMs
+    : Infinity
+  const expiryCapMs = Math.max(HOUR_MS, Math.abs(expiryMs - nowMs) / 4)
+  return Math.min(delayMs, Math.max(1_000, lifetimeMs / 20), expiryCapMs)
 }

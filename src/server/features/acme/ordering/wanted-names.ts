@@ -11,9 +11,9 @@ import type { ServerConfig } from '../../../settings.ts'
 import { splitRouteKey } from '../../../tenants/route-key.ts'
 import type { TenantDirectory } from '../../../tenants/tenant-directory.ts'
 import type { NodeServices } from '../../feature.ts'
-import { CERTIFICATE, PROGRESS, REQUEST, REVOCATION, certificateKey } from '../records.ts'
+import { CERTIFICATE, PROGRESS, REQUEST, REVOCATION, getCertificateRecordKey } from '../records.ts'
 import { canPublishTxt, type ChallengeType } from '../settings.ts'
-import { latestRenewalMs, computeStatus, type NameStatus } from './schedule.ts'
+import { getLatestRenewalMs, computeStatus, type NameStatus } from './schedule.ts'
 
 /** Letters, digits and inner hyphens (RFC 1123 §2.1). CAs reject `_`. */
 const DNS_LABEL = /^(?!-)[a-z\d-]{1,63}(?<!-)$/i
@@ -25,7 +25,7 @@ const NAME_CHARACTERS_MAX = 253
  */
 const WILDCARD_FALLBACK_AFTER = { failures: 3, waitMs: 600_000 } as const
 
-const NEEDS_DNS = 'a wildcard host needs acme.dns for its domain on the nodes'
+const WILDCARD_REQUIRES_DNS = 'a wildcard host needs acme.dns for its domain on the nodes'
 const INVALID_DNS_NAME =
   'authorities take only letters, digits and inner hyphens in a name, and 253 characters at ' +
   'most; choose another name, or get its domain a wildcard through acme.dns'
@@ -76,8 +76,8 @@ export function getChallengeTypes(config: ServerConfig, name: string): readonly 
   const defaultTypes =
     acme.dns.bindAddr === undefined ? ['dns-01', ...portTypes] : [...portTypes, 'dns-01']
   const types = [...new Set(acme.challenges.length > 0 ? acme.challenges : defaultTypes)]
-  const usable = types.filter((type) => type !== 'dns-01' || canPublishTxt(config, name))
-  return (usable.length > 0 ? usable : types) as ChallengeType[]
+  const usableTypes = types.filter((type) => type !== 'dns-01' || canPublishTxt(config, name))
+  return (usableTypes.length > 0 ? usableTypes : types) as ChallengeType[]
 }
 
 /**
@@ -127,19 +127,20 @@ export class WantedNames {
     this.labelRules = config.proxy.hosts.filter(({ endpoint }) =>
       endpoint.includes(LABEL_PLACEHOLDER),
     )
-    const configured = getConfiguredNames(sources).filter(({ port }) => config[port].tls.acme)
+    const configuredNames = getConfiguredNames(sources).filter(({ port }) => config[port].tls.acme)
     // Add wildcards first, because the names they cover need no separate certificate.
-    const wildcards = configured.filter(({ name }) => isWildcard(name))
+    const wildcards = configuredNames.filter(({ name }) => isWildcard(name))
     for (const { port, name } of wildcards) if (allowsWildcard(name)) this.add(port, name)
     for (const name of this.names.keys()) {
-      if (!keepsFailing(readStatus(sources, name), nowMs)) this.coveringWildcards.add(name)
+      if (!shouldFallBackToPerHost(readStatus(sources, name), nowMs))
+        this.coveringWildcards.add(name)
     }
     this.needsPerNameCertificates = wildcards.some(({ name }) => !this.coveringWildcards.has(name))
-    for (const { port, name } of configured) if (!isWildcard(name)) this.add(port, name)
+    for (const { port, name } of configuredNames) if (!isWildcard(name)) this.add(port, name)
     for (const { host, endpoint, tenant } of config.proxy.tls.acme ? config.proxy.hosts : []) {
       const routeKey = tenants.toRouteKey(tenant, endpoint)
       if (endpoint.includes(LABEL_PLACEHOLDER) || sources.table.tlsEndpoints.has(routeKey)) continue
-      this.explicitHosts.set(routeKey, [...this.hostsInRules(routeKey), host])
+      this.explicitHosts.set(routeKey, [...this.getConfiguredHosts(routeKey), host])
       // The host names under this wildcard cannot be derived from an endpoint ID, so only a
       // wildcard certificate can cover them.
       if (isWildcard(host)) this.add('proxy', host)
@@ -147,7 +148,7 @@ export class WantedNames {
   }
 
   /** Adds the hosts claimed by listeners and the names of online endpoints. */
-  addOnline(): this {
+  addOnlineEndpoints(): this {
     const { config, table } = this.sources
     if (!config.proxy.tls.acme) return this
     for (const host of table.claimedHosts()) {
@@ -157,7 +158,7 @@ export class WantedNames {
       }
     }
     for (const [routeKey, servesHttp] of this.needsPerNameCertificates
-      ? this.onlineEndpoints()
+      ? this.getOnlineEndpoints()
       : []) {
       if (table.tlsEndpoints.has(routeKey)) continue
       for (const name of this.getEndpointNames(routeKey)) {
@@ -187,7 +188,7 @@ export class WantedNames {
   }
 
   /** Returns the hosts that `proxy.hosts` maps explicitly to the endpoint. */
-  hostsInRules(routeKey: RouteKey): readonly string[] {
+  getConfiguredHosts(routeKey: RouteKey): readonly string[] {
     return this.explicitHosts.get(routeKey) ?? []
   }
 
@@ -203,7 +204,7 @@ export class WantedNames {
 
   /** Returns why no certificate can be ordered for a name, or undefined if one can. */
   getIneligibleReason(name: string): string | undefined {
-    if (isWildcard(name) && !this.sources.allowsWildcard(name)) return NEEDS_DNS
+    if (isWildcard(name) && !this.sources.allowsWildcard(name)) return WILDCARD_REQUIRES_DNS
     const labels = name.replace(/^\*\./, '').split('.')
     const isValid =
       name.length <= NAME_CHARACTERS_MAX && labels.every((label) => DNS_LABEL.test(label))
@@ -221,22 +222,23 @@ export class WantedNames {
    * Maps each online endpoint to whether any of its upstreams may serve HTTP. Upstreams on nodes
    * older than 0.4.0 are assumed to serve HTTP.
    */
-  private onlineEndpoints(): Map<RouteKey, boolean> {
+  private getOnlineEndpoints(): Map<RouteKey, boolean> {
     const { table } = this.sources
-    const online = new Map<RouteKey, boolean>()
+    const servesHttpByEndpoint = new Map<RouteKey, boolean>()
     for (const { id, status, endpoints } of table.nodes()) {
       for (const routeKey of status === 'reachable' ? endpoints.keys() : []) {
-        online.set(
+        servesHttpByEndpoint.set(
           routeKey,
-          online.get(routeKey) === true || !table.tcpEndpoints.hasOnNode(id, routeKey),
+          servesHttpByEndpoint.get(routeKey) === true ||
+            !table.tcpEndpoints.hasOnNode(id, routeKey),
         )
       }
     }
-    return online
+    return servesHttpByEndpoint
   }
 
   private add(port: Port, name: string, routeKey?: RouteKey): void {
-    if (this.isCovered(port, name) || !isPublic(name) || this.ineligible.has(name)) return
+    if (this.isCovered(port, name) || !isPublicName(name) || this.ineligible.has(name)) return
     const source = routeKey === undefined ? 'settings' : 'endpoint'
     const tenantId = routeKey === undefined ? '' : splitRouteKey(routeKey).tenantId
     const reason = this.getIneligibleReason(name)
@@ -250,7 +252,7 @@ export function readStatus(
   name: string,
 ): NameStatus {
   const [certificate, progress] = [records.get(CERTIFICATE, name), records.get(PROGRESS, name)]
-  const key = certificateKey(name, certificate?.value)
+  const key = getCertificateRecordKey(name, certificate?.value)
   const request = records.get(REQUEST, name)?.value
   const isRequestPending = request?.certificate === key && request.id !== progress?.value.requestId
   return {
@@ -264,8 +266,8 @@ export function readStatus(
  * Whether to fall back from a wildcard certificate to per-host certificates. True if the wildcard's
  * orders keep failing and its certificate is missing or in the last sixth of its lifetime.
  */
-function keepsFailing({ certificate, progress }: NameStatus, nowMs: number): boolean {
-  if (certificate !== undefined && latestRenewalMs(certificate) > nowMs) return false
+function shouldFallBackToPerHost({ certificate, progress }: NameStatus, nowMs: number): boolean {
+  if (certificate !== undefined && getLatestRenewalMs(certificate) > nowMs) return false
   const { failures = 0, retryMs = 0 } = progress ?? {}
   return (
     failures >= WILDCARD_FALLBACK_AFTER.failures || retryMs > nowMs + WILDCARD_FALLBACK_AFTER.waitMs
@@ -278,7 +280,7 @@ function getConfiguredNames({
   tenants,
 }: NameSources): { port: Port; name: string }[] {
   const { proxy, upstream, admin } = config
-  const passesThrough = ({ tenant, endpoint }: HostRule) =>
+  const isPassthrough = ({ tenant, endpoint }: HostRule) =>
     table.tlsEndpoints.has(tenants.toRouteKey(tenant, endpoint))
   const withPort = (port: Port, names: readonly string[]) => names.map((name) => ({ port, name }))
   return [
@@ -288,7 +290,7 @@ function getConfiguredNames({
     ...withPort('proxy', [
       parseHostName(proxy.publicUrl),
       parseHostName((hasLogin(proxy.login) && getCallbackOrigin(proxy)) || ''),
-      ...proxy.hosts.filter((rule) => !passesThrough(rule)).map(({ host }) => host),
+      ...proxy.hosts.filter((rule) => !isPassthrough(rule)).map(({ host }) => host),
       ...tenants.all().flatMap((tenant) => getTenantDomains(tenant).map((domain) => `*.${domain}`)),
     ]),
     ...withPort('upstream', [parseHostName(upstream.publicUrl)]),
@@ -317,6 +319,6 @@ export function isWildcard(name: string): boolean {
  * Whether a host name is a public DNS name that a CA could issue a certificate for. IP addresses,
  * single labels and `.localhost` names (RFC 6761 §6.3) are not.
  */
-export function isPublic(name: string): boolean {
+export function isPublicName(name: string): boolean {
   return name.replace(/^\*\./, '').includes('.') && !/\.(\d+|localhost)$|:/.test(name)
 }

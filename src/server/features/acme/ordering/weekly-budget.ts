@@ -62,7 +62,7 @@ export class WeeklyBudget {
     { admittedMs, tenantId }: Pick<OrderProgress, 'admittedMs' | 'tenantId'>,
   ): void {
     if (admittedMs + WEEK_MS <= this.options.nowMs) return
-    const domain = registeredDomain(name)
+    const domain = getRegisteredDomain(name)
     for (const key of [domain, `${domain} ${tenantId}`]) {
       const { count, firstMs } = this.usage.get(key) ?? { count: 0, firstMs: admittedMs }
       this.usage.set(key, { count: count + 1, firstMs: Math.min(firstMs, admittedMs) })
@@ -70,7 +70,7 @@ export class WeeklyBudget {
   }
 
   /** Records that the first certificate order for one of the tenant's host names is failing. */
-  countFailing(tenantId: string): void {
+  recordFailingOrder(tenantId: string): void {
     this.failingCounts.set(tenantId, (this.failingCounts.get(tenantId) ?? 0) + 1)
   }
 
@@ -92,7 +92,7 @@ export class WeeklyBudget {
    */
   findDeferral(name: string, tenantId: string): Deferral | undefined {
     const { perDomain, isShared } = this.options
-    const domain = registeredDomain(name)
+    const domain = getRegisteredDomain(name)
     const checkLimit = (key: string, max: number, limitName: string): Deferral | undefined => {
       const usage = this.usage.get(key)
       if ((usage?.count ?? 0) < max) return undefined
@@ -121,7 +121,7 @@ export class WeeklyBudget {
  * `example.co.uk`. Piko has no public suffix list, so the result may be too short, in which case
  * unrelated domains share one budget.
  */
-export function registeredDomain(name: string): string {
+export function getRegisteredDomain(name: string): string {
   const labelCount = /\.(co|com|org|net|ac|edu|gov|ne|or)\.[a-z]{2}$/.test(name) ? 3 : 2
   return name.split('.').slice(-labelCount).join('.')
 }

@@ -49,7 +49,9 @@ export class AcmeAccount {
   private readonly jwk: JWK
   /** Unused nonces from earlier responses, newest last. */
   private readonly nonces: string[] = []
-  private cached: { readonly directory: Directory; readonly expiresAtMs: number } | undefined
+  private cachedDirectory:
+    | { readonly directory: Directory; readonly expiresAtMs: number }
+    | undefined
   /**
    * The account registration, shared by concurrent orders: a promise for the account URL, and the
    * abort signal of the order that started the registration.
@@ -63,12 +65,15 @@ export class AcmeAccount {
   }
 
   async directory(signal: AbortSignal): Promise<Directory> {
-    if (this.cached !== undefined && performance.now() < this.cached.expiresAtMs) {
-      return this.cached.directory
+    if (
+      this.cachedDirectory !== undefined &&
+      performance.now() < this.cachedDirectory.expiresAtMs
+    ) {
+      return this.cachedDirectory.directory
     }
     const { json } = await this.get(String(this.options.directory), signal)
     const directory = requireValid(parseDirectory(json), 'directory')
-    this.cached = { directory, expiresAtMs: performance.now() + DIRECTORY_TTL_MS }
+    this.cachedDirectory = { directory, expiresAtMs: performance.now() + DIRECTORY_TTL_MS }
     return directory
   }
 
@@ -93,7 +98,7 @@ export class AcmeAccount {
    */
   async post(url: string, payload: object | undefined, signal: AbortSignal): Promise<AcmeResponse> {
     const send = async (): Promise<AcmeResponse> =>
-      this.send({ url, kid: await this.accountUrl(signal) }, payload, signal)
+      this.send({ url, kid: await this.getOrRegisterUrl(signal) }, payload, signal)
     try {
       return await send()
     } catch (error) {
@@ -140,7 +145,7 @@ export class AcmeAccount {
   }
 
   /** Returns the account URL, registering the key if the CA does not know it. */
-  async accountUrl(signal: AbortSignal): Promise<string> {
+  async getOrRegisterUrl(signal: AbortSignal): Promise<string> {
     const registration = (this.registration ??= { url: this.register(signal), signal })
     try {
       return await registration.url
@@ -148,7 +153,7 @@ export class AcmeAccount {
       if (this.registration === registration) this.registration = undefined
       // The registration was aborted by the order that started it. This order is still active, so
       // register again.
-      if (registration.signal.aborted && !signal.aborted) return this.accountUrl(signal)
+      if (registration.signal.aborted && !signal.aborted) return this.getOrRegisterUrl(signal)
       throw error
     }
   }
@@ -172,11 +177,11 @@ export class AcmeAccount {
     if (existingUrl !== undefined) return existingUrl
     const { newAccount: url } = await this.directory(signal)
     return getAccountUrl(
-      await this.send({ url, jwk: this.jwk }, await this.newAccount(url), signal),
+      await this.send({ url, jwk: this.jwk }, await this.buildNewAccountPayload(url), signal),
     )
   }
 
-  private async newAccount(url: string): Promise<object> {
+  private async buildNewAccountPayload(url: string): Promise<object> {
     const { email = '', binding } = this.options
     const account = {
       termsOfServiceAgreed: true,
@@ -197,7 +202,7 @@ export class AcmeAccount {
     const { url } = header
     const { tls } = this.options
     for (let attempt = 1; ; attempt++) {
-      const nonce = this.nonces.pop() ?? (await this.newNonce(signal))
+      const nonce = this.nonces.pop() ?? (await this.fetchNonce(signal))
       const jws = await signJws({ ...header, alg: 'ES256', nonce }, payload, key)
       const body = JSON.stringify(jws)
       const response = await sendAcmeRequest({ method: 'POST', url, body, tls, signal })
@@ -212,7 +217,7 @@ export class AcmeAccount {
     }
   }
 
-  private async newNonce(signal: AbortSignal): Promise<string> {
+  private async fetchNonce(signal: AbortSignal): Promise<string> {
     const { newNonce: url } = await this.directory(signal)
     const response = await sendAcmeRequest({ method: 'HEAD', url, tls: this.options.tls, signal })
     return requireValid(requireSuccess(response).nonce, 'nonce')

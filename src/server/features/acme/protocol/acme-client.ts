@@ -11,7 +11,7 @@ import {
   type IssuedCertificate,
 } from './issued-certificate.ts'
 import { poll } from './poll.ts'
-import { certificateId, createCsr, newPrivateKey } from './x509.ts'
+import { getAriCertificateId, createCsr, generatePrivateKey } from './x509.ts'
 
 /** Everything that another process with the same account needs to finish an order. */
 export interface PlacedOrder {
@@ -58,7 +58,7 @@ export interface RenewalInfo {
 type OrderJob = AuthorizeOptions & Omit<OrderOptions, 'signal'>
 
 const HOUR_MS = 3_600_000
-const ALTERNATES_MAX = 5
+const ALTERNATE_CHAINS_MAX = 5
 /** The reason code for `keyCompromise` (RFC 5280 §5.3.1). */
 const KEY_COMPROMISE = 1
 
@@ -95,7 +95,7 @@ export class AcmeClient {
 
   /** Returns the account URL, creating the account if the CA does not know the key yet. */
   async register(signal: AbortSignal): Promise<string> {
-    return this.account.accountUrl(signal)
+    return this.account.getOrRegisterUrl(signal)
   }
 
   /** Orders one certificate for all `names`, which must be lowercase and may start with `*.`. */
@@ -107,14 +107,14 @@ export class AcmeClient {
     const { resume, onPlaced, signal = new AbortController().signal } = options
     const job = { ...options, names, solver, signal }
     try {
-      const resumed = resume === undefined ? undefined : await this.resume(resume, job)
-      if (resumed !== undefined) return resumed
-      const { location, json } = await this.place(job)
+      const resumedCertificate = resume === undefined ? undefined : await this.resume(resume, job)
+      if (resumedCertificate !== undefined) return resumedCertificate
+      const { location, json } = await this.placeOrder(job)
       const url = requireValid(location, 'order URL')
       parseHttpsUrl(url)
-      const placed = { url, key: newPrivateKey() }
-      await onPlaced?.(placed)
-      return await this.finish(requireValid(parseOrder(json), 'order'), placed, job)
+      const placedOrder = { url, key: generatePrivateKey() }
+      await onPlaced?.(placedOrder)
+      return await this.completeOrder(requireValid(parseOrder(json), 'order'), placedOrder, job)
     } catch (error) {
       signal.throwIfAborted()
       throw error
@@ -130,7 +130,7 @@ export class AcmeClient {
     signal: AbortSignal = new AbortController().signal,
   ): Promise<RenewalInfo | undefined> {
     const { renewalInfo } = await this.account.directory(signal)
-    const id = certificateId(chain)
+    const id = getAriCertificateId(chain)
     if (renewalInfo === undefined || id === undefined) return undefined
     const response = await this.account.get(`${renewalInfo.replace(/\/$/, '')}/${id}`, signal)
     const { json } = response
@@ -184,13 +184,13 @@ export class AcmeClient {
   }
 
   /** Places a new order. Identifies the certificate being replaced if the CA supports that. */
-  private async place(job: OrderJob): Promise<AcmeResponse> {
+  private async placeOrder(job: OrderJob): Promise<AcmeResponse> {
     const { names, replaces: chain, profile = '', signal } = job
     const { newOrder, renewalInfo, meta } = await this.account.directory(signal)
     if (profile !== '') checkProfile(profile, meta?.['profiles'])
     const identifiers = names.map((value) => ({ type: 'dns', value }))
     const order = { identifiers, ...(profile !== '' && { profile }) }
-    const replaces = chain === undefined ? undefined : certificateId(chain)
+    const replaces = chain === undefined ? undefined : getAriCertificateId(chain)
     if (replaces !== undefined && renewalInfo !== undefined) {
       try {
         return await this.account.post(newOrder, { ...order, replaces }, signal)
@@ -208,10 +208,13 @@ export class AcmeClient {
    * Resumes an earlier order. Returns undefined if a new order is needed because the earlier one is
    * unknown or cannot continue, or because its certificate cannot be downloaded or used.
    */
-  private async resume(placed: PlacedOrder, job: OrderJob): Promise<IssuedCertificate | undefined> {
+  private async resume(
+    placedOrder: PlacedOrder,
+    job: OrderJob,
+  ): Promise<IssuedCertificate | undefined> {
     let order: Order
     try {
-      const { json } = await this.account.post(placed.url, undefined, job.signal)
+      const { json } = await this.account.post(placedOrder.url, undefined, job.signal)
       order = requireValid(parseOrder(json), 'order')
     } catch (error) {
       if (isPermanent(error)) return undefined
@@ -219,7 +222,7 @@ export class AcmeClient {
     }
     if (!isResumable(order, job)) return undefined
     try {
-      return await this.finish(order, placed, job)
+      return await this.completeOrder(order, placedOrder, job)
     } catch (error) {
       const isUnusable = error instanceof AcmeError && error.code === 'certificate'
       if (order.status === 'valid' && isUnusable) return undefined
@@ -228,14 +231,14 @@ export class AcmeClient {
   }
 
   /** Drives an order from its current state to an issued certificate (RFC 8555 §7.4). */
-  private async finish(
+  private async completeOrder(
     initialOrder: Order,
-    placed: PlacedOrder,
+    placedOrder: PlacedOrder,
     job: OrderJob,
   ): Promise<IssuedCertificate> {
     const { account } = this
     const { names, signal } = job
-    const resource = { url: placed.url, resourceName: 'order', parse: parseOrder, signal }
+    const resource = { url: placedOrder.url, resourceName: 'order', parse: parseOrder, signal }
     let order = initialOrder
     let lastResponse: AcmeResponse | undefined
     if (order.status === 'pending') {
@@ -246,7 +249,7 @@ export class AcmeClient {
       })
     }
     if (order.status === 'ready') {
-      const csr = createCsr(names, placed.key).toString('base64url')
+      const csr = createCsr(names, placedOrder.key).toString('base64url')
       lastResponse = await account.post(order.finalize, { csr }, signal)
       order = requireValid(parseOrder(lastResponse.json), 'order')
     }
@@ -257,10 +260,13 @@ export class AcmeClient {
         initialResponse: lastResponse,
       })
     if (isIssuing(order) || order.status === 'pending') {
-      throw new AcmeError('timeout', `timed out waiting for the CA: the order is still ${order.status}`)
+      throw new AcmeError(
+        'timeout',
+        `timed out waiting for the CA: the order is still ${order.status}`,
+      )
     }
     if (order.status !== 'valid') throw toAcmeError('the order failed', parseFailure(order)?.error)
-    return this.download(requireValid(order.certificate, 'certificate URL'), placed.key, job)
+    return this.download(requireValid(order.certificate, 'certificate URL'), placedOrder.key, job)
   }
 
   /**
@@ -277,7 +283,7 @@ export class AcmeClient {
     const defaultCertificate = parseIssuedCertificate(text, { names, key })
     if (preferredChain === '' || getRootNames(defaultCertificate.chain).includes(preferredChain))
       return defaultCertificate
-    for (const link of alternates.slice(0, ALTERNATES_MAX)) {
+    for (const link of alternates.slice(0, ALTERNATE_CHAINS_MAX)) {
       try {
         const response = await this.account.post(new URL(link, url).href, undefined, signal)
         const alternate = parseIssuedCertificate(response.text, { names, key })
@@ -311,9 +317,12 @@ function isResumable({ status, expires = '' }: Order, { onlyIfFinalized }: Order
  * Throws if the CA does not offer the profile. A CA without profile support would silently ignore
  * it and issue a different kind of certificate.
  */
-function checkProfile(profile: string, offered: unknown): void {
-  const names = isObject(offered) ? Object.keys(offered) : []
+function checkProfile(profile: string, offeredProfiles: unknown): void {
+  const names = isObject(offeredProfiles) ? Object.keys(offeredProfiles) : []
   if (names.includes(profile)) return
   const available = sanitizeLine(names.join(', ')) || 'none'
-  throw new AcmeError('response', `the CA does not offer the profile ${profile}; available profiles: ${available}`)
+  throw new AcmeError(
+    'response',
+    `the CA does not offer the profile ${profile}; available profiles: ${available}`,
+  )
 }

@@ -44,25 +44,26 @@ export async function authorize(
 ): Promise<void> {
   const { names, solver, signal } = job
   requireValid(urls.length <= names.length || undefined, 'list of authorizations')
-  const pending: PendingAuthorization[] = []
-  for (const url of urls) pending.push(...(await readPending(account, url, job)))
-  if (pending.length === 0) return
-  const presented: Challenge[] = []
+  const pendingAuthorizations: PendingAuthorization[] = []
+  for (const url of urls)
+    pendingAuthorizations.push(...(await fetchPendingAuthorization(account, url, job)))
+  if (pendingAuthorizations.length === 0) return
+  const publishedChallenges: Challenge[] = []
   try {
     try {
-      for (const { challenge } of pending) {
-        presented.push(challenge)
+      for (const { challenge } of pendingAuthorizations) {
+        publishedChallenges.push(challenge)
         await solver.present(challenge, signal)
       }
-      await solver.settle?.(presented, signal)
+      await solver.settle?.(publishedChallenges, signal)
     } catch (cause) {
       throw new AcmeError('solver', `cannot publish the ${solver.type} challenge`, { cause })
     }
-    await validate(account, pending, job)
+    await validate(account, pendingAuthorizations, job)
   } finally {
     // Clean up sequentially, since two hook runs may edit the same DNS record. After an abort, keep
     // the challenge responses published, because another node may resume the order.
-    for (const challenge of signal.aborted ? [] : presented) {
+    for (const challenge of signal.aborted ? [] : publishedChallenges) {
       await solver.cleanUp(challenge).catch(() => {})
     }
   }
@@ -72,7 +73,7 @@ export async function authorize(
  * Fetches an authorization and picks the challenge of the solver's type. Returns an empty list if
  * the authorization is already valid.
  */
-async function readPending(
+async function fetchPendingAuthorization(
   account: AcmeAccount,
   url: string,
   { names, solver, signal }: AuthorizeOptions,
@@ -80,33 +81,39 @@ async function readPending(
   const { json } = await account.post(url, undefined, signal)
   const authorization = requireValid(parseAuthorization(json), 'authorization')
   // The name is passed to a solver and possibly to a hook, so only accept names from our order.
-  const bases = names.map((name) => name.replace(/^\*\./, ''))
-  const base = bases.find((entry) => entry === authorization.identifier['value'])
-  const name = requireValid(base, 'identifier in the authorization')
+  const baseNames = names.map((name) => name.replace(/^\*\./, ''))
+  const baseName = baseNames.find((entry) => entry === authorization.identifier['value'])
+  const name = requireValid(baseName, 'identifier in the authorization')
   if (authorization.status === 'valid') return []
   if (authorization.status !== 'pending') throw toValidationError(name, authorization)
-  const offered = authorization.challenges
+  const offeredChallenge = authorization.challenges
     .map(parseChallenge)
     .find((candidate) => candidate?.type === solver.type)
-  if (offered === undefined) {
+  if (offeredChallenge === undefined) {
     throw new AcmeError('solver', `the CA offers no ${solver.type} challenge for ${name}`)
   }
-  const token = requireValid(/^[\w-]{1,256}$/.exec(offered.token)?.[0], 'token')
+  const token = requireValid(/^[\w-]{1,256}$/.exec(offeredChallenge.token)?.[0], 'token')
   const challenge = { name, token, keyAuthorization: await account.keyAuthorization(token) }
-  return [{ url, challenge, challengeUrl: offered.status === 'pending' ? offered.url : undefined }]
+  return [
+    {
+      url,
+      challenge,
+      challengeUrl: offeredChallenge.status === 'pending' ? offeredChallenge.url : undefined,
+    },
+  ]
 }
 
 /** Asks the CA to validate the challenges, and waits until all are valid. */
 async function validate(
   account: AcmeAccount,
-  pending: readonly PendingAuthorization[],
+  pendingAuthorizations: readonly PendingAuthorization[],
   { solver, signal }: AuthorizeOptions,
 ): Promise<void> {
   let lastResponse: AcmeResponse | undefined
-  for (const { challengeUrl } of pending) {
+  for (const { challengeUrl } of pendingAuthorizations) {
     if (challengeUrl !== undefined) lastResponse = await account.post(challengeUrl, {}, signal)
   }
-  for (const { url, challenge } of pending) {
+  for (const { url, challenge } of pendingAuthorizations) {
     const resource = {
       url,
       resourceName: 'authorization',

@@ -25,18 +25,19 @@ export function parseIssuedCertificate(
   { names, key }: { readonly names: readonly string[]; readonly key: string },
 ): IssuedCertificate {
   const [leaf, ...issuers] = parseChain(text)
-  if (leaf === undefined) throw certificateError('is missing')
-  if (!leaf.checkPrivateKey(createPrivateKey(key))) throw certificateError('does not match the private key')
+  if (leaf === undefined) throw createCertificateError('is missing')
+  if (!leaf.checkPrivateKey(createPrivateKey(key)))
+    throw createCertificateError('does not match the private key')
   // Splitting on commas is safe, because Node.js escapes any comma inside a subject alternative
   // name.
-  const covered = leaf.subjectAltName?.toLowerCase().split(', ') ?? []
-  const missing = names.find((name) => !covered.includes(`dns:${name.toLowerCase()}`))
-  if (missing !== undefined) throw certificateError(`does not cover ${missing}`)
+  const subjectAltNames = leaf.subjectAltName?.toLowerCase().split(', ') ?? []
+  const missingName = names.find((name) => !subjectAltNames.includes(`dns:${name.toLowerCase()}`))
+  if (missingName !== undefined) throw createCertificateError(`does not cover ${missingName}`)
   if (issuers[0] !== undefined && !leaf.verify(issuers[0].publicKey)) {
-    throw certificateError('is not signed by the next certificate in its chain')
+    throw createCertificateError('is not signed by the next certificate in its chain')
   }
   const notAfterMs = Date.parse(leaf.validTo)
-  if (!(notAfterMs > Date.now())) throw certificateError(`expired on ${leaf.validTo}`)
+  if (!(notAfterMs > Date.now())) throw createCertificateError(`expired on ${leaf.validTo}`)
   const chain = [leaf, ...issuers].map((certificate) => certificate.toString()).join('')
   return { chain, key, notBeforeMs: Date.parse(leaf.validFrom), notAfterMs }
 }
@@ -48,15 +49,15 @@ export function getRootNames(chain: string): string[] {
 
 function parseChain(text: string): X509Certificate[] {
   const blocks = text.split(/(?=-----BEGIN )/).filter((block) => block.startsWith('-----BEGIN '))
-  if (blocks.length > CHAIN_LENGTH_MAX) throw certificateError('has a chain that is too long')
+  if (blocks.length > CHAIN_LENGTH_MAX) throw createCertificateError('has a chain that is too long')
   try {
     // This also rejects a private key in the chain, as RFC 8555 §11.4 recommends.
     return blocks.map((block) => new X509Certificate(block))
   } catch {
-    throw certificateError('has a chain that contains a PEM block that is not a certificate')
+    throw createCertificateError('has a chain that contains a PEM block that is not a certificate')
   }
 }
 
-function certificateError(reason: string): AcmeError {
+function createCertificateError(reason: string): AcmeError {
   return new AcmeError('certificate', `the issued certificate ${reason}`)
 }

@@ -1,7 +1,7 @@
 import { createPublicKey, X509Certificate } from 'node:crypto'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { createAlpnCertificate, certificateId, der, readDer, sequence, TAG } from './x509.ts'
+import { createAlpnCertificate, getAriCertificateId, der, readDer, sequence, TAG } from './x509.ts'
 
 const hex = (text: string) => Buffer.from(text, 'hex')
 const whole = ({ tag, content }: { tag: number; content: Buffer }) => der(tag, content)
@@ -18,16 +18,16 @@ test('der: round-trips values of every length and omits a truncated value', () =
   )
 })
 
-test('certificateId: matches the example in RFC 9773 §4.1, including its leading zero', () => {
+test('getAriCertificateId: matches the example in RFC 9773 §4.1, including its leading zero', () => {
   const { cert } = createAlpnCertificate('example.com', 'proof')
-  expect(certificateId(cert)).toBeUndefined()
+  expect(getAriCertificateId(cert)).toBeUndefined()
   const [content, ...signature] = readDer(readDer(new X509Certificate(cert).raw)[0]!.content)
   const fields = readDer(content!.content).map(whole)
   const keyId = sequence(der(0x80, hex('69885b6b87464041e1b37b847ba0ae2cde01c8d4')))
   fields[1] = der(TAG.integer, hex('0087654321'))
   fields[7] = der(0xa3, sequence(sequence(hex('0603551d23'), der(TAG.octetString, keyId))))
   const example = new X509Certificate(sequence(sequence(...fields), ...signature.map(whole)))
-  expect(certificateId(example.toString())).toBe('aYhba4dGQEHhs3uEe6CuLN4ByNQ.AIdlQyE')
+  expect(getAriCertificateId(example.toString())).toBe('aYhba4dGQEHhs3uEe6CuLN4ByNQ.AIdlQyE')
 })
 
 test('createAlpnCertificate: creates a self-signed certificate for a single name of any length', () => {

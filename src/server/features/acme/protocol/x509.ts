@@ -37,7 +37,7 @@ export const TAG = {
 const CRITICAL = der(TAG.boolean, Buffer.of(0xff))
 
 /** Generates a P-256 private key as PEM, for an account or a certificate. */
-export function newPrivateKey(): string {
+export function generatePrivateKey(): string {
   return generateKeyPairSync('ec', {
     namedCurve: 'P-256',
     publicKeyEncoding: { type: 'spki', format: 'pem' },
@@ -53,7 +53,7 @@ export function createCsr(names: readonly string[], key: string): Buffer {
   const extensions = der(TAG.set, sequence(encodeSubjectAltNames(names)))
   const attributes = der(0xa0, sequence(OID.extensionRequest, extensions))
   const version = der(TAG.integer, Buffer.of(0))
-  return appendSignature(sequence(version, sequence(), publicKeyInfo(key), attributes), key)
+  return appendSignature(sequence(version, sequence(), encodePublicKeyInfo(key), attributes), key)
 }
 
 /** Creates the self-signed certificate for a TLS-ALPN-01 challenge (RFC 8737 §3), as PEM. */
@@ -73,7 +73,7 @@ export function createSelfSigned(
   name: string,
   ...extensions: readonly Buffer[]
 ): { cert: string; key: string } {
-  const key = newPrivateKey()
+  const key = generatePrivateKey()
   const commonName = der(TAG.utf8String, Buffer.from('ACME challenge'))
   const subject = sequence(der(TAG.set, sequence(OID.commonName, commonName)))
   const content = sequence(
@@ -83,7 +83,7 @@ export function createSelfSigned(
     subject,
     sequence(encodeTime(Date.now() - DAY_MS), encodeTime(Date.now() + 7 * DAY_MS)),
     subject,
-    publicKeyInfo(key),
+    encodePublicKeyInfo(key),
     der(0xa3, sequence(encodeSubjectAltNames([name]), ...extensions)),
   )
   return { cert: new X509Certificate(appendSignature(content, key)).toString(), key }
@@ -93,7 +93,7 @@ export function createSelfSigned(
  * Returns the ARI certificate ID of a chain's leaf (RFC 9773 §4.1), or undefined if the certificate
  * has no authority key identifier.
  */
-export function certificateId(chain: string): string | undefined {
+export function getAriCertificateId(chain: string): string | undefined {
   const [certificate] = readDer(new X509Certificate(chain).raw)
   const fields = readDer(readDer(certificate?.content)[0]?.content)
   const serial = fields.find(({ tag }) => tag === TAG.integer)?.content
@@ -113,7 +113,7 @@ function encodeSubjectAltNames(names: readonly string[]): Buffer {
   return sequence(OID.subjectAltName, der(TAG.octetString, list))
 }
 
-function publicKeyInfo(key: string): Buffer {
+function encodePublicKeyInfo(key: string): Buffer {
   return createPublicKey(key).export({ type: 'spki', format: 'der' })
 }
 

@@ -18,7 +18,7 @@ import {
   getAgentRecord,
   CANDIDATE,
   getCandidate,
-  keyFingerprint,
+  getKeyFingerprint,
   getSharedPatterns,
   splitAgentKey,
 } from '../agent-record.ts'
@@ -90,8 +90,8 @@ class AgentDirectory implements AgentLookup {
     handler(CHANGES_CALL, (cursors) => [
       this.localAgents.read(cursors, PAGE_BYTES / this.node.processCount),
     ]),
-    handler(ROUND_TRIPS_CALL, (ids) => this.localAgents.roundTrips(ids)),
-    handler(MACHINES_CALL, (ids) => this.localAgents.machines(ids, performance.now())),
+    handler(ROUND_TRIPS_CALL, (ids) => this.localAgents.getRoundTripTimes(ids)),
+    handler(MACHINES_CALL, (ids) => this.localAgents.getMachineSpans(ids, performance.now())),
   ]
   readonly recordHandlers = [
     recordHandler(AGENT, (key) => this.onRecordChanged(key)),
@@ -108,10 +108,10 @@ class AgentDirectory implements AgentLookup {
   private readonly saver: LastSeenSaver
   private readonly duplicates: DuplicateDetector
   /** Whether the cluster has any enrolled agents. If not, there are no last-seen times to save. */
-  private hasEnrolled = false
+  private hasEnrolledAgents = false
   private isRunning = false
   /** Whether the last save failed. Used to log only the first of several consecutive failures. */
-  private isFailing = false
+  private isSaveFailing = false
   private lastReadMs = Number.NEGATIVE_INFINITY
 
   constructor(node: NodeServices, primary: PrimaryServices | undefined) {
@@ -123,7 +123,8 @@ class AgentDirectory implements AgentLookup {
     this.duplicates = new DuplicateDetector(node, this.agents)
     const { table, tenants } = node
     const refresh = async (): Promise<void> => {
-      if (performance.now() - this.lastReadMs > LABELS_AGE_MAX_MS) await this.read(LABELS_WAIT_MS)
+      if (performance.now() - this.lastReadMs > LABELS_AGE_MAX_MS)
+        await this.refreshFromFeeds(LABELS_WAIT_MS)
     }
     this.endpointLabels = createEndpointLabels({ agents: this.agents, table, tenants, refresh })
   }
@@ -144,17 +145,17 @@ class AgentDirectory implements AgentLookup {
   async flush(): Promise<void> {
     if (!this.isRunning) return
     this.isRunning = false
-    if (!this.hasEnrolled) return
+    if (!this.hasEnrolledAgents) return
     const deadlineMs = performance.now() + READ_TIMEOUT_MS
     const saveAll = async (): Promise<void> => {
-      await this.read(READ_TIMEOUT_MS / 3)
+      await this.refreshFromFeeds(READ_TIMEOUT_MS / 3)
       while ((await this.save(0)) && performance.now() < deadlineMs);
     }
     await Promise.race([saveAll(), SYSTEM_TIMERS.wait(READ_TIMEOUT_MS)])
   }
 
   async search(search: AgentSearch): Promise<AgentsDocument> {
-    await this.read()
+    await this.refreshFromFeeds()
     const { items, ...result } = await findAgents(this.agents, search)
     return {
       agents: await this.toDocuments(items),
@@ -164,7 +165,7 @@ class AgentDirectory implements AgentLookup {
   }
 
   async get(ids: readonly string[]): Promise<AgentDetailDocument | undefined> {
-    await this.read()
+    await this.refreshFromFeeds()
     const [result] = await this.toDocuments(ids.flatMap((id) => this.agents.get(id) ?? []))
     return result && { ...result, missing_nodes: this.feeds.missingNodes }
   }
@@ -173,10 +174,11 @@ class AgentDirectory implements AgentLookup {
     if (this.primary === undefined) return
     const record = getAgentRecord(this.node.records, key)
     const candidate = getCandidate(this.node.records, key)?.agent
-    const saved = this.node.records.get(LAST_SEEN, key)?.value
-    this.hasEnrolled = true
-    this.agents.updateFromRecords(splitAgentKey(key), record, saved, candidate)
-    if (saved !== undefined && (record ?? candidate) === undefined) this.saver.orphans.add(key)
+    const savedLastSeen = this.node.records.get(LAST_SEEN, key)?.value
+    this.hasEnrolledAgents = true
+    this.agents.updateFromRecords(splitAgentKey(key), record, savedLastSeen, candidate)
+    if (savedLastSeen !== undefined && (record ?? candidate) === undefined)
+      this.saver.orphans.add(key)
     else this.saver.orphans.delete(key)
   }
 
@@ -185,16 +187,16 @@ class AgentDirectory implements AgentLookup {
     for (;;) {
       await SYSTEM_TIMERS.wait(SYNC_INTERVAL_MS)
       if (!this.isRunning) return
-      await this.read()
+      await this.refreshFromFeeds()
       await this.findDuplicates()
-      if (this.hasEnrolled && this.primary?.order.firstWith('takes-records') === nodeId) {
+      if (this.hasEnrolledAgents && this.primary?.order.firstWith('takes-records') === nodeId) {
         await this.save()
       }
     }
   }
 
   private async findDuplicates(): Promise<void> {
-    if (this.agents.onSeveralMachines.size === 0) return
+    if (this.agents.suspectedClones.size === 0) return
     const { nodeId, table } = this.node
     const missingIds = new Set(this.feeds.missingNodes.map(({ id }) => id))
     const nodeIds = Array.from(table.nodes())
@@ -203,7 +205,7 @@ class AgentDirectory implements AgentLookup {
     await this.duplicates.check(nodeIds, this.primary?.order.firstWith('copies') === nodeId)
   }
 
-  private async read(waitMs = READ_TIMEOUT_MS): Promise<void> {
+  private async refreshFromFeeds(waitMs = READ_TIMEOUT_MS): Promise<void> {
     this.lastReadMs = performance.now()
     await Promise.race([this.feeds.read(), SYSTEM_TIMERS.wait(waitMs)])
     this.agents.evictExpired(Date.now())
@@ -218,13 +220,13 @@ class AgentDirectory implements AgentLookup {
     if (this.primary?.isUnsynced() !== false) return false
     try {
       const hasMore = await this.saver.save(Date.now(), goneMs)
-      this.isFailing = false
+      this.isSaveFailing = false
       return hasMore
     } catch (error) {
       const logFields = { reason: describeError(error) }
-      if (!this.isFailing)
+      if (!this.isSaveFailing)
         this.node.logger.warn('failed to save the last-seen times of agents; retrying', logFields)
-      this.isFailing = true
+      this.isSaveFailing = true
       return false
     }
   }
@@ -242,7 +244,7 @@ class AgentDirectory implements AgentLookup {
   private toDocument(row: AgentRow, rttMs: number | undefined): ListedAgentDocument {
     const { tenantId, record, presences, lastKnown } = row
     const { version = '', platform = '', address = '', listeners = [] } = row.lastSeen ?? {}
-    const waiting = record?.state === 'pending' ? record.waiting : undefined
+    const pendingApproval = record?.state === 'pending' ? record.waiting : undefined
     const labels = row.getLabels(listeners)
     const seenMs = Math.max(lastKnown?.atMs ?? 0, ...presences.map(({ feed }) => feed.readAtMs))
     return {
@@ -255,15 +257,15 @@ class AgentDirectory implements AgentLookup {
         listen: record.listen,
         shared: getSharedPatterns(record),
         labels: record.labels,
-        key_fingerprint: keyFingerprint(record.publicKey),
-        cause: record.state === 'pending' ? (waiting?.cause ?? 'new') : undefined,
-        contested: waiting?.contested,
+        key_fingerprint: getKeyFingerprint(record.publicKey),
+        cause: record.state === 'pending' ? (pendingApproval?.cause ?? 'new') : undefined,
+        contested: pendingApproval?.contested,
       },
       duplicated: row.isDuplicated,
       last_seen: seenMs === 0 ? undefined : formatTimestamp(seenMs),
       version,
-      platform: waiting?.platform ?? platform,
-      address: waiting?.address ?? address,
+      platform: pendingApproval?.platform ?? platform,
+      address: pendingApproval?.address ?? address,
       labels: Object.fromEntries(
         labels.map((label) => label.split(/=(.*)/s, 2) as [string, string]),
       ),
@@ -305,17 +307,18 @@ export async function findAgents(
   const counts = { online: 0, gone: 0, pending: 0, removed: 0 }
   let total = 0
   let topRows: readonly AgentRow[] = []
-  for await (const slice of agents.scanBatches()) {
-    const matching = slice.filter(
+  for await (const batch of agents.scanBatches()) {
+    const matchingRows = batch.filter(
       ({ tenantId, searchText }) =>
         (tenant === undefined || tenantId === tenant) &&
         words.every((word) => searchText.includes(word)),
     )
-    for (const row of matching) counts[row.state] += 1
-    const inState = state === 'all' ? matching : matching.filter((row) => row.state === state)
-    total += inState.length
+    for (const row of matchingRows) counts[row.state] += 1
+    const rowsInState =
+      state === 'all' ? matchingRows : matchingRows.filter((row) => row.state === state)
+    total += rowsInState.length
     // Keep one extra row to detect whether there is a next page.
-    topRows = paginate(topRows.concat(inState), { getKey, limit: limit + 1, cursor }).items
+    topRows = paginate(topRows.concat(rowsInState), { getKey, limit: limit + 1, cursor }).items
   }
   return { ...paginate(topRows, { getKey, limit }), total, counts }
 }

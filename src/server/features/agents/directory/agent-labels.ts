@@ -51,8 +51,8 @@ export function createEndpointLabels(options: AgentLabelsOptions): EndpointLabel
       const hasPart = (text: string): boolean => text.toLowerCase().includes(part)
       const matches = new Set<RouteKey>()
       await refresh()
-      for await (const slice of agents.scanBatches()) {
-        for (const row of slice.filter(({ labelText }) => labelText.includes(part))) {
+      for await (const batch of agents.scanBatches()) {
+        for (const row of batch.filter(({ labelText }) => labelText.includes(part))) {
           const matchesAssignedLabel = formatLabels(row.record?.labels ?? {}).some(hasPart)
           for (const listener of matchesAssignedLabel
             ? row.listeners

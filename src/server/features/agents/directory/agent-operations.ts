@@ -16,7 +16,7 @@ import {
 } from '../../../admin/api/schema.ts'
 import { WAITING_CAUSES } from '../agent-record.ts'
 import { LISTED_STATES } from './agent-table.ts'
-import { listedId } from './last-seen.ts'
+import { toListedId } from './last-seen.ts'
 
 const enrollment = object(
   'Enrollment',
@@ -45,15 +45,19 @@ const enrollment = object(
       ),
     ),
     contested: optional(
-      text('For a pending agent: a requested endpoint pattern that another identity was already ' +
-        'serving.'),
+      text(
+        'For a pending agent: a requested endpoint pattern that another identity was already ' +
+          'serving.',
+      ),
     ),
   },
 )
 
 const agentProperties = {
-  name: text("The agent's name, from its enrollment or its handshake. An agent without a name is " +
-    'listed by its IP address.'),
+  name: text(
+    "The agent's name, from its enrollment or its handshake. An agent without a name is " +
+      'listed by its IP address.',
+  ),
   tenant_id: text("The agent's tenant; empty if it has none."),
   state: stringEnum(
     "The agent's state. `pending` means awaiting approval; `gone` means offline.",
@@ -72,7 +76,9 @@ const agentProperties = {
   ),
   rtt_ms: optional(number("The lowest round-trip time across the agent's tunnels.")),
   endpoints: list('The endpoints that the agent serves or last served (at most 100).', text('')),
-  endpoint_tenant_id: text("The tenant that the agent's endpoints belong to; empty if tenants share endpoints."),
+  endpoint_tenant_id: text(
+    "The tenant that the agent's endpoints belong to; empty if tenants share endpoints.",
+  ),
   tunnels: integer('The number of tunnels that the agent has, across all nodes.'),
   nodes: list('The nodes that the agent is connected to.', text('')),
 }
@@ -82,7 +88,11 @@ const missingNodes = list(
   missingNode,
 )
 
-const agent = object('ListedAgent', 'An agent or a program that uses the SDK, online or offline.', agentProperties)
+const agent = object(
+  'ListedAgent',
+  'An agent or a program that uses the SDK, online or offline.',
+  agentProperties,
+)
 
 const agents = object('Agents', "A page of the cluster's agents.", {
   agents: list('The agents.', agent),
@@ -138,8 +148,8 @@ const listAgents = operation({
     "Lists the cluster's agents, including those that are offline, awaiting approval or removed.",
   description:
     'An enrolled agent is listed until it is deleted. An agent that uses an ordinary token ' +
-      'is listed under the name that it announces, and stays listed for `admin.remember_gone` ' +
-      'after it disconnects.',
+    'is listed under the name that it announces, and stays listed for `admin.remember_gone` ' +
+    'after it disconnects.',
   query: {
     q: optional(
       mayBeEmpty(
@@ -181,10 +191,10 @@ const getAgent = operation({
   response: agentDetail,
   respond: async (directory: AgentLookup, { params: { name }, query: { tenant, enrolled } }) => {
     const kinds = enrolled === undefined ? [true, false] : [enrolled]
-    const ids = kinds.map((isEnrolled) => listedId({ name, tenantId: tenant, isEnrolled }))
+    const ids = kinds.map((isEnrolled) => toListedId({ name, tenantId: tenant, isEnrolled }))
     const hint = 'GET /api/v1/agents lists all'
-    const found = await directory.get(ids)
-    return found ?? new ApiError(404, `no agent ${JSON.stringify(name)}; ${hint}`)
+    const agentDocument = await directory.get(ids)
+    return agentDocument ?? new ApiError(404, `no agent ${JSON.stringify(name)}; ${hint}`)
   },
 })
 

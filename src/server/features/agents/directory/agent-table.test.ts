@@ -1,6 +1,6 @@
 import { beforeEach, expect, test, vi } from 'vitest'
 import { FakeCalls } from '../../../../../test/support/fake-calls.ts'
-import { UNANNOUNCED } from '../../../../protocol/agent-announcement.ts'
+import { DEFAULT_ANNOUNCEMENT } from '../../../../protocol/agent-announcement.ts'
 import { ClusterTable } from '../../../../cluster/cluster-table.ts'
 import { handler } from '../../../rpc/call.ts'
 import { splitAgentKey } from '../agent-record.ts'
@@ -71,7 +71,12 @@ function tunnel(name: string, { endpoint = name, labels = {}, isEnrolled = false
     routeKey: endpoint,
     tenantId: '',
     remoteAddress: '[2001:db8::7]:4000',
-    agent: { ...UNANNOUNCED, name, version: '0.3.0', labels: new Map(Object.entries(labels)) },
+    agent: {
+      ...DEFAULT_ANNOUNCEMENT,
+      name,
+      version: '0.3.0',
+      labels: new Map(Object.entries(labels)),
+    },
     grant: isEnrolled ? { agentPublicKey: 'key', subject: name } : undefined,
     stats: () => ({ connectedAtMs }),
   }

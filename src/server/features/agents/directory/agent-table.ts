@@ -7,7 +7,7 @@ import {
   formatLabels,
   getListenerLabels,
   getListenerEndpoint,
-  listedId,
+  toListedId,
   splitListedId,
 } from './last-seen.ts'
 import { SEVERAL_MACHINES, summarizeMachines } from './machines.ts'
@@ -22,7 +22,7 @@ export interface AgentFeed {
 }
 
 /** The tunnels that an agent has open to one server process. */
-interface Presence {
+interface ProcessTunnels {
   readonly feed: AgentFeed
   readonly tunnels: number
   readonly lastSeen: LastSeen
@@ -39,7 +39,7 @@ const OFFLINE_MAX = 20_000
 /** The number of rows scanned per event-loop iteration, which takes a few milliseconds. */
 const SCAN_BATCH_SIZE = 5_000
 
-const NO_PRESENCES: readonly Presence[] = []
+const NO_PRESENCES: readonly ProcessTunnels[] = []
 
 /** Everything that a node knows about one agent. */
 export class AgentRow {
@@ -47,7 +47,7 @@ export class AgentRow {
   readonly id: string
   readonly tenantId: string
   readonly isEnrolled: boolean
-  enrolled: AgentRecord | undefined
+  enrolledRecord: AgentRecord | undefined
   /** A pending enrollment request for this agent's name, made with a different key pair. */
   candidate: AgentRecord | undefined
   /** One entry per process to which the agent has tunnels. Empty while the agent is offline. */
@@ -79,8 +79,8 @@ export class AgentRow {
    * the enrolled agent is offline.
    */
   get record(): AgentRecord | undefined {
-    const { enrolled, candidate } = this
-    return this.presences.length > 0 ? (enrolled ?? candidate) : (candidate ?? enrolled)
+    const { enrolledRecord, candidate } = this
+    return this.presences.length > 0 ? (enrolledRecord ?? candidate) : (candidate ?? enrolledRecord)
   }
 
   /**
@@ -112,11 +112,11 @@ export class AgentRow {
    * join key's labels take precedence.
    */
   getLabels(listeners: readonly string[]): string[] {
-    const assigned = this.record?.labels ?? {}
-    const labels = new Set(formatLabels(assigned))
+    const assignedLabels = this.record?.labels ?? {}
+    const labels = new Set(formatLabels(assignedLabels))
     for (const listener of listeners) {
       for (const label of getListenerLabels(listener)) {
-        const isAssigned = Object.hasOwn(assigned, label.slice(0, label.indexOf('=')))
+        const isAssigned = Object.hasOwn(assignedLabels, label.slice(0, label.indexOf('=')))
         if (!isAssigned) labels.add(label)
       }
     }
@@ -133,11 +133,11 @@ export class AgentRow {
   updateSearchText(): void {
     const { version = '', platform = '', address = '', listeners = [] } = this.lastSeen ?? {}
     const { name } = splitListedId(this.id)
-    const fields = [name, this.tenantId, this.state, version, platform, address]
-    if (this.isDuplicated) fields.push('duplicated')
+    const searchableValues = [name, this.tenantId, this.state, version, platform, address]
+    if (this.isDuplicated) searchableValues.push('duplicated')
     this.listeners = listeners
     this.labelText = this.getLabels(listeners).join('\n').toLowerCase()
-    this.searchText = [...fields, ...listeners.map(getListenerEndpoint), this.labelText]
+    this.searchText = [...searchableValues, ...listeners.map(getListenerEndpoint), this.labelText]
       .join('\n')
       .toLowerCase()
   }
@@ -159,7 +159,7 @@ export class AgentTable {
    * Enrolled agents that have tunnels from several machines, and so may have been cloned. The
    * DuplicateDetector checks each of them.
    */
-  readonly onSeveralMachines = new Set<AgentRow>()
+  readonly suspectedClones = new Set<AgentRow>()
   private readonly rememberMs: number
   private readonly rows = new Map<string, AgentRow>()
   /** The offline, non-enrolled agents, in the order in which they went offline. */
@@ -198,19 +198,19 @@ export class AgentTable {
   updateFromRecords(
     name: AgentName,
     record: AgentRecord | undefined,
-    saved: LastSeen | undefined,
+    savedLastSeen: LastSeen | undefined,
     candidate?: AgentRecord,
   ): void {
-    const row = this.getOrCreateRow(listedId({ ...name, isEnrolled: true }))
+    const row = this.getOrCreateRow(toListedId({ ...name, isEnrolled: true }))
     // Skip the update if nothing has changed. At startup, the AGENT and LAST_SEEN records are both
     // loaded before the first change notification, so the second notification is redundant.
-    const isSame = row.enrolled === record && row.candidate === candidate
-    if (record !== undefined && isSame && row.savedAtMs === saved?.atMs) return
-    row.enrolled = record
+    const isSame = row.enrolledRecord === record && row.candidate === candidate
+    if (record !== undefined && isSame && row.savedAtMs === savedLastSeen?.atMs) return
+    row.enrolledRecord = record
     row.candidate = candidate
-    row.savedAtMs = saved?.atMs ?? 0
+    row.savedAtMs = savedLastSeen?.atMs ?? 0
     if ((row.lastKnown?.atMs ?? 0) < (row.record?.enrolledAtMs ?? 0)) row.lastKnown = undefined
-    if (saved !== undefined) row.mergeLastKnown(saved)
+    if (savedLastSeen !== undefined) row.mergeLastKnown(savedLastSeen)
     this.reindex(row)
   }
 
@@ -225,13 +225,13 @@ export class AgentTable {
       tunnels > 0 ? otherPresences.concat({ feed, tunnels, lastSeen, machine }) : otherPresences
     if (tunnels === 0) row.mergeLastKnown(lastSeen)
     if (summarizeMachines(row.presences.map((presence) => presence.machine)) === SEVERAL_MACHINES) {
-      this.onSeveralMachines.add(row)
-    } else if (this.onSeveralMachines.delete(row)) row.isDuplicated = false
+      this.suspectedClones.add(row)
+    } else if (this.suspectedClones.delete(row)) row.isDuplicated = false
     this.reindex(row)
   }
 
   markDuplicated(row: AgentRow, isDuplicated: boolean): void {
-    if (row.isDuplicated === isDuplicated || !this.onSeveralMachines.has(row)) return
+    if (row.isDuplicated === isDuplicated || !this.suspectedClones.has(row)) return
     row.isDuplicated = isDuplicated
     this.reindex(row)
   }
@@ -242,9 +242,9 @@ export class AgentTable {
    */
   closeFeed(feed: AgentFeed): void {
     for (const { id, presences } of this.rows.values()) {
-      const seen = presences.find((presence) => presence.feed === feed)?.lastSeen
-      if (seen === undefined) continue
-      this.applyChange(feed, { id, tunnels: 0, sighting: { ...seen, atMs: feed.readAtMs } })
+      const lastSeen = presences.find((presence) => presence.feed === feed)?.lastSeen
+      if (lastSeen === undefined) continue
+      this.applyChange(feed, { id, tunnels: 0, sighting: { ...lastSeen, atMs: feed.readAtMs } })
     }
   }
 

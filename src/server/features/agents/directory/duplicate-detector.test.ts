@@ -2,21 +2,21 @@ import { expect, test } from 'vitest'
 import { EventBus } from '../../../events/event-bus.ts'
 import { AgentTable } from './agent-table.ts'
 import { DuplicateDetector } from './duplicate-detector.ts'
-import { listedId } from './last-seen.ts'
+import { toListedId } from './last-seen.ts'
 import { LocalAgents } from './local-agents.ts'
 
-const ID = listedId({ name: 'pump-1', tenantId: 'acme', isEnrolled: true })
+const ID = toListedId({ name: 'pump-1', tenantId: 'acme', isEnrolled: true })
 
 /** A tunnel that opened `open` seconds ago, and had its last byte `quiet` seconds ago. */
-function tunnelOf({ machine, address = '192.0.2.1', open = 100, quiet = 1, isStaying = true }) {
+function tunnelOf({ machine, address = '192.0.2.1', open = 100, quiet = 1, isActive = true }) {
   return {
     grant: { agentPublicKey: 'key', subject: 'pump-1', tenantId: 'acme', agentMachine: machine },
     agent: { version: '', platform: '', labels: new Map() },
     routeKey: 'pump-1',
     remoteAddress: `${address}:1`,
     openedMs: performance.now() - open * 1_000,
-    heardMs: performance.now() - quiet * 1_000,
-    isStaying,
+    lastReceivedMs: performance.now() - quiet * 1_000,
+    isActive,
     stats: () => ({ connectedAtMs: 1 }),
   }
 }
@@ -26,7 +26,9 @@ function cluster(size) {
   const nodes = Array.from({ length: size }, () => ({ own: new LocalAgents(), cursors: {} }))
   const [agents, events, raised] = [new AgentTable(0), new EventBus('n1'), []]
   events.subscribe(({ tenantId, subject, data }) => raised.push({ tenantId, subject, ...data }))
-  const calls = { call: async (index, _, ids) => nodes[index].own.machines(ids, performance.now()) }
+  const calls = {
+    call: async (index, _, ids) => nodes[index].own.getMachineSpans(ids, performance.now()),
+  }
   const logger = { child: () => ({ warn() {} }) }
   const detector = new DuplicateDetector({ calls, events, logger }, agents)
   agents.updateFromRecords({ name: 'pump-1', tenantId: 'acme' }, { state: 'approved', labels: {} })
@@ -53,12 +55,7 @@ test.each([
   ['two addresses of one machine', false, { machine: 'a' }, { machine: 'a', address: OTHER }],
   ['a replacement that starts early', false, { machine: 'a' }, { machine: 'b', open: 14 }],
   ['a dead tunnel', false, { machine: 'a', quiet: 39 }, { machine: 'b', open: 35 }],
-  [
-    'a tunnel that drains or is silent',
-    false,
-    { machine: 'a', isStaying: false },
-    { machine: 'b' },
-  ],
+  ['a tunnel that drains or is silent', false, { machine: 'a', isActive: false }, { machine: 'b' }],
   ['a token from a 0.3.0 node', false, { machine: 'a' }, { machine: undefined }],
   ['a 0.3.0 agent in the same directory', false, { machine: 'a--x' }, { machine: 'a' }],
 ])('DuplicateDetector: %s is a duplicate: %s', async (_, isDuplicate, ...tunnels) => {

@@ -23,7 +23,7 @@ const OVERLAP_MIN_MS = 15_000
 
 /** The number of agents per RPC. */
 const BATCH_SIZE = 100
-const REPORTED_MAX = 10_000
+const REPORTED_AGENTS_MAX = 10_000
 
 /**
  * Detects when one key pair is used on several machines, as happens when a disk image is cloned. It
@@ -44,7 +44,7 @@ export class DuplicateDetector {
   private readonly node: Pick<NodeServices, 'calls' | 'events' | 'logger'>
   private readonly agents: AgentTable
   /** Limits reports to one per agent per day. */
-  private readonly reported = new RepeatFilter(DAY_MS, REPORTED_MAX)
+  private readonly reportFilter = new RepeatFilter(DAY_MS, REPORTED_AGENTS_MAX)
 
   constructor(node: DuplicateDetector['node'], agents: AgentTable) {
     this.node = node
@@ -56,7 +56,7 @@ export class DuplicateDetector {
    * rejects.
    */
   async check(nodeIds: readonly string[], shouldReport: boolean): Promise<void> {
-    const suspects = [...this.agents.onSeveralMachines]
+    const suspects = [...this.agents.suspectedClones]
     for (let offset = 0; offset < suspects.length; offset += BATCH_SIZE) {
       const rows = suspects.slice(offset, offset + BATCH_SIZE)
       const ids = rows.map(({ id }) => id)
@@ -74,7 +74,7 @@ export class DuplicateDetector {
   }
 
   private report({ id }: AgentRow, [older, newer]: MachinePair): void {
-    if (!this.reported.isNew(id, performance.now())) return
+    if (!this.reportFilter.isNew(id, performance.now())) return
     const { tenantId, name } = splitListedId(id)
     const data = { address: newer.address, other_address: older.address }
     this.node.events.emit({ type: 'agent.duplicated', subject: name, tenantId, data })
@@ -93,9 +93,9 @@ function findOverlappingPair(
   spans: readonly MachineSpan[],
   overlapMs: number,
 ): MachinePair | undefined {
-  const byAge = spans.toSorted((a, b) => b.openForMs - a.openForMs)
-  for (const [index, older] of byAge.entries()) {
-    const newer = byAge
+  const spansByAge = spans.toSorted((a, b) => b.openForMs - a.openForMs)
+  for (const [index, older] of spansByAge.entries()) {
+    const newer = spansByAge
       .slice(index + 1)
       .find(
         ({ machine, openForMs, quietForMs }) =>

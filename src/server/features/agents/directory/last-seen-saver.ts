@@ -2,7 +2,7 @@ import type { RecordUpdate } from '../../../records/record-kind.ts'
 import type { RecordStore } from '../../../records/record-store.ts'
 import { agentKey } from '../agent-record.ts'
 import type { AgentRow, AgentTable } from './agent-table.ts'
-import { LAST_SEEN, type LastSeen, takeFitting, splitListedId } from './last-seen.ts'
+import { LAST_SEEN, type LastSeen, takeUpToByteLimit, splitListedId } from './last-seen.ts'
 
 /**
  * The maximum number of records and bytes per write. The byte limit is far below the RPC size
@@ -48,28 +48,32 @@ export class LastSeenSaver {
    * Writes one batch of records, least recently saved first, and returns whether more are due.
    * Skips agents that went offline less than `offlineDelayMs` ago. Rejects if the write fails.
    */
-  async save(nowMs: number, goneMs = OFFLINE_DELAY_MS): Promise<boolean> {
+  async save(nowMs: number, offlineDelayMs = OFFLINE_DELAY_MS): Promise<boolean> {
     const refreshMs = Math.max(REFRESH_INTERVAL_MS, this.agents.size * REFRESH_PER_AGENT_MS)
     const isDue = ({ record, presences, lastKnown, savedAtMs }: AgentRow): boolean => {
       if (record === undefined) return false
       if (presences.length > 0) return savedAtMs < Math.max(nowMs - refreshMs, record.enrolledAtMs)
       return (
-        lastKnown !== undefined && lastKnown.atMs > savedAtMs && nowMs - lastKnown.atMs >= goneMs
+        lastKnown !== undefined &&
+        lastKnown.atMs > savedAtMs &&
+        nowMs - lastKnown.atMs >= offlineDelayMs
       )
     }
-    let due: AgentRow[] = []
+    let dueRows: AgentRow[] = []
     let dueCount = this.orphans.size
     for await (const rows of this.agents.scanBatches()) {
       const dueInBatch = rows.filter(isDue)
       dueCount += dueInBatch.length
-      due = [...due, ...dueInBatch].sort((a, b) => a.savedAtMs - b.savedAtMs).slice(0, BATCH_SIZE)
+      dueRows = [...dueRows, ...dueInBatch]
+        .sort((a, b) => a.savedAtMs - b.savedAtMs)
+        .slice(0, BATCH_SIZE)
     }
     const deletions = Array.from(this.orphans, (key): RecordChange => [key, {}])
     // Deletions go in a separate batch. When the record kind is at its limit, a batch that contains
     // a new record is rejected as a whole, including the deletions that would have made room.
     const changes =
-      deletions.length > 0 ? deletions : due.flatMap((row) => toRecordChange(row, nowMs))
-    const batch = takeFitting(changes.slice(0, BATCH_SIZE), BATCH_BYTES)
+      deletions.length > 0 ? deletions : dueRows.flatMap((row) => toRecordChange(row, nowMs))
+    const batch = takeUpToByteLimit(changes.slice(0, BATCH_SIZE), BATCH_BYTES)
     if (batch.length > 0) await this.records.putAll(LAST_SEEN, batch)
     return batch.length < dueCount
   }

@@ -49,9 +49,9 @@ const parseShape = shapeValidator({
 export const LAST_SEEN = defineRecordKind<LastSeen>({
   name: 'agent-sighting',
   parse: (value) => {
-    const seen = parseShape(value)
-    return seen?.listeners.every((text) => typeof text === 'string')
-      ? (seen as LastSeen)
+    const lastSeen = parseShape(value)
+    return lastSeen?.listeners.every((text) => typeof text === 'string')
+      ? (lastSeen as LastSeen)
       : undefined
   },
   budget: 200_000,
@@ -61,7 +61,7 @@ export const LAST_SEEN = defineRecordKind<LastSeen>({
  * Identifies an agent in the agent list. A non-enrolled agent can announce any name, even that of
  * an enrolled agent, so `isEnrolled` is part of the identity.
  */
-interface ListedName extends AgentName {
+interface AgentIdentity extends AgentName {
   readonly isEnrolled: boolean
 }
 
@@ -69,11 +69,11 @@ interface ListedName extends AgentName {
  * Returns an agent's unique ID in the agent list. IDs sort by agent name. The name and tenant ID
  * must not contain control characters.
  */
-export function listedId({ name, tenantId, isEnrolled }: ListedName): string {
+export function toListedId({ name, tenantId, isEnrolled }: AgentIdentity): string {
   return [name, tenantId, isEnrolled ? 'enrolled' : 'other'].join('\n')
 }
 
-export function splitListedId(id: string): ListedName {
+export function splitListedId(id: string): AgentIdentity {
   const [name = '', tenantId = '', kind] = id.split('\n')
   return { name, tenantId, isEnrolled: kind === 'enrolled' }
 }
@@ -125,13 +125,13 @@ export function formatLabels(labels: Labels): string[] {
  * Returns the leading items whose JSON fits in `bytesMax`. Always includes the first item, whatever
  * its size.
  */
-export function takeFitting<Item>(items: Iterable<Item>, bytesMax: number): Item[] {
-  const taken: Item[] = []
+export function takeUpToByteLimit<Item>(items: Iterable<Item>, bytesMax: number): Item[] {
+  const fittingItems: Item[] = []
   let bytes = 0
   for (const item of items) {
     bytes += Buffer.byteLength(JSON.stringify(item))
-    if (bytes > bytesMax && taken.length > 0) break
-    taken.push(item)
+    if (bytes > bytesMax && fittingItems.length > 0) break
+    fittingItems.push(item)
   }
-  return taken
+  return fittingItems
 }

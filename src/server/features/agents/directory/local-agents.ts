@@ -6,9 +6,9 @@ import { getEnrolledAgent } from '../agent-record.ts'
 import {
   type LastSeen,
   MERGE_WINDOW_MS,
-  takeFitting,
+  takeUpToByteLimit,
   mergeLastSeen,
-  listedId,
+  toListedId,
   normalizeListeners,
   encodeListener,
 } from './last-seen.ts'
@@ -103,34 +103,34 @@ export class LocalAgents {
   }
 
   read(cursors: FeedCursors, bytesMax: number): FeedPage {
-    this.publishRenewed()
+    this.publishRenewedTokens()
     const { feedId } = this
     const afterSerial = Number(cursors[feedId] ?? 0)
     const changes =
-      afterSerial === this.serial ? [] : takeFitting(this.changesAfter(afterSerial), bytesMax)
+      afterSerial === this.serial ? [] : takeUpToByteLimit(this.changesAfter(afterSerial), bytesMax)
     return { feedId, changes, hasMore: (changes.at(-1)?.serial ?? this.serial) < this.serial }
   }
 
   /** Returns the lowest RTT of each given agent for which this process has measured one. */
-  roundTrips(ids: readonly unknown[]): [id: string, ms: number][] {
+  getRoundTripTimes(ids: readonly unknown[]): [id: string, ms: number][] {
     return ids.map(String).flatMap((id): [string, number][] => {
-      let shortestMs = Number.POSITIVE_INFINITY
+      let lowestRttMs = Number.POSITIVE_INFINITY
       for (const tunnel of this.entries.get(id)?.tunnels ?? []) {
-        shortestMs = Math.min(shortestMs, tunnel.stats().rttMs ?? shortestMs)
+        lowestRttMs = Math.min(lowestRttMs, tunnel.stats().rttMs ?? lowestRttMs)
       }
-      return Number.isFinite(shortestMs) ? [[id, shortestMs]] : []
+      return Number.isFinite(lowestRttMs) ? [[id, lowestRttMs]] : []
     })
   }
 
   /** Returns the machines that the given agents are connected from. Ignores draining tunnels. */
-  machines(ids: readonly unknown[], nowMs: number): MachineSpan[] {
+  getMachineSpans(ids: readonly unknown[], nowMs: number): MachineSpan[] {
     return ids.map(String).flatMap((id) => {
       const spans = new Map<string, MachineSpan>()
       // Tunnels are iterated oldest first.
       for (const tunnel of this.entries.get(id)?.tunnels ?? []) {
         const machine = getTunnelMachine(tunnel)
-        if (machine === undefined || !tunnel.isStaying) continue
-        const quietForMs = nowMs - tunnel.heardMs
+        if (machine === undefined || !tunnel.isActive) continue
+        const quietForMs = nowMs - tunnel.lastReceivedMs
         const existing = spans.get(machine)
         if (existing !== undefined && existing.quietForMs <= quietForMs) continue
         const openForMs = existing?.openForMs ?? nowMs - tunnel.openedMs
@@ -140,7 +140,7 @@ export class LocalAgents {
     })
   }
 
-  private publishRenewed(): void {
+  private publishRenewedTokens(): void {
     for (const tunnel of this.tunnelsWithoutMachine) {
       if (tunnel.grant?.agentMachine === undefined) continue
       this.tunnelsWithoutMachine.delete(tunnel)
@@ -190,9 +190,9 @@ export class LocalAgents {
  */
 function getListedId(tunnel: Tunnel): string {
   const { grant, agent, tenantId } = tunnel
-  const enrolled = getEnrolledAgent(grant)
-  if (enrolled !== undefined) return listedId({ ...enrolled, isEnrolled: true })
-  return listedId({ name: agent.name || getRemoteIp(tunnel), tenantId, isEnrolled: false })
+  const enrolledAgent = getEnrolledAgent(grant)
+  if (enrolledAgent !== undefined) return toListedId({ ...enrolledAgent, isEnrolled: true })
+  return toListedId({ name: agent.name || getRemoteIp(tunnel), tenantId, isEnrolled: false })
 }
 
 function toLastSeen(tunnel: Tunnel, atMs: number, tunnels: readonly Tunnel[]): LastSeen {

@@ -22,8 +22,8 @@ export const SEVERAL_MACHINES = '*'
  * undefined for an ordinary token, and for a token issued by a 0.3.0 node, which does not say
  * whether the agent sent an ID.
  */
-export function getMachineId(claimed: string | undefined, address: string): string | undefined {
-  return claimed === '' ? `at ${address}` : claimed
+export function getMachineId(reportedId: string | undefined, address: string): string | undefined {
+  return reportedId === '' ? `at ${address}` : reportedId
 }
 
 /**

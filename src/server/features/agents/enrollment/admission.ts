@@ -1,7 +1,12 @@
 import { PENDING_APPROVAL_MESSAGE } from '../../../../protocol/enrollment.ts'
-import { matches } from '../../../../auth/grant.ts'
+import { matchesEndpointPattern } from '../../../../auth/grant.ts'
 import type { LocalReply } from '../../../../net/http/local-reply.ts'
-import { agentKey, type Candidate, keyFingerprint, type PendingApproval } from '../agent-record.ts'
+import {
+  agentKey,
+  type Candidate,
+  getKeyFingerprint,
+  type PendingApproval,
+} from '../agent-record.ts'
 import { type JoinKey, joinKeyId, expandListenPatterns, getReenrollPolicy } from './join-key.ts'
 import type { Receipt } from './receipt.ts'
 import type { EnrolledAgent, AgentIndex } from './agent-index.ts'
@@ -32,7 +37,7 @@ export interface EnrollmentRequest {
  */
 export type Refusal = Pick<LocalReply, 'status' | 'error' | 'headers'>
 
-export function temporaryRefusal(status: number, error: string, retryAfterS = 1): Refusal {
+export function createTemporaryRefusal(status: number, error: string, retryAfterS = 1): Refusal {
   return { status, error, headers: { 'Retry-After': String(retryAfterS) } }
 }
 
@@ -81,14 +86,14 @@ export function admit(request: EnrollmentRequest, context: AdmissionContext): Ad
     // A request with no join key and no receipt is a probe from `piko doctor`. Report whether the
     // agent is awaiting approval, but do not create or renew an approval request.
     const candidate = context.findCandidateByPublicKey(request.publicKey)
-    if (candidate !== undefined) return waitingRefusal(candidate.agent)
+    if (candidate !== undefined) return createPendingRefusal(candidate.agent)
   }
   if (joinKeyHash === undefined)
     return refuseUnlessForgotten('this key pair is not enrolled: give a join key')
   if (joinKey === undefined) return refuseUnlessForgotten('unknown join key')
   const { tenantId, names } = joinKey
   if (joinKey.endsAtMs <= nowMs) return refuseUnlessForgotten('the join key has expired')
-  if (!matches(names, name))
+  if (!matchesEndpointPattern(names, name))
     return refuseUnlessForgotten(`the join key is for ${names}, not for ${name}`)
   const key = agentKey({ tenantId, name })
   const agent = agentIndex.get(key)
@@ -103,15 +108,21 @@ function admitNew(request: EnrollmentRequest, joinKey: JoinKey, context: Admissi
   const { tenantId, tenantIncarnation, labels, needsApproval, shared = [] } = joinKey
   const key = agentKey({ tenantId, name })
   const listen = [...new Set([...expandListenPatterns(joinKey, name), ...shared])]
-  const terms = { labels, listen, ...(shared.length > 0 && { shared }) }
+  const properties = { labels, listen, ...(shared.length > 0 && { shared }) }
   const origin = { joinKeyId: joinKeyId(joinKey.hash), enrolledAtMs: context.nowMs }
-  const agent = { publicKey, state: 'approved', ...terms, ...origin, tenantIncarnation } as const
-  const overlap = overlapRefusal(context.agentIndex, { key, agent })
+  const agent = {
+    publicKey,
+    state: 'approved',
+    ...properties,
+    ...origin,
+    tenantIncarnation,
+  } as const
+  const overlap = checkOverlap(context.agentIndex, { key, agent })
   if (overlap !== undefined) return overlap
   const conflict = context.findConflict({ key, agent })
   if (conflict === undefined && !needsApproval) return { key, agent }
   if (conflict?.isSettled === false && !needsApproval) {
-    return temporaryRefusal(409, `another identity serves ${conflict.pattern}`)
+    return createTemporaryRefusal(409, `another identity serves ${conflict.pattern}`)
   }
   return { key, agent: { ...agent, ...toPendingState(request, 'new', conflict) } }
 }
@@ -134,7 +145,7 @@ function admitReimaged(
   }
   const { key, agent } = existing
   const replaces = agent.publicKey
-  if (!context.isOffline(replaces)) return stillOnlineRefusal(name)
+  if (!context.isOffline(replaces)) return createStillOnlineRefusal(name)
   // Only the old device has an enrollment receipt. It needs approval, so that it cannot displace
   // its replacement.
   if (reenroll === 'allow' && agent.state === 'approved' && receipt === undefined) {
@@ -154,7 +165,8 @@ function admitForgotten(request: EnrollmentRequest, context: AdmissionContext) {
   if (receipt === undefined || context.isCleared(publicKey)) return undefined
   const { tenant_id: tenantId, join_key_id: id, listen, shared, labels } = receipt
   const tenant = context.findTenant(tenantId)
-  if (tenant === undefined) return temporaryRefusal(403, 'the tenant of the agent is unknown', 5)
+  if (tenant === undefined)
+    return createTemporaryRefusal(403, 'the tenant of the agent is unknown', 5)
   const key = agentKey({ tenantId, name })
   if (context.agentIndex.get(key) !== undefined) return undefined
   const origin = {
@@ -163,8 +175,8 @@ function admitForgotten(request: EnrollmentRequest, context: AdmissionContext) {
     tenantIncarnation: tenant.incarnation,
   }
   const agent = { publicKey, state: 'pending', labels, listen, shared, ...origin } as const
-  const waiting = toPendingState(request, 'forgotten', context.findConflict({ key, agent }))
-  return { key, agent: { ...agent, ...waiting }, isCandidate: true }
+  const pendingState = toPendingState(request, 'forgotten', context.findConflict({ key, agent }))
+  return { key, agent: { ...agent, ...pendingState }, isCandidate: true }
 }
 
 /**
@@ -181,13 +193,16 @@ function admitApproved(
   if (candidate?.agent.publicKey !== publicKey || candidate.replaces !== existing?.publicKey) {
     return { status: 409, error: `${name} was changed at the same time; try again` }
   }
-  const { waiting: _, ...terms } = existing ?? { ...candidate.agent, enrolledAtMs: context.nowMs }
-  const agent = { ...terms, publicKey, state: 'approved' } as const
+  const { waiting: _, ...properties } = existing ?? {
+    ...candidate.agent,
+    enrolledAtMs: context.nowMs,
+  }
+  const agent = { ...properties, publicKey, state: 'approved' } as const
   if (existing === undefined)
-    return overlapRefusal(context.agentIndex, { key, agent }) ?? { key, agent }
+    return checkOverlap(context.agentIndex, { key, agent }) ?? { key, agent }
   return context.isOffline(existing.publicKey)
     ? { key, agent, replaces: existing.publicKey }
-    : stillOnlineRefusal(name)
+    : createStillOnlineRefusal(name)
 }
 
 function toPendingState(
@@ -199,17 +214,17 @@ function toPendingState(
   return { state: 'pending', waiting } as const
 }
 
-export function overlapRefusal(
+export function checkOverlap(
   agentIndex: AgentIndex,
-  enrolled: EnrolledAgent,
+  enrolledAgent: EnrolledAgent,
 ): Refusal | undefined {
-  const overlap = agentIndex.findOverlap(enrolled)
+  const overlap = agentIndex.findOverlap(enrolledAgent)
   if (overlap === undefined) return undefined
   return { status: 409, error: `${overlap} overlaps the endpoints of another agent` }
 }
 
-function stillOnlineRefusal(name: string): Refusal {
-  return temporaryRefusal(409, `${name} is online with another key pair`, 2)
+function createStillOnlineRefusal(name: string): Refusal {
+  return createTemporaryRefusal(409, `${name} is online with another key pair`, 2)
 }
 
 const CAUSE_MESSAGES = {
@@ -222,17 +237,17 @@ const CAUSE_MESSAGES = {
  * Builds the error response for an agent that is awaiting approval. It includes the key
  * fingerprint, which an operator uses to identify the agent.
  */
-export function waitingRefusal({ publicKey, waiting }: EnrolledAgent['agent']): Refusal {
+export function createPendingRefusal({ publicKey, waiting }: EnrolledAgent['agent']): Refusal {
   const { cause = 'new', contested } = waiting ?? {}
   const conflictClause = contested === undefined ? '' : `, and another identity served ${contested}`
-  const fingerprint = `its key fingerprint is ${keyFingerprint(publicKey)}`
-  return temporaryRefusal(
+  const fingerprint = `its key fingerprint is ${getKeyFingerprint(publicKey)}`
+  return createTemporaryRefusal(
     403,
     `${PENDING_APPROVAL_MESSAGE}: ${CAUSE_MESSAGES[cause]}${conflictClause}; ${fingerprint}`,
     2,
   )
 }
 
-export function isWaitingRefusal({ error }: Refusal): boolean {
+export function isPendingRefusal({ error }: Refusal): boolean {
   return error.startsWith(PENDING_APPROVAL_MESSAGE)
 }

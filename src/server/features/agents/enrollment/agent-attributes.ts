@@ -26,10 +26,12 @@ export function validateAgentAttributes(
     return `listen must have 1 to ${PATTERNS_MAX} patterns, with the shared ones`
   }
   for (const pattern of listen) {
-    const longest = pattern.replaceAll('{name}', 'x'.repeat(63))
+    const longestExpansion = pattern.replaceAll('{name}', 'x'.repeat(63))
     const error =
-      endpointIdError(longest, tenantId) ??
-      (/[{}]|\*./.test(longest) ? 'only {name}, and * at the end, have a meaning' : undefined)
+      endpointIdError(longestExpansion, tenantId) ??
+      (/[{}]|\*./.test(longestExpansion)
+        ? 'only {name}, and * at the end, have a meaning'
+        : undefined)
     if (error !== undefined) return `listen has ${JSON.stringify(pattern.slice(0, 100))}: ${error}`
   }
   const pairs = Object.entries(labels)

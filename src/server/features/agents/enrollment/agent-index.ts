@@ -13,7 +13,7 @@ export interface EnrolledAgent {
 /**
  * Returns a unique ID for one enrollment. Re-enrolling under the same name yields a different ID.
  */
-export function enrollmentId({ key, agent }: EnrolledAgent): string {
+export function getEnrollmentId({ key, agent }: EnrolledAgent): string {
   return `${key} ${agent.enrolledAtMs} ${agent.publicKey}`
 }
 
@@ -76,11 +76,11 @@ export class AgentIndex {
    * Returns the first endpoint pattern of a new or changed agent that overlaps another agent's
    * pattern.
    */
-  findOverlap(enrolled: EnrolledAgent): string | undefined {
-    const { key } = enrolled
+  findOverlap(enrolledAgent: EnrolledAgent): string | undefined {
+    const { key } = enrolledAgent
     const previous = this.agents.get(key)
     if (previous !== undefined) this.updateCounts({ key, agent: previous }, -1)
-    const overlap = this.getUnsharedPatterns(enrolled).find((pattern) =>
+    const overlap = this.getUnsharedPatterns(enrolledAgent).find((pattern) =>
       this.claims?.overlaps(this.toClaim(key, pattern)),
     )
     if (previous !== undefined) this.updateCounts({ key, agent: previous }, 1)
@@ -91,11 +91,12 @@ export class AgentIndex {
    * Returns an agent's endpoint patterns, except those already shared by other agents enrolled with
    * the same join key.
    */
-  getUnsharedPatterns(enrolled: EnrolledAgent): readonly string[] {
-    const { listen, shared = [] } = enrolled.agent
+  getUnsharedPatterns(enrolledAgent: EnrolledAgent): readonly string[] {
+    const { listen, shared = [] } = enrolledAgent.agent
     return listen.filter(
       (pattern) =>
-        !shared.includes(pattern) || !this.sharedCounts.has(this.toSharedKey(enrolled, pattern)),
+        !shared.includes(pattern) ||
+        !this.sharedCounts.has(this.toSharedKey(enrolledAgent, pattern)),
     )
   }
 
@@ -105,16 +106,16 @@ export class AgentIndex {
    * The function sees later changes to this index, but uses a snapshot of the CLEARED records.
    */
   createUseCounter(records: Pick<RecordStore, 'list'>): (joinKeyId: string) => number {
-    const cleared = new Map<string, number>()
+    const clearedCounts = new Map<string, number>()
     for (const { key: id, value } of records.list(CLEARED)) {
       const key = id.slice(0, id.indexOf(' '))
       const agent = this.agents.get(key)
       // The CLEARED record is written before the AGENT record is deleted. Avoid counting the agent
       // twice.
-      if (agent !== undefined && enrollmentId({ key, agent }) === id) continue
-      cleared.set(value.joinKeyId, (cleared.get(value.joinKeyId) ?? 0) + 1)
+      if (agent !== undefined && getEnrollmentId({ key, agent }) === id) continue
+      clearedCounts.set(value.joinKeyId, (clearedCounts.get(value.joinKeyId) ?? 0) + 1)
     }
-    return (id) => (this.countsByJoinKey.get(id) ?? 0) + (cleared.get(id) ?? 0)
+    return (id) => (this.countsByJoinKey.get(id) ?? 0) + (clearedCounts.get(id) ?? 0)
   }
 
   /**
@@ -125,11 +126,11 @@ export class AgentIndex {
     return formatClaim(this.tenants.getNamespace(splitAgentKey(key).tenantId), pattern)
   }
 
-  private updateCounts(enrolled: EnrolledAgent, delta: 1 | -1): void {
-    const { key, agent } = enrolled
+  private updateCounts(enrolledAgent: EnrolledAgent, delta: 1 | -1): void {
+    const { key, agent } = enrolledAgent
     adjustCount(this.countsByJoinKey, agent.joinKeyId, delta)
     for (const pattern of getSharedPatterns(agent))
-      adjustCount(this.sharedCounts, this.toSharedKey(enrolled, pattern), delta)
+      adjustCount(this.sharedCounts, this.toSharedKey(enrolledAgent, pattern), delta)
     for (const pattern of agent.listen) {
       this.claims?.[delta === 1 ? 'add' : 'delete'](this.toClaim(key, pattern))
     }
@@ -145,7 +146,7 @@ export function formatClaim(namespace: string, pattern: string): string {
 }
 
 function adjustCount(counts: Map<string, number>, key: string, delta: 1 | -1): void {
-  const updateCounts = (counts.get(key) ?? 0) + delta
-  if (updateCounts === 0) counts.delete(key)
-  else counts.set(key, updateCounts)
+  const count = (counts.get(key) ?? 0) + delta
+  if (count === 0) counts.delete(key)
+  else counts.set(key, count)
 }

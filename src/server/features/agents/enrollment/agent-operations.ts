@@ -23,14 +23,14 @@ import {
   type AgentRecord,
   CANDIDATE,
   getCandidate,
-  keyFingerprint,
+  getKeyFingerprint,
   splitAgentKey,
   VERSION_STEPS,
 } from '../agent-record.ts'
-import { overlapRefusal } from './admission.ts'
+import { checkOverlap } from './admission.ts'
 import { CLEARED, JOIN_KEY, expandListenPatterns } from './join-key.ts'
 import { ENROLL, ENROLL_TIMEOUT_MS, hasDurableStorage } from './registrar.ts'
-import { enrollmentId, type AgentIndex } from './agent-index.ts'
+import { getEnrollmentId, type AgentIndex } from './agent-index.ts'
 import { validateAgentAttributes } from './agent-attributes.ts'
 
 const NO_QUORUM_CODES = new Set<RecordErrorCode>(['minority', 'not-confirmed'])
@@ -98,8 +98,8 @@ const changeAgent = operation({
   summary: 'Changes the labels or the endpoints of an enrolled agent.',
   description:
     "Within 2 s, all nodes close the agent's tunnels to endpoints that are no longer in " +
-      '`listen`. An endpoint that belongs to another agent is rejected with 409, unless the ' +
-      'join key marks it as shared.',
+    '`listen`. An endpoint that belongs to another agent is rejected with 409, unless the ' +
+    'join key marks it as shared.',
   ...AGENT_PARAMETERS,
   body: object(
     'AgentChange',
@@ -122,7 +122,7 @@ const removeAgent = operation({
   summary: "Revokes an enrolled agent's access.",
   description:
     "Within 2 s, all nodes close the agent's tunnels. The agent's name and key pair are " +
-      'rejected until the agent is deleted.',
+    'rejected until the agent is deleted.',
   ...AGENT_PARAMETERS,
   response: changeResult,
   respond: async ({ node }: EnrollmentContext, { params: { name }, query: { tenant: tenantId } }) =>
@@ -137,8 +137,8 @@ const clearAgent = operation({
   summary: 'Deletes an enrolled agent, so that its name and its key pair can enroll again.',
   description:
     "Closes the agent's tunnels. The join key's use count does not decrease. Without a " +
-      "quorum, the agent's access is revoked but the agent is not deleted, and a warning is " +
-      'returned. If its access was already revoked, the status is 503.',
+    "quorum, the agent's access is revoked but the agent is not deleted, and a warning is " +
+    'returned. If its access was already revoked, the status is 503.',
   ...AGENT_PARAMETERS,
   response: changeResult,
   respond: async ({ node }: EnrollmentContext, { params: { name }, query: { tenant: tenantId } }) =>
@@ -149,9 +149,9 @@ export const AGENT_OPERATIONS = [approveAgent, changeAgent, removeAgent, clearAg
 
 async function approve(node: NodeServices, key: string, fingerprint: string | undefined) {
   const { records, config } = node
-  const { value: enrolled, swap } = await records.readForSwap(AGENT, key)
+  const { value: enrolledAgent, swap } = await records.readForSwap(AGENT, key)
   const candidate = getCandidate(records, key)?.agent
-  const agent = candidate ?? enrolled
+  const agent = candidate ?? enrolledAgent
   if (agent === undefined) return notEnrolledError(key)
   if (agent.state === 'removed') return removedError(key)
   // An agent whose record was lost has no valid join key. Require the fingerprint, so that a script
@@ -160,7 +160,7 @@ async function approve(node: NodeServices, key: string, fingerprint: string | un
     const hint = "approve it with the key fingerprint from the agent's log"
     return new ApiError(409, `nothing proves that ${key} was enrolled before; ${hint}`)
   }
-  const actualFingerprint = keyFingerprint(agent.publicKey)
+  const actualFingerprint = getKeyFingerprint(agent.publicKey)
   if ((fingerprint ?? actualFingerprint) !== actualFingerprint)
     return new ApiError(409, `${key} has the key fingerprint ${actualFingerprint}`)
   if (candidate !== undefined) return approveCandidate(node, key, candidate)
@@ -205,8 +205,8 @@ async function applyChange(
   if (agent === undefined) return notEnrolledError(key)
   if (agent.state === 'removed') return removedError(key)
   const [labels, listen] = [changes.labels ?? agent.labels, patterns ?? agent.listen]
-  const added = listen.filter((pattern) => !agent.listen.includes(pattern))
-  const overlap = overlapRefusal(agentIndex, { key, agent: { ...agent, listen: added } })
+  const addedPatterns = listen.filter((pattern) => !agent.listen.includes(pattern))
+  const overlap = checkOverlap(agentIndex, { key, agent: { ...agent, listen: addedPatterns } })
   if (overlap !== undefined) return new ApiError(overlap.status, overlap.error)
   const value = { labels, listen, enrolledAtMs: agent.enrolledAtMs }
   return (await swap({ value })) ?? conflictError(key)
@@ -222,19 +222,22 @@ async function remove({ records }: NodeServices, key: string): Promise<WriteResu
       [key, { value: { ...agent, state: 'removed' }, step: VERSION_STEPS.remove }],
     ])
   const localAgent = records.get(AGENT, key)?.value
-  const written = localAgent && (await put(localAgent))
+  const writeResult = localAgent && (await put(localAgent))
   // Fetch the latest record, since this node may have missed an enrollment or re-enrollment.
   await records.readForSwap(AGENT, key, 'best-effort').catch((error: unknown) => {
-    if (written === undefined) throw error
+    if (writeResult === undefined) throw error
   })
   const agent = records.get(AGENT, key)?.value
   if (agent !== undefined) {
-    return agent.state === 'removed' && written !== undefined ? written : put(agent)
+    return agent.state === 'removed' && writeResult !== undefined ? writeResult : put(agent)
   }
   // The endpoint patterns in an unapproved request are unverified, so store the removed agent
   // without any.
-  const forgotten = getCandidate(records, key)?.agent
-  return written ?? (forgotten ? put({ ...forgotten, listen: [] }) : notEnrolledError(key))
+  const unapprovedAgent = getCandidate(records, key)?.agent
+  return (
+    writeResult ??
+    (unapprovedAgent ? put({ ...unapprovedAgent, listen: [] }) : notEnrolledError(key))
+  )
 }
 
 /** Deletes an agent. Without a quorum, falls back to only revoking the agent's access. */
@@ -245,10 +248,11 @@ async function clearOrRemove(node: NodeServices, key: string): Promise<WriteResu
     const lacksQuorum = error instanceof RecordError && NO_QUORUM_CODES.has(error.code)
     const state = node.records.get(AGENT, key)?.value.state ?? 'removed'
     if (!lacksQuorum || state === 'removed') throw error
-    const removed = await remove(node, key)
-    if (removed instanceof ApiError) return removed
-    const warning = `${key} was removed but not deleted, so its name is still taken; retry clearing it later`
-    return { ...removed, warnings: [`${warning}: ${error.message}`] }
+    const removeResult = await remove(node, key)
+    if (removeResult instanceof ApiError) return removeResult
+    const warning =
+      `${key} was removed but not deleted, so its name is ` + 'still taken; clear it again later'
+    return { ...removeResult, warnings: [`${warning}: ${error.message}`] }
   }
 }
 
@@ -265,14 +269,18 @@ async function clear({ records }: NodeServices, key: string): Promise<WriteResul
   // Write the CLEARED marker first, so that a crash between the two writes cannot decrease the join
   // key's use count. The marker expires one day after the join key.
   const marker = { value: { joinKeyId }, expiresAtMs: joinKeyExpiresAtMs + DAY_MS }
-  const marked = await records.compareAndSet(CLEARED, enrollmentId({ key, agent }), () => marker)
-  const cleared = marked && (await swap({ step: VERSION_STEPS.clear }))
-  if (cleared === undefined) return conflictError(key)
+  const markerResult = await records.compareAndSet(
+    CLEARED,
+    getEnrollmentId({ key, agent }),
+    () => marker,
+  )
+  const deleteResult = markerResult && (await swap({ step: VERSION_STEPS.clear }))
+  if (deleteResult === undefined) return conflictError(key)
   // The leftover records have no effect, so failing to delete them does not fail the operation.
   for (const kind of [AGENT_CHANGE, CANDIDATE]) {
     if (records.has(kind, key)) await records.delete(kind, key).catch(() => {})
   }
-  return cleared
+  return deleteResult
 }
 
 function removedError(key: string): ApiError {

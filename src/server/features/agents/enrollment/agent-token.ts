@@ -55,7 +55,7 @@ export function signAgentToken(
  * The result for a token that cannot be verified yet, because its signing key or agent record may
  * not have been replicated to this node. The agent retries.
  */
-const TOO_EARLY: Verdict = { refused: 'early-token' }
+const NOT_YET_REPLICATED: Verdict = { refused: 'early-token' }
 
 /**
  * Verifies an agent token and returns its grant or a refusal. Returns undefined for any other kind
@@ -71,12 +71,13 @@ export function verifyAgentToken(
   const [header = '', payload = '', ...rest] = token.split('.')
   const keyId = HEADER.exec(Buffer.from(header, 'base64url').toString())?.[1] ?? ''
   const isSigned = keys.verify(keyId, `${header}.${payload}`, rest.join('.'))
-  if (isSigned !== true) return isSigned === undefined ? TOO_EARLY : { refused: 'invalid-token' }
+  if (isSigned !== true)
+    return isSigned === undefined ? NOT_YET_REPLICATED : { refused: 'invalid-token' }
   const { sub, iat, exp, piko } = unverifiedClaims(token) as AgentClaims
   if (exp * 1_000 <= nowMs) return { refused: 'expired-token' }
   const key = agentKey({ tenantId: piko.tenant_id ?? '', name: sub })
   const agent = agentIndex.get(key)
-  if (agent?.publicKey !== piko.public_key || agent.state === 'pending') return TOO_EARLY
+  if (agent?.publicKey !== piko.public_key || agent.state === 'pending') return NOT_YET_REPLICATED
   if (agentIndex.isRevoked({ key, agent })) return { refused: 'revoked-token' }
   return {
     listen: agent.listen,

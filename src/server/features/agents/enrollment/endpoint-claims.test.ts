@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { matches } from '../../../../auth/grant.ts'
+import { matchesEndpointPattern } from '../../../../auth/grant.ts'
 import { EndpointClaims } from './endpoint-claims.ts'
 
 const pattern = fc.stringMatching(/^[ab-]{1,6}\*?$/)
@@ -8,7 +8,7 @@ const pattern = fc.stringMatching(/^[ab-]{1,6}\*?$/)
 /** If any id matches both, the longer of their prefixes does. */
 function overlap(one: string, other: string): boolean {
   const ids = [one, other].map((each) => each.replace('*', ''))
-  return ids.some((id) => matches(one, id) && matches(other, id))
+  return ids.some((id) => matchesEndpointPattern(one, id) && matchesEndpointPattern(other, id))
 }
 
 test('EndpointClaims: agrees with a brute-force implementation as patterns are added and deleted', () => {

@@ -21,20 +21,20 @@ export class EndpointClaims {
    * that never process enrollments never sort. May still contain deleted patterns; `counts` is
    * authoritative.
    */
-  private sorted: string[] = []
+  private sortedPatterns: string[] = []
   /** The patterns that were added since the last search. */
-  private readonly unsorted = new Set<string>()
+  private readonly unsortedPatterns = new Set<string>()
 
   add(pattern: string): void {
     this.counts.set(pattern, (this.counts.get(pattern) ?? 0) + 1)
-    this.unsorted.add(pattern)
+    this.unsortedPatterns.add(pattern)
   }
 
   delete(pattern: string): void {
     const remaining = (this.counts.get(pattern) ?? 0) - 1
     if (remaining > 0) return void this.counts.set(pattern, remaining)
     this.counts.delete(pattern)
-    this.unsorted.delete(pattern)
+    this.unsortedPatterns.delete(pattern)
   }
 
   overlaps(pattern: string): boolean {
@@ -52,34 +52,34 @@ export class EndpointClaims {
     this.sort()
     const index = this.lowerBound(prefix)
     for (;;) {
-      const candidate = this.sorted[index]
+      const candidate = this.sortedPatterns[index]
       if (candidate?.startsWith(prefix) !== true) return false
       if (this.counts.has(candidate)) return true
-      this.sorted.splice(index, 1)
+      this.sortedPatterns.splice(index, 1)
     }
   }
 
   private sort(): void {
-    if (this.unsorted.size > INSERTS_MAX) {
-      const kept = this.sorted.filter(
-        (existing) => this.counts.has(existing) && !this.unsorted.has(existing),
+    if (this.unsortedPatterns.size > INSERTS_MAX) {
+      const remainingPatterns = this.sortedPatterns.filter(
+        (existing) => this.counts.has(existing) && !this.unsortedPatterns.has(existing),
       )
-      this.sorted = [...kept, ...this.unsorted].sort()
+      this.sortedPatterns = [...remainingPatterns, ...this.unsortedPatterns].sort()
     } else {
-      for (const pattern of this.unsorted) {
+      for (const pattern of this.unsortedPatterns) {
         const index = this.lowerBound(pattern)
-        if (this.sorted[index] !== pattern) this.sorted.splice(index, 0, pattern)
+        if (this.sortedPatterns[index] !== pattern) this.sortedPatterns.splice(index, 0, pattern)
       }
     }
-    this.unsorted.clear()
+    this.unsortedPatterns.clear()
   }
 
   /** Returns the index of the first pattern that is not less than `text`. */
   private lowerBound(text: string): number {
-    let [low, high] = [0, this.sorted.length]
+    let [low, high] = [0, this.sortedPatterns.length]
     while (low < high) {
       const middle = (low + high) >>> 1
-      if ((this.sorted[middle] as string) < text) low = middle + 1
+      if ((this.sortedPatterns[middle] as string) < text) low = middle + 1
       else high = middle
     }
     return low

@@ -11,13 +11,13 @@ import {
   type AgentRecord,
   CANDIDATE,
   getCandidate,
-  keyFingerprint,
+  getKeyFingerprint,
   splitAgentKey,
   VERSION_STEPS,
 } from '../agent-record.ts'
 import { admit, type Admission, type EnrollmentRequest, type Refusal } from './admission.ts'
 import { CLEARED, findJoinKey, joinKeyId, getReenrollPolicy } from './join-key.ts'
-import { type EnrolledAgent, enrollmentId, type AgentIndex } from './agent-index.ts'
+import { type EnrolledAgent, getEnrollmentId, type AgentIndex } from './agent-index.ts'
 import { ServedEndpoints } from './served-endpoints.ts'
 import { WaitingList } from './waiting-list.ts'
 
@@ -144,10 +144,10 @@ export class EnrollmentLedger {
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       const offlineKeys = await this.findOfflineKeys(requests)
       const ledger = await records.readForSwap(ENROLLMENT_LEDGER, 'last')
-      const { value: last, nowMs } = ledger
-      if (last?.nodeId !== nodeId) await this.syncFromOlderNodes()
-      await this.applyEntries(last?.entries ?? [])
-      if (last?.entries.some((entry) => this.isUnapplied(entry)) === true) continue
+      const { value: lastBatch, nowMs } = ledger
+      if (lastBatch?.nodeId !== nodeId) await this.syncFromOlderNodes()
+      await this.applyEntries(lastBatch?.entries ?? [])
+      if (lastBatch?.entries.some((entry) => this.isUnapplied(entry)) === true) continue
       const { decisions, entries } = this.decide(requests, offlineKeys, nowMs)
       if (entries.length === 0) return this.toOutcomes(requests, decisions, nowMs)
       const batch = { value: { nodeId, entries }, expiresAtMs: nowMs + BATCH_TTL_MS }
@@ -202,9 +202,14 @@ export class EnrollmentLedger {
       if (decision === undefined || 'error' in decision || decision.isCandidate === true) continue
       const { key, agent, replaces } = decision
       const { address, joinKeyHash } = request
-      const presented =
+      const presentedJoinKeyId =
         replaces && (joinKeyHash ? joinKeyId(joinKeyHash) : context.getCandidate(key)?.presented)
-      entries.push({ key, agent, address, ...(replaces && { replaces, presented }) })
+      entries.push({
+        key,
+        agent,
+        address,
+        ...(replaces && { replaces, presented: presentedJoinKeyId }),
+      })
       byteLength += Buffer.byteLength(JSON.stringify(entries.at(-1)))
       // Add the agent to the index temporarily, so that later requests in this batch see it. The
       // change is rolled back below, and becomes permanent when the agent's record is written.
@@ -218,7 +223,7 @@ export class EnrollmentLedger {
   private buildAdmissionContext(offlineKeys: ReadonlySet<string>, nowMs: number) {
     const { agentIndex, servedEndpoints } = this
     const { records, tenants, config } = this.node
-    let cleared: ReadonlySet<string | undefined> | undefined
+    let clearedPublicKeys: ReadonlySet<string | undefined> | undefined
     return {
       agentIndex,
       nowMs,
@@ -233,8 +238,8 @@ export class EnrollmentLedger {
       findConflict: (request: EnrolledAgent) => servedEndpoints.findConflict(request, nowMs),
       isOffline: (publicKey: string) => offlineKeys.has(publicKey),
       isCleared: (publicKey: string) => {
-        cleared ??= new Set(records.list(CLEARED).map(({ key }) => key.split(' ')[2]))
-        return cleared.has(publicKey)
+        clearedPublicKeys ??= new Set(records.list(CLEARED).map(({ key }) => key.split(' ')[2]))
+        return clearedPublicKeys.has(publicKey)
       },
       findTenant: (id: string) => {
         const isKnown = id === '' ? config.upstream.tenants.length === 0 : tenants.get(id)
@@ -285,7 +290,7 @@ export class EnrollmentLedger {
       agent: { tenantIncarnation: incarnation },
       replaces,
     } = entry
-    if (records.has(CLEARED, enrollmentId(entry))) return false
+    if (records.has(CLEARED, getEnrollmentId(entry))) return false
     if (
       incarnation !== undefined &&
       tenants.getIncarnation(splitAgentKey(key).tenantId) !== incarnation
@@ -309,13 +314,13 @@ export class EnrollmentLedger {
       }
       const create = () => (this.isUnapplied(entry) ? change : undefined)
       if ((await records.compareAndSet(AGENT, key, create)) === undefined) return
-      this.report(entry)
+      this.emitEnrollmentEvent(entry)
       if (records.get(CANDIDATE, key) !== undefined) await records.delete(CANDIDATE, key)
     }
     await Promise.all(entries.filter((entry) => this.isUnapplied(entry)).map(write))
   }
 
-  private report(entry: LedgerEntry): void {
+  private emitEnrollmentEvent(entry: LedgerEntry): void {
     const { events, logger } = this.node
     const { key, agent, address, replaces, presented: id = agent.joinKeyId } = entry
     const { tenantId, name: subject } = splitAgentKey(key)
@@ -324,10 +329,10 @@ export class EnrollmentLedger {
       state: agent.state,
       join_key_id: id,
       address,
-      key_fingerprint: keyFingerprint(agent.publicKey),
+      key_fingerprint: getKeyFingerprint(agent.publicKey),
       ...(agent.waiting?.contested !== undefined && { contested: agent.waiting.contested }),
     }
-    events.emit({ type, subject, tenantId, data, id: deriveEventId(type, enrollmentId(entry)) })
+    events.emit({ type, subject, tenantId, data, id: deriveEventId(type, getEnrollmentId(entry)) })
     const logFields = { agent: key, 'join-key-id': id, 'client-ip': address }
     const log = logger.child('enrollment')
     if (replaces === undefined) log.info('agent enrolled', logFields)
@@ -342,7 +347,7 @@ export class EnrollmentLedger {
     const { records, table } = this.node
     if (this.primary.database !== undefined) return
     const isOlder = (id: string) => table.node(id)?.features.has('votes') === false
-    const older = this.primary.order.peers().filter(isOlder)
-    await Promise.all(older.map(async (id) => records.catchUp(id)))
+    const olderNodeIds = this.primary.order.peers().filter(isOlder)
+    await Promise.all(olderNodeIds.map(async (id) => records.catchUp(id)))
   }
 }

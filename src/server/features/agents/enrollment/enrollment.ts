@@ -1,4 +1,4 @@
-import { matches } from '../../../../auth/grant.ts'
+import { matchesEndpointPattern } from '../../../../auth/grant.ts'
 import { oncePerMicrotask } from '../../../../net/loop/once-per-microtask.ts'
 import { describeError } from '../../../../std/errors.ts'
 import { handler } from '../../../rpc/call.ts'
@@ -67,7 +67,8 @@ class Enrollment implements FeatureParts {
       if (name === undefined) continue
       const agent = this.agentIndex.get(agentKey(name))
       const { endpointId } = splitRouteKey(tunnel.routeKey)
-      const isCovered = agent?.listen.some((pattern) => matches(pattern, endpointId)) === true
+      const isCovered =
+        agent?.listen.some((pattern) => matchesEndpointPattern(pattern, endpointId)) === true
       if (!isCovered || getApprovedKey(agent) !== tunnel.grant?.agentPublicKey) tunnel.end()
     }
   })
@@ -118,9 +119,11 @@ class Enrollment implements FeatureParts {
   private async rotateIfDue(): Promise<void> {
     const { records, logger } = this.node
     const isInUse = this.agentIndex.size > 0 || records.list(JOIN_KEY).length > 0
-    if (isInUse && this.registrar?.isThisNode === true) {
+    if (isInUse && this.registrar?.isRegistrar === true) {
       await this.rotate().catch((error: unknown) => {
-        logger.child('enrollment').warn('failed to rotate the signing key', { reason: describeError(error) })
+        logger
+          .child('enrollment')
+          .warn('failed to rotate the signing key', { reason: describeError(error) })
       })
     }
     this.timer?.refresh()
@@ -130,8 +133,10 @@ class Enrollment implements FeatureParts {
     const [previous, agent] = [this.agentIndex.get(key), getAgentRecord(this.node.records, key)]
     this.agentIndex.set(key, agent)
     if (previous?.state !== 'approved') return
-    const isNarrowed = previous.listen.some((pattern) => agent?.listen.includes(pattern) !== true)
-    if (isNarrowed || previous.publicKey !== getApprovedKey(agent)) this.closeRevokedTunnels()
+    const hasLostPatterns = previous.listen.some(
+      (pattern) => agent?.listen.includes(pattern) !== true,
+    )
+    if (hasLostPatterns || previous.publicKey !== getApprovedKey(agent)) this.closeRevokedTunnels()
   }
 }
 

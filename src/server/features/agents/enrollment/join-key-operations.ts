@@ -46,7 +46,7 @@ const DEFAULT_LISTEN = ['{name}', '{name}--*']
 const NAMES_HELP = 'The allowed agent names: one name, or a prefix ending in `*`.'
 const LISTEN_HELP =
   'The endpoints that each agent may listen on: IDs, or prefixes ending in `*`. `{name}` ' +
-    'expands to the agent name.'
+  'expands to the agent name.'
 const APPROVE_HELP = "Whether new agents need an operator's approval."
 const SHARED_HELP = 'The endpoints that all agents of this key may serve together, as replicas.'
 const reenrollSchema = stringEnum(
@@ -80,7 +80,7 @@ const joinKeyList = object('JoinKeys', 'The join keys.', {
   join_keys: list('The keys, newest first. A key is deleted a week after it expires.', joinKey),
 })
 
-const created = object('CreatedJoinKey', 'The new join key.', {
+const createdJoinKey = object('CreatedJoinKey', 'The new join key.', {
   key: text('The secret to pass to `--connect.join-key`. It is shown only once.'),
   ...joinKeyProperties,
   ...WRITE_RESULT_PROPERTIES,
@@ -112,7 +112,7 @@ const request = object('JoinKeyRequest', 'The settings of the join key to create
 
 type JoinKeyDocument = InferValue<typeof joinKey>
 export type JoinKeysDocument = InferValue<typeof joinKeyList>
-export type CreatedJoinKeyDocument = InferValue<typeof created>
+export type CreatedJoinKeyDocument = InferValue<typeof createdJoinKey>
 export type JoinKeyRequestDocument = InferValue<typeof request>
 
 interface JoinKeyContext {
@@ -147,7 +147,7 @@ const createJoinKey = operation({
   description: 'Requires `state_dir` or `state_url`, and authentication keys on the upstream port.',
   body: request,
   auditFields: ({ names, uses = 1, tenant = '' }) => ({ names, uses: String(uses), tenant }),
-  response: created,
+  response: createdJoinKey,
   respond: async (context: JoinKeyContext, { body }) => {
     const { names, listen = DEFAULT_LISTEN, uses = 1, tenant: tenantId = '', labels = {} } = body
     const lifetimeMs = Math.ceil(parseDuration(body.expires_in ?? '24h') ?? 0)
@@ -156,12 +156,12 @@ const createJoinKey = operation({
     }
     const [key, createdAtMs] = [generateJoinKey(), Date.now()]
     const { shared = [], reenroll = 'never', approve: needsApproval = false } = body
-    const terms = { names, listen, shared, reenroll, uses, tenantId, labels, needsApproval }
+    const settings = { names, listen, shared, reenroll, uses, tenantId, labels, needsApproval }
     const expiresAtMs = createdAtMs + lifetimeMs
     const tenantIncarnation = context.node.tenants.getIncarnation(tenantId)
     const value = {
       hash: joinKeyHash(key),
-      ...terms,
+      ...settings,
       tenantIncarnation,
       createdAtMs,
       endsAtMs: expiresAtMs,
@@ -177,13 +177,13 @@ const createJoinKey = operation({
     if (preconditionError !== undefined) return preconditionError
     await context.rotate()
     const id = joinKeyId(value.hash)
-    const written = await context.node.records.put(
+    const writeResult = await context.node.records.put(
       JOIN_KEY,
       id,
       value,
       expiresAtMs + EXPIRED_RETENTION_MS,
     )
-    return { key, ...toJoinKeyDocument(value, 0), ...written }
+    return { key, ...toJoinKeyDocument(value, 0), ...writeResult }
   },
 })
 
@@ -244,12 +244,12 @@ function validateJoinKey(key: JoinKey): string | undefined {
   }
   const listenClaims = new EndpointClaims()
   for (const pattern of expandListenPatterns(key, name)) listenClaims.add(pattern)
-  const invalidShared = shared.find(
+  const invalidSharedPattern = shared.find(
     (pattern) => pattern.includes('{name}') || listenClaims.overlaps(pattern),
   )
-  if (invalidShared === undefined) return undefined
+  if (invalidSharedPattern === undefined) return undefined
   return (
-    `shared has ${JSON.stringify(invalidShared)}: it must ` +
+    `shared has ${JSON.stringify(invalidSharedPattern)}: it must ` +
     'have no {name}, and not overlap listen'
   )
 }

@@ -4,7 +4,7 @@ import { type CallHandler, defineCall, handler, noBody } from '../../../rpc/call
 import { RecordError } from '../../../records/record-set.ts'
 import type { ServerConfig } from '../../../settings.ts'
 import type { NodeServices, PrimaryServices } from '../../feature.ts'
-import { type EnrollmentRequest, temporaryRefusal, type Refusal } from './admission.ts'
+import { type EnrollmentRequest, createTemporaryRefusal, type Refusal } from './admission.ts'
 import { EnrollmentLedger } from './enrollment-ledger.ts'
 import type { EnrolledAgent, AgentIndex } from './agent-index.ts'
 
@@ -68,13 +68,13 @@ export const ENROLL_TIMEOUT_MS = 20_000
  */
 const QUEUE_MAX = 128
 
-const NO_QUORUM = temporaryRefusal(
+const NO_QUORUM = createTemporaryRefusal(
   503,
   'this node reaches no majority of its cluster, so it enrolls no new agent',
 )
 
 const CLOCK_SKEW: ClockSkewRefusal = {
-  ...temporaryRefusal(503, 'the clock of this node is wrong, so it enrolls no new agent'),
+  ...createTemporaryRefusal(503, 'the clock of this node is wrong, so it enrolls no new agent'),
   hasWrongClock: true,
 }
 
@@ -116,10 +116,15 @@ export class Registrar {
       handler(ENROLL, async ({ hops = 0, ...request }) => {
         const refusal = this.ledger.getPendingRefusal(request)
         if (refusal !== undefined) return refusal
-        if (this.isThisNode) return this.enroll(request)
+        if (this.isRegistrar) return this.enroll(request)
         if (hops > 0) return unavailable('another node takes over the enrollments')
-        const forwarded = { ...request, hops: 1 }
-        const outcome = await node.calls.call(this.nodeId, ENROLL, forwarded, ENROLL_TIMEOUT_MS)
+        const forwardedRequest = { ...request, hops: 1 }
+        const outcome = await node.calls.call(
+          this.nodeId,
+          ENROLL,
+          forwardedRequest,
+          ENROLL_TIMEOUT_MS,
+        )
         return 'hasWrongClock' in outcome ? this.enroll(request) : outcome
       }),
       handler(TOKEN_ISSUED, () => null),
@@ -127,7 +132,7 @@ export class Registrar {
   }
 
   /** Whether this node believes that it is the cluster's registrar. */
-  get isThisNode(): boolean {
+  get isRegistrar(): boolean {
     return this.nodeId === this.node.nodeId
   }
 
@@ -168,12 +173,14 @@ export class Registrar {
       const lacksQuorum = error instanceof RecordError && error.code === 'minority'
       if (lacksQuorum) return requests.map(() => NO_QUORUM)
       const logFields = { agents: requests.length, reason: describeError(error) }
-      this.node.logger.child('enrollment').warn('failed to process enrollments; agents will retry', logFields)
+      this.node.logger
+        .child('enrollment')
+        .warn('failed to process enrollments; agents will retry', logFields)
       return requests.map(() => unavailable('the nodes cannot store an enrollment now'))
     })
   }
 }
 
 function unavailable(error: string): Refusal {
-  return temporaryRefusal(503, error)
+  return createTemporaryRefusal(503, error)
 }

@@ -29,7 +29,7 @@ export interface EndpointConflict {
  */
 export class ServedEndpoints {
   private readonly agentIndex: AgentIndex
-  private readonly served = new Set<RouteKey>()
+  private readonly servedRouteKeys = new Set<RouteKey>()
   private readonly claims = new EndpointClaims()
   /** When a conflict was first seen for each public key. */
   private readonly firstConflictMs = new BoundedMap<string, number>(TRACKED_KEYS_MAX)
@@ -45,11 +45,11 @@ export class ServedEndpoints {
    * Finds a requested endpoint pattern that another identity is already serving. Other replicas of
    * a shared endpoint are not conflicts.
    */
-  findConflict(enrolling: EnrolledAgent, nowMs: number): EndpointConflict | undefined {
+  findConflict(enrollingAgent: EnrolledAgent, nowMs: number): EndpointConflict | undefined {
     const { agentIndex, claims, firstConflictMs } = this
-    const { key, agent } = enrolling
+    const { key, agent } = enrollingAgent
     const pattern = agentIndex
-      .getUnsharedPatterns(enrolling)
+      .getUnsharedPatterns(enrollingAgent)
       .find((candidate) => claims.overlaps(agentIndex.toClaim(key, candidate)))
     if (pattern === undefined) return undefined
     const sinceMs = firstConflictMs.get(agent.publicKey) ?? nowMs
@@ -58,10 +58,10 @@ export class ServedEndpoints {
   }
 
   private onEndpointChanged(routeKey: RouteKey, isServed: boolean): void {
-    if (this.served.has(routeKey) === isServed) return
+    if (this.servedRouteKeys.has(routeKey) === isServed) return
     const { tenantId, endpointId } = splitRouteKey(routeKey)
     const change = isServed ? 'add' : 'delete'
-    this.served[change](routeKey)
+    this.servedRouteKeys[change](routeKey)
     // Escape a trailing `*` in an endpoint ID, which would otherwise act as a pattern and conflict
     // with every request that it matches.
     this.claims[change](formatClaim(tenantId, endpointId.replace(/\*$/, '*\n')))

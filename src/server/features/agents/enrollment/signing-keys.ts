@@ -77,8 +77,8 @@ export class SigningKeys {
     // signing for more than a token lifetime (plus a margin), so all tokens from older keys have
     // expired.
     const cutoffMs = nowMs - 2 * PROPAGATION_MS - tokenLifetimeMs
-    const outdated = keys.filter(({ value }) => value.createdAtMs <= cutoffMs).slice(0, -1)
-    for (const { key } of outdated) await this.records.delete(SIGNING_KEY, key)
+    const obsoleteKeys = keys.filter(({ value }) => value.createdAtMs <= cutoffMs).slice(0, -1)
+    for (const { key } of obsoleteKeys) await this.records.delete(SIGNING_KEY, key)
   }
 
   private listOldestFirst() {

@@ -19,10 +19,10 @@ import { splitAgentKey } from '../agent-record.ts'
 import { signAgentToken } from './agent-token.ts'
 import {
   forbidden,
-  isWaitingRefusal,
-  temporaryRefusal,
+  isPendingRefusal,
+  createTemporaryRefusal,
   type Refusal,
-  waitingRefusal,
+  createPendingRefusal,
 } from './admission.ts'
 import { joinKeyHash } from './join-key.ts'
 import { parseReceipt, buildReceipt } from './receipt.ts'
@@ -30,8 +30,8 @@ import { ENROLL } from './registrar.ts'
 import type { EnrolledAgent, AgentIndex } from './agent-index.ts'
 import type { Signer, SigningKeys } from './signing-keys.ts'
 
-const NO_KEYS = temporaryRefusal(503, 'this node knows no join keys', 5)
-const RATE_LIMITED = temporaryRefusal(429, 'too many failed enrollments from this address')
+const NO_KEYS = createTemporaryRefusal(503, 'this node knows no join keys', 5)
+const RATE_LIMITED = createTemporaryRefusal(429, 'too many failed enrollments from this address')
 const REMOVED = forbidden(AGENT_REMOVED_MESSAGE)
 
 const RESULTS = ['issued', 'pending', 'refused', 'limited', 'unavailable'] as const
@@ -54,7 +54,7 @@ export class TokenExchange {
   private readonly node: NodeServices
   private readonly agentIndex: AgentIndex
   private readonly keys: SigningKeys
-  private readonly failures = new FailureLimiter()
+  private readonly failureLimiter = new FailureLimiter()
   private readonly logFilter = new RepeatFilter(LOG_INTERVAL_MS, 1_000)
   private readonly requestCounter
 
@@ -74,13 +74,13 @@ export class TokenExchange {
   /** Handles a request to the enrollment route. Never rejects. */
   async respond(request: LocalRequest, address: string): Promise<LocalReply> {
     const outcome =
-      request.method === 'POST' ? await this.post(request, address) : this.get(request)
+      request.method === 'POST' ? await this.handlePost(request, address) : this.handleGet(request)
     if (!('error' in outcome)) return jsonReply(outcome)
     this.countRefusal(outcome, address)
     return { ...outcome, kind: 'request' }
   }
 
-  private get({ method }: LocalRequest): { readonly challenge: string } | Refusal {
+  private handleGet({ method }: LocalRequest): { readonly challenge: string } | Refusal {
     if (method !== 'GET') {
       return { status: 405, error: 'method not allowed', headers: { Allow: 'GET, POST' } }
     }
@@ -88,7 +88,7 @@ export class TokenExchange {
     return signer === undefined ? NO_KEYS : { challenge: createChallenge(signer, Date.now()) }
   }
 
-  private async post(httpRequest: LocalRequest, address: string) {
+  private async handlePost(httpRequest: LocalRequest, address: string) {
     const body = await httpRequest.readBody(ENROLLMENT_BYTES_MAX)
     if (typeof body === 'string') return { status: 413, error: 'the body is too large or cut' }
     const request = parseTokenRequest(body.toString())
@@ -96,39 +96,45 @@ export class TokenExchange {
     const identity = await this.identify(request, address)
     if ('error' in identity) return identity
     if (this.agentIndex.isRevoked(identity)) return REMOVED
-    return checkEnrolledAgent(identity, request.name) ?? this.issue(identity, request)
+    return checkEnrolledAgent(identity, request.name) ?? this.issueToken(identity, request)
   }
 
   /** Verifies the challenge and the signature, and enrolls the key pair if it is new. */
   private async identify(request: TokenRequest, address: string): Promise<EnrolledAgent | Refusal> {
     const { name, public_key: publicKey, join_key: joinKey } = request
     const { calls, nodeId, logger } = this.node
-    const enrolled = this.agentIndex.findByPublicKey(publicKey)
+    const enrolledAgent = this.agentIndex.findByPublicKey(publicKey)
     // Enrolled agents are exempt from the rate limit, since they may be behind the same NAT as a
     // failing client.
-    if (enrolled === undefined && this.failures.isExceeded(address, performance.now()))
+    if (enrolledAgent === undefined && this.failureLimiter.isExceeded(address, performance.now()))
       return RATE_LIMITED
     if (!isFreshChallenge(request.challenge, this.keys, Date.now())) {
-      return temporaryRefusal(403, 'the challenge is too old, or not of this cluster')
+      return createTemporaryRefusal(403, 'the challenge is too old, or not of this cluster')
     }
     if (!hasValidSignature(request)) return forbidden('invalid signature')
-    if (enrolled !== undefined) return enrolled
+    if (enrolledAgent !== undefined) return enrolledAgent
     const hash = joinKey === undefined ? undefined : joinKeyHash(joinKey)
     const claims = { platform: request.platform, receipt: parseReceipt(request.receipt) }
     const enrollmentRequest = { name, publicKey, joinKeyHash: hash, address, ...claims }
     return calls.call(nodeId, ENROLL, enrollmentRequest).catch((error: unknown) => {
-      logger.child('enrollment').debug('the registrar is unreachable', { reason: describeError(error) })
-      return temporaryRefusal(503, 'the node that decides enrollments is out of reach')
+      logger
+        .child('enrollment')
+        .debug('the registrar is unreachable', { reason: describeError(error) })
+      return createTemporaryRefusal(503, 'the node that decides enrollments is out of reach')
     })
   }
 
-  private issue(enrolled: EnrolledAgent, { machine = '' }: TokenRequest) {
+  private issueToken(enrolledAgent: EnrolledAgent, { machine = '' }: TokenRequest) {
     const [nowMs, lifetimeMs] = [Date.now(), this.tokenLifetimeMs]
     const signer = this.keys.getSigner(nowMs)
     if (signer === undefined) return NO_KEYS
     this.requestCounter.with('issued').inc()
-    const token = signAgentToken(enrolled, signer, { nowMs, lifetimeMs, machine })
-    return { token, expires_in: Math.floor(lifetimeMs / 1_000), receipt: buildReceipt(enrolled) }
+    const token = signAgentToken(enrolledAgent, signer, { nowMs, lifetimeMs, machine })
+    return {
+      token,
+      expires_in: Math.floor(lifetimeMs / 1_000),
+      receipt: buildReceipt(enrolledAgent),
+    }
   }
 
   /** Counts a rejected request in the metric and the per-IP rate limiter, and logs it. */
@@ -136,7 +142,7 @@ export class TokenExchange {
     const { status, error: reason } = refusal
     const result = toResultLabel(refusal)
     this.requestCounter.with(result).inc()
-    if (result === 'refused') this.failures.add(address, performance.now())
+    if (result === 'refused') this.failureLimiter.add(address, performance.now())
     if (result === 'pending' || !this.logFilter.isNew(`${address} ${reason}`, performance.now()))
       return
     const logFields = { 'client-ip': address, status, reason }
@@ -151,11 +157,11 @@ function checkEnrolledAgent(
 ): Refusal | undefined {
   const { name } = splitAgentKey(key)
   if (name !== requestedName) return { status: 409, error: formatEnrolledAs(name) }
-  return agent.state === 'pending' ? waitingRefusal(agent) : undefined
+  return agent.state === 'pending' ? createPendingRefusal(agent) : undefined
 }
 
 function toResultLabel(refusal: Refusal): (typeof RESULTS)[number] {
-  if (isWaitingRefusal(refusal)) return 'pending'
+  if (isPendingRefusal(refusal)) return 'pending'
   if (refusal === RATE_LIMITED) return 'limited'
   return refusal.status === 503 ? 'unavailable' : 'refused'
 }

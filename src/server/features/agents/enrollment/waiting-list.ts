@@ -5,15 +5,15 @@ import {
   CANDIDATE,
   type Candidate,
   getCandidate,
-  keyFingerprint,
+  getKeyFingerprint,
   splitAgentKey,
 } from '../agent-record.ts'
 import {
   type Admission,
   type EnrollmentRequest,
   type Refusal,
-  temporaryRefusal,
-  waitingRefusal,
+  createTemporaryRefusal,
+  createPendingRefusal,
 } from './admission.ts'
 import { joinKeyId } from './join-key.ts'
 
@@ -26,7 +26,7 @@ const DECISION_CACHE_MS = 300_000
 /** The maximum number of pending approval requests per IPv4 address or IPv6 /64. */
 const PER_ADDRESS_MAX = 100
 
-const LIST_FULL = temporaryRefusal(429, 'too many agents wait for approval', 10)
+const LIST_FULL = createTemporaryRefusal(429, 'too many agents wait for approval', 10)
 
 /**
  * Manages the agents that await an operator's approval (CANDIDATE records): re-imaged devices, and
@@ -54,7 +54,8 @@ export class WaitingList {
       if (existing?.agent.publicKey !== request.publicKey) continue
       const writtenMs = (records.get(CANDIDATE, key)?.expiresAtMs ?? 0) - ENTRY_TTL_MS
       const isSame = existing.presented === getPresentedKeyId(request)
-      if (isSame && nowMs - writtenMs < DECISION_CACHE_MS) return waitingRefusal(existing.agent)
+      if (isSame && nowMs - writtenMs < DECISION_CACHE_MS)
+        return createPendingRefusal(existing.agent)
     }
     return undefined
   }
@@ -69,13 +70,13 @@ export class WaitingList {
     const { key, agent, replaces } = admission
     const existing = getCandidate(records, key)
     if (existing !== undefined && existing.agent.publicKey !== agent.publicKey) {
-      return temporaryRefusal(409, `another key pair waits for the name ${request.name}`, 5)
+      return createTemporaryRefusal(409, `another key pair waits for the name ${request.name}`, 5)
     }
     if (existing === undefined && !this.hasRoomFor(request.address)) return LIST_FULL
     const candidate = { agent, replaces, presented: getPresentedKeyId(request) }
     await records.put(CANDIDATE, key, candidate, nowMs + ENTRY_TTL_MS)
     if (existing === undefined) this.report(key, candidate, nowMs)
-    return waitingRefusal(agent)
+    return createPendingRefusal(agent)
   }
 
   private hasRoomFor(address: string): boolean {
@@ -91,7 +92,7 @@ export class WaitingList {
     const { events, logger } = this.node
     const { tenantId, name } = splitAgentKey(key)
     const { cause, address } = agent.waiting ?? {}
-    const data = { cause, address, key_fingerprint: keyFingerprint(agent.publicKey) }
+    const data = { cause, address, key_fingerprint: getKeyFingerprint(agent.publicKey) }
     const id = deriveEventId('agent.waiting', `${key} ${nowMs}`)
     events.emit({ type: 'agent.waiting', subject: name, tenantId, data, id })
     const logFields = { agent: key, cause, 'client-ip': address }

@@ -4,7 +4,10 @@ import type { DemoPorts } from './demo.ts'
  * Returns two curl commands: one selects the endpoint with the `x-piko-endpoint` header, the other
  * by host name.
  */
-export function curlLines(endpointId: string, { proxy }: DemoPorts): readonly [string, string] {
+export function buildCurlCommands(
+  endpointId: string,
+  { proxy }: DemoPorts,
+): readonly [string, string] {
   const host = `${endpointId}.example.com:${proxy}`
   return [
     `curl http://localhost:${proxy} -H 'x-piko-endpoint: ${endpointId}'`,
@@ -15,20 +18,20 @@ export function curlLines(endpointId: string, { proxy }: DemoPorts): readonly [s
 /**
  * Returns the `--server.url` flag for `piko status`, or no flag if the admin port is the default.
  */
-export function serverFlag({ admin }: DemoPorts): readonly string[] {
+export function buildServerFlag({ admin }: DemoPorts): readonly string[] {
   return admin === 8002 ? [] : ['--server.url', `http://localhost:${admin}`]
 }
 
 /** Formats the instructions that the demo prints after startup, with commands to try. */
-export function invitation(endpointId: string, ports: DemoPorts): string {
-  const flags = serverFlag(ports).map((word) => ` ${word}`)
+export function formatInstructions(endpointId: string, ports: DemoPorts): string {
+  const flags = buildServerFlag(ports).map((arg) => ` ${arg}`)
   return [
     'The request above took this path:',
     `  client -> load balancer :${ports.proxy} -> node (-> another node) -> tunnel` +
       ` -> agent -> service :${ports.service}`,
     '',
     'Send more requests (connections are balanced round-robin across the nodes):',
-    ...curlLines(endpointId, ports).map((line) => `  ${line}`),
+    ...buildCurlCommands(endpointId, ports).map((line) => `  ${line}`),
     '',
     'Inspect the cluster (the demo generates some background traffic):',
     `  http://localhost:${ports.admin}/ui/`,

@@ -6,7 +6,7 @@ const TTL_FACTOR = 100
 const TTL_MAX_MS = 15_000
 
 /** Memoizes `compute` with a TTL proportional to its cost. Cheap values are almost always fresh. */
-export function cachedByCost<Value>(compute: () => Value): () => Value {
+export function memoizeByCost<Value>(compute: () => Value): () => Value {
   let cached: { readonly value: Value; readonly expiresAtMs: number } | undefined
   return () => {
     const startMs = performance.now()

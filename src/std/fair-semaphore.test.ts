@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { FairShares } from './fair-shares.ts'
+import { FairSemaphore } from './fair-semaphore.ts'
 
-test('FairShares: each client can take half of the free slots, until no slots are left', () => {
-  const shares = new FairShares(8)
+test('FairSemaphore: each client can take half of the free slots, until no slots are left', () => {
+  const shares = new FairSemaphore(8)
   const takeAll = (client) =>
     Array.from({ length: 9 }, () => shares.tryAcquire(client)).filter(Boolean)
   expect(['a', 'b', 'c', 'd', 'e'].map((client) => takeAll(client).length)).toEqual([4, 2, 1, 1, 0])
