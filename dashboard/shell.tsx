@@ -105,7 +105,8 @@ export function Shell(): JSX.Element {
 const READ_ONLY_TOKEN_HINT =
   'Making changes requires a token with piko.admin: write, or the claims in admin.login.write.'
 const NO_AUTH_HINT =
-  'Making changes requires admin.auth, or a direct request to an admin port bound to loopback.'
+  'To make changes, configure admin.auth, or connect directly to an admin port that listens ' +
+    'on a loopback address.'
 
 /** Shows the node's version, the signed-in user and the sign-out link. */
 function Identity(props: { cluster: ClusterDocument | undefined; hasToken: boolean }) {

@@ -92,13 +92,13 @@ function JoinKeyFields(): JSX.Element {
         <Field title="Machines" hint="How many machines can enroll with this key">
           <input name="uses" type="number" required min={1} defaultValue="1" />
         </Field>
-        <Field title="Agent type" hint="Determines which command is shown">
+        <Field title="Agent type" hint="Determines which setup command is shown">
           <select name="serves">
             <option value="http">HTTP service on the same machine</option>
             <option value="network">Network of hosts and ports</option>
           </select>
         </Field>
-        <Field title="Shared endpoints" hint="Optional; endpoints that all of these machines serve">
+        <Field title="Shared endpoints" hint="Optional; endpoints that every machine enrolled with this key may serve">
           <input name="shared" placeholder="acme" spellcheck={false} autocapitalize="off" />
         </Field>
         <Field title="Labels" hint="Optional; comma-separated">
@@ -115,7 +115,7 @@ function JoinKeyFields(): JSX.Element {
         </Field>
         <Field
           title="Re-imaged machines"
-          hint="When a machine enrolls under an existing name with a new key pair"
+          hint="What to do when a machine enrolls under an existing name with a new key pair"
         >
           <select name="reenroll">
             <option value="never">Reject</option>

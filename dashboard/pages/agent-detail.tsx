@@ -89,7 +89,8 @@ function AgentNotice({ agent }: { readonly agent: AgentDetailDocument }): JSX.El
     <p class="notice">
       <strong>{PENDING_CAUSES[cause].long}</strong>{' '}
       {contested !== undefined &&
-        `It requests ${contested}, which was previously served by another agent or program. `}
+        `This agent requests ${contested}, which was previously served by another agent or ` +
+          'program. '}
       Compare the key fingerprint with the one in the agent’s log.
     </p>
   )

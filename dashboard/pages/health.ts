@@ -105,7 +105,7 @@ export function findFailingEndpoints({
 function summarizeTraffic(failed: number, requests: number): string {
   if (requests === 0) return 'No requests in the last 15 minutes.'
   if (failed === 0)
-    return `None of ${pluralize(requests, 'request')} failed in the last 15 minutes.`
+    return `No failures in the last 15 minutes (${pluralize(requests, 'request')}).`
   return (
     `${formatCount(failed)} of ${pluralize(requests, 'request')} ` +
     'failed in the last 15 minutes.'

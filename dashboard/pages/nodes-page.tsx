@@ -168,10 +168,10 @@ function NodeActions({ id, isDraining, isOnlyNode, onChange }: ActionsProps): JS
     )
   }
   const confirmation = isOnlyNode
-    ? `No other node can take over the tunnels of ${id}. Load balancers will stop sending it ` +
-      'traffic.'
-    : `The tunnels of ${id} will move to other nodes, and load balancers will stop sending it ` +
-      'traffic. No requests will fail.'
+    ? `No other node can take over the tunnels of ${id}. Load balancers will stop sending ` +
+      `traffic to ${id}.`
+    : `The tunnels of ${id} will move to other nodes, and load balancers will stop sending ` +
+      `traffic to ${id}. No requests will fail.`
   return (
     <footer>
       <Action key="drain" label="Drain" confirmation={confirmation} run={drain} />

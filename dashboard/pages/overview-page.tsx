@@ -89,7 +89,7 @@ function HealthSummary(props: {
 }
 
 function createLoadFailureProblem(reason: string): Problem {
-  const text = 'Could not load the nodes’ problems.'
+  const text = 'Could not load the list of node problems.'
   return { tone: 'warning', text, detail: toSentence(reason), page: 'nodes' }
 }
 

@@ -145,7 +145,7 @@ export function BatchStatus({ batch }: Pick<BatchProps, 'batch'>): JSX.Element {
             {batch.isRunning.value ? '…' : '.'}
           </strong>
           {failures.length > 0 && ` ${formatCount(failures.length)} failed.`}
-          {skipped > 0 && ` The node stopped responding; ${formatCount(skipped)} skipped.`}
+          {skipped > 0 && ` Skipped ${formatCount(skipped)} because the node stopped responding.`}
         </span>
         {!batch.isRunning.value && (
           <button type="button" class="link" onClick={() => (batch.report.value = undefined)}>

@@ -95,7 +95,7 @@ function DisconnectButton(props: { tunnel: TunnelDocument; onChange: () => void 
     props.onChange()
     if (silent === true) return 'The tunnel was closed.'
     return count === 0
-      ? 'The tunnel is moving.'
+      ? 'The agent is replacing the tunnel.'
       : `Waiting for ${pluralize(count, 'request')} to finish.`
   }
   if (silent === true) return <Action label="Close unresponsive tunnel" run={run} />

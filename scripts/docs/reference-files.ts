@@ -30,10 +30,10 @@ const PAGES: readonly Page[] = [
     title: 'piko server',
     intro:
       'All node settings. Set them as flags or in the file given by `--config.path`. Editors ' +
-      'can validate the file against [server.schema.json](server.schema.json). A setting ' +
-      'marked "Reloads" takes effect without a restart when the file changes. One marked ' +
-      '"Reloads with workers" does so only on a node with [multiple ' +
-      'workers](workers.md#reloading).',
+        'can validate the file against [server.schema.json](server.schema.json). A setting ' +
+        'marked "Reloads" takes effect without a restart when the file changes. A setting ' +
+        'marked "Reloads with workers" needs a restart unless the node runs [multiple ' +
+        'workers](workers.md#reloading).',
     root: serverConfig,
     hasSchema: true,
   },
@@ -87,7 +87,8 @@ const PAGES: readonly Page[] = [
     title: 'piko forward tcp',
     intro:
       'All settings for forwarding a single port, given as arguments. `piko forward socks` ' +
-      'has the same settings except `target`, and `piko forward stdio` the same except `log`.',
+        'has the same settings except `target`. `piko forward stdio` has the same settings ' +
+        'except `log`.',
     root: forwardTcpConfig,
     hasSchema: false,
   },
@@ -105,9 +106,10 @@ const API_INTRO =
   '[openapi.json](openapi.json). For usage, see [the API guide](../manage/api.md).'
 
 const PROBLEMS_INTRO =
-  'The problem codes that a node can report. For where problems appear and how to fix them, ' +
-  'see [troubleshooting](../manage/troubleshooting.md#what-is-wrong-now). A node lists up to ' +
-  `${PROBLEMS_PER_CODE_MAX} problems per code and counts the rest in one extra entry.`
+  'The problem codes that a node can report. To learn where problems appear and how to fix ' +
+    'them, see [troubleshooting](../manage/troubleshooting.md#what-is-wrong-now). A node lists ' +
+    `up to ${PROBLEMS_PER_CODE_MAX} problems per code. One extra entry gives the number of ` +
+    'problems that were omitted.'
 
 function renderProblemReference(): string {
   const rows = Object.entries(PROBLEM_CODES).map(

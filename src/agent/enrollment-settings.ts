@@ -49,7 +49,8 @@ export function* validateEnrollment({
     }
   } else if (token?.isSet === true) {
     const hint = 'remove either connect.token (PIKO_TOKEN) or state_dir'
-    yield { at: 'connect', text: `an enrolled agent obtains its own tokens: ${hint}` }
+    yield { at: 'connect', text: 'connect.token cannot be used with enrollment, because an enrolled agent obtains its ' +
+      `own tokens: ${hint}` }
   } else if (name !== '' && !isAgentName(name)) {
     yield {
       at: 'connect',

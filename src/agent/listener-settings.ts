@@ -40,29 +40,29 @@ const httpClientSection = section({
   maxConnAgeMs: duration({
     default: '5m',
     help:
-      'Maximum age of a connection to the service, minus a random jitter of up to 20%. Older ' +
-      'connections are replaced, which resolves the service’s host name again. 0 means no ' +
-      'limit.',
+      'Maximum lifetime of a connection to the service. Random jitter shortens it by up to ' +
+        '20%. When an expired connection is replaced, the service’s host name is resolved ' +
+        'again. 0 means no limit.',
   }),
   reuseConnections: choice(['all', 'idempotent', 'none'], {
     default: 'all',
     help:
-      'Which requests may reuse a pooled connection. idempotent: non-idempotent requests ' +
-      'such as POST open a new connection. Use it for services that close idle connections ' +
-      'without warning. none: every request opens a new connection.',
+      'Which requests may reuse a pooled connection. idempotent: only idempotent requests ' +
+        'reuse one; others, such as POST, open a new connection. Choose this for services that ' +
+        'close idle connections without warning. none: every request opens a new connection.',
   }),
   http2: choice(['auto', 'on', 'off'], {
     default: 'auto',
     help:
-      'When to use HTTP/2 to the service. auto: for an h2c:// address, and for an https ' +
-      'service that does not offer HTTP/1.1 or when the request requires HTTP/2, as gRPC ' +
-      'does. on: for all requests, even without TLS. Upgrades such as WebSocket and NTLM ' +
-      'authentication always use HTTP/1.1.',
+      'When to use HTTP/2 to the service. With auto, an h2c:// address uses HTTP/2. An https ' +
+        'service uses HTTP/2 if it does not offer HTTP/1.1. It also uses HTTP/2 for requests ' +
+        'that require it, such as gRPC. With on, all requests use HTTP/2, even without TLS. ' +
+        'NTLM authentication and protocol upgrades (such as WebSocket) always use HTTP/1.1.',
   }),
   disableCompression: flag({
     help:
-      'Has no effect; accepted for compatibility with the Go Piko. Piko forwards the ' +
-      'client’s Accept-Encoding header and never adds one.',
+      'Has no effect; accepted for compatibility with the Go implementation of Piko. Piko ' +
+        'forwards the client’s Accept-Encoding header and never adds one.',
   }),
 })
 
@@ -129,10 +129,10 @@ export const listenerFields = {
     default: `${AGENT_TIMEOUT_MS}ms`,
     required: true,
     help:
-      'Timeout for the service to start its response, measured from the last request byte it ' +
-      'accepted. On timeout the client gets a 504. If left at the default, a grpc-timeout of ' +
-      'up to 1h extends it. For tcp and tls listeners this is the connect timeout, 10s by ' +
-      'default.',
+      'Timeout for the service to start its response, measured from the last request byte ' +
+        'that it accepted. On timeout, the client gets a 504. If this setting is left at its ' +
+        'default, a request’s grpc-timeout header can extend the timeout to at most 1h. For ' +
+        'tcp and tls listeners, this is the connect timeout (10s by default).',
   }),
   ...rewriteFields,
   health: section({
@@ -172,14 +172,15 @@ const allowSetting = allowList({
   ifEmpty: 'harmless',
   basic: true,
   help:
-    `Allowlist of the targets that a network’s agent may connect to: ${ALLOW_ENTRY_SYNTAX}. ` +
-    'Loopback and link-local addresses are allowed only by an entry inside those ranges.',
+    'Allowlist of the targets that a network agent may connect to. Each entry is ' +
+      `${ALLOW_ENTRY_SYNTAX}. To allow a loopback or link-local address, add an entry that ` +
+      'lies entirely within the loopback or link-local range.',
 })
 
 const withholdAllow = flag({
   help:
-    'Do not send the allowlist to the nodes, which otherwise show it in the API and ' +
-    'dashboard. A client can still tell whether the target it requests is allowed.',
+    'Do not send the allowlist to the nodes. By default, nodes receive it and show it in the ' +
+      'API and dashboard. A client can still tell whether the target it requests is allowed.',
 })
 
 type ListenerDestination = { readonly [Key in 'protocol' | 'addr' | 'proxyProtocol']: string } & {
@@ -233,10 +234,10 @@ export const listenerSection = section(
       default: 'http',
       help:
         'Protocol of the service. tcp: forwards raw bytes of any protocol. tls: TLS ' +
-        'passthrough, for which clients need no Piko software. Nodes with ' +
-        'proxy.tls.passthrough route by server name (SNI), and the service holds the ' +
-        'certificate. network: takes no addr. Each connection specifies its target, which ' +
-        'must match the "allow" list.',
+          'passthrough. Nodes with proxy.tls.passthrough route by server name (SNI), the ' +
+          'service holds the certificate, and clients need no Piko software. network: each ' +
+          'connection specifies its own target, which must match the "allow" list. A network ' +
+          'listener has no addr.',
     }),
     allow: allowSetting,
     withholdAllow,

@@ -59,8 +59,9 @@ export const rewriteFields = {
     allowed: 'preserve, rewrite, or a host such as app.internal:8080',
     help:
       'Host header sent to the service. preserve: keep the client’s Host header. rewrite: ' +
-      'use the service’s address, for services that reject other hosts; redirects to that ' +
-      'address are rewritten to the client’s host. Any other value is sent as is.',
+        'send the service’s address, and rewrite redirects to that address so that they point ' +
+        'to the client’s host. Choose rewrite if the service rejects other hosts. Any other ' +
+        'value is sent as is.',
     check: (host) => (isHostHeader(host) ? undefined : 'invalid host header'),
   }),
   requestHeaders: headersSection('requests to the service'),

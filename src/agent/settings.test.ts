@@ -23,7 +23,7 @@ test.each(['tunnels', 'connections'])(
 
 test('setting both connect.tunnels and its alias connect.connections in one file is an error', () => {
   expect(() => fromFile('tunnels: 3, connections: 4')).toThrow(
-    'tunnels and connections are two names of one setting',
+    'tunnels and connections are aliases for the same setting; set only one of them',
   )
 })
 

@@ -57,10 +57,10 @@ const connectSection = section(
       min: 1,
       max: 16,
       help:
-        'Number of tunnels per listener, each to a different node, so that the endpoint ' +
-        'stays reachable when a node fails. Capped at the number of nodes in the cluster. ' +
-        'Only one tunnel is opened to a server that does not report its node ID, such as the ' +
-        'Go Piko.',
+        'Number of tunnels per listener. Each tunnel connects to a different node, so the ' +
+          'endpoint stays reachable when a node fails. Capped at the number of nodes in the ' +
+          'cluster. If the server does not report its node ID (the Go implementation of Piko ' +
+          'does not), only one tunnel is opened.',
     }),
   },
   { help: 'How the agent connects to Piko.' },

@@ -10,8 +10,9 @@ export const callerFields = {
   nameClaim: text({
     ifEmpty: 'deliberate',
     help:
-      "Claim that holds the caller's name as shown to services and in logs, such as " +
-      'preferred_username or upn. Falls back to sub if unset or missing from the token.',
+      "Claim that holds the caller's name, such as preferred_username or upn. The name is " +
+        'passed to services and shown in logs. The sub claim is used if this setting is empty ' +
+        'or the token lacks the claim.',
   }),
   emailClaim: text({
     ifEmpty: 'deliberate',
@@ -23,8 +24,8 @@ export const callerFields = {
   }),
   trustEmail: flag({
     help:
-      'Trust email addresses without the email_verified claim. Enable this only if users ' +
-      'cannot choose their own address at the provider.',
+      "Trust a token's email address even if the email_verified claim is missing. Enable " +
+        'this only if users cannot choose their own address at the identity provider.',
   }),
 }
 

@@ -29,10 +29,10 @@ const mappingSection = section(
       ifEmpty: 'harmless',
       help: "Hosts that the token's listeners may claim, as in {name}.example.com.",
     }),
-    admin: choice(['none', 'read', 'write'], { help: "The token's access to the admin port." }),
+    admin: choice(['none', 'read', 'write'], { help: 'The level of access that the token has on the admin port.' }),
     tenant: text({
       ifEmpty: 'deliberate',
-      help: 'Tenant that the token is restricted to, like piko.tenant_id.',
+      help: 'Tenant that the token is restricted to. Has the same effect as the piko.tenant_id claim.',
     }),
   },
   {
@@ -122,8 +122,9 @@ export const issuerItems = items(issuerSection, {
   ifEmpty: 'deliberate',
   itemName: { noun: 'issuer', by: 'issuer' },
   help:
-    'Issuers of workload tokens, such as Kubernetes or a CI service. Permissions come from ' +
-    'mappings, and the piko claim is ignored. Can be combined with the other keys.',
+    "Issuers of workload tokens, such as Kubernetes or a CI service. The issuer's " +
+      '"mappings" determine a token\'s permissions; the token\'s piko claim is ignored. ' +
+      'Issuers can be combined with the other verification keys.',
 })
 
 /**

@@ -220,7 +220,7 @@ test('a key that the JWT library cannot use is skipped and logged once', async (
   for (const sub of ['a', 'b']) {
     expect(await outcome(await signToken(stranger, { sub }))).toBe('invalid-token')
   }
-  expect(logger.entries.map(({ message }) => message)).toEqual(['key cannot be used'])
+  expect(logger.entries.map(({ message }) => message)).toEqual(['skipping unusable verification key'])
 })
 
 const GOOD = { aud: 'piko', iss: 'idp' }

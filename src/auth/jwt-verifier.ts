@@ -266,7 +266,7 @@ export class JwtVerifier {
     if (this.unusableKeys.has(key)) return 'other-key'
     this.unusableKeys.add(key)
     const logFields = { 'key-id': key.id ?? '', reason: describeError(error) }
-    this.options.logger.warn('key cannot be used', logFields)
+    this.options.logger.warn('skipping unusable verification key', logFields)
     return 'other-key'
   }
 

@@ -79,8 +79,8 @@ const authFields = {
     min: 0,
     max: 1_024,
     help:
-      'Minimum length of HMAC keys in bytes, including those in key sets; RFC 7518 requires ' +
-      '32. With 0, keys shorter than 32 bytes only cause a warning.',
+      'Minimum length of HMAC keys in bytes, including keys in a JWKS. RFC 7518 requires 32. ' +
+        'If set to 0, keys shorter than 32 bytes are accepted with a warning.',
   }),
   audience: text({
     ifEmpty: 'deliberate',
@@ -91,9 +91,9 @@ const authFields = {
     default: '0',
     max: '10m',
     help:
-      'Allowed clock skew: a token is accepted for this long before its nbf and after its ' +
-      'exp. Also applies to tokens from the login and OAuth provider; ID tokens get at least ' +
-      '30s.',
+      'Allowed clock skew: a token is accepted this long before its nbf time and this long ' +
+        'after its exp time. Also applies to tokens from the OIDC provider used for login and ' +
+        'OAuth. For ID tokens, the allowed skew is at least 30s.',
   }),
   requireEndpoints: flag({
     ifEmpty: 'deliberate',
@@ -141,9 +141,9 @@ const limitsSection = section({
   bytesPerSecond: bytes({
     ifEmpty: 'deliberate',
     help:
-      "Bandwidth limit per node, in bytes per second, across all of the tenant's requests, " +
-      'responses and connections in both directions. Above the limit, all of them are ' +
-      'throttled. 0 is unlimited.',
+      "The tenant's bandwidth limit per node, in bytes per second. It covers all requests, " +
+        'responses and connections, in both directions. Traffic is throttled when it exceeds ' +
+        'the limit. 0 is unlimited.',
   }),
 })
 
@@ -166,8 +166,9 @@ export const tenantSection = section(
       ifEmpty: 'harmless',
       of: hostPattern({ ifEmpty: 'harmless', help: 'A host.' }),
       help:
-        "Hosts that the tenant's listeners may claim, provided their tokens also allow it, " +
-        'such as app.acme.com or *.acme.com. If empty, they cannot claim any host.',
+        "Custom domains that the tenant's listeners may claim, such as app.acme.com or " +
+          "*.acme.com. The listener's token must also allow the domain. If the list is empty, " +
+          'listeners cannot claim any domain.',
     }),
     limits: limitsSection,
   },

@@ -34,6 +34,6 @@ export async function notifySystemd(isReady: () => boolean, logger: Logger): Pro
       await promisify(execFile)('systemd-notify', args, { timeout: SEND_TIMEOUT_MS })
     }
   } catch (error) {
-    logger.warn('cannot report to systemd', { reason: describeError(error) })
+    logger.warn('failed to notify systemd', { reason: describeError(error) })
   }
 }

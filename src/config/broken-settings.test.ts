@@ -197,7 +197,7 @@ cluster:
   node_id: a
   id: b
 =>
-piko.yaml:3:3: cluster: node_id and id are two names of one setting
+piko.yaml:3:3: cluster: node_id and id are aliases for the same setting; set only one of them
     3 |   id: …
       |   ^^
 

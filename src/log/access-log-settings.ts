@@ -9,8 +9,8 @@ const headerFilter = (direction: string) =>
       allowList: list({
         ifEmpty: 'harmless',
         help:
-          `Log these ${direction} headers; * logs all. If ` +
-          'neither list is set, none are logged.',
+          `Allowlist of ${direction} headers to log; * logs all. If neither the allow list ` +
+            'nor the block list is set, no headers are logged.',
       }),
       blockList: list({ ifEmpty: 'harmless', help: `Log all ${direction} headers except these.` }),
     },
@@ -30,7 +30,7 @@ export const connectionLogSection = section(
       default: 'info',
       help: 'Log level for connection open and close messages.',
     }),
-    disable: flag({ help: 'Only log connections at debug level.' }),
+    disable: flag({ help: 'Log connection open and close messages at debug level only.' }),
   },
   { off: 'disable' },
 )

@@ -20,9 +20,10 @@ export const streamSection = section(
       default: formatDuration(OUTAGE_TIMEOUT_MS.default),
       max: formatDuration(OUTAGE_TIMEOUT_MS.max),
       help:
-        'How long existing streams stay open when a tunnel, or a connection between nodes, ' +
-        'becomes unresponsive. New requests never wait for an unresponsive connection. The ' +
-        'lower of the two peers’ values applies. 0 aborts the streams immediately.',
+        'How long existing streams stay open after a tunnel or a node-to-node connection ' +
+          'becomes unresponsive. New requests never wait for an unresponsive connection. If ' +
+          'the two peers have different values, the lower one applies. 0 aborts the streams ' +
+          'immediately.',
     }),
   },
   { help: 'Tunnel streams. Each carries one request or connection.' },

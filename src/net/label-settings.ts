@@ -19,8 +19,8 @@ interface LabelListOptions {
 const LABEL: FieldKind<Label> = {
   type: 'label',
   allowed:
-    'name=value; the name has up to 32 lowercase letters, digits and _.-, and the value up ' +
-    `to ${LABEL_CHARACTERS_MAX} characters`,
+    'name=value, where the name has up to 32 characters (a-z, 0-9, _, . and -) and the value ' +
+      `has up to ${LABEL_CHARACTERS_MAX} characters`,
   empty: ['', ''],
   json: { type: 'string', pattern: `${LABEL_KEY.source.slice(0, -1)}=` },
   parse(text, name) {

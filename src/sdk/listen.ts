@@ -187,7 +187,7 @@ function readTunnelCount({ tunnels, connections }: ListenOptions): number {
   const count = tunnels ?? connections ?? DEFAULT_TUNNELS
   if (Number.isSafeInteger(count) && count >= 1) return count
   const name = tunnels === undefined ? 'connections' : 'tunnels'
-  throw new PikoError('invalid-option', `${name}: must be at least 1 and an integer`)
+  throw new PikoError('invalid-option', `${name}: must be an integer of at least 1`)
 }
 
 function readOutageTimeout(options: ListenOptions): number {

@@ -29,7 +29,7 @@ test.each([
     const read = (value: string) =>
       loadConfig(serverConfig, { argv: [...flags, `--proxy.tls.passthrough=${value}`] })
     expect(() => read('on')).toThrow(
-      `passthrough does not check ${asked}: set it to "unauthenticated"`,
+      `passthrough does not check ${asked}: to accept unauthenticated connections`,
     )
     expect(read('unauthenticated').proxy.tls.passthrough).toBe('unauthenticated')
   },

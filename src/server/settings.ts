@@ -38,10 +38,11 @@ const shutdownSection = section(
       default: '10s',
       reload: true,
       help:
-        'How long a node keeps serving after a shutdown signal while reporting not ready. ' +
-        'This gives load balancers time to stop sending traffic before the ports close. ' +
-        'Capped at half the grace period. The delay is skipped if there is no other live ' +
-        'node, or if the node has had no connections (not even health checks) for this long.',
+        'How long a node keeps serving after a shutdown signal, while failing its readiness ' +
+          'check. This gives load balancers time to stop sending traffic before the ports ' +
+          'close. The delay is capped at half the grace period. It is skipped if no other node ' +
+          'is running. It is also skipped if the node has had no connections, not even health ' +
+          'checks, for this long.',
     }),
   },
   { help: 'Graceful shutdown settings.' },

@@ -12,8 +12,8 @@ const commonFields = {
     ifEmpty: 'harmless',
     basic: true,
     help:
-      'OTLP/HTTP collector to send spans to, such as http://collector:4318. If empty, ' +
-      'tracing is disabled unless OTEL_EXPORTER_OTLP_ENDPOINT is set.',
+      'URL of the OTLP/HTTP collector to send spans to, such as http://collector:4318. If ' +
+        'empty, OTEL_EXPORTER_OTLP_ENDPOINT is used. If neither is set, tracing is disabled.',
   }),
   ...orFile(
     'headers',
@@ -45,8 +45,8 @@ export const serverTracingSection = section(
       ifEmpty: 'harmless',
       reload: true,
       help:
-        'IP addresses or CIDR ranges of clients whose traceparent header decides whether ' +
-        'their requests are sampled. Addresses in proxy.trusted_proxies are always trusted.',
+        'IP addresses or CIDR ranges of clients that are trusted to control sampling with ' +
+          'the traceparent header. Addresses in proxy.trusted_proxies are always trusted.',
     }),
   },
   { help: 'Which requests are traced, and where spans are exported.' },

@@ -54,8 +54,8 @@ export class SpanExporter {
     )
     this.droppedCounters = metrics.counterFamily(
       'piko_tracing_spans_dropped_total',
-      'Spans dropped because the queue was full (queue), the export failed (collector), or ' +
-        'the collector rejected part of a batch (rejected).',
+      'Dropped spans, by reason. queue: the queue was full. collector: the export failed. ' +
+        'rejected: the collector rejected part of a batch.',
       ['reason'],
     )
   }

@@ -103,7 +103,7 @@ export class WorkerChannel<Remote extends Api<Remote>, Local extends Api<Local>>
     body: Body<Remote[Name]>,
     timeoutMs?: number,
   ): Promise<Result<Remote[Name]>> {
-    if (this.isClosed) throw new WorkerError('gone', 'the process has ended')
+    if (this.isClosed) throw new WorkerError('gone', 'the other process has exited')
     const id = ++this.lastId
     const response = new Promise((resolve, reject) => this.pending.set(id, { resolve, reject }))
     this.port.send({ call, body, id } satisfies Request)

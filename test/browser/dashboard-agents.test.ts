@@ -170,7 +170,7 @@ test('a bulk action on agents stops when the node stops responding', async () =>
   await page.getByLabel('Select all shown').check()
   await page.getByRole('button', { name: 'Approve 6' }).click()
   await page.getByRole('button', { name: 'Approve 6' }).click()
-  await page.getByText('4 failed. The node stopped responding; 2 skipped.').waitFor()
+  await page.getByText('4 failed. Skipped 2 because the node stopped responding.').waitFor()
   await page.getByRole('button', { name: 'Dismiss' }).waitFor()
   expect(await page.getByLabel('Select all shown').isChecked()).toBe(true)
 })

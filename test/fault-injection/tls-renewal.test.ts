@@ -172,7 +172,7 @@ test('an agent presents a renewed client certificate on its next connection, and
   expect(seen[1]).toBe(seen[0])
   expect(seen[2]).not.toBe(seen[0])
   expect(seen[3]).toBe(seen[2])
-  expect(log.fieldsOf('certificates not reloaded; keeping the previous ones')).toEqual([
+  expect(log.fieldsOf('failed to reload certificates; keeping the previous ones')).toEqual([
     { reason: expect.stringMatching(/^connect: tls: cert .* is not a PEM certificate/) },
   ])
 })

@@ -30,14 +30,16 @@ const SUMMARY_PANELS = [
   }),
   stat({
     title: 'Tunnels',
-    description: 'Tunnels from these agents to nodes. In a cluster, each listener has two.',
+    description: 'Number of tunnels from these agents to nodes. In a cluster, each listener opens two ' +
+      'tunnels.',
     unit: 'short',
     queries: { tunnels: `sum(${TUNNELS})` },
     steps: [['red'], ['text', 1]],
   }),
   stat({
     title: 'Endpoints without a tunnel',
-    description: 'Endpoints for which none of these agents has a tunnel. Clients get a 502.',
+    description: 'Endpoints that have no tunnel from any of these agents. Requests to these endpoints ' +
+      'get a 502.',
     unit: 'short',
     queries: {
       endpoints: `count(${sumBy('endpoint', TUNNELS)} == 0) or vector(0)`,
@@ -80,9 +82,9 @@ const SUMMARY_PANELS = [
   stat({
     title: 'On one node only',
     description:
-      'Listeners whose tunnels all go to the same node even though the cluster has others. ' +
-      'Losing that node would interrupt them. This happens when the load balancer in front ' +
-      'of port 8001 keeps choosing the same node.',
+      'Listeners whose tunnels are all connected to the same node, although the cluster has ' +
+        'other nodes. If that node fails, these listeners are interrupted. This happens when ' +
+        'the load balancer in front of port 8001 keeps choosing the same node.',
     unit: 'short',
     queries: { listeners: `sum(${series('piko_agent_listeners_on_one_node')})` },
     steps: [['green'], ['yellow', 1]],
@@ -99,9 +101,8 @@ const CONNECTION_PANELS = [
   graph({
     title: 'Reconnects',
     description:
-      'Tunnels reopened per minute after a lost connection. Some are normal during a rolling ' +
-      "update. A steady rate points to a load balancer's idle timeout or an unreliable " +
-      'network.',
+      'Tunnel reconnects per minute. Some reconnects are normal during a rolling update. A ' +
+        "steady rate suggests a load balancer's idle timeout or an unreliable network.",
     unit: 'cpm',
     queries: perEndpoint(`60 * ${rate('piko_agent_reconnects_total', ENDPOINT_MATCHER)}`),
   }),
@@ -118,8 +119,7 @@ const SERVICE_PANELS = [
   graph({
     title: 'Services reachable',
     description:
-      "Percentage of an endpoint's agents that could connect to the service on their last " +
-      'attempt.',
+      "Percentage of an endpoint's agents whose last attempt to connect to the service succeeded.",
     unit: 'percentunit',
     queries: {
       '{{endpoint}}': `avg by (endpoint) (${series('piko_agent_service_up', ENDPOINT_MATCHER)})`,
@@ -150,8 +150,8 @@ const SERVICE_PANELS = [
   graph({
     title: 'p99 latency by endpoint',
     description:
-      'Compare with the p99 latency on the Overview dashboard. The difference is network ' +
-      'time between client, node and agent.',
+      'Compare this latency with the p99 latency on the Overview dashboard. The difference ' +
+        'is the network time between client, node and agent.',
     unit: 's',
     queries: { '{{endpoint}}': quantile(0.99, LATENCY, 'le, endpoint') },
   }),

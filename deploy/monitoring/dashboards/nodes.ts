@@ -90,15 +90,17 @@ const CLUSTER_PANELS = [
 const TUNNEL_PANELS = [
   graph({
     title: 'Tunnels by node',
-    description: 'Tunnels from agents and SDK programs. upstream.rebalance spreads them evenly.',
+    description: 'Number of tunnels from agents and SDK programs. Enable upstream.rebalance to spread ' +
+      'them evenly across nodes.',
     unit: 'short',
     queries: perNode(TUNNELS),
   }),
   graph({
     title: 'Tunnel imbalance',
     description:
-      'Tunnels on the most loaded node, divided by the average. 1 is perfectly balanced. ' +
-      'Above 2, one node has twice its fair share, so enable upstream.rebalance.',
+      'Load imbalance: the tunnel count of the busiest node, divided by the average per ' +
+        'node. 1 is perfectly balanced. If the value exceeds 2 (twice the average), enable ' +
+        'upstream.rebalance.',
     unit: 'short',
     queries: {
       skew: `max(${TUNNELS}) / avg(${TUNNELS})`,
@@ -115,8 +117,8 @@ const TUNNEL_PANELS = [
   matrix({
     title: 'Relays between nodes',
     description:
-      'Requests per second that one node (row) relayed to another (column) because it had no ' +
-      'local tunnel for the endpoint.',
+      'Requests per second relayed from one node (row) to another (column). A node relays a ' +
+        'request when it has no local tunnel for the endpoint.',
     unit: 'reqps',
     query: sumBy('from, node_id', RELAYS),
     row: 'from',
@@ -139,8 +141,9 @@ const PROCESS_PANELS = [
   graph({
     title: 'Event loop utilization',
     description:
-      "Percentage of time that the event loop is busy, which is the measure of a node's " +
-      'capacity. Near 100 %, requests start to queue. Add nodes above 70 %.',
+      "Percentage of time that the event loop is busy. This shows how much of a node's " +
+        'capacity is in use. Near 100 %, requests start to queue. Add nodes when utilization ' +
+        'exceeds 70 %.',
     unit: 'percentunit',
     queries: perNode(rate('piko_event_loop_busy_seconds_total')),
     max: 1,
@@ -148,7 +151,8 @@ const PROCESS_PANELS = [
   }),
   graph({
     title: 'Event loop delay',
-    description: '99th percentile of timer delay. Each request waits about this long.',
+    description: '99th percentile of event loop delay, measured by how late timers fire. Each request ' +
+      'is delayed by about this much.',
     unit: 's',
     queries: perNode(series('nodejs_eventloop_lag_p99_seconds')),
     steps: [['transparent'], ['yellow', 0.1]],

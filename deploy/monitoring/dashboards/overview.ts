@@ -34,7 +34,8 @@ const SUMMARY_PANELS = [
   }),
   stat({
     title: 'Tunnels',
-    description: 'Tunnels from agents and SDK programs. In a cluster, each listener has two.',
+    description: 'Number of tunnels from agents and SDK programs. In a cluster, each listener opens two ' +
+      'tunnels.',
     unit: 'short',
     queries: { tunnels: `sum(${series('piko_upstreams_connected_upstreams')})` },
     steps: [['red'], ['text', 1]],
@@ -55,8 +56,9 @@ const SUMMARY_PANELS = [
   stat({
     title: 'Failed',
     description:
-      'Percentage of requests that did not get a complete response from a service, excluding ' +
-      'client disconnects and rejected requests. See "Errors by reason" for the causes.',
+      'Percentage of requests that did not get a complete response from a service. Client ' +
+        'disconnects and rejected requests do not count as errors. See "Errors by reason" for ' +
+        'the causes.',
     unit: 'percentunit',
     queries: { failed: `sum(${rate('piko_proxy_errors_total', FAILURE_MATCHER)}) / ${REQUESTS}` },
     steps: [['green'], ['yellow', 0.01], ['red', 0.05]],
@@ -86,9 +88,9 @@ const SUMMARY_PANELS = [
   stat({
     title: 'Retries denied',
     description:
-      'Requests per second that failed without a retry because the retry budget (20 % of ' +
-      'requests) was exhausted. Any value above 0 means that many upstreams are failing at ' +
-      'once.',
+      'Failed requests per second that were not retried because the retry budget (20 % of ' +
+        'requests) was exhausted. Any value above 0 means that many upstreams are failing at ' +
+        'once.',
     unit: 'reqps',
     queries: { denied: `sum(${rate('piko_proxy_retries_total', 'result="denied"')})` },
     steps: [['green'], ['red', 0.01]],
@@ -227,9 +229,9 @@ const LIMIT_PANELS = [
   graph({
     title: 'Limits exceeded',
     description:
-      'Requests and connections that were rejected or closed because of a limit, by setting. ' +
-      'A few are normal on the public Internet, but limits.max_buffered_bytes and open_files ' +
-      'should never be exceeded.',
+      'Requests and connections that were rejected or closed because they exceeded a limit, ' +
+        "grouped by the limit's setting. A few are normal on the public Internet, but " +
+        'limits.max_buffered_bytes and open_files should never be exceeded.',
     unit: 'ops',
     queries: { '{{limit}}': `sum by (limit) (${rate('piko_limits_exceeded_total')}) > 0` },
     noDataText: 'no limit exceeded',
@@ -237,7 +239,8 @@ const LIMIT_PANELS = [
   graph({
     title: 'Rejected requests',
     description:
-      'Requests that the proxy port rejected before routing, by the error returned to the client.',
+      'Requests that the proxy port rejected before routing them, grouped by the error ' +
+        'returned to the client.',
     unit: 'reqps',
     queries: { '{{reason}}': sumBy('reason', rate('piko_proxy_refused_requests_total')) },
     noDataText: 'none rejected',
@@ -255,8 +258,8 @@ const LIMIT_PANELS = [
   graph({
     title: 'Retries',
     description:
-      'Requests that were retried on another upstream after a failure, and retries that were ' +
-      'denied because the retry budget (20 % of requests) was exhausted.',
+      'Retries of failed requests on another upstream. Also shows the retries that were ' +
+        'denied because the retry budget (20 % of requests) was exhausted.',
     unit: 'reqps',
     queries: { '{{result}}': sumBy('result', rate('piko_proxy_retries_total')) },
     colors: { denied: 'semi-dark-red' },

@@ -72,8 +72,8 @@ const explain = defineCommand({
   arguments: '<url>',
   summary: 'Show which access rule applies to a URL, and why',
   description:
-    'Asks a node who is allowed to access the URL, without sending a request to the ' +
-    'endpoint. For a TCP connection, use the path /_piko/v1/tcp/<endpoint>.',
+    'Shows who is allowed to access the URL. No request is sent to the endpoint. To check a ' +
+      'TCP connection, use the path /_piko/v1/tcp/<endpoint>.',
   examples: [
     'piko access explain https://grafana.piko.example.com/api/health',
     'piko access explain /api/health --endpoint grafana',
@@ -82,7 +82,7 @@ const explain = defineCommand({
   flags: section({
     endpoint: text({
       ifEmpty: 'harmless',
-      help: 'Endpoint, as if the request had sent it in x-piko-endpoint.',
+      help: 'Endpoint to check, as if set in the x-piko-endpoint header.',
     }),
     tenant: text({
       ifEmpty: 'harmless',

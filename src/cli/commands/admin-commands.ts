@@ -69,8 +69,9 @@ const rebalance = defineAdminCommand({
   arguments: '<node|local>',
   summary: "Move a node's excess tunnels to other nodes",
   description:
-    'Asks agents to move the tunnels above the cluster average to nodes that have fewer. No ' +
-    'requests fail. If upstream.rebalance is set, nodes do this automatically and gradually.',
+    'If the node has more tunnels than the cluster average, asks agents to move the excess ' +
+      'to nodes that have fewer. No requests fail. If upstream.rebalance is set, nodes do this ' +
+      'automatically and gradually.',
   examples: ['piko admin rebalance n1'],
   flags: NO_FLAGS,
   call: ({ positionals: [id] }) => buildNodeCall('POST', 'rebalance', id),
@@ -139,9 +140,9 @@ const capture = defineAdminCommand({
   arguments: '<endpoint>',
   summary: 'Temporarily record all requests to an endpoint',
   description:
-    'All nodes record the requests and their headers, excluding credentials, plus the start ' +
-    'of each body if admin.inspector.bodies is set. View them with "piko status capture" ' +
-    'until an hour after the capture ends.',
+    'All nodes record the requests and their headers, excluding credentials. If ' +
+      'admin.inspector.bodies is set, they also record the start of each body. View the ' +
+      'requests with "piko status capture". They are kept for an hour after the capture ends.',
   examples: ['piko admin capture orders --for 5m'],
   flags: section({
     forMs: duration({ default: '1m', max: '5m', help: 'How long to record.' }),
@@ -188,10 +189,10 @@ const revoke = defineAdminCommand({
   arguments: '',
   summary: 'Revoke a token, or all tokens of a subject',
   description:
-    'Within 2 s, all nodes reject the tokens on every port and close the tunnels, ' +
-    'connections and streaming responses opened with them; the command prints how many. ' +
-    "--sub also accepts a user's email address or name, and ends their login sessions. " +
-    'Tokens issued to the subject later remain valid.',
+    'Within 2 s, all nodes reject the tokens on every port. They also close the tunnels, ' +
+      'connections and streaming responses that use the tokens, and the command prints how ' +
+      "many were closed. --sub also accepts a user's email address or name, and ends that " +
+      "user's login sessions. Tokens issued to the subject later remain valid.",
   examples: [
     'piko admin revoke --sub device-17',
     'piko admin revoke --jti 5f3a --expires-at 2027-01-31T00:00:00Z',

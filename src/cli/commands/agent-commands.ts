@@ -145,10 +145,10 @@ const agentTlsCommand = defineCommand({
   summary: 'Register one endpoint for a TLS passthrough service',
   description:
     'Registers the endpoint and forwards TLS connections to the service at <addr>: ' +
-    `${TCP_SERVICE_ADDRESS_FORMS}. The service terminates TLS, so Piko cannot read the ` +
-    "traffic. Clients connect to the proxy port using the endpoint's host name; nodes need " +
-    '--proxy.tls.passthrough. Use a certificate that covers only this service: with a ' +
-    'wildcard, browsers reuse its HTTP/2 connections for requests to other endpoints.',
+      `${TCP_SERVICE_ADDRESS_FORMS}. The service terminates TLS, so Piko cannot read the ` +
+      "traffic. Clients connect to the proxy port using the endpoint's host name; nodes need " +
+      '--proxy.tls.passthrough. Avoid wildcard certificates: browsers would reuse this ' +
+      "service's HTTP/2 connections for requests to other endpoints.",
   examples: [
     'piko agent tls my-shop 8443',
     'piko agent tls my-shop 10.0.0.7:443 --hosts shop.customer.com',
@@ -179,8 +179,8 @@ const enrollCommand = defineCommand({
   arguments: '',
   summary: 'Enroll this machine and print a token',
   description:
-    'Use this for custom agents; "piko agent" enrolls automatically. The first run needs a ' +
-    'join key. Each run prints a new token for the upstream port.',
+    'Use this command if you write your own agent; "piko agent" enrolls automatically. The ' +
+      'first run needs a join key. Each run prints a new token for the upstream port.',
   examples: [
     'piko enroll --state-dir /var/lib/piko --connect.name pump-17 --connect.join-key-file join.key',
     'piko enroll --state-dir /var/lib/piko --connect.name pump-17',

@@ -94,8 +94,8 @@ const importCommand = defineCommand({
     }
     for (const kind of kinds) {
       context.warn(
-        `piko: warning: the backup contains records of kind ${kind}, which the node stored ` +
-          'but does not recognize\n',
+        `piko: warning: the backup contains records of kind ${kind}, which the node does not ` +
+          'recognize; they were stored anyway\n',
       )
     }
     for (const warning of getWriteWarnings(total)) context.warn(warning)

@@ -36,9 +36,10 @@ const configCheckCommand = definePlainCommand({
   arguments: `[${PROGRAM_NAMES.join('|')}] [<file>]`,
   summary: 'Check a configuration file',
   description:
-    'Validates the file and the keys and certificates it references. Prints all errors or, ' +
-    'if there are none, the resolved configuration with defaults filled in and secrets ' +
-    "masked. If the program is not given, it is inferred from the file's top-level keys.",
+    'Validates the file and the keys and certificates it references, and prints all errors. ' +
+      'If the file is valid, prints the resolved configuration, with defaults filled in and ' +
+      "secrets masked. If the program is not given, it is inferred from the file's top-level " +
+      'keys.',
   examples: [
     'piko config check server.yaml',
     'piko config check server --config.path server.yaml',

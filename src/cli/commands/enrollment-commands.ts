@@ -19,8 +19,9 @@ const createJoinKey = defineCommand({
   arguments: '',
   summary: 'Create a join key for enrolling agents',
   description:
-    'Prints the key, which cannot be retrieved later. An agent needs it once, as ' +
-    '--connect.join-key. Nodes must have state_dir or state_url, and keys in upstream.auth.',
+    'Prints the join key, which cannot be retrieved later. An agent needs it once, as ' +
+      '--connect.join-key. Nodes must have persistent storage (state_dir or state_url) and a ' +
+      'JWT key configured in upstream.auth.',
   examples: [
     'piko admin join-key create --names pump-17',
     "piko admin join-key create --names 'pump-*' --uses 1000 --expires-in 7d --labels fleet=pumps",
@@ -124,9 +125,10 @@ const approveAgent = defineAdminCommand({
   arguments: '<name>',
   summary: 'Approve a pending agent',
   description:
-    'An agent is pending if it is new or re-imaged, or if the cluster has lost its ' +
-    "enrollment. Compare its key fingerprint with the one in the agent's log; a lost " +
-    'enrollment requires --key-fingerprint. The agent connects on its next retry.',
+    'An agent can be pending approval because it is new, it was re-imaged, or the cluster ' +
+      "lost its enrollment. Compare its key fingerprint with the one in the agent's log. If " +
+      'the enrollment was lost, --key-fingerprint is required. The agent connects on its next ' +
+      'retry.',
   examples: ['piko admin agent approve pump-17'],
   flags: section({
     tenant: tenantFlag,
@@ -148,8 +150,8 @@ const changeAgent = defineAdminCommand({
   arguments: '<name>',
   summary: 'Change the labels or endpoints of an enrolled agent',
   description:
-    'Each flag replaces the whole list. Within 2 s, all nodes close the tunnels that ' +
-    '--listen no longer allows.',
+    "Each flag replaces the existing list. Within 2 s, all nodes close the agent's tunnels " +
+      'for endpoints that --listen no longer allows.',
   examples: [
     'piko admin agent change pump-17 --labels fleet=pumps --labels site=basel',
     "piko admin agent change pump-17 --listen '{name}'",
@@ -209,7 +211,7 @@ export const COMMANDS: readonly Command[] = [
   defineAgentCommand(
     'clear',
     "Delete an agent's enrollment and free its name",
-    "The agent's name and key pair can then be enrolled again with a join key. A lost device " +
-      'may still have its join key, so delete that key first.',
+    "The agent's name and key pair can then be enrolled again with a join key. If the device " +
+      'was lost, delete its join key first, because the device may still hold a copy.',
   ),
 ]

@@ -38,10 +38,10 @@ const eventsCommand = defineCommand({
   arguments: '',
   summary: 'Show or follow cluster events',
   description:
-    'Shows recent events from all nodes: endpoints, agents and nodes going online or ' +
-    'offline, expiring certificates, and limits being reached. With --follow, it streams new ' +
-    'events, and reconnects without missing any if the node stops; JSON output is then one ' +
-    'event per line.',
+    'Shows recent events from all nodes, such as an endpoint, agent or node going online or ' +
+      'offline, an expiring certificate, or an exceeded limit. With --follow, it streams new ' +
+      'events, one per line in JSON output. If the node stops, it reconnects without missing ' +
+      'events.',
   examples: [
     'piko status events --output table',
     'piko status events --follow --types endpoint.*,node.*',

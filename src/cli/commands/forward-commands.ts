@@ -44,9 +44,9 @@ const forwardSocksCommand = defineCommand({
   arguments: '<addr> <endpoint>',
   summary: "Run a local proxy into an agent's network",
   description:
-    'Listens on <addr> for SOCKS5 and HTTP CONNECT, and forwards each connection to the ' +
-    'target that the client requests, through a "piko agent network" endpoint. <addr> is a ' +
-    'port, or a loopback address and port.',
+    'Runs a SOCKS5 and HTTP CONNECT proxy on <addr>. Each connection is forwarded through a ' +
+      '"piko agent network" endpoint to the target that the client requests. <addr> is a port, ' +
+      'or a loopback address and port.',
   examples: ['piko forward socks 1080 site-a'],
   root: forwardSocksConfig,
   async run({ config, positionals, source, context }) {
@@ -67,9 +67,9 @@ const forwardStdioCommand = defineCommand({
   summary: 'Connect standard input and output to a TCP endpoint',
   description:
     'Forwards one connection through Piko without a local port, for use as an ssh ' +
-    'ProxyCommand. Exits once both the input and the service have closed or, on a terminal, ' +
-    'once the service has. The exit code is 1 if the connection cannot be opened or is ' +
-    'aborted.',
+      'ProxyCommand. Exits when both standard input and the service have closed. On a ' +
+      'terminal, exits as soon as the service closes. The exit code is 1 if the connection ' +
+      'cannot be opened or is aborted.',
   examples: ['piko forward stdio pump-17--ssh', 'piko forward stdio site-a --target 10.0.0.7:22'],
   root: forwardStdioConfig,
   async run({ config, positionals }) {

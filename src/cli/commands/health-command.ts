@@ -39,7 +39,8 @@ export const healthConfig = section({
     help: 'Check readiness to serve requests, not just liveness.',
   }),
   optional: flag({
-    help: 'Succeed if the connection is refused, since an agent may run without a metrics port.',
+    help: 'Treat a refused connection as healthy. Use this for an agent that may run without a ' +
+      'metrics port.',
   }),
   timeoutMs: duration({ default: '5s', help: 'Response timeout.' }),
   ...orFile(

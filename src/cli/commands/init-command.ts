@@ -42,12 +42,13 @@ const initFlags = section({
     }),
     rootCas: path({
       ifEmpty: 'harmless',
-      help: 'PEM file of CA certificates to trust for that directory.',
+      help: 'PEM file of CA certificates to trust when connecting to the ACME server.',
     }),
     dns: section({
       bindAddr: address({
         ifEmpty: 'harmless',
-        help: 'Listen address of the --wildcard name server, if not :53. Implies --wildcard.',
+        help: 'Listen address of the DNS server used by --wildcard, instead of :53. Implies ' +
+          '--wildcard.',
       }),
       hook: path({
         ifEmpty: 'harmless',
@@ -97,10 +98,10 @@ const initCommand = definePlainCommand({
   arguments: '',
   summary: 'Generate settings and keys for an Internet-facing node',
   description:
-    'Writes a directory with server.yaml, keys and an admin token. The configuration uses ' +
-    'HTTPS with automatic certificates, one port for clients and agents, and requires a ' +
-    'token for every endpoint. Prints the DNS records to create and the next commands. It ' +
-    'never overwrites files or connects to the network.',
+    'Writes a directory with server.yaml, keys and an admin token. The configuration enables ' +
+      'HTTPS with automatic certificates and serves clients and agents on one port. Every ' +
+      'endpoint requires a token. Prints the DNS records to create and the commands to run ' +
+      'next. It never overwrites files or connects to the network.',
   examples: [
     'piko init --domain piko.example.com --email ops@example.com',
     'piko init --domain piko.example.com --email ops@example.com --dir /etc/piko',

@@ -149,9 +149,9 @@ const installAgent = defineInstallCommand({
   summary: 'Install an agent as a systemd service',
   description:
     'Accepts the arguments and flags of "piko agent". Creates a user and a unit, copies this ' +
-    'program to /usr/local/bin/piko, starts the agent and waits for its tunnels. Secrets ' +
-    'from flags and variables, and files named by flags, are copied to a directory that only ' +
-    'the service can read. Run it again to upgrade. Requires root.',
+      'program to /usr/local/bin/piko, starts the agent and waits for its tunnels. Secrets ' +
+      '(from flags or variables) and any files passed in flags are copied to a directory that ' +
+      'only the service can read. Run it again to upgrade. Requires root.',
   examples: [
     'piko install agent http pump-17 8080 --join-key-file key',
     'piko install agent --config.path agent.yaml --name shop',

@@ -109,8 +109,8 @@ const problems = defineListCommand({
   summary: "Show the nodes' current problems",
   description:
     'Lists the problems that nodes report, such as a full disk, each with a suggested fix. ' +
-    'Nodes that could not be queried are listed on standard error. For an exit code that ' +
-    'reflects problems, use "piko server doctor".',
+      'Nodes that could not be queried are listed on standard error. To get a non-zero exit ' +
+      'code on errors, use "piko server doctor" instead.',
   examples: ['piko status problems', 'piko status problems --output table'],
   flags: section({}),
   headings: ['NODE', 'CODE', 'SINCE', 'PROBLEM', 'REMEDY'],
@@ -204,9 +204,9 @@ const agents = defineListCommand({
   word: 'agents',
   summary: "List the cluster's agents, including offline ones",
   description:
-    'Lists enrolled agents, and agents with ordinary tokens under the name they announce. ' +
-    '--search matches names, versions, platforms, addresses, labels (region=eu) and ' +
-    'endpoints.',
+    'Lists all agents. An agent that uses a token instead of enrolling is listed under its ' +
+      'self-reported name. --search matches names, versions, platforms, addresses, labels ' +
+      '(region=eu) and endpoints.',
   examples: [
     'piko status agents --output table',
     'piko status agents --state gone --search fleet=pumps',

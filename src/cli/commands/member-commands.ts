@@ -11,8 +11,9 @@ const list = defineCommand({
   arguments: '',
   summary: 'List the nodes that count toward quorum',
   description:
-    'Without state_url, enrolling, approving and clearing agents requires a quorum: a ' +
-    'majority of these nodes, or exactly half if that includes the first node listed.',
+    'If state_url is not set, the cluster needs a quorum to enroll, approve or clear agents. ' +
+      'A quorum is a majority of the listed nodes. Exactly half is also enough if it includes ' +
+      'the first node in the list.',
   examples: ['piko status members --output table'],
   root: apiConfig,
   flags: NO_FLAGS,
@@ -31,10 +32,10 @@ const forget = defineAdminCommand({
   arguments: '',
   summary: 'Remove permanently lost nodes from the quorum',
   description:
-    'The nodes that respond become the only voting members, so they can enroll agents again. ' +
-    'Make sure that the nodes shown as absent by "piko status members" are not running: if ' +
-    'they are only partitioned, both sides will enroll agents and may assign the same name ' +
-    'twice.',
+    'Makes the reachable nodes the only voting members, so they can enroll agents again. ' +
+      'First make sure that the nodes shown as absent by "piko status members" are not ' +
+      'running. If they are only cut off by a network partition, both sides will enroll agents ' +
+      'and may assign the same name twice.',
   examples: ['piko admin forget-members'],
   flags: NO_FLAGS,
   call: () => ({ operation: 'forget the absent members', method: 'POST', path: 'members/forget' }),

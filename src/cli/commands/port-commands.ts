@@ -10,7 +10,8 @@ import { defineListCommand } from './list-commands.ts'
 const list = defineListCommand({
   word: 'ports',
   summary: 'List the TCP ports that forward to endpoints',
-  description: 'Lists the open ports in the port range, and the fixed ports of the queried node.',
+  description: 'Lists the ports opened from proxy.tcp_port_range, and the ports set in the queried ' +
+    "node's configuration.",
   examples: ['piko status ports --output table'],
   flags: section({
     endpoint: text({ ifEmpty: 'harmless', help: 'Filter by endpoint.' }),
@@ -34,9 +35,9 @@ const open = defineAdminCommand({
   arguments: '<endpoint>',
   summary: 'Open a TCP port for an endpoint, for clients such as ssh',
   description:
-    'All nodes listen on a port from proxy.tcp_port_range, and the command prints the host ' +
-    'and port number. Clients on this port send no token, so if the endpoint requires one, ' +
-    'specify who may connect with --networks or --public.',
+    'Opens a port from proxy.tcp_port_range on all nodes, and prints the host and port ' +
+      'number. Clients on this port cannot send a token. If the endpoint requires a token, use ' +
+      '--networks or --public to specify who may connect.',
   examples: ['piko admin port open pump-17--ssh --for 1h --networks 203.0.113.0/24'],
   flags: section({
     for: text({

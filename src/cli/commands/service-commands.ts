@@ -59,7 +59,8 @@ const create = defineAdminCommand({
       allowed: 'preserve, rewrite, or a host such as app.internal:8080',
       help:
         "Host header sent to the target. preserve: the client's Host (default for http). " +
-        'rewrite: the server name or the target (default for https).',
+          'rewrite: the TLS server name if set, otherwise the target address (default for ' +
+          'https).',
     }),
     serverName: text({
       ifEmpty: 'refused',
@@ -67,7 +68,7 @@ const create = defineAdminCommand({
     }),
     rootCas: path({
       ifEmpty: 'refused',
-      help: "For https: PEM file of CA certificates to trust instead of the agent's.",
+      help: "For https: PEM file of CA certificates to trust instead of the agent's default CAs.",
     }),
     insecureSkipVerify: flag({
       help: 'For https: accept any certificate. This allows man-in-the-middle attacks.',

@@ -65,8 +65,8 @@ const clusterNodes = defineStatusCommand({
   summary: 'Show the nodes of the cluster',
   description:
     'Shows every node known to the queried node, with its endpoint and upstream counts. A ' +
-    "node's status is active, unreachable (not responding) or left (shut down). Unreachable " +
-    'and left nodes are removed from the list after a minute.',
+      'node\'s status is "active", "unreachable" (not responding) or "left" (shut down). Nodes ' +
+      'that are unreachable or have left are removed from the list after a minute.',
   examples: [
     'piko status cluster nodes --output table',
     'piko status cluster nodes --status unreachable',

@@ -14,12 +14,12 @@ const testClusterCommand = defineCommand({
   arguments: '',
   summary: 'Run a local cluster for experiments',
   description:
-    'Starts several nodes as separate processes on free ports, and a load balancer on the ' +
-    'default ports that sends each connection to the next ready node. Agents, clients and ' +
-    'status commands use the balancer like a single node. To see how the cluster handles a ' +
-    'failure, kill a node using the process id shown. Ctrl-C stops all nodes. SIGHUP reloads ' +
-    'the --config.path file and starts or stops nodes to match its node count; without a ' +
-    'file, SIGHUP stops the cluster.',
+    'Starts several nodes as separate processes on free ports. A load balancer on the ' +
+      'default ports sends each connection to the next ready node. Agents, clients and status ' +
+      'commands use the balancer like a single node. To see how the cluster handles a failure, ' +
+      'kill a node using the process id shown. Ctrl-C stops all nodes. SIGHUP reloads the ' +
+      '--config.path file and starts or stops nodes to match its node count. Without a file, ' +
+      'SIGHUP stops the cluster.',
   examples: [
     'piko test cluster',
     'piko agent http my-endpoint 3000              # in another terminal, as with one node',

@@ -137,8 +137,8 @@ function toLinkClaims(
   const link = { ...claims, piko: { ...piko, connect: flags.connect[0], link: url.hostname } }
   if (flags.connect.length === 1 && readLink(link) !== undefined) return link
   throw new UsageError(
-    'a share link is for one endpoint and one host name: set --connect to exactly that ' +
-      'endpoint, without wildcards, and grant no other permissions',
+    'a share link is for one endpoint and one host name: set --connect to a single endpoint ' +
+      'without wildcards, and grant no other permissions',
   )
 }
 

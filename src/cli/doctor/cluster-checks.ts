@@ -61,7 +61,8 @@ const CHECKS: readonly {
   },
   {
     check: 'rules',
-    ok: 'no access rule is invalid, allows a trusted proxy or leaves tenants unprotected',
+    ok: "all access rules are valid, and none allows a trusted proxy's address or leaves " +
+      'tenants unprotected',
     find: findRuleWarnings,
   },
   { check: 'networks', ok: 'no agent network is open to everyone', find: findOpenNetworks },
@@ -215,8 +216,8 @@ function findOpenNetworks(reports: readonly Report[]): readonly Finding[] {
           'anyone who can reach the proxy port can connect to hosts in these agent networks: ' +
           formatNameList(names),
         advice:
-          'add a proxy.access rule with "allow: [token]", or with "allow: []" to permit only ' +
-          'network services',
+          'add a proxy.access rule: "allow: [token]" requires a token, and "allow: []" ' +
+            'permits only network services',
       },
     ]
   })
@@ -274,7 +275,7 @@ function findMissingStorage(reports: readonly Report[]): readonly Finding[] {
     return [
       {
         status: 'warning',
-        detail: 'no state_dir: stopping all nodes can lose revocations, blocks and tenants',
+        detail: 'no state_dir is set: revocations, blocks and tenants can be lost if all nodes stop',
         advice: 'set state_dir or state_url on every node; with the Helm chart, set state.enabled',
       },
     ]

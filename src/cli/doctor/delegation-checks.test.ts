@@ -19,7 +19,7 @@ test.each([
     'ESERVFAIL',
     'error allow UDP and TCP traffic to reach the nodes',
   ],
-  ['the host is a CNAME', ['lb.test'], { hostmaster: MAILBOX }, 'error use a host with an A'],
+  ['the host is a CNAME', ['lb.test'], { hostmaster: MAILBOX }, 'error set both the NS'],
 ])('checkDelegations: %s', async (_, alias, soa, expected) => {
   const resolver = { resolveCname: lookup(alias), resolveSoa: lookup(soa) }
   const delegation = { domain: 'piko.test', name_server: 'ns.piko.test' }

@@ -37,9 +37,9 @@ async function checkDelegation(delegation: Delegation, resolver: Lookups): Promi
   const [alias] = await resolver.resolveCname(host).catch(() => [])
   if (alias !== undefined) {
     return failed(
-      `${host} is a CNAME for ${alias}, and resolvers are not required to follow a CNAME ` +
-        'from an NS record',
-      'use a host with an A or AAAA record in the NS record and in acme.dns.name_server',
+      `${host} is a CNAME for ${alias}, but an NS record must not point to a CNAME: ` +
+        'resolvers may not follow it',
+      'set both the NS record and acme.dns.name_server to a host that has an A or AAAA record',
     )
   }
   try {

@@ -51,8 +51,8 @@ export async function checkEnrollment(
     }
     throw new CheckError(
       'not enrolled any more: the cluster has lost this enrollment, or an operator cleared it',
-      'start the agent: it waits for approval if the enrollment was lost, and needs a join ' +
-        'key if it was cleared',
+      'start the agent. If the enrollment was lost, the agent waits for approval; if it was ' +
+        'cleared, the agent needs a join key',
     )
   })
   return { token, detail: `enrolled as ${String(unverifiedClaims(token)['sub'])}` }

@@ -189,7 +189,7 @@ function checkPort(rejection: DialError, target: PikoTarget): string {
   if (wrongPort !== undefined) throw new CheckError(wrongPort)
   if (isFromNode) return 'the upstream port of a Piko node'
   // The Go Piko sends no node header, so recognize it by its error responses.
-  if (status === 401 && error !== undefined) return 'the upstream port of a server'
+  if (status === 401 && error !== undefined) return 'the upstream port of a Piko-compatible server'
   if (status === 400 || status === 426) return 'a WebSocket port'
   throw new CheckError(
     `the response does not come from Piko: ${message}`,

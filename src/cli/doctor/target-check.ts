@@ -40,7 +40,7 @@ export async function checkTarget(
       'this machine'
     return { check, status: 'error', detail, advice }
   }
-  const detail = `the allowlist permits neither ${targetText} nor any address that it resolves to`
+  const detail = `the allowlist does not permit ${targetText} or any address that it resolves to`
   const advice =
     'add the target to the "allow" setting; a loopback or link-local address needs its own entry'
   return { check, status: 'error', detail, advice }

@@ -70,7 +70,7 @@ function expandBraced(inner: string, env: Environment, depth: number): Expansion
     return { refused: `uses \${${name}:${operator}…}, which is not supported` }
   }
   if (operator === '' && word.includes('${')) {
-    return { refused: `has a variable in the default for ${name}, which requires \${${name}:-…}` }
+    return { refused: `has a variable in the default for ${name}; use \${${name}:-…} to nest variables` }
   }
   const value = getVariable(name, env)
   if (value !== '' || operator === '') {

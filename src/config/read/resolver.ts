@@ -244,7 +244,7 @@ export class Resolver {
     other: string,
     settingPath: SettingPath,
   ): void {
-    const text = `${other} and ${name} are two names of one setting`
+    const text = `${other} and ${name} are aliases for the same setting; set only one of them`
     const origin = { range: key, hide: 'rest' } as const
     this.diagnostics.report([...settingPath.path, name], text, origin)
   }

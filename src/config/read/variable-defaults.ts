@@ -61,8 +61,8 @@ export class VariableDefaults {
     const origin = { flag: variable }
     if (sentTo !== undefined && this.overriddenUrls.has(sentTo)) {
       const message =
-        `${variable} is not sent: it is meant for ${sentTo}, but a flag or the configuration ` +
-        `file sets a different URL; unset ${sentTo} to send it anyway`
+        `${variable} is not sent, because it belongs to the URL in ${sentTo} and a flag or ` +
+          `the configuration file sets a different URL; unset ${sentTo} to send it anyway`
       this.diagnostics.warn(settingPath.path, message, origin)
       return field.initial
     }

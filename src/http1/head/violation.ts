@@ -9,7 +9,7 @@ const VIOLATIONS = {
   },
   'too-many-fields': {
     text: 'the message has too many header fields',
-    meaning: 'Heads and trailer sections are limited by field count as well as by size.',
+    meaning: 'Headers and trailers are limited in number as well as in total size.',
   },
   'bare-line-feed': {
     text: 'a line ends without a carriage return',
@@ -17,17 +17,20 @@ const VIOLATIONS = {
   },
   'control-character': {
     text: 'a line contains a control character',
-    meaning: 'RFC 9110 §5.5: CR, LF and NUL in a value are dangerous; other controls are invalid.',
+    meaning: 'RFC 9110 §5.5: CR, LF and NUL are dangerous in a header value, and other control ' +
+      'characters are invalid.',
   },
   'bad-request-line': {
     text: 'the request line is malformed',
     meaning:
-      'RFC 9112 §3: method SP target SP version, with single spaces and a known target form.',
+      'RFC 9112 §3: the line must be a method, a valid request target and a version, ' +
+        'separated by single spaces.',
   },
   'bad-status-line': {
     text: 'the status line is malformed',
     meaning:
-      'RFC 9112 §4: the line must be version SP status code, optionally followed by SP reason.',
+      'RFC 9112 §4: the line must be a version, a status code and an optional reason phrase, ' +
+        'separated by spaces.',
   },
   'bad-version': {
     text: 'the HTTP version is neither 1.0 nor 1.1',
@@ -48,12 +51,13 @@ const VIOLATIONS = {
   'bad-content-length': {
     text: 'the Content-Length is malformed or repeated',
     meaning:
-      'RFC 9110 §8.6: a single field, digits only. Identical duplicates are merged only in ' +
-      'responses.',
+      'RFC 9110 §8.6: Content-Length must appear once and contain only digits. In a ' +
+        'response, identical duplicates are merged.',
   },
   'bad-transfer-encoding': {
     text: 'the Transfer-Encoding is not exactly "chunked"',
-    meaning: 'RFC 9112 §6.1: other codings, duplicates, and use in HTTP/1.0 requests are rejected.',
+    meaning: 'RFC 9112 §6.1: Piko rejects any coding other than chunked, a repeated ' +
+      'Transfer-Encoding, and Transfer-Encoding in an HTTP/1.0 request.',
   },
   'two-framings': {
     text: 'Transfer-Encoding and Content-Length exclude each other',
@@ -62,7 +66,8 @@ const VIOLATIONS = {
   },
   'connect-body': {
     text: 'a CONNECT request cannot have a body',
-    meaning: 'RFC 9110 §9.3.6: one parser would see a body where another sees tunnel data.',
+    meaning: 'RFC 9110 §9.3.6: parsers could disagree on whether the bytes after the headers are a ' +
+      'body or tunnel data.',
   },
   'bad-chunk': {
     text: 'a chunk of the body is malformed',
@@ -82,13 +87,14 @@ const VIOLATIONS = {
   },
   'no-switch': {
     text: 'the service did not switch to the protocol of the request',
-    meaning: 'RFC 8441 §5: any 2xx would tell an HTTP/2 client that its WebSocket is open.',
+    meaning: 'RFC 8441 §5: an HTTP/2 client would interpret any 2xx response as a successful ' +
+      'WebSocket upgrade.',
   },
   'unasked-switch': {
     text: 'the response switches to a protocol that was not requested',
     meaning:
-      'RFC 9110 §15.2.2: a 101 must answer an Upgrade. Other parsers would treat what ' +
-      'follows as HTTP.',
+      'RFC 9110 §15.2.2: a 101 response is valid only if the request had an Upgrade header. ' +
+        'Otherwise, other parsers would treat the data after it as HTTP.',
   },
 } as const satisfies Record<string, { text: string; meaning: string }>
 

@@ -87,7 +87,7 @@ export class HeaderDecoder {
       return field
     }
     if (reader.isAt(SIZE_UPDATE)) {
-      reader.fail('a table size update follows a field')
+      reader.fail('a table size update must precede all header fields')
       return undefined
     }
     // This also handles NEVER_INDEXED literals, which have the same prefix length.

@@ -43,7 +43,7 @@ export class ClientTlsFiles {
       this.logger.info('certificates reloaded', { setting: this.section })
     } catch (error) {
       const reason = describeError(error)
-      this.logger.error('certificates not reloaded; keeping the previous ones', { reason })
+      this.logger.error('failed to reload certificates; keeping the previous ones', { reason })
     }
     return this.tls
   }

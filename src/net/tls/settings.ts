@@ -28,14 +28,14 @@ export function clientTlsSection(server: string) {
     rootCas: path({
       ifEmpty: 'harmless',
       help:
-        `PEM file with the CAs to trust for the certificate of ${server}, instead of Node's ` +
-        "bundled CAs and the system's.",
+        `PEM file of CA certificates used to verify ${server}. Replaces the Node.js and ` +
+          'system CAs.',
     }),
     serverName: text({
       ifEmpty: 'harmless',
       help:
-        `Name to verify the certificate of ${server} against, if it differs from the host in ` +
-        'the address.',
+        `Host name expected in the certificate of ${server}, if it differs from the host in ` +
+          'the address.',
     }),
     insecureSkipVerify: flag({
       help:
@@ -110,8 +110,8 @@ export function serverTlsSection(
     enabled: flag({
       deprecated: 'TLS is enabled by setting cert',
       help:
-        'Accepted for compatibility with early versions. Setting it without a certificate is ' +
-        'an error.',
+        'Accepted for compatibility with early versions of Piko. Enabling it without a ' +
+          'certificate is an error.',
     }),
   }
   return section(fields, {
@@ -160,10 +160,10 @@ export function proxyTlsSection(client: ReturnType<typeof clientTlsSection>) {
   const { fields, options } = serverTlsSection(client, { reload: 'workers' })
   const passthrough = choice(['off', 'on', 'unauthenticated'], {
     help:
-      'Pass TLS connections for `piko agent tls` endpoints through to the service, which ' +
-      'terminates TLS. Piko cannot read this traffic and does not check tokens. On a port ' +
-      'that requires tokens or client certificates, use `unauthenticated` instead of `on`. ' +
-      'Passthrough does not require a certificate on the port.',
+      'Enables TLS passthrough for `piko agent tls` endpoints, whose services terminate TLS ' +
+        'themselves. Piko cannot read this traffic and does not check tokens. If the port ' +
+        'requires tokens or client certificates, use `unauthenticated` instead of `on`. ' +
+        'Passthrough does not require a certificate on the port.',
   })
   return section(
     { ...fields, passthrough },
@@ -181,7 +181,8 @@ export function proxyTlsSection(client: ReturnType<typeof clientTlsSection>) {
 
 /** The validation error for `passthrough: on` on a port that requires `credentials`. */
 export function passthroughAuthError(credentials: string): string {
-  return `passthrough does not check ${credentials}: set it to "unauthenticated" to allow this`
+  return `passthrough does not check ${credentials}: to accept unauthenticated connections, set ` +
+    'passthrough to "unauthenticated"'
 }
 
 function* checkCertAndKeySet({ cert, key }: { cert: string; key: string }): Iterable<Diagnostic> {

@@ -46,7 +46,8 @@ const providerFields = {
   lifetimeMs: duration({
     default: '24h',
     min: '1s',
-    help: 'Maximum session lifetime. Changes at the provider take effect at the next login.',
+    help: "Maximum session lifetime. Changes to a user's account at the OIDC provider take " +
+      'effect at the next login.',
   }),
   ...callerFields,
   tls: clientTlsSection('the provider'),
@@ -59,9 +60,9 @@ export const proxyLoginSection = section(
       ifEmpty: 'harmless',
       check: (value) => validateUrl('url', value) ?? validateNoPath(value),
       help:
-        'URL of a dedicated login host that points to the proxy ports. Register it, followed ' +
-        'by /_piko/callback, as the redirect URI at the provider. Defaults to ' +
-        'proxy.public_url with the asterisk replaced by piko-login.',
+        'URL of a dedicated host name for logins, which must resolve to the proxy ports. At ' +
+          'the OIDC provider, register this URL plus /_piko/callback as the redirect URI. ' +
+          'Defaults to proxy.public_url with the asterisk replaced by piko-login.',
     }),
     ...providerFields,
   },
@@ -80,20 +81,21 @@ export const adminLoginSection = section(
       ifEmpty: 'harmless',
       check: (value) => validateUrl('url', value),
       help:
-        'URL at which browsers reach the admin ports. Register it, followed by ' +
-        '/_piko/callback, as the redirect URI at the provider.',
+        'URL at which browsers reach the admin ports. At the OIDC provider, register this ' +
+          'URL plus /_piko/callback as the redirect URI.',
     }),
     ...providerFields,
     read: claimList(
       'harmless',
-      'Claims that grant read access, such as {groups: [ops, dev]}. A user must have every ' +
-        'listed claim, with at least one of its values.',
+      'Claims that grant read access, such as {groups: [ops, dev]}. For each listed claim, ' +
+        'the user must have at least one of the listed values.',
     ),
     write: claimList('harmless', 'Claims that grant full read and write access.'),
   },
   {
     ifEmpty: 'deliberate',
-    help: 'OIDC login for the dashboard. API clients then need an admin.auth token.',
+    help: 'OIDC login for the dashboard. When it is enabled, API clients need a token that ' +
+      'admin.auth accepts.',
     *check(login) {
       yield* validateProvider(login)
       const { issuer, clientId, read, write } = login
@@ -174,8 +176,8 @@ function validateProxyLogin(proxy: ProxyLoginSettings): string | undefined {
   const publicUrl = new URL(proxy.publicUrl)
   if (!isSecureUrl(publicUrl)) {
     return (
-      'browsers store the proxy.login cookie only over TLS: ' +
-      `proxy.public_url ${HTTPS_REQUIRED_MESSAGE}`
+      `proxy.public_url ${HTTPS_REQUIRED_MESSAGE} (browsers store the proxy.login cookie ` +
+        'only over TLS)'
     )
   }
   const isShared = publicUrl.hostname === new URL(origin).hostname

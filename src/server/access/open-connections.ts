@@ -93,7 +93,8 @@ export class OpenConnections implements Tickable {
     this.options = options
     this.closedCounters = options.metrics.counterFamily(
       'piko_proxy_access_ended_total',
-      'Open connections and in-flight responses closed because they lost access, by kind.',
+      'Open connections and in-flight responses that were closed because the caller is no ' +
+        'longer authorized, by kind.',
       ['kind'],
     )
     for (const kind of KINDS) this.closedCounters.with(kind)

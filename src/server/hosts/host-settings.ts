@@ -28,13 +28,13 @@ const ruleSection = section(
       check: validatePath,
       help:
         'Path prefix to match, such as /api. The longest matching prefix wins. A rule ' +
-        'without a path matches all remaining paths of the host.',
+          'without a path matches every path that no other rule for the host matches.',
     }),
     endpoint: text({
       required: true,
       help:
-        "Endpoint that receives the requests. {1} is replaced with the label that the host's " +
-        'wildcard matched.',
+        'Endpoint that receives the requests. If the host has a wildcard, {1} is replaced ' +
+          'with the subdomain that the wildcard matched.',
     }),
     tenant: text({
       ifEmpty: 'deliberate',
@@ -47,8 +47,9 @@ const ruleSection = section(
     }),
     shareOrigin: flag({
       help:
-        'Whether this endpoint may be public while other endpoints on the host use login or ' +
-        'share link sessions. Its pages can then use those sessions.',
+        'Whether this endpoint may be public even though other endpoints on the same host ' +
+          "require a login or a share link. Because they share an origin, this endpoint's " +
+          "pages can then access the other endpoints with the visitor's session.",
     }),
   },
   {
@@ -77,8 +78,8 @@ export const hostRules = items(ruleSection, {
   reload: true,
   itemName: { noun: 'host', by: 'host' },
   help:
-    'Maps custom domains to endpoints. For a host without a rule, the first label is the ' +
-    'endpoint id.',
+    'Rules that map custom domains to endpoints. If no rule matches a host, its first DNS ' +
+      'label is used as the endpoint ID.',
 })
 
 /** Returns a rule's path without the trailing slash. */

@@ -68,8 +68,8 @@ export class ExceededLimits {
     this.report = report
     this.counters = metrics.counterFamily(
       'piko_limits_exceeded_total',
-      'Rejections and disconnects caused by a limit. The `limit` label is the name of its ' +
-        'setting.',
+      'Rejections and disconnects caused by exceeding a limit. The `limit` label names the ' +
+        'setting that configures the limit.',
       ['limit'],
     )
     // Initialize every counter to 0, so that alerts on an increase see the first event.

@@ -83,7 +83,8 @@ export class NodeLimits {
     this.budget = new BufferBudget(bufferedBytesMax(config.limits.maxBufferedBytes))
     metrics.gauge(
       'piko_buffered_bytes',
-      'Bytes of responses buffered for clients and of HTTP/2 uploads buffered for services.',
+      'Bytes currently buffered: responses waiting to be sent to clients, and HTTP/2 uploads ' +
+        'waiting to be sent to services.',
       () => this.budget.bufferedBytes,
     )
   }

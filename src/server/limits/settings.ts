@@ -17,10 +17,11 @@ export const limitsSection = section(
         min: MIB,
         reload: 'workers',
         help:
-          'Maximum bytes of unread responses and HTTP/2 uploads that the whole node may ' +
-          'buffer. The client with the most buffered data is paused, and its streams are ' +
-          "reset if the limit is exceeded. auto: 512MiB or a quarter of the container's " +
-          'memory limit, whichever is less.',
+          'Maximum bytes that the node buffers in total for unread responses and HTTP/2 ' +
+            'uploads. To stay within the limit, the node pauses the client with the most ' +
+            "buffered data. If the limit is still exceeded, that client's streams are reset. " +
+            "The value auto means 512MiB or a quarter of the container's memory limit, " +
+            'whichever is less.',
       }),
     ),
   },

@@ -25,7 +25,7 @@ export function registerClusterMetrics(
   )
   metrics.gauge(
     'piko_node_uninformed',
-    'Whether the node is serving without having synced the cluster records (1) or not (0).',
+    "1 if the node is serving traffic but has not yet synced the cluster's records, else 0.",
     () => Number(membership.isUnsynced),
   )
   const counts = () => membership.core?.counts
@@ -46,19 +46,20 @@ export function registerClusterMetrics(
   )
   metrics.counterFunc(
     'piko_gossip_packets_replayed_total',
-    'Encrypted gossip datagrams rejected as replays. Also counted as dropped.',
+    'Encrypted gossip datagrams rejected as replays. They are also included in the count of ' +
+      'dropped datagrams.',
     () => gossipPort.replayedPackets,
   )
   metrics.counterFunc(
     'piko_gossip_syncs_total',
-    'Gossip state syncs over TCP started by this node.',
+    'Gossip state syncs that this node started over TCP.',
     () => counts()?.syncs ?? 0,
   )
   registerEntryMetrics(metrics, membership)
   registerSyncMetrics(metrics, membership)
   metrics.gauge(
     'piko_gossip_entries',
-    'Number of gossip entries that this node stores for each node.',
+    'Number of gossip entries stored on this node, by the node that they describe.',
     () => Array.from(status.entryCounts()).flatMap(toEntrySamples),
   )
 }

@@ -51,9 +51,10 @@ export const clusterSection = section(
       }),
       basic: true,
       help:
-        'Nodes to join: addresses, or a DNS name that resolves to the nodes. Every resolved ' +
-        'address is tried, and names are re-resolved periodically. The port is optional. All ' +
-        'nodes can use the same list: a node that finds only itself starts immediately.',
+        'Addresses of the nodes to join, or a DNS name that resolves to them. The port is ' +
+          'optional. Every resolved address is tried, and names are re-resolved periodically. ' +
+          'All nodes can use the same list. If the list resolves only to the node itself, the ' +
+          'node starts immediately.',
     }),
     joinTimeoutMs: duration({
       default: '1m',
@@ -66,15 +67,16 @@ export const clusterSection = section(
       default: true,
       variable: 'PIKO_WAIT_FOR_SILENT',
       help:
-        'Whether a starting node waits for join addresses that do not respond, since nodes ' +
-        'there may hold records that it is missing. Disable this only in a single-node ' +
-        "cluster, where DNS may still return the node's previous address.",
+        'Whether a starting node waits for unresponsive addresses in the join list, because ' +
+          'those nodes may have records that it lacks. Disable this only in a single-node ' +
+          "cluster, where it avoids waiting for the node's own previous address in a stale DNS " +
+          'answer.',
     }),
     abortIfJoinFails: flag({
       default: true,
       help:
-        'Whether startup fails if no node in the join list responds and this node is not in ' +
-        'the list itself. If disabled, the node starts alone.',
+        'Whether startup fails when no node in the join list responds. This does not apply ' +
+          'to a node whose own address is in the list. If disabled, the node starts alone.',
     }),
     ...orFile(
       'secret',
@@ -90,13 +92,14 @@ export const clusterSection = section(
     previousSecrets: list({
       ifEmpty: 'harmless',
       of: sharedSecret({ help: 'A secret.', allowed: SECRET_FORMAT_HELP, check: validateSecret }),
-      help: 'Additional secrets, old or upcoming, that are accepted during a secret rotation.',
+      help: 'Additional secrets to accept while rotating the cluster secret, such as the ' +
+        'previous or the next one.',
     }),
     insecure: flag({
       help:
-        'Whether to keep the gossip port open without a secret even though other ports ' +
-        'require authentication. Any host that can reach the gossip port can then bypass ' +
-        'that authentication.',
+        'Whether to allow the gossip port to stay open without cluster.secret when other ' +
+          'ports require authentication. Any host that can reach the gossip port can then ' +
+          'bypass that authentication.',
     }),
     gossip: section({
       bindAddr: address({
@@ -108,8 +111,8 @@ export const clusterSection = section(
         ifEmpty: 'harmless',
         help:
           'Address to advertise to other nodes. A hostname is resolved once, at startup. If ' +
-          "the host is omitted, it defaults to the source address of this machine's route to " +
-          'the join addresses.',
+            'the host is omitted, Piko uses the local IP address through which this machine ' +
+            'reaches the join addresses.',
       }),
       intervalMs: duration({
         default: '100ms',
@@ -126,15 +129,15 @@ export const clusterSection = section(
         default: 1_024,
         min: 1,
         help:
-          'Maximum number of concurrent connections to the gossip port, from nodes and ' +
-          'unknown hosts combined.',
+          'Maximum number of concurrent connections to the gossip port. Connections from ' +
+            'cluster nodes and from unknown hosts both count.',
       }),
       maxStrangerPackets: integer({
         default: 2_000,
         min: 1,
         help:
-          'Maximum datagrams per second accepted from any source. Above this rate, only ' +
-          'datagrams from known nodes are accepted.',
+          'Rate limit for incoming gossip datagrams, per second. Above this rate, only ' +
+            'datagrams from known nodes are accepted.',
       }),
     }),
   },

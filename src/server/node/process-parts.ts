@@ -105,7 +105,7 @@ export abstract class ProcessParts extends Routing implements NodeServices {
     )
     for (const tunnel of rejectedTunnels) tunnel.end()
     if (rejectedTunnels.length === 0) return
-    const text = 'closed tunnels whose endpoints no longer accept listeners'
+    const text = 'closed tunnels because listeners are no longer allowed on their endpoints'
     logger.child('upstream').info(text, { tunnels: rejectedTunnels.length })
   })
 

@@ -1,20 +1,21 @@
 /** All problem codes and their descriptions. Alerts and programs depend on the codes. */
 export const PROBLEM_CODES = {
-  uninformed: "The node is serving without having synced the cluster's records.",
+  uninformed: "The node is serving traffic, but has not yet synced the cluster's records.",
   isolated:
     'The node is not ready: other nodes are alive, but no UDP packets are reaching its ' +
     'gossip port.',
   'invalid-rule': 'A stored access rule is invalid and denies all requests.',
   'port-unavailable':
-    'A TCP port cannot be bound, or a TCP port from the config file is denying all clients.',
+    'The node cannot listen on a TCP port, or a TCP port defined in the config file is ' +
+      'rejecting all clients.',
   'config-not-reloaded': 'A changed configuration, key or certificate file has not been applied.',
   'disk-unwritable': 'The node cannot write to its `state_dir`.',
   'database-unwritable': 'The `state_url` database is unavailable or is rejecting writes.',
   'clock-skew': "The node's clock is skewed relative to the other nodes or the database.",
   minority: 'The node cannot reach a quorum, so it cannot enroll agents.',
   'certificate-expiring': 'A certificate expires soon and has not been renewed.',
-  'certificate-expired': 'A certificate has expired, or was revoked and has not been replaced.',
-  'certificate-missing': 'The first automatic certificate for a host name could not be obtained.',
+  'certificate-expired': 'A certificate has expired or been revoked, and has not been replaced.',
+  'certificate-missing': 'Piko failed to obtain the first ACME certificate for a host name.',
 } as const satisfies Readonly<Record<string, string>>
 
 export type ProblemCode = keyof typeof PROBLEM_CODES

@@ -101,8 +101,8 @@ export class EndpointMetrics {
       ),
       errors: metrics.counterFamily(
         'piko_endpoint_errors_total',
-        'Requests to the busiest endpoints that did not get a complete service response, by ' +
-          'reason.',
+        'Requests that did not get a complete response from the service, by reason. Tracked ' +
+          'for the busiest endpoints.',
         ['endpoint', 'reason'],
       ),
       latency: metrics.histogramFamily(

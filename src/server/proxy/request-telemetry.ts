@@ -55,7 +55,7 @@ export class RequestTelemetry implements RequestObserver {
     this.counters = new RequestMetrics(metrics, 'piko_proxy').scope()
     const errors = metrics.counterFamily(
       'piko_proxy_errors_total',
-      'Requests that did not get a complete service response, by reason.',
+      'Requests that did not get a complete response from the service, by reason.',
       ['reason'],
     )
     // Initialize every series to 0, so that the first error shows up as an increase.

@@ -49,7 +49,7 @@ export const proxySection = section(
       ifEmpty: 'harmless',
       help:
         'Address of a plain HTTP port, such as :80. It answers ACME HTTP-01 challenges and ' +
-        'redirects all other requests to HTTPS, on the port of public_url.',
+          'redirects all other requests to HTTPS. Redirects use the port number in public_url.',
     }),
     publicUrl: url({
       ifEmpty: 'harmless',
@@ -63,19 +63,20 @@ export const proxySection = section(
       default: `${NODE_TIMEOUT_MS}ms`,
       reload: true,
       help:
-        'How long to wait for an upstream to start its response before returning a 504. ' +
-        'Measured from the last request byte sent to the upstream. If left at the default, a ' +
-        'grpc-timeout header can extend it up to 1h. It does not apply to responses that ' +
-        'have started, upgraded connections or TCP connections. 0 disables the timeout.',
+        'How long to wait for an upstream to start its response before returning a 504. The ' +
+          'timer starts when the last request byte is sent to the upstream. If this setting is ' +
+          "left at its default, a request's grpc-timeout header can extend the timeout to at " +
+          'most 1h. The timeout does not apply once a response has started, or to upgraded ' +
+          'connections and TCP connections. 0 disables the timeout.',
     }),
     holdMs: duration({
       default: '2s',
       max: '1m',
       reload: 'workers',
       help:
-        'How long to hold a request for an endpoint that lost its last upstream within this ' +
-        'period, in case it reconnects. At most 256 requests are held per endpoint, and 4096 ' +
-        'in total. 0 disables holding.',
+        'Grace period after an endpoint loses its last upstream. Requests that arrive during ' +
+          'this period wait, for at most this long, for an upstream to reconnect. At most 256 ' +
+          'requests can wait per endpoint, and 4096 in total. 0 disables waiting.',
     }),
     affinity: affinitySetting,
     routes: routesSetting,
@@ -92,17 +93,18 @@ export const proxySection = section(
       reload: 'workers',
       help:
         'Whether the load balancers in trusted_proxies start each connection with a PROXY ' +
-        'protocol header (version 1 or 2) that identifies the client. Their connections are ' +
-        'closed if the header is missing. From other addresses, the header is treated as a ' +
-        'malformed request. The admin port accepts their connections with or without it, for ' +
-        'health checks.',
+          'protocol header (version 1 or 2) that identifies the client. If a load balancer ' +
+          'omits the header, its connection is closed. If any other address sends the header, ' +
+          'it is treated as a malformed request. On the admin port the header is optional, so ' +
+          'that load balancer health checks work.',
     }),
     forwarded: choice(['replace', 'append', 'trust'], {
       reload: true,
       help:
-        'Which client identity headers (X-Forwarded-* and similar) are passed to services ' +
-        'from clients outside trusted_proxies. replace: none. append: X-Forwarded-For, with ' +
-        'the client IP appended, as in the Go Piko. trust: all, as for a trusted proxy.',
+        'What to do with client identity headers (X-Forwarded-* and similar) sent by clients ' +
+          "that are not in trusted_proxies. replace: discard the client's values. append: keep " +
+          'only X-Forwarded-For and append the client IP to it, as the Go implementation of ' +
+          'Piko does. trust: pass all of them to the service, as for a trusted proxy.',
     }),
     hosts: hostRules,
     tcpPorts: tcpPortsSetting,
@@ -112,19 +114,20 @@ export const proxySection = section(
       default: true,
       reload: true,
       help:
-        "Whether the x-piko-endpoint header selects a request's endpoint, overriding the " +
-        'host. If disabled, only the host does. TCP connections always specify their ' +
-        'endpoint in the path.',
+        'Whether clients may select the endpoint with the x-piko-endpoint header, which ' +
+          'takes precedence over the host name. If disabled, the endpoint is always selected ' +
+          'by host name. TCP connections always specify their endpoint in the URL path.',
     }),
     allowedOrigins: allowedOrigins('open TCP connections here'),
     connectionAuth: choice(['direct', 'always', 'off'], {
       reload: true,
       help:
-        'Handling of connection-based authentication (NTLM, Negotiate). direct: a directly ' +
-        'connected client stays logged in for its connection, while a client behind a proxy ' +
-        'logs in again on each request. always: also keep the login for clients behind ' +
-        'trusted_proxies, which requires a separate connection per client. off: no special ' +
-        'handling; Go Piko agents then share logins between clients.',
+        'How to handle connection-based authentication (NTLM, Negotiate). direct: a client ' +
+          'that connects directly stays logged in for the life of its connection. A client ' +
+          'behind a proxy must log in again on each request. always: clients behind ' +
+          'trusted_proxies stay logged in too. The proxy must then use a separate connection ' +
+          'for each client. off: no special handling. With agents of the Go implementation, ' +
+          "one client can then inherit another client's login.",
     }),
     tls: proxyTlsSection(
       unusedClientTlsSection(
@@ -135,8 +138,8 @@ export const proxySection = section(
     access: accessSetting,
     links: flag({
       help:
-        'Whether browsers may open an endpoint with an expiring share link (piko token ' +
-        'create --link) wherever a token would grant access. Requires keys in auth.',
+        'Whether browsers may use an expiring share link (piko token create --link) instead ' +
+          'of a token to open an endpoint. Requires a JWT key in proxy.auth.',
     }),
     login: proxyLoginSection,
     forward: section(
@@ -149,9 +152,10 @@ export const proxySection = section(
     errorDetail: flag({
       reload: true,
       help:
-        'Whether to tell clients why a service did not respond, in a "reason" property next ' +
-        'to "error" in the JSON, such as "dial tcp 10.0.0.7:3000: connection refused". This ' +
-        'exposes internal addresses. The access log always includes the reason.',
+        'Whether error responses tell the client why a service did not respond. The JSON ' +
+          'body then has a "reason" property, such as "dial tcp 10.0.0.7:3000: connection ' +
+          'refused". This exposes internal addresses. The access log always includes the ' +
+          'reason.',
     }),
     accessLog: accessLogSection,
     endpointMetrics: integer({
@@ -159,8 +163,9 @@ export const proxySection = section(
       max: 10_000,
       reload: 'workers',
       help:
-        'Number of endpoints that get their own metrics (piko_endpoint_*), chosen by request ' +
-        'count. The rest are counted under the endpoint "other". 0 disables these metrics.',
+        'How many of the busiest endpoints, by request count, get their own metrics ' +
+          '(piko_endpoint_*). The rest are counted under the endpoint "other". 0 disables ' +
+          'these metrics.',
     }),
     limits: section(
       {
@@ -169,10 +174,12 @@ export const proxySection = section(
           default: '10s',
           reload: true,
           help:
-            'How long an address is banned (gets no response) after it floods a TCP ' +
-            'connection with empty frames, sends a request head that never ends, sends more ' +
-            'than 20 oversized or non-HTTP heads within a second, or sends more than 100 bad ' +
-            'tokens. The ban grows up to eightfold if the flood continues. 0 disables bans.',
+            'How long to ban a client IP that floods the port. A banned client gets no ' +
+              'response. Each of these counts as a flood: a stream of empty frames on a TCP ' +
+              'connection; request headers that never end; more than 20 requests in one second ' +
+              'that are not HTTP or have oversized headers; more than 100 invalid tokens in ' +
+              'one second. If the flood continues, the ban grows to at most eight times this ' +
+              'duration. 0 disables bans.',
         }),
       },
       { help: 'Limits for clients. Trusted proxies are exempt.' },
@@ -190,8 +197,8 @@ export const proxySection = section(
         default: '10s',
         reload: true,
         help:
-          'How long a client may take to send the request headers. Also limits the TLS ' +
-          'handshake, using the value at process startup.',
+          'How long a client may take to send the request headers. This is also the TLS ' +
+            'handshake timeout, but a change affects handshakes only after a restart.',
       }),
       writeTimeoutMs: duration({
         default: '5m',
@@ -204,9 +211,9 @@ export const proxySection = section(
         default: '10s',
         reload: true,
         help:
-          'Idle timeout for a response after the client has half-closed its connection. The ' +
-          'client is then treated as disconnected, since a half-close can look the same as a ' +
-          'full close. 0 disables the timeout.',
+          'How long a response may be idle after the client has half-closed its connection. ' +
+            'After this timeout the client is treated as disconnected, because Piko cannot ' +
+            'always tell a half-close from a full close. 0 disables the timeout.',
       }),
       idleTimeoutMs: duration({
         default: '5m',
@@ -217,7 +224,8 @@ export const proxySection = section(
         default: 65_536,
         min: 1_024,
         reload: 'workers',
-        help: 'Maximum size of a request or response head. A larger request gets a 431.',
+        help: 'Maximum total size of the headers of a request or response, including the first ' +
+          'line. A request that exceeds it gets a 431.',
       }),
       maxHeaders: integer({
         default: REQUEST_HEADERS_MAX,
@@ -241,8 +249,8 @@ export const proxySection = section(
           default: true,
           reload: 'workers',
           help:
-            'Whether clients may use HTTP/2, which gRPC requires. Negotiated by ALPN over ' +
-            'TLS, and by prior knowledge (h2c) otherwise.',
+            'Whether clients may use HTTP/2, which gRPC requires. With TLS, it is negotiated ' +
+              'through ALPN. Without TLS, clients must use prior knowledge (h2c).',
         }),
         maxConcurrentStreams: integer({
           default: 250,
@@ -256,8 +264,9 @@ export const proxySection = section(
           min: 1,
           reload: true,
           help:
-            'Maximum stream resets per second on one connection. If a client exceeds it, the ' +
-            'connection is closed and its address is banned as for a flood.',
+            'Maximum number of streams that a client may reset per second on one connection. ' +
+              'If a client exceeds the limit, its connection is closed and its IP is banned ' +
+              'for proxy.limits.flood_ban.',
         }),
         websocket: flag({
           default: false,

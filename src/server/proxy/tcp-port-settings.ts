@@ -44,8 +44,8 @@ export const tcpPortsSetting = items(portSection, {
   reload: true,
   itemName: { noun: 'endpoint', by: 'endpoint' },
   help:
-    'TCP ports that each forward to one endpoint, for clients such as ssh and psql. If the ' +
-    'endpoint requires a token, the port must set "networks" or "public".',
+    'TCP ports for clients such as ssh and psql. Each port forwards to one endpoint. If the ' +
+      'endpoint requires a token, set "networks" or "public" on the port.',
 })
 
 /** The `proxy.tcp_port_range` setting. */
@@ -55,8 +55,8 @@ export const tcpPortRangeSetting = text({
   allowed: `a range of at most ${RANGE_SIZE_MAX} ports, such as 20000-20999`,
   check: (range) => (range === '' || parsePortRange(range) ? undefined : 'not a port range'),
   help:
-    'Range from which "piko admin port open" allocates ports, on the host of bind_addr. Use ' +
-    'the same range on all nodes.',
+    'Port range from which "piko admin port open" allocates ports. The ports listen on the ' +
+      'same IP address as proxy.bind_addr. Use the same range on all nodes.',
 })
 
 export interface TcpPortSettings {

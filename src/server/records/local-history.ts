@@ -90,7 +90,7 @@ export class LocalHistory {
     const when = downtimeMs < 0 ? 'in the future' : 'more than 30 days ago'
     const logFields = { 'last-run': new Date(savedAtMs).toJSON() }
     this.options.logger.warn(
-      `the node's last run appears to be ${when}; check the system clock`,
+      `the timestamp of the node's last run is ${when}; check the system clock`,
       logFields,
     )
   }

@@ -23,7 +23,8 @@ export function registerRecordMetrics(metrics: Metrics, records: RecordStore): v
   )
   metrics.gauge(
     'piko_clock_offset_seconds',
-    'How far the clock of this node is ahead of the median of other nodes and the database.',
+    "How far this node's clock is ahead of the cluster time, in seconds. The cluster time is " +
+      'the median of the clocks of the other nodes and the database.',
     () => records.getStats().clockOffsetMs / 1_000,
   )
   metrics.gauge(

@@ -62,7 +62,8 @@ export class ListenerRouter {
     this.options = options
     this.decisions = options.metrics.counterFamily(
       'piko_routing_decisions_total',
-      'Requests routed to a specific listener, by session affinity mode and outcome.',
+      'Routing decisions for endpoints that use session affinity, weights or routes, by mode ' +
+        'and outcome.',
       ['mode', 'outcome'],
     )
   }

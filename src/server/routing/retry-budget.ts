@@ -35,7 +35,8 @@ export class RetryBudget {
   constructor(metrics: Metrics) {
     const total = metrics.counterFamily(
       'piko_proxy_retries_total',
-      'Retries on another upstream after a failure, by whether they were sent or denied.',
+      'Retries of failed requests on another upstream, by result: sent, or denied by the ' +
+        'retry budget.',
       ['result'],
     )
     this.sentCounter = total.with('sent')

@@ -101,7 +101,7 @@ export class TenantQuotas {
     const quotas = new TenantQuotas(tenants, count, processCount)
     metrics.gauge(
       'piko_tenant_usage',
-      "Each tenant's usage of this node, by limit.",
+      'How much of each limit a tenant is currently using on this node.',
       () => quotas.readings,
     )
     metrics.gauge(

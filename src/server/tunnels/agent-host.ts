@@ -35,7 +35,8 @@ export function* validateAgentHost({ proxy, upstream }: AgentHostSettings): Iter
     )
   } else if (proxy.hosts.some((rule) => rule.host === host)) {
     yield toDiagnostic(
-      `reserves ${host} for agents, but that host is also in proxy.hosts; remove it there`,
+      `reserves ${host} for agents, but that host is also in proxy.hosts; remove it from ` +
+        'proxy.hosts',
     )
   }
   if (!isAuthEnabled(upstream.auth) && upstream.tenants.length === 0) {

@@ -37,10 +37,11 @@ const limitsSection = section(
       default: '10s',
       reload: true,
       help:
-        'How long an address is banned (gets no response) after it floods a tunnel with ' +
-        'empty frames, sends a request head that never ends, sends more than 20 oversized or ' +
-        'non-HTTP heads within a second, or sends more than 100 bad tokens. The ban grows up ' +
-        'to eightfold if the flood continues. 0 disables bans.',
+        'How long to ban a client IP that floods the port. A banned client gets no response. ' +
+          'Each of these counts as a flood: a stream of empty frames on a tunnel; request ' +
+          'headers that never end; more than 20 requests in one second that are not HTTP or ' +
+          'have oversized headers; more than 100 invalid tokens in one second. If the flood ' +
+          'continues, the ban grows to at most eight times this duration. 0 disables bans.',
     }),
     handshakeTimeoutMs: duration({
       default: '10s',
@@ -70,16 +71,16 @@ const limitsSection = section(
       max: 65_536,
       reload: 'workers',
       help:
-        'Maximum streams per tunnel that the listener has not accepted yet. Go Piko ' +
-        'listeners reset streams beyond 256.',
+        'Maximum number of streams per tunnel that may be waiting for the listener to accept ' +
+          'them. Listeners of the Go implementation reset new streams once 256 are waiting.',
     }),
     maxBufferedBytes: bytes({
       default: '256MiB',
       min: 1_048_576,
       reload: 'workers',
       help:
-        'Maximum response bytes that a tunnel may buffer for slow clients. Beyond this, ' +
-        'streams of the client with the most buffered data are reset.',
+        'Maximum response bytes that a tunnel may buffer for slow clients. If the limit is ' +
+          'exceeded, Piko finds the client with the most buffered data and resets its streams.',
     }),
   },
   { help: 'Connection and tunnel limits.' },
@@ -93,21 +94,22 @@ const rebalanceSection = section(
       default: 0,
       min: 0,
       help:
-        "How far this node's upstream count may exceed the average of the live nodes before " +
-        'it sheds upstreams: 0.2 means 20%. 0 disables rebalancing.',
+        'Rebalancing threshold. A node moves upstreams to other nodes when it has this much ' +
+          'more than the average live node: 0.2 means 20% more upstreams. 0 disables ' +
+          'rebalancing.',
     }),
     shedRate: number({
       default: 0.005,
       min: 0,
       max: 1,
       help:
-        'Upstreams to shed per second, as a fraction of the ' +
-        'average number of upstreams per node.',
+        'How many upstreams a node moves to other nodes per second when rebalancing, as a ' +
+          'fraction of the average number of upstreams per node.',
     }),
     minConns: integer({
       default: 50,
       min: 0,
-      help: 'Minimum number of upstreams that a node must have before it sheds any.',
+      help: 'Minimum number of upstreams that a node must have before it moves any to other nodes.',
     }),
   },
   { help: 'Rebalancing of upstreams after a node or worker joins.' },
@@ -137,8 +139,8 @@ export const upstreamSection = section(
     advertiseAddr: address({
       ifEmpty: 'harmless',
       help:
-        'Unused; accepted for compatibility with the Go Piko. Other nodes do not need this ' +
-        "port's address.",
+        'Unused, because other nodes never connect to this port. Accepted for compatibility ' +
+          'with the Go implementation of Piko.',
     }),
     publicUrl: url({
       ifEmpty: 'harmless',
@@ -150,17 +152,19 @@ export const upstreamSection = section(
     shareProxyPort: flag({
       reload: true,
       help:
-        'Whether agents may also register on the proxy port, at the host of public_url. This ' +
-        "port's keys and limits still apply. Requires keys, and cannot be combined with " +
-        'tls.client_cas.',
+        'Whether agents may also connect through the proxy port, using the host name in ' +
+          "upstream.public_url. The upstream port's authentication and limits still apply to " +
+          'them. Requires a JWT key for the upstream port. Cannot be combined with ' +
+          'upstream.tls.client_cas.',
     }),
     trustedProxies: cidrList({
       ifEmpty: 'harmless',
       reload: true,
       help:
         'Addresses or CIDR ranges (10.0.0.0/8) of the load balancers in front of this port. ' +
-        "Piko reads an agent's IP from their X-Forwarded-For. For agents on the proxy port, " +
-        'proxy.trusted_proxies and proxy.trusted_hops apply instead.',
+          "Piko reads an agent's IP from the X-Forwarded-For header that they send. For agents " +
+          'that connect through the proxy port, proxy.trusted_proxies and proxy.trusted_hops ' +
+          'apply instead.',
     }),
     trustedHops: trustedHopsField,
     allowedOrigins: allowedOrigins('register as upstreams here'),
@@ -174,8 +178,8 @@ export const upstreamSection = section(
       implied: true,
       help:
         'Whether each tenant has its own endpoint namespace. If disabled, all tenants share ' +
-        "one namespace, as in the Go Piko, and a tenant can register for another tenant's " +
-        'endpoint.',
+          "one namespace, as in the Go implementation of Piko. One tenant's agents can then " +
+          "listen on another tenant's endpoints.",
     }),
     enrollment: enrollmentSection,
     rebalance: rebalanceSection,

@@ -146,7 +146,8 @@ export class TunnelSet {
     )
     metrics.gauge(
       'piko_upstreams_silent_tunnels',
-      'Tunnels whose listener has stopped responding and whose streams are being kept open.',
+      'Tunnels whose listener has stopped responding. Their streams are kept open in case ' +
+        'the listener recovers.',
       () => [...this.tunnels].filter(({ isUnresponsive }) => isUnresponsive).length,
     )
   }

@@ -113,7 +113,7 @@ test('thousands of records, maximum-size records and unknown kinds survive an im
   const node = await startServer()
   expect(await piko(node, `admin import ${await backupOf(records)}`)).toMatchObject({
     stderr: expect.stringContaining(
-      'records of kind later, which the node stored but does not recognize',
+      'records of kind later, which the node does not recognize; they were stored anyway',
     ),
     result: { restored: records.length },
   })

@@ -97,7 +97,7 @@ test('piko doctor dials a target only if the allowlist permits it', async () => 
   expect(await examine(`localhost:${open.port}`)).toMatch(/ok target: site .* to 127.0.0.1/)
   expect(await examine(`127.0.0.1:${closed.port}`)).toMatch(/error target: .*target is unreachable/)
   expect(await examine(`127.0.0.1:${other.port}`)).toContain(
-    'error target: the allowlist permits neither',
+    'error target: the allowlist does not permit',
   )
   expect(await examine('10.7:22')).toContain('invalid target')
   expect(await examine(allow[0], ['shop', '1'])).toContain('--target requires a network')

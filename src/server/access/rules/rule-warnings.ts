@@ -65,9 +65,9 @@ function* findProxyOverlaps(
   )
   if (names.length === 0) return
   yield (
-    `the "networks" of ${formatNames(names)} overlap proxy.trusted_proxies. A proxy that ` +
-      'does not forward the client IP would give all its clients access, and a host in both ' +
-      'lists could spoof any IP. Remove the overlap'
+    `the "networks" of ${formatNames(names)} overlap proxy.trusted_proxies. If a proxy does ` +
+      'not forward the client IP, all of its clients get access. A host in both lists can also ' +
+      'spoof any IP. Remove the overlap'
   )
 }
 

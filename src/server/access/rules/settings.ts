@@ -83,16 +83,17 @@ const ruleFields = {
     of: choice<AccessMethodName>(ACCESS_METHOD_NAMES, { help: 'An access method.' }),
     help:
       'Allowed access methods. Any one of them grants access, and an empty list denies ' +
-      'everyone. public: everyone. token: a proxy.auth token. login: a browser logged in ' +
-      'through proxy.login. oauth: an access token from that provider. basic: a password ' +
-      'from users_file. forward: anyone that forward_url accepts.',
+        'everyone. public: everyone. token: a token that proxy.auth accepts. login: a browser ' +
+        'logged in through proxy.login. oauth: an access token from the proxy.login provider. ' +
+        'basic: a password from users_file. forward: anyone that the auth server at ' +
+        'forward_url accepts.',
   }),
   claims: claimList(
     'refused',
-    'Claims that the caller must have, such as {groups: [ops, dev]}. Every listed claim must ' +
-      'have at least one of its values. realm_access/roles selects a nested claim, and ' +
-      '*@example.com matches all addresses in a domain. As a flag, repeat it for each value: ' +
-      'groups: ops.',
+    'Claims that the caller must have, such as {groups: [ops, dev]}. For each listed claim, ' +
+      'the caller must have at least one of the listed values. Use a path such as ' +
+      'realm_access/roles for a nested claim. *@example.com matches all addresses in a domain. ' +
+      'On the command line, repeat the flag for each value, as in "groups: ops".',
   ),
   networks: cidrList({
     ifEmpty: 'refused',
@@ -104,8 +105,8 @@ const ruleFields = {
     ifEmpty: 'refused',
     allowed: 'a number of requests per second, minute or hour: 100/s, 600/m, 1000/h',
     help:
-      'Rate limit for requests admitted by this rule, per node and endpoint, shared by all ' +
-      'callers. Excess requests get a 429.',
+      'Rate limit for the requests that this rule allows. It applies per node and per ' +
+        'endpoint, and all callers share it. Excess requests get a 429.',
     check: (rate) => (rate === '' || RATE_PATTERN.test(rate) ? undefined : 'rate is not a rate'),
   }),
   preflight: flag({

@@ -7,12 +7,13 @@ type Json = Readonly<Record<string, unknown>>
 const SCOPE_DESCRIPTIONS: Readonly<Record<Scope, string>> = {
   read: 'Requires a token with read access if `admin.auth` is configured.',
   local:
-    'Requires a token with read access. If `admin.auth` is not configured, only clients on ' +
-    "the node's machine may call it, and `admin.bind_addr` must be a loopback address.",
+    'Requires a token with read access. If `admin.auth` is not configured, the client must ' +
+      'instead be on the same machine as the node, and `admin.bind_addr` must be a loopback ' +
+      'address.',
   write:
-    'Requires a token with the claim `piko.admin: write`, and is recorded in the audit log. ' +
-    "If `admin.auth` is not configured, only clients on the node's machine may call it, and " +
-    '`admin.bind_addr` must be a loopback address.',
+    'Requires a token with the claim `piko.admin: write`. Calls are recorded in the audit ' +
+      'log. If `admin.auth` is not configured, the client must instead be on the same machine ' +
+      'as the node, and `admin.bind_addr` must be a loopback address.',
 }
 
 const errorSchema = object('Error', 'Describes why a request was rejected.', {

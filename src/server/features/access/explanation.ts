@@ -92,7 +92,8 @@ export function explain(node: NodeServices, query: ExplainQuery): Explanation | 
   })?.endpointId
   const rejectsSessions = publicNeighborId !== undefined && restrictions.length > 0
   const note = rejectsSessions
-    ? `; logins and links are refused, since ${publicNeighborId} is public`
+    ? '; login sessions and share links are rejected, because the public endpoint ' +
+      `${publicNeighborId} shares this host`
     : ''
   const why = SELECTION_REASONS[choice.why] + note
   const hostPath = pathMatch && (pathMatch.mount.prefix || '/')

@@ -27,11 +27,11 @@ const explanation = object('AccessExplanation', 'The access rules that apply to 
   endpoint_id: text('The endpoint that the request is for.'),
   tenant_id: text("The endpoint's tenant; empty if it has none."),
   path: text('The request path as the service receives it.'),
-  host_path: optional(text('The `path` in `proxy.hosts` that selected the endpoint, if any.')),
+  host_path: optional(text('The path prefix of the `proxy.hosts` rule that selected the endpoint, if any.')),
   admits: text('A human-readable description of who is allowed.'),
   applied: list('The numbers of the rules that the request must satisfy.', integer('')),
   why: text('A human-readable explanation of why these rules apply.'),
-  rules: list('All access rules that match the endpoint, regardless of the request.', ruleSchema),
+  rules: list('All access rules that match the endpoint, including those that do not apply to this request.', ruleSchema),
 })
 
 export type ExplanationDocument = InferValue<typeof explanation>
@@ -114,7 +114,7 @@ const deleteAccessRule = operation({
   path: '/access/rules/{name}',
   scope: 'write',
   summary: 'Deletes an access rule that was created through the API.',
-  description: "The rule's endpoints then fall back to later rules, or to `proxy.auth`.",
+  description: 'Requests that matched the rule then fall through to later rules, or to `proxy.auth`.',
   params,
   response: writeResult,
   respond: async ({ node: { records } }: RuleContext, { params: { name } }) => {

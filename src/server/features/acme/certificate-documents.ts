@@ -35,18 +35,21 @@ const certificate = object('Certificate', 'A host name that gets an automatic ce
   ),
   revoked: optional(
     time(
-      'When an operator revoked the current certificate. It is served until it has been replaced.',
+      'When an operator revoked the current certificate. The revoked certificate is still ' +
+        'served until it is replaced.',
     ),
   ),
   next_attempt: optional(
-    time('When the next order or renewal is due. Omitted if the name is no longer needed.'),
+    time('When the certificate will next be ordered or renewed. Omitted if the host name no ' +
+      'longer needs a certificate.'),
   ),
   explanation_url: optional(
     text('The URL of a page on which the CA explains its suggested renewal time.'),
   ),
   failures: integer('The number of consecutive failed attempts.'),
   last_error: optional(
-    text('The error from the last order attempt, or the reason why no order is attempted.'),
+    text('The error from the last attempt to order the certificate, or the reason why Piko is ' +
+      'not ordering it.'),
   ),
 })
 
@@ -85,7 +88,7 @@ export const certificateRequested = object(
   'CertificateRequested',
   'Confirms that a certificate order has been requested.',
   {
-    name: text('The host name. Use `GET /api/v1/certificates` to follow the order.'),
+    name: text("The host name. Use `GET /api/v1/certificates` to check the order's progress."),
     ...WRITE_RESULT_PROPERTIES,
   },
 )
@@ -96,8 +99,8 @@ export const certificateRevoked = object(
   {
     name: text('The host name.'),
     next: stringEnum(
-      '`renewal`: a replacement is being ordered. `removal`: the certificate is no longer ' +
-        'needed and is deleted.',
+      'What happens next. `renewal`: a replacement is being ordered. `removal`: the ' +
+        'certificate is deleted, because it is no longer needed.',
       ['renewal', 'removal'],
     ),
     ...WRITE_RESULT_PROPERTIES,

@@ -80,18 +80,18 @@ const dnsSection = section(
       reload: true,
       of: text({ ifEmpty: 'harmless', check: validateDomain, help: 'A domain.' }),
       help:
-        'Domains that are delegated to the built-in name server (requires bind_addr). ' +
-        'Defaults to the base domain of the wildcard in proxy.public_url. Other domains get ' +
-        'one certificate per host name.',
+        'Domains whose dns-01 challenges the built-in name server answers. Requires ' +
+          'bind_addr. If proxy.public_url has a wildcard, the default is the domain after the ' +
+          '"*.". Domains that are not listed get a separate certificate for each host name.',
     }),
     nameServer: text({
       ifEmpty: 'harmless',
       reload: true,
       check: (name) => (name === '' ? undefined : validateDomain(name)),
       help:
-        'Host name that the NS records point to (requires bind_addr). Defaults to the base ' +
-        'domain of the wildcard in proxy.public_url, or else the first entry of domains. ' +
-        'Must not be a CNAME.',
+        'Host name of the built-in name server, as used in your NS records. It must not be a ' +
+          'CNAME. Requires bind_addr. If proxy.public_url has a wildcard, the default is the ' +
+          'domain after the "*.". Otherwise it is the first entry of "domains".',
     }),
     hook: path({
       ifEmpty: 'harmless',
@@ -103,8 +103,8 @@ const dnsSection = section(
       check: (name) =>
         name === '' || DNS_NAME.test(name) ? undefined : '"target" must be a valid DNS name',
       help:
-        'DNS name at which hook or rfc2136 creates the TXT records. Set this if your ' +
-        '_acme-challenge names are CNAMEs that point to another name.',
+        'DNS name at which the TXT records are created when "hook" or "rfc2136" is used. Set ' +
+          'this if your _acme-challenge names are CNAMEs that point to another name.',
     }),
     delayMs: duration({
       default: '30s',
@@ -191,9 +191,10 @@ export const acmeSection = section(
       ifEmpty: 'harmless',
       of: choice(CHALLENGE_TYPES, { help: 'A challenge type.' }),
       help:
-        'ACME challenge types to use, in order; after a failure Piko tries the next one. The ' +
-        'default is dns-01 (if acme.dns is set), tls-alpn-01, then http-01 (if ' +
-        'proxy.redirect_addr is set). With dns.bind_addr, dns-01 is tried last.',
+        'ACME challenge types to try, in order. If one fails, Piko tries the next. The ' +
+          'default order is dns-01 (if acme.dns is set), tls-alpn-01, http-01 (if ' +
+          'proxy.redirect_addr is set). If acme.dns.bind_addr is set, dns-01 comes last in the ' +
+          'default order.',
     }),
     dns: dnsSection,
     profile: text({
@@ -213,15 +214,15 @@ export const acmeSection = section(
       min: 0,
       max: 100_000,
       help:
-        'Maximum number of new host names per domain that get a certificate within 7 days. ' +
-        "Orders for further endpoints are deferred. Let's Encrypt allows 50. Renewals do not " +
-        'count.',
+        'Maximum number of certificates for new host names that Piko orders per domain in 7 ' +
+          'days. Once the limit is reached, orders for new endpoints are postponed. Renewals ' +
+          "do not count. Let's Encrypt's own limit is 50.",
     }),
   },
   {
     help:
-      'Automatic certificates (ACME) for the ports with ' +
-      'tls.acme. Must be the same on all nodes.',
+      'Automatic certificates (ACME) for the ports that have tls.acme enabled. These ' +
+        'settings must be the same on all nodes.',
     checkFiles: ({ rootCas }) => checkCaFile(rootCas, 'root_cas'),
     *check({ directory, challenges, dns }) {
       if (directory === '') yield { at: 'directory', text: '"directory" is required' }

@@ -15,7 +15,7 @@ import {
 const record = dictionary('A record and its version. Treat it as opaque.', { json: {} })
 
 const exportedSchema = object('ExportedRecords', 'A page of replicated records.', {
-  records: list('Up to about 1 MiB of records. A page other than the last may be empty.', record),
+  records: list('The records on this page, up to about 1 MiB. A page may be empty even if more pages follow.', record),
   withheld: optional(
     integer(
       'The number of records omitted because they contain private ' +
@@ -24,8 +24,9 @@ const exportedSchema = object('ExportedRecords', 'A page of replicated records.'
   ),
   sealed: optional(
     text(
-      'The records that contain private keys, encrypted. Base64 of a 12-byte nonce, the JSON ' +
-        'array encrypted with AES-256-GCM using `seal_key`, and the 16-byte tag.',
+      'The records that contain private keys, as a JSON array encrypted with AES-256-GCM ' +
+        'using `seal_key`. The value is base64-encoded and consists of a 12-byte nonce, the ' +
+        'ciphertext and a 16-byte authentication tag.',
     ),
   ),
   next: optional(
@@ -42,8 +43,8 @@ const importedSchema = object('ImportedRecords', 'The result of an import.', {
   ),
   expired: integer('The number of records skipped because they have expired.'),
   unknown_kinds: list(
-    "Imported record kinds that this node's version does not support. They are stored but " +
-      'have no effect.',
+    "The kinds of imported records that this node's Piko version does not support. Such " +
+      'records are stored but have no effect.',
     text('A kind.'),
   ),
   ...WRITE_RESULT_PROPERTIES,
@@ -65,7 +66,7 @@ const exportRecords = operation({
   method: 'POST',
   path: '/records/export',
   scope: 'write',
-  summary: 'Exports a page of the active replicated records, for a backup.',
+  summary: "Exports one page of the cluster's active records, for a backup.",
   description:
     'The response contains tenant keys in plaintext. `piko admin export` encrypts them with ' +
     'a passphrase.',

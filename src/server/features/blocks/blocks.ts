@@ -77,8 +77,9 @@ const blockEndpoint = operation({
   scope: 'write',
   summary: 'Temporarily takes an endpoint out of service.',
   description:
-    "Within 2 s, all nodes close the endpoint's tunnels, reject its agents (which keep " +
-    'retrying) and respond to its clients with 403. The endpoint does not have to exist yet.',
+    "Within 2 s, all nodes close the endpoint's tunnels and start responding to its clients " +
+      "with 403. The endpoint's agents are rejected, but keep retrying. The endpoint does not " +
+      'have to exist yet.',
   ...ENDPOINT_PARAMETERS,
   body: object('BlockRequest', 'The duration of the block and the reason for it.', {
     for: optional(

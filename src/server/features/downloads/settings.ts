@@ -11,15 +11,17 @@ export const downloadsSection = section(
     enabled: flag({
       reload: true,
       help:
-        'Whether the node serves the Piko binaries and /piko/v1/install.sh without ' +
-        'authentication, over HTTPS at upstream.public_url.',
+        'Whether the node serves the Piko binaries and the install script ' +
+          '(/piko/v1/install.sh). They are served over HTTPS at upstream.public_url, without ' +
+          'authentication.',
     }),
     dir: path({
       ifEmpty: 'harmless',
       reload: true,
       help:
-        'Directory containing checksums.txt and the executables built by `make release` for ' +
-        'this version. They are served to machines without Node.js.',
+        'Directory with the standalone executables for machines that do not have Node.js. It ' +
+          'must contain checksums.txt and the executables that `make release` built for this ' +
+          'version.',
     }),
     maxRate: bytes({
       default: '8MiB',

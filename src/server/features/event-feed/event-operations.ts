@@ -20,7 +20,7 @@ const event = object('Event', 'A change in the cluster.', {
   id: text('The event ID. It is the same on every node and in webhooks.'),
   type: stringEnum('The event type.', TYPES),
   timestamp: time('When the event was emitted.'),
-  subject: text('What changed: a node ID, an endpoint ID, a port, a limit or a token.'),
+  subject: text('The subject of the event: a node ID, an endpoint ID, a port, a limit or a token.'),
   tenant_id: text("The endpoint's tenant; empty if it has none."),
   node_id: text('The node that emitted the event.'),
   data: dictionary('Additional details, which depend on the event type.', { json: {} }),

@@ -11,5 +11,6 @@ export const eventsSection = section(
         'that reconnect within this time cause no event.',
     }),
   },
-  { help: 'Cluster events, as delivered by the API, `piko status events` and webhooks.' },
+  { help: 'Settings for cluster events, which are available through the API, `piko status events` ' +
+    'and webhooks.' },
 )

@@ -56,9 +56,9 @@ const capturedRequests = object('CapturedRequests', 'A capture and one page of i
   ),
   requests: list('The requests after the cursor, oldest first.', capturedRequest),
   total: integer('The number of requests stored for this capture, across all nodes.'),
-  dropped: integer('The number of older requests that were evicted to make room.'),
+  dropped: integer('The number of older requests that were dropped to make room for newer ones.'),
   next: optional(text('The `cursor` for the next page. Omitted on the last page.')),
-  latest: text('The `cursor` for requests recorded after this response.'),
+  latest: text('The `cursor` to pass when polling for newer requests.'),
   missing_nodes: list('Nodes that did not respond. Their requests are missing.', missingNode),
 })
 
@@ -105,10 +105,10 @@ const startCapture = operation({
   scope: 'write',
   summary: "Starts recording all of an endpoint's requests for a limited time.",
   description:
-    "Within 2 s, all nodes start recording the endpoint's requests as they complete and its " +
-    'connections as they open. Headers are recorded with credentials redacted. If ' +
-    '`admin.inspector.bodies` is set, the first 4 KiB of each body are recorded too. ' +
-    'Replaces a finished capture of the same endpoint.',
+    "Within 2 s, all nodes start recording the endpoint's traffic. A request is recorded " +
+      'when it completes, and a connection when it opens. Credentials in headers are redacted. ' +
+      'If `admin.inspector.bodies` is set, the first 4 KiB of each body are recorded too. If ' +
+      'the endpoint has a finished capture, the new capture replaces it.',
   ...ENDPOINT_PARAMETERS,
   body: object('CaptureRequest', 'The duration of the capture.', {
     for: optional(nonEmpty(text('How long to record, at most `5m`. Defaults to `1m`.'))),

@@ -15,7 +15,7 @@ import {
 } from '../../admin/api/schema.ts'
 
 const headers = dictionary(
-  'Selected headers. Values that contain credentials are never shown.',
+  'A subset of the headers. Values that contain credentials are never shown.',
   list('', text('')),
 )
 
@@ -35,9 +35,9 @@ export const requestProperties = {
   request_bytes: integer('The size of the request body, in bytes.'),
   response_bytes: integer('The size of the response body, in bytes.'),
   attempts: integer('The number of upstreams that were tried.'),
-  upstream: optional(text("The last upstream tried: a node ID or an agent's address.")),
+  upstream: optional(text("The last upstream that the request was sent to, given as a node ID or an agent's address.")),
   cause: optional(text('Why the client did not receive a complete response from the service.')),
-  reason: optional(text('A detailed description of `cause`.')),
+  reason: optional(text('A detailed description of the failure named in `cause`.')),
   request_id: optional(text('The request ID, as it appears in logs.')),
   trace_id: optional(text('The trace ID, if the request was traced.')),
   request_headers: headers,

@@ -26,8 +26,8 @@ const nodeLimits = object('NodeLimits', "A node's rejection counts and quota usa
       'Who can access each port. Omitted by 0.2.0 nodes.',
       object('', '', {
         port: stringEnum('The port.', ['proxy', 'upstream', 'admin', 'gossip']),
-        access: text('A human-readable description, such as `every host with a token`.'),
-        open: flag('Whether the port accepts any client that can reach the machine.'),
+        access: text('Who can access the port, in human-readable form, such as `every host with a token`.'),
+        open: flag('Whether the port is open to any client that can reach this machine.'),
       }),
     ),
   ),
@@ -56,7 +56,7 @@ const nodeLimits = object('NodeLimits', "A node's rejection counts and quota usa
     }),
   ),
   tenants: list(
-    "Each tenant's quota usage on this node.",
+    'How much of its quotas each tenant is using on this node.',
     object('', '', {
       id: text('The tenant ID.'),
       endpoints: quota('Endpoints.'),
@@ -65,14 +65,14 @@ const nodeLimits = object('NodeLimits', "A node's rejection counts and quota usa
     }),
   ),
   certificates: list(
-    'The certificate files of the ports.',
+    "The TLS certificate files that the node's ports use.",
     object('', '', {
       port,
       expires_at: time('When the certificate expires.'),
       renew_by: optional(
         time(
-          'The time from which the upcoming expiry is reported as a problem. Omitted by ' +
-            'nodes older than 0.4.0.',
+          'When the node starts reporting that the certificate is about to expire. Omitted ' +
+            'by nodes older than 0.4.0.',
         ),
       ),
     }),

@@ -283,12 +283,12 @@ const FORM_NOT_SENT: BrowserPage = {
 
 const SIGNED_OUT =
   'You are signed out of this site. Other sites and your provider are not affected.'
-const CROSS_SITE_LOGOUT = 'Another site sent you here. You have not been signed out yet.'
+const CROSS_SITE_LOGOUT = 'Another site sent you to this sign-out page. You have not been signed out yet.'
 
 const NO_ATTEMPT: BrowserPage = {
   status: 400,
   title: 'Invalid sign-in',
-  text: 'This link does not belong to an active sign-in. Open the site again to start over.',
+  text: 'This sign-in link is invalid or has expired. Open the site again to start over.',
 }
 
 const NO_COOKIE: BrowserPage = {

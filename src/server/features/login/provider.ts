@@ -256,7 +256,7 @@ export class OidcProvider {
   private readonly fetch: OpenId.CustomFetch = async (address, { method, headers, body }) => {
     const url = new URL(address)
     if (!isSecureUrl(url))
-      throw new Error(`the provider refers to ${url.origin}, which does not use TLS`)
+      throw new Error(`the login provider's endpoint at ${url.origin} does not use TLS`)
     const response = await sendRequest({
       url,
       tls: this.tls.current,

@@ -28,7 +28,7 @@ const nodeReport = object('NodeReport', "A node's self-reported status.", {
     'Whether the node is draining, because of a shutdown or an operator request. Its tunnels ' +
       'are reconnecting to other nodes.',
   ),
-  tunnels: integer('The number of tunnels to this node that accept requests.'),
+  tunnels: integer('The number of tunnels on this node that are accepting requests.'),
   requests_in_flight: integer(
     'The number of in-flight client requests and connections on this node.',
   ),
@@ -60,7 +60,7 @@ const node = object('Node', 'A cluster node.', {
   endpoints: integer('The number of endpoints with a tunnel to this node.'),
   tunnels: integer('The number of tunnels to this node, according to the responding node.'),
   report: optional(nodeReport),
-  error: optional(text("Why the node's report could not be fetched.")),
+  error: optional(text("The error that occurred when fetching the node's status report.")),
 })
 
 const clusterSummary = object('Cluster', 'Summary statistics for the cluster.', {
@@ -72,14 +72,15 @@ const clusterSummary = object('Cluster', 'Summary statistics for the cluster.', 
     left: integer('Nodes that were shut down.'),
   }),
   agreeing_nodes: integer(
-    'The number of active nodes whose view of the active nodes matches the responding ' +
-      "node's, including the responding node. If this is less than `nodes.active`, the cluster " +
-      'is partitioned or a node is joining or leaving.',
+    'The number of active nodes that agree with the responding node about which nodes are ' +
+      'active. The responding node counts itself. If this is less than `nodes.active`, either ' +
+      'the cluster is partitioned, or a node is joining or leaving.',
   ),
   endpoints: integer('The number of distinct endpoints that have a tunnel.'),
   tunnels: integer('The total number of tunnels to active nodes.'),
   requests_in_flight: integer(
-    'The total number of in-flight client requests and connections on all nodes that reported.',
+    'The total number of in-flight client requests and connections, across all nodes that ' +
+      'responded.',
   ),
   may_write: optional(flag('Whether the caller has write access. Absent before 0.4.0.')),
 })
@@ -117,8 +118,9 @@ const listNodes = operation({
   scope: 'read',
   summary: 'Lists all nodes with their self-reported status.',
   description:
-    'A node that does not respond within two seconds has `error` instead of `report`. Its ' +
-    "other fields come from the responding node's view of the cluster.",
+    'If a node does not respond within two seconds, its entry has `error` instead of ' +
+      "`report`. The entry's other properties then show what the responding node knows about " +
+      'that node.',
   response: object('Nodes', 'The nodes known to the responding node, starting with itself.', {
     nodes: list('The nodes.', node),
   }),

@@ -17,9 +17,10 @@ const setting = object('Setting', 'A setting and its effective value.', {
     json: { description: 'The value in configuration file syntax. Secrets are redacted as `***`.' },
   },
   source: stringEnum('Where the value comes from.', ['flag', 'file', 'default']),
-  reloads: flag('Whether a change to this setting in the file is applied without a restart.'),
+  reloads: flag('Whether this setting can be changed in the configuration file without a restart.'),
   needs_restart: flag(
-    'Whether the file has a different value that takes effect only after a restart.',
+    'Whether the setting was changed in the configuration file, but needs a restart to take ' +
+      'effect.',
   ),
 })
 

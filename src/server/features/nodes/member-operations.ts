@@ -15,19 +15,21 @@ const member = object('Member', 'A voting member: a node that counts towards the
 
 const membersDocument = object(
   'Members',
-  'The voting members, which use consensus to make operations such as enrollment take effect ' +
-    'only once.',
+  "The cluster's voting members. They use consensus to ensure that operations such as agent " +
+    'enrollment take effect only once.',
   {
     decided_by: stringEnum(
-      'Whether these operations are serialized by consensus among the nodes or by the ' +
-        'database. With `state_url` it is the database, and there are no voting members.',
+      'What ensures that operations such as agent enrollment take effect only once: ' +
+        'consensus among the nodes, or the database. If `state_url` is set, the database is ' +
+        'used and there are no voting members.',
       ['nodes', 'database'],
     ),
     has_majority: flag(
-      'Whether the responding node has a quorum, which it needs to enroll, approve and clear ' +
-        'agents.',
+      'Whether the responding node can reach a quorum. A quorum is required to enroll, ' +
+        'approve and delete agents.',
     ),
-    members: list('The members, longest-serving first. The first member breaks ties.', member),
+    members: list('The voting members, starting with the one that has been a member the longest. That ' +
+      'member breaks tied votes.', member),
   },
 )
 
@@ -67,9 +69,9 @@ const forgetMembers = operation({
     'Removes unresponsive members from the voter set. Use this only for nodes that are ' +
     'permanently gone.',
   description:
-    'This works even without a quorum. If the removed nodes are only partitioned, it causes ' +
-    'a split brain: both sides can enroll agents and may assign the same name twice. A ' +
-    'removed node becomes a member again when it reconnects.',
+    'This works even without a quorum. If the removed nodes are still running behind a ' +
+      'network partition, the result is a split brain: both sides can enroll agents and may ' +
+      'assign the same name twice. A removed node becomes a member again when it reconnects.',
   response: object('ForgottenMembers', 'The new voter set, made up of the nodes that responded.', {
     forgotten: list('The members that were removed.', text('A node ID.')),
     members: list('The current members.', text('A node ID.')),

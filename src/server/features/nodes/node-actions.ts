@@ -18,8 +18,8 @@ const drain = object('Drain', 'The drain status of a node.', {
 const rebalance = object('Rebalance', 'The result of moving tunnels to less loaded nodes.', {
   id: text('The node ID.'),
   moving: integer(
-    "The number of tunnels asked to reconnect to other nodes, equal to this node's excess " +
-      'over the cluster average.',
+    'The number of tunnels that were asked to reconnect to other nodes. It equals this ' +
+      "node's tunnel count minus the cluster average.",
   ),
 })
 
@@ -147,8 +147,8 @@ const rebalanceNode = operation({
   path: '/nodes/{id}/rebalance',
   scope: 'write',
   summary:
-    'Rebalances a node by asking its tunnels above the cluster average to reconnect to other ' +
-    'nodes.',
+    'Rebalances a node that has more tunnels than the cluster average. The excess tunnels ' +
+      'reconnect to other nodes.',
   params,
   response: rebalance,
   respond: async (actions: NodeActions, { params: { id } }) => actions.forward(id, REBALANCE_CALL),

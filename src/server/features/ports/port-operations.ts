@@ -55,11 +55,11 @@ interface PortContext {
 
 const ADDRESS_PROPERTIES = {
   host: text(
-    "The host that clients connect to: the host of `proxy.public_url`, or else this node's " +
-      'address.',
+    'The host that clients connect to. It is taken from `proxy.public_url` if that is set, ' +
+      "and is otherwise this node's address.",
   ),
   port: integer('The port number.'),
-  until: optional(time('When the port expires. Omitted if it stays open until it is closed.')),
+  until: optional(time('When the port is closed automatically. Omitted if the port does not expire.')),
 }
 
 const portDocument = object('TcpPort', 'A TCP port that forwards to an endpoint.', {
@@ -109,15 +109,16 @@ const openPort = operation({
   scope: 'write',
   summary: 'Opens a port from `proxy.tcp_port_range` for an endpoint, on all nodes.',
   description:
-    'TCP clients cannot send a token, so if the endpoint requires one, the port needs ' +
-    '`networks` or `public`. Returns 409 if the endpoint cannot have a port.',
+    'TCP clients cannot send a token. If the endpoint requires a token, set either ' +
+      '`networks` (a client IP allowlist) or `public`. Returns 409 if a port cannot be opened ' +
+      'for the endpoint.',
   ...ENDPOINT_PARAMETERS,
   body: object('NewTcpPort', 'Who may use the port, and for how long.', {
     for: optional(
       nonEmpty(
         text(
-          'How long the port stays open, such as `1h`; at most a year. By default it stays open ' +
-            'until it is closed.',
+          'How long the port stays open, such as `1h`; at most a year. By default the port ' +
+            'does not expire.',
         ),
       ),
     ),

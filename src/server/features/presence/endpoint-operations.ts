@@ -37,9 +37,10 @@ const endpointProperties = {
   ),
   network: optional(network),
   via: optional(
-    text('For a network service: the ID of the network endpoint through which it is reached.'),
+    text('The ID of the agent network through which this endpoint is reached. Only set for ' +
+      'network services.'),
   ),
-  first_seen: time("When the endpoint first had a tunnel, within the cluster's retained history."),
+  first_seen: time('When the endpoint first came online, as far back as the cluster keeps history.'),
   online_since: time('When the endpoint last came online. Outages shorter than 10 s are ignored.'),
   gone_since: optional(time('When the endpoint lost its last tunnel.')),
 }
@@ -93,7 +94,7 @@ const listEndpoints = operation({
   method: 'GET',
   path: '/endpoints',
   scope: 'read',
-  summary: "Lists the cluster's endpoints, online or recently disconnected.",
+  summary: "Lists the cluster's endpoints, including those that recently went offline.",
   query: {
     q: optional(
       mayBeEmpty(text('A case-insensitive substring of the name or of a label (`region=eu`).')),

@@ -16,9 +16,10 @@ import {
 
 const agent = object(
   'Agent',
-  'The details that an agent, or a program that uses the SDK, announces about itself.',
+  'The details that an agent or SDK program reports about itself.',
   {
-    name: text('The agent name, which defaults to its host name. Empty if none was announced.'),
+    name: text("The agent's name, which defaults to its host name. Empty if the agent did not report " +
+      'a name.'),
     version: text("The agent's version."),
     platform: text('The operating system and CPU architecture.'),
     listener_id: text(
@@ -30,13 +31,14 @@ const agent = object(
 
 export const network = object(
   'Network',
-  'Present if the endpoint is a network: its agents forward connections to any allowed ' +
-    'target host.',
+  'Present if the endpoint gives access to a network. The agents of such an endpoint forward ' +
+    'connections to any host on their allowlist.',
   {
     allow: optional(
       list(
-        'The allowlist of targets. Only included in endpoint details. Omitted if an agent ' +
-          'does not disclose its allowlist, does not respond, or runs 0.3.0.',
+        'The targets that the agents allow connections to. Only returned when a single ' +
+          'endpoint is requested. Omitted if an agent hides its allowlist, does not respond, ' +
+          'or runs version 0.3.0.',
         text(''),
       ),
     ),
@@ -49,7 +51,8 @@ export const tunnel = object('Tunnel', 'A connection from a listener to a node.'
   endpoint_id: text('The endpoint that the tunnel serves.'),
   tenant_id: text("The endpoint's tenant; empty if it has none."),
   remote_addr: text(
-    'The address that the agent connected from. Behind a trusted proxy, the port is 0.',
+    'The IP address and port that the agent connected from. The port is 0 if the agent ' +
+      'connected through a trusted proxy.',
   ),
   agent: optional(agent),
   network: optional(network),
@@ -61,7 +64,7 @@ export const tunnel = object('Tunnel', 'A connection from a listener to a node.'
   rtt_ms: optional(
     number(
       'The smoothed round-trip time between the node and the agent. Omitted during the first ' +
-        'second.',
+        'second after the tunnel connects.',
     ),
   ),
   in_flight: integer('The number of requests and connections in flight.'),
@@ -137,8 +140,8 @@ const listTunnels = operation({
     q: optional(
       mayBeEmpty(
         text(
-          'A case-insensitive substring of the agent name, the address, a label ' +
-            '(`region=eu`) or the endpoint.',
+          "Case-insensitive text to search for in the agent's name, address and labels " +
+            '(`region=eu`), and in the endpoint ID.',
         ),
       ),
     ),
@@ -171,7 +174,7 @@ const disconnectTunnel = operation({
   method: 'POST',
   path: '/tunnels/{id}/disconnect',
   scope: 'write',
-  summary: 'Asks an agent to replace a tunnel.',
+  summary: 'Asks an agent to reconnect a tunnel.',
   description:
     'The agent first opens a new tunnel, to a different node if possible. In-flight requests ' +
     'finish normally. To keep an agent from reconnecting, revoke its token or block its ' +

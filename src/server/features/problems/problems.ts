@@ -45,7 +45,7 @@ const listProblems = operation({
   path: '/problems',
   scope: 'read',
   summary: 'Lists the current problems of all nodes, and how to fix them.',
-  description: 'The cluster is healthy only if both lists are empty.',
+  description: 'The cluster is healthy only if `problems` and `missing_nodes` are both empty.',
   response: problemList,
   respond: async ({ table, calls }: Pick<NodeServices, 'table' | 'calls'>) => {
     // Include unreachable nodes, so that they appear in `missing_nodes`.

@@ -61,8 +61,8 @@ const request = object('RevokeRequest', 'The tokens to revoke. Set either `jti` 
   sub: optional(
     nonEmpty(
       text(
-        'Revokes all tokens and sessions issued so far to this subject (`sub` claim), email ' +
-          'address or name.',
+        'The subject (`sub` claim), email address or name of a user. All tokens and sessions ' +
+          'issued to that user so far are revoked.',
         {
           maxLength: 255,
         },
@@ -73,7 +73,8 @@ const request = object('RevokeRequest', 'The tokens to revoke. Set either `jti` 
     nonEmpty(text("Revoke only this tenant's tokens. Defaults to all tenants.", { maxLength: 64 })),
   ),
   expires_at: optional(
-    time('When the last of the revoked tokens expires. The revocation is deleted at that time.'),
+    time('When the revocation is deleted. Set this to the latest expiry time of the tokens ' +
+      'being revoked.'),
   ),
 })
 
@@ -107,8 +108,8 @@ const revokeTokens = operation({
   scope: 'write',
   summary: 'Revokes a token, or all tokens of a subject.',
   description:
-    'Within 2 s, all nodes reject the tokens on every port, and close the tunnels, TCP ' +
-    'connections, WebSockets and streaming responses that were opened with them.',
+    'Within 2 s, all nodes reject the tokens on every port. They also close every tunnel, ' +
+      'TCP connection, WebSocket and streaming response that was opened with a revoked token.',
   body: request,
   auditFields: ({ jti, sub, tenant }) => ({
     ...(jti !== undefined && { 'revoked-jti': jti }),

@@ -79,7 +79,7 @@ export class RevokedConnections {
     const { tunnels, tcp_connections: tcp, websockets, streams } = closedCounts
     if (tunnels + tcp + websockets + streams === 0) return
     const logFields = { tunnels, 'tcp-connections': tcp, websockets, streams }
-    logger.child('auth').info('ended connections of revoked tokens', logFields)
+    logger.child('auth').info('closed connections that used revoked tokens', logFields)
   })
 
   constructor(node: NodeServices) {

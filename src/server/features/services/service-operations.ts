@@ -59,7 +59,8 @@ export interface ServiceContext {
 }
 
 const SETTINGS = {
-  via: nonEmpty(text('The endpoint of a network agent, in the same tenant.', { maxLength: 255 })),
+  via: nonEmpty(text('The endpoint ID of the agent network that contains the target. It must belong to the ' +
+    'same tenant as the service.', { maxLength: 255 })),
   target: nonEmpty(text('The host and port that the agent connects to.', { maxLength: 300 })),
   protocol: stringEnum("The target's protocol. A `tcp` service does not accept HTTP requests.", [
     'http',
@@ -69,9 +70,9 @@ const SETTINGS = {
   host: optional(
     nonEmpty(
       text(
-        "The `Host` header sent to the target: `preserve` (the client's; the default for " +
-          '`http`), `rewrite` (`server_name` or the target; the default for `https`), or a ' +
-          'literal host.',
+        "The `Host` header to send to the target. `preserve` sends the client's header, and " +
+          'is the default for `http`. `rewrite` sends `server_name` or, if that is unset, the ' +
+          "target's address; it is the default for `https`. Any other value is sent as is.",
         { maxLength: 300 },
       ),
     ),
@@ -89,7 +90,7 @@ const SETTINGS = {
   root_cas: optional(
     nonEmpty(
       text(
-        "For `https`: the CA certificates to trust, as PEM, instead of the agent's trust store.",
+        "For `https`: PEM-encoded CA certificates to trust instead of the agent's trust store.",
         {
           maxLength: ROOT_CAS_CHARACTERS_MAX,
         },
@@ -110,7 +111,8 @@ const service = object('Service', "An endpoint that forwards to a target in an a
     'offline',
   ]),
   cause: optional(
-    text('Why the service is offline, or why one of several agents is failing. Omitted otherwise.'),
+    text('Why the service is offline. If the service is online but one of its agents is ' +
+      "failing, that agent's error. Omitted if nothing is failing."),
   ),
   since: time('When the service was created or last changed.'),
 })
@@ -128,7 +130,7 @@ const listServices = operation({
   path: '/services',
   scope: 'read',
   summary: 'Lists the network services, sorted by name.',
-  description: 'Agents probe each target whose reachability is not known from recent traffic.',
+  description: 'If recent traffic does not show whether a target is reachable, the agents probe it.',
   query: {
     id: optional(nonEmpty(text('Only services with this name.'))),
     via: optional(mayBeEmpty(text('Only services in this network.'))),
@@ -160,11 +162,11 @@ const createService = operation({
   method: 'POST',
   path: '/services',
   scope: 'write',
-  summary: "Exposes a target in an agent's network as an endpoint, on all nodes.",
+  summary: "Creates an endpoint on all nodes that forwards to a host in an agent's network.",
   description:
     'The agent does not have to be connected, but its allowlist must permit the target. ' +
-    'Returns 409 if a network service or a connected listener already uses the name. Once ' +
-    'the service exists, listeners for that name are rejected.',
+      'Returns 409 if the name is already used by another network service or by a connected ' +
+      'listener. Once the service exists, listeners cannot register under its name.',
   query: ENDPOINT_PARAMETERS.query,
   body: object('NewService', 'A network service.', {
     id: nonEmpty(ENDPOINT_PARAMETERS.params.id),

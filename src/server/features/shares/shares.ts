@@ -92,8 +92,9 @@ const setListenerShare = operation({
   scope: 'write',
   summary: 'Sets the weight or the priority of a listener.',
   description:
-    "Overrides the agent's configured values until the agent restarts, for at most a year. A " +
-    'listener with weight 0 gets no new requests but keeps its sticky sessions.',
+    "Overrides the values in the agent's configuration. The override lasts until the agent " +
+      'restarts, or for one year at most. A listener with weight 0 gets no new requests but ' +
+      'keeps its sticky sessions.',
   params,
   body: object('ShareRequest', 'The override. At least one property is required.', {
     weight: optional(weight),

@@ -30,7 +30,7 @@ const limits = object(
   settingsToSchemas(limitsSection),
 )
 
-const mapping = object('TenantMapping', 'The permissions granted to tokens with certain claims.', {
+const mapping = object('TenantMapping', 'A rule that grants permissions to tokens whose claims match.', {
   ...settingsToSchemas(issuerSection.fields.mappings.of, ['admin', 'tenant']),
   claims: nonEmpty(
     list('The claims that a token must have, such as `sub: repo:{ns}/{name}:*`.', text('')),
@@ -42,7 +42,7 @@ const issuer = object('TenantIssuer', 'An issuer of workload tokens.', {
   jwks_url: optional(
     mayBeEmpty(text("The issuer's JWKS URL, used instead of OIDC discovery.", HTTP_URL)),
   ),
-  mappings: nonEmpty(list('The claim mappings. The first match applies.', mapping satisfies Input)),
+  mappings: nonEmpty(list("Rules that map a token's claims to permissions. The first matching rule applies.", mapping satisfies Input)),
 })
 
 const jwks = object('', 'A JSON Web Key Set (JWKS).', {
@@ -69,8 +69,8 @@ const settings = { auth, ...settingsToSchemas(tenantSection, ['id']), limits: op
 const tenant = object('Tenant', 'A group of endpoints with its own keys and limits.', {
   id: text('The tenant ID, which listeners and clients send in `x-piko-tenant-id`.'),
   source: stringEnum(
-    'Where the tenant is defined: in the configuration (`file`), which takes precedence, or ' +
-      'through the API (`api`).',
+    'Where the tenant is defined: in the configuration (`file`) or through the API (`api`). ' +
+      'If it is defined in both, the configuration takes precedence.',
     ['file', 'api'],
   ),
   since: optional(time('When the tenant was created or last changed through the API.')),
@@ -79,7 +79,7 @@ const tenant = object('Tenant', 'A group of endpoints with its own keys and limi
     stringEnum('', ['hmac', 'rsa', 'ecdsa', 'jwks', 'issuers']),
   ),
   domains: list("The domains whose subdomains map to the tenant's endpoints.", text('')),
-  hosts: list("The hosts that the tenant's listeners may claim.", text('')),
+  hosts: list("The custom host names that the tenant's listeners may register.", text('')),
   limits,
 })
 
@@ -156,9 +156,9 @@ const putTenant = operation({
   scope: 'write',
   summary: 'Creates a tenant, or replaces all of its settings.',
   description:
-    'Changing keys does not close existing tunnels; revoke their tokens to close them. ' +
-    'Tunnels that claim a host that is no longer in `hosts` are closed. A tenant defined in ' +
-    'the configuration cannot be changed.',
+    "Changing the tenant's keys does not close existing tunnels; to close them, revoke their " +
+      'tokens. Removing a host from `hosts` closes the tunnels that registered it. A tenant ' +
+      'defined in the configuration cannot be changed.',
   params: {
     id: text('The tenant ID: up to 64 characters from `A-Z a-z 0-9 . _ -`.', {
       pattern: '^[A-Za-z0-9._-]{1,64}$',

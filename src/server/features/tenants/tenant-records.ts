@@ -70,7 +70,7 @@ class TenantRecords {
     this.deletedTenantIds.clear()
     for (const tunnel of invalidTunnels) tunnel.end()
     if (invalidTunnels.length === 0) return
-    const text = 'closed tunnels whose tenant was deleted or whose hosts are no longer permitted'
+    const text = 'closed tunnels because their tenant was deleted or their hosts are no longer permitted'
     logger.child('upstream').info(text, { tunnels: invalidTunnels.length })
   })
 

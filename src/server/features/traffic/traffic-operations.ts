@@ -34,15 +34,15 @@ const failingEndpoint = object('FailingEndpoint', 'An endpoint with failed reque
   endpoint_id: text('The endpoint ID.'),
   tenant_id: text("The endpoint's tenant; empty if it has none."),
   requests: integer(
-    'The number of requests to the endpoint in the last minute, counting only nodes on which ' +
-      'some requests failed.',
+    'The number of requests to the endpoint in the last minute. Nodes on which none of these ' +
+      'requests failed are not counted.',
   ),
   errors: dictionary('The number of errors, by reason.', integer('')),
   statuses,
 })
 
 const traffic = object('Traffic', 'The traffic of the last 15 minutes, on all nodes.', {
-  points: list('One point per 10 seconds, oldest first, with no gaps.', point),
+  points: list('One data point per 10-second interval, oldest first, with no gaps.', point),
   errors: dictionary(
     'The number of errors in the last 15 minutes, by reason. The reasons are the same as in ' +
       'the metrics.',
@@ -59,8 +59,8 @@ const traffic = object('Traffic', 'The traffic of the last 15 minutes, on all no
 
 const endpointTraffic = object('EndpointTraffic', "Each endpoint's traffic in the last minute.", {
   endpoints: list(
-    'The 1,000 busiest endpoints among those with per-endpoint metrics ' +
-      '(`proxy.endpoint_metrics`).',
+    'The 1,000 busiest endpoints. Only endpoints that have their own metrics ' +
+      '(`proxy.endpoint_metrics`) are included.',
     object('EndpointMinute', "An endpoint's requests in the last minute.", {
       endpoint_id: text('The endpoint ID.'),
       tenant_id: text("The endpoint's tenant; empty if it has none."),
@@ -94,10 +94,10 @@ const getTraffic = operation({
   scope: 'read',
   summary: 'Returns the requests, errors, statuses and latency of the last 15 minutes.',
   description:
-    'Each point covers the requests that completed in its 10-second interval, and appears ' +
-    'one second after the interval ends. Points for a single endpoint are available only ' +
-    'while it has per-endpoint metrics (`proxy.endpoint_metrics`), for at most 1,000 ' +
-    'endpoints.',
+    'Each data point covers the requests that completed in a 10-second interval, and appears ' +
+      'one second after the interval ends. Filtering by endpoint returns data only while that ' +
+      'endpoint has its own metrics (`proxy.endpoint_metrics`). Such data is kept for at most ' +
+      '1,000 endpoints.',
   query: {
     endpoint: optional(mayBeEmpty(text('Only the traffic of this endpoint.'))),
     tenant: mayBeEmpty(text("The endpoint's tenant.", { default: '' })),

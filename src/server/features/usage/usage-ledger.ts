@@ -229,7 +229,7 @@ export class UsageLedger {
       }
     }
     if (reason === undefined || store.isDurable || database !== undefined) return
-    logger.info('usage data lost on shutdown: no other node accepted it', { reason })
+    logger.info('usage data lost on shutdown: failed to hand it over to another node', { reason })
   }
 
   /** Sends a peer the buckets that it lacks or has older copies of. */

@@ -16,7 +16,7 @@ import type { UsageFilter } from './usage-sum.ts'
 const counts = {
   requests: integer('The number of completed requests and connections.'),
   received_bytes: integer(
-    'Bytes received from clients: request heads, request bodies and connection data.',
+    'Bytes received from clients: request lines and headers, request bodies and connection data.',
   ),
   sent_bytes: integer('Bytes sent to clients: response bodies and connection data.'),
   connection_seconds: integer('The total duration of requests and connections.'),
@@ -34,7 +34,7 @@ const endpointUsage = object('EndpointUsage', "An endpoint's usage.", {
   ...counts,
 })
 
-const gap = object('UsageGap', 'A gap in the usage data: counts that no reachable node has.', {
+const gap = object('UsageGap', 'Usage data that is missing because no reachable node has a copy.', {
   node_id: text('The node that recorded the missing data.'),
   since: time('When the gap starts. After a crash, up to a minute of data is missing.'),
 })
@@ -79,14 +79,13 @@ const getUsage = operation({
     'Returns the usage of tenants and endpoints, which is recorded per hour and kept for two ' +
     'weeks.',
   description:
-    "The counts match the proxy port's access logs. The period is rounded to whole UTC " +
-    'hours: it includes the hour that contains `from`, and every hour that starts between ' +
-    '`from` and `to`.',
+    "The counts match the proxy port's access logs. The period is extended to whole UTC " +
+      'hours: `from` is rounded down, and `to` is rounded up.',
   query: {
     from: optional(time('The start of the period. Defaults to two weeks ago.')),
     to: optional(time('The end of the period. Defaults to now.')),
     tenant: optional(
-      mayBeEmpty(text('Only this tenant; empty for usage that belongs to no tenant.')),
+      mayBeEmpty(text('Only the usage of this tenant. An empty value selects usage that belongs to no tenant.')),
     ),
     endpoint: optional(mayBeEmpty(text('Only endpoints with this name.'))),
     limit: integer('The maximum number of endpoints to return.', {

@@ -13,9 +13,9 @@ const webhookSection = section(
         ifEmpty: 'harmless',
         followsFile: true,
         help:
-          'Secret used to sign the requests (Standard Webhooks): whsec_ followed by 24 to 64 ' +
-          'random bytes in base64. To rotate the secret, set the new and the old one, ' +
-          'separated by a space.',
+          'Secret used to sign the requests, in the Standard Webhooks format: whsec_ ' +
+            'followed by 24 to 64 random bytes in base64. To rotate it, list both the new and ' +
+            'the old secret, separated by a space.',
       }),
     ),
     events: list({
@@ -52,9 +52,9 @@ export const webhookItems = items(webhookSection, {
   reload: true,
   itemName: { noun: 'webhook', by: 'url' },
   help:
-    'URLs to notify of events, such as nodes, endpoints and agents going online or offline, ' +
-    'expiring certificates and exceeded limits. Must be the same on all nodes; only one node ' +
-    'sends each event.',
+    'Webhooks that receive cluster events, for example when a node, endpoint or agent goes ' +
+      'online or offline, a certificate is about to expire, or a limit is exceeded. Must be ' +
+      'the same on all nodes. Each event is sent by only one node.',
 })
 
 export type WebhookConfig = ConfigOf<typeof webhookSection>

@@ -103,7 +103,7 @@ export class Webhook implements WebhookQueueCallbacks {
       if (this.isFailing) logger.info('webhook accepts events again', { webhook: this.host })
     } else if (outcome.kind === 'gone') {
       counters.failed.inc()
-      logger.error('webhook wants no more events; it is off until a reload', logFields)
+      logger.error('webhook responded with 410 Gone; it is disabled until the configuration is reloaded', logFields)
     } else {
       counters.failed.inc()
       // Warn only once until the receiver recovers, since an hour of retries would flood the log.

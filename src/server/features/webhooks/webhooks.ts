@@ -90,7 +90,8 @@ export class Webhooks {
     this.counters = createCounters(metrics)
     metrics.gauge(
       'piko_webhooks_waiting_events',
-      'Number of events queued for a webhook; `webhook` is the host of its URL.',
+      'Number of events queued for a webhook. The `webhook` label is the host of the ' +
+        "webhook's URL.",
       () => this.getQueueSizesByHost(),
     )
     this.cancelTimer = options.timers.every(TICK_MS, () => this.tick())
@@ -241,8 +242,8 @@ function createCounters(metrics: Metrics) {
     ),
     dropped: metrics.counterFamily(
       'piko_webhooks_dropped_total',
-      'Events never delivered to a webhook because it failed for an hour, responded with ' +
-        '410, or its queue overflowed.',
+      'Events dropped without being delivered to a webhook. Causes: delivery kept failing ' +
+        'for an hour, the webhook responded with 410, or the queue was full.',
       ['webhook'],
     ),
   }

@@ -20,7 +20,8 @@ import { toListedId } from './last-seen.ts'
 
 const enrollment = object(
   'Enrollment',
-  "The agent's enrollment. Omitted for agents that use an ordinary token.",
+  "The agent's enrollment details. Omitted if the agent authenticates with a token instead " +
+    'of enrolling.',
   {
     enrolled_at: time('When the agent enrolled.'),
     join_key_id: text('The ID of the join key that the agent used.'),
@@ -29,25 +30,27 @@ const enrollment = object(
       text(''),
     ),
     shared: list(
-      'The entries of `listen` that are shared with other agents enrolled with the same join key.',
+      'The endpoints in `listen` that this agent shares with other agents that enrolled with ' +
+        'the same join key.',
       text(''),
     ),
     labels: dictionary('The labels assigned by the join key or by an operator.', text('')),
     key_fingerprint: text(
-      "The fingerprint of the agent's public key. An agent also logs it while awaiting approval.",
+      "The fingerprint of the agent's public key. The agent logs the same fingerprint while " +
+        'it is awaiting approval.',
     ),
     cause: optional(
       stringEnum(
-        'Why the agent is awaiting approval. `reimaged`: it requests an already enrolled ' +
-          'name with a new key pair. `forgotten`: it claims to have been enrolled before, but ' +
-          'the cluster has no record of it (for example, after a restore).',
+        'Why the agent is awaiting approval. `reimaged`: the name is already enrolled, but ' +
+          'with a different key pair. `forgotten`: the agent claims to be enrolled, but the ' +
+          'cluster has no record of it (for example, after a restore from backup).',
         WAITING_CAUSES,
       ),
     ),
     contested: optional(
       text(
-        'For a pending agent: a requested endpoint pattern that another identity was already ' +
-          'serving.',
+        'An endpoint pattern that this agent requested, but that someone else was already ' +
+          'serving. Only set while the agent is awaiting approval.',
       ),
     ),
   },
@@ -55,8 +58,8 @@ const enrollment = object(
 
 const agentProperties = {
   name: text(
-    "The agent's name, from its enrollment or its handshake. An agent without a name is " +
-      'listed by its IP address.',
+    'The name that the agent enrolled with or sent when it connected. An agent without a ' +
+      'name is listed by its IP address.',
   ),
   tenant_id: text("The agent's tenant; empty if it has none."),
   state: stringEnum(
@@ -64,14 +67,14 @@ const agentProperties = {
     LISTED_STATES,
   ),
   enrollment: optional(enrollment),
-  duplicated: flag("Whether the agent's key pair is connected from several machines at once."),
+  duplicated: flag("Whether several machines are connected with this agent's key pair at the same time."),
   last_seen: optional(time('When the agent last had a tunnel. Omitted if it has never connected.')),
-  version: text("The agent's version. Empty if unknown, as are `platform` and `address`."),
+  version: text("The agent's version. `version`, `platform` and `address` are empty if unknown."),
   platform: text('The operating system and CPU architecture.'),
-  address: text("The IP address of the agent's newest tunnel, as seen by the node."),
+  address: text('The IP address from which the agent opened its newest tunnel, as seen by the node.'),
   labels: dictionary(
-    'The labels set by the agent, merged with the labels from its join key, which take ' +
-      'precedence.',
+    "The agent's own labels, merged with the labels from its join key. The join key's labels " +
+      'take precedence.',
     text(''),
   ),
   rtt_ms: optional(number("The lowest round-trip time across the agent's tunnels.")),
@@ -99,7 +102,7 @@ const agents = object('Agents', "A page of the cluster's agents.", {
   total: integer('The number of matching agents.'),
   counts: object(
     'AgentCounts',
-    'The number of matching agents in each state, ignoring the `state` filter.',
+    'The number of agents in each state. All filters except `state` apply to these counts.',
     {
       online: integer(''),
       gone: integer(''),
@@ -147,16 +150,16 @@ const listAgents = operation({
   summary:
     "Lists the cluster's agents, including those that are offline, awaiting approval or removed.",
   description:
-    'An enrolled agent is listed until it is deleted. An agent that uses an ordinary token ' +
-    'is listed under the name that it announces, and stays listed for `admin.remember_gone` ' +
-    'after it disconnects.',
+    'An enrolled agent is listed until it is deleted. An agent that is not enrolled is ' +
+      'listed under the name that it reports. After it disconnects, it stays listed for the ' +
+      'duration set in `admin.remember_gone`.',
   query: {
     q: optional(
       mayBeEmpty(
         text(
-          'Case-insensitive search terms. Each must occur in the name, tenant, state, ' +
-            'version, platform, address, a label (`region=eu`) or an endpoint. `duplicated` ' +
-            'finds cloned agents.',
+          "Case-insensitive search terms. Each term must appear in the agent's name, tenant, " +
+            'state, version, platform, address, labels (`region=eu`) or endpoints. Search for ' +
+            '`duplicated` to find cloned agents.',
           { maxLength: 256 },
         ),
       ),
@@ -185,7 +188,8 @@ const getAgent = operation({
   query: {
     tenant: mayBeEmpty(text("The agent's tenant.", { default: '' })),
     enrolled: optional(
-      flag('If an enrolled and a non-enrolled agent share this name, selects which one to return.'),
+      flag('Which agent to return if two have this name: the enrolled one (`true`) or the one ' +
+        'that is not enrolled (`false`).'),
     ),
   },
   response: agentDetail,

@@ -57,15 +57,15 @@ const approveAgent = operation({
   path: '/agents/{name}/approve',
   scope: 'write',
   summary: 'Approves a pending agent.',
-  description: 'The agent connects on its next retry.',
+  description: 'Once approved, the agent connects on its next retry.',
   params: AGENT_PARAMETERS.params,
   query: {
     ...AGENT_PARAMETERS.query,
     key_fingerprint: optional(
       nonEmpty(
         text(
-          'Approve the agent only if its key has this fingerprint; otherwise the status is ' +
-            "409. Required if the agent's `cause` is `forgotten`.",
+          "The expected fingerprint of the agent's public key. If it does not match, the " +
+            "request fails with 409. Required if the agent's `cause` is `forgotten`.",
         ),
       ),
     ),
@@ -82,8 +82,9 @@ const CHANGE_PROPERTIES = {
   listen: optional(
     nonEmpty(
       list(
-        'Replaces the endpoints that the agent may listen on, including shared ones: IDs, or ' +
-          'prefixes ending in `*`. `{name}` expands to the agent name.',
+        'Replaces the list of endpoints that the agent may listen on, including shared ' +
+          'endpoints. Each entry is an endpoint ID, or a prefix ending in `*`. `{name}` ' +
+          'expands to the agent name.',
         text('A pattern.'),
       ),
     ),
@@ -97,9 +98,9 @@ const changeAgent = operation({
   scope: 'write',
   summary: 'Changes the labels or the endpoints of an enrolled agent.',
   description:
-    "Within 2 s, all nodes close the agent's tunnels to endpoints that are no longer in " +
-    '`listen`. An endpoint that belongs to another agent is rejected with 409, unless the ' +
-    'join key marks it as shared.',
+    "If an endpoint is removed from `listen`, all nodes close the agent's tunnels for it " +
+      'within 2 s. Adding an endpoint that belongs to another agent fails with 409, unless the ' +
+      'join key marks that endpoint as shared.',
   ...AGENT_PARAMETERS,
   body: object(
     'AgentChange',
@@ -136,9 +137,9 @@ const clearAgent = operation({
   scope: 'write',
   summary: 'Deletes an enrolled agent, so that its name and its key pair can enroll again.',
   description:
-    "Closes the agent's tunnels. The join key's use count does not decrease. Without a " +
-    "quorum, the agent's access is revoked but the agent is not deleted, and a warning is " +
-    'returned. If its access was already revoked, the status is 503.',
+    "Closes the agent's tunnels. The join key's use count does not decrease. Deleting " +
+      "requires a quorum. Without one, the request only revokes the agent's access and returns " +
+      'a warning, or fails with 503 if the access was already revoked.',
   ...AGENT_PARAMETERS,
   response: changeResult,
   respond: async ({ node }: EnrollmentContext, { params: { name }, query: { tenant: tenantId } }) =>

@@ -48,10 +48,11 @@ const LISTEN_HELP =
   'The endpoints that each agent may listen on: IDs, or prefixes ending in `*`. `{name}` ' +
   'expands to the agent name.'
 const APPROVE_HELP = "Whether new agents need an operator's approval."
-const SHARED_HELP = 'The endpoints that all agents of this key may serve together, as replicas.'
+const SHARED_HELP = 'The endpoints that several agents enrolled with this key may serve at the same time, as ' +
+  'replicas.'
 const reenrollSchema = stringEnum(
-  'Whether a re-imaged device may take over the name of an offline agent: never (the ' +
-    "default), with an operator's approval, or immediately.",
+  'Whether a reinstalled (re-imaged) device may take over the name of an offline agent. The ' +
+    "options are never (the default), after an operator's approval, or immediately.",
   REENROLL_POLICIES,
 )
 const labelsSchema = dictionary(
@@ -144,7 +145,8 @@ const createJoinKey = operation({
   path: '/join-keys',
   scope: 'write',
   summary: 'Creates a join key for enrolling agents.',
-  description: 'Requires `state_dir` or `state_url`, and authentication keys on the upstream port.',
+  description: 'The node must have `state_dir` or `state_url` set, and authentication keys configured ' +
+    'for the upstream port.',
   body: request,
   auditFields: ({ names, uses = 1, tenant = '' }) => ({ names, uses: String(uses), tenant }),
   response: createdJoinKey,
