@@ -3,7 +3,7 @@ import { resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { ListenerTunnel } from '../src/sdk/tunnels/listener-tunnel.ts'
 import type { ListenerTunnelHandler } from '../src/sdk/tunnels/listener-tunnel-options.ts'
-import { MuxShared } from '../src/mux/mux-connection.ts'
+import { MuxSharedState } from '../src/mux/mux-connection.ts'
 import { BenchError } from './bench-error.ts'
 import { CORE, pinToLoadCore } from './cores.ts'
 import { bindFlags, serverPorts } from './piko-pair.ts'
@@ -69,7 +69,7 @@ async function main(argv: readonly string[]): Promise<void> {
 }
 
 async function openTunnels(url: string, count: number): Promise<ListenerTunnel[]> {
-  const runtime = new MuxShared()
+  const runtime = new MuxSharedState()
   const tunnels: ListenerTunnel[] = []
   const dialler = async (): Promise<void> => {
     while (tunnels.length < count) {
@@ -98,9 +98,9 @@ function idleHandler(
 ): ListenerTunnelHandler {
   return {
     accepted: (stream) => stream.reset(),
-    connected: onConnected,
-    disconnected: (reason) => console.error(`a tunnel was lost: ${reason.message}`),
-    refused: onRefused,
+    onConnected: onConnected,
+    onDisconnected: (reason) => console.error(`a tunnel was lost: ${reason.message}`),
+    onRejected: onRefused,
   }
 }
 

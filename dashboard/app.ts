@@ -53,10 +53,10 @@ export function useApp(): App {
 }
 
 /** Whether the operator has write access. Pages hide their action buttons when false. */
-export const MayWriteContext = createContext(true)
+export const CanWriteContext = createContext(true)
 
-export function useMayWrite(): boolean {
-  return useContext(MayWriteContext)
+export function useCanWrite(): boolean {
+  return useContext(CanWriteContext)
 }
 
 /** The current state of a polled API response, as returned by `useDocument`. */

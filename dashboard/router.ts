@@ -14,13 +14,13 @@ export function buildHref(path: readonly string[], query: Query = {}): string {
   const params = Object.entries(query).flatMap(([name, value]) =>
     value === undefined || value === '' ? [] : [[name, value]],
   )
-  const search = new URLSearchParams(params).toString()
-  return `#/${path.map(encodeURIComponent).join('/')}${search === '' ? '' : `?${search}`}`
+  const queryString = new URLSearchParams(params).toString()
+  return `#/${path.map(encodeURIComponent).join('/')}${queryString === '' ? '' : `?${queryString}`}`
 }
 
 export function parseRoute(hash: string): Route {
-  const [path = '', search = ''] = hash.replace(/^#?\/?/, '').split(/\?(.*)/s)
-  return { path: path.split('/').map(decodeSegment), query: new URLSearchParams(search) }
+  const [path = '', queryString = ''] = hash.replace(/^#?\/?/, '').split(/\?(.*)/s)
+  return { path: path.split('/').map(decodeSegment), query: new URLSearchParams(queryString) }
 }
 
 /**

@@ -1,7 +1,7 @@
 import type { ComponentType, JSX } from 'preact'
 import { useEffect } from 'preact/hooks'
 import type { ClusterDocument } from '../src/server/features/nodes/cluster-operations.ts'
-import { MayWriteContext, useApp, useDocument, type DocumentState } from './app.ts'
+import { CanWriteContext, useApp, useDocument, type DocumentState } from './app.ts'
 import { AgentDetail } from './pages/agent-detail.tsx'
 import { AgentsPage } from './pages/agents-page.tsx'
 import { ConfigPage } from './pages/config-page.tsx'
@@ -58,7 +58,7 @@ export function Shell(): JSX.Element {
     status === 401 || (status === 403 && signIn.value?.login?.user !== undefined)
   // Older nodes don't report `may_write`. Show the controls anyway; the node rejects unauthorized
   // writes.
-  const mayWrite = cluster.value !== undefined && cluster.value.may_write !== false
+  const canWrite = cluster.value !== undefined && cluster.value.may_write !== false
   useEffect(() => {
     document.title = `${title} – Piko`
   }, [title])
@@ -91,11 +91,11 @@ export function Shell(): JSX.Element {
         {isUnauthorized ? (
           <SignIn />
         ) : (
-          <MayWriteContext.Provider value={mayWrite}>
+          <CanWriteContext.Provider value={canWrite}>
             <StaleDataBanner cluster={cluster} />
             <CurrentPage />
             <WriteWarning />
-          </MayWriteContext.Provider>
+          </CanWriteContext.Provider>
         )}
       </main>
     </>
@@ -106,7 +106,7 @@ const READ_ONLY_TOKEN_HINT =
   'Making changes requires a token with piko.admin: write, or the claims in admin.login.write.'
 const NO_AUTH_HINT =
   'To make changes, configure admin.auth, or connect directly to an admin port that listens ' +
-    'on a loopback address.'
+  'on a loopback address.'
 
 /** Shows the node's version, the signed-in user and the sign-out link. */
 function Identity(props: { cluster: ClusterDocument | undefined; hasToken: boolean }) {
@@ -156,13 +156,17 @@ function StaleDataBanner({ cluster: { failure } }: { cluster: DocumentState<Clus
 /** Warns if the operator's last write was not persisted or has not reached every node. */
 function WriteWarning(): JSX.Element | null {
   const { lastWrite } = useApp().api
-  const { durable = true, missing_nodes: missingNodes = [], warnings = [] } = lastWrite.value ?? {}
-  if (durable && missingNodes.length === 0 && warnings.length === 0) return null
+  const {
+    durable: isDurable = true,
+    missing_nodes: missingNodes = [],
+    warnings = [],
+  } = lastWrite.value ?? {}
+  if (isDurable && missingNodes.length === 0 && warnings.length === 0) return null
   const nodeList = missingNodes.map(({ id, error }) => `${id} (${error})`).join(', ')
   return (
     <div class="notice row pinned" role="alert">
       <div>
-        {!durable && (
+        {!isDurable && (
           <p>
             <strong>The node has not saved your last change to disk.</strong> It may be lost if all
             nodes stop. Check <code>state_dir</code>.
@@ -195,10 +199,10 @@ function focusSearchOnSlash(): () => void {
   const onKeyDown = (event: KeyboardEvent): void => {
     const isTyping = event.target instanceof HTMLElement && event.target.matches('input, select')
     if (event.key !== '/' || isTyping || event.ctrlKey || event.metaKey) return
-    const search = document.querySelector<HTMLInputElement>('input[type=search]')
-    if (search === null) return
+    const searchInput = document.querySelector<HTMLInputElement>('input[type=search]')
+    if (searchInput === null) return
     event.preventDefault()
-    search.select()
+    searchInput.select()
   }
   document.addEventListener('keydown', onKeyDown)
   return () => document.removeEventListener('keydown', onKeyDown)

@@ -13,12 +13,12 @@ export function SignIn(): JSX.Element | null {
   // Refetch the sign-in state, because the session may have expired since the page was loaded.
   useEffect(() => void app.loadSignIn(), [app])
   if (app.signIn.value === undefined) return null
-  const { login, takes_tokens: takesTokens } = app.signIn.value
+  const { login, takes_tokens: acceptsTokens } = app.signIn.value
   return (
     <div class="sign-in">
       <h1>Sign in</h1>
       {login !== undefined && <Login login={login} />}
-      {takesTokens && <TokenForm />}
+      {acceptsTokens && <TokenForm />}
     </div>
   )
 }

@@ -30,11 +30,15 @@ const dependencies = Object.fromEntries(
     .map(({ name, version }) => [name, version]),
 )
 const manifest = { name: 'piko-bundle', dependencies }
-const lock = { name: manifest.name, lockfileVersion: 3, packages: { '': manifest, ...packages } }
+const lockfile = {
+  name: manifest.name,
+  lockfileVersion: 3,
+  packages: { '': manifest, ...packages },
+}
 
 mkdirSync(OUT_DIR, { recursive: true })
 writeFileSync(`${OUT_DIR}/package.json`, `${JSON.stringify(manifest, null, 2)}\n`)
-writeFileSync(`${OUT_DIR}/package-lock.json`, `${JSON.stringify(lock, null, 2)}\n`)
+writeFileSync(`${OUT_DIR}/package-lock.json`, `${JSON.stringify(lockfile, null, 2)}\n`)
 
 const names = bundledPackages.map(({ name, version }) => `  ${name}@${version}\n`)
 process.stderr.write(`Auditing ${bundledPackages.length} bundled packages:\n${names.join('')}`)

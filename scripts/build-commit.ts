@@ -6,8 +6,8 @@ import { execFileSync } from 'node:child_process'
  * as image builds. Returns undefined if neither is available.
  */
 export function getBuildCommit(): string | undefined {
-  const { PIKO_COMMIT: override = '' } = process.env
-  if (override !== '') return override
+  const { PIKO_COMMIT: commitOverride = '' } = process.env
+  if (commitOverride !== '') return commitOverride
   try {
     const commit = git('rev-parse', '--short=12', 'HEAD')
     const isDirty = git('status', '--porcelain', '--untracked-files=no') !== ''

@@ -27,11 +27,11 @@ export interface PagesBuild {
 
 /** Bundles the dashboard and the agent's web UI. The output is reproducible. */
 export async function buildPages(): Promise<PagesBuild> {
-  const dashboard = await buildPage(ENTRY_POINTS.dashboard)
-  const agent = await buildPage(ENTRY_POINTS.agent)
+  const dashboardPage = await buildPage(ENTRY_POINTS.dashboard)
+  const agentPage = await buildPage(ENTRY_POINTS.agent)
   return {
-    pages: { dashboard: dashboard.files, agent: agent.files },
-    inputs: [...new Set([...dashboard.inputs, ...agent.inputs])],
+    pages: { dashboard: dashboardPage.files, agent: agentPage.files },
+    inputs: [...new Set([...dashboardPage.inputs, ...agentPage.inputs])],
   }
 }
 
@@ -54,11 +54,11 @@ async function buildPage(entryPoint: string): Promise<{ files: PageFiles; inputs
   const bundledFiles = outputFiles.map(({ path, contents }) => [basename(path), contents] as const)
   const findOutputName = (extension: string) =>
     bundledFiles.find(([name]) => name.endsWith(extension))?.[0] ?? ''
-  const page = readFileSync('dashboard/index.html', 'utf8')
+  const indexHtml = readFileSync('dashboard/index.html', 'utf8')
     .replace('main.tsx', findOutputName('.js'))
     .replace('style.css', findOutputName('.css'))
   const files = [
-    ['index.html', Buffer.from(page)] as const,
+    ['index.html', Buffer.from(indexHtml)] as const,
     ...bundledFiles,
     ['icon.svg', readFileSync('dashboard/icon.svg')] as const,
   ]

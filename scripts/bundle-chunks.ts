@@ -107,6 +107,6 @@ function toFunctionBody(module: string, { imports }: Metafile['outputs'][string]
 function escapeNonAscii(code: string): string {
   return code.replace(
     /[^\0-~]/g,
-    (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`,
+    (codeUnit) => `\\u${codeUnit.charCodeAt(0).toString(16).padStart(4, '0')}`,
   )
 }

@@ -5,7 +5,7 @@ import { buildImage, loadImage } from './release/image.ts'
 import { hasTool, MissingToolError, readPackageVersion, run, runScript } from './release/tools.ts'
 
 /** Builds the image and loads it into the local container engine as piko:latest and pico:latest. */
-const out = 'dist/image'
+const outDir = 'dist/image'
 
 await runScript(() => {
   requireContainerEngine()
@@ -25,13 +25,13 @@ function requireContainerEngine(): void {
 
 /** Builds the image from Debian and npm packages, without a container registry. */
 function buildFromPackages(): void {
-  mkdirSync(out, { recursive: true })
+  mkdirSync(outDir, { recursive: true })
   const architectures = [process.arch === 'arm64' ? 'arm64' : 'x64'] as const
-  const work = `${out}/work`
+  const workDir = `${outDir}/work`
   const version = readPackageVersion()
-  const options = { version, bundle: 'build/piko.cjs', work, out, architectures }
+  const options = { version, bundlePath: 'build/piko.cjs', workDir, outDir, architectures }
   for (const file of buildImage(options)) loadImage(file)
-  rmSync(work, { recursive: true, force: true })
+  rmSync(workDir, { recursive: true, force: true })
 }
 
 function buildFromDockerfile(): void {

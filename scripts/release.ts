@@ -34,29 +34,35 @@ import {
  * charts, dashboards and alerts, schemas, SBOMs, checksums and release notes. The output is
  * reproducible for a given commit.
  */
-const out = 'dist/release'
-const work = 'dist/release-work'
+const outDir = 'dist/release'
+const workDir = 'dist/release-work'
 
 await runScript(async () => {
   const version = process.argv[2] ?? ''
   checkVersion(version)
-  rmSync(out, { recursive: true, force: true })
-  rmSync(work, { recursive: true, force: true })
-  mkdirSync(out, { recursive: true })
-  mkdirSync(work, { recursive: true })
+  rmSync(outDir, { recursive: true, force: true })
+  rmSync(workDir, { recursive: true, force: true })
+  mkdirSync(outDir, { recursive: true })
+  mkdirSync(workDir, { recursive: true })
   run('npm', ['run', '--silent', 'build'])
-  const bundle = 'build/piko.cjs'
-  await buildExecutables(version, { bundle, work: join(work, 'executables'), out })
-  copyFileSync(bundle, join(out, `piko_${version}.cjs`))
+  const bundlePath = 'build/piko.cjs'
+  await buildExecutables(version, { bundlePath, workDir: join(workDir, 'executables'), outDir })
+  copyFileSync(bundlePath, join(outDir, `piko_${version}.cjs`))
   packNpmPackages()
-  buildImage({ version, bundle, work: join(work, 'image'), out, architectures: ['x64', 'arm64'] })
+  buildImage({
+    version,
+    bundlePath,
+    workDir: join(workDir, 'image'),
+    outDir,
+    architectures: ['x64', 'arm64'],
+  })
   packageCharts(version)
   packageMonitoring(version)
   copySchemas()
   writeSboms(version)
-  writeFileSync(join(out, 'notes.md'), buildReleaseNotes(version))
+  writeFileSync(join(outDir, 'notes.md'), buildReleaseNotes(version))
   writeChecksums()
-  rmSync(work, { recursive: true, force: true })
+  rmSync(workDir, { recursive: true, force: true })
 })
 
 function checkVersion(version: string): void {
@@ -78,7 +84,7 @@ function packNpmPackages(): void {
       '--silent',
       '--ignore-scripts',
       '--pack-destination',
-      out,
+      outDir,
     ])
   }
 }
@@ -87,40 +93,43 @@ function packNpmPackages(): void {
 function packageCharts(version: string): void {
   for (const entry of readdirSync('deploy/helm', { withFileTypes: true })) {
     if (!entry.isDirectory() || !existsSync(join('deploy/helm', entry.name, 'Chart.yaml'))) continue
-    const directory = join(work, 'charts', entry.name)
+    const directory = join(workDir, 'charts', entry.name)
     cpSync(join('deploy/helm', entry.name), directory, { recursive: true })
     rmSync(join(directory, 'tests'), { recursive: true, force: true })
     const file = join(directory, 'Chart.yaml')
     const chart = readFileSync(file, 'utf8').replace(/^version: .*/m, `version: ${version}`)
     writeFileSync(file, chart.replace(/^appVersion: .*/m, `appVersion: "${version}"`))
     linkRunbooks(join(directory, 'files/alerts.yaml'), version)
-    writeTarGz(join(out, `${entry.name}-chart-${version}.tgz`), join(work, 'charts'), [entry.name])
+    writeTarGz(join(outDir, `${entry.name}-chart-${version}.tgz`), join(workDir, 'charts'), [
+      entry.name,
+    ])
   }
 }
 
 /** Packages the Grafana dashboards and alert rules, without the dashboards' TypeScript sources. */
 function packageMonitoring(version: string): void {
   const name = `piko-monitoring-${version}`
-  const directory = join(work, name)
+  const directory = join(workDir, name)
   const filter = (path: string) => !path.endsWith('.ts')
   cpSync('deploy/monitoring', directory, { recursive: true, filter })
   for (const file of readdirSync(join(directory, 'alerts'))) {
     linkRunbooks(join(directory, 'alerts', file), version)
   }
-  writeTarGz(join(out, `${name}.tgz`), work, [name])
+  writeTarGz(join(outDir, `${name}.tgz`), workDir, [name])
 }
 
 /** Rewrites runbook paths as links to the repository, if PIKO_SOURCE_URL is set. */
 function linkRunbooks(file: string, version: string): void {
-  const { PIKO_SOURCE_URL: source = '' } = process.env
-  if (source === '') return
-  const link = `runbook_url: ${source}/blob/v${version}/`
+  const { PIKO_SOURCE_URL: sourceUrl = '' } = process.env
+  if (sourceUrl === '') return
+  const link = `runbook_url: ${sourceUrl}/blob/v${version}/`
   writeFileSync(file, readFileSync(file, 'utf8').replaceAll('runbook_url: ', link))
 }
 
 function copySchemas(): void {
   for (const file of readdirSync('docs/reference')) {
-    if (file.endsWith('.schema.json')) copyFileSync(join('docs/reference', file), join(out, file))
+    if (file.endsWith('.schema.json'))
+      copyFileSync(join('docs/reference', file), join(outDir, file))
   }
 }
 
@@ -132,8 +141,8 @@ function writeSboms(version: string): void {
   const packages = listBundledPackages(inputs)
   const components = [...packages, ...[...nodeVersions].map(createNodeComponent)]
   const { created } = getBuildInfo()
-  writeFileSync(join(out, 'sbom.cdx.json'), renderCycloneDx({ version, created, components }))
-  writeFileSync(join(out, 'sbom.spdx.json'), renderSpdx({ version, created, components }))
+  writeFileSync(join(outDir, 'sbom.cdx.json'), renderCycloneDx({ version, created, components }))
+  writeFileSync(join(outDir, 'sbom.spdx.json'), renderSpdx({ version, created, components }))
 }
 
 /** Builds the release notes from the changelog section for this version, or from `Unreleased`. */
@@ -147,13 +156,13 @@ function buildReleaseNotes(version: string): string {
 }
 
 function writeChecksums(): void {
-  const lines = readdirSync(out)
+  const lines = readdirSync(outDir)
     .sort()
-    .map((name) => `${sha256(readFileSync(join(out, name)))}  ${name}\n`)
-  writeFileSync(join(out, 'checksums.txt'), lines.join(''))
+    .map((name) => `${sha256(readFileSync(join(outDir, name)))}  ${name}\n`)
+  writeFileSync(join(outDir, 'checksums.txt'), lines.join(''))
   const { MINISIGN_KEY: key } = process.env
   if (key === undefined || key === '') return
   if (!hasTool('minisign'))
     throw new MissingToolError('minisign is not installed; run apt-get install minisign')
-  run('minisign', ['-S', '-s', key, '-m', join(out, 'checksums.txt')])
+  run('minisign', ['-S', '-s', key, '-m', join(outDir, 'checksums.txt')])
 }

@@ -21,10 +21,10 @@ for (const [format, extension] of [
   ['esm', 'js'],
   ['cjs', 'cjs'],
 ] as const) {
-  const sharedErrors: Plugin = {
+  const sharedErrorsPlugin: Plugin = {
     name: 'shared errors',
-    setup(bundle) {
-      bundle.onResolve({ filter: /\/piko-error\.ts$/ }, ({ kind }) =>
+    setup(pluginBuild) {
+      pluginBuild.onResolve({ filter: /\/piko-error\.ts$/ }, ({ kind }) =>
         kind === 'entry-point' ? undefined : { path: `./errors.${extension}`, external: true },
       )
     },
@@ -37,21 +37,21 @@ for (const [format, extension] of [
     platform: 'node',
     target: 'node20.19',
     format,
-    plugins: [sharedErrors],
+    plugins: [sharedErrorsPlugin],
     legalComments: 'none',
     logLevel: 'warning',
   })
 }
 
 for (const [name, input] of Object.entries(ENTRY_POINTS)) {
-  const types = await rollup({
+  const typesBundle = await rollup({
     input,
     external: /^node:/,
     plugins: [dts({ compilerOptions: { stripInternal: true } })],
   })
   for (const extension of ['d.ts', 'd.cts'])
-    await types.write({ file: `${OUT_DIR}/${name}.${extension}` })
-  await types.close()
+    await typesBundle.write({ file: `${OUT_DIR}/${name}.${extension}` })
+  await typesBundle.close()
 }
 
 /** Builds the conditional exports of an entry point for package.json. */

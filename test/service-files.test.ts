@@ -30,7 +30,7 @@ test.each([
     file: 'piko-server.service',
     ...SERVER_NAMES,
     commandLine: 'server --config.path /etc/piko/server.yaml --state-dir ${STATE_DIRECTORY}',
-    access: ['StateDirectory=piko'],
+    accessDirectives: ['StateDirectory=piko'],
   },
   {
     file: 'piko-agent@.service',
@@ -38,7 +38,7 @@ test.each([
     description: 'Piko agent %i',
     user: 'piko-agent',
     commandLine: 'agent start --config.path /etc/piko/agent-%i.yaml',
-    access: ['StateDirectory=piko-agent-%i'],
+    accessDirectives: ['StateDirectory=piko-agent-%i'],
   },
 ])(
   '$file matches the unit that piko install generates (regenerate with vitest --update)',

@@ -105,8 +105,8 @@ function formatRow(
   baselineTimings: readonly number[] | undefined,
 ): string {
   const { median, min, max } = computeSpread(ours)
-  const timing =
-    `${formatNumber(median).padStart(10)} ns  (` + `${formatNumber(min)}–${formatNumber(max)})`
+  const range = `${formatNumber(min)}–${formatNumber(max)}`
+  const timing = `${formatNumber(median).padStart(10)} ns  (${range})`
   const text = `${name.padEnd(48)} ${timing}`
   if (baselineTimings === undefined) return text
   const ratio = computeSpread(

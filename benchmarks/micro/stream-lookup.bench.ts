@@ -8,7 +8,7 @@ function lookup(streams: number): Benchmark {
     name: `find one of ${streams} streams`,
     run(count) {
       const config = { ...DEFAULT_SESSION_CONFIG, role: 'server', acceptStreams: false } as const
-      const set = new StreamSet(config, { control: () => {}, data: () => {} }, 0)
+      const set = new StreamSet(config, { appendControlFrame: () => {}, data: () => {} }, 0)
       const ids = Array.from({ length: streams }, () => set.open().id)
       let sum = 0
       for (let done = 0; done < count; done += 1) {

@@ -59,8 +59,8 @@ const metrics: Benchmark = {
   run(count) {
     const counters = new RequestMetrics(new Metrics(), 'piko_proxy').scope()
     for (let done = 0; done < count; done += 1) {
-      counters.started()
-      counters.finished({
+      counters.recordStarted()
+      counters.recordFinished({
         method: 'GET',
         status: 200,
         durationMs: done & 15,

@@ -8,7 +8,7 @@ import type { Benchmark } from './benchmark.ts'
 
 const signer = makeSigningKey('ES256')
 const verifier = new JwtVerifier({
-  keys: new StaticKeys([parseEcdsaKey(signer.verifier)]),
+  keySource: new StaticKeys([parseEcdsaKey(signer.verifier)]),
   audience: 'piko',
   issuer: '',
   requireEndpoints: false,

@@ -54,8 +54,8 @@ const atNode: Benchmark = {
     const route = routeTo(HEAD)
     const fromAgent = formatServiceCall({
       parentId: 'a'.repeat(16),
-      agentId: 'b'.repeat(16),
-      serviceId: 'c'.repeat(16),
+      agentSpanId: 'b'.repeat(16),
+      serviceSpanId: 'c'.repeat(16),
       durationMs: 1.5,
       service: SERVICE,
       status: 200,
@@ -65,7 +65,7 @@ const atNode: Benchmark = {
     for (let done = 0; done < count; done += 1) {
       const trace = tracer.begin(OUTCOME.request, route, performance.now())
       bytes += trace?.startAttempt(HEAD, upstream).length ?? 0
-      trace?.responded()
+      trace?.onResponse()
       trace?.received(fromAgent)
       trace?.ended(OUTCOME)
       if (done % BATCH === 0) {
@@ -89,7 +89,7 @@ const atAgent: Benchmark = {
     for (let done = 0; done < count; done += 1) {
       const trace = tracer.begin({ ...head }, false)
       bytes += trace?.injectHeaders(head.headers).length ?? 0
-      bytes += trace?.responded({ status: 200 }).length ?? 0
+      bytes += trace?.recordResponse({ status: 200 }).length ?? 0
     }
     return bytes
   },

@@ -65,7 +65,7 @@ const COLUMNS: readonly Column<ListenerDocument>[] = [
         <StatusIndicator tone="good">
           {nodes.length === 0
             ? 'Connected'
-            : nodes.map(({ id, rtt_ms: rtt }) => `${id} (${formatLatency(rtt)})`).join(', ')}
+            : nodes.map(({ id, rtt_ms: rttMs }) => `${id} (${formatLatency(rttMs)})`).join(', ')}
         </StatusIndicator>
       ) : (
         <StatusIndicator tone="bad">Not connected; see the agent’s log</StatusIndicator>

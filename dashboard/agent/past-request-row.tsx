@@ -15,7 +15,7 @@ interface RowProps {
 
 /** A table row for one request. When expanded, it shows the headers and a replay button. */
 export function PastRequestRow({ request, isExpanded, onToggle, onReplay }: RowProps): JSX.Element {
-  const { id, target, reason, repeats, obstacle } = request
+  const { id, target, reason, repeats, obstacle: replayError } = request
   const { api } = useApp()
   const replay = async (): Promise<string> => {
     const result = await api.call<PastRequestDocument>('POST', `/requests/${id}/repeat`)
@@ -40,10 +40,10 @@ export function PastRequestRow({ request, isExpanded, onToggle, onReplay }: RowP
         <HeaderList title="Request headers" headers={request.request_headers} />
         <HeaderList title="Response headers" headers={request.response_headers} />
       </div>
-      {obstacle === undefined ? (
+      {replayError === undefined ? (
         <Action label="Send again" run={replay} />
       ) : (
-        <p class="label">This request cannot be sent again: {obstacle}.</p>
+        <p class="label">This request cannot be sent again: {replayError}.</p>
       )}
     </RequestLine>
   )

@@ -8,14 +8,14 @@ import type {
 } from '../../src/server/features/agents/enrollment/join-key-operations.ts'
 import type { AddressesDocument } from '../../src/server/features/nodes/addresses.ts'
 import type { TenantsDocument } from '../../src/server/features/tenants/tenant-operations.ts'
-import { useApp, useDocument, useMayWrite } from '../app.ts'
+import { useApp, useDocument, useCanWrite } from '../app.ts'
 import { Command } from '../parts/command.tsx'
 import { Dialog, DialogForm, Field, splitCommaList } from '../parts/dialog.tsx'
 import { pluralize } from '../parts/quantities.ts'
 import { ErrorNotice, StatusIndicator } from '../parts/state.tsx'
 import { TimeUntil } from '../parts/time.tsx'
 import { AgentState } from './agent-parts.tsx'
-import { ClientCommands, SAVE_JOIN_KEY } from './client-commands.ts'
+import { ClientCommands, SAVE_JOIN_KEY_COMMAND } from './client-commands.ts'
 
 const KEY_LIFETIMES = {
   '1h': 'an hour',
@@ -27,7 +27,7 @@ const KEY_LIFETIMES = {
 /** The "Add an agent" button and dialog, which creates a join key and shows how to enroll. */
 export function AddAgent({ onCreate }: { readonly onCreate?: () => void }): JSX.Element | null {
   const isOpen = useSignal(false)
-  if (!useMayWrite()) return null
+  if (!useCanWrite()) return null
   return (
     <>
       <button type="button" class="strong" onClick={() => (isOpen.value = true)}>
@@ -98,7 +98,10 @@ function JoinKeyFields(): JSX.Element {
             <option value="network">Network of hosts and ports</option>
           </select>
         </Field>
-        <Field title="Shared endpoints" hint="Optional; endpoints that every machine enrolled with this key may serve">
+        <Field
+          title="Shared endpoints"
+          hint="Optional; endpoints that every machine enrolled with this key may serve"
+        >
           <input name="shared" placeholder="acme" spellcheck={false} autocapitalize="off" />
         </Field>
         <Field title="Labels" hint="Optional; comma-separated">
@@ -148,8 +151,8 @@ function JoinKeyFields(): JSX.Element {
  */
 function buildJoinKeyRequest(form: FormData): JoinKeyRequestDocument {
   const getField = (name: string): string => ((form.get(name) ?? '') as string).trim()
-  const [names, uses] = [getField('names'), Number(getField('uses'))]
-  if (uses > 1 && !names.endsWith('*'))
+  const [names, maxUses] = [getField('names'), Number(getField('uses'))]
+  if (maxUses > 1 && !names.endsWith('*'))
     throw new Error('to enroll several machines, the name must end with *')
   const labels = splitCommaList(getField('labels')).map((text) => {
     const [, key, value] = /^\s*([^=]+?)\s*=\s*(.*?)\s*$/.exec(text) ?? []
@@ -157,16 +160,16 @@ function buildJoinKeyRequest(form: FormData): JoinKeyRequestDocument {
       throw new Error(`labels must have the form name=value, but got “${text}”`)
     return [key, value ?? ''] as const
   })
-  const [shared, reenroll] = [splitCommaList(getField('shared')), getField('reenroll')]
+  const [sharedEndpoints, reenroll] = [splitCommaList(getField('shared')), getField('reenroll')]
   return {
     names,
-    uses,
+    uses: maxUses,
     labels: Object.fromEntries(labels),
     expires_in: getField('expires_in'),
     tenant: getField('tenant'),
     approve: form.has('approve'),
     // Version 0.3.0 nodes reject these properties, so omit them when they have default values.
-    ...(shared.length > 0 && { shared }),
+    ...(sharedEndpoints.length > 0 && { shared: sharedEndpoints }),
     ...((reenroll === 'approve' || reenroll === 'allow') && { reenroll }),
   }
 }
@@ -183,22 +186,29 @@ function EnrollmentInstructions(props: {
   onDone: () => void
 }) {
   // oxlint-disable-next-line typescript/no-useless-default-assignment -- absent in 0.3.0
-  const { id, key, names, uses, shared = [], expires_at: expiresAt } = props.joinKey
+  const {
+    id,
+    key,
+    names,
+    uses: maxUses,
+    shared: sharedEndpoints = [],
+    expires_at: expiresAt,
+  } = props.joinKey
   const { value: addresses, failure } = useDocument<AddressesDocument>('/addresses', 60_000)
   const name = names.replace('*', '1')
-  const endpointId = shared[0]?.replace('*', '1') ?? name
-  const serves = props.isNetwork ? { allow: EXAMPLE_ALLOW_ENTRY } : { port: 3000 }
+  const endpointId = sharedEndpoints[0]?.replace('*', '1') ?? name
+  const serviceTarget = props.isNetwork ? { allow: EXAMPLE_ALLOW_ENTRY } : { port: 3000 }
   const commands = addresses && new ClientCommands(addresses, location.hostname)
   const doneButton = useRef<HTMLButtonElement>(null)
   useEffect(() => doneButton.current?.focus(), [])
   return (
     <div class="steps">
       <p>1. Run this on the machine. It keeps the key out of the shell history.</p>
-      <Command text={SAVE_JOIN_KEY} />
+      <Command text={SAVE_JOIN_KEY_COMMAND} />
       <p>2. Paste the key, and press Enter.</p>
       <Command text={key} />
       <p class="label">
-        The key is shown only once. It can enroll {pluralize(uses, 'machine')} and expires{' '}
+        The key is shown only once. It can enroll {pluralize(maxUses, 'machine')} and expires{' '}
         <TimeUntil time={expiresAt} />. Its id is <code>{id}</code>.
       </p>
       <p>
@@ -209,7 +219,9 @@ function EnrollmentInstructions(props: {
         {name !== names && ` Replace ${name} with a unique name for each machine.`}
       </p>
       <ErrorNotice failure={failure} />
-      {commands && <Command text={commands.enrollAgent({ name, endpointId, serves })} />}
+      {commands && (
+        <Command text={commands.enrollAgentCommand({ name, endpointId, serviceTarget })} />
+      )}
       {addresses?.downloads === true && (
         <p class="label">
           This installs Piko as a systemd service. It runs a script from this node as root.
@@ -232,8 +244,8 @@ function EnrollmentInstructions(props: {
 }
 
 function EnrollmentStatus({ name, joinKey }: { name: string; joinKey: CreatedJoinKeyDocument }) {
-  const search = new URLSearchParams({ tenant: joinKey.tenant_id, enrolled: 'true' })
-  const path = `/agents/${encodeURIComponent(name)}?${search}`
+  const searchParams = new URLSearchParams({ tenant: joinKey.tenant_id, enrolled: 'true' })
+  const path = `/agents/${encodeURIComponent(name)}?${searchParams}`
   const { value: agent } = useDocument<AgentDetailDocument>(path, 2_000)
   return (
     <p role="status">

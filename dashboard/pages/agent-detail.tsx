@@ -23,10 +23,10 @@ export function AgentDetail(): JSX.Element {
   const { path, query } = useApp().router.route.value
   const name = path[1] ?? ''
   const tenant = query.get('tenant') ?? ''
-  const search = new URLSearchParams({ tenant })
-  if (query.get('enrolled') === 'false') search.set('enrolled', 'false')
+  const searchParams = new URLSearchParams({ tenant })
+  if (query.get('enrolled') === 'false') searchParams.set('enrolled', 'false')
   const { value, failure, refresh } = useDocument<AgentDetailDocument>(
-    `/agents/${encodeURIComponent(name)}?${search}`,
+    `/agents/${encodeURIComponent(name)}?${searchParams}`,
     2_000,
   )
   const isNotFound = failure?.status === 404
@@ -61,10 +61,10 @@ export function AgentDetail(): JSX.Element {
       {agent !== undefined && <AgentNotice agent={agent} />}
       {agent !== undefined && (
         <div class="cards filled">
-          {Object.entries(buildDetailSections(agent)).map(([title, facts]) => (
+          {Object.entries(buildDetailSections(agent)).map(([title, properties]) => (
             <section key={title} class="card">
               <h2>{title}</h2>
-              <PropertyList entries={facts} />
+              <PropertyList entries={properties} />
             </section>
           ))}
         </div>
@@ -97,7 +97,7 @@ function AgentNotice({ agent }: { readonly agent: AgentDetailDocument }): JSX.El
 }
 
 function buildDetailSections(agent: AgentDetailDocument): Record<string, readonly PropertyEntry[]> {
-  const { enrollment, rtt_ms: rtt, endpoints, labels } = agent
+  const { enrollment, rtt_ms: rttMs, endpoints, labels } = agent
   const isPending = agent.state === 'pending'
   const keyId = enrollment?.join_key_id
   return {
@@ -111,7 +111,7 @@ function buildDetailSections(agent: AgentDetailDocument): Record<string, readonl
     Connection: [
       ['Tunnels', formatCount(agent.tunnels)],
       ['Nodes', formatNames(agent.nodes)],
-      ['RTT', rtt === undefined ? '' : formatLatency(rtt)],
+      ['RTT', rttMs === undefined ? '' : formatLatency(rttMs)],
       [
         'Endpoints',
         endpoints.length > 0 ? <AgentEndpoints key="ids" agent={agent} max={100} /> : '',

@@ -113,7 +113,7 @@ export function AgentActions(
   const { api } = useApp()
   const { name, state, enrollment } = props.agent
   if (enrollment === undefined) return null
-  const consequence =
+  const confirmationText =
     enrollment.cause === 'reimaged'
       ? 'Neither its old key pair nor the new one will be able to connect.'
       : 'Its tunnels will be closed, and it will not be able to reconnect.'
@@ -142,7 +142,7 @@ export function AgentActions(
         <Action
           key="remove"
           label="Remove"
-          confirmation={`Remove ${name}? ${consequence}`}
+          confirmation={`Remove ${name}? ${confirmationText}`}
           run={createHandler('POST', buildAgentPath(props.agent, '/remove'))}
         />
       )}

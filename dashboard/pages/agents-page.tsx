@@ -4,7 +4,7 @@ import type {
   AgentsDocument,
   ListedAgentDocument,
 } from '../../src/server/features/agents/directory/agent-operations.ts'
-import { useApp, useMayWrite } from '../app.ts'
+import { useApp, useCanWrite } from '../app.ts'
 import { Select, parseOption } from '../parts/select.tsx'
 import { DataTable, type Column } from '../parts/data-table.tsx'
 import { MoreRows, useLongList } from '../parts/long-list.tsx'
@@ -40,10 +40,14 @@ export function AgentsPage(): JSX.Element {
   const { query } = router.route.value
   const state = parseOption(STATES, query.get('state'), 'all')
   const sort = parseOption(SORT_ORDERS, query.get('sort'), 'name')
-  const q = query.get('q') ?? ''
-  const { value, failure, refresh } = useLongList<AgentsDocument>('/agents', { state, sort, q })
+  const searchQuery = query.get('q') ?? ''
+  const { value, failure, refresh } = useLongList<AgentsDocument>('/agents', {
+    state,
+    sort,
+    q: searchQuery,
+  })
   const batch = useMemo(() => new AgentBatch(api), [api])
-  useEffect(() => batch.clearSelection(), [batch, state, q])
+  useEffect(() => batch.clearSelection(), [batch, state, searchQuery])
   const enrolledAgents = value?.agents.filter(isEnrolled) ?? []
   return (
     <>
@@ -51,7 +55,7 @@ export function AgentsPage(): JSX.Element {
         <h1>Agents</h1>
         <SearchField
           label="Search by name, label, address, version…"
-          value={q}
+          value={searchQuery}
           onSearch={(text) => router.setQuery({ q: text, rows: undefined })}
         />
         <Select
@@ -82,7 +86,7 @@ export function AgentsPage(): JSX.Element {
           {value.total > 0 ? (
             <AgentTable result={value} batch={batch} onChange={refresh} />
           ) : (
-            <NoAgents isSearch={q !== '' || state !== 'all'} />
+            <NoAgents isSearch={searchQuery !== '' || state !== 'all'} />
           )}
         </>
       )}
@@ -120,15 +124,15 @@ interface TableProps {
 function AgentTable({ result: { agents, total }, batch, onChange }: TableProps): JSX.Element {
   const enrolledAgents = agents.filter(isEnrolled)
   const nameColumn =
-    useMayWrite() && enrolledAgents.length > 0
+    useCanWrite() && enrolledAgents.length > 0
       ? buildSelectableNameColumn(batch, enrolledAgents)
       : NAME_COLUMN
   const hasTenants = agents.some(({ tenant_id: tenant }) => tenant !== '')
-  const actions: Column<ListedAgentDocument> = {
+  const actionsColumn: Column<ListedAgentDocument> = {
     title: '',
     cell: (agent) => <AgentActions agent={agent} onChange={onChange} />,
   }
-  const columns = [nameColumn, ...(hasTenants ? [TENANT_COLUMN] : []), ...COLUMNS, actions]
+  const columns = [nameColumn, ...(hasTenants ? [TENANT_COLUMN] : []), ...COLUMNS, actionsColumn]
   return (
     <div class="agents">
       <DataTable caption="Agents" columns={columns} rows={agents} getRowKey={buildAgentHref} />
@@ -243,7 +247,7 @@ const COLUMNS: readonly Column<ListedAgentDocument>[] = [
   {
     title: 'RTT',
     isNumber: true,
-    cell: ({ rtt_ms: rtt }) => (rtt === undefined ? '–' : formatLatency(rtt)),
+    cell: ({ rtt_ms: rttMs }) => (rttMs === undefined ? '–' : formatLatency(rttMs)),
   },
   {
     title: 'Endpoints',

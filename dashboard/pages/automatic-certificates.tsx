@@ -4,7 +4,7 @@ import type {
   CertificatesDocument,
 } from '../../src/server/features/acme/certificate-documents.ts'
 import { compareNaturally } from '../../src/std/natural-order.ts'
-import { useMayWrite } from '../app.ts'
+import { useCanWrite } from '../app.ts'
 import { type Column, DataTable } from '../parts/data-table.tsx'
 import { formatCount } from '../parts/quantities.ts'
 import { StatusIndicator } from '../parts/state.tsx'
@@ -56,9 +56,9 @@ interface Props {
 
 /** Lists the ACME certificates that the cluster manages, with the last error of failed orders. */
 export function AutomaticCertificates({ status, onChange }: Props): JSX.Element {
-  const { directory, account_url: account, certificates } = status
-  const mayWrite = useMayWrite()
-  const actions: Column<CertificateDocument> = {
+  const { directory: directoryUrl, account_url: accountUrl, certificates } = status
+  const canWrite = useCanWrite()
+  const actionsColumn: Column<CertificateDocument> = {
     title: 'Actions',
     // Keyed by issue time, so that a new certificate resets the buttons' status messages.
     cell: (certificate) => (
@@ -76,17 +76,17 @@ export function AutomaticCertificates({ status, onChange }: Props): JSX.Element 
       <h2>Automatic certificates</h2>
       <DataTable
         caption="Automatic certificates"
-        columns={mayWrite ? [...COLUMNS, actions] : COLUMNS}
+        columns={canWrite ? [...COLUMNS, actionsColumn] : COLUMNS}
         rows={sortedCertificates.slice(0, ROWS_MAX)}
         getRowKey={({ name }) => name}
       />
       <p class="label">
-        ACME directory {directory}
-        {account && `, account ${account}`}.
+        ACME directory {directoryUrl}
+        {accountUrl && `, account ${accountUrl}`}.
         {hiddenCount > 0 &&
           ` Run piko status certificates to see ${formatCount(hiddenCount)} more.`}
       </p>
-      {account && <NewAccountButton onChange={onChange} />}
+      {accountUrl && <NewAccountButton onChange={onChange} />}
     </section>
   )
 }

@@ -2,7 +2,7 @@ import { type Signal, useSignal } from '@preact/signals'
 import type { JSX } from 'preact'
 import type { CapturedRequestsDocument } from '../../src/server/features/inspector/capture-operations.ts'
 import type { ClusterDocument } from '../../src/server/features/nodes/cluster-operations.ts'
-import { useDocument, useMayWrite } from '../app.ts'
+import { useDocument, useCanWrite } from '../app.ts'
 import { Action } from '../parts/action.tsx'
 import { Select } from '../parts/select.tsx'
 import { saveFile } from '../parts/save-file.ts'
@@ -24,7 +24,7 @@ export function CaptureStart({ reader }: ReaderProps): JSX.Element {
     await reader.start(duration.value)
     return 'Recording is starting on all nodes.'
   }
-  if (!useMayWrite()) return <EmptyState title="There is no capture for this endpoint." />
+  if (!useCanWrite()) return <EmptyState title="There is no capture for this endpoint." />
   return (
     <EmptyState title="Record every request to this endpoint.">
       <p>

@@ -98,12 +98,13 @@ function CaptureStatus({ capture }: { readonly capture: CapturedRequestsDocument
 
 /** Shows notices about data missing from the capture: dropped requests and unrecorded bodies. */
 function CaptureNotes({ capture }: { readonly capture: CapturedRequestsDocument }): JSX.Element {
-  const { dropped, bodies } = capture
+  const { dropped: droppedCount, bodies } = capture
   return (
     <>
-      {dropped > 0 && (
+      {droppedCount > 0 && (
         <p class="notice">
-          {formatCount(dropped)} older requests were dropped: nodes keep at most 5,000 or 8 MiB.
+          {formatCount(droppedCount)} older requests were dropped: nodes keep at most 5,000 or 8
+          MiB.
         </p>
       )}
       {!bodies && (

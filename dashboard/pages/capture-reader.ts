@@ -18,7 +18,7 @@ const FINISHED_POLL_MS = 5_000
  * How long a new capture may take to propagate to the other nodes. 404 responses are ignored during
  * this time.
  */
-const PROPAGATION_MS = 3_000
+const PROPAGATION_DELAY_MS = 3_000
 
 export type CapturedRequest = LoggedRequest & CapturedRequestDocument
 
@@ -135,7 +135,7 @@ export class CaptureReader {
   }
 
   private get isPropagating(): boolean {
-    return performance.now() - this.startedAtMs < PROPAGATION_MS
+    return performance.now() - this.startedAtMs < PROPAGATION_DELAY_MS
   }
 
   private reset(): void {

@@ -3,7 +3,7 @@ import type {
   CaptureDocument,
   CapturesDocument,
 } from '../../src/server/features/inspector/capture-operations.ts'
-import { useDocument, useMayWrite } from '../app.ts'
+import { useDocument, useCanWrite } from '../app.ts'
 import { StatusIndicator } from '../parts/state.tsx'
 import { Age, TimeUntil } from '../parts/time.tsx'
 import { buildHref } from '../router.ts'
@@ -19,7 +19,7 @@ export function CaptureLink({ endpoint }: { endpoint: Required<CommandEndpoint> 
   const capture = useCaptures().find(
     ({ endpoint_id: endpointId, tenant_id: tenant }) => endpointId === id && tenant === tenantId,
   )
-  if (!useMayWrite() && capture === undefined) return null
+  if (!useCanWrite() && capture === undefined) return null
   return (
     <a class="button capture" href={buildHref(['endpoints', id, 'capture'], { tenant: tenantId })}>
       {capture === undefined ? (

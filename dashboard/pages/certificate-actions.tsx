@@ -2,7 +2,7 @@ import type { JSX } from 'preact'
 import type {
   AccountDocument,
   CertificateDocument,
-  RequestedDocument,
+  OrderRequestedDocument,
   RevokedDocument,
 } from '../../src/server/features/acme/certificate-documents.ts'
 import { useApp } from '../app.ts'
@@ -22,7 +22,7 @@ export function CertificateActions({
   const { api, nowMs } = useApp()
   const runAction = async (verb: string): Promise<string> => {
     const path = `/certificates/${encodeURIComponent(name)}/${verb}`
-    const result = await api.call<RequestedDocument | RevokedDocument>('POST', path)
+    const result = await api.call<OrderRequestedDocument | RevokedDocument>('POST', path)
     onChange()
     const outcome = 'next' in result ? 'Revoked.' : 'A certificate is being ordered.'
     return [outcome, ...(result.warnings ?? []).map(toSentence)].join(' ')

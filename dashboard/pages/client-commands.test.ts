@@ -23,17 +23,17 @@ test.each([
     `curl http://ops.example:8000 -H 'x-piko-endpoint: a' -H "x-piko-authorization: Bearer $TOKEN"`,
   ],
 ])('ClientCommands: builds the curl command for %s with proxy port %j', (id, proxy, command) => {
-  expect(commands(proxy).curl({ id })).toBe(command)
+  expect(commands(proxy).curlCommand({ id })).toBe(command)
 })
 
 test("ClientCommands: sends the endpoint and tenant headers for a tenant's endpoint", () => {
-  expect(commands(WILDCARD).curl({ id: 'shop', tenantId: 'acme' })).toBe(
+  expect(commands(WILDCARD).curlCommand({ id: 'shop', tenantId: 'acme' })).toBe(
     "curl https://piko.example -H 'x-piko-endpoint: shop' -H 'x-piko-tenant-id: acme'",
   )
 })
 
 test('ClientCommands: adds a token flag to the agent command if the upstream port requires one', () => {
-  expect(commands({}, { needs_token: true }).agent({ id: 'a' }, 3000)).toBe(
+  expect(commands({}, { needs_token: true }).agentCommand({ id: 'a' }, 3000)).toBe(
     'piko agent http a 3000 --connect.url http://ops.example:8001 --connect.token "$TOKEN"',
   )
 })
@@ -54,7 +54,9 @@ test.each([
 ])(
   'ClientCommands: builds the "piko forward" command for the endpoint %j and the target %s',
   (endpoint, target, rest) => {
-    expect(commands(WILDCARD).forward(endpoint, 5432, target)).toBe(`piko forward tcp ${rest}`)
+    expect(commands(WILDCARD).forwardCommand(endpoint, 5432, target)).toBe(
+      `piko forward tcp ${rest}`,
+    )
   },
 )
 

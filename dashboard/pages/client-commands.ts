@@ -14,16 +14,18 @@ interface EnrollmentOptions {
   readonly name: string
   readonly endpointId: string
   /** What the agent exposes: a local HTTP port, or a network with this allowlist entry. */
-  readonly serves: { readonly port: number } | { readonly allow: string }
+  readonly serviceTarget: { readonly port: number } | { readonly allow: string }
 }
 
 const JOIN_KEY_FILE = 'join.key'
+
+const JOIN_KEY_PROMPT = "printf 'Join key: '"
 
 /**
  * A shell command that saves a join key read from the terminal, which keeps the key out of the
  * process list and the shell history.
  */
-export const SAVE_JOIN_KEY = `(umask 077; printf 'Join key: '; head -n 1 > ${JOIN_KEY_FILE})`
+export const SAVE_JOIN_KEY_COMMAND = `(umask 077; ${JOIN_KEY_PROMPT}; head -n 1 > ${JOIN_KEY_FILE})`
 
 /** Builds client and agent commands for this cluster, quoted for a POSIX shell. */
 export class ClientCommands {
@@ -41,7 +43,7 @@ export class ClientCommands {
    * `https://*.piko.example.com`, the endpoint id becomes the subdomain. Other URLs need the
    * `x-piko-endpoint` header, as do tenant endpoints and ids that aren't valid DNS labels.
    */
-  curl({ id, tenantId = '' }: CommandEndpoint): string {
+  curlCommand({ id, tenantId = '' }: CommandEndpoint): string {
     const { proxy } = this.addresses
     const url = this.getPortUrl(proxy)
     const isDnsLabel = /^[a-z0-9]([a-z0-9-]*[a-z0-9])?$/.test(id)
@@ -55,44 +57,44 @@ export class ClientCommands {
   }
 
   /** Builds a command that forwards a local port to a TCP endpoint, or to a network's `target`. */
-  forward({ id, tenantId }: CommandEndpoint, port: number, target?: string): string {
+  forwardCommand({ id, tenantId }: CommandEndpoint, port: number, target?: string): string {
     const flags = target === undefined ? [] : [`--target ${shellQuote(target)}`]
     const allFlags = [...flags, ...this.connectFlags('proxy', tenantId)]
     return buildCommandParts('piko forward tcp', [String(port), id], allFlags).join(' ')
   }
 
   /** Builds a command that runs a local SOCKS proxy for all targets of a network. */
-  socks({ id, tenantId }: CommandEndpoint): string {
+  socksCommand({ id, tenantId }: CommandEndpoint): string {
     const flags = this.connectFlags('proxy', tenantId)
     return buildCommandParts('piko forward socks', ['1080', id], flags).join(' ')
   }
 
   /** Builds a command that runs an agent for the HTTP service on a local port. */
-  agent({ id, tenantId }: CommandEndpoint, port: number): string {
+  agentCommand({ id, tenantId }: CommandEndpoint, port: number): string {
     const flags = this.connectFlags('upstream', tenantId)
     return buildCommandParts('piko agent http', [id, String(port)], flags).join(' ')
   }
 
   /**
-   * Builds a command that enrolls an agent with the key saved by SAVE_JOIN_KEY. The key determines
-   * the tenant. If the node serves downloads, the command downloads Piko and installs it as a
-   * service.
+   * Builds a command that enrolls an agent with the key saved by SAVE_JOIN_KEY_COMMAND. The key
+   * determines the tenant. If the node serves downloads, the command downloads Piko and installs it
+   * as a service.
    */
-  enrollAgent({ name, endpointId, serves }: EnrollmentOptions): string {
+  enrollAgentCommand({ name, endpointId, serviceTarget }: EnrollmentOptions): string {
     const url = this.getPortUrl(this.addresses.upstream)
     const usesInstaller = this.addresses.downloads === true
     const [kind, operands, allow] =
-      'port' in serves
-        ? ['http', [endpointId, String(serves.port)], []]
-        : ['network', [endpointId], [`--allow ${shellQuote(serves.allow)}`]]
+      'port' in serviceTarget
+        ? ['http', [endpointId, String(serviceTarget.port)], []]
+        : ['network', [endpointId], [`--allow ${shellQuote(serviceTarget.allow)}`]]
     const flags = [
       ...allow,
       `--connect.name ${shellQuote(name)}`,
       `--connect.join-key-file ${JOIN_KEY_FILE}`,
     ]
     if (usesInstaller) {
-      const script = shellQuote(`${url.replace(/\/+$/, '')}/piko/v1/install.sh`)
-      const command = `curl -fsSL ${script} | sudo sh -s --`
+      const scriptUrl = shellQuote(`${url.replace(/\/+$/, '')}/piko/v1/install.sh`)
+      const command = `curl -fsSL ${scriptUrl} | sudo sh -s --`
       return [command, ...buildCommandParts(kind, operands, flags)].join(' \\\n  ')
     }
     flags.push(
@@ -121,10 +123,10 @@ export class ClientCommands {
  * that they are not parsed as flags. This can happen because agents choose their own endpoint ids.
  */
 function buildCommandParts(command: string, operands: readonly string[], flags: readonly string[]) {
-  const words = operands.map(shellQuote).join(' ')
+  const quotedOperands = operands.map(shellQuote).join(' ')
   return operands.some((operand) => operand.startsWith('-'))
-    ? [command, ...flags, `-- ${words}`]
-    : [`${command} ${words}`, ...flags]
+    ? [command, ...flags, `-- ${quotedOperands}`]
+    : [`${command} ${quotedOperands}`, ...flags]
 }
 
 /**

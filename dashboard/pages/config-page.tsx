@@ -19,11 +19,13 @@ export function ConfigPage(): JSX.Element {
   const { router } = useApp()
   const { query } = router.route.value
   const { value, failure } = useDocument<ConfigDocument>('/config', 60_000)
-  const q = (query.get('q') ?? '').toLowerCase()
-  const includesDefaults = query.get('shown') === 'all' || q !== ''
+  const searchQuery = (query.get('q') ?? '').toLowerCase()
+  const includesDefaults = query.get('shown') === 'all' || searchQuery !== ''
   const settings = (value?.settings ?? []).filter(
     ({ name, source, needs_restart: needsRestart }) => {
-      return name.includes(q) && (includesDefaults || source !== 'default' || needsRestart)
+      return (
+        name.includes(searchQuery) && (includesDefaults || source !== 'default' || needsRestart)
+      )
     },
   )
   return (
@@ -39,7 +41,7 @@ export function ConfigPage(): JSX.Element {
           label="Settings"
           value={includesDefaults ? 'all' : 'set'}
           options={FILTERS}
-          onChange={(shown) => router.setQuery({ shown, q: undefined })}
+          onChange={(filterName) => router.setQuery({ shown: filterName, q: undefined })}
         />
         {value !== undefined && (
           <span class="label count">
@@ -58,7 +60,9 @@ export function ConfigPage(): JSX.Element {
       )}
       {value !== undefined && settings.length === 0 && (
         <EmptyState
-          title={q === '' ? 'This node uses only default settings.' : 'No matching settings.'}
+          title={
+            searchQuery === '' ? 'This node uses only default settings.' : 'No matching settings.'
+          }
         >
           <p>
             For a description of all settings, run <code>piko help server</code>

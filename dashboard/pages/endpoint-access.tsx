@@ -16,13 +16,13 @@ export function EndpointAccess({ endpoint }: AccessProps): JSX.Element {
   const url = path.value.startsWith('/') ? path.value : `/${path.value}`
   const query = new URLSearchParams({ url, endpoint: endpoint.id, tenant: endpoint.tenantId })
   const { value } = useDocument<ExplanationDocument>(`/access/explain?${query}`, 5_000)
-  const { rules = [], applied = [] } = value ?? {}
+  const { rules = [], applied: appliedRules = [] } = value ?? {}
   const columns: readonly Column<RuleDocument>[] = [
     { title: 'Rule', cell: ({ number, name }) => `${number} (${name ?? 'configuration'})` },
     { title: 'Endpoints', cell: (rule) => rule.endpoint },
     { title: 'Path', cell: (rule) => rule.path ?? 'all' },
     { title: 'Allows', cell: ({ admits }) => admits },
-    { title: 'Applies', cell: ({ number }) => (applied.includes(number) ? <b>yes</b> : 'no') },
+    { title: 'Applies', cell: ({ number }) => (appliedRules.includes(number) ? <b>yes</b> : 'no') },
   ]
   return (
     <section>
@@ -44,7 +44,7 @@ export function EndpointAccess({ endpoint }: AccessProps): JSX.Element {
           caption="Rules"
           columns={columns}
           rows={rules}
-          getRowKey={(r) => String(r.number)}
+          getRowKey={(rule) => String(rule.number)}
         />
       )}
     </section>

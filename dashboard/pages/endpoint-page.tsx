@@ -157,12 +157,12 @@ function ConnectInstructions({
   return port === undefined ? (
     <>
       <h2>Send a request</h2>
-      <ClientCommand build={(commands) => commands.curl(endpoint)} />
+      <ClientCommand buildCommand={(commands) => commands.curlCommand(endpoint)} />
     </>
   ) : (
     <>
       <h2>Connect to it</h2>
-      <ClientCommand build={(commands) => commands.forward(endpoint, port)} />
+      <ClientCommand buildCommand={(commands) => commands.forwardCommand(endpoint, port)} />
       <p class="label">Clients can then connect to localhost:{port}.</p>
     </>
   )
@@ -174,12 +174,12 @@ interface NetworkProps extends ViewProps {
 }
 
 /** Matches an allowlist entry with a single host and a single port. */
-const SINGLE_TARGET = /^[\w[][\w.:\]-]*:\d+$/
+const SINGLE_TARGET_PATTERN = /^[\w[][\w.:\]-]*:\d+$/
 
 function NetworkDetails({ endpoint, detail, services }: NetworkProps): JSX.Element {
   const tunnels = detail?.connected ?? []
   const target = detail?.network?.allow
-    ?.filter((entry) => SINGLE_TARGET.test(entry))
+    ?.filter((entry) => SINGLE_TARGET_PATTERN.test(entry))
     .find((entry) => tunnels.every(({ network }) => network?.allow?.includes(entry)))
   return (
     <div class="kind">
@@ -189,12 +189,14 @@ function NetworkDetails({ endpoint, detail, services }: NetworkProps): JSX.Eleme
         <section class="card">
           <h2>Access its targets</h2>
           <p class="label">All targets, through a SOCKS proxy at localhost:1080:</p>
-          <ClientCommand build={(commands) => commands.socks(endpoint)} />
+          <ClientCommand buildCommand={(commands) => commands.socksCommand(endpoint)} />
           {target !== undefined && (
             <>
               <p class="label">A single target, at localhost:{pickLocalPort(target)}:</p>
               <ClientCommand
-                build={(commands) => commands.forward(endpoint, pickLocalPort(target), target)}
+                buildCommand={(commands) =>
+                  commands.forwardCommand(endpoint, pickLocalPort(target), target)
+                }
               />
             </>
           )}
@@ -222,7 +224,7 @@ function EndpointStatus({ endpoint, traffic }: EndpointStatusProps): JSX.Element
   const {
     state,
     online_since: onlineSince,
-    gone_since: goneSince,
+    gone_since: offlineSince,
     first_seen: firstSeen,
   } = endpoint
   const title = `First seen ${new Date(firstSeen).toLocaleString()}`
@@ -236,7 +238,7 @@ function EndpointStatus({ endpoint, traffic }: EndpointStatusProps): JSX.Element
         </StatusIndicator>
       ) : (
         <StatusIndicator tone="bad">
-          Gone for <Age since={goneSince ?? onlineSince} />
+          Gone for <Age since={offlineSince ?? onlineSince} />
         </StatusIndicator>
       )}
     </span>
@@ -247,17 +249,17 @@ function UnregisteredEndpoint({ endpoint }: ViewProps): JSX.Element {
   return (
     <EmptyState title="No agent has registered this endpoint recently.">
       <p>Requests to it get a 502. To expose a service on port 3000, run:</p>
-      <ClientCommand build={(commands) => commands.agent(endpoint, 3000)} />
+      <ClientCommand buildCommand={(commands) => commands.agentCommand(endpoint, 3000)} />
     </EmptyState>
   )
 }
 
 function ClientCommand({
-  build,
+  buildCommand,
 }: {
-  build: (commands: ClientCommands) => string
+  buildCommand: (commands: ClientCommands) => string
 }): JSX.Element | null {
   const { value: addresses } = useDocument<AddressesDocument>('/addresses', 60_000)
   if (addresses === undefined) return null
-  return <Command text={build(new ClientCommands(addresses, location.hostname))} />
+  return <Command text={buildCommand(new ClientCommands(addresses, location.hostname))} />
 }

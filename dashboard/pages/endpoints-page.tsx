@@ -31,12 +31,12 @@ export function EndpointsPage(): JSX.Element {
   const { query } = router.route.value
   const state = parseOption(STATES, query.get('state'), 'online')
   const sort = parseOption(SORT_ORDERS, query.get('sort'), 'name')
-  const q = query.get('q') ?? ''
+  const searchQuery = query.get('q') ?? ''
   const node = query.get('node') ?? ''
   const { value: result, failure } = useLongList<EndpointsDocument>('/endpoints', {
     state,
     sort,
-    q,
+    q: searchQuery,
     node,
   })
   const { value: traffic } = useDocument<EndpointTrafficDocument>('/traffic/endpoints', 5_000)
@@ -46,7 +46,7 @@ export function EndpointsPage(): JSX.Element {
         <h1>Endpoints</h1>
         <SearchField
           label="Search by name or label"
-          value={q}
+          value={searchQuery}
           onSearch={(text) => router.setQuery({ q: text, rows: undefined })}
         />
         <Select
@@ -73,7 +73,11 @@ export function EndpointsPage(): JSX.Element {
       </header>
       <ErrorNotice failure={failure} />
       {result !== undefined && (
-        <EndpointTable result={result} traffic={traffic} isSearch={q !== '' || node !== ''} />
+        <EndpointTable
+          result={result}
+          traffic={traffic}
+          isSearch={searchQuery !== '' || node !== ''}
+        />
       )}
     </>
   )
@@ -176,11 +180,11 @@ const COLUMNS: readonly Column<Row>[] = [
 ]
 
 function EndpointStatus({ row }: { readonly row: Row }): JSX.Element {
-  const { state, online_since: onlineSince, gone_since: goneSince, lastMinute } = row
+  const { state, online_since: onlineSince, gone_since: offlineSince, lastMinute } = row
   if (state !== 'online') {
     return (
       <StatusIndicator tone="idle">
-        Gone for <Age since={goneSince ?? onlineSince} />
+        Gone for <Age since={offlineSince ?? onlineSince} />
       </StatusIndicator>
     )
   }

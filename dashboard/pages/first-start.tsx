@@ -40,12 +40,12 @@ function Steps({ addresses }: { readonly addresses: AddressesDocument }): JSX.El
       </li>
       <li>
         <p>Start an agent on the same machine:</p>
-        <Command text={commands.agent(EXAMPLE_ENDPOINT, 3000)} />
+        <Command text={commands.agentCommand(EXAMPLE_ENDPOINT, 3000)} />
         {upstream.needs_token && <TokenHint port="upstream" />}
       </li>
       <li>
         <p>Send a request through Piko:</p>
-        <Command text={commands.curl(EXAMPLE_ENDPOINT)} />
+        <Command text={commands.curlCommand(EXAMPLE_ENDPOINT)} />
         {proxy.needs_token && <TokenHint port="proxy" />}
       </li>
     </ol>

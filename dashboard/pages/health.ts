@@ -51,7 +51,7 @@ const CLIENT_SIDE_CAUSES: ReadonlySet<string> = new Set(['client_closed', 'clien
 export function assessHealth(inputs: HealthInputs): Health {
   const { cluster, traffic, limits, reportedProblems, nowMs } = inputs
   const requests = traffic?.points.reduce((sum, point) => sum + point.requests, 0) ?? 0
-  const failed = traffic === undefined ? 0 : countFailures(getFailureCounts(traffic))
+  const failedCount = traffic === undefined ? 0 : countFailures(getFailureCounts(traffic))
   const problems = [
     ...(reportedProblems === undefined ? [] : mergeReportedProblems(reportedProblems)),
     ...findNodeProblems(cluster),
@@ -59,10 +59,10 @@ export function assessHealth(inputs: HealthInputs): Health {
     ...(traffic === undefined ? [] : findErrorRateProblems(traffic)),
     ...(limits === undefined ? [] : findCertificateProblems(limits, nowMs)),
   ]
-  const { active } = cluster.nodes
+  const { active: activeCount } = cluster.nodes
   const summary = [
-    `${pluralize(active, 'node')} and ${pluralize(cluster.endpoints, 'endpoint')} are online.`,
-    ...(traffic === undefined ? [] : [summarizeTraffic(failed, requests)]),
+    `${pluralize(activeCount, 'node')} and ${pluralize(cluster.endpoints, 'endpoint')} are online.`,
+    ...(traffic === undefined ? [] : [summarizeTraffic(failedCount, requests)]),
   ]
   return { summary: summary.join(' '), problems }
 }
@@ -80,7 +80,7 @@ export interface FailingEndpoint {
   /** The most frequent failure cause. */
   readonly cause: string
   /** The number of failed requests in the last minute. */
-  readonly failed: number
+  readonly failedCount: number
   readonly requests: number
 }
 
@@ -89,25 +89,27 @@ export interface FailingEndpoint {
  * failures first.
  */
 export function findFailingEndpoints({
-  failing,
+  failing: failingEndpoints,
 }: Pick<TrafficDocument, 'failing'>): readonly FailingEndpoint[] {
-  return failing.flatMap(({ endpoint_id: id, tenant_id: tenantId, requests, ...outcomes }) => {
-    const causes = Object.entries(getFailureCounts(outcomes))
-      .filter(([cause, count]) => count > 0 && !CLIENT_SIDE_CAUSES.has(cause))
-      .toSorted(([, a], [, b]) => b - a)
-    const [topCause] = causes
-    const failed = causes.reduce((sum, [, count]) => sum + count, 0)
-    if (topCause === undefined || failed < requests * ERROR_RATE_THRESHOLD) return []
-    return [{ id, tenantId, cause: topCause[0], failed, requests }]
-  })
+  return failingEndpoints.flatMap(
+    ({ endpoint_id: id, tenant_id: tenantId, requests, ...outcomes }) => {
+      const causes = Object.entries(getFailureCounts(outcomes))
+        .filter(([cause, count]) => count > 0 && !CLIENT_SIDE_CAUSES.has(cause))
+        .toSorted(([, a], [, b]) => b - a)
+      const [topCause] = causes
+      const failedCount = causes.reduce((sum, [, count]) => sum + count, 0)
+      if (topCause === undefined || failedCount < requests * ERROR_RATE_THRESHOLD) return []
+      return [{ id, tenantId, cause: topCause[0], failedCount, requests }]
+    },
+  )
 }
 
-function summarizeTraffic(failed: number, requests: number): string {
+function summarizeTraffic(failedCount: number, requests: number): string {
   if (requests === 0) return 'No requests in the last 15 minutes.'
-  if (failed === 0)
+  if (failedCount === 0)
     return `No failures in the last 15 minutes (${pluralize(requests, 'request')}).`
   return (
-    `${formatCount(failed)} of ${pluralize(requests, 'request')} ` +
+    `${formatCount(failedCount)} of ${pluralize(requests, 'request')} ` +
     'failed in the last 15 minutes.'
   )
 }
@@ -165,8 +167,8 @@ function findMissingReports(
 function findErrorRateProblems(traffic: TrafficDocument): Problem[] {
   const errorRate = getRecentErrorRate(traffic)
   if (errorRate === 0) return []
-  const text =
-    `${formatPercent(errorRate)} of requests in the last ` + 'minute failed or returned a 5xx.'
+  const percent = formatPercent(errorRate)
+  const text = `${percent} of requests in the last minute failed or returned a 5xx.`
   return [{ tone: 'warning', text, page: 'requests', query: { status: '5xx' } }]
 }
 
@@ -177,10 +179,10 @@ export function getRecentErrorRate(traffic: TrafficDocument): number {
   const errors = recentPoints.reduce((sum, point) => sum + point.errors, 0)
   // The per-point error counts include client-side errors. Cap their sum at the total number of
   // errors that were not caused by clients.
-  const failed =
+  const failedCount =
     Math.min(errors, countFailures(traffic.errors)) +
     recentPoints.reduce((sum, point) => sum + countServiceErrors(point), 0)
-  const errorRate = requests === 0 ? 0 : failed / requests
+  const errorRate = requests === 0 ? 0 : failedCount / requests
   return errorRate < ERROR_RATE_THRESHOLD ? 0 : errorRate
 }
 

@@ -20,12 +20,12 @@ type JoinKey = JoinKeysDocument['join_keys'][number]
  */
 export function JoinKeysPage(): JSX.Element {
   const { router } = useApp()
-  const q = router.route.value.query.get('q') ?? ''
+  const searchQuery = router.route.value.query.get('q') ?? ''
   const { value, failure, refresh } = useDocument<JoinKeysDocument>('/join-keys', 5_000)
-  const words = q.toLowerCase().split(/\s+/)
+  const searchTerms = searchQuery.toLowerCase().split(/\s+/)
   const keys = value?.join_keys.filter(({ id, names, tenant_id: tenant, labels }) => {
     const text = [id, names, tenant, ...formatLabels(labels)].join('\n').toLowerCase()
-    return words.every((word) => text.includes(word))
+    return searchTerms.every((term) => text.includes(term))
   })
   return (
     <>
@@ -38,7 +38,7 @@ export function JoinKeysPage(): JSX.Element {
         </h1>
         <SearchField
           label="Search by name, label or id"
-          value={q}
+          value={searchQuery}
           onSearch={(text) => router.setQuery({ q: text, rows: undefined })}
         />
         <span class="actions">
@@ -47,7 +47,7 @@ export function JoinKeysPage(): JSX.Element {
       </header>
       <ErrorNotice failure={failure} />
       {keys?.length === 0 && (
-        <EmptyState title={q === '' ? 'No join keys.' : 'No matching join keys.'}>
+        <EmptyState title={searchQuery === '' ? 'No join keys.' : 'No matching join keys.'}>
           <p>A key is listed until it is deleted, or for a week after it has expired.</p>
         </EmptyState>
       )}
@@ -64,7 +64,7 @@ function KeyTable({ keys, onChange }: { keys: readonly JoinKey[]; onChange: () =
     onChange()
     return ''
   }
-  const actions: Column<JoinKey> = {
+  const actionsColumn: Column<JoinKey> = {
     title: '',
     cell: (key) => (
       <span class="actions">
@@ -80,7 +80,7 @@ function KeyTable({ keys, onChange }: { keys: readonly JoinKey[]; onChange: () =
     ),
   }
   const hasTenants = rows.some(({ tenant_id: tenant }) => tenant !== '')
-  const columns = [NAMES_COLUMN, ...(hasTenants ? [TENANT_COLUMN] : []), ...COLUMNS, actions]
+  const columns = [NAMES_COLUMN, ...(hasTenants ? [TENANT_COLUMN] : []), ...COLUMNS, actionsColumn]
   return (
     <div class="agents">
       <DataTable caption="Join keys" columns={columns} rows={rows} getRowKey={({ id }) => id} />
@@ -109,14 +109,19 @@ const REENROLL_LABELS = {
 
 const COLUMNS: readonly Column<JoinKey>[] = [
   { title: 'State', cell: (key) => <KeyState joinKey={key} /> },
-  { title: 'Used', cell: ({ used, uses }) => `${formatCount(used)} of ${formatCount(uses)}` },
+  {
+    title: 'Used',
+    cell: ({ used, uses: maxUses }) => `${formatCount(used)} of ${formatCount(maxUses)}`,
+  },
   {
     title: 'Endpoints',
     // oxlint-disable-next-line typescript/no-useless-default-assignment -- absent in 0.3.0
-    cell: ({ listen, shared = [] }) => (
+    cell: ({ listen, shared: sharedEndpoints = [] }) => (
       <>
         {listen.join(', ')}
-        {shared.length > 0 && <span class="detail">shared: {shared.join(', ')}</span>}
+        {sharedEndpoints.length > 0 && (
+          <span class="detail">shared: {sharedEndpoints.join(', ')}</span>
+        )}
       </>
     ),
   },
@@ -143,7 +148,7 @@ const COLUMNS: readonly Column<JoinKey>[] = [
 ]
 
 function KeyState({
-  joinKey: { used, uses, expires_at: expiresAt },
+  joinKey: { used, uses: maxUses, expires_at: expiresAt },
 }: {
   joinKey: JoinKey
 }): JSX.Element {
@@ -159,7 +164,7 @@ function KeyState({
   }
   return (
     <>
-      {used < uses ? (
+      {used < maxUses ? (
         <StatusIndicator tone="good">Valid</StatusIndicator>
       ) : (
         <StatusIndicator tone="idle">Used up</StatusIndicator>

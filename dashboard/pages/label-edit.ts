@@ -14,10 +14,10 @@ export interface LabelRow {
 
 /** Builds one row for each label name that any of the agents has. */
 export function buildLabelRows(agentLabels: readonly Labels[]): LabelRow[] {
-  const maps = agentLabels.map((labels) => new Map(Object.entries(labels)))
-  const names = new Set(maps.flatMap((labels) => [...labels.keys()]))
+  const labelMaps = agentLabels.map((labels) => new Map(Object.entries(labels)))
+  const names = new Set(labelMaps.flatMap((labels) => [...labels.keys()]))
   return [...names].toSorted(compareNaturally).map((name) => {
-    const [value, ...otherValues] = new Set(maps.map((labels) => labels.get(name)))
+    const [value, ...otherValues] = new Set(labelMaps.map((labels) => labels.get(name)))
     return { name, value: otherValues.length === 0 ? value : undefined }
   })
 }

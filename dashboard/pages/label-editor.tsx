@@ -6,7 +6,7 @@ import type {
 } from '../../src/server/features/agents/directory/agent-operations.ts'
 import type { WriteResult } from '../../src/server/records/record-backend.ts'
 import type { ApiClient } from '../api/api-client.ts'
-import { useApp, useMayWrite } from '../app.ts'
+import { useApp, useCanWrite } from '../app.ts'
 import { Dialog, DialogForm } from '../parts/dialog.tsx'
 import { pluralize } from '../parts/quantities.ts'
 import { type AgentChange, getAgentKey, buildAgentPath } from './agent-batch.ts'
@@ -34,7 +34,7 @@ export function canEditLabels({ state, enrollment }: ListedAgentDocument): boole
 /** A button and dialog for editing the server-side labels of one or more agents. */
 export function LabelEditor({ label, agents, save }: EditorProps): JSX.Element | null {
   const isOpen = useSignal(false)
-  if (!useMayWrite()) return null
+  if (!useCanWrite()) return null
   const [singleAgent] = agents.length === 1 ? agents : []
   const title =
     'Labels of ' + (singleAgent ? getAgentKey(singleAgent) : pluralize(agents.length, 'agent'))
@@ -64,8 +64,9 @@ function LabelForm({ agents, save, close }: Omit<EditorProps, 'label'> & { close
     close()
   }
   const updateRow = (index: number, row?: LabelRow): void => {
-    const next = rows.value.toSpliced(index, 1, ...(row === undefined ? [] : [row]))
-    rows.value = next.at(-1)?.name === '' ? next : [...next, { name: '', value: '' }]
+    const updatedRows = rows.value.toSpliced(index, 1, ...(row === undefined ? [] : [row]))
+    rows.value =
+      updatedRows.at(-1)?.name === '' ? updatedRows : [...updatedRows, { name: '', value: '' }]
   }
   return (
     <DialogForm submitLabel="Save" onSubmit={submit} onCancel={close}>
@@ -80,7 +81,7 @@ function LabelForm({ agents, save, close }: Omit<EditorProps, 'label'> & { close
             key={index}
             row={row}
             isLast={index === rows.value.length - 1}
-            onChange={(next) => updateRow(index, next)}
+            onChange={(updatedRow) => updateRow(index, updatedRow)}
           />
         ))}
       </div>

@@ -12,7 +12,7 @@ type Ban = NodeLimitsDocument['bans'][number]
 export type WithNodes<Item> = Item & { readonly nodes: readonly string[] }
 
 /** A count summed over all nodes. */
-export interface Total {
+export interface NamedTotal {
   readonly name: string
   readonly total: number
 }
@@ -38,11 +38,11 @@ export function listBans(limits: LimitsDocument): WithNodes<Ban>[] {
 export function listKeySets(
   limits: LimitsDocument,
 ): WithNodes<NodeLimitsDocument['key_sets'][number]>[] {
-  return mergeAcrossNodes(limits, ({ key_sets: sets }) => sets)
+  return mergeAcrossNodes(limits, ({ key_sets: keySets }) => keySets)
 }
 
 /** Sums the auth rejections on all nodes since they started, most frequent first. */
-export function sumRefusals({ nodes }: LimitsDocument): Total[] {
+export function sumRefusals({ nodes }: LimitsDocument): NamedTotal[] {
   return sumByName(
     nodes.flatMap(({ refusals }) =>
       refusals.map(({ port, reason, total }) => [`${reason} (${port} port)`, total] as const),
@@ -50,13 +50,15 @@ export function sumRefusals({ nodes }: LimitsDocument): Total[] {
   )
 }
 
-export function sumExceededLimits({ nodes }: LimitsDocument): Total[] {
+export function sumExceededLimits({ nodes }: LimitsDocument): NamedTotal[] {
   return sumByName(
-    nodes.flatMap(({ exceeded }) => exceeded.map(({ limit, total }) => [limit, total] as const)),
+    nodes.flatMap(({ exceeded: exceededLimits }) =>
+      exceededLimits.map(({ limit, total }) => [limit, total] as const),
+    ),
   )
 }
 
-function sumByName(counts: readonly (readonly [name: string, count: number])[]): Total[] {
+function sumByName(counts: readonly (readonly [name: string, count: number])[]): NamedTotal[] {
   const totals = new Map<string, number>()
   for (const [name, count] of counts) totals.set(name, (totals.get(name) ?? 0) + count)
   return [...totals]

@@ -153,11 +153,14 @@ function NodeActions({ id, isDraining, isOnlyNode, onChange }: ActionsProps): JS
     return 'The node is accepting requests and tunnels again.'
   }
   const rebalance = async (): Promise<string> => {
-    const { moving } = await api.call<RebalanceDocument>('POST', `${nodePath}/rebalance`)
+    const { moving: movingCount } = await api.call<RebalanceDocument>(
+      'POST',
+      `${nodePath}/rebalance`,
+    )
     onChange()
-    return moving === 0
+    return movingCount === 0
       ? 'Nothing to rebalance: the node has no more tunnels than average.'
-      : `Moving ${pluralize(moving, 'tunnel')}.`
+      : `Moving ${pluralize(movingCount, 'tunnel')}.`
   }
   // The drain and undrain buttons share a key, so that focus is kept when one replaces the other.
   if (isDraining) {

@@ -121,14 +121,14 @@ function FailingEndpoints({ traffic }: { readonly traffic: TrafficDocument }): J
     <section>
       <h2>Failing in the last minute</h2>
       <ul class="rows">
-        {endpoints.map(({ id, tenantId, cause, failed, requests }) => (
+        {endpoints.map(({ id, tenantId, cause, failedCount, requests }) => (
           <li key={JSON.stringify([tenantId, id])}>
             <span>
               <a href={buildHref(['endpoints', id], { tenant: tenantId })}>{id}</a>
               <span class="detail">{describeCause(cause)}</span>
             </span>
             <span class="number">
-              {formatCount(failed)} of {formatCount(requests)}
+              {formatCount(failedCount)} of {formatCount(requests)}
             </span>
           </li>
         ))}
@@ -158,7 +158,7 @@ function ClusterStats(props: {
         },
         {
           name: 'Limited, last 15 min',
-          value: formatCount(sumValues(points.map(({ limited }) => limited))),
+          value: formatCount(sumValues(points.map(({ limited: limitedCount }) => limitedCount))),
           title: 'Requests and connections that were rejected or closed because of a limit',
         },
       ]}

@@ -21,7 +21,7 @@ export class RequestLog {
    * How many matching requests the server has dropped from the feed, because of its rate limit,
    * since the feed started.
    */
-  readonly skipped = signal(0)
+  readonly skippedCount = signal(0)
   readonly missingNodes = signal<RequestsDocument['missing_nodes']>([])
   readonly isPaused = signal(false)
   readonly failure = signal<ApiFailure | undefined>(undefined)
@@ -40,7 +40,7 @@ export class RequestLog {
     this.path = `/requests${query === '' ? '' : `?${query}`}`
     batch(() => {
       this.requests.value = []
-      this.skipped.value = 0
+      this.skippedCount.value = 0
     })
     if (!this.isPaused.peek()) this.connect()
   }
@@ -74,7 +74,7 @@ export class RequestLog {
       .toReversed()
     batch(() => {
       this.requests.value = [...newRequests, ...this.requests.value].slice(0, REQUESTS_MAX)
-      this.skipped.value += skipped
+      this.skippedCount.value += skipped
       this.missingNodes.value = missingNodes
     })
   }

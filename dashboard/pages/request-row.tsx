@@ -21,7 +21,7 @@ interface RowProps {
 }
 
 /** A table row for one request. When expanded, it shows everything that the node recorded. */
-export function RequestRow({ request, ...row }: RowProps): JSX.Element {
+export function RequestRow({ request, ...rowProps }: RowProps): JSX.Element {
   const { path, cause, node_id: node } = request
   const notes = cause !== undefined && <span class="detail error">{describeCause(cause)}</span>
   const nodeCell = (
@@ -29,7 +29,7 @@ export function RequestRow({ request, ...row }: RowProps): JSX.Element {
       {node}
     </td>
   )
-  const lineProps = { request, target: path, notes, extraCells: [nodeCell], ...row }
+  const lineProps = { request, target: path, notes, extraCells: [nodeCell], ...rowProps }
   return (
     <RequestLine {...lineProps}>
       <RequestDetails request={request} />

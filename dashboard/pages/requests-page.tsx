@@ -40,20 +40,20 @@ export function RequestsPage(): JSX.Element {
   const { api, router } = useApp()
   const { query } = router.route.value
   const endpoint = query.get('endpoint') ?? ''
-  const log = useMemo(() => new RequestLog(api), [api])
+  const requestLog = useMemo(() => new RequestLog(api), [api])
   const filter = new URLSearchParams(
     FILTERS.flatMap((name) => {
       const value = query.get(name) ?? ''
       return value === '' ? [] : [[name, value]]
     }),
   ).toString()
-  useEffect(() => log.subscribe(filter), [log, filter])
-  useEffect(() => () => log.close(), [log])
+  useEffect(() => requestLog.subscribe(filter), [requestLog, filter])
+  useEffect(() => () => requestLog.close(), [requestLog])
   const { value: cluster } = useDocument<ClusterDocument>('/cluster', 2_000)
   const save = (): void => {
-    saveFile('piko-requests.har', serializeHar(log.requests.value, cluster?.version ?? ''))
+    saveFile('piko-requests.har', serializeHar(requestLog.requests.value, cluster?.version ?? ''))
   }
-  const isPaused = log.isPaused.value
+  const isPaused = requestLog.isPaused.value
   return (
     <>
       <header class="title">
@@ -75,44 +75,44 @@ export function RequestsPage(): JSX.Element {
           options={METHODS}
           onChange={(method) => router.setQuery({ method })}
         />
-        <button type="button" onClick={() => log.setPaused(!isPaused)}>
+        <button type="button" onClick={() => requestLog.setPaused(!isPaused)}>
           {isPaused ? 'Resume' : 'Pause'}
         </button>
-        <button type="button" disabled={log.requests.value.length === 0} onClick={save}>
+        <button type="button" disabled={requestLog.requests.value.length === 0} onClick={save}>
           Save as HAR
         </button>
         {endpoint !== '' && (
           <CaptureLink endpoint={{ id: endpoint, tenantId: query.get('tenant') ?? '' }} />
         )}
-        <span class="label count">{pluralize(log.requests.value.length, 'request')}</span>
+        <span class="label count">{pluralize(requestLog.requests.value.length, 'request')}</span>
       </header>
-      <ErrorNotice failure={log.failure.value} />
-      <MissingNodes nodes={log.missingNodes.value} />
+      <ErrorNotice failure={requestLog.failure.value} />
+      <MissingNodes nodes={requestLog.missingNodes.value} />
       {endpoint === '' && <CaptureList />}
-      {log.skipped.value > 0 && (
+      {requestLog.skippedCount.value > 0 && (
         <p class="label">
-          {formatCount(log.skipped.value)} requests were skipped because this page shows at most 50
-          per second. To see them all, add a filter or capture an endpoint.
+          {formatCount(requestLog.skippedCount.value)} requests were skipped because this page shows
+          at most 50 per second. To see them all, add a filter or capture an endpoint.
         </p>
       )}
-      <RequestRows log={log} />
+      <RequestRows requestLog={requestLog} />
     </>
   )
 }
 
-function RequestRows({ log }: { readonly log: RequestLog }): JSX.Element | null {
+function RequestRows({ requestLog }: { readonly requestLog: RequestLog }): JSX.Element | null {
   const expandedKey = useSignal<number | undefined>(undefined)
   const toggle = (key: number): void => {
     const isOpening = expandedKey.value !== key
     expandedKey.value = isOpening ? key : undefined
     // Pause the log, so that new requests don't push the expanded row out of view.
-    if (isOpening) log.setPaused(true)
+    if (isOpening) requestLog.setPaused(true)
   }
-  const requests = log.requests.value
+  const requests = requestLog.requests.value
   if (requests.length === 0) {
-    if (log.failure.value !== undefined) return null
+    if (requestLog.failure.value !== undefined) return null
     return (
-      <EmptyState title={log.isPaused.value ? 'Paused.' : 'Waiting for the next request.'}>
+      <EmptyState title={requestLog.isPaused.value ? 'Paused.' : 'Waiting for the next request.'}>
         <p>
           Requests appear here when they complete. For earlier ones, see the nodes’ access logs.
         </p>

@@ -22,7 +22,7 @@ import {
   listKeySets,
   listPorts,
   sumRefusals,
-  type Total,
+  type NamedTotal,
 } from './limit-totals.ts'
 
 /** The security page: port access, certificates, bans, blocks, revocations and rejections. */
@@ -70,13 +70,13 @@ function Ports({ limits }: LimitsProps): JSX.Element {
     <section>
       <h2>Port access</h2>
       <ul class="rows ports">
-        {listPorts(limits).map(({ port, access, open, nodes }) => (
+        {listPorts(limits).map(({ port, access, open: isOpen, nodes }) => (
           <li key={`${port} ${access}`}>
             <span>
-              <StatusIndicator tone={open ? 'warning' : 'good'}>{port} port</StatusIndicator>
+              <StatusIndicator tone={isOpen ? 'warning' : 'good'}>{port} port</StatusIndicator>
               <span class="detail">{nodes.join(', ')}</span>
             </span>
-            <span>{open ? 'no authentication' : access}</span>
+            <span>{isOpen ? 'no authentication' : access}</span>
           </li>
         ))}
       </ul>
@@ -118,10 +118,10 @@ function Certificates({ limits }: LimitsProps): JSX.Element {
 function KeySets({ limits }: LimitsProps): JSX.Element {
   return (
     <ListSection title="Key sets (JWKS)" emptyText="No port is configured with a JWKS.">
-      {listKeySets(limits).map(({ url, keys, loaded, nodes }) => (
+      {listKeySets(limits).map(({ url, keys: keyCount, loaded: isLoaded, nodes }) => (
         <li key={`${url} ${nodes.join()}`}>
-          <StatusIndicator tone={loaded ? 'good' : 'bad'}>{url}</StatusIndicator>
-          <span class="number">{loaded ? pluralize(keys, 'key') : 'failed to load'}</span>
+          <StatusIndicator tone={isLoaded ? 'good' : 'bad'}>{url}</StatusIndicator>
+          <span class="number">{isLoaded ? pluralize(keyCount, 'key') : 'failed to load'}</span>
         </li>
       ))}
     </ListSection>
@@ -179,11 +179,11 @@ function InvalidRules(): JSX.Element | undefined {
   if (rules.length === 0) return undefined
   return (
     <ListSection title="Invalid rules, which deny all requests" emptyText="">
-      {rules.map(({ name, invalid }) => (
+      {rules.map(({ name, invalid: validationError }) => (
         <li key={name}>
           <span>
             <StatusIndicator tone="bad">{name}</StatusIndicator>
-            <span class="detail">{invalid}</span>
+            <span class="detail">{validationError}</span>
           </span>
         </li>
       ))}
@@ -220,7 +220,7 @@ function Revocations(): JSX.Element {
   )
 }
 
-function Totals({ title, totals }: { title: string; totals: readonly Total[] }): JSX.Element {
+function Totals({ title, totals }: { title: string; totals: readonly NamedTotal[] }): JSX.Element {
   return (
     <ListSection title={title} emptyText="None since the nodes started.">
       {totals.map(({ name, total }) => (

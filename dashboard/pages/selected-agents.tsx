@@ -43,7 +43,7 @@ export function SelectedAgents(props: BatchProps & { readonly onChange: () => vo
   const { batch, agents, onChange } = props
   const selectedAgents = agents.filter((agent) => batch.isSelected(agent))
   const pendingAgents = selectedAgents.filter(({ state }) => state === 'pending')
-  const removableAgents = selectedAgents.filter(({ state }) => state !== 'removed')
+  const removable = selectedAgents.filter(({ state }) => state !== 'removed')
   const labelableAgents = selectedAgents.filter(canEditLabels)
   const run = async (targets: readonly ListedAgentDocument[], change: AgentChange) => {
     await batch.run(targets, change)
@@ -87,15 +87,13 @@ export function SelectedAgents(props: BatchProps & { readonly onChange: () => vo
               save={(apply) => void run(labelableAgents, { verb: 'Labelled', apply })}
             />
           )}
-          {removableAgents.length > 0 && (
+          {removable.length > 0 && (
             <Action
-              label={`Remove ${formatCount(removableAgents.length)}`}
-              confirmation={
-                `Disconnect ${formatAgentNames(removableAgents)} ` + 'and reject new tunnels?'
-              }
+              label={`Remove ${formatCount(removable.length)}`}
+              confirmation={`Disconnect ${formatAgentNames(removable)} and reject new tunnels?`}
               run={async () =>
                 run(
-                  removableAgents,
+                  removable,
                   createChange('Removed', (agent) => buildAgentPath(agent, '/remove')),
                 )
               }

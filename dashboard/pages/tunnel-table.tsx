@@ -20,7 +20,7 @@ export function TunnelTable({ tunnels, onChange }: TunnelTableProps): JSX.Elemen
   if (tunnels.length === 0) {
     return <p class="label">No agent is connected.</p>
   }
-  const action: Column<TunnelDocument> = {
+  const actionColumn: Column<TunnelDocument> = {
     title: '',
     cell: (tunnel) => <DisconnectButton tunnel={tunnel} onChange={onChange} />,
   }
@@ -28,7 +28,7 @@ export function TunnelTable({ tunnels, onChange }: TunnelTableProps): JSX.Elemen
   return (
     <DataTable
       caption="Tunnels"
-      columns={[...COLUMNS, ...(hasTokens ? [TOKEN_COLUMN] : []), action]}
+      columns={[...COLUMNS, ...(hasTokens ? [TOKEN_COLUMN] : []), actionColumn]}
       rows={tunnels.toSorted((a, b) => a.connected_at.localeCompare(b.connected_at))}
       getRowKey={({ id }) => id}
     />
@@ -43,18 +43,18 @@ const COLUMNS: readonly Column<TunnelDocument>[] = [
   {
     title: 'RTT',
     isNumber: true,
-    cell: ({ rtt_ms: rtt }) => (rtt === undefined ? '–' : formatLatency(rtt)),
+    cell: ({ rtt_ms: rttMs }) => (rttMs === undefined ? '–' : formatLatency(rttMs)),
   },
   { title: 'In flight', isNumber: true, cell: ({ in_flight: count }) => formatCount(count) },
   {
     title: 'Requests',
     isNumber: true,
-    cell: ({ requests, declined }) => (
+    cell: ({ requests, declined: declinedCount }) => (
       <>
         {formatCount(requests)}
-        {declined > 0 && (
+        {declinedCount > 0 && (
           <span class="detail error" title="The agent could not connect to its service">
-            {formatCount(declined)} declined
+            {formatCount(declinedCount)} declined
           </span>
         )}
       </>
@@ -63,8 +63,8 @@ const COLUMNS: readonly Column<TunnelDocument>[] = [
   {
     title: 'Received / sent',
     isNumber: true,
-    cell: ({ received_bytes: received, sent_bytes: sent }) =>
-      `${formatBytes(received)} / ${formatBytes(sent)}`,
+    cell: ({ received_bytes: receivedBytes, sent_bytes: sentBytes }) =>
+      `${formatBytes(receivedBytes)} / ${formatBytes(sentBytes)}`,
   },
 ]
 
@@ -88,7 +88,7 @@ function AgentName({ agent }: Pick<TunnelDocument, 'agent'>): JSX.Element {
 
 function DisconnectButton(props: { tunnel: TunnelDocument; onChange: () => void }): JSX.Element {
   const { api } = useApp()
-  const { id, moving, silent } = props.tunnel
+  const { id, moving: isMoving, silent } = props.tunnel
   const run = async (): Promise<string> => {
     const path = `/tunnels/${encodeURIComponent(id)}/disconnect`
     const { in_flight: count } = await api.call<DisconnectedDocument>('POST', path)
@@ -99,6 +99,6 @@ function DisconnectButton(props: { tunnel: TunnelDocument; onChange: () => void 
       : `Waiting for ${pluralize(count, 'request')} to finish.`
   }
   if (silent === true) return <Action label="Close unresponsive tunnel" run={run} />
-  if (moving) return <span class="label">Moving to another node</span>
+  if (isMoving) return <span class="label">Moving to another node</span>
   return <Action label="Disconnect" run={run} />
 }

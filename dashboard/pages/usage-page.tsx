@@ -101,14 +101,14 @@ function UsageTables({ usage }: { readonly usage: UsageDocument }): JSX.Element 
 function describeTopTenants(tenants: UsageDocument['tenants']): string {
   type Tenant = UsageDocument['tenants'][number]
   const findTop = (metric: (tenant: Tenant) => number): string => {
-    const [first] = tenants.toSorted((a, b) => metric(b) - metric(a))
-    return first === undefined ? '' : formatTenantName(first)
+    const [topTenant] = tenants.toSorted((a, b) => metric(b) - metric(a))
+    return topTenant === undefined ? '' : formatTenantName(topTenant)
   }
-  const byRequests = findTop(({ requests }) => requests)
-  const byBytes = findTop((tenant) => tenant.received_bytes + tenant.sent_bytes)
-  return byRequests === byBytes
-    ? `Most requests and most bytes: ${byRequests}.`
-    : `Most requests: ${byRequests}. Most bytes: ${byBytes}.`
+  const topByRequests = findTop(({ requests }) => requests)
+  const topByBytes = findTop((tenant) => tenant.received_bytes + tenant.sent_bytes)
+  return topByRequests === topByBytes
+    ? `Most requests and most bytes: ${topByRequests}.`
+    : `Most requests: ${topByRequests}. Most bytes: ${topByBytes}.`
 }
 
 function formatTenantName({ tenant_id: tenant }: { readonly tenant_id: string }): string {

@@ -1,7 +1,7 @@
 import { useSignal } from '@preact/signals'
 import type { ComponentChildren, JSX } from 'preact'
 import { describeFailure } from '../api/api-client.ts'
-import { useMayWrite } from '../app.ts'
+import { useCanWrite } from '../app.ts'
 import { toSentence } from './state.tsx'
 
 export interface ActionProps {
@@ -22,7 +22,7 @@ type Step = 'idle' | 'asking' | 'running'
 export function Action({ label, confirmation, run }: ActionProps): JSX.Element | null {
   const step = useSignal<Step>('idle')
   const outcome = useSignal<{ text: string; failed: boolean } | undefined>(undefined)
-  if (!useMayWrite()) return null
+  if (!useCanWrite()) return null
   const execute = async (): Promise<void> => {
     step.value = 'running'
     try {

@@ -13,7 +13,7 @@ export interface ChartProps {
   readonly title: string
   readonly lines: readonly ChartLine[]
   /** The timestamp of each value (RFC 3339). */
-  readonly times: readonly string[]
+  readonly timestamps: readonly string[]
   readonly format: (value: number) => string
   /** Text to show instead of the latest value, such as a total. */
   readonly summary?: string
@@ -25,7 +25,7 @@ const HEIGHT = 40
  * A line chart of the last 15 minutes, with the latest value shown above it. Hovering shows a
  * tooltip with the values at that time.
  */
-export function Chart({ title, lines, times, format, summary }: ChartProps): JSX.Element {
+export function Chart({ title, lines, timestamps, format, summary }: ChartProps): JSX.Element {
   const hoverIndexSignal = useSignal<number | undefined>(undefined)
   const hoverIndex = hoverIndexSignal.value
   const yMax = roundUpAxisMax(
@@ -37,13 +37,13 @@ export function Chart({ title, lines, times, format, summary }: ChartProps): JSX
   }: TargetedPointerEvent<HTMLElement>): void => {
     const { left, width } = currentTarget.getBoundingClientRect()
     const fraction = Math.min(Math.max((clientX - left) / width, 0), 1)
-    hoverIndexSignal.value = Math.round(fraction * (times.length - 1))
+    hoverIndexSignal.value = Math.round(fraction * (timestamps.length - 1))
   }
   const formatValueAt = ({ values }: ChartLine, index: number): string => {
     const value = values[index]
     return value === undefined ? '–' : format(value)
   }
-  const lastIndex = times.length - 1
+  const lastIndex = timestamps.length - 1
   return (
     <figure class="chart">
       <figcaption class="label">{title}</figcaption>
@@ -63,7 +63,7 @@ export function Chart({ title, lines, times, format, summary }: ChartProps): JSX
           <Plot lines={lines} hoverIndex={hoverIndex} yMax={yMax} />
           {hoverIndex !== undefined && (
             <p class={`label pointed ${2 * hoverIndex > lastIndex ? 'left' : 'right'}`}>
-              <span>{formatClockTime(times[hoverIndex] ?? '')}</span>
+              <span>{formatClockTime(timestamps[hoverIndex] ?? '')}</span>
               {lines.map((line) => (
                 <span key={line.name} class={line.tone}>
                   {line.name} {formatValueAt(line, hoverIndex)}
@@ -74,7 +74,7 @@ export function Chart({ title, lines, times, format, summary }: ChartProps): JSX
         </div>
         <p class="label axis">
           {[0, Math.round(lastIndex / 2), lastIndex].map((index) => (
-            <span key={index}>{formatClockTime(times[index] ?? '').slice(0, 5)}</span>
+            <span key={index}>{formatClockTime(timestamps[index] ?? '').slice(0, 5)}</span>
           ))}
         </p>
       </div>

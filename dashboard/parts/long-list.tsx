@@ -14,17 +14,17 @@ const ROWS_MAX = 1_000
 
 /** Returns the number of rows to show, from the `rows` query parameter. */
 export function useRowLimit(): number {
-  const rows = Number.parseInt(useApp().router.route.value.query.get('rows') ?? '', 10)
-  return rows > 0 ? Math.min(rows, ROWS_MAX) : INITIAL_ROWS
+  const rowLimit = Number.parseInt(useApp().router.route.value.query.get('rows') ?? '', 10)
+  return rowLimit > 0 ? Math.min(rowLimit, ROWS_MAX) : INITIAL_ROWS
 }
 
 /** Polls the first rows of a list with server-side search. Empty parameters are omitted. */
 export function useLongList<Document>(
   path: string,
-  search: Readonly<Record<string, string>>,
+  searchParams: Readonly<Record<string, string>>,
 ): DocumentState<Document> {
   const limit = String(useRowLimit())
-  const params = Object.entries({ ...search, limit }).filter(([, value]) => value !== '')
+  const params = Object.entries({ ...searchParams, limit }).filter(([, value]) => value !== '')
   return useLastValue(useDocument<Document>(`${path}?${new URLSearchParams(params)}`, 3_000))
 }
 

@@ -25,7 +25,7 @@ export function TrafficCharts({ traffic }: TrafficProps): JSX.Element {
       ? 0
       : Math.min(Math.max(firstActiveIndex - 1, 0), traffic.points.length - POINTS_MIN)
   const points = traffic.points.slice(startIndex)
-  const times = points.map(({ time }) => time)
+  const timestamps = points.map(({ time }) => time)
   const errors = points.map((point) => point.errors)
   const serviceErrors = points.map(countServiceErrors)
   return (
@@ -33,7 +33,7 @@ export function TrafficCharts({ traffic }: TrafficProps): JSX.Element {
       <div class="charts">
         <Chart
           title="Requests per second"
-          times={times}
+          timestamps={timestamps}
           format={formatNumber}
           lines={[
             { name: 'requests', values: points.map(({ requests }) => requests / POINT_INTERVAL_S) },
@@ -41,7 +41,7 @@ export function TrafficCharts({ traffic }: TrafficProps): JSX.Element {
         />
         <Chart
           title="Piko errors / service 5xx, last 15 min"
-          times={times}
+          timestamps={timestamps}
           format={formatCount}
           summary={`${formatCount(sumValues(errors))} / ${formatCount(sumValues(serviceErrors))}`}
           lines={[
@@ -51,7 +51,7 @@ export function TrafficCharts({ traffic }: TrafficProps): JSX.Element {
         />
         <Chart
           title="Latency, p50 / p99"
-          times={times}
+          timestamps={timestamps}
           format={formatLatency}
           lines={[
             { name: 'p50', values: points.map(({ p50_ms: p50 }) => p50) },
@@ -73,12 +73,12 @@ function StatusClasses({ errors, statuses = {} }: Outcomes): JSX.Element {
     ['Piko errors', sumValues(Object.values(errors))],
   ] as const
   const total = sumValues(counts.map(([, count]) => count))
-  const figures = counts.map(([name, count]) => ({
+  const stats = counts.map(([name, count]) => ({
     name,
     value: formatPercent(total === 0 ? 0 : count / total),
     title: `${pluralize(count, 'request')} in the last 15 min`,
   }))
-  return <Stats stats={figures} />
+  return <Stats stats={stats} />
 }
 
 export function sumValues(values: readonly number[]): number {

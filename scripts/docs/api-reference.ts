@@ -11,9 +11,9 @@ const SCOPES: Readonly<Record<Scope, string>> = {
 
 /** Renders the API reference: every operation with its parameters, and every body schema. */
 export function renderApiReference(): string {
-  const documents = new Map<string, JsonSchema>()
+  const schemas = new Map<string, JsonSchema>()
   for (const { response, body } of OPERATIONS) {
-    for (const schema of [body?.json ?? {}, response.json]) collectSchemas(schema, documents)
+    for (const schema of [body?.json ?? {}, response.json]) collectSchemas(schema, schemas)
   }
   return [
     '# API',
@@ -28,7 +28,7 @@ export function renderApiReference(): string {
     ),
     '',
     ...OPERATIONS.flatMap(renderOperation),
-    ...[...documents].sort(([a], [b]) => (a < b ? -1 : 1)).flatMap(renderSchema),
+    ...[...schemas].sort(([a], [b]) => (a < b ? -1 : 1)).flatMap(renderSchema),
   ].join('\n')
 }
 
@@ -90,18 +90,18 @@ function* listPropertyRows(schema: JsonSchema, prefix: string): Generator<string
 }
 
 /** Recursively adds every titled schema in `schema` to `documents`. */
-function collectSchemas(schema: JsonSchema, documents: Map<string, JsonSchema>): void {
+function collectSchemas(schema: JsonSchema, schemas: Map<string, JsonSchema>): void {
   const { title, properties = {}, items, additionalProperties } = schema
-  if (title !== undefined) documents.set(title, schema)
-  for (const property of Object.values(properties)) collectSchemas(property, documents)
-  if (items !== undefined) collectSchemas(items, documents)
-  if (typeof additionalProperties === 'object') collectSchemas(additionalProperties, documents)
+  if (title !== undefined) schemas.set(title, schema)
+  for (const property of Object.values(properties)) collectSchemas(property, schemas)
+  if (items !== undefined) collectSchemas(items, schemas)
+  if (typeof additionalProperties === 'object') collectSchemas(additionalProperties, schemas)
 }
 
 function formatType(schema: JsonSchema): string {
   const { title, type = 'any', enum: enumValues, format, items, additionalProperties } = schema
   if (title !== undefined) return `[${title}](#${title.toLowerCase()})`
-  if (enumValues !== undefined) return enumValues.map((word) => `\`${word}\``).join(', ')
+  if (enumValues !== undefined) return enumValues.map((enumValue) => `\`${enumValue}\``).join(', ')
   if (format === 'date-time') return 'time'
   if (items !== undefined) return `array of ${formatType(items)}`
   if (typeof additionalProperties === 'object') return `map of ${formatType(additionalProperties)}`

@@ -40,10 +40,13 @@ export function generateChartFiles(): ReadonlyMap<string, string> {
   return new Map(
     CHARTS.flatMap((chart) => {
       const directory = join(CHARTS_DIR, chart.name)
-      const values = readFileSync(join(directory, 'values.yaml'), 'utf8')
+      const valuesYaml = readFileSync(join(directory, 'values.yaml'), 'utf8')
       return [
-        [join(directory, 'values.schema.json'), buildValuesSchema(chart, parse(values) as Json)],
-        [join(directory, 'README.md'), renderReadme(chart, values)],
+        [
+          join(directory, 'values.schema.json'),
+          buildValuesSchema(chart, parse(valuesYaml) as Json),
+        ],
+        [join(directory, 'README.md'), renderReadme(chart, valuesYaml)],
       ] as const
     }),
   )
@@ -86,11 +89,11 @@ function inferObjectSchema(name: string, value: Json): Json {
 }
 
 /** Renders a chart's README: a table of all values, built from the `# --` comments. */
-function renderReadme({ name, reference }: Chart, values: string): string {
+function renderReadme({ name, reference }: Chart, valuesYaml: string): string {
   const description = /^description: (.*)$/m.exec(
     readFileSync(join(CHARTS_DIR, name, 'Chart.yaml'), 'utf8'),
   )
-  const rows = parseValueRows(values).map(
+  const rows = parseValueRows(valuesYaml).map(
     ({ path, text, value }) => `| \`${path}\` | \`${value}\` | ${text} |`,
   )
   return [
@@ -115,12 +118,12 @@ interface ValueRow {
   readonly value: string
 }
 
-function parseValueRows(values: string): ValueRow[] {
-  const root = parse(values) as Json
+function parseValueRows(valuesYaml: string): ValueRow[] {
+  const root = parse(valuesYaml) as Json
   const rows: ValueRow[] = []
   const path: string[] = []
   let text: string | undefined
-  for (const line of values.split('\n')) {
+  for (const line of valuesYaml.split('\n')) {
     const comment = /^ *# -- (.*)$/.exec(line)
     const key = /^( *)([A-Za-z]\w*):/.exec(line)
     if (comment !== null) text = comment[1]

@@ -1,11 +1,11 @@
 import { readFileSync } from 'node:fs'
-import { agents } from '../../deploy/monitoring/dashboards/agents.ts'
+import { agentsDashboard } from '../../deploy/monitoring/dashboards/agents.ts'
 import { nodes } from '../../deploy/monitoring/dashboards/nodes.ts'
-import { overview } from '../../deploy/monitoring/dashboards/overview.ts'
+import { overviewDashboard } from '../../deploy/monitoring/dashboards/overview.ts'
 
 const MONITORING_DIR = 'deploy/monitoring'
 
-export const DASHBOARDS = { overview, nodes, agents } as const
+export const DASHBOARDS = { overview: overviewDashboard, nodes, agents: agentsDashboard } as const
 
 /**
  * The dashboards that each chart ships. They are copied into the chart, because Helm cannot read

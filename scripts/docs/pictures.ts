@@ -45,12 +45,12 @@ async function main(): Promise<void> {
     demo.startTraffic(ports)
     const { adminPort } = await startSampleFleet(directory)
     await setTimeout(TRAFFIC_MS)
-    const fonts = join(directory, 'fonts.conf')
-    writeFileSync(fonts, FONT_CONFIG)
+    const fontConfigPath = join(directory, 'fonts.conf')
+    writeFileSync(fontConfigPath, FONT_CONFIG)
     const browser = await chromium.launch({
       executablePath: '/usr/bin/chromium',
       args: ['--no-sandbox', '--disable-gpu', '--disable-background-networking'],
-      env: { ...process.env, FONTCONFIG_FILE: fonts },
+      env: { ...process.env, FONTCONFIG_FILE: fontConfigPath },
     })
     for (const colorScheme of ['light', 'dark'] as const) {
       await takeScreenshots(browser, ports.admin, PAGES, colorScheme)

@@ -30,10 +30,10 @@ const PAGES: readonly Page[] = [
     title: 'piko server',
     intro:
       'All node settings. Set them as flags or in the file given by `--config.path`. Editors ' +
-        'can validate the file against [server.schema.json](server.schema.json). A setting ' +
-        'marked "Reloads" takes effect without a restart when the file changes. A setting ' +
-        'marked "Reloads with workers" needs a restart unless the node runs [multiple ' +
-        'workers](workers.md#reloading).',
+      'can validate the file against [server.schema.json](server.schema.json). A setting ' +
+      'marked "Reloads" takes effect without a restart when the file changes. A setting ' +
+      'marked "Reloads with workers" needs a restart unless the node runs [multiple ' +
+      'workers](workers.md#reloading).',
     root: serverConfig,
     hasSchema: true,
   },
@@ -87,8 +87,8 @@ const PAGES: readonly Page[] = [
     title: 'piko forward tcp',
     intro:
       'All settings for forwarding a single port, given as arguments. `piko forward socks` ' +
-        'has the same settings except `target`. `piko forward stdio` has the same settings ' +
-        'except `log`.',
+      'has the same settings except `target`. `piko forward stdio` has the same settings ' +
+      'except `log`.',
     root: forwardTcpConfig,
     hasSchema: false,
   },
@@ -107,9 +107,9 @@ const API_INTRO =
 
 const PROBLEMS_INTRO =
   'The problem codes that a node can report. To learn where problems appear and how to fix ' +
-    'them, see [troubleshooting](../manage/troubleshooting.md#what-is-wrong-now). A node lists ' +
-    `up to ${PROBLEMS_PER_CODE_MAX} problems per code. One extra entry gives the number of ` +
-    'problems that were omitted.'
+  'them, see [troubleshooting](../manage/troubleshooting.md#what-is-wrong-now). A node lists ' +
+  `up to ${PROBLEMS_PER_CODE_MAX} problems per code. One extra entry gives the number of ` +
+  'problems that were omitted.'
 
 function renderProblemReference(): string {
   const rows = Object.entries(PROBLEM_CODES).map(
@@ -126,13 +126,19 @@ export function generateReferenceFiles(): ReadonlyMap<string, string> {
     if (!hasSchema) continue
     files.set(`${name}.schema.json`, `${JSON.stringify(jsonSchema(root, title), undefined, 2)}\n`)
   }
-  const sdk = renderSdkReference('SDK', 'piko')
-  files.set('sdk.md', withIntroduction(sdk, SDK_INTRO, 'comments in src/sdk'))
-  const sdkAdmin = renderSdkReference('SDK for operators', 'piko/admin')
-  files.set('sdk-admin.md', withIntroduction(sdkAdmin, SDK_ADMIN_INTRO, 'comments in src/sdk'))
+  const sdkReference = renderSdkReference('SDK', 'piko')
+  files.set('sdk.md', withIntroduction(sdkReference, SDK_INTRO, 'comments in src/sdk'))
+  const adminSdkReference = renderSdkReference('SDK for operators', 'piko/admin')
+  files.set(
+    'sdk-admin.md',
+    withIntroduction(adminSdkReference, SDK_ADMIN_INTRO, 'comments in src/sdk'),
+  )
   files.set('api.md', withIntroduction(renderApiReference(), API_INTRO, 'operations in src/server'))
-  const codes = 'codes in src/server/problems'
-  files.set('problems.md', withIntroduction(renderProblemReference(), PROBLEMS_INTRO, codes))
+  const problemsSource = 'codes in src/server/problems'
+  files.set(
+    'problems.md',
+    withIntroduction(renderProblemReference(), PROBLEMS_INTRO, problemsSource),
+  )
   files.set('openapi.json', `${JSON.stringify(buildOpenApiDocument(OPERATIONS), undefined, 2)}\n`)
   return files
 }

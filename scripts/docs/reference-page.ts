@@ -9,8 +9,8 @@ import { formatDefaultValue } from '../../src/config/describe/value-text.ts'
 /** Renders the Markdown reference page for all settings under `root`. */
 export function renderReferencePage(root: Section, title: string): string {
   const leaves = [...walkLeaves(root)]
-  const topLevel = leaves.filter(({ path }) => path.length === 1)
-  const parts = [`# ${title}`, ...renderSection(undefined, undefined, topLevel)]
+  const topLevelLeaves = leaves.filter(({ path }) => path.length === 1)
+  const parts = [`# ${title}`, ...renderSection(undefined, undefined, topLevelLeaves)]
   for (const { name, setting } of getChildren(root)) {
     if (setting.node !== 'section') continue
     const children = leaves.filter(({ path }) => path.length > 1 && path[0] === name)

@@ -20,7 +20,9 @@ const AGENTS = [
 /** Starts a node with enrolled agents in every state. The node exits with this process. */
 export async function startSampleFleet(directory: string): Promise<{ adminPort: number }> {
   const flags = [
-    ...['proxy', 'upstream', 'admin', 'cluster.gossip'].map((p) => `${p}.bind-addr=127.0.0.1:0`),
+    ...['proxy', 'upstream', 'admin', 'cluster.gossip'].map(
+      (portName) => `${portName}.bind-addr=127.0.0.1:0`,
+    ),
     `upstream.auth.hmac-secret-key=${randomBytes(32).toString('hex')}`,
     `state-dir=${join(directory, 'node')}`,
     'cluster.node-id=n1',

@@ -1,7 +1,7 @@
 import type { JsonSchema } from '../../src/config/schema/field.ts'
 
-const VARIABLE = String.raw`\$[{A-Za-z_]`
-const NUMBER = String.raw`^[+-]?[0-9_.]+([eE][+-]?[0-9]+)?$`
+const VARIABLE_PATTERN = String.raw`\$[{A-Za-z_]`
+const NUMBER_PATTERN = String.raw`^[+-]?[0-9_.]+([eE][+-]?[0-9]+)?$`
 const BOOLEAN_WORDS = ['true', 'yes', 'on', '1', 't', 'false', 'no', 'off', '0', 'f']
 const SCALARS = ['string', 'number', 'boolean']
 
@@ -24,8 +24,16 @@ export function widenSchema(schema: JsonSchema): JsonSchema {
     const booleanForms = types.includes('boolean')
       ? widenScalar({ type: 'boolean' }, ['boolean'])
       : {}
-    const widened = mergeTypesWithNull(types, [booleanForms['type'] ?? 'null'].flat() as string[])
-    return { ...schema, ...booleanForms, type: widened, properties: Object.fromEntries(children) }
+    const widenedTypes = mergeTypesWithNull(
+      types,
+      [booleanForms['type'] ?? 'null'].flat() as string[],
+    )
+    return {
+      ...schema,
+      ...booleanForms,
+      type: widenedTypes,
+      properties: Object.fromEntries(children),
+    }
   }
   if (items === undefined) return widenScalar(schema, types)
   const scalarTypes = 'properties' in items ? [] : SCALARS
@@ -38,25 +46,28 @@ export function widenSchema(schema: JsonSchema): JsonSchema {
  */
 function widenScalar(schema: JsonSchema, types: readonly string[]): JsonSchema {
   const { enum: choices, const: constValue, ...rest } = schema
-  const words = constValue === undefined ? (choices as unknown[] | undefined) : [constValue]
+  const allowedValues = constValue === undefined ? (choices as unknown[] | undefined) : [constValue]
   const withPattern = (type: readonly string[], pattern: string) => ({
     ...rest,
     type: mergeTypesWithNull(type),
-    pattern: `${pattern}|${VARIABLE}`,
+    pattern: `${pattern}|${VARIABLE_PATTERN}`,
   })
-  if (words !== undefined) {
-    const valueTypes = new Set(words.map((word) => typeof word))
-    return withPattern(['string', ...valueTypes], toCaseInsensitivePattern(words.map(String)))
+  if (allowedValues !== undefined) {
+    const valueTypes = new Set(allowedValues.map((allowedValue) => typeof allowedValue))
+    return withPattern(
+      ['string', ...valueTypes],
+      toCaseInsensitivePattern(allowedValues.map(String)),
+    )
   }
   const { pattern } = schema
   const isNumber = types.includes('integer') || types.includes('number')
   if (typeof pattern === 'string') {
-    const widened = withPattern([...types, 'integer'], `${pattern}|^$`)
+    const widenedSchema = withPattern([...types, 'integer'], `${pattern}|^$`)
     // The only bare number that is a valid duration is 0.
-    return isNumber ? widened : { ...widened, minimum: 0, maximum: 0 }
+    return isNumber ? widenedSchema : { ...widenedSchema, minimum: 0, maximum: 0 }
   }
   if (types.includes('string')) return { ...rest, type: mergeTypesWithNull(SCALARS) }
-  if (isNumber) return withPattern([...types, 'string'], NUMBER)
+  if (isNumber) return withPattern([...types, 'string'], NUMBER_PATTERN)
   return {
     ...withPattern(['boolean', 'string', 'integer'], toCaseInsensitivePattern(BOOLEAN_WORDS)),
     minimum: 0,
@@ -71,5 +82,5 @@ function mergeTypesWithNull(...lists: readonly (readonly string[])[]): string[] 
 /** Builds a case-insensitive pattern by hand, since JSON Schema patterns have no flags. */
 function toCaseInsensitivePattern(words: readonly string[]): string {
   const toBothCases = (letter: string): string => `[${letter.toLowerCase()}${letter.toUpperCase()}]`
-  return `^(${words.map((word) => word.replaceAll(/[a-z]/gi, toBothCases)).join('|')})$`
+  return `^(${words.map((enumValue) => enumValue.replaceAll(/[a-z]/gi, toBothCases)).join('|')})$`
 }

@@ -18,20 +18,27 @@ const EXTRA_FILES = ['LICENSE', 'CHANGELOG.md'] as const
  */
 export async function buildExecutables(
   version: string,
-  { bundle, work, out, only }: { bundle: string; work: string; out: string; only?: string },
+  {
+    bundlePath,
+    workDir,
+    outDir,
+    only: onlyTarget,
+  }: { bundlePath: string; workDir: string; outDir: string; only?: string },
 ): Promise<string[]> {
-  const targets = TARGETS.filter(({ os, arch }) => only === undefined || only === `${os}-${arch}`)
+  const targets = TARGETS.filter(
+    ({ os, arch }) => onlyTarget === undefined || onlyTarget === `${os}-${arch}`,
+  )
   if (targets.some(({ os }) => os === 'win')) requireTool('zip', 'apt-get install zip')
   for (const { os, arch } of targets)
     if (os === 'linux') requireTool(getStripCommand(arch), getStripInstallHint(arch))
-  const bundledLicences = readFileSync(join(dirname(bundle), LICENCES_FILE), 'utf8')
+  const bundledLicences = readFileSync(join(dirname(bundlePath), LICENCES_FILE), 'utf8')
   const files = []
   for (const target of targets) {
     const host = getHostBuild(target.version)
-    const blob = makeBlob(host, bundle, work)
+    const blob = buildSeaBlob(host, bundlePath, workDir)
     // Node's licence is the same on all platforms, but the Windows packages don't include it.
     const licences = appendNodeLicence(bundledLicences, host)
-    files.push(await pack(target, { version, blob, licences, work, out }))
+    files.push(await packExecutable(target, { version, blob, licences, workDir, outDir }))
   }
   return files
 }
@@ -40,11 +47,11 @@ export async function buildExecutables(
  * Converts the bundle into the SEA blob that is injected into the Node binary. A blob is only
  * guaranteed to work with the Node version that generated it.
  */
-function makeBlob(host: NodeBuild, bundle: string, work: string): string {
-  mkdirSync(work, { recursive: true })
-  const config = join(work, 'sea.json')
+function buildSeaBlob(host: NodeBuild, bundlePath: string, workDir: string): string {
+  mkdirSync(workDir, { recursive: true })
+  const config = join(workDir, 'sea.json')
   // Node embeds this path in the blob, so it must not depend on the build directory.
-  copyFileSync(bundle, join(work, 'piko.cjs'))
+  copyFileSync(bundlePath, join(workDir, 'piko.cjs'))
   const settings = {
     main: 'piko.cjs',
     output: 'piko.blob',
@@ -53,8 +60,8 @@ function makeBlob(host: NodeBuild, bundle: string, work: string): string {
     useCodeCache: false,
   }
   writeFileSync(config, JSON.stringify(settings))
-  captureOutput(getNodeBinary(host), ['--experimental-sea-config', 'sea.json'], work)
-  return join(work, 'piko.blob')
+  captureOutput(getNodeBinary(host), ['--experimental-sea-config', 'sea.json'], workDir)
+  return join(workDir, 'piko.blob')
 }
 
 interface PackOptions {
@@ -62,16 +69,16 @@ interface PackOptions {
   readonly blob: string
   /** The licence texts of Node and the bundled packages. */
   readonly licences: string
-  readonly work: string
-  readonly out: string
+  readonly workDir: string
+  readonly outDir: string
 }
 
-async function pack(
+async function packExecutable(
   target: Target,
-  { version, blob, licences, work, out }: PackOptions,
+  { version, blob, licences, workDir, outDir }: PackOptions,
 ): Promise<string> {
   const { os, arch } = target
-  const directory = join(work, `${os}-${arch}`)
+  const directory = join(workDir, `${os}-${arch}`)
   rmSync(directory, { recursive: true, force: true })
   mkdirSync(directory, { recursive: true })
   const program = os === 'win' ? 'piko.exe' : 'piko'
@@ -82,20 +89,20 @@ async function pack(
   // Remove the code signature before injecting, as Node's SEA docs require. The executable must be
   // signed again on a Mac.
   if (os === 'darwin') writeFileSync(executable, removeSignature(readFileSync(executable)))
-  await inject(executable, blob, os)
+  await injectSeaBlob(executable, blob, os)
   for (const file of EXTRA_FILES) copyFileSync(file, join(directory, file))
   writeFileSync(join(directory, LICENCES_FILE), licences)
   const archivedFiles = [program, ...EXTRA_FILES, LICENCES_FILE]
   const name = `piko_${version}_${os}_${arch}`
-  const archive = join(out, os === 'win' ? `${name}.zip` : `${name}.tar.gz`)
+  const archive = join(outDir, os === 'win' ? `${name}.zip` : `${name}.tar.gz`)
   if (os === 'win') writeZip(archive, directory, archivedFiles)
   else writeTarGz(archive, directory, archivedFiles)
   return archive
 }
 
-async function inject(executable: string, blob: string, os: Target['os']): Promise<void> {
-  const { inject: postject } = createRequire(import.meta.url)('postject') as {
-    inject: (
+async function injectSeaBlob(executable: string, blob: string, os: Target['os']): Promise<void> {
+  const { injectSeaBlob: postject } = createRequire(import.meta.url)('postject') as {
+    injectSeaBlob: (
       file: string,
       name: string,
       data: Buffer,

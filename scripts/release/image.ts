@@ -59,37 +59,37 @@ const UID = 65_532
  */
 export function buildImage(options: {
   readonly version: string
-  readonly bundle: string
-  readonly work: string
-  readonly out: string
+  readonly bundlePath: string
+  readonly workDir: string
+  readonly outDir: string
   readonly architectures: readonly Architecture[]
 }): string[] {
-  const { version, bundle, work, out, architectures } = options
+  const { version, bundlePath, workDir, outDir, architectures } = options
   requireTool(
     'mmdebstrap',
     'apt-get install mmdebstrap, or build with docker: deploy/docker/Dockerfile',
   )
   const files: string[] = []
-  const index = new OciLayout(join(work, 'layout'))
+  const index = new OciLayout(join(workDir, 'layout'))
   for (const arch of architectures) {
     requireTool(getStripCommand(arch), getStripInstallHint(arch))
-    const root = join(work, `root-${arch}`)
+    const root = join(workDir, `root-${arch}`)
     buildRootfs(root, arch)
-    installProgram(root, arch, bundle)
+    installProgram(root, arch, bundlePath)
     const architecture = DEBIAN_ARCH[arch]
     const metadata = { architecture, config: buildImageConfig(version) }
     const names = ['piko', 'pico']
     const tags = names.flatMap((name) => [`${name}:latest`, `${name}:${version}`])
     // Write one archive per architecture, because `docker load` assigns a tag to only one image.
-    const singleArchLayout = new OciLayout(join(work, `layout-${arch}`))
+    const singleArchLayout = new OciLayout(join(workDir, `layout-${arch}`))
     singleArchLayout.add(root, { ...metadata, tags })
-    files.push(join(out, `piko_${version}_linux_${architecture}_image.tar`))
+    files.push(join(outDir, `piko_${version}_linux_${architecture}_image.tar`))
     singleArchLayout.write(files.at(-1) as string)
     if (architectures.length > 1) {
       index.add(root, { ...metadata, tags: tags.map((tag) => `${tag}-${architecture}`) })
     }
   }
-  if (architectures.length > 1) index.write(join(out, `piko_${version}_oci.tar`))
+  if (architectures.length > 1) index.write(join(outDir, `piko_${version}_oci.tar`))
   return files
 }
 
@@ -104,12 +104,12 @@ function buildRootfs(root: string, arch: Architecture): void {
     root,
     MIRROR,
   ])
-  const certificates = join(root, 'usr/share/ca-certificates/mozilla')
-  const bundle = readdirSync(certificates)
+  const certificatesDir = join(root, 'usr/share/ca-certificates/mozilla')
+  const caBundle = readdirSync(certificatesDir)
     .sort()
-    .map((name) => readFileSync(join(certificates, name), 'utf8'))
+    .map((name) => readFileSync(join(certificatesDir, name), 'utf8'))
   mkdirSync(join(root, 'etc/ssl/certs'), { recursive: true })
-  writeFileSync(join(root, 'etc/ssl/certs/ca-certificates.crt'), bundle.join(''))
+  writeFileSync(join(root, 'etc/ssl/certs/ca-certificates.crt'), caBundle.join(''))
   const versions = readPackageStatus(root)
   for (const path of UNUSED_PATHS) rmSync(join(root, path), { recursive: true, force: true })
   removeDocs(join(root, 'usr/share/doc'))
@@ -132,8 +132,8 @@ function buildRootfs(root: string, arch: Architecture): void {
 function readPackageStatus(root: string): string {
   const status = readFileSync(join(root, 'var/lib/dpkg/status'), 'utf8')
   if (status.trim() !== '') return status
-  const available = join(root, 'var/lib/dpkg/available')
-  return existsSync(available) ? readFileSync(available, 'utf8') : ''
+  const availablePath = join(root, 'var/lib/dpkg/available')
+  return existsSync(availablePath) ? readFileSync(availablePath, 'utf8') : ''
 }
 
 /** Removes package documentation, except for licences. */
@@ -164,20 +164,20 @@ function removePrograms(root: string): void {
   symlinkSync('usr/bin', join(root, 'bin'))
 }
 
-function installProgram(root: string, arch: Architecture, bundle: string): void {
+function installProgram(root: string, arch: Architecture, bundlePath: string): void {
   const node = join(root, 'usr/bin/node')
   copyIntoRootfs(root, 'usr/bin/node', getNodeBinary(IMAGE_BUILDS[arch]))
   chmodSync(node, 0o755)
   run(getStripCommand(arch), [node])
-  copyIntoRootfs(root, 'usr/bin/piko', bundle)
+  copyIntoRootfs(root, 'usr/bin/piko', bundlePath)
   const program = join(root, 'usr/bin/piko')
   // Rewrite the shebang, because the image has no /usr/bin/env.
-  writeFileSync(program, readFileSync(bundle, 'utf8').replace(/^#!.*/, '#!/usr/bin/node'))
+  writeFileSync(program, readFileSync(bundlePath, 'utf8').replace(/^#!.*/, '#!/usr/bin/node'))
   chmodSync(program, 0o755)
   symlinkSync('piko', join(root, 'usr/bin/pico'))
   for (const file of ['LICENSE', 'CHANGELOG.md'])
     copyIntoRootfs(root, `usr/share/piko/${file}`, file)
-  const licences = readFileSync(join(dirname(bundle), LICENCES_FILE), 'utf8')
+  const licences = readFileSync(join(dirname(bundlePath), LICENCES_FILE), 'utf8')
   writeFileSync(
     join(root, 'usr/share/piko', LICENCES_FILE),
     appendNodeLicence(licences, IMAGE_BUILDS[arch]),
@@ -217,7 +217,7 @@ function buildImageConfig(version: string): Readonly<Record<string, unknown>> {
 
 function buildLabels(metadata: { version: string; commit: string; created: string }): object {
   const { version, commit, created } = metadata
-  const { PIKO_SOURCE_URL: source = '' } = process.env
+  const { PIKO_SOURCE_URL: sourceUrl = '' } = process.env
   const ociLabels = {
     title: 'piko',
     description: 'A tunnel for production traffic: reach services without a public address.',
@@ -228,7 +228,11 @@ function buildLabels(metadata: { version: string; commit: string; created: strin
     vendor: 'Piko maintainers',
     authors: 'Piko maintainers',
     // The source repository URL, set by the publishing workflow.
-    ...(source !== '' && { url: source, source, documentation: `${source}/tree/main/docs` }),
+    ...(sourceUrl !== '' && {
+      url: sourceUrl,
+      source: sourceUrl,
+      documentation: `${sourceUrl}/tree/main/docs`,
+    }),
     'ref.name': version,
     'base.name': 'scratch',
   }

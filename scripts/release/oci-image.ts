@@ -43,24 +43,24 @@ export class OciLayout {
 
   /** Adds a single-layer image made from the root filesystem at `root`. */
   add(root: string, { architecture, config, tags }: ImageMetadata): void {
-    const tar = `${this.directory}.layer`
-    writeTar(tar, root, ['.'])
-    const uncompressed = readFileSync(tar)
-    rmSync(tar)
+    const layerPath = `${this.directory}.layer`
+    writeTar(layerPath, root, ['.'])
+    const uncompressedLayer = readFileSync(layerPath)
+    rmSync(layerPath)
     const layer = this.addBlob(
-      gzipSync(uncompressed, { level: 9 }),
+      gzipSync(uncompressedLayer, { level: 9 }),
       `${MEDIA_TYPE_PREFIX}.layer.v1.tar+gzip`,
     )
     const created = new Date(Number(getSourceDateEpoch()) * 1_000).toISOString()
-    const image = {
+    const imageConfig = {
       created,
       architecture,
       os: 'linux',
       config,
-      rootfs: { type: 'layers', diff_ids: [`sha256:${sha256(uncompressed)}`] },
+      rootfs: { type: 'layers', diff_ids: [`sha256:${sha256(uncompressedLayer)}`] },
       history: [{ created, created_by: 'make image' }],
     }
-    const configBlob = this.addJsonBlob(image, `${MEDIA_TYPE_PREFIX}.config.v1+json`)
+    const configBlob = this.addJsonBlob(imageConfig, `${MEDIA_TYPE_PREFIX}.config.v1+json`)
     const manifest = this.addJsonBlob(
       {
         schemaVersion: 2,
@@ -114,8 +114,8 @@ export class OciLayout {
 }
 
 /** Copies a file into an image's root filesystem, creating parent directories. */
-export function copyIntoRootfs(root: string, path: string, from: string): void {
-  const to = join(root, path)
-  mkdirSync(join(to, '..'), { recursive: true })
-  copyFileSync(from, to)
+export function copyIntoRootfs(root: string, path: string, sourcePath: string): void {
+  const destinationPath = join(root, path)
+  mkdirSync(join(destinationPath, '..'), { recursive: true })
+  copyFileSync(sourcePath, destinationPath)
 }

@@ -47,7 +47,7 @@ export type ReplayResult =
 
 /** The worker processes of a multi-process agent, as seen from the primary process. */
 export interface AgentWorkers {
-  documents(): Promise<readonly AgentDocument[]>
+  getDocuments(): Promise<readonly AgentDocument[]>
   repeat(requestId: number): Promise<ReplayResult>
 }
 
@@ -55,9 +55,9 @@ export interface AgentWorkers {
 export function mergeAgentDocuments(
   agents: readonly [AgentDocument, ...AgentDocument[]],
 ): AgentDocument {
-  const [first, ...others] = agents
-  if (others.length === 0) return first
-  const listeners = first.listeners.map((listener) => {
+  const [firstAgent, ...otherAgents] = agents
+  if (otherAgents.length === 0) return firstAgent
+  const listeners = firstAgent.listeners.map((listener) => {
     const matches = agents.flatMap((agent) =>
       agent.listeners.filter((candidate) => isSameListener(candidate, listener)),
     )
@@ -67,7 +67,7 @@ export function mergeAgentDocuments(
     .flatMap((agent) => agent.requests)
     .toSorted((a, b) => b.time.localeCompare(a.time))
     .slice(0, REQUESTS_MAX)
-  return { ...first, listeners, requests }
+  return { ...firstAgent, listeners, requests }
 }
 
 function isSameListener(a: ListenerDocument, b: ListenerDocument): boolean {
@@ -82,11 +82,11 @@ function mergeListenerDocuments(
   for (const { id, rtt_ms: rttMs } of matches.flatMap(({ nodes }) => nodes)) {
     rtts.set(id, Math.min(rttMs, rtts.get(id) ?? rttMs))
   }
-  const health = matches.flatMap(({ service_up: isUp }) => isUp ?? [])
+  const healthStates = matches.flatMap(({ service_up: isUp }) => isUp ?? [])
   return {
     ...listener,
     nodes: Array.from(rtts, ([id, rttMs]) => ({ id, rtt_ms: rttMs })),
     connected: matches.some(({ connected }) => connected),
-    ...(health.length > 0 && { service_up: !health.includes(false) }),
+    ...(healthStates.length > 0 && { service_up: !healthStates.includes(false) }),
   }
 }

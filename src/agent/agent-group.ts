@@ -57,7 +57,7 @@ export class AgentGroup implements Reloadable<AgentConfig> {
     this.options = options
     this.logger = options.logger.child('workers')
     const workers: AgentWorkers = {
-      documents: async () => this.collectWorkerDocuments(),
+      getDocuments: async () => this.collectWorkerDocuments(),
       repeat: async (requestId) => this.replay(requestId),
     }
     this.primary = new Agent(config, options.logger, { workers })
@@ -122,12 +122,12 @@ export class AgentGroup implements Reloadable<AgentConfig> {
         }
         worker.kill()
       })
-    void worker.ended.then((exit) => this.onWorkerExit(index, exit))
+    void worker.exited.then((exit) => this.onWorkerExit(index, exit))
   }
 
   private onWorkerExit(index: number, exit: WorkerExit): void {
     this.workers.delete(index)
-    this.mergedMetrics.processEnded(String(index))
+    this.mergedMetrics.onProcessExited(String(index))
     if (this.isShuttingDown) return
     this.supervisor.onWorkerDied(index, exit, () => {
       if (!this.isShuttingDown) this.startWorker(index)
@@ -147,10 +147,10 @@ export class AgentGroup implements Reloadable<AgentConfig> {
   }
 
   private async collectWorkerDocuments(): Promise<readonly AgentDocument[]> {
-    const byWorker = await this.callWorkers(async ({ channel }) =>
+    const documentsByWorker = await this.callWorkers(async ({ channel }) =>
       channel.request('document', null, READ_TIMEOUT_MS),
     )
-    return [...byWorker.values()].filter((document) => document !== undefined)
+    return [...documentsByWorker.values()].filter((document) => document !== undefined)
   }
 
   private async replay(requestId: number): Promise<ReplayResult> {

@@ -44,7 +44,7 @@ export class AgentMetrics {
 
   /** Returns an endpoint's reconnect counter, creating the time series on first use. */
   getReconnectCounter(endpointId: string): Counter {
-    return this.reconnects.with(endpointId)
+    return this.reconnects.withLabels(endpointId)
   }
 
   /** Aggregates a value per endpoint, since several listeners may serve the same endpoint. */
@@ -63,13 +63,13 @@ export class AgentMetrics {
   }
 
   private collectRtts() {
-    const byNode = new Map<string, number>()
+    const rttByNode = new Map<string, number>()
     for (const { listener } of this.listeners()) {
       for (const { node, rttMs } of listener.tunnels.getRtts()) {
-        byNode.set(node, Math.min(rttMs, byNode.get(node) ?? Number.POSITIVE_INFINITY))
+        rttByNode.set(node, Math.min(rttMs, rttByNode.get(node) ?? Number.POSITIVE_INFINITY))
       }
     }
-    return Array.from(byNode, ([node, rttMs]) => ({
+    return Array.from(rttByNode, ([node, rttMs]) => ({
       labels: { node_id: node },
       value: rttMs / 1_000,
     }))

@@ -1,7 +1,7 @@
 import type { OutgoingHttpHeaders } from 'node:http'
 import { headerValues, type RawHeaders } from '../http/headers.ts'
 import { withoutHopByHop } from '../http/hop-by-hop.ts'
-import { HeaderSelection } from '../log/field-selection.ts'
+import { HeaderLogFilter } from '../log/field-selection.ts'
 import type { LocalRequest, Reply } from '../net/edge/local-request.ts'
 import { jsonReply, localReply, requestError } from '../net/http/local-reply.ts'
 import { isLocalRequest, isCrossOriginRequest } from '../net/http/request-origin.ts'
@@ -50,7 +50,7 @@ export interface AgentPageOptions {
 export class AgentPage {
   private readonly options: AgentPageOptions
   private readonly pages: StaticPages
-  private readonly headerSelection = new HeaderSelection({ allowList: ['*'], blockList: [] })
+  private readonly headerSelection = new HeaderLogFilter({ allowList: ['*'], blockList: [] })
 
   constructor(options: AgentPageOptions) {
     this.options = options
@@ -65,7 +65,7 @@ export class AgentPage {
     const { workers } = this.options
     const name = path.slice(PAGES_PATH.length)
     if (name === 'state') {
-      const documents = (await workers?.documents()) ?? []
+      const documents = (await workers?.getDocuments()) ?? []
       return jsonReply(mergeAgentDocuments([this.document(), ...documents]))
     }
     const idText = request.method === 'POST' ? REPLAY_PATH.exec(name)?.[1] : undefined
@@ -81,14 +81,14 @@ export class AgentPage {
   /** Replays a recorded request against the service. */
   async repeat(id: number): Promise<ReplayResult> {
     const { history } = this.options
-    const recorded = history.get(id)
-    if (recorded === undefined)
+    const recordedRequest = history.get(id)
+    if (recordedRequest === undefined)
       return { status: 404, error: 'the agent has forgotten this request' }
-    const replayError = getReplayError(recorded)
+    const replayError = getReplayError(recordedRequest)
     if (replayError !== undefined) {
       return { status: 409, error: `it cannot be repeated: ${replayError}` }
     }
-    return { request: this.toRequestDocument(history.add(await replayRequest(recorded))) }
+    return { request: this.toRequestDocument(history.add(await replayRequest(recordedRequest))) }
   }
 
   /** Returns this process's listeners and recent requests. */
@@ -97,7 +97,7 @@ export class AgentPage {
     return {
       version: VERSION,
       listeners: listeners().map((listener) => toListenerDocument(listener, connectUrl)),
-      requests: history.all.map((request) => this.toRequestDocument(request)),
+      requests: history.allRequests.map((request) => this.toRequestDocument(request)),
     }
   }
 
@@ -154,13 +154,20 @@ function getReplayError({
  * Sends a recorded request to the service again, as the client sent it, and reads the whole
  * response. If the service does not respond, the result is recorded as a 502.
  */
-async function replayRequest(recorded: RecordedRequest): Promise<Omit<RecordedRequest, 'id'>> {
-  const { service, serviceTls, rewrite } = recorded.destination
+async function replayRequest(
+  recordedRequest: RecordedRequest,
+): Promise<Omit<RecordedRequest, 'id'>> {
+  const { service, serviceTls, rewrite } = recordedRequest.destination
   const startedMs = performance.now()
-  const result = { ...recorded, timeMs: Date.now(), repeats: recorded.id, responseBytes: 0 }
+  const result = {
+    ...recordedRequest,
+    timeMs: Date.now(),
+    repeats: recordedRequest.id,
+    responseBytes: 0,
+  }
   const elapsedMs = () => performance.now() - startedMs
   try {
-    const { method, target, headers, body } = recorded
+    const { method, target, headers, body } = recordedRequest
     const forwardedHeaders = withoutHopByHop(headers)
     const response = await sendRequest({
       url: new URL(`${service.tls ? 'https' : 'http'}://${formatHostPort(service)}`),

@@ -11,7 +11,7 @@ export interface SummaryListener {
 }
 
 /** Maximum number of listeners shown in the summary. Any others appear only as a count. */
-const SHOWN_MAX = 20
+const SHOWN_LISTENERS_MAX = 20
 
 /**
  * Default ports. The agent knows only the upstream port. If that port is the default, the summary
@@ -34,7 +34,7 @@ export function formatAgentSummary(
   connectUrl: string,
 ): string {
   const nodes = [...new Set(listeners.flatMap((listener) => listener.nodes))].sort()
-  const shownListeners = listeners.slice(0, SHOWN_MAX)
+  const shownListeners = listeners.slice(0, SHOWN_LISTENERS_MAX)
   const hiddenCount = listeners.length - shownListeners.length
   return [
     '',

@@ -9,11 +9,11 @@ import type { AgentCollector } from './service/service-trace.ts'
 
 /** Tracing for an agent that exports spans directly to its own collector. */
 export class AgentTracing implements AgentCollector {
-  readonly spans: SpanExporter
+  readonly spanExporter: SpanExporter
   readonly sampler: Sampler
 
-  private constructor(config: TracingConfig, spans: SpanExporter) {
-    this.spans = spans
+  private constructor(config: TracingConfig, spanExporter: SpanExporter) {
+    this.spanExporter = spanExporter
     this.sampler = new Sampler(toSamplerOptions(config))
   }
 
@@ -32,13 +32,13 @@ export class AgentTracing implements AgentCollector {
     if (collector === undefined) return undefined
     metrics.withExemplars()
     const resource = { 'service.name': 'piko-agent' }
-    const spans = new SpanExporter({
+    const spanExporter = new SpanExporter({
       collector,
       resource,
       metrics,
       logger: logger.child('tracing'),
     })
-    return new AgentTracing(config, spans)
+    return new AgentTracing(config, spanExporter)
   }
 }
 

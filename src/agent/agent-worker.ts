@@ -1,4 +1,4 @@
-import { openLog, type ProgramLog } from '../log/json-logger.ts'
+import { openLog, type ProcessLog } from '../log/json-logger.ts'
 import type { MetricValues } from '../metrics/merged-metrics.ts'
 import { assert } from '../std/assert.ts'
 import { deserializeSettings } from '../workers/serialize-settings.ts'
@@ -25,7 +25,7 @@ export class AgentWorker {
   /** Resolves when the agent has shut down. */
   readonly ended: Promise<void>
   private resolveEnded: () => void = () => {}
-  private running: { readonly agent: Agent; readonly log: ProgramLog } | undefined
+  private running: { readonly agent: Agent; readonly log: ProcessLog } | undefined
 
   constructor(port: ChannelPort) {
     this.ended = new Promise((resolve) => {

@@ -11,13 +11,13 @@ import { Metrics } from '../metrics/metrics.ts'
 import { createMetricsServer } from '../metrics/metrics-server.ts'
 import { RequestMetrics } from '../metrics/request-metrics.ts'
 import type { LocalServer } from '../net/edge/local-server.ts'
-import { toAdviceField } from '../sdk/connect/connect-advice.ts'
+import { toHintField } from '../sdk/connect/connect-advice.ts'
 import type { EnrolledAgent } from '../sdk/enrollment/enrolled-agent.ts'
 import { DialQueue } from '../sdk/tunnels/dial-queue.ts'
 import { buildAnnouncementHeaders } from '../sdk/tunnels/listener-announcement.ts'
-import { NodeWait } from '../sdk/tunnels/node-wait.ts'
+import { NodeWaitList } from '../sdk/tunnels/node-wait.ts'
 import { ClientTlsFiles } from '../net/tls/client-tls-files.ts'
-import { MuxShared } from '../mux/mux-connection.ts'
+import { MuxSharedState } from '../mux/mux-connection.ts'
 import { YoungGenerationGc } from '../net/loop/young-generation-gc.ts'
 import { CodedError } from '../std/errors.ts'
 import { assert } from '../std/assert.ts'
@@ -75,12 +75,14 @@ export interface AgentOptions {
 export class Agent implements Reloadable<AgentConfig> {
   private config: AgentConfig
   private readonly logger: Logger
-  private readonly runtime = new MuxShared(YoungGenerationGc.enable())
-  private readonly nodeWait = new NodeWait()
+  private readonly runtime = new MuxSharedState(YoungGenerationGc.enable())
+  private readonly nodeWait = new NodeWaitList()
   private readonly dialQueue = new DialQueue()
   readonly metrics = new Metrics().withProcessMetrics()
-  private readonly requests = new RequestMetrics(this.metrics, 'piko_agent', ['endpoint'])
-  private readonly connections = new ConnectionMetrics(this.metrics, 'piko_agent', ['endpoint'])
+  private readonly requestMetrics = new RequestMetrics(this.metrics, 'piko_agent', ['endpoint'])
+  private readonly connectionMetrics = new ConnectionMetrics(this.metrics, 'piko_agent', [
+    'endpoint',
+  ])
   /** Recent requests, recorded for the status page. Undefined if the status page is disabled. */
   private readonly history: RequestHistory | undefined
   /** The status page on the metrics port. Undefined if disabled. */
@@ -120,9 +122,9 @@ export class Agent implements Reloadable<AgentConfig> {
       create: (listener, handler) => this.createListener(listener, handler),
       logger: logger.child('listener'),
       graceMs: () => this.config.gracePeriodMs,
-      allRefused: () => this.onAllRefused(),
+      onAllRejected: () => this.onAllRejected(),
     })
-    this.tunnelMetrics = new AgentMetrics(this.metrics, () => this.listeners.active)
+    this.tunnelMetrics = new AgentMetrics(this.metrics, () => this.listeners.activeListeners)
     const { enabled, ui, bindAddr } = config.server
     this.history =
       enabled && ui && isLoopback(bindAddr.host) ? new RequestHistory(workerIndex) : undefined
@@ -150,7 +152,7 @@ export class Agent implements Reloadable<AgentConfig> {
         ...(this.history !== undefined && { page: `http://localhost:${address.port}/ui/` }),
       })
     }
-    await this.tracing?.spans.start()
+    await this.tracing?.spanExporter.start()
     this.listeners.configure(this.config.listeners)
   }
 
@@ -158,7 +160,7 @@ export class Agent implements Reloadable<AgentConfig> {
    * Returns the startup summary for a terminal, once all listeners connect or the wait times out.
    */
   async formatSummary(): Promise<string> {
-    await Promise.race([this.listeners.settled(), wait(SUMMARY_WAIT_MAX_MS, undefined, UNREF)])
+    await Promise.race([this.listeners.whenSettled(), wait(SUMMARY_WAIT_MAX_MS, undefined, UNREF)])
     // At this point each listener has opened only its first tunnel. Wait for the additional tunnels
     // so that the summary lists their nodes too.
     await wait(EXTRA_TUNNELS_WAIT_MS, undefined, UNREF)
@@ -190,7 +192,7 @@ export class Agent implements Reloadable<AgentConfig> {
     this.listeners.close()
     this.resolvers.close()
     this.stopController.abort()
-    await this.tracing?.spans.close()
+    await this.tracing?.spanExporter.close()
     await this.metricsServer.close()
     this.logLifecycle('agent stopped')
   }
@@ -201,7 +203,7 @@ export class Agent implements Reloadable<AgentConfig> {
   }
 
   private createPage(history: RequestHistory, workers: AgentWorkers | undefined): AgentPage {
-    const listeners = () => this.listeners.active
+    const listeners = () => this.listeners.activeListeners
     const connectUrl = this.config.connect.url
     return new AgentPage({ files: builtPages().agent, listeners, history, connectUrl, workers })
   }
@@ -250,13 +252,13 @@ export class Agent implements Reloadable<AgentConfig> {
     return {
       tunnel: this.tunnelOptions(config, handler.listenerId, [...TCP_FEATURES, ...features]),
       timeoutMs: config.timeoutMs,
-      counters: this.connections.scope(config.endpointId),
+      counters: this.connectionMetrics.scope(config.endpointId),
       accessLog: config.accessLog,
       accessLogger: this.logger.child('proxy.tcp.access'),
       reconnects: this.tunnelMetrics.getReconnectCounter(config.endpointId),
       logger: this.logger.child('listener'),
-      connected: () => handler.connected(),
-      refused: () => handler.refused(),
+      onConnected: () => handler.onConnected(),
+      onRejected: () => handler.onRejected(),
     }
   }
 
@@ -265,7 +267,8 @@ export class Agent implements Reloadable<AgentConfig> {
     service: ServiceAddress,
     handler: AgentListenerHandler,
   ): HttpListener {
-    const { idleConnTimeoutMs, keepAliveTimeoutMs, maxIdleConns, ...client } = config.httpClient
+    const { idleConnTimeoutMs, keepAliveTimeoutMs, maxIdleConns, ...clientSettings } =
+      config.httpClient
     const settingPath = `listener: ${config.endpointId}: tls`
     const tls = new ClientTlsFiles(config.tls, settingPath, this.logger.child('tls'))
     return new HttpListener({
@@ -276,14 +279,14 @@ export class Agent implements Reloadable<AgentConfig> {
       rewrite: toRewriteSettings(config),
       healthPath: config.health.path,
       pool: {
-        idleMax: maxIdleConns === -1 ? Number.POSITIVE_INFINITY : maxIdleConns,
+        idleSocketsMax: maxIdleConns === -1 ? Number.POSITIVE_INFINITY : maxIdleConns,
         idleTimeoutMs: idleConnTimeoutMs,
         keepAliveMs: keepAliveTimeoutMs,
-        ageMaxMs: client.maxConnAgeMs,
-        reuse: client.reuseConnections,
+        ageMaxMs: clientSettings.maxConnAgeMs,
+        reuse: clientSettings.reuseConnections,
       },
-      http2: client.http2,
-      counters: this.requests.scope(config.endpointId),
+      http2: clientSettings.http2,
+      counters: this.requestMetrics.scope(config.endpointId),
       collector: this.tracing,
       accessLog: new AccessLog(
         this.logger.child('proxy.http.access', {
@@ -294,8 +297,8 @@ export class Agent implements Reloadable<AgentConfig> {
       ),
       history: this.history,
       reconnects: this.tunnelMetrics.getReconnectCounter(config.endpointId),
-      connected: () => handler.connected(),
-      refused: () => handler.refused(),
+      onConnected: () => handler.onConnected(),
+      onRejected: () => handler.onRejected(),
     })
   }
 
@@ -320,7 +323,7 @@ export class Agent implements Reloadable<AgentConfig> {
       logger: this.logger.child('listener'),
       token: this.enrolledAgent?.enrollment ?? (() => this.config.connect.token.reveal()),
       hasTokenFile: this.config.connect.tokenFile !== '',
-      getAdvice: (reason: PikoError) => this.getAdviceField(reason, endpointId),
+      getAdvice: (reason: PikoError) => this.getHintLogField(reason, endpointId),
       windowBytesMax: maxWindowSize,
       outageTimeoutMs,
       announcement: buildAnnouncementHeaders({
@@ -337,17 +340,17 @@ export class Agent implements Reloadable<AgentConfig> {
     }
   }
 
-  private getAdviceField(reason: PikoError, endpointId: string) {
+  private getHintLogField(reason: PikoError, endpointId: string) {
     const { token, tenantId } = this.config.connect
     const { enrolledAgent } = this
     const credentials = {
       token: enrolledAgent?.lastToken ?? token.reveal(),
       isEnrolled: enrolledAgent !== undefined,
     }
-    return toAdviceField(reason, { ...credentials, tenantId, endpointId })
+    return toHintField(reason, { ...credentials, tenantId, endpointId })
   }
 
-  private onAllRefused(): void {
+  private onAllRejected(): void {
     this.resolveFailed(new AgentRefusedError('refused', 'the server refused every listener'))
   }
 }

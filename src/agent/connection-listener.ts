@@ -4,7 +4,7 @@ import type { TunnelGroupHandler, TunnelGroupOptions } from '../sdk/tunnels/tunn
 import type { Logger, LogLevel } from '../log/logger.ts'
 import type { ConnectionCounters, CountedConnection } from '../metrics/connection-metrics.ts'
 import type { Counter } from '../metrics/counter.ts'
-import { AbandonedConnections } from '../net/socket/abandoned-connections.ts'
+import { AbandonedConnectionReaper } from '../net/socket/abandoned-connections.ts'
 import { formatSocketAddress, type SocketAddress } from '../net/socket/socket-dialer.ts'
 import { TcpConnection, type TcpConnectionOptions } from '../net/socket/tcp-connection.ts'
 import { formatDuration } from '../std/duration.ts'
@@ -22,14 +22,14 @@ export interface ConnectionListenerOptions {
   readonly accessLogger: Logger
   readonly logger: Logger
   readonly reconnects: Counter
-  readonly connected: () => void
+  readonly onConnected: () => void
   /** Called when the server permanently rejects this listener. No further callbacks follow. */
-  readonly refused: () => void
+  readonly onRejected: () => void
 }
 
 /** The destination of a proxied connection, and the callback that reports a connect failure. */
-interface ConnectionRoute extends Omit<TcpConnectionOptions, 'timeoutMs' | 'closed'> {
-  readonly unreachable: (reason: string) => void
+interface ConnectionRoute extends Omit<TcpConnectionOptions, 'timeoutMs' | 'onClosed'> {
+  readonly onUnreachable: (reason: string) => void
   /** Extra fields to add to every log line about the connection. */
   readonly logFields?: LogFields
 }
@@ -38,7 +38,7 @@ interface ConnectionRoute extends Omit<TcpConnectionOptions, 'timeoutMs' | 'clos
 export abstract class ConnectionListener implements TunnelGroupHandler {
   protected readonly options: ConnectionListenerOptions
   readonly tunnels: TunnelGroup
-  private readonly connections = new AbandonedConnections<TcpConnection>()
+  private readonly connections = new AbandonedConnectionReaper<TcpConnection>()
   private onIdle: (() => void) | undefined
 
   constructor(options: ConnectionListenerOptions) {
@@ -81,38 +81,38 @@ export abstract class ConnectionListener implements TunnelGroupHandler {
 
   abstract accepted(...accepted: Parameters<TunnelGroupHandler['accepted']>): void
 
-  connected(): void {
-    this.options.connected()
+  onConnected(): void {
+    this.options.onConnected()
   }
 
-  reconnected(): void {
+  onReconnected(): void {
     this.options.reconnects.inc()
   }
 
-  disconnected(): void {}
+  onDisconnected(): void {}
 
-  refused(): void {
-    this.options.refused()
+  onRejected(): void {
+    this.options.onRejected()
   }
 
   protected proxyStream(
     stream: Stream,
-    { unreachable, logFields = {}, ...route }: ConnectionRoute,
+    { onUnreachable, logFields = {}, ...route }: ConnectionRoute,
   ): TcpConnection {
     const startedMs = performance.now()
     const connection = new TcpConnection(stream, {
       ...route,
       timeoutMs: this.options.timeoutMs,
-      closed: (closed, failure) => {
-        if (failure?.cause === 'service_unreachable') unreachable(failure.reason)
+      onClosed: (closedConnection, failure) => {
+        if (failure?.cause === 'service_unreachable') onUnreachable(failure.reason)
         if (failure !== undefined) this.logFailure(failure, route.service, logFields)
-        this.connections.remove(closed)
-        this.recordClosed(closed, startedMs, logFields)
+        this.connections.remove(closedConnection)
+        this.recordClosed(closedConnection, startedMs, logFields)
         this.notifyIfIdle()
       },
     })
     this.connections.add(connection)
-    this.options.counters.opened(connection)
+    this.options.counters.recordOpened(connection)
     return connection
   }
 
@@ -125,7 +125,7 @@ export abstract class ConnectionListener implements TunnelGroupHandler {
     startedMs: number,
     logFields: LogFields,
   ): void {
-    this.options.counters.closed(connection)
+    this.options.counters.recordClosed(connection)
     this.logAccess('connection closed', {
       ...logFields,
       'received-bytes': connection.fromClientBytes,

@@ -2,7 +2,7 @@ import { AGENT_NAME_RULE, isAgentName } from '../protocol/enrollment.ts'
 import { PikoError } from '../sdk/connect/piko-error.ts'
 import { hasIdentityKey } from '../sdk/enrollment/state-dir.ts'
 import { EnrolledAgent } from '../sdk/enrollment/enrolled-agent.ts'
-import { orFile } from '../config/schema/file-fields.ts'
+import { withFileVariant } from '../config/schema/file-fields.ts'
 import type { SecretText } from '../config/schema/secret-text.ts'
 import type { Diagnostic } from '../config/schema/section.ts'
 import { bearerToken } from '../config/schema/text-fields.ts'
@@ -13,7 +13,7 @@ export function joinKeyFields(basic: boolean) {
   const help =
     'Join key to enroll with, instead of a token. Not needed once the agent has enrolled.'
   const envOptions = { variable: 'PIKO_JOIN_KEY', sentTo: 'PIKO_URL' }
-  return orFile('joinKey', bearerToken({ basic, ...envOptions, help, mayBeErased: true }))
+  return withFileVariant('joinKey', bearerToken({ basic, ...envOptions, help, mayBeErased: true }))
 }
 
 export const STATE_DIR_HELP =
@@ -49,8 +49,12 @@ export function* validateEnrollment({
     }
   } else if (token?.isSet === true) {
     const hint = 'remove either connect.token (PIKO_TOKEN) or state_dir'
-    yield { at: 'connect', text: 'connect.token cannot be used with enrollment, because an enrolled agent obtains its ' +
-      `own tokens: ${hint}` }
+    yield {
+      at: 'connect',
+      text:
+        'connect.token cannot be used with enrollment, because an enrolled agent obtains its ' +
+        `own tokens: ${hint}`,
+    }
   } else if (name !== '' && !isAgentName(name)) {
     yield {
       at: 'connect',

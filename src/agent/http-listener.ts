@@ -8,19 +8,19 @@ import type { RequestCounters } from '../metrics/request-metrics.ts'
 import type { ClientTls } from '../net/tls/client-tls.ts'
 import { CLIENT_CLOSED } from '../net/http/local-reply.ts'
 import {
-  HeadRewrite,
+  HeadRewriter,
   type HeadRewriteSettings,
   formatServiceHost,
 } from '../net/http/head-rewrite.ts'
 import { HandshakeQueue } from '../net/pool/handshake-queue.ts'
 import { HealthCheck } from '../net/pool/health-check.ts'
-import { Http1Offer } from '../net/pool/http1-offer.ts'
+import { Http1AlpnProbe } from '../net/pool/http1-offer.ts'
 import { probeHttp2 } from '../net/pool/http2-status.ts'
 import { SocketPool } from '../net/pool/socket-pool.ts'
 import type { SocketPoolOptions } from '../net/pool/socket-pool.ts'
 import { InFlightSet } from '../net/loop/in-flight-set.ts'
 import {
-  AbandonedConnections,
+  AbandonedConnectionReaper,
   type TrackedConnection,
 } from '../net/socket/abandoned-connections.ts'
 import { SocketDialer } from '../net/socket/socket-dialer.ts'
@@ -55,7 +55,7 @@ export interface HttpListenerOptions {
   readonly healthPath: string
   readonly pool: Pick<
     SocketPoolOptions,
-    'idleMax' | 'idleTimeoutMs' | 'keepAliveMs' | 'ageMaxMs' | 'reuse'
+    'idleSocketsMax' | 'idleTimeoutMs' | 'keepAliveMs' | 'ageMaxMs' | 'reuse'
   >
   /** When to use HTTP/2: if the request or service needs it (`auto`), always, or never. */
   readonly http2: 'auto' | 'on' | 'off'
@@ -66,9 +66,9 @@ export interface HttpListenerOptions {
   /** Records requests for the status page. If undefined, requests are not recorded. */
   readonly history: RequestHistory | undefined
   readonly reconnects: Counter
-  readonly connected: () => void
+  readonly onConnected: () => void
   /** Called when the server permanently rejects this listener. No further callbacks follow. */
-  readonly refused: (reason: Error) => void
+  readonly onRejected: (reason: Error) => void
 }
 
 /** Registers one endpoint and forwards its requests to an HTTP service. */
@@ -78,14 +78,14 @@ export class HttpListener implements TunnelGroupHandler {
   readonly service: ServiceHealth
   private readonly pool: SocketPool
   private readonly failureReasons: FailureReasons
-  private readonly rewrite: HeadRewrite | undefined
+  private readonly rewrite: HeadRewriter | undefined
   private readonly healthCheck: HealthCheck | undefined
   private readonly hostHint: HostHint | undefined
   private readonly tracer: ServiceTracer
-  private readonly http1Offer: Http1Offer | undefined
+  private readonly http1Offer: Http1AlpnProbe | undefined
   private readonly http2: Http2Pools | undefined
   private readonly exchanges = new InFlightSet<ServiceExchange>()
-  private readonly upgradedConnections = new AbandonedConnections<TrackedConnection>()
+  private readonly upgradedConnections = new AbandonedConnectionReaper<TrackedConnection>()
   private onIdle: (() => void) | undefined
   private readonly loggedFailures = new RepeatFilter(FAILURE_LOG_INTERVAL_MS)
 
@@ -99,10 +99,14 @@ export class HttpListener implements TunnelGroupHandler {
       handshakes: service.tls ? new HandshakeQueue() : undefined,
       ...options.pool,
     }
-    const http1 = (socket: Socket): void => this.pool.adopt(socket)
+    const adoptHttp1Socket = (socket: Socket): void => this.pool.adopt(socket)
     const usesAlpn = http2 === 'auto' && service.tls
     const http1Offer = usesAlpn
-      ? new Http1Offer({ ...connectionOptions, tls: serviceTls, http1 })
+      ? new Http1AlpnProbe({
+          ...connectionOptions,
+          tls: serviceTls,
+          onHttp1Socket: adoptHttp1Socket,
+        })
       : undefined
     this.http1Offer = http1Offer
     this.pool = new SocketPool({
@@ -115,7 +119,7 @@ export class HttpListener implements TunnelGroupHandler {
       ? new Http2Pools({
           ...connectionOptions,
           headBytesMax: HEAD_BYTES_MAX,
-          http1,
+          onHttp1Socket: adoptHttp1Socket,
           offer: http1Offer,
         })
       : undefined
@@ -123,7 +127,7 @@ export class HttpListener implements TunnelGroupHandler {
     this.failureReasons = new FailureReasons(service, hasCertificate)
     const host = formatServiceHost(service, service.tls)
     const { logger } = tunnel
-    this.rewrite = HeadRewrite.of(options.rewrite, { host, basePath: service.basePath, logger })
+    this.rewrite = HeadRewriter.of(options.rewrite, { host, basePath: service.basePath, logger })
     this.hostHint = options.rewrite.hostHeader === 'preserve' ? new HostHint(host) : undefined
     this.healthCheck = createHealthCheck(options, this.rewrite)
     this.service = new ServiceHealth({ ...connectionOptions, check: this.healthCheck })
@@ -161,7 +165,7 @@ export class HttpListener implements TunnelGroupHandler {
   /** Closes the tunnels and aborts all in-flight requests. */
   close(): void {
     this.upgradedConnections.stop()
-    for (const exchange of this.exchanges.members()) exchange.abort()
+    for (const exchange of this.exchanges.toArray()) exchange.abort()
     this.tunnels.destroy()
     this.pool.close()
     this.http1Offer?.close()
@@ -175,7 +179,7 @@ export class HttpListener implements TunnelGroupHandler {
   accepted(stream: Stream, halfCloses: boolean): void {
     const startedMs = performance.now()
     const bodyCopy = this.options.history && new BodyCopy()
-    this.options.counters.started()
+    this.options.counters.recordStarted()
     const exchange = new ServiceExchange(stream, {
       pool: this.pool,
       http2: this.http2,
@@ -183,34 +187,34 @@ export class HttpListener implements TunnelGroupHandler {
       basePath: this.options.service.basePath,
       timeoutMs: this.options.timeoutMs,
       headBytesMax: HEAD_BYTES_MAX,
-      reasons: this.failureReasons,
+      failureReasons: this.failureReasons,
       rewrite: this.rewrite,
       healthCheck: this.healthCheck,
-      failed: (failure) => this.onServiceFailure(failure),
+      onFailure: (failure) => this.onServiceFailure(failure),
       tracer: this.tracer,
       connections: this.upgradedConnections,
       bodyCopy,
-      closed: (onExchangeClosed) => {
+      onClosed: (closedExchange) => {
         const durationMs = performance.now() - startedMs
-        this.onExchangeClosed(onExchangeClosed, durationMs)
-        this.addToHistory(onExchangeClosed, { durationMs, bodyCopy })
+        this.onExchangeClosed(closedExchange, durationMs)
+        this.addToHistory(closedExchange, { durationMs, bodyCopy })
       },
     })
     this.exchanges.add(exchange)
   }
 
-  connected(): void {
-    this.options.connected()
+  onConnected(): void {
+    this.options.onConnected()
   }
 
-  reconnected(): void {
+  onReconnected(): void {
     this.options.reconnects.inc()
   }
 
-  disconnected(): void {}
+  onDisconnected(): void {}
 
-  refused(reason: PikoError): void {
-    this.options.refused(reason)
+  onRejected(reason: PikoError): void {
+    this.options.onRejected(reason)
   }
 
   /** Logs each failure reason at most once a minute, since every request may fail the same way. */
@@ -229,7 +233,7 @@ export class HttpListener implements TunnelGroupHandler {
     this.exchanges.remove(exchange)
     const { trace, status } = exchange.response
     trace?.ended({ status, error: exchange.reason })
-    if (exchange.isNotice) this.options.counters.cancelStarted()
+    if (exchange.isCloseNotification) this.options.counters.cancelStarted()
     else this.recordMetricsAndLog(exchange, durationMs)
     if (this.exchanges.size === 0) this.onIdle?.()
   }
@@ -248,7 +252,7 @@ export class HttpListener implements TunnelGroupHandler {
       request === undefined ? 0 : requestHeadBytes(method, request.target, request.headers)
     const requestBytes = headBytes + exchange.requestBytes
     const traceId = response.trace?.traceId
-    counters.finished({ method, status, durationMs, requestBytes, responseBytes, traceId })
+    counters.recordFinished({ method, status, durationMs, requestBytes, responseBytes, traceId })
     if (request === undefined || !accessLog.isEnabled(status)) return
     accessLog.write({
       proto: `HTTP/1.${request.minorVersion}`,
@@ -307,7 +311,7 @@ export class HttpListener implements TunnelGroupHandler {
  */
 function createHealthCheck(
   { service, serviceTls, http2, healthPath, tunnel }: HttpListenerOptions,
-  rewrite: HeadRewrite | undefined,
+  rewrite: HeadRewriter | undefined,
 ): HealthCheck | undefined {
   if (healthPath === '') return undefined
   const headers = ['Host', formatServiceHost(service, service.tls)]

@@ -50,7 +50,7 @@ function listenerSet() {
     },
     logger: new RecordingLogger(),
     graceMs: () => 1_000_000,
-    allRefused: () => void events.push('all refused'),
+    onAllRejected: () => void events.push('all refused'),
   })
   return { set, events, handlers, ids, drained, down }
 }
@@ -79,7 +79,7 @@ test('ListenerSet: a changed listener drains once its replacement has connected'
   set.configure([listener('a', '2')])
   await settled()
   expect(events).toEqual(['start a@1', 'start a@2'])
-  handlers.get('a@2')?.connected()
+  handlers.get('a@2')?.onConnected()
   await settled()
   expect(events.at(-1)).toBe('drain a@1')
 })
@@ -100,12 +100,12 @@ test('ListenerSet: starts both of two listeners with identical configurations', 
   expect(new Set(ids.get('a@1')).size).toBe(2)
 })
 
-test('ListenerSet: calls allRefused only after the server has rejected every listener', () => {
+test('ListenerSet: calls onAllRejected only after the server has rejected every listener', () => {
   const { set, events, handlers } = listenerSet()
   set.configure([listener('a', '1'), listener('b', '2')])
-  handlers.get('a@1')?.refused()
+  handlers.get('a@1')?.onRejected()
   expect(events).not.toContain('all refused')
-  handlers.get('b@2')?.refused()
+  handlers.get('b@2')?.onRejected()
   expect(events.at(-1)).toBe('all refused')
 })
 

@@ -18,7 +18,7 @@ export interface AgentListener {
   readonly service: Pick<ServiceHealth, 'isUp'> | undefined
   start(): void
   /** Network listeners only: applies a new allowlist immediately, including to open connections. */
-  setAllowlist?(list: AllowlistSettings): void
+  setAllowlist?(allowlistSettings: AllowlistSettings): void
   /** Stops accepting requests. Resolves once in-flight requests are done. */
   drain(): Promise<void>
   /** Aborts all in-flight requests. */
@@ -36,9 +36,9 @@ export interface ActiveListener {
 export interface AgentListenerHandler {
   /** The ID that identifies this listener to the nodes. */
   readonly listenerId: string
-  connected(): void
+  onConnected(): void
   /** Called when the server permanently rejects the listener. */
-  refused(): void
+  onRejected(): void
 }
 
 export interface ListenerSetOptions {
@@ -47,7 +47,7 @@ export interface ListenerSetOptions {
   /** Returns the grace period for a removed listener's in-flight requests. */
   readonly graceMs: () => number
   /** Called when the server has rejected every listener. */
-  readonly allRefused: () => void
+  readonly onAllRejected: () => void
 }
 
 /** A running listener and its configuration. */
@@ -73,7 +73,7 @@ export class ListenerSet {
   private readonly options: ListenerSetOptions
   private entries: readonly ListenerEntry[] = []
   /** Removed listeners that are still draining, mapped to their endpoint IDs. */
-  private readonly draining = new Map<AgentListener, string>()
+  private readonly drainingListeners = new Map<AgentListener, string>()
 
   constructor(options: ListenerSetOptions) {
     this.options = options
@@ -91,14 +91,14 @@ export class ListenerSet {
   }
 
   /** The listeners in the current configuration. */
-  get active(): readonly ActiveListener[] {
+  get activeListeners(): readonly ActiveListener[] {
     return this.entries.map(({ config, listener }) => {
       return { endpointId: config.endpointId, config, listener }
     })
   }
 
   /** Resolves once the server has accepted or rejected every current listener. */
-  async settled(): Promise<void> {
+  async whenSettled(): Promise<void> {
     await Promise.all(this.entries.map(async ({ settled }) => settled))
   }
 
@@ -119,8 +119,8 @@ export class ListenerSet {
     const predecessors = groupBy(removedEntries, ({ config }) => toServiceKey(config))
     const addedEntries: ListenerEntry[] = []
     this.entries = configs.map((config, i) => {
-      const existing = keptEntries[i]
-      if (existing !== undefined) return Object.assign(existing, { config })
+      const existingEntry = keptEntries[i]
+      if (existingEntry !== undefined) return Object.assign(existingEntry, { config })
       const predecessor = predecessors.get(toServiceKey(config))?.shift()
       const entry = this.create(config, predecessor?.listenerId ?? newListenerId())
       addedEntries.push(entry)
@@ -143,7 +143,7 @@ export class ListenerSet {
   }
 
   private getAllListeners(): AgentListener[] {
-    return [...this.entries.map(({ listener }) => listener), ...this.draining.keys()]
+    return [...this.entries.map(({ listener }) => listener), ...this.drainingListeners.keys()]
   }
 
   /**
@@ -158,27 +158,27 @@ export class ListenerSet {
       const logFields = { 'endpoint-id': config.endpointId }
       this.options.logger.warn('the allowlist is empty, so all targets are denied', logFields)
     }
-    for (const [listener, endpointId] of this.draining) {
-      const lists = networks.filter((config) => config.endpointId === endpointId)
+    for (const [listener, endpointId] of this.drainingListeners) {
+      const networkConfigs = networks.filter((config) => config.endpointId === endpointId)
       listener.setAllowlist?.({
-        allow: lists.flatMap(({ allow }) => allow),
-        withholdAllow: lists.some(({ withholdAllow }) => withholdAllow),
+        allow: networkConfigs.flatMap(({ allow }) => allow),
+        withholdAllow: networkConfigs.some(({ withholdAllow }) => withholdAllow),
       })
     }
   }
 
   private create(config: ListenerConfig, listenerId: string): ListenerEntry {
-    let settle = (): void => {}
+    let resolveSettled = (): void => {}
     const settled = new Promise<void>((resolve) => {
-      settle = resolve
+      resolveSettled = resolve
     })
     const handler: AgentListenerHandler = {
       listenerId,
-      connected: settle,
-      refused: () => {
+      onConnected: resolveSettled,
+      onRejected: () => {
         entry.isRefused = true
-        settle()
-        if (this.entries.every(({ isRefused }) => isRefused)) this.options.allRefused()
+        resolveSettled()
+        if (this.entries.every(({ isRefused }) => isRefused)) this.options.onAllRejected()
       },
     }
     const listener = this.options.create(config, handler)
@@ -192,14 +192,14 @@ export class ListenerSet {
   ): Promise<void> {
     const { logger, graceMs } = this.options
     const { endpointId } = config
-    this.draining.set(listener, endpointId)
+    this.drainingListeners.set(listener, endpointId)
     await Promise.all(successors.map(async ({ settled }) => settled))
     logger.info('listener draining', { 'endpoint-id': endpointId })
     const graceTimer = setTimeout(() => listener.close(), graceMs())
     await listener.drain()
     clearTimeout(graceTimer)
     listener.close()
-    this.draining.delete(listener)
+    this.drainingListeners.delete(listener)
   }
 }
 

@@ -41,28 +41,28 @@ const httpClientSection = section({
     default: '5m',
     help:
       'Maximum lifetime of a connection to the service. Random jitter shortens it by up to ' +
-        '20%. When an expired connection is replaced, the service’s host name is resolved ' +
-        'again. 0 means no limit.',
+      '20%. When an expired connection is replaced, the service’s host name is resolved ' +
+      'again. 0 means no limit.',
   }),
   reuseConnections: choice(['all', 'idempotent', 'none'], {
     default: 'all',
     help:
       'Which requests may reuse a pooled connection. idempotent: only idempotent requests ' +
-        'reuse one; others, such as POST, open a new connection. Choose this for services that ' +
-        'close idle connections without warning. none: every request opens a new connection.',
+      'reuse one; others, such as POST, open a new connection. Choose this for services that ' +
+      'close idle connections without warning. none: every request opens a new connection.',
   }),
   http2: choice(['auto', 'on', 'off'], {
     default: 'auto',
     help:
       'When to use HTTP/2 to the service. With auto, an h2c:// address uses HTTP/2. An https ' +
-        'service uses HTTP/2 if it does not offer HTTP/1.1. It also uses HTTP/2 for requests ' +
-        'that require it, such as gRPC. With on, all requests use HTTP/2, even without TLS. ' +
-        'NTLM authentication and protocol upgrades (such as WebSocket) always use HTTP/1.1.',
+      'service uses HTTP/2 if it does not offer HTTP/1.1. It also uses HTTP/2 for requests ' +
+      'that require it, such as gRPC. With on, all requests use HTTP/2, even without TLS. ' +
+      'NTLM authentication and protocol upgrades (such as WebSocket) always use HTTP/1.1.',
   }),
   disableCompression: flag({
     help:
       'Has no effect; accepted for compatibility with the Go implementation of Piko. Piko ' +
-        'forwards the client’s Accept-Encoding header and never adds one.',
+      'forwards the client’s Accept-Encoding header and never adds one.',
   }),
 })
 
@@ -130,9 +130,9 @@ export const listenerFields = {
     required: true,
     help:
       'Timeout for the service to start its response, measured from the last request byte ' +
-        'that it accepted. On timeout, the client gets a 504. If this setting is left at its ' +
-        'default, a request’s grpc-timeout header can extend the timeout to at most 1h. For ' +
-        'tcp and tls listeners, this is the connect timeout (10s by default).',
+      'that it accepted. On timeout, the client gets a 504. If this setting is left at its ' +
+      'default, a request’s grpc-timeout header can extend the timeout to at most 1h. For ' +
+      'tcp and tls listeners, this is the connect timeout (10s by default).',
   }),
   ...rewriteFields,
   health: section({
@@ -173,14 +173,14 @@ const allowSetting = allowList({
   basic: true,
   help:
     'Allowlist of the targets that a network agent may connect to. Each entry is ' +
-      `${ALLOW_ENTRY_SYNTAX}. To allow a loopback or link-local address, add an entry that ` +
-      'lies entirely within the loopback or link-local range.',
+    `${ALLOW_ENTRY_SYNTAX}. To allow a loopback or link-local address, add an entry that ` +
+    'lies entirely within the loopback or link-local range.',
 })
 
 const withholdAllow = flag({
   help:
     'Do not send the allowlist to the nodes. By default, nodes receive it and show it in the ' +
-      'API and dashboard. A client can still tell whether the target it requests is allowed.',
+    'API and dashboard. A client can still tell whether the target it requests is allowed.',
 })
 
 type ListenerDestination = { readonly [Key in 'protocol' | 'addr' | 'proxyProtocol']: string } & {
@@ -205,8 +205,9 @@ function* validateDestination(listener: ListenerDestination): Generator<Diagnost
     hosts: hosts.length > 0,
     proxy_protocol: proxyProtocolMode !== 'none',
   }
-  for (const [at, isSet] of Object.entries(unsupportedSettings)) {
-    if (isSet) yield { at, text: `"${at}" is not supported for network listeners` }
+  for (const [settingName, isSet] of Object.entries(unsupportedSettings)) {
+    if (isSet)
+      yield { at: settingName, text: `"${settingName}" is not supported for network listeners` }
   }
 }
 
@@ -234,10 +235,10 @@ export const listenerSection = section(
       default: 'http',
       help:
         'Protocol of the service. tcp: forwards raw bytes of any protocol. tls: TLS ' +
-          'passthrough. Nodes with proxy.tls.passthrough route by server name (SNI), the ' +
-          'service holds the certificate, and clients need no Piko software. network: each ' +
-          'connection specifies its own target, which must match the "allow" list. A network ' +
-          'listener has no addr.',
+        'passthrough. Nodes with proxy.tls.passthrough route by server name (SNI), the ' +
+        'service holds the certificate, and clients need no Piko software. network: each ' +
+        'connection specifies its own target, which must match the "allow" list. A network ' +
+        'listener has no addr.',
     }),
     allow: allowSetting,
     withholdAllow,
@@ -249,7 +250,13 @@ export const listenerSection = section(
     defaults: ({ protocol }) => (protocol === 'http' ? {} : { timeoutMs: DIAL_TIMEOUT_MS }),
     *check(listener) {
       yield* validateDestination(listener)
-      const { protocol, addr, affinity, proxyProtocol: proxyProtocolMode, ...http } = listener
+      const {
+        protocol,
+        addr,
+        affinity,
+        proxyProtocol: proxyProtocolMode,
+        ...httpSettings
+      } = listener
       if (listener.servesHttp && protocol !== 'tcp') {
         yield { at: 'servesHttp', text: 'serves_http is only supported for tcp listeners' }
       }
@@ -266,13 +273,14 @@ export const listenerSection = section(
       }
       const hasRules = (rules: object): boolean => Object.values(rules).flat().length > 0
       const httpOnlySettings = {
-        host_header: http.hostHeader !== 'preserve',
-        request_headers: hasRules(http.requestHeaders),
-        response_headers: hasRules(http.responseHeaders),
-        health: http.health.path !== '',
+        host_header: httpSettings.hostHeader !== 'preserve',
+        request_headers: hasRules(httpSettings.requestHeaders),
+        response_headers: hasRules(httpSettings.responseHeaders),
+        health: httpSettings.health.path !== '',
       }
-      for (const [at, isSet] of Object.entries(httpOnlySettings)) {
-        if (isSet) yield { at, text: `"${at}" is only supported for http listeners` }
+      for (const [settingName, isSet] of Object.entries(httpOnlySettings)) {
+        if (isSet)
+          yield { at: settingName, text: `"${settingName}" is only supported for http listeners` }
       }
       if (addr !== '' && !isTcpServiceAddress(addr)) {
         yield { at: 'addr', text: `invalid addr for ${protocol}: use ${TCP_SERVICE_ADDRESS_FORMS}` }

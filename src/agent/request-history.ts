@@ -1,5 +1,5 @@
 import type { RawHeaders } from '../http/headers.ts'
-import type { HeadRewrite } from '../net/http/head-rewrite.ts'
+import type { HeadRewriter } from '../net/http/head-rewrite.ts'
 import type { ClientTls } from '../net/tls/client-tls.ts'
 import type { ServiceAddress } from './service/service-address.ts'
 
@@ -17,7 +17,7 @@ export interface Destination {
   readonly service: ServiceAddress
   /** TLS settings, used if the service uses TLS. */
   readonly serviceTls: () => ClientTls
-  readonly rewrite?: HeadRewrite | undefined
+  readonly rewrite?: HeadRewriter | undefined
 }
 
 /** A completed request and its response metadata. */
@@ -64,7 +64,7 @@ export class RequestHistory {
   }
 
   /** All recorded requests, newest first. */
-  get all(): readonly RecordedRequest[] {
+  get allRequests(): readonly RecordedRequest[] {
     return this.requests
   }
 

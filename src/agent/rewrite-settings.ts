@@ -8,7 +8,7 @@ import {
   readHeaderFile,
 } from '../net/http/header-rules.ts'
 
-function headersSection(messages: string) {
+function headersSection(messageKind: string) {
   return section({
     set: list({
       ifEmpty: 'harmless',
@@ -20,7 +20,8 @@ function headersSection(messages: string) {
       }),
       isPairs: true,
       help:
-        `Headers to set on ${messages}, as "Name: value". They replace existing headers of the ` +
+        `Headers to set on ${messageKind}, as "Name: value". ` +
+        'They replace existing headers of the ' +
         'same name.',
     }),
     setFromFile: list({
@@ -45,7 +46,7 @@ function headersSection(messages: string) {
         allowed: 'a header name',
         check: headerNameError,
       }),
-      help: `Names of headers to remove from ${messages}.`,
+      help: `Names of headers to remove from ${messageKind}.`,
     }),
   })
 }
@@ -59,9 +60,9 @@ export const rewriteFields = {
     allowed: 'preserve, rewrite, or a host such as app.internal:8080',
     help:
       'Host header sent to the service. preserve: keep the client’s Host header. rewrite: ' +
-        'send the service’s address, and rewrite redirects to that address so that they point ' +
-        'to the client’s host. Choose rewrite if the service rejects other hosts. Any other ' +
-        'value is sent as is.',
+      'send the service’s address, and rewrite redirects to that address so that they point ' +
+      'to the client’s host. Choose rewrite if the service rejects other hosts. Any other ' +
+      'value is sent as is.',
     check: (host) => (isHostHeader(host) ? undefined : 'invalid host header'),
   }),
   requestHeaders: headersSection('requests to the service'),
@@ -70,7 +71,7 @@ export const rewriteFields = {
 
 type HeadersConfig = ConfigOf<ReturnType<typeof headersSection>>
 
-/** Converts the configuration to the settings that HeadRewrite takes. */
+/** Converts the configuration to the settings that HeadRewriter takes. */
 export function toRewriteSettings(config: {
   readonly hostHeader: string
   readonly requestHeaders: HeadersConfig

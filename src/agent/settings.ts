@@ -22,9 +22,9 @@ import {
   tcpListenerFields,
 } from './listener-settings.ts'
 
-export const NO_LISTENERS = 'no listeners configured'
+export const NO_LISTENERS_ERROR = 'no listeners configured'
 
-const MISSING_ALLOW =
+const MISSING_ALLOW_ERROR =
   'missing "allow": a network listener requires a list of allowed targets, such as ' +
   '10.0.0.0/24:5432'
 
@@ -58,9 +58,9 @@ const connectSection = section(
       max: 16,
       help:
         'Number of tunnels per listener. Each tunnel connects to a different node, so the ' +
-          'endpoint stays reachable when a node fails. Capped at the number of nodes in the ' +
-          'cluster. If the server does not report its node ID (the Go implementation of Piko ' +
-          'does not), only one tunnel is opened.',
+        'endpoint stays reachable when a node fails. Capped at the number of nodes in the ' +
+        'cluster. If the server does not report its node ID (the Go implementation of Piko ' +
+        'does not), only one tunnel is opened.',
     }),
   },
   { help: 'How the agent connects to Piko.' },
@@ -122,7 +122,7 @@ export const agentConfig = section(
     *check({ listeners, connect, stateDir }) {
       yield* validateEnrollment({ connect, stateDir })
       yield* validateEndpointIdLengths('listeners', listeners, connect.tenantId)
-      if (listeners.length === 0) yield NO_LISTENERS
+      if (listeners.length === 0) yield NO_LISTENERS_ERROR
     },
     checkFiles: checkJoinKeyFile,
   },
@@ -177,7 +177,7 @@ export const agentNetworkConfig = section(
   {
     *check(config) {
       yield* validateEnrollment(config)
-      if (config.allow.length === 0) yield { at: 'allow', text: MISSING_ALLOW }
+      if (config.allow.length === 0) yield { at: 'allow', text: MISSING_ALLOW_ERROR }
     },
   },
 )
@@ -227,14 +227,14 @@ export interface Service {
 
 /** Converts `piko agent http` settings to an agent configuration with one listener per service. */
 export function fromHttpConfig(config: AgentHttpConfig, services: readonly Service[]): AgentConfig {
-  const { hosts, affinity, weight, priority, labels, ...remaining } = config
-  const { timeoutMs, accessLog, httpClient, tls, ...rest } = remaining
-  const { hostHeader, requestHeaders, responseHeaders, health, ...common } = rest
+  const { hosts, affinity, weight, priority, labels, ...otherSettings } = config
+  const { timeoutMs, accessLog, httpClient, tls, ...rest } = otherSettings
+  const { hostHeader, requestHeaders, responseHeaders, health, ...commonSettings } = rest
   const serviceSettings = { hostHeader, requestHeaders, responseHeaders, health }
-  const balancing = { affinity, weight, priority, labels }
+  const balancingSettings = { affinity, weight, priority, labels }
   const sharedSettings = {
     hosts,
-    ...balancing,
+    ...balancingSettings,
     timeoutMs,
     accessLog,
     httpClient,
@@ -244,7 +244,7 @@ export function fromHttpConfig(config: AgentHttpConfig, services: readonly Servi
   const listeners = services.map(
     (service) => ({ ...service, protocol: 'http', ...sharedSettings }) as const,
   )
-  return { ...common, listeners }
+  return { ...commonSettings, listeners }
 }
 
 /** Converts `piko agent tcp` or `piko agent tls` settings to a one-listener agent configuration. */
@@ -253,27 +253,27 @@ export function fromTcpConfig(
   service: Service,
   protocol: TcpListenerConfig['protocol'] = 'tcp',
 ): AgentConfig {
-  const { hosts, affinity, weight, priority, labels, ...remaining } = config
-  const { timeoutMs, accessLog, proxyProtocol, servesHttp, ...common } = remaining
-  const balancing = { affinity, weight, priority, labels }
+  const { hosts, affinity, weight, priority, labels, ...otherSettings } = config
+  const { timeoutMs, accessLog, proxyProtocol, servesHttp, ...commonSettings } = otherSettings
+  const balancingSettings = { affinity, weight, priority, labels }
   const sharedSettings = {
     hosts,
-    ...balancing,
+    ...balancingSettings,
     timeoutMs,
     accessLog,
     proxyProtocol,
     servesHttp,
   }
   return {
-    ...common,
+    ...commonSettings,
     listeners: [{ ...service, protocol, allow: [], withholdAllow: false, ...sharedSettings }],
   }
 }
 
 /** Converts `piko agent network` settings to a one-listener agent configuration. */
 export function fromNetworkConfig(config: AgentNetworkConfig, endpointId: string): AgentConfig {
-  const { allow, withholdAllow, timeoutMs, accessLog, ...remaining } = config
-  const { affinity, weight, priority, labels, ...common } = remaining
+  const { allow, withholdAllow, timeoutMs, accessLog, ...otherSettings } = config
+  const { affinity, weight, priority, labels, ...commonSettings } = otherSettings
   const listenerSettings = {
     allow,
     withholdAllow,
@@ -286,7 +286,7 @@ export function fromNetworkConfig(config: AgentNetworkConfig, endpointId: string
   }
   const unusedSettings = { addr: '', hosts: [], proxyProtocol: 'none', servesHttp: false } as const
   return {
-    ...common,
+    ...commonSettings,
     listeners: [{ endpointId, protocol: 'network', ...listenerSettings, ...unusedSettings }],
   }
 }

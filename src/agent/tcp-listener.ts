@@ -45,7 +45,7 @@ export class TcpListener extends ConnectionListener {
       halfCloses,
       preface: lacksHeader ? UNKNOWN_CLIENT_HEADER : undefined,
       connected: () => this.service.markUp(),
-      unreachable: () => this.service.markDown(),
+      onUnreachable: () => this.service.markDown(),
     })
     this.logAccess('connection opened')
   }

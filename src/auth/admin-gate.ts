@@ -21,8 +21,8 @@ export function checkAdminScope(
   isSharedKey: boolean,
 ): Denied | undefined {
   if (scope === 'write') return admin === 'write' ? undefined : { refused: 'admin-write-required' }
-  const mayRead = admin !== undefined || !(isSharedKey || isMapped === true)
-  return mayRead ? undefined : { refused: 'admin-read-required' }
+  const canRead = admin !== undefined || !(isSharedKey || isMapped === true)
+  return canRead ? undefined : { refused: 'admin-read-required' }
 }
 
 /**
@@ -32,15 +32,15 @@ export function checkAdminScope(
  */
 export class AdminGate {
   private readonly gate: PortGate
-  private readonly getSharing: () => KeySharing | undefined
+  private readonly getKeySharing: () => KeySharing | undefined
 
   /**
-   * `getSharing` returns the detector of shared admin keys, or undefined if the admin port requires
-   * no token.
+   * `getKeySharing` returns the detector of shared admin keys, or undefined if the admin port
+   * requires no token.
    */
-  constructor(gate: PortGate, getSharing: () => KeySharing | undefined) {
+  constructor(gate: PortGate, getKeySharing: () => KeySharing | undefined) {
     this.gate = gate
-    this.getSharing = getSharing
+    this.getKeySharing = getKeySharing
   }
 
   /** True if authentication is disabled. */
@@ -65,7 +65,7 @@ export class AdminGate {
     return whenResolved(this.gate.admit(credentials), (identity) => {
       if ('refused' in identity || identity.grant === undefined) return identity
       const { grant } = identity
-      const isSharedKey = this.getSharing()?.isShared(grant.keyFingerprint) === true
+      const isSharedKey = this.getKeySharing()?.isShared(grant.keyFingerprint) === true
       const denial = checkAdminScope(grant, scope, isSharedKey)
       return denial === undefined ? identity : this.gate.refuse(denial)
     })

@@ -5,7 +5,7 @@ import type { Metrics } from '../metrics/metrics.ts'
 import { AdminGate } from './admin-gate.ts'
 import { type AuthConfig, hasLocalKeys, isAuthEnabled, type TenantConfig } from './settings.ts'
 import { getInitialUrl, type IssuerLocation } from './issuer-keys.ts'
-import { getIssuerSpellings } from './issuer-metadata.ts'
+import { getIssuerVariants } from './issuer-metadata.ts'
 import type { IssuerConfig } from './issuer-settings.ts'
 import {
   getAcceptedIssuers,
@@ -42,14 +42,14 @@ export interface AuthenticationOptions {
 
 /** Sets up authentication for a node: the keys, the token verifiers, and one gate per port. */
 export class Authentication {
-  readonly proxy: ProxyGate
-  readonly upstream: PortGate
-  readonly admin: AdminGate
+  readonly proxyGate: ProxyGate
+  readonly upstreamGate: PortGate
+  readonly adminGate: AdminGate
   /** Counts rejected requests and listeners. */
   readonly refusals: RefusalCounts
-  readonly revoked = new RevokedTokens()
+  readonly revokedTokens = new RevokedTokens()
   private readonly options: AuthenticationOptions
-  private readonly keys: KeySources
+  private readonly keySources: KeySources
   private readonly verifiedTokens: Family<Counter>
   private readonly verifiers = new Map<AuthConfig, TokenVerifier>()
   private readonly tenants: TenantVerifiers
@@ -68,29 +68,29 @@ export class Authentication {
       'Tokens verified, by method: signature check or cache hit.',
       ['how'],
     )
-    const loads = metrics.counterFamily(
+    const loadCounter = metrics.counterFamily(
       'piko_auth_key_set_loads_total',
       'Attempts to load a key set (JWKS).',
       ['result'],
     )
     // Initialize both series, so that the first failure shows up as an increase.
-    for (const result of ['loaded', 'failed']) loads.with(result)
+    for (const result of ['loaded', 'failed']) loadCounter.withLabels(result)
     this.refusals = metrics.counterFamily(
       'piko_auth_refusals_total',
       'Requests and listeners rejected by authentication.',
       ['port', 'reason'],
     )
-    const { refusals, revoked } = this
-    this.keys = new KeySources({
+    const { refusals, revokedTokens } = this
+    this.keySources = new KeySources({
       logger,
-      onLoad: (succeeded) => loads.with(succeeded ? 'loaded' : 'failed').inc(),
+      onLoad: (succeeded) => loadCounter.withLabels(succeeded ? 'loaded' : 'failed').inc(),
       onChange: () => this.keySharing?.update(),
     })
     this.tenants = this.createTenantVerifiers(tenants)
     const { verifiers, domains, expiryExemptTenants } = this.tenants
     const hasTenants = () => this.tenants.hasHadTenants
     if (options.upstream.disableDisconnectOnExpiry) expiryExemptTenants.add('')
-    this.proxy = new ProxyGate({
+    this.proxyGate = new ProxyGate({
       port: 'proxy',
       verifier: this.createVerifierIfEnabled(options.proxy),
       tenants: verifiers,
@@ -98,9 +98,9 @@ export class Authentication {
       tenantDomains: domains,
       refusals,
       logger,
-      revoked,
+      revokedTokens,
     })
-    this.upstream = new PortGate({
+    this.upstreamGate = new PortGate({
       port: 'upstream',
       verifier: this.createVerifierIfEnabled(options.upstream),
       tenants: verifiers,
@@ -109,19 +109,19 @@ export class Authentication {
       requiresTenant: tenants.length > 0,
       refusals,
       logger,
-      revoked,
+      revokedTokens,
       expiryExemptTenants,
     })
     const verifier = this.createVerifierIfEnabled(options.admin)
-    const gate = new PortGate({ port: 'admin', verifier, refusals, logger, revoked })
-    this.admin = new AdminGate(gate, () => this.keySharing)
+    const gate = new PortGate({ port: 'admin', verifier, refusals, logger, revokedTokens })
+    this.adminGate = new AdminGate(gate, () => this.keySharing)
   }
 
   /** Loads the keys and the JWT library. Rejects if a key file is unusable. */
   async start(): Promise<void> {
     this.logRequirements()
-    const verifiers = Array.from(this.verifiers.values(), async (each) => each.start())
-    await Promise.all([this.keys.start(), ...verifiers])
+    const verifiers = Array.from(this.verifiers.values(), async (verifier) => verifier.start())
+    await Promise.all([this.keySources.start(), ...verifiers])
     const adminKeys = this.sources.get(this.options.admin)
     if (adminKeys === undefined) return
     this.keySharing = new KeySharing(adminKeys, this.findAdminKeySharers(), this.options.logger)
@@ -142,10 +142,10 @@ export class Authentication {
    */
   createProviderVerifier(location: IssuerLocation, readGrant: GrantReader): ProviderVerifier {
     const { jwks, leewayMs } = this.options.proxy
-    const keys = this.keys.addIssuer(location, jwks)
-    const checks = { keys, audience: '', leewayMs, requireEndpoints: true, readGrant }
-    return new ProviderVerifier(location.issuer, keys, (issuer) =>
-      this.createJwtVerifier({ ...checks, issuer }),
+    const keySource = this.keySources.addIssuer(location, jwks)
+    const verifierOptions = { keySource, audience: '', leewayMs, requireEndpoints: true, readGrant }
+    return new ProviderVerifier(location.issuer, keySource, (issuer) =>
+      this.createJwtVerifier({ ...verifierOptions, issuer }),
     )
   }
 
@@ -159,16 +159,19 @@ export class Authentication {
    * still be accepted.
    */
   get leewayMs(): number {
-    return this.getAuthSections().reduce((longest, [, auth]) => Math.max(longest, auth.leewayMs), 0)
+    return this.getAuthSections().reduce(
+      (maxLeewayMs, [, auth]) => Math.max(maxLeewayMs, auth.leewayMs),
+      0,
+    )
   }
 
   /** Returns the status of each key set (JWKS). */
   keySets(): KeySetStatus[] {
-    return this.keys.keySets()
+    return this.keySources.keySets()
   }
 
   close(): void {
-    this.keys.close()
+    this.keySources.close()
   }
 
   /**
@@ -201,11 +204,11 @@ export class Authentication {
    */
   private logRequirements(): void {
     const { proxy, upstream, admin, tenants, logger } = this.options
-    const requirement = (auth: AuthConfig) => (isAuthEnabled(auth) ? 'token' : 'none')
+    const describeRequirement = (auth: AuthConfig) => (isAuthEnabled(auth) ? 'token' : 'none')
     logger.info('authentication required', {
-      proxy: requirement(proxy),
-      upstream: tenants.length > 0 ? `${tenants.length} tenants` : requirement(upstream),
-      admin: requirement(admin),
+      proxy: describeRequirement(proxy),
+      upstream: tenants.length > 0 ? `${tenants.length} tenants` : describeRequirement(upstream),
+      admin: describeRequirement(admin),
     })
     for (const [name, auth] of this.getAuthSections()) this.warnIfWeakKey(name, auth)
   }
@@ -240,11 +243,11 @@ export class Authentication {
 
   private findKeySharers(name: string, auth: AuthConfig): KeySharer[] {
     const { admin } = this.options
-    return [auth, ...auth.issuers].flatMap((getAuthSections) => {
-      const source = this.sources.get(getAuthSections)
-      if (source === undefined || differInAudienceOrIssuer(admin, getAuthSections)) return []
-      const isFixed = getAuthSections === auth && hasFixedKeys(auth)
-      return [{ name, source, isSameSet: useSameKeySet(admin, getAuthSections), isFixed }]
+    return [auth, ...auth.issuers].flatMap((keyConfig) => {
+      const source = this.sources.get(keyConfig)
+      if (source === undefined || differInAudienceOrIssuer(admin, keyConfig)) return []
+      const isFixed = keyConfig === auth && hasFixedKeys(auth)
+      return [{ name, source, isSameKeySet: useSameKeySet(admin, keyConfig), isFixed }]
     })
   }
 
@@ -260,7 +263,8 @@ export class Authentication {
   private createVerifier(auth: AuthConfig): TokenVerifier {
     const localVerifier = hasLocalKeys(auth) ? this.createLocalVerifier(auth) : undefined
     const issuerVerifiers = auth.issuers.map(
-      (each) => [each.issuer, this.createMappingVerifier(each, auth)] as const,
+      (issuerConfig) =>
+        [issuerConfig.issuer, this.createMappingVerifier(issuerConfig, auth)] as const,
     )
     const verifier =
       localVerifier && issuerVerifiers.length === 0
@@ -272,22 +276,22 @@ export class Authentication {
 
   private createLocalVerifier(auth: AuthConfig): JwtVerifier {
     const { audience, issuer, leewayMs, requireEndpoints } = auth
-    const keys = this.keys.add(auth)
-    this.sources.set(auth, keys)
-    return this.createJwtVerifier({ keys, audience, issuer, leewayMs, requireEndpoints })
+    const keySource = this.keySources.add(auth)
+    this.sources.set(auth, keySource)
+    return this.createJwtVerifier({ keySource, audience, issuer, leewayMs, requireEndpoints })
   }
 
   private createMappingVerifier(
-    getAuthSections: IssuerConfig,
+    keyConfig: IssuerConfig,
     { jwks, leewayMs }: AuthConfig,
   ): JwtVerifier {
-    const { audience } = getAuthSections
-    const keys = this.keys.addIssuer(getAuthSections, jwks)
-    this.sources.set(getAuthSections, keys)
-    const issuer = (): string[] => getAcceptedIssuers(getAuthSections.issuer, keys)
-    const readGrant = createMappedGrantReader(getAuthSections)
+    const { audience } = keyConfig
+    const keySource = this.keySources.addIssuer(keyConfig, jwks)
+    this.sources.set(keyConfig, keySource)
+    const issuer = (): string[] => getAcceptedIssuers(keyConfig.issuer, keySource)
+    const readGrant = createMappedGrantReader(keyConfig)
     return this.createJwtVerifier({
-      keys,
+      keySource,
       audience,
       issuer,
       leewayMs,
@@ -303,15 +307,15 @@ export class Authentication {
     return new JwtVerifier({
       ...options,
       logger,
-      onVerified: (how) => this.verifiedTokens.with(how).inc(),
+      onVerified: (method) => this.verifiedTokens.withLabels(method).inc(),
     })
   }
 
   private closeVerifier(auth: AuthConfig): void {
-    for (const getAuthSections of [auth, ...auth.issuers]) {
-      const source = this.sources.get(getAuthSections)
-      if (source !== undefined) this.keys.release(source)
-      this.sources.delete(getAuthSections)
+    for (const keyConfig of [auth, ...auth.issuers]) {
+      const source = this.sources.get(keyConfig)
+      if (source !== undefined) this.keySources.release(source)
+      this.sources.delete(keyConfig)
     }
     this.verifiers.delete(auth)
   }
@@ -321,10 +325,12 @@ export class Authentication {
  * Whether two auth sections require different audiences or issuers, so that neither accepts the
  * other's tokens.
  */
-function differInAudienceOrIssuer(one: AuthConfig, other: AuthConfig | IssuerConfig): boolean {
+function differInAudienceOrIssuer(auth: AuthConfig, other: AuthConfig | IssuerConfig): boolean {
   const differ = (a: string, b: string) => a !== '' && b !== '' && a !== b
-  const issuers = 'jwks' in other ? [other.issuer] : getIssuerSpellings(other.issuer)
-  return differ(one.audience, other.audience) || issuers.every((each) => differ(one.issuer, each))
+  const issuers = 'jwks' in other ? [other.issuer] : getIssuerVariants(other.issuer)
+  return (
+    differ(auth.audience, other.audience) || issuers.every((issuer) => differ(auth.issuer, issuer))
+  )
 }
 
 /**

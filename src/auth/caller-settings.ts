@@ -11,8 +11,8 @@ export const callerFields = {
     ifEmpty: 'deliberate',
     help:
       "Claim that holds the caller's name, such as preferred_username or upn. The name is " +
-        'passed to services and shown in logs. The sub claim is used if this setting is empty ' +
-        'or the token lacks the claim.',
+      'passed to services and shown in logs. The sub claim is used if this setting is empty ' +
+      'or the token lacks the claim.',
   }),
   emailClaim: text({
     ifEmpty: 'deliberate',
@@ -25,7 +25,7 @@ export const callerFields = {
   trustEmail: flag({
     help:
       "Trust a token's email address even if the email_verified claim is missing. Enable " +
-        'this only if users cannot choose their own address at the identity provider.',
+      'this only if users cannot choose their own address at the identity provider.',
   }),
 }
 

@@ -25,7 +25,7 @@ const MATCHES_MAX = 100
  * Matches a single lowercase DNS label. Placeholder values in host templates must match it, or they
  * could expand to a deeper subdomain or to someone else's host.
  */
-const LABEL = /^[a-z\d-]+$/
+const LABEL_PATTERN = /^[a-z\d-]+$/
 
 /** Grants permissions to an issuer's tokens when their claims match the configured patterns. */
 export class ClaimMapping {
@@ -57,7 +57,9 @@ export class ClaimMapping {
   getPermissions(claims: Claims): Permissions | undefined {
     const matches = this.findMatches(claims).filter((values) => this.areValuesSafe(values))
     const expand = (templates: readonly ClaimTemplate[]): string[] => [
-      ...new Set(matches.flatMap((values) => templates.map((each) => fillTemplate(each, values)))),
+      ...new Set(
+        matches.flatMap((values) => templates.map((template) => fillTemplate(template, values))),
+      ),
     ]
     // A token can belong to only one tenant.
     const [tenantId, ...otherTenants] = expand([this.tenant])
@@ -89,7 +91,7 @@ export class ClaimMapping {
     return (
       this.placeholderNames.every((name) => isUnambiguous(getValue(name), this.separators)) &&
       this.hosts.every(({ names: placeholderNames }) =>
-        placeholderNames.every((name) => LABEL.test(getValue(name))),
+        placeholderNames.every((name) => LABEL_PATTERN.test(getValue(name))),
       )
     )
   }

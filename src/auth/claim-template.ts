@@ -20,7 +20,7 @@ export type PlaceholderValues = ReadonlyMap<string, string>
  * Matches a valid placeholder value. Excludes wildcards and the delimiters used in route keys,
  * paths and subjects.
  */
-const VALUE = /^[\w.-]{1,253}$/
+const VALUE_PATTERN = /^[\w.-]{1,253}$/
 
 export function parseTemplate(text: string): ClaimTemplate {
   const isPrefix = text.endsWith('*')
@@ -70,18 +70,18 @@ export function matchTemplate(
   boundValues: PlaceholderValues,
 ): PlaceholderValues | undefined {
   const { literals, names, isPrefix } = template
-  const [first = '', ...following] = literals
-  if (!text.startsWith(first)) return undefined
+  const [firstLiteral = '', ...otherLiterals] = literals
+  if (!text.startsWith(firstLiteral)) return undefined
   const separators = getSeparators(template)
   const values = new Map(boundValues)
-  let offset = first.length
+  let offset = firstLiteral.length
   for (const [index, name] of names.entries()) {
-    const literal = following[index] ?? ''
+    const literal = otherLiterals[index] ?? ''
     const end =
       index < separators.length ? text.indexOf(literal, offset) : text.length - literal.length
     if (end < offset || !text.startsWith(literal, end)) return undefined
     const value = text.slice(offset, end)
-    if (!VALUE.test(value) || !isUnambiguous(value, separators)) return undefined
+    if (!VALUE_PATTERN.test(value) || !isUnambiguous(value, separators)) return undefined
     if ((values.get(name) ?? value) !== value) return undefined
     values.set(name, value)
     offset = end + literal.length
@@ -93,6 +93,6 @@ export function fillTemplate(
   { literals, names, isPrefix }: ClaimTemplate,
   values: PlaceholderValues,
 ): string {
-  const filled = String.raw({ raw: literals }, ...names.map((name) => values.get(name)))
-  return isPrefix ? `${filled}*` : filled
+  const filledText = String.raw({ raw: literals }, ...names.map((name) => values.get(name)))
+  return isPrefix ? `${filledText}*` : filledText
 }

@@ -27,14 +27,14 @@ export function getClaimValues(claims: Claims, name: string): string[] {
  * `configuredClaims`. Aliases are only used to revoke access, never to grant it.
  */
 export function getAliases(claims: Claims, configuredClaims: readonly string[] = []): string[] {
-  const first = (name: string): string[] => getClaimValues(claims, name).slice(0, 1)
-  const emails = EMAIL_CLAIMS.flatMap(first).filter((value) => value.includes('@'))
-  const aliases = new Set([...emails, ...configuredClaims.filter(Boolean).flatMap(first)])
-  return [...aliases].filter((alias) => alias !== claims['sub'] && alias.length <= ALIAS_MAX)
+  const getFirstValue = (name: string): string[] => getClaimValues(claims, name).slice(0, 1)
+  const emails = EMAIL_CLAIMS.flatMap(getFirstValue).filter((value) => value.includes('@'))
+  const aliases = new Set([...emails, ...configuredClaims.filter(Boolean).flatMap(getFirstValue)])
+  return [...aliases].filter((alias) => alias !== claims['sub'] && alias.length <= ALIAS_LENGTH_MAX)
 }
 
 /** Maximum length of a subject name in a revocation. */
-const ALIAS_MAX = 255
+const ALIAS_LENGTH_MAX = 255
 
 /**
  * Lowercases an email address. Only ASCII is affected, because Unicode case mapping would turn the
@@ -48,9 +48,9 @@ function findClaim(claims: Claims, name: string): unknown {
   if (Object.hasOwn(claims, name)) return claims[name]
   for (let at = name.length - 2; at > 0; at--) {
     if (name[at] !== '/' && name[at] !== '.') continue
-    const outer = name.slice(0, at)
-    const inner = Object.hasOwn(claims, outer) ? claims[outer] : undefined
-    if (isObject(inner)) return findClaim(inner, name.slice(at + 1))
+    const outerName = name.slice(0, at)
+    const nestedClaims = Object.hasOwn(claims, outerName) ? claims[outerName] : undefined
+    if (isObject(nestedClaims)) return findClaim(nestedClaims, name.slice(at + 1))
   }
   return undefined
 }

@@ -56,8 +56,8 @@ export function hasTenantHeader(headers: Readonly<RawHeaders>): boolean {
 
 /** Parses a bearer credential (RFC 6750 §2.1). The scheme is case-sensitive, as in the Go Piko. */
 function parseBearerToken(value: string): string | Denied {
-  const space = value.indexOf(' ')
-  if (space < 0) return { refused: 'invalid-authorization' }
-  if (value.slice(0, space) !== 'Bearer') return { refused: 'unsupported-auth-type' }
-  return value.slice(space + 1)
+  const spaceIndex = value.indexOf(' ')
+  if (spaceIndex < 0) return { refused: 'invalid-authorization' }
+  if (value.slice(0, spaceIndex) !== 'Bearer') return { refused: 'unsupported-auth-type' }
+  return value.slice(spaceIndex + 1)
 }

@@ -104,8 +104,8 @@ export function denyMisusedLink({ link: found, subject }: Grant, expected: strin
 /** Builds the denial for a token whose grant does not cover the endpoint. */
 export function denyEndpoint(grant: Grant, scope: Scope, expected: string): Denied {
   const claim = `piko.${scope} or piko.endpoints`
-  const failed = { claim, found: grant[scope], expected, subject: grant.subject }
-  return { refused: 'endpoint-not-permitted', failed }
+  const failedClaim = { claim, found: grant[scope], expected, subject: grant.subject }
+  return { refused: 'endpoint-not-permitted', failed: failedClaim }
 }
 
 /** Whether the response is the 401 for an invalid token, which well-behaved clients rarely get. */

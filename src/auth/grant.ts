@@ -85,9 +85,9 @@ export interface GrantContext {
  */
 export function readGrant(claims: Claims, context: GrantContext): Grant | undefined {
   if (isLink(claims)) return readLinkGrant(claims, context)
-  const { piko = {} } = claims
-  if (!isObject(piko)) return undefined
-  const { endpoints, listen, connect, hosts, targets, admin, tenant_id: tenantId } = piko
+  const { piko: pikoClaim = {} } = claims
+  if (!isObject(pikoClaim)) return undefined
+  const { endpoints, listen, connect, hosts, targets, admin, tenant_id: tenantId } = pikoClaim
   const lists = [endpoints, listen, connect, hosts, targets]
   if (!lists.every((list) => list === undefined || list === null || isStringArray(list)))
     return undefined

@@ -11,9 +11,9 @@ export interface IssuerMetadata extends Readonly<Record<string, unknown>> {
 /** Error code for metadata whose issuer does not match the configured one. */
 export const ISSUER_MISMATCH = 'other-issuer'
 
-const ENTRA = 'https://login.microsoftonline.com/'
-const OPENID = '/.well-known/openid-configuration'
-const OAUTH = '/.well-known/oauth-authorization-server'
+const ENTRA_URL = 'https://login.microsoftonline.com/'
+const OPENID_METADATA_PATH = '/.well-known/openid-configuration'
+const OAUTH_METADATA_PATH = '/.well-known/oauth-authorization-server'
 
 /**
  * Issuers that can be reached under an alias. Microsoft also serves a tenant's metadata under its
@@ -31,8 +31,14 @@ export function getMetadataUrls(issuer: string): [URL, ...URL[]] {
   if (isMetadataUrl(issuer)) return [new URL(issuer)]
   const { origin, pathname } = new URL(issuer)
   const path = pathname.replace(/\/$/, '')
-  const fallbackPaths = path === '' ? [OAUTH] : [OAUTH + path, OPENID + path, path + OAUTH]
-  return [new URL(origin + path + OPENID), ...fallbackPaths.map((each) => new URL(origin + each))]
+  const fallbackPaths =
+    path === ''
+      ? [OAUTH_METADATA_PATH]
+      : [OAUTH_METADATA_PATH + path, OPENID_METADATA_PATH + path, path + OAUTH_METADATA_PATH]
+  return [
+    new URL(origin + path + OPENID_METADATA_PATH),
+    ...fallbackPaths.map((each) => new URL(origin + each)),
+  ]
 }
 
 /**
@@ -46,30 +52,30 @@ export async function readMetadata(
   allowMultiTenant = false,
 ): Promise<IssuerMetadata> {
   const failures: string[] = []
-  let mismatch: Error | undefined
+  let mismatchError: Error | undefined
   for (const url of getMetadataUrls(issuer)) {
     try {
       const document = parseJson(await read(url))
       if (isMetadata(document)) {
         const isAccepted = isMultiTenantIssuer(document.issuer)
-          ? allowMultiTenant && issuer.startsWith(ENTRA)
+          ? allowMultiTenant && issuer.startsWith(ENTRA_URL)
           : issuerMatches(issuer, document.issuer)
         if (isAccepted) return document
-        mismatch ??= issuerMismatchError(issuer, document.issuer)
+        mismatchError ??= issuerMismatchError(issuer, document.issuer)
       } else failures.push(`${url.pathname}: the document has no "issuer" property`)
     } catch (error) {
       const code = errorCode(error)
-      if (code !== 'no-document' && code !== 'not-json') throw mismatch ?? error
+      if (code !== 'no-document' && code !== 'not-json') throw mismatchError ?? error
       failures.push(`${url.pathname}: ${describeError(error)}`)
     }
   }
-  throw mismatch ?? new Error(`found no OIDC discovery metadata: ${failures.join('; ')}`)
+  throw mismatchError ?? new Error(`found no OIDC discovery metadata: ${failures.join('; ')}`)
 }
 
 /**
  * Returns the issuer as written and, if it is a URL, also with its trailing slash added or removed.
  */
-export function getIssuerSpellings(issuer: string): string[] {
+export function getIssuerVariants(issuer: string): string[] {
   if (!/^https?:\/\//.test(issuer)) return [issuer]
   return [issuer, issuer.endsWith('/') ? issuer.slice(0, -1) : `${issuer}/`]
 }
@@ -91,7 +97,7 @@ function issuerMatches(expected: string, actual: string): boolean {
   if (!URL.canParse(actual)) return false
   const { href } = new URL(expected)
   if (isMetadataUrl(expected) || ALIASED_ISSUERS.test(href)) return true
-  return getIssuerSpellings(href).includes(new URL(actual).href)
+  return getIssuerVariants(href).includes(new URL(actual).href)
 }
 
 /**
@@ -108,9 +114,9 @@ function issuerMismatchError(expected: string, actual: string): Error {
     ? "; that is Entra's multi-tenant issuer, so use your own Entra tenant id in the issuer URL"
     : ''
   const quotedIssuer = JSON.stringify(actual.slice(0, 200))
-  const values = `expected ${JSON.stringify(expected)}, found ${quotedIssuer}`
+  const detail = `expected ${JSON.stringify(expected)}, found ${quotedIssuer}`
   return new CodedError(
     ISSUER_MISMATCH,
-    `issuer mismatch in the discovery metadata: ${values}${hint}`,
+    `issuer mismatch in the discovery metadata: ${detail}${hint}`,
   )
 }

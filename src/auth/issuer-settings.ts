@@ -1,4 +1,4 @@
-import { orFile, path } from '../config/schema/file-fields.ts'
+import { withFileVariant, path } from '../config/schema/file-fields.ts'
 import { type ConfigOf, type Diagnostic, items, list, section } from '../config/schema/section.ts'
 import { bearerToken, choice, text, url } from '../config/schema/text-fields.ts'
 import { parseHostPattern } from '../net/http/host-pattern.ts'
@@ -29,10 +29,14 @@ const mappingSection = section(
       ifEmpty: 'harmless',
       help: "Hosts that the token's listeners may claim, as in {name}.example.com.",
     }),
-    admin: choice(['none', 'read', 'write'], { help: 'The level of access that the token has on the admin port.' }),
+    admin: choice(['none', 'read', 'write'], {
+      help: 'The level of access that the token has on the admin port.',
+    }),
     tenant: text({
       ifEmpty: 'deliberate',
-      help: 'Tenant that the token is restricted to. Has the same effect as the piko.tenant_id claim.',
+      help:
+        'Tenant that the token is restricted to. Has the same ' +
+        'effect as the piko.tenant_id claim.',
     }),
   },
   {
@@ -77,7 +81,7 @@ const issuerSection = section(
         'PEM file of CA certificates to trust when fetching ' +
         'the keys, instead of the system CAs.',
     }),
-    ...orFile(
+    ...withFileVariant(
       'token',
       bearerToken({
         help:
@@ -123,8 +127,8 @@ export const issuerItems = items(issuerSection, {
   itemName: { noun: 'issuer', by: 'issuer' },
   help:
     "Issuers of workload tokens, such as Kubernetes or a CI service. The issuer's " +
-      '"mappings" determine a token\'s permissions; the token\'s piko claim is ignored. ' +
-      'Issuers can be combined with the other verification keys.',
+    '"mappings" determine a token\'s permissions; the token\'s piko claim is ignored. ' +
+    'Issuers can be combined with the other verification keys.',
 })
 
 /**
@@ -136,10 +140,11 @@ export function* validateIssuers(
   localIssuer: string,
 ): Generator<Diagnostic> {
   if (issuers.length > ISSUERS_MAX) yield { at: 'issuers', text: `over ${ISSUERS_MAX} issuers` }
-  const seen = new Set([localIssuer])
+  const seenIssuers = new Set([localIssuer])
   for (const { issuer } of issuers) {
-    if (seen.has(issuer)) yield { at: 'issuers', text: `the issuer ${issuer} is defined twice` }
-    seen.add(issuer)
+    if (seenIssuers.has(issuer))
+      yield { at: 'issuers', text: `the issuer ${issuer} is defined twice` }
+    seenIssuers.add(issuer)
   }
 }
 
@@ -159,8 +164,9 @@ function validateMappingTemplate(
   placeholders: readonly string[],
 ): string | undefined {
   const template = parseTemplate(source)
-  const unknown = template.names.find((name) => !placeholders.includes(name))
-  if (unknown !== undefined) return `has {${unknown}}, which none of the claims has`
+  const unknownPlaceholder = template.names.find((name) => !placeholders.includes(name))
+  if (unknownPlaceholder !== undefined)
+    return `has {${unknownPlaceholder}}, which none of the claims has`
   const error = validateTemplate(template)
   if (error !== undefined) return error
   const example = fillTemplate(template, new Map(placeholders.map((name) => [name, 'a'])))

@@ -1,7 +1,7 @@
 import { unverifiedClaims } from '../net/http/token-claims.ts'
 import { ClaimMapping } from './claim-mapping.ts'
 import { type Grant, readTokenIdentity } from './grant.ts'
-import { getIssuerSpellings } from './issuer-metadata.ts'
+import { getIssuerVariants } from './issuer-metadata.ts'
 import type { IssuerConfig } from './issuer-settings.ts'
 import {
   type GrantReader,
@@ -31,18 +31,20 @@ export class IssuerVerifiers implements TokenVerifier {
     fallback: TokenVerifier | undefined,
     fallbackIssuer: string,
   ) {
-    const spellings = [...byIssuer].flatMap(([issuer, verifier]) =>
-      getIssuerSpellings(issuer).flatMap((each) =>
+    const variantEntries = [...byIssuer].flatMap(([issuer, verifier]) =>
+      getIssuerVariants(issuer).flatMap((each) =>
         each === fallbackIssuer ? [] : [[each, verifier] as const],
       ),
     )
     this.byIssuer = byIssuer
-    this.byIssuerVariant = new Map([...spellings, ...byIssuer])
+    this.byIssuerVariant = new Map([...variantEntries, ...byIssuer])
     this.fallback = fallback
   }
 
   async start(): Promise<void> {
-    await Promise.all([this.fallback, ...this.byIssuer.values()].map(async (each) => each?.start()))
+    await Promise.all(
+      [this.fallback, ...this.byIssuer.values()].map(async (verifier) => verifier?.start()),
+    )
   }
 
   isCached(token: string): boolean {
@@ -64,16 +66,16 @@ export class IssuerVerifiers implements TokenVerifier {
 /** Verifies the access tokens of a login provider. */
 export class ProviderVerifier {
   private readonly configuredIssuer: string
-  private readonly keys: KeySource
+  private readonly keySource: KeySource
   private readonly verifier: TokenVerifier
 
   constructor(
     configuredIssuer: string,
-    keys: KeySource,
+    keySource: KeySource,
     createVerifier: (issuers: () => string[]) => TokenVerifier,
   ) {
     this.configuredIssuer = configuredIssuer
-    this.keys = keys
+    this.keySource = keySource
     this.verifier = createVerifier(() => this.getTokenIssuers())
   }
 
@@ -82,7 +84,7 @@ export class ProviderVerifier {
    * Falls back to the configured value until the metadata has loaded.
    */
   get issuer(): string {
-    return this.keys.metadata?.issuer ?? this.configuredIssuer
+    return this.keySource.metadata?.issuer ?? this.configuredIssuer
   }
 
   verify(token: string, address: string): Verdict | Promise<Verdict> {
@@ -95,10 +97,10 @@ export class ProviderVerifier {
    * Returns the accepted `iss` values. AD FS uses a separate issuer for access tokens ([MS-OIDCE]).
    */
   private getTokenIssuers(): string[] {
-    const accessTokenIssuer = this.keys.metadata?.['access_token_issuer']
+    const accessTokenIssuer = this.keySource.metadata?.['access_token_issuer']
     return typeof accessTokenIssuer === 'string' && accessTokenIssuer !== ''
       ? [accessTokenIssuer]
-      : getAcceptedIssuers(this.configuredIssuer, this.keys)
+      : getAcceptedIssuers(this.configuredIssuer, this.keySource)
   }
 }
 
@@ -107,7 +109,7 @@ export class ProviderVerifier {
  * issuer with or without a trailing slash.
  */
 export function getAcceptedIssuers(configuredIssuer: string, { metadata }: KeySource): string[] {
-  return metadata === undefined ? getIssuerSpellings(configuredIssuer) : [metadata.issuer]
+  return metadata === undefined ? getIssuerVariants(configuredIssuer) : [metadata.issuer]
 }
 
 function denyUnknownIssuer(found: string, expected: readonly string[]): Verdict {

@@ -16,7 +16,7 @@ const KEYS_MAX = 100
  * The Accept header. It prefers the JWKS media type (RFC 7517 §8.5) but allows any type, because
  * static file servers use other types.
  */
-const ACCEPT = 'application/jwk-set+json, application/json, */*;q=0.1'
+const ACCEPT_HEADER = 'application/jwk-set+json, application/json, */*;q=0.1'
 
 /** Options for fetching a key set or metadata document. */
 export interface FetchOptions {
@@ -39,7 +39,7 @@ export async function readDocument(
   const signal = AbortSignal.timeout(timeoutMs)
   let response: IncomingMessage | undefined
   try {
-    const headers = { accept: ACCEPT, ...(token && { authorization: `Bearer ${token}` }) }
+    const headers = { accept: ACCEPT_HEADER, ...(token && { authorization: `Bearer ${token}` }) }
     response = await sendRequest({ url, headers, tls, signal })
     const { statusCode: status = 0 } = response
     if (status !== 200) {
@@ -67,31 +67,31 @@ export function readJwksFile(url: URL): string {
 /** The usable keys of a key set, and the reason each unusable key was skipped. */
 export interface ParsedJwks {
   readonly keys: readonly VerificationKey[]
-  readonly unusable: readonly string[]
+  readonly unusableReasons: readonly string[]
 }
 
 /**
  * Parses a key set (RFC 7517 §5). Keys that are not meant for signatures are skipped. A set with no
  * signature keys is valid and means that the issuer has withdrawn them. Throws if the set has
- * signature keys but none is usable. If `isPublished`, secret keys are unusable, because anyone who
+ * signature keys but none is usable. If `isPublic`, secret keys are unusable, because anyone who
  * can read the set could sign with them (RFC 7517 §9.2).
  */
-export function parseJwks(text: string, isPublished = false): ParsedJwks {
+export function parseJwks(text: string, isPublic = false): ParsedJwks {
   const jwks = parseJwkList(text)
   if (jwks.length > KEYS_MAX) throw new Error(`the key set has more than ${KEYS_MAX} keys`)
   const keys: VerificationKey[] = []
-  const unusable: string[] = []
+  const unusableReasons: string[] = []
   jwks.forEach((jwk, index) => {
     const key = isObject(jwk) ? parseJwk(jwk) : { unusable: 'not a JSON object' }
     if (key === undefined) return
-    if ('unusable' in key) unusable.push(`${describeJwk(jwk, index)}: ${key.unusable}`)
-    else if (isPublished && hasSecret(jwk))
-      unusable.push(`${describeJwk(jwk, index)}: ${SECRET_KEY_REASON}`)
+    if ('unusable' in key) unusableReasons.push(`${describeJwk(jwk, index)}: ${key.unusable}`)
+    else if (isPublic && hasSecret(jwk))
+      unusableReasons.push(`${describeJwk(jwk, index)}: ${SECRET_KEY_REASON}`)
     else keys.push(key)
   })
-  if (keys.length === 0 && unusable.length > 0)
+  if (keys.length === 0 && unusableReasons.length > 0)
     throw new Error('none of the keys can verify signatures')
-  return { keys, unusable }
+  return { keys, unusableReasons }
 }
 
 const SECRET_KEY_REASON = 'HMAC keys and private keys are not allowed in a public key set'

@@ -18,7 +18,7 @@ const second = makeSigningKey('ES384')
 async function verifierAt(server: KeyServer, options: Partial<JwksOptions> = {}) {
   const logger = new RecordingLogger()
   const loads: boolean[] = []
-  const keys = new JwksKeys({
+  const keySource = new JwksKeys({
     url: server.url,
     cacheTtlMs: 3_600_000,
     timeoutMs: 5_000,
@@ -27,10 +27,10 @@ async function verifierAt(server: KeyServer, options: Partial<JwksOptions> = {})
     onLoad: (isGood) => loads.push(isGood),
     ...options,
   })
-  onTestFinished(() => keys.close())
-  await keys.start()
+  onTestFinished(() => keySource.close())
+  await keySource.start()
   const verifier = new JwtVerifier({
-    keys,
+    keySource,
     audience: '',
     issuer: '',
     requireEndpoints: false,
@@ -43,7 +43,7 @@ async function verifierAt(server: KeyServer, options: Partial<JwksOptions> = {})
   }
   const reasons = () => logger.entries.map(({ fields }) => fields['reason']).filter(Boolean)
   const warnings = () => logger.entries.map(({ fields }) => fields['skipped']).filter(Boolean)
-  return { keys, outcome, loads, reasons, warnings }
+  return { keys: keySource, outcome, loads, reasons, warnings }
 }
 
 test('a token is verified with the key matching its kid, or with any key if it has no kid', async () => {

@@ -37,7 +37,7 @@ const CLIENT_REFRESH_INTERVAL_MS = 5_000
 const GLOBAL_REFRESH_INTERVAL_MS = 1_000
 
 /** Backoff for retrying a failed load. */
-const RETRY = { minMs: 1_000, maxMs: 60_000, jitter: 0.1 }
+const RETRY_BACKOFF = { minMs: 1_000, maxMs: 60_000, jitter: 0.1 }
 
 /**
  * Jitter for the refresh interval, so that nodes started together do not refresh at the same time.
@@ -57,7 +57,7 @@ export interface KeySetStatus {
  */
 export class JwksKeys implements KeySource {
   private readonly options: JwksOptions
-  private readonly backoff = new Backoff(RETRY, Math.random)
+  private readonly backoff = new Backoff(RETRY_BACKOFF, Math.random)
   keys: readonly VerificationKey[] = []
   metadata: IssuerMetadata | undefined
   private text: string | undefined
@@ -95,7 +95,7 @@ export class JwksKeys implements KeySource {
     return { url: this.redactedUrl, keys: this.keys.length, loaded: this.lastLoadSucceeded }
   }
 
-  candidates(id: string | undefined, algorithm: string): readonly VerificationKey[] {
+  findCandidates(id: string | undefined, algorithm: string): readonly VerificationKey[] {
     return findMatchingKeys(this.keys, id, algorithm)
   }
 
@@ -162,7 +162,7 @@ export class JwksKeys implements KeySource {
 
   private updateKeys(text: string): void {
     if (text === this.text) return
-    const { keys, unusable } = parseJwks(text, this.options.issuer !== undefined)
+    const { keys, unusableReasons } = parseJwks(text, this.options.issuer !== undefined)
     this.keys = this.dropShortKeys(keys)
     this.text = text
     this.version += 1
@@ -170,24 +170,24 @@ export class JwksKeys implements KeySource {
     this.options.logger.info('key set loaded', logFields)
     if (keys.length === 0)
       this.options.logger.warn('key set is empty: no token is valid', logFields)
-    if (unusable.length > 0) {
-      const warningFields = { url: logFields.url, skipped: unusable.join('; ') }
+    if (unusableReasons.length > 0) {
+      const warningFields = { url: logFields.url, skipped: unusableReasons.join('; ') }
       this.options.logger.warn('key set has keys that cannot be used', warningFields)
     }
   }
 
   private dropShortKeys(keys: readonly VerificationKey[]): readonly VerificationKey[] {
     const { minKeyBytes = 0, logger } = this.options
-    const kept = keys.filter((key) => !isSecretShorterThan(key, minKeyBytes))
-    if (kept.length === 0 && keys.length > 0)
+    const keptKeys = keys.filter((key) => !isSecretShorterThan(key, minKeyBytes))
+    if (keptKeys.length === 0 && keys.length > 0)
       throw new Error(`every key in the set ${describeTooShort(minKeyBytes)}`)
     if (keys.some((key) => isSecretShorterThan(key, HMAC_BYTES_MIN))) {
       const text =
         `an HMAC key in the key set ${describeTooShort(HMAC_BYTES_MIN)} ` +
         'and can be brute-forced'
-      logger.warn(text, { url: this.redactedUrl, used: kept.length === keys.length })
+      logger.warn(text, { url: this.redactedUrl, used: keptKeys.length === keys.length })
     }
-    return kept
+    return keptKeys
   }
 
   private warn(reason: string): void {

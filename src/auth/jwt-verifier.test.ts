@@ -15,10 +15,10 @@ const NOW_S = 1_800_000_000
 function start(options: Partial<JwtVerifierOptions> = {}) {
   const clock = { nowMs: NOW_S * 1_000 }
   const how: string[] = []
-  const keys = new StaticKeys([parseEcdsaKey(signer.verifier)])
+  const keySource = new StaticKeys([parseEcdsaKey(signer.verifier)])
   const logger = new RecordingLogger()
   const verifier = new JwtVerifier({
-    keys,
+    keySource,
     audience: '',
     issuer: '',
     requireEndpoints: false,
@@ -31,7 +31,7 @@ function start(options: Partial<JwtVerifierOptions> = {}) {
     const verdict = await verifier.verify(token, address)
     return 'refused' in verdict ? verdict.refused : 'in'
   }
-  return { verifier, outcome, keys, clock, how, logger }
+  return { verifier, outcome, keys: keySource, clock, how, logger }
 }
 
 test("a token's signature is verified once for a burst of requests, and later requests hit the cache", async () => {
@@ -90,8 +90,8 @@ test('a token is verified again if the keys changed during its verification', as
 })
 
 test('a token signed with another secret is invalid', async () => {
-  const keys = new StaticKeys([createHmacKey('a secret that is long enough for HS256')])
-  const { outcome } = start({ keys })
+  const keySource = new StaticKeys([createHmacKey('a secret that is long enough for HS256')])
+  const { outcome } = start({ keySource })
   expect(await outcome(await signToken(makeSigningKey('HS256')))).toBe('invalid-token')
 })
 
@@ -115,17 +115,17 @@ test('an oversized token is rejected without being parsed', async () => {
 })
 
 test('if the keys cannot be loaded, all tokens get "unavailable" and the reason is logged', async () => {
-  const keys: KeySource = {
+  const keySource: KeySource = {
     version: 0,
     keys: [],
     start: async () => {},
     close: () => {},
-    candidates: () => [],
+    findCandidates: () => [],
     refresh: async () => {
       throw new Error('no disk')
     },
   }
-  const { outcome, logger } = start({ keys })
+  const { outcome, logger } = start({ keySource })
   expect(await outcome(await signToken(signer))).toBe('unavailable')
   expect(logger.entries.map(({ fields }) => fields['reason'])).toEqual(['no disk'])
 })
@@ -136,15 +136,15 @@ test('tokens waiting for a key refresh do not block tokens with a known key', as
     answer = resolve
   })
   const known = parseEcdsaKey(signer.verifier)
-  const keys: KeySource = {
+  const keySource: KeySource = {
     version: 0,
     keys: [],
     start: async () => {},
     close: () => {},
-    candidates: (id) => (id === 'known' ? [known] : []),
+    findCandidates: (id) => (id === 'known' ? [known] : []),
     refresh: async () => answered,
   }
-  const { outcome } = start({ keys })
+  const { outcome } = start({ keySource })
   const strange = await Promise.all(
     Array.from({ length: 300 }, async (_, i) => signToken(other, { sub: `${i}` }, 'strange')),
   )
@@ -175,15 +175,15 @@ test('tokens waiting for a key refresh are evicted from the queue in favor of to
     answer = resolve
   })
   let known: readonly VerificationKey[] = []
-  const keys: KeySource = {
+  const keySource: KeySource = {
     version: 0,
     keys: [],
     start: async () => {},
     close: () => {},
-    candidates: (id) => (id === 'new' ? known : []),
+    findCandidates: (id) => (id === 'new' ? known : []),
     refresh: async () => answered,
   }
-  const { outcome } = start({ keys })
+  const { outcome } = start({ keySource })
   const strange = await Promise.all(
     Array.from({ length: 256 }, async (_, i) => signToken(other, { sub: `${i}` }, 'strange')),
   )
@@ -211,16 +211,18 @@ test('a cached token is accepted immediately, even during a flood from the same 
 })
 
 test('a key that the JWT library cannot use is skipped and logged once', async () => {
-  const keys = new StaticKeys([
+  const keySource = new StaticKeys([
     createHmacKey(''),
     createHmacKey('a secret that is long enough for HS256'),
   ])
-  const { outcome, logger } = start({ keys })
+  const { outcome, logger } = start({ keySource })
   const stranger = makeSigningKey('HS256')
   for (const sub of ['a', 'b']) {
     expect(await outcome(await signToken(stranger, { sub }))).toBe('invalid-token')
   }
-  expect(logger.entries.map(({ message }) => message)).toEqual(['skipping unusable verification key'])
+  expect(logger.entries.map(({ message }) => message)).toEqual([
+    'skipping unusable verification key',
+  ])
 })
 
 const GOOD = { aud: 'piko', iss: 'idp' }

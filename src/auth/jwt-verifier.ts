@@ -7,7 +7,7 @@ import { FairQueue } from '../std/fair-queue.ts'
 import type { Claims } from './claims.ts'
 import { type Grant, type GrantContext, readGrant } from './grant.ts'
 import type { KeySource, RefreshOutcome } from './key-source.ts'
-import { isLink, LINK_FORM } from './link-claim.ts'
+import { isLink, LINK_FORMAT_HINT } from './link-claim.ts'
 import { hashToken, TokenCache } from './token-cache.ts'
 import type { VerificationKey } from './verification-key.ts'
 
@@ -28,7 +28,7 @@ export type GrantReader = (
 ) => Verdict
 
 export interface JwtVerifierOptions {
-  readonly keys: KeySource
+  readonly keySource: KeySource
   /**
    * Audience and issuer are checked unless empty. `issuer` may be a function that returns the
    * currently accepted `iss` values.
@@ -45,13 +45,13 @@ export interface JwtVerifierOptions {
   readonly readGrant?: GrantReader
   readonly logger: Logger
   /** Called for each verified token. */
-  readonly onVerified: (how: 'cache' | 'signature') => void
+  readonly onVerified: (method: 'cache' | 'signature') => void
   /** Returns Unix time in ms. */
   readonly now?: () => number
 }
 
 const INVALID_TOKEN: Denied = { refused: 'invalid-token' }
-const BUSY: Denied = { refused: 'busy' }
+const BUSY_DENIAL: Denied = { refused: 'busy' }
 const THIRD_PARTY_LINK_DENIAL: Denied = {
   refused: 'invalid-token',
   failed: {
@@ -112,7 +112,7 @@ export class JwtVerifier {
    * Tokens waiting for a key refresh. They have their own queue so that they do not block tokens
    * whose key is known.
    */
-  private readonly awaitingRefresh = new FairQueue<() => void>(REFRESH_WAITERS_MAX)
+  private readonly refreshWaiters = new FairQueue<() => void>(REFRESH_WAITERS_MAX)
   /** Keys that the library failed to use and that have already been logged. */
   private readonly unusableKeys = new WeakSet<VerificationKey>()
   private jose: Promise<Jose> | undefined
@@ -129,12 +129,12 @@ export class JwtVerifier {
 
   /** Whether the token is cached, so that `verify` returns its verdict synchronously. */
   isCached(token: string): boolean {
-    return this.cache.get(hashToken(token), this.options.keys.version) !== undefined
+    return this.cache.get(hashToken(token), this.options.keySource.version) !== undefined
   }
 
   /** Whether the key that verified this grant's token is still among the current keys. */
   hasKey({ keyFingerprint }: Grant): boolean {
-    return this.options.keys.keys.some(({ fingerprint }) => fingerprint === keyFingerprint)
+    return this.options.keySource.keys.some(({ fingerprint }) => fingerprint === keyFingerprint)
   }
 
   /**
@@ -144,14 +144,14 @@ export class JwtVerifier {
   verify(token: string, address: string): Verdict | Promise<Verdict> {
     if (token.length > TOKEN_CHARACTERS_MAX) return INVALID_TOKEN
     const hash = hashToken(token)
-    const cachedGrant = this.cache.get(hash, this.options.keys.version)
+    const cachedGrant = this.cache.get(hash, this.options.keySource.version)
     if (cachedGrant !== undefined) {
       this.options.onVerified('cache')
       return cachedGrant.expiresAtMs > this.now() ? cachedGrant : this.denyExpired(cachedGrant)
     }
     if (!COMPACT_JWS.test(token)) return INVALID_TOKEN
-    const pendingVerdicts = this.pendingVerdicts.get(hash)
-    if (pendingVerdicts !== undefined) return pendingVerdicts
+    const pendingVerdict = this.pendingVerdicts.get(hash)
+    if (pendingVerdict !== undefined) return pendingVerdict
     const verdict = this.verifyUncached(token, hash, clientNetwork(address))
     this.pendingVerdicts.set(hash, verdict)
     return verdict
@@ -169,7 +169,7 @@ export class JwtVerifier {
       if (header === undefined) return INVALID_TOKEN
       const denial = await this.ensureMatchingKey(header, address)
       if (denial !== undefined) return denial
-      if (!(await this.limiter.acquire(address))) return BUSY
+      if (!(await this.limiter.acquire(address))) return BUSY_DENIAL
       try {
         return await this.check(jose, { token, hash, header })
       } finally {
@@ -191,37 +191,37 @@ export class JwtVerifier {
     { kid, alg }: Header,
     address: string,
   ): Promise<Denied | undefined> {
-    const { keys } = this.options
-    if (keys.candidates(kid, alg).length > 0) return undefined
+    const { keySource } = this.options
+    if (keySource.findCandidates(kid, alg).length > 0) return undefined
     const outcome = await this.refreshKeys(address)
     if (outcome === 'failed') return { refused: 'unavailable' }
-    if (outcome === 'busy') return BUSY
-    if (keys.candidates(kid, alg).length > 0) return undefined
-    return denyKey({ kid, alg }, keys.keys, outcome === 'paused')
+    if (outcome === 'busy') return BUSY_DENIAL
+    if (keySource.findCandidates(kid, alg).length > 0) return undefined
+    return denyKey({ kid, alg }, keySource.keys, outcome === 'paused')
   }
 
   private async refreshKeys(address: string): Promise<RefreshOutcome | 'busy'> {
-    let drop: () => void = () => {}
-    const dropped = new Promise<'busy'>((resolve) => {
-      drop = () => resolve('busy')
+    let resolveEvicted: () => void = () => {}
+    const eviction = new Promise<'busy'>((resolve) => {
+      resolveEvicted = () => resolve('busy')
     })
-    const evicted = this.awaitingRefresh.add(address, drop)
-    evicted?.()
-    if (evicted === drop) return 'busy'
+    const evictedWaiter = this.refreshWaiters.add(address, resolveEvicted)
+    evictedWaiter?.()
+    if (evictedWaiter === resolveEvicted) return 'busy'
     try {
-      return await Promise.race([this.options.keys.refresh(address), dropped])
+      return await Promise.race([this.options.keySource.refresh(address), eviction])
     } finally {
-      this.awaitingRefresh.remove(address, drop)
+      this.refreshWaiters.remove(address, resolveEvicted)
     }
   }
 
   private async check(jose: Jose, { token, hash, header }: PendingToken): Promise<Verdict> {
-    const { keys, onVerified } = this.options
+    const { keySource, onVerified } = this.options
     // Read the key version first. If the keys are rotated during verification, the result must not
     // be cached under the new version.
-    const { version } = keys
+    const { version } = keySource
     onVerified('signature')
-    for (const key of keys.candidates(header.kid, header.alg).slice(0, CANDIDATES_MAX)) {
+    for (const key of keySource.findCandidates(header.kid, header.alg).slice(0, CANDIDATES_MAX)) {
       const verdict = await this.verifyWithKey(jose, token, key)
       if (verdict === 'other-key') continue
       if (!('refused' in verdict)) this.cache.set(hash, verdict, version)
@@ -338,9 +338,9 @@ class VerificationLimiter {
 
   /** Releases a slot, handing it to the next queued token if there is one. */
   release(): void {
-    const next = this.queue.next()
-    if (next === undefined) this.runningCount -= 1
-    else next(true)
+    const nextWaiter = this.queue.next()
+    if (nextWaiter === undefined) this.runningCount -= 1
+    else nextWaiter(true)
   }
 }
 
@@ -351,7 +351,7 @@ type ClaimExpectations = Pick<JwtVerifierOptions, 'audience' | 'issuer' | 'leewa
  * How far in the future `nbf` may be for the rejection to be retryable. Clock skew can plausibly be
  * this large.
  */
-const EARLY_MAX_MS = 300_000
+const CLOCK_SKEW_MAX_MS = 300_000
 
 /**
  * Builds the denial for a correctly signed token with an invalid claim, including the actual and
@@ -364,42 +364,44 @@ function denyClaim(
   nowMs: number,
 ): Denied {
   const { [claim]: value, sub: subject } = claims
-  const denied = (refused: RefusalReason, found: unknown, expected: string): Denied => ({
+  const buildDenial = (refused: RefusalReason, found: unknown, expected: string): Denied => ({
     refused,
     failed: { claim, found, expected, subject },
   })
-  if (claim === 'aud') return denied('invalid-token', value, audience)
+  if (claim === 'aud') return buildDenial('invalid-token', value, audience)
   if (claim === 'iss') {
-    return denied(
+    return buildDenial(
       'invalid-token',
       value,
       typeof issuer === 'string' ? issuer : issuer().join(' or '),
     )
   }
-  if (claim === 'piko' && isLink(claims)) return denied('invalid-token', value, LINK_FORM)
-  if (claim === 'piko') return denied('invalid-token', value, 'an object with arrays of strings')
-  if (typeof value !== 'number') return denied('invalid-token', value, 'a number of seconds')
+  if (claim === 'piko' && isLink(claims))
+    return buildDenial('invalid-token', value, LINK_FORMAT_HINT)
+  if (claim === 'piko')
+    return buildDenial('invalid-token', value, 'an object with arrays of strings')
+  if (typeof value !== 'number') return buildDenial('invalid-token', value, 'a number of seconds')
   const valueMs = value * 1_000
   const found = formatTime(valueMs)
   if (claim === 'exp')
-    return denied('expired-token', found, `after ${formatTime(nowMs - leewayMs)}`)
-  const isSoon = valueMs - leewayMs - nowMs <= EARLY_MAX_MS
+    return buildDenial('expired-token', found, `after ${formatTime(nowMs - leewayMs)}`)
+  const isSoon = valueMs - leewayMs - nowMs <= CLOCK_SKEW_MAX_MS
   const expected = `not after ${formatTime(nowMs + leewayMs)}`
-  return denied(isSoon ? 'early-token' : 'invalid-token', found, expected)
+  return buildDenial(isSoon ? 'early-token' : 'invalid-token', found, expected)
 }
 
 /**
- * Builds the denial for a token that matches no key. `mayBeNew` means that the key refresh was rate
- * limited, so the key may have been published since the last load.
+ * Builds the denial for a token that matches no key. `mayBeNewKey` means that the key refresh was
+ * rate limited, so the key may have been published since the last load.
  */
 function denyKey(
   { kid, alg }: { readonly kid: string | undefined; readonly alg: string },
   keys: readonly VerificationKey[],
-  mayBeNew: boolean,
+  mayBeNewKey: boolean,
 ): Denied {
   const matchingKeys = keys.filter(({ id }) => id === undefined || kid === undefined || id === kid)
   if (matchingKeys.length === 0) {
-    const refused = mayBeNew ? 'unknown-key' : 'invalid-token'
+    const refused = mayBeNewKey ? 'unknown-key' : 'invalid-token'
     return { refused, failed: { claim: 'kid', found: kid, expected: keys.map(({ id }) => id) } }
   }
   const expected = [...new Set(matchingKeys.flatMap(({ algorithms }) => algorithms))]

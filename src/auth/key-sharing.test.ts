@@ -16,8 +16,8 @@ const SECRET = 'a secret of more than thirty-two bytes'
 const ec = makeSigningKey('ES256')
 const rsa = makeSigningKey('RS256')
 
-function sharer(source: StaticKeys, { name = 'upstream', isSameSet = false } = {}): KeySharer {
-  return { name, source, isSameSet }
+function sharer(source: StaticKeys, { name = 'upstream', isSameKeySet = false } = {}): KeySharer {
+  return { name, source, isSameKeySet }
 }
 
 function sharingOf(admin: StaticKeys, ...sharers: readonly KeySharer[]) {
@@ -70,7 +70,7 @@ test('all keys count as shared between two ports that load the same key set', ()
   const own = createHmacKey(SECRET)
   const { sharing, warnings } = sharingOf(
     new StaticKeys([own]),
-    sharer(new StaticKeys([]), { name: 'proxy', isSameSet: true }),
+    sharer(new StaticKeys([]), { name: 'proxy', isSameKeySet: true }),
     sharer(new StaticKeys([])),
   )
   expect(sharing.isShared(own.fingerprint)).toBe(true)

@@ -10,7 +10,7 @@ export interface KeySharer {
    * Whether this port or tenant uses the same key set as the admin port. If so, all admin keys
    * count as shared, even if the two copies were loaded at different times.
    */
-  readonly isSameSet: boolean
+  readonly isSameKeySet: boolean
   /**
    * Whether this port's or tenant's keys never change. They are then compared with the admin keys
    * only once.
@@ -49,18 +49,18 @@ export class KeySharing {
 
   add(sharers: readonly KeySharer[]): void {
     for (const sharer of sharers) {
-      this.isAllShared ||= sharer.isSameSet
+      this.isAllShared ||= sharer.isSameKeySet
       if (sharer.isFixed === true) continue
       this.sharers.set(sharer.name, [...(this.sharers.get(sharer.name) ?? []), sharer])
     }
-    this.compare(sharers)
+    this.compareWithAdminKeys(sharers)
   }
 
   /** Removes a deleted tenant. Keys that it shared remain marked as shared. */
   remove(name: string): void {
-    const removed = this.sharers.get(name)
-    if (removed === undefined) return
-    this.compare(removed)
+    const removedSharers = this.sharers.get(name)
+    if (removedSharers === undefined) return
+    this.compareWithAdminKeys(removedSharers)
     this.sharers.delete(name)
     this.version = -1
   }
@@ -82,10 +82,10 @@ export class KeySharing {
     }
     if (version === this.version) return
     this.version = version
-    this.compare([...this.sharers.values()].flat())
+    this.compareWithAdminKeys([...this.sharers.values()].flat())
   }
 
-  private compare(sharers: readonly KeySharer[]): void {
+  private compareWithAdminKeys(sharers: readonly KeySharer[]): void {
     for (const { source } of sharers) {
       for (const { fingerprint } of source.keys) this.addFingerprint(fingerprint)
     }
@@ -96,9 +96,9 @@ export class KeySharing {
     this.fingerprints.delete(fingerprint)
     this.fingerprints.add(fingerprint)
     if (this.fingerprints.size <= FINGERPRINTS_MAX) return
-    for (const oldest of this.fingerprints) {
-      const isAdminKey = this.adminKeys.keys.some((key) => key.fingerprint === oldest)
-      if (!isAdminKey) return void this.fingerprints.delete(oldest)
+    for (const oldestFingerprint of this.fingerprints) {
+      const isAdminKey = this.adminKeys.keys.some((key) => key.fingerprint === oldestFingerprint)
+      if (!isAdminKey) return void this.fingerprints.delete(oldestFingerprint)
     }
   }
 
@@ -106,8 +106,8 @@ export class KeySharing {
     const adminFingerprints = new Set(this.adminKeys.keys.map(({ fingerprint }) => fingerprint))
     const names = sharers
       .filter(
-        ({ isSameSet, source }) =>
-          isSameSet || source.keys.some(({ fingerprint }) => adminFingerprints.has(fingerprint)),
+        ({ isSameKeySet, source }) =>
+          isSameKeySet || source.keys.some(({ fingerprint }) => adminFingerprints.has(fingerprint)),
       )
       .map(({ name }) => name)
       .join(', ')

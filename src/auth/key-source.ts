@@ -16,7 +16,7 @@ export interface KeySource {
   start(): Promise<void>
   close(): void
   /** Keys that may have signed a token with this `kid` and `alg`. */
-  candidates(id: string | undefined, algorithm: string): readonly VerificationKey[]
+  findCandidates(id: string | undefined, algorithm: string): readonly VerificationKey[]
   /** Reloads the keys because none matches a token from this client IP. */
   refresh(address: string): Promise<RefreshOutcome>
 }

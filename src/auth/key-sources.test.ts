@@ -28,7 +28,7 @@ async function start(setting: string, content: string) {
   })
   const source = sources.add(auth)
   await sources.start()
-  const keyFor = (algorithm: string) => source.candidates(undefined, algorithm)[0]?.key
+  const keyFor = (algorithm: string) => source.findCandidates(undefined, algorithm)[0]?.key
   return { write, source, logger, keyFor }
 }
 

@@ -21,7 +21,7 @@ import {
 const CACHE_TTL_MS = 3_600_000
 const TIMEOUT_MS = 10_000
 
-type KeySetTimes = Pick<JwksOptions, 'cacheTtlMs' | 'timeoutMs'>
+type KeySetTimings = Pick<JwksOptions, 'cacheTtlMs' | 'timeoutMs'>
 
 export interface KeySourcesOptions {
   readonly logger: Logger
@@ -43,7 +43,7 @@ export class KeySources {
   private hasStarted = false
   /** Callbacks to run when a file changes, by path. */
   private readonly reloadCallbacks = new Map<string, (() => void)[]>()
-  private readonly watch = new FileWatch((paths) => {
+  private readonly fileWatch = new FileWatch((paths) => {
     for (const path of paths) for (const reload of this.reloadCallbacks.get(path) ?? []) reload()
   })
 
@@ -55,12 +55,12 @@ export class KeySources {
   add(auth: AuthConfig): KeySource {
     const { jwks, minKeyBytes } = auth
     if (jwks.endpoint === '') return this.retain(this.addStatic(auth))
-    return this.retain(this.addSet({ url: new URL(jwks.endpoint), minKeyBytes }, jwks))
+    return this.retain(this.addKeySet({ url: new URL(jwks.endpoint), minKeyBytes }, jwks))
   }
 
   /** Returns the key source for a third-party issuer. */
-  addIssuer(issuer: IssuerLocation, times: KeySetTimes): KeySource {
-    return this.retain(this.addSet({ url: getInitialUrl(issuer), issuer }, times))
+  addIssuer(issuer: IssuerLocation, timings: KeySetTimings): KeySource {
+    return this.retain(this.addKeySet({ url: getInitialUrl(issuer), issuer }, timings))
   }
 
   private retain(source: KeySource): KeySource {
@@ -80,25 +80,25 @@ export class KeySources {
       return
     }
     this.refCounts.delete(source)
-    for (const [name, set] of this.keySetsByLocation)
-      if (set === source) this.keySetsByLocation.delete(name)
+    for (const [name, keySet] of this.keySetsByLocation)
+      if (keySet === source) this.keySetsByLocation.delete(name)
     source.close()
   }
 
   /** Loads all keys. Rejects when a file is missing. */
   async start(): Promise<void> {
-    this.watch.watch([...this.reloadCallbacks.keys()])
+    this.fileWatch.watch([...this.reloadCallbacks.keys()])
     this.hasStarted = true
     await Promise.all(Array.from(this.refCounts.keys(), async (source) => source.start()))
   }
 
   /** Returns the status of each key set (JWKS). */
   keySets(): KeySetStatus[] {
-    return Array.from(this.keySetsByLocation.values(), (set) => set.status())
+    return Array.from(this.keySetsByLocation.values(), (keySet) => keySet.status())
   }
 
   close(): void {
-    this.watch.close()
+    this.fileWatch.close()
     for (const source of this.refCounts.keys()) source.close()
   }
 
@@ -122,21 +122,21 @@ export class KeySources {
     return source
   }
 
-  private addSet(
+  private addKeySet(
     location: Pick<JwksOptions, 'url' | 'issuer' | 'minKeyBytes'>,
-    { cacheTtlMs, timeoutMs }: KeySetTimes,
+    { cacheTtlMs, timeoutMs }: KeySetTimings,
   ): KeySource {
     const { url, issuer, minKeyBytes } = location
-    const access = issuer && [
+    const issuerKeyParts = issuer && [
       issuer.issuer,
       issuer.rootCas,
       'tls' in issuer,
       issuer.token?.reveal(),
     ]
-    const cacheKey = JSON.stringify([url, cacheTtlMs, timeoutMs, minKeyBytes, access])
-    const existing = this.keySetsByLocation.get(cacheKey)
-    if (existing !== undefined) return existing
-    const set = new JwksKeys({
+    const cacheKey = JSON.stringify([url, cacheTtlMs, timeoutMs, minKeyBytes, issuerKeyParts])
+    const existingKeySet = this.keySetsByLocation.get(cacheKey)
+    if (existingKeySet !== undefined) return existingKeySet
+    const keySet = new JwksKeys({
       logger: this.options.logger,
       onLoad: (succeeded) => {
         this.options.onLoad(succeeded)
@@ -146,28 +146,31 @@ export class KeySources {
       cacheTtlMs: cacheTtlMs || CACHE_TTL_MS,
       timeoutMs: timeoutMs || TIMEOUT_MS,
     })
-    if (url.protocol === 'file:') this.onFileChange(fileURLToPath(url), () => void set.load())
-    this.keySetsByLocation.set(cacheKey, set)
-    return set
+    if (url.protocol === 'file:') this.onFileChange(fileURLToPath(url), () => void keySet.load())
+    this.keySetsByLocation.set(cacheKey, keySet)
+    return keySet
   }
 
   private onFileChange(path: string, reload: () => void): void {
-    const absolute = resolve(path)
-    this.reloadCallbacks.set(absolute, [...(this.reloadCallbacks.get(absolute) ?? []), reload])
+    const absolutePath = resolve(path)
+    this.reloadCallbacks.set(absolutePath, [
+      ...(this.reloadCallbacks.get(absolutePath) ?? []),
+      reload,
+    ])
   }
 }
 
 /** Reads the keys configured inline or in key files. Throws an Error naming any unusable file. */
 function readConfiguredKeys(auth: AuthConfig): readonly VerificationKey[] {
   const { hmacSecretKey, rsaPublicKey, rsaPublicKeyFile, ecdsaPublicKey, ecdsaPublicKeyFile } = auth
-  const rsa = readKeyText(rsaPublicKey, rsaPublicKeyFile)
-  const ecdsa = readKeyText(ecdsaPublicKey, ecdsaPublicKeyFile)
+  const rsaPem = readKeyText(rsaPublicKey, rsaPublicKeyFile)
+  const ecdsaPem = readKeyText(ecdsaPublicKey, ecdsaPublicKeyFile)
   return [
     ...(hmacSecretKey.isSet
       ? [requireMinLength(createHmacKey(hmacSecretKey.reveal()), auth.minKeyBytes)]
       : []),
-    ...(rsa === '' ? [] : parseRsaKeys(rsa)),
-    ...(ecdsa === '' ? [] : parseEcdsaKeys(ecdsa)),
+    ...(rsaPem === '' ? [] : parseRsaKeys(rsaPem)),
+    ...(ecdsaPem === '' ? [] : parseEcdsaKeys(ecdsaPem)),
   ]
 }
 
@@ -216,7 +219,7 @@ export class StaticKeys implements KeySource {
 
   close(): void {}
 
-  candidates(_id: string | undefined, algorithm: string): readonly VerificationKey[] {
+  findCandidates(_id: string | undefined, algorithm: string): readonly VerificationKey[] {
     return findMatchingKeys(this.keys, undefined, algorithm)
   }
 

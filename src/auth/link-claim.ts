@@ -13,7 +13,7 @@ export const LINK_PARAMETER = 'piko-link'
 export const LINK_CHARACTERS_MAX = 4_000
 
 /** The expected shape of a share link's claims, as reported when a token is rejected. */
-export const LINK_FORM =
+export const LINK_FORMAT_HINT =
   'a host string in piko.link, one endpoint string in piko.connect, and an exp claim'
 
 /** The single host and endpoint that a share link gives access to. */
@@ -24,8 +24,8 @@ export interface LinkClaim {
 }
 
 /** Whether the claims are marked as a share link, even if they are malformed. */
-export function isLink({ piko }: Claims): boolean {
-  return isObject(piko) && piko['link'] !== undefined
+export function isLink({ piko: pikoClaim }: Claims): boolean {
+  return isObject(pikoClaim) && pikoClaim['link'] !== undefined
 }
 
 /**
@@ -38,9 +38,9 @@ export function isLink({ piko }: Claims): boolean {
  * support reject the token on every port. Otherwise they would ignore `link` and accept it as a
  * bearer token.
  */
-export function readLink({ piko, exp }: Claims): LinkClaim | undefined {
-  if (!isObject(piko) || typeof exp !== 'number' || !Number.isFinite(exp)) return undefined
-  const { link, connect, tenant_id: tenantId = '', ...extraClaims } = piko
+export function readLink({ piko: pikoClaim, exp }: Claims): LinkClaim | undefined {
+  if (!isObject(pikoClaim) || typeof exp !== 'number' || !Number.isFinite(exp)) return undefined
+  const { link, connect, tenant_id: tenantId = '', ...extraClaims } = pikoClaim
   if (typeof link !== 'string' || typeof connect !== 'string') return undefined
   if (typeof tenantId !== 'string' || Object.keys(extraClaims).length > 0) return undefined
   const host = normalizeHost(link)

@@ -11,8 +11,8 @@ test.each([
 ])('PortGate: a %s claim is logged only once, and truncated', (_what, found, shown) => {
   const logger = new RecordingLogger()
   const refusals = new Metrics().counterFamily('refusals_total', 'Refusals.', ['port', 'reason'])
-  const revoked = new RevokedTokens()
-  const gate = new PortGate({ port: 'proxy', verifier: undefined, refusals, logger, revoked })
+  const revokedTokens = new RevokedTokens()
+  const gate = new PortGate({ port: 'proxy', verifier: undefined, refusals, logger, revokedTokens })
   const failed = { claim: 'aud', found, expected: 'piko' }
   for (let i = 0; i < 3; i++) gate.refuse({ refused: 'invalid-token', failed })
   expect(logger.entries.map(({ fields }) => fields)).toEqual([

@@ -42,7 +42,7 @@ export interface PortGateOptions {
   readonly requiresTenant?: boolean
   readonly refusals: RefusalCounts
   readonly logger: Logger
-  readonly revoked: RevokedTokens
+  readonly revokedTokens: RevokedTokens
   /**
    * Ids of the tenants whose tunnels stay open after their token expires. '' stands for no tenant.
    */
@@ -84,8 +84,9 @@ export class PortGate {
   admit(credentials: Credentials): Identity | Denied | Promise<Identity | Denied> {
     const { verifier, tenants, requiresTenant = false } = this.options
     const { token, tokenHeader, tenantId, address } = credentials
-    const enrolled = typeof token === 'string' ? this.verifyEnrolled?.(token) : undefined
-    if (enrolled !== undefined) return this.refuse(this.admitEnrolled(enrolled, credentials))
+    const enrolledVerdict = typeof token === 'string' ? this.verifyEnrolled?.(token) : undefined
+    if (enrolledVerdict !== undefined)
+      return this.refuse(this.admitEnrolled(enrolledVerdict, credentials))
     const isTenantless = tenantId === '' && !requiresTenant
     if (verifier === undefined && (isTenantless || tenants === undefined)) return ANONYMOUS_IDENTITY
     const selectedVerifier = isTenantless ? verifier : tenants?.get(tenantId)
@@ -113,7 +114,7 @@ export class PortGate {
     const isRevoked =
       'grant' in outcome &&
       outcome.grant !== undefined &&
-      this.options.revoked.has(outcome.grant, outcome.tenantId)
+      this.options.revokedTokens.has(outcome.grant, outcome.tenantId)
     return isRevoked ? { refused: 'revoked-token' } : outcome
   }
 
@@ -121,7 +122,7 @@ export class PortGate {
   refuse<Outcome extends Identity | Denied>(outcome: Outcome): Outcome {
     const { port, refusals } = this.options
     if (!('refused' in outcome)) return outcome
-    refusals.with(port, outcome.refused).inc()
+    refusals.withLabels(port, outcome.refused).inc()
     if (outcome.failed !== undefined) this.log(outcome.failed)
     return outcome
   }
@@ -139,8 +140,8 @@ export class PortGate {
     const { tenantId = '' } = verdict
     if (requestedTenantId !== '' && requestedTenantId !== tenantId)
       return denyWrongTenant(verdict, requestedTenantId)
-    const exists = tenantId === '' ? !requiresTenant : tenants?.has(tenantId) === true
-    return exists
+    const tenantExists = tenantId === '' ? !requiresTenant : tenants?.has(tenantId) === true
+    return tenantExists
       ? this.denyIfRevoked({ grant: verdict, tokenHeader, tenantId })
       : this.denyUnknownTenant()
   }
@@ -148,9 +149,9 @@ export class PortGate {
   private log({ claim, found, expected, subject }: FailedClaim): void {
     const { port, logger } = this.options
     if (!this.loggedClaims.isNew(claim, performance.now())) return
-    const values = { found: formatClaimValue(found), expected: formatClaimValue(expected) }
-    const caller = subject !== undefined && { subject: formatClaimValue(subject) }
-    logger.warn('token refused', { port, claim, ...values, ...caller })
+    const logFields = { found: formatClaimValue(found), expected: formatClaimValue(expected) }
+    const subjectField = subject !== undefined && { subject: formatClaimValue(subject) }
+    logger.warn('token refused', { port, claim, ...logFields, ...subjectField })
   }
 
   /**
@@ -212,7 +213,9 @@ export function denyIfLink(outcome: Identity | Denied): Identity | Denied {
 /** Calls `use` with the value: synchronously, or once it resolves if it is a promise. */
 export function whenResolved<Value, Result>(
   value: Value | Promise<Value>,
-  use: (value: Value) => Result,
+  transform: (value: Value) => Result,
 ): Result | Promise<Awaited<Result>> {
-  return value instanceof Promise ? (value.then(use) as Promise<Awaited<Result>>) : use(value)
+  return value instanceof Promise
+    ? (value.then(transform) as Promise<Awaited<Result>>)
+    : transform(value)
 }

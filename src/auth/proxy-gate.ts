@@ -172,8 +172,10 @@ export class ProxyGate {
 }
 
 /** Whether the denial only means that the token was not signed with these keys. */
-function isKeyMismatch({ refused, failed }: Denied): boolean {
-  return refused === 'invalid-token' && (failed === undefined || KEY_CLAIMS.has(failed.claim))
+function isKeyMismatch({ refused, failed: failedClaim }: Denied): boolean {
+  return (
+    refused === 'invalid-token' && (failedClaim === undefined || KEY_CLAIMS.has(failedClaim.claim))
+  )
 }
 
 function admitAsTenant(
@@ -190,6 +192,6 @@ function admitAsTenant(
 /** Returns the host's parent domain: the normalized host name without its first label. */
 function getParentDomain(host: string): string {
   const name = normalizeHost(host)
-  const dot = name.indexOf('.')
-  return dot < 0 ? '' : name.slice(dot + 1)
+  const dotIndex = name.indexOf('.')
+  return dotIndex < 0 ? '' : name.slice(dotIndex + 1)
 }

@@ -24,7 +24,7 @@ export interface Revocation {
 
 interface RevocationPeriod {
   /** The subject's tokens issued after this time (Unix time in ms) remain valid. */
-  readonly issuedUntilMs: number
+  readonly issuedCutoffMs: number
   readonly expiresAtMs: number
 }
 
@@ -58,9 +58,9 @@ export class RevokedTokens {
   findRevocationKey(grant: Revocable, tenantId: string, nowMs = Date.now()): string | undefined {
     if (this.periods.size === 0) return undefined
     const { tokenId, subject, name, email, aliases = [], issuedAtMs = 0 } = grant
-    const byId = { nowMs, issuedAtMs: 0 }
+    const tokenIdQuery = { nowMs, issuedAtMs: 0 }
     const findForTenant = (tenant: string): string | undefined => {
-      let key = this.findActive({ claim: 'jti', value: tokenId, tenantId: tenant }, byId)
+      let key = this.findActive({ claim: 'jti', value: tokenId, tenantId: tenant }, tokenIdQuery)
       for (const value of [subject, name, email, ...aliases]) {
         key ??= this.findActive({ claim: 'sub', value, tenantId: tenant }, { nowMs, issuedAtMs })
       }
@@ -76,7 +76,7 @@ export class RevokedTokens {
     if (value === undefined) return undefined
     const caseVariants = this.periods.get(normalizeKey(revocationKey({ claim, value, tenantId })))
     for (const [key, period] of caseVariants ?? []) {
-      if (period.expiresAtMs > nowMs && issuedAtMs <= period.issuedUntilMs) return key
+      if (period.expiresAtMs > nowMs && issuedAtMs <= period.issuedCutoffMs) return key
     }
     return undefined
   }

@@ -1,4 +1,4 @@
-import { orFile } from '../config/schema/file-fields.ts'
+import { withFileVariant } from '../config/schema/file-fields.ts'
 import { bytes, duration, flag, integer } from '../config/schema/number-fields.ts'
 import {
   type ConfigOf,
@@ -51,14 +51,14 @@ const jwksSection = section(
 )
 
 const authFields = {
-  ...orFile(
+  ...withFileVariant(
     'hmacSecretKey',
     sharedSecret({
       followsFile: true,
       help: 'Secret for verifying tokens signed with HS256, HS384 or HS512.',
     }),
   ),
-  ...orFile(
+  ...withFileVariant(
     'rsaPublicKey',
     text({
       ifEmpty: 'deliberate',
@@ -66,7 +66,7 @@ const authFields = {
       help: 'PEM public keys for verifying tokens signed with RS256, RS384 or RS512.',
     }),
   ),
-  ...orFile(
+  ...withFileVariant(
     'ecdsaPublicKey',
     text({
       ifEmpty: 'deliberate',
@@ -80,7 +80,7 @@ const authFields = {
     max: 1_024,
     help:
       'Minimum length of HMAC keys in bytes, including keys in a JWKS. RFC 7518 requires 32. ' +
-        'If set to 0, keys shorter than 32 bytes are accepted with a warning.',
+      'If set to 0, keys shorter than 32 bytes are accepted with a warning.',
   }),
   audience: text({
     ifEmpty: 'deliberate',
@@ -92,8 +92,8 @@ const authFields = {
     max: '10m',
     help:
       'Allowed clock skew: a token is accepted this long before its nbf time and this long ' +
-        'after its exp time. Also applies to tokens from the OIDC provider used for login and ' +
-        'OAuth. For ID tokens, the allowed skew is at least 30s.',
+      'after its exp time. Also applies to tokens from the OIDC provider used for login and ' +
+      'OAuth. For ID tokens, the allowed skew is at least 30s.',
   }),
   requireEndpoints: flag({
     ifEmpty: 'deliberate',
@@ -142,8 +142,8 @@ const limitsSection = section({
     ifEmpty: 'deliberate',
     help:
       "The tenant's bandwidth limit per node, in bytes per second. It covers all requests, " +
-        'responses and connections, in both directions. Traffic is throttled when it exceeds ' +
-        'the limit. 0 is unlimited.',
+      'responses and connections, in both directions. Traffic is throttled when it exceeds ' +
+      'the limit. 0 is unlimited.',
   }),
 })
 
@@ -167,8 +167,8 @@ export const tenantSection = section(
       of: hostPattern({ ifEmpty: 'harmless', help: 'A host.' }),
       help:
         "Custom domains that the tenant's listeners may claim, such as app.acme.com or " +
-          "*.acme.com. The listener's token must also allow the domain. If the list is empty, " +
-          'listeners cannot claim any domain.',
+        "*.acme.com. The listener's token must also allow the domain. If the list is empty, " +
+        'listeners cannot claim any domain.',
     }),
     limits: limitsSection,
   },
@@ -201,8 +201,8 @@ export function* validateTenants(tenants: readonly TenantConfig[]): Generator<Di
       if (seenDomains.has(name)) yield { at: 'tenants', text: `domain ${name} is defined twice` }
       seenDomains.add(name)
     }
-    const malformed = validateTenantDomains(tenant)
-    if (malformed !== undefined) yield { at: 'tenants', text: malformed }
+    const domainError = validateTenantDomains(tenant)
+    if (domainError !== undefined) yield { at: 'tenants', text: domainError }
   }
 }
 
@@ -216,10 +216,10 @@ export function getTenantDomains({ domains }: Pick<TenantConfig, 'domains'>): st
  * that tenants stored by 0.2.0 with a malformed domain keep working.
  */
 export function validateTenantDomains({ id, domains }: TenantConfig): string | undefined {
-  const malformed = domains.find((domain) => parseDomain(domain) === undefined)
-  if (malformed === undefined) return undefined
+  const domainError = domains.find((domain) => parseDomain(domain) === undefined)
+  if (domainError === undefined) return undefined
   return (
-    `the domain ${JSON.stringify(malformed)} of tenant ${id} is not a host name; write it ` +
+    `the domain ${JSON.stringify(domainError)} of tenant ${id} is not a host name; write it ` +
     'without scheme, port and path, as in acme.example.com'
   )
 }

@@ -66,8 +66,8 @@ export class TenantVerifiers {
     this.verifiers.delete(id)
     this.expiryExemptTenants.delete(id)
     for (const domain of getTenantDomains({ domains })) {
-      const others = this.getDomainClaimants(domain).filter((other) => other !== id)
-      this.setClaimants(domain, others)
+      const otherClaimants = this.getDomainClaimants(domain).filter((other) => other !== id)
+      this.setClaimants(domain, otherClaimants)
     }
   }
 

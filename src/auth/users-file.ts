@@ -15,7 +15,7 @@ export interface UsersFile {
  * A bcrypt hash with a cost of 4 to 17, the range htpasswd supports. Each step doubles the
  * verification time.
  */
-const BCRYPT = /^\$2[aby]\$(?:0[4-9]|1[0-7])\$[./A-Za-z0-9]{53}$/
+const BCRYPT_PATTERN = /^\$2[aby]\$(?:0[4-9]|1[0-7])\$[./A-Za-z0-9]{53}$/
 
 export function readUsersFile(path: string): UsersFile {
   const content = readText(path)
@@ -34,7 +34,7 @@ export function parseUsers(text: string): UsersFile {
     // nginx allows a comment as a third field.
     const [name = '', hash = ''] = line.trim().split(':')
     if (line.trim() === '' || name.startsWith('#')) continue
-    if (name === '' || !BCRYPT.test(hash)) {
+    if (name === '' || !BCRYPT_PATTERN.test(hash)) {
       errors.push(
         `line ${index + 1} is not a user name and a bcrypt hash; generate it with htpasswd -B`,
       )

@@ -24,12 +24,12 @@ const RSA_BITS_MIN = 2_048
 
 const KEYS_MAX = 100
 
-const HMAC = ['HS256', 'HS384', 'HS512']
-const RSA = ['RS256', 'RS384', 'RS512']
-const RSA_PSS = ['PS256', 'PS384', 'PS512']
+const HMAC_ALGORITHMS = ['HS256', 'HS384', 'HS512']
+const RSA_ALGORITHMS = ['RS256', 'RS384', 'RS512']
+const RSA_PSS_ALGORITHMS = ['PS256', 'PS384', 'PS512']
 
 /** Maps OpenSSL curve names to algorithms. Each curve has exactly one (RFC 7518 §3.4). */
-const ECDSA: ReadonlyMap<string | undefined, readonly string[]> = new Map([
+const ECDSA_ALGORITHMS: ReadonlyMap<string | undefined, readonly string[]> = new Map([
   ['prime256v1', ['ES256']],
   ['secp384r1', ['ES384']],
   ['secp521r1', ['ES512']],
@@ -40,17 +40,20 @@ const ECDSA: ReadonlyMap<string | undefined, readonly string[]> = new Map([
  */
 export function createHmacKey(secret: string): VerificationKey {
   if (isPublicKey(secret)) throw new Error(`the secret ${PUBLIC_KEY_AS_SECRET_ERROR}`)
-  return createVerificationKey(createSecretKey(secret, 'utf8'), HMAC)
+  return createVerificationKey(createSecretKey(secret, 'utf8'), HMAC_ALGORITHMS)
 }
 
 export const PUBLIC_KEY_AS_SECRET_ERROR = 'is a public key, with which anyone could sign tokens'
 
 /** Whether the string is a public key or certificate in PEM, base64, JWK or SSH format. */
 export function isPublicKey(text: string): boolean {
-  const bare = unquote(text)
-  const decoded = Buffer.from(bare, 'base64')
-  const inner = decoded.toString('latin1')
-  if (PUBLIC_KEY_PATTERNS.some((form) => form.test(bare) || form.test(inner))) return true
+  const unquotedText = unquote(text)
+  const decoded = Buffer.from(unquotedText, 'base64')
+  const decodedText = decoded.toString('latin1')
+  if (
+    PUBLIC_KEY_PATTERNS.some((pattern) => pattern.test(unquotedText) || pattern.test(decodedText))
+  )
+    return true
   return [
     () => createPublicKey({ key: decoded, format: 'der', type: 'spki' }),
     () => new X509Certificate(decoded),
@@ -91,14 +94,14 @@ export function parseRsaKey(pem: string): VerificationKey {
   if (modulusLength < RSA_BITS_MIN) {
     throw new Error(`${modulusLength} bits are too few, ${RSA_BITS_MIN} is the least`)
   }
-  return createVerificationKey(key, RSA)
+  return createVerificationKey(key, RSA_ALGORITHMS)
 }
 
 export function parseEcdsaKey(pem: string): VerificationKey {
   const key = createPublicKey(pem)
   if (key.asymmetricKeyType !== 'ec') throw new Error(`it is a key for ${key.asymmetricKeyType}`)
   const { namedCurve } = key.asymmetricKeyDetails ?? {}
-  const algorithms = ECDSA.get(namedCurve)
+  const algorithms = ECDSA_ALGORITHMS.get(namedCurve)
   if (algorithms === undefined) throw new Error(`the curve ${namedCurve} is not supported`)
   return createVerificationKey(key, algorithms)
 }
@@ -118,12 +121,15 @@ export function parseJwk(jwk: JsonWebKey): VerificationKey | UnusableKey | undef
   if (Array.isArray(operations) && !operations.includes('verify')) return undefined
   const key = importJwk(jwk)
   if (key === undefined) return { unusable: 'malformed key or unsupported key type' }
-  const tooShort = checkKeyLength(key)
-  if (tooShort !== undefined) return { unusable: tooShort }
-  const supported = getKeyAlgorithms(key)
-  if (supported.length === 0) return { unusable: 'no supported algorithm for this key type' }
+  const lengthError = checkKeyLength(key)
+  if (lengthError !== undefined) return { unusable: lengthError }
+  const supportedAlgorithms = getKeyAlgorithms(key)
+  if (supportedAlgorithms.length === 0)
+    return { unusable: 'no supported algorithm for this key type' }
   const algorithms =
-    typeof jwk['alg'] === 'string' ? supported.filter(equalTo(jwk['alg'])) : supported
+    typeof jwk['alg'] === 'string'
+      ? supportedAlgorithms.filter(equalTo(jwk['alg']))
+      : supportedAlgorithms
   if (algorithms.length === 0)
     return { unusable: 'the "alg" parameter does not match the key type' }
   return createVerificationKey(key, algorithms, typeof kid === 'string' ? kid : undefined)
@@ -134,9 +140,9 @@ function createVerificationKey(
   algorithms: readonly string[],
   id?: string,
 ): VerificationKey {
-  const material =
+  const keyMaterial =
     key.type === 'secret' ? key.export() : key.export({ type: 'spki', format: 'der' })
-  return { key, id, algorithms, fingerprint: hash('sha256', material, 'base64') }
+  return { key, id, algorithms, fingerprint: hash('sha256', keyMaterial, 'base64') }
 }
 
 function importJwk(jwk: JsonWebKey): KeyObject | undefined {
@@ -166,11 +172,11 @@ export function getKeyAlgorithms(key: KeyObject): readonly string[] {
   const { namedCurve } = key.asymmetricKeyDetails ?? {}
   switch (key.asymmetricKeyType) {
     case undefined:
-      return HMAC
+      return HMAC_ALGORITHMS
     case 'rsa':
-      return [...RSA, ...RSA_PSS]
+      return [...RSA_ALGORITHMS, ...RSA_PSS_ALGORITHMS]
     case 'ec':
-      return ECDSA.get(namedCurve) ?? []
+      return ECDSA_ALGORITHMS.get(namedCurve) ?? []
     case 'ed25519':
       return ['EdDSA', 'Ed25519']
     default:
@@ -188,7 +194,7 @@ export function splitPublicPems(text: string): string[] {
   const blocks = parsePemBlocks(text).filter(({ label }) => !label.endsWith('PARAMETERS'))
   if (blocks.length === 0) throw new Error('it is not a public key in PEM')
   if (blocks.length > KEYS_MAX) throw new Error(`it has more than ${KEYS_MAX} keys`)
-  const parsed = blocks.map(({ label, pem = '' }, index) => {
+  const parsedKeys = blocks.map(({ label, pem = '' }, index) => {
     try {
       const certificate = label.endsWith('CERTIFICATE') ? new X509Certificate(pem) : undefined
       return { pem, key: createPublicKey(pem), certificate }
@@ -197,8 +203,8 @@ export function splitPublicPems(text: string): string[] {
     }
   })
   const isCa = (key: KeyObject): boolean =>
-    parsed.some((other) => !other.key.equals(key) && other.certificate?.verify(key) === true)
-  return parsed.filter(({ key }) => !isCa(key)).map(({ pem }) => pem)
+    parsedKeys.some((other) => !other.key.equals(key) && other.certificate?.verify(key) === true)
+  return parsedKeys.filter(({ key }) => !isCa(key)).map(({ pem }) => pem)
 }
 
 function equalTo(expected: string): (value: string) => boolean {

@@ -10,7 +10,7 @@ import { errorCode } from '../std/errors.ts'
 /** Callbacks that supply a benchmark client with requests and receive the results. */
 export interface BenchClientEvents {
   /** Returns the endpoint id for the next request, or undefined if no requests remain. */
-  readonly next: () => string | undefined
+  readonly nextEndpointId: () => string | undefined
   /** Called when a response has status 200 and the expected body length. */
   readonly succeeded: (durationMs: number) => void
   /**
@@ -19,7 +19,7 @@ export interface BenchClientEvents {
    */
   readonly failed: (kind: string) => void
   /** Called once no requests remain. This is the last callback. */
-  readonly finished: () => void
+  readonly onFinished: () => void
 }
 
 export interface BenchClientOptions extends BenchClientEvents {
@@ -57,12 +57,12 @@ export class BenchClient implements PooledSocketHandler, ResponseHandler {
   }
 
   send(): void {
-    const { next, finished, pool, buildRequest } = this.options
-    const endpointId = next()
+    const { nextEndpointId, onFinished, pool, buildRequest } = this.options
+    const endpointId = nextEndpointId()
     if (endpointId === undefined) {
       clearTimeout(this.timer)
       this.closeSocket()
-      return finished()
+      return onFinished()
     }
     this.bodyBytes = 0
     this.reader = new ResponseReader(this, {
@@ -78,7 +78,7 @@ export class BenchClient implements PooledSocketHandler, ResponseHandler {
 
   // PooledSocketHandler callbacks.
 
-  received(chunk: Uint8Array): void {
+  onData(chunk: Uint8Array): void {
     const { reader } = this
     if (reader === undefined) return this.closeSocket()
     const extraBytes = reader.push(chunk)
@@ -91,14 +91,14 @@ export class BenchClient implements PooledSocketHandler, ResponseHandler {
 
   drained(): void {}
 
-  lost(error: Error | undefined): void {
+  onLost(error: Error | undefined): void {
     this.socket = undefined
     if (this.reader !== undefined) this.fail(errorCode(error) ?? 'connection lost')
   }
 
   // ResponseHandler callbacks.
 
-  informational(): void {}
+  onInformational(): void {}
 
   head({ status, minorVersion, headers }: ResponseHead): void {
     this.status = status

@@ -49,16 +49,16 @@ export class BenchUpstream implements ListenerTunnelHandler {
     stream.attach(new BenchRequest(stream, this.response))
   }
 
-  connected(): void {
+  onConnected(): void {
     this.resolveReady()
   }
 
-  disconnected(reason: Error): void {
+  onDisconnected(reason: Error): void {
     this.lastReason = reason
     this.logger.debug('upstream disconnected', { reason: describeError(reason) })
   }
 
-  refused(reason: Error): void {
+  onRejected(reason: Error): void {
     this.lastReason = reason
     this.rejectReady(reason)
   }

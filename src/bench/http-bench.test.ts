@@ -10,7 +10,7 @@ import { afterEach, expect, test } from 'vitest'
 import { loadCommand } from '../config/read/load-config.ts'
 import { section } from '../config/schema/section.ts'
 import { RecordingLogger } from '../../test/support/recording-logger.ts'
-import { MuxConnection, MuxShared } from '../mux/mux-connection.ts'
+import { MuxConnection, MuxSharedState } from '../mux/mux-connection.ts'
 import { acceptWebSocket } from '../websocket/accept.ts'
 import { DEFAULT_SESSION_CONFIG } from '../yamux/config.ts'
 import { benchHttpConfig } from './settings.ts'
@@ -26,14 +26,14 @@ class TinyPiko {
   readonly http2 = createHttp2Server((request, response) => {
     void this.serve(request as never, response as never)
   })
-  private readonly runtime = new MuxShared()
+  private readonly runtime = new MuxSharedState()
   private count = 0
 
   constructor() {
     this.http = createServer((request, response) => void this.serve(request, response))
     this.http.on('upgrade', (request, socket, head) => {
       acceptWebSocket(request, { socket, head }, (transport) => {
-        const owner = { accepted: () => {}, peerGoAway: () => {}, closed: () => {} }
+        const owner = { onStreamAccepted: () => {}, peerGoAway: () => {}, closed: () => {} }
         const config = { ...DEFAULT_SESSION_CONFIG, role: 'server', acceptStreams: false } as const
         const endpointId = request.url?.split('/').at(-1) ?? ''
         this.conns.set(

@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Logger } from '../log/logger.ts'
-import { MuxShared } from '../mux/mux-connection.ts'
+import { MuxSharedState } from '../mux/mux-connection.ts'
 import { encodeLatin1 } from '../net/http/latin1.ts'
 import type { BatchFlusher } from '../net/loop/batch-flusher.ts'
 import { Http2Pool } from '../net/pool/http2-pool.ts'
@@ -60,7 +60,7 @@ export class HttpBench {
     // errors.
     const endpointCount = Math.min(config.endpoints, config.upstreams)
     this.endpointIds = Array.from({ length: endpointCount }, (_, index) => `bench-${index}`)
-    const runtime = new MuxShared()
+    const runtime = new MuxSharedState()
     this.upstreams = this.createUpstreams(runtime, logger.child('upstream'))
     const address = parseProxyAddress(config.connect.proxyUrl)
     this.http1Pool = createHttp1Pool(address, runtime.flusher)
@@ -115,14 +115,14 @@ export class HttpBench {
   private async probe(endpointId: string): Promise<string | undefined> {
     let failureKind: string | undefined
     const endpointIds = [endpointId]
-    await new Promise<void>((finished) => {
+    await new Promise<void>((onFinished) => {
       this.startClient({
-        next: () => endpointIds.pop(),
+        nextEndpointId: () => endpointIds.pop(),
         succeeded: () => {},
         failed: (kind) => {
           failureKind = kind
         },
-        finished,
+        onFinished,
       })
     })
     return failureKind
@@ -130,17 +130,22 @@ export class HttpBench {
 
   private async sendAll(requestCount: number, signal: AbortSignal): Promise<void> {
     let remaining = requestCount
-    const next = (): string | undefined => {
+    const nextEndpointId = (): string | undefined => {
       if (remaining === 0 || signal.aborted) return undefined
       remaining -= 1
       const index = randomBelow(Math.random, this.endpointIds.length)
       return this.endpointIds[index]
     }
     const clients = Array.from({ length: this.config.clients }, async () => {
-      return new Promise<void>((finished) => {
+      return new Promise<void>((onFinished) => {
         const { stats } = this
         const succeeded = (durationMs: number): void => stats.succeeded(durationMs)
-        this.startClient({ next, succeeded, failed: (kind) => stats.failed(kind), finished })
+        this.startClient({
+          nextEndpointId,
+          succeeded,
+          failed: (kind) => stats.failed(kind),
+          onFinished,
+        })
       })
     })
     await Promise.all(clients)
@@ -166,7 +171,7 @@ export class HttpBench {
     return `POST / HTTP/1.1\r\n${headers}\r\n${lengthHeader}\r\n\r\n${this.body}`
   }
 
-  private createUpstreams(runtime: MuxShared, logger: Logger): BenchUpstream[] {
+  private createUpstreams(runtime: MuxSharedState, logger: Logger): BenchUpstream[] {
     const { connect, upstreams } = this.config
     const response = encodeLatin1(
       `HTTP/1.1 200 OK\r\nContent-Length: ${this.body.length}\r\n\r\n${this.body}`,
@@ -204,7 +209,7 @@ function createHttp1Pool(address: ProxyAddress, flusher: BatchFlusher): SocketPo
   return new SocketPool({
     address,
     tls: address.tls,
-    idleMax: 0,
+    idleSocketsMax: 0,
     idleTimeoutMs: 0,
     keepAliveMs: TCP_KEEP_ALIVE_MS,
     ageMaxMs: 0,
@@ -221,7 +226,7 @@ function createHttp2Pool(address: ProxyAddress): Http2Pool {
     idleTimeoutMs: REQUEST_TIMEOUT_MS,
     ageMaxMs: 0,
     keepAliveMs: TCP_KEEP_ALIVE_MS,
-    http1: (socket) => socket.destroy(),
+    onHttp1Socket: (socket) => socket.destroy(),
   })
 }
 

@@ -24,9 +24,9 @@ export class Http2BenchClient {
   }
 
   send(): void {
-    const { next, finished, pool } = this.options
-    const endpointId = next()
-    if (endpointId === undefined) return finished()
+    const { nextEndpointId, onFinished, pool } = this.options
+    const endpointId = nextEndpointId()
+    if (endpointId === undefined) return onFinished()
     const startedMs = performance.now()
     pool.acquire((outcome) => {
       if (outcome === 'http/1.1') this.fail('no HTTP/2')

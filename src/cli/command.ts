@@ -161,11 +161,11 @@ export function maskCommandLine(
       }),
     ),
   )
-  const masked = argv.map((argument, index) => {
+  const maskedArgv = argv.map((argument, index) => {
     const [name = ''] = argument.split('=', 1)
     if (argument.includes('=') && secretFlags.has(name)) return `${name}=${MASK}`
     return secretFlags.has(argv[index - 1] ?? '') ? MASK : maskUrls(argument)
   })
-  if (masked.every((argument, index) => argument === argv[index])) return undefined
-  return ['piko', ...words, ...masked].join(' ')
+  if (maskedArgv.every((argument, index) => argument === argv[index])) return undefined
+  return ['piko', ...words, ...maskedArgv].join(' ')
 }

@@ -30,15 +30,15 @@ export function findCommand(commands: readonly Command[], words: readonly string
   )
   const isExact = commands.some((command) => areWordsEqual(command.words, words))
   if (!isExact && candidates.some(({ spelling: path }) => isProperPrefix(words, path))) {
-    const aliased = candidates.find(({ spelling: path }) => areWordsEqual(path, words))
-    return { kind: 'group', command: aliased?.command, wordCount: words.length }
+    const aliasMatch = candidates.find(({ spelling: path }) => areWordsEqual(path, words))
+    return { kind: 'group', command: aliasMatch?.command, wordCount: words.length }
   }
-  const [longest] = candidates
+  const [longestMatch] = candidates
     .filter(({ spelling: path }) => beginsWith(words, path))
     .sort((a, b) => b.spelling.length - a.spelling.length)
-  if (longest === undefined || longest.spelling.length < matchedCount)
+  if (longestMatch === undefined || longestMatch.spelling.length < matchedCount)
     return { kind: 'unknown', matchedCount }
-  return { kind: 'command', command: longest.command, wordCount: longest.spelling.length }
+  return { kind: 'command', command: longestMatch.command, wordCount: longestMatch.spelling.length }
 }
 
 function isProperPrefix(words: readonly string[], path: readonly string[]): boolean {

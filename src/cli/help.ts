@@ -74,8 +74,8 @@ const SCREEN_LINES = 40
  * Formats a command's `--help`: all flags if they fit on one screen, otherwise only the basic ones.
  */
 export function formatCommandHelp(command: Command, columns = COLUMNS): string {
-  const all = formatFullHelp(command, columns)
-  if (all.split('\n').length <= SCREEN_LINES) return all
+  const fullHelp = formatFullHelp(command, columns)
+  if (fullHelp.split('\n').length <= SCREEN_LINES) return fullHelp
   return [
     ...formatIntroduction(command, columns),
     formatBasicFlagHelp(command.sections, columns),
@@ -109,6 +109,8 @@ function wrapExample(line: string, columns: number): string[] {
   if (line.length <= columns) return [line]
   const [, command = line, comment] = /^(.*?) +(# .*)$/.exec(line) ?? []
   if (comment !== undefined) return [`  ${comment}`, ...wrapExample(command, columns)]
-  const at = line.lastIndexOf(' --', columns - 2)
-  return at <= 0 ? [line] : [`${line.slice(0, at)} \\`, `     ${line.slice(at)}`]
+  const breakIndex = line.lastIndexOf(' --', columns - 2)
+  return breakIndex <= 0
+    ? [line]
+    : [`${line.slice(0, breakIndex)} \\`, `     ${line.slice(breakIndex)}`]
 }

@@ -25,11 +25,11 @@ const SEND_COUNT = 5
 export async function notifySystemd(isReady: () => boolean, logger: Logger): Promise<void> {
   let lastStatus: string | undefined
   try {
-    for (let sends = 0; ; await wait(POLL_INTERVAL_MS, undefined, { ref: false })) {
+    for (let sendCount = 0; ; await wait(POLL_INTERVAL_MS, undefined, { ref: false })) {
       const status = isReady() ? READY_STATUS : 'not connected'
-      sends = status === lastStatus ? sends + 1 : 0
+      sendCount = status === lastStatus ? sendCount + 1 : 0
       lastStatus = status
-      if (sends >= SEND_COUNT) continue
+      if (sendCount >= SEND_COUNT) continue
       const args = ['--ready', `--status=${status}`]
       await promisify(execFile)('systemd-notify', args, { timeout: SEND_TIMEOUT_MS })
     }

@@ -6,7 +6,7 @@ import type { ConfigOf, Section } from '../config/schema/section.ts'
 import type { ValueSources } from '../config/schema/setting-values.ts'
 import type { LogConfig } from '../log/settings.ts'
 import { openLog } from '../log/json-logger.ts'
-import type { ProgramLog } from '../log/json-logger.ts'
+import type { ProcessLog } from '../log/json-logger.ts'
 import type { Logger } from '../log/logger.ts'
 import type { Metrics } from '../metrics/metrics.ts'
 import { describeError } from '../std/errors.ts'
@@ -44,7 +44,7 @@ export interface ProgramOptions<Root extends Section, Config> {
   /** Loads the new configuration on reload. */
   readonly source: ConfigSource<Root>
   /** Converts the loaded settings into the program's configuration. */
-  readonly read: (config: ConfigOf<Root>) => Config
+  readonly toProgramConfig: (config: ConfigOf<Root>) => Config
   /**
    * Called when a reload is rejected. May return a configuration to apply in place of the active
    * one.
@@ -70,27 +70,27 @@ interface ProgramConfig {
 export async function runProgram<Root extends Section, Config extends ProgramConfig>(
   options: ProgramOptions<Root, Config>,
 ): Promise<number> {
-  const signals = { stopping: waitForStopSignal(), onHangUp: bufferHangUps() }
+  const signals = { stopSignal: waitForStopSignal(), onHangUp: bufferHangUps() }
   // Wait one full event-loop iteration, so that signals received during module loading are
   // delivered. Re-executing the process to change the heap limit would lose them.
   const earlySignal = await Promise.race([
-    signals.stopping,
+    signals.stopSignal,
     nextTurn().then(async () => nextTurn()),
   ])
   if (earlySignal === undefined) fitHeapToContainer()
-  const config = options.read(options.config)
+  const config = options.toProgramConfig(options.config)
   const log = openLog(config.log)
   let lock: StateDirLock | undefined
   try {
     const lockOrSignal =
-      earlySignal ?? (await Promise.race([signals.stopping, lockStateDir(config, log.logger)]))
+      earlySignal ?? (await Promise.race([signals.stopSignal, lockStateDir(config, log.logger)]))
     if (typeof lockOrSignal === 'string') return exitDuringStartup(lockOrSignal, log.logger)
     lock = lockOrSignal
     const program = await options.create(config, log.logger)
-    const serving = serve(program, log, options, { ...signals, lock })
+    const exitCodePromise = serve(program, log, options, { ...signals, lock })
     // Skip graceful shutdown if the lock is lost, since it would write to a directory that now
     // belongs to another process.
-    const outcome = await Promise.race([serving, ...(lock ? [lock.lost] : [])])
+    const outcome = await Promise.race([exitCodePromise, ...(lock ? [lock.lost] : [])])
     if (outcome instanceof Error) throw outcome
     return outcome
   } finally {
@@ -141,20 +141,20 @@ async function lockStateDir(
  * The signal handlers and the state directory lock, which are set up before the program is created.
  */
 interface StartupState {
-  readonly stopping: Promise<StopSignal>
+  readonly stopSignal: Promise<StopSignal>
   readonly onHangUp: (listener: () => void) => void
   readonly lock: StateDirLock | undefined
 }
 
 async function serve<Root extends Section, Config extends { readonly log: LogConfig }>(
   program: Program<Config>,
-  log: ProgramLog,
+  log: ProcessLog,
   options: ProgramOptions<Root, Config>,
-  { stopping, onHangUp, lock }: StartupState,
+  { stopSignal, onHangUp, lock }: StartupState,
 ): Promise<number> {
   const reloader = watchConfig(program, log, options)
   const started = program.start()
-  const earlySignal = await Promise.race([stopping, started.then(() => undefined)])
+  const earlySignal = await Promise.race([stopSignal, started.then(() => undefined)])
   if (earlySignal !== undefined) return exitDuringStartup(earlySignal, log.logger)
   onHangUp(() => void reloader.reload({ signal: 'SIGHUP' }))
   if (options.context.env['NOTIFY_SOCKET'] !== undefined) {
@@ -162,7 +162,7 @@ async function serve<Root extends Section, Config extends { readonly log: LogCon
     void notifySystemd(() => program.isReady ?? true, log.logger)
   }
   void showSummary(program, options.context)
-  const outcome = await Promise.race([stopping, ...(program.failed ? [program.failed] : [])])
+  const outcome = await Promise.race([stopSignal, ...(program.failed ? [program.failed] : [])])
   reloader.close()
   lock?.markStopping()
   if (outcome instanceof Error)
@@ -196,18 +196,18 @@ async function showSummary<Config>(
 /** Reloads the configuration when one of its files changes. */
 function watchConfig<Root extends Section, Config extends { readonly log: LogConfig }>(
   program: Program<Config>,
-  log: ProgramLog,
-  { source, read, onReloadRejected }: ProgramOptions<Root, Config>,
+  log: ProcessLog,
+  { source, toProgramConfig, onReloadRejected }: ProgramOptions<Root, Config>,
 ): ConfigReload<Root> {
-  let activeConfig = read(source.config)
+  let activeConfig = toProgramConfig(source.config)
   const target = {
-    async reload(changed: ConfigOf<Root>, valueSources: ValueSources) {
-      const config = read(changed)
+    async reload(newConfig: ConfigOf<Root>, valueSources: ValueSources) {
+      const config = toProgramConfig(newConfig)
       await program.reload(config, valueSources)
       activeConfig = config
       log.configure(config.log)
     },
-    refused(problems: readonly ConfigDiagnostic[]) {
+    onRejected(problems: readonly ConfigDiagnostic[]) {
       const config = onReloadRejected?.(activeConfig, problems)
       if (config !== undefined) void program.reload(config, source.valueSources)
     },

@@ -28,11 +28,11 @@ export function getWorkerProgram(name: keyof typeof WORKERS, count: number): Wor
     count,
   })
   const { NODE_OPTIONS = '' } = env
-  const heap = heapMib === undefined ? '' : ` --max-old-space-size=${heapMib}`
+  const heapFlag = heapMib === undefined ? '' : ` --max-old-space-size=${heapMib}`
   return {
     file: execPath,
     args: isSea() ? [name] : [...execArgv, argv[1] as string, name],
-    env: { ...env, NODE_OPTIONS: `${NODE_OPTIONS}${heap}`.trim(), [WORKER_VARIABLE]: name },
+    env: { ...env, NODE_OPTIONS: `${NODE_OPTIONS}${heapFlag}`.trim(), [WORKER_VARIABLE]: name },
   }
 }
 

@@ -33,13 +33,13 @@ async function dispatch(rawArgv: readonly string[], context: CommandContext): Pr
   const { command, wordCount } = match
   const rest = argv.slice(wordCount)
   const isInvocation = match.kind === 'command' || (rest.length > 0 && !hasHelpFlag(rest))
-  const wantsAll = rest.includes('--help-all')
-  if (command === undefined || !(isInvocation || wantsAll))
+  const wantsFullHelp = rest.includes('--help-all')
+  if (command === undefined || !(isInvocation || wantsFullHelp))
     return printGroupHelp(argv, words, context)
   if (!hasHelpFlag(rest)) return command.execute(rest, withEscapedOutput(context))
   const { formatCommandHelp, formatFullHelp } = await import('./help.ts')
-  const help = wantsAll ? formatFullHelp : formatCommandHelp
-  context.print(styleHelp(help(command, getHelpWidth(context)), context))
+  const formatHelp = wantsFullHelp ? formatFullHelp : formatCommandHelp
+  context.print(styleHelp(formatHelp(command, getHelpWidth(context)), context))
   return ExitCode.ok
 }
 

@@ -29,7 +29,7 @@ const SOCKET_PATH_MAX = 103
  * `owner.<program>.<pid>.<host>.<boot>.<random>`. The owner's identity is in the file name because
  * a frozen owner cannot reply.
  */
-const SOCKET_NAME = /^owner\.([a-z]+)\.(\d+)\.([\w-]*)\.([0-9a-f]{8})\.[0-9a-f]{8}$/
+const SOCKET_NAME_PATTERN = /^owner\.([a-z]+)\.(\d+)\.([\w-]*)\.([0-9a-f]{8})\.[0-9a-f]{8}$/
 
 export interface StateDirLockOptions {
   readonly directory: string
@@ -150,18 +150,18 @@ export class StateDirLock {
 
   private async findSocketOwner(): Promise<Owner | undefined> {
     const { lockSocket } = this
-    const others = (await this.listSockets()).filter((name) => name !== lockSocket?.name)
+    const otherSockets = (await this.listSockets()).filter((name) => name !== lockSocket?.name)
     let remoteSocket: string | undefined
     // Prefer to report the actual lock owner over a process that is only trying to acquire the
     // lock.
     let contender: Owner | undefined
-    for (const name of others) {
+    for (const name of otherSockets) {
       const ownerState = await this.probe(name)
       if (ownerState === 'running' || ownerState === 'stopping') {
         return { text: describeOwner(name), isStopping: ownerState === 'stopping' }
       }
       if (ownerState === 'claiming') contender = { text: describeOwner(name), isStopping: false }
-      if (ownerState === 'unknown' || SOCKET_NAME.exec(name)?.[4] !== this.currentBootId)
+      if (ownerState === 'unknown' || SOCKET_NAME_PATTERN.exec(name)?.[4] !== this.currentBootId)
         remoteSocket = name
     }
     if (contender !== undefined || lockSocket === undefined) return contender
@@ -170,7 +170,7 @@ export class StateDirLock {
     // Check that our socket still exists both before and after the removal. The first check avoids
     // removing a live owner's socket; the second detects a process doing the same thing
     // concurrently.
-    if ((await this.listSockets()).includes(lockSocket.name)) await this.remove(others)
+    if ((await this.listSockets()).includes(lockSocket.name)) await this.remove(otherSockets)
     if ((await this.listSockets()).includes(lockSocket.name)) return undefined
     return remoteSocket === undefined
       ? UNKNOWN_OWNER
@@ -199,14 +199,14 @@ export class StateDirLock {
     const host = hostname()
       .replaceAll(/[^\w-]/g, '-')
       .slice(0, 32)
-    const random = randomBytes(4).toString('hex')
+    const randomSuffix = randomBytes(4).toString('hex')
     const name = [
       'owner',
       this.options.program,
       process.pid,
       host,
       this.currentBootId,
-      random,
+      randomSuffix,
     ].join('.')
     const server = createServer((socket) => {
       socket.on('error', () => {}).end(this.state, () => socket.destroy())
@@ -270,11 +270,11 @@ export class StateDirLock {
 }
 
 async function readSocketNames(directory: string): Promise<string[]> {
-  return (await readdir(directory)).filter((name) => SOCKET_NAME.test(name))
+  return (await readdir(directory)).filter((name) => SOCKET_NAME_PATTERN.test(name))
 }
 
 function describeOwner(name: string): string {
-  const [, program, pid, host] = SOCKET_NAME.exec(name) ?? []
+  const [, program, pid, host] = SOCKET_NAME_PATTERN.exec(name) ?? []
   return `piko ${program} (process ${pid} on ${host})`
 }
 
@@ -315,7 +315,7 @@ function openSocketAddress(directory: string, name: string): SocketAddress {
     return { path: `/proc/self/fd/${descriptor}/${name}`, free: () => closeSync(descriptor) }
   }
   // Use /tmp, because TMPDIR on macOS is itself too long.
-  const link = `/tmp/piko-${randomBytes(8).toString('hex')}`
-  symlinkSync(directory, link)
-  return { path: join(link, name), free: () => rmSync(link, { force: true }) }
+  const symlinkPath = `/tmp/piko-${randomBytes(8).toString('hex')}`
+  symlinkSync(directory, symlinkPath)
+  return { path: join(symlinkPath, name), free: () => rmSync(symlinkPath, { force: true }) }
 }

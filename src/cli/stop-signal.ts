@@ -13,7 +13,8 @@ export async function waitForStopSignal(
   return new Promise((resolve) => {
     for (const signal of signals) {
       process.once(signal, () => {
-        for (const next of signals) process.once(next, () => process.exit(EXIT_CODES[next]))
+        for (const nextSignal of signals)
+          process.once(nextSignal, () => process.exit(EXIT_CODES[nextSignal]))
         resolve(signal)
       })
     }

@@ -16,8 +16,8 @@ export interface Usage {
 }
 
 /** Formats the usage line for help and errors: `piko agent tcp <endpoint> <addr> [flags]`. */
-export function formatUsage({ words, arguments: expected }: Usage): string {
-  return ['piko', ...words, expected, '[flags]'].filter((part) => part !== '').join(' ')
+export function formatUsage({ words, arguments: argumentSyntax }: Usage): string {
+  return ['piko', ...words, argumentSyntax, '[flags]'].filter((part) => part !== '').join(' ')
 }
 
 /**
@@ -32,12 +32,12 @@ export function checkArguments(command: Usage, args: readonly string[]): void {
   }))
   if (getValidCounts(groups).has(args.length)) return
   const names = groups.flatMap((group) => group.names)
-  const required = groups.flatMap((group) => (group.isOptional ? [] : group.names))
-  const missing = (args.length < required.length ? required : names)[args.length]
+  const requiredNames = groups.flatMap((group) => (group.isOptional ? [] : group.names))
+  const missingName = (args.length < requiredNames.length ? requiredNames : names)[args.length]
   const problem =
-    missing === undefined
+    missingName === undefined
       ? `unexpected argument ${JSON.stringify(args[names.length])}`
-      : `${missing} is missing`
+      : `${missingName} is missing`
   throw new UsageError(`${problem}; usage: ${formatUsage(command)}`)
 }
 
@@ -50,8 +50,8 @@ interface ArgumentGroup {
 function getValidCounts(groups: readonly ArgumentGroup[]): ReadonlySet<number> {
   let counts = new Set([0])
   for (const { isOptional, names } of groups) {
-    const longer = [...counts].map((count) => count + names.length)
-    counts = new Set(isOptional ? [...counts, ...longer] : longer)
+    const extendedCounts = [...counts].map((count) => count + names.length)
+    counts = new Set(isOptional ? [...counts, ...extendedCounts] : extendedCounts)
   }
   return counts
 }

@@ -2,11 +2,11 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { seededRandom } from '../std/prng.ts'
 import { ClusterTable } from './cluster-table.ts'
-import { endpointKey, FEATURES_KEY, LATER_FEATURES_KEY, RELAY_VERSION_KEY, tlsKey } from './node.ts'
+import { endpointKey, FEATURES_KEY, EXTRA_FEATURES_KEY, RELAY_VERSION_KEY, tlsKey } from './node.ts'
 import { asRouteKey } from './route-key.ts'
 
-function newTable(inFlight: (nodeId: string) => number = () => 0): ClusterTable {
-  return new ClusterTable('me', { random: seededRandom(1), inFlight })
+function newTable(getInFlightCount: (nodeId: string) => number = () => 0): ClusterTable {
+  return new ClusterTable('me', { random: seededRandom(1), getInFlightCount })
 }
 
 function serve(table: ClusterTable, id: string, endpoint: string, count = 1): void {
@@ -15,17 +15,17 @@ function serve(table: ClusterTable, id: string, endpoint: string, count = 1): vo
 }
 
 function chosenShare(table: ClusterTable, endpoint: string, id: string): number {
-  const picks = Array.from({ length: 4_000 }, () => table.choose(asRouteKey(endpoint), 0)?.id)
+  const picks = Array.from({ length: 4_000 }, () => table.chooseNode(asRouteKey(endpoint), 0)?.id)
   return picks.filter((pick) => pick === id).length / picks.length
 }
 
 test('ClusterTable: selects a peer that serves the endpoint, never the local node', () => {
   const table = newTable()
   table.upsertKey('me', endpointKey(asRouteKey('shop')), '3', 0)
-  expect(table.choose(asRouteKey('shop'), 0)).toBeUndefined()
+  expect(table.chooseNode(asRouteKey('shop'), 0)).toBeUndefined()
   serve(table, 'n2', 'shop')
-  expect(table.choose(asRouteKey('shop'), 0)?.id).toBe('n2')
-  expect(table.choose(asRouteKey('other'), 0)).toBeUndefined()
+  expect(table.chooseNode(asRouteKey('shop'), 0)?.id).toBe('n2')
+  expect(table.chooseNode(asRouteKey('other'), 0)).toBeUndefined()
   expect(table.localNode.endpoints.get(asRouteKey('shop'))).toBe(3)
 })
 
@@ -64,19 +64,19 @@ test('ClusterTable: avoids a node with many in-flight requests', () => {
 test('ClusterTable: skips nodes that were already tried, are unreachable or have left, and uses ejected nodes as a last resort', () => {
   const table = newTable()
   serve(table, 'n2', 'shop')
-  expect(table.choose(asRouteKey('shop'), 0, { triedNodes: new Set(['n2']) })).toBeUndefined()
+  expect(table.chooseNode(asRouteKey('shop'), 0, { triedNodes: new Set(['n2']) })).toBeUndefined()
   table.markUnreachable('n2', 0)
-  expect(table.choose(asRouteKey('shop'), 0)).toBeUndefined()
+  expect(table.chooseNode(asRouteKey('shop'), 0)).toBeUndefined()
   table.markReachable('n2')
   table.ejections.recordFailure('n2', 0)
   serve(table, 'n3', 'shop')
   expect(chosenShare(table, 'shop', 'n2')).toBe(0)
-  expect(table.choose(asRouteKey('shop'), 999, { triedNodes: new Set(['n3']) })?.id).toBe('n2')
+  expect(table.chooseNode(asRouteKey('shop'), 999, { triedNodes: new Set(['n3']) })?.id).toBe('n2')
   table.markUnreachable('n3', 0)
-  expect(table.choose(asRouteKey('shop'), 999)?.id).toBe('n2')
+  expect(table.chooseNode(asRouteKey('shop'), 999)?.id).toBe('n2')
   table.markLeft('n2', 0)
   table.markReachable('n2')
-  expect(table.choose(asRouteKey('shop'), 2_000)).toBeUndefined()
+  expect(table.chooseNode(asRouteKey('shop'), 2_000)).toBeUndefined()
 })
 
 test('ClusterTable: recordServiceFailure ejects a node only for the endpoint that failed', () => {
@@ -86,9 +86,11 @@ test('ClusterTable: recordServiceFailure ejects a node only for the endpoint tha
   expect(chosenShare(table, 'shop', 'n2')).toBe(0)
   expect(chosenShare(table, 'wiki', 'n2')).toBeGreaterThan(0.3)
   const triedNodes = new Set(['n3'])
-  expect(table.choose(asRouteKey('shop'), 0, { triedNodes })?.id).toBe('n2')
-  expect(table.choose(asRouteKey('shop'), 0, { triedNodes, healthyOnly: true })).toBeUndefined()
-  expect(table.choose(asRouteKey('shop'), 1_000, { triedNodes, healthyOnly: true })?.id).toBe('n2')
+  expect(table.chooseNode(asRouteKey('shop'), 0, { triedNodes })?.id).toBe('n2')
+  expect(table.chooseNode(asRouteKey('shop'), 0, { triedNodes, healthyOnly: true })).toBeUndefined()
+  expect(table.chooseNode(asRouteKey('shop'), 1_000, { triedNodes, healthyOnly: true })?.id).toBe(
+    'n2',
+  )
 })
 
 test('ClusterTable: disappearedRecently is true for two seconds after the last upstream disconnects', () => {
@@ -161,9 +163,9 @@ test('ClusterTable: resets the state of a node that rejoins', () => {
 test("ClusterTable: merges a node's features from both gossip keys", () => {
   const table = newTable()
   table.addNode('n2', 'n2:1', 0)
-  table.upsertKey('n2', LATER_FEATURES_KEY, 'swims', 0)
+  table.upsertKey('n2', EXTRA_FEATURES_KEY, 'swims', 0)
   table.upsertKey('n2', FEATURES_KEY, 'avoid-node', 0)
-  table.upsertKey('n2', LATER_FEATURES_KEY, 'flies', 0)
+  table.upsertKey('n2', EXTRA_FEATURES_KEY, 'flies', 0)
   expect(table.node('n2')?.features).toEqual(new Set(['avoid-node', 'flies']))
 })
 
@@ -191,8 +193,8 @@ test('ClusterTable: supports endpoint IDs that are also Object property names', 
   const table = newTable()
   serve(table, 'n2', '__proto__')
   serve(table, 'n2', 'constructor')
-  expect(table.choose(asRouteKey('__proto__'), 0)?.id).toBe('n2')
-  expect(table.choose(asRouteKey('toString'), 0)).toBeUndefined()
+  expect(table.chooseNode(asRouteKey('__proto__'), 0)?.id).toBe('n2')
+  expect(table.chooseNode(asRouteKey('toString'), 0)).toBeUndefined()
 })
 
 const step = fc.record({
@@ -220,7 +222,7 @@ test('ClusterTable: routing candidates stay consistent with node state after any
             .filter((node) => node.id !== 'me' && node.status === 'reachable')
             .filter((node) => node.endpoints.has(asRouteKey(name)))
             .map((node) => node.id)
-          const candidates = table.candidates(asRouteKey(name)).map((node) => node.id)
+          const candidates = table.getCandidates(asRouteKey(name)).map((node) => node.id)
           expect(candidates.sort()).toEqual(expected.sort())
         }
       }

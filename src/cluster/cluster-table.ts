@@ -7,7 +7,7 @@ import { ListenerTable } from './listener-table.ts'
 import { parseCount, parseNodeKey, type ClusterNode, type NodeStatus } from './node.ts'
 import { resetAttribute, createNodeRecord, setAttribute, type NodeRecord } from './node-record.ts'
 import { asRouteKey, type RouteKey } from './route-key.ts'
-import { MarkedEndpoints } from './marked-endpoints.ts'
+import { FlaggedEndpoints } from './marked-endpoints.ts'
 import { DisappearedEndpoints } from './disappeared-endpoints.ts'
 
 export interface ClusterTableConfig {
@@ -32,7 +32,7 @@ export const DEFAULT_CLUSTER_TABLE: ClusterTableConfig = {
 export interface ClusterTableDependencies {
   readonly random: Random
   /** Returns the number of in-flight requests and connections from the local node to a peer. */
-  readonly inFlight: (nodeId: string) => number
+  readonly getInFlightCount: (nodeId: string) => number
 }
 
 /** Constraints on node selection. */
@@ -77,10 +77,10 @@ export class ClusterTable {
    * their backend service.
    */
   private readonly serviceEjections: OutlierEjection<string>
-  private readonly local: NodeRecord
+  private readonly localRecord: NodeRecord
   private readonly random: Random
   /** Returns the number of in-flight requests and connections from the local node to a peer. */
-  private readonly inFlight: (nodeId: string) => number
+  private readonly getInFlightCount: (nodeId: string) => number
   private readonly nodesById = new Map<string, NodeRecord>()
   private readonly nodesByEndpoint = new Map<RouteKey, Set<NodeRecord>>()
   /**
@@ -89,17 +89,17 @@ export class ClusterTable {
    */
   readonly listeners = new ListenerTable({
     node: (id) => this.nodesById.get(id),
-    owners: (routeKey) => this.nodesByEndpoint.get(routeKey) ?? NO_NODES,
+    getServingNodes: (routeKey) => this.nodesByEndpoint.get(routeKey) ?? NO_NODES,
   })
   private readonly disappearedEndpoints: DisappearedEndpoints
   /** Case-insensitive index of the endpoints that are connected or were recently disconnected. */
-  private readonly names = new EndpointNames()
+  private readonly endpointNames = new EndpointNames()
   private readonly watchers: Partial<ClusterTableWatcher>[] = []
-  private readonly hosts = new HostClaims()
+  private readonly hostClaims = new HostClaims()
   /** Endpoints that use TLS passthrough. */
-  readonly tlsEndpoints = new MarkedEndpoints()
+  readonly tlsEndpoints = new FlaggedEndpoints()
   /** Endpoints for which some node has only TCP (non-HTTP) upstreams. */
-  readonly tcpEndpoints = new MarkedEndpoints()
+  readonly tcpEndpoints = new FlaggedEndpoints()
   /**
    * Maps each network service to the network whose tunnels carry its traffic. A network service has
    * no tunnels of its own.
@@ -108,11 +108,11 @@ export class ClusterTable {
 
   constructor(
     localId: string,
-    { random, inFlight }: ClusterTableDependencies,
+    { random, getInFlightCount }: ClusterTableDependencies,
     config = DEFAULT_CLUSTER_TABLE,
   ) {
     this.random = random
-    this.inFlight = inFlight
+    this.getInFlightCount = getInFlightCount
     this.ejections = new OutlierEjection(config)
     this.serviceEjections = new OutlierEjection(config)
     const limits = {
@@ -121,20 +121,20 @@ export class ClusterTable {
     }
     this.disappearedEndpoints = new DisappearedEndpoints(limits, (routeKey) => {
       if (this.nodesByEndpoint.has(routeKey)) return
-      this.names.remove(routeKey)
+      this.endpointNames.remove(routeKey)
       this.listeners.evict(routeKey)
     })
-    this.local = createNodeRecord(localId, '')
-    this.nodesById.set(localId, this.local)
+    this.localRecord = createNodeRecord(localId, '')
+    this.nodesById.set(localId, this.localRecord)
   }
 
   get localNode(): ClusterNode {
-    return this.local
+    return this.localRecord
   }
 
   /** Sets the local node's advertised gossip address. Called once the gossip port is bound. */
   setLocalAddress(gossipAddress: string): void {
-    this.local.gossipAddress = gossipAddress
+    this.localRecord.gossipAddress = gossipAddress
   }
 
   watch(watcher: Partial<ClusterTableWatcher>): void {
@@ -199,7 +199,7 @@ export class ClusterTable {
   }
 
   /** Returns the reachable peers that serve the endpoint. Never includes the local node. */
-  candidates(routeKey: RouteKey): readonly ClusterNode[] {
+  getCandidates(routeKey: RouteKey): readonly ClusterNode[] {
     const endpointNodes = this.nodesByEndpoint.get(routeKey)
     return endpointNodes === undefined
       ? []
@@ -215,23 +215,25 @@ export class ClusterTable {
    * are ejected nodes unless `healthyOnly` excludes them. Other workers of the local node are
    * preferred over remote nodes.
    */
-  choose(
+  chooseNode(
     routeKey: RouteKey,
     nowMs: number,
     { triedNodes, healthyOnly = false }: NodeConstraints = NO_CONSTRAINTS,
   ): ClusterNode | undefined {
-    const untriedNodes = this.candidates(routeKey).filter((node) => !triedNodes.has(node.id))
+    const untriedNodes = this.getCandidates(routeKey).filter((node) => !triedNodes.has(node.id))
     const healthyNodes = untriedNodes.filter((node) => this.isHealthy(node.id, routeKey, nowMs))
     const eligibleNodes = healthyNodes.length > 0 || healthyOnly ? healthyNodes : untriedNodes
     const activeNodes = eligibleNodes.filter((node) => !node.isLeaving)
     const candidates = preferLocalWorkers(activeNodes.length > 0 ? activeNodes : eligibleNodes)
     if (candidates.length < 2) return candidates[0]
-    const first = this.pickWeighted(candidates, routeKey)
-    const second = this.pickWeighted(
-      candidates.filter((node) => node !== first),
+    const firstPick = this.pickWeighted(candidates, routeKey)
+    const secondPick = this.pickWeighted(
+      candidates.filter((node) => node !== firstPick),
       routeKey,
     )
-    return this.getLoad(second, routeKey) < this.getLoad(first, routeKey) ? second : first
+    return this.getLoad(secondPick, routeKey) < this.getLoad(firstPick, routeKey)
+      ? secondPick
+      : firstPick
   }
 
   /**
@@ -251,25 +253,26 @@ export class ClusterTable {
   resolveHostLabel(prefix: string, label: string, nowMs: number): string | undefined {
     const exactKey = asRouteKey(prefix + label)
     if (this.isKnownEndpoint(exactKey, nowMs)) return label
-    const lower = label.toLowerCase()
-    if (lower !== label && this.isKnownEndpoint(asRouteKey(prefix + lower), nowMs)) return lower
+    const lowercased = label.toLowerCase()
+    if (lowercased !== label && this.isKnownEndpoint(asRouteKey(prefix + lowercased), nowMs))
+      return lowercased
     let match: RouteKey | undefined
-    for (const key of this.names.findVariants(exactKey)) {
+    for (const key of this.endpointNames.findVariants(exactKey)) {
       if (!key.startsWith(prefix) || !this.isKnownEndpoint(key, nowMs)) continue
       if (match !== undefined) return undefined
       match = key
     }
-    return match === undefined ? lower : match.slice(prefix.length)
+    return match === undefined ? lowercased : match.slice(prefix.length)
   }
 
   /** Returns the endpoint whose listener claims the hostname. `name` must already be normalized. */
   findEndpointByHost(name: string): RouteKey | undefined {
-    return this.hosts.find(name, (id) => this.nodesById.get(id)?.status === 'reachable')
+    return this.hostClaims.find(name, (id) => this.nodesById.get(id)?.status === 'reachable')
   }
 
   /** Returns all hostnames and wildcards claimed by listeners. */
   claimedHosts(): Iterable<string> {
-    return this.hosts.hosts()
+    return this.hostClaims.hosts()
   }
 
   /**
@@ -278,8 +281,8 @@ export class ClusterTable {
    */
   findCaseVariants(prefix: string, label: string): string[] {
     const key = asRouteKey(prefix + label)
-    const lower = asRouteKey(prefix + label.toLowerCase())
-    return [lower, ...this.names.findVariants(key)]
+    const lowercaseKey = asRouteKey(prefix + label.toLowerCase())
+    return [lowercaseKey, ...this.endpointNames.findVariants(key)]
       .filter(
         (other) => other !== key && other.startsWith(prefix) && this.nodesByEndpoint.has(other),
       )
@@ -296,7 +299,7 @@ export class ClusterTable {
 
   /** Adds a node that joined the cluster, replacing any earlier node with the same ID. */
   addNode(id: string, gossipAddress: string, nowMs: number): void {
-    if (id === this.local.id) return
+    if (id === this.localRecord.id) return
     this.removeNode(id, nowMs)
     this.nodesById.set(id, createNodeRecord(id, gossipAddress))
   }
@@ -327,7 +330,7 @@ export class ClusterTable {
   /** Removes an expired node and its endpoints. */
   removeNode(id: string, nowMs: number): void {
     const node = this.nodesById.get(id)
-    if (node === undefined || node === this.local) return
+    if (node === undefined || node === this.localRecord) return
     this.clearEndpoints(node, nowMs)
     this.nodesById.delete(id)
     this.ejections.recordRecovery(id)
@@ -344,7 +347,7 @@ export class ClusterTable {
     const parsedKey = parseNodeKey(key)
     if (parsedKey.kind === 'endpoint')
       this.setUpstreamCount(node, parsedKey.routeKey, parseCount(value), nowMs)
-    else if (parsedKey.kind === 'host') this.hosts.set(id, parsedKey.host, asRouteKey(value))
+    else if (parsedKey.kind === 'host') this.hostClaims.set(id, parsedKey.host, asRouteKey(value))
     else if (parsedKey.kind === 'tls') this.tlsEndpoints.add(id, parsedKey.routeKey)
     else if (parsedKey.kind === 'tcp') this.tcpEndpoints.add(id, parsedKey.routeKey)
     else if (parsedKey.kind === 'listener') this.listeners.upsert(id, parsedKey, value)
@@ -359,7 +362,7 @@ export class ClusterTable {
     if (node === undefined) return
     const parsedKey = parseNodeKey(key)
     if (parsedKey.kind === 'endpoint') this.setUpstreamCount(node, parsedKey.routeKey, 0, nowMs)
-    else if (parsedKey.kind === 'host') this.hosts.delete(id, parsedKey.host)
+    else if (parsedKey.kind === 'host') this.hostClaims.delete(id, parsedKey.host)
     else if (parsedKey.kind === 'tls') this.tlsEndpoints.delete(id, parsedKey.routeKey)
     else if (parsedKey.kind === 'tcp') this.tcpEndpoints.delete(id, parsedKey.routeKey)
     else if (parsedKey.kind === 'listener') this.listeners.delete(id, parsedKey)
@@ -367,7 +370,7 @@ export class ClusterTable {
   }
 
   private isReachablePeer(node: NodeRecord): boolean {
-    return node !== this.local && node.status === 'reachable'
+    return node !== this.localRecord && node.status === 'reachable'
   }
 
   private isHealthy(id: string, routeKey: RouteKey, nowMs: number): boolean {
@@ -377,21 +380,21 @@ export class ClusterTable {
 
   private pickWeighted(candidates: readonly ClusterNode[], routeKey: RouteKey): ClusterNode {
     const total = candidates.reduce((sum, node) => sum + getWeight(node, routeKey), 0)
-    let remaining = this.random() * total
+    let remainingWeight = this.random() * total
     for (const node of candidates) {
-      remaining -= getWeight(node, routeKey)
-      if (remaining < 0) return node
+      remainingWeight -= getWeight(node, routeKey)
+      if (remainingWeight < 0) return node
     }
     return candidates.at(-1) as ClusterNode
   }
 
   private getLoad(node: ClusterNode, routeKey: RouteKey): number {
-    return (this.inFlight(node.id) + 1) / getWeight(node, routeKey)
+    return (this.getInFlightCount(node.id) + 1) / getWeight(node, routeKey)
   }
 
   private setStatus(id: string, status: NodeStatus): NodeRecord | undefined {
     const node = this.nodesById.get(id)
-    if (node === undefined || node === this.local || node.status === 'left') return undefined
+    if (node === undefined || node === this.localRecord || node.status === 'left') return undefined
     node.status = status
     this.notifyNodeChanged(node)
     return node
@@ -407,7 +410,7 @@ export class ClusterTable {
       node.endpoints.set(routeKey, count)
       const endpointNodes = this.nodesByEndpoint.get(routeKey) ?? new Set()
       this.nodesByEndpoint.set(routeKey, endpointNodes.add(node))
-      this.names.add(routeKey)
+      this.endpointNames.add(routeKey)
       this.disappearedEndpoints.remove(routeKey)
       this.notifyEndpointChanged(routeKey)
     } else if (node.endpoints.delete(routeKey)) {
@@ -450,7 +453,7 @@ export class ClusterTable {
   }
 
   private clearEndpoints(node: NodeRecord, nowMs: number): void {
-    this.hosts.clear(node.id)
+    this.hostClaims.clear(node.id)
     this.tlsEndpoints.clear(node.id)
     this.tcpEndpoints.clear(node.id)
     for (const routeKey of node.endpoints.keys()) this.setUpstreamCount(node, routeKey, 0, nowMs)

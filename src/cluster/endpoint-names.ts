@@ -10,16 +10,17 @@ export class EndpointNames {
   private readonly byLowerCase = new Map<string, Set<RouteKey>>()
 
   add(routeKey: RouteKey): void {
-    const lower = routeKey.toLowerCase()
-    if (lower === routeKey) return
-    const routeKeys = this.byLowerCase.get(lower) ?? new Set()
-    this.byLowerCase.set(lower, routeKeys.add(routeKey))
+    const lowercased = routeKey.toLowerCase()
+    if (lowercased === routeKey) return
+    const routeKeys = this.byLowerCase.get(lowercased) ?? new Set()
+    this.byLowerCase.set(lowercased, routeKeys.add(routeKey))
   }
 
   remove(routeKey: RouteKey): void {
-    const lower = routeKey.toLowerCase()
-    const routeKeys = this.byLowerCase.get(lower)
-    if (routeKeys?.delete(routeKey) === true && routeKeys.size === 0) this.byLowerCase.delete(lower)
+    const lowercased = routeKey.toLowerCase()
+    const routeKeys = this.byLowerCase.get(lowercased)
+    if (routeKeys?.delete(routeKey) === true && routeKeys.size === 0)
+      this.byLowerCase.delete(lowercased)
   }
 
   /** Returns the indexed route keys that match `routeKey` case-insensitively. */

@@ -20,7 +20,7 @@ export function chooseListener(
   { keyHash, isUsable }: ListenerCriteria,
   random: Random,
 ): ListenerTarget | undefined {
-  let best: ListenerTarget | undefined
+  let bestTarget: ListenerTarget | undefined
   let bestRank = Number.POSITIVE_INFINITY
   let bestScore = 0
   for (const target of targets) {
@@ -31,11 +31,11 @@ export function chooseListener(
       keyHash === undefined ? random() || Number.MIN_VALUE : hashToUnitInterval(keyHash, hash)
     const score = computeScore(unitValue, weight || 1)
     if (rank === bestRank && score <= bestScore) continue
-    best = target
+    bestTarget = target
     bestRank = rank
     bestScore = score
   }
-  return best
+  return bestTarget
 }
 
 /**

@@ -9,7 +9,7 @@ const B = 'b'.repeat(32)
 
 /** Creates the table of node `me`, with peers `n1` and `n2`. */
 function world() {
-  const table = new ClusterTable('me', { random: () => 0, inFlight: () => 0 })
+  const table = new ClusterTable('me', { random: () => 0, getInFlightCount: () => 0 })
   for (const id of ['n1', 'n2']) table.addNode(id, `${id}:1`, 0)
   const tell = (node: string, listenerId: string, traits: string): void =>
     table.upsertKey(node, listenerKey({ routeKey: SHOP, listenerId }), traits, 0)

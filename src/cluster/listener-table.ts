@@ -50,7 +50,7 @@ interface EndpointState {
 export interface NodeLookup {
   node(id: string): ClusterNode | undefined
   /** Returns the nodes that have upstreams for the endpoint, regardless of node status. */
-  owners(routeKey: RouteKey): Iterable<ClusterNode>
+  getServingNodes(routeKey: RouteKey): Iterable<ClusterNode>
 }
 
 /**
@@ -145,7 +145,7 @@ export class ListenerTable {
     endpoint.view = undefined
     // Delete the entry once the endpoint is back to default load balancing. If the endpoint has no
     // upstreams at all, keep the entry: queued requests still need its session affinity mode.
-    const isServed = !isEmpty(this.nodes.owners(routeKey))
+    const isServed = !isEmpty(this.nodes.getServingNodes(routeKey))
     if (endpoint.byNode.size === 0 && isServed) this.endpoints.delete(routeKey)
   }
 
@@ -162,20 +162,20 @@ export class ListenerTable {
       const node = this.nodes.node(nodeId)
       if (node?.status !== 'reachable') continue
       for (const [id, traits] of listeners) {
-        const existing = targetsById.get(id)
-        if (existing === undefined)
+        const existingTarget = targetsById.get(id)
+        if (existingTarget === undefined)
           targetsById.set(id, { ...traits, id, hash: hashString(id), nodes: [node] })
-        else existing.nodes.push(node)
+        else existingTarget.nodes.push(node)
       }
     }
     const listenerTargets = [...targetsById.values()].toSorted((a, b) => (a.id < b.id ? -1 : 1))
     const targets = [...listenerTargets, ...this.buildAggregateTargets(routeKey, byNode)]
-    const [first] = targets
+    const [firstTarget] = targets
     return {
       targets,
       affinity:
         targets.length === 0 ? affinity : (listenerTargets.find(hasAffinity)?.affinity ?? ''),
-      isUniform: targets.every((target) => hasSameWeightAndPriority(target, first ?? target)),
+      isUniform: targets.every((target) => hasSameWeightAndPriority(target, firstTarget ?? target)),
       isNetwork: listenerTargets.some(({ isNetwork }) => isNetwork === true),
     }
   }
@@ -188,7 +188,7 @@ export class ListenerTable {
     routeKey: RouteKey,
     byNode: ReadonlyMap<string, unknown>,
   ): Generator<ListenerTarget> {
-    for (const node of this.nodes.owners(routeKey)) {
+    for (const node of this.nodes.getServingNodes(routeKey)) {
       if (byNode.has(node.id) || node.status !== 'reachable') continue
       const weight = DEFAULT_TRAITS.weight * (node.endpoints.get(routeKey) ?? 0)
       yield { ...DEFAULT_TRAITS, weight, id: '', hash: hashString(node.id), nodes: [node] }

@@ -1,7 +1,7 @@
 import type { RouteKey } from './route-key.ts'
 
 /** The set of endpoints that have a given flag (TCP or TLS), and the nodes that advertise it. */
-export class MarkedEndpoints {
+export class FlaggedEndpoints {
   private readonly nodes = new Map<RouteKey, Set<string>>()
   private readonly watchers: ((routeKey: RouteKey) => void)[] = []
 

@@ -72,6 +72,6 @@ export function resetAttribute(node: NodeRecord, kind: NodeKey['kind']): void {
 
 function setFeatures(node: NodeRecord, kind: FeaturesKind, value: string): void {
   node.rawFeatures[kind] = value
-  const { features: first, 'later-features': later } = node.rawFeatures
-  node.features = new Set([...parseFeatures(first), ...parseFeatures(later)])
+  const { features: baseFeatures, 'later-features': extraFeatures } = node.rawFeatures
+  node.features = new Set([...parseFeatures(baseFeatures), ...parseFeatures(extraFeatures)])
 }

@@ -16,21 +16,21 @@ export const RELAY_VERSION_KEY = 'relay_version'
 /** The node's features, separated by spaces (see protocol/features.ts). */
 export const FEATURES_KEY = 'features'
 /** Overflow key for features that do not fit under FEATURES_KEY. Ignored by 0.3.0 nodes. */
-export const LATER_FEATURES_KEY = 'later_features'
+export const EXTRA_FEATURES_KEY = 'later_features'
 /** Gossip key set by a draining node, which still serves its upstreams but accepts no new ones. */
-export const LEAVING_KEY = 'leaving'
+export const DRAINING_KEY = 'leaving'
 /** A digest of the node's replicated records, plus the version counter of the newest record. */
-export const RECORDS_KEY = 'records'
+export const RECORDS_DIGEST_KEY = 'records'
 /**
- * Gossip key for the digest of record kinds added in newer releases, which RECORDS_KEY does not
- * cover. Set only if the node has such records.
+ * Gossip key for the digest of record kinds added in newer releases, which RECORDS_DIGEST_KEY does
+ * not cover. Set only if the node has such records.
  */
-export const LATER_RECORDS_KEY = 'later_records'
+export const EXTENDED_RECORDS_DIGEST_KEY = 'later_records'
 /**
  * Gossip key set by an underloaded node to ask its peers to shed upstream connections. See
  * Rebalancer.
  */
-export const SEEKS_UPSTREAMS_KEY = 'seeks_upstreams'
+export const WANTS_UPSTREAMS_KEY = 'seeks_upstreams'
 /** Prefix of the keys whose value is an endpoint's upstream count. */
 const ENDPOINT_PREFIX = 'endpoint:'
 const HOST_PREFIX = 'host:'
@@ -38,7 +38,7 @@ const TLS_PREFIX = 'tls:'
 const TCP_PREFIX = 'tcp:'
 const LISTENER_PREFIX = 'listener:'
 /** Matches `listener:<listener ID>:<route key>`. A listener ID is 32 hex digits. */
-const LISTENER_KEY = /^listener:([0-9a-f]{32}):(.+)$/s
+const LISTENER_KEY_PATTERN = /^listener:([0-9a-f]{32}):(.+)$/s
 
 export function endpointKey(routeKey: RouteKey): string {
   return ENDPOINT_PREFIX + routeKey
@@ -125,11 +125,11 @@ const KIND_BY_KEY = {
   [ADMIN_TLS_KEY]: 'admin-tls',
   [RELAY_VERSION_KEY]: 'relay-version',
   [FEATURES_KEY]: 'features',
-  [LATER_FEATURES_KEY]: 'later-features',
-  [LEAVING_KEY]: 'leaving',
-  [RECORDS_KEY]: 'records',
-  [LATER_RECORDS_KEY]: 'later-records',
-  [SEEKS_UPSTREAMS_KEY]: 'seeks-upstreams',
+  [EXTRA_FEATURES_KEY]: 'later-features',
+  [DRAINING_KEY]: 'leaving',
+  [RECORDS_DIGEST_KEY]: 'records',
+  [EXTENDED_RECORDS_DIGEST_KEY]: 'later-records',
+  [WANTS_UPSTREAMS_KEY]: 'seeks-upstreams',
 } as const
 
 type KeyKind = (typeof KIND_BY_KEY)[keyof typeof KIND_BY_KEY]
@@ -153,7 +153,7 @@ export function parseNodeKey(key: string): NodeKey {
     return { kind: 'tcp', routeKey: asRouteKey(key.slice(TCP_PREFIX.length)) }
   }
   if (key.startsWith(LISTENER_PREFIX)) {
-    const [, listenerId, routeKey] = LISTENER_KEY.exec(key) ?? []
+    const [, listenerId, routeKey] = LISTENER_KEY_PATTERN.exec(key) ?? []
     if (listenerId === undefined || routeKey === undefined) return { kind: 'unknown' }
     return { kind: 'listener', listenerId, routeKey: asRouteKey(routeKey) }
   }

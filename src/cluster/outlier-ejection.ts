@@ -27,8 +27,8 @@ export class OutlierEjection<Key> {
   }
 
   recordFailure(key: Key, nowMs: number): void {
-    for (const [other, { until }] of this.records) {
-      if (until + RESET_AFTER_MS <= nowMs) this.records.delete(other)
+    for (const [otherKey, { until }] of this.records) {
+      if (until + RESET_AFTER_MS <= nowMs) this.records.delete(otherKey)
     }
     const { failures, until } = this.records.get(key) ?? { failures: 0, until: nowMs }
     // An ejected target can still be used as a last resort. Failures during an ejection do not

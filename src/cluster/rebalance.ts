@@ -23,11 +23,11 @@ export interface RebalanceConfig {
  * they receive, so rebalancing converges.
  */
 export function upstreamsToShed(
-  local: number,
-  others: readonly number[],
+  localCount: number,
+  otherCounts: readonly number[],
   config: RebalanceConfig,
 ): number {
-  return computeExcess(local, computeAverage([local, ...others]), config)
+  return computeExcess(localCount, computeAverage([localCount, ...otherCounts]), config)
 }
 
 /**
@@ -38,13 +38,14 @@ export function upstreamsToShed(
  * its fraction of the cluster average even if the other workers have no upstreams.
  */
 export function upstreamsToHandOver(
-  workers: readonly number[],
-  others: readonly number[],
+  workerCounts: readonly number[],
+  otherCounts: readonly number[],
   config: RebalanceConfig,
 ): number[] {
-  const local = computeAverage(workers) * workers.length
-  const average = Math.max(local, computeAverage([local, ...others])) / workers.length
-  return workers.map((count) => computeExcess(count, average, config))
+  const localCount = computeAverage(workerCounts) * workerCounts.length
+  const average =
+    Math.max(localCount, computeAverage([localCount, ...otherCounts])) / workerCounts.length
+  return workerCounts.map((count) => computeExcess(count, average, config))
 }
 
 function computeAverage(counts: readonly number[]): number {
@@ -52,12 +53,12 @@ function computeAverage(counts: readonly number[]): number {
 }
 
 function computeExcess(
-  local: number,
+  localCount: number,
   average: number,
   { threshold, shedRate, minConns }: RebalanceConfig,
 ): number {
-  if (threshold === 0 || local < minConns) return 0
-  const excess = Math.floor(local - average * (1 + threshold))
+  if (threshold === 0 || localCount < minConns) return 0
+  const excess = Math.floor(localCount - average * (1 + threshold))
   return Math.max(0, Math.min(excess, Math.ceil(average * shedRate)))
 }
 
@@ -67,6 +68,10 @@ function computeExcess(
  * underloaded node has at least as many as the least loaded of them. A least-connections load
  * balancer then sends new connections to other nodes as well.
  */
-export function upstreamsToDonate(local: number, requester: number, nodeCount: number): number {
-  return Math.max(0, Math.ceil((local - requester) / nodeCount))
+export function upstreamsToDonate(
+  localCount: number,
+  requesterCount: number,
+  nodeCount: number,
+): number {
+  return Math.max(0, Math.ceil((localCount - requesterCount) / nodeCount))
 }

@@ -7,8 +7,8 @@
  * The target with the highest score gets the key. Passing a random `u` instead of the hash gives
  * weighted random selection.
  */
-export function computeScore(u: number, weight: number): number {
-  return -weight / Math.log(u)
+export function computeScore(unitValue: number, weight: number): number {
+  return -weight / Math.log(unitValue)
 }
 
 const UINT32_RANGE = 2 ** 32

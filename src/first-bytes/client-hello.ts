@@ -61,13 +61,13 @@ export class ClientHelloReader {
   read(chunk: Uint8Array): ClientHello {
     const bytes = chunk.subarray(0, HELLO_RECORDS_BYTES_MAX - this.totalBytes)
     this.totalBytes += bytes.length
-    for (let at = 0; at < bytes.length && this.result === undefined;) {
+    for (let offset = 0; offset < bytes.length && this.result === undefined;) {
       if (this.recordBytes === 0) {
-        this.readHeader(bytes[at] as number)
-        at += 1
+        this.readHeader(bytes[offset] as number)
+        offset += 1
       } else {
-        const part = bytes.subarray(at, at + this.recordBytes)
-        at += part.length
+        const part = bytes.subarray(offset, offset + this.recordBytes)
+        offset += part.length
         this.recordBytes -= part.length
         this.readMessage(part)
       }
@@ -105,9 +105,9 @@ export class ClientHelloReader {
   /** Returns the message buffer, grown to the maximum size if `byteCount` more bytes do not fit. */
   private ensureCapacity(byteCount: number): Uint8Array {
     if (this.messageBytes + byteCount > this.message.length) {
-      const larger = new Uint8Array(HELLO_BYTES_MAX)
-      larger.set(this.message)
-      this.message = larger
+      const grownBuffer = new Uint8Array(HELLO_BYTES_MAX)
+      grownBuffer.set(this.message)
+      this.message = grownBuffer
     }
     return this.message
   }
@@ -169,7 +169,7 @@ function parseServerName(extension: Cursor): string | undefined {
  */
 class Cursor {
   private readonly bytes: Uint8Array
-  private at = 0
+  private offset = 0
   isTruncated = false
 
   constructor(bytes: Uint8Array) {
@@ -178,35 +178,35 @@ class Cursor {
 
   /** Whether all bytes were read. Also true after reading past the end, so that loops terminate. */
   get isAtEnd(): boolean {
-    return this.isTruncated || this.at === this.bytes.length
+    return this.isTruncated || this.offset === this.bytes.length
   }
 
   skip(count: number): void {
-    this.at += count
-    if (this.at <= this.bytes.length) return
-    this.at = this.bytes.length
+    this.offset += count
+    if (this.offset <= this.bytes.length) return
+    this.offset = this.bytes.length
     this.isTruncated = true
   }
 
   /** Reads a big-endian unsigned integer of `size` bytes. */
   readUint(size: number): number {
-    const start = this.at
+    const start = this.offset
     this.skip(size)
     if (this.isTruncated) return 0
-    return this.bytes.subarray(start, this.at).reduce((sum, byte) => sum * 256 + byte, 0)
+    return this.bytes.subarray(start, this.offset).reduce((sum, byte) => sum * 256 + byte, 0)
   }
 
   /** Reads a vector with a length prefix of `size` bytes. */
   readVector(size: number): Cursor {
     const length = this.readUint(size)
-    const start = this.at
+    const start = this.offset
     this.skip(length)
-    const content = new Cursor(this.bytes.subarray(start, this.at))
+    const content = new Cursor(this.bytes.subarray(start, this.offset))
     content.isTruncated = this.isTruncated
     return content
   }
 
   rest(): Uint8Array {
-    return this.bytes.subarray(this.at)
+    return this.bytes.subarray(this.offset)
   }
 }

@@ -22,7 +22,7 @@ const CR = 13
 
 /** The PROXY protocol v2 signature. No other protocol starts with these bytes. */
 const SIGNATURE = [13, 10, 13, 10, 0, 13, 10, 81, 85, 73, 84, 10]
-const FIXED_BYTES = 16
+const FIXED_HEADER_BYTES = 16
 const VERSION_2 = 2
 const COMMANDS = { local: 0, proxy: 1 } as const
 /** TCP over IPv4 and IPv6 in PROXY protocol v2: the family code, and the size of one address. */
@@ -31,7 +31,7 @@ const TCP6 = { code: 0x21, addressBytes: 16 }
 
 /** Maximum length of a v1 line, including the CRLF. */
 const LINE_BYTES_MAX = 107
-const LINE = /^PROXY (?:UNKNOWN(?: .*)?|(TCP[46]) (\S+) (\S+) (\d{1,5}) (\d{1,5}))$/
+const LINE_PATTERN = /^PROXY (?:UNKNOWN(?: .*)?|(TCP[46]) (\S+) (\S+) (\d{1,5}) (\d{1,5}))$/
 
 /**
  * Parses a v1 or v2 PROXY protocol header at the start of a connection
@@ -42,9 +42,9 @@ const LINE = /^PROXY (?:UNKNOWN(?: .*)?|(TCP[46]) (\S+) (\S+) (\d{1,5}) (\d{1,5}
  *     signature (12) │ version, command │ family │ length (2) │ addresses, ports, TLVs
  */
 export function readProxyHeader(bytes: Uint8Array): ProxyHeader {
-  const [first] = bytes
-  if (first === undefined) return undefined
-  return first === CR ? readVersion2(bytes) : readVersion1(bytes)
+  const [firstByte] = bytes
+  if (firstByte === undefined) return undefined
+  return firstByte === CR ? readVersion2(bytes) : readVersion1(bytes)
 }
 
 function readVersion1(bytes: Uint8Array): ProxyHeader {
@@ -55,7 +55,7 @@ function readVersion1(bytes: Uint8Array): ProxyHeader {
       text.startsWith('PROXY '.slice(0, text.length)) || text.startsWith('PROXY ')
     return hasValidPrefix && text.length < LINE_BYTES_MAX ? undefined : INVALID
   }
-  const match = LINE.exec(text.slice(0, end))
+  const match = LINE_PATTERN.exec(text.slice(0, end))
   if (match === null) return INVALID
   const [, family, source, destination, ...ports] = match
   const byteLength = end + 2
@@ -72,10 +72,11 @@ function readVersion1(bytes: Uint8Array): ProxyHeader {
 }
 
 function readVersion2(bytes: Uint8Array): ProxyHeader {
-  if (SIGNATURE.some((byte, at) => at < bytes.length && bytes[at] !== byte)) return INVALID
-  if (bytes.length < FIXED_BYTES) return undefined
+  if (SIGNATURE.some((byte, offset) => offset < bytes.length && bytes[offset] !== byte))
+    return INVALID
+  if (bytes.length < FIXED_HEADER_BYTES) return undefined
   const [versionAndCommand = 0, family, high = 0, low = 0] = bytes.subarray(SIGNATURE.length)
-  const byteLength = FIXED_BYTES + high * 256 + low
+  const byteLength = FIXED_HEADER_BYTES + high * 256 + low
   const command = versionAndCommand & 15
   const isSupported = versionAndCommand >> 4 === VERSION_2 && command <= COMMANDS.proxy
   if (!isSupported || byteLength > PROXY_HEADER_BYTES_MAX) return INVALID
@@ -84,16 +85,16 @@ function readVersion2(bytes: Uint8Array): ProxyHeader {
   if (command === COMMANDS.local || addressFormat === undefined) {
     return { kind: 'header', byteLength, client: undefined }
   }
-  const values = bytes.subarray(FIXED_BYTES, byteLength)
-  const portAt = 2 * addressFormat.addressBytes
-  if (values.length < portAt + 4) return INVALID
-  const port = (values[portAt] as number) * 256 + (values[portAt + 1] as number)
-  const client = { host: formatIp(values.subarray(0, addressFormat.addressBytes)), port }
+  const addressBlock = bytes.subarray(FIXED_HEADER_BYTES, byteLength)
+  const portOffset = 2 * addressFormat.addressBytes
+  if (addressBlock.length < portOffset + 4) return INVALID
+  const port = (addressBlock[portOffset] as number) * 256 + (addressBlock[portOffset + 1] as number)
+  const client = { host: formatIp(addressBlock.subarray(0, addressFormat.addressBytes)), port }
   return { kind: 'header', byteLength, client }
 }
 
 /** The size of the largest header that `encodeProxyHeader` produces. */
-export const ENCODED_PROXY_HEADER_BYTES_MAX = FIXED_BYTES + 2 * (TCP6.addressBytes + 2)
+export const ENCODED_PROXY_HEADER_BYTES_MAX = FIXED_HEADER_BYTES + 2 * (TCP6.addressBytes + 2)
 
 /** Both ends of a connection: the client, and the address that it connected to. */
 export interface ProxiedConnection {

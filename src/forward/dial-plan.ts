@@ -1,5 +1,5 @@
 import { parseTarget } from '../protocol/target.ts'
-import type { DialPlan } from '../sdk/dial-stream.ts'
+import type { DialStreamOptions } from '../sdk/dial-stream.ts'
 import type { ClientTlsFiles } from '../net/tls/client-tls-files.ts'
 import type { ForwardConfig, PortConfig } from './settings.ts'
 
@@ -10,7 +10,7 @@ export function buildDialPlan(
   { endpointId, target }: Pick<PortConfig, 'endpointId' | 'target'>,
   connect: () => ForwardConfig['connect'],
   tls: Pick<ClientTlsFiles, 'current'>,
-): DialPlan {
+): DialStreamOptions {
   const { url, tenantId, timeoutMs, proxyUrl } = connect()
   return {
     url,

@@ -1,7 +1,7 @@
 import { closeSync, openSync } from 'node:fs'
 import { devNull } from 'node:os'
 import { pipeline } from 'node:stream/promises'
-import { getAdvice } from '../sdk/connect/connect-advice.ts'
+import { getHint } from '../sdk/connect/connect-advice.ts'
 import { PikoError } from '../sdk/connect/piko-error.ts'
 import { dialStream } from '../sdk/dial-stream.ts'
 import { StreamDuplex } from '../sdk/stream-duplex.ts'
@@ -31,7 +31,7 @@ export async function forwardStdio(
   const stream = await dialStream(plan, new AbortController().signal).catch((error: unknown) => {
     if (!(error instanceof PikoError)) throw error
     const { token, tenantId } = connect
-    const hint = getAdvice(error, { token: token.reveal(), tenantId, endpointId })
+    const hint = getHint(error, { token: token.reveal(), tenantId, endpointId })
     const text = `cannot connect to ${endpointId}: ${describeError(error)}`
     throw new PikoError(error.code, hint === undefined ? text : `${text}; ${hint}`)
   })

@@ -1,7 +1,7 @@
 import { ForwardedPort } from '../sdk/forwarded-port.ts'
 import type { Reloadable } from '../config/reload/config-reload.ts'
 import type { Logger } from '../log/logger.ts'
-import { toAdviceField } from '../sdk/connect/connect-advice.ts'
+import { toHintField } from '../sdk/connect/connect-advice.ts'
 import { ClientTlsFiles } from '../net/tls/client-tls-files.ts'
 import { assert } from '../std/assert.ts'
 import type { HostPort } from '../std/host-port.ts'
@@ -56,7 +56,7 @@ export class Forward implements Reloadable<ForwardConfig> {
       plan: buildDialPlan(port, () => this.config.connect, this.tls),
       readRequest: protocol === 'socks' ? readProxyRequest : undefined,
       getAdvice: (reason) =>
-        toAdviceField(reason, { token: this.config.connect.token.reveal(), tenantId, endpointId }),
+        toHintField(reason, { token: this.config.connect.token.reveal(), tenantId, endpointId }),
       logger: this.logger.child('forward'),
     })
   }

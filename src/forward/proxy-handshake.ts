@@ -48,11 +48,12 @@ const NEED_MORE = { kind: 'more' } as const
 /** Parses the bytes received from the client so far as a SOCKS5 or HTTP CONNECT handshake. */
 export function readProxyHandshake(bytes: Buffer): ProxyHandshake {
   // SOCKS4 is unsupported. Reply with its generic "request rejected" code.
-  if (bytes[0] === SOCKS_4) return refusal(Buffer.of(0, 91, 0, 0, 0, 0, 0, 0))
+  if (bytes[0] === SOCKS_4) return buildRefusal(Buffer.of(0, 91, 0, 0, 0, 0, 0, 0))
   if (bytes[0] !== SOCKS_5) return readConnect(bytes)
   const end = 2 + (bytes[1] ?? 0)
   if (bytes.length < end) return NEED_MORE
-  if (!bytes.subarray(2, end).includes(NO_AUTHENTICATION)) return refusal(Buffer.of(SOCKS_5, 255))
+  if (!bytes.subarray(2, end).includes(NO_AUTHENTICATION))
+    return buildRefusal(Buffer.of(SOCKS_5, 255))
   return { ...readSocksRequest(bytes, end), isGreeted: true }
 }
 
@@ -64,17 +65,17 @@ export function readProxyHandshake(bytes: Buffer): ProxyHandshake {
 function readSocksRequest(bytes: Buffer, start: number): ProxyHandshake {
   const [version, command, , type = 0, nameBytes] = bytes.subarray(start)
   if (nameBytes === undefined) return NEED_MORE
-  if (version !== SOCKS_5) return refusal(socksReply(SocksReply.failure))
-  if (command !== CONNECT) return refusal(socksReply(SocksReply.command))
+  if (version !== SOCKS_5) return buildRefusal(socksReply(SocksReply.failure))
+  if (command !== CONNECT) return buildRefusal(socksReply(SocksReply.command))
   const { ipv4, ipv6, name } = AddressType
   const addressBytes = { [ipv4]: 4, [ipv6]: 16, [name]: 1 + nameBytes }[type]
-  if (addressBytes === undefined) return refusal(socksReply(SocksReply.type))
+  if (addressBytes === undefined) return buildRefusal(socksReply(SocksReply.type))
   const portOffset = start + 4 + addressBytes
   if (bytes.length < portOffset + 2) return NEED_MORE
   const address = bytes.subarray(start + 4, portOffset)
   const host = type === name ? address.toString('latin1', 1) : formatIp(address)
   const target = parseTarget(formatHostPort({ host, port: bytes.readUInt16BE(portOffset) }))
-  if (target === undefined) return refusal(socksReply(SocksReply.notAllowed))
+  if (target === undefined) return buildRefusal(socksReply(SocksReply.notAllowed))
   const reply: ProxyReply = (status) => socksReply(SOCKS_REPLIES[status] ?? SocksReply.failure)
   return { kind: 'request', target, byteLength: portOffset + 2, reply }
 }
@@ -88,16 +89,18 @@ function socksReply(code: number): Buffer {
 function readConnect(bytes: Buffer): ProxyHandshake {
   const text = bytes.toString('latin1', 0, CONNECT_HEAD_BYTES_MAX)
   if (!'CONNECT '.startsWith(text.slice(0, 'CONNECT '.length))) {
-    return refusal(httpReply(405, 'this proxy takes SOCKS5 and CONNECT only (curl --proxytunnel)'))
+    return buildRefusal(
+      httpReply(405, 'this proxy takes SOCKS5 and CONNECT only (curl --proxytunnel)'),
+    )
   }
   const end = /\r?\n\r?\n/.exec(text)
   if (end === null) {
     return text.length < CONNECT_HEAD_BYTES_MAX
       ? NEED_MORE
-      : refusal(httpReply(431, 'head too large'))
+      : buildRefusal(httpReply(431, 'head too large'))
   }
   const target = parseTarget(/^CONNECT (\S+) HTTP\/1\.[01]\r?\n/.exec(text)?.[1] ?? '')
-  if (target === undefined) return refusal(httpReply(400, 'invalid target'))
+  if (target === undefined) return buildRefusal(httpReply(400, 'invalid target'))
   return { kind: 'request', target, byteLength: end.index + end[0].length, reply: httpReply }
 }
 
@@ -116,6 +119,6 @@ function httpReply(upstreamStatus: number, reason = ''): Buffer {
   return Buffer.from(`${line}${headers.join('\r\n')}\r\n\r\n${reason}\n`)
 }
 
-function refusal(bytes: Buffer): ProxyHandshake {
+function buildRefusal(bytes: Buffer): ProxyHandshake {
   return { kind: 'refusal', bytes }
 }

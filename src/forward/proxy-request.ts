@@ -28,8 +28,8 @@ export async function readProxyRequest(socket: Socket): Promise<ProxyRequest | u
   socket.read(byteLength)
   return {
     target,
-    opened: () => void socket.write(reply(200)),
-    refused: (error) => {
+    onOpened: () => void socket.write(reply(200)),
+    onRejected: (error) => {
       socket.write(reply(toProxyStatus(error), describeError(error)))
       closeGracefully(socket, LINGER_MS)
     },
@@ -40,10 +40,10 @@ async function readHandshake(socket: Socket): Promise<ProxyHandshake> {
   let bytes = Buffer.alloc(0)
   let handshake: ProxyHandshake = { kind: 'more' }
   const onChunk = (chunk: Buffer): boolean => {
-    const wasGreeted = handshake.isGreeted === true
+    const hadGreeting = handshake.isGreeted === true
     bytes = Buffer.concat([bytes, chunk])
     handshake = readProxyHandshake(bytes)
-    if (handshake.isGreeted === true && !wasGreeted) socket.write(SOCKS_GREETING)
+    if (handshake.isGreeted === true && !hadGreeting) socket.write(SOCKS_GREETING)
     return handshake.kind !== 'more'
   }
   return new Promise((resolve) => {

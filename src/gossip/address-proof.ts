@@ -11,7 +11,7 @@ import type { Random } from '../std/prng.ts'
  *     epoch      │     6     │     7     │     8     │
  *     issued in 6 ├──────── accepted ────┤
  */
-export class AddressProof {
+export class AddressValidator {
   private readonly key: Uint32Array
   private readonly epochMs: number
 
@@ -25,10 +25,12 @@ export class AddressProof {
     return this.hash(address, this.epochAt(nowMs))
   }
 
-  verify(address: string, echo: number, nowMs: number): boolean {
-    if (echo === 0) return false
+  verify(address: string, echoedProof: number, nowMs: number): boolean {
+    if (echoedProof === 0) return false
     const epoch = this.epochAt(nowMs)
-    return echo === this.hash(address, epoch) || echo === this.hash(address, epoch - 1)
+    return (
+      echoedProof === this.hash(address, epoch) || echoedProof === this.hash(address, epoch - 1)
+    )
   }
 
   private epochAt(nowMs: number): number {
@@ -38,8 +40,8 @@ export class AddressProof {
   private hash(address: string, epoch: number): number {
     const hash = new SipHash(this.key)
     hash.update(`${epoch} ${address}`)
-    const folded = hash.finish()
-    return folded === 0 ? 1 : folded
+    const digest = hash.finish()
+    return digest === 0 ? 1 : digest
   }
 }
 
@@ -78,7 +80,7 @@ class SipHash {
     const { state } = this
     state[4] = word(state, 4) ^ 0xff
     for (let i = 0; i < 4; i++) this.round()
-    return state.reduce((folded, half) => folded ^ half, 0) >>> 0
+    return state.reduce((digest, half) => digest ^ half, 0) >>> 0
   }
 
   private compressBlock(low: number, high: number): void {
@@ -111,13 +113,13 @@ class SipHash {
     state[b + 1] = word(state, b + 1) ^ word(state, a + 1)
   }
 
-  private rotate(v: number, bits: number): void {
+  private rotate(wordIndex: number, bits: number): void {
     const { state } = this
-    const low = word(state, v)
-    const high = word(state, v + 1)
+    const low = word(state, wordIndex)
+    const high = word(state, wordIndex + 1)
     const isSwap = bits === 32
-    state[v] = isSwap ? high : (low << bits) | (high >>> (32 - bits))
-    state[v + 1] = isSwap ? low : (high << bits) | (low >>> (32 - bits))
+    state[wordIndex] = isSwap ? high : (low << bits) | (high >>> (32 - bits))
+    state[wordIndex + 1] = isSwap ? low : (high << bits) | (low >>> (32 - bits))
   }
 }
 
@@ -126,7 +128,7 @@ function word(state: Uint32Array, index: number): number {
 }
 
 function readCodeUnitPair(text: string, index: number): number {
-  const first = index < text.length ? text.charCodeAt(index) : 0
-  const second = index + 1 < text.length ? text.charCodeAt(index + 1) : 0
-  return ((second << 16) | first) >>> 0
+  const firstUnit = index < text.length ? text.charCodeAt(index) : 0
+  const secondUnit = index + 1 < text.length ? text.charCodeAt(index + 1) : 0
+  return ((secondUnit << 16) | firstUnit) >>> 0
 }

@@ -38,10 +38,10 @@ export class AwakeClock {
    * a backward clock jump.
    */
   observe(nowMs: number): boolean {
-    const gap = nowMs - this.lastNowMs
+    const gapMs = nowMs - this.lastNowMs
     this.lastNowMs = nowMs
-    const isDiscontinuous = gap < 0 || gap > this.stallMs
-    if (gap > 0) this.awakeMs += isDiscontinuous ? this.intervalMs : gap
+    const isDiscontinuous = gapMs < 0 || gapMs > this.stallMs
+    if (gapMs > 0) this.awakeMs += isDiscontinuous ? this.intervalMs : gapMs
     return isDiscontinuous
   }
 

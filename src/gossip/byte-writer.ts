@@ -84,18 +84,20 @@ export class ByteWriter {
   }
 
   private reserve(bytes: number): boolean {
-    const needed = this.offset + bytes
-    if (this.hasOverflowed || needed > this.limit) {
+    const neededBytes = this.offset + bytes
+    if (this.hasOverflowed || neededBytes > this.limit) {
       this.hasOverflowed = true
       return false
     }
-    if (needed > this.bytes.length) this.grow(needed)
+    if (neededBytes > this.bytes.length) this.grow(neededBytes)
     return true
   }
 
-  private grow(needed: number): void {
-    const larger = new Uint8Array(Math.min(this.limit, Math.max(needed, this.bytes.length * 2)))
-    larger.set(this.bytes)
-    this.bytes = larger
+  private grow(neededBytes: number): void {
+    const grownBuffer = new Uint8Array(
+      Math.min(this.limit, Math.max(neededBytes, this.bytes.length * 2)),
+    )
+    grownBuffer.set(this.bytes)
+    this.bytes = grownBuffer
   }
 }

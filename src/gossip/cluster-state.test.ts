@@ -19,7 +19,7 @@ const HEARD_MS = LAST_BEAT * BEAT_MS
 const SILENT_MS = HEARD_MS + 1.5 * DEFAULT_GOSSIP.unreachableAfterMinMs
 
 function digestEntry(id: string, heartbeat: number): DigestEntry {
-  return { id, generation: 1, life: 0, liveness: 'alive', version: 1, heartbeat }
+  return { id, generation: 1, refutationCount: 0, liveness: 'alive', version: 1, heartbeat }
 }
 
 /** Creates n1's view of peer n2, which has sent a heartbeat every 100 ms for two seconds. */
@@ -28,7 +28,7 @@ function knownPeer(): { cluster: ClusterState; types: () => string[] } {
   const self = new LocalNode('n1', CONFIG, seededRandom(1))
   const cluster = new ClusterState(self, CONFIG, (event) => events.push(event))
   const address = { key: ADDRESS_KEY, value: '10.0.0.2:8003', version: 1, deleted: false }
-  const delta = { from: 0, to: 1, gcWatermark: 0, entries: [address] }
+  const delta = { fromVersion: 0, toVersion: 1, gcWatermark: 0, entries: [address] }
   cluster.applyNodeDelta({ digestEntry: digestEntry('n2', 1), delta }, 0)
   for (let beat = 2; beat <= LAST_BEAT; beat++)
     cluster.applyDigestEntry(digestEntry('n2', beat), beat * BEAT_MS)

@@ -152,44 +152,44 @@ export class ClusterState {
   }
 
   private applyDeathNotice(digestEntry: DigestEntry, nowMs: number): void {
-    const { id, generation, life } = digestEntry
-    const left = digestEntry.liveness === 'left'
+    const { id, generation, refutationCount } = digestEntry
+    const hasLeft = digestEntry.liveness === 'left'
     const peer = this.peersById.get(id)
     if (peer !== undefined) {
-      if (!isTerminatedBy(peer, { generation, life, left })) return
+      if (!isTerminatedBy(peer, { generation, refutationCount, hasLeft })) return
       const isSameGeneration = peer.generation === generation
-      if (isSameGeneration && left) return this.markLeft(peer, nowMs)
+      if (isSameGeneration && hasLeft) return this.markLeft(peer, nowMs)
       if (isSameGeneration && !peer.isSuspect(nowMs)) return
       this.expirePeer(peer, peer.status === 'left', nowMs)
     }
     const address = this.tombstones.get(id)?.address ?? ''
-    this.tombstones.add({ id, generation, life, left, address, since: nowMs })
+    this.tombstones.add({ id, generation, refutationCount, hasLeft, address, since: nowMs })
   }
 
   private markLeft(peer: Peer, nowMs: number): void {
-    const { id, generation, life } = peer
-    if (peer.markLeft(nowMs)) this.emit({ type: 'left', id, generation, life })
+    const { id, generation, refutationCount } = peer
+    if (peer.markLeft(nowMs)) this.emit({ type: 'left', id, generation, refutationCount })
   }
 
   private addPeer({ digestEntry, delta }: NodeDelta, nowMs: number): void {
-    if (!this.isNewPeer(digestEntry, nowMs) || delta.from !== 0) return
+    if (!this.isNewPeer(digestEntry, nowMs) || delta.fromVersion !== 0) return
     const peer = new Peer(digestEntry, this.config, nowMs)
     const changedEntries = peer.state.apply(delta)
     const address = peer.state.get(ADDRESS_KEY)
     if (address === undefined || !isGossipAddress(address)) return
     peer.setAddress(address)
-    const { id, generation, life } = peer
+    const { id, generation, refutationCount } = peer
     this.peersById.set(id, peer)
-    this.emit({ type: 'joined', id, address, generation, life })
+    this.emit({ type: 'joined', id, address, generation, refutationCount })
     this.emitKeyChanges(peer, changedEntries)
   }
 
-  private expirePeer(peer: Peer, left: boolean, nowMs: number): void {
-    const { id, generation, life, address } = peer
+  private expirePeer(peer: Peer, hasLeft: boolean, nowMs: number): void {
+    const { id, generation, refutationCount, address } = peer
     this.peersById.delete(id)
-    const tombstone: Tombstone = { id, generation, life, left, address, since: nowMs }
+    const tombstone: Tombstone = { id, generation, refutationCount, hasLeft, address, since: nowMs }
     this.tombstones.add(tombstone)
-    this.emit({ type: 'expired', id, generation, life })
+    this.emit({ type: 'expired', id, generation, refutationCount })
   }
 
   private emitKeyChanges({ id }: Peer, changedEntries: readonly Entry[]): void {

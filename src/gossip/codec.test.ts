@@ -5,12 +5,12 @@ import { decodeMessage, MessageWriter } from './codec.ts'
 import type { DigestEntry } from './digest.ts'
 import { NodeState } from './node-state.ts'
 
-const HEAD = { kind: 'answer', proof: 0xdeadbeef, echo: 7 } as const
+const HEAD = { kind: 'answer', proof: 0xdeadbeef, echoedProof: 7 } as const
 
 const digestEntry: fc.Arbitrary<DigestEntry> = fc.record({
   id: fc.string({ minLength: 1, maxLength: 20, unit: 'grapheme-ascii' }),
   generation: fc.maxSafeNat(),
-  life: fc.nat(),
+  refutationCount: fc.nat(),
   liveness: fc.constantFrom('alive', 'dead', 'left'),
   version: fc.nat(),
   heartbeat: fc.maxSafeNat(),
@@ -37,7 +37,7 @@ test('MessageWriter: a message round-trips through decodeMessage', () => {
       const owner = {
         id: 'n',
         generation: 1,
-        life: 0,
+        refutationCount: 0,
         liveness: 'alive',
         version: state.version,
         heartbeat: 3,
@@ -45,10 +45,10 @@ test('MessageWriter: a message round-trips through decodeMessage', () => {
       writer.writeNodeDelta(owner, state, readerVersion)
       writer.markComplete()
       const message = decodeMessage(writer.finish())
-      expect(message).toMatchObject({ ...HEAD, complete: true, syncAdvised: false, digestEntries })
+      expect(message).toMatchObject({ ...HEAD, complete: true, shouldSync: false, digestEntries })
       const [section] = message?.nodeDeltas ?? []
       expect(section?.digestEntry).toEqual(owner)
-      expect(section?.delta).toMatchObject({ from: readerVersion, to: state.version })
+      expect(section?.delta).toMatchObject({ fromVersion: readerVersion, toVersion: state.version })
       expect(section?.delta.entries).toEqual([...state.entriesAfter(readerVersion)])
     }),
   )
@@ -83,7 +83,7 @@ test('decodeMessage: rejects node deltas whose versions do not increase or excee
   const head = [1, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0]
   const entry = (step: number) => [0x30, step, 1, 0x61, 1, 0x31]
   const decode = (...items: number[]) => decodeMessage(checked([...head, 0x20, ...owner, ...items]))
-  expect(decode(0, 0, ...entry(3), ...entry(6))?.nodeDeltas[0]?.delta.to).toBe(9)
+  expect(decode(0, 0, ...entry(3), ...entry(6))?.nodeDeltas[0]?.delta.toVersion).toBe(9)
   expect(decode(0, 0, ...entry(3), ...entry(0))).toBeUndefined()
   expect(decode(0, 0, ...entry(3), ...entry(7))).toBeUndefined()
   expect(decode(0, 10, ...entry(3))).toBeUndefined()
@@ -93,7 +93,13 @@ test('decodeMessage: rejects a message that is truncated or has a corrupt byte',
   const writer = new MessageWriter(HEAD, 10_000)
   const state = stateOf(['a', 'b', 'c', 'd', 'e'])
   const { version } = state
-  const sender = { id: 'n', generation: 5, life: 0, liveness: 'alive', heartbeat: 1 } as const
+  const sender = {
+    id: 'n',
+    generation: 5,
+    refutationCount: 0,
+    liveness: 'alive',
+    heartbeat: 1,
+  } as const
   writer.writeNodeDelta({ ...sender, version }, state, 0)
   const whole = writer.finish()
   expect(decodeMessage(whole)).toBeDefined()
@@ -108,7 +114,13 @@ test('decodeMessage: rejects a message that is truncated or has a corrupt byte',
 test('MessageWriter: a node delta that exceeds the limit continues in the next packet', () => {
   const state = stateOf(Array.from({ length: 60 }, (_, index) => `endpoint:number-${index}`))
   const { version } = state
-  const sender = { id: 'n', generation: 5, life: 0, liveness: 'alive', heartbeat: 1 } as const
+  const sender = {
+    id: 'n',
+    generation: 5,
+    refutationCount: 0,
+    liveness: 'alive',
+    heartbeat: 1,
+  } as const
   for (let limit = 60; limit < 200; limit++) {
     const copy = new NodeState()
     for (let packets = 0; copy.version < version; packets++) {
@@ -131,7 +143,7 @@ test('MessageWriter: omits a snapshot entirely if it does not fit', () => {
   const owner = {
     id: 'n',
     generation: 5,
-    life: 0,
+    refutationCount: 0,
     liveness: 'alive',
     version,
     heartbeat: 1,

@@ -10,7 +10,7 @@ import {
   type NodeDeltaHeader,
 } from './delta.ts'
 import {
-  ITEM,
+  ITEM_TAGS,
   ITEM_MASK,
   buildDigestEntryTag,
   readDigestEntry,
@@ -48,11 +48,11 @@ export interface Message {
    * address is not spoofed.
    */
   readonly proof: number
-  readonly echo: number
+  readonly echoedProof: number
   /** True if the digest covers every node that the sender knows. */
   readonly complete: boolean
   /** True if the receiver is too far behind to catch up over UDP and should sync over a stream. */
-  readonly syncAdvised: boolean
+  readonly shouldSync: boolean
   readonly digestEntries: readonly DigestEntry[]
   readonly nodeDeltas: readonly NodeDelta[]
 }
@@ -69,7 +69,7 @@ const HEADER_BYTES = 15
 const CHECKSUM_BYTES = 4
 const FLAGS_POSITION = 6
 const COMPLETE_FLAG = 0x01
-const SYNC_ADVISED_FLAG = 0x02
+const SHOULD_SYNC_FLAG = 0x02
 
 /** Builds a single message of at most `bytesMax` bytes, one item at a time. */
 export class MessageWriter {
@@ -79,7 +79,7 @@ export class MessageWriter {
 
   /** `counters` is incremented for each item written. */
   constructor(
-    header: Pick<Message, 'kind' | 'proof' | 'echo'>,
+    header: Pick<Message, 'kind' | 'proof' | 'echoedProof'>,
     bytesMax: number,
     counters: ItemCounters = { digestEntries: 0, entries: 0 },
   ) {
@@ -90,7 +90,7 @@ export class MessageWriter {
     this.writer.byte(MESSAGE_KINDS.indexOf(header.kind))
     this.writer.byte(0)
     this.writer.uint32(header.proof)
-    this.writer.uint32(header.echo)
+    this.writer.uint32(header.echoedProof)
   }
 
   get isEmpty(): boolean {
@@ -100,7 +100,7 @@ export class MessageWriter {
   /** Writes a digest entry. Returns false if it did not fit. */
   digestEntry(digestEntry: DigestEntry): boolean {
     const mark = this.writer.length
-    this.writer.byte(buildDigestEntryTag(ITEM.digestEntry, digestEntry))
+    this.writer.byte(buildDigestEntryTag(ITEM_TAGS.digestEntry, digestEntry))
     writeDigestEntry(this.writer, digestEntry)
     if (this.writer.overflowed) {
       this.writer.rewind(mark)
@@ -130,8 +130,8 @@ export class MessageWriter {
     this.flags |= COMPLETE_FLAG
   }
 
-  adviseSync(): void {
-    this.flags |= SYNC_ADVISED_FLAG
+  recommendSync(): void {
+    this.flags |= SHOULD_SYNC_FLAG
   }
 
   pad(length: number): void {
@@ -141,8 +141,8 @@ export class MessageWriter {
   finish(): Uint8Array {
     this.writer.patch(FLAGS_POSITION, this.flags)
     const bytes = this.writer.finish()
-    const sum = checksum(bytes, CHECKSUM_BYTES)
-    for (let i = 0; i < CHECKSUM_BYTES; i++) bytes[i] = sum >>> (24 - 8 * i)
+    const checksumValue = checksum(bytes, CHECKSUM_BYTES)
+    for (let i = 0; i < CHECKSUM_BYTES; i++) bytes[i] = checksumValue >>> (24 - 8 * i)
     return bytes
   }
 }
@@ -155,13 +155,13 @@ export function decodeMessage(bytes: Uint8Array): Message | undefined {
   const kind = MESSAGE_KINDS[reader.byte()]
   const flags = reader.byte()
   const proof = reader.uint32()
-  const echo = reader.uint32()
+  const echoedProof = reader.uint32()
   if (reader.failed || format !== FORMAT_VERSION || kind === undefined) return undefined
   const items = readItems(reader)
   if (items === undefined) return undefined
   const complete = (flags & COMPLETE_FLAG) !== 0
-  const syncAdvised = (flags & SYNC_ADVISED_FLAG) !== 0
-  return { kind, proof, echo, complete, syncAdvised, ...items }
+  const shouldSync = (flags & SHOULD_SYNC_FLAG) !== 0
+  return { kind, proof, echoedProof, complete, shouldSync, ...items }
 }
 
 type Items = Pick<Message, 'digestEntries' | 'nodeDeltas'>
@@ -169,14 +169,14 @@ type Items = Pick<Message, 'digestEntries' | 'nodeDeltas'>
 function readItems(reader: ByteReader): Items | undefined {
   const digestEntries: DigestEntry[] = []
   const nodeDeltas: NodeDelta[] = []
-  let tag = reader.atEnd ? ITEM.end : reader.byte()
-  while (tag !== ITEM.end) {
-    if ((tag & ITEM_MASK) === ITEM.digestEntry) {
+  let tag = reader.atEnd ? ITEM_TAGS.end : reader.byte()
+  while (tag !== ITEM_TAGS.end) {
+    if ((tag & ITEM_MASK) === ITEM_TAGS.digestEntry) {
       const digestEntry = readDigestEntry(reader, tag)
       if (digestEntry === undefined) return undefined
       digestEntries.push(digestEntry)
-      tag = nextTag(reader)
-    } else if ((tag & ITEM_MASK) === ITEM.nodeDelta) {
+      tag = readNextTag(reader)
+    } else if ((tag & ITEM_MASK) === ITEM_TAGS.nodeDelta) {
       const result = readNodeDelta(reader, tag)
       if (result === undefined) return undefined
       nodeDeltas.push(result.nodeDelta)
@@ -190,14 +190,14 @@ function readNodeDelta(reader: ByteReader, tag: number): NodeDeltaResult | undef
   const header: NodeDeltaHeader | undefined = readNodeDeltaHeader(reader, tag)
   if (header === undefined) return undefined
   const entries: Entry[] = []
-  let previousVersion = header.from
-  let next = nextTag(reader)
-  while ((next & ITEM_MASK) === ITEM.entry) {
+  let previousVersion = header.fromVersion
+  let next = readNextTag(reader)
+  while ((next & ITEM_MASK) === ITEM_TAGS.entry) {
     const entry = readNodeDeltaEntry(reader, next, previousVersion)
     if (entry === undefined) return undefined
     entries.push(entry)
     previousVersion = entry.version
-    next = nextTag(reader)
+    next = readNextTag(reader)
   }
   const nodeDelta = toNodeDelta(header, entries)
   return nodeDelta === undefined ? undefined : { nodeDelta, nextTag: next }
@@ -208,6 +208,6 @@ interface NodeDeltaResult {
   readonly nextTag: number
 }
 
-function nextTag(reader: ByteReader): number {
-  return reader.atEnd ? ITEM.end : reader.byte()
+function readNextTag(reader: ByteReader): number {
+  return reader.atEnd ? ITEM_TAGS.end : reader.byte()
 }

@@ -1,7 +1,7 @@
 import type { ByteReader } from './byte-reader.ts'
 import type { ByteWriter } from './byte-writer.ts'
 import {
-  ITEM,
+  ITEM_TAGS,
   buildDigestEntryTag,
   readDigestEntry,
   writeDigestEntry,
@@ -47,16 +47,16 @@ export function writeNodeDelta(
   readerVersion: number,
 ): WrittenDelta {
   const isSnapshot = readerVersion < state.gcWatermark
-  const from = isSnapshot ? 0 : readerVersion
+  const fromVersion = isSnapshot ? 0 : readerVersion
   const start = writer.length
-  const tag = buildDigestEntryTag(ITEM.nodeDelta, digestEntry)
+  const tag = buildDigestEntryTag(ITEM_TAGS.nodeDelta, digestEntry)
   writer.byte(tag | COMPLETE_FLAG)
   writeDigestEntry(writer, digestEntry)
-  writer.varint(from)
+  writer.varint(fromVersion)
   writer.varint(state.gcWatermark)
-  const { reachedVersion, entryCount, isComplete } = writeEntries(writer, state, from)
+  const { reachedVersion, entryCount, isComplete } = writeEntries(writer, state, fromVersion)
   if (isComplete) return { reachedVersion: digestEntry.version, entryCount }
-  if (reachedVersion === from || (isSnapshot && reachedVersion < state.gcWatermark)) {
+  if (reachedVersion === fromVersion || (isSnapshot && reachedVersion < state.gcWatermark)) {
     writer.rewind(start)
     return { reachedVersion: readerVersion, entryCount: 0 }
   }
@@ -71,14 +71,14 @@ export function writeNodeDelta(
 function writeEntries(
   writer: ByteWriter,
   state: NodeState,
-  from: number,
+  fromVersion: number,
 ): WrittenDelta & { readonly isComplete: boolean } {
-  let previousVersion = from
+  let previousVersion = fromVersion
   let entryCount = 0
-  if (writer.overflowed) return { reachedVersion: from, entryCount, isComplete: false }
-  for (const entry of state.entriesAfter(from)) {
+  if (writer.overflowed) return { reachedVersion: fromVersion, entryCount, isComplete: false }
+  for (const entry of state.entriesAfter(fromVersion)) {
     const mark = writer.length
-    writer.byte(ITEM.entry | (entry.deleted ? DELETED_FLAG : 0))
+    writer.byte(ITEM_TAGS.entry | (entry.deleted ? DELETED_FLAG : 0))
     writeEntry(writer, entry, previousVersion)
     if (writer.overflowed) {
       writer.rewind(mark)
@@ -94,16 +94,16 @@ function writeEntries(
 export interface NodeDeltaHeader {
   readonly digestEntry: DigestEntry
   readonly isComplete: boolean
-  readonly from: number
+  readonly fromVersion: number
   readonly gcWatermark: number
 }
 
 export function readNodeDeltaHeader(reader: ByteReader, tag: number): NodeDeltaHeader | undefined {
   const digestEntry = readDigestEntry(reader, tag)
-  const from = reader.varint()
+  const fromVersion = reader.varint()
   const gcWatermark = reader.varint()
   if (reader.failed || digestEntry === undefined) return undefined
-  return { digestEntry, isComplete: (tag & COMPLETE_FLAG) !== 0, from, gcWatermark }
+  return { digestEntry, isComplete: (tag & COMPLETE_FLAG) !== 0, fromVersion, gcWatermark }
 }
 
 /**
@@ -128,10 +128,14 @@ export function toNodeDelta(
   header: NodeDeltaHeader,
   entries: readonly Entry[],
 ): NodeDelta | undefined {
-  const { digestEntry, from, gcWatermark } = header
-  const reachedVersion = entries.at(-1)?.version ?? from
-  const to = header.isComplete ? digestEntry.version : reachedVersion
-  if (to < reachedVersion || to > digestEntry.version || gcWatermark > digestEntry.version)
+  const { digestEntry, fromVersion, gcWatermark } = header
+  const reachedVersion = entries.at(-1)?.version ?? fromVersion
+  const toVersion = header.isComplete ? digestEntry.version : reachedVersion
+  if (
+    toVersion < reachedVersion ||
+    toVersion > digestEntry.version ||
+    gcWatermark > digestEntry.version
+  )
     return undefined
-  return { digestEntry, delta: { from, to, gcWatermark, entries } }
+  return { digestEntry, delta: { fromVersion, toVersion, gcWatermark, entries } }
 }

@@ -27,7 +27,7 @@ export interface DigestEntry extends Incarnation {
  * Item types, stored in the high bits of an item's first byte (its tag). The meaning of the low
  * bits depends on the type.
  */
-export const ITEM = { end: 0x00, digestEntry: 0x10, nodeDelta: 0x20, entry: 0x30 } as const
+export const ITEM_TAGS = { end: 0x00, digestEntry: 0x10, nodeDelta: 0x20, entry: 0x30 } as const
 export const ITEM_MASK = 0xf0
 
 const LIVENESS_VALUES = ['alive', 'dead', 'left'] as const satisfies readonly Liveness[]
@@ -42,7 +42,7 @@ export function buildDigestEntryTag(item: number, digestEntry: DigestEntry): num
 export function writeDigestEntry(writer: ByteWriter, digestEntry: DigestEntry): void {
   writer.text(digestEntry.id)
   writer.varint(digestEntry.generation)
-  writer.varint(digestEntry.life)
+  writer.varint(digestEntry.refutationCount)
   writer.varint(digestEntry.version)
   writer.varint(digestEntry.heartbeat)
 }
@@ -55,9 +55,9 @@ export function readDigestEntry(reader: ByteReader, tag: number): DigestEntry | 
   const liveness = LIVENESS_VALUES[tag & LIVENESS_MASK]
   const id = reader.text(NODE_ID_BYTES_MAX)
   const generation = reader.varint()
-  const life = reader.varint()
+  const refutationCount = reader.varint()
   const version = reader.varint()
   const heartbeat = reader.varint()
   if (reader.failed || liveness === undefined || id === '') return undefined
-  return { id, generation, life, liveness, version, heartbeat }
+  return { id, generation, refutationCount, liveness, version, heartbeat }
 }

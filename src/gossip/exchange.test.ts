@@ -13,7 +13,7 @@ const CONFIG: GossipConfig = {
   generation: 1,
   join: [],
 }
-const PROOFS = { proof: 1, echo: 2 }
+const PROOFS = { proof: 1, echoedProof: 2 }
 
 function clusterOf(peerCount: number): { cluster: ClusterState; exchange: Exchange } {
   const random = seededRandom(1)
@@ -22,8 +22,8 @@ function clusterOf(peerCount: number): { cluster: ClusterState; exchange: Exchan
   const cluster = new ClusterState(self, CONFIG, () => {})
   for (let i = 0; i < peerCount; i++) {
     const entry = { key: ADDRESS_KEY, value: `10.0.1.${i}:8003`, version: 1, deleted: false }
-    const delta = { from: 0, to: 1, gcWatermark: 0, entries: [entry] }
-    const incarnation = { id: `a-rather-long-node-name-${i}`, generation: 1, life: 0 }
+    const delta = { fromVersion: 0, toVersion: 1, gcWatermark: 0, entries: [entry] }
+    const incarnation = { id: `a-rather-long-node-name-${i}`, generation: 1, refutationCount: 0 }
     const digestEntry = { ...incarnation, liveness: 'alive' as const, version: 1, heartbeat: 1 }
     cluster.applyNodeDelta({ digestEntry, delta }, 0)
   }
@@ -34,7 +34,7 @@ test('Exchange: successive digests cover all peers when they do not fit in one p
   const { exchange } = clusterOf(200)
   const mentioned = new Set<string>()
   for (let i = 0; i < 100; i++) {
-    const ask = decodeMessage(exchange.ask(PROOFS, false))
+    const ask = decodeMessage(exchange.buildRequest(PROOFS, false))
     expect(ask?.complete).toBe(false)
     for (const { id } of ask?.digestEntries ?? []) mentioned.add(id)
   }
@@ -42,7 +42,7 @@ test('Exchange: successive digests cover all peers when they do not fit in one p
 })
 
 test('Exchange: marks a digest that lists all peers as complete', () => {
-  const ask = decodeMessage(clusterOf(5).exchange.ask(PROOFS, false))
+  const ask = decodeMessage(clusterOf(5).exchange.buildRequest(PROOFS, false))
   expect(ask?.complete).toBe(true)
   expect(ask?.digestEntries).toHaveLength(6)
 })
@@ -51,9 +51,9 @@ test('Exchange: a digest reply forwards the heartbeat of a third node', () => {
   const { cluster, exchange } = clusterOf(2)
   const [peer] = cluster.peers()
   const heard = { ...(peer?.digestEntry() ?? expect.fail('no peer')), heartbeat: 7 }
-  const ask = decodeMessage(exchange.ask(PROOFS, false)) ?? expect.fail('no message')
+  const ask = decodeMessage(exchange.buildRequest(PROOFS, false)) ?? expect.fail('no message')
   cluster.applyDigestEntry(heard, 100)
-  const [answer] = exchange.answer(PROOFS, ask, 100, Infinity)
+  const [answer] = exchange.buildAnswer(PROOFS, ask, 100, Infinity)
   const passedOn = decodeMessage(answer as Uint8Array)?.digestEntries.find(
     ({ id }) => id === heard.id,
   )

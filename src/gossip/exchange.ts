@@ -10,7 +10,7 @@ import { PacketBatch, type BatchLimits } from './packet-batch.ts'
 import type { Peer } from './peer.ts'
 import type { Tombstone } from './tombstones.ts'
 
-type Proofs = Pick<Message, 'proof' | 'echo'>
+type Proofs = Pick<Message, 'proof' | 'echoedProof'>
 
 /**
  * How long a node's death is broadcast to all peers. After that, the notice is sent only to peers
@@ -47,7 +47,7 @@ export class Exchange {
    * packet size, because the peer limits its answer to the size of the request until it has
    * validated our address.
    */
-  ask(proofs: Proofs, isFirstContact: boolean): Uint8Array {
+  buildRequest(proofs: Proofs, isFirstContact: boolean): Uint8Array {
     const payloadBytes = this.getPayloadBytesMax()
     const writer = new MessageWriter({ kind: 'ask', ...proofs }, payloadBytes, this.sent)
     this.writeDigest(writer)
@@ -56,9 +56,9 @@ export class Exchange {
   }
 
   /** Builds the full digest that starts a state sync over TCP. */
-  buildSyncAsk(): Uint8Array {
+  buildSyncRequest(): Uint8Array {
     const writer = new MessageWriter(
-      { kind: 'sync-ask', proof: 0, echo: 0 },
+      { kind: 'sync-ask', proof: 0, echoedProof: 0 },
       this.config.syncBytesMax,
       this.sent,
     )
@@ -73,7 +73,7 @@ export class Exchange {
    * Builds the response to a digest. `bytesMax` is the anti-amplification limit, which applies
    * until the sender's address is validated.
    */
-  answer(proofs: Proofs, ask: Message, nowMs: number, bytesMax: number): Uint8Array[] {
+  buildAnswer(proofs: Proofs, request: Message, nowMs: number, bytesMax: number): Uint8Array[] {
     const payloadBytes = this.getPayloadBytesMax()
     const isBounded = bytesMax !== Infinity
     const batch = new PacketBatch(
@@ -84,20 +84,20 @@ export class Exchange {
       },
       this.sent,
     )
-    this.reconcile(batch, ask, nowMs)
+    this.reconcile(batch, request, nowMs)
     return batch.finish()
   }
 
   /** Builds the packets with the changes that the responder is missing, if any. */
-  push(proofs: Proofs, answer: Message): Uint8Array[] {
+  buildPush(proofs: Proofs, answer: Message): Uint8Array[] {
     const batch = new PacketBatch({ kind: 'push', ...proofs }, this.getAnswerLimits(), this.sent)
     for (const digestEntry of answer.digestEntries) this.writeMissingChanges(batch, digestEntry)
     return batch.isEmpty ? [] : batch.finish()
   }
 
-  buildSyncAnswer(ask: Message, nowMs: number): Uint8Array | undefined {
+  buildSyncAnswer(request: Message, nowMs: number): Uint8Array | undefined {
     const batch = this.createStreamBatch('sync-answer')
-    this.reconcile(batch, ask, nowMs)
+    this.reconcile(batch, request, nowMs)
     return batch.finish()[0]
   }
 
@@ -127,11 +127,11 @@ export class Exchange {
     if (isComplete) writer.markComplete()
   }
 
-  private reconcile(batch: PacketBatch, ask: Message, nowMs: number): void {
-    const remoteDigest = indexLatestById(ask.digestEntries)
+  private reconcile(batch: PacketBatch, request: Message, nowMs: number): void {
+    const remoteDigest = indexLatestById(request.digestEntries)
     this.writeDigestEntries(batch, remoteDigest, nowMs)
     for (const digestEntry of remoteDigest.values()) this.writeMissingChanges(batch, digestEntry)
-    if (!ask.complete) return
+    if (!request.complete) return
     for (const node of this.nodes()) {
       if (!remoteDigest.has(node.id) && node.digestEntry().heartbeat > 0) {
         batch.writeNodeDelta(node.digestEntry(), node.state, 0)
@@ -196,7 +196,7 @@ export class Exchange {
 
   private createStreamBatch(kind: MessageKind): PacketBatch {
     const limits = { bytesMax: this.config.syncBytesMax, packetsMax: 1 }
-    return new PacketBatch({ kind, proof: 0, echo: 0 }, limits, this.sent)
+    return new PacketBatch({ kind, proof: 0, echoedProof: 0 }, limits, this.sent)
   }
 }
 
@@ -225,13 +225,20 @@ function shouldSendDigestEntry(localEntry: DigestEntry, remoteEntry: DigestEntry
   return (
     localEntry.heartbeat > remoteEntry.heartbeat ||
     localEntry.version < remoteEntry.version ||
-    localEntry.life > remoteEntry.life ||
+    localEntry.refutationCount > remoteEntry.refutationCount ||
     // Echoing `left` back to a leaving node acknowledges its leave message.
     localEntry.liveness === 'left'
   )
 }
 
 /** Builds the digest entry that announces that a node is dead or has left. */
-function buildDeathNotice({ id, generation, life, left }: Tombstone): DigestEntry {
-  return { id, generation, life, liveness: left ? 'left' : 'dead', version: 0, heartbeat: 0 }
+function buildDeathNotice({ id, generation, refutationCount, hasLeft }: Tombstone): DigestEntry {
+  return {
+    id,
+    generation,
+    refutationCount,
+    liveness: hasLeft ? 'left' : 'dead',
+    version: 0,
+    heartbeat: 0,
+  }
 }

@@ -29,9 +29,9 @@ export class FailureDetector {
   }
 
   recordHeartbeat(nowMs: number): void {
-    const gap = nowMs - this.lastHeartbeatMs
-    this.deviationMs += EWMA_ALPHA * (Math.abs(gap - this.meanGapMs) - this.deviationMs)
-    this.meanGapMs += EWMA_ALPHA * (gap - this.meanGapMs)
+    const gapMs = nowMs - this.lastHeartbeatMs
+    this.deviationMs += EWMA_ALPHA * (Math.abs(gapMs - this.meanGapMs) - this.deviationMs)
+    this.meanGapMs += EWMA_ALPHA * (gapMs - this.meanGapMs)
     this.lastHeartbeatMs = nowMs
   }
 

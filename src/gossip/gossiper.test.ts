@@ -87,7 +87,7 @@ test("Gossiper: two nodes learn each other's keys after one contact", () => {
   first.upsertLocal('endpoint:shop', '2')
   cluster.run(300)
   expect(cluster.events.get('n2')).toEqual([
-    { type: 'joined', id: 'n1', address: addressOf('n1'), generation: 1_000, life: 0 },
+    { type: 'joined', id: 'n1', address: addressOf('n1'), generation: 1_000, refutationCount: 0 },
     { type: 'upserted', id: 'n1', key: 'endpoint:shop', value: '2' },
   ])
   first.deleteLocal('endpoint:shop')
@@ -142,7 +142,7 @@ test('Gossiper: an unresponsive peer becomes unreachable, is removed, and rejoin
   cluster.cut.clear()
   cluster.run(3_000)
   expect(types()).toEqual(['joined', 'unreachable', 'expired', 'joined'])
-  expect(second.cluster.self.life).toBe(1)
+  expect(second.cluster.self.refutationCount).toBe(1)
 })
 
 test('Gossiper: an unreachable peer becomes reachable soon after the network recovers', () => {
@@ -212,7 +212,7 @@ test('Gossiper: an unvalidated address receives no more bytes than it sent and c
 test('Gossiper: ignores the contents of a digest from an unvalidated address', () => {
   const { cluster, first } = pair()
   const peer = first.cluster.peer('n2') ?? expect.fail('n2 is unknown')
-  const ask = new MessageWriter({ kind: 'ask', proof: 0, echo: 0 }, 1_400)
+  const ask = new MessageWriter({ kind: 'ask', proof: 0, echoedProof: 0 }, 1_400)
   ask.digestEntry({ ...peer.digestEntry(), liveness: 'left' })
   first.receivePacket('192.0.2.7:9', ask.finish(), cluster.nowMs)
   expect(peer.status).toBe('reachable')
@@ -322,12 +322,12 @@ test.each([
     cluster.run(2_000)
     expect(second.cluster.peer('n1')?.state.version).toBe(first.cluster.self.state.version)
     // No packet is lost between these two nodes.
-    expect(second.received).toEqual(first.sent)
-    expect(first.received).toEqual(second.sent)
+    expect(second.receivedCounts).toEqual(first.sent)
+    expect(first.receivedCounts).toEqual(second.sent)
     // Each key and each deletion arrived at least once.
-    expect(second.received.entries).toBeGreaterThanOrEqual(1.5 * keyCount)
-    expect(second.received.entries).toBeLessThan(3 * keyCount + 10)
-    expect(second.received.digestEntries).toBeGreaterThan(20)
+    expect(second.receivedCounts.entries).toBeGreaterThanOrEqual(1.5 * keyCount)
+    expect(second.receivedCounts.entries).toBeLessThan(3 * keyCount + 10)
+    expect(second.receivedCounts.digestEntries).toBeGreaterThan(20)
   },
 )
 

@@ -1,7 +1,7 @@
 import { assert } from '../std/assert.ts'
 import { BoundedSet } from '../std/bounded-map.ts'
 import { randomBelow, type Random } from '../std/prng.ts'
-import { AddressProof } from './address-proof.ts'
+import { AddressValidator } from './address-proof.ts'
 import { AwakeClock } from './awake-clock.ts'
 import { ClusterState } from './cluster-state.ts'
 import { decodeMessage, type ItemCounters, type Message } from './codec.ts'
@@ -15,7 +15,7 @@ import { PeerSelector } from './peer-selector.ts'
 import { RejoinScheduler } from './rejoin-scheduler.ts'
 
 /** The I/O operations that the caller must provide to a Gossiper. */
-export interface GossipHost {
+export interface GossipContext {
   /** Sends one datagram. Delivery is not guaranteed. */
   send(address: string, packet: Uint8Array): void
   /** Opens a stream to `address`, sends `message`, and passes the response to `receiveSync`. */
@@ -34,7 +34,7 @@ export interface GossiperOptions {
    * generates the key for address validation cookies.
    */
   readonly random: Random
-  readonly host: GossipHost
+  readonly host: GossipContext
 }
 
 /** The number of peers that a leaving node notifies immediately, before its process exits. */
@@ -51,24 +51,24 @@ const RECEIVE_TIMEOUT_INTERVALS = 5
 
 /**
  * The sans-I/O gossip state machine of one node. It takes bytes and `nowMs` as input and acts by
- * calling its GossipHost. The caller must call `tick` at `deadline`, and re-read `deadline` after
- * every call. `nowMs` should be monotonic. Clock jumps delay failure detection but are otherwise
- * harmless.
+ * calling its GossipContext. The caller must call `tick` at `deadline`, and re-read `deadline`
+ * after every call. `nowMs` should be monotonic. Clock jumps delay failure detection but are
+ * otherwise harmless.
  */
 export class Gossiper {
   readonly cluster: ClusterState
   readonly counts = { packetsIn: 0, packetsOut: 0, bytesIn: 0, bytesOut: 0, dropped: 0, syncs: 0 }
-  readonly received: ItemCounters = { digestEntries: 0, entries: 0 }
+  readonly receivedCounts: ItemCounters = { digestEntries: 0, entries: 0 }
   private readonly config: GossipConfig
   private readonly random: Random
-  private readonly host: GossipHost
+  private readonly host: GossipContext
   private readonly clock: AwakeClock
   private readonly health: LocalHealth
-  private readonly proof: AddressProof
+  private readonly addressValidator: AddressValidator
   private readonly exchange: Exchange
   private readonly rejoinScheduler: RejoinScheduler
   private readonly peerSelector: PeerSelector
-  private readonly claim: IdClaim
+  private readonly idClaim: IdClaim
   /**
    * The latest address validation cookie received from each address, to be echoed back. The oldest
    * entry is evicted first.
@@ -95,14 +95,14 @@ export class Gossiper {
     this.health = new LocalHealth(config.intervalMs)
     // Address validation cookies expire before a dead peer is removed, so a replayed packet cannot
     // resurrect that peer.
-    this.proof = new AddressProof(random, config.removeAfterMs / 2)
+    this.addressValidator = new AddressValidator(random, config.removeAfterMs / 2)
     this.cluster = new ClusterState(new LocalNode(id, config, random), config, (event) => {
       this.host.event(event)
     })
     this.exchange = new Exchange(this.cluster, config, random)
     this.rejoinScheduler = new RejoinScheduler(this.cluster, config, random)
     this.peerSelector = new PeerSelector(random)
-    this.claim = new IdClaim(id, config)
+    this.idClaim = new IdClaim(id, config)
     if (config.join.length === 0) this.cluster.self.claim()
   }
 
@@ -157,7 +157,7 @@ export class Gossiper {
    * is waiting to claim the ID.
    */
   get idHolder(): string | undefined {
-    return this.cluster.self.isClaimed ? undefined : this.claim.getHolder(this.clock.nowMs)
+    return this.cluster.self.isClaimed ? undefined : this.idClaim.getHolder(this.clock.nowMs)
   }
 
   /**
@@ -165,7 +165,7 @@ export class Gossiper {
    * is known to be using the ID.
    */
   bootstrap(): void {
-    this.claim.bootstrap()
+    this.idClaim.bootstrap()
   }
 
   /** Sets a local key. Returns false if the per-node key limit has been reached. */
@@ -219,7 +219,7 @@ export class Gossiper {
     if (this.isReceiving) self.incrementHeartbeat()
     self.collectTombstones(nowMs)
     this.cluster.detectFailures(nowMs, this.health.timeoutMultiplier)
-    if (!self.isClaimed && this.claim.canClaim(nowMs)) this.claimId()
+    if (!self.isClaimed && this.idClaim.canClaim(nowMs)) this.claimId()
     this.refuteIfNeeded(nowMs)
     this.resolveIdConflict()
     this.gossipWithNextPeer()
@@ -230,13 +230,13 @@ export class Gossiper {
   }
 
   /** Processes a datagram, which may come from an untrusted source. */
-  receivePacket(from: string, bytes: Uint8Array, nowMs: number): void {
+  receivePacket(fromAddress: string, bytes: Uint8Array, nowMs: number): void {
     this.advanceClock(nowMs)
     this.counts.packetsIn += 1
     this.counts.bytesIn += bytes.length
     const message = this.decode(bytes)
     if (message === undefined) this.counts.dropped += 1
-    else this.dispatch(from, message, bytes.length)
+    else this.dispatch(fromAddress, message, bytes.length)
   }
 
   /** Processes a message received on a stream. Returns the reply, if any. */
@@ -258,31 +258,36 @@ export class Gossiper {
 
   private decode(bytes: Uint8Array): Message | undefined {
     const message = decodeMessage(bytes)
-    this.received.digestEntries += message?.digestEntries.length ?? 0
-    for (const { delta } of message?.nodeDeltas ?? []) this.received.entries += delta.entries.length
+    this.receivedCounts.digestEntries += message?.digestEntries.length ?? 0
+    for (const { delta } of message?.nodeDeltas ?? [])
+      this.receivedCounts.entries += delta.entries.length
     return message
   }
 
-  private dispatch(from: string, message: Message, bytes: number): void {
+  private dispatch(fromAddress: string, message: Message, bytes: number): void {
     if (this.isLoopedBack(message)) return
     this.lastReceivedMs = this.clock.nowMs
-    const isValidated = this.proof.verify(from, message.echo, this.clock.nowMs)
+    const isValidated = this.addressValidator.verify(
+      fromAddress,
+      message.echoedProof,
+      this.clock.nowMs,
+    )
     // Ignore the contents of a packet from an unvalidated address, since it may be replayed or
     // spoofed. To prevent amplification, the response is no larger than the request. It carries a
     // cookie for the sender to echo.
     if (message.kind === 'ask') {
       if (isValidated) this.applyMessage(message)
-      this.sendAnswer(from, message, isValidated ? Infinity : bytes)
+      this.sendAnswer(fromAddress, message, isValidated ? Infinity : bytes)
     } else if (!isValidated || (message.kind !== 'answer' && message.kind !== 'push')) {
       this.counts.dropped += 1
     } else {
       this.applyMessage(message)
-      if (message.kind === 'answer') this.handleAnswer(from, message)
+      if (message.kind === 'answer') this.handleAnswer(fromAddress, message)
     }
     if (!isValidated) return
-    this.reportIdProbe(from, message)
-    this.storeProof(from, message.proof)
-    this.syncIfBehind(from, message)
+    this.reportIdProbe(fromAddress, message)
+    this.storeProof(fromAddress, message.proof)
+    this.syncIfBehind(fromAddress, message)
   }
 
   /**
@@ -294,7 +299,7 @@ export class Gossiper {
     const isLooped = this.loopedAddresses.has(address)
     // A TCP sync returns the full digest, so it proves whether the peer knows this node's ID.
     if (isLooped || !this.cluster.self.isClaimed) {
-      this.host.requestSync(address, this.exchange.buildSyncAsk())
+      this.host.requestSync(address, this.exchange.buildSyncRequest())
     }
     if (!isLooped) this.sendDigest(address)
   }
@@ -312,7 +317,7 @@ export class Gossiper {
     }
     const { nowMs } = this.clock
     const address = this.pendingJoinAddresses.find((candidate) =>
-      this.proof.verify(candidate, proof, nowMs),
+      this.addressValidator.verify(candidate, proof, nowMs),
     )
     if (address === undefined) return false
     if (this.loopedAddresses.add(address)) {
@@ -321,9 +326,12 @@ export class Gossiper {
     return true
   }
 
-  private handleAnswer(from: string, response: Message): void {
-    this.recordLeaveAck(from, response)
-    this.sendAll(from, this.exchange.push(this.proofs(from, response.proof), response))
+  private handleAnswer(fromAddress: string, response: Message): void {
+    this.recordLeaveAck(fromAddress, response)
+    this.sendAll(
+      fromAddress,
+      this.exchange.buildPush(this.buildProofs(fromAddress, response.proof), response),
+    )
   }
 
   private applyMessage(message: Message): void {
@@ -334,9 +342,12 @@ export class Gossiper {
     for (const nodeDelta of message.nodeDeltas) this.cluster.applyNodeDelta(nodeDelta, nowMs)
   }
 
-  private sendAnswer(from: string, request: Message, bytesMax: number): void {
-    const proofs = this.proofs(from, request.proof)
-    this.sendAll(from, this.exchange.answer(proofs, request, this.clock.nowMs, bytesMax))
+  private sendAnswer(fromAddress: string, request: Message, bytesMax: number): void {
+    const proofs = this.buildProofs(fromAddress, request.proof)
+    this.sendAll(
+      fromAddress,
+      this.exchange.buildAnswer(proofs, request, this.clock.nowMs, bytesMax),
+    )
   }
 
   /**
@@ -344,7 +355,7 @@ export class Gossiper {
    * content.
    */
   private trackIdHolder(message: Message): void {
-    this.claim.handleMessage(message, this.clock.nowMs)
+    this.idClaim.handleMessage(message, this.clock.nowMs)
     if (this.idHolder === undefined) this.cluster.self.observeMessage(message)
   }
 
@@ -352,18 +363,18 @@ export class Gossiper {
    * Emits an ID conflict event if the message comes from a starting process that wants this node's
    * ID.
    */
-  private reportIdProbe(from: string, { kind, digestEntries: [sender] }: Message): void {
+  private reportIdProbe(fromAddress: string, { kind, digestEntries: [sender] }: Message): void {
     const { self } = this.cluster
     if (kind !== 'ask' || !self.isClaimed || sender?.id !== self.id) return
     if (sender.generation !== 0) return
-    this.host.event({ type: 'rival', id: self.id, address: from, outcome: 'keeps' })
+    this.host.event({ type: 'rival', id: self.id, address: fromAddress, outcome: 'keeps' })
   }
 
   private claimId(): void {
     const { self } = this.cluster
     self.claim()
-    const { id, generation, life } = self
-    this.host.event({ type: 'claimed', id, generation, life })
+    const { id, generation, refutationCount } = self
+    this.host.event({ type: 'claimed', id, generation, refutationCount })
     this.rejoinScheduler.scheduleJoinNow()
   }
 
@@ -385,21 +396,21 @@ export class Gossiper {
    * Starts a state sync over TCP if this node is far behind the sender. Only one sync runs at a
    * time.
    */
-  private syncIfBehind(from: string, message: Message): void {
+  private syncIfBehind(fromAddress: string, message: Message): void {
     const { nowMs } = this.clock
     const { self } = this.cluster
     if (nowMs < this.syncDeadlineMs || self.hasLeft || !self.isClaimed) return
     const versionLag = this.cluster.versionsBehind(message.digestEntries, nowMs)
-    if (versionLag < this.config.syncVersionsMin && !message.syncAdvised) return
+    if (versionLag < this.config.syncVersionsMin && !message.shouldSync) return
     this.syncDeadlineMs = nowMs + this.config.syncTimeoutMs
     this.counts.syncs += 1
-    this.host.requestSync(from, this.exchange.buildSyncAsk())
+    this.host.requestSync(fromAddress, this.exchange.buildSyncRequest())
   }
 
   private gossipWithNextPeer(): void {
     const id = this.peerSelector.next(
       () => [...this.cluster.peers()].map((peer) => peer.id),
-      (next) => this.cluster.peer(next)?.status === 'reachable',
+      (peerId) => this.cluster.peer(peerId)?.status === 'reachable',
     )
     const peer = id === undefined ? undefined : this.cluster.peer(id)
     if (peer !== undefined) this.sendDigest(peer.address)
@@ -415,32 +426,35 @@ export class Gossiper {
   private refuteIfNeeded(nowMs: number): void {
     const { self } = this.cluster
     if (!self.refute(nowMs)) return
-    const { id, generation, life } = self
-    this.host.event({ type: 'reborn', id, generation, life })
+    const { id, generation, refutationCount } = self
+    this.host.event({ type: 'reborn', id, generation, refutationCount })
   }
 
-  private recordLeaveAck(from: string, { digestEntries }: Message): void {
+  private recordLeaveAck(fromAddress: string, { digestEntries }: Message): void {
     const { self } = this.cluster
     const isAcked = digestEntries.some(({ id, liveness }) => id === self.id && liveness === 'left')
-    if (self.hasLeft && isAcked) this.leaveAckedBy.add(from)
+    if (self.hasLeft && isAcked) this.leaveAckedBy.add(fromAddress)
   }
 
   private sendDigest(address: string): void {
-    const echo = this.proofsByAddress.get(address)
-    const proofs = this.proofs(address, echo ?? 0)
-    this.sendAll(address, [this.exchange.ask(proofs, echo === undefined)])
+    const echoedProof = this.proofsByAddress.get(address)
+    const proofs = this.buildProofs(address, echoedProof ?? 0)
+    this.sendAll(address, [this.exchange.buildRequest(proofs, echoedProof === undefined)])
   }
 
-  private proofs(address: string, echo: number): Pick<Message, 'proof' | 'echo'> {
-    return { proof: this.proof.issue(address, this.clock.nowMs), echo }
+  private buildProofs(
+    address: string,
+    echoedProof: number,
+  ): Pick<Message, 'proof' | 'echoedProof'> {
+    return { proof: this.addressValidator.issue(address, this.clock.nowMs), echoedProof }
   }
 
   private storeProof(address: string, proof: number): void {
     this.proofsByAddress.delete(address)
     this.proofsByAddress.set(address, proof)
     if (this.proofsByAddress.size <= NODES_MAX) return
-    for (const oldest of this.proofsByAddress.keys()) {
-      this.proofsByAddress.delete(oldest)
+    for (const oldestAddress of this.proofsByAddress.keys()) {
+      this.proofsByAddress.delete(oldestAddress)
       return
     }
   }

@@ -6,15 +6,15 @@ import { IdClaim } from './id-claim.ts'
 const CONFIG = { address: '10.0.0.1:8003', intervalMs: 100, unreachableAfterMaxMs: 10_000 }
 
 function digestEntry(id: string, heartbeat: number): DigestEntry {
-  return { id, generation: 1, life: 0, liveness: 'alive', version: 1, heartbeat }
+  return { id, generation: 1, refutationCount: 0, liveness: 'alive', version: 1, heartbeat }
 }
 
 function answerOf(digestEntries: readonly DigestEntry[], address?: string): Message {
-  const head = { kind: 'sync-answer', proof: 0, echo: 0, complete: false } as const
+  const head = { kind: 'sync-answer', proof: 0, echoedProof: 0, complete: false } as const
   const entry = { key: '_address', value: address ?? '', version: 1, deleted: false }
-  const delta = { from: 0, to: 1, gcWatermark: 0, entries: [entry] }
+  const delta = { fromVersion: 0, toVersion: 1, gcWatermark: 0, entries: [entry] }
   const nodeDeltas = address === undefined ? [] : [{ digestEntry: digestEntry('n', 1), delta }]
-  return { ...head, syncAdvised: false, digestEntries, nodeDeltas }
+  return { ...head, shouldSync: false, digestEntries, nodeDeltas }
 }
 
 test('IdClaim: a node ID can be claimed immediately if a cluster member does not know it', () => {

@@ -17,12 +17,12 @@ export interface Incarnation {
    */
   readonly generation: number
   /** The SWIM incarnation number: how many times this process has refuted being declared dead. */
-  readonly life: number
+  readonly refutationCount: number
 }
 
 /** Comparator for `sort`. Returns a negative number if `left` is older. */
 export function compareIncarnations(left: Incarnation, right: Incarnation): number {
-  return left.generation - right.generation || left.life - right.life
+  return left.generation - right.generation || left.refutationCount - right.refutationCount
 }
 
 /**
@@ -30,7 +30,7 @@ export function compareIncarnations(left: Incarnation, right: Incarnation): numb
  * incarnations of its generation.
  */
 export interface TerminatedIncarnation extends Incarnation {
-  readonly left: boolean
+  readonly hasLeft: boolean
 }
 
 /**
@@ -39,10 +39,13 @@ export interface TerminatedIncarnation extends Incarnation {
  */
 export function isTerminatedBy(
   incarnation: Incarnation,
-  terminated: TerminatedIncarnation,
+  terminatedIncarnation: TerminatedIncarnation,
 ): boolean {
-  if (incarnation.generation !== terminated.generation) {
-    return incarnation.generation < terminated.generation
+  if (incarnation.generation !== terminatedIncarnation.generation) {
+    return incarnation.generation < terminatedIncarnation.generation
   }
-  return terminated.left || incarnation.life <= terminated.life
+  return (
+    terminatedIncarnation.hasLeft ||
+    incarnation.refutationCount <= terminatedIncarnation.refutationCount
+  )
 }

@@ -21,7 +21,7 @@ function seen(changes: Partial<DigestEntry>): DigestEntry {
   return {
     id: 'n',
     generation: 100,
-    life: 0,
+    refutationCount: 0,
     liveness: 'alive',
     version: 2,
     heartbeat: 1,
@@ -33,9 +33,9 @@ test('LocalNode: refutes a report of its own death by incrementing its `life` co
   const node = newNode()
   const { state } = node
   node.observeDigestEntry(seen({ liveness: 'dead', version: 0 }))
-  expect(node.life).toBe(0)
+  expect(node.refutationCount).toBe(0)
   expect(node.refute(0)).toBe(true)
-  expect([node.generation, node.life]).toEqual([100, 1])
+  expect([node.generation, node.refutationCount]).toEqual([100, 1])
   expect(node.state).toBe(state)
 })
 
@@ -44,7 +44,7 @@ test.each([
   ['a higher generation that is dead', seen({ generation: 105, liveness: 'dead' })],
   ['that it left', seen({ liveness: 'left' })],
   ['a version that it never wrote', seen({ version: 3 })],
-  ['a life number that it never used', seen({ life: 1 })],
+  ['a life number that it never used', seen({ refutationCount: 1 })],
 ])(
   'LocalNode: bumps its generation and keeps its keys when a peer reports %s',
   (_what, digestEntry) => {
@@ -68,7 +68,10 @@ test.each([
 test.each([
   ['its current state', seen({})],
   ['an earlier generation', seen({ generation: 99, liveness: 'left' })],
-  ['the death of an earlier incarnation', seen({ liveness: 'dead', generation: 99, life: 7 })],
+  [
+    'the death of an earlier incarnation',
+    seen({ liveness: 'dead', generation: 99, refutationCount: 7 }),
+  ],
   ['a generation beyond the maximum', seen({ generation: Number.MAX_SAFE_INTEGER })],
 ])('LocalNode: keeps its incarnation when a peer reports %s', (_what, digestEntry) => {
   const node = newNode()
@@ -82,8 +85,13 @@ function hearOf(node: LocalNode, address: string, generation: number, started?: 
   if (started !== undefined) {
     entries.push({ key: '_started', value: String(started), version: 2, deleted: false })
   }
-  const to = entries.length
-  node.observeNodeDelta(seen({ generation, version: to }), { from: 0, to, gcWatermark: 0, entries })
+  const toVersion = entries.length
+  node.observeNodeDelta(seen({ generation, version: toVersion }), {
+    fromVersion: 0,
+    toVersion,
+    gcWatermark: 0,
+    entries,
+  })
 }
 
 test('LocalNode: the older of two processes with the same ID bumps its generation', () => {

@@ -41,7 +41,7 @@ export interface ConflictingProcess {
   readonly isOlder: boolean
 }
 
-interface Deletion {
+interface KeyTombstone {
   readonly version: number
   readonly nowMs: number
 }
@@ -68,7 +68,7 @@ export class LocalNode implements Incarnation {
   private incarnation: Incarnation
   private heartbeatCount = 1
   private hasDeparted = false
-  private readonly deletions: Deletion[] = []
+  private readonly tombstones: KeyTombstone[] = []
   private hasClaimedId = false
   private pendingConflict: ConflictingProcess | undefined
   private pendingIncarnation: Incarnation | undefined
@@ -85,7 +85,7 @@ export class LocalNode implements Incarnation {
     this.startGeneration = config.generation
     this.random = random
     this.keyTombstoneTtlMs = config.keyTombstoneTtlMs
-    this.incarnation = { generation: config.generation, life: 0 }
+    this.incarnation = { generation: config.generation, refutationCount: 0 }
     this.nodeState = new NodeState()
     this.nodeState.upsert(ADDRESS_KEY, config.address)
   }
@@ -98,8 +98,8 @@ export class LocalNode implements Incarnation {
     return this.incarnation.generation
   }
 
-  get life(): number {
-    return this.incarnation.life
+  get refutationCount(): number {
+    return this.incarnation.refutationCount
   }
 
   get heartbeat(): number {
@@ -137,7 +137,7 @@ export class LocalNode implements Incarnation {
   delete(key: string, nowMs: number): void {
     assert(!isReservedKey(key), 'the key is reserved for the gossip protocol')
     const entry = this.nodeState.delete(key)
-    if (entry !== undefined) this.deletions.push({ version: entry.version, nowMs })
+    if (entry !== undefined) this.tombstones.push({ version: entry.version, nowMs })
   }
 
   leave(): void {
@@ -154,12 +154,12 @@ export class LocalNode implements Incarnation {
    * not store the entry.
    */
   digestEntry(): DigestEntry {
-    const { id, generation, life, heartbeat } = this
+    const { id, generation, refutationCount, heartbeat } = this
     if (!this.hasClaimedId) {
-      return { id, generation: 0, life: 0, heartbeat: 0, liveness: 'alive', version: 0 }
+      return { id, generation: 0, refutationCount: 0, heartbeat: 0, liveness: 'alive', version: 0 }
     }
     const liveness = this.hasDeparted ? 'left' : 'alive'
-    return { id, generation, life, heartbeat, liveness, version: this.nodeState.version }
+    return { id, generation, refutationCount, heartbeat, liveness, version: this.nodeState.version }
   }
 
   /** Returns and clears the conflicting process detected since the last call, if any. */
@@ -184,10 +184,10 @@ export class LocalNode implements Incarnation {
    * process is using the ID.
    */
   observeNodeDelta(digestEntry: DigestEntry, delta: StateDelta): void {
-    if (!this.isNewerLiveProcess(digestEntry) || delta.from !== 0) return
+    if (!this.isNewerLiveProcess(digestEntry) || delta.fromVersion !== 0) return
     const keys = new Map(delta.entries.map(({ key, value }) => [key, value]))
     const address = keys.get(ADDRESS_KEY)
-    const isComplete = delta.entries.length > 1 || delta.to === digestEntry.version
+    const isComplete = delta.entries.length > 1 || delta.toVersion === digestEntry.version
     if (address === undefined || !isComplete) return
     if (address !== this.address) {
       const startGeneration = Number(keys.get(STARTED_KEY) ?? digestEntry.generation)
@@ -217,13 +217,18 @@ export class LocalNode implements Incarnation {
   }
 
   private scheduleRefutation(digestEntry: DigestEntry): void {
-    const next = this.getRefutingIncarnation(digestEntry)
-    if (next === undefined || this.hasDeparted || next.generation > GENERATION_MAX) return
+    const nextIncarnation = this.getRefutingIncarnation(digestEntry)
+    if (
+      nextIncarnation === undefined ||
+      this.hasDeparted ||
+      nextIncarnation.generation > GENERATION_MAX
+    )
+      return
     if (
       this.pendingIncarnation === undefined ||
-      next.generation >= this.pendingIncarnation.generation
+      nextIncarnation.generation >= this.pendingIncarnation.generation
     ) {
-      this.pendingIncarnation = next
+      this.pendingIncarnation = nextIncarnation
     }
   }
 
@@ -244,28 +249,29 @@ export class LocalNode implements Incarnation {
 
   /** Garbage-collects key tombstones that are old enough to have reached all connected peers. */
   collectTombstones(nowMs: number): void {
-    const firstRetainedIndex = this.deletions.findIndex(
-      (deletion) => deletion.nowMs > nowMs - this.keyTombstoneTtlMs,
+    const firstRetainedIndex = this.tombstones.findIndex(
+      (tombstone) => tombstone.nowMs > nowMs - this.keyTombstoneTtlMs,
     )
     this.collectOldestTombstones(
-      firstRetainedIndex === -1 ? this.deletions.length : firstRetainedIndex,
+      firstRetainedIndex === -1 ? this.tombstones.length : firstRetainedIndex,
     )
   }
 
   private getRefutingIncarnation(reportedEntry: DigestEntry): Incarnation | undefined {
-    const { generation, life } = this
+    const { generation, refutationCount } = this
     if (reportedEntry.generation < generation) return undefined
     const isForeign =
       reportedEntry.generation > generation ||
       reportedEntry.liveness === 'left' ||
-      reportedEntry.life > life ||
+      reportedEntry.refutationCount > refutationCount ||
       reportedEntry.version > this.nodeState.version
     if (isForeign) {
       const step = 1 + randomBelow(this.random, GENERATION_STEP_MAX)
-      return { generation: reportedEntry.generation + step, life: 0 }
+      return { generation: reportedEntry.generation + step, refutationCount: 0 }
     }
-    const isDeclaredDead = reportedEntry.liveness === 'dead' && reportedEntry.life === life
-    return isDeclaredDead ? { generation, life: life + 1 } : undefined
+    const isDeclaredDead =
+      reportedEntry.liveness === 'dead' && reportedEntry.refutationCount === refutationCount
+    return isDeclaredDead ? { generation, refutationCount: refutationCount + 1 } : undefined
   }
 
   /**
@@ -280,16 +286,16 @@ export class LocalNode implements Incarnation {
       if (!deleted) newState.upsert(key, value)
     }
     this.nodeState = newState
-    this.deletions.length = 0
+    this.tombstones.length = 0
   }
 
   private evictTombstones(): boolean {
-    this.collectOldestTombstones(Math.ceil(this.deletions.length / 2))
+    this.collectOldestTombstones(Math.ceil(this.tombstones.length / 2))
     return this.nodeState.size < ENTRIES_PER_NODE_MAX
   }
 
   private collectOldestTombstones(count: number): void {
-    const last = this.deletions.splice(0, count).at(-1)
-    if (last !== undefined) this.nodeState.collectTombstones(last.version)
+    const lastCollected = this.tombstones.splice(0, count).at(-1)
+    if (lastCollected !== undefined) this.nodeState.collectTombstones(lastCollected.version)
   }
 }

@@ -3,12 +3,12 @@ import { expect, test } from 'vitest'
 import { NodeState, type StateDelta } from './node-state.ts'
 
 function deltaFrom(owner: NodeState, readerVersion: number, limit = Infinity): StateDelta {
-  const from = readerVersion < owner.gcWatermark ? 0 : readerVersion
-  const all = [...owner.entriesAfter(from)]
+  const fromVersion = readerVersion < owner.gcWatermark ? 0 : readerVersion
+  const all = [...owner.entriesAfter(fromVersion)]
   const entries = all.slice(0, limit)
   const isWhole = entries.length === all.length
-  const to = isWhole ? owner.version : (entries.at(-1)?.version ?? from)
-  return { from, to, gcWatermark: owner.gcWatermark, entries }
+  const toVersion = isWhole ? owner.version : (entries.at(-1)?.version ?? fromVersion)
+  return { fromVersion, toVersion, gcWatermark: owner.gcWatermark, entries }
 }
 
 function live(state: NodeState): Map<string, string> {

@@ -4,8 +4,8 @@ import type { Entry } from './entry.ts'
 
 /** A node's changes in the version range `(from, to]`, oldest first. */
 export interface StateDelta {
-  readonly from: number
-  readonly to: number
+  readonly fromVersion: number
+  readonly toVersion: number
   /**
    * Tombstones up to this version have been garbage-collected. A receiver that is below this
    * version can apply the delta only if it is a full snapshot (`from` is 0).
@@ -101,7 +101,7 @@ export class NodeState {
    * stale or would leave a version gap.
    */
   apply(delta: StateDelta): readonly Entry[] {
-    if (delta.to <= this.lastVersion || delta.from > this.lastVersion) return []
+    if (delta.toVersion <= this.lastVersion || delta.fromVersion > this.lastVersion) return []
     if (this.lastVersion < delta.gcWatermark) return this.applySnapshot(delta)
     const changedEntries = this.applyEntries(delta)
     this.collectTombstones(Math.min(delta.gcWatermark, this.lastVersion))
@@ -117,13 +117,13 @@ export class NodeState {
       this.put(entry)
       if (oldValue !== this.get(entry.key)) changedEntries.push(entry)
     }
-    this.lastVersion = delta.to
+    this.lastVersion = delta.toVersion
     return changedEntries
   }
 
   /** Replaces an outdated replica with a snapshot. Keys missing from the snapshot are deleted. */
   private applySnapshot(delta: StateDelta): readonly Entry[] {
-    const isSnapshot = delta.from === 0 && delta.to >= delta.gcWatermark
+    const isSnapshot = delta.fromVersion === 0 && delta.toVersion >= delta.gcWatermark
     if (!isSnapshot || delta.entries.length > ENTRIES_PER_NODE_MAX) return []
     const snapshotKeys = new Set(delta.entries.map((entry) => entry.key))
     const removedEntries = [...this.keys.values()].filter((entry) => !snapshotKeys.has(entry.key))
@@ -136,7 +136,7 @@ export class NodeState {
       this.put(entry)
       if (oldValue !== this.get(entry.key)) changedEntries.push(entry)
     }
-    this.lastVersion = delta.to
+    this.lastVersion = delta.toVersion
     this.gcVersion = delta.gcWatermark
     this.rebuildLog()
     return changedEntries

@@ -4,7 +4,7 @@ import type { DigestEntry } from './digest.ts'
 import { NodeState } from './node-state.ts'
 import { PacketBatch } from './packet-batch.ts'
 
-const HEAD = { kind: 'push', proof: 1, echo: 2 } as const
+const HEAD = { kind: 'push', proof: 1, echoedProof: 2 } as const
 
 function bigState(): NodeState {
   const state = new NodeState()
@@ -14,7 +14,7 @@ function bigState(): NodeState {
 
 function digestEntryOf(state: NodeState): DigestEntry {
   const { version } = state
-  return { id: 'n', generation: 1, life: 0, liveness: 'alive', version, heartbeat: 1 }
+  return { id: 'n', generation: 1, refutationCount: 0, liveness: 'alive', version, heartbeat: 1 }
 }
 
 test('PacketBatch: splits a large node delta across packets', () => {
@@ -37,7 +37,7 @@ test('PacketBatch: drops changes that exceed the maximum number of packets', () 
   expect(row.writeNodeDelta(digestEntryOf(state), state, 0)).toBe(false)
   const packets = row.finish().map((packet) => decodeMessage(packet))
   expect(packets).toHaveLength(2)
-  expect(packets.some((packet) => packet?.syncAdvised)).toBe(false)
+  expect(packets.some((packet) => packet?.shouldSync)).toBe(false)
 })
 
 test.each([
@@ -52,6 +52,6 @@ test.each([
     for (let i = 0; i < digestEntries; i++) row.digestEntry(digestEntryOf(state))
     expect(row.writeNodeDelta(digestEntryOf(state), state, 0)).toBe(false)
     expect(row.isEmpty).toBe(false)
-    expect(row.finish().map((packet) => decodeMessage(packet)?.syncAdvised)).toEqual([true])
+    expect(row.finish().map((packet) => decodeMessage(packet)?.shouldSync)).toEqual([true])
   },
 )

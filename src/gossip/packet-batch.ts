@@ -17,16 +17,16 @@ export interface BatchLimits {
  * next exchange.
  */
 export class PacketBatch {
-  private readonly header: Pick<Message, 'kind' | 'proof' | 'echo'>
+  private readonly header: Pick<Message, 'kind' | 'proof' | 'echoedProof'>
   private readonly limits: BatchLimits
   private readonly counters: ItemCounters | undefined
   private readonly fullPackets: MessageWriter[] = []
   private currentPacket: MessageWriter
-  private isSyncAdvised = false
+  private shouldSync = false
 
   /** `counters` is incremented for each item written. */
   constructor(
-    header: Pick<Message, 'kind' | 'proof' | 'echo'>,
+    header: Pick<Message, 'kind' | 'proof' | 'echoedProof'>,
     limits: BatchLimits,
     counters?: ItemCounters,
   ) {
@@ -54,7 +54,7 @@ export class PacketBatch {
       reachedVersion = this.currentPacket.writeNodeDelta(digestEntry, state, reachedVersion)
       if (reachedVersion >= state.version) return true
       if (!this.currentPacket.isEmpty && this.startNextPacket()) continue
-      if (reachedVersion < state.gcWatermark) this.adviseSync()
+      if (reachedVersion < state.gcWatermark) this.recommendSync()
       return false
     }
   }
@@ -66,12 +66,12 @@ export class PacketBatch {
 
   /** Whether the batch has nothing to send: no items, and no request to sync over TCP. */
   get isEmpty(): boolean {
-    return this.fullPackets.length === 0 && this.currentPacket.isEmpty && !this.isSyncAdvised
+    return this.fullPackets.length === 0 && this.currentPacket.isEmpty && !this.shouldSync
   }
 
-  private adviseSync(): void {
-    this.isSyncAdvised = true
-    this.currentPacket.adviseSync()
+  private recommendSync(): void {
+    this.shouldSync = true
+    this.currentPacket.recommendSync()
   }
 
   private startNextPacket(): boolean {

@@ -13,7 +13,7 @@ const CONFIG: GossipConfig = {
 const SILENCE_MS = 60_000
 
 function digestEntry(heartbeat: number): DigestEntry {
-  return { id: 'n2', generation: 1, life: 0, liveness: 'alive', version: 1, heartbeat }
+  return { id: 'n2', generation: 1, refutationCount: 0, liveness: 'alive', version: 1, heartbeat }
 }
 
 /** A peer whose heartbeats arrived every 100 ms for 2 s, up to heartbeat 20. */

@@ -25,7 +25,7 @@ export class Peer implements Incarnation {
   readonly generation: number
   readonly state = new NodeState()
   private readonly detector: FailureDetector
-  private currentLife: number
+  private currentRefutationCount: number
   private currentStatus: PeerStatus = 'reachable'
   private statusChangedAtMs: number
   private lastHeartbeat: number
@@ -37,14 +37,14 @@ export class Peer implements Incarnation {
   constructor(digestEntry: DigestEntry, config: GossipConfig, nowMs: number) {
     this.id = digestEntry.id
     this.generation = digestEntry.generation
-    this.currentLife = digestEntry.life
+    this.currentRefutationCount = digestEntry.refutationCount
     this.lastHeartbeat = digestEntry.heartbeat
     this.statusChangedAtMs = nowMs
     this.detector = new FailureDetector(config, nowMs)
   }
 
-  get life(): number {
-    return this.currentLife
+  get refutationCount(): number {
+    return this.currentRefutationCount
   }
 
   get status(): PeerStatus {
@@ -71,8 +71,8 @@ export class Peer implements Incarnation {
 
   digestEntry(): DigestEntry {
     const liveness = this.currentStatus === 'left' ? 'left' : 'alive'
-    const { id, generation, life, confirmedHeartbeat: heartbeat } = this
-    return { id, generation, life, heartbeat, liveness, version: this.state.version }
+    const { id, generation, refutationCount, confirmedHeartbeat: heartbeat } = this
+    return { id, generation, refutationCount, heartbeat, liveness, version: this.state.version }
   }
 
   /**
@@ -81,7 +81,7 @@ export class Peer implements Incarnation {
    */
   observeDigestEntry(digestEntry: DigestEntry, nowMs: number, isFresh: boolean): boolean {
     if (this.currentStatus === 'left') return false
-    this.currentLife = Math.max(this.currentLife, digestEntry.life)
+    this.currentRefutationCount = Math.max(this.currentRefutationCount, digestEntry.refutationCount)
     if (digestEntry.heartbeat <= this.lastHeartbeat) return false
     this.lastHeartbeat = digestEntry.heartbeat
     this.hasFreshHeartbeat ||= isFresh

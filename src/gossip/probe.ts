@@ -18,7 +18,7 @@ const REQUEST_BYTES_MAX = 64
 export function buildProbeRequest(): Uint8Array {
   const counters = { digestEntries: 0, entries: 0 }
   return new MessageWriter(
-    { kind: 'sync-ask', proof: 0, echo: 0 },
+    { kind: 'sync-ask', proof: 0, echoedProof: 0 },
     REQUEST_BYTES_MAX,
     counters,
   ).finish()

@@ -87,7 +87,9 @@ export class RejoinScheduler {
   deadAddresses(): string[] {
     const connectedAddresses = this.getConnectedAddresses()
     return [...this.cluster.tombstones.values()]
-      .filter(({ left, address }) => !left && address !== '' && !connectedAddresses.has(address))
+      .filter(
+        ({ hasLeft, address }) => !hasLeft && address !== '' && !connectedAddresses.has(address),
+      )
       .map((tombstone) => tombstone.address)
   }
 

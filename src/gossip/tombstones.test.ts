@@ -6,8 +6,8 @@ import { Tombstones, type Tombstone } from './tombstones.ts'
 const ending = fc.record({
   id: fc.constant('n'),
   generation: fc.nat({ max: 4 }),
-  life: fc.nat({ max: 4 }),
-  left: fc.boolean(),
+  refutationCount: fc.nat({ max: 4 }),
+  hasLeft: fc.boolean(),
   address: fc.constant('10.0.0.1:1'),
   since: fc.constant(0),
 })
@@ -17,7 +17,8 @@ function buried(endings: readonly Tombstone[]): boolean[] {
   for (const one of endings) tombstones.add(one)
   const covered: boolean[] = []
   for (let generation = 0; generation < 6; generation++) {
-    for (let life = 0; life < 6; life++) covered.push(tombstones.covers('n', { generation, life }))
+    for (let refutationCount = 0; refutationCount < 6; refutationCount++)
+      covered.push(tombstones.covers('n', { generation, refutationCount }))
   }
   return covered
 }
@@ -37,19 +38,26 @@ test('Tombstones: the set of incarnations marked as gone does not depend on inse
 test("Tombstones: a dead node's tombstone covers incarnations up to its own, and a graceful leave covers the whole generation", () => {
   const tombstones = new Tombstones()
   const one = { address: '', since: 0, generation: 7 }
-  tombstones.add({ ...one, id: 'died', life: 2, left: false })
-  tombstones.add({ ...one, id: 'went', life: 0, left: true })
-  expect(tombstones.covers('died', { generation: 7, life: 2 })).toBe(true)
-  expect(tombstones.covers('died', { generation: 7, life: 3 })).toBe(false)
-  expect(tombstones.covers('died', { generation: 6, life: 9 })).toBe(true)
-  expect(tombstones.covers('went', { generation: 7, life: 9 })).toBe(true)
-  expect(tombstones.covers('went', { generation: 8, life: 0 })).toBe(false)
+  tombstones.add({ ...one, id: 'died', refutationCount: 2, hasLeft: false })
+  tombstones.add({ ...one, id: 'went', refutationCount: 0, hasLeft: true })
+  expect(tombstones.covers('died', { generation: 7, refutationCount: 2 })).toBe(true)
+  expect(tombstones.covers('died', { generation: 7, refutationCount: 3 })).toBe(false)
+  expect(tombstones.covers('died', { generation: 6, refutationCount: 9 })).toBe(true)
+  expect(tombstones.covers('went', { generation: 7, refutationCount: 9 })).toBe(true)
+  expect(tombstones.covers('went', { generation: 8, refutationCount: 0 })).toBe(false)
 })
 
 test('Tombstones: the oldest entry is evicted at capacity', () => {
   const tombstones = new Tombstones()
   for (let i = 0; i < TOMBSTONES_MAX + 5; i++) {
-    tombstones.add({ id: `n${i}`, generation: 1, life: 0, left: false, address: '', since: i })
+    tombstones.add({
+      id: `n${i}`,
+      generation: 1,
+      refutationCount: 0,
+      hasLeft: false,
+      address: '',
+      since: i,
+    })
   }
   expect(tombstones.size).toBe(TOMBSTONES_MAX)
   expect(tombstones.get('n4')).toBeUndefined()

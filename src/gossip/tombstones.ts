@@ -43,11 +43,13 @@ export class Tombstones {
 
   /** Adds a tombstone, unless a newer one already exists for the node. */
   add(tombstone: Tombstone): void {
-    const existing = this.byId.get(tombstone.id)
-    if (existing !== undefined && isRedundant(existing, tombstone)) return
-    const left = tombstone.left || (existing?.left === true && isTerminatedBy(tombstone, existing))
+    const existingTombstone = this.byId.get(tombstone.id)
+    if (existingTombstone !== undefined && isRedundant(existingTombstone, tombstone)) return
+    const hasLeft =
+      tombstone.hasLeft ||
+      (existingTombstone?.hasLeft === true && isTerminatedBy(tombstone, existingTombstone))
     this.byId.delete(tombstone.id)
-    this.byId.set(tombstone.id, { ...tombstone, left })
+    this.byId.set(tombstone.id, { ...tombstone, hasLeft })
   }
 
   /** Removes tombstones created before `cutoffMs`. */
@@ -59,9 +61,14 @@ export class Tombstones {
   }
 }
 
-function isRedundant(existing: Tombstone, next: Tombstone): boolean {
-  if (existing.generation === next.generation && next.left && !existing.left) return false
-  return existing.left
-    ? existing.generation >= next.generation
-    : compareIncarnations(existing, next) >= 0
+function isRedundant(existingTombstone: Tombstone, incoming: Tombstone): boolean {
+  if (
+    existingTombstone.generation === incoming.generation &&
+    incoming.hasLeft &&
+    !existingTombstone.hasLeft
+  )
+    return false
+  return existingTombstone.hasLeft
+    ? existingTombstone.generation >= incoming.generation
+    : compareIncarnations(existingTombstone, incoming) >= 0
 }

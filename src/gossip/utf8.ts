@@ -13,9 +13,9 @@ const CODE_POINT_MIN = [0, 0, 0x80, 0x800, 0x10000] as const
 export function utf8Length(text: string): number {
   let length = 0
   for (let i = 0; i < text.length; i++) {
-    const unit = text.charCodeAt(i)
-    if (unit < 0x80) length += 1
-    else if (unit < 0x800) length += 2
+    const codeUnit = text.charCodeAt(i)
+    if (codeUnit < 0x80) length += 1
+    else if (codeUnit < 0x800) length += 2
     else if (isSurrogatePair(text, i)) {
       length += 4
       i += 1
@@ -26,32 +26,38 @@ export function utf8Length(text: string): number {
 
 /** Encodes `text` into `target` at `offset`. There must be room for `utf8Length(text)` bytes. */
 export function writeUtf8(text: string, target: Uint8Array, offset: number): void {
-  let at = offset
+  let position = offset
   for (let i = 0; i < text.length; i++) {
-    const unit = text.charCodeAt(i)
-    if (unit < 0x80) target[at++] = unit
+    const codeUnit = text.charCodeAt(i)
+    if (codeUnit < 0x80) target[position++] = codeUnit
     else if (isSurrogatePair(text, i)) {
-      at = writeSequence(text.codePointAt(i) as number, 4, target, at)
+      position = writeSequence(text.codePointAt(i) as number, 4, target, position)
       i += 1
-    } else if (unit < 0x800) at = writeSequence(unit, 2, target, at)
-    else at = writeSequence(isSurrogate(unit) ? REPLACEMENT_CHARACTER : unit, 3, target, at)
+    } else if (codeUnit < 0x800) position = writeSequence(codeUnit, 2, target, position)
+    else
+      position = writeSequence(
+        isSurrogate(codeUnit) ? REPLACEMENT_CHARACTER : codeUnit,
+        3,
+        target,
+        position,
+      )
   }
 }
 
 /** Decodes `bytes[start, end)`. Returns undefined if the bytes are not valid UTF-8. */
 export function readUtf8(bytes: Uint8Array, start: number, end: number): string | undefined {
   let text = ''
-  let at = start
-  while (at < end) {
-    const lead = bytes[at] as number
-    if (lead < 0x80) {
-      text += String.fromCharCode(lead)
-      at += 1
+  let position = start
+  while (position < end) {
+    const leadByte = bytes[position] as number
+    if (leadByte < 0x80) {
+      text += String.fromCharCode(leadByte)
+      position += 1
       continue
     }
-    const length = sequenceLength(lead)
-    if (length === 0 || at + length > end) return undefined
-    const codePoint = readSequence(bytes, at, length)
+    const length = sequenceLength(leadByte)
+    if (length === 0 || position + length > end) return undefined
+    const codePoint = readSequence(bytes, position, length)
     if (
       codePoint < (CODE_POINT_MIN[length] as number) ||
       codePoint > 0x10ffff ||
@@ -60,7 +66,7 @@ export function readUtf8(bytes: Uint8Array, start: number, end: number): string 
       return undefined
     }
     text += String.fromCodePoint(codePoint)
-    at += length
+    position += length
   }
   return text
 }
@@ -72,8 +78,8 @@ function writeSequence(
   offset: number,
 ): number {
   let rest = codePoint
-  for (let at = offset + length - 1; at > offset; at--) {
-    target[at] = 0x80 | (rest & 0x3f)
+  for (let position = offset + length - 1; position > offset; position--) {
+    target[position] = 0x80 | (rest & 0x3f)
     rest >>= 6
   }
   target[offset] = ((0xf00 >> length) & 0xff) | rest
@@ -81,30 +87,30 @@ function writeSequence(
 }
 
 /** Returns the sequence length that a lead byte indicates, or 0 if it is not a valid lead byte. */
-function sequenceLength(lead: number): number {
-  if (lead >= 0xc2 && lead < 0xe0) return 2
-  if (lead >= 0xe0 && lead < 0xf0) return 3
-  return lead >= 0xf0 && lead < 0xf5 ? 4 : 0
+function sequenceLength(leadByte: number): number {
+  if (leadByte >= 0xc2 && leadByte < 0xe0) return 2
+  if (leadByte >= 0xe0 && leadByte < 0xf0) return 3
+  return leadByte >= 0xf0 && leadByte < 0xf5 ? 4 : 0
 }
 
 /** Decodes one multi-byte sequence. Returns -1 if a continuation byte is invalid. */
-function readSequence(bytes: Uint8Array, at: number, length: number): number {
-  let codePoint = (bytes[at] as number) & (0x7f >> length)
+function readSequence(bytes: Uint8Array, position: number, length: number): number {
+  let codePoint = (bytes[position] as number) & (0x7f >> length)
   for (let i = 1; i < length; i++) {
-    const byte = bytes[at + i] as number
+    const byte = bytes[position + i] as number
     if ((byte & 0xc0) !== 0x80) return -1
     codePoint = (codePoint << 6) | (byte & 0x3f)
   }
   return codePoint
 }
 
-function isSurrogate(unit: number): boolean {
-  return unit >= 0xd800 && unit < 0xe000
+function isSurrogate(codeUnit: number): boolean {
+  return codeUnit >= 0xd800 && codeUnit < 0xe000
 }
 
 function isSurrogatePair(text: string, index: number): boolean {
-  const unit = text.charCodeAt(index)
-  if (unit < 0xd800 || unit >= 0xdc00) return false
+  const codeUnit = text.charCodeAt(index)
+  if (codeUnit < 0xd800 || codeUnit >= 0xdc00) return false
   const next = text.charCodeAt(index + 1)
   return next >= 0xdc00 && next < 0xe000
 }

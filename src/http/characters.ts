@@ -2,17 +2,17 @@
  * Characters allowed in tokens (RFC 9110 §5.6). Each character class is a bit flag in a lookup
  * table indexed by latin1 code.
  */
-export const TOKEN = 1
+export const TOKEN_CLASS = 1
 /**
  * Characters allowed in header values and reason phrases: HTAB, SP, visible ASCII, and obs-text
  * (0x80 and above).
  */
-export const TEXT = 2
+export const TEXT_CLASS = 2
 /**
  * Characters allowed in request targets: all visible characters. RFC 3986 forbids raw UTF-8, but
  * clients send it.
  */
-export const TARGET = 4
+export const TARGET_CLASS = 4
 
 export const HTAB = 0x09
 export const LF = 0x0a
@@ -24,18 +24,18 @@ export const COLON = 0x3a
 /** Regular expression source that matches an HTTP token. */
 export const TOKEN_PATTERN = "[!#$%&'*+\\-.^_`|~0-9A-Za-z]+"
 
-const CLASSES = Uint8Array.from({ length: 256 }, (_, code) => {
-  const visible = (code > SP && code < 0x7f) || code >= 0x80
+const CHARACTER_CLASSES = Uint8Array.from({ length: 256 }, (_, code) => {
+  const isVisible = (code > SP && code < 0x7f) || code >= 0x80
   const token = new RegExp(TOKEN_PATTERN).test(String.fromCharCode(code))
-  const text = visible || code === SP || code === HTAB
-  return (token ? TOKEN : 0) | (text ? TEXT : 0) | (visible ? TARGET : 0)
+  const text = isVisible || code === SP || code === HTAB
+  return (token ? TOKEN_CLASS : 0) | (text ? TEXT_CLASS : 0) | (isVisible ? TARGET_CLASS : 0)
 })
 
 /** Returns the index of the first character at or after `from` that is not in `characterClass`. */
 export function skipClass(text: string, from: number, characterClass: number): number {
-  let at = from
-  while (at < text.length && isInClass(text.charCodeAt(at), characterClass)) at += 1
-  return at
+  let index = from
+  while (index < text.length && isInClass(text.charCodeAt(index), characterClass)) index += 1
+  return index
 }
 
 /** Whether every character is in `characterClass`. True for an empty string. */
@@ -44,21 +44,21 @@ export function isAllInClass(text: string, characterClass: number): boolean {
 }
 
 export function isToken(text: string): boolean {
-  return text !== '' && isAllInClass(text, TOKEN)
+  return text !== '' && isAllInClass(text, TOKEN_CLASS)
 }
 
 /** Returns the index of the first character at or after `from` that is neither SP nor HTAB. */
 export function skipWhitespace(text: string, from: number): number {
-  let at = from
-  while (isWhitespace(text.charCodeAt(at))) at += 1
-  return at
+  let index = from
+  while (isWhitespace(text.charCodeAt(index))) index += 1
+  return index
 }
 
 /** Returns the end index of the range [start, end) with trailing SP and HTAB removed. */
 export function findTrimmedEnd(text: string, start: number, end: number): number {
-  let at = end
-  while (at > start && isWhitespace(text.charCodeAt(at - 1))) at -= 1
-  return at
+  let index = end
+  while (index > start && isWhitespace(text.charCodeAt(index - 1))) index -= 1
+  return index
 }
 
 export function isWhitespace(code: number): boolean {
@@ -67,5 +67,5 @@ export function isWhitespace(code: number): boolean {
 
 /** Whether a character is in `characterClass`. Characters outside latin1 are in no class. */
 function isInClass(code: number, characterClass: number): boolean {
-  return code < 256 && ((CLASSES[code] as number) & characterClass) !== 0
+  return code < 256 && ((CHARACTER_CLASSES[code] as number) & characterClass) !== 0
 }

@@ -6,10 +6,19 @@ import { type RawHeaders, headerValue, headerValues, isHeader } from './headers.
  * CredSSP (MS-WSMV). They violate RFC 9110 §11.2: a proxy that pools connections across clients
  * would also share the authenticated session.
  */
-const SCHEMES: readonly string[] = ['ntlm', 'negotiate', 'nego2', 'kerberos', 'credssp']
+const CONNECTION_BOUND_SCHEMES: readonly string[] = [
+  'ntlm',
+  'negotiate',
+  'nego2',
+  'kerberos',
+  'credssp',
+]
 
 /** Matches one of SCHEMES in a challenge list. One header may carry several (RFC 9110 §11.6.1). */
-const CHALLENGE_PATTERN = new RegExp(`(?:^|[,\\s])(?:${SCHEMES.join('|')})(?:$|[,\\s])`, 'i')
+const CHALLENGE_PATTERN = new RegExp(
+  `(?:^|[,\\s])(?:${CONNECTION_BOUND_SCHEMES.join('|')})(?:$|[,\\s])`,
+  'i',
+)
 
 /** Whether the string has the format of a connection ID: 128 random bits in hex. */
 export function isConnectionId(text: string): boolean {
@@ -42,7 +51,7 @@ export function offersConnectionBoundAuth(headers: Readonly<RawHeaders>): boolea
 const AUTHORIZATION = 'authorization'
 
 function isConnectionBoundScheme(credentials: string): boolean {
-  const space = credentials.search(/[ \t]/)
-  const scheme = space === -1 ? credentials : credentials.slice(0, space)
-  return SCHEMES.includes(scheme.toLowerCase())
+  const spaceIndex = credentials.search(/[ \t]/)
+  const scheme = spaceIndex === -1 ? credentials : credentials.slice(0, spaceIndex)
+  return CONNECTION_BOUND_SCHEMES.includes(scheme.toLowerCase())
 }

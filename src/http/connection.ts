@@ -29,10 +29,11 @@ const COMMON_VALUES: ReadonlyMap<string, ConnectionOptions> = new Map([
 
 /** Parses all Connection headers of a message. */
 export function parseConnectionOptions(headers: Readonly<RawHeaders>): ConnectionOptions {
-  const first = headerValue(headers, 'connection')
-  if (first === undefined) return NO_OPTIONS
-  const precomputed = COMMON_VALUES.get(first)
-  if (precomputed !== undefined && headerCount(headers, 'connection') === 1) return precomputed
+  const firstValue = headerValue(headers, 'connection')
+  if (firstValue === undefined) return NO_OPTIONS
+  const precomputedOptions = COMMON_VALUES.get(firstValue)
+  if (precomputedOptions !== undefined && headerCount(headers, 'connection') === 1)
+    return precomputedOptions
   const names = new Set(headerListItems(headers, 'connection'))
   return {
     close: names.delete('close'),

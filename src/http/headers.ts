@@ -20,18 +20,18 @@ export function isHeader(name: string, lowerName: string): boolean {
   const { length } = lowerName
   if (name.length !== length) return false
   for (let i = 0; i < length; i++) {
-    const lower = lowerName.charCodeAt(i)
+    const lowerCode = lowerName.charCodeAt(i)
     const code = name.charCodeAt(i)
-    if (code === lower) continue
+    if (code === lowerCode) continue
     const isUpper = code >= UPPER_A && code <= UPPER_Z
-    if (!isUpper || code + TO_LOWER !== lower) return false
+    if (!isUpper || code + CASE_OFFSET !== lowerCode) return false
   }
   return true
 }
 
 const UPPER_A = 0x41
 const UPPER_Z = 0x5a
-const TO_LOWER = 0x20
+const CASE_OFFSET = 0x20
 
 /** Returns the value of the first header with the given name. */
 export function headerValue(headers: Readonly<RawHeaders>, lowerName: string): string | undefined {
@@ -81,8 +81,8 @@ export function headerListItems(headers: Readonly<RawHeaders>, lowerName: string
     for (let start = 0; start < value.length; start++) {
       const code = value.charCodeAt(start)
       if (code === COMMA || isWhitespace(code)) continue
-      const comma = value.indexOf(',', start)
-      const end = comma === -1 ? value.length : comma
+      const commaIndex = value.indexOf(',', start)
+      const end = commaIndex === -1 ? value.length : commaIndex
       items.push(value.slice(start, findTrimmedEnd(value, start, end)).toLowerCase())
       start = end
     }
@@ -112,8 +112,8 @@ export function requestHeadBytes(
   headers: Readonly<RawHeaders>,
 ): number {
   const lines = (headers.length / 2) * HEADER_LINE_OVERHEAD_BYTES
-  const requestLine = method.length + target.length + REQUEST_LINE_OVERHEAD_BYTES
-  return requestLine + headerTextBytes(headers) + lines + LINE_END_BYTES
+  const requestLineBytes = method.length + target.length + REQUEST_LINE_OVERHEAD_BYTES
+  return requestLineBytes + headerTextBytes(headers) + lines + LINE_END_BYTES
 }
 
 /** Returns the total length of all header names and values. */

@@ -56,18 +56,21 @@ const KEEP_NONE = (): boolean => false
  */
 export function withoutHopByHop(
   headers: Readonly<RawHeaders>,
-  keep: (lowerName: string) => boolean = KEEP_NONE,
+  shouldKeep: (lowerName: string) => boolean = KEEP_NONE,
 ): RawHeaders {
   const { names } = parseConnectionOptions(headers)
   const forwardedHeaders: RawHeaders = []
-  let teSeen = false
+  let hasSeenTe = false
   for (let i = 0; i < headers.length; i += 2) {
     const name = headers[i] as string
     if (name.length === 2 && isHeader(name, 'te')) {
-      if (!teSeen && headerListItems(headers, 'te').includes('trailers'))
+      if (!hasSeenTe && headerListItems(headers, 'te').includes('trailers'))
         forwardedHeaders.push(name, 'trailers')
-      teSeen = true
-    } else if (!isHopByHop(name) && (names.size === 0 || !isListedForRemoval(name, names, keep))) {
+      hasSeenTe = true
+    } else if (
+      !isHopByHop(name) &&
+      (names.size === 0 || !isListedForRemoval(name, names, shouldKeep))
+    ) {
       forwardedHeaders.push(name, headers[i + 1] as string)
     }
   }
@@ -82,8 +85,8 @@ export function withoutHopByHop(
 export function getUpgradeProtocols(headers: Readonly<RawHeaders>): string | undefined {
   if (!parseConnectionOptions(headers).upgrade) return undefined
   const protocols = headerValues(headers, 'upgrade').join(', ')
-  const allowed = /h2c/i.test(protocols) ? withoutH2c(protocols) : protocols
-  return allowed === '' ? undefined : allowed
+  const allowedProtocols = /h2c/i.test(protocols) ? withoutH2c(protocols) : protocols
+  return allowedProtocols === '' ? undefined : allowedProtocols
 }
 
 /** Removes h2c and its draft versions (such as `h2c-14`) from an Upgrade header value. */
@@ -96,8 +99,8 @@ function withoutH2c(protocols: string): string {
 function isListedForRemoval(
   name: string,
   names: ReadonlySet<string>,
-  keep: (lowerName: string) => boolean,
+  shouldKeep: (lowerName: string) => boolean,
 ): boolean {
   const lowerName = name.toLowerCase()
-  return names.has(lowerName) && !PROTECTED_HEADERS.has(lowerName) && !keep(lowerName)
+  return names.has(lowerName) && !PROTECTED_HEADERS.has(lowerName) && !shouldKeep(lowerName)
 }

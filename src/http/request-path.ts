@@ -47,12 +47,12 @@ export function parseRequestPath(target: string): RequestPath {
   if (PLAIN_PATH.test(path)) return { segments: rawSegments, isAmbiguous: false }
   const segments = rawSegments.map((segment) => decodeSegment(segment))
   // Some services normalize full-width characters to their ASCII equivalents.
-  const normalized = segments.map((segment) => segment.normalize('NFKC'))
-  const ambiguousIndex = normalized.findIndex(
+  const normalizedSegments = segments.map((segment) => segment.normalize('NFKC'))
+  const ambiguousIndex = normalizedSegments.findIndex(
     (segment, i) => AMBIGUOUS_SEGMENT.test(segment) || /%2e/i.test(rawSegments[i] ?? ''),
   )
   if (ambiguousIndex < 0) return { segments, isAmbiguous: false }
-  if (POSSIBLE_TRAVERSAL.test(normalized.slice(ambiguousIndex).join('/'))) return ANY_PATH
+  if (POSSIBLE_TRAVERSAL.test(normalizedSegments.slice(ambiguousIndex).join('/'))) return ANY_PATH
   return { segments: segments.slice(0, ambiguousIndex), isAmbiguous: true }
 }
 

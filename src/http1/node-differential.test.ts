@@ -342,7 +342,7 @@ function ourTolerantResponse(bytes: Uint8Array, method: string, size: number) {
   let body = ''
   let trailers: RawHeaders = []
   const sink = {
-    informational: () => {},
+    onInformational: () => {},
     head: (final: ResponseHead) => (head = final),
     data: (piece: Uint8Array) => (body += textOf(piece)),
     end: (fields: RawHeaders) => (trailers = fields),

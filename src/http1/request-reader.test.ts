@@ -35,7 +35,7 @@ function readAll(pieces: readonly string[], refusesAt?: string) {
   for (const piece of pieces) {
     let rest: Uint8Array = Buffer.from(piece, 'latin1')
     while (rest.length > 0) {
-      if (requests.isDone) requests.next()
+      if (requests.isDone) requests.readNextRequest()
       rest = requests.push(rest)
     }
   }

@@ -3,7 +3,7 @@ import { BodyDecoder } from './body/body-decoder.ts'
 import type { BodyHandler } from './body/body-decoder.ts'
 import { requestBodyFraming } from './body/body-framing.ts'
 import type { BodyFraming } from './body/body-framing.ts'
-import { CR, isAllInClass, LF, TOKEN } from '../http/characters.ts'
+import { CR, isAllInClass, LF, TOKEN_CLASS } from '../http/characters.ts'
 import type { RawHeaders } from '../http/headers.ts'
 import { parseRequestLines } from './head/head-parser.ts'
 import type { RequestHead } from './head/head-parser.ts'
@@ -66,7 +66,7 @@ export class RequestReader {
   }
 
   /** Resets the reader for the next request. */
-  next(): void {
+  readNextRequest(): void {
     assert(this.state === 'done', 'the previous request must have been read completely')
     this.state = 'head'
     this.body = undefined
@@ -156,11 +156,11 @@ export class RequestReader {
 
 /** Skips leading CRs and LFs. Legacy clients send an empty line after a body (RFC 9112 §2.2). */
 function skipLineEnds(chunk: Uint8Array): number {
-  let at = 0
-  while (chunk[at] === CR || chunk[at] === LF) at += 1
-  return at
+  let offset = 0
+  while (chunk[offset] === CR || chunk[offset] === LF) offset += 1
+  return offset
 }
 
 function isTokenByte(byte: number | undefined): boolean {
-  return byte !== undefined && isAllInClass(String.fromCharCode(byte), TOKEN)
+  return byte !== undefined && isAllInClass(String.fromCharCode(byte), TOKEN_CLASS)
 }

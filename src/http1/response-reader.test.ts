@@ -14,7 +14,7 @@ function read(text: string, options: Partial<ResponseReaderOptions> = {}, sizes:
   let body = ''
   const reader = new ResponseReader(
     {
-      informational: ({ status }) => events.push(`interim ${status}`),
+      onInformational: ({ status }) => events.push(`interim ${status}`),
       head: ({ status }, { kind }) => events.push(`${status} ${kind}`),
       data: (bytes) => {
         body += decodeLatin1(bytes, 0, bytes.length)
@@ -127,7 +127,7 @@ test.each([
     const fields: string[][] = []
     const note = (head: { headers: string[] }): void => void fields.push(head.headers)
     const reader = new ResponseReader(
-      { informational: note, head: note, data() {}, end() {} },
+      { onInformational: note, head: note, data() {}, end() {} },
       { requestMethod: 'GET', headBytesMax: 200, decodeLatin1 },
     )
     reader.push(bytesOf(text))
@@ -145,7 +145,7 @@ describe('ResponseReader: malformed responses from legacy services', () => {
     const results = [text.length, 1].map((size) => {
       const told: unknown[] = []
       const sink = {
-        informational: () => {},
+        onInformational: () => {},
         head: ({ status, headers }: ResponseHead) => told.push(status, headers),
         data: (bytes: Uint8Array) => told.push(decodeLatin1(bytes, 0, bytes.length)),
         end: () => told.push('end'),
@@ -226,7 +226,7 @@ describe('ResponseReader: malformed responses from legacy services', () => {
   ])('bodyMayFollow is true if the end of the response is uncertain: %j', (text, mayFollow) => {
     for (const size of [text.length, 1]) {
       const reader = new ResponseReader(
-        { informational() {}, head() {}, data() {}, end() {} },
+        { onInformational() {}, head() {}, data() {}, end() {} },
         { requestMethod: 'GET', headBytesMax: 200, decodeLatin1 },
       )
       const bytes = bytesOf(text)
@@ -244,7 +244,7 @@ describe('ResponseReader: malformed responses from legacy services', () => {
     const decode = (bytes: Uint8Array, start: number, end: number): string =>
       new TextDecoder('latin1').decode(bytes.subarray(start, end))
     const reader = new ResponseReader(
-      { informational() {}, head: (head) => (status = head.status), data() {}, end() {} },
+      { onInformational() {}, head: (head) => (status = head.status), data() {}, end() {} },
       { requestMethod: 'GET', headBytesMax: 1_048_576, decodeLatin1: decode },
     )
     const bytes = bytesOf(text)

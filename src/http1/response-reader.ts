@@ -15,7 +15,7 @@ import { HttpViolation } from './head/violation.ts'
 /** Receives the parts of a response in order. */
 export interface ResponseHandler {
   /** Called for each 1xx response (RFC 9110 §15.2) except 101, which is passed to `head`. */
-  informational(head: ResponseHead): void
+  onInformational(head: ResponseHead): void
   /**
    * Called with the final response head. After a 101, all further bytes belong to the upgraded
    * protocol.
@@ -47,7 +47,7 @@ export interface ResponseReaderOptions {
 const EMPTY = new Uint8Array(0)
 
 /** The maximum number of 1xx responses before the final response. */
-export const INFORMATIONAL_MAX = 64
+export const INFORMATIONAL_RESPONSES_MAX = 64
 
 /**
  * Reads one response from a byte stream: any number of 1xx heads, the head, the body.
@@ -58,7 +58,7 @@ export const INFORMATIONAL_MAX = 64
  */
 export class ResponseReader {
   private readonly options: ResponseReaderOptions
-  private readonly sink: ResponseHandler
+  private readonly handler: ResponseHandler
   private readonly headReader: HeadReader
   private informationalCount = 0
   private body: BodyDecoder | undefined
@@ -66,8 +66,8 @@ export class ResponseReader {
   private hasAmbiguousFraming = false
   private headViolation: HttpViolation | undefined
 
-  constructor(sink: ResponseHandler, options: ResponseReaderOptions) {
-    this.sink = sink
+  constructor(handler: ResponseHandler, options: ResponseReaderOptions) {
+    this.handler = handler
     this.options = options
     this.headReader = new HeadReader(options.headBytesMax, options.decodeLatin1, true)
   }
@@ -132,33 +132,37 @@ export class ResponseReader {
    * head may end before `text` does.
    */
   private parseHeadText(text: string, rest: Uint8Array): Uint8Array {
-    const parsed = parseResponseHead(text)
-    if (!(parsed instanceof HttpViolation)) {
-      this.handleHead(parsed)
+    const parsedHead = parseResponseHead(text)
+    if (!(parsedHead instanceof HttpViolation)) {
+      this.handleHead(parsedHead)
       return rest
     }
-    const repaired = repairResponseHead(text)
-    const head = repaired === undefined ? parsed : parseResponseHead(repaired.text)
-    if (repaired === undefined || head instanceof HttpViolation) {
-      this.headViolation = parsed
+    const repairedHead = repairResponseHead(text)
+    const head = repairedHead === undefined ? parsedHead : parseResponseHead(repairedHead.text)
+    if (repairedHead === undefined || head instanceof HttpViolation) {
+      this.headViolation = parsedHead
       return rest
     }
-    this.hasAmbiguousFraming ||= repaired.hadBareLineFeed
+    this.hasAmbiguousFraming ||= repairedHead.hadBareLineFeed
     this.handleHead(head)
-    return repaired.after === undefined ? rest : prependText(repaired.after, rest)
+    return repairedHead.textAfterHead === undefined
+      ? rest
+      : prependText(repairedHead.textAfterHead, rest)
   }
 
-  private handleHead(parsed: ResponseHead): void {
-    const framing = responseBodyFraming(parsed, this.options.requestMethod)
+  private handleHead(parsedHead: ResponseHead): void {
+    const framing = responseBodyFraming(parsedHead, this.options.requestMethod)
     if (framing instanceof HttpViolation && framing.code === 'bad-content-length') {
-      const headers = mergeContentLengths(parsed.headers)
-      if (headers !== undefined && headers.length < parsed.headers.length) {
-        return this.handleHead({ ...parsed, headers })
+      const headers = mergeContentLengths(parsedHead.headers)
+      if (headers !== undefined && headers.length < parsedHead.headers.length) {
+        return this.handleHead({ ...parsedHead, headers })
       }
     }
-    this.hasAmbiguousFraming ||= parsed.minorVersion === 0 && hasTransferEncoding(parsed)
+    this.hasAmbiguousFraming ||= parsedHead.minorVersion === 0 && hasTransferEncoding(parsedHead)
     const head =
-      parsed.status < 200 || parsed.status === 204 ? this.stripContentLength(parsed) : parsed
+      parsedHead.status < 200 || parsedHead.status === 204
+        ? this.stripContentLength(parsedHead)
+        : parsedHead
     if (framing instanceof HttpViolation) this.headViolation = framing
     else if (head.status === 101) this.handleUpgrade(head, framing)
     else if (head.status < 200) this.handleInformational(head)
@@ -186,12 +190,12 @@ export class ResponseReader {
 
   private handleInformational(head: ResponseHead): void {
     this.informationalCount += 1
-    if (this.informationalCount > INFORMATIONAL_MAX) {
+    if (this.informationalCount > INFORMATIONAL_RESPONSES_MAX) {
       this.headViolation = new HttpViolation('too-many-informational')
       return
     }
     this.headReader.reset()
-    this.sink.informational(head)
+    this.handler.onInformational(head)
   }
 
   private handleUpgrade(head: ResponseHead, framing: BodyFraming): void {
@@ -201,7 +205,7 @@ export class ResponseReader {
       return
     }
     this.isUpgraded = true
-    if (mayUpgrade === true) return this.sink.head(head, framing)
+    if (mayUpgrade === true) return this.handler.head(head, framing)
     const headers = withoutHeader(head.headers, 'sec-websocket-accept')
     this.handleFinalHead({ ...head, status: 200, reason: 'OK', headers }, { kind: 'until-close' })
   }
@@ -211,12 +215,12 @@ export class ResponseReader {
       this.headViolation = new HttpViolation('no-switch')
       return
     }
-    this.body = new BodyDecoder(framing, this.sink satisfies BodyHandler, {
+    this.body = new BodyDecoder(framing, this.handler satisfies BodyHandler, {
       decodeLatin1: this.options.decodeLatin1,
       trailerBytesMax: this.options.headBytesMax,
       allowsPaddedSizes: true,
     })
-    this.sink.head(head, framing)
+    this.handler.head(head, framing)
   }
 }
 
@@ -228,8 +232,8 @@ function hasTransferEncoding({ headers }: ResponseHead): boolean {
  * Converts text that was decoded past the end of the head back to bytes, restores the CRLF that the
  * head reader stripped, and appends `rest`.
  */
-function prependText(after: string, rest: Uint8Array): Uint8Array {
-  const text = `${after}\r\n`
+function prependText(textAfterHead: string, rest: Uint8Array): Uint8Array {
+  const text = `${textAfterHead}\r\n`
   const bytes = new Uint8Array(text.length + rest.length)
   for (let i = 0; i < text.length; i += 1) bytes[i] = text.charCodeAt(i)
   bytes.set(rest, text.length)

@@ -3,7 +3,7 @@ import {
   isWhitespace,
   skipWhitespace,
   skipClass,
-  TOKEN,
+  TOKEN_CLASS,
   findTrimmedEnd,
 } from '../http/characters.ts'
 import { type RawHeaders, isHeader } from '../http/headers.ts'
@@ -31,7 +31,7 @@ export interface RepairedHead {
    * The input after the end of the head, which belongs to the body. Undefined if the head took up
    * the whole input.
    */
-  readonly after: string | undefined
+  readonly textAfterHead: string | undefined
   /** Whether any line, including the terminating empty line, ended with a bare LF. */
   readonly hadBareLineFeed: boolean
 }
@@ -45,38 +45,45 @@ export interface RepairedHead {
 export function repairResponseHead(text: string): RepairedHead | undefined {
   const end = /\n\r?\n/.exec(text)
   const head = end === null ? text : text.slice(0, end.index + 1)
-  const after = end === null ? undefined : text.slice(end.index + end[0].length)
-  const [start = '', ...lines] = head.split(/\r?\n/).slice(0, -1)
-  const parts = [start]
+  const textAfterHead = end === null ? undefined : text.slice(end.index + end[0].length)
+  const [statusLine = '', ...lines] = head.split(/\r?\n/).slice(0, -1)
+  const repairedLines = [statusLine]
   let mayFold = false
   for (const line of lines) {
     if (isWhitespace(line.charCodeAt(0))) {
       if (!mayFold) return undefined
-      parts.push(' ', line.slice(skipWhitespace(line, 0), findTrimmedEnd(line, 0, line.length)))
+      repairedLines.push(
+        ' ',
+        line.slice(skipWhitespace(line, 0), findTrimmedEnd(line, 0, line.length)),
+      )
       continue
     }
-    const nameEnd = skipClass(line, 0, TOKEN)
-    const colon = skipWhitespace(line, nameEnd)
+    const nameEnd = skipClass(line, 0, TOKEN_CLASS)
+    const colonIndex = skipWhitespace(line, nameEnd)
     const name = line.slice(0, nameEnd)
-    mayFold = line.charCodeAt(colon) === COLON && !FRAMING_FIELDS.has(name.toLowerCase())
-    if (colon > nameEnd && !mayFold) return undefined
-    parts.push('\r\n', name, line.slice(colon, findTrimmedEnd(line, colon, line.length)))
+    mayFold = line.charCodeAt(colonIndex) === COLON && !FRAMING_FIELDS.has(name.toLowerCase())
+    if (colonIndex > nameEnd && !mayFold) return undefined
+    repairedLines.push(
+      '\r\n',
+      name,
+      line.slice(colonIndex, findTrimmedEnd(line, colonIndex, line.length)),
+    )
   }
-  parts.push('\r\n')
+  repairedLines.push('\r\n')
   const hadBareLineFeed = end !== null || /(?<!\r)\n/.test(head)
-  return { text: parts.join(''), after, hadBareLineFeed }
+  return { text: repairedLines.join(''), textAfterHead, hadBareLineFeed }
 }
 
 /** Merges identical Content-Length fields (RFC 9110 §8.6). Returns undefined if they differ. */
 export function mergeContentLengths(fields: Readonly<RawHeaders>): RawHeaders | undefined {
-  const merged: RawHeaders = []
+  const mergedFields: RawHeaders = []
   let length: string | undefined
   for (let i = 0; i < fields.length; i += 2) {
     const name = fields[i] as string
     const value = fields[i + 1] as string
-    if (!isHeader(name, 'content-length')) merged.push(name, value)
-    else if (length === undefined) merged.push(name, (length = value))
+    if (!isHeader(name, 'content-length')) mergedFields.push(name, value)
+    else if (length === undefined) mergedFields.push(name, (length = value))
     else if (length !== value) return undefined
   }
-  return merged
+  return mergedFields
 }

@@ -24,22 +24,22 @@ const UNIT_MS: Readonly<Record<string, number>> = {
 }
 
 /**
- * Returns the agent's response timeout for a request. `settingMs` is the `timeout` setting, which
- * `grpc-timeout` can extend only if it has its default value.
+ * Returns the agent's response timeout for a request. `configuredMs` is the `timeout` setting,
+ * which `grpc-timeout` can extend only if it has its default value.
  */
-export function agentTimeoutMs(settingMs: number, headers: Readonly<RawHeaders>): number {
-  return settingMs === AGENT_TIMEOUT_MS
-    ? Math.max(settingMs, parseGrpcTimeoutMs(headers))
-    : settingMs
+export function agentTimeoutMs(configuredMs: number, headers: Readonly<RawHeaders>): number {
+  return configuredMs === AGENT_TIMEOUT_MS
+    ? Math.max(configuredMs, parseGrpcTimeoutMs(headers))
+    : configuredMs
 }
 
 /**
- * Returns the node's response timeout for a request. `settingMs` is the `proxy.timeout` setting,
+ * Returns the node's response timeout for a request. `configuredMs` is the `proxy.timeout` setting,
  * which `grpc-timeout` can extend only if it has its default value.
  */
-export function nodeTimeoutMs(settingMs: number, headers: Readonly<RawHeaders>): number {
-  if (settingMs !== NODE_TIMEOUT_MS) return settingMs
-  return Math.max(settingMs, parseGrpcTimeoutMs(headers) + NODE_MARGIN_MS)
+export function nodeTimeoutMs(configuredMs: number, headers: Readonly<RawHeaders>): number {
+  if (configuredMs !== NODE_TIMEOUT_MS) return configuredMs
+  return Math.max(configuredMs, parseGrpcTimeoutMs(headers) + NODE_MARGIN_MS)
 }
 
 /**

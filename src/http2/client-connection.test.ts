@@ -73,7 +73,7 @@ test('REFUSED_STREAM marks a request as unprocessed, unless its response has sta
 test('after a GOAWAY, streams above its last stream ID are marked unprocessed, and lower streams continue', () => {
   const client = new ScriptedClient().open().open().clear()
   client.send(frames.goAway(2 ** 31 - 1, 0))
-  expect([client.heard(), client.connection.canOpen]).toEqual([['going away 0'], false])
+  expect([client.heard(), client.connection.canOpenStream]).toEqual([['going away 0'], false])
   expect(client.send(frames.goAway(1, 0), head(1, '200', true)).heard()).toEqual([
     '3 closed peer-go-away 0 unprocessed',
     '1 200',
@@ -99,7 +99,7 @@ test.each([
 
 test("a client respects the server's concurrent stream limit, and sends GOAWAY only after its last stream", () => {
   const client = new ScriptedClient().send(frames.settings([[3, 1]])).open()
-  expect(client.connection.canOpen).toBe(false)
+  expect(client.connection.canOpenStream).toBe(false)
   client.clear().connection.goAway()
   expect(client.sent()).toEqual([])
   expect(client.send(head(1, '200', true)).sent()).toEqual(['GOAWAY 0 0'])
@@ -121,7 +121,7 @@ test('the connection emits its closed event after all its streams do, even if a 
 test('a server that resets every request is not treated as a flood', () => {
   const client = new ScriptedClient({ resetsMax: 1 })
   for (let id = 1; id < 20; id += 2) client.open().send(frames.reset(id, 2))
-  expect(client.connection.canOpen).toBe(true)
+  expect(client.connection.canOpenStream).toBe(true)
 })
 
 test.each([head(3, '200', true), head(2, '200', true), frames.settings([[2, 1]])])(

@@ -1,7 +1,7 @@
 import { assert } from '../std/assert.ts'
 import type { CloseCause } from './close-cause.ts'
 import type { ConnectionConfig } from './config.ts'
-import { Connection, type ConnectionHost } from './connection.ts'
+import { Connection, type ConnectionOwner } from './connection.ts'
 import { ErrorCode, PREFACE, UINT31_MAX } from './frame/frame.ts'
 import { Setting } from './frame/settings.ts'
 import { type RequestHead, toRequestHeaderList } from './message.ts'
@@ -14,8 +14,8 @@ import type { Stream, StreamHandler } from './stream/stream.ts'
 const ASSUMED_STREAMS_MAX = 100
 
 /** The client side of an HTTP/2 connection. Sends the preface and SETTINGS on construction. */
-export class ClientConnection extends Connection<ConnectionHost> {
-  constructor(config: ConnectionConfig, host: ConnectionHost, nowMs: number) {
+export class ClientConnection extends Connection<ConnectionOwner> {
+  constructor(config: ConnectionConfig, host: ConnectionOwner, nowMs: number) {
     // The connection is shared by unrelated clients, so a single client must not be able to trip
     // its flood limits.
     super({ ...config, isShared: true }, host, false)
@@ -24,7 +24,7 @@ export class ClientConnection extends Connection<ConnectionHost> {
   }
 
   /** Whether a new stream can be opened now. */
-  get canOpen(): boolean {
+  get canOpenStream(): boolean {
     const { size, config } = this.streams
     const streamsMax = this.peerSettings?.streamsMax ?? ASSUMED_STREAMS_MAX
     return !this.isClosed && !this.isDraining && size < Math.min(streamsMax, config.streamsMax)
@@ -36,13 +36,13 @@ export class ClientConnection extends Connection<ConnectionHost> {
   }
 
   /** Whether a stream was ever opened. */
-  get hasOpened(): boolean {
+  get hasOpenedStream(): boolean {
     return this.streams.lastId > 0
   }
 
-  /** Opens a stream by sending a request head. Returns undefined unless `canOpen` is true. */
+  /** Opens a stream by sending a request head. Returns undefined unless `canOpenStream` is true. */
   open(head: RequestHead, hasBody: boolean, handler: StreamHandler): Stream | undefined {
-    if (!this.canOpen) return undefined
+    if (!this.canOpenStream) return undefined
     const supportsExtendedConnect = this.streams.peerSettings.allowsExtendedConnect
     assert(
       head.protocol === undefined || supportsExtendedConnect,
@@ -53,7 +53,7 @@ export class ClientConnection extends Connection<ConnectionHost> {
     if (stream.id === UINT31_MAX) this.isDraining = true
     stream.attach(handler)
     this.streams.sendHeaders(stream.id, toRequestHeaderList(head), !hasBody)
-    if (!hasBody) stream.sentEnd()
+    if (!hasBody) stream.onEndSent()
     return stream
   }
 
@@ -73,7 +73,7 @@ export class ClientConnection extends Connection<ConnectionHost> {
 
   protected onGoAwayLastId(lastId: number, code: number): void {
     const cause: CloseCause = { kind: 'peer-go-away', code, detail: 'the server is going away' }
-    for (const stream of this.streams.members()) {
+    for (const stream of this.streams.toArray()) {
       if (stream.id > lastId) stream.closeUnprocessed(cause)
     }
   }

@@ -14,7 +14,7 @@ import {
   readUint31,
   readUint32,
   UINT31_MAX,
-  Violation,
+  FrameViolation,
 } from './frame/frame.ts'
 import {
   applySettings,
@@ -27,11 +27,11 @@ import {
 } from './frame/settings.ts'
 import { HeaderDecoder } from './hpack/header-decoder.ts'
 import type { Http2Stream } from './stream/http2-stream.ts'
-import { StreamSet, type StreamSetHost } from './stream/stream-set.ts'
-import { type FrameEvent, STATES } from './stream/stream-state.ts'
+import { StreamSet, type StreamSetOwner } from './stream/stream-set.ts'
+import { type FrameEvent, STATE_RULES } from './stream/stream-state.ts'
 
 /** Callbacks that a connection needs from its owner. They run synchronously and must not throw. */
-export interface ConnectionHost extends StreamSetHost {
+export interface ConnectionOwner extends StreamSetOwner {
   /** Called whenever the peer's SETTINGS have been applied. */
   peerSettingsChanged?(): void
   /** Called on the peer's first GOAWAY. Streams that the peer has accepted continue. */
@@ -40,7 +40,7 @@ export interface ConnectionHost extends StreamSetHost {
    * Called last, after all streams have closed. The callback must flush pending writes and close
    * the transport. `cause` is undefined after a graceful shutdown.
    */
-  closed(cause: CloseCause | undefined): void
+  onClosed(cause: CloseCause | undefined): void
 }
 
 /**
@@ -51,18 +51,18 @@ const CONNECTION_WINDOW_BYTES = 2 ** 30
 
 /**
  * Oversized headers must still be decoded so that the request can be answered. A header block
- * larger than both this multiple of the size limit and BLOCK_BYTES_MIN closes the connection
- * instead.
+ * larger than both this multiple of the size limit and HEADER_BLOCK_LIMIT_BYTES_MIN closes the
+ * connection instead.
  */
-const BLOCK_FACTOR = 4
-const BLOCK_BYTES_MIN = 256 * 1024
+const HEADER_BLOCK_LIMIT_FACTOR = 4
+const HEADER_BLOCK_LIMIT_BYTES_MIN = 256 * 1024
 
 /**
  * HPACK bomb threshold: a legitimate header block decodes to at most twice its size, plus the size
  * of both HPACK tables.
  */
-const EXPANSION_FACTOR = 2
-const EXPANSION_FREE_BYTES = 2 * TABLE_BYTES
+const HPACK_EXPANSION_FACTOR = 2
+const HPACK_EXPANSION_FREE_BYTES = 2 * TABLE_BYTES
 
 /** The size of a gRPC message prefix. Smaller DATA frames count towards a flood limit. */
 const TINY_DATA_BYTES = 5
@@ -85,7 +85,7 @@ const WINDOW_OVERFLOW = 'a window beyond 2^31 - 1'
  *
  * Peer errors close a stream or the connection; they never throw.
  */
-export abstract class Connection<Host extends ConnectionHost> {
+export abstract class Connection<Host extends ConnectionOwner> {
   protected readonly host: Host
   protected readonly streams: StreamSet
   /** The highest peer-initiated stream ID that was accepted, which is reported in GOAWAY. */
@@ -96,14 +96,14 @@ export abstract class Connection<Host extends ConnectionHost> {
   protected isDraining = false
   private readonly reader: FrameReader
   private readonly decoder = new HeaderDecoder(TABLE_BYTES)
-  private block: FieldBlock | undefined
+  private pendingBlock: FieldBlock | undefined
   private hasSettings = false
   /** When our SETTINGS were sent. Undefined once they are acknowledged. */
   private settingsSentMs: number | undefined
   private pendingCreditBytes = 0
   private queuedReplyCount = 0
   /** The writer's `controlBytes` at the time the transport became congested. */
-  private congestedAtBytes = 0
+  private controlBytesAtCongestion = 0
   /** Work done so far in the current `receive` call, measured in frames. */
   private framesProcessed = 0
   private isReceiving = false
@@ -144,7 +144,7 @@ export abstract class Connection<Host extends ConnectionHost> {
    * enforce the header timeout.
    */
   get incompleteHeadId(): number | undefined {
-    return this.block?.streamId ?? this.reader.incompleteHeadersId
+    return this.pendingBlock?.streamId ?? this.reader.incompleteHeadersId
   }
 
   /**
@@ -166,7 +166,7 @@ export abstract class Connection<Host extends ConnectionHost> {
     ) {
       const frame = this.reader.next()
       if (frame === undefined) break
-      if (frame instanceof Violation) this.failProtocol(frame.code, frame.rule)
+      if (frame instanceof FrameViolation) this.failProtocol(frame.code, frame.rule)
       else this.onFrame(frame)
     }
     this.isReceiving = false
@@ -177,7 +177,7 @@ export abstract class Connection<Host extends ConnectionHost> {
   /** Enforces the configured timeouts. Call it about once per second. */
   tick(nowMs: number): void {
     this.streams.nowMs = nowMs
-    this.streams.resetStalled()
+    this.streams.resetStalledStreams()
   }
 
   /**
@@ -187,7 +187,7 @@ export abstract class Connection<Host extends ConnectionHost> {
   setCongested(isCongested: boolean): void {
     const { scheduler, writer } = this.streams
     if (scheduler.isCongested) scheduler.lastProgressMs = this.streams.clockMs()
-    else this.congestedAtBytes = writer.controlBytes
+    else this.controlBytesAtCongestion = writer.controlBytes
     scheduler.isCongested = isCongested
     if (isCongested) return
     this.queuedReplyCount = 0
@@ -213,11 +213,15 @@ export abstract class Connection<Host extends ConnectionHost> {
       code: ErrorCode.cancel,
       detail: 'the connection ended',
     }
-    this.end(this.peerError() ?? cause)
+    this.end(this.getPeerError() ?? cause)
   }
 
   /** Handles HEADERS on an idle stream. `list` is undefined if the head exceeds a limit. */
-  protected abstract onStreamOpened(id: number, list: RawHeaders | undefined, isLast: boolean): void
+  protected abstract onStreamOpened(
+    id: number,
+    headerList: RawHeaders | undefined,
+    isLast: boolean,
+  ): void
 
   /** Handles a GOAWAY: the peer will not process any of our streams above `lastId`. */
   protected abstract onGoAwayLastId(lastId: number, code: number): void
@@ -242,19 +246,19 @@ export abstract class Connection<Host extends ConnectionHost> {
         [Setting.maxHeaderListSize, config.headBytesMax],
       ]),
     )
-    writer.windowUpdate(0, CONNECTION_WINDOW_BYTES - DEFAULT_WINDOW_BYTES)
+    writer.writeWindowUpdate(0, CONNECTION_WINDOW_BYTES - DEFAULT_WINDOW_BYTES)
   }
 
   /** Memory used by non-DATA frames written since the transport became congested. */
   protected get queuedControlBytes(): number {
     const { scheduler, writer } = this.streams
-    return scheduler.isCongested ? writer.controlBytes - this.congestedAtBytes : 0
+    return scheduler.isCongested ? writer.controlBytes - this.controlBytesAtCongestion : 0
   }
 
   protected closeIfDrained(): void {
     if (!this.isDraining || this.streams.size > 0 || this.hasClosed) return
     this.sendLastGoAway()
-    this.end(this.peerError())
+    this.end(this.getPeerError())
   }
 
   protected sendLastGoAway(): void {
@@ -262,14 +266,14 @@ export abstract class Connection<Host extends ConnectionHost> {
   }
 
   /** Sends RST_STREAM for a stream ID that has no stream object. */
-  protected refuse(id: number, code: number): void {
+  protected refuseStream(id: number, code: number): void {
     this.streams.discard(id)
-    if (this.checkReplyLimit()) this.streams.writer.reset(id, code)
+    if (this.checkReplyLimit()) this.streams.writer.writeReset(id, code)
   }
 
   /** Counts events against a flood limit. Returns false if that closed the connection. */
   protected checkFloodLimit(kind: FloodKind, events = 1): boolean {
-    if (!this.streams.flood.allow(kind, this.streams.nowMs, events)) this.failFlood(kind)
+    if (!this.streams.floodGuard.allow(kind, this.streams.nowMs, events)) this.failFlood(kind)
     return !this.hasClosed
   }
 
@@ -282,7 +286,7 @@ export abstract class Connection<Host extends ConnectionHost> {
     if (!this.hasSettings && (type !== FrameType.settings || (frame.flags & Flag.ack) !== 0)) {
       return this.failProtocol(ErrorCode.protocol, 'the first frame is not SETTINGS')
     }
-    if (this.block !== undefined) return this.onContinuation(this.block, frame)
+    if (this.pendingBlock !== undefined) return this.onContinuation(this.pendingBlock, frame)
     switch (type) {
       case FrameType.data:
         return this.onData(frame)
@@ -319,11 +323,11 @@ export abstract class Connection<Host extends ConnectionHost> {
     }
     this.pendingCreditBytes += frame.length
     if (this.pendingCreditBytes >= CONNECTION_WINDOW_BYTES / 2) {
-      this.streams.writer.windowUpdate(0, this.pendingCreditBytes)
+      this.streams.writer.writeWindowUpdate(0, this.pendingCreditBytes)
       this.pendingCreditBytes = 0
     }
     const stream = this.resolveStream('data', frame.streamId)
-    if (stream !== undefined) this.streamError(stream, stream.onData(frame))
+    if (stream !== undefined) this.handleStreamError(stream, stream.onData(frame))
   }
 
   /** Handles a HEADERS frame (RFC 9113 §6.2). */
@@ -332,24 +336,28 @@ export abstract class Connection<Host extends ConnectionHost> {
       return this.onFieldBlock(frame.streamId, frame.payload, (frame.flags & Flag.endStream) !== 0)
     }
     const { headBytesMax } = this.streams.config
-    this.block = new FieldBlock(frame, Math.max(BLOCK_BYTES_MIN, BLOCK_FACTOR * headBytesMax))
-    this.block.add(frame.payload)
+    this.pendingBlock = new FieldBlock(
+      frame,
+      Math.max(HEADER_BLOCK_LIMIT_BYTES_MIN, HEADER_BLOCK_LIMIT_FACTOR * headBytesMax),
+    )
+    this.pendingBlock.add(frame.payload)
   }
 
   /** Handles a CONTINUATION frame (RFC 9113 §6.10). */
-  private onContinuation(block: FieldBlock, frame: Frame): void {
-    if (frame.type !== FrameType.continuation || frame.streamId !== block.streamId) {
+  private onContinuation(pendingBlock: FieldBlock, frame: Frame): void {
+    if (frame.type !== FrameType.continuation || frame.streamId !== pendingBlock.streamId) {
       return this.failProtocol(ErrorCode.protocol, 'another frame within a field block')
     }
-    block.add(frame.payload)
-    if (block.isOverFragmented || block.isAbusivelyLarge) return this.failFlood('continuation')
+    pendingBlock.add(frame.payload)
+    if (pendingBlock.isOverFragmented || pendingBlock.isAbusivelyLarge)
+      return this.failFlood('continuation')
     if ((frame.flags & Flag.endHeaders) === 0) return
-    if (block.isTooLarge) {
+    if (pendingBlock.isTooLarge) {
       const detail = 'a head far beyond the limit'
       return this.fail({ kind: 'head-too-large', code: ErrorCode.enhanceYourCalm, detail })
     }
-    this.block = undefined
-    this.onFieldBlock(block.streamId, block.join(), block.endsStream)
+    this.pendingBlock = undefined
+    this.onFieldBlock(pendingBlock.streamId, pendingBlock.join(), pendingBlock.endsStream)
   }
 
   /**
@@ -358,24 +366,30 @@ export abstract class Connection<Host extends ConnectionHost> {
    */
   private onFieldBlock(id: number, block: Uint8Array, isLast: boolean): void {
     const { headBytesMax, headersMax } = this.streams.config
-    const decoded = this.decoder.decode(block, {
+    const decodeResult = this.decoder.decode(block, {
       listBytesMax: headBytesMax,
       fieldsMax: headersMax,
     })
-    if (decoded.kind === 'broken') return this.failProtocol(ErrorCode.compression, decoded.reason)
-    const list = decoded.kind === 'fields' ? decoded.fields : undefined
-    const listBytes = list === undefined ? 0 : headerTextBytes(list)
+    if (decodeResult.kind === 'broken')
+      return this.failProtocol(ErrorCode.compression, decodeResult.reason)
+    const headerList = decodeResult.kind === 'fields' ? decodeResult.fields : undefined
+    const listBytes = headerList === undefined ? 0 : headerTextBytes(headerList)
     this.framesProcessed += Math.floor(listBytes / HEAD_BYTES_PER_FRAME)
-    const excessBytes = listBytes - EXPANSION_FREE_BYTES - EXPANSION_FACTOR * block.length
+    const excessBytes =
+      listBytes - HPACK_EXPANSION_FREE_BYTES - HPACK_EXPANSION_FACTOR * block.length
     if (excessBytes > 0 && !this.checkFloodLimit('expansion', excessBytes)) return
-    if (this.streams.getState(id) === 'idle') return this.onStreamOpened(id, list, isLast)
+    if (this.streams.getState(id) === 'idle') return this.onStreamOpened(id, headerList, isLast)
     const stream = this.resolveStream('headers', id)
     if (stream === undefined) return
-    if (list === undefined) {
+    if (headerList === undefined) {
       const detail = 'a head or trailers beyond the limit'
-      return this.streamError(stream, { kind: 'head-too-large', code: ErrorCode.cancel, detail })
+      return this.handleStreamError(stream, {
+        kind: 'head-too-large',
+        code: ErrorCode.cancel,
+        detail,
+      })
     }
-    this.streamError(stream, stream.onHeaders(list, isLast))
+    this.handleStreamError(stream, stream.onHeaders(headerList, isLast))
     if (!stream.hasHead) this.checkFloodLimit('noop')
   }
 
@@ -398,22 +412,22 @@ export abstract class Connection<Host extends ConnectionHost> {
       return
     }
     const settings = applySettings(streams.peerSettings, payload, !streams.isServer)
-    if (settings instanceof Violation) return this.failProtocol(settings.code, settings.rule)
+    if (settings instanceof FrameViolation) return this.failProtocol(settings.code, settings.rule)
     if (!streams.configure(settings))
       return this.failProtocol(ErrorCode.flowControl, WINDOW_OVERFLOW)
     if (!this.checkReplyLimit()) return
     this.hasSettings = true
-    streams.writer.settingsAck()
+    streams.writer.writeSettingsAck()
     this.host.peerSettingsChanged?.()
     streams.scheduler.run()
   }
 
   /** Handles a PING frame (RFC 9113 §6.7). */
   private onPing({ flags, payload }: Frame): void {
-    const low = readUint32(payload, 4)
-    if ((flags & Flag.ack) !== 0) return this.onPingAck(low)
+    const payloadLowWord = readUint32(payload, 4)
+    if ((flags & Flag.ack) !== 0) return this.onPingAck(payloadLowWord)
     if (!this.checkFloodLimit('ping') || !this.checkReplyLimit()) return
-    this.streams.writer.ping(readUint32(payload, 0), low, true)
+    this.streams.writer.writePing(readUint32(payload, 0), payloadLowWord, true)
   }
 
   /**
@@ -433,8 +447,8 @@ export abstract class Connection<Host extends ConnectionHost> {
 
   /** Handles a WINDOW_UPDATE frame (RFC 9113 §6.9). */
   private onWindowUpdate({ streamId, payload }: Frame): void {
-    const { scheduler, flood } = this.streams
-    if (!flood.recordWindowUpdate() && !this.checkFloodLimit('noop')) return
+    const { scheduler, floodGuard } = this.streams
+    if (!floodGuard.recordWindowUpdate() && !this.checkFloodLimit('noop')) return
     const creditBytes = readUint31(payload, 0)
     const code = creditBytes === 0 ? ErrorCode.protocol : ErrorCode.flowControl
     const detail = creditBytes === 0 ? 'WINDOW_UPDATE without credit' : WINDOW_OVERFLOW
@@ -445,8 +459,8 @@ export abstract class Connection<Host extends ConnectionHost> {
     } else {
       const stream = this.resolveStream('windowUpdate', streamId)
       if (stream === undefined) return
-      const isValid = creditBytes > 0 && stream.sender.grant(creditBytes)
-      if (!isValid) this.streamError(stream, { kind: 'protocol', code, detail })
+      const isValid = creditBytes > 0 && stream.sender.grantCredit(creditBytes)
+      if (!isValid) this.handleStreamError(stream, { kind: 'protocol', code, detail })
     }
     scheduler.run()
   }
@@ -458,19 +472,20 @@ export abstract class Connection<Host extends ConnectionHost> {
   private resolveStream(event: FrameEvent, id: number): Http2Stream | undefined {
     const stream = this.streams.get(id)
     const state = stream?.state ?? this.streams.getState(id)
-    const verdict = STATES[state][event]
-    if (verdict === 'take') return stream
-    if (verdict === 'ignore') {
+    const frameAction = STATE_RULES[state][event]
+    if (frameAction === 'take') return stream
+    if (frameAction === 'ignore') {
       // Count only HEADERS and RST_STREAM against the flood limit. WINDOW_UPDATE was already
       // counted, and a full window of DATA may legitimately be in flight after a reset.
       if (event === 'headers' || event === 'reset') this.checkFloodLimit('noop')
       return undefined
     }
-    const code = verdict === 'fail' ? ErrorCode.protocol : ErrorCode.streamClosed
+    const code = frameAction === 'fail' ? ErrorCode.protocol : ErrorCode.streamClosed
     const detail = `${event} on stream ${id}, which is ${state}`
-    if (verdict !== 'resetClosed') this.failProtocol(code, detail)
-    else if (stream !== undefined) this.streamError(stream, { kind: 'protocol', code, detail })
-    else if (this.checkFloodLimit('noop')) this.refuse(id, code)
+    if (frameAction !== 'resetClosed') this.failProtocol(code, detail)
+    else if (stream !== undefined)
+      this.handleStreamError(stream, { kind: 'protocol', code, detail })
+    else if (this.checkFloodLimit('noop')) this.refuseStream(id, code)
     return undefined
   }
 
@@ -478,7 +493,7 @@ export abstract class Connection<Host extends ConnectionHost> {
    * Raises a stream error (RFC 9113 §5.4.2). Resets that the peer provokes count against the same
    * flood limit as resets that it sends.
    */
-  private streamError(stream: Http2Stream, cause: CloseCause | undefined): void {
+  private handleStreamError(stream: Http2Stream, cause: CloseCause | undefined): void {
     if (cause !== undefined && this.checkFloodLimit('reset') && this.checkReplyLimit())
       stream.abort(cause)
   }
@@ -489,7 +504,7 @@ export abstract class Connection<Host extends ConnectionHost> {
     return !this.hasClosed
   }
 
-  private peerError(): CloseCause | undefined {
+  private getPeerError(): CloseCause | undefined {
     const { peerGoAwayCode: code = ErrorCode.none } = this
     if (code === ErrorCode.none) return undefined
     return { kind: 'peer-go-away', code, detail: `the peer ended the connection (${code})` }
@@ -502,12 +517,12 @@ export abstract class Connection<Host extends ConnectionHost> {
   private end(cause: CloseCause | undefined): void {
     if (this.hasClosed) return
     this.hasClosed = true
-    this.block = undefined
+    this.pendingBlock = undefined
     // Stop writing first: a close handler may use another stream that is not yet closed.
     this.streams.writer.stop()
     const streamCause: CloseCause | undefined = cause && { ...cause, isConnectionLevel: true }
-    for (const stream of this.streams.members()) stream.close('aborted', streamCause)
+    for (const stream of this.streams.toArray()) stream.close('aborted', streamCause)
     this.streams.config.budget?.unregister?.(this.streams)
-    this.host.closed(cause)
+    this.host.onClosed(cause)
   }
 }

@@ -41,7 +41,7 @@ const CLIENT_TRIGGERED_KINDS: ReadonlySet<FloodKind> = new Set([
 ])
 
 /** Each DATA frame sent permits two WINDOW_UPDATEs: one for the stream, one for the connection. */
-const UPDATES_PER_FRAME = 2
+const WINDOW_UPDATES_PER_FRAME = 2
 const EXPECTED_UPDATES_MAX = 100_000
 
 /** Rate-limits frames that are cheap to send, to detect floods. */
@@ -49,7 +49,7 @@ export class FloodGuard {
   private readonly counters: Partial<Record<FloodKind, WindowCounter>> = {}
   private readonly resetsMax: number
   private readonly isShared: boolean
-  private expectedUpdates = 0
+  private expectedWindowUpdates = 0
 
   constructor({ resetsMax, isShared }: Pick<ConnectionConfig, 'resetsMax' | 'isShared'>) {
     this.resetsMax = resetsMax
@@ -65,13 +65,16 @@ export class FloodGuard {
 
   /** Records that a DATA frame was sent, which the peer may answer with WINDOW_UPDATEs. */
   recordDataSent(): void {
-    this.expectedUpdates = Math.min(EXPECTED_UPDATES_MAX, this.expectedUpdates + UPDATES_PER_FRAME)
+    this.expectedWindowUpdates = Math.min(
+      EXPECTED_UPDATES_MAX,
+      this.expectedWindowUpdates + WINDOW_UPDATES_PER_FRAME,
+    )
   }
 
   /** Records a WINDOW_UPDATE. Returns false if no DATA frame accounts for it. */
   recordWindowUpdate(): boolean {
-    if (this.expectedUpdates === 0) return false
-    this.expectedUpdates -= 1
+    if (this.expectedWindowUpdates === 0) return false
+    this.expectedWindowUpdates -= 1
     return true
   }
 }

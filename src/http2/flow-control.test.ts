@@ -61,7 +61,7 @@ test.each([
   const budget = countingBudget()
   const server = new ScriptedServer({ ...config, budget })
   server.nowMs = 100
-  server.send(frames.settingsAck(), post(1))
+  server.send(frames.writeSettingsAck(), post(1))
   for (let i = 0; i < 300; i++, server.nowMs++) {
     server.send(...fullFrames(1, 1))
     server.stream(1).consumed(FULL.length)

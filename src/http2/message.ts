@@ -1,4 +1,11 @@
-import { isAllInClass, isWhitespace, isToken, TARGET, TEXT, COLON } from '../http/characters.ts'
+import {
+  isAllInClass,
+  isWhitespace,
+  isToken,
+  TARGET_CLASS,
+  TEXT_CLASS,
+  COLON,
+} from '../http/characters.ts'
 import { headerCount, headerValues, type RawHeaders, trimWhitespace } from '../http/headers.ts'
 import { CONNECTION_HEADERS } from '../http/hop-by-hop.ts'
 
@@ -21,7 +28,7 @@ export interface ResponseHead {
 }
 
 /** Describes why a message is malformed (§8.1.1). */
-export class Malformed {
+export class MalformedMessage {
   /**
    * The violated rule. It is one of a few fixed strings, so it is safe to use as a metric label.
    */
@@ -37,80 +44,82 @@ export class Malformed {
   /** The rule followed by the header name, sanitized to printable ASCII. */
   get text(): string {
     if (this.name === undefined) return this.rule
-    return `${this.rule}: ${this.name.slice(0, SHOWN_NAME_MAX).replaceAll(/[^ -~]/g, '?')}`
+    return `${this.rule}: ${this.name.slice(0, LOGGED_NAME_LENGTH_MAX).replaceAll(/[^ -~]/g, '?')}`
   }
 }
 
-const SHOWN_NAME_MAX = 64
+const LOGGED_NAME_LENGTH_MAX = 64
 
-const REQUEST_PSEUDO = [':method', ':scheme', ':authority', ':path', ':protocol']
-const RESPONSE_PSEUDO = [':status']
+const REQUEST_PSEUDO_HEADERS = [':method', ':scheme', ':authority', ':path', ':protocol']
+const RESPONSE_PSEUDO_HEADERS = [':status']
 
 const UPPER_CASE = /[A-Z]/
 const SCHEME = /^[a-z][a-z\d+.-]*$/i
 const WEB_SCHEME = /^https?$/i
 const STATUS = /^[1-9]\d\d$/
 /** Matches a Content-Length value. Up to 15 digits always fit in a safe integer. */
-const LENGTH = /^\d{1,15}$/
+const CONTENT_LENGTH_PATTERN = /^\d{1,15}$/
 
 export function parseRequest(
-  list: RawHeaders,
+  headerList: RawHeaders,
   allowsExtendedConnect: boolean,
-): RequestHead | Malformed {
-  const parts = splitHeaderList(list, REQUEST_PSEUDO)
-  if (parts instanceof Malformed) return parts
-  const [method = '', scheme, authority, path, protocol] = parts.pseudo
-  const head = { method, scheme, authority, path, protocol, headers: parts.headers }
-  if (!isToken(method)) return new Malformed('invalid :method')
+): RequestHead | MalformedMessage {
+  const splitHeaders = splitHeaderList(headerList, REQUEST_PSEUDO_HEADERS)
+  if (splitHeaders instanceof MalformedMessage) return splitHeaders
+  const [method = '', scheme, authority, path, protocol] = splitHeaders.pseudoValues
+  const head = { method, scheme, authority, path, protocol, headers: splitHeaders.headers }
+  if (!isToken(method)) return new MalformedMessage('invalid :method')
   if (protocol !== undefined && !(allowsExtendedConnect && method === 'CONNECT')) {
-    return new Malformed('unexpected :protocol')
+    return new MalformedMessage('unexpected :protocol')
   }
   const rule = validateTarget(head) ?? validateAuthority(head)
-  return rule === undefined ? head : new Malformed(rule)
+  return rule === undefined ? head : new MalformedMessage(rule)
 }
 
-export function parseResponse(list: RawHeaders): ResponseHead | Malformed {
-  const parts = splitHeaderList(list, RESPONSE_PSEUDO)
-  if (parts instanceof Malformed) return parts
-  const [status = ''] = parts.pseudo
+export function parseResponse(headerList: RawHeaders): ResponseHead | MalformedMessage {
+  const splitHeaders = splitHeaderList(headerList, RESPONSE_PSEUDO_HEADERS)
+  if (splitHeaders instanceof MalformedMessage) return splitHeaders
+  const [status = ''] = splitHeaders.pseudoValues
   // HTTP/2 has no upgrades (§8.6).
-  if (!STATUS.test(status) || status === '101') return new Malformed('invalid :status')
-  return { status: Number(status), headers: parts.headers }
+  if (!STATUS.test(status) || status === '101') return new MalformedMessage('invalid :status')
+  return { status: Number(status), headers: splitHeaders.headers }
 }
 
-export function parseTrailerList(list: RawHeaders): RawHeaders | Malformed {
-  const parts = splitHeaderList(list, [])
-  return parts instanceof Malformed ? parts : parts.headers
+export function parseTrailerList(headerList: RawHeaders): RawHeaders | MalformedMessage {
+  const splitHeaders = splitHeaderList(headerList, [])
+  return splitHeaders instanceof MalformedMessage ? splitHeaders : splitHeaders.headers
 }
 
 /** Parses the Content-Length header. Returns undefined if there is none. */
-export function parseContentLength(headers: Readonly<RawHeaders>): number | undefined | Malformed {
+export function parseContentLength(
+  headers: Readonly<RawHeaders>,
+): number | undefined | MalformedMessage {
   const [value, duplicate] = headerValues(headers, 'content-length')
   if (value === undefined) return undefined
-  const isValid = duplicate === undefined && LENGTH.test(value)
-  return isValid ? Number(value) : new Malformed('invalid content-length')
+  const isValid = duplicate === undefined && CONTENT_LENGTH_PATTERN.test(value)
+  return isValid ? Number(value) : new MalformedMessage('invalid content-length')
 }
 
 /** Builds the header list for an outgoing request, starting with the pseudo-headers. */
 export function toRequestHeaderList(head: RequestHead): RawHeaders {
-  const list = [':method', head.method]
-  if (head.scheme !== undefined) list.push(':scheme', head.scheme)
-  if (head.authority !== undefined) list.push(':authority', head.authority)
-  if (head.path !== undefined) list.push(':path', head.path)
-  if (head.protocol !== undefined) list.push(':protocol', head.protocol)
-  return appendHeaders(list, head.headers)
+  const headerList = [':method', head.method]
+  if (head.scheme !== undefined) headerList.push(':scheme', head.scheme)
+  if (head.authority !== undefined) headerList.push(':authority', head.authority)
+  if (head.path !== undefined) headerList.push(':path', head.path)
+  if (head.protocol !== undefined) headerList.push(':protocol', head.protocol)
+  return appendHeaders(headerList, head.headers)
 }
 
 /**
  * Appends headers to `list` in HTTP/2 form: lowercased, without connection-specific ones (§8.2).
  */
-export function appendHeaders(list: RawHeaders, headers: Readonly<RawHeaders>): RawHeaders {
+export function appendHeaders(headerList: RawHeaders, headers: Readonly<RawHeaders>): RawHeaders {
   for (let i = 0; i < headers.length; i += 2) {
     const name = (headers[i] as string).toLowerCase()
     const value = headers[i + 1] as string
-    if (!isConnectionSpecific(name, value)) list.push(name, value)
+    if (!isConnectionSpecific(name, value)) headerList.push(name, value)
   }
-  return list
+  return headerList
 }
 
 /**
@@ -122,31 +131,32 @@ export function appendHeaders(list: RawHeaders, headers: Readonly<RawHeaders>): 
  * meaning in both protocols.
  */
 function splitHeaderList(
-  list: RawHeaders,
-  names: readonly string[],
-): { pseudo: (string | undefined)[]; headers: RawHeaders } | Malformed {
-  const pseudo: (string | undefined)[] = names.map(() => undefined)
+  headerList: RawHeaders,
+  pseudoNames: readonly string[],
+): { pseudoValues: (string | undefined)[]; headers: RawHeaders } | MalformedMessage {
+  const pseudoValues: (string | undefined)[] = pseudoNames.map(() => undefined)
   const headers: RawHeaders = []
-  for (let i = 0; i < list.length; i += 2) {
-    const name = list[i] as string
-    const value = list[i + 1] as string
-    if (!isAllInClass(value, TEXT)) return new Malformed('invalid field value', name)
+  for (let i = 0; i < headerList.length; i += 2) {
+    const name = headerList[i] as string
+    const value = headerList[i + 1] as string
+    if (!isAllInClass(value, TEXT_CLASS)) return new MalformedMessage('invalid field value', name)
     if (name.charCodeAt(0) === COLON) {
-      const index = names.indexOf(name)
-      if (index === -1) return new Malformed('unknown pseudo-field', name)
-      if (headers.length > 0) return new Malformed(`${name} behind a regular field`)
-      if (pseudo[index] !== undefined) return new Malformed(`more than one ${name}`)
-      if (hasOuterWhitespace(value)) return new Malformed('invalid field value', name)
-      pseudo[index] = value
+      const index = pseudoNames.indexOf(name)
+      if (index === -1) return new MalformedMessage('unknown pseudo-field', name)
+      if (headers.length > 0) return new MalformedMessage(`${name} behind a regular field`)
+      if (pseudoValues[index] !== undefined) return new MalformedMessage(`more than one ${name}`)
+      if (hasOuterWhitespace(value)) return new MalformedMessage('invalid field value', name)
+      pseudoValues[index] = value
     } else {
-      if (!isToken(name) || UPPER_CASE.test(name)) return new Malformed('invalid field name', name)
+      if (!isToken(name) || UPPER_CASE.test(name))
+        return new MalformedMessage('invalid field name', name)
       const trimmed = hasOuterWhitespace(value) ? trimWhitespace(value) : value
       if (isConnectionSpecific(name, trimmed))
-        return new Malformed(`${name} is not allowed in HTTP/2`)
+        return new MalformedMessage(`${name} is not allowed in HTTP/2`)
       headers.push(name, trimmed)
     }
   }
-  return { pseudo, headers }
+  return { pseudoValues, headers }
 }
 
 /** Validates the pseudo-headers that make up the request target (RFC 9113 §8.3.1, §8.5). */
@@ -158,7 +168,7 @@ function validateTarget(head: RequestHead): string | undefined {
   }
   if (protocol !== undefined && !isToken(protocol)) return 'invalid :protocol'
   if (scheme === undefined || !SCHEME.test(scheme)) return 'invalid :scheme'
-  if (path === undefined || !isAllInClass(path, TARGET)) return 'invalid :path'
+  if (path === undefined || !isAllInClass(path, TARGET_CLASS)) return 'invalid :path'
   const isOriginForm = path.startsWith('/') || (path === '*' && method === 'OPTIONS')
   return isOriginForm || !WEB_SCHEME.test(scheme) ? undefined : 'invalid :path'
 }
@@ -170,7 +180,9 @@ function validateTarget(head: RequestHead): string | undefined {
 function validateAuthority({ authority, headers }: RequestHead): string | undefined {
   if (headerCount(headers, 'host') > 1) return 'more than one host'
   if (authority === undefined) return undefined
-  return authority !== '' && isAllInClass(authority, TARGET) ? undefined : 'invalid :authority'
+  return authority !== '' && isAllInClass(authority, TARGET_CLASS)
+    ? undefined
+    : 'invalid :authority'
 }
 
 function hasOuterWhitespace(text: string): boolean {

@@ -9,10 +9,10 @@ import { testRandom } from '../../test/support/seed.ts'
 import type { CloseCause } from './close-cause.ts'
 import { ClientConnection } from './client-connection.ts'
 import { DEFAULT_CONNECTION_CONFIG } from './config.ts'
-import type { Connection, ConnectionHost } from './connection.ts'
+import type { Connection, ConnectionOwner } from './connection.ts'
 import { ErrorCode } from './frame/frame.ts'
 import type { RequestHead } from './message.ts'
-import { ServerConnection, type ServerHost } from './server-connection.ts'
+import { ServerConnection, type ServerConnectionOwner } from './server-connection.ts'
 import type { Stream } from './stream/stream.ts'
 
 /**
@@ -29,7 +29,7 @@ const bodies = () =>
 /** Large enough to need CONTINUATION frames. */
 const LONG = '~'.repeat(40_000)
 
-function link<End extends Connection<ConnectionHost>>(create: (host: ConnectionHost) => End) {
+function link<End extends Connection<ConnectionOwner>>(create: (host: ConnectionOwner) => End) {
   const socket = new Duplex({
     read() {},
     write(chunk: Buffer, _encoding, done) {
@@ -42,17 +42,17 @@ function link<End extends Connection<ConnectionHost>>(create: (host: ConnectionH
       done()
     },
   })
-  let closed!: (cause: CloseCause | undefined) => void
-  const ended = new Promise<CloseCause | undefined>((resolve) => (closed = resolve))
-  const core = create({ write: (bytes) => void setImmediate(() => socket.push(bytes)), closed })
+  let onClosed!: (cause: CloseCause | undefined) => void
+  const ended = new Promise<CloseCause | undefined>((resolve) => (onClosed = resolve))
+  const core = create({ write: (bytes) => void setImmediate(() => socket.push(bytes)), onClosed })
   return { socket, core, ended }
 }
 
-function nodeClient(request: ServerHost['request']) {
+function nodeClient(request: ServerConnectionOwner['request']) {
   const linked = link((host) => {
-    const headTooLarge = (stream: Stream) => stream.respond({ status: 431, headers: [] }, true)
-    const malformed = (_stream, { text }) => expect.fail(text)
-    return new ServerConnection(CONFIG, { ...host, request, headTooLarge, malformed }, 0)
+    const onHeadTooLarge = (stream: Stream) => stream.respond({ status: 431, headers: [] }, true)
+    const onMalformed = (_stream, { text }) => expect.fail(text)
+    return new ServerConnection(CONFIG, { ...host, request, onHeadTooLarge, onMalformed }, 0)
   })
   const session = connect('http://a', { createConnection: () => linked.socket })
   onTestFinished(() => session.destroy())
@@ -60,7 +60,7 @@ function nodeClient(request: ServerHost['request']) {
 }
 
 /** Echoes the body at the reader's pace, followed by the trailers. */
-const echo: ServerHost['request'] = (stream, { headers }, hasBody) => {
+const echo: ServerConnectionOwner['request'] = (stream, { headers }, hasBody) => {
   let owedBytes = 0
   const drain = () => {
     const byteCount = owedBytes

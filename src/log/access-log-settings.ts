@@ -10,7 +10,7 @@ const headerFilter = (direction: string) =>
         ifEmpty: 'harmless',
         help:
           `Allowlist of ${direction} headers to log; * logs all. If neither the allow list ` +
-            'nor the block list is set, no headers are logged.',
+          'nor the block list is set, no headers are logged.',
       }),
       blockList: list({ ifEmpty: 'harmless', help: `Log all ${direction} headers except these.` }),
     },

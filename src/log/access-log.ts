@@ -1,7 +1,7 @@
 import { type RawHeaders, headerValue } from '../http/headers.ts'
 import { formatElapsed } from '../std/duration.ts'
-import { HeaderSelection, type HeaderFilter, withoutQuery } from './field-selection.ts'
-import { JsonBytes } from './json-bytes.ts'
+import { HeaderLogFilter, type HeaderFilter, withoutQuery } from './field-selection.ts'
+import { JsonByteWriter } from './json-bytes.ts'
 import type { Logger, LogLevel } from './logger.ts'
 import { quoteIfNeeded } from './text-line.ts'
 import { escapeControls } from '../std/terminal-text.ts'
@@ -58,7 +58,7 @@ const TRUNCATED_LENGTH = 64
 /** The length that caller names and MCP call names are truncated to. */
 const NAME_CHARACTERS_MAX = 256
 
-const KEYS = {
+const ENCODED_KEYS = {
   endpoint: Buffer.from(',"endpoint":'),
   tenant: Buffer.from(',"tenant":'),
   client: Buffer.from(',"client":'),
@@ -93,17 +93,17 @@ export class AccessLog {
   private level: LogLevel
   private isDisabled: boolean
   private lineBytesMax: number
-  private requestHeaders: HeaderSelection
-  private responseHeaders: HeaderSelection
-  private readonly json = new JsonBytes()
+  private requestHeaders: HeaderLogFilter
+  private responseHeaders: HeaderLogFilter
+  private readonly json = new JsonByteWriter()
 
   constructor(logger: Logger, options: AccessLogOptions) {
     this.logger = logger
     this.level = options.level
     this.isDisabled = options.disable
     this.lineBytesMax = options.maxLineBytes
-    this.requestHeaders = new HeaderSelection(options.requestHeaders)
-    this.responseHeaders = new HeaderSelection(options.responseHeaders)
+    this.requestHeaders = new HeaderLogFilter(options.requestHeaders)
+    this.responseHeaders = new HeaderLogFilter(options.responseHeaders)
   }
 
   /** Changes the options for requests that finish from now on. */
@@ -111,8 +111,8 @@ export class AccessLog {
     this.level = options.level
     this.isDisabled = options.disable
     this.lineBytesMax = options.maxLineBytes
-    this.requestHeaders = new HeaderSelection(options.requestHeaders)
-    this.responseHeaders = new HeaderSelection(options.responseHeaders)
+    this.requestHeaders = new HeaderLogFilter(options.requestHeaders)
+    this.responseHeaders = new HeaderLogFilter(options.responseHeaders)
   }
 
   /** Whether a request with this status would be logged. Check this before building a record. */
@@ -130,7 +130,7 @@ export class AccessLog {
     this.encode(record)
     if (json.byteLength > this.lineBytesMax) {
       this.encode(truncateRecord(record))
-      json.raw(KEYS.cut)
+      json.appendRaw(ENCODED_KEYS.cut)
     }
     this.logger.writeEncoded(this.getLevel(record.status), 'request', json.bytes)
   }
@@ -160,47 +160,47 @@ export class AccessLog {
   private encode(record: AccessRecord): void {
     const { json } = this
     json.clear()
-    json.raw(KEYS.method)
-    json.string(record.method)
-    this.appendStringField(KEYS.host, record.host)
-    this.appendStringField(KEYS.path, withoutQuery(record.target))
-    this.appendStringField(KEYS.proto, record.proto)
-    json.raw(KEYS.status)
-    json.integer(record.status)
-    this.appendStringField(KEYS.duration, formatElapsed(record.durationMs))
-    json.raw(KEYS.requestBytes)
-    json.integer(record.requestBytes)
-    json.raw(KEYS.responseBytes)
-    json.integer(record.responseBytes)
+    json.appendRaw(ENCODED_KEYS.method)
+    json.appendString(record.method)
+    this.appendStringField(ENCODED_KEYS.host, record.host)
+    this.appendStringField(ENCODED_KEYS.path, withoutQuery(record.target))
+    this.appendStringField(ENCODED_KEYS.proto, record.proto)
+    json.appendRaw(ENCODED_KEYS.status)
+    json.appendInteger(record.status)
+    this.appendStringField(ENCODED_KEYS.duration, formatElapsed(record.durationMs))
+    json.appendRaw(ENCODED_KEYS.requestBytes)
+    json.appendInteger(record.requestBytes)
+    json.appendRaw(ENCODED_KEYS.responseBytes)
+    json.appendInteger(record.responseBytes)
     this.encodeRoute(record)
-    this.encodeCall(record)
-    this.appendStringField(KEYS.requestId, record.requestId)
-    if (record.isRequestIdFromClient === true) json.raw(KEYS.clientsId)
-    this.appendStringField(KEYS.traceId, record.traceId)
+    this.encodeCallFields(record)
+    this.appendStringField(ENCODED_KEYS.requestId, record.requestId)
+    if (record.isRequestIdFromClient === true) json.appendRaw(ENCODED_KEYS.clientsId)
+    this.appendStringField(ENCODED_KEYS.traceId, record.traceId)
     this.encodeHeaders(record)
-    json.raw(KEYS.end)
+    json.appendRaw(ENCODED_KEYS.end)
   }
 
   private encodeRoute(record: AccessRecord): void {
     const { attempts = 1 } = record
-    this.appendStringField(KEYS.endpoint, record.endpointId)
-    this.appendStringField(KEYS.tenant, record.tenantId)
-    this.appendStringField(KEYS.client, record.clientAddress)
-    this.appendStringField(KEYS.upstream, record.upstream)
+    this.appendStringField(ENCODED_KEYS.endpoint, record.endpointId)
+    this.appendStringField(ENCODED_KEYS.tenant, record.tenantId)
+    this.appendStringField(ENCODED_KEYS.client, record.clientAddress)
+    this.appendStringField(ENCODED_KEYS.upstream, record.upstream)
     if (attempts > 1) {
-      this.json.raw(KEYS.attempts)
-      this.json.integer(attempts)
+      this.json.appendRaw(ENCODED_KEYS.attempts)
+      this.json.appendInteger(attempts)
     }
-    this.appendStringField(KEYS.reason, record.reason)
+    this.appendStringField(ENCODED_KEYS.reason, record.reason)
   }
 
-  private encodeCall(record: AccessRecord): void {
-    this.appendStringField(KEYS.caller, truncateName(record.caller))
+  private encodeCallFields(record: AccessRecord): void {
+    this.appendStringField(ENCODED_KEYS.caller, truncateName(record.caller))
     const mcpMethod = headerValue(record.requestHeaders, 'mcp-method')
     if (mcpMethod === undefined) return
-    this.appendStringField(KEYS.mcpMethod, truncateName(mcpMethod))
+    this.appendStringField(ENCODED_KEYS.mcpMethod, truncateName(mcpMethod))
     this.appendStringField(
-      KEYS.mcpName,
+      ENCODED_KEYS.mcpName,
       truncateName(headerValue(record.requestHeaders, 'mcp-name')),
     )
   }
@@ -208,11 +208,11 @@ export class AccessLog {
   private encodeHeaders({ requestHeaders, responseHeaders }: AccessRecord): void {
     const { json } = this
     if (this.requestHeaders.isEnabled) {
-      json.raw(KEYS.requestHeaders)
+      json.appendRaw(ENCODED_KEYS.requestHeaders)
       this.requestHeaders.write(requestHeaders, json)
     }
     if (this.responseHeaders.isEnabled) {
-      json.raw(KEYS.responseHeaders)
+      json.appendRaw(ENCODED_KEYS.responseHeaders)
       this.responseHeaders.write(responseHeaders, json)
     }
   }
@@ -220,8 +220,8 @@ export class AccessLog {
   /** Appends a key and its string value, unless the value is undefined. */
   private appendStringField(key: Uint8Array, value: string | undefined): void {
     if (value === undefined) return
-    this.json.raw(key)
-    this.json.string(value)
+    this.json.appendRaw(key)
+    this.json.appendString(value)
   }
 
   private getLevel(status: number): LogLevel {
@@ -235,8 +235,12 @@ function truncateName(name: string | undefined): string | undefined {
 }
 
 function formatCallFields({ caller, requestHeaders }: AccessRecord): string {
-  const mcp = (name: string): string | undefined => headerValue(requestHeaders, name)
-  const values = { caller, mcp_method: mcp('mcp-method'), mcp_name: mcp('mcp-name') }
+  const getMcpHeader = (name: string): string | undefined => headerValue(requestHeaders, name)
+  const values = {
+    caller,
+    mcp_method: getMcpHeader('mcp-method'),
+    mcp_name: getMcpHeader('mcp-name'),
+  }
   let text = ''
   for (const [key, value] of Object.entries(values)) {
     const name = truncateName(value)

@@ -15,9 +15,9 @@ export class DrainProgress {
   private readonly timer: NodeJS.Timeout
 
   /** `deadlineMs` is on the `performance.now()` clock. */
-  constructor(logger: Logger, deadlineMs: number, pending: () => PendingCounts) {
+  constructor(logger: Logger, deadlineMs: number, getPendingCounts: () => PendingCounts) {
     const log = (): void => {
-      const counts = pending()
+      const counts = getPendingCounts()
       if (Object.values(counts).every((count) => count === 0)) return
       const remainingMs = Math.max(0, Math.round((deadlineMs - performance.now()) / 1_000) * 1_000)
       logger.info('waiting for requests in flight', {

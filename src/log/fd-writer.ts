@@ -86,8 +86,8 @@ export class FdWriter {
   }
 
   private getChunkWithSpace(byteLength: number): Chunk {
-    const last = this.chunks.at(-1)
-    if (last !== undefined && last.freeBytes >= byteLength) return last
+    const lastChunk = this.chunks.at(-1)
+    if (lastChunk !== undefined && lastChunk.freeBytes >= byteLength) return lastChunk
     const chunk = byteLength > BATCH_BYTES ? new Chunk(byteLength) : this.takeEmptyChunk()
     this.chunks.push(chunk)
     return chunk
@@ -120,10 +120,10 @@ export class FdWriter {
 
   /** Writes `rest`, the part of the chunk that has not been written yet. */
   private send(chunk: Chunk, rest: Uint8Array): void {
-    write(this.fd, rest, 0, rest.length, null, (error, written) => {
+    write(this.fd, rest, 0, rest.length, null, (error, bytesWritten) => {
       if (error === null) this.stallTimer?.refresh()
-      if (error === null && written === rest.length) this.handleWritten(chunk)
-      else if (error === null) this.send(chunk, rest.subarray(written))
+      if (error === null && bytesWritten === rest.length) this.handleWritten(chunk)
+      else if (error === null) this.send(chunk, rest.subarray(bytesWritten))
       else if (errorCode(error) === 'EAGAIN') this.retry(chunk, rest)
       else {
         this.lostLines += chunk.lineCount

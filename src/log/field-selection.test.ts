@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest'
-import { HeaderSelection } from './field-selection.ts'
-import { JsonBytes } from './json-bytes.ts'
+import { HeaderLogFilter } from './field-selection.ts'
+import { JsonByteWriter } from './json-bytes.ts'
 
 /** Returns what is logged for a header with this value. */
 function shown(name: string, value: string): string | undefined {
-  const json = new JsonBytes()
-  new HeaderSelection({ allowList: ['*'], blockList: [] }).write([name, value], json)
+  const json = new JsonByteWriter()
+  new HeaderLogFilter({ allowList: ['*'], blockList: [] }).write([name, value], json)
   const fields = JSON.parse(Buffer.from(json.bytes).toString()) as Record<string, string[]>
   return Object.values(fields)[0]?.[0]
 }
@@ -24,7 +24,7 @@ test.each([
   'X-Amzn-Oidc-Data',
   'Ocp-Apim-Subscription-Key',
   'X-Functions-Key',
-])('HeaderSelection: redacts the value of %s', (name) => {
+])('HeaderLogFilter: redacts the value of %s', (name) => {
   expect(shown(name, 's3cret')).toBe('[redacted]')
 })
 
@@ -36,19 +36,19 @@ test.each([
   'WWW-Authenticate',
   'X-Auth-Request-User',
   'X-Author',
-])('HeaderSelection: logs the value of %s', (name) => {
+])('HeaderLogFilter: logs the value of %s', (name) => {
   expect(shown(name, 'value')).toBe('value')
 })
 
 test.each(['Referer', 'Location', 'X-Forwarded-Uri', 'X-Original-URL', 'X-Envoy-Original-Path'])(
-  'HeaderSelection: logs %s without its query',
+  'HeaderLogFilter: logs %s without its query',
   (name) => {
     expect(shown(name, '/a?token=s3cret')).toBe('/a')
   },
 )
 
 test.each(['https://me:s3@cret@host/a', 'https://host/a#access_token=s3cret'])(
-  'HeaderSelection: logs %s without its secret',
+  'HeaderLogFilter: logs %s without its secret',
   (url) => {
     expect(shown('Location', url)).toBe('https://host/a')
   },

@@ -1,6 +1,6 @@
 import type { RawHeaders } from '../http/headers.ts'
 import { copyString } from './copy-string.ts'
-import { JsonBytes } from './json-bytes.ts'
+import { JsonByteWriter } from './json-bytes.ts'
 
 /**
  * Selects the headers to log: those in the allow list (`*` for all), or all except those in the
@@ -40,7 +40,7 @@ const URL_HEADERS: ReadonlySet<string> = new Set([
 /** How a header is logged. */
 interface HeaderFormat {
   /** The pre-encoded JSON before the values, e.g. `"Content-Type":[`. */
-  readonly opening: Uint8Array
+  readonly keyPrefix: Uint8Array
   readonly kind: 'plain' | 'redacted' | 'url'
 }
 
@@ -62,7 +62,7 @@ const REDACTION = Buffer.from('"[redacted]"')
 const NAMES_MAX = 1_000
 
 /** Decides whether and how each header is logged, caching the decision by name. */
-export class HeaderSelection {
+export class HeaderLogFilter {
   private readonly allowedNames: ReadonlySet<string>
   private readonly blockedNames: ReadonlySet<string>
   private readonly byName = new Map<string, HeaderDecision>()
@@ -73,7 +73,7 @@ export class HeaderSelection {
    */
   private readonly decisions: HeaderDecision[] = []
   /** Scratch buffer for `read`. */
-  private json: JsonBytes | undefined
+  private json: JsonByteWriter | undefined
 
   /** Whether any header can be logged. */
   readonly isEnabled: boolean
@@ -88,25 +88,25 @@ export class HeaderSelection {
    * Writes the selected headers as JSON, e.g. `{"Content-Type":["text/plain"]}`. Values are grouped
    * by case-insensitive name.
    */
-  write(headers: Readonly<RawHeaders>, json: JsonBytes): void {
+  write(headers: Readonly<RawHeaders>, json: JsonByteWriter): void {
     this.decideAll(headers)
-    json.raw(BRACE_OPEN)
+    json.appendRaw(BRACE_OPEN)
     let isFirst = true
     for (let index = 0; index < this.decisions.length; index += 1) {
       const format = this.decisions[index]?.format
       if (format === undefined || this.appearsEarlier(index, format)) continue
-      if (!isFirst) json.raw(COMMA)
+      if (!isFirst) json.appendRaw(COMMA)
       isFirst = false
-      json.raw(format.opening)
+      json.appendRaw(format.keyPrefix)
       this.writeValues(headers, index, format, json)
-      json.raw(BRACKET_CLOSE)
+      json.appendRaw(BRACKET_CLOSE)
     }
-    json.raw(BRACE_CLOSE)
+    json.appendRaw(BRACE_CLOSE)
   }
 
   /** Returns the selected headers as an object, grouped by case-insensitive name. */
   read(headers: Readonly<RawHeaders>): Readonly<Record<string, readonly string[]>> {
-    this.json ??= new JsonBytes()
+    this.json ??= new JsonByteWriter()
     this.json.clear()
     this.write(headers, this.json)
     return JSON.parse(Buffer.from(this.json.bytes).toString()) as Record<string, string[]>
@@ -132,16 +132,16 @@ export class HeaderSelection {
   /** Writes, in order, the values of all headers with the same name as the one at index `first`. */
   private writeValues(
     headers: Readonly<RawHeaders>,
-    first: number,
+    firstIndex: number,
     format: HeaderFormat,
-    json: JsonBytes,
+    json: JsonByteWriter,
   ): void {
-    for (let index = first; index < this.decisions.length; index += 1) {
+    for (let index = firstIndex; index < this.decisions.length; index += 1) {
       if (this.decisions[index]?.format !== format) continue
-      if (index > first) json.raw(COMMA)
+      if (index > firstIndex) json.appendRaw(COMMA)
       const value = headers[2 * index + 1] as string
-      if (format.kind === 'redacted') json.raw(REDACTION)
-      else json.string(format.kind === 'url' ? withoutSecrets(value) : value)
+      if (format.kind === 'redacted') json.appendRaw(REDACTION)
+      else json.appendString(format.kind === 'url' ? withoutSecrets(value) : value)
     }
   }
 
@@ -161,8 +161,8 @@ export class HeaderSelection {
   private getFormat(lowerName: string): HeaderFormat {
     let format = this.byLowerName.get(lowerName)
     if (format === undefined) {
-      const opening = Buffer.from(`${JSON.stringify(canonicalName(lowerName))}:[`)
-      format = { opening, kind: classifyHeader(lowerName) }
+      const keyPrefix = Buffer.from(`${JSON.stringify(canonicalName(lowerName))}:[`)
+      format = { keyPrefix, kind: classifyHeader(lowerName) }
       if (this.byLowerName.size < NAMES_MAX) this.byLowerName.set(lowerName, format)
     }
     return format
@@ -179,7 +179,7 @@ function classifyHeader(lowerName: string): HeaderFormat['kind'] {
  * Piko expect.
  */
 function canonicalName(lowerName: string): string {
-  return lowerName.replace(/(^|-)[a-z]/g, (start) => start.toUpperCase())
+  return lowerName.replace(/(^|-)[a-z]/g, (wordStart) => wordStart.toUpperCase())
 }
 
 /** Strips a URL's userinfo, query and fragment. OAuth can put tokens in the fragment. */

@@ -19,7 +19,7 @@ const NEEDS_NO_ESCAPE = Uint8Array.from({ length: 128 }, (_, code) =>
  * Builds JSON directly as bytes in a reusable buffer. Used for the access log, where building
  * strings would cost more than proxying the request.
  */
-export class JsonBytes {
+export class JsonByteWriter {
   private buffer = Buffer.allocUnsafeSlow(BYTES_MIN)
   private length = 0
 
@@ -39,18 +39,18 @@ export class JsonBytes {
   }
 
   /** Appends pre-encoded JSON. */
-  raw(piece: Uint8Array): void {
-    this.ensureCapacity(piece.length)
+  appendRaw(payloadChunk: Uint8Array): void {
+    this.ensureCapacity(payloadChunk.length)
     const { buffer } = this
     let offset = this.length
     // For short pieces a loop is faster than `set`.
-    if (piece.length > SHORT_BYTES) buffer.set(piece, offset)
-    else for (let i = 0; i < piece.length; i++) buffer[offset++] = piece[i] as number
-    this.length += piece.length
+    if (payloadChunk.length > SHORT_BYTES) buffer.set(payloadChunk, offset)
+    else for (let i = 0; i < payloadChunk.length; i++) buffer[offset++] = payloadChunk[i] as number
+    this.length += payloadChunk.length
   }
 
   /** Appends a quoted, escaped JSON string. */
-  string(text: string): void {
+  appendString(text: string): void {
     this.ensureCapacity(text.length + 2)
     const { buffer } = this
     let offset = this.length
@@ -71,8 +71,8 @@ export class JsonBytes {
   }
 
   /** Appends a non-negative integer. */
-  integer(value: number): void {
-    if (value >= 10) this.integer(Math.floor(value / 10))
+  appendInteger(value: number): void {
+    if (value >= 10) this.appendInteger(Math.floor(value / 10))
     this.ensureCapacity(1)
     this.buffer[this.length++] = DIGIT_0 + (value % 10)
   }
@@ -84,10 +84,10 @@ export class JsonBytes {
   }
 
   private ensureCapacity(byteCount: number): void {
-    const needed = this.length + byteCount
-    if (needed <= this.buffer.length) return
-    const larger = Buffer.allocUnsafeSlow(2 * needed)
-    larger.set(this.bytes)
-    this.buffer = larger
+    const neededBytes = this.length + byteCount
+    if (neededBytes <= this.buffer.length) return
+    const largerBuffer = Buffer.allocUnsafeSlow(2 * neededBytes)
+    largerBuffer.set(this.bytes)
+    this.buffer = largerBuffer
   }
 }

@@ -1,7 +1,7 @@
 import { describeError, errorCode } from '../std/errors.ts'
 import { escapeControls } from '../std/terminal-text.ts'
 import { FdWriter } from './fd-writer.ts'
-import { JsonBytes } from './json-bytes.ts'
+import { JsonByteWriter } from './json-bytes.ts'
 import { type LogFields, type Logger, type LogLevel, LOG_LEVELS } from './logger.ts'
 import type { LogConfig } from './settings.ts'
 import { wantsColor } from './terminal.ts'
@@ -17,13 +17,13 @@ export interface LogDestination {
   /** The total number of lines that could not be written. */
   readonly lostLines?: number
   /** Registers a callback that receives the number of lost lines once writing succeeds again. */
-  onLost?(report: (lines: number) => void): void
+  onLinesLost?(report: (lines: number) => void): void
   on?(event: 'error', listener: () => void): unknown
   close?(): Promise<void> | void
 }
 
 /** A program's root logger, with methods to reconfigure and close the log. */
-export interface ProgramLog {
+export interface ProcessLog {
   readonly logger: Logger
   /** Changes the level and format of all loggers, including existing ones. */
   configure(config: LogConfig): void
@@ -52,31 +52,31 @@ const TEXT_END = Buffer.from('\n')
 export function openLog(
   config: LogConfig,
   destination: LogDestination = openStandardError(),
-): ProgramLog {
+): ProcessLog {
   const levels = new LogLevels(config)
-  const clock = new LineClock()
+  const clock = new TimestampCache()
   const write = (line: string | Uint8Array): void => writeSafely(destination, line)
   // Without an error listener, the first stream error would crash the process.
   destination.on?.('error', () => {})
   const text = new TextLogFormatter(destination.hasColors === true)
-  const lostLines = (): number => destination.lostLines ?? 0
-  const shared = {
+  const getLostLines = (): number => destination.lostLines ?? 0
+  const sharedState = {
     write,
-    lostLines,
-    line: new JsonBytes(),
+    getLostLines,
+    line: new JsonByteWriter(),
     clock,
     levels,
     text,
     isText: false,
   }
-  const configure = (changed: LogConfig): void => {
-    levels.change(changed)
-    const { format } = changed
-    shared.isText = format === 'text' || (format === 'auto' && destination.isTerminal === true)
+  const configure = (newConfig: LogConfig): void => {
+    levels.configure(newConfig)
+    const { format } = newConfig
+    sharedState.isText = format === 'text' || (format === 'auto' && destination.isTerminal === true)
   }
   configure(config)
-  const logger = new ProgramLogger(shared, '', {})
-  destination.onLost?.((lines) => logger.warn('log lines were lost', { lines }))
+  const logger = new ProcessLogger(sharedState, '', {})
+  destination.onLinesLost?.((lines) => logger.warn('log lines were lost', { lines }))
   return {
     logger,
     configure,
@@ -94,7 +94,7 @@ function openStandardError(): LogDestination {
     get lostLines() {
       return writer.lostLines
     },
-    onLost: (report) => {
+    onLinesLost: (report) => {
       writer.onLinesLost = report
     },
     close: async () => writer.close(),
@@ -112,17 +112,17 @@ function writeSafely(destination: LogDestination, line: string | Uint8Array): vo
 /** State shared by all of a program's loggers. */
 interface SharedLogState {
   readonly write: (line: string | Uint8Array) => void
-  readonly lostLines: () => number
+  readonly getLostLines: () => number
   /** A reusable buffer for building a log line as bytes. */
-  readonly line: JsonBytes
-  readonly clock: LineClock
+  readonly line: JsonByteWriter
+  readonly clock: TimestampCache
   readonly levels: LogLevels
   readonly text: TextLogFormatter
   readonly isText: boolean
 }
 
 /** Formats timestamps, reusing the string for lines logged in the same millisecond. */
-class LineClock {
+class TimestampCache {
   private lastMs = 0
   private lastText = ''
 
@@ -136,36 +136,39 @@ class LineClock {
   }
 }
 
-class ProgramLogger implements Logger {
-  private readonly shared: SharedLogState
+class ProcessLogger implements Logger {
+  private readonly sharedState: SharedLogState
   private readonly subsystem: string
   private readonly fields: LogFields
   /** The part of this logger's JSON lines between the timestamp and the message. */
   private readonly prefixText: string
   private readonly prefix: Uint8Array
   /** The logger's subsystem and fields, preformatted for text lines. */
-  private readonly texts: { readonly subsystem: string; readonly fields: string }
+  private readonly textPrefixes: { readonly subsystem: string; readonly fields: string }
   private threshold = 0
   /** The version of the log level settings that `threshold` was computed from. */
   private levelsVersion = -1
 
-  constructor(shared: SharedLogState, subsystem: string, fields: LogFields) {
-    const bound = { ...(subsystem === '' ? {} : { subsystem }), ...fields }
-    this.shared = shared
+  constructor(sharedState: SharedLogState, subsystem: string, fields: LogFields) {
+    const boundFields = { ...(subsystem === '' ? {} : { subsystem }), ...fields }
+    this.sharedState = sharedState
     this.subsystem = subsystem
     this.fields = fields
-    this.prefixText = `${serializeFields(bound)},"msg":`
+    this.prefixText = `${serializeFields(boundFields)},"msg":`
     this.prefix = Buffer.from(this.prefixText)
-    const { text } = shared
-    this.texts = { subsystem: text.subsystem(subsystem), fields: text.fields(fields) }
+    const { text } = sharedState
+    this.textPrefixes = {
+      subsystem: text.formatSubsystem(subsystem),
+      fields: text.formatFields(fields),
+    }
   }
 
   get isText(): boolean {
-    return this.shared.isText
+    return this.sharedState.isText
   }
 
   get lostLines(): number {
-    return this.shared.lostLines()
+    return this.sharedState.getLostLines()
   }
 
   debug(message: string, fields?: LogFields): void {
@@ -186,38 +189,38 @@ class ProgramLogger implements Logger {
 
   writeEncoded(level: LogLevel, message: string, fields: Uint8Array): void {
     if (!this.isEnabled(level)) return
-    const { line, clock, write, isText } = this.shared
+    const { line, clock, write, isText } = this.sharedState
     line.clear()
     if (isText) {
       line.text(this.formatTextPrefix(level, message))
-      line.raw(SPACE)
-      line.raw(fields)
-      line.raw(TEXT_END)
+      line.appendRaw(SPACE)
+      line.appendRaw(fields)
+      line.appendRaw(TEXT_END)
     } else {
-      line.raw(LEVEL_KEY)
-      line.string(level)
-      line.raw(TIME_KEY)
-      line.string(clock.text())
-      line.raw(this.prefix)
-      line.string(message)
-      line.raw(COMMA)
-      line.raw(fields)
-      line.raw(LINE_END)
+      line.appendRaw(LEVEL_KEY)
+      line.appendString(level)
+      line.appendRaw(TIME_KEY)
+      line.appendString(clock.text())
+      line.appendRaw(this.prefix)
+      line.appendString(message)
+      line.appendRaw(COMMA)
+      line.appendRaw(fields)
+      line.appendRaw(LINE_END)
     }
     write(line.bytes)
   }
 
   writeLines(lines: Uint8Array): void {
-    this.shared.write(lines)
+    this.sharedState.write(lines)
   }
 
   child(subsystem: string | undefined, fields: LogFields = {}): Logger {
     const name = [this.subsystem, subsystem ?? ''].filter((part) => part !== '').join('.')
-    return new ProgramLogger(this.shared, name, { ...this.fields, ...normalizeFields(fields) })
+    return new ProcessLogger(this.sharedState, name, { ...this.fields, ...normalizeFields(fields) })
   }
 
   isEnabled(level: LogLevel): boolean {
-    const { levels } = this.shared
+    const { levels } = this.sharedState
     if (this.levelsVersion !== levels.version) {
       this.levelsVersion = levels.version
       this.threshold = levels.getThreshold(this.subsystem)
@@ -227,20 +230,23 @@ class ProgramLogger implements Logger {
 
   private log(level: LogLevel, message: string, fields: LogFields = {}): void {
     if (!this.isEnabled(level)) return
-    const { isText, text, clock, write } = this.shared
+    const { isText, text, clock, write } = this.sharedState
     if (!isText) {
       const head = `{"level":"${level}","ts":"${clock.text()}"${this.prefixText}`
       const rest = `${JSON.stringify(message)}${serializeFields(normalizeFields(fields))}`
       return write(escapeControls(`${head}${rest}}\n`))
     }
     const textFields = hasError(fields) ? normalizeFields(fields) : fields
-    write(`${this.formatTextPrefix(level, message)}${text.fields(textFields)}\n`)
+    write(`${this.formatTextPrefix(level, message)}${text.formatFields(textFields)}\n`)
   }
 
   /** Formats a text line up to, but not including, the message's own fields. */
   private formatTextPrefix(level: LogLevel, message: string): string {
-    const { text, clock } = this.shared
-    return text.head(level, clock.text(), this.texts.subsystem, message) + this.texts.fields
+    const { text, clock } = this.sharedState
+    return (
+      text.formatHead(level, clock.text(), this.textPrefixes.subsystem, message) +
+      this.textPrefixes.fields
+    )
   }
 }
 
@@ -279,7 +285,7 @@ class LogLevels {
     this.config = config
   }
 
-  change(config: LogConfig): void {
+  configure(config: LogConfig): void {
     this.config = config
     this.version += 1
   }

@@ -20,17 +20,17 @@ const LEVEL_COLORS: Readonly<Record<LogLevel, number>> = { debug: 2, info: 32, w
  *     2026-11-30T19:04:03.123Z INFO  proxy node started node-id=n1 proxy-port=8000
  */
 export class TextLogFormatter {
-  private readonly colors: boolean
+  private readonly hasColors: boolean
   /** The padded, colored label of each level, e.g. `INFO `. */
-  private readonly levels: Readonly<Record<LogLevel, string>>
+  private readonly levelLabels: Readonly<Record<LogLevel, string>>
   /** Caches the colored prefix of each field: `node-id` → ` node-id=`. */
   private readonly names = new Map<string, string>()
 
-  constructor(colors: boolean) {
-    this.colors = colors
+  constructor(hasColors: boolean) {
+    this.hasColors = hasColors
     const name = (level: LogLevel): string =>
       this.colorize(LEVEL_COLORS[level], level.toUpperCase().padEnd(5))
-    this.levels = {
+    this.levelLabels = {
       debug: name('debug'),
       info: name('info'),
       warn: name('warn'),
@@ -39,7 +39,7 @@ export class TextLogFormatter {
   }
 
   /** Formats a logger's subsystem name, with a trailing space. */
-  subsystem(name: string): string {
+  formatSubsystem(name: string): string {
     return name === '' ? '' : `${this.colorize(DIM, quoteIfNeeded(name))} `
   }
 
@@ -47,13 +47,13 @@ export class TextLogFormatter {
    * Formats the start of a log line: time, level, subsystem and message. `subsystem` must already
    * be formatted.
    */
-  head(level: LogLevel, time: string, subsystem: string, message: string): string {
+  formatHead(level: LogLevel, time: string, subsystem: string, message: string): string {
     const text = PRINTABLE.test(message) ? message : quoteIfNeeded(message)
-    return `${this.colorize(DIM, time)} ${this.levels[level]} ${subsystem}${text}`
+    return `${this.colorize(DIM, time)} ${this.levelLabels[level]} ${subsystem}${text}`
   }
 
   /** Formats log fields, e.g. ` node-id=n1 reason="connection refused"`. */
-  fields(fields: LogFields): string {
+  formatFields(fields: LogFields): string {
     let text = ''
     for (const name of Object.keys(fields)) {
       const value = fields[name]
@@ -71,7 +71,7 @@ export class TextLogFormatter {
   }
 
   private colorize(color: number, text: string): string {
-    return this.colors ? `\u001b[${color}m${text}\u001b[0m` : text
+    return this.hasColors ? `\u001b[${color}m${text}\u001b[0m` : text
   }
 }
 

@@ -17,11 +17,11 @@ class CallbackValue {
   }
 }
 
-interface Families {
+interface MetricFamilies {
   readonly inFlight: Family<CallbackValue>
   readonly total: Family<Counter>
-  readonly received: Family<CallbackValue>
-  readonly sent: Family<CallbackValue>
+  readonly receivedBytes: Family<CallbackValue>
+  readonly sentBytes: Family<CallbackValue>
 }
 
 /**
@@ -30,7 +30,7 @@ interface Families {
  * has one set per endpoint.
  */
 export class ConnectionMetrics {
-  private readonly families: Families
+  private readonly families: MetricFamilies
   private readonly scopes = new Map<string, ConnectionCounters>()
 
   /**
@@ -38,7 +38,7 @@ export class ConnectionMetrics {
    * names that all of the metrics have.
    */
   constructor(metrics: Metrics, prefix: string, scopeNames: readonly string[] = []) {
-    const callbackFamily = { labelNames: scopeNames, make: () => new CallbackValue() }
+    const callbackFamily = { labelNames: scopeNames, createChild: () => new CallbackValue() }
     this.families = {
       inFlight: metrics.gaugeFamily(
         `${prefix}_tcp_connections_in_flight`,
@@ -50,12 +50,12 @@ export class ConnectionMetrics {
         'Total TCP connections opened.',
         scopeNames,
       ),
-      received: metrics.customCounterFamily(
+      receivedBytes: metrics.customCounterFamily(
         `${prefix}_tcp_received_bytes_total`,
         'Bytes received from clients on TCP connections.',
         callbackFamily,
       ),
-      sent: metrics.customCounterFamily(
+      sentBytes: metrics.customCounterFamily(
         `${prefix}_tcp_sent_bytes_total`,
         'Bytes sent to clients on TCP connections.',
         callbackFamily,
@@ -74,11 +74,11 @@ export class ConnectionMetrics {
   }
 
   private createScope(labels: readonly string[]): ConnectionCounters {
-    const { inFlight, total, received, sent } = this.families
-    const counters = new ConnectionCounters(total.with(...labels))
-    inFlight.with(...labels).read = () => counters.inFlight
-    received.with(...labels).read = () => counters.bytes('fromClientBytes')
-    sent.with(...labels).read = () => counters.bytes('toClientBytes')
+    const { inFlight, total, receivedBytes, sentBytes } = this.families
+    const counters = new ConnectionCounters(total.withLabels(...labels))
+    inFlight.withLabels(...labels).read = () => counters.inFlight
+    receivedBytes.withLabels(...labels).read = () => counters.bytes('fromClientBytes')
+    sentBytes.withLabels(...labels).read = () => counters.bytes('toClientBytes')
     return counters
   }
 }
@@ -103,13 +103,13 @@ export class ConnectionCounters {
     return sum
   }
 
-  opened(connection: CountedConnection): void {
+  recordOpened(connection: CountedConnection): void {
     this.total.inc()
     this.openConnections.add(connection)
   }
 
   /** Records a closed connection, whose byte counts are now final. */
-  closed(connection: CountedConnection): void {
+  recordClosed(connection: CountedConnection): void {
     if (!this.openConnections.delete(connection)) return
     this.closedTotals.fromClientBytes += connection.fromClientBytes
     this.closedTotals.toClientBytes += connection.toClientBytes

@@ -2,7 +2,7 @@
 export class Counter {
   value = 0
 
-  inc(by = 1): void {
-    this.value += by
+  inc(amount = 1): void {
+    this.value += amount
   }
 }

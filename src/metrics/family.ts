@@ -4,20 +4,20 @@
  */
 export class Family<Member> {
   readonly labelNames: readonly string[]
-  private readonly make: () => Member
+  private readonly createChild: () => Member
   private readonly members = new Map<string, { labels: readonly string[]; member: Member }>()
 
-  constructor(labelNames: readonly string[], make: () => Member) {
+  constructor(labelNames: readonly string[], createChild: () => Member) {
     this.labelNames = labelNames
-    this.make = make
+    this.createChild = createChild
   }
 
   /** Returns the child metric with these label values, given in the order of `labelNames`. */
-  with(...labels: readonly string[]): Member {
+  withLabels(...labels: readonly string[]): Member {
     const key = toLabelKey(labels)
     let entry = this.members.get(key)
     if (entry === undefined) {
-      entry = { labels, member: this.make() }
+      entry = { labels, member: this.createChild() }
       this.members.set(key, entry)
     }
     return entry.member

@@ -39,8 +39,8 @@ export class Histogram {
 
   private recordExemplar(bucket: number, value: number, traceId: string): void {
     const timestampSeconds = Date.now() / 1_000
-    const last = this.exemplars[bucket]?.timestampSeconds ?? 0
-    if (Math.abs(timestampSeconds - last) < EXEMPLAR_INTERVAL_SECONDS) return
+    const lastExemplarSeconds = this.exemplars[bucket]?.timestampSeconds ?? 0
+    if (Math.abs(timestampSeconds - lastExemplarSeconds) < EXEMPLAR_INTERVAL_SECONDS) return
     // Copy the id. It may be a slice of the request head, which would keep the whole head in
     // memory.
     const traceIdCopy = Buffer.from(traceId, 'latin1').toString('latin1')

@@ -4,11 +4,11 @@ import { Metrics } from './metrics.ts'
 
 function processOf(requests: number, seconds: number): Metrics {
   const metrics = new Metrics()
-  metrics.counterFamily('requests_total', 'Requests.', ['status']).with('200').inc(requests)
+  metrics.counterFamily('requests_total', 'Requests.', ['status']).withLabels('200').inc(requests)
   metrics.gauge('open', 'Open now.', () => requests)
   metrics.gauge('expiry', 'The same everywhere.', () => 7, 'first')
   const options = { labelNames: [], bounds: [0.1, 1] }
-  metrics.histogramFamily('seconds', 'Durations.', options).with().observe(seconds)
+  metrics.histogramFamily('seconds', 'Durations.', options).withLabels().observe(seconds)
   return metrics
 }
 
@@ -40,7 +40,7 @@ test("MergedMetrics: a process's counts are kept after it exits", async () => {
   const main = processOf(1, 0.05).withProcesses(merged)
   await textOf(main)
   others.clear()
-  merged.processEnded('w1')
+  merged.onProcessExited('w1')
   const lines = await textOf(main)
   expect(lines).toContain('requests_total{status="200"} 3')
   expect(lines).toContain('open 1')
@@ -74,7 +74,7 @@ test('MergedMetrics: limits and utilization come from the most loaded process', 
 test('MergedMetrics: exemplars from other processes are included', async () => {
   const worker = new Metrics()
   const options = { labelNames: [], bounds: [0.1, 1] }
-  worker.histogramFamily('seconds', 'Durations.', options).with().observe(0.05, 'abc')
+  worker.histogramFamily('seconds', 'Durations.', options).withLabels().observe(0.05, 'abc')
   const others = new Map([['w1', await worker.values()]])
   const main = processOf(0, 0.05).withProcesses(new MergedMetrics(async () => others))
   const { text } = await main.withExemplars().exposition('application/openmetrics-text')

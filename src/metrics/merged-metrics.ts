@@ -68,17 +68,18 @@ export class MergedMetrics {
   async registry(localValues: MetricValues): Promise<Registry> {
     await this.update()
     this.advanceBusySeconds([['', localValues], ...this.snapshots])
-    const busy = [{ labels: {}, value: this.busySeconds }]
+    const busySamples = [{ labels: {}, value: this.busySeconds }]
     const registry = new Registry()
     for (const metric of mergeSnapshots([
       localValues,
       ...this.snapshots.values(),
       this.exitedTotals,
     ])) {
-      const exported = metric.name === BUSY_SECONDS_METRIC ? { ...metric, values: busy } : metric
+      const exportedMetric =
+        metric.name === BUSY_SECONDS_METRIC ? { ...metric, values: busySamples } : metric
       // The registry only uses `name` and `get`, but its type requires the library's metric
       // classes.
-      registry.registerMetric({ ...exported, get: () => exported } as unknown as Metric)
+      registry.registerMetric({ ...exportedMetric, get: () => exportedMetric } as unknown as Metric)
     }
     return registry
   }
@@ -89,15 +90,16 @@ export class MergedMetrics {
   async update(): Promise<void> {
     const exitedIds = new Set<string>()
     this.exitedIdsByRead.add(exitedIds)
-    const all = await this.read().finally(() => this.exitedIdsByRead.delete(exitedIds))
-    for (const [id, values] of all) if (!exitedIds.has(id)) this.snapshots.set(id, values)
+    const latestSnapshots = await this.read().finally(() => this.exitedIdsByRead.delete(exitedIds))
+    for (const [id, values] of latestSnapshots)
+      if (!exitedIds.has(id)) this.snapshots.set(id, values)
   }
 
   /** Records that a process has exited. Its last reported counts remain in the totals. */
-  processEnded(id: string): void {
-    const cumulative =
+  onProcessExited(id: string): void {
+    const cumulativeMetrics =
       this.snapshots.get(id)?.filter(({ type }) => CUMULATIVE_TYPES.has(type)) ?? []
-    this.exitedTotals = mergeSnapshots([this.exitedTotals, cumulative])
+    this.exitedTotals = mergeSnapshots([this.exitedTotals, cumulativeMetrics])
     this.snapshots.delete(id)
     this.busySecondsByProcess.delete(id)
     for (const exitedIds of this.exitedIdsByRead) exitedIds.add(id)
@@ -108,9 +110,9 @@ export class MergedMetrics {
     for (const [id, metrics] of processes) {
       const seconds =
         metrics.find(({ name }) => name === BUSY_SECONDS_METRIC)?.values[0]?.value ?? 0
-      const before = this.busySecondsByProcess.get(id) ?? 0
-      maxIncrease = Math.max(maxIncrease, seconds - before)
-      this.busySecondsByProcess.set(id, Math.max(seconds, before))
+      const previousSeconds = this.busySecondsByProcess.get(id) ?? 0
+      maxIncrease = Math.max(maxIncrease, seconds - previousSeconds)
+      this.busySecondsByProcess.set(id, Math.max(seconds, previousSeconds))
     }
     this.busySeconds += maxIncrease
   }
@@ -121,8 +123,8 @@ export async function snapshotRegistry(registry: Registry): Promise<MetricValues
   return (await registry.getMetricsAsJSON()) as unknown as MetricValues
 }
 
-function mergeSnapshots(processes: readonly MetricValues[]): MetricValues {
-  const metrics = groupBy(processes.flat(), ({ name }) => name)
+function mergeSnapshots(snapshots: readonly MetricValues[]): MetricValues {
+  const metrics = groupBy(snapshots.flat(), ({ name }) => name)
   return Array.from(metrics, (group) => {
     const [first] = group
     const aggregator = PER_PROCESS_METRICS.has(first.name) ? 'max' : first.aggregator
@@ -144,7 +146,7 @@ function mergeSamples(samples: readonly [Sample, ...Sample[]], aggregator: strin
     .toSorted((a, b) => b.timestamp - a.timestamp)
   const values = samples.map(({ value }) => value)
   const sum = values.reduce((total, value) => total + value, 0)
-  const results: Readonly<Record<string, number>> = {
+  const valuesByAggregator: Readonly<Record<string, number>> = {
     sum,
     average: sum / values.length,
     min: Math.min(...values),
@@ -152,7 +154,7 @@ function mergeSamples(samples: readonly [Sample, ...Sample[]], aggregator: strin
   }
   // For `first` and `omit`, use the first sample. prom-client marks the process start time `omit`,
   // and the local process's value is the one we want.
-  return { ...samples[0], value: results[aggregator] ?? samples[0].value, exemplar }
+  return { ...samples[0], value: valuesByAggregator[aggregator] ?? samples[0].value, exemplar }
 }
 
 function groupBy<Item>(

@@ -13,11 +13,11 @@ const REQUEST_TIMEOUT_MS = 60_000
 export function createMetricsServer(
   metrics: Metrics,
   isReady: () => boolean,
-  page: { respond(request: LocalRequest): Promise<Reply> } | undefined,
+  statusPage: { respond(request: LocalRequest): Promise<Reply> } | undefined,
 ): LocalServer {
   const respond = async (request: LocalRequest): Promise<Reply> =>
     (await respondToProbe(request, request.url, { metrics, isReady: isReady() })) ??
-    page?.respond(request) ??
+    statusPage?.respond(request) ??
     localReply(404)
   return new LocalServer({ name: 'metrics', timeoutMs: REQUEST_TIMEOUT_MS, handler: { respond } })
 }

@@ -5,9 +5,9 @@ test('counters, families and gauges appear in the text format', async () => {
   const metrics = new Metrics()
   metrics.counter('piko_things_total', 'Things.').inc(3)
   const family = metrics.counterFamily('piko_requests_total', 'Requests.', ['status', 'method'])
-  family.with('200', 'GET').inc()
-  family.with('200', 'GET').inc()
-  family.with('502', 'POST').inc()
+  family.withLabels('200', 'GET').inc()
+  family.withLabels('200', 'GET').inc()
+  family.withLabels('502', 'POST').inc()
   let level = 1
   metrics.gauge('piko_level', 'Level.', () => level)
   level = 7
@@ -24,7 +24,7 @@ test('histogram buckets are cumulative, and values above the highest bound are c
     labelNames: [],
     bounds: [10, 100],
   })
-  for (const value of [1, 10, 11, 1_000]) family.with().observe(value)
+  for (const value of [1, 10, 11, 1_000]) family.withLabels().observe(value)
   const text = await metrics.text()
   expect(text).toContain('piko_size_bytes_bucket{le="10"} 2')
   expect(text).toContain('piko_size_bytes_bucket{le="100"} 3')
@@ -35,7 +35,7 @@ test('histogram buckets are cumulative, and values above the highest bound are c
 
 test('label values are escaped', async () => {
   const metrics = new Metrics()
-  metrics.counterFamily('piko_x_total', 'X.', ['node_id']).with('a"b\\c').inc()
+  metrics.counterFamily('piko_x_total', 'X.', ['node_id']).withLabels('a"b\\c').inc()
   expect(await metrics.text()).toContain('node_id="a\\"b\\\\c"')
 })
 
@@ -62,8 +62,8 @@ test('a scraper that accepts OpenMetrics gets trace exemplars on latency buckets
     labelNames: [],
     bounds: [1, 2],
   })
-  latency.with().observe(0.5)
-  latency.with().observe(1.5, 'abc')
+  latency.withLabels().observe(0.5)
+  latency.withLabels().observe(1.5, 'abc')
   const accept = 'application/openmetrics-text;version=1.0.0;q=0.5,text/plain;q=0.3'
   const before = await metrics.exposition(accept)
   expect(before.contentType).toMatch(/^text\/plain/)

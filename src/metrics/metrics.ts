@@ -46,7 +46,7 @@ export type GaugeReading = number | readonly Sample[]
 export class Metrics {
   private readonly registry = new Registry()
   private hasExemplars = false
-  private processes: MergedMetrics | undefined
+  private mergedMetrics: MergedMetrics | undefined
 
   /** Adds process metrics: build info, memory, CPU, event loop and garbage collection. */
   withProcessMetrics(): this {
@@ -82,8 +82,8 @@ export class Metrics {
   }
 
   /** Includes the metrics of the program's other processes in every scrape. */
-  withProcesses(processes: MergedMetrics): this {
-    this.processes = processes
+  withProcesses(mergedMetrics: MergedMetrics): this {
+    this.mergedMetrics = mergedMetrics
     return this
   }
 
@@ -101,16 +101,16 @@ export class Metrics {
    * Adds gauges for whether the last configuration reload succeeded, and the time of the last
    * success.
    */
-  withReload(reload: ReloadState): this {
+  withReload(reloadState: ReloadState): this {
     this.gauge(
       'piko_config_last_reload_successful',
       'Whether the last configuration reload succeeded (1) or failed (0).',
-      () => Number(reload.isLastSuccessful),
+      () => Number(reloadState.isLastSuccessful),
     )
     this.gauge(
       'piko_config_last_reload_success_timestamp_seconds',
       'Unix time at which the active configuration was loaded.',
-      () => reload.lastSuccessMs / 1_000,
+      () => reloadState.lastSuccessMs / 1_000,
     )
     return this
   }
@@ -127,16 +127,16 @@ export class Metrics {
   }
 
   counterFamily(name: string, help: string, labelNames: readonly string[]): Family<Counter> {
-    return this.customCounterFamily(name, help, { labelNames, make: () => new Counter() })
+    return this.customCounterFamily(name, help, { labelNames, createChild: () => new Counter() })
   }
 
   /** Registers a labeled counter whose child metrics supply their own `value`. */
   customCounterFamily<Member extends { readonly value: number }>(
     name: string,
     help: string,
-    { labelNames, make }: { labelNames: readonly string[]; make: () => Member },
+    { labelNames, createChild }: { labelNames: readonly string[]; createChild: () => Member },
   ): Family<Member> {
-    return this.valueFamily(name, help, 'counter', new Family(labelNames, make))
+    return this.valueFamily(name, help, 'counter', new Family(labelNames, createChild))
   }
 
   histogramFamily(
@@ -157,9 +157,9 @@ export class Metrics {
   gaugeFamily<Member extends { readonly value: number }>(
     name: string,
     help: string,
-    { labelNames, make }: { labelNames: readonly string[]; make: () => Member },
+    { labelNames, createChild }: { labelNames: readonly string[]; createChild: () => Member },
   ): Family<Member> {
-    return this.valueFamily(name, help, 'gauge', new Family(labelNames, make))
+    return this.valueFamily(name, help, 'gauge', new Family(labelNames, createChild))
   }
 
   /**
@@ -170,18 +170,18 @@ export class Metrics {
     name: string,
     help: string,
     read: () => GaugeReading,
-    merge: 'sum' | 'first' | 'min' | 'max' = 'sum',
+    aggregator: 'sum' | 'first' | 'min' | 'max' = 'sum',
   ): void {
     const readSamples = (): readonly Sample[] => {
       const reading = read()
       return typeof reading === 'number' ? [{ labels: {}, value: reading }] : reading
     }
-    this.register({ name, help, type: 'gauge', aggregator: merge }, readSamples)
+    this.register({ name, help, type: 'gauge', aggregator: aggregator }, readSamples)
   }
 
   /** Renders all metrics in the format requested by the scraper's `Accept` header. */
   async exposition(accept = ''): Promise<Exposition> {
-    const registry = (await this.processes?.registry(await this.values())) ?? this.registry
+    const registry = (await this.mergedMetrics?.registry(await this.values())) ?? this.registry
     if (this.hasExemplars && accept.includes('application/openmetrics-text')) {
       return { contentType: OPEN_METRICS_TYPE, text: await openMetricsText(registry) }
     }

@@ -21,7 +21,7 @@ interface MetricSnapshot {
   readonly values: readonly unknown[]
 }
 
-const TOTAL = /_total$/
+const TOTAL_SUFFIX = /_total$/
 
 export const OPEN_METRICS_TYPE = Registry.OPENMETRICS_CONTENT_TYPE
 
@@ -31,14 +31,15 @@ export const OPEN_METRICS_TYPE = Registry.OPENMETRICS_CONTENT_TYPE
  * scrapes in the Prometheus text format.
  */
 export async function openMetricsText(registry: Registry): Promise<string> {
-  const copies = new Registry<typeof OPEN_METRICS_TYPE>()
-  copies.setContentType(OPEN_METRICS_TYPE)
-  const registered = registry.getMetricsAsArray() as unknown as readonly RegisteredMetric[]
-  for (const metric of registered) {
+  const openMetricsRegistry = new Registry<typeof OPEN_METRICS_TYPE>()
+  openMetricsRegistry.setContentType(OPEN_METRICS_TYPE)
+  const registeredMetrics = registry.getMetricsAsArray() as unknown as readonly RegisteredMetric[]
+  for (const metric of registeredMetrics) {
     const snapshot = await metric.get()
-    const name = snapshot.type === 'counter' ? snapshot.name.replace(TOTAL, '') : snapshot.name
+    const name =
+      snapshot.type === 'counter' ? snapshot.name.replace(TOTAL_SUFFIX, '') : snapshot.name
     const copy = { ...snapshot, name, get: () => ({ ...snapshot, name }) }
-    copies.registerMetric(copy as unknown as Metric)
+    openMetricsRegistry.registerMetric(copy as unknown as Metric)
   }
-  return copies.metrics()
+  return openMetricsRegistry.metrics()
 }

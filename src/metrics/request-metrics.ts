@@ -22,7 +22,7 @@ const KNOWN_METHODS: ReadonlySet<string> = new Set(METHODS)
 /** The label for all unknown methods. Otherwise every made-up method would add new time series. */
 const OTHER_METHOD = 'other'
 
-interface Families {
+interface MetricFamilies {
   readonly inFlight: Family<InFlightGauge>
   readonly requests: Family<Counter>
   readonly latency: Family<Histogram>
@@ -46,39 +46,43 @@ class InFlightGauge {
  * The proxy has one set of series; the agent has one set per endpoint.
  */
 export class RequestMetrics {
-  private readonly families: Families
+  private readonly families: MetricFamilies
 
   /**
    * `prefix` is the metric name prefix, `piko_proxy` or `piko_agent`. `scopeNames` are the label
    * names that all of the metrics have.
    */
   constructor(metrics: Metrics, prefix: string, scopeNames: readonly string[] = []) {
-    const byStatus = [...scopeNames, 'status', 'method']
-    const sizes = { labelNames: scopeNames, bounds: SIZE_BUCKETS }
+    const statusLabelNames = [...scopeNames, 'status', 'method']
+    const sizeOptions = { labelNames: scopeNames, bounds: SIZE_BUCKETS }
     this.families = {
       inFlight: metrics.gaugeFamily(
         `${prefix}_requests_in_flight`,
         'Requests currently in flight.',
         {
           labelNames: scopeNames,
-          make: () => new InFlightGauge(),
+          createChild: () => new InFlightGauge(),
         },
       ),
-      requests: metrics.counterFamily(`${prefix}_requests_total`, 'Total requests.', byStatus),
+      requests: metrics.counterFamily(
+        `${prefix}_requests_total`,
+        'Total requests.',
+        statusLabelNames,
+      ),
       latency: metrics.histogramFamily(
         `${prefix}_request_latency_seconds`,
         'Request latency, up to the last byte of the response.',
-        { labelNames: byStatus, bounds: LATENCY_BUCKETS },
+        { labelNames: statusLabelNames, bounds: LATENCY_BUCKETS },
       ),
       requestSize: metrics.histogramFamily(
         `${prefix}_request_size_bytes`,
         'Request size, including headers and body.',
-        sizes,
+        sizeOptions,
       ),
       responseSize: metrics.histogramFamily(
         `${prefix}_response_size_bytes`,
         'Response body size.',
-        sizes,
+        sizeOptions,
       ),
     }
   }
@@ -91,7 +95,7 @@ export class RequestMetrics {
 
 /** Records the request metrics for one combination of label values. */
 export class RequestCounters {
-  private readonly families: Families
+  private readonly families: MetricFamilies
   private readonly labels: readonly string[]
   /**
    * The metrics by method and then by status. The maps are nested so that a lookup allocates no key
@@ -102,15 +106,15 @@ export class RequestCounters {
   private readonly requestSize: Histogram
   private readonly responseSize: Histogram
 
-  constructor(families: Families, labels: readonly string[]) {
+  constructor(families: MetricFamilies, labels: readonly string[]) {
     this.families = families
     this.labels = labels
-    this.inFlight = families.inFlight.with(...labels)
-    this.requestSize = families.requestSize.with(...labels)
-    this.responseSize = families.responseSize.with(...labels)
+    this.inFlight = families.inFlight.withLabels(...labels)
+    this.requestSize = families.requestSize.withLabels(...labels)
+    this.responseSize = families.responseSize.withLabels(...labels)
   }
 
-  started(): void {
+  recordStarted(): void {
     this.inFlight.value += 1
   }
 
@@ -122,7 +126,7 @@ export class RequestCounters {
     this.inFlight.value -= 1
   }
 
-  finished(request: CountedRequest): void {
+  recordFinished(request: CountedRequest): void {
     const { requests, latency } = this.getStatusMetrics(request.method, request.status)
     this.inFlight.value -= 1
     requests.inc()
@@ -146,7 +150,10 @@ export class RequestCounters {
     if (statusMetrics === undefined) {
       const labels = [...this.labels, String(status), label]
       const { requests, latency } = this.families
-      statusMetrics = { requests: requests.with(...labels), latency: latency.with(...labels) }
+      statusMetrics = {
+        requests: requests.withLabels(...labels),
+        latency: latency.withLabels(...labels),
+      }
       byStatus.set(status, statusMetrics)
     }
     return statusMetrics

@@ -43,12 +43,12 @@ export class BufferBudget implements ReceiveBudget, BufferHolderSet {
     return this.usedBytes
   }
 
-  register(set: BufferHolderSet): void {
-    this.holderSets.add(set)
+  register(holderSet: BufferHolderSet): void {
+    this.holderSets.add(holderSet)
   }
 
-  unregister(set: BufferHolderSet): void {
-    this.holderSets.delete(set)
+  unregister(holderSet: BufferHolderSet): void {
+    this.holderSets.delete(holderSet)
   }
 
   adjustBufferedBytes(byteCount: number, nowMs: number): void {
@@ -63,11 +63,11 @@ export class BufferBudget implements ReceiveBudget, BufferHolderSet {
    */
   reserve(holder: BufferHolder): () => void {
     const { bufferedBytes, lastProgressMs } = holder
-    const set = { bufferedBytes, holders: () => [holder] }
-    this.register(set)
+    const holderSet = { bufferedBytes, holders: () => [holder] }
+    this.register(holderSet)
     this.adjustBufferedBytes(bufferedBytes, lastProgressMs)
     return () => {
-      this.unregister(set)
+      this.unregister(holderSet)
       this.adjustBufferedBytes(-bufferedBytes, lastProgressMs)
     }
   }
@@ -95,6 +95,7 @@ export class BufferBudget implements ReceiveBudget, BufferHolderSet {
   }
 
   *holders(): Generator<BufferHolder> {
-    for (const set of this.holderSets) if (set.bufferedBytes > 0) yield* set.holders()
+    for (const holderSet of this.holderSets)
+      if (holderSet.bufferedBytes > 0) yield* holderSet.holders()
   }
 }

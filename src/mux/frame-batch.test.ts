@@ -69,7 +69,7 @@ test('FrameBatch: sends the small frames of one event-loop iteration as one mess
   const sink = new Sink(false)
   const batch = new FrameBatch(sink, new SlabPool())
   for (let i = 0; i < 50; i++) batch.data(0, i, Buffer.alloc(100))
-  batch.control(1, 2, 3)
+  batch.appendControlFrame(1, 2, 3)
   expect([sink.messages.length, batch.byteLength]).toEqual([0, 50 * 112 + 12])
   batch.flush()
   expect([sink.messages.length, sink.pieces.length]).toEqual([1, 1])
@@ -91,7 +91,7 @@ test('FrameBatch: reuses a slab only after its bytes were sent', () => {
   const batch = new FrameBatch(sink, new SlabPool())
   const slabOf = (bufferedBytes: number) => {
     sink.bufferedBytes = bufferedBytes
-    batch.control(0, 0, 0)
+    batch.appendControlFrame(0, 0, 0)
     batch.flush()
     return sink.pieces[0]?.buffer
   }
@@ -107,7 +107,7 @@ test.each([0, 65_536])(
     const sink = new Sink(true)
     const batch = new FrameBatch(sink, new SlabPool())
     while (batch.sentBytes + batch.byteLength < 512 * 1024) {
-      if (size === 0) batch.control(1, 2, 3)
+      if (size === 0) batch.appendControlFrame(1, 2, 3)
       else batch.data(0, 1, Buffer.alloc(size))
     }
     expect(sink.messages[0]?.length).toBeGreaterThanOrEqual(256 * 1024)

@@ -6,7 +6,7 @@ import type { Transport } from './transport.ts'
 /**
  * Payloads of at least this size are passed by reference: copying costs more than an extra iovec.
  */
-const BY_REFERENCE_BYTES = 16 * 1024
+const ZERO_COPY_BYTES_MIN = 16 * 1024
 
 /**
  * Payloads smaller than this are coalesced into the previous frame, if that is a data frame of the
@@ -62,7 +62,7 @@ export class FrameBatch {
   }
 
   /** Appends a frame without a payload. `value` is its length field. */
-  control(typeAndFlags: number, streamId: number, value: number): void {
+  appendControlFrame(typeAndFlags: number, streamId: number, value: number): void {
     const slab = this.ensureCapacity(HEADER_BYTES)
     this.lastFrameOffset = -1
     writeHeader(slab, this.segmentEnd, typeAndFlags, streamId, value)
@@ -78,8 +78,8 @@ export class FrameBatch {
       this.coalesce(streamId, payload)
     )
       return
-    this.control(typeAndFlags, streamId, payload.length)
-    if (payload.length >= BY_REFERENCE_BYTES && !this.transport.mutatesBuffers)
+    this.appendControlFrame(typeAndFlags, streamId, payload.length)
+    if (payload.length >= ZERO_COPY_BYTES_MIN && !this.transport.mutatesBuffers)
       this.appendByReference(payload)
     else {
       // Never coalesce into an RST frame, whose payload is the reset reason.

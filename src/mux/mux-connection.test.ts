@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { DEFAULT_SESSION_CONFIG } from '../yamux/config.ts'
-import { MuxConnection, MuxShared } from './mux-connection.ts'
+import { MuxConnection, MuxSharedState } from './mux-connection.ts'
 import type { MuxConnectionHandler } from './mux-connection.ts'
 import type { Transport } from './transport.ts'
 import { TypeAndFlags } from '../yamux/frame.ts'
@@ -29,7 +29,11 @@ class Wire implements Transport {
   destroy(): void {}
 }
 
-const owner: MuxConnectionHandler = { accepted: () => {}, peerGoAway: () => {}, closed: () => {} }
+const owner: MuxConnectionHandler = {
+  onStreamAccepted: () => {},
+  peerGoAway: () => {},
+  closed: () => {},
+}
 
 const inAnHour = performance.now() + 3_600_000
 
@@ -38,7 +42,7 @@ test.each([
   ['pongs', (conn: MuxConnection) => conn.bytes(frameOf('Ping|SYN 0 1'))],
   ['GoAways', (conn: MuxConnection) => conn.goAway()],
 ])('MuxConnection: the %s of many idle tunnels share one slab', (_frames, act) => {
-  const runtime = new MuxShared()
+  const runtime = new MuxSharedState()
   const slabs = new Set<Buffer>()
   const release = runtime.slabs.release.bind(runtime.slabs)
   runtime.slabs.release = (slab) => {
@@ -56,7 +60,7 @@ test.each([
 
 test('MuxConnection: becomes idle when finish() is called on its last stream after FIN was sent', () => {
   const config = { ...DEFAULT_SESSION_CONFIG, role: 'server', acceptStreams: false } as const
-  const conn = new MuxConnection(new Wire(), owner, { runtime: new MuxShared(), config })
+  const conn = new MuxConnection(new Wire(), owner, { runtime: new MuxSharedState(), config })
   const stream = conn.open({ data() {}, end() {}, drain() {}, reset() {} })
   stream?.end()
   conn.flushWrites()
@@ -76,9 +80,13 @@ function accepting() {
   onTestFinished(() => void vi.useRealTimers())
   const wire = new Wire()
   const streams = []
-  const accepted = (stream) => void (streams.push(stream), stream.attach(new Recorder()))
+  const onStreamAccepted = (stream) => void (streams.push(stream), stream.attach(new Recorder()))
   const config = { ...DEFAULT_SESSION_CONFIG, role: 'client', acceptStreams: true } as const
-  const conn = new MuxConnection(wire, { ...owner, accepted }, { runtime: new MuxShared(), config })
+  const conn = new MuxConnection(
+    wire,
+    { ...owner, onStreamAccepted },
+    { runtime: new MuxSharedState(), config },
+  )
   conn.bytes(frameOf('WindowUpdate|SYN 2 0'))
   return { wire, conn, stream: streams[0] }
 }

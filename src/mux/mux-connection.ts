@@ -3,10 +3,10 @@ import { YamuxError } from '../yamux/errors.ts'
 import { TypeAndFlags } from '../yamux/frame.ts'
 import type { GoAwayCode } from '../yamux/frame.ts'
 import { Session } from '../yamux/session.ts'
-import type { SessionHost, Stream, StreamHandler } from '../yamux/session.ts'
+import type { SessionOwner, Stream, StreamHandler } from '../yamux/session.ts'
 import type { Tickable } from '../net/loop/coarse-timer.ts'
 import { CoarseTimer } from '../net/loop/coarse-timer.ts'
-import { DelayedFlush } from '../net/loop/delayed-flush.ts'
+import { DelayedFlusher } from '../net/loop/delayed-flush.ts'
 import { FrameBatch } from './frame-batch.ts'
 import { YoungGenerationGc } from '../net/loop/young-generation-gc.ts'
 import { SlabPool } from './slab-pool.ts'
@@ -15,10 +15,10 @@ import type { Transport, TransportHandler } from './transport.ts'
 import { BatchFlusher } from '../net/loop/batch-flusher.ts'
 
 /** Resources shared by all tunnels in a process. Each program creates one instance. */
-export class MuxShared {
+export class MuxSharedState {
   readonly slabs = new SlabPool()
   readonly flusher = new BatchFlusher()
-  readonly delayedFlush = new DelayedFlush()
+  readonly delayedFlush = new DelayedFlusher()
   readonly timer = new CoarseTimer()
   readonly youngGc: YoungGenerationGc
 
@@ -33,7 +33,7 @@ export class MuxShared {
 /** Receives the events of a tunnel. */
 export interface MuxConnectionHandler {
   /** Called when the peer opens a stream. Attach a handler or reset the stream before returning. */
-  accepted(stream: Stream): void
+  onStreamAccepted(stream: Stream): void
   /** Called when the peer stops accepting new streams. Open streams continue. */
   peerGoAway(): void
   /** Called when this side resets a stream because of a buffer limit or a peer timeout. */
@@ -42,7 +42,7 @@ export interface MuxConnectionHandler {
    * Called when the peer refuses a stream because its service is unreachable, before the stream's
    * handler is notified.
    */
-  serviceUnreachable?(): void
+  onServiceUnreachable?(): void
   /**
    * Called when the peer becomes unresponsive. The session keeps its streams open for
    * `outageTimeoutMs`.
@@ -52,7 +52,7 @@ export interface MuxConnectionHandler {
    * Called when an unresponsive peer recovers. Any GoAway that it sent during the outage is handled
    * first.
    */
-  resumed?(): void
+  onResumed?(): void
   /** Called exactly once when the tunnel closes, after all stream handlers have been notified. */
   closed(error: YamuxError): void
 }
@@ -66,7 +66,7 @@ const CONGESTED_BYTES = 1024 * 1024
  */
 const BUFFERED_BYTES_MAX = 16 * 1024 * 1024
 
-const CONTROL_BUFFER_KEEP_MAX = 384
+const CONTROL_BUFFER_RETAINED_MAX = 384
 
 /**
  * One tunnel: a yamux session over a transport. Frames are batched and sent at the end of the
@@ -77,13 +77,13 @@ const CONTROL_BUFFER_KEEP_MAX = 384
  * after a few milliseconds. Frame order is preserved, so a reset never overtakes the ACK that
  * distinguishes it from a refusal.
  */
-export class MuxConnection implements SessionHost, TransportHandler, Tickable {
+export class MuxConnection implements SessionOwner, TransportHandler, Tickable {
   readonly session: Session
   /** Total session bytes received, excluding the transport's framing. */
   receivedBytes = 0
   private readonly transport: Transport
   private readonly owner: MuxConnectionHandler
-  private readonly runtime: MuxShared
+  private readonly runtime: MuxSharedState
   private readonly batch: FrameBatch
   private readonly stopTicking: () => void
   /**
@@ -93,7 +93,7 @@ export class MuxConnection implements SessionHost, TransportHandler, Tickable {
    */
   private readonly controlFrames: number[] = []
   private controlFramesEnd = 0
-  private isDelayed = false
+  private isFlushDelayed = false
   private onIdle: (() => void) | undefined
   private isFlushScheduled = false
   private isCongested = false
@@ -103,7 +103,7 @@ export class MuxConnection implements SessionHost, TransportHandler, Tickable {
   constructor(
     transport: Transport,
     owner: MuxConnectionHandler,
-    { runtime, config }: { runtime: MuxShared; config: SessionConfig },
+    { runtime, config }: { runtime: MuxSharedState; config: SessionConfig },
   ) {
     this.transport = transport
     this.owner = owner
@@ -142,14 +142,14 @@ export class MuxConnection implements SessionHost, TransportHandler, Tickable {
   }
 
   /** Calls `idle` once when no streams are open, which may be immediately. */
-  whenIdle(idle: () => void): void {
-    this.onIdle = idle
+  whenIdle(onIdle: () => void): void {
+    this.onIdle = onIdle
     this.checkIdle()
   }
 
-  // SessionHost: called by the session.
+  // SessionOwner: called by the session.
 
-  control(typeAndFlags: number, streamId: number, value: number): void {
+  appendControlFrame(typeAndFlags: number, streamId: number, value: number): void {
     const { controlFrames } = this
     controlFrames[this.controlFramesEnd++] = typeAndFlags
     controlFrames[this.controlFramesEnd++] = streamId
@@ -171,8 +171,8 @@ export class MuxConnection implements SessionHost, TransportHandler, Tickable {
     return performance.now()
   }
 
-  accepted(stream: Stream): void {
-    this.owner.accepted(stream)
+  onStreamAccepted(stream: Stream): void {
+    this.owner.onStreamAccepted(stream)
   }
 
   peerGoAway(): void {
@@ -183,16 +183,16 @@ export class MuxConnection implements SessionHost, TransportHandler, Tickable {
     this.owner.onStreamAborted?.(error)
   }
 
-  serviceUnreachable(): void {
-    this.owner.serviceUnreachable?.()
+  onServiceUnreachable(): void {
+    this.owner.onServiceUnreachable?.()
   }
 
   onUnresponsive(cause: YamuxError): void {
     this.owner.onUnresponsive?.(cause)
   }
 
-  resumed(): void {
-    this.owner.resumed?.()
+  onResumed(): void {
+    this.owner.onResumed?.()
   }
 
   /**
@@ -279,22 +279,22 @@ export class MuxConnection implements SessionHost, TransportHandler, Tickable {
     const { controlFrames, batch } = this
     if (this.controlFramesEnd === 0) return
     for (let i = 0; i < this.controlFramesEnd; i += 3) {
-      batch.control(
+      batch.appendControlFrame(
         controlFrames[i] as number,
         controlFrames[i + 1] as number,
         controlFrames[i + 2] as number,
       )
     }
     // Free the array only if it has grown large, to avoid reallocating it for every request.
-    if (this.controlFramesEnd > CONTROL_BUFFER_KEEP_MAX) controlFrames.length = 0
+    if (this.controlFramesEnd > CONTROL_BUFFER_RETAINED_MAX) controlFrames.length = 0
     this.controlFramesEnd = 0
-    if (this.isDelayed) this.runtime.delayedFlush.delete(this)
-    this.isDelayed = false
+    if (this.isFlushDelayed) this.runtime.delayedFlush.delete(this)
+    this.isFlushDelayed = false
   }
 
   private scheduleDelayedFlush(): void {
-    if (this.isDelayed) return
-    this.isDelayed = true
+    if (this.isFlushDelayed) return
+    this.isFlushDelayed = true
     this.runtime.delayedFlush.add(this)
   }
 

@@ -21,9 +21,9 @@ export const streamSection = section(
       max: formatDuration(OUTAGE_TIMEOUT_MS.max),
       help:
         'How long existing streams stay open after a tunnel or a node-to-node connection ' +
-          'becomes unresponsive. New requests never wait for an unresponsive connection. If ' +
-          'the two peers have different values, the lower one applies. 0 aborts the streams ' +
-          'immediately.',
+        'becomes unresponsive. New requests never wait for an unresponsive connection. If ' +
+        'the two peers have different values, the lower one applies. 0 aborts the streams ' +
+        'immediately.',
     }),
   },
   { help: 'Tunnel streams. Each carries one request or connection.' },

@@ -1,10 +1,10 @@
 import type { Stream, StreamHandler } from '../yamux/session.ts'
 
 /** Reads a stream's incoming bytes into a string until FIN, up to a size limit. */
-export class ShortMessage implements StreamHandler {
+export class ShortMessageReader implements StreamHandler {
   private readonly stream: Stream
   private readonly bytesMax: number
-  private readonly done: (text: string | undefined) => void
+  private readonly onDone: (text: string | undefined) => void
   private text = ''
   private isDone = false
 
@@ -12,10 +12,10 @@ export class ShortMessage implements StreamHandler {
    * `done` is called once with the message, or with undefined if the stream was reset or the
    * message exceeded `bytesMax`.
    */
-  constructor(stream: Stream, bytesMax: number, done: (text: string | undefined) => void) {
+  constructor(stream: Stream, bytesMax: number, onDone: (text: string | undefined) => void) {
     this.stream = stream
     this.bytesMax = bytesMax
-    this.done = done
+    this.onDone = onDone
   }
 
   data(bytes: Uint8Array): void {
@@ -40,6 +40,6 @@ export class ShortMessage implements StreamHandler {
   private finish(text: string | undefined): void {
     if (this.isDone) return
     this.isDone = true
-    this.done(text)
+    this.onDone(text)
   }
 }

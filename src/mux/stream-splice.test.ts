@@ -2,7 +2,7 @@ import { Socket } from 'node:net'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
 import { fakeStream } from '../../test/support/fake-upstream.ts'
-import { Splice } from '../net/socket/socket-splice.ts'
+import { SocketSplice } from '../net/socket/socket-splice.ts'
 import { TcpConnection } from '../net/socket/tcp-connection.ts'
 import { randomBelow, seededRandom } from '../std/prng.ts'
 import type { Random } from '../std/prng.ts'
@@ -12,7 +12,7 @@ import { DEFAULT_SESSION_CONFIG } from '../yamux/config.ts'
 import { YamuxError } from '../yamux/errors.ts'
 import { GoAwayCode, HEADER_BYTES } from '../yamux/frame.ts'
 import type { Stream, StreamHandler } from '../yamux/stream.ts'
-import { MuxConnection, MuxShared } from './mux-connection.ts'
+import { MuxConnection, MuxSharedState } from './mux-connection.ts'
 import { spliceStreams } from './stream-splice.ts'
 import { TcpTransport } from './tcp-transport.ts'
 import { INITIAL_WINDOW_BYTES } from '../yamux/frame.ts'
@@ -279,7 +279,7 @@ class End {
 /** The sessions from the node that clients connect to, through other nodes, to the agent. */
 class Path {
   private readonly network: Network
-  private readonly runtime = new MuxShared()
+  private readonly runtime = new MuxSharedState()
   /** For each hop, the side that opens streams, from the client to the service. */
   private readonly openers: MuxConnection[] = []
   private readonly accepters: MuxConnection[] = []
@@ -302,7 +302,7 @@ class Path {
     const none = new Uint8Array(0)
     const forwarded = new WebSocketStream(new WebSocketTransport(dialled, none, 'client'), options)
     const edge = new WebSocketStream(new WebSocketTransport(accepted, none, 'server'), options)
-    void new Splice(forwarded, local)
+    void new SocketSplice(forwarded, local)
     this.carry(edge, 0)
     const id = this.clients.length
     this.clients.push(new End(this.network, client, [id * 1_000, id * 1_000 + 500]))
@@ -338,18 +338,18 @@ class Path {
     this.openers.push(
       new MuxConnection(
         transports[0],
-        { ...handler, accepted: (stream) => stream.reset() },
+        { ...handler, onStreamAccepted: (stream) => stream.reset() },
         { runtime, config: { ...config, role: 'server', acceptStreams: false } },
       ),
     )
-    const accepted = (stream: Stream): void => {
+    const onStreamAccepted = (stream: Stream): void => {
       if (isTunnel) this.serve(stream)
       else this.carry(stream, hop + 1)
     }
     this.accepters.push(
       new MuxConnection(
         transports[1],
-        { ...handler, accepted },
+        { ...handler, onStreamAccepted },
         { runtime, config: { ...config, role: 'client', acceptStreams: true } },
       ),
     )
@@ -385,7 +385,7 @@ class Path {
       dialer,
       halfCloses: true,
       timeoutMs: 0,
-      closed: () => {},
+      onClosed: () => {},
     })
   }
 }

@@ -17,14 +17,14 @@ import type { Stream, StreamHandler } from '../yamux/session.ts'
 export function spliceStreams(
   a: Stream,
   b: Stream,
-): { readonly fromA: StreamHandler; readonly fromB: StreamHandler } {
-  const toB = new StreamPipe(a, b)
-  const toA = new StreamPipe(b, a)
-  const fromA = new SpliceEnd(toB, toA, () => b.finish())
-  const fromB = new SpliceEnd(toA, toB, () => endAndDiscard(a))
-  a.attach(fromA)
-  b.attach(fromB)
-  return { fromA, fromB }
+): { readonly handlerA: StreamHandler; readonly handlerB: StreamHandler } {
+  const pipeToB = new StreamPipe(a, b)
+  const pipeToA = new StreamPipe(b, a)
+  const handlerA = new SpliceEnd(pipeToB, pipeToA, () => b.finish())
+  const handlerB = new SpliceEnd(pipeToA, pipeToB, () => endAndDiscard(a))
+  a.attach(handlerA)
+  b.attach(handlerB)
+  return { handlerA, handlerB }
 }
 
 /**

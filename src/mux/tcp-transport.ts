@@ -26,8 +26,8 @@ export class TcpTransport implements Transport {
    * Takes a connected socket, or a function that dials one asynchronously. No data is delivered
    * before `start`.
    */
-  constructor(connection: Socket | ((done: DialCallback) => () => void)) {
-    if (connection instanceof Socket) this.adopt(connection)
+  constructor(connection: Socket | ((onDone: DialCallback) => () => void)) {
+    if (connection instanceof Socket) this.adoptSocket(connection)
     else this.cancelDial = connection((result) => this.onDialResult(result))
   }
 
@@ -66,7 +66,7 @@ export class TcpTransport implements Transport {
   private onDialResult(result: Socket | Error): void {
     this.cancelDial = undefined
     if (!(result instanceof Socket)) return this.closeUnconnected(result)
-    this.adopt(result)
+    this.adoptSocket(result)
     if (this.handler !== undefined) this.attachHandler(result, this.handler)
     if (this.queuedBytes === 0) return
     this.queuedBytes = 0
@@ -74,7 +74,7 @@ export class TcpTransport implements Transport {
     this.notifyIfDrained()
   }
 
-  private adopt(socket: Socket): void {
+  private adoptSocket(socket: Socket): void {
     this.socket = socket
     socket.setNoDelay(true)
     socket.on('error', (error) => {

@@ -40,7 +40,7 @@ export interface TransportHandler {
    */
   bytes(chunk: Uint8Array): void
   /** Called, in order with `bytes`, when an empty message arrives. Tunnels ignore it. */
-  emptyMessage?(): void
+  onEmptyMessage?(): void
   /** Called when `bufferedBytes` returns to 0. */
   drained(): void
   /** The final callback, called exactly once. `cause` is undefined if the peer closed cleanly. */

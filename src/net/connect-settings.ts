@@ -1,4 +1,4 @@
-import { orFile } from '../config/schema/file-fields.ts'
+import { withFileVariant } from '../config/schema/file-fields.ts'
 import { duration } from '../config/schema/number-fields.ts'
 import type { Diagnostic } from '../config/schema/section.ts'
 import { bearerToken, text, url } from '../config/schema/text-fields.ts'
@@ -11,7 +11,7 @@ import { clientTlsSection } from './tls/settings.ts'
  */
 export function connectFields(retryHelp: string) {
   return {
-    ...orFile(
+    ...withFileVariant(
       'token',
       bearerToken({
         basic: true,
@@ -53,12 +53,12 @@ export function endpointIdField(help: string) {
  * that is too long when combined with the tenant ID.
  */
 export function* validateEndpointIdLengths(
-  at: string,
+  settingPath: string,
   items: readonly { readonly endpointId: string }[],
   tenantId: string,
 ): Generator<Diagnostic> {
   for (const [index, { endpointId }] of items.entries()) {
     const error = endpointIdError(endpointId, tenantId)
-    if (error !== undefined) yield { at, text: `${at}[${index}]: ${error}` }
+    if (error !== undefined) yield { at: settingPath, text: `${settingPath}[${index}]: ${error}` }
   }
 }

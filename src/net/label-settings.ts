@@ -20,13 +20,13 @@ const LABEL: FieldKind<Label> = {
   type: 'label',
   allowed:
     'name=value, where the name has up to 32 characters (a-z, 0-9, _, . and -) and the value ' +
-      `has up to ${LABEL_CHARACTERS_MAX} characters`,
+    `has up to ${LABEL_CHARACTERS_MAX} characters`,
   empty: ['', ''],
   json: { type: 'string', pattern: `${LABEL_KEY.source.slice(0, -1)}=` },
   parse(text, name) {
-    const at = text.indexOf('=')
-    const label = [text.slice(0, at), text.slice(at + 1)] as const
-    return at > 0 && isLabel(...label)
+    const equalsIndex = text.indexOf('=')
+    const label = [text.slice(0, equalsIndex), text.slice(equalsIndex + 1)] as const
+    return equalsIndex > 0 && isLabel(...label)
       ? { value: label }
       : { refused: `${name} is not a valid label` }
   },

@@ -10,7 +10,7 @@ import {
   type ListenerBalancing,
 } from './listener-balancing.ts'
 import { Token, parseDictionary, serializeDictionary } from './structured-dictionary.ts'
-import type { BareItem, Member } from './structured-dictionary.ts'
+import type { BareItem, DictionaryMember } from './structured-dictionary.ts'
 
 /** Maximum length of `x-piko-agent`. The header is ASCII, so this is also its size in bytes. */
 export const AGENT_HEADER_CHARACTERS_MAX = 1024
@@ -75,14 +75,14 @@ export const DEFAULT_ANNOUNCEMENT: AgentAnnouncement = {
  * Serializes an announcement as handshake headers. If `x-piko-agent` would be too long, the labels
  * move to `x-piko-labels`, which 0.2.0 nodes ignore. If it is still too long, the name is omitted.
  */
-export function serializeAgent(agent: AgentAnnouncement): Readonly<Record<string, string>> {
-  const fullHeader = formatAgentHeader(agent)
+export function serializeAgent(announcement: AgentAnnouncement): Readonly<Record<string, string>> {
+  const fullHeader = formatAgentHeader(announcement)
   if (fitsInHeader(fullHeader)) return { [AGENT_HEADER]: fullHeader }
-  const withoutLabels = { ...agent, labels: NO_LABELS }
+  const withoutLabels = { ...announcement, labels: NO_LABELS }
   const text =
     [withoutLabels, { ...withoutLabels, name: '' }].map(formatAgentHeader).find(fitsInHeader) ?? ''
-  if (agent.labels.size === 0) return { [AGENT_HEADER]: text }
-  const labels = serializeDictionary([['labels', { value: true, parameters: agent.labels }]])
+  if (announcement.labels.size === 0) return { [AGENT_HEADER]: text }
+  const labels = serializeDictionary([['labels', { value: true, parameters: announcement.labels }]])
   return { [AGENT_HEADER]: text, [LABELS_HEADER]: labels }
 }
 
@@ -96,13 +96,13 @@ function formatAgentHeader({
   weight,
   priority,
   timeoutMs,
-  ...strings
+  ...stringFields
 }: AgentAnnouncement): string {
-  const members: [string, Member['value'], ReadonlyMap<string, string>?][] = [
+  const members: [string, DictionaryMember['value'], ReadonlyMap<string, string>?][] = [
     ['id', listenerId],
-    ['name', strings.name.replaceAll(CONTROL_CHARACTERS, '').slice(0, NAME_CHARACTERS_MAX)],
-    ['version', strings.version],
-    ['platform', strings.platform],
+    ['name', stringFields.name.replaceAll(CONTROL_CHARACTERS, '').slice(0, NAME_CHARACTERS_MAX)],
+    ['version', stringFields.version],
+    ['platform', stringFields.platform],
     ['features', Array.from(features, (name) => new Token(name))],
   ]
   if (affinity.kind !== 'none') members.push(['affinity', formatAffinityMode(affinity)])
@@ -133,7 +133,7 @@ export function parseAgent(
     return { error: `longer than ${AGENT_HEADER_CHARACTERS_MAX} characters` }
   const members = parseDictionary(labelsHeader === '' ? header : `${header}, ${labelsHeader}`)
   if (members === undefined) return { error: 'not a structured dictionary' }
-  const agent = {
+  const announcement = {
     listenerId: readString(members.get('id'), (text) => LISTENER_ID.test(text)),
     name: readString(members.get('name'), createTextValidator(NAME_CHARACTERS_MAX)),
     version: readString(members.get('version'), createTextValidator(WORD_CHARACTERS_MAX)),
@@ -144,11 +144,14 @@ export function parseAgent(
     weight: readNumber(members.get('weight'), isWeight, DEFAULT_BALANCING.weight),
     priority: readNumber(members.get('priority'), isPriority, DEFAULT_BALANCING.priority),
   }
-  const malformedKey = Object.entries(agent).find(([, value]) => value === undefined)?.[0]
+  const malformedKey = Object.entries(announcement).find(([, value]) => value === undefined)?.[0]
   if (malformedKey !== undefined)
     return { error: `${MEMBER_NAMES[malformedKey] ?? malformedKey} is malformed` }
   const timeoutMs = members.get('timeout')?.value
-  return { ...agent, ...(typeof timeoutMs === 'number' && { timeoutMs }) } as AgentAnnouncement
+  return {
+    ...announcement,
+    ...(typeof timeoutMs === 'number' && { timeoutMs }),
+  } as AgentAnnouncement
 }
 
 const MEMBER_NAMES: Readonly<Record<string, string>> = { listenerId: 'id' }
@@ -162,7 +165,7 @@ function createTextValidator(charactersMax: number): (text: string) => boolean {
  * malformed.
  */
 function readString(
-  member: Member | undefined,
+  member: DictionaryMember | undefined,
   isValid: (text: string) => boolean,
 ): string | undefined {
   if (member === undefined) return ''
@@ -170,7 +173,7 @@ function readString(
   return typeof value === 'string' && isValid(value) ? value : undefined
 }
 
-function readFeatures(member: Member | undefined): Features<AgentFeature> | undefined {
+function readFeatures(member: DictionaryMember | undefined): Features<AgentFeature> | undefined {
   if (member === undefined) return NO_FEATURES
   const { value } = member
   if (!Array.isArray(value) || value.length > FEATURES_MAX) return undefined
@@ -179,7 +182,7 @@ function readFeatures(member: Member | undefined): Features<AgentFeature> | unde
 }
 
 function readNumber(
-  member: Member | undefined,
+  member: DictionaryMember | undefined,
   isValid: (value: unknown) => value is number,
   fallback: number,
 ): number | undefined {
@@ -187,14 +190,14 @@ function readNumber(
   return isValid(member.value) ? member.value : undefined
 }
 
-function readAffinity(member: Member | undefined): AffinityMode | undefined {
+function readAffinity(member: DictionaryMember | undefined): AffinityMode | undefined {
   if (member === undefined) return NO_AFFINITY
   if (typeof member.value !== 'string') return undefined
   // Ignore modes added by later versions.
   return parseAffinityMode(member.value) ?? NO_AFFINITY
 }
 
-function readLabels(member: Member | undefined): ReadonlyMap<string, string> | undefined {
+function readLabels(member: DictionaryMember | undefined): ReadonlyMap<string, string> | undefined {
   if (member === undefined) return NO_LABELS
   if (member.value !== true || member.parameters.size > LABELS_MAX) return undefined
   const labels = new Map<string, string>()

@@ -8,131 +8,132 @@
 export const AGENT_FEATURES = {
   'moves-first':
     'Make-before-break: when a node sends GoAway with code 0, the listener opens a new ' +
-      'tunnel before closing the old one. The old tunnel keeps serving requests until then. ' +
-      'Versions that do not send `x-piko-agent` announce this feature in `x-piko-client`.',
+    'tunnel before closing the old one. The old tunnel keeps serving requests until then. ' +
+    'Versions that do not send `x-piko-agent` announce this feature in `x-piko-client`.',
   'outlasts-outages':
     "The agent keeps a tunnel's streams open while the node is unresponsive. It sends GoAway " +
-      'with code 0 on that tunnel, refuses new streams on it, and opens a replacement tunnel.',
+    'with code 0 on that tunnel, refuses new streams on it, and opens a replacement tunnel.',
   'connection-id':
     'The agent reads and removes the `x-piko-connection-id` request header. Once a user ' +
-      'authenticates on a connection to the service (NTLM, Negotiate), that connection is ' +
-      "reserved for the user's client connection.",
+    'authenticates on a connection to the service (NTLM, Negotiate), that connection is ' +
+    "reserved for the user's client connection.",
   'connection-per-stream':
     'Opens a separate service connection for each stream, so an authenticated connection is ' +
     'never shared.',
   'confirms-connections':
     'The agent confirms that it has connected to its service by sending a window update of 0 ' +
-      'bytes on the stream, before any data. The node responds to a TCP client only after this ' +
-      "confirmation, not after the stream's ACK.",
+    'bytes on the stream, before any data. The node responds to a TCP client only after this ' +
+    "confirmation, not after the stream's ACK.",
   'ends-in-order':
     'The agent treats a FIN followed by an RST with reason 2 (ended) as a clean close in ' +
-      'both directions. It delivers the bytes already received, then closes the connection.',
+    'both directions. It delivers the bytes already received, then closes the connection.',
   'failure-reasons': 'Reads and logs the reason string of an RST, such as a response timeout.',
   'returns-spans':
     'The agent reads and removes the `x-piko-trace` request header. If the agent has no ' +
-      'trace collector configured, it sends its spans to the node after the response, as one ' +
-      'line of at most 2 KiB. No spans are sent for upgrade requests.',
+    'trace collector configured, it sends its spans to the node after the response, as one ' +
+    'line of at most 2 KiB. No spans are sent for upgrade requests.',
   'renews-token':
     'The agent renews its token without reconnecting. It sends the token on a tunnel stream ' +
-      'after the delay given by `x-piko-renew-in` in the handshake response. The node ' +
-      'therefore does not ask the agent to reconnect before the token expires.',
+    'after the delay given by `x-piko-renew-in` in the handshake response. The node ' +
+    'therefore does not ask the agent to reconnect before the token expires.',
   'serves-tls':
     "The service terminates TLS itself. Streams carry clients' TLS connections, which the " +
     'node routes by ClientHello and cannot decrypt.',
   'tcp-only':
     "The service is not a web server. Clients do not use the endpoint's host name, so nodes " +
-      'do not obtain a certificate for it. This does not affect which streams the listener ' +
-      'receives.',
+    'do not obtain a certificate for it. This does not affect which streams the listener ' +
+    'receives.',
   'proxy-header':
     'The service expects the PROXY protocol, so every stream starts with a v2 header. For a ' +
-      "TCP connection, the header carries the client's address. For an HTTP request, the " +
-      'address is unspecified.',
+    "TCP connection, the header carries the client's address. For an HTTP request, the " +
+    'address is unspecified.',
   'reset-codes':
     'The agent can read the error code with which an HTTP/2 client reset its request. An RST ' +
-      'reason of 128 or more encodes it as 128 plus the HTTP/2 error code.',
+    'reason of 128 or more encodes it as 128 plus the HTTP/2 error code.',
   'late-trailers':
     'The agent accepts trailers after a body that has a Content-Length. It reads and removes ' +
-      "the `x-piko-trailers` and `x-piko-takes-trailers` options in a request's Connection " +
-      'header.',
+    "the `x-piko-trailers` and `x-piko-takes-trailers` options in a request's Connection " +
+    'header.',
   notices: 'Reads `x-piko-notice` in the handshake response and logs it as a warning.',
   'dials-targets':
     'The agent serves a network. Every stream starts with a target header (target-header.ts) ' +
-      'and carries a TCP connection to that target. If the target is down, the agent declines ' +
-      'the stream; other targets may still be reachable. If the target is not allowed, it ' +
-      'resets the stream with reason 3 (forbidden).',
+    'and carries a TCP connection to that target. If the target is down, the agent declines ' +
+    'the stream; other targets may still be reachable. If the target is not allowed, it ' +
+    'resets the stream with reason 3 (forbidden).',
   'network-services':
     'Extends `dials-targets` with the stream headers in network-header.ts. The agent ' +
-      'forwards each network service request to its target, and handles authenticated ' +
-      'connections as in `connection-id`. It also answers status queries about its allowlist ' +
-      'and these targets.',
+    'forwards each network service request to its target, and handles authenticated ' +
+    'connections as in `connection-id`. It also answers status queries about its allowlist ' +
+    'and these targets.',
 } as const satisfies Readonly<Record<string, string>>
 
 /** Features of nodes, announced to agents in `x-piko-features` and to other nodes by gossip. */
 export const NODE_FEATURES = {
   'avoid-node':
     'The node rejects a tunnel handshake with 503 if its ID is listed in the `x-piko-avoid` ' +
-      'header.',
+    'header.',
   'connection-id':
     'The node accepts relayed requests that use connection-based authentication, such as ' +
-      'NTLM (preamble `kind` 2 to 5). It pins each such client connection to one tunnel. The ' +
-      "tunnel's agent must have announced `connection-id` or `connection-per-stream`.",
+    'NTLM (preamble `kind` 2 to 5). It pins each such client connection to one tunnel. The ' +
+    "tunnel's agent must have announced `connection-id` or `connection-per-stream`.",
   'failure-reasons':
     'The node can read why a service did not respond. The reason is either in an RST frame ' +
-      "or in the `x-piko-failure` header of an agent's 502 or 504 response. The node removes " +
-      'that header.',
+    "or in the `x-piko-failure` header of an agent's 502 or 504 response. The node removes " +
+    'that header.',
   'relays-traces':
     "If flag 0x10 is set in a relayed request's `kind` byte, the node reads a trace ID and a " +
-      'span ID after the preamble.',
+    'span ID after the preamble.',
   'proxy-headers':
     'The node sends a PROXY protocol header on streams to agents that announced ' +
-      "`proxy-header`. If flag 0x40 is set in a relayed connection's `kind` byte, the node " +
-      'reads a PROXY protocol header after the preamble.',
+    "`proxy-header`. If flag 0x40 is set in a relayed connection's `kind` byte, the node " +
+    'reads a PROXY protocol header after the preamble.',
   'listener-ids':
     "If flag 0x20 is set in a relayed request's `kind` byte, the node reads the target " +
-      "listener's ID after the preamble.",
+    "listener's ID after the preamble.",
   'claimed-hosts':
     'The node reads the `x-piko-hosts` header of a tunnel handshake, and routes the custom ' +
-      "domains listed there to the listener's endpoint.",
+    "domains listed there to the listener's endpoint.",
   'outlasts-outages':
     'Keeps the streams of a tunnel or relay session open while the peer is unresponsive.',
-  'ends-in-order': 'On relayed streams, the node treats a FIN followed by an RST with reason 2 (ended) as a ' +
+  'ends-in-order':
+    'On relayed streams, the node treats a FIN followed by an RST with reason 2 (ended) as a ' +
     'clean close, like the `ends-in-order` agent feature.',
   'reset-codes':
     'The node forwards HTTP/2 error codes. An RST reason of 128 or more encodes 128 plus the ' +
-      'error code. Code 7 (REFUSED_STREAM) means that no service has processed the request.',
+    'error code. Code 7 (REFUSED_STREAM) means that no service has processed the request.',
   'late-trailers':
     'The node accepts relayed requests with flag 0x80 set in the `kind` byte. The flag means ' +
-      'that the request uses the `late-trailers` encoding. For listeners without that feature, ' +
-      'the node converts the request to plain HTTP/1.1.',
+    'that the request uses the `late-trailers` encoding. For listeners without that feature, ' +
+    'the node converts the request to plain HTTP/1.1.',
   targets:
     'The node starts every stream to a `dials-targets` listener with a target header, and ' +
-      'sends that listener no other type of stream. It also accepts relayed connections that ' +
-      'start with a target header (preamble `kind` 7).',
+    'sends that listener no other type of stream. It also accepts relayed connections that ' +
+    'start with a target header (preamble `kind` 7).',
   services:
     'Supports network services with the `https` protocol or a `host` setting, and handles ' +
     'the `service-findings` RPC.',
   'node-calls':
     'The node handles RPCs from other nodes. An RPC stream starts with a preamble of `kind` ' +
-      '6. The request and the response are each one JSON value of at most 4 MiB.',
+    '6. The request and the response are each one JSON value of at most 4 MiB.',
   'enrolls-agents': 'Handles the `agents.enroll` and `agents.sighted` RPCs.',
   'changes-agents':
     "The node supports changing an enrolled agent's labels and endpoint patterns. It also " +
-      'supports the `shared` and `reenroll` options of join keys, and handles the ' +
-      '`agents.is-online` RPC.',
+    'supports the `shared` and `reenroll` options of join keys, and handles the ' +
+    '`agents.is-online` RPC.',
   copies:
     'The node handles the `agents.machines` RPC. The oldest node with this feature emits the ' +
-      '`agent.duplicated` event.',
+    '`agent.duplicated` event.',
   'takes-records':
     'The node handles the `records.push` and `records.hand-over` RPCs. In a paginated ' +
-      '`records.pull` response, it can split one bucket of records across several pages.',
+    '`records.pull` response, it can split one bucket of records across several pages.',
   'tells-time': 'Answers the `clock` RPC with its Unix time in milliseconds.',
   votes:
     'The node takes part in consensus when `state_url` is unset. It handles the ' +
-      '`majority.poll`, `majority.accept` and `majority.review` RPCs. It also reads the ' +
-      '`exclusion` property of the `records.read` and `records.swap` RPCs.',
+    '`majority.poll`, `majority.accept` and `majority.review` RPCs. It also reads the ' +
+    '`exclusion` property of the `records.read` and `records.swap` RPCs.',
   'tcp-ports':
     'The node listens on the TCP ports defined by `port` records. The oldest node with this ' +
-      'feature emits the `port.closed` event.',
+    'feature emits the `port.closed` event.',
 } as const satisfies Readonly<Record<string, string>>
 
 export type AgentFeature = keyof typeof AGENT_FEATURES

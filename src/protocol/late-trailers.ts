@@ -12,16 +12,16 @@
 /**
  * Connection option in a request or response: a trailer section, possibly empty, follows the body.
  */
-export const HAS_TRAILERS = 'x-piko-trailers'
+export const HAS_TRAILERS_OPTION = 'x-piko-trailers'
 
 /**
  * Connection option in a request: the client accepts trailers after a response with a
  * Content-Length.
  */
-const ACCEPTS_TRAILERS = 'x-piko-takes-trailers'
+const ACCEPTS_TRAILERS_OPTION = 'x-piko-takes-trailers'
 
-const BOTH_OPTIONS = `${ACCEPTS_TRAILERS}, ${HAS_TRAILERS}`
-const ACCEPTS_LINE = `Connection: ${ACCEPTS_TRAILERS}\r\n`
+const BOTH_OPTIONS = `${ACCEPTS_TRAILERS_OPTION}, ${HAS_TRAILERS_OPTION}`
+const ACCEPTS_LINE = `Connection: ${ACCEPTS_TRAILERS_OPTION}\r\n`
 const BOTH_OPTIONS_LINE = `Connection: ${BOTH_OPTIONS}\r\n`
 const OPTIONS_LINE = new RegExp(`^(?:${ACCEPTS_LINE}|${BOTH_OPTIONS_LINE})`, 'm')
 
@@ -40,7 +40,10 @@ export function withLateTrailers(head: string, hasTrailers: boolean): string {
 export function takeLateTrailers(headers: string[]): 'none' | 'takes' | 'has-and-takes' {
   for (let i = 0; i < headers.length; i += 2) {
     const value = headers[i + 1]
-    if (headers[i] !== 'Connection' || (value !== ACCEPTS_TRAILERS && value !== BOTH_OPTIONS))
+    if (
+      headers[i] !== 'Connection' ||
+      (value !== ACCEPTS_TRAILERS_OPTION && value !== BOTH_OPTIONS)
+    )
       continue
     headers.splice(i, 2)
     return value === BOTH_OPTIONS ? 'has-and-takes' : 'takes'

@@ -74,7 +74,7 @@ export const ANSWER_TIMEOUT_MS = 700
 
 const EQUALS_SIGN = 0x3d
 const LINE_FEED = 10
-const LINE = /^=(request|connection|release) ([\w-]{1,64})(?: (.+))?$/
+const LINE_PATTERN = /^=(request|connection|release) ([\w-]{1,64})(?: (.+))?$/
 
 export function toAsciiJson(value: object): string {
   return JSON.stringify(value).replaceAll(
@@ -120,15 +120,15 @@ export function decodeNetworkHeader(
 
 function parseLine(line: string): NetworkHeader | undefined {
   if (line === '=question') return { kind: 'question' }
-  const [, word, key, json] = LINE.exec(line) ?? []
+  const [, kindText, key, json] = LINE_PATTERN.exec(line) ?? []
   if (key === undefined) return undefined
-  const kind = word as 'request' | 'connection' | 'release'
+  const kind = kindText as 'request' | 'connection' | 'release'
   if (json === undefined) return { kind, key }
   const definition = parseDefinition(tryParseJson(json))
   return definition?.key === key ? { kind, key, definition } : undefined
 }
 
-const definitionShape = shapeValidator({
+const parseDefinitionShape = shapeValidator({
   key: 'text',
   id: 'text',
   target: 'text',
@@ -143,17 +143,17 @@ const definitionShape = shapeValidator({
 const HOST = /^[!-~]{1,300}$/
 
 function parseDefinition(value: unknown): ServiceDefinition | undefined {
-  const definition = definitionShape(value)
+  const definition = parseDefinitionShape(value)
   if (definition === undefined || parseTarget(definition.target) === undefined) return undefined
   const { host, serverName = host } = definition
   return HOST.test(host) && HOST.test(serverName) ? definition : undefined
 }
 
-const queryShape = shapeValidator({ wantsList: 'boolean', services: 'list' })
+const parseQueryShape = shapeValidator({ wantsList: 'boolean', services: 'list' })
 
 /** Returns undefined if the query is malformed. */
 export function parseNetworkQuery(text: string): NetworkQuery | undefined {
-  const query = queryShape(tryParseJson(text))
+  const query = parseQueryShape(tryParseJson(text))
   if (query === undefined || query.services.length > QUERY_SERVICES_MAX) return undefined
   const services = query.services.map(parseDefinition)
   return services.every((item) => item !== undefined) ? { ...query, services } : undefined

@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { Token, parseDictionary, serializeDictionary } from './structured-dictionary.ts'
-import type { BareItem, Member } from './structured-dictionary.ts'
+import type { BareItem, DictionaryMember } from './structured-dictionary.ts'
 
 const key = fc.stringMatching(/^[a-z*][a-z0-9_.*-]{0,8}$/)
 const bareItem: fc.Arbitrary<BareItem> = fc.oneof(
@@ -11,7 +11,7 @@ const bareItem: fc.Arbitrary<BareItem> = fc.oneof(
   fc.integer({ min: -999_999_999_999_999, max: 999_999_999_999_999 }),
   fc.boolean(),
 )
-const member: fc.Arbitrary<Member> = fc.record({
+const member: fc.Arbitrary<DictionaryMember> = fc.record({
   value: fc.oneof(bareItem, fc.array(bareItem, { maxLength: 4 })),
   parameters: fc
     .uniqueArray(fc.tuple(key, bareItem), { selector: ([name]) => name, maxLength: 3 })
@@ -21,7 +21,7 @@ const dictionary = fc
   .uniqueArray(fc.tuple(key, member), { selector: ([name]) => name, maxLength: 5 })
   .map((entries) => new Map(entries))
 
-function valueOf(text: string): Member['value'] | undefined {
+function valueOf(text: string): DictionaryMember['value'] | undefined {
   return parseDictionary(`k=${text}`)?.get('k')?.value
 }
 

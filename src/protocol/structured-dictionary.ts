@@ -7,10 +7,10 @@
  *     ─┬─────   ─┬───────────────────────      ─┬─────────────
  *      string    inner list of tokens            true, with a parameter
  */
-export type Dictionary = ReadonlyMap<string, Member>
+export type Dictionary = ReadonlyMap<string, DictionaryMember>
 
 /** A dictionary member's value and parameters. Parameters on inner list items are dropped. */
-export interface Member {
+export interface DictionaryMember {
   readonly value: BareItem | readonly BareItem[]
   readonly parameters: ReadonlyMap<string, BareItem>
 }
@@ -26,9 +26,9 @@ export class Token {
   }
 }
 
-const KEY = /[a-z*][a-z0-9_.*-]*/y
+const KEY_PATTERN = /[a-z*][a-z0-9_.*-]*/y
 const INTEGER = /-?\d{1,15}(?![\d.])/y
-const TOKEN = /[A-Za-z*][\w!#$%&'*+.^`|~:/-]*/y
+const TOKEN_PATTERN = /[A-Za-z*][\w!#$%&'*+.^`|~:/-]*/y
 const STRING = /"((?:[ !#-[\]-~]|\\["\\])*)"/y
 const DISPLAY_STRING = /%"((?:[ !#$&-~]|%[0-9a-f]{2})*)"/y
 const BOOLEAN = /\?[01]/y
@@ -51,21 +51,21 @@ class DictionaryParser {
 
   parse(): Dictionary | undefined {
     try {
-      return this.dictionary()
+      return this.parseDictionary()
     } catch (error) {
       if (error instanceof MalformedError) return undefined
       throw error
     }
   }
 
-  private dictionary(): Dictionary {
-    const members = new Map<string, Member>()
+  private parseDictionary(): Dictionary {
+    const members = new Map<string, DictionaryMember>()
     this.skip(' ')
     while (this.position < this.text.length) {
       // A repeated key replaces the earlier member and its position (RFC 9651 §4.2.2).
       const key = this.key()
       members.delete(key)
-      members.set(key, this.member())
+      members.set(key, this.parseMember())
       this.skip(' \t')
       if (this.position === this.text.length) break
       this.expect(',')
@@ -75,49 +75,49 @@ class DictionaryParser {
     return members
   }
 
-  private member(): Member {
-    const value = this.consume('=') ? this.listOrItem() : true
-    return { value, parameters: this.parameters() }
+  private parseMember(): DictionaryMember {
+    const value = this.consume('=') ? this.parseListOrItem() : true
+    return { value, parameters: this.parseParameters() }
   }
 
-  private listOrItem(): Member['value'] {
-    return this.consume('(') ? this.innerList() : this.bareItem()
+  private parseListOrItem(): DictionaryMember['value'] {
+    return this.consume('(') ? this.parseInnerList() : this.parseBareItem()
   }
 
-  private innerList(): readonly BareItem[] {
+  private parseInnerList(): readonly BareItem[] {
     const items: BareItem[] = []
     for (;;) {
       this.skip(' ')
       if (this.consume(')')) return items
-      items.push(this.bareItem())
-      this.parameters()
-      const next = this.text[this.position]
-      if (next !== ' ' && next !== ')') throw new MalformedError()
+      items.push(this.parseBareItem())
+      this.parseParameters()
+      const nextChar = this.text[this.position]
+      if (nextChar !== ' ' && nextChar !== ')') throw new MalformedError()
     }
   }
 
-  private parameters(): ReadonlyMap<string, BareItem> {
+  private parseParameters(): ReadonlyMap<string, BareItem> {
     const parameters = new Map<string, BareItem>()
     while (this.consume(';')) {
       this.skip(' ')
       const key = this.key()
       parameters.delete(key)
-      parameters.set(key, this.consume('=') ? this.bareItem() : true)
+      parameters.set(key, this.consume('=') ? this.parseBareItem() : true)
     }
     return parameters
   }
 
-  private bareItem(): BareItem {
-    const first = this.text[this.position] ?? ''
-    if (first === '"') return this.match(STRING).slice(1, -1).replaceAll(/\\(.)/g, '$1')
-    if (first === '%') return decodeDisplayString(this.match(DISPLAY_STRING).slice(2, -1))
-    if (first === '?') return this.match(BOOLEAN) === '?1'
-    if (/[-\d]/.test(first)) return Number(this.match(INTEGER)) || 0
-    return new Token(this.match(TOKEN))
+  private parseBareItem(): BareItem {
+    const firstChar = this.text[this.position] ?? ''
+    if (firstChar === '"') return this.match(STRING).slice(1, -1).replaceAll(/\\(.)/g, '$1')
+    if (firstChar === '%') return decodeDisplayString(this.match(DISPLAY_STRING).slice(2, -1))
+    if (firstChar === '?') return this.match(BOOLEAN) === '?1'
+    if (/[-\d]/.test(firstChar)) return Number(this.match(INTEGER)) || 0
+    return new Token(this.match(TOKEN_PATTERN))
   }
 
   private key(): string {
-    return this.match(KEY)
+    return this.match(KEY_PATTERN)
   }
 
   private match(pattern: RegExp): string {
@@ -160,7 +160,9 @@ function decodeDisplayString(text: string): string {
  * Serializes a dictionary as a header value that parseDictionary accepts. Keys, tokens and integers
  * must match the grammar. Non-ASCII strings become display strings.
  */
-export function serializeDictionary(members: Iterable<readonly [string, Member]>): string {
+export function serializeDictionary(
+  members: Iterable<readonly [string, DictionaryMember]>,
+): string {
   return Array.from(members, ([key, { value, parameters }]) => {
     return key + formatValueSuffix(value) + formatParameters(parameters)
   }).join(', ')
@@ -171,12 +173,12 @@ function formatParameters(parameters: ReadonlyMap<string, BareItem>): string {
 }
 
 /** Formats `=value`, which is omitted for `true` (RFC 9651 §4.1.2). */
-function formatValueSuffix(value: Member['value']): string {
+function formatValueSuffix(value: DictionaryMember['value']): string {
   if (value === true) return ''
   return `=${isList(value) ? `(${value.map(formatItem).join(' ')})` : formatItem(value)}`
 }
 
-function isList(value: Member['value']): value is readonly BareItem[] {
+function isList(value: DictionaryMember['value']): value is readonly BareItem[] {
   return Array.isArray(value)
 }
 

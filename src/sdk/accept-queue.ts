@@ -6,7 +6,7 @@ interface Destroyable {
 }
 
 /** A pending `next()` call on an iterator. */
-interface Reader<T> {
+interface PendingRead<T> {
   readonly resolve: (result: IteratorResult<T, undefined>) => void
   readonly reject: (reason: PikoError) => void
 }
@@ -22,7 +22,7 @@ const BACKLOG_MAX = 1_024
  */
 export class AcceptQueue<T extends Destroyable> {
   private readonly backlog: T[] = []
-  private readonly readers: Reader<T>[] = []
+  private readonly pendingReads: PendingRead<T>[] = []
   private iteratorCount = 0
   private closeState: { readonly reason: PikoError | undefined } | undefined
 
@@ -40,8 +40,8 @@ export class AcceptQueue<T extends Destroyable> {
   }
 
   push(item: T): void {
-    const reader = this.readers.shift()
-    if (reader !== undefined) reader.resolve({ done: false, value: item })
+    const pendingRead = this.pendingReads.shift()
+    if (pendingRead !== undefined) pendingRead.resolve({ done: false, value: item })
     else if (this.closeState === undefined && this.backlog.length < BACKLOG_MAX)
       this.backlog.push(item)
     else item.destroy()
@@ -100,12 +100,12 @@ export class AcceptQueue<T extends Destroyable> {
     if (this.closeState?.reason !== undefined) throw this.closeState.reason
     if (this.closeState !== undefined) return { done: true, value: undefined }
     return new Promise((resolve, reject) => {
-      this.readers.push({ resolve, reject })
+      this.pendingReads.push({ resolve, reject })
     })
   }
 
   private endReaders(reason: PikoError | undefined): void {
-    for (const { resolve, reject } of this.readers.splice(0)) {
+    for (const { resolve, reject } of this.pendingReads.splice(0)) {
       if (reason === undefined) resolve({ done: true, value: undefined })
       else reject(reason)
     }

@@ -3,9 +3,9 @@
  * an uncaught exception, as if Node had made the call, so it cannot interrupt the SDK. Returns true
  * if the code did not throw.
  */
-export function callUserCode(call: () => void): boolean {
+export function callUserCode(callback: () => void): boolean {
   try {
-    call()
+    callback()
     return true
   } catch (error) {
     process.nextTick(() => {

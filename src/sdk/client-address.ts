@@ -15,8 +15,8 @@ export class ClientAddressReader {
   push(bytes: Uint8Array): void {
     if (this.isDone) return
     const { buffer, byteOffset, length } = bytes
-    const end = Buffer.from(buffer, byteOffset, length).indexOf(HEAD_END)
-    const headBytes = end === -1 ? Math.min(length, HEAD_BYTES_MAX) : end + HEAD_END.length
+    const headEnd = Buffer.from(buffer, byteOffset, length).indexOf(HEAD_END)
+    const headBytes = headEnd === -1 ? Math.min(length, HEAD_BYTES_MAX) : headEnd + HEAD_END.length
     this.head += Buffer.from(buffer, byteOffset, headBytes).toString('latin1')
     if (!this.head.includes(HEAD_END) && this.head.length < HEAD_BYTES_MAX) return
     this.isDone = true

@@ -8,7 +8,7 @@ import { PikoError } from './connect/piko-error.ts'
 import { buildDialUrl } from './connect/piko-url.ts'
 
 /** The destination of a dial, and the settings for connecting to Piko. */
-export interface DialPlan extends ConnectTarget {
+export interface DialStreamOptions extends ConnectTarget {
   /** URL of the server's proxy port, such as `http://localhost:8000`. Its path is preserved. */
   readonly url: string
   readonly endpointId: string
@@ -22,7 +22,7 @@ export interface DialPlan extends ConnectTarget {
  * PikoError.
  */
 export async function dialStream(
-  { url, endpointId, target, ...connectOptions }: DialPlan,
+  { url, endpointId, target, ...connectOptions }: DialStreamOptions,
   signal: AbortSignal,
 ): Promise<WebSocketStream> {
   let halfCloses = false

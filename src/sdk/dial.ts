@@ -25,15 +25,15 @@ export async function dial(
 ): Promise<DialledConnection> {
   const { signal, allowHalfOpen } = options
   const logger = wrapUserLogger(options.logger)
-  const plan = {
+  const streamOptions = {
     ...toConnectTarget(endpoint, options, DEFAULT_URL),
     target: parseTargetOption(options.target),
   }
-  const logFields = { 'endpoint-id': endpoint, url: redactUrl(plan.url) }
+  const logFields = { 'endpoint-id': endpoint, url: redactUrl(streamOptions.url) }
   const dialController = new AbortController()
   const removeAbortHook = onAbort(signal, () => dialController.abort())
   try {
-    const stream = await dialStream(plan, dialController.signal)
+    const stream = await dialStream(streamOptions, dialController.signal)
     logger?.debug('dialled', logFields)
     const connection = new DialledConnection(stream, allowHalfOpen)
     connection.once(
@@ -41,8 +41,8 @@ export async function dial(
       onAbort(signal, () => void connection.destroy(createAbortError(signal))),
     )
     return connection
-  } catch (caught) {
-    const error = signal?.aborted === true ? createAbortError(signal) : caught
+  } catch (caughtError) {
+    const error = signal?.aborted === true ? createAbortError(signal) : caughtError
     const failure = { reason: describeError(error), code: errorCode(error) }
     logger?.debug('failed to dial', { ...logFields, ...failure })
     throw error

@@ -190,13 +190,13 @@ function isDecoded({ type, body, headers }: Response): boolean {
 /** Converts the headers to node:http's raw format, with one Set-Cookie per cookie (RFC 6265 §3). */
 function toRawHeaders(response: Response): string[] {
   const { headers } = response
-  const list: string[] = []
+  const rawHeaders: string[] = []
   const isOmitted = isDecoded(response)
     ? (name: string) => name === 'content-encoding' || name === 'content-length'
     : () => false
   for (const [name, value] of headers) {
-    if (name !== 'set-cookie' && !isOmitted(name)) list.push(name, value)
+    if (name !== 'set-cookie' && !isOmitted(name)) rawHeaders.push(name, value)
   }
-  for (const cookie of headers.getSetCookie()) list.push('set-cookie', cookie)
-  return list
+  for (const cookie of headers.getSetCookie()) rawHeaders.push('set-cookie', cookie)
+  return rawHeaders
 }

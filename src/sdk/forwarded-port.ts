@@ -2,13 +2,13 @@ import { createServer } from 'node:net'
 import type { Server, Socket } from 'node:net'
 import { abortSocket } from '../net/socket/abort-socket.ts'
 import { listen } from '../net/socket/listen.ts'
-import { Splice } from '../net/socket/socket-splice.ts'
+import { SocketSplice } from '../net/socket/socket-splice.ts'
 import { describeError, errorCode } from '../std/errors.ts'
 import { formatHostPort } from '../std/host-port.ts'
 import type { HostPort } from '../std/host-port.ts'
 import type { ClientLogger } from './connect/connect-options.ts'
 import { dialStream } from './dial-stream.ts'
-import type { DialPlan } from './dial-stream.ts'
+import type { DialStreamOptions } from './dial-stream.ts'
 import { PikoError } from './connect/piko-error.ts'
 import { redactUrl } from './connect/piko-url.ts'
 
@@ -18,14 +18,14 @@ const KEEP_ALIVE_MS = 15_000
 /** A proxy client's requested target, with callbacks that send the reply. */
 export interface ProxyRequest {
   readonly target: HostPort
-  opened(): void
+  onOpened(): void
   /** Sends an error reply and closes the connection. */
-  refused(error: unknown): void
+  onRejected(error: unknown): void
 }
 
 export interface ForwardedPortOptions {
   readonly address: HostPort
-  readonly plan: DialPlan
+  readonly plan: DialStreamOptions
   /**
    * Reads a client's proxy request. If set, the port acts as a proxy and each client chooses its
    * target. Resolves to undefined if the request is rejected.
@@ -84,7 +84,7 @@ export class ForwardedPort {
       this.sockets.delete(socket)
       closeController.abort()
     })
-    const client = formatHostPort({
+    const clientAddress = formatHostPort({
       host: socket.remoteAddress ?? '',
       port: socket.remotePort ?? 0,
     })
@@ -92,11 +92,15 @@ export class ForwardedPort {
     const request = await readRequest?.(socket)
     if (readRequest !== undefined && request === undefined) return
     const { target } = request ?? plan
-    const logFields = { 'endpoint-id': plan.endpointId, ...targetLogField(target), client }
+    const logFields = {
+      'endpoint-id': plan.endpointId,
+      ...targetLogField(target),
+      client: clientAddress,
+    }
     try {
       const stream = await dialStream({ ...plan, target }, closeController.signal)
-      request?.opened()
-      void new Splice(stream, socket, () => logger?.debug('connection closed', logFields))
+      request?.onOpened()
+      void new SocketSplice(stream, socket, () => logger?.debug('connection closed', logFields))
       // A proxy client may have half-closed right after sending its request.
       if (socket.readableEnded) stream.end()
       socket.resume()
@@ -105,7 +109,7 @@ export class ForwardedPort {
       if (closeController.signal.aborted) return
       this.logFailure(logFields, error)
       if (request === undefined) abortSocket(socket)
-      else request.refused(error)
+      else request.onRejected(error)
     }
   }
 

@@ -1,4 +1,4 @@
-import { HeadRewrite, isHostHeader, formatServiceHost } from '../net/http/head-rewrite.ts'
+import { HeadRewriter, isHostHeader, formatServiceHost } from '../net/http/head-rewrite.ts'
 import {
   type HeaderChanges,
   headerNameError,
@@ -61,7 +61,7 @@ export function withHttpOptions(
   const host = formatServiceHost(address, dialer instanceof TlsDialer)
   const requestHeaders = parseHeaderOptions('requestHeaders', options.requestHeaders)
   const responseHeaders = parseHeaderOptions('responseHeaders', options.responseHeaders)
-  const rewrite = HeadRewrite.of(
+  const rewrite = HeadRewriter.of(
     { hostHeader, requestHeaders, responseHeaders },
     { host, basePath: '', logger },
   )

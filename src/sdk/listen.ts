@@ -16,7 +16,7 @@ import {
 } from '../protocol/agent-announcement.ts'
 import { CLAIMED_HOSTS_MAX } from '../protocol/claimed-hosts.ts'
 import type { AgentFeature } from '../protocol/features.ts'
-import { MuxShared } from '../mux/mux-connection.ts'
+import { MuxSharedState } from '../mux/mux-connection.ts'
 import { parseHostPattern } from '../net/http/host-pattern.ts'
 import type { ClientTlsOptions } from '../net/tls/client-tls.ts'
 import { RECONNECT_BACKOFF } from '../std/backoff.ts'
@@ -45,7 +45,7 @@ const FEATURES = ['connection-per-stream', 'confirms-connections'] as const
 const BACKOFF_MAX_MS = DAY_MS
 
 /** The timer and send buffers shared by all tunnels in the process. */
-const MUX_SHARED = new MuxShared()
+const MUX_SHARED = new MuxSharedState()
 const DIAL_QUEUE = new DialQueue()
 
 /** Options for `forward`. */
@@ -100,7 +100,7 @@ export async function forward(
 async function openListener(
   endpoint: string,
   options: ListenOptions,
-  prepare: (listener: Listener) => void,
+  setUp: (listener: Listener) => void,
 ): Promise<Listener> {
   const { signal, startTimeoutMs, allowHalfOpen = false, onStatus, ready } = options
   const logger = wrapUserLogger(options.logger)
@@ -111,19 +111,26 @@ async function openListener(
   return new Promise((resolve, reject) => {
     let lastError: PikoError | undefined
     let timer: NodeJS.Timeout | undefined
-    const opened = (refusal: PikoError | undefined): void => {
+    const onOpened = (rejection: PikoError | undefined): void => {
       clearTimeout(timer)
       listener.off('reconnecting', onRetry)
-      if (refusal === undefined) resolve(listener)
-      else reject(refusal)
+      if (rejection === undefined) resolve(listener)
+      else reject(rejection)
     }
     const onRetry = (reason: PikoError): void => {
       if (lastError === undefined && logger === undefined) warnAboutRetries(tunnel, reason)
       lastError = reason
     }
-    const listener = new Listener({ tunnel, logger, allowHalfOpen, onStatus, ready, opened })
+    const listener = new Listener({
+      tunnel,
+      logger,
+      allowHalfOpen,
+      onStatus,
+      ready,
+      opened: onOpened,
+    })
     listener.on('reconnecting', onRetry)
-    prepare(listener)
+    setUp(listener)
     if (timeoutMs !== undefined) {
       timer = setTimeout(() => {
         reject(createStartTimeoutError(timeoutMs, lastError))
@@ -242,7 +249,7 @@ function readLabels(labels: ListenOptions['labels'] = {}): ReadonlyMap<string, s
   }
   const invalidEntry = entries.find(([key, value]) => !isLabel(key, value))
   if (invalidEntry === undefined) return new Map(entries)
-  const values = `values must have at most ${LABEL_CHARACTERS_MAX} characters`
-  const rule = `keys must match ${LABEL_KEY.source}, and ${values}`
+  const valueRule = `values must have at most ${LABEL_CHARACTERS_MAX} characters`
+  const rule = `keys must match ${LABEL_KEY.source}, and ${valueRule}`
   throw new PikoError('invalid-option', `labels: ${invalidEntry[0]} is invalid; ${rule}`)
 }

@@ -69,7 +69,7 @@ export interface ListenerOptions {
   readonly onStatus: ListenOptions['onStatus']
   readonly ready: ListenOptions['ready']
   /** Called once, when the listener has opened or has been rejected. */
-  readonly opened: (refusal: PikoError | undefined) => void
+  readonly opened: (rejection: PikoError | undefined) => void
 }
 
 /** How long a connection may go unhandled before a warning is logged. */
@@ -99,7 +99,7 @@ export class Listener
   private unhandledTimer: NodeJS.Timeout | undefined
   private acceptedCount = 0
   private closePromise: Promise<void> | undefined
-  private hasOpened = false
+  private hasOpenedStream = false
   private isClosed = false
   private resolveClosed = (): void => {}
 
@@ -176,13 +176,13 @@ export class Listener
 
   /** Keeps the process alive while the listener is open. This is the default. */
   ref(): this {
-    this.tunnel.keepAlive(true)
+    this.tunnel.setKeepsProcessAlive(true)
     return this
   }
 
   /** Allows the process to exit even while the listener is open. */
   unref(): this {
-    this.tunnel.keepAlive(false)
+    this.tunnel.setKeepsProcessAlive(false)
     return this
   }
 
@@ -192,9 +192,9 @@ export class Listener
    * gRPC server's connection injector.
    */
   serve(server: ConnectionServer | ConnectionInjector): this {
-    const http1 = toHttp1Server(server)
+    const http1Server = toHttp1Server(server)
     return this.on('connection', (connection) => {
-      http1.emit('connection', connection)
+      http1Server.emit('connection', connection)
     })
   }
 
@@ -239,21 +239,21 @@ export class Listener
       if (this.serviceForwarder !== undefined) this.serviceForwarder.accept(stream, halfCloses)
       else this.acceptStream(stream, { awaitsConfirmation: halfCloses, tunnelPeer })
     },
-    connected: () => {
+    onConnected: () => {
       if (this.options.ready !== 'cluster') this.notifyOpened(undefined)
       callUserCode(() => this.options.onStatus?.('connected'))
       callUserCode(() => this.emit('connected'))
     },
-    allConnected: () => this.notifyOpened(undefined),
-    tunnelDown: (reason) => {
+    onAllConnected: () => this.notifyOpened(undefined),
+    onTunnelDown: (reason) => {
       if (reason.code === 'draining') callUserCode(() => this.emit('draining'))
       if (reason.code === 'unauthorized') callUserCode(() => this.emit('unauthorized', reason))
     },
-    disconnected: (reason, retryMs) => {
+    onDisconnected: (reason, retryMs) => {
       callUserCode(() => this.options.onStatus?.('reconnecting', reason))
       callUserCode(() => this.emit('reconnecting', reason, retryMs))
     },
-    refused: (reason) => this.onRejected(reason),
+    onRejected: (reason) => this.onRejected(reason),
   }
 
   private acceptStream(
@@ -320,16 +320,17 @@ export class Listener
     const { hasIterator } = this.queue
     this.queue.close(reason)
     // No 'error' event is needed if `listen` rejects with the error or an iterator throws it.
-    const isReported = !this.hasOpened || (hasIterator && this.listenerCount('error') === 0)
+    const isAlreadyReported =
+      !this.hasOpenedStream || (hasIterator && this.listenerCount('error') === 0)
     this.notifyOpened(reason)
-    if (!isReported) callUserCode(() => this.emit('error', reason))
+    if (!isAlreadyReported) callUserCode(() => this.emit('error', reason))
     this.finishClose(reason)
   }
 
-  private notifyOpened(refusal: PikoError | undefined): void {
-    if (this.hasOpened) return
-    this.hasOpened = true
-    this.options.opened(refusal)
+  private notifyOpened(rejection: PikoError | undefined): void {
+    if (this.hasOpenedStream) return
+    this.hasOpenedStream = true
+    this.options.opened(rejection)
   }
 
   private async drain(): Promise<void> {

@@ -1,22 +1,22 @@
-import { RequestRewrite, ResponseRewrite } from '../net/http/message-rewrite.ts'
-import type { HeadRewrite } from '../net/http/head-rewrite.ts'
+import { RequestRewriter, ResponseRewriter } from '../net/http/message-rewrite.ts'
+import type { HeadRewriter } from '../net/http/head-rewrite.ts'
 import type { SplicedStream } from '../net/socket/socket-splice.ts'
 import type { Stream, StreamHandler } from '../yamux/session.ts'
 
-export interface RewrittenStreamOptions {
-  readonly rewrite: HeadRewrite
+export interface RewritingStreamOptions {
+  readonly rewrite: HeadRewriter
   /** Called if either side sends invalid HTTP/1.1. The caller must reset the stream. */
-  readonly refused: (reason: string) => void
+  readonly onRejected: (reason: string) => void
 }
 
 /**
  * Wraps a stream that carries one HTTP/1.1 request and response, and rewrites their heads. Bodies
  * and upgraded connections pass through unchanged.
  */
-export class RewrittenStream implements SplicedStream {
+export class RewritingStream implements SplicedStream {
   private readonly stream: Stream
-  private readonly request: RequestRewrite
-  private readonly response: ResponseRewrite
+  private readonly request: RequestRewriter
+  private readonly response: ResponseRewriter
   private handler: StreamHandler | undefined
   /**
    * Number of bytes that the rewrite generated. The peer did not send them, so no flow-control
@@ -24,22 +24,22 @@ export class RewrittenStream implements SplicedStream {
    */
   private addedBytes = 0
 
-  constructor(stream: Stream, { rewrite, refused: rejected }: RewrittenStreamOptions) {
+  constructor(stream: Stream, { rewrite, onRejected }: RewritingStreamOptions) {
     this.stream = stream
-    this.request = new RequestRewrite(rewrite, {
+    this.request = new RequestRewriter(rewrite, {
       head: (bytes) => {
         this.addedBytes += bytes.length
         this.handler?.data(bytes)
       },
       data: (bytes) => this.handler?.data(bytes),
-      consumed: (byteCount) => stream.consumed(byteCount),
-      rejected,
+      onConsumed: (byteCount) => stream.consumed(byteCount),
+      onRejected,
     })
-    this.response = new ResponseRewrite(
+    this.response = new ResponseRewriter(
       (headers) => rewrite.response(headers, this.request.headers),
       {
-        upgraded: () => this.request.upgraded(),
-        rejected,
+        markUpgraded: () => this.request.markUpgraded(),
+        onRejected,
       },
     )
   }

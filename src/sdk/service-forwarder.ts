@@ -1,7 +1,7 @@
 import { Socket } from 'node:net'
 import { pipeline } from 'node:stream'
 import type { ServiceFailure } from '../protocol/service-failure.ts'
-import type { HeadRewrite } from '../net/http/head-rewrite.ts'
+import type { HeadRewriter } from '../net/http/head-rewrite.ts'
 import type { HealthCheck } from '../net/pool/health-check.ts'
 import { describeServiceFailure, DIAL_TIMEOUT_MS } from '../net/socket/dial-failure.ts'
 import {
@@ -18,13 +18,13 @@ import type { Stream } from '../yamux/session.ts'
 import type { Connection } from './connection.ts'
 import { readTls } from './connect/connect-target.ts'
 import { PikoError } from './connect/piko-error.ts'
-import { RewrittenStream } from './rewritten-stream.ts'
+import { RewritingStream } from './rewritten-stream.ts'
 
 /** A service behind a listener, and how to connect to it. */
 export interface ForwardedService {
   readonly address: SocketAddress
   readonly dialer: ServiceDialer
-  readonly rewrite?: HeadRewrite | undefined
+  readonly rewrite?: HeadRewriter | undefined
   readonly check?: HealthCheck | undefined
 }
 
@@ -51,20 +51,20 @@ export class ServiceForwarder {
   accept(stream: Stream, halfCloses: boolean): void {
     const { rewrite, check } = this.service
     if (check?.failure !== undefined) return stream.decline(check.failure)
-    const refused = (reason: string): void => {
+    const onRejected = (reason: string): void => {
       this.onFailure({ cause: 'service_failed', reason })
       stream.reset(reason)
       connection.abort()
     }
     const serviceStream =
-      rewrite === undefined ? stream : new RewrittenStream(stream, { rewrite, refused })
+      rewrite === undefined ? stream : new RewritingStream(stream, { rewrite, onRejected })
     const connection: TcpConnection = new TcpConnection(serviceStream, {
       service: this.service.address,
       dialer: this.service.dialer,
       halfCloses,
       timeoutMs: DIAL_TIMEOUT_MS,
-      closed: (closed, failure) => {
-        this.connections.delete(closed)
+      onClosed: (closedConnection, failure) => {
+        this.connections.delete(closedConnection)
         if (failure !== undefined) this.onFailure(failure)
       },
     })
@@ -112,6 +112,7 @@ export function parseService(
   const address = port === undefined ? parseHostPort(hostPort) : { host: '', port }
   if (address !== undefined)
     return { address: { ...address, host: address.host || 'localhost' }, dialer }
-  const forms = 'a port, host:port, an http or https URL without a path, or a Unix socket path'
-  throw new PikoError('invalid-option', `address: ${text} is not ${forms}`)
+  const acceptedFormats =
+    'a port, host:port, an http or https URL without a path, or a Unix socket path'
+  throw new PikoError('invalid-option', `address: ${text} is not ${acceptedFormats}`)
 }

@@ -6,7 +6,7 @@ type Level = keyof ClientLogger
 type LogFields = Readonly<Record<string, unknown>>
 
 /** Identifies pino loggers, whose methods take the fields before the message. */
-const PINO = Symbol.for('pino.serializers')
+const PINO_SERIALIZERS = Symbol.for('pino.serializers')
 
 /** Wraps the application's logger, so that an exception in the logger cannot interrupt the SDK. */
 export function wrapUserLogger(logger: ClientLogger | undefined): ClientLogger | undefined {
@@ -19,7 +19,7 @@ class UserLogger implements ClientLogger {
 
   constructor(logger: ClientLogger) {
     this.logger = logger
-    this.isPino = PINO in logger
+    this.isPino = PINO_SERIALIZERS in logger
   }
 
   debug(message: string, fields?: LogFields): void {

@@ -11,7 +11,7 @@ import type { Metrics } from '../metrics/metrics.ts'
 import { formatHostPort, type HostPort } from '../std/host-port.ts'
 import { VERSION } from '../std/version.ts'
 import { waitForBalancers } from './node/balancer-wait.ts'
-import { PrimaryParts } from './node/primary-parts.ts'
+import { PrimaryComponents } from './node/primary-parts.ts'
 import { formatNodeSummary } from './node/node-summary.ts'
 import { AdvertisedAddresses } from './membership/advertised-addresses.ts'
 import { SYSTEM_NETWORK } from './membership/host-network.ts'
@@ -46,7 +46,7 @@ export interface ServerOptions {
 export class Server implements Reloadable<ServerConfig> {
   private config: ServerConfig
   private readonly logger: Logger
-  private readonly parts: PrimaryParts
+  private readonly components: PrimaryComponents
   private readonly pool: WorkerPool | undefined
   private addresses: ServerAddresses | undefined
 
@@ -54,15 +54,15 @@ export class Server implements Reloadable<ServerConfig> {
     this.config = config
     this.logger = logger
     this.pool = pool
-    this.parts = new PrimaryParts(config, logger, valueSources, pool)
+    this.components = new PrimaryComponents(config, logger, valueSources, pool)
   }
 
   get metrics(): Metrics {
-    return this.parts.metrics
+    return this.components.metrics
   }
 
   get nodeId(): string {
-    return this.parts.nodeId
+    return this.components.nodeId
   }
 
   /**
@@ -70,49 +70,52 @@ export class Server implements Reloadable<ServerConfig> {
    * id, or its workers are crash-looping.
    */
   get failed(): Promise<Error> {
-    const { displaced } = this.parts.membership
+    const { displaced } = this.components.membership
     return this.pool === undefined ? displaced : Promise.race([displaced, this.pool.failed])
   }
 
   /** Opens the ports and joins the cluster. Rejects with a ListenError or a JoinError. */
   async start(): Promise<ServerAddresses> {
-    const { config, parts } = this
-    await parts.records.load()
-    await parts.features.load()
+    const { config, components } = this
+    await components.records.load()
+    await components.features.load()
     // Log warnings about unprotected ports only after the records are loaded, because stored access
     // rules and tenants also count as protection.
-    parts.exposure.startLogging(this.logger)
+    components.exposureMonitor.startLogging(this.logger)
     // Load the authentication keys before opening any port that needs them.
-    await parts.authentication.start()
-    await parts.tracing?.start()
+    await components.authentication.start()
+    await components.tracing?.start()
     // Open the admin port first, so that operators can see the node is starting but not yet ready.
-    const admin = await parts.admin.listen(config.admin.bindAddr)
-    await parts.traffic.start?.()
+    const admin = await components.admin.listen(config.admin.bindAddr)
+    await components.traffic.start?.()
     // Resolve addresses before opening the gossip port, because membership must be running by the
     // time the first peer connects.
     const advertisedAddresses = await this.resolveAddresses()
     // Join the cluster first: a node that cannot join should not accept listeners or clients.
-    const gossip = await parts.gossipPort.listen(config.cluster.gossip.bindAddr)
-    const advertisedGossip = advertisedAddresses.gossip(gossip, config.cluster.gossip.advertiseAddr)
-    parts.membership.start({ bound: gossip, advertised: advertisedGossip })
-    parts.records.start()
+    const gossip = await components.gossipPort.listen(config.cluster.gossip.bindAddr)
+    const advertisedGossip = advertisedAddresses.forGossip(
+      gossip,
+      config.cluster.gossip.advertiseAddr,
+    )
+    components.membership.start({ boundAddress: gossip, advertised: advertisedGossip })
+    components.records.start()
     // Sync endpoints, tenants, blocks and revocations from peers before anything depends on them.
-    await parts.membership.join()
-    await parts.records.finishStartup()
-    await parts.features.restore()
-    void parts.features.start()
-    if (parts.membership.isUnsynced) {
-      parts.events.emit({ type: 'node.uninformed', subject: this.nodeId })
+    await components.membership.join()
+    await components.records.finishStartup()
+    await components.features.restore()
+    void components.features.start()
+    if (components.membership.isUnsynced) {
+      components.events.emit({ type: 'node.uninformed', subject: this.nodeId })
     }
     // Open the upstream port before the proxy port, so that the first requests can find upstreams.
-    const upstream = await parts.upstream.listen(config.upstream.bindAddr)
-    const proxy = await parts.proxy.listen(config.proxy.bindAddr)
+    const upstream = await components.upstream.listen(config.upstream.bindAddr)
+    const proxy = await components.proxy.listen(config.proxy.bindAddr)
     const { redirectAddr } = config.proxy
-    const redirect = redirectAddr && (await parts.redirect?.listen(redirectAddr))
+    const redirect = redirectAddr && (await components.redirectServer?.listen(redirectAddr))
     this.advertisePorts(advertisedAddresses, { proxy, admin })
     // Report ready last, once everything needed to serve a request is in place.
-    parts.admin.markReady()
-    parts.rebalancer.start()
+    components.admin.markReady()
+    components.rebalancer.start()
     const addresses = { proxy, upstream, admin, gossip, ...(redirect && { redirect }) }
     this.logger.info('node started', {
       'node-id': this.nodeId,
@@ -129,9 +132,12 @@ export class Server implements Reloadable<ServerConfig> {
    * after `start`.
    */
   async formatSummary(): Promise<string> {
-    const { nodeId, addresses, parts } = this
+    const { nodeId, addresses, components } = this
     assert(addresses !== undefined, 'the node must already be started')
-    return formatNodeSummary({ nodeId, version: VERSION, addresses }, parts.exposure.settings)
+    return formatNodeSummary(
+      { nodeId, version: VERSION, addresses },
+      components.exposureMonitor.settings,
+    )
   }
 
   /**
@@ -144,7 +150,7 @@ export class Server implements Reloadable<ServerConfig> {
 
   /** Applies the settings that can change at runtime (those marked `reload`). */
   async reload(config: ServerConfig, valueSources: ValueSources): Promise<void> {
-    const { configuration, traffic } = this.parts
+    const { configuration, traffic } = this.components
     const effectiveConfig = configuration.previewReload(config)
     // Validate again against the effective settings. The config file passed this check, but it may
     // rely on a new `cluster.secret`, which only takes effect after a restart.
@@ -159,9 +165,9 @@ export class Server implements Reloadable<ServerConfig> {
 
   /** Records the outcome of a configuration reload and emits the matching event. */
   onReloaded(outcome: ReloadOutcome): void {
-    this.parts.reloadFailure = 'reason' in outcome ? outcome.reason : undefined
+    this.components.reloadFailure = 'reason' in outcome ? outcome.reason : undefined
     const type = 'reason' in outcome ? 'config.rejected' : 'config.reloaded'
-    this.parts.events.emit({ type, subject: this.nodeId, data: outcome })
+    this.components.events.emit({ type, subject: this.nodeId, data: outcome })
   }
 
   /**
@@ -169,9 +175,9 @@ export class Server implements Reloadable<ServerConfig> {
    * still in flight and aborts them.
    */
   async shutdown(): Promise<void> {
-    const { parts } = this
-    const { traffic, membership, features, gossipPort, admin } = parts
-    const hasOtherNodes = getAvailablePeers(parts.table).length > 0
+    const { components } = this
+    const { traffic, membership, features, gossipPort, admin } = components
+    const hasOtherNodes = getAvailablePeers(components.table).length > 0
     this.logger.info('node leaving', { 'node-id': this.nodeId })
     const { gracePeriodMs } = this.config
     const deadlineMs = performance.now() + gracePeriodMs
@@ -184,7 +190,7 @@ export class Server implements Reloadable<ServerConfig> {
     const featuresShutdown = features.beginShutdown()
     // Fail readiness first, so that load balancers stop routing here and clients reconnect.
     admin.markDraining()
-    parts.rebalancer.stop()
+    components.rebalancer.stop()
     traffic.startDraining()
     membership.announceDraining()
     // Tell agents that support make-before-break to reconnect to another node now, because a
@@ -202,19 +208,19 @@ export class Server implements Reloadable<ServerConfig> {
     // can still reach it by RPC.
     await featuresShutdown
     await traffic.close()
-    await parts.redirect?.close()
+    await components.redirectServer?.close()
     clearTimeout(graceTimer)
     progress.stop()
     await features.flush()
-    await parts.records.close()
-    parts.database?.close()
+    await components.records.close()
+    components.database?.close()
     await membership.leave()
     await traffic.end()
     await gossipPort.close()
     features.close()
     // Close the admin port last, so that the node can be monitored until it exits.
     await admin.close()
-    parts.authentication.close()
+    components.authentication.close()
     this.logger.info('node stopped', { 'node-id': this.nodeId })
   }
 
@@ -234,7 +240,7 @@ export class Server implements Reloadable<ServerConfig> {
     { proxy, admin }: Pick<ServerAddresses, 'proxy' | 'admin'>,
   ): void {
     const { config } = this
-    const { membership } = this.parts
+    const { membership } = this.components
     const proxyAddress = advertisedAddresses.forPort(proxy, config.proxy.advertiseAddr)
     const adminAddress = advertisedAddresses.forPort(admin, config.admin.advertiseAddr)
     // Advertise the admin port's TLS flag before its address. Otherwise a peer could learn the
@@ -252,12 +258,12 @@ export class Server implements Reloadable<ServerConfig> {
     this.logger.info('still serving until load balancers notice the shutdown', {
       'at-most': formatDuration(delayMs),
     })
-    await waitForBalancers(delayMs, () => this.parts.limits.lastUsedMs)
+    await waitForBalancers(delayMs, () => this.components.limits.lastUsedMs)
   }
 
   /** Aborts all in-flight traffic when the grace period expires. */
   private abortInFlight(): void {
-    const { traffic } = this.parts
+    const { traffic } = this.components
     this.logger.warn('grace period is over; cutting what is still in flight', { ...traffic.load })
     traffic.abort()
   }

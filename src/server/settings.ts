@@ -39,10 +39,10 @@ const shutdownSection = section(
       reload: true,
       help:
         'How long a node keeps serving after a shutdown signal, while failing its readiness ' +
-          'check. This gives load balancers time to stop sending traffic before the ports ' +
-          'close. The delay is capped at half the grace period. It is skipped if no other node ' +
-          'is running. It is also skipped if the node has had no connections, not even health ' +
-          'checks, for this long.',
+        'check. This gives load balancers time to stop sending traffic before the ports ' +
+        'close. The delay is capped at half the grace period. It is skipped if no other node ' +
+        'is running. It is also skipped if the node has had no connections, not even health ' +
+        'checks, for this long.',
     }),
   },
   { help: 'Graceful shutdown settings.' },
@@ -87,7 +87,7 @@ export const serverConfig = section(
       ...validateStateDir(stateDir),
       ...validateStateUrlFiles(stateUrl),
     ],
-    *advise(config) {
+    *getWarning(config) {
       const { proxy, upstream } = config
       yield* stateUrlWarnings(config.stateUrl)
       yield* getDownloadWarnings(config.downloads)

@@ -4,7 +4,7 @@ import { dirname } from 'node:path'
 import { setTimeout as wait } from 'node:timers/promises'
 import { RELAY_VERSION_KEY } from '../cluster/node.ts'
 import { GOSSIPED_FEATURES } from '../protocol/node-announcement.ts'
-import { openLog, type ProgramLog } from '../log/json-logger.ts'
+import { openLog, type ProcessLog } from '../log/json-logger.ts'
 import { TcpTransport } from '../mux/tcp-transport.ts'
 import { joinSockets } from '../net/socket/join-sockets.ts'
 import { TRANSFERRED_EVENT } from '../net/socket/moved-connection.ts'
@@ -13,7 +13,7 @@ import type { CallPreamble } from './rpc/call-handlers.ts'
 import { StreamKind } from './membership/gossip-port.ts'
 import { RELAY_VERSION } from './relay/preamble.ts'
 import type { ServerConfig } from './settings.ts'
-import { WorkerParts } from './node/worker-parts.ts'
+import { WorkerComponents } from './node/worker-parts.ts'
 import { deserializeSettings } from '../workers/serialize-settings.ts'
 import { ClosedConnectionReporter } from './workers/closed-connection-reporter.ts'
 import { type ChannelPort, WorkerChannel } from '../workers/worker-channel.ts'
@@ -43,7 +43,9 @@ export class Worker {
   readonly ended: Promise<void>
   private readonly primary: WorkerChannel<PrimaryMethods, WorkerMethods>
   private readonly closedConnections: ClosedConnectionReporter
-  private running: { readonly parts: WorkerParts; readonly log: ProgramLog } | undefined
+  private runningState:
+    | { readonly components: WorkerComponents; readonly log: ProcessLog }
+    | undefined
   private socketDir = ''
   private resolveEnded: () => void = () => {}
 
@@ -64,12 +66,12 @@ export class Worker {
 
   /** Flushes and closes the log. */
   async close(): Promise<void> {
-    await this.running?.log.close()
+    await this.runningState?.log.close()
   }
 
-  private get parts(): WorkerParts {
-    assert(this.running !== undefined, 'the worker must already be started')
-    return this.running.parts
+  private get components(): WorkerComponents {
+    assert(this.runningState !== undefined, 'the worker must already be started')
+    return this.runningState.components
   }
 
   private buildIpcMethods(): WorkerMethods {
@@ -79,29 +81,29 @@ export class Worker {
       tableChanged: (changes) => {
         for (const change of changes) this.applyTableChange(change)
       },
-      recordsChanged: (records) => this.parts.records.receive(records),
-      tenantsUsed: (usage) => this.parts.quotas.setOtherProcessesUsage(usage),
+      recordsChanged: (records) => this.components.records.receive(records),
+      tenantsUsed: (usage) => this.components.quotas.setOtherProcessesUsage(usage),
       reload: (settings) => this.reload(deserializeSettings(settings as ServerConfig)),
-      banned: ({ port, address }) => this.parts.limits.ban(port, address),
+      banned: ({ port, address }) => this.components.limits.ban(port, address),
       listenersAsked: (listeners) =>
-        this.parts.upstream.tunnels.expectedListeners.add(listeners, performance.now()),
+        this.components.upstream.tunnels.expectedListeners.add(listeners, performance.now()),
       retire: async (withinMs) => this.retire(withinMs),
-      call: async ({ name, body }) => this.parts.runCall(name, body),
-      metrics: async () => this.parts.metrics.values(),
+      call: async ({ name, body }) => this.components.runCall(name, body),
+      metrics: async () => this.components.metrics.values(),
       leave: () => {
-        this.parts.traffic.startDraining()
+        this.components.traffic.startDraining()
         // Report the load now, since the primary logs what is still in flight during the drain.
         this.reportLoad()
       },
-      stay: () => this.parts.traffic.stopDraining(),
-      redial: (redialRequest) => this.parts.upstream.tunnels.redial(redialRequest),
-      moveListeners: (shutdownOptions) => this.parts.traffic.migrateListeners(shutdownOptions),
-      finishRequests: async () => this.parts.traffic.finishRequests(),
+      stay: () => this.components.traffic.stopDraining(),
+      redial: (redialRequest) => this.components.upstream.tunnels.redial(redialRequest),
+      moveListeners: (shutdownOptions) => this.components.traffic.migrateListeners(shutdownOptions),
+      finishRequests: async () => this.components.traffic.finishRequests(),
       sendListenersAway: async (shutdownOptions) =>
-        this.parts.traffic.drainTunnels(shutdownOptions),
-      cut: () => this.parts.traffic.abort(),
-      close: async () => this.parts.traffic.close(),
-      end: () => void this.parts.traffic.end().then(this.resolveEnded),
+        this.components.traffic.drainTunnels(shutdownOptions),
+      cut: () => this.components.traffic.abort(),
+      close: async () => this.components.traffic.close(),
+      end: () => void this.components.traffic.end().then(this.resolveEnded),
     }
   }
 
@@ -119,7 +121,7 @@ export class Worker {
     const log = openLog(config.log)
     this.socketDir = dirname(path)
     const { primary } = this
-    const parts = new WorkerParts(
+    const components = new WorkerComponents(
       { ...config, cluster: { ...config.cluster, nodeId } },
       log.logger,
       {
@@ -134,27 +136,29 @@ export class Worker {
           dirname(address) === this.socketDir ? connect(address) : undefined,
       },
     )
-    this.running = { parts, log }
-    parts.events.subscribe((event) => primary.notify('happened', event))
-    parts.upstream.tunnels.watchRedials((listeners) => primary.notify('listenersAsked', listeners))
-    parts.gossipPort.attach({
-      packet: () => {},
-      nodeAddresses: () => [],
+    this.runningState = { components, log }
+    components.events.subscribe((event) => primary.notify('happened', event))
+    components.upstream.tunnels.watchRedials((listeners) =>
+      primary.notify('listenersAsked', listeners),
+    )
+    components.gossipPort.attach({
+      onPacket: () => {},
+      getNodeAddresses: () => [],
       stream: (kind, socket) => {
         if (kind === StreamKind.sync) joinSockets(socket, connect(gossipPath))
-        else parts.relays.accept(new TcpTransport(socket))
+        else components.relays.accept(new TcpTransport(socket))
       },
     })
-    await parts.authentication.start()
-    await parts.tracing?.start()
+    await components.authentication.start()
+    await components.tracing?.start()
     const relayServer = createServer((socket) =>
-      parts.relays.acceptWorker(new TcpTransport(socket)),
+      components.relays.acceptWorker(new TcpTransport(socket)),
     )
     await new Promise<void>((resolve, reject) => {
       relayServer.once('error', reject)
       relayServer.listen(path, resolve)
     })
-    if (isDraining) parts.traffic.startDraining()
+    if (isDraining) components.traffic.startDraining()
     setInterval(() => this.reportLoad(), LOAD_REPORT_INTERVAL_MS)
     setInterval(() => this.reportTenantUsage(), TENANT_REPORT_INTERVAL_MS)
   }
@@ -168,14 +172,14 @@ export class Worker {
     if (socket === undefined) return this.closedConnections.add(id)
     socket.once('close', () => this.closedConnections.add(id))
     socket.once(TRANSFERRED_EVENT, () => this.primary.notify('moved', id))
-    const { proxy, upstream, gossipPort } = this.parts
+    const { proxy, upstream, gossipPort } = this.components
     if (tcpPort !== undefined) return proxy.tcpPorts.accept(socket, tcpPort)
     const ports = { proxy, upstream, gossip: gossipPort }
     ports[port].adopt(socket)
   }
 
   private applyTableChange(change: TableChange): void {
-    const { table, peerEvents } = this.parts
+    const { table, peerEvents } = this.components
     if (change.type !== 'worker') return peerEvents.apply(change, performance.now())
     const { id, path } = change
     table.addWorker(id, path)
@@ -184,8 +188,8 @@ export class Worker {
   }
 
   private reload(config: ServerConfig): void {
-    this.parts.traffic.reload(config)
-    this.running?.log.configure(config.log)
+    this.components.traffic.reload(config)
+    this.runningState?.log.configure(config.log)
   }
 
   /**
@@ -193,7 +197,7 @@ export class Worker {
    * other workers. Follows the same steps as Server.shutdown.
    */
   private async retire(withinMs: number): Promise<void> {
-    const { traffic } = this.parts
+    const { traffic } = this.components
     const deadlineMs = performance.now() + withinMs
     const shutdownOptions = () => ({
       hasOthers: true,
@@ -210,11 +214,11 @@ export class Worker {
     await requestsFinished
     await traffic.close()
     clearTimeout(abortTimer)
-    await this.parts.features.flush()
+    await this.components.features.flush()
   }
 
   private reportLoad(): void {
-    const { traffic, upstream, placement } = this.parts
+    const { traffic, upstream, placement } = this.components
     const { count, activeCount } = upstream.tunnels
     this.primary.notify('loaded', {
       ...traffic.load,
@@ -226,7 +230,7 @@ export class Worker {
   }
 
   private reportTenantUsage(): void {
-    const usage = this.parts.quotas.takeChangedUsage()
+    const usage = this.components.quotas.takeChangedUsage()
     if (usage.length > 0) this.primary.notify('tenantsUsed', usage)
   }
 }

@@ -21,10 +21,10 @@ export const RECONNECT_BACKOFF: BackoffOptions = { minMs: 100, maxMs: 8_000, jit
 
 /** Returns the exponential backoff delay: `minMs * factor ** failures`, capped at `maxMs`. */
 export function exponentialDelayMs(
-  failures: number,
+  failureCount: number,
   { minMs, maxMs = Infinity, factor = 2 }: ExponentialDelayOptions,
 ): number {
-  return Math.min(maxMs, minMs * factor ** failures)
+  return Math.min(maxMs, minMs * factor ** failureCount)
 }
 
 /** Exponential backoff: the delay doubles from `minMs` up to `maxMs`, plus jitter. */

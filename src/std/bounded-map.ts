@@ -8,7 +8,7 @@ export class BoundedMap<Key, Value> extends Map<Key, Value> {
    * An iterator positioned at the oldest key. It is reused because V8 leaves a hole for each
    * deleted entry, and a new iterator would have to skip all holes on every eviction.
    */
-  private oldest: Iterator<Key> | undefined
+  private evictionIterator: Iterator<Key> | undefined
   private deletedCount = 0
 
   constructor(sizeMax: number) {
@@ -18,7 +18,8 @@ export class BoundedMap<Key, Value> extends Map<Key, Value> {
 
   override set(key: Key, value: Value): this {
     super.set(key, value)
-    if (this.size > this.sizeMax) this.delete((this.oldest ??= this.keys()).next().value as Key)
+    if (this.size > this.sizeMax)
+      this.delete((this.evictionIterator ??= this.keys()).next().value as Key)
     return this
   }
 
@@ -27,13 +28,13 @@ export class BoundedMap<Key, Value> extends Map<Key, Value> {
     // Drop the iterator periodically. An unused iterator retains every hash table that V8 has
     // replaced since it last advanced.
     this.deletedCount = (this.deletedCount + 1) % this.sizeMax
-    if (this.deletedCount === 0) this.oldest = undefined
+    if (this.deletedCount === 0) this.evictionIterator = undefined
     return true
   }
 
   override clear(): void {
     super.clear()
-    this.oldest = undefined
+    this.evictionIterator = undefined
   }
 }
 

@@ -1,7 +1,7 @@
 import { assert } from './assert.ts'
 
 /** Consecutive chunks below this size are coalesced. */
-const SMALL_BYTES = 256
+const SMALL_CHUNK_BYTES = 256
 
 /**
  * A FIFO byte queue that stores the pushed chunks by reference. Only consecutive small chunks are
@@ -13,7 +13,7 @@ const SMALL_BYTES = 256
 export class ByteQueue {
   private chunks: Uint8Array[] = []
   /** The index of the oldest chunk. The consumed slots before it are compacted periodically. */
-  private head = 0
+  private headIndex = 0
   /** How many bytes of the oldest chunk have been consumed. */
   private offset = 0
   private length = 0
@@ -35,40 +35,40 @@ export class ByteQueue {
       this.length > 0 && bytesMax > 0,
       'shift() requires a non-empty queue and a positive size',
     )
-    const smallBytes = this.smallRunBytes(bytesMax)
+    const smallBytes = this.measureSmallChunks(bytesMax)
     const first = this.shiftView(bytesMax)
     if (smallBytes <= first.length) return first
-    const run = new Uint8Array(smallBytes)
-    run.set(first)
+    const mergedChunk = new Uint8Array(smallBytes)
+    mergedChunk.set(first)
     for (let at = first.length; at < smallBytes;) {
-      const next = this.shiftView(smallBytes - at)
-      run.set(next, at)
-      at += next.length
+      const nextChunk = this.shiftView(smallBytes - at)
+      mergedChunk.set(nextChunk, at)
+      at += nextChunk.length
     }
-    return run
+    return mergedChunk
   }
 
   clear(): void {
     this.chunks = []
-    this.head = 0
+    this.headIndex = 0
     this.offset = 0
     this.length = 0
   }
 
   /** Returns the total size of the consecutive small chunks at the front, capped at `bytesMax`. */
-  private smallRunBytes(bytesMax: number): number {
+  private measureSmallChunks(bytesMax: number): number {
     const { chunks } = this
     let byteCount = -this.offset
-    for (let at = this.head; at < chunks.length && byteCount < bytesMax; at++) {
+    for (let at = this.headIndex; at < chunks.length && byteCount < bytesMax; at++) {
       const { length } = chunks[at] as Uint8Array
-      if (length >= SMALL_BYTES) break
+      if (length >= SMALL_CHUNK_BYTES) break
       byteCount += length
     }
     return Math.min(byteCount, bytesMax)
   }
 
   private shiftView(bytesMax: number): Uint8Array {
-    const chunk = this.chunks[this.head] as Uint8Array
+    const chunk = this.chunks[this.headIndex] as Uint8Array
     const end = Math.min(chunk.length, this.offset + bytesMax)
     const run = chunk.subarray(this.offset, end)
     this.length -= run.length
@@ -79,13 +79,13 @@ export class ByteQueue {
 
   private dropHead(): void {
     this.offset = 0
-    this.head += 1
-    if (this.head === this.chunks.length) {
+    this.headIndex += 1
+    if (this.headIndex === this.chunks.length) {
       this.chunks = []
-      this.head = 0
-    } else if (this.head >= 64 && 2 * this.head >= this.chunks.length) {
-      this.chunks = this.chunks.slice(this.head)
-      this.head = 0
+      this.headIndex = 0
+    } else if (this.headIndex >= 64 && 2 * this.headIndex >= this.chunks.length) {
+      this.chunks = this.chunks.slice(this.headIndex)
+      this.headIndex = 0
     }
   }
 }

@@ -14,7 +14,7 @@ const UNIT_MS: Readonly<Record<string, number>> = {
   d: DAY_MS,
 }
 
-const PART = /(\d+(?:\.\d*)?|\.\d+)(ns|us|µs|ms|s|m|h|d)/y
+const DURATION_PART_PATTERN = /(\d+(?:\.\d*)?|\.\d+)(ns|us|µs|ms|s|m|h|d)/y
 
 /**
  * Parses a Go-style duration (`1m30s`, `100ms`, `1.5h`, `0`) into milliseconds, or returns
@@ -24,9 +24,9 @@ const PART = /(\d+(?:\.\d*)?|\.\d+)(ns|us|µs|ms|s|m|h|d)/y
 export function parseDuration(text: string): number | undefined {
   if (text === '0') return 0
   let totalMs = 0
-  PART.lastIndex = 0
-  while (PART.lastIndex < text.length) {
-    const match = PART.exec(text)
+  DURATION_PART_PATTERN.lastIndex = 0
+  while (DURATION_PART_PATTERN.lastIndex < text.length) {
+    const match = DURATION_PART_PATTERN.exec(text)
     if (match === null) return undefined
     totalMs += Number(match[1]) * (UNIT_MS[match[2] as string] as number)
   }
@@ -37,18 +37,18 @@ export function parseDuration(text: string): number | undefined {
 export function formatDuration(durationMs: number): string {
   if (durationMs === 0) return '0s'
   if (durationMs < 1_000) return `${durationMs}ms`
-  let restMs = durationMs
+  let remainingMs = durationMs
   let text = ''
   for (const [unit, unitMs] of [
     ['h', 3_600_000],
     ['m', 60_000],
   ] as const) {
-    const count = Math.floor(restMs / unitMs)
+    const count = Math.floor(remainingMs / unitMs)
     if (count > 0) text += `${count}${unit}`
-    restMs -= count * unitMs
+    remainingMs -= count * unitMs
   }
   // Round to nanoseconds, as Go does. Further digits are floating-point noise.
-  return restMs > 0 ? `${text}${Math.round(restMs * 1e6) / 1e9}s` : text
+  return remainingMs > 0 ? `${text}${Math.round(remainingMs * 1e6) / 1e9}s` : text
 }
 
 /** The fractions `.001` to `.999`, without trailing zeros. */
@@ -63,6 +63,6 @@ const THOUSANDTHS = Array.from({ length: 1_000 }, (_, index) =>
 export function formatElapsed(durationMs: number): string {
   const microseconds = Math.round(durationMs * 1_000)
   if (microseconds === 0 || microseconds >= 1_000_000) return formatDuration(microseconds / 1_000)
-  const whole = Math.trunc(microseconds / 1_000)
-  return `${whole}${THOUSANDTHS[microseconds - whole * 1_000]}ms`
+  const wholeMs = Math.trunc(microseconds / 1_000)
+  return `${wholeMs}${THOUSANDTHS[microseconds - wholeMs * 1_000]}ms`
 }

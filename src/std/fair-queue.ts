@@ -24,17 +24,17 @@ export class FairQueue<Item> {
   /** Adds an item. If the queue was full, returns the item that was dropped. */
   add(client: string, item: Item): Item | undefined {
     const queue = this.queues.get(client)
-    let dropped: Item | undefined
+    let droppedItem: Item | undefined
     if (this.count >= this.itemsMax) {
-      const longest = this.findLongestQueue()
-      if (longest === undefined || longest.length <= (queue?.length ?? 0) + 1) return item
-      dropped = longest.pop()
+      const longestQueue = this.findLongestQueue()
+      if (longestQueue === undefined || longestQueue.length <= (queue?.length ?? 0) + 1) return item
+      droppedItem = longestQueue.pop()
       this.count -= 1
     }
     if (queue === undefined) this.queues.set(client, [item])
     else queue.push(item)
     this.count += 1
-    return dropped
+    return droppedItem
   }
 
   /** Returns the client's oldest item without removing it. */
@@ -44,17 +44,18 @@ export class FairQueue<Item> {
 
   /** Removes and returns the oldest item of the next client in round-robin order. */
   next(): Item | undefined {
-    const [first] = this.queues
-    return first && this.dequeue(...first)
+    const [firstEntry] = this.queues
+    return firstEntry && this.dequeue(...firstEntry)
   }
 
   /** Removes and returns the oldest item of the client with the shortest queue. */
   nextFromShortest(): Item | undefined {
-    let shortest: [string, Item[]] | undefined
+    let shortestEntry: [string, Item[]] | undefined
     for (const entry of this.queues) {
-      if (shortest === undefined || entry[1].length < shortest[1].length) shortest = entry
+      if (shortestEntry === undefined || entry[1].length < shortestEntry[1].length)
+        shortestEntry = entry
     }
-    return shortest && this.dequeue(...shortest)
+    return shortestEntry && this.dequeue(...shortestEntry)
   }
 
   /** Removes an item, if it is still queued. */
@@ -77,10 +78,10 @@ export class FairQueue<Item> {
   }
 
   private findLongestQueue(): Item[] | undefined {
-    let longest: Item[] | undefined
+    let longestQueue: Item[] | undefined
     for (const queue of this.queues.values()) {
-      if (queue.length > (longest?.length ?? 0)) longest = queue
+      if (queue.length > (longestQueue?.length ?? 0)) longestQueue = queue
     }
-    return longest
+    return longestQueue
   }
 }

@@ -7,22 +7,22 @@ export class FairSemaphore {
   private readonly slotsMax: number
   /** The number of slots in use per client. Clients without slots have no entry. */
   private readonly slotsByClient = new Map<string, number>()
-  private total = 0
+  private usedSlots = 0
 
   constructor(slotsMax: number) {
     this.slotsMax = slotsMax
   }
 
   get isUnused(): boolean {
-    return this.total === 0
+    return this.usedSlots === 0
   }
 
   /** Tries to acquire a slot. If it returns true, the caller must `release` the slot. */
   tryAcquire(client: string): boolean {
     const slotCount = this.slotsByClient.get(client) ?? 0
-    if (slotCount >= this.slotsMax - this.total) return false
+    if (slotCount >= this.slotsMax - this.usedSlots) return false
     this.slotsByClient.set(client, slotCount + 1)
-    this.total += 1
+    this.usedSlots += 1
     return true
   }
 
@@ -30,6 +30,6 @@ export class FairSemaphore {
     const slotCount = (this.slotsByClient.get(client) ?? 0) - 1
     if (slotCount > 0) this.slotsByClient.set(client, slotCount)
     else this.slotsByClient.delete(client)
-    this.total -= 1
+    this.usedSlots -= 1
   }
 }

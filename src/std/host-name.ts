@@ -16,8 +16,8 @@ export function findByHost<Value>(
   values: ReadonlyMap<string, Value>,
   name: string,
 ): Value | undefined {
-  const exact = values.get(name)
-  if (exact !== undefined) return exact
+  const exactMatch = values.get(name)
+  if (exactMatch !== undefined) return exactMatch
   const dot = name.indexOf('.')
   return dot > 0 ? values.get(`*${name.slice(dot)}`) : undefined
 }

@@ -72,17 +72,17 @@ export class IdMap<T extends HasId> {
   private removeAt(index: number): void {
     const { slots } = this
     const mask = slots.length - 1
-    let gap = index
-    slots[gap] = undefined
-    for (let at = (gap + 1) & mask; slots[at] !== undefined; at = (at + 1) & mask) {
+    let emptyIndex = index
+    slots[emptyIndex] = undefined
+    for (let at = (emptyIndex + 1) & mask; slots[at] !== undefined; at = (at + 1) & mask) {
       const member = slots[at] as T
       const homeSlot = (member.id >>> 1) & mask
       // An entry can shift into the gap only if its home slot is not between the gap and its
       // current slot.
-      if (((at - homeSlot) & mask) < ((at - gap) & mask)) continue
-      slots[gap] = member
+      if (((at - homeSlot) & mask) < ((at - emptyIndex) & mask)) continue
+      slots[emptyIndex] = member
       slots[at] = undefined
-      gap = at
+      emptyIndex = at
     }
   }
 

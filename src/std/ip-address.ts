@@ -1,14 +1,15 @@
 /** Parses an IP address into its 4 or 16 bytes. Returns undefined if it is invalid. */
 export function parseIp(text: string): Uint8Array | undefined {
   if (!text.includes(':')) return parseIpv4(text)
-  const [front = '', back, ...more] = text.split('::')
-  const before = parseGroups(front, back === undefined)
-  const after = parseGroups(back ?? '', true)
-  if (before === undefined || after === undefined || more.length > 0) return undefined
-  const missing = 8 - before.length - after.length
+  const [leftText = '', rightText, ...extraParts] = text.split('::')
+  const leftGroups = parseGroups(leftText, rightText === undefined)
+  const rightGroups = parseGroups(rightText ?? '', true)
+  if (leftGroups === undefined || rightGroups === undefined || extraParts.length > 0)
+    return undefined
+  const omittedGroupCount = 8 - leftGroups.length - rightGroups.length
   // `::` must replace at least one group.
-  if (back === undefined ? missing !== 0 : missing < 1) return undefined
-  const groups = [...before, ...Array<number>(missing).fill(0), ...after]
+  if (rightText === undefined ? omittedGroupCount !== 0 : omittedGroupCount < 1) return undefined
+  const groups = [...leftGroups, ...Array<number>(omittedGroupCount).fill(0), ...rightGroups]
   return Uint8Array.from(groups.flatMap((group) => [group >> 8, group & 255]))
 }
 
@@ -43,8 +44,8 @@ function parseIpv4(text: string): Uint8Array | undefined {
 function parseGroups(part: string, isLast: boolean): readonly number[] | undefined {
   if (part === '') return []
   const hexGroups = part.split(':')
-  const last = hexGroups.at(-1) as string
-  const ipv4 = isLast && last.includes('.') ? parseIpv4(last) : undefined
+  const lastGroup = hexGroups.at(-1) as string
+  const ipv4 = isLast && lastGroup.includes('.') ? parseIpv4(lastGroup) : undefined
   if (ipv4 !== undefined) {
     const [a, b, c, d] = ipv4 as unknown as readonly [number, number, number, number]
     hexGroups.splice(-1, 1, (a * 256 + b).toString(16), (c * 256 + d).toString(16))
@@ -58,11 +59,11 @@ function findLongestZeroRun(groups: readonly number[]): {
   readonly at: number
   readonly length: number
 } {
-  let longest = { at: 0, length: 0 }
+  let longestRun = { at: 0, length: 0 }
   let length = 0
   for (const [index, group] of groups.entries()) {
     length = group === 0 ? length + 1 : 0
-    if (length > longest.length) longest = { at: index - length + 1, length }
+    if (length > longestRun.length) longestRun = { at: index - length + 1, length }
   }
-  return longest
+  return longestRun
 }

@@ -3,17 +3,17 @@
  * secrets, where every byte is significant.
  */
 
-const QUOTED = /^["'`“”„‘’](.*)["'`“”‘’]$/s
+const QUOTED_PATTERN = /^["'`“”„‘’](.*)["'`“”‘’]$/s
 
 /** Whether a string is enclosed in straight or typographic quotes. */
 export function isQuoted(text: string): boolean {
-  return QUOTED.test(text)
+  return QUOTED_PATTERN.test(text)
 }
 
 /** Strips a byte order mark, whitespace and quotes from around a string. */
 export function unquote(text: string): string {
   const trimmed = text.trim()
-  return (QUOTED.exec(trimmed)?.[1] ?? trimmed).trim()
+  return (QUOTED_PATTERN.exec(trimmed)?.[1] ?? trimmed).trim()
 }
 
 /** Extracts a token, stripping any `Bearer` or `Authorization: Bearer` prefix copied with it. */
@@ -42,10 +42,12 @@ export function parsePemBlocks(text: string): PemBlock[] {
     const label = head.replace(/\s/g, ' ')
     const base64 = body.replace(/\s/g, '')
     const isComplete = end?.replace(/\s/g, ' ') === `END ${label}` && /^[\w+/]+={0,2}$/.test(base64)
-    const rows = base64.replace(/.{1,64}/g, '$&\n')
+    const wrappedBase64 = base64.replace(/.{1,64}/g, '$&\n')
     return {
       label,
-      pem: isComplete ? `-----BEGIN ${label}-----\n${rows}-----END ${label}-----\n` : undefined,
+      pem: isComplete
+        ? `-----BEGIN ${label}-----\n${wrappedBase64}-----END ${label}-----\n`
+        : undefined,
       isEncrypted: label.startsWith('ENCRYPTED') || body.includes(',ENCRYPTED'),
     }
   })

@@ -7,22 +7,22 @@ export const MASK = '***'
  * because a password contains `/` or `#`.
  */
 export function maskUrl(url: string): string {
-  const start = /^(?:[a-z][a-z\d+.-]*:)?\/\//i.exec(url)?.[0] ?? ''
-  const rest = url.slice(start.length)
+  const schemePrefix = /^(?:[a-z][a-z\d+.-]*:)?\/\//i.exec(url)?.[0] ?? ''
+  const rest = url.slice(schemePrefix.length)
   const at = rest.lastIndexOf('@')
   const name = /^[^:/?#[]*:/.exec(rest)?.[0]
-  const tail = rest.search(/[?#]/)
+  const queryIndex = rest.search(/[?#]/)
   // In `host:3128/@scope`, the `@` belongs to the path.
   if (
     name === undefined ||
     at < name.length ||
     /^\d+\/(?:[^@]*\/)?@/.test(rest.slice(name.length))
   ) {
-    return start + maskQueryAndFragment(rest).replace(/^[^/]*@/, `${MASK}@`)
+    return schemePrefix + maskQueryAndFragment(rest).replace(/^[^/]*@/, `${MASK}@`)
   }
   // The `@` may be part of the query, so everything after it may be secret too.
-  if (tail !== -1 && tail < at) return start + name + MASK
-  return start + name + MASK + maskQueryAndFragment(rest.slice(at))
+  if (queryIndex !== -1 && queryIndex < at) return schemePrefix + name + MASK
+  return schemePrefix + name + MASK + maskQueryAndFragment(rest.slice(at))
 }
 
 /** Masks every URL in a string. */

@@ -16,6 +16,6 @@ export function seededRandom(seed: number): Random {
 }
 
 /** Returns a random integer in [0, below). */
-export function randomBelow(random: Random, below: number): number {
-  return Math.floor(random() * below)
+export function randomBelow(random: Random, upperBound: number): number {
+  return Math.floor(random() * upperBound)
 }

@@ -36,8 +36,8 @@ export interface BufferHolderSet {
 /** A limit on received but unconsumed bytes, shared by sessions and connections. */
 export interface ReceiveBudget {
   /** Registers a connection's streams as eviction candidates, until `unregister` is called. */
-  register?(set: BufferHolderSet): void
-  unregister?(set: BufferHolderSet): void
+  register?(holderSet: BufferHolderSet): void
+  unregister?(holderSet: BufferHolderSet): void
   /**
    * Adjusts the count of buffered bytes: positive when received, negative when consumed. An
    * increase may evict any stream.
@@ -57,16 +57,16 @@ export interface ClientBuffers {
 }
 
 export function groupByClient(holders: Iterable<BufferHolder>): Map<string, ClientBuffers> {
-  const byClient = new Map<string, ClientBuffers>()
+  const buffersByClient = new Map<string, ClientBuffers>()
   for (const holder of holders) {
     if (holder.bufferedBytes === 0) continue
     const client = clientNetwork(holder.client)
-    const buffers = byClient.get(client) ?? { bufferedBytes: 0, holders: [] }
-    buffers.bufferedBytes += holder.bufferedBytes
-    buffers.holders.push(holder)
-    byClient.set(client, buffers)
+    const clientBuffers = buffersByClient.get(client) ?? { bufferedBytes: 0, holders: [] }
+    clientBuffers.bufferedBytes += holder.bufferedBytes
+    clientBuffers.holders.push(holder)
+    buffersByClient.set(client, clientBuffers)
   }
-  return byClient
+  return buffersByClient
 }
 
 /**
@@ -78,24 +78,28 @@ export function groupByClient(holders: Iterable<BufferHolder>): Map<string, Clie
  * has buffered the most bytes for the longest time.
  */
 export function selectEvictions(
-  set: BufferHolderSet,
+  holderSet: BufferHolderSet,
   bytesMax: number,
   nowMs: number,
 ): BufferHolder[] {
-  const cost = ({ bufferedBytes, lastProgressMs }: BufferHolder): number =>
+  const evictionScore = ({ bufferedBytes, lastProgressMs }: BufferHolder): number =>
     bufferedBytes * Math.max(1, nowMs - lastProgressMs)
   /** `clientBytes` is what the client would still buffer just before this holder is evicted. */
   const candidates: { holder: BufferHolder; clientBytes: number }[] = []
-  for (const buffers of groupByClient(set.holders()).values()) {
-    let clientBytes = buffers.bufferedBytes
-    for (const holder of buffers.holders.sort((a, b) => cost(b) - cost(a))) {
+  for (const clientBuffers of groupByClient(holderSet.holders()).values()) {
+    let clientBytes = clientBuffers.bufferedBytes
+    for (const holder of clientBuffers.holders.sort(
+      (a, b) => evictionScore(b) - evictionScore(a),
+    )) {
       candidates.push({ holder, clientBytes })
       clientBytes -= holder.bufferedBytes
     }
   }
-  candidates.sort((a, b) => b.clientBytes - a.clientBytes || cost(b.holder) - cost(a.holder))
+  candidates.sort(
+    (a, b) => b.clientBytes - a.clientBytes || evictionScore(b.holder) - evictionScore(a.holder),
+  )
   const evictions: BufferHolder[] = []
-  let excessBytes = set.bufferedBytes - bytesMax * LOW_WATERMARK_FRACTION
+  let excessBytes = holderSet.bufferedBytes - bytesMax * LOW_WATERMARK_FRACTION
   for (const { holder } of candidates) {
     if (excessBytes <= 0) break
     excessBytes -= holder.bufferedBytes

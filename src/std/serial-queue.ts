@@ -3,17 +3,17 @@
  * rejects only its own promise, and the next task still runs.
  */
 export class SerialQueue {
-  private last: Promise<unknown> = Promise.resolve()
+  private lastTask: Promise<unknown> = Promise.resolve()
 
   async run<Result>(task: () => Promise<Result>): Promise<Result> {
-    const result = this.last.then(task)
-    this.last = result.catch(() => {})
+    const result = this.lastTask.then(task)
+    this.lastTask = result.catch(() => {})
     return result
   }
 
   /** Resolves once all tasks added so far have settled. Never rejects. */
   async settled(): Promise<void> {
-    await this.last
+    await this.lastTask
   }
 }
 
@@ -24,7 +24,7 @@ export class SerialQueue {
  */
 export class CoalescedWrites<Result = void> {
   private readonly queue = new SerialQueue()
-  private pending: Promise<Result> | undefined
+  private pendingWrite: Promise<Result> | undefined
 
   /**
    * Requests a write, and settles with the result of a write that starts after this call. If
@@ -32,11 +32,11 @@ export class CoalescedWrites<Result = void> {
    * read the latest data when it starts.
    */
   async run(write: () => Promise<Result>): Promise<Result> {
-    this.pending ??= this.queue.run(async () => {
-      this.pending = undefined
+    this.pendingWrite ??= this.queue.run(async () => {
+      this.pendingWrite = undefined
       return write()
     })
-    return this.pending
+    return this.pendingWrite
   }
 
   /** Resolves once all writes requested so far have settled. Never rejects. */

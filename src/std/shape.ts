@@ -1,4 +1,4 @@
-interface Types {
+interface FieldTypes {
   readonly text: string
   readonly integer: number
   readonly boolean: boolean
@@ -6,25 +6,27 @@ interface Types {
   readonly object: Readonly<Record<string, unknown>>
 }
 
-const CHECKS = {
+const TYPE_CHECKS = {
   text: (value) => typeof value === 'string',
   integer: Number.isSafeInteger,
   boolean: (value) => typeof value === 'boolean',
   list: Array.isArray,
   object: isObject,
-} as const satisfies Record<keyof Types, (value: unknown) => boolean>
+} as const satisfies Record<keyof FieldTypes, (value: unknown) => boolean>
 
 /** A schema that maps each property to its type. A `?` suffix makes the property optional. */
-type Shape = Readonly<Record<string, keyof Types | `${keyof Types}?`>>
+type Shape = Readonly<Record<string, keyof FieldTypes | `${keyof FieldTypes}?`>>
 
-type Shaped<Schema extends Shape> = {
+type InferShape<Schema extends Shape> = {
   readonly [
-    Name in keyof Schema as Schema[Name] extends keyof Types ? Name : never
-  ]: Types[Schema[Name] & keyof Types]
+    Name in keyof Schema as Schema[Name] extends keyof FieldTypes ? Name : never
+  ]: FieldTypes[Schema[Name] & keyof FieldTypes]
 } & {
   readonly [
-    Name in keyof Schema as Schema[Name] extends keyof Types ? never : Name
-  ]?: Schema[Name] extends `${infer Type extends keyof Types}?` ? Types[Type] | undefined : never
+    Name in keyof Schema as Schema[Name] extends keyof FieldTypes ? never : Name
+  ]?: Schema[Name] extends `${infer Type extends keyof FieldTypes}?`
+    ? FieldTypes[Type] | undefined
+    : never
 }
 
 /**
@@ -34,18 +36,20 @@ type Shaped<Schema extends Shape> = {
  */
 export function shapeValidator<const Schema extends Shape>(
   shape: Schema,
-): (value: unknown) => Shaped<Schema> | undefined {
+): (value: unknown) => InferShape<Schema> | undefined {
   const checks = Object.entries(shape).map(([name, type]) => {
-    const hasType = CHECKS[type.replace('?', '') as keyof Types]
+    const hasType = TYPE_CHECKS[type.replace('?', '') as keyof FieldTypes]
     const isOptional = type.endsWith('?')
-    return (value: Types['object']) =>
+    return (value: FieldTypes['object']) =>
       hasType(value[name]) || (isOptional && value[name] === undefined)
   })
   return (value) =>
-    isObject(value) && checks.every((check) => check(value)) ? (value as Shaped<Schema>) : undefined
+    isObject(value) && checks.every((check) => check(value))
+      ? (value as InferShape<Schema>)
+      : undefined
 }
 
-export function isObject(value: unknown): value is Types['object'] {
+export function isObject(value: unknown): value is FieldTypes['object'] {
   return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 

@@ -1,5 +1,5 @@
 /** Control characters except tab and LF, Unicode line separators, and bidi overrides. */
-const CONTROLS = /[^\P{Cc}\t\n]|[\u2028-\u202e\u2066-\u2069]/gu
+const CONTROL_CHARACTERS = /[^\P{Cc}\t\n]|[\u2028-\u202e\u2066-\u2069]/gu
 
 /**
  * Escapes control characters to prevent terminal injection. The escapes are valid in JSON and in
@@ -7,7 +7,7 @@ const CONTROLS = /[^\P{Cc}\t\n]|[\u2028-\u202e\u2066-\u2069]/gu
  */
 export function escapeControls(text: string): string {
   return text.replace(
-    CONTROLS,
+    CONTROL_CHARACTERS,
     (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
   )
 }

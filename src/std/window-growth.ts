@@ -15,7 +15,7 @@ export interface WindowSample {
  * Auto-tunes a receive window. Returns the number of bytes to grow it by, or a negative number to
  * shrink it. The window shrinks gradually, and only when it is far larger than needed.
  */
-export function windowGrowth(window: WindowSample): number {
+export function computeWindowGrowth(window: WindowSample): number {
   const { sizeBytes, bytesMin, bytesMax, bytesPerMs, rttMs } = window
   const targetBytes = Math.floor(bytesPerMs * rttMs * WINDOW_ROUND_TRIPS)
   const growth = Math.min(targetBytes, GROWTH_FACTOR_MAX * sizeBytes, bytesMax) - sizeBytes

@@ -87,14 +87,14 @@ export function parsePositiveInt(value: string | undefined): number | undefined 
  * generic endpoint gets `/v1/traces` appended.
  */
 function getUrlFromEnv(env: Environment): string {
-  const base = env['OTEL_EXPORTER_OTLP_ENDPOINT'] ?? ''
-  return env['OTEL_EXPORTER_OTLP_TRACES_ENDPOINT'] || base.replace(/\/$/, '') + TRACES_PATH
+  const baseUrl = env['OTEL_EXPORTER_OTLP_ENDPOINT'] ?? ''
+  return env['OTEL_EXPORTER_OTLP_TRACES_ENDPOINT'] || baseUrl.replace(/\/$/, '') + TRACES_PATH
 }
 
 /** Appends the OTLP traces path unless the endpoint already includes it. */
 function toTracesUrl(endpoint: string): string {
-  const base = endpoint.replace(/\/+$/, '')
-  return base.endsWith(TRACES_PATH) ? base : base + TRACES_PATH
+  const baseUrl = endpoint.replace(/\/+$/, '')
+  return baseUrl.endsWith(TRACES_PATH) ? baseUrl : baseUrl + TRACES_PATH
 }
 
 /** Resolves the sample rate from the settings, falling back to the environment. */
@@ -131,6 +131,6 @@ const KNOWN_METHODS = 'CONNECT,DELETE,GET,HEAD,OPTIONS,PATCH,POST,PUT,QUERY,TRAC
  * replaces the default list.
  */
 export function resolveKnownMethods(env: Environment = process.env): ReadonlySet<string> {
-  const list = env['OTEL_INSTRUMENTATION_HTTP_KNOWN_METHODS'] || KNOWN_METHODS
-  return new Set(list.split(',').map((method) => method.trim()))
+  const methodList = env['OTEL_INSTRUMENTATION_HTTP_KNOWN_METHODS'] || KNOWN_METHODS
+  return new Set(methodList.split(',').map((method) => method.trim()))
 }

@@ -55,7 +55,7 @@ async function send(respond: RequestListener, { host = '127.0.0.1', isCompressed
   return client.send(Buffer.from('spans'), 60_000).catch(String)
 }
 
-const TAKEN = { rejected: 0, message: '' }
+const TAKEN = { rejectedSpans: 0, message: '' }
 
 test.each([
   [[503, 200], {}, TAKEN],
@@ -98,6 +98,9 @@ test.each([
   ['0a0b08ffffffffffffffffff01', 0, ''],
   ['0a050805', 0, ''],
   ['7b7d', 0, ''],
-])('readPartialSuccess: %j has %i rejected spans and the message %j', (hex, rejected, message) => {
-  expect(readPartialSuccess(Buffer.from(hex, 'hex'))).toEqual({ rejected, message })
-})
+])(
+  'readPartialSuccess: %j has %i rejected spans and the message %j',
+  (hex, rejectedSpans, message) => {
+    expect(readPartialSuccess(Buffer.from(hex, 'hex'))).toEqual({ rejectedSpans, message })
+  },
+)

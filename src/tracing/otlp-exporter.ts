@@ -113,7 +113,7 @@ const RETRY_BACKOFF = { minMs: 1_000, maxMs: 5_000, jitter: 0.2 }
 const RESPONSE_BYTES_MAX = 64 * 1_024
 
 /** A failed export attempt. */
-interface Failure {
+interface ExportFailure {
   readonly error: Error
   /** Minimum delay before the next attempt. Infinity if the failure is not retryable. */
   readonly waitMs: number
@@ -124,7 +124,7 @@ export class CollectorClient {
   private readonly collector: Collector
   private readonly tls: ClientTls | undefined
   private readonly dialer = new SocketDialer()
-  private readonly connections = createKeepAliveAgent()
+  private readonly httpAgent = createKeepAliveAgent()
 
   constructor(collector: Collector, tls: ClientTls | undefined) {
     this.collector = collector
@@ -138,7 +138,7 @@ export class CollectorClient {
     const body = this.collector.isCompressed ? await promisify(gzip)(request) : request
     const backoff = new Backoff(RETRY_BACKOFF, Math.random)
     for (;;) {
-      const outcome = await this.attempt(body, signal).catch((cause: unknown): Failure => {
+      const outcome = await this.attempt(body, signal).catch((cause: unknown): ExportFailure => {
         const error = signal.aborted ? new Error('the request timed out') : toError(cause)
         return { error, waitMs: 0 }
       })
@@ -150,17 +150,20 @@ export class CollectorClient {
   }
 
   close(): void {
-    this.connections.destroy()
+    this.httpAgent.destroy()
   }
 
-  private async attempt(body: Uint8Array, signal: AbortSignal): Promise<PartialSuccess | Failure> {
-    const { collector, tls, dialer, connections } = this
+  private async attempt(
+    body: Uint8Array,
+    signal: AbortSignal,
+  ): Promise<PartialSuccess | ExportFailure> {
+    const { collector, tls, dialer, httpAgent } = this
     const headers = {
       ...collector.headers,
       'content-type': 'application/x-protobuf',
       ...(collector.isCompressed && { 'content-encoding': 'gzip' }),
     }
-    const target = { url: new URL(collector.url), tls, dialer, connections }
+    const target = { url: new URL(collector.url), tls, dialer, connections: httpAgent }
     const response = await sendRequest({ ...target, method: 'POST', headers, body, signal })
     // Ignore body errors. The status decides the outcome, and retrying would duplicate the spans.
     const content = await readBytes(response, RESPONSE_BYTES_MAX).catch(() => Buffer.alloc(0))

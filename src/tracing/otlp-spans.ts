@@ -13,12 +13,12 @@ export interface SpanOrigin {
  * Field tags of the OTLP messages that are written here. They come from trace_service.proto,
  * trace.proto, resource.proto and common.proto in github.com/open-telemetry/opentelemetry-proto.
  */
-const REQUEST = { resourceSpans: 0x0a } as const
-const RESOURCE_SPANS = { resource: 0x0a, scopeSpans: 0x12 } as const
-const RESOURCE = { attributes: 0x0a } as const
-const SCOPE_SPANS = { scope: 0x0a, spans: 0x12 } as const
-const SCOPE = { name: 0x0a, version: 0x12 } as const
-const SPAN = {
+const REQUEST_TAGS = { resourceSpans: 0x0a } as const
+const RESOURCE_SPANS_TAGS = { resource: 0x0a, scopeSpans: 0x12 } as const
+const RESOURCE_TAGS = { attributes: 0x0a } as const
+const SCOPE_SPANS_TAGS = { scope: 0x0a, spans: 0x12 } as const
+const SCOPE_TAGS = { name: 0x0a, version: 0x12 } as const
+const SPAN_TAGS = {
   traceId: 0x0a,
   spanId: 0x12,
   parentSpanId: 0x22,
@@ -29,16 +29,16 @@ const SPAN = {
   attributes: 0x4a,
   status: 0x7a,
 } as const
-const STATUS = { message: 0x12, code: 0x18 } as const
-const KEY_VALUE = { key: 0x0a, value: 0x12 } as const
-const ANY_VALUE = { text: 0x0a, bool: 0x10, int: 0x18, double: 0x21 } as const
+const STATUS_TAGS = { message: 0x12, code: 0x18 } as const
+const KEY_VALUE_TAGS = { key: 0x0a, value: 0x12 } as const
+const ANY_VALUE_TAGS = { text: 0x0a, bool: 0x10, int: 0x18, double: 0x21 } as const
 
-type Value = SpanAttributes[string]
+type AttributeValue = SpanAttributes[string]
 
 /** Maximum number of encoded values cached per attribute. */
 const CACHED_VALUES_MAX = 256
 
-const KINDS = { server: 2, client: 3 } as const
+const SPAN_KINDS = { server: 2, client: 3 } as const
 const STATUS_ERROR = 2
 const TWO_POW_32 = 2 ** 32
 /** Size of the length prefix for a typical span. */
@@ -57,11 +57,11 @@ const STRING_LENGTH_MAX = 1_024
  * no GC pressure and sending a full batch causes no CPU spike.
  */
 export class OtlpSpans {
-  private readonly resource: Uint8Array
-  private readonly scope: Uint8Array
-  private readonly spans = new ProtobufWriter()
+  private readonly encodedResource: Uint8Array
+  private readonly encodedScope: Uint8Array
+  private readonly spansWriter = new ProtobufWriter()
   /** Cache of encoded attributes by name and value, since most spans repeat the same ones. */
-  private readonly attributeCache = new Map<string, Map<Value, Uint8Array>>()
+  private readonly attributeCache = new Map<string, Map<AttributeValue, Uint8Array>>()
   private readonly sharedAttributeCache = new WeakMap<SpanAttributes, Uint8Array>()
   private lastTraceId = ''
   /** The last trace id, encoded with its tag and length prefix. */
@@ -69,55 +69,61 @@ export class OtlpSpans {
 
   constructor({ resource, version }: SpanOrigin) {
     const resourceWriter = new ProtobufWriter()
-    const resourceStart = resourceWriter.beginMessage(RESOURCE_SPANS.resource)
+    const resourceStart = resourceWriter.beginMessage(RESOURCE_SPANS_TAGS.resource)
     for (const [name, value] of Object.entries(resource)) {
-      writeAttribute(resourceWriter, RESOURCE.attributes, name, value)
+      writeAttribute(resourceWriter, RESOURCE_TAGS.attributes, name, value)
     }
     resourceWriter.endMessage(resourceStart)
-    this.resource = resourceWriter.bytes
+    this.encodedResource = resourceWriter.bytes
     const scopeWriter = new ProtobufWriter()
-    const scopeStart = scopeWriter.beginMessage(SCOPE_SPANS.scope)
-    scopeWriter.writeString(SCOPE.name, 'piko')
-    scopeWriter.writeString(SCOPE.version, version)
+    const scopeStart = scopeWriter.beginMessage(SCOPE_SPANS_TAGS.scope)
+    scopeWriter.writeString(SCOPE_TAGS.name, 'piko')
+    scopeWriter.writeString(SCOPE_TAGS.version, version)
     scopeWriter.endMessage(scopeStart)
-    this.scope = scopeWriter.bytes
+    this.encodedScope = scopeWriter.bytes
   }
 
   add(span: Span): void {
-    const { spans } = this
-    const start = spans.beginMessage(SCOPE_SPANS.spans, SPAN_LENGTH_BYTES)
+    const { spansWriter } = this
+    const start = spansWriter.beginMessage(SCOPE_SPANS_TAGS.spans, SPAN_LENGTH_BYTES)
     this.addTraceId(span.traceId)
-    spans.writeHex(SPAN.spanId, span.spanId)
-    if (span.parentId !== '') spans.writeHex(SPAN.parentSpanId, span.parentId)
-    spans.writeString(SPAN.name, truncate(span.name))
-    spans.writeInt(SPAN.kind, KINDS[span.kind])
-    writeTime(spans, SPAN.startTime, span.startMs)
-    writeTime(spans, SPAN.endTime, span.endMs)
+    spansWriter.writeHex(SPAN_TAGS.spanId, span.spanId)
+    if (span.parentId !== '') spansWriter.writeHex(SPAN_TAGS.parentSpanId, span.parentId)
+    spansWriter.writeString(SPAN_TAGS.name, truncate(span.name))
+    spansWriter.writeInt(SPAN_TAGS.kind, SPAN_KINDS[span.kind])
+    writeTime(spansWriter, SPAN_TAGS.startTime, span.startMs)
+    writeTime(spansWriter, SPAN_TAGS.endTime, span.endMs)
     if (span.sharedAttributes !== undefined) this.addSharedAttributes(span.sharedAttributes)
-    for (const name in span.attributes) this.addAttribute(name, span.attributes[name] as Value)
+    for (const name in span.attributes)
+      this.addAttribute(name, span.attributes[name] as AttributeValue)
     if (span.error !== undefined) {
-      const status = spans.beginMessage(SPAN.status)
-      spans.writeString(STATUS.message, truncate(span.error))
-      spans.writeInt(STATUS.code, STATUS_ERROR)
-      spans.endMessage(status)
+      const status = spansWriter.beginMessage(SPAN_TAGS.status)
+      spansWriter.writeString(STATUS_TAGS.message, truncate(span.error))
+      spansWriter.writeInt(STATUS_TAGS.code, STATUS_ERROR)
+      spansWriter.endMessage(status)
     }
-    spans.endMessage(start, SPAN_LENGTH_BYTES)
+    spansWriter.endMessage(start, SPAN_LENGTH_BYTES)
   }
 
   /** Upper bound on the number of bytes that `moveTo` writes. */
   get byteLength(): number {
-    return this.resource.length + this.scope.length + this.spans.byteLength + WRAPPER_BYTES_MAX
+    return (
+      this.encodedResource.length +
+      this.encodedScope.length +
+      this.spansWriter.byteLength +
+      WRAPPER_BYTES_MAX
+    )
   }
 
   /** Moves the buffered spans, if any, into an export request. */
   moveTo(request: ProtobufWriter): void {
-    if (this.spans.byteLength === 0) return
-    const resourceSpansStart = request.beginMessage(REQUEST.resourceSpans)
-    request.writeRaw(this.resource)
-    const scopeSpansStart = request.beginMessage(RESOURCE_SPANS.scopeSpans)
-    request.writeRaw(this.scope)
-    request.writeRaw(this.spans.bytes)
-    this.spans.clear()
+    if (this.spansWriter.byteLength === 0) return
+    const resourceSpansStart = request.beginMessage(REQUEST_TAGS.resourceSpans)
+    request.writeRaw(this.encodedResource)
+    const scopeSpansStart = request.beginMessage(RESOURCE_SPANS_TAGS.scopeSpans)
+    request.writeRaw(this.encodedScope)
+    request.writeRaw(this.spansWriter.bytes)
+    this.spansWriter.clear()
     // Clear any cache that is full. Otherwise values that never repeat, such as paths, would
     // permanently crowd out the others.
     for (const values of this.attributeCache.values())
@@ -128,48 +134,53 @@ export class OtlpSpans {
 
   /** Reuses the encoded trace id if possible, since consecutive spans usually share a trace. */
   private addTraceId(traceId: string): void {
-    const { spans } = this
-    if (traceId === this.lastTraceId) return spans.writeRaw(this.encodedTraceId)
-    spans.writeHex(SPAN.traceId, traceId)
-    spans.copyLast(this.encodedTraceId)
+    const { spansWriter } = this
+    if (traceId === this.lastTraceId) return spansWriter.writeRaw(this.encodedTraceId)
+    spansWriter.writeHex(SPAN_TAGS.traceId, traceId)
+    spansWriter.copyLast(this.encodedTraceId)
     this.lastTraceId = traceId
   }
 
   private addSharedAttributes(attributes: SpanAttributes): void {
-    const { spans, sharedAttributeCache } = this
+    const { spansWriter, sharedAttributeCache } = this
     const encodedBytes = sharedAttributeCache.get(attributes)
-    if (encodedBytes !== undefined) return spans.writeRaw(encodedBytes)
-    const start = spans.byteLength
+    if (encodedBytes !== undefined) return spansWriter.writeRaw(encodedBytes)
+    const start = spansWriter.byteLength
     for (const name in attributes) {
-      writeAttribute(spans, SPAN.attributes, name, attributes[name] as Value)
+      writeAttribute(spansWriter, SPAN_TAGS.attributes, name, attributes[name] as AttributeValue)
     }
-    sharedAttributeCache.set(attributes, Uint8Array.from(spans.bytes.subarray(start)))
+    sharedAttributeCache.set(attributes, Uint8Array.from(spansWriter.bytes.subarray(start)))
   }
 
-  private addAttribute(name: string, value: Value): void {
-    const { spans, attributeCache } = this
+  private addAttribute(name: string, value: AttributeValue): void {
+    const { spansWriter, attributeCache } = this
     let values = attributeCache.get(name)
     if (values === undefined) attributeCache.set(name, (values = new Map()))
     const encodedBytes = values.get(value)
-    if (encodedBytes !== undefined) return spans.writeRaw(encodedBytes)
-    const start = spans.byteLength
-    writeAttribute(spans, SPAN.attributes, name, value)
+    if (encodedBytes !== undefined) return spansWriter.writeRaw(encodedBytes)
+    const start = spansWriter.byteLength
+    writeAttribute(spansWriter, SPAN_TAGS.attributes, name, value)
     if (values.size === CACHED_VALUES_MAX) return
     const cacheKey = typeof value === 'string' ? copyString(value) : value
-    values.set(cacheKey, Uint8Array.from(spans.bytes.subarray(start)))
+    values.set(cacheKey, Uint8Array.from(spansWriter.bytes.subarray(start)))
   }
 }
 
-function writeAttribute(writer: ProtobufWriter, tag: number, name: string, value: Value): void {
-  const attribute = writer.beginMessage(tag)
-  writer.writeString(KEY_VALUE.key, name)
-  const valueStart = writer.beginMessage(KEY_VALUE.value)
-  if (typeof value === 'string') writer.writeString(ANY_VALUE.text, truncate(value))
-  else if (typeof value === 'boolean') writer.writeInt(ANY_VALUE.bool, Number(value))
-  else if (Number.isSafeInteger(value) && value >= 0) writer.writeInt(ANY_VALUE.int, value)
-  else writer.writeDouble(ANY_VALUE.double, value)
+function writeAttribute(
+  writer: ProtobufWriter,
+  tag: number,
+  name: string,
+  value: AttributeValue,
+): void {
+  const attributeStart = writer.beginMessage(tag)
+  writer.writeString(KEY_VALUE_TAGS.key, name)
+  const valueStart = writer.beginMessage(KEY_VALUE_TAGS.value)
+  if (typeof value === 'string') writer.writeString(ANY_VALUE_TAGS.text, truncate(value))
+  else if (typeof value === 'boolean') writer.writeInt(ANY_VALUE_TAGS.bool, Number(value))
+  else if (Number.isSafeInteger(value) && value >= 0) writer.writeInt(ANY_VALUE_TAGS.int, value)
+  else writer.writeDouble(ANY_VALUE_TAGS.double, value)
   writer.endMessage(valueStart)
-  writer.endMessage(attribute)
+  writer.endMessage(attributeStart)
 }
 
 function truncate(text: string): string {

@@ -1,14 +1,14 @@
 /** The spans that a collector rejected despite responding with a success status. */
 export interface PartialSuccess {
-  readonly rejected: number
+  readonly rejectedSpans: number
   /** The reason for the rejection, or a warning if no spans were rejected. */
   readonly message: string
 }
 
-const VARINT = 0
-const BYTES = 2
+const WIRE_TYPE_VARINT = 0
+const WIRE_TYPE_BYTES = 2
 /** Sizes of the fixed-width protobuf wire types 1 and 5. */
-const FIXED_BYTES = new Map([
+const FIXED_BYTES_BY_WIRE_TYPE = new Map([
   [1, 8],
   [5, 4],
 ])
@@ -21,10 +21,10 @@ const FIXED_BYTES = new Map([
 export function readPartialSuccess(body: Buffer): PartialSuccess {
   const partialSuccess = parseFields(body).get(1)
   const fields = typeof partialSuccess === 'object' ? parseFields(partialSuccess) : undefined
-  const [rejected, message] = [fields?.get(1), fields?.get(2)]
+  const [rejectedSpans, message] = [fields?.get(1), fields?.get(2)]
   return {
     // Ignore a negative count, which a varint encodes as 2⁶³ or above.
-    rejected: typeof rejected === 'number' && rejected < 2 ** 63 ? rejected : 0,
+    rejectedSpans: typeof rejectedSpans === 'number' && rejectedSpans < 2 ** 63 ? rejectedSpans : 0,
     message: typeof message === 'object' ? message.toString('utf8') : '',
   }
 }
@@ -48,11 +48,14 @@ function parseFields(message: Buffer): ReadonlyMap<number, number | Buffer> {
   while (offset < message.length) {
     const tag = readVarint()
     const [field, type] = [Math.floor(tag / 8), tag % 8]
-    const value = type === VARINT || type === BYTES ? readVarint() : (FIXED_BYTES.get(type) ?? NaN)
-    if (Number.isNaN(value) || (type !== VARINT && offset + value > message.length)) break
-    if (type === VARINT) fields.set(field, value)
-    if (type === BYTES) fields.set(field, message.subarray(offset, offset + value))
-    if (type !== VARINT) offset += value
+    const value =
+      type === WIRE_TYPE_VARINT || type === WIRE_TYPE_BYTES
+        ? readVarint()
+        : (FIXED_BYTES_BY_WIRE_TYPE.get(type) ?? NaN)
+    if (Number.isNaN(value) || (type !== WIRE_TYPE_VARINT && offset + value > message.length)) break
+    if (type === WIRE_TYPE_VARINT) fields.set(field, value)
+    if (type === WIRE_TYPE_BYTES) fields.set(field, message.subarray(offset, offset + value))
+    if (type !== WIRE_TYPE_VARINT) offset += value
   }
   return fields
 }

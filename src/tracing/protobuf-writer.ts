@@ -5,7 +5,7 @@ const RETAINED_BYTES_MAX = 4_194_304
 const MULTI_BYTE_MIN = 0x80
 
 /** Maps the character code of a hex digit to its value. */
-const DIGIT_VALUES = Uint8Array.from({ length: MULTI_BYTE_MIN }, (_, code) =>
+const HEX_DIGIT_VALUES = Uint8Array.from({ length: MULTI_BYTE_MIN }, (_, code) =>
   Math.max(0, '0123456789abcdef'.indexOf(String.fromCharCode(code))),
 )
 
@@ -79,8 +79,8 @@ export class ProtobufWriter {
     buffer[offset++] = tag
     buffer[offset++] = digits.length / 2
     for (let i = 0; i < digits.length; i += 2) {
-      const high = DIGIT_VALUES[digits.charCodeAt(i)] as number
-      buffer[offset++] = (high << 4) | (DIGIT_VALUES[digits.charCodeAt(i + 1)] as number)
+      const high = HEX_DIGIT_VALUES[digits.charCodeAt(i)] as number
+      buffer[offset++] = (high << 4) | (HEX_DIGIT_VALUES[digits.charCodeAt(i + 1)] as number)
     }
     this.offset = offset
   }
@@ -145,12 +145,12 @@ export class ProtobufWriter {
    * continuation.
    */
   private writeVarint(value: number): void {
-    let rest = value
-    while (rest >= MULTI_BYTE_MIN) {
-      this.buffer[this.offset++] = (rest & 0x7f) | MULTI_BYTE_MIN
-      rest = Math.floor(rest / MULTI_BYTE_MIN)
+    let remainingValue = value
+    while (remainingValue >= MULTI_BYTE_MIN) {
+      this.buffer[this.offset++] = (remainingValue & 0x7f) | MULTI_BYTE_MIN
+      remainingValue = Math.floor(remainingValue / MULTI_BYTE_MIN)
     }
-    this.buffer[this.offset++] = rest
+    this.buffer[this.offset++] = remainingValue
   }
 
   private ensureCapacity(byteCount: number): void {
@@ -169,6 +169,11 @@ export class ProtobufWriter {
 
 function varintBytes(value: number): number {
   let count = 1
-  for (let rest = value; rest >= MULTI_BYTE_MIN; rest /= MULTI_BYTE_MIN) count += 1
+  for (
+    let remainingValue = value;
+    remainingValue >= MULTI_BYTE_MIN;
+    remainingValue /= MULTI_BYTE_MIN
+  )
+    count += 1
   return count
 }

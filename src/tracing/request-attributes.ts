@@ -25,7 +25,7 @@ interface CacheEntry extends RequestSummary {
 export class RequestAttributes {
   /** Attributes included in every span. */
   private readonly baseAttributes: SpanAttributes
-  private readonly methods = resolveKnownMethods()
+  private readonly knownMethods = resolveKnownMethods()
   private readonly cache = new BoundedMap<string, CacheEntry>(CACHE_SIZE_MAX)
   /** The most recent entry, since several spans of one request look up the same attributes. */
   private lastEntry: CacheEntry | undefined
@@ -45,11 +45,11 @@ export class RequestAttributes {
    * names and clients must not control them.
    */
   getSpanName(method: string): string {
-    return this.methods.has(method) ? method : 'HTTP'
+    return this.knownMethods.has(method) ? method : 'HTTP'
   }
 
   private methodAttributes(method: string): SpanAttributes {
-    if (this.methods.has(method)) return { 'http.request.method': method }
+    if (this.knownMethods.has(method)) return { 'http.request.method': method }
     return { 'http.request.method': '_OTHER', 'http.request.method_original': method }
   }
 

@@ -10,8 +10,8 @@ import {
 
 const CALL: ServiceCall = {
   parentId: 'b'.repeat(16),
-  agentId: '1'.repeat(16),
-  serviceId: '2'.repeat(16),
+  agentSpanId: '1'.repeat(16),
+  serviceSpanId: '2'.repeat(16),
   durationMs: 12.345,
   service: { host: '::1', port: 3000 },
   status: 200,

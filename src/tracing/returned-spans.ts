@@ -9,8 +9,8 @@ import type { Span } from './span.ts'
 export interface ServiceCall {
   /** The parent span id, or empty if there is none. */
   readonly parentId: string
-  readonly agentId: string
-  readonly serviceId: string
+  readonly agentSpanId: string
+  readonly serviceSpanId: string
   readonly durationMs: number
   readonly service: { readonly host: string; readonly port: number }
   /** The HTTP response status, or 0 if there was no response. */
@@ -31,18 +31,18 @@ interface TracedRequest {
 }
 
 export function buildAgentSpans(
-  call: ServiceCall,
+  serviceCall: ServiceCall,
   { traceId, startMs, endpointId, method }: TracedRequest,
   attributes: RequestAttributes,
 ): readonly [Span, Span] {
-  const { status, service, error = status >= 500 ? `status ${status}` : undefined } = call
-  const endMs = startMs + call.durationMs
+  const { status, service, error = status >= 500 ? `status ${status}` : undefined } = serviceCall
+  const endMs = startMs + serviceCall.durationMs
   const sharedAttributes = attributes.get({ endpointId, method, status })
   return [
     {
       traceId,
-      spanId: call.agentId,
-      parentId: call.parentId,
+      spanId: serviceCall.agentSpanId,
+      parentId: serviceCall.parentId,
       name: 'agent',
       kind: 'server',
       startMs,
@@ -53,8 +53,8 @@ export function buildAgentSpans(
     },
     {
       traceId,
-      spanId: call.serviceId,
-      parentId: call.agentId,
+      spanId: serviceCall.serviceSpanId,
+      parentId: serviceCall.agentSpanId,
       name: 'service',
       kind: 'client',
       startMs,
@@ -86,10 +86,10 @@ const LINE_PATTERN = new RegExp(IDS_PATTERN.source + DETAILS_PATTERN.source)
  *
  * The node already knows the remaining details, so the agent's clock does not matter.
  */
-export function formatServiceCall(call: ServiceCall): Uint8Array {
-  const { parentId, agentId, serviceId, durationMs, service, status, error } = call
+export function formatServiceCall(serviceCall: ServiceCall): Uint8Array {
+  const { parentId, agentSpanId, serviceSpanId, durationMs, service, status, error } = serviceCall
   const microseconds = Math.round(durationMs * 1_000)
-  const ids = parentId + agentId + serviceId
+  const ids = parentId + agentSpanId + serviceSpanId
   const reason = error === undefined ? '' : error.slice(0, ERROR_LENGTH_MAX).replaceAll('\n', ' ')
   const line = `${ids} ${microseconds} ${status} ${service.port} ${service.host} ${reason}\n`
   return encodeLatin1(line)
@@ -114,12 +114,21 @@ export class ServiceCallParser {
 function parseLine(line: string): ServiceCall | undefined {
   const match = LINE_PATTERN.exec(line)
   if (match === null) return undefined
-  const [, parentId = '', agentId = '', serviceId = '', time, status, port, host = '', error] =
-    match
+  const [
+    ,
+    parentId = '',
+    agentSpanId = '',
+    serviceSpanId = '',
+    time,
+    status,
+    port,
+    host = '',
+    error,
+  ] = match
   return {
     parentId,
-    agentId,
-    serviceId,
+    agentSpanId,
+    serviceSpanId,
     durationMs: Number(time) / 1_000,
     service: { host, port: Number(port) },
     status: Number(status),

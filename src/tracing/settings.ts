@@ -1,4 +1,4 @@
-import { orFile } from '../config/schema/file-fields.ts'
+import { withFileVariant } from '../config/schema/file-fields.ts'
 import { impliedNumber } from '../config/schema/number-fields.ts'
 import { type ConfigOf, section } from '../config/schema/section.ts'
 import { secret, url } from '../config/schema/text-fields.ts'
@@ -13,9 +13,9 @@ const commonFields = {
     basic: true,
     help:
       'URL of the OTLP/HTTP collector to send spans to, such as http://collector:4318. If ' +
-        'empty, OTEL_EXPORTER_OTLP_ENDPOINT is used. If neither is set, tracing is disabled.',
+      'empty, OTEL_EXPORTER_OTLP_ENDPOINT is used. If neither is set, tracing is disabled.',
   }),
-  ...orFile(
+  ...withFileVariant(
     'headers',
     secret({
       ifEmpty: 'harmless',
@@ -46,7 +46,7 @@ export const serverTracingSection = section(
       reload: true,
       help:
         'IP addresses or CIDR ranges of clients that are trusted to control sampling with ' +
-          'the traceparent header. Addresses in proxy.trusted_proxies are always trusted.',
+        'the traceparent header. Addresses in proxy.trusted_proxies are always trusted.',
     }),
   },
   { help: 'Which requests are traced, and where spans are exported.' },

@@ -40,7 +40,7 @@ export class SpanExporter {
   private readonly limits = resolveQueueLimits()
   private readonly exportedCounter: Counter
   private readonly droppedCounters: Family<Counter>
-  private otlp: OtlpExporter | undefined
+  private otlpExporter: OtlpExporter | undefined
   /** Number of spans that are queued or in flight. */
   private pendingCount = 0
   private readonly warningFilter = new RepeatFilter(WARNING_INTERVAL_MS)
@@ -65,7 +65,7 @@ export class SpanExporter {
     const { OtlpExporter } = await import('./otlp-exporter.ts')
     const { collector, resource } = this.options
     const { version } = buildInfo()
-    this.otlp = new OtlpExporter({
+    this.otlpExporter = new OtlpExporter({
       collector,
       tls: this.loadTls(),
       limits: this.limits,
@@ -80,22 +80,22 @@ export class SpanExporter {
    * Queues a span. `isFromAgent` marks a span that an agent without a collector sent to this node.
    */
   add(span: Span, isFromAgent = false): void {
-    if (this.otlp === undefined || this.pendingCount >= this.limits.spansMax) {
-      return this.droppedCounters.with('queue').inc()
+    if (this.otlpExporter === undefined || this.pendingCount >= this.limits.spansMax) {
+      return this.droppedCounters.withLabels('queue').inc()
     }
     this.pendingCount += 1
-    this.otlp.add(span, isFromAgent)
+    this.otlpExporter.add(span, isFromAgent)
   }
 
   /** Flushes the remaining spans, waiting up to FLUSH_TIMEOUT_MS. */
   async close(): Promise<void> {
-    const { otlp } = this
-    this.otlp = undefined
+    const { otlpExporter } = this
+    this.otlpExporter = undefined
     let timer: NodeJS.Timeout | undefined
     const timeout = new Promise<void>((resolve) => {
       timer = setTimeout(resolve, FLUSH_TIMEOUT_MS)
     })
-    await Promise.race([otlp?.close().catch(() => {}), timeout])
+    await Promise.race([otlpExporter?.close().catch(() => {}), timeout])
     clearTimeout(timer)
   }
 
@@ -117,14 +117,14 @@ export class SpanExporter {
   private recordOutcome(spanCount: number, outcome: PartialSuccess | Error): void {
     this.pendingCount -= spanCount
     if (outcome instanceof Error) {
-      this.droppedCounters.with('collector').inc(spanCount)
+      this.droppedCounters.withLabels('collector').inc(spanCount)
       return this.warn('failed to export spans to the collector', describeError(outcome), spanCount)
     }
-    const rejectedCount = Math.min(spanCount, outcome.rejected)
+    const rejectedCount = Math.min(spanCount, outcome.rejectedSpans)
     const reason = outcome.message.slice(0, LOGGED_MESSAGE_MAX)
     this.exportedCounter.inc(spanCount - rejectedCount)
     if (rejectedCount > 0) {
-      this.droppedCounters.with('rejected').inc(rejectedCount)
+      this.droppedCounters.withLabels('rejected').inc(rejectedCount)
       this.warn('the collector rejected some spans', reason, rejectedCount)
     } else if (reason !== '') this.warn('the collector returned a warning', reason, 0)
   }

@@ -56,14 +56,14 @@ export interface SpanSink {
   add(span: Span): void
 }
 
-const DIGITS = new RandomHexPool()
+const HEX_POOL = new RandomHexPool()
 
 export function newTraceId(): string {
-  return DIGITS.take(32)
+  return HEX_POOL.take(32)
 }
 
 export function newSpanId(): string {
-  return DIGITS.take(16)
+  return HEX_POOL.take(16)
 }
 
 /**

@@ -6,7 +6,12 @@ import { LoopQuota } from '../net/loop/loop-quota.ts'
 import { closeGracefully } from '../net/socket/close-gracefully.ts'
 import { assert } from '../std/assert.ts'
 import type { MessageTransport } from './message-transport.ts'
-import { acceptValue, isKey, upgradesToWebSocket, WEBSOCKET_VERSION } from './handshake.ts'
+import {
+  computeAcceptValue,
+  isHandshakeKey,
+  upgradesToWebSocket,
+  WEBSOCKET_VERSION,
+} from './handshake.ts'
 import { MESSAGE_BYTES_MAX, WebSocketTransport } from './transport.ts'
 
 /** Additional headers for the handshake response. */
@@ -54,7 +59,7 @@ export function acceptWebSocket(
   if (!socket.readable || !socket.writable) return void socket.destroy()
   socket.write(
     'HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n' +
-      `Sec-WebSocket-Accept: ${acceptValue(key)}\r\n${formatHeaderLines(headers)}\r\n`,
+      `Sec-WebSocket-Accept: ${computeAcceptValue(key)}\r\n${formatHeaderLines(headers)}\r\n`,
   )
   const effectiveQuota = quota ?? new LoopQuota(TUNNEL_QUOTA_MS)
   onOpen(new WebSocketTransport(socket, head, 'server', { messageBytesMax, quota: effectiveQuota }))
@@ -79,7 +84,9 @@ function parseHandshakeKey(request: HandshakeRequest): string | LocalReply {
   if (headers['sec-websocket-version'] !== WEBSOCKET_VERSION) {
     return handshakeErrorReply(426, `websocket version must be ${WEBSOCKET_VERSION}`)
   }
-  return isKey(key) ? key : handshakeErrorReply(400, 'sec-websocket-key is missing or malformed')
+  return isHandshakeKey(key)
+    ? key
+    : handshakeErrorReply(400, 'sec-websocket-key is missing or malformed')
 }
 
 /**

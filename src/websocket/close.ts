@@ -1,8 +1,8 @@
-import { CloseCode, violation } from './error.ts'
+import { CloseCode, createViolationError } from './error.ts'
 import type { WebSocketError } from './error.ts'
 
 /** A parsed Close frame. `closeCode` is CloseCode.noStatus if the payload was empty. */
-export interface Close {
+export interface CloseFrame {
   readonly closeCode: number
   readonly reason: string
 }
@@ -15,15 +15,16 @@ export function encodeClosePayload(closeCode: number): Uint8Array {
 }
 
 /** Parses a Close payload, which is either empty or a code followed by a UTF-8 reason. */
-export function parseClosePayload(payload: Uint8Array): Close | WebSocketError {
+export function parseClosePayload(payload: Uint8Array): CloseFrame | WebSocketError {
   if (payload.length === 0) return { closeCode: CloseCode.noStatus, reason: '' }
-  if (payload.length === 1) return violation('protocol', 'truncated close code')
+  if (payload.length === 1) return createViolationError('protocol', 'truncated close code')
   const closeCode = ((payload[0] as number) << 8) | (payload[1] as number)
-  if (!isSendable(closeCode)) return violation('protocol', `invalid close code ${closeCode}`)
+  if (!isSendable(closeCode))
+    return createViolationError('protocol', `invalid close code ${closeCode}`)
   try {
-    return { closeCode, reason: UTF_8.decode(payload.subarray(2)) }
+    return { closeCode, reason: UTF8_DECODER.decode(payload.subarray(2)) }
   } catch {
-    return violation('invalid-payload', 'the close reason is not valid UTF-8')
+    return createViolationError('invalid-payload', 'the close reason is not valid UTF-8')
   }
 }
 
@@ -33,4 +34,4 @@ function isSendable(closeCode: number): boolean {
   return (closeCode >= 1000 && closeCode <= 1003) || (closeCode >= 1007 && closeCode <= 1014)
 }
 
-const UTF_8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
+const UTF8_DECODER = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })

@@ -16,12 +16,12 @@ function decode(bytes: Uint8Array, role: WebSocketRole, chunkBytes: () => number
       expect(piece.length).toBeGreaterThan(0)
       outcome.payload.push(...piece)
     },
-    emptyMessage: () => outcome.events.push('empty message'),
-    emptyFragment: (isLast) => outcome.events.push(isLast ? 'empty end' : 'empty fragment'),
+    onEmptyMessage: () => outcome.events.push('empty message'),
+    onEmptyFragment: (isLast) => outcome.events.push(isLast ? 'empty end' : 'empty fragment'),
     ping: (payload) => outcome.events.push(`ping ${payload.join(' ')}`),
     pong: () => outcome.events.push('pong'),
     closed: (code, reason) => outcome.events.push(`close ${code} ${reason}`),
-    violated: (error) => outcome.events.push(`violation ${error.closeCode}`),
+    onViolation: (error) => outcome.events.push(`violation ${error.closeCode}`),
   })
   for (let at = 0; at < bytes.length;) {
     const end = Math.min(bytes.length, at + chunkBytes())
@@ -129,12 +129,12 @@ test('WebSocketDecoder: unmasks in place, and delivers payload of incomplete fra
   const pieces: Uint8Array[] = []
   const decoder = new WebSocketDecoder('server', 1_000, {
     payload: (piece) => pieces.push(piece),
-    emptyMessage: () => {},
-    emptyFragment: () => {},
+    onEmptyMessage: () => {},
+    onEmptyFragment: () => {},
     ping: () => {},
     pong: () => {},
     closed: () => {},
-    violated: () => {},
+    onViolation: () => {},
   })
   decoder.push(chunk)
   expect(pieces).toHaveLength(1)
@@ -150,12 +150,12 @@ test('WebSocketDecoder: delivers nothing after `stop`, even in the middle of a c
       count += 1
       decoder.stop()
     },
-    emptyMessage: () => {},
-    emptyFragment: () => {},
+    onEmptyMessage: () => {},
+    onEmptyFragment: () => {},
     ping: () => {},
     pong: () => {},
     closed: () => {},
-    violated: () => {},
+    onViolation: () => {},
   })
   decoder.push(Buffer.concat([message, message]))
   decoder.push(message.slice())

@@ -1,6 +1,6 @@
 import { assert, unreachable } from '../std/assert.ts'
 import { parseClosePayload } from './close.ts'
-import { violation, WebSocketError } from './error.ts'
+import { createViolationError, WebSocketError } from './error.ts'
 import {
   CONTROL_BIT,
   CONTROL_PAYLOAD_BYTES_MAX,
@@ -19,12 +19,12 @@ export interface WebSocketHandler {
   /** Unmasked data of a binary message. Never empty, and always a view into the pushed bytes. */
   payload(bytes: Uint8Array): void
   /** Called for an empty binary message. */
-  emptyMessage(): void
+  onEmptyMessage(): void
   /**
    * An empty data frame within a fragmented message. `isLast` is true if it ends a non-empty
    * message.
    */
-  emptyFragment(isLast: boolean): void
+  onEmptyFragment(isLast: boolean): void
   /** Called for a ping frame. The handler may retain the payload. */
   ping(payload: Uint8Array): void
   /** A pong, which may be unsolicited (RFC 6455 §5.5.3). */
@@ -35,10 +35,10 @@ export interface WebSocketHandler {
    */
   closed(closeCode: number, reason: string): void
   /** Called when the peer violates the protocol. No further callbacks follow. */
-  violated(error: WebSocketError): void
+  onViolation(error: WebSocketError): void
 }
 
-type State =
+type DecoderState =
   | 'lead'
   | 'length-16'
   | 'length-high'
@@ -63,10 +63,10 @@ type State =
  * frames are unmasked, which is treated as a mask of zero.
  */
 export class WebSocketDecoder {
-  private readonly sink: WebSocketHandler
-  private readonly peerMasks: boolean
+  private readonly handler: WebSocketHandler
+  private readonly expectsMaskedFrames: boolean
   private readonly messageBytesMax: number
-  private state: State = 'lead'
+  private state: DecoderState = 'lead'
   private chunk: Uint8Array = EMPTY
   private offset = 0
   /** The integer being read, and how many of its bytes have arrived. */
@@ -77,18 +77,18 @@ export class WebSocketDecoder {
   private opcode: number = Opcode.continuation
   private remainingBytes = 0
   private mask = 0
-  private control: Uint8Array = EMPTY
+  private controlPayload: Uint8Array = EMPTY
 
   /** Whether a fragmented message is in progress, and its size so far. */
   private inMessage = false
   private messageBytes = 0
 
   /** `messageBytesMax` must be below 4 GiB. */
-  constructor(role: WebSocketRole, messageBytesMax: number, sink: WebSocketHandler) {
+  constructor(role: WebSocketRole, messageBytesMax: number, handler: WebSocketHandler) {
     assert(messageBytesMax < 0x1_00_00_00_00, 'messageBytesMax must be below 4 GiB')
-    this.peerMasks = role === 'server'
+    this.expectsMaskedFrames = role === 'server'
     this.messageBytesMax = messageBytesMax
-    this.sink = sink
+    this.handler = handler
   }
 
   /**
@@ -124,7 +124,7 @@ export class WebSocketDecoder {
       case 'payload':
         return this.readPayload()
       case 'control':
-        return this.readControl()
+        return this.readControlFrame()
       case 'over':
         return false
       default:
@@ -147,16 +147,16 @@ export class WebSocketDecoder {
 
   private readBaseHeader(): boolean {
     if (!this.readUint(2)) return false
-    const first = this.value >>> 8
-    const second = this.value & 0xff
-    const error = this.validateBaseHeader(first, second)
+    const firstByte = this.value >>> 8
+    const secondByte = this.value & 0xff
+    const error = this.validateBaseHeader(firstByte, secondByte)
     if (error !== undefined) return this.fail(error)
-    this.opcode = first & 0x0f
+    this.opcode = firstByte & 0x0f
     if ((this.opcode & CONTROL_BIT) === 0) {
       if (this.opcode === Opcode.binary) this.messageBytes = 0
-      this.inMessage = (first & FINAL_BIT) === 0
+      this.inMessage = (firstByte & FINAL_BIT) === 0
     }
-    const length = second & ~MASK_BIT
+    const length = secondByte & ~MASK_BIT
     if (length === LENGTH_16) this.state = 'length-16'
     else if (length === LENGTH_64) this.state = 'length-high'
     else return this.setPayloadLength(length)
@@ -164,37 +164,46 @@ export class WebSocketDecoder {
   }
 
   /** Validates the first two bytes of a frame (RFC 6455 §5.2 to §5.5). */
-  private validateBaseHeader(first: number, second: number): WebSocketError | undefined {
-    if ((first & RESERVED_BITS) !== 0) return violation('protocol', 'a reserved bit is set')
-    if (((second & MASK_BIT) !== 0) !== this.peerMasks) {
-      return violation(
+  private validateBaseHeader(firstByte: number, secondByte: number): WebSocketError | undefined {
+    if ((firstByte & RESERVED_BITS) !== 0)
+      return createViolationError('protocol', 'a reserved bit is set')
+    if (((secondByte & MASK_BIT) !== 0) !== this.expectsMaskedFrames) {
+      return createViolationError(
         'protocol',
-        this.peerMasks ? 'client frames must be masked' : 'server frames must not be masked',
+        this.expectsMaskedFrames
+          ? 'client frames must be masked'
+          : 'server frames must not be masked',
       )
     }
-    const isFinal = (first & FINAL_BIT) !== 0
-    switch (first & 0x0f) {
+    const isFinal = (firstByte & FINAL_BIT) !== 0
+    switch (firstByte & 0x0f) {
       case Opcode.continuation:
         return this.inMessage
           ? undefined
-          : violation('protocol', 'continuation frame without a preceding message')
+          : createViolationError('protocol', 'continuation frame without a preceding message')
       case Opcode.binary:
         return this.inMessage
-          ? violation('protocol', 'a new message started before the previous message ended')
+          ? createViolationError(
+              'protocol',
+              'a new message started before the previous message ended',
+            )
           : undefined
       case Opcode.text:
         return this.inMessage
-          ? violation('protocol', 'a new message started before the previous message ended')
-          : violation('unsupported-data', 'text messages are not supported')
+          ? createViolationError(
+              'protocol',
+              'a new message started before the previous message ended',
+            )
+          : createViolationError('unsupported-data', 'text messages are not supported')
       case Opcode.close:
       case Opcode.ping:
       case Opcode.pong:
-        if (!isFinal) return violation('protocol', 'a control frame is fragmented')
-        return (second & ~MASK_BIT) > CONTROL_PAYLOAD_BYTES_MAX
-          ? violation('protocol', 'a control frame is too long')
+        if (!isFinal) return createViolationError('protocol', 'a control frame is fragmented')
+        return (secondByte & ~MASK_BIT) > CONTROL_PAYLOAD_BYTES_MAX
+          ? createViolationError('protocol', 'a control frame is too long')
           : undefined
       default:
-        return violation('protocol', 'reserved opcode')
+        return createViolationError('protocol', 'reserved opcode')
     }
   }
 
@@ -209,7 +218,7 @@ export class WebSocketDecoder {
     if (!this.readUint(4)) return false
     if (this.value > 0x7f_ff_ff_ff) {
       return this.fail(
-        violation('protocol', 'the most significant bit of the payload length is set'),
+        createViolationError('protocol', 'the most significant bit of the payload length is set'),
       )
     }
     if (this.value > 0) return this.fail(messageTooBigError())
@@ -230,9 +239,9 @@ export class WebSocketDecoder {
       this.messageBytes += length
       if (this.messageBytes > this.messageBytesMax) return this.fail(messageTooBigError())
     } else {
-      this.control = new Uint8Array(length)
+      this.controlPayload = new Uint8Array(length)
     }
-    if (this.peerMasks) this.state = 'mask'
+    if (this.expectsMaskedFrames) this.state = 'mask'
     else this.beginPayload(0)
     return true
   }
@@ -252,8 +261,8 @@ export class WebSocketDecoder {
 
   private endEmptyFrame(): void {
     this.state = 'lead'
-    if (!this.inMessage && this.messageBytes === 0) this.sink.emptyMessage()
-    else this.sink.emptyFragment(!this.inMessage)
+    if (!this.inMessage && this.messageBytes === 0) this.handler.onEmptyMessage()
+    else this.handler.onEmptyFragment(!this.inMessage)
   }
 
   private readPayload(): boolean {
@@ -265,24 +274,24 @@ export class WebSocketDecoder {
     this.remainingBytes -= bytes.length
     if (this.mask !== 0) this.mask = applyMask(bytes, this.mask)
     if (this.remainingBytes === 0) this.state = 'lead'
-    this.sink.payload(bytes)
+    this.handler.payload(bytes)
     return true
   }
 
   /** Control frames are buffered, because they are short and must be handled whole. */
-  private readControl(): boolean {
-    const { chunk, offset, control } = this
+  private readControlFrame(): boolean {
+    const { chunk, offset, controlPayload } = this
     const end = Math.min(chunk.length, offset + this.remainingBytes)
-    control.set(chunk.subarray(offset, end), control.length - this.remainingBytes)
+    controlPayload.set(chunk.subarray(offset, end), controlPayload.length - this.remainingBytes)
     this.remainingBytes -= end - offset
     this.offset = end
     if (this.remainingBytes > 0) return false
-    applyMask(control, this.mask)
-    this.control = EMPTY
+    applyMask(controlPayload, this.mask)
+    this.controlPayload = EMPTY
     this.state = 'lead'
-    if (this.opcode === Opcode.ping) this.sink.ping(control)
-    else if (this.opcode === Opcode.close) return this.handleClose(control)
-    else this.sink.pong()
+    if (this.opcode === Opcode.ping) this.handler.ping(controlPayload)
+    else if (this.opcode === Opcode.close) return this.handleClose(controlPayload)
+    else this.handler.pong()
     return true
   }
 
@@ -290,23 +299,23 @@ export class WebSocketDecoder {
     const close = parseClosePayload(payload)
     if (close instanceof WebSocketError) return this.fail(close)
     this.state = 'over'
-    this.sink.closed(close.closeCode, close.reason)
+    this.handler.closed(close.closeCode, close.reason)
     return false
   }
 
   private fail(error: WebSocketError): false {
     this.state = 'over'
-    this.sink.violated(error)
+    this.handler.onViolation(error)
     return false
   }
 }
 
 function nonMinimalLengthError(): WebSocketError {
-  return violation('protocol', 'the payload length is not minimally encoded')
+  return createViolationError('protocol', 'the payload length is not minimally encoded')
 }
 
 function messageTooBigError(): WebSocketError {
-  return violation('message-too-big', 'the message exceeds the size limit')
+  return createViolationError('message-too-big', 'the message exceeds the size limit')
 }
 
 const EMPTY = new Uint8Array(0)

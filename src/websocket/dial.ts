@@ -2,9 +2,14 @@ import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import { Socket } from 'node:net'
 import { DialError, readDialError } from '../net/outbound/dial-error.ts'
 import { createRequest } from '../net/outbound/http-connection.ts'
-import { networkError, routeTo, type RouteTarget } from '../net/outbound/route.ts'
+import { networkError, resolveRoute, type RouteTarget } from '../net/outbound/route.ts'
 import { assert } from '../std/assert.ts'
-import { acceptValue, makeKey, upgradesToWebSocket, WEBSOCKET_VERSION } from './handshake.ts'
+import {
+  computeAcceptValue,
+  generateHandshakeKey,
+  upgradesToWebSocket,
+  WEBSOCKET_VERSION,
+} from './handshake.ts'
 import { WebSocketTransport } from './transport.ts'
 
 /** Options for dialling a WebSocket. In the URL, http: and https: are treated as ws: and wss:. */
@@ -50,8 +55,8 @@ export async function dialWebSocket(options: DialOptions): Promise<WebSocketTran
  */
 function beginDial(target: DialOptions, failureSignal: AbortSignal): DialAttempt {
   const { url, timeoutMs } = target
-  const key = makeKey()
-  const { connection, describe } = routeTo(target, failureSignal)
+  const key = generateHandshakeKey()
+  const { connection, describe } = resolveRoute(target, failureSignal)
   const headers = {
     ...target.headers,
     Connection: 'Upgrade',
@@ -60,7 +65,7 @@ function beginDial(target: DialOptions, failureSignal: AbortSignal): DialAttempt
     'Sec-WebSocket-Key': key,
   }
   const request = createRequest(url, { ...connection, headers })
-  const { promise: opened, resolve, reject } = deferred()
+  const { promise: opened, resolve, reject } = createDeferred()
   const fail = (error: DialError): void => {
     reject(error)
     request.destroy()
@@ -104,7 +109,7 @@ function validateHandshakeResponse(
 ): string | undefined {
   if (statusCode !== 101) return `unexpected status ${statusCode} in the upgrade response`
   if (!upgradesToWebSocket(headers)) return 'the server upgraded to a protocol other than WebSocket'
-  if (headers['sec-websocket-accept'] !== acceptValue(key))
+  if (headers['sec-websocket-accept'] !== computeAcceptValue(key))
     return 'invalid Sec-WebSocket-Accept header'
   if (headers['sec-websocket-extensions'] !== undefined)
     return 'the server selected an extension that was not offered'
@@ -113,7 +118,7 @@ function validateHandshakeResponse(
   return undefined
 }
 
-function deferred(): {
+function createDeferred(): {
   promise: Promise<WebSocketTransport>
   resolve: (transport: WebSocketTransport) => void
   reject: (error: DialError) => void

@@ -48,15 +48,15 @@ export class WebSocketError extends CodedError<WebSocketErrorCode> {
   }
 }
 
-export function violation(code: WebSocketViolation, rule: string): WebSocketError {
+export function createViolationError(code: WebSocketViolation, rule: string): WebSocketError {
   return new WebSocketError(code, `the peer violated the protocol: ${rule}`, VIOLATIONS[code])
 }
 
 /** Builds the error for a peer that exceeded the per-second limit on empty or control frames. */
-export function floodError(frames: string): WebSocketError {
+export function floodError(frameDescription: string): WebSocketError {
   return new WebSocketError(
     'flood',
-    `rate limit exceeded: too many ${frames} within a second`,
+    `rate limit exceeded: too many ${frameDescription} within a second`,
     CloseCode.abnormal,
   )
 }

@@ -47,9 +47,9 @@ export function frameMessage(
   const headerBytes = headerLength(byteLength, mask)
   const start = first.byteOffset - headerBytes
   // Use a Buffer, since the socket would otherwise convert it to one.
-  const framed = Buffer.from(first.buffer, start, headerBytes + first.length)
-  writeHeader(framed, Opcode.binary, byteLength, mask)
-  return chunks.length === 1 ? [framed] : [framed, ...chunks.slice(1)]
+  const framedChunk = Buffer.from(first.buffer, start, headerBytes + first.length)
+  writeHeader(framedChunk, Opcode.binary, byteLength, mask)
+  return chunks.length === 1 ? [framedChunk] : [framedChunk, ...chunks.slice(1)]
 }
 
 /** Encodes a control frame. The payload is copied and must not exceed CONTROL_PAYLOAD_BYTES_MAX. */
@@ -68,8 +68,8 @@ export function controlFrame(
 }
 
 function maskAll(chunks: readonly Uint8Array[], mask: number): void {
-  let rest = mask
-  for (const chunk of chunks) rest = applyMask(chunk, rest)
+  let rotatedMask = mask
+  for (const chunk of chunks) rotatedMask = applyMask(chunk, rotatedMask)
 }
 
 function headerLength(payloadBytes: number, mask: number | undefined): number {

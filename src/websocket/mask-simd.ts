@@ -16,7 +16,7 @@ const BLOCK_BYTES = 65_536
  *         (br_if 0 (i32.lt_s (local.tee $at (i32.add (local.get $at) (i32.const 64)))
  *                            (local.get $end)))))
  */
-const PROGRAM = Uint8Array.from(
+const WASM_BYTECODE = Uint8Array.from(
   [
     [0x00, 0x61, 0x73, 0x6d, 0x01, 0x00, 0x00, 0x00],
     // Types, functions, memory, exports.
@@ -27,21 +27,21 @@ const PROGRAM = Uint8Array.from(
     // Code section: its length, one function and its length, one local.
     [0x0a, 0x5c, 0x01, 0x5a, 0x01, 0x01, 0x7b],
     [0x20, 0x02, 0xfd, 0x11, 0x21, 0x03, 0x03, 0x40],
-    storeAt(0),
-    storeAt(16),
-    storeAt(32),
-    storeAt(48),
+    encodeStoreAt(0),
+    encodeStoreAt(16),
+    encodeStoreAt(32),
+    encodeStoreAt(48),
     [0x20, 0x00, 0x41, 0xc0, 0x00, 0x6a, 0x22, 0x00, 0x20, 0x01, 0x48, 0x0d, 0x00, 0x0b, 0x0b],
   ].flat(),
 )
 
 /** The instructions that mask 16 bytes. */
-function storeAt(offset: number): number[] {
-  const load = [0x20, 0x00, 0x20, 0x00, 0xfd, 0x00, 0x04, offset]
-  return [...load, 0x20, 0x03, 0xfd, 0x51, 0xfd, 0x0b, 0x04, offset]
+function encodeStoreAt(offset: number): number[] {
+  const loadInstructions = [0x20, 0x00, 0x20, 0x00, 0xfd, 0x00, 0x04, offset]
+  return [...loadInstructions, 0x20, 0x03, 0xfd, 0x51, 0xfd, 0x0b, 0x04, offset]
 }
 
-interface Program {
+interface MaskWasmExports {
   readonly m: { readonly buffer: ArrayBuffer }
   readonly f: (at: number, end: number, word: number) => void
 }
@@ -52,31 +52,31 @@ interface Program {
  * WebAssembly, such as Node with `--jitless`.
  */
 export function createSimdMask(): MaskBytes | undefined {
-  const program = instantiate()
-  if (program === undefined) return undefined
-  const block = new Uint8Array(program.m.buffer)
+  const wasmExports = instantiate()
+  if (wasmExports === undefined) return undefined
+  const block = new Uint8Array(wasmExports.m.buffer)
   return (bytes, mask) => {
     const word = toLittleEndian(mask)
     for (let at = 0; at < bytes.length; at += BLOCK_BYTES) {
       const chunk = bytes.subarray(at, at + BLOCK_BYTES)
       block.set(chunk)
-      program.f(0, chunk.length, word)
+      wasmExports.f(0, chunk.length, word)
       chunk.set(chunk.length === BLOCK_BYTES ? block : block.subarray(0, chunk.length))
     }
   }
 }
 
 /** The subset of the WebAssembly API used here, which Node's type definitions omit. */
-interface Runtime {
+interface WasmRuntime {
   readonly Module: new (program: Uint8Array) => object
   readonly Instance: new (module: object) => { readonly exports: unknown }
 }
 
-function instantiate(): Program | undefined {
-  const { WebAssembly: runtime } = globalThis as { WebAssembly?: Runtime }
+function instantiate(): MaskWasmExports | undefined {
+  const { WebAssembly: runtime } = globalThis as { WebAssembly?: WasmRuntime }
   if (runtime === undefined) return undefined
   try {
-    return new runtime.Instance(new runtime.Module(PROGRAM)).exports as Program
+    return new runtime.Instance(new runtime.Module(WASM_BYTECODE)).exports as MaskWasmExports
   } catch {
     // The CPU or runtime does not support SIMD.
     return undefined

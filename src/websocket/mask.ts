@@ -30,22 +30,25 @@ export function applyMask(bytes: Uint8Array, mask: number): number {
   } else if (length >= SIMD_MASK_BYTES_MIN && maskSimd !== undefined) {
     maskSimd(bytes, mask)
   } else {
-    const wordsAt = -bytes.byteOffset & 3
-    const wordCount = (length - wordsAt) >>> 2
-    const aligned = rotate(mask, wordsAt)
-    maskBytes(bytes, 0, wordsAt, mask)
-    maskWords(new Int32Array(bytes.buffer, bytes.byteOffset + wordsAt, wordCount), aligned)
-    maskBytes(bytes, wordsAt + wordCount * 4, length, aligned)
+    const alignedOffset = -bytes.byteOffset & 3
+    const wordCount = (length - alignedOffset) >>> 2
+    const alignedMask = rotate(mask, alignedOffset)
+    maskBytes(bytes, 0, alignedOffset, mask)
+    maskWords(
+      new Int32Array(bytes.buffer, bytes.byteOffset + alignedOffset, wordCount),
+      alignedMask,
+    )
+    maskBytes(bytes, alignedOffset + wordCount * 4, length, alignedMask)
   }
   return rotate(mask, length)
 }
 
 function maskBytes(target: Uint8Array, start: number, end: number, mask: number): void {
   const bytes = target
-  let rest = mask
+  let rotatedMask = mask
   for (let i = start; i < end; i++) {
-    bytes[i] = (bytes[i] as number) ^ (rest >>> 24)
-    rest = (rest << 8) | (rest >>> 24)
+    bytes[i] = (bytes[i] as number) ^ (rotatedMask >>> 24)
+    rotatedMask = (rotatedMask << 8) | (rotatedMask >>> 24)
   }
 }
 
@@ -86,15 +89,15 @@ const KEY_BATCH_SIZE = 64
  */
 export class MaskKeys {
   private readonly keys = new Uint32Array(KEY_BATCH_SIZE)
-  private used = KEY_BATCH_SIZE
+  private usedCount = KEY_BATCH_SIZE
 
   next(): number {
-    if (this.used === KEY_BATCH_SIZE) {
+    if (this.usedCount === KEY_BATCH_SIZE) {
       getRandomValues(this.keys)
-      this.used = 0
+      this.usedCount = 0
     }
-    const key = this.keys[this.used] as number
-    this.used += 1
+    const key = this.keys[this.usedCount] as number
+    this.usedCount += 1
     return key
   }
 }

@@ -67,7 +67,7 @@ test('WebSocketStream: closes once both sides have half-closed', () => {
   stream.write(bytesOf('ours'))
   stream.end()
   peer.bytes(bytesOf('theirs'))
-  peer.emptyMessage?.()
+  peer.onEmptyMessage?.()
   expect(sent).toEqual(['send "ours"', 'send ""', 'close 1000'])
   peer.transportClosed(undefined)
   expect(heard).toEqual(['theirs', 'end'])
@@ -76,7 +76,7 @@ test('WebSocketStream: closes once both sides have half-closed', () => {
 
 test('WebSocketStream: the peer may half-close first', () => {
   const { stream, heard, peer, sent } = streamOf()
-  peer.emptyMessage?.()
+  peer.onEmptyMessage?.()
   expect([stream.peerEnded, stream.isClosed]).toEqual([true, false])
   stream.write(bytesOf('still here'))
   stream.end()
@@ -110,7 +110,7 @@ test.each([CloseCode.normal, CloseCode.abnormal])(
 
 test('WebSocketStream: without half-close, end() closes the connection, and empty messages are ignored', () => {
   const { stream, heard, peer, sent } = streamOf({ halfCloses: false })
-  peer.emptyMessage?.()
+  peer.onEmptyMessage?.()
   stream.end()
   expect(sent).toEqual(['close 1000'])
   peer.transportClosed(undefined)
@@ -141,7 +141,7 @@ test.each(['bytes', 'emptyMessage'] as const)(
   "WebSocketStream: %s after the peer's FIN is a protocol violation",
   (call) => {
     const { heard, peer, sent } = streamOf()
-    peer.emptyMessage?.()
+    peer.onEmptyMessage?.()
     peer[call]?.(bytesOf('more'))
     expect(sent).toEqual(['close 1002'])
     expect(heard).toEqual(['end', 'reset: Error: the peer sent data after half-closing the stream'])

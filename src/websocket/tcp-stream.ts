@@ -16,7 +16,7 @@ const BUFFERED_BYTES_MAX = 256 * 1024
 const BACKLOG_BYTES_MAX = 128 * 1024
 
 /** Payloads of at least this size are not copied, because an extra iovec is cheaper. */
-const BY_REFERENCE_BYTES = 16 * 1024
+const ZERO_COPY_BYTES_MIN = 16 * 1024
 
 /** Maximum size of an outgoing message, which all peers accept. Larger writes are split. */
 const MESSAGE_BYTES = 256 * 1024
@@ -48,7 +48,7 @@ export class WebSocketStream implements Stream, TransportHandler {
   onClosed: ((cause: Error | undefined) => void) | undefined
   private readonly transport: MessageTransport
   private readonly halfCloses: boolean
-  private readonly flooded: (() => void) | undefined
+  private readonly onFloodDetected: (() => void) | undefined
   private handler: StreamHandler | undefined
   private receivedByteCount = 0
   private bufferedBytes = 0
@@ -61,10 +61,13 @@ export class WebSocketStream implements Stream, TransportHandler {
   private needsDrain = false
 
   /** No data is delivered until the first `attach`. */
-  constructor(transport: MessageTransport, { halfCloses, flooded }: WebSocketStreamOptions) {
+  constructor(
+    transport: MessageTransport,
+    { halfCloses, flooded: onFloodDetected }: WebSocketStreamOptions,
+  ) {
     this.transport = transport
     this.halfCloses = halfCloses
-    this.flooded = flooded
+    this.onFloodDetected = onFloodDetected
   }
 
   get isClosed(): boolean {
@@ -103,8 +106,8 @@ export class WebSocketStream implements Stream, TransportHandler {
   write(bytes: Uint8Array): boolean {
     if (this.isClosed || this.localEnded || bytes.length === 0) return true
     this.sentByteCount += bytes.length
-    for (let from = 0; from < bytes.length; from += MESSAGE_BYTES) {
-      this.send(bytes.subarray(from, from + MESSAGE_BYTES))
+    for (let offset = 0; offset < bytes.length; offset += MESSAGE_BYTES) {
+      this.send(bytes.subarray(offset, offset + MESSAGE_BYTES))
     }
     // Once backpressure is signalled, it stays on until the transport has drained.
     this.needsDrain ||= this.transport.bufferedBytes > BACKLOG_BYTES_MAX
@@ -168,10 +171,10 @@ export class WebSocketStream implements Stream, TransportHandler {
     this.transport.pause()
   }
 
-  emptyMessage(): void {
+  onEmptyMessage(): void {
     if (!this.halfCloses || this.isClosed) return
     if (this.remoteEnded) return this.failDataAfterEnd()
-    this.peerFinished()
+    this.onPeerFinished()
     if (this.localEnded) this.transport.closeAfterDelivery()
   }
 
@@ -182,12 +185,12 @@ export class WebSocketStream implements Stream, TransportHandler {
   }
 
   transportClosed(cause: Error | undefined): void {
-    if (isFlood(cause)) this.flooded?.()
+    if (isFlood(cause)) this.onFloodDetected?.()
     this.onClosed?.(this.isCleanEnd(cause) ? undefined : cause)
     if (this.isClosed) return
     if (!this.isCleanEnd(cause))
       return this.abort(cause ?? new Error('the WebSocket closed before the end of the stream'))
-    if (!this.remoteEnded) this.peerFinished()
+    if (!this.remoteEnded) this.onPeerFinished()
     if (this.isClosed) return
     this.isReset = true
     this.handler?.reset(new YamuxError('ended'))
@@ -203,7 +206,7 @@ export class WebSocketStream implements Stream, TransportHandler {
     return cause === undefined || (cause instanceof WebSocketError && cause.code === 'no-close')
   }
 
-  private peerFinished(): void {
+  private onPeerFinished(): void {
     this.remoteEnded = true
     this.handler?.end()
   }
@@ -220,7 +223,7 @@ export class WebSocketStream implements Stream, TransportHandler {
 
   private send(bytes: Uint8Array): void {
     const { transport } = this
-    if (bytes.length >= BY_REFERENCE_BYTES && !transport.mutatesBuffers) {
+    if (bytes.length >= ZERO_COPY_BYTES_MIN && !transport.mutatesBuffers) {
       transport.send([allocWithHeadroom(0), bytes], bytes.length)
     } else {
       const chunk = allocWithHeadroom(bytes.length)

@@ -32,7 +32,7 @@ function start(role: 'server' | 'client') {
   const told: string[] = []
   transport.start({
     bytes: (chunk) => told.push(`${chunk.length} bytes`),
-    emptyMessage: () => told.push('empty message'),
+    onEmptyMessage: () => told.push('empty message'),
     drained: () => {},
     transportClosed: (cause) => told.push(`closed: ${cause?.message}`),
   })

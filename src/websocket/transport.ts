@@ -56,14 +56,14 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
   private readonly socket: Socket
   private readonly decoder: WebSocketDecoder
   private readonly quota: LoopQuota | undefined
-  private readonly masks: MaskKeys | undefined
+  private readonly maskKeys: MaskKeys | undefined
   /** The transport's event handler. Cleared once it has been notified of the close. */
   private handler: TransportHandler | undefined
   private state: 'open' | 'closing' | 'ending' = 'open'
   private failure: Error | undefined
   /** Whether the socket has data that the kernel did not accept immediately. */
   private hasWriteBacklog = false
-  private readonly pongs: Uint8Array[] = []
+  private readonly pendingPongs: Uint8Array[] = []
   /** Created lazily, because most connections never receive an empty or control frame. */
   private frameLimiter: FrameRateLimiter | undefined
   /**
@@ -86,7 +86,7 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
     this.quota = quota
     this.socket = socket
     this.mutatesBuffers = role === 'client'
-    this.masks = role === 'client' ? new MaskKeys() : undefined
+    this.maskKeys = role === 'client' ? new MaskKeys() : undefined
     this.decoder = new WebSocketDecoder(role, messageBytesMax, this)
     socket.setTimeout(0)
     socket.setNoDelay(true)
@@ -105,7 +105,7 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
   }
 
   /** Sets whether the connection keeps the process alive, which it does by default. */
-  keepAlive(keepsAlive: boolean): void {
+  setKeepsProcessAlive(keepsAlive: boolean): void {
     this.socket[keepsAlive ? 'ref' : 'unref']()
   }
 
@@ -121,14 +121,14 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
   send(chunks: readonly Uint8Array[], byteLength: number): void {
     if (this.state !== 'open') return
     this.flushPongs()
-    this.write(frameMessage(chunks, byteLength, this.masks?.next()))
+    this.write(frameMessage(chunks, byteLength, this.maskKeys?.next()))
   }
 
   enableIdlePings(): void {
     if (this.socket.closed) return
     this.idlePinger ??= new IdlePinger(() => {
       if (this.state !== 'open' || this.hasWriteBacklog) return
-      this.write([controlFrame(Opcode.ping, new Uint8Array(0), this.masks?.next())])
+      this.write([controlFrame(Opcode.ping, new Uint8Array(0), this.maskKeys?.next())])
     })
   }
 
@@ -164,22 +164,22 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
     if (this.state === 'open') this.handler?.bytes(bytes)
   }
 
-  emptyMessage(): void {
+  onEmptyMessage(): void {
     if (!this.checkFloodLimit('idleShortRead', 'empty messages')) return
-    if (this.state === 'open') this.handler?.emptyMessage?.()
+    if (this.state === 'open') this.handler?.onEmptyMessage?.()
   }
 
   /**
    * Handles an empty fragment. Final fragments are not rate-limited, because some peers end every
    * message with an empty fragment.
    */
-  emptyFragment(isLast: boolean): void {
+  onEmptyFragment(isLast: boolean): void {
     if (!isLast) this.checkFloodLimit('idleShortRead', 'empty frames')
   }
 
   ping(payload: Uint8Array): void {
     if (!this.checkFloodLimit('ping', 'pings and pongs')) return
-    if (this.pongs.push(payload) > PONGS_MAX) this.pongs.shift()
+    if (this.pendingPongs.push(payload) > PONGS_MAX) this.pendingPongs.shift()
   }
 
   pong(): void {
@@ -192,7 +192,7 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
     this.end(closeError(closeCode, reason))
   }
 
-  violated(error: WebSocketError): void {
+  onViolation(error: WebSocketError): void {
     if (this.state === 'open') this.writeClose(error.closeCode)
     this.end(error)
   }
@@ -202,7 +202,7 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
   private readonly onData = (chunk: Buffer): void => {
     this.decoder.push(chunk)
     // Under backpressure, pongs are deferred until the next message is sent or the socket drains.
-    if (this.pongs.length > 0 && this.socket.writableLength === 0) this.flushPongs()
+    if (this.pendingPongs.length > 0 && this.socket.writableLength === 0) this.flushPongs()
   }
 
   /** Handles a FIN. Without a preceding Close, it means that the peer or a proxy failed. */
@@ -213,7 +213,7 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
   private readonly onWritten = (error?: Error | null): void => {
     if (!this.hasWriteBacklog || error || this.socket.writableLength > 0) return
     this.hasWriteBacklog = false
-    if (this.pongs.length > 0) this.flushPongs()
+    if (this.pendingPongs.length > 0) this.flushPongs()
     this.handler?.drained()
   }
 
@@ -233,12 +233,12 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
    * Counts an empty or control frame. Returns false if it exceeded the limit and closed the
    * connection.
    */
-  private checkFloodLimit(kind: FloodKind, frames: string): boolean {
+  private checkFloodLimit(kind: FloodKind, frameDescription: string): boolean {
     this.frameLimiter ??= new FrameRateLimiter()
     if (this.frameLimiter.admits(kind)) return true
     this.state = 'ending'
     this.decoder.stop()
-    this.notifyClosed(floodError(frames))
+    this.notifyClosed(floodError(frameDescription))
     // Skip the closing handshake, which would wait for a peer that keeps sending.
     this.socket.destroy()
     return false
@@ -275,26 +275,28 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
   }
 
   private flushPongs(): void {
-    if (this.pongs.length === 0) return
-    const pongs = this.pongs.splice(0)
+    if (this.pendingPongs.length === 0) return
+    const pendingPongs = this.pendingPongs.splice(0)
     if (this.state !== 'open') return
-    this.write(pongs.map((payload) => controlFrame(Opcode.pong, payload, this.masks?.next())))
+    this.write(
+      pendingPongs.map((payload) => controlFrame(Opcode.pong, payload, this.maskKeys?.next())),
+    )
   }
 
   private writeClose(closeCode: number): void {
     const payload = encodeClosePayload(closeCode)
-    this.write([controlFrame(Opcode.close, payload, this.masks?.next())])
+    this.write([controlFrame(Opcode.close, payload, this.maskKeys?.next())])
   }
 
   /** Writes the chunks with a single syscall. */
   private write(chunks: readonly Uint8Array[]): void {
     const { socket } = this
-    const last = chunks.length - 1
+    const lastIndex = chunks.length - 1
     this.idlePinger?.recordSend()
-    if (last > 0) socket.cork()
-    for (let i = 0; i < last; i++) socket.write(chunks[i] as Uint8Array)
-    socket.write(chunks[last] as Uint8Array, this.onWritten)
-    if (last > 0) socket.uncork()
+    if (lastIndex > 0) socket.cork()
+    for (let i = 0; i < lastIndex; i++) socket.write(chunks[i] as Uint8Array)
+    socket.write(chunks[lastIndex] as Uint8Array, this.onWritten)
+    if (lastIndex > 0) socket.uncork()
     if (socket.writableLength > 0) this.hasWriteBacklog = true
   }
 }
@@ -304,7 +306,7 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
  * limit is reached, not for every frame.
  */
 export class FrameRateLimiter {
-  private readonly guard = new FloodGuard()
+  private readonly floodGuard = new FloodGuard()
   private readonly now: () => number
   /**
    * Counts how often a frame limit was reached in the current one-second window. The first hit only
@@ -320,9 +322,9 @@ export class FrameRateLimiter {
 
   /** Counts one frame. Returns false if it exceeds the limit. */
   admits(kind: FloodKind): boolean {
-    if (this.guard.allow(kind)) return true
+    if (this.floodGuard.allow(kind)) return true
     if (this.limitHits.add(this.now()) > 1) return false
-    this.guard.tick()
-    return this.guard.allow(kind)
+    this.floodGuard.tick()
+    return this.floodGuard.allow(kind)
   }
 }

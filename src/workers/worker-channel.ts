@@ -61,7 +61,7 @@ interface PendingCall {
 export class WorkerChannel<Remote extends Api<Remote>, Local extends Api<Local>> {
   private readonly port: ChannelPort
   private readonly methods: Local
-  private readonly pending = new Map<number, PendingCall>()
+  private readonly pendingCalls = new Map<number, PendingCall>()
   private lastId = 0
   private isClosed = false
 
@@ -74,11 +74,11 @@ export class WorkerChannel<Remote extends Api<Remote>, Local extends Api<Local>>
 
   /** Calls a remote method without waiting for a response. */
   notify<Name extends keyof Remote & string>(
-    call: Name,
+    method: Name,
     body: Body<Remote[Name]>,
     socket?: Socket,
   ): void {
-    if (!this.isClosed) this.port.send({ call, body } satisfies Request, socket)
+    if (!this.isClosed) this.port.send({ call: method, body } satisfies Request, socket)
   }
 
   /** Sends a liveness ping: a call with no method name, whose response is not awaited. */
@@ -99,17 +99,21 @@ export class WorkerChannel<Remote extends Api<Remote>, Local extends Api<Local>>
    * times out.
    */
   async request<Name extends keyof Remote & string>(
-    call: Name,
+    method: Name,
     body: Body<Remote[Name]>,
     timeoutMs?: number,
   ): Promise<Result<Remote[Name]>> {
     if (this.isClosed) throw new WorkerError('gone', 'the other process has exited')
     const id = ++this.lastId
-    const response = new Promise((resolve, reject) => this.pending.set(id, { resolve, reject }))
-    this.port.send({ call, body, id } satisfies Request)
+    const response = new Promise((resolve, reject) =>
+      this.pendingCalls.set(id, { resolve, reject }),
+    )
+    this.port.send({ call: method, body, id } satisfies Request)
     const expire = (): void => {
-      this.pending.get(id)?.reject(new WorkerError('timeout', 'a worker did not respond in time'))
-      this.pending.delete(id)
+      this.pendingCalls
+        .get(id)
+        ?.reject(new WorkerError('timeout', 'a worker did not respond in time'))
+      this.pendingCalls.delete(id)
     }
     const timer =
       timeoutMs === undefined ? undefined : setTimeout(expire, Math.min(timeoutMs, TIMER_MAX_MS))
@@ -119,16 +123,16 @@ export class WorkerChannel<Remote extends Api<Remote>, Local extends Api<Local>>
   /** Rejects all pending calls. Called when the other process has exited. */
   close(): void {
     this.isClosed = true
-    for (const pendingCall of this.pending.values()) {
+    for (const pendingCall of this.pendingCalls.values()) {
       pendingCall.reject(new WorkerError('gone', 'the process ended before it responded'))
     }
-    this.pending.clear()
+    this.pendingCalls.clear()
   }
 
   private onMessage(message: Request | Response, socket?: Socket): void {
     if ('call' in message) return void this.handleCall(message, socket)
-    const pendingCall = this.pending.get(message.id)
-    this.pending.delete(message.id)
+    const pendingCall = this.pendingCalls.get(message.id)
+    this.pendingCalls.delete(message.id)
     if (message.error === undefined) pendingCall?.resolve(message.result)
     else pendingCall?.reject(new WorkerError('failed', message.error))
   }

@@ -24,7 +24,7 @@ export interface WorkerExit {
 export class WorkerProcess<Remote extends Api<Remote>, Local extends Api<Local>> {
   readonly channel: WorkerChannel<Remote, Local>
   /** Resolves once the process has exited and all its output and messages have been read. */
-  readonly ended: Promise<WorkerExit>
+  readonly exited: Promise<WorkerExit>
   private readonly child: ChildProcess
   private readonly watchdog = new WorkerWatchdog(performance.now())
   private killReason: Pick<WorkerExit, 'reason'> = {}
@@ -41,15 +41,15 @@ export class WorkerProcess<Remote extends Api<Remote>, Local extends Api<Local>>
       serialization: 'advanced',
     })
     this.child = child
-    const log = new LineBuffer(writeLines)
-    child.stderr?.on('data', (chunk: Buffer) => log.data(chunk))
-    child.stderr?.once('end', () => log.end())
+    const logBuffer = new LineBuffer(writeLines)
+    child.stderr?.on('data', (chunk: Buffer) => logBuffer.data(chunk))
+    child.stderr?.once('end', () => logBuffer.end())
     this.channel = new WorkerChannel(
       {
         // Ignore send errors. Messages to an exiting process are lost, and `ended` reports the
         // exit.
         send: (message, socket) =>
-          child.send(message, withoutServer(socket), { keepOpen: true }, () => {}),
+          child.send(message, detachFromServer(socket), { keepOpen: true }, () => {}),
         onMessage: (handler) => {
           child.on('message', (message, socket) => handler(message, socket as Socket | undefined))
         },
@@ -58,13 +58,13 @@ export class WorkerProcess<Remote extends Api<Remote>, Local extends Api<Local>>
     )
     child.on('message', () => this.watchdog.recordMessage())
     const pingTimer = setInterval(() => this.checkLiveness(), PING_INTERVAL_MS).unref()
-    this.ended = new Promise((resolve) => {
+    this.exited = new Promise((resolve) => {
       child.once('error', (error) => resolve({ reason: error.message }))
       child.once('close', (code, signal) => {
         resolve(signal === null ? { 'exit-code': code ?? 0 } : { signal, ...this.killReason })
       })
     })
-    void this.ended.finally(() => {
+    void this.exited.finally(() => {
       clearInterval(pingTimer)
       this.channel.close()
     })
@@ -81,7 +81,7 @@ export class WorkerProcess<Remote extends Api<Remote>, Local extends Api<Local>>
   /** Waits for the process to exit, and kills it after `timeoutMs`. */
   async waitForExit(timeoutMs: number): Promise<void> {
     const killTimer = setTimeout(() => this.kill(), timeoutMs)
-    await this.ended
+    await this.exited
     clearTimeout(killTimer)
   }
 
@@ -111,7 +111,7 @@ function readRunQueueMs(pid: number | undefined): number {
  * Detaches a socket from its `server` before sending it. Otherwise, when the port closes, Node
  * would ask the workers about the connection, and wait forever if they have all exited.
  */
-function withoutServer(socket: Socket | undefined): Socket | undefined {
+function detachFromServer(socket: Socket | undefined): Socket | undefined {
   return socket && Object.assign(socket, { server: undefined })
 }
 

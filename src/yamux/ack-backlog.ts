@@ -1,5 +1,5 @@
 /** A stream that is waiting to send its SYN. */
-export interface Opener {
+export interface StreamOpener {
   /** Called when the SYN backlog has a free slot. The stream should claim the slot immediately. */
   openNow(): void
 }
@@ -13,7 +13,7 @@ export interface Opener {
  */
 export class AckBacklog {
   private readonly slotsMax: number
-  private readonly waitingOpeners = new Set<Opener>()
+  private readonly waitingOpeners = new Set<StreamOpener>()
   private usedSlots = 0
 
   constructor(slotsMax: number) {
@@ -21,7 +21,7 @@ export class AckBacklog {
   }
 
   /** Takes a slot. If none is free, queues `opener` and returns false. */
-  claim(opener: Opener): boolean {
+  acquireSlot(opener: StreamOpener): boolean {
     if (this.usedSlots < this.slotsMax) {
       this.usedSlots += 1
       return true
@@ -40,11 +40,11 @@ export class AckBacklog {
   }
 
   /** Removes `opener` from the queue. */
-  remove(opener: Opener): void {
+  remove(opener: StreamOpener): void {
     this.waitingOpeners.delete(opener)
   }
 
-  has(opener: Opener): boolean {
+  has(opener: StreamOpener): boolean {
     return this.waitingOpeners.has(opener)
   }
 }

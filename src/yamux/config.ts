@@ -1,6 +1,6 @@
 import type { ReceiveBudget } from '../std/receive-budget.ts'
 import type { OverloadDetector } from './overload-detector.ts'
-import { INITIAL_FLIGHT_BYTES } from './flight-limit.ts'
+import { INITIAL_IN_FLIGHT_BYTES } from './flight-limit.ts'
 
 export interface SessionConfig {
   /**
@@ -37,14 +37,14 @@ export interface SessionConfig {
   /**
    * A human-readable name for `bufferedBytesMax`, which both peers log when the limit is exceeded.
    */
-  readonly bufferedBytesName: string
+  readonly bufferLimitName: string
   /** A limit on received but unconsumed bytes that is shared with other sessions. */
   readonly budget?: ReceiveBudget | undefined
   /**
    * Maximum number of unacknowledged SYNs. Additional streams are queued, because Go peers reset
    * streams beyond their accept backlog of 256.
    */
-  readonly unackedMax: number
+  readonly unackedStreamsMax: number
   /** Idle time before a keep-alive ping is sent. */
   readonly keepAliveIntervalMs: number
   /**
@@ -93,12 +93,12 @@ export interface SessionConfig {
 /** Defaults for all session settings except `role` and `acceptStreams`. */
 export const DEFAULT_SESSION_CONFIG: Omit<SessionConfig, 'role' | 'acceptStreams'> = {
   windowBytesMax: 16 * 1024 * 1024,
-  initialFlightBytes: INITIAL_FLIGHT_BYTES,
+  initialFlightBytes: INITIAL_IN_FLIGHT_BYTES,
   streamsMax: 10_000,
   streamIdMax: 0x7f_ff_ff_ff,
   bufferedBytesMax: 256 * 1024 * 1024,
-  bufferedBytesName: 'the 256 MiB of a listener',
-  unackedMax: 256,
+  bufferLimitName: 'the 256 MiB of a listener',
+  unackedStreamsMax: 256,
   keepAliveIntervalMs: 30_000,
   keepAliveTimeoutMs: 10_000,
   outageTimeoutMs: 0,

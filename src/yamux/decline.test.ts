@@ -4,7 +4,7 @@ import type { YamuxError } from './errors.ts'
 import { Flag, HEADER_BYTES, TypeAndFlags, writeHeader } from './frame.ts'
 import { encodeReset } from './reset-text.ts'
 import { Session } from './session.ts'
-import type { SessionHost, Stream } from './session.ts'
+import type { SessionOwner, Stream } from './session.ts'
 
 /**
  * A session whose peer is played by the test, with the frames it sends and the events of its
@@ -14,15 +14,15 @@ function opener() {
   const accepted: Stream[] = []
   const heard: string[] = []
   const sent: number[][] = []
-  const host: SessionHost = {
-    control: (...frame) => void sent.push(frame),
+  const host: SessionOwner = {
+    appendControlFrame: (...frame) => void sent.push(frame),
     data: () => {},
-    accepted: (stream) => {
+    onStreamAccepted: (stream) => {
       stream.attach(handler)
       accepted.push(stream)
     },
     peerGoAway: () => {},
-    serviceUnreachable: () => void heard.push('a stream is declined'),
+    onServiceUnreachable: () => void heard.push('a stream is declined'),
     closed: () => {},
   }
   const handler = {
@@ -88,12 +88,12 @@ test('Session: declining a stream sends exactly one RST', () => {
 /** Returns the decoded reason string of a reset that arrives in chunks of `pieceBytes`. */
 function receivedText(text: string, pieceBytes: number): string[] {
   const said: string[] = []
-  const host: SessionHost = {
-    control: () => {},
+  const host: SessionOwner = {
+    appendControlFrame: () => {},
     data: () => {},
-    accepted: (stream) => stream.reset(),
+    onStreamAccepted: (stream) => stream.reset(),
     peerGoAway: () => {},
-    serviceUnreachable: () => void said.push('unreachable'),
+    onServiceUnreachable: () => void said.push('unreachable'),
     closed: () => {},
   }
   const config = { ...DEFAULT_SESSION_CONFIG, role: 'server', acceptStreams: false } as const
@@ -132,10 +132,10 @@ test("a reset's reason string is truncated and stripped of control characters", 
 test('a reason string is sent only to a peer that supports it', () => {
   for (const peerReadsReasons of [true, false]) {
     const sent: string[] = []
-    const host: SessionHost = {
-      control: (typeAndFlags, _id, value) => void sent.push(`${typeAndFlags} ${value}`),
+    const host: SessionOwner = {
+      appendControlFrame: (typeAndFlags, _id, value) => void sent.push(`${typeAndFlags} ${value}`),
       data: (flags, _id, payload) => void sent.push(`${flags} ${String.fromCharCode(...payload)}`),
-      accepted: (stream) => {
+      onStreamAccepted: (stream) => {
         stream.attach({ data() {}, end() {}, drain() {}, reset() {} })
         stream.decline('why')
       },
@@ -163,13 +163,13 @@ test.each([
     writeHeader(bytes, 0, typeAndFlags, id, value)
     sent.push(...bytes)
   }
-  const host: SessionHost = {
-    control: header,
+  const host: SessionOwner = {
+    appendControlFrame: header,
     data: (flags, id, payload) => {
       header(flags, id, payload.length)
       sent.push(...payload)
     },
-    accepted: (stream) => {
+    onStreamAccepted: (stream) => {
       stream.attach(quiet)
       stream.write(Uint8Array.of(1))
       stream.reset('why', 11)

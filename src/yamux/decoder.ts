@@ -13,7 +13,7 @@ export type DecodedPart = 'frame' | 'payload' | 'starved'
  *
  *                  12 bytes
  *        ┌──────┐ ─────────▶ ┌───────┐ data with length > 0  ┌─────────┐
- *     ──▶│header│            │ frame │ ─────────────────────▶│ payload │──┐ until payloadLeft
+ *     ──▶│header│            │ frame │ ─────────────────────▶│ payload │──┐ until remainingPayloadBytes
  *        └──────┘ ◀───────── └───────┘                       └─────────┘◀─┘ is 0
  *            ▲      any other                                     │
  *            └────────────────────────────────────────────────────┘
@@ -30,7 +30,7 @@ export class FrameDecoder {
   /** The most recent chunk of payload. Valid after a `payload` result. */
   payload: Uint8Array = EMPTY
   /** Bytes of the current payload that have not arrived yet. */
-  payloadLeft = 0
+  remainingPayloadBytes = 0
 
   private chunk: Uint8Array = EMPTY
   private offset = 0
@@ -51,7 +51,7 @@ export class FrameDecoder {
   next(): DecodedPart {
     const available = this.chunk.length - this.offset
     if (available === 0) return this.releaseChunk()
-    if (this.payloadLeft > 0) return this.takePayload(available)
+    if (this.remainingPayloadBytes > 0) return this.takePayload(available)
     if (this.partialLength > 0 || available < HEADER_BYTES) return this.bufferHeader(available)
     this.takeHeader(this.chunk, this.offset)
     this.offset += HEADER_BYTES
@@ -59,10 +59,10 @@ export class FrameDecoder {
   }
 
   private takePayload(available: number): DecodedPart {
-    const count = Math.min(available, this.payloadLeft)
+    const count = Math.min(available, this.remainingPayloadBytes)
     this.payload = this.chunk.subarray(this.offset, this.offset + count)
     this.offset += count
-    this.payloadLeft -= count
+    this.remainingPayloadBytes -= count
     return 'payload'
   }
 
@@ -70,7 +70,7 @@ export class FrameDecoder {
     this.typeAndFlags = readUint32(bytes, offset)
     this.streamId = readUint32(bytes, offset + 4)
     this.length = readUint32(bytes, offset + 8)
-    if (this.typeAndFlags >>> 16 === FrameType.data) this.payloadLeft = this.length
+    if (this.typeAndFlags >>> 16 === FrameType.data) this.remainingPayloadBytes = this.length
   }
 
   private bufferHeader(available: number): DecodedPart {

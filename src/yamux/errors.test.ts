@@ -8,7 +8,7 @@ test('toGoAwayCode: only session-level errors map to a GoAway code, and never to
   const told = codes.filter((code) => toGoAwayCode(new YamuxError(code)) !== undefined)
   expect(told).toEqual(['protocol', 'flood', 'keep-alive-timeout'])
   for (const code of told) {
-    expect(YAMUX_ERRORS[code].ends).toBe('session')
+    expect(YAMUX_ERRORS[code].scope).toBe('session')
     expect(toGoAwayCode(new YamuxError(code))).toBeGreaterThan(0)
   }
 })

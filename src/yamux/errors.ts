@@ -2,7 +2,7 @@ import { CodedError } from '../std/errors.ts'
 import type { GoAwayCode } from './frame.ts'
 
 interface ErrorInfo {
-  readonly ends: 'stream' | 'session'
+  readonly scope: 'stream' | 'session'
   readonly text: string
   /** The GoAway code to send when this error closes the session, if any. */
   readonly goAway?: GoAwayCode
@@ -13,34 +13,34 @@ export const YAMUX_ERRORS = {
   /**
    * The peer processed nothing on the stream, so its request can be retried on another upstream.
    */
-  refused: { ends: 'stream', text: 'the peer did not accept the stream' },
+  refused: { scope: 'stream', text: 'the peer did not accept the stream' },
   /** The peer accepted the stream but processed nothing, because it cannot reach its service. */
-  declined: { ends: 'stream', text: 'the peer could not connect to its service' },
+  declined: { scope: 'stream', text: 'the peer could not connect to its service' },
   /** The peer denied the stream without processing it. Retrying, even elsewhere, will not help. */
-  forbidden: { ends: 'stream', text: 'the peer does not allow the stream' },
-  reset: { ends: 'stream', text: 'the peer reset the stream' },
+  forbidden: { scope: 'stream', text: 'the peer does not allow the stream' },
+  reset: { scope: 'stream', text: 'the peer reset the stream' },
   /**
    * The peer closed both directions gracefully. All of its bytes have arrived, and it accepts no
    * more.
    */
-  ended: { ends: 'stream', text: 'the peer ended both directions of the stream' },
-  'open-timeout': { ends: 'stream', text: 'the peer did not acknowledge the stream in time' },
-  'half-close-timeout': { ends: 'stream', text: 'the peer did not end the stream in time' },
-  'write-stalled': { ends: 'stream', text: 'the connection accepted no bytes for too long' },
-  'held-too-much': { ends: 'stream', text: 'too many received bytes were not consumed' },
-  'budget-spent': { ends: 'stream', text: 'all sessions together hold too many received bytes' },
+  ended: { scope: 'stream', text: 'the peer ended both directions of the stream' },
+  'open-timeout': { scope: 'stream', text: 'the peer did not acknowledge the stream in time' },
+  'half-close-timeout': { scope: 'stream', text: 'the peer did not end the stream in time' },
+  'write-stalled': { scope: 'stream', text: 'the connection accepted no bytes for too long' },
+  'held-too-much': { scope: 'stream', text: 'too many received bytes were not consumed' },
+  'budget-spent': { scope: 'stream', text: 'all sessions together hold too many received bytes' },
   /** The stream's session closed. `cause` is the reason. */
-  'session-lost': { ends: 'stream', text: 'the session of the stream ended' },
+  'session-lost': { scope: 'stream', text: 'the session of the stream ended' },
 
-  protocol: { ends: 'session', text: 'the peer violated the protocol', goAway: 1 },
-  flood: { ends: 'session', text: 'the peer sent too many frames without content', goAway: 1 },
-  'keep-alive-timeout': { ends: 'session', text: 'the peer does not respond', goAway: 2 },
-  'peer-go-away': { ends: 'session', text: 'the peer ended the session' },
+  protocol: { scope: 'session', text: 'the peer violated the protocol', goAway: 1 },
+  flood: { scope: 'session', text: 'the peer sent too many frames without content', goAway: 1 },
+  'keep-alive-timeout': { scope: 'session', text: 'the peer does not respond', goAway: 2 },
+  'peer-go-away': { scope: 'session', text: 'the peer ended the session' },
   /** The transport's unsent bytes exceeded the limit. */
-  'peer-stalled': { ends: 'session', text: 'the peer does not read from the connection' },
-  'connection-lost': { ends: 'session', text: 'the connection was lost' },
+  'peer-stalled': { scope: 'session', text: 'the peer does not read from the connection' },
+  'connection-lost': { scope: 'session', text: 'the connection was lost' },
   /** The session was closed locally. */
-  closed: { ends: 'session', text: 'the session was closed' },
+  closed: { scope: 'session', text: 'the session was closed' },
 } as const satisfies Record<string, ErrorInfo>
 
 export type YamuxErrorCode = keyof typeof YAMUX_ERRORS

@@ -21,7 +21,7 @@ function mostPerSecond(timesMs: readonly number[]): number {
   )
 }
 
-describe.each(GRID)('FlightLimit: at $kbits kbit/s and $rttMs ms', (shape) => {
+describe.each(GRID)('InFlightLimit: at $kbits kbit/s and $rttMs ms', (shape) => {
   test.each([
     ['one transfer', 1, false],
     ['eight transfers', 8, false],
@@ -53,7 +53,7 @@ describe.each(GRID)('FlightLimit: at $kbits kbit/s and $rttMs ms', (shape) => {
 })
 
 test.each([false, true])(
-  'FlightLimit: the in-flight byte limit adapts when the link changes (Go-like peer: %s)',
+  'InFlightLimit: the in-flight byte limit adapts when the link changes (Go-like peer: %s)',
   (goLike) => {
     const link = new SimulatedLink({ kbits: 20_000, rttMs: 40, goLike })
     for (let i = 0; i < 8; i++) link.node.pour()
@@ -109,7 +109,7 @@ function transfer({ laterRttMs, ...shape }, seed, isDirect = false) {
 const median = (values) => values.toSorted((a, b) => a - b)[values.length >> 1]
 
 test.each(Object.entries(LINKS))(
-  'FlightLimit: matches the throughput of a direct TCP flow: %s',
+  'InFlightLimit: matches the throughput of a direct TCP flow: %s',
   (_, shape) => {
     const seeds = [1, 2, 3]
     const own = seeds.map((seed) => transfer(shape, seed))
@@ -128,7 +128,7 @@ describe.each([
   { kbits: 10_000, queueMs: 100 },
   { kbits: 10_000, queueMs: 500 },
   { kbits: 4_000, queueMs: 1_000 },
-])('FlightLimit: with cross traffic in a queue of $queueMs ms', (shape) => {
+])('InFlightLimit: with cross traffic in a queue of $queueMs ms', (shape) => {
   test.each([false, true])("keeps TCP's congestion window full (Go-like peer: %s)", (goLike) => {
     const link = new SimulatedLink({ ...shape, rttMs: 30, tcp: 'cubic', goLike })
     new TcpFlow(link.node, link.agent, 'cubic').write(Infinity)
@@ -150,13 +150,13 @@ test.each([
   { kbits: 20_000, rttMs: 100, queueMs: 100 },
   { kbits: 2_000, rttMs: 40, queueMs: 100 },
   { kbits: 2_000, rttMs: 40, queueMs: 1_000 },
-])('FlightLimit: keeps the queue short on a lossless TCP link: %o', (shape) => {
+])('InFlightLimit: keeps the queue short on a lossless TCP link: %o', (shape) => {
   const { share, requestMs } = transfer(shape, 1)
   expect(share).toBeGreaterThan(0.95)
   expect(requestMs).toBeLessThan(shape.rttMs + 60)
 })
 
-test("FlightLimit: the link's queue becomes short again after cross traffic stops", () => {
+test("InFlightLimit: the link's queue becomes short again after cross traffic stops", () => {
   const link = new SimulatedLink({ kbits: 4_000, rttMs: 30, queueMs: 1_000, tcp: 'cubic' })
   new TcpFlow(link.node, link.agent, 'cubic').write(10_000_000)
   link.run(3_000)
@@ -169,7 +169,7 @@ test("FlightLimit: the link's queue becomes short again after cross traffic stop
   expect(requestMs).toBeLessThan(100)
 })
 
-test('FlightLimit: windows adapt to a growing RTT while the receiver is also sending', () => {
+test('InFlightLimit: windows adapt to a growing RTT while the receiver is also sending', () => {
   const link = new SimulatedLink({ kbits: 30_000, rttMs: 10 })
   link.node.pour()
   link.measure(2_000)
@@ -178,7 +178,7 @@ test('FlightLimit: windows adapt to a growing RTT while the receiver is also sen
   expect(link.measure(4_000).toAgent).toBeGreaterThan(0.9)
 })
 
-test('FlightLimit: windows for a Go-like peer adapt to an RTT that grew while idle', () => {
+test('InFlightLimit: windows for a Go-like peer adapt to an RTT that grew while idle', () => {
   const link = new SimulatedLink({ kbits: 30_000, rttMs: 10, goLike: true })
   link.run(1_000)
   link.node.delayMs = link.agent.delayMs = 100
@@ -188,7 +188,7 @@ test('FlightLimit: windows for a Go-like peer adapt to an RTT that grew while id
   expect(link.measure(5_000).toNode).toBeGreaterThan(0.9)
 })
 
-test("FlightLimit: a Go-like peer's queue on the return path does not starve a transfer", () => {
+test("InFlightLimit: a Go-like peer's queue on the return path does not starve a transfer", () => {
   const link = new SimulatedLink({ kbits: 2_000, rttMs: 40, goLike: true })
   link.agent.pour()
   link.run(3_000)
@@ -198,14 +198,14 @@ test("FlightLimit: a Go-like peer's queue on the return path does not starve a t
   expect(Math.min(toAgent, toNode)).toBeGreaterThan(0.4)
 })
 
-test('FlightLimit: small requests and responses trigger no pings', () => {
+test('InFlightLimit: small requests and responses trigger no pings', () => {
   const link = new SimulatedLink({ kbits: 2_000, rttMs: 40 })
   link.measure(10_000)
   // Each side sends one ping at the start to measure the link.
   expect([link.node.pingsMs, link.agent.pingsMs]).toEqual([[0], [0]])
 })
 
-test('FlightLimit: small requests that saturate the link do not starve a bulk transfer', () => {
+test('InFlightLimit: small requests that saturate the link do not starve a bulk transfer', () => {
   const link = new SimulatedLink({ kbits: 100, rttMs: 40 })
   link.node.pour()
   link.run(5_000)

@@ -1,12 +1,12 @@
 import { INITIAL_WINDOW_BYTES } from './frame.ts'
 import type { FrameWriter } from './frame.ts'
 import { LinkDelays } from './link-delays.ts'
-import type { Departure } from './link-delays.ts'
-import { Pings } from './pings.ts'
+import type { MarkerDeparture } from './link-delays.ts'
+import { PingTracker } from './pings.ts'
 import type { RoundTrip } from './pings.ts'
 
 /** A new session's in-flight limit: about TCP's initial congestion window (RFC 6928). */
-export const INITIAL_FLIGHT_BYTES = 16 * 1024
+export const INITIAL_IN_FLIGHT_BYTES = 16 * 1024
 const LIMIT_BYTES_MIN = 4 * 1024
 const LIMIT_BYTES_MAX = 64 * 1024 * 1024
 
@@ -30,8 +30,8 @@ const TARGET_DELAY_MS_MIN = 50
 const MARKER_INTERVAL_MS = 100
 
 /**
- * Token bucket that rate-limits marker pings. Including the exceptions in `markIfDue`, the rate
- * stays below 100 per second.
+ * Token bucket that rate-limits marker pings. Including the exceptions in `sendMarkerIfDue`, the
+ * rate stays below 100 per second.
  */
 const MARKERS_PER_SECOND = 70
 const MARKER_BURST = 12
@@ -40,8 +40,8 @@ const MARKER_BURST = 12
  * The base (minimum) delay is considered stale once no sample has come close to it for both this
  * duration and this many RTTs.
  */
-const BASE_AGE_MS = 10_000
-const BASE_AGE_ROUND_TRIPS = 32
+const BASE_DELAY_AGE_MS = 10_000
+const BASE_DELAY_AGE_ROUND_TRIPS = 32
 
 /**
  * After receiving this many bytes since its last ping, the session measures the RTT again, because
@@ -53,8 +53,8 @@ const UNMEASURED_BYTES_MAX = INITIAL_WINDOW_BYTES / 2
  * A marker is a ping that measures delivery. This is a snapshot of the sender's state when it was
  * sent.
  */
-interface Marker extends Departure {
-  readonly flightBytes: number
+interface Marker extends MarkerDeparture {
+  readonly inFlightBytes: number
   readonly limitBytes: number
   readonly receivedBytes: number
   readonly isFrequent: boolean
@@ -65,8 +65,8 @@ interface Marker extends Departure {
   readonly followsDrain: boolean
 }
 
-/** What FlightLimit needs from its session. */
-export interface FlightHost {
+/** What InFlightLimit needs from its session. */
+export interface InFlightLimitOwner {
   readonly writer: FrameWriter
   /** The current time, as last passed in by the session's caller. */
   readonly nowMs: number
@@ -92,13 +92,13 @@ export interface FlightHost {
  * session drains its queue and measures again. The limit also never drops below what `LinkDelays`
  * estimates that such delays require.
  */
-export class FlightLimit {
-  readonly pings: Pings<Marker>
+export class InFlightLimit {
+  readonly pings: PingTracker<Marker>
   sentBytes = 0
   deliveredBytes = 0
   /** Total payload bytes received from the peer. */
   receivedBytes = 0
-  private readonly host: FlightHost
+  private readonly host: InFlightLimitOwner
   private limitBytes: number
   /**
    * Peak bytes in flight since the base delay was last measured. A queue drain, which costs an RTT
@@ -106,8 +106,8 @@ export class FlightLimit {
    * not trigger one.
    */
   private peakBytes = 0
-  private markedBytes = 0
-  private markedReceivedBytes = 0
+  private sentBytesAtMarker = 0
+  private receivedBytesAtMarker = 0
   private readonly delays = new LinkDelays()
   private baseDelaySeenAtMs = 0
   private readonly recentQueueDelaysMs: number[] = []
@@ -127,10 +127,10 @@ export class FlightLimit {
   private hasFrameCredit = false
 
   /** An initial limit of `Infinity` disables limiting. */
-  constructor(host: FlightHost, initialBytes: number) {
+  constructor(host: InFlightLimitOwner, initialBytes: number) {
     this.host = host
     this.limitBytes = initialBytes
-    this.pings = new Pings(host.writer, host.nowMs)
+    this.pings = new PingTracker(host.writer, host.nowMs)
   }
 
   /** True if streams must wait for a pong before sending more. */
@@ -156,13 +156,13 @@ export class FlightLimit {
     if (!peerReportsClock) return Math.min(rttMs, minRttMs)
     return Math.min(
       rttMs,
-      Math.max(2 * minRttMs + this.delays.queueMs, rttMs - TARGET_DELAY_MS_MIN),
+      Math.max(2 * minRttMs + this.delays.queueDelayMs, rttMs - TARGET_DELAY_MS_MIN),
     )
   }
 
   /** True if enough data has arrived since the last ping that the RTT should be measured again. */
   get isWindowRttStale(): boolean {
-    const unmeasuredBytes = this.receivedBytes - this.markedReceivedBytes
+    const unmeasuredBytes = this.receivedBytes - this.receivedBytesAtMarker
     return this.pings.peerReportsClock && unmeasuredBytes >= UNMEASURED_BYTES_MAX
   }
 
@@ -173,24 +173,24 @@ export class FlightLimit {
   onSent(byteCount: number, isSparse: boolean): void {
     this.sentBytes += byteCount
     this.hasFrameCredit &&= isSparse
-    this.markIfDue()
+    this.sendMarkerIfDue()
   }
 
   /** Sends a marker: a ping whose pong confirms delivery of all earlier bytes. */
   sendMarker(nowMs: number): void {
     const { sentBytes, receivedBytes, limitBytes, pings } = this
-    const flightBytes = sentBytes - this.deliveredBytes
-    const isQuarter = sentBytes - this.markedBytes >= limitBytes / MARKERS_PER_LIMIT
-    const isFrequent = isQuarter && nowMs - pings.sentMs < MARKER_INTERVAL_MS
-    if (!pings.isFull) this.markedBytes = sentBytes
-    this.markedReceivedBytes = receivedBytes
+    const inFlightBytes = sentBytes - this.deliveredBytes
+    const isMarkerDueByBytes = sentBytes - this.sentBytesAtMarker >= limitBytes / MARKERS_PER_LIMIT
+    const isFrequent = isMarkerDueByBytes && nowMs - pings.sentMs < MARKER_INTERVAL_MS
+    if (!pings.isFull) this.sentBytesAtMarker = sentBytes
+    this.receivedBytesAtMarker = receivedBytes
     const followsDrain = this.phase === 'probing'
-    const previousArrival = this.delays.latest
+    const previousArrival = this.delays.latestArrival
     pings.send(
       {
         sentBytes,
         previousArrival,
-        flightBytes,
+        inFlightBytes,
         limitBytes,
         receivedBytes,
         isFrequent,
@@ -204,21 +204,21 @@ export class FlightLimit {
   onPong(value: number, peerClockMs: number, nowMs: number): void {
     const roundTrip = this.pings.onPong(value, peerClockMs, nowMs)
     if (roundTrip === undefined || this.limitBytes === Infinity) return
-    const { sentBytes, flightBytes, receivedBytes } = roundTrip.note
-    if (flightBytes === 0 && receivedBytes === this.receivedBytes) this.pings.resetMinRtt()
+    const { sentBytes, inFlightBytes, receivedBytes } = roundTrip.metadata
+    if (inFlightBytes === 0 && receivedBytes === this.receivedBytes) this.pings.resetMinRtt()
     this.deliveredBytes = sentBytes
     this.hasFrameCredit = true
-    this.adapt(roundTrip, nowMs)
+    this.adaptLimit(roundTrip, nowMs)
     if (this.phase === 'draining' && this.deliveredBytes >= this.drainTargetBytes) {
       this.phase = 'probing'
       this.sendMarker(nowMs)
-    } else if (this.phase === 'draining' && this.markedBytes < this.drainTargetBytes)
+    } else if (this.phase === 'draining' && this.sentBytesAtMarker < this.drainTargetBytes)
       this.sendMarker(nowMs)
-    else this.markIfDue()
+    else this.sendMarkerIfDue()
   }
 
-  private adapt(roundTrip: RoundTrip<Marker>, nowMs: number): void {
-    const { note: marker, rttMs } = roundTrip
+  private adaptLimit(roundTrip: RoundTrip<Marker>, nowMs: number): void {
+    const { metadata: marker, rttMs } = roundTrip
     // Pongs may be reordered, so any ping sent after the drain can serve as the base delay probe.
     const endsDrain = this.phase === 'probing' && marker.followsDrain
     if (endsDrain) {
@@ -226,21 +226,22 @@ export class FlightLimit {
       this.peakBytes = 0
     }
     // The first sample has no baseline to compare with.
-    const isFirst = this.delays.latest === undefined
-    this.delays.addSample(roundTrip, endsDrain || marker.flightBytes === 0, nowMs)
-    const { queueMs, pathMs, packetMs } = this.delays
-    const excessMs = (queueMs + this.standingQueueMs(queueMs)) / 2
-    const targetMs = Math.max(TARGET_DELAY_MS_MIN, (pathMs - packetMs) / 2)
-    const isQueueShort = queueMs < targetMs / 4
+    const isFirst = this.delays.latestArrival === undefined
+    this.delays.addSample(roundTrip, endsDrain || marker.inFlightBytes === 0, nowMs)
+    const { queueDelayMs, pathDelayMs, packetTimeMs } = this.delays
+    const excessDelayMs = (queueDelayMs + this.standingQueueMs(queueDelayMs)) / 2
+    const targetDelayMs = Math.max(TARGET_DELAY_MS_MIN, (pathDelayMs - packetTimeMs) / 2)
+    const isQueueShort = queueDelayMs < targetDelayMs / 4
     if (isQueueShort) this.baseDelaySeenAtMs = nowMs
     else if (this.phase === 'starting') this.phase = 'steady'
     if (isFirst) return
     const growth = this.phase === 'starting' ? 3 : 2
-    const targetRttMs = rttMs - excessMs + targetMs
+    const targetRttMs = rttMs - excessDelayMs + targetDelayMs
     this.resize(marker, isQueueShort ? growth : Math.min(growth, targetRttMs / rttMs))
-    const isBaseStale =
-      nowMs - this.baseDelaySeenAtMs > Math.max(BASE_AGE_MS, BASE_AGE_ROUND_TRIPS * targetRttMs)
-    if (this.phase === 'steady' && (isBaseStale || this.limitBytes <= this.peakBytes / 2)) {
+    const isBaseDelayStale =
+      nowMs - this.baseDelaySeenAtMs >
+      Math.max(BASE_DELAY_AGE_MS, BASE_DELAY_AGE_ROUND_TRIPS * targetRttMs)
+    if (this.phase === 'steady' && (isBaseDelayStale || this.limitBytes <= this.peakBytes / 2)) {
       this.phase = 'draining'
       this.drainTargetBytes = this.sentBytes
     }
@@ -251,42 +252,46 @@ export class FlightLimit {
    * out bursts. When both directions are saturated, pongs arrive in bunches and data leaves in
    * bursts, which queue briefly even on an otherwise idle link.
    */
-  private standingQueueMs(queueMs: number): number {
-    if (this.recentQueueDelaysMs.push(queueMs) > MARKERS_PER_LIMIT) this.recentQueueDelaysMs.shift()
+  private standingQueueMs(queueDelayMs: number): number {
+    if (this.recentQueueDelaysMs.push(queueDelayMs) > MARKERS_PER_LIMIT)
+      this.recentQueueDelaysMs.shift()
     return Math.min(...this.recentQueueDelaysMs)
   }
 
   /** Updates the limit by applying `gain` to the bytes that were in flight at the marker. */
-  private resize({ flightBytes, limitBytes, isFrequent }: Marker, gain: number): void {
+  private resize({ inFlightBytes, limitBytes, isFrequent }: Marker, gain: number): void {
     if (gain >= 1) {
-      const usedBytes = isFrequent && gain >= 2 ? limitBytes : Math.min(flightBytes, limitBytes)
+      const usedBytes = isFrequent && gain >= 2 ? limitBytes : Math.min(inFlightBytes, limitBytes)
       this.limitBytes = Math.max(this.limitBytes, usedBytes * gain)
     } else {
       // Light traffic says little about the link, and a single stall must not collapse the limit.
-      const floorBytes = flightBytes < limitBytes / 2 ? INITIAL_FLIGHT_BYTES : LIMIT_BYTES_MIN
-      const wantedBytes = Math.max(floorBytes, flightBytes * Math.max(gain, 1 / 4))
+      const floorBytes = inFlightBytes < limitBytes / 2 ? INITIAL_IN_FLIGHT_BYTES : LIMIT_BYTES_MIN
+      const wantedBytes = Math.max(floorBytes, inFlightBytes * Math.max(gain, 1 / 4))
       this.limitBytes = Math.min(this.limitBytes, wantedBytes)
     }
     this.limitBytes = Math.min(LIMIT_BYTES_MAX, Math.max(this.limitBytes, this.delays.neededBytes))
-    this.peakBytes = Math.max(this.peakBytes, Math.min(flightBytes, limitBytes))
+    this.peakBytes = Math.max(this.peakBytes, Math.min(inFlightBytes, limitBytes))
   }
 
-  private markIfDue(): void {
+  private sendMarkerIfDue(): void {
     const { limitBytes, pings, host } = this
-    const unmarkedBytes = this.sentBytes - this.markedBytes
-    if (unmarkedBytes < limitBytes / MARKERS_PER_LIMIT) {
-      if (unmarkedBytes < INITIAL_FLIGHT_BYTES || host.nowMs - pings.sentMs < MARKER_INTERVAL_MS)
+    const bytesSinceMarker = this.sentBytes - this.sentBytesAtMarker
+    if (bytesSinceMarker < limitBytes / MARKERS_PER_LIMIT) {
+      if (
+        bytesSinceMarker < INITIAL_IN_FLIGHT_BYTES ||
+        host.nowMs - pings.sentMs < MARKER_INTERVAL_MS
+      )
         return
       if (limitBytes === Infinity) return
     }
     if (pings.isFull) return
     const nowMs = host.clockMs()
-    const refill = ((nowMs - this.refilledAtMs) * MARKERS_PER_SECOND) / 1_000
-    this.tokens = Math.min(MARKER_BURST, this.tokens + Math.max(0, refill))
+    const refillTokens = ((nowMs - this.refilledAtMs) * MARKERS_PER_SECOND) / 1_000
+    this.tokens = Math.min(MARKER_BURST, this.tokens + Math.max(0, refillTokens))
     this.refilledAtMs = nowMs
     // Exceed the rate limit if streams are blocked and no pong is pending to unblock them. This is
     // rare, because that pong doubles the in-flight limit.
-    const isNeeded = pings.unansweredCount === 0 && unmarkedBytes >= limitBytes
+    const isNeeded = pings.unansweredCount === 0 && bytesSinceMarker >= limitBytes
     if (this.tokens < 1 && !isNeeded) return
     this.tokens -= 1
     this.sendMarker(nowMs)

@@ -39,19 +39,19 @@ export type FloodKind = keyof typeof FLOOD_LIMITS
  */
 export class FloodGuard {
   private counts: Record<FloodKind, number> = { ...ZERO_COUNTS }
-  private isClean = true
+  private hasNoCounts = true
 
   /** Counts one frame. Returns false if it exceeds the limit. */
   allow(kind: FloodKind): boolean {
-    this.isClean = false
+    this.hasNoCounts = false
     this.counts[kind] += 1
     return this.counts[kind] <= FLOOD_LIMITS[kind]
   }
 
   tick(): void {
-    if (this.isClean) return
+    if (this.hasNoCounts) return
     this.counts = { ...ZERO_COUNTS }
-    this.isClean = true
+    this.hasNoCounts = true
   }
 }
 
@@ -66,11 +66,11 @@ const LATE_FRAME_TTL_MS = 60_000
  * them before it knew, so they are not a flood. Resetting a stream adds its remaining window to the
  * allowance. Each late frame uses up its payload size, or at least one byte.
  */
-export class LateFrames {
+export class LateFrameAllowance {
   private allowanceBytes = 0
   private expiresAtMs = 0
 
-  expect(byteCount: number, nowMs: number): void {
+  addAllowance(byteCount: number, nowMs: number): void {
     if (nowMs > this.expiresAtMs) this.allowanceBytes = 0
     this.allowanceBytes += byteCount
     this.expiresAtMs = nowMs + LATE_FRAME_TTL_MS

@@ -1,5 +1,5 @@
 import { assert } from '../std/assert.ts'
-import { windowGrowth } from '../std/window-growth.ts'
+import { computeWindowGrowth } from '../std/window-growth.ts'
 import { INITIAL_WINDOW_BYTES, UINT32_MAX } from './frame.ts'
 
 /**
@@ -35,7 +35,7 @@ export class SendWindow {
 }
 
 /** What a receive window needs from its session to tune its size. */
-export interface WindowHost {
+export interface WindowOwner {
   /** The link's RTT, or 0 while unknown. */
   readonly rttMs: number
   readonly windowBytesMax: number
@@ -60,7 +60,7 @@ export interface WindowHost {
  * granting extra credit grows the window, and withholding some shrinks it.
  */
 export class ReceiveWindow {
-  private readonly host: WindowHost
+  private readonly host: WindowOwner
   private sizeBytes = INITIAL_WINDOW_BYTES
   private remainingBytes = INITIAL_WINDOW_BYTES
   private unconsumedBytes = 0
@@ -71,7 +71,7 @@ export class ReceiveWindow {
   private sampleBytes = 0
   private sampleStartMs: number | undefined
 
-  constructor(host: WindowHost) {
+  constructor(host: WindowOwner) {
     this.host = host
   }
 
@@ -133,7 +133,7 @@ export class ReceiveWindow {
     const rttMs = Math.max(host.rttMs, isLong ? LONG_STREAM_RTT_MS_MIN : 0)
     const bytesMin = INITIAL_WINDOW_BYTES
     const bytesMax = host.windowBytesMax
-    const growth = windowGrowth({ sizeBytes, bytesMin, bytesMax, bytesPerMs, rttMs })
+    const growth = computeWindowGrowth({ sizeBytes, bytesMin, bytesMax, bytesPerMs, rttMs })
     return growth !== 0 && host.growWindow(growth) ? growth : 0
   }
 }

@@ -56,7 +56,7 @@ export const UINT32_MAX = 0xff_ff_ff_ff
 /** Writes frames to the transport. Called synchronously and in frame order. Must not throw. */
 export interface FrameWriter {
   /** Writes a frame without payload. `value` is its length field. */
-  control(typeAndFlags: number, streamId: number, value: number): void
+  appendControlFrame(typeAndFlags: number, streamId: number, value: number): void
   /** Writes a data frame. It may keep a reference to `payload` until the bytes are sent. */
   data(flags: number, streamId: number, payload: Uint8Array): void
 }

@@ -37,7 +37,7 @@ const OVERLOAD_EXTRA_TIMEOUT_MS = 20_000
 export class KeepAlive {
   private readonly intervalMs: number
   private readonly timeoutMs: number
-  private readonly overload: OverloadDetector | undefined
+  private readonly overloadDetector: OverloadDetector | undefined
   /** When the last byte arrived from the peer. Initially the session's start time. */
   lastReceivedMs: number
   private lastTickMs: number
@@ -48,8 +48,13 @@ export class KeepAlive {
   /** Time since the ping, excluding time during which this process was suspended. */
   private waitedMs = 0
 
-  constructor(intervalMs: number, timeoutMs: number, nowMs: number, overload?: OverloadDetector) {
-    this.overload = overload
+  constructor(
+    intervalMs: number,
+    timeoutMs: number,
+    nowMs: number,
+    overloadDetector?: OverloadDetector,
+  ) {
+    this.overloadDetector = overloadDetector
     this.intervalMs = intervalMs
     this.timeoutMs = timeoutMs
     this.lastReceivedMs = nowMs
@@ -80,8 +85,8 @@ export class KeepAlive {
     this.lastTickMs = nowMs
     // A dead session may linger for minutes, and must not signal overload all that time.
     if (this.isDead) return 'dead'
-    if (this.isAwaitingPong || elapsedMs >= LATE_TICK_MS) this.overload?.recordSignal(nowMs)
-    const overloadLevel = this.overload?.level(nowMs) ?? 0
+    if (this.isAwaitingPong || elapsedMs >= LATE_TICK_MS) this.overloadDetector?.recordSignal(nowMs)
+    const overloadLevel = this.overloadDetector?.level(nowMs) ?? 0
     if (this.isAwaitingPong) {
       this.waitedMs += elapsedMs
       this.isDead = this.waitedMs >= this.timeoutMs + overloadLevel * OVERLOAD_EXTRA_TIMEOUT_MS

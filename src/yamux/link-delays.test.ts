@@ -7,8 +7,8 @@ import { LinkDelays } from './link-delays.ts'
 function neededAfter(firstMs, secondMs) {
   const delays = new LinkDelays()
   const answer = (sentBytes, sentMs, rttMs) => {
-    const note = { sentBytes, previousArrival: delays.latest }
-    delays.addSample({ note, rttMs, delayMs: rttMs }, sentBytes === 0, sentMs + rttMs)
+    const metadata = { sentBytes, previousArrival: delays.latestArrival }
+    delays.addSample({ metadata, rttMs, delayMs: rttMs }, sentBytes === 0, sentMs + rttMs)
   }
   answer(0, 0, firstMs)
   answer(0, 10_000, secondMs)
@@ -30,9 +30,9 @@ test.each([30, 900])(
 test('LinkDelays: per-packet delay steps on a slow link do not count as jitter', () => {
   const delays = new LinkDelays()
   const answer = (sentBytes, sentMs, arrivedMs, isProbe = false) => {
-    const note = { sentBytes, previousArrival: delays.latest }
+    const metadata = { sentBytes, previousArrival: delays.latestArrival }
     const delayMs = arrivedMs - sentMs
-    delays.addSample({ note, rttMs: delayMs + 300, delayMs }, isProbe, arrivedMs + 300)
+    delays.addSample({ metadata, rttMs: delayMs + 300, delayMs }, isProbe, arrivedMs + 300)
   }
   // At 4 bytes per millisecond, a marker arrives once its whole 1,448-byte packet has.
   const arrivalOf = (sentBytes) => 300 + Math.ceil(sentBytes / 1_448) * 362

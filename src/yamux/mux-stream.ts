@@ -4,11 +4,11 @@ import { ChunkCoalescer } from '../std/chunk-coalescer.ts'
 import type { SessionConfig } from './config.ts'
 import { YamuxError } from './errors.ts'
 import { ReceiveWindow } from './flow-control.ts'
-import type { WindowHost } from './flow-control.ts'
-import type { LateFrames } from './flood-guard.ts'
+import type { WindowOwner } from './flow-control.ts'
+import type { LateFrameAllowance } from './flood-guard.ts'
 import { Flag, RESET_CODE_BASE, TypeAndFlags, ResetReason } from './frame.ts'
 import type { FrameWriter } from './frame.ts'
-import type { Opener, AckBacklog } from './ack-backlog.ts'
+import type { StreamOpener, AckBacklog } from './ack-backlog.ts'
 import type { SendScheduler } from './send-scheduler.ts'
 import { encodeReset } from './reset-text.ts'
 import { TRANSITIONS } from './stream-state.ts'
@@ -28,31 +28,31 @@ export interface StreamWriter extends FrameWriter {
 }
 
 /** State and services shared by all streams in a session. */
-export interface StreamHost extends WindowHost {
+export interface StreamOwner extends WindowOwner {
   readonly config: SessionConfig
   readonly writer: StreamWriter
   readonly ackBacklog: AckBacklog
   readonly scheduler: SendScheduler
-  readonly lateFrames: LateFrames
+  readonly lateFrames: LateFrameAllowance
   /** The current time in milliseconds, as last passed in by the session's caller. */
   readonly nowMs: number
   /**
    * Adjusts the session's count of buffered bytes. An increase may exceed the limit and reset any
    * stream, including the calling one.
    */
-  hold(byteCount: number): void
+  trackBuffered(byteCount: number): void
   /** Reports that a stream is finished and is only waiting for its peer. */
-  finished(): void
+  onStreamFinished(): void
   /** Removes a stream that was closed or reset. */
   remove(streamId: number, wasFinished: boolean): void
 }
 
 /**
- * Frames below TINY_BYTES cost far more memory to buffer than their payload. A slow consumer gets
- * up to TINY_FRAMES_MAX of them individually, and later ones are coalesced. Coalesced bytes are
- * flushed when they fill a buffer, when the consumer catches up, or on the next tick.
+ * Frames below TINY_FRAME_BYTES cost far more memory to buffer than their payload. A slow consumer
+ * gets up to TINY_FRAMES_MAX of them individually, and later ones are coalesced. Coalesced bytes
+ * are flushed when they fill a buffer, when the consumer catches up, or on the next tick.
  */
-const TINY_BYTES = 16
+const TINY_FRAME_BYTES = 16
 const TINY_FRAMES_MAX = 1_024
 
 /**
@@ -65,11 +65,11 @@ const LATE_CONTROL_FRAMES = 4
  * The session's implementation of a stream. Both local calls and the peer's frames drive the state
  * table in stream-state.ts. StreamSender handles outgoing bytes.
  */
-export class MuxStream implements Stream, Opener, SenderStream, BufferHolder {
+export class MuxStream implements Stream, StreamOpener, SenderStream, BufferHolder {
   readonly id: number
   client = ''
   lastProgressMs = 0
-  private readonly host: StreamHost
+  private readonly host: StreamOwner
   private readonly sender: StreamSender
   private readonly receiveWindow: ReceiveWindow
   private handler: StreamHandler | undefined
@@ -90,7 +90,7 @@ export class MuxStream implements Stream, Opener, SenderStream, BufferHolder {
   private deadlineMs = Infinity
 
   /** `state` is `idle` for a stream opened locally, and `offered` for one opened by the peer. */
-  constructor(host: StreamHost, id: number, state: 'idle' | 'offered') {
+  constructor(host: StreamOwner, id: number, state: 'idle' | 'offered') {
     this.host = host
     this.id = id
     this.state = state
@@ -146,7 +146,7 @@ export class MuxStream implements Stream, Opener, SenderStream, BufferHolder {
   }
 
   writeBorrowed(bytes: Uint8Array): boolean {
-    return this.isWritable && this.sender.writeLent(bytes)
+    return this.isWritable && this.sender.writeBorrowed(bytes)
   }
 
   end(): void {
@@ -176,16 +176,16 @@ export class MuxStream implements Stream, Opener, SenderStream, BufferHolder {
   }
 
   confirm(): void {
-    if (!this.isClosed) this.host.writer.control(TypeAndFlags.windowUpdate, this.id, 0)
+    if (!this.isClosed) this.host.writer.appendControlFrame(TypeAndFlags.windowUpdate, this.id, 0)
   }
 
   consumed(byteCount: number): void {
     if (this.isClosed) return
     const credit = this.receiveWindow.consume(byteCount)
-    this.host.hold(-byteCount)
+    this.host.trackBuffered(-byteCount)
     this.renewHalfCloseTimeout()
     if (credit > 0 && this.state !== 'peerEnded') {
-      this.host.writer.control(TypeAndFlags.windowUpdate, this.id, credit)
+      this.host.writer.appendControlFrame(TypeAndFlags.windowUpdate, this.id, credit)
     }
     if (byteCount > 0 && this.bufferedBytes > 0) this.lastProgressMs = this.host.nowMs
     if (this.receiveWindow.bufferedBytes === this.coalescer?.pendingBytes) this.flushCoalesced()
@@ -219,9 +219,9 @@ export class MuxStream implements Stream, Opener, SenderStream, BufferHolder {
     this.receiveWindow.deliver(bytes.length)
     this.receivedByteCount += bytes.length
     this.renewHalfCloseTimeout()
-    this.host.hold(bytes.length)
+    this.host.trackBuffered(bytes.length)
     if (this.isClosed) return
-    if (isBehind) this.coalescer ??= new ChunkCoalescer(TINY_BYTES, TINY_FRAMES_MAX)
+    if (isBehind) this.coalescer ??= new ChunkCoalescer(TINY_FRAME_BYTES, TINY_FRAMES_MAX)
     const { coalescer } = this
     const chunk = coalescer === undefined ? bytes : coalescer.add(bytes, isBehind)
     if (chunk !== undefined || coalescer?.isFull === true) this.flushCoalesced()
@@ -229,7 +229,7 @@ export class MuxStream implements Stream, Opener, SenderStream, BufferHolder {
   }
 
   /** Handles a zero-credit window update (a confirmation). Returns false if it is a duplicate. */
-  peerConfirmed(): boolean {
+  onPeerConfirmed(): boolean {
     if (this.hasConfirmed) return false
     this.hasConfirmed = true
     this.handler?.confirmed?.()
@@ -243,12 +243,12 @@ export class MuxStream implements Stream, Opener, SenderStream, BufferHolder {
   }
 
   /** Handles the peer's FIN. Returns false if it is a duplicate. */
-  peerFin(): boolean {
+  onPeerFin(): boolean {
     this.flushCoalesced()
     if (this.isClosed) return true
-    const next = TRANSITIONS[this.state].peerFin
-    if (next === 'violation') return false
-    if (next === 'closed') this.close('peerFin')
+    const nextState = TRANSITIONS[this.state].peerFin
+    if (nextState === 'violation') return false
+    if (nextState === 'closed') this.close('peerFin')
     else this.transition('peerFin')
     this.handler?.end()
     if (this.host.config.peerHalfCloses !== false || this.isClosed) return true
@@ -261,7 +261,7 @@ export class MuxStream implements Stream, Opener, SenderStream, BufferHolder {
   }
 
   /** Handles the peer's RST. `hasAck` means that the frame also carried an ACK. */
-  peerRst(hasAck: boolean, reason: number, text?: string): void {
+  onPeerRst(hasAck: boolean, reason: number, text?: string): void {
     this.flushCoalesced()
     if (this.isClosed) return
     const wasAccepted = hasAck || !this.hasSlot
@@ -279,7 +279,7 @@ export class MuxStream implements Stream, Opener, SenderStream, BufferHolder {
     if (this.state !== 'offered') return
     assert(this.handler !== undefined, 'an accepted stream must have a handler')
     this.transition('ackSent')
-    this.host.writer.control(TypeAndFlags.ack, this.id, 0)
+    this.host.writer.appendControlFrame(TypeAndFlags.ack, this.id, 0)
   }
 
   /** Resets the stream because of a local error, and notifies the handler. */
@@ -292,7 +292,7 @@ export class MuxStream implements Stream, Opener, SenderStream, BufferHolder {
 
   evict(limit: 'own' | 'budget'): void {
     const code = limit === 'own' ? 'held-too-much' : 'budget-spent'
-    const name = limit === 'own' ? this.host.config.bufferedBytesName : 'limits.max_buffered_bytes'
+    const name = limit === 'own' ? this.host.config.bufferLimitName : 'limits.max_buffered_bytes'
     this.fail(new YamuxError(code, `unread bytes exceed ${name}`, { client: this.client }))
   }
 
@@ -303,7 +303,7 @@ export class MuxStream implements Stream, Opener, SenderStream, BufferHolder {
     this.handler?.reset(error)
   }
 
-  silent(error: YamuxError): void {
+  onUnresponsive(error: YamuxError): void {
     if (!this.isClosed) this.handler?.onUnresponsive?.(error)
   }
 
@@ -341,7 +341,7 @@ export class MuxStream implements Stream, Opener, SenderStream, BufferHolder {
   /** Sends FIN in its own frame, because Go peers process a data frame's FIN before its payload. */
   sendFin(): void {
     if (this.state === 'idle') this.sendSyn()
-    this.host.writer.control(TypeAndFlags.fin, this.id, 0)
+    this.host.writer.appendControlFrame(TypeAndFlags.fin, this.id, 0)
     if (TRANSITIONS[this.state].finSent === 'closed') {
       this.close('finSent')
     } else {
@@ -355,7 +355,7 @@ export class MuxStream implements Stream, Opener, SenderStream, BufferHolder {
     this.handler?.drain()
   }
 
-  stalled(): void {
+  onStalled(): void {
     this.fail(new YamuxError('write-stalled'))
   }
 
@@ -374,13 +374,14 @@ export class MuxStream implements Stream, Opener, SenderStream, BufferHolder {
 
   private sendSyn(): void {
     this.transition('synSent')
-    this.host.writer.control(TypeAndFlags.syn, this.id, 0)
+    this.host.writer.appendControlFrame(TypeAndFlags.syn, this.id, 0)
   }
 
   private sendRst(reason: number = ResetReason.none, text = ''): void {
     const { writer } = this.host
     if (this.state === 'idle') return
-    if (text === '' || !this.peerReadsReasons) writer.control(TypeAndFlags.rst, this.id, reason)
+    if (text === '' || !this.peerReadsReasons)
+      writer.appendControlFrame(TypeAndFlags.rst, this.id, reason)
     else writer.data(Flag.rst, this.id, encodeReset(reason, text))
   }
 
@@ -405,7 +406,7 @@ export class MuxStream implements Stream, Opener, SenderStream, BufferHolder {
   private markFinished(): void {
     if (this.isFinished || this.isClosed) return
     this.isFinished = true
-    this.host.finished()
+    this.host.onStreamFinished()
     this.renewHalfCloseTimeout()
   }
 
@@ -413,7 +414,7 @@ export class MuxStream implements Stream, Opener, SenderStream, BufferHolder {
     if (this.deadlineMs === Infinity) {
       this.deadlineMs = this.host.nowMs + this.host.config.openTimeoutMs
     }
-    this.hasSlot ||= this.host.ackBacklog.claim(this)
+    this.hasSlot ||= this.host.ackBacklog.acquireSlot(this)
     return this.hasSlot
   }
 
@@ -434,12 +435,12 @@ export class MuxStream implements Stream, Opener, SenderStream, BufferHolder {
   }
 
   private transition(event: StreamEvent): void {
-    const next = TRANSITIONS[this.state][event]
+    const nextState = TRANSITIONS[this.state][event]
     assert(
-      next !== 'never' && next !== 'violation',
+      nextState !== 'never' && nextState !== 'violation',
       `invalid event ${event} in stream state ${this.state}`,
     )
-    this.state = next
+    this.state = nextState
   }
 
   /**
@@ -448,10 +449,10 @@ export class MuxStream implements Stream, Opener, SenderStream, BufferHolder {
    */
   private close(event: StreamEvent): void {
     const lateBytes = event === 'aborted' && !this.peerEnded ? this.receiveWindow.availableBytes : 0
-    this.host.lateFrames.expect(lateBytes + LATE_CONTROL_FRAMES, this.host.nowMs)
+    this.host.lateFrames.addAllowance(lateBytes + LATE_CONTROL_FRAMES, this.host.nowMs)
     this.transition(event)
     this.sender.abandon()
-    this.host.hold(-this.receiveWindow.bufferedBytes)
+    this.host.trackBuffered(-this.receiveWindow.bufferedBytes)
     if (this.receiveWindow.grownBytes > 0) this.host.growWindow(-this.receiveWindow.grownBytes)
     this.host.remove(this.id, this.isFinished)
     this.host.ackBacklog.remove(this)

@@ -36,7 +36,7 @@ function silentWithStream() {
 
 test('an unresponsive session opens no new streams, and keeps existing streams until the outage timeout', () => {
   const { world, events } = silentWithStream()
-  expect([world.told, world.session.canOpen]).toEqual([['silent'], false])
+  expect([world.told, world.session.canOpenStream]).toEqual([['silent'], false])
   expect(world.takeSent().at(-1)).toBe('Ping|SYN 0 1')
   world.pass(KEPT_MS - 1_000)
   expect([events, world.ends]).toEqual([[], []])
@@ -48,9 +48,13 @@ test('an unresponsive session opens no new streams, and keeps existing streams u
 test('an outage ends only when the ping reply arrives, so a GoAway sent during the outage is processed first', () => {
   const { world, events } = silentWithStream()
   world.peer('Data 2 late', `Ping|ACK 0 ${2 ** 31 + 1}`)
-  expect([events, world.told, world.session.canOpen]).toEqual([['data late'], ['silent'], false])
+  expect([events, world.told, world.session.canOpenStream]).toEqual([
+    ['data late'],
+    ['silent'],
+    false,
+  ])
   world.peer(PONG, PONG)
-  expect([world.told, world.session.canOpen]).toEqual([['silent', 'resumed'], true])
+  expect([world.told, world.session.canOpenStream]).toEqual([['silent', 'resumed'], true])
 })
 
 test('the outage timeout restarts for each outage', () => {
@@ -86,7 +90,7 @@ test.each([
   expect([world.told, world.ends]).toEqual([[], ['keep-alive-timeout']])
 })
 
-test('an unresponsive session closes when its last stream closes, or when endAtSilence() is called', () => {
+test('an unresponsive session closes when its last stream closes, or when closeWhenUnresponsive() is called', () => {
   const [first, second] = [silentWithStream(), silentWithStream()]
   first.stream.reset()
   first.world.pass(1_000)

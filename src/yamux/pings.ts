@@ -16,7 +16,7 @@ const UNANSWERED_MAX = 32
 /** The measurements from an answered ping. */
 export interface RoundTrip<Note> {
   /** The caller's data that was stored with the ping. */
-  readonly note: Note
+  readonly metadata: Note
   readonly rttMs: number
   /**
    * The one-way delay to the peer, plus an unknown clock offset. If the peer does not report its
@@ -26,7 +26,7 @@ export interface RoundTrip<Note> {
 }
 
 /** Sends and answers a session's pings, and tracks the RTT. */
-export class Pings<Note> {
+export class PingTracker<Note> {
   /** The most recent RTT, or undefined before the first pong. */
   rttMs: number | undefined
   /** The exponentially weighted moving average of the RTT (RFC 6298 §2). */
@@ -42,7 +42,7 @@ export class Pings<Note> {
   sentMs: number
   private readonly writer: FrameWriter
   private readonly startMs: number
-  private readonly unansweredPings: { value: number; sentMs: number; note: Note }[] = []
+  private readonly unansweredPings: { value: number; sentMs: number; metadata: Note }[] = []
   private value = CLOCK_REQUEST_BIT
   private lastPongMs = -Infinity
 
@@ -65,20 +65,20 @@ export class Pings<Note> {
     return Math.max(this.unansweredPings[0]?.sentMs ?? Infinity, this.lastPongMs)
   }
 
-  send(note: Note, nowMs: number): void {
+  send(metadata: Note, nowMs: number): void {
     this.sentMs = nowMs
     if (!this.isFull) {
       this.value = ((this.value + 1) | CLOCK_REQUEST_BIT) >>> 0
-      this.unansweredPings.push({ value: this.value, sentMs: nowMs, note })
+      this.unansweredPings.push({ value: this.value, sentMs: nowMs, metadata })
     }
-    this.writer.control(TypeAndFlags.ping, 0, this.value)
+    this.writer.appendControlFrame(TypeAndFlags.ping, 0, this.value)
   }
 
   /** Answers a ping from the peer. */
   sendPong(value: number, nowMs: number): void {
-    const clock =
+    const clockValue =
       value < CLOCK_REQUEST_BIT ? 0 : 1 + (Math.floor(nowMs - this.startMs) % UINT32_MAX)
-    this.writer.control(TypeAndFlags.pong, clock, value)
+    this.writer.appendControlFrame(TypeAndFlags.pong, clockValue, value)
   }
 
   /**
@@ -105,6 +105,6 @@ export class Pings<Note> {
     this.lastPongMs = nowMs
     this.peerReportsClock = peerClockMs !== 0
     const delayMs = this.peerReportsClock ? peerClockMs - ping.sentMs : rttMs
-    return { note: ping.note, rttMs, delayMs }
+    return { metadata: ping.metadata, rttMs, delayMs }
   }
 }

@@ -10,7 +10,7 @@ export function encodeReset(reason: number, text: string): Uint8Array {
 }
 
 /** Collects the payload of an RST data frame, which may arrive in chunks. */
-export class ResetText<Target> {
+export class ResetTextReader<Target> {
   /** The stream to reset once the payload is complete. */
   readonly target: Target
   reason: number | undefined

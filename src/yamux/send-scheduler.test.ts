@@ -13,7 +13,7 @@ function sender(line: SendScheduler, log: string[], name: string, turns: number)
       left -= 1
       if (left > 0) line.enqueue(self)
     },
-    stalled: () => log.push(`${name} stalled`),
+    onStalled: () => log.push(`${name} stalled`),
   }
   line.enqueue(self)
   return self
@@ -41,7 +41,7 @@ test('SendScheduler: transport backpressure pauses round-robin sending, which la
       log.push('full')
       line.setCongested(true, 0)
     },
-    stalled: () => undefined,
+    onStalled: () => undefined,
   }
   line.enqueue(full)
   sender(line, log, 'c', 1)
@@ -62,7 +62,7 @@ test('SendScheduler: clearing congestion from inside sendNextFrame does not re-e
       line.setCongested(false, 0)
       log.push('out')
     },
-    stalled: () => undefined,
+    onStalled: () => undefined,
   }
   line.enqueue(nested)
   sender(line, log, 'b', 1)

@@ -1,11 +1,11 @@
-import type { FlightLimit } from './flight-limit.ts'
+import type { InFlightLimit } from './flight-limit.ts'
 
 /** A stream that is waiting to send. */
 export interface Sender {
   /** Sends one frame, and rejoins the queue if there is more to send. */
   sendNextFrame(): void
   /** Called when the connection has made no progress for too long. */
-  stalled(): void
+  onStalled(): void
 }
 
 /**
@@ -20,7 +20,7 @@ export interface Sender {
  * link is free and no other stream is waiting, a stream may send immediately.
  */
 export class SendScheduler {
-  readonly flight: FlightLimit
+  readonly inFlightLimit: InFlightLimit
   private readonly queue = new Set<Sender>()
   private readonly stallTimeoutMs: number
   private congested = false
@@ -28,8 +28,8 @@ export class SendScheduler {
   /** When the congested transport last accepted bytes. */
   private lastProgressMs = 0
 
-  constructor(flight: FlightLimit, stallTimeoutMs: number) {
-    this.flight = flight
+  constructor(inFlightLimit: InFlightLimit, stallTimeoutMs: number) {
+    this.inFlightLimit = inFlightLimit
     this.stallTimeoutMs = stallTimeoutMs
   }
 
@@ -40,7 +40,7 @@ export class SendScheduler {
 
   /** True if the transport is full or the in-flight limit is reached. */
   get isFull(): boolean {
-    return this.congested || this.flight.isReached
+    return this.congested || this.inFlightLimit.isReached
   }
 
   /** True if a stream must queue, because the link is full or other streams are waiting. */
@@ -64,10 +64,10 @@ export class SendScheduler {
    * Sets whether the transport is congested. Calling it with `true` again reports that the
    * transport has made progress, which restarts the stall timeout.
    */
-  setCongested(congested: boolean, nowMs: number): void {
-    this.congested = congested
+  setCongested(isCongested: boolean, nowMs: number): void {
+    this.congested = isCongested
     this.lastProgressMs = nowMs
-    if (!congested) this.run()
+    if (!isCongested) this.run()
   }
 
   /**
@@ -75,10 +75,10 @@ export class SendScheduler {
    * timeout.
    */
   tick(nowMs: number): void {
-    const { congested, flight } = this
-    const sinceMs = congested ? this.lastProgressMs : flight.pings.awaitedSinceMs
+    const { congested: isCongested, inFlightLimit } = this
+    const sinceMs = isCongested ? this.lastProgressMs : inFlightLimit.pings.awaitedSinceMs
     if (!this.isFull || nowMs - sinceMs < this.stallTimeoutMs) return
-    for (const sender of this.queue) sender.stalled()
+    for (const sender of this.queue) sender.onStalled()
   }
 
   /** Serves the waiting streams until the link is full. */

@@ -10,7 +10,7 @@ test('Session: streamsMax counts streams opened by either side', () => {
   const world = new World({ streamsMax: 2 })
   world.peer('WindowUpdate|SYN 1 0')
   const [own] = world.open()
-  expect(world.session.canOpen).toBe(false)
+  expect(world.session.canOpenStream).toBe(false)
   world.takeSent()
   world.peer('WindowUpdate|SYN 3 0')
   expect(world.takeSent()).toEqual(['WindowUpdate|RST 3 0'])
@@ -22,7 +22,7 @@ test('Session: streamsMax counts streams opened by either side', () => {
 test('Session: above the buffered byte limit, evicts a stream of the client with the most buffered bytes', () => {
   const world = new World({
     bufferedBytesMax: 1_000,
-    bufferedBytesName: 'x',
+    bufferLimitName: 'x',
     peerReadsReasons: true,
   })
   const [[first, firstEvents], [second, secondEvents]] = [world.openAcked(), world.openAcked()]

@@ -7,7 +7,7 @@ import type { YamuxError } from './errors.ts'
 import { FLOOD_LIMITS } from './flood-guard.ts'
 import { HEADER_BYTES, INITIAL_WINDOW_BYTES, writeHeader } from './frame.ts'
 import { Session } from './session.ts'
-import type { SessionHost, Stream, StreamHandler } from './session.ts'
+import type { SessionOwner, Stream, StreamHandler } from './session.ts'
 import { repetitions } from '../../test/support/repetitions.ts'
 
 /*
@@ -126,7 +126,7 @@ class User implements StreamHandler {
 }
 
 /** One session, its outgoing pipe, and its users by stream id. */
-class Side implements SessionHost {
+class Side implements SessionOwner {
   readonly name: string
   readonly peerName: string
   readonly session: Session
@@ -148,7 +148,11 @@ class Side implements SessionHost {
     this.random = random
     this.capacityBytes = 1_000 + randomBelow(random, 400_000)
     const initialFlightBytes = random() < 0.3 ? Infinity : 16_384
-    const limits = { unackedMax: 1 + randomBelow(random, 4), streamsMax: 12, acceptStreams: true }
+    const limits = {
+      unackedStreamsMax: 1 + randomBelow(random, 4),
+      streamsMax: 12,
+      acceptStreams: true,
+    }
     this.session = new Session(
       { ...DEFAULT_SESSION_CONFIG, ...limits, initialFlightBytes, role },
       this,
@@ -173,7 +177,7 @@ class Side implements SessionHost {
     if (this.chance(0.7)) user.write()
   }
 
-  control(typeAndFlags: number, streamId: number, value: number): void {
+  appendControlFrame(typeAndFlags: number, streamId: number, value: number): void {
     if (typeAndFlags >>> 16 === 1) this.onlooker?.grant(streamId, value)
     this.put(typeAndFlags, streamId, value)
   }
@@ -189,7 +193,7 @@ class Side implements SessionHost {
     }
   }
 
-  accepted(stream: Stream): void {
+  onStreamAccepted(stream: Stream): void {
     const user = new User(this)
     user.stream = stream
     this.users.set(stream.id, user)

@@ -71,7 +71,7 @@ test('accept: accepting a stream sends exactly one ACK', () => {
 
 test('accept: bytes written inside `accepted` are sent after the ACK', () => {
   const world = new World()
-  world.accepted = (stream) => {
+  world.onStreamAccepted = (stream) => {
     stream.attach(new Recorder())
     stream.write(bytesOf('hello'))
     stream.end()
@@ -82,14 +82,14 @@ test('accept: bytes written inside `accepted` are sent after the ACK', () => {
 
 test('accept: resetting the stream inside `accepted` sends RST and no ACK', () => {
   const world = new World()
-  world.accepted = (stream) => stream.reset()
+  world.onStreamAccepted = (stream) => stream.reset()
   world.peer('Data|SYN|FIN 1 hello')
   expect(world.takeSent()).toEqual(['WindowUpdate|RST 1 0'])
   expect(world.session.streamCount).toBe(0)
 })
 
 test('data that arrives before the ACK is delivered and counts as an implicit ACK', () => {
-  const world = new World({ unackedMax: 1 })
+  const world = new World({ unackedStreamsMax: 1 })
   const [first, events] = world.open()
   const [second] = world.open()
   first.write(bytesOf('one'))
@@ -118,7 +118,7 @@ test('with 256 unacknowledged SYNs, the next stream waits for an ACK and buffers
 })
 
 test('a stream queued behind the SYN backlog gets a `drain` event once it opens', () => {
-  const world = new World({ unackedMax: 1 })
+  const world = new World({ unackedStreamsMax: 1 })
   world.open()[0].write(bytesOf('x'))
   const [waiting, events] = world.open()
   waiting.write(bytesOf('y'))
@@ -127,7 +127,7 @@ test('a stream queued behind the SYN backlog gets a `drain` event once it opens'
 })
 
 test('a queued stream that is reset does not take a slot in the SYN backlog', () => {
-  const world = new World({ unackedMax: 1 })
+  const world = new World({ unackedStreamsMax: 1 })
   world.open()[0].flushOpen()
   const [waiting] = world.open()
   waiting.flushOpen()
@@ -142,7 +142,7 @@ test.each([
   ['un-ACKed', 2],
   ['waiting', 4],
 ])('SYN timeout: a stream that stays %s is reset after 75 s', (_, id) => {
-  const world = new World({ unackedMax: 1 })
+  const world = new World({ unackedStreamsMax: 1 })
   const [first, firstEvents] = world.open()
   const [second, secondEvents] = world.open()
   first.flushOpen()
@@ -179,7 +179,7 @@ class ViewSlicing extends Uint8Array<ArrayBuffer> {
   }
 }
 
-test('writeLent: copies the borrowed bytes if the send window is too small to send them immediately', () => {
+test('writeBorrowed: copies the borrowed bytes if the send window is too small to send them immediately', () => {
   const world = new World()
   const [stream] = world.openAcked()
   stream.write(windowful)
@@ -561,11 +561,9 @@ test('after a normal GoAway from the peer, existing streams continue and streams
   const [, unsent] = world.open()
   world.peer('GoAway 0 0', 'GoAway 0 0', 'Data 2 alive')
   expect(world.session.open(new Recorder(), 0)).toBeUndefined()
-  expect([world.session.canOpen, world.session.hasReceivedGoAway, world.peerGoAways]).toEqual([
-    false,
-    true,
-    1,
-  ])
+  expect([world.session.canOpenStream, world.session.hasReceivedGoAway, world.peerGoAways]).toEqual(
+    [false, true, 1],
+  )
   expect([events, unsent]).toEqual([['data alive'], ['refused']])
   expect(stream.write(bytesOf('x'))).toBe(true)
 })
@@ -605,9 +603,9 @@ test('a write stall timeout resets only the streams with unsent bytes', () => {
 test('stream IDs are never reused, and open() stops creating streams at streamIdMax', () => {
   const world = new World({ streamIdMax: 5 })
   world.open()[0].reset()
-  expect(world.session.canOpen).toBe(true)
+  expect(world.session.canOpenStream).toBe(true)
   expect(world.open()[0].id).toBe(4)
-  expect(world.session.canOpen).toBe(false)
+  expect(world.session.canOpenStream).toBe(false)
 })
 
 test.each([0x1_00_00_00, 0x4_00_00, 0xff_ff_ff_ff])(
@@ -690,7 +688,7 @@ test('asserts on misuse: writing after end, or accepting without a handler', () 
   const [stream] = world.openAcked()
   stream.end()
   expect(() => stream.write(bytesOf('x'))).toThrow('must not be called after end')
-  world.accepted = () => undefined
+  world.onStreamAccepted = () => undefined
   expect(() => world.peer('WindowUpdate|SYN 1 0')).toThrow('accepted stream must have a handler')
 })
 
@@ -710,7 +708,7 @@ test('malicious input never throws, and the session closes at most once', () => 
   const input = fc.array(fc.oneof({ arbitrary: frame, weight: 5 }, junk), { maxLength: 60 })
   fc.assert(
     fc.property(input, (frames) => {
-      const world = new World({ unackedMax: 2, streamsMax: 5 })
+      const world = new World({ unackedStreamsMax: 2, streamsMax: 5 })
       for (let i = 0; i < 3; i++) world.open()[0].write(bytesOf('hello'))
       world.peer(...frames)
       expect(world.ends.length).toBe(world.session.isClosed ? 1 : 0)

@@ -15,21 +15,21 @@ import {
 } from './frame.ts'
 import { KeepAlive } from './keep-alive.ts'
 import type { MuxStream, StreamWriter } from './mux-stream.ts'
-import { ResetText } from './reset-text.ts'
+import { ResetTextReader } from './reset-text.ts'
 import { StreamSet } from './stream-set.ts'
 import type { Stream, StreamHandler } from './stream.ts'
 
 /** Callbacks from a session to its owner. They are called synchronously and must not throw. */
-export interface SessionHost extends StreamWriter {
+export interface SessionOwner extends StreamWriter {
   /** Called when the peer opens a stream. Attach a handler or reset the stream before returning. */
-  accepted(stream: Stream): void
+  onStreamAccepted(stream: Stream): void
   /** Called at most once, when the peer stops accepting new streams. Open streams continue. */
   peerGoAway(): void
   /**
    * Called when the peer declines a stream because its service is unreachable, before the stream's
    * handler is notified.
    */
-  serviceUnreachable?(): void
+  onServiceUnreachable?(): void
   /**
    * Called when the peer becomes unresponsive and the session keeps its streams open. The streams'
    * handlers are notified first.
@@ -39,7 +39,7 @@ export interface SessionHost extends StreamWriter {
    * Called when an unresponsive peer recovers. Any GoAway that it sent during the outage is handled
    * first.
    */
-  resumed?(): void
+  onResumed?(): void
   /**
    * The final callback, called exactly once when the session closes, after all stream handlers have
    * been notified.
@@ -64,7 +64,7 @@ const RECOVERY_GRACE_MS = 10_000
  *
  *     receive ──▶ FrameDecoder ──▶ Session ──▶ MuxStream ──▶ StreamHandler
  *                                     │            │
- *     tick ─▶ KeepAlive, deadlines ───┴────────────┴──▶ SessionHost (control, data)
+ *     tick ─▶ KeepAlive, deadlines ───┴────────────┴──▶ SessionOwner (control, data)
  *
  * Protocol errors from the peer end a stream or the session, and never throw.
  *
@@ -81,7 +81,7 @@ const RECOVERY_GRACE_MS = 10_000
  * session.
  */
 export class Session {
-  private readonly host: SessionHost
+  private readonly host: SessionOwner
   private readonly streams: StreamSet
   private readonly decoder = new FrameDecoder()
   private readonly keepAlive: KeepAlive
@@ -90,22 +90,22 @@ export class Session {
   /** The stream that receives the current payload, or undefined if the payload is dropped. */
   private receivingStream: MuxStream | undefined
   /** An RST whose reason string is still arriving. The stream is reset once it is complete. */
-  private pendingReset: ResetText<{ stream: MuxStream; hasAnswered: boolean }> | undefined
+  private pendingReset: ResetTextReader<{ stream: MuxStream; hasAck: boolean }> | undefined
   private isReceiving = false
   private hasClosed = false
   private isPeerGoingAway = false
   private isGoingAway = false
-  private isRefusing = false
-  private hasReceived = false
+  private isRefusingStreams = false
+  private hasReceivedData = false
   private outageTimeoutMs: number
   /** When the peer became unresponsive. Undefined while it is responsive. */
   private unresponsiveSinceMs: number | undefined
-  private resumedMs = Number.NEGATIVE_INFINITY
+  private resumedAtMs = Number.NEGATIVE_INFINITY
   private readonly rttIntervalMs: number
   /** Total bytes sent as of the last tick. */
   private sentBytesAtLastTick = 0
 
-  constructor(config: SessionConfig, host: SessionHost, nowMs: number) {
+  constructor(config: SessionConfig, host: SessionOwner, nowMs: number) {
     assert(
       config.windowBytesMax >= INITIAL_WINDOW_BYTES,
       'windowBytesMax must be at least the initial window size',
@@ -115,20 +115,20 @@ export class Session {
     this.outageTimeoutMs = config.outageTimeoutMs
     this.rttIntervalMs = config.rttIntervalMs ?? Number.POSITIVE_INFINITY
     this.streams = new StreamSet(config, host, nowMs)
-    const { keepAliveIntervalMs, keepAliveTimeoutMs, overload } = config
-    this.keepAlive = new KeepAlive(keepAliveIntervalMs, keepAliveTimeoutMs, nowMs, overload)
+    const { keepAliveIntervalMs, keepAliveTimeoutMs, overload: overloadDetector } = config
+    this.keepAlive = new KeepAlive(keepAliveIntervalMs, keepAliveTimeoutMs, nowMs, overloadDetector)
     // Ping before any data is sent, to measure the idle link.
-    if (config.rttIntervalMs !== undefined) this.streams.flight.sendMarker(nowMs)
+    if (config.rttIntervalMs !== undefined) this.streams.inFlightLimit.sendMarker(nowMs)
   }
 
   /** The most recent RTT, or undefined before the first pong. */
   get rttMs(): number | undefined {
-    return this.streams.flight.pings.rttMs
+    return this.streams.inFlightLimit.pings.rttMs
   }
 
   /** The exponentially weighted moving average of the RTT. */
   get smoothedRttMs(): number | undefined {
-    return this.streams.flight.pings.smoothedRttMs
+    return this.streams.inFlightLimit.pings.smoothedRttMs
   }
 
   /** When the last byte arrived from the peer. */
@@ -147,9 +147,9 @@ export class Session {
   }
 
   /** True if `open` would currently return a stream. */
-  get canOpen(): boolean {
+  get canOpenStream(): boolean {
     const isUsable = !this.hasClosed && !this.isPeerGoingAway && !this.isUnresponsive
-    return isUsable && !this.streams.isFull && this.streams.hasIds
+    return isUsable && !this.streams.isFull && this.streams.hasFreeIds
   }
 
   /** True while the peer is unresponsive. Stays true if the session closes during the outage. */
@@ -172,19 +172,20 @@ export class Session {
    */
   receive(bytes: Uint8Array, nowMs: number): void {
     if (this.hasClosed) return
-    const isShort = bytes.length < HEADER_BYTES && bytes.length !== this.decoder.payloadLeft
+    const isShort =
+      bytes.length < HEADER_BYTES && bytes.length !== this.decoder.remainingPayloadBytes
     if (isShort && !this.checkFloodLimit(this.isReadingPayload ? 'shortRead' : 'idleShortRead'))
       return
     assert(!this.isReceiving, 'receive must not be called reentrantly')
     this.isReceiving = true
     this.streams.nowMs = nowMs
     this.keepAlive.onReceived(nowMs)
-    this.hasReceived = true
+    this.hasReceivedData = true
     this.decoder.push(bytes)
     while (!this.hasClosed) {
-      const part = this.decoder.next()
-      if (part === 'starved') break
-      if (part === 'frame') this.onFrame()
+      const decodedPart = this.decoder.next()
+      if (decodedPart === 'starved') break
+      if (decodedPart === 'frame') this.onFrame()
       else this.onPayload()
     }
     this.isReceiving = false
@@ -195,7 +196,7 @@ export class Session {
     if (this.hasClosed) return
     this.streams.nowMs = nowMs
     this.floodGuard.tick()
-    const { sentBytes, pings, isWindowRttStale } = this.streams.flight
+    const { sentBytes, pings, isWindowRttStale } = this.streams.inFlightLimit
     this.keepAlive.onSent(sentBytes > this.sentBytesAtLastTick ? nowMs : pings.sentMs)
     this.sentBytesAtLastTick = sentBytes
     const action = this.keepAlive.tick(nowMs)
@@ -208,8 +209,8 @@ export class Session {
     }
     if (this.hasClosed) return
     const isRttDue = isWindowRttStale || nowMs - pings.sentMs >= this.rttIntervalMs
-    if (action === 'ping' || isRttDue) this.streams.flight.sendMarker(nowMs)
-    const hasDeadlines = !this.isUnresponsive && nowMs - this.resumedMs >= RECOVERY_GRACE_MS
+    if (action === 'ping' || isRttDue) this.streams.inFlightLimit.sendMarker(nowMs)
+    const hasDeadlines = !this.isUnresponsive && nowMs - this.resumedAtMs >= RECOVERY_GRACE_MS
     if (this.streams.size > 0) this.streams.tick(nowMs, hasDeadlines)
   }
 
@@ -219,15 +220,15 @@ export class Session {
    */
   markUnresponsive(cause: YamuxError, nowMs: number): void {
     if (this.hasClosed || this.isUnresponsive) return
-    if (this.outageTimeoutMs === 0 || !this.hasReceived) return this.fail(cause)
+    if (this.outageTimeoutMs === 0 || !this.hasReceivedData) return this.fail(cause)
     this.unresponsiveSinceMs = nowMs
-    this.streams.abortIdle(new YamuxError('refused', undefined, { cause }))
+    this.streams.abortIdleStreams(new YamuxError('refused', undefined, { cause }))
     this.streams.notifyUnresponsive(new YamuxError('session-lost', undefined, { cause }))
     if (this.hasClosed || this.streams.size === 0) {
       this.unresponsiveSinceMs = undefined
       return this.fail(cause)
     }
-    this.host.control(TypeAndFlags.ping, 0, OUTAGE_PING)
+    this.host.appendControlFrame(TypeAndFlags.ping, 0, OUTAGE_PING)
     this.host.onUnresponsive?.(cause)
   }
 
@@ -241,10 +242,11 @@ export class Session {
   }
 
   /**
-   * Opens a stream. Its SYN is sent with its first frame. Returns undefined if `canOpen` is false.
+   * Opens a stream. Its SYN is sent with its first frame. Returns undefined if `canOpenStream` is
+   * false.
    */
   open(handler: StreamHandler, nowMs: number): Stream | undefined {
-    if (!this.canOpen) return undefined
+    if (!this.canOpenStream) return undefined
     this.streams.nowMs = nowMs
     const stream = this.streams.open()
     stream.attach(handler)
@@ -255,8 +257,8 @@ export class Session {
    * Sets whether the transport is congested, in which case writes are queued. Calling it with
    * `true` again reports that the transport has made progress and is not stalled.
    */
-  setCongested(congested: boolean): void {
-    if (!this.hasClosed) this.streams.scheduler.setCongested(congested, this.streams.nowMs)
+  setCongested(isCongested: boolean): void {
+    if (!this.hasClosed) this.streams.scheduler.setCongested(isCongested, this.streams.nowMs)
   }
 
   /** Whether the stream is open in at least one direction. */
@@ -266,7 +268,7 @@ export class Session {
 
   /** Sends GoAway and refuses new streams from the peer. Open streams continue. */
   goAway(code: GoAwayCode = GoAwayCode.normal): void {
-    this.isRefusing = true
+    this.isRefusingStreams = true
     this.retire(code)
   }
 
@@ -274,7 +276,7 @@ export class Session {
   retire(code: GoAwayCode = GoAwayCode.normal): void {
     if (this.hasClosed || this.isGoingAway) return
     this.isGoingAway = true
-    this.host.control(TypeAndFlags.goAway, 0, code)
+    this.host.appendControlFrame(TypeAndFlags.goAway, 0, code)
   }
 
   /**
@@ -285,8 +287,8 @@ export class Session {
     if (this.hasClosed) return
     this.hasClosed = true
     this.receivingStream = undefined
-    if (code !== undefined) this.host.control(TypeAndFlags.goAway, 0, code)
-    this.streams.abortIdle(new YamuxError('refused', undefined, { cause: error }))
+    if (code !== undefined) this.host.appendControlFrame(TypeAndFlags.goAway, 0, code)
+    this.streams.abortIdleStreams(new YamuxError('refused', undefined, { cause: error }))
     this.streams.abortAll(new YamuxError('session-lost', undefined, { cause: error }))
     this.host.closed(error)
   }
@@ -324,7 +326,7 @@ export class Session {
       if (this.streams.isPeerId(streamId) && !this.checkStreamFloodLimit('cancellation')) return
       const hasAck = (typeAndFlags & Flag.ack) !== 0
       // In a data frame, the length is the payload size, and the payload holds the reason.
-      if (isData && length > 0) this.pendingReset = new ResetText({ stream, hasAnswered: hasAck })
+      if (isData && length > 0) this.pendingReset = new ResetTextReader({ stream, hasAck: hasAck })
       else this.onRst(stream, hasAck, isData ? ResetReason.none : length)
     } else {
       stream.onPeerFrame()
@@ -346,34 +348,34 @@ export class Session {
   }
 
   private onRst(stream: MuxStream, hasAck: boolean, reason: number, text?: string): void {
-    if (reason === ResetReason.declined) this.host.serviceUnreachable?.()
-    stream.peerRst(hasAck, reason, text)
+    if (reason === ResetReason.declined) this.host.onServiceUnreachable?.()
+    stream.onPeerRst(hasAck, reason, text)
   }
 
   private onResetPayload(pendingReset: NonNullable<typeof this.pendingReset>): void {
     pendingReset.push(this.decoder.payload)
-    if (this.decoder.payloadLeft > 0) return
+    if (this.decoder.remainingPayloadBytes > 0) return
     this.pendingReset = undefined
     const { target, reason = ResetReason.none, text } = pendingReset
     if (target.stream.isClosed) return
-    this.onRst(target.stream, target.hasAnswered, reason, text === '' ? undefined : text)
+    this.onRst(target.stream, target.hasAck, reason, text === '' ? undefined : text)
   }
 
   private onPayload(): void {
     this.keepAlive.onPayloadReceived()
-    this.streams.flight.receivedBytes += this.decoder.payload.length
+    this.streams.inFlightLimit.receivedBytes += this.decoder.payload.length
     if (this.pendingReset !== undefined) return this.onResetPayload(this.pendingReset)
     const stream = this.receivingStream
     if (stream === undefined) return
     stream.deliver(this.decoder.payload)
-    const isLast = this.decoder.payloadLeft === 0
+    const isLast = this.decoder.remainingPayloadBytes === 0
     if (isLast && (this.decoder.typeAndFlags & Flag.fin) !== 0) this.onFin(stream)
   }
 
   private onWindowUpdate(stream: MuxStream, typeAndFlags: number, credit: number): void {
     if (typeAndFlags === TypeAndFlags.windowUpdate && credit < NOOP_CREDIT_BYTES) {
       const isConfirmation =
-        credit === 0 && !this.streams.isPeerId(stream.id) && stream.peerConfirmed()
+        credit === 0 && !this.streams.isPeerId(stream.id) && stream.onPeerConfirmed()
       if (!isConfirmation) this.checkFloodLimit('noop')
     }
     if (credit > 0) stream.onCredit(credit)
@@ -382,7 +384,7 @@ export class Session {
 
   private onFin(stream: MuxStream): void {
     if (stream.isClosed || this.hasClosed) return
-    if (!stream.peerFin()) this.failProtocol(`a second FIN on stream ${stream.id}`)
+    if (!stream.onPeerFin()) this.failProtocol(`a second FIN on stream ${stream.id}`)
   }
 
   /**
@@ -394,35 +396,36 @@ export class Session {
       this.failProtocol(`SYN with id ${id}, which has the parity of this side`)
     } else if (this.streams.get(id) !== undefined) {
       this.failProtocol(`a second SYN on stream ${id}`)
-    } else if (!this.acceptsStreams || this.isRefusing || this.streams.isFull) {
+    } else if (!this.acceptsStreams || this.isRefusingStreams || this.streams.isFull) {
       const { config, lateFrames, nowMs } = this.streams
-      if (config.peerOpensForClients === true) lateFrames.expect(INITIAL_WINDOW_BYTES, nowMs)
-      if (this.checkStreamFloodLimit('refusal')) this.host.control(TypeAndFlags.rst, id, 0)
+      if (config.peerOpensForClients === true) lateFrames.addAllowance(INITIAL_WINDOW_BYTES, nowMs)
+      if (this.checkStreamFloodLimit('refusal'))
+        this.host.appendControlFrame(TypeAndFlags.rst, id, 0)
     } else {
-      const stream = this.streams.offer(id)
-      this.host.accepted(stream)
+      const stream = this.streams.createInboundStream(id)
+      this.host.onStreamAccepted(stream)
       stream.acknowledge()
     }
   }
 
   /** Handles a ping or pong. A pong's stream ID may carry the peer's clock (pings.ts). */
   private onPing(typeAndFlags: number, streamId: number, value: number): void {
-    const { flight, scheduler, nowMs } = this.streams
+    const { inFlightLimit, scheduler, nowMs } = this.streams
     if ((typeAndFlags & Flag.syn) === 0) {
-      flight.onPong(value, streamId, nowMs)
+      inFlightLimit.onPong(value, streamId, nowMs)
       scheduler.run()
       if (value === OUTAGE_PING && this.isUnresponsive) this.resume(nowMs)
     } else if (this.checkFloodLimit('ping')) {
       this.keepAlive.onSent(nowMs)
-      flight.pings.sendPong(value, nowMs)
+      inFlightLimit.pings.sendPong(value, nowMs)
     }
   }
 
   private resume(nowMs: number): void {
     if (this.hasClosed) return
     this.unresponsiveSinceMs = undefined
-    this.resumedMs = nowMs
-    this.host.resumed?.()
+    this.resumedAtMs = nowMs
+    this.host.onResumed?.()
   }
 
   private onGoAway(code: number): void {
@@ -430,14 +433,14 @@ export class Session {
       this.close(undefined, new YamuxError('peer-go-away', `the peer ended the session (${code})`))
     } else if (!this.isPeerGoingAway) {
       this.isPeerGoingAway = true
-      this.streams.abortIdle(new YamuxError('refused'))
+      this.streams.abortIdleStreams(new YamuxError('refused'))
       this.host.peerGoAway()
     }
   }
 
   /** True if the next bytes are payload for an open stream. */
   private get isReadingPayload(): boolean {
-    return this.receivingStream !== undefined && this.decoder.payloadLeft > 0
+    return this.receivingStream !== undefined && this.decoder.remainingPayloadBytes > 0
   }
 
   /**

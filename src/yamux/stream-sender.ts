@@ -16,7 +16,7 @@ export interface SenderStream {
   /** Called when all written bytes are sent and more may be written. */
   drained(): void
   /** Called when queued bytes have waited too long for the link. */
-  stalled(): void
+  onStalled(): void
 }
 
 /**
@@ -24,7 +24,7 @@ export interface SenderStream {
  * new flow in fq_codel (RFC 8290 §4.1). Enough for a request, keystroke or event. A stream is
  * sparse if it has not had to queue.
  */
-const SPARSE_BYTES = 2_048
+const SPARSE_FLOW_BYTES = 2_048
 
 /**
  * The sending half of a stream. Bytes wait for three things, in this order:
@@ -39,7 +39,7 @@ const SPARSE_BYTES = 2_048
 export class StreamSender implements Sender {
   private readonly stream: SenderStream
   private readonly scheduler: SendScheduler
-  private readonly window = new SendWindow()
+  private readonly sendWindow = new SendWindow()
   private readonly queue = new ByteQueue()
   /** `ending` means that `end` was called and FIN follows the queued bytes. */
   private phase: 'open' | 'ending' | 'ended' = 'open'
@@ -48,8 +48,8 @@ export class StreamSender implements Sender {
   /** True while the stream is waiting for a free slot in the SYN backlog. */
   private isWaitingForSlot = false
   /**
-   * Bytes that this stream may still send ahead of queued streams. Refilled to SPARSE_BYTES once
-   * the session has delivered `renewalBytes` in total.
+   * Bytes that this stream may still send ahead of queued streams. Refilled to SPARSE_FLOW_BYTES
+   * once the session has delivered `renewalBytes` in total.
    */
   private sparseBytes = 0
   private renewalBytes = 0
@@ -72,7 +72,7 @@ export class StreamSender implements Sender {
   }
 
   /** Like `write`, for a buffer that the caller reuses after this returns. */
-  writeLent(bytes: Uint8Array): boolean {
+  writeBorrowed(bytes: Uint8Array): boolean {
     assert(this.phase === 'open', 'writeLent must not be called after end')
     if (this.canSendDirectly(bytes.length)) this.sendData(bytes)
     else this.enqueue(new Uint8Array(bytes))
@@ -94,58 +94,58 @@ export class StreamSender implements Sender {
   }
 
   onCredit(byteCount: number): void {
-    this.window.grant(byteCount)
+    this.sendWindow.grant(byteCount)
     if (this.queue.byteLength > 0 || this.wantsDrain) this.resume()
   }
 
   /** Resumes sending after waiting for a backlog slot or for credit. */
   resume(): void {
     this.isWaitingForSlot = false
-    this.pumpUnscheduled()
+    this.flushUnscheduled()
     this.settle()
   }
 
   sendNextFrame(): void {
-    const { flight } = this.scheduler
-    this.pump(flight.frameBytes)
+    const { inFlightLimit } = this.scheduler
+    this.flushQueue(inFlightLimit.frameBytes)
     this.sparseBytes = 0
-    this.renewalBytes = flight.sentBytes
+    this.renewalBytes = inFlightLimit.sentBytes
     if (this.queue.byteLength > 0) this.joinScheduler()
     else this.settle()
   }
 
-  stalled(): void {
-    if (this.queue.byteLength > 0) this.stream.stalled()
+  onStalled(): void {
+    if (this.queue.byteLength > 0) this.stream.onStalled()
   }
 
   /** True if nothing is queued and the next byte could be sent immediately. */
   private get isWritable(): boolean {
-    if (this.queue.byteLength > 0 || this.window.available === 0) return false
+    if (this.queue.byteLength > 0 || this.sendWindow.available === 0) return false
     return !this.scheduler.isFull || this.mayBypassQueue()
   }
 
   private enqueue(bytes: Uint8Array): void {
     this.queue.push(bytes)
-    this.pumpUnscheduled()
+    this.flushUnscheduled()
   }
 
   /**
    * Sends queued bytes without waiting for the scheduler, if the link is free or the stream may
    * bypass the queue.
    */
-  private pumpUnscheduled(): void {
-    if (!this.scheduler.isBusy) return this.pump(Infinity)
+  private flushUnscheduled(): void {
+    if (!this.scheduler.isBusy) return this.flushQueue(Infinity)
     if (this.scheduler.has(this) || !this.mayBypassQueue()) return
     const { byteLength } = this.queue
-    this.pump(this.sparseBytes, true)
+    this.flushQueue(this.sparseBytes, true)
     this.sparseBytes -= byteLength - this.queue.byteLength
   }
 
   private mayBypassQueue(): boolean {
-    const { flight, isCongested } = this.scheduler
-    if (flight.deliveredBytes >= this.renewalBytes) {
-      this.sparseBytes = SPARSE_BYTES
-      this.renewalBytes = flight.sentBytes + 1
+    const { inFlightLimit, isCongested } = this.scheduler
+    if (inFlightLimit.deliveredBytes >= this.renewalBytes) {
+      this.sparseBytes = SPARSE_FLOW_BYTES
+      this.renewalBytes = inFlightLimit.sentBytes + 1
     }
     return this.sparseBytes > 0 && !isCongested
   }
@@ -161,15 +161,15 @@ export class StreamSender implements Sender {
   private canSendDirectly(byteCount: number): boolean {
     return (
       byteCount > 0 &&
-      byteCount <= this.scheduler.flight.frameBytes &&
+      byteCount <= this.scheduler.inFlightLimit.frameBytes &&
       this.queue.byteLength === 0 &&
       !this.scheduler.isBusy &&
       this.mayOpen() &&
-      byteCount <= this.window.available
+      byteCount <= this.sendWindow.available
     )
   }
 
-  private pump(bytesMax: number, isSparse = false): void {
+  private flushQueue(bytesMax: number, isSparse = false): void {
     const { scheduler } = this
     let remainingBytes = bytesMax
     while (
@@ -177,11 +177,11 @@ export class StreamSender implements Sender {
       this.queue.byteLength > 0 &&
       !(isSparse ? scheduler.isCongested : scheduler.isFull)
     ) {
-      if (!this.mayOpen() || this.window.available === 0) return
+      if (!this.mayOpen() || this.sendWindow.available === 0) return
       const frameBytes = Math.min(
         remainingBytes,
-        this.window.available,
-        scheduler.flight.frameBytes,
+        this.sendWindow.available,
+        scheduler.inFlightLimit.frameBytes,
       )
       const payload = this.queue.shift(frameBytes)
       remainingBytes -= payload.length
@@ -195,9 +195,9 @@ export class StreamSender implements Sender {
   }
 
   private sendData(payload: Uint8Array, isSparse = false): void {
-    this.window.take(payload.length)
+    this.sendWindow.take(payload.length)
     this.stream.sendData(payload)
-    this.scheduler.flight.onSent(HEADER_BYTES + payload.length, isSparse)
+    this.scheduler.inFlightLimit.onSent(HEADER_BYTES + payload.length, isSparse)
   }
 
   private sendFin(): void {
@@ -224,6 +224,7 @@ export class StreamSender implements Sender {
    */
   private joinScheduler(): void {
     const hasWork = this.queue.byteLength > 0 || this.wantsDrain
-    if (hasWork && !this.isWaitingForSlot && this.window.available > 0) this.scheduler.enqueue(this)
+    if (hasWork && !this.isWaitingForSlot && this.sendWindow.available > 0)
+      this.scheduler.enqueue(this)
   }
 }

@@ -7,21 +7,21 @@ import { IdMap } from '../std/id-map.ts'
 import type { SessionConfig } from './config.ts'
 import type { YamuxError } from './errors.ts'
 import { MuxStream } from './mux-stream.ts'
-import type { StreamHost, StreamWriter } from './mux-stream.ts'
+import type { StreamOwner, StreamWriter } from './mux-stream.ts'
 import { AckBacklog } from './ack-backlog.ts'
-import { FlightLimit } from './flight-limit.ts'
-import type { FlightHost } from './flight-limit.ts'
-import { LateFrames } from './flood-guard.ts'
+import { InFlightLimit } from './flight-limit.ts'
+import type { InFlightLimitOwner } from './flight-limit.ts'
+import { LateFrameAllowance } from './flood-guard.ts'
 import { SendScheduler } from './send-scheduler.ts'
 
 /** A session's open streams by ID, and the state that they share. */
-export class StreamSet implements StreamHost, FlightHost, BufferHolderSet {
+export class StreamSet implements StreamOwner, InFlightLimitOwner, BufferHolderSet {
   readonly config: SessionConfig
   readonly writer: StreamWriter
   readonly ackBacklog: AckBacklog
-  readonly flight: FlightLimit
+  readonly inFlightLimit: InFlightLimit
   readonly scheduler: SendScheduler
-  readonly lateFrames = new LateFrames()
+  readonly lateFrames = new LateFrameAllowance()
   nowMs: number
   bufferedBytes = 0
   private readonly streamsById = new IdMap<MuxStream>()
@@ -34,9 +34,9 @@ export class StreamSet implements StreamHost, FlightHost, BufferHolderSet {
     this.config = config
     this.writer = writer
     this.nowMs = nowMs
-    this.ackBacklog = new AckBacklog(config.unackedMax)
-    this.flight = new FlightLimit(this, config.initialFlightBytes)
-    this.scheduler = new SendScheduler(this.flight, config.writeStallTimeoutMs)
+    this.ackBacklog = new AckBacklog(config.unackedStreamsMax)
+    this.inFlightLimit = new InFlightLimit(this, config.initialFlightBytes)
+    this.scheduler = new SendScheduler(this.inFlightLimit, config.writeStallTimeoutMs)
     this.nextId = config.role === 'client' ? 1 : 2
     config.budget?.register?.(this)
   }
@@ -55,7 +55,7 @@ export class StreamSet implements StreamHost, FlightHost, BufferHolderSet {
   }
 
   /** True if stream IDs remain. IDs are never reused. */
-  get hasIds(): boolean {
+  get hasFreeIds(): boolean {
     return this.nextId <= this.config.streamIdMax
   }
 
@@ -74,7 +74,7 @@ export class StreamSet implements StreamHost, FlightHost, BufferHolderSet {
     return this.add(new MuxStream(this, id, 'idle'))
   }
 
-  offer(id: number): MuxStream {
+  createInboundStream(id: number): MuxStream {
     return this.add(new MuxStream(this, id, 'offered'))
   }
 
@@ -86,11 +86,11 @@ export class StreamSet implements StreamHost, FlightHost, BufferHolderSet {
 
   /** Notifies all streams that the peer is unresponsive. */
   notifyUnresponsive(error: YamuxError): void {
-    for (const stream of this.streamsById.members()) stream.silent(error)
+    for (const stream of this.streamsById.members()) stream.onUnresponsive(error)
   }
 
   /** Aborts the streams that have not sent their SYN yet. */
-  abortIdle(error: YamuxError): void {
+  abortIdleStreams(error: YamuxError): void {
     for (const stream of this.streamsById.members()) if (stream.isIdle) stream.abortLocally(error)
   }
 
@@ -104,9 +104,9 @@ export class StreamSet implements StreamHost, FlightHost, BufferHolderSet {
     return this.streamsById.members()
   }
 
-  // StreamHost: called by the streams.
+  // StreamOwner: called by the streams.
 
-  hold(byteCount: number): void {
+  trackBuffered(byteCount: number): void {
     const { budget, bufferedBytesMax } = this.config
     this.bufferedBytes += byteCount
     budget?.adjustBufferedBytes(byteCount, this.nowMs)
@@ -115,7 +115,7 @@ export class StreamSet implements StreamHost, FlightHost, BufferHolderSet {
   }
 
   get rttMs(): number {
-    return this.flight.windowRttMs
+    return this.inFlightLimit.windowRttMs
   }
 
   get windowBytesMax(): number {
@@ -135,7 +135,7 @@ export class StreamSet implements StreamHost, FlightHost, BufferHolderSet {
     return true
   }
 
-  finished(): void {
+  onStreamFinished(): void {
     this.finishedCount += 1
   }
 

@@ -113,7 +113,7 @@ class WsTransport implements MessageTransport {
   private deliver(data: Buffer): void {
     if (this.asked) return
     if (data.length > 0) this.handler?.bytes(data)
-    else this.handler?.emptyMessage?.()
+    else this.handler?.onEmptyMessage?.()
   }
 
   private report(): void {

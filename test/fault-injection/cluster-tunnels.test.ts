@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { NodeWait } from '../../src/sdk/tunnels/node-wait.ts'
+import { NodeWaitList } from '../../src/sdk/tunnels/node-wait.ts'
 import { ListenerTunnel } from '../../src/sdk/tunnels/listener-tunnel.ts'
-import { MuxShared } from '../../src/mux/mux-connection.ts'
+import { MuxSharedState } from '../../src/mux/mux-connection.ts'
 import { formatHostPort } from '../../src/std/host-port.ts'
 import type { ClusterMember } from '../support/cluster.ts'
 import {
@@ -103,7 +103,7 @@ test("with two tunnels, no request fails after one tunnel's node is killed", asy
 
 test('a tunnel that connects on its first attempt notifies the tunnels that are waiting for a node', async () => {
   const [node] = (await startCluster(2)) as [ClusterMember, ClusterMember]
-  const nodeWait = new NodeWait()
+  const nodeWait = new NodeWaitList()
   const told = new Promise<number>((resolve) => {
     nodeWait.waitForNewNode({ siblingCount: 1, nodeJoined: resolve, nodesReachable() {} })
   })
@@ -112,10 +112,10 @@ test('a tunnel that connects on its first attempt notifies the tunnels that are 
       url: `http://127.0.0.1:${node.addresses.upstream.port}`,
       endpointId: ENDPOINT,
       connectTimeoutMs: 10_000,
-      runtime: new MuxShared(),
+      runtime: new MuxSharedState(),
       nodeWait,
     },
-    { accepted() {}, connected() {}, disconnected() {}, refused() {} },
+    { accepted() {}, onConnected() {}, onDisconnected() {}, onRejected() {} },
   )
   onTestFinished(() => tunnel.destroy())
   tunnel.start()

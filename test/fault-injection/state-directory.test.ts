@@ -100,7 +100,7 @@ describe('state directory tests that need root', () => {
     const [folder, filler] = [join(disk.folder, 'state'), join(disk.folder, 'filler')]
     const store = await new FakeCluster().start('a', { folder })
     // The log now has a block with room for further lines.
-    await store.lease('orders', 'a', 3_600_000)
+    await store.acquireLease('orders', 'a', 3_600_000)
     const faults = async () => {
       passTime(10_000)
       await ticks(1)
@@ -116,7 +116,7 @@ describe('state directory tests that need root', () => {
       ['ENOENT', () => execFileSync('rm', ['-r', folder]), () => execFileSync('mkdir', [folder])],
     ]) {
       // This write also waits for a probe that the last poll has started.
-      await store.lease('orders', 'a', 3_600_000)
+      await store.acquireLease('orders', 'a', 3_600_000)
       harm()
       await expect.poll(faults).toEqual([['disk-unwritable', code]])
       mend()

@@ -2,7 +2,7 @@ import { X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
 import { connect } from 'node:tls'
 import { expect, test } from 'vitest'
-import { CERTIFICATE, PROGRESS } from '../../src/server/features/acme/records.ts'
+import { CERTIFICATE_RECORD, PROGRESS_RECORD } from '../../src/server/features/acme/records.ts'
 import { formatHostPort } from '../../src/std/host-port.ts'
 import { ApiClient } from '../support/api-client.ts'
 import { startMember } from '../support/cluster.ts'
@@ -56,9 +56,9 @@ async function servedKey({ addresses }, { rootPem: ca }) {
 /** The name fails once, and then waits as it would after many failures. */
 async function failForLong(node) {
   await shows(node, { state: 'failing' })
-  const { value, expiresAtMs } = recordsOf(node).get(PROGRESS, WILDCARD)
+  const { value, expiresAtMs } = recordsOf(node).get(PROGRESS_RECORD, WILDCARD)
   const later = { ...value, failures: 7, retryMs: Date.now() + HOUR_MS }
-  await recordsOf(node).put(PROGRESS, WILDCARD, later, expiresAtMs)
+  await recordsOf(node).put(PROGRESS_RECORD, WILDCARD, later, expiresAtMs)
 }
 
 test('renew skips the failure backoff on any node, and renewing a valid certificate replaces its key', async () => {
@@ -125,7 +125,10 @@ test('revoke revokes and replaces a certificate, even after the ACME account was
   await shows(node, { state: 'valid' })
   const api = new ApiClient(node)
   const [first, before] = [await servedKey(node, pebble), await api.get('listCertificates')]
-  const stored = [CERTIFICATE, PROGRESS].map((kind) => [kind, recordsOf(node).get(kind, WILDCARD)])
+  const stored = [CERTIFICATE_RECORD, PROGRESS_RECORD].map((kind) => [
+    kind,
+    recordsOf(node).get(kind, WILDCARD),
+  ])
   const { raw } = new X509Certificate(stored[0][1].value.chain)
 
   const { account_url: url } = await api.get('replaceAcmeAccount')

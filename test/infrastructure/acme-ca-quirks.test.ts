@@ -3,7 +3,11 @@ import { beforeAll, expect, test, vi } from 'vitest'
 import { ClientTls } from '../../src/net/tls/client-tls.ts'
 import { AccountManager } from '../../src/server/features/acme/ordering/account-manager.ts'
 import { AcmeAccount } from '../../src/server/features/acme/protocol/acme-account.ts'
-import { ACCOUNT, CERTIFICATE, PROGRESS } from '../../src/server/features/acme/records.ts'
+import {
+  ACCOUNT_RECORD,
+  CERTIFICATE_RECORD,
+  PROGRESS_RECORD,
+} from '../../src/server/features/acme/records.ts'
 import { ApiClient } from '../support/api-client.ts'
 import { startShared } from '../support/clean-up.ts'
 import { PATIENCE_MS } from '../support/eventually.ts'
@@ -52,11 +56,11 @@ class Scene {
   }
 
   get account() {
-    return this.records.list(ACCOUNT)[0].value
+    return this.records.list(ACCOUNT_RECORD)[0].value
   }
 
   get progress() {
-    return this.records.get(PROGRESS, NAME)?.value
+    return this.records.get(PROGRESS_RECORD, NAME)?.value
   }
 
   get authority() {
@@ -80,7 +84,7 @@ class Scene {
       await vi.waitUntil(() => this.progress?.failures === failures, SLOWLY)
       this.causes.push((await this.list()).certificates[0].last_error)
       if (stays && failures === count) return
-      await this.records.put(PROGRESS, NAME, { ...this.progress, retryMs: Date.now() })
+      await this.records.put(PROGRESS_RECORD, NAME, { ...this.progress, retryMs: Date.now() })
     }
   }
 }
@@ -215,7 +219,7 @@ const HABITS = {
   'revokes a new certificate': {
     habit: async (scene, { resource }, pass) => {
       if (!isAdvice(resource) || !isFirstOrder()) return pass()
-      const { chain, key } = scene.records.get(CERTIFICATE, NAME).value
+      const { chain, key } = scene.records.get(CERTIFICATE_RECORD, NAME).value
       await (await scene.authority.getClient()).revoke(chain, key, 0, signal)
       return pass()
     },

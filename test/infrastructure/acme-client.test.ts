@@ -114,7 +114,7 @@ test('AcmeClient: reads the ARI renewal window, and rejects an empty one', async
   const { chain } = await client.order(['ari.test'], http)
   await pebble.setRenewalWindow(chain, new Date(1_000), new Date(2_000))
   const info = { startMs: 1_000, endMs: 2_000, retryAfterMs: 6 * 3_600_000 }
-  expect(await client.renewalInfo(chain)).toEqual(info)
+  expect(await client.fetchRenewalInfo(chain)).toEqual(info)
   for (const [sent, shown] of [
     ['https://ca.test/why', 'https://ca.test/why'],
     ['data:text/html,why', undefined],
@@ -123,13 +123,13 @@ test('AcmeClient: reads the ARI renewal window, and rejects an empty one', async
     const suggestedWindow = { start: new Date(1_000), end: new Date(2_000) }
     const body = JSON.stringify({ suggestedWindow, explanationURL: sent })
     pebble.intercept = () => ({ status: 200, body })
-    expect(await client.renewalInfo(chain)).toEqual({ ...info, explanationUrl: shown })
+    expect(await client.fetchRenewalInfo(chain)).toEqual({ ...info, explanationUrl: shown })
   }
   pebble.intercept = undefined
   await pebble.setRenewalWindow(chain, new Date(1_000), new Date(1_000))
-  await expect(client.renewalInfo(chain)).rejects.toMatchObject({ code: 'response' })
+  await expect(client.fetchRenewalInfo(chain)).rejects.toMatchObject({ code: 'response' })
   change('dir', replacing('"renewalInfo"', '"other"'))
-  expect(await newClient().renewalInfo(chain)).toBeUndefined()
+  expect(await newClient().fetchRenewalInfo(chain)).toBeUndefined()
 })
 
 test.each(['authZ', 'chalZ', 'my-order', 'finalize-order', 'certZ'])(
@@ -251,7 +251,7 @@ test.each([
     'unauthorized',
   )
   const client = isOwner ? owner : newClient()
-  if (isOwner === false) await client.register(signal)
+  if (isOwner === false) await client.registerAccount(signal)
   const seen = []
   pebble.intercept = async ({ resource }, pass) => {
     const response = await pass()
@@ -264,7 +264,7 @@ test.each([
   await client.revoke(chain, isOwner && reason === 4 ? '' : key, reason, signal)
   expect(seen).toEqual(statuses)
   expect(requestsTo('revoke-cert').at(-1)!.payload!['reason']).toBe(reason || undefined)
-  expect((await client.renewalInfo(chain))!.endMs).toBeLessThan(Date.now())
+  expect((await client.fetchRenewalInfo(chain))!.endMs).toBeLessThan(Date.now())
   await client.revoke(chain, key, reason, signal)
   expect(requestsTo('sign-me-up').filter(({ payload }) => !payload!['onlyReturnExisting'])).toEqual(
     [],

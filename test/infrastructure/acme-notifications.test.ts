@@ -6,7 +6,7 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { assessHealth } from '../../dashboard/pages/health.ts'
 import { runClusterChecks } from '../../src/cli/doctor/cluster-checks.ts'
 import { listen } from '../../src/sdk/index.ts'
-import { CERTIFICATE, PROGRESS } from '../../src/server/features/acme/records.ts'
+import { CERTIFICATE_RECORD, PROGRESS_RECORD } from '../../src/server/features/acme/records.ts'
 import { DAY_MS } from '../../src/std/duration.ts'
 import { formatHostPort } from '../../src/std/host-port.ts'
 import { alertRules } from '../support/alert-rules.ts'
@@ -105,12 +105,12 @@ test('a renewal that fails close to expiry is reported by an alert, an event, do
   expect(await doctorOf([n1, n2])).toMatchObject([{ status: 'ok' }])
 
   pebble.intercept = () => problem(500, { type: 'serverInternal', detail: 'out of order' })
-  const { records } = n1.server.parts
-  const { value } = records.get(CERTIFICATE, 'piko.test')
+  const { records } = n1.server.components
+  const { value } = records.get(CERTIFICATE_RECORD, 'piko.test')
   const notAfterMs = Date.now() + DAY_MS / 4
   const notBeforeMs = notAfterMs - 6 * DAY_MS
   const aged = { ...value, notBeforeMs, notAfterMs, receivedMs: notBeforeMs }
-  await records.put(CERTIFICATE, 'piko.test', aged, notAfterMs)
+  await records.put(CERTIFICATE_RECORD, 'piko.test', aged, notAfterMs)
   const told = (verb) => expect.stringMatching(`n1, n2: .*piko.test ${verb} at `)
   const cause = expect.stringMatching(/out of order/)
   await eventually(async () =>
@@ -130,9 +130,9 @@ test('a renewal that fails close to expiry is reported by an alert, an event, do
   }
 
   // Its record ends with it.
-  await records.delete(CERTIFICATE, 'piko.test')
-  const progress = { ...records.get(PROGRESS, 'piko.test').value, replacesMs: Date.now() }
-  await records.put(PROGRESS, 'piko.test', progress)
+  await records.delete(CERTIFICATE_RECORD, 'piko.test')
+  const progress = { ...records.get(PROGRESS_RECORD, 'piko.test').value, replacesMs: Date.now() }
+  await records.put(PROGRESS_RECORD, 'piko.test', progress)
   await eventually(async () =>
     expect(await headlineOf(n1)).toMatchObject([{ tone: 'bad', text: told('expired') }]),
   )

@@ -6,7 +6,7 @@ import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { connect, createSecureContext } from 'node:tls'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { ACCOUNT } from '../../src/server/features/acme/records.ts'
+import { ACCOUNT_RECORD } from '../../src/server/features/acme/records.ts'
 import { formatHostPort } from '../../src/std/host-port.ts'
 import { ApiClient } from '../support/api-client.ts'
 import { adminPage, metricOf, startMember } from '../support/cluster.ts'
@@ -191,16 +191,16 @@ test('a stored account without a URL is kept, and its URL is filled in', async (
   const pebble = await Pebble.start()
   const flags = [...flagsOf(pebble), ...byDns(pebble)]
   const node = await startMember('n1', flags)
-  const { records } = node.server.parts
+  const { records } = node.server.components
   let before
   pebble.intercept = async ({ resource }, pass) => {
     if (resource !== 'certZ' || before !== undefined) return pass()
-    before = records.list(ACCOUNT)[0]
-    await records.put(ACCOUNT, before.key, { key: before.value.key })
+    before = records.list(ACCOUNT_RECORD)[0]
+    await records.put(ACCOUNT_RECORD, before.key, { key: before.value.key })
     return pass()
   }
   await node.log.logged('certificate issued')
-  await eventually(() => expect(records.list(ACCOUNT)[0].value).toEqual(before.value))
+  await eventually(() => expect(records.list(ACCOUNT_RECORD)[0].value).toEqual(before.value))
 })
 
 test('another node completes the order of a stopped node, and later renews the certificate', async () => {

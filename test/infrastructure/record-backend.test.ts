@@ -31,7 +31,7 @@ const kinds = [TENANT, BLOCK, COUNTER]
 /** Real time, ten times as fast between rounds. */
 const timersAt = (skewMs = 0) => ({
   nowMs: () => performance.now(),
-  dateMs: () => Date.now() + skewMs,
+  wallClockMs: () => Date.now() + skewMs,
   wait: async (delayMs: number) => SYSTEM_TIMERS.wait(delayMs / 10),
 })
 
@@ -141,14 +141,16 @@ describe.each([
   test('a lease has a single holder until it is released or expires, despite clock skew', async () => {
     const { nodes } = await startThree()
     const [a, b, c] = nodes
-    const got = await Promise.all(nodes.map(async (node, i) => node.lease('job', `${i}`, 120_000)))
+    const got = await Promise.all(
+      nodes.map(async (node, i) => node.acquireLease('job', `${i}`, 120_000)),
+    )
     expect(got.filter(Boolean)).toHaveLength(1)
     const holder = `${got.indexOf(true)}`
-    expect(await b.lease('job', holder, 120_000)).toBe(true)
-    expect(await c.lease('job', 'other', 1)).toBe(false)
-    expect(await c.lease('job', holder, 0)).toBe(true)
-    expect(await b.lease('job', 'crashes', 50)).toBe(true)
-    await eventually(async () => expect(await a.lease('job', 'next', 120_000)).toBe(true))
+    expect(await b.acquireLease('job', holder, 120_000)).toBe(true)
+    expect(await c.acquireLease('job', 'other', 1)).toBe(false)
+    expect(await c.acquireLease('job', holder, 0)).toBe(true)
+    expect(await b.acquireLease('job', 'crashes', 50)).toBe(true)
+    await eventually(async () => expect(await a.acquireLease('job', 'next', 120_000)).toBe(true))
   })
 })
 
@@ -157,7 +159,7 @@ test('embedded: a node that cannot reach the coordinator cannot acquire a lease'
   await cluster.start('a')
   const b = await cluster.start('b')
   cluster.cut('a')
-  await expect(b.lease('job', 'b', 1_000)).rejects.toMatchObject({ code: 'not-confirmed' })
+  await expect(b.acquireLease('job', 'b', 1_000)).rejects.toMatchObject({ code: 'not-confirmed' })
 })
 
 describe('PostgreSQL without reachable peers', () => {
@@ -201,7 +203,7 @@ describe('PostgreSQL without reachable peers', () => {
       timers: {
         ...timersAt(),
         nowMs: () => performance.now() + passedMs,
-        dateMs: () => Date.now() - 2 * LONG_MS + passedMs,
+        wallClockMs: () => Date.now() - 2 * LONG_MS + passedMs,
       },
     })
     await node.put(TENANT, 'deleted', {})

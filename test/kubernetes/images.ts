@@ -12,14 +12,20 @@ const folder = process.argv[2]
 
 await runScript(() => {
   const { version, commit } = releases().findLast((it) => it.version !== readPackageVersion())
-  const [previous, out, work] = ['previous', 'images', 'roots'].map((name) => join(folder, name))
-  for (const path of [previous, out, work]) mkdirSync(path)
+  const [previous, outDir, workDir] = ['previous', 'images', 'roots'].map((name) =>
+    join(folder, name),
+  )
+  for (const path of [previous, outDir, workDir]) mkdirSync(path)
   captureOutput('git', ['archive', '--output', `${previous}.tar`, commit])
   captureOutput('tar', ['-xf', `${previous}.tar`], previous)
   symlinkSync(resolve('node_modules'), join(previous, 'node_modules'))
   captureOutput('npm', ['run', '--silent', 'build'], previous)
-  const about = { work, out, architectures: [process.arch === 'arm64' ? 'arm64' : 'x64'] } as const
-  buildImage({ ...about, version, bundle: join(previous, 'build/piko.cjs') })
-  buildImage({ ...about, version: readPackageVersion(), bundle: 'build/piko.cjs' })
-  rmSync(work, { recursive: true })
+  const about = {
+    workDir,
+    outDir,
+    architectures: [process.arch === 'arm64' ? 'arm64' : 'x64'],
+  } as const
+  buildImage({ ...about, version, bundlePath: join(previous, 'build/piko.cjs') })
+  buildImage({ ...about, version: readPackageVersion(), bundlePath: 'build/piko.cjs' })
+  rmSync(workDir, { recursive: true })
 })

@@ -69,7 +69,7 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
   {
     name: 'revoked-caller-admitted',
     file: 'src/server/access/rules/rule-evaluator.ts',
-    search: 'this.options.revoked.has(caller, check.tenantId)',
+    search: 'this.options.revokedTokens.has(caller, check.tenantId)',
     replace: 'false',
     why: 'A user who was revoked still gets in with a password or a session.',
     tests: ['src/server/access/rules/rule-evaluator.test.ts'],
@@ -133,7 +133,7 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
   {
     name: 'open-connections-skip-opening-filters',
     file: 'src/server/access/access-control.ts',
-    search: 'check.original?.policy.filters ?? []',
+    search: 'check.originalCheck?.policy.filters ?? []',
     replace: '[]',
     why: 'A deleted network service keeps its connections.',
     tests: ['test/system/access/access-open-connections.test.ts'],
@@ -141,7 +141,7 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
   {
     name: 'ended-session-keeps-connections',
     file: 'src/server/access/open-connections.ts',
-    search: '    check.proofs = validProofs\n',
+    search: '    check.authResults = validAuthResults\n',
     replace: '',
     why: 'A WebSocket outlives its session.',
     tests: ['test/system/access/access-open-connections.test.ts'],
@@ -149,7 +149,7 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
   {
     name: 'deleted-tenant-keeps-connections',
     file: 'src/server/access/access-control.ts',
-    search: 'return isGone ?',
+    search: 'return isTenantDeleted ?',
     replace: 'return false ?',
     why: 'The clients of a deleted tenant stay connected to shared endpoints.',
     tests: ['test/system/access/access-open-connections.test.ts'],

@@ -5,15 +5,15 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   {
     name: 'client-chooses-address',
     file: 'src/server/access/client-address.ts',
-    search: 'comma >= 0 && this.includes(entryAddress)',
-    replace: 'comma >= 0',
+    search: 'commaIndex >= 0 && this.includes(entryAddress)',
+    replace: 'commaIndex >= 0',
     why: 'A client that reaches the inner proxy directly chooses its address.',
     tests: ['src/server/access/client-address.test.ts'],
   },
   {
     name: 'hops-not-counted',
     file: 'src/server/access/client-address.ts',
-    search: 'hop > this.hops ? undefined : parseEntryAddress(entry)',
+    search: 'hop > this.trustedHops ? undefined : parseEntryAddress(entry)',
     replace: 'parseEntryAddress(entry)',
     why: 'A client inside a trusted range chooses its address.',
     tests: ['src/server/access/client-address.test.ts'],

@@ -29,7 +29,7 @@ export const ENROLLMENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'dead-tunnel-is-a-copy',
     file: 'src/server/features/agents/directory/duplicate-detector.ts',
-    search: 'Math.max(quietForMs, older.quietForMs)',
+    search: 'Math.max(quietForMs, olderSpan.quietForMs)',
     replace: '0',
     why: 'Each reboot of a device raises an alarm.',
     tests: ['src/server/features/agents/directory/duplicate-detector.test.ts'],
@@ -77,7 +77,7 @@ export const ENROLLMENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'decision-needs-no-majority',
     file: 'src/server/records/consensus.ts',
-    search: 'if (!isQuorum(decision, votes)) throw createUnconfirmedError()',
+    search: 'if (!isQuorum(proposal, votes)) throw createUnconfirmedError()',
     replace: '',
     why: 'An enrollment that only a minority has accepted counts.',
     tests: ['src/server/records/consensus.test.ts'],
@@ -141,8 +141,8 @@ export const ENROLLMENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'fast-clock-revives-cleared-agent',
     file: 'src/server/features/agents/enrollment/enrollment-ledger.ts',
-    search: 'records.has(CLEARED, getEnrollmentId(entry))',
-    replace: 'records.get(CLEARED, getEnrollmentId(entry)) !== undefined',
+    search: 'records.has(AGENT_TOMBSTONE, getEnrollmentId(entry))',
+    replace: 'records.get(AGENT_TOMBSTONE, getEnrollmentId(entry)) !== undefined',
     why: 'A clock that jumps during an enrollment brings back the agent that was cleared last.',
     tests: ['test/long-running/sim/enrollment.test.ts'],
   },
@@ -181,7 +181,7 @@ export const ENROLLMENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'reimaged-by-any-key',
     file: 'src/server/features/agents/enrollment/admission.ts',
-    search: "reenroll === 'never' || context",
+    search: "reenrollPolicy === 'never' || context",
     replace: 'context',
     why: 'Every join key asks for enrolled names.',
     tests: ['test/system/agent/agent-lifecycle.test.ts'],
@@ -189,7 +189,7 @@ export const ENROLLMENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'removed-name-reimaged',
     file: 'src/server/features/agents/enrollment/admission.ts',
-    search: ' || context.agentIndex.isRevoked(existing)',
+    search: ' || context.agentIndex.isRevoked(existingAgent)',
     replace: '',
     why: 'A removed device asks for its name with a new key pair.',
     tests: ['test/system/agent/agent-lifecycle.test.ts'],
@@ -197,7 +197,7 @@ export const ENROLLMENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'online-device-replaced',
     file: 'src/server/features/agents/enrollment/admission.ts',
-    search: '!context.isOffline(replaces)',
+    search: '!context.isOffline(replacedPublicKey)',
     replace: 'false',
     why: 'A second device with the same name pushes out the one that runs.',
     tests: ['test/system/agent/agent-lifecycle.test.ts'],
@@ -213,7 +213,7 @@ export const ENROLLMENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'any-fingerprint-approved',
     file: 'src/server/features/agents/enrollment/agent-operations.ts',
-    search: '(fingerprint ?? actualFingerprint) !== actualFingerprint',
+    search: '(fingerprintClause ?? actualFingerprint) !== actualFingerprint',
     replace: 'false',
     why: 'An operator approves another key pair than the one that was compared.',
     tests: ['test/system/agent/agent-lifecycle.test.ts'],
@@ -221,7 +221,7 @@ export const ENROLLMENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'stranger-approved-by-name',
     file: 'src/server/features/agents/enrollment/agent-operations.ts',
-    search: "agent.waiting?.cause === 'forgotten' && fingerprint === undefined",
+    search: "agent.waiting?.cause === 'forgotten' && fingerprintClause === undefined",
     replace: 'false',
     why: 'A script that approves all waiting agents admits one that has no join key.',
     tests: ['test/system/agent/agent-lifecycle.test.ts'],

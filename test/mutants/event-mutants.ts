@@ -47,8 +47,8 @@ export const EVENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'missed-events-aged-by-date',
     file: 'src/server/features/webhooks/webhook-queue.ts',
-    search: 'receivedMs: nowMs,\n      }))',
-    replace: 'receivedMs: nowMs - Date.now() + event.timeMs }))',
+    search: 'receivedAtMs: nowMs,\n      }))',
+    replace: 'receivedAtMs: nowMs - Date.now() + event.timeMs }))',
     why: 'One start with a clock that is ahead erases the waiting events on all nodes.',
     tests: ['src/server/features/webhooks/webhook-queue.test.ts'],
   },

@@ -53,7 +53,7 @@ export const FEATURE_MUTANTS: readonly Mutant[] = [
   {
     name: 'restarted-peer-not-read',
     file: 'src/server/rpc/peer-lists.ts',
-    search: ' || startedMs !== order.startedMs(id)',
+    search: ' || startedMs !== nodeOrder.getStartedMs(id)',
     replace: '',
     why: 'Events that only the disk of a restarted node has never reach the node that sends.',
     tests: ['src/server/rpc/peer-lists.test.ts'],

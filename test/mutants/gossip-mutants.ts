@@ -216,8 +216,8 @@ export const GOSSIP_MUTANTS: readonly Mutant[] = [
   {
     name: 'farewell-ends-one-life-only',
     file: 'src/gossip/incarnation.ts',
-    search: 'return terminated.left || incarnation.life <= terminated.life',
-    replace: 'return incarnation.life <= terminated.life',
+    search: 'terminatedIncarnation.hasLeft ||',
+    replace: '',
     why: 'A node that left returns with another life.',
     tests: ['src/gossip/tombstones.test.ts'],
   },
@@ -225,16 +225,16 @@ export const GOSSIP_MUTANTS: readonly Mutant[] = [
     name: 'condemned-node-accepts-its-death',
     file: 'src/gossip/local-node.ts',
     search:
-      "const isDeclaredDead = reportedEntry.liveness === 'dead' && reportedEntry.life === life",
-    replace: 'const isDeclaredDead = reportedEntry.life < 0 && life < 0',
+      "reportedEntry.liveness === 'dead' && reportedEntry.refutationCount === refutationCount",
+    replace: 'false',
     why: 'A node that was unreachable for a minute never returns.',
     tests: ['src/gossip/local-node.test.ts'],
   },
   {
     name: 'delta-applied-beyond-a-gap',
     file: 'src/gossip/node-state.ts',
-    search: 'delta.to <= this.lastVersion || delta.from > this.lastVersion',
-    replace: 'delta.to <= this.lastVersion',
+    search: 'delta.toVersion <= this.lastVersion || delta.fromVersion > this.lastVersion',
+    replace: 'delta.toVersion <= this.lastVersion',
     why: 'A lost packet permanently removes endpoints from copies.',
     tests: ['src/gossip/node-state.test.ts'],
   },
@@ -249,8 +249,10 @@ export const GOSSIP_MUTANTS: readonly Mutant[] = [
   {
     name: 'old-proofs-accepted',
     file: 'src/gossip/address-proof.ts',
-    search: 'echo === this.hash(address, epoch - 1)',
-    replace: 'echo === this.hash(address, epoch - 1) || echo === this.hash(address, epoch - 2)',
+    search: 'echoedProof === this.hash(address, epoch - 1)',
+    replace:
+      'echoedProof === this.hash(address, epoch - 1) || echoedProof ' +
+      '=== this.hash(address, epoch - 2)',
     why: 'An old recorded packet is accepted when it is replayed.',
     tests: ['src/gossip/address-proof.test.ts'],
   },

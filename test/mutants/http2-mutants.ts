@@ -21,7 +21,7 @@ export const HTTP2_MUTANTS: readonly Mutant[] = [
   {
     name: 'http2-line-break-in-value',
     file: 'src/http2/message.ts',
-    search: '!isAllInClass(value, TEXT)',
+    search: '!isAllInClass(value, TEXT_CLASS)',
     replace: 'false',
     why: 'A line break in a field value smuggles a request into HTTP/1.1.',
     tests: ['src/http2/server-connection.test.ts'],

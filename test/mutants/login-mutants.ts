@@ -5,7 +5,7 @@ export const LOGIN_MUTANTS: readonly Mutant[] = [
   {
     name: 'hand-off-serves-any-browser',
     file: 'src/server/features/login/login-flow.ts',
-    search: 'hashNonce(nonceCookie) !== handOff.browser',
+    search: 'hashNonce(nonce) !== ticketPayload.browser',
     replace: 'false',
     why: "A link logs its victim in to the attacker's account.",
     tests: ['test/system/access/login.test.ts'],
@@ -45,7 +45,7 @@ export const LOGIN_MUTANTS: readonly Mutant[] = [
   {
     name: 'metadata-of-any-issuer',
     file: 'src/auth/issuer-metadata.ts',
-    search: 'getIssuerSpellings(href).includes(new URL(actual).href)',
+    search: 'getIssuerVariants(href).includes(new URL(actual).href)',
     replace: 'true',
     why: 'One issuer passes for another.',
     tests: ['src/auth/issuer-metadata.test.ts'],
@@ -53,7 +53,7 @@ export const LOGIN_MUTANTS: readonly Mutant[] = [
   {
     name: 'cached-session-valid-anywhere',
     file: 'src/server/features/login/sessions.ts',
-    search: ' && cached.siteId === siteId',
+    search: ' && cachedSession.siteId === siteId',
     replace: '',
     why: 'A session that was used at its own endpoint then opens all others.',
     tests: ['src/server/features/login/sessions.test.ts'],
@@ -69,7 +69,7 @@ export const LOGIN_MUTANTS: readonly Mutant[] = [
   {
     name: 'unverified-email-trusted',
     file: 'src/server/access/caller.ts',
-    search: "flag === 'true'",
+    search: "verifiedClaim === 'true'",
     replace: 'true',
     why: "A user who enters another's address at the provider gets that person's access.",
     tests: ['src/server/features/login/sessions.test.ts'],

@@ -15,7 +15,7 @@ export const NEIGHBOUR_MUTANTS: readonly Mutant[] = [
   {
     name: 'small-payloads-flood',
     file: 'src/yamux/session.ts',
-    search: ' && bytes.length !== this.decoder.payloadLeft',
+    search: ' && bytes.length !== this.decoder.remainingPayloadBytes',
     replace: '',
     why: 'A service that writes small pieces ends the tunnel of a Go agent.',
     tests: NEIGHBOURS,
@@ -31,9 +31,10 @@ export const NEIGHBOUR_MUTANTS: readonly Mutant[] = [
   {
     name: 'tiny-frames-reset',
     file: 'src/yamux/mux-stream.ts',
-    search: 'if (isBehind) this.coalescer ??= new ChunkCoalescer(TINY_BYTES, TINY_FRAMES_MAX)',
+    search:
+      'if (isBehind) this.coalescer ??= new ChunkCoalescer(TINY_FRAME_BYTES, TINY_FRAMES_MAX)',
     replace:
-      'if (bytes.length < TINY_BYTES && this.bufferedBytes > ' +
+      'if (bytes.length < TINY_FRAME_BYTES && this.bufferedBytes > ' +
       "8_192 * bytes.length) this.evict('own')",
     why: 'A stream of small messages is cut when its client pauses.',
     tests: NEIGHBOURS,
@@ -73,7 +74,7 @@ export const NEIGHBOUR_MUTANTS: readonly Mutant[] = [
   {
     name: 'members-are-free',
     file: 'src/server/proxy/client-limits.ts',
-    search: 'return bytes + ELEMENT_COST_BYTES * elements',
+    search: 'return bytes + ELEMENT_COST_BYTES * elementCount',
     replace: 'return bytes',
     why: 'Heads with long lists cost ten times what they are charged.',
     tests: ['src/server/proxy/client-limits.test.ts'],

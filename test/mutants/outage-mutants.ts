@@ -17,7 +17,7 @@ export const OUTAGE_MUTANTS: readonly Mutant[] = [
   {
     name: 'retry-after-lost-access',
     file: 'src/server/routing/attempts.ts',
-    search: '    this.refusal = refusal\n',
+    search: '    this.rejection = rejection\n',
     replace: '',
     why: 'The request of a revoked caller reaches a service after an outage.',
     tests: [SYSTEM],
@@ -33,8 +33,8 @@ export const OUTAGE_MUTANTS: readonly Mutant[] = [
   {
     name: 'deadlines-during-silence',
     file: 'src/yamux/session.ts',
-    search: '!this.isUnresponsive && nowMs - this.resumedMs',
-    replace: 'nowMs - this.resumedMs',
+    search: '!this.isUnresponsive && nowMs - this.resumedAtMs',
+    replace: 'nowMs - this.resumedAtMs',
     why: 'Streams are reset after a minute of an outage.',
     tests: [CORE],
   },

@@ -23,7 +23,7 @@ export const PATH_MUTANTS: readonly Mutant[] = [
   {
     name: 'session-beside-public-endpoint',
     file: 'src/server/access/access-control.ts',
-    search: '!hosts.hasPaths ||',
+    search: '!hosts.hasPathRules ||',
     replace: 'true ||',
     why: 'The scripts of a public endpoint use the sessions of its neighbours.',
     tests,

@@ -48,8 +48,8 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
   {
     name: 'one-stream-holds-the-line',
     file: 'src/yamux/stream-sender.ts',
-    search: 'this.pump(flight.frameBytes)',
-    replace: 'this.pump(Infinity)',
+    search: 'this.flushQueue(inFlightLimit.frameBytes)',
+    replace: 'this.flushQueue(Infinity)',
     why: 'A download on a tunnel stops all other requests on it.',
     tests: [SESSION],
   },
@@ -64,7 +64,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
   {
     name: 'foreign-queue-taken-for-own',
     file: 'src/yamux/link-delays.ts',
-    search: 'this.hasCrossTraffic ? sharedMs : 0',
+    search: 'this.hasCrossTraffic ? sharedLinkDelayMs : 0',
     replace: '0',
     why: 'A download starves beside a backup on the same line.',
     tests: ['src/yamux/link-delays.test.ts'],
@@ -72,7 +72,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
   {
     name: 'losses-taken-for-a-queue',
     file: 'src/yamux/link-delays.ts',
-    search: 'if (latest !== undefined) this.updatePace(latest, arrival)',
+    search: 'if (latestArrival !== undefined) this.updatePace(latestArrival, arrival)',
     replace: '',
     why: 'A download gets a third of a link that loses packets.',
     tests: ['src/yamux/flight-limit.test.ts'],
@@ -96,7 +96,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
   {
     name: 'stalled-transport-not-told',
     file: 'src/yamux/send-scheduler.ts',
-    search: 'for (const sender of this.queue) sender.stalled()',
+    search: 'for (const sender of this.queue) sender.onStalled()',
     replace: '',
     why: 'A dead connection holds its requests for hours.',
     tests: ['src/yamux/send-scheduler.test.ts', SESSION],
@@ -112,7 +112,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
   {
     name: 'go-away-fails-open-streams',
     file: 'src/yamux/session.ts',
-    search: "this.streams.abortIdle(new YamuxError('refused'))",
+    search: "this.streams.abortIdleStreams(new YamuxError('refused'))",
     replace: "this.streams.abortAll(new YamuxError('refused'))",
     why: 'A rolling restart cuts the requests in flight.',
     tests: [SESSION],
@@ -168,8 +168,8 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
   {
     name: 'head-without-limit',
     file: 'src/http1/head/head-reader.ts',
-    search: 'if (this.pending.length < this.headBytesMax) return MORE',
-    replace: 'if (this.pending.length < 2 * this.headBytesMax) return MORE',
+    search: 'if (this.partialLine.length < this.headBytesMax) return NEEDS_MORE_DATA',
+    replace: 'if (this.partialLine.length < 2 * this.headBytesMax) return NEEDS_MORE_DATA',
     why: 'A client makes a node hold heads of any size.',
     tests: ['src/http1/head/head-reader.test.ts'],
   },

@@ -15,8 +15,8 @@ export const READINESS_MUTANTS: readonly Mutant[] = [
   {
     name: 'failed-fetch-counts',
     file: 'src/server/membership/initial-sync.ts',
-    search: 'this.pulls.run(async () => catchUp(id))',
-    replace: 'this.pulls.run(async () => catchUp(id)).catch(() => {})',
+    search: 'this.pullQueue.run(async () => catchUp(id))',
+    replace: 'this.pullQueue.run(async () => catchUp(id)).catch(() => {})',
     why: 'A node is ready although the records have not arrived.',
     tests: [SIM],
   },

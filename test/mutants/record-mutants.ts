@@ -20,7 +20,7 @@ export const RECORD_MUTANTS: readonly Mutant[] = [
   {
     name: 'missing-node-not-named',
     file: 'src/server/records/record-replicator.ts',
-    search: 'missing.push({ id, error: describeError(error) })',
+    search: 'missingNodes.push({ id, error: describeError(error) })',
     replace: '',
     why: 'The response says that all nodes enforce a write which one lacks.',
     tests: [SIM],
@@ -60,8 +60,8 @@ export const RECORD_MUTANTS: readonly Mutant[] = [
   {
     name: 'version-by-clock-alone',
     file: 'src/server/records/record-set.ts',
-    search: 'Math.max(nowMs, this.highestCounter + 1, (previous?.record.counter ?? 0) + 1)',
-    replace: 'nowMs',
+    search: 'const counter = Math.max(',
+    replace: 'const counter = nowMs || Math.max(',
     why: 'A write on a node whose clock is behind loses against the record that it replaces.',
     tests: [SIM],
   },
@@ -92,8 +92,8 @@ export const RECORD_MUTANTS: readonly Mutant[] = [
   {
     name: 'own-writes-dropped',
     file: 'src/server/records/history.ts',
-    search: 'isOld && coversVersion(getReplacedVersions(witness, nowMs), record)',
-    replace: 'isOld',
+    search: 'isOrderStale && coversVersion(getReplacedVersions(reference, nowMs), record)',
+    replace: 'isOrderStale',
     why: 'A node that ran alone loses what it acknowledged meanwhile.',
     tests: [HISTORY],
   },
@@ -108,8 +108,8 @@ export const RECORD_MUTANTS: readonly Mutant[] = [
   {
     name: 'late-deletion-not-renewed',
     file: 'src/server/records/record-set.ts',
-    search: 'isLate ? extendRetention(incoming, nowMs) : incoming',
-    replace: 'incoming',
+    search: 'isLate ? extendRetention(incomingRecord, nowMs) : incomingRecord',
+    replace: 'incomingRecord',
     why: 'A deletion of a node that was away is forgotten before all have seen it.',
     tests: [HISTORY],
   },
@@ -124,7 +124,7 @@ export const RECORD_MUTANTS: readonly Mutant[] = [
   {
     name: 'lone-node-as-witness',
     file: 'src/server/records/history.ts',
-    search: 'if (witness.isLone === true) return false',
+    search: 'if (reference.isLone === true) return false',
     replace: '',
     why: 'A node that never was in the cluster erases its records.',
     tests: [HISTORY],
@@ -142,7 +142,7 @@ export const RECORD_MUTANTS: readonly Mutant[] = [
     name: 'own-clock-in-versions',
     file: 'src/server/records/local-history.ts',
     search: 'return earliestMs >= (this.value.agreedAtMs ?? 0) ? earliestMs : latestMs',
-    replace: 'return this.options.timers.dateMs()',
+    replace: 'return this.options.timers.wallClockMs()',
     why: 'A write of a fast node wins against the others for years.',
     tests: [CLOCK],
   },
@@ -157,7 +157,7 @@ export const RECORD_MUTANTS: readonly Mutant[] = [
   {
     name: 'new-node-as-witness',
     file: 'src/server/records/history.ts',
-    search: 'otherAbsence === undefined || witness.sinceMs > otherAbsence.fromMs',
+    search: 'otherAbsence === undefined || reference.sinceMs > otherAbsence.fromMs',
     replace: 'otherAbsence === undefined',
     why: 'A new node vouches for the deleted records of one that was off for a month.',
     tests: [HISTORY],

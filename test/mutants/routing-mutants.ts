@@ -31,7 +31,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'retiring-network-keeps-its-list',
     file: 'src/agent/listener-set.ts',
-    search: '[listener, endpointId] of this.draining',
+    search: '[listener, endpointId] of this.drainingListeners',
     replace: '[listener, endpointId] of new Map()',
     why: 'A struck host stays reachable while the cluster refuses the next listener.',
     tests: [NETWORKS],
@@ -47,7 +47,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'login-outlives-its-service',
     file: 'src/server/features/services/service-upstreams.ts',
-    search: 'previous.isStale = true',
+    search: 'previousEntry.isStale = true',
     replace: '',
     why: 'A client that has logged in by NTLM still reaches the former target.',
     tests: ['test/system/agent/services.test.ts'],
@@ -63,8 +63,8 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'target-fails-its-network',
     file: 'src/server/tunnels/tunnel.ts',
-    search: 'if (!this.dialsTargets) this.handler.serviceUnreachable()',
-    replace: 'this.handler.serviceUnreachable()',
+    search: 'if (!this.dialsTargets) this.handler.onServiceUnreachable()',
+    replace: 'this.handler.onServiceUnreachable()',
     why: 'One host that is down makes the agent of a whole site look broken.',
     tests: [NETWORKS],
   },
@@ -79,15 +79,15 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'unreachable-nodes-routed-to',
     file: 'src/cluster/cluster-table.ts',
-    search: "return node !== this.local && node.status === 'reachable'",
-    replace: 'return node !== this.local',
+    search: "return node !== this.localRecord && node.status === 'reachable'",
+    replace: 'return node !== this.localRecord',
     why: 'Requests go to nodes that are gone, and wait for a timeout.',
     tests: [TABLE],
   },
   {
     name: 'own-node-routed-to',
     file: 'src/cluster/cluster-table.ts',
-    search: "return node !== this.local && node.status === 'reachable'",
+    search: "return node !== this.localRecord && node.status === 'reachable'",
     replace: "return node.status === 'reachable'",
     why: 'A node relays a request to itself.',
     tests: [TABLE],
@@ -111,8 +111,8 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'busy-node-chosen',
     file: 'src/cluster/cluster-table.ts',
-    search: 'this.getLoad(second, routeKey) < this.getLoad(first, routeKey)',
-    replace: 'this.getLoad(second, routeKey) > this.getLoad(first, routeKey)',
+    search: 'this.getLoad(secondPick, routeKey) < this.getLoad(firstPick, routeKey)',
+    replace: 'this.getLoad(secondPick, routeKey) > this.getLoad(firstPick, routeKey)',
     why: 'The slowest node gets the most requests.',
     tests: [TABLE],
   },
@@ -143,8 +143,8 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'rebalance-below-the-average',
     file: 'src/cluster/rebalance.ts',
-    search: 'Math.floor(local - average * (1 + threshold))',
-    replace: 'Math.floor(local - average * (1 - threshold))',
+    search: 'Math.floor(localCount - average * (1 + threshold))',
+    replace: 'Math.floor(localCount - average * (1 - threshold))',
     why: 'Nodes send the same listeners back and forth without end.',
     tests: ['src/cluster/rebalance.test.ts'],
   },
@@ -175,7 +175,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'relay-drain-says-nothing',
     file: 'src/server/relay/relay-sessions.ts',
-    search: 'for (const { conn } of this.incoming) conn.goAway()',
+    search: 'for (const { conn } of this.incomingSessions) conn.goAway()',
     replace: 'this.onDrained?.()',
     why: 'Other nodes continue to relay to a node that stops.',
     tests: [RELAY_SESSIONS],
@@ -183,7 +183,8 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'relay-drop-does-nothing',
     file: 'src/server/relay/relay-sessions.ts',
-    search: 'this.outgoing.get(nodeId)?.conn.session.markUnresponsive(error, performance.now())',
+    search:
+      'this.outgoingByPeer.get(nodeId)?.conn.session.markUnresponsive(error, performance.now())',
     replace: 'void [nodeId, error]',
     why: 'Requests to a node that died hang until their timeout.',
     tests: [RELAY_SESSIONS],
@@ -199,7 +200,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'failed-relay-not-wired',
     file: 'src/server/node/routing.ts',
-    search: 'relays.watchLost((id) => table.ejections.recordFailure(id, performance.now()))',
+    search: 'relays.watchSessionLost((id) => table.ejections.recordFailure(id, performance.now()))',
     replace: '',
     why: 'The same: the event of the relay sessions never reaches the routing table.',
     tests: [NODE_PARTS],
@@ -215,7 +216,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'relay-session-to-an-old-address',
     file: 'src/server/relay/relay-sessions.ts',
-    search: 'existing.address === peer.gossipAddress &&',
+    search: 'existingSession.address === peer.gossipAddress &&',
     replace: '',
     why: 'A node that came back at another address is relayed to at the old one.',
     tests: [RELAY_SESSIONS],
@@ -232,14 +233,14 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
     name: 'busiest-tunnel-picked',
     file: 'src/server/upstreams/registry.ts',
     search: 'if (streamCount >= bestCount) continue',
-    replace: 'if (best !== undefined && streamCount <= bestCount) continue',
+    replace: 'if (bestUpstream !== undefined && streamCount <= bestCount) continue',
     why: 'All requests pile up on one tunnel.',
     tests: [REGISTRY],
   },
   {
     name: 'closed-tunnels-picked',
     file: 'src/server/upstreams/registry.ts',
-    search: 'if (!member.canOpen || !isEligible(member)) continue',
+    search: 'if (!member.canOpenStream || !isEligible(member)) continue',
     replace: 'if (!isEligible(member)) continue',
     why: 'Requests go to tunnels that accept none.',
     tests: [REGISTRY],
@@ -263,8 +264,9 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'credit-granted-while-overdrawn',
     file: 'src/server/upstreams/paced-upstream.ts',
-    search: 'if (this.rate.isOverdrawn) this.rate.wait(() => this.returnCredit())',
-    replace: 'if (this.rate.isOverdrawn) this.returnCredit()',
+    search:
+      'if (this.bandwidthLimiter.isInDebt) this.bandwidthLimiter.wait(() => this.returnCredit())',
+    replace: 'if (this.bandwidthLimiter.isInDebt) this.returnCredit()',
     why: 'The rate of a tenant is not kept.',
     tests: [PACED],
   },
@@ -295,7 +297,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'found-node-kept-to-itself',
     file: 'src/sdk/tunnels/listener-tunnel.ts',
-    search: 'this.nodeWait.reportClusterSize(this.clusterNodes)\n    if (this.isDuplicate(',
+    search: 'this.nodeWait.reportClusterSize(this.clusterNodeCount)\n    if (this.isDuplicate(',
     replace: 'if (this.isDuplicate(',
     why: 'Behind a balancer by least connections second tunnels come back after 18 s.',
     tests: ['test/fault-injection/cluster-tunnels.test.ts'],
@@ -343,7 +345,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'disappeared-clients-hold-up-the-owner',
     file: 'src/server/node/node-traffic.ts',
-    search: 'this.parts.relays.prepareShutdown()',
+    search: 'this.components.relays.prepareShutdown()',
     replace: '',
     why: 'The same happens to the node to which their connections were relayed.',
     tests: [DISAPPEARED_CLIENTS],
@@ -359,7 +361,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'relay-drain-not-wired',
     file: 'src/server/node/node-traffic.ts',
-    search: 'await this.parts.relays.drain()',
+    search: 'await this.components.relays.drain()',
     replace: '',
     why: 'Requests on their way to a node that stops are lost instead of sent back.',
     tests: ['test/fault-injection/cluster-drain.test.ts'],

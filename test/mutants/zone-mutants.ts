@@ -66,7 +66,7 @@ export const ZONE_MUTANTS: readonly Mutant[] = [
   {
     name: 'dns-quiet-connection-dropped',
     file: `${ACME}/name-server/name-server.ts`,
-    search: 'counts.get(client) !== highestCount',
+    search: 'counts.get(clientAddress) !== highestCount',
     replace: 'highestCount === 0',
     why: "A client with many connections pushes out that of the authority's resolver.",
     tests: [`${ACME}/name-server/name-server.test.ts`],

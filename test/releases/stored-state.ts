@@ -89,8 +89,8 @@ export async function expectRecords(
   { records, responses }: Pick<Expected, 'records' | 'responses'>,
 ): Promise<void> {
   const byId = (list) => Object.fromEntries(list.map((one) => [`${one.kind} ${one.key}`, one]))
-  expect(byId(node.server.parts.records.all())).toEqual(byId(records))
-  const known = node.server.parts.records.getStats().kinds.map(({ kind }) => kind)
+  expect(byId(node.server.components.records.all())).toEqual(byId(records))
+  const known = node.server.components.records.getStats().kinds.map(({ kind }) => kind)
   expect(known).toEqual(expect.arrayContaining([...new Set(records.map(({ kind }) => kind))]))
   for (const [path, response] of Object.entries(responses)) {
     expect(sorted(await apiPage(node, path))).toMatchObject(sorted(withoutProse(response)))

@@ -145,7 +145,7 @@ export class CoreChain {
     const down = new Wire(0, (bytes) => client.receive(bytes, this.nowMs))
     const hostOf = (wire) => ({
       write: (bytes) => wire.sent.push(bytes),
-      closed: (cause) => this.ends.push(`http/2: ${cause?.detail}`),
+      onClosed: (cause) => this.ends.push(`http/2: ${cause?.detail}`),
       request(stream, head) {
         stream.respond(OK, false)
         request(stream, head)
@@ -159,15 +159,15 @@ export class CoreChain {
   }
 
   private yamux(framing, delayTurns, sides) {
-    const sessions = sides.map(([config, accepted], i) => {
+    const sessions = sides.map(([config, onStreamAccepted], i) => {
       const wire = new Wire(delayTurns, (bytes) => sessions[1 - i].receive(bytes, this.nowMs))
       const writer = framing(wire)
       this.wires.push(wire)
       this.writers.push(writer)
       const host = {
-        control: (...frame) => writer.control(...frame),
+        appendControlFrame: (...frame) => writer.control(...frame),
         data: (...frame) => writer.data(...frame),
-        accepted,
+        onStreamAccepted,
         peerGoAway() {},
         closed: (error) => this.ends.push(`${config.role}: ${error.message}`),
       }

@@ -2,7 +2,7 @@ import { onTestFinished } from 'vitest'
 import { endpointKey } from '../../src/cluster/node.ts'
 import { asRouteKey } from '../../src/cluster/route-key.ts'
 import { loadConfig } from '../../src/config/read/load-config.ts'
-import { PrimaryParts } from '../../src/server/node/primary-parts.ts'
+import { PrimaryComponents } from '../../src/server/node/primary-parts.ts'
 import { serverConfig } from '../../src/server/settings.ts'
 import { formatHostPort, type HostPort } from '../../src/std/host-port.ts'
 import { LogWatch } from './log-watch.ts'
@@ -13,13 +13,13 @@ import { LogWatch } from './log-watch.ts'
  */
 export async function startCrowdedNode(peer: HostPort, endpoints: number): Promise<void> {
   const argv = ['--cluster.node-id', 'crowd', '--cluster.join', formatHostPort(peer)]
-  const { gossipPort, membership } = new PrimaryParts(
+  const { gossipPort, membership } = new PrimaryComponents(
     loadConfig(serverConfig, { argv }),
     new LogWatch(),
   )
-  const bound = await gossipPort.listen({ host: '127.0.0.1', port: 0 })
+  const boundAddress = await gossipPort.listen({ host: '127.0.0.1', port: 0 })
   onTestFinished(async () => gossipPort.close())
-  membership.start({ bound, advertised: bound })
+  membership.start({ boundAddress, advertised: boundAddress })
   await membership.join()
   for (let i = 0; i < endpoints; i++) {
     membership.advertise(endpointKey(asRouteKey(`device-${i}`)), '1')

@@ -24,9 +24,9 @@ export function acceptFake(
     pendingHeads: new InFlightSet(),
     handler: {
       upgrade: handler.request,
-      malformed: ({ violation }) => violationResponse(violation.code),
-      headTimedOut: (connection) => connection.close(),
-      headFlooded: () => {},
+      onMalformed: ({ violation }) => violationResponse(violation.code),
+      onHeadTimeout: (connection) => connection.close(),
+      onHeadFlood: () => {},
       ...handler,
     },
   })

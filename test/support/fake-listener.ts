@@ -1,6 +1,6 @@
 import {
   MuxConnection,
-  MuxShared,
+  MuxSharedState,
   type MuxConnectionHandler,
 } from '../../src/mux/mux-connection.ts'
 import type { Transport, TransportHandler } from '../../src/mux/transport.ts'
@@ -75,12 +75,12 @@ export class FakeListener implements MuxConnectionHandler {
     const ownEnd = new MemoryTransport(() => nodeEnd)
     this.nodeEnd = nodeEnd
     this.conn = new MuxConnection(ownEnd, this, {
-      runtime: new MuxShared(),
+      runtime: new MuxSharedState(),
       config: { ...DEFAULT_SESSION_CONFIG, role: 'client', acceptStreams: true },
     })
   }
 
-  accepted(stream: Stream): void {
+  onStreamAccepted(stream: Stream): void {
     stream.attach(SILENT)
     this.streams.push(stream)
   }

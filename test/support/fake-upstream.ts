@@ -1,7 +1,7 @@
 import { asRouteKey } from '../../src/cluster/route-key.ts'
 import { ERROR_REPLIES } from '../../src/net/http/local-reply.ts'
 import { InFlightSet } from '../../src/net/loop/in-flight-set.ts'
-import type { AttemptsShared, Route, UpstreamSource } from '../../src/server/routing/attempts.ts'
+import type { AttemptsDeps, Route, UpstreamSource } from '../../src/server/routing/attempts.ts'
 import type { Outcome } from '../../src/server/routing/client-exchange.ts'
 import { EndpointHolds } from '../../src/server/routing/endpoint-holds.ts'
 import type { Upstream } from '../../src/server/upstreams/upstream.ts'
@@ -92,7 +92,7 @@ export function fakeStream(first: StreamHandler): FakeStream {
 
 /** An upstream that records the streams that are opened to it. */
 export interface FakeUpstream extends Upstream {
-  canOpen: boolean
+  canOpenStream: boolean
   readonly confirms: boolean
   readonly streams: readonly FakeStream[]
   /** The stream that was opened last. */
@@ -106,7 +106,7 @@ export interface FakeUpstream extends Upstream {
 export function fakeUpstream({ confirms = false, halfCloses = true } = {}): FakeUpstream {
   const streams: FakeStream[] = []
   return {
-    canOpen: true,
+    canOpenStream: true,
     confirms,
     halfCloses,
     streams,
@@ -116,7 +116,7 @@ export function fakeUpstream({ confirms = false, halfCloses = true } = {}): Fake
       return last
     },
     open(handler) {
-      if (!this.canOpen) return undefined
+      if (!this.canOpenStream) return undefined
       const stream = fakeStream(handler)
       streams.push(stream)
       return stream
@@ -128,7 +128,7 @@ export function fakeUpstream({ confirms = false, halfCloses = true } = {}): Fake
 export const HOLD_MS = 2_000
 
 /** The environment of Attempts: it returns given upstreams in order and records the outcomes. */
-export class FakePort implements AttemptsShared {
+export class FakePort implements AttemptsDeps {
   /** The upstreams that `pick` returns, in order; the last one is returned repeatedly. */
   readonly picks: (FakeUpstream | undefined)[]
   readonly outcomes: Outcome[] = []
@@ -140,7 +140,7 @@ export class FakePort implements AttemptsShared {
   requestCount = 0
   /** The value of `healthyOnly` at each call of `pick`. */
   readonly healthyOnly: boolean[] = []
-  readonly waiting: AttemptsShared['waiting'] = new InFlightSet()
+  readonly waitingRequests: AttemptsDeps['waitingRequests'] = new InFlightSet()
   private readonly holds = new EndpointHolds(HOLD_MS)
 
   constructor(...picks: (FakeUpstream | undefined)[]) {
@@ -155,7 +155,7 @@ export class FakePort implements AttemptsShared {
     mayReconnectSoon: () => this.disappeared,
     noUpstreamReply: ({ pinning }) =>
       pinning !== undefined && this.served ? ERROR_REPLIES.sharedLogin : ERROR_REPLIES.noUpstream,
-    pinEnded: () => {},
+    onPinEnded: () => {},
     isServed: () => this.served,
     hold: (routeKey, resume, hold) => this.holds.add(routeKey, resume, hold),
   }

@@ -1,6 +1,6 @@
 import { onTestFinished } from 'vitest'
 import { connect } from '../../src/sdk/connect/connect.ts'
-import { MuxConnection, MuxShared } from '../../src/mux/mux-connection.ts'
+import { MuxConnection, MuxSharedState } from '../../src/mux/mux-connection.ts'
 import type { HostPort } from '../../src/std/host-port.ts'
 import { DEFAULT_SESSION_CONFIG } from '../../src/yamux/config.ts'
 import { GoAwayCode } from '../../src/yamux/frame.ts'
@@ -17,7 +17,7 @@ const STREAM_BEGINS = Buffer.from('HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked
  */
 export class GoListener {
   private readonly url: URL
-  private readonly runtime = new MuxShared()
+  private readonly runtime = new MuxSharedState()
   private readonly closing = new AbortController()
   private readonly serve: (stream: Stream) => void
   private conn: MuxConnection | undefined
@@ -49,7 +49,7 @@ export class GoListener {
     this.conn = new MuxConnection(
       transport,
       {
-        accepted: this.serve,
+        onStreamAccepted: this.serve,
         peerGoAway() {},
         closed: () => this.redial(),
       },

@@ -43,7 +43,7 @@ export const frames = {
     frame(FrameType.priority, 0, id, Buffer.concat([uint32(parentId), Buffer.of(0)])),
   settings: (settings: readonly (readonly [id: number, value: number])[] = []) =>
     frame(FrameType.settings, 0, 0, Buffer.concat(settings.map(setting))),
-  settingsAck: () => frame(FrameType.settings, FrameFlag.ack, 0, Buffer.of()),
+  writeSettingsAck: () => frame(FrameType.settings, FrameFlag.ack, 0, Buffer.of()),
   ping: () => frame(FrameType.ping, 0, 0, Buffer.alloc(8)),
   goAway: (lastId: number, code: number) =>
     frame(FrameType.goAway, 0, 0, Buffer.concat([uint32(lastId), uint32(code)])),

@@ -2,7 +2,7 @@ import type { CloseCause } from '../../src/http2/close-cause.ts'
 import { ClientConnection } from '../../src/http2/client-connection.ts'
 import { type ConnectionConfig, DEFAULT_CONNECTION_CONFIG } from '../../src/http2/config.ts'
 import { HeaderDecoder } from '../../src/http2/hpack/header-decoder.ts'
-import { ServerConnection, type ServerHost } from '../../src/http2/server-connection.ts'
+import { ServerConnection, type ServerConnectionOwner } from '../../src/http2/server-connection.ts'
 import type { Stream, StreamHandler } from '../../src/http2/stream/stream.ts'
 import { FrameType, frames, type Http2Field, PREFACE, readFrame } from './http2-frames.ts'
 import type { ReceivedFrame } from './http2-frames.ts'
@@ -39,7 +39,7 @@ abstract class Script {
   private readonly events: string[] = []
   private readonly decoder = new HeaderDecoder(4_096)
 
-  protected readonly host: ServerHost = {
+  protected readonly host: ServerConnectionOwner = {
     write: (bytes) => void this.written.push(bytes),
     clockMs: () => this.nowMs,
     request: (stream, { method, headers }, hasBody) => {
@@ -47,13 +47,13 @@ abstract class Script {
       this.events.push([stream.id, method, ...headers, ...(hasBody ? ['…'] : [])].join(' '))
       stream.attach(this.handler(() => stream.id))
     },
-    headTooLarge: (stream) => stream.respond({ status: 431, headers: [] }, true),
-    malformed: (stream, { rule }) => {
+    onHeadTooLarge: (stream) => stream.respond({ status: 431, headers: [] }, true),
+    onMalformed: (stream, { rule }) => {
       this.events.push(`malformed: ${rule}`)
       stream.respond({ status: 400, headers: [] }, true)
     },
     peerGoAway: (code) => void this.events.push(`going away ${code}`),
-    closed: (cause) => {
+    onClosed: (cause) => {
       this.cause = cause
       this.events.push(`closed ${causeText(cause)}`)
     },

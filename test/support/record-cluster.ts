@@ -1,7 +1,7 @@
 import { onTestFinished, vi } from 'vitest'
 import { GOSSIPED_FEATURES } from '../../src/protocol/node-announcement.ts'
 import { ClusterTable } from '../../src/cluster/cluster-table.ts'
-import { RECORDS_KEY, FEATURES_KEY } from '../../src/cluster/node.ts'
+import { RECORDS_DIGEST_KEY, FEATURES_KEY } from '../../src/cluster/node.ts'
 import { RecordingLogger } from './recording-logger.ts'
 import { RecordFiles } from '../../src/server/records/record-files.ts'
 import { defineRecordKind, recordHandler } from '../../src/server/records/record-kind.ts'
@@ -43,30 +43,30 @@ export class FakeCluster {
       kinds = KINDS,
       logger = new RecordingLogger(),
     } = options
-    const table = new ClusterTable(nodeId, { random: Math.random, inFlight: () => 0 })
+    const table = new ClusterTable(nodeId, { random: Math.random, getInFlightCount: () => 0 })
     const keys = new Map(isOlder ? [[FEATURES_KEY, 'node-calls']] : GOSSIPED_FEATURES)
     const records = new RecordStore({
       nodeId,
       calls: this.calls.from(nodeId),
       nodes: () => table.nodes(),
       advertise: (key, digest) => {
-        if (!isOlder || key === RECORDS_KEY) keys.set(key, digest)
+        if (!isOlder || key === RECORDS_DIGEST_KEY) keys.set(key, digest)
         this.gossip()
       },
       isShared: true,
-      joins: true,
+      joinsCluster: true,
       coordinator: () => [...this.members.keys()][0] as string,
       storage: folder === undefined ? undefined : new RecordFiles(folder, logger),
       timers: {
         nowMs: () => ranMs,
-        dateMs: () => Date.now() + (options.clock?.aheadMs ?? 0),
+        wallClockMs: () => Date.now() + (options.clock?.aheadMs ?? 0),
         wait: nextTick,
       },
       logger,
       ...options,
     })
     for (const kind of kinds) {
-      records.handle(
+      records.registerHandlers(
         recordHandler(kind, (key, live) =>
           changes?.push(`${kind.name} ${key} ${live !== undefined}`),
         ),

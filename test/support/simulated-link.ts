@@ -4,7 +4,7 @@ import { DEFAULT_SESSION_CONFIG, FAST_KEEP_ALIVE } from '../../src/yamux/config.
 import type { SessionConfig } from '../../src/yamux/config.ts'
 import { HEADER_BYTES, INITIAL_WINDOW_BYTES, TypeAndFlags } from '../../src/yamux/frame.ts'
 import { Session } from '../../src/yamux/session.ts'
-import type { SessionHost, Stream } from '../../src/yamux/session.ts'
+import type { SessionOwner, Stream } from '../../src/yamux/session.ts'
 import { EventQueue } from '../long-running/sim/event-queue.ts'
 import { TcpFlow, Wire } from './simulated-tcp.ts'
 import type { WireShape } from './simulated-tcp.ts'
@@ -21,7 +21,7 @@ const GO_LIKE = {
 }
 
 /** One end of a link: a session, and the direction in which it sends. */
-export class LinkEnd extends Wire implements SessionHost {
+export class LinkEnd extends Wire implements SessionOwner {
   readonly session: Session
   peer!: LinkEnd
   /** Without it, frames go straight onto the wire. */
@@ -78,7 +78,7 @@ export class LinkEnd extends Wire implements SessionHost {
     return this.queue.nowMs
   }
 
-  control(typeAndFlags: number, streamId: number, value: number): void {
+  appendControlFrame(typeAndFlags: number, streamId: number, value: number): void {
     if (typeAndFlags === TypeAndFlags.ping) this.pingsMs.push(this.queue.nowMs)
     const hasNoClock = this.isGoLike && typeAndFlags === TypeAndFlags.pong
     this.carry(header(typeAndFlags, hasNoClock ? 0 : streamId, value))
@@ -91,7 +91,7 @@ export class LinkEnd extends Wire implements SessionHost {
     for (let i = 0; i < payload.length; i += step) this.carry(payload.subarray(i, i + step))
   }
 
-  accepted(stream: Stream): void {
+  onStreamAccepted(stream: Stream): void {
     this.serve(stream)
   }
 

@@ -1,6 +1,6 @@
 import { onTestFinished } from 'vitest'
 import { ListenerTunnel } from '../../src/sdk/tunnels/listener-tunnel.ts'
-import { MuxShared } from '../../src/mux/mux-connection.ts'
+import { MuxSharedState } from '../../src/mux/mux-connection.ts'
 import type { HostPort } from '../../src/std/host-port.ts'
 import type { Stream } from '../../src/yamux/session.ts'
 
@@ -20,7 +20,7 @@ export class ManyTunnels {
     prefix = 'e',
   ): Promise<ManyTunnels> {
     const many = new ManyTunnels()
-    const runtime = new MuxShared()
+    const runtime = new MuxSharedState()
     const dial = async (index: number): Promise<void> =>
       new Promise((resolve, reject) => {
         const options = {
@@ -29,11 +29,11 @@ export class ManyTunnels {
           connectTimeoutMs: 10_000,
           runtime,
         }
-        const connected = (): void => {
+        const onConnected = (): void => {
           many.lastOpenedMs = performance.now()
           resolve()
         }
-        const owner = { accepted: answer, connected, disconnected() {}, refused: reject }
+        const owner = { accepted: answer, onConnected, onDisconnected() {}, onRejected: reject }
         const tunnel = new ListenerTunnel(options, owner)
         many.tunnels.push(tunnel)
         tunnel.start()

@@ -8,7 +8,7 @@ import {
   writeHeader,
 } from '../../src/yamux/frame.ts'
 import { Session } from '../../src/yamux/session.ts'
-import type { SessionHost, Stream, StreamHandler } from '../../src/yamux/session.ts'
+import type { SessionOwner, Stream, StreamHandler } from '../../src/yamux/session.ts'
 
 /*
  * A yamux session whose peer is the test. Frames are written as `Type|FLAG|FLAG stream value`; the
@@ -64,7 +64,7 @@ export class Recorder implements StreamHandler {
 }
 
 /** The environment of a session: it records the sent frames and the events, and has a clock. */
-export class World implements SessionHost {
+export class World implements SessionOwner {
   readonly session: Session
   readonly streams: Stream[] = []
   readonly recorders: Recorder[] = []
@@ -80,14 +80,14 @@ export class World implements SessionHost {
     this.session = new Session({ ...DEFAULT_SESSION_CONFIG, ...role, ...config }, this, 0)
   }
 
-  control(lead: number, streamId: number, value: number): void {
+  appendControlFrame(lead: number, streamId: number, value: number): void {
     this.sent.push(textOf(lead, streamId, value))
   }
   data(flags: number, streamId: number, payload: Uint8Array): void {
     this.sent.push(textOf(flags, streamId, payloadText(payload)))
     if (this.congestsAfterData) this.session.setCongested(true)
   }
-  accepted(stream: Stream): void {
+  onStreamAccepted(stream: Stream): void {
     this.streams.push(stream)
     this.recorders.push(new Recorder())
     stream.attach(this.recorders.at(-1) as Recorder)

@@ -38,12 +38,14 @@ function ofGuide(beginning: string): string {
 
 /** The folder of a release, with the executable for this machine. */
 async function release(): Promise<string> {
-  const [work, out] = ['work', 'out'].map((name) => mkdtempSync(join(tmpdir(), `piko-${name}-`)))
+  const [workDir, outDir] = ['work', 'out'].map((name) =>
+    mkdtempSync(join(tmpdir(), `piko-${name}-`)),
+  )
   const only = `linux-${process.arch}`
-  const [archive] = await buildExecutables(VERSION, { bundle: BUNDLE, work, out, only })
+  const [archive] = await buildExecutables(VERSION, { bundlePath: BUNDLE, workDir, outDir, only })
   const sum = sha256(readFileSync(archive))
-  writeFileSync(join(out, 'checksums.txt'), `${sum}  ${basename(archive)}\n`)
-  return out
+  writeFileSync(join(outDir, 'checksums.txt'), `${sum}  ${basename(archive)}\n`)
+  return outDir
 }
 
 /** Answers at port 8080 with the machine's name. */

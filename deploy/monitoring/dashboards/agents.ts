@@ -1,4 +1,4 @@
-import { graph, heatmap, stat } from './panels.ts'
+import { graphPanel, heatmapPanel, statPanel } from './panels.ts'
 import { buildPikoDashboard } from './piko-dashboard.ts'
 import { quantile, rate, series, sumBy } from './queries.ts'
 
@@ -13,13 +13,13 @@ const perEndpoint = (expression: string) => ({
 const onlyAgents = (expression: string) =>
   `${expression} and on (job, instance) ${series('piko_agent_listeners_on_one_node')}`
 
-const REQUESTS = `sum(${rate('piko_agent_requests_total', ENDPOINT_MATCHER)})`
-const SERVER_ERRORS = rate('piko_agent_requests_total', `${ENDPOINT_MATCHER}, status=~"5.."`)
-const TUNNELS = series('piko_agent_connected_tunnels', ENDPOINT_MATCHER)
-const LATENCY = rate('piko_agent_request_latency_seconds_bucket', ENDPOINT_MATCHER)
+const REQUEST_RATE_QUERY = `sum(${rate('piko_agent_requests_total', ENDPOINT_MATCHER)})`
+const SERVER_ERRORS_QUERY = rate('piko_agent_requests_total', `${ENDPOINT_MATCHER}, status=~"5.."`)
+const TUNNELS_QUERY = series('piko_agent_connected_tunnels', ENDPOINT_MATCHER)
+const LATENCY_QUERY = rate('piko_agent_request_latency_seconds_bucket', ENDPOINT_MATCHER)
 
 const SUMMARY_PANELS = [
-  stat({
+  statPanel({
     title: 'Agents',
     description:
       'Number of agents that Prometheus scrapes. Agents expose metrics only if ' +
@@ -28,25 +28,27 @@ const SUMMARY_PANELS = [
     queries: { agents: `count(${series('piko_agent_listeners_on_one_node')})` },
     steps: [['red'], ['text', 1]],
   }),
-  stat({
+  statPanel({
     title: 'Tunnels',
-    description: 'Number of tunnels from these agents to nodes. In a cluster, each listener opens two ' +
+    description:
+      'Number of tunnels from these agents to nodes. In a cluster, each listener opens two ' +
       'tunnels.',
     unit: 'short',
-    queries: { tunnels: `sum(${TUNNELS})` },
+    queries: { tunnels: `sum(${TUNNELS_QUERY})` },
     steps: [['red'], ['text', 1]],
   }),
-  stat({
+  statPanel({
     title: 'Endpoints without a tunnel',
-    description: 'Endpoints that have no tunnel from any of these agents. Requests to these endpoints ' +
+    description:
+      'Endpoints that have no tunnel from any of these agents. Requests to these endpoints ' +
       'get a 502.',
     unit: 'short',
     queries: {
-      endpoints: `count(${sumBy('endpoint', TUNNELS)} == 0) or vector(0)`,
+      endpoints: `count(${sumBy('endpoint', TUNNELS_QUERY)} == 0) or vector(0)`,
     },
     steps: [['green'], ['red', 1]],
   }),
-  stat({
+  statPanel({
     title: 'Services down',
     description: 'Services that an agent could not connect to on its last attempt.',
     unit: 'short',
@@ -55,36 +57,36 @@ const SUMMARY_PANELS = [
     },
     steps: [['green'], ['red', 1]],
   }),
-  stat({
+  statPanel({
     title: 'Requests',
     description: 'Completed requests per second.',
     unit: 'reqps',
-    queries: { requests: REQUESTS },
+    queries: { requests: REQUEST_RATE_QUERY },
   }),
-  stat({
+  statPanel({
     title: 'Server errors',
     description: 'Percentage of requests with a 5xx status, from either the service or the agent.',
     unit: 'percentunit',
     queries: {
-      errors: `(sum(${SERVER_ERRORS}) or vector(0)) / ${REQUESTS}`,
+      errors: `(sum(${SERVER_ERRORS_QUERY}) or vector(0)) / ${REQUEST_RATE_QUERY}`,
     },
     steps: [['green'], ['yellow', 0.01], ['red', 0.05]],
     noDataText: 'idle',
     decimals: 2,
   }),
-  stat({
+  statPanel({
     title: 'p99 latency',
     description: '99th percentile of the time that a service takes to send its complete response.',
     unit: 's',
-    queries: { p99: quantile(0.99, LATENCY) },
+    queries: { p99: quantile(0.99, LATENCY_QUERY) },
     noDataText: 'idle',
   }),
-  stat({
+  statPanel({
     title: 'On one node only',
     description:
       'Listeners whose tunnels are all connected to the same node, although the cluster has ' +
-        'other nodes. If that node fails, these listeners are interrupted. This happens when ' +
-        'the load balancer in front of port 8001 keeps choosing the same node.',
+      'other nodes. If that node fails, these listeners are interrupted. This happens when ' +
+      'the load balancer in front of port 8001 keeps choosing the same node.',
     unit: 'short',
     queries: { listeners: `sum(${series('piko_agent_listeners_on_one_node')})` },
     steps: [['green'], ['yellow', 1]],
@@ -92,21 +94,21 @@ const SUMMARY_PANELS = [
 ]
 
 const CONNECTION_PANELS = [
-  graph({
+  graphPanel({
     title: 'Tunnels by endpoint',
     description: 'Connected tunnels across all agents that serve the endpoint.',
     unit: 'short',
-    queries: perEndpoint(TUNNELS),
+    queries: perEndpoint(TUNNELS_QUERY),
   }),
-  graph({
+  graphPanel({
     title: 'Reconnects',
     description:
       'Tunnel reconnects per minute. Some reconnects are normal during a rolling update. A ' +
-        "steady rate suggests a load balancer's idle timeout or an unreliable network.",
+      "steady rate suggests a load balancer's idle timeout or an unreliable network.",
     unit: 'cpm',
     queries: perEndpoint(`60 * ${rate('piko_agent_reconnects_total', ENDPOINT_MATCHER)}`),
   }),
-  graph({
+  graphPanel({
     title: 'RTT to nodes',
     description:
       'Round-trip time of a ping over the tunnel. Every request takes at least this long.',
@@ -116,7 +118,7 @@ const CONNECTION_PANELS = [
 ]
 
 const SERVICE_PANELS = [
-  graph({
+  graphPanel({
     title: 'Services reachable',
     description:
       "Percentage of an endpoint's agents whose last attempt to connect to the service succeeded.",
@@ -126,13 +128,13 @@ const SERVICE_PANELS = [
     },
     max: 1,
   }),
-  graph({
+  graphPanel({
     title: 'Requests by endpoint',
     description: 'Completed requests per second.',
     unit: 'reqps',
     queries: perEndpoint(rate('piko_agent_requests_total', ENDPOINT_MATCHER)),
   }),
-  graph({
+  graphPanel({
     title: 'Requests by status',
     description:
       'The status returned by the service, or by the agent itself, such as 502 when the ' +
@@ -141,21 +143,21 @@ const SERVICE_PANELS = [
     queries: { '{{status}}': sumBy('status', rate('piko_agent_requests_total', ENDPOINT_MATCHER)) },
     isStacked: true,
   }),
-  heatmap({
+  heatmapPanel({
     title: 'Latency',
     description: 'Distribution of service latency, measured to the last byte of the response.',
     unit: 's',
-    buckets: sumBy('le', LATENCY),
+    buckets: sumBy('le', LATENCY_QUERY),
   }),
-  graph({
+  graphPanel({
     title: 'p99 latency by endpoint',
     description:
       'Compare this latency with the p99 latency on the Overview dashboard. The difference ' +
-        'is the network time between client, node and agent.',
+      'is the network time between client, node and agent.',
     unit: 's',
-    queries: { '{{endpoint}}': quantile(0.99, LATENCY, 'le, endpoint') },
+    queries: { '{{endpoint}}': quantile(0.99, LATENCY_QUERY, 'le, endpoint') },
   }),
-  graph({
+  graphPanel({
     title: 'In flight',
     description: 'Requests in flight. A steady rise means that a service has stopped responding.',
     unit: 'short',
@@ -164,14 +166,14 @@ const SERVICE_PANELS = [
 ]
 
 const TCP_PANELS = [
-  graph({
+  graphPanel({
     title: 'TCP connections',
     description: 'Open connections to TCP endpoints.',
     unit: 'short',
     queries: perEndpoint(series('piko_agent_tcp_connections_in_flight', ENDPOINT_MATCHER)),
     span: 12,
   }),
-  graph({
+  graphPanel({
     title: 'TCP bytes',
     description: 'Throughput from clients to services and back.',
     unit: 'Bps',
@@ -190,7 +192,7 @@ const TCP_PANELS = [
 ]
 
 const PROCESS_PANELS = [
-  graph({
+  graphPanel({
     title: 'Event loop utilization',
     description:
       'Percentage of time that the event loop is busy. Near 100 %, requests start to queue ' +
@@ -200,14 +202,14 @@ const PROCESS_PANELS = [
     max: 1,
     steps: [['transparent'], ['yellow', 0.7], ['red', 0.9]],
   }),
-  graph({
+  graphPanel({
     title: 'Memory',
     description:
       "Resident memory of each agent, which is what a container's memory limit applies to.",
     unit: 'bytes',
     queries: { '{{instance}}': onlyAgents(series('process_resident_memory_bytes')) },
   }),
-  graph({
+  graphPanel({
     title: 'Versions',
     description: 'Agents by version. Nodes are compatible with both older and newer agents.',
     unit: 'short',
@@ -216,7 +218,7 @@ const PROCESS_PANELS = [
   }),
 ]
 
-export const agents = buildPikoDashboard({
+export const agentsDashboard = buildPikoDashboard({
   uid: 'piko-agents',
   title: 'Piko / Agents',
   description: 'Are the agents connected, and are their services responding?',

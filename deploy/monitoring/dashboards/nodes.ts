@@ -1,4 +1,4 @@
-import { graph, matrix, table, mapBoolean } from './panels.ts'
+import { graphPanel, matrixPanel, tablePanel, mapBoolean } from './panels.ts'
 import { buildPikoDashboard } from './piko-dashboard.ts'
 import { withNodeId, rate, series, sumBy } from './queries.ts'
 
@@ -8,13 +8,13 @@ const perNode = (expression: string) => ({ '{{node_id}}': withNodeId(expression)
 /** Reduces an expression to one value per node, dropping labels that would split table rows. */
 const nodeValue = (expression: string) => `max by (node_id, instance) (${withNodeId(expression)})`
 
-const TUNNELS = series('piko_upstreams_connected_upstreams')
+const TUNNELS_QUERY = series('piko_upstreams_connected_upstreams')
 
 /**
  * Selects `piko_build_info` for nodes only. Agents also export this metric, and the join with
  * `piko_node_info` filters them out.
  */
-const VERSIONS = [
+const VERSIONS_QUERY = [
   series('piko_build_info'),
   '* on (job, instance) group_left ()',
   series('piko_node_info'),
@@ -24,14 +24,14 @@ const VERSIONS = [
  * The rate of requests relayed between nodes. The counter's `node_id` label is the destination
  * node, so the source node's id is added as the `from` label.
  */
-const RELAYS = [
+const RELAYS_QUERY = [
   rate('piko_upstreams_remote_requests_total'),
   '* on (job, instance) group_left (from)',
   `label_replace(${series('piko_node_info')}, "from", "$1", "node_id", "(.*)")`,
 ].join(' ')
 
 const CLUSTER_PANELS = [
-  table({
+  tablePanel({
     title: 'Nodes',
     description:
       'All nodes that Prometheus scrapes. A draining node finishes its in-flight requests ' +
@@ -53,11 +53,11 @@ const CLUSTER_PANELS = [
         query: nodeValue(`(time() - ${series('process_start_time_seconds')})`),
         unit: 's',
       },
-      { name: 'Tunnels', query: nodeValue(TUNNELS) },
+      { name: 'Tunnels', query: nodeValue(TUNNELS_QUERY) },
       { name: 'Endpoints', query: nodeValue(series('piko_upstreams_registered_endpoints')) },
     ],
   }),
-  graph({
+  graphPanel({
     title: 'Cluster size seen by each node',
     description:
       'The number of active nodes that each node sees. The lines should overlap. If they ' +
@@ -66,17 +66,17 @@ const CLUSTER_PANELS = [
     queries: perNode(series('piko_cluster_nodes', 'status="active"')),
     span: 6,
   }),
-  graph({
+  graphPanel({
     title: 'Versions',
     description: 'Nodes by version. Two versions are expected only during a rolling update.',
     unit: 'short',
     queries: {
-      '{{version}}': `count by (version) (${VERSIONS})`,
+      '{{version}}': `count by (version) (${VERSIONS_QUERY})`,
     },
     isStacked: true,
     span: 6,
   }),
-  graph({
+  graphPanel({
     title: 'Problems',
     description:
       'Nodes that report a problem, by problem code. Run "piko status problems" for causes ' +
@@ -88,43 +88,44 @@ const CLUSTER_PANELS = [
 ]
 
 const TUNNEL_PANELS = [
-  graph({
+  graphPanel({
     title: 'Tunnels by node',
-    description: 'Number of tunnels from agents and SDK programs. Enable upstream.rebalance to spread ' +
+    description:
+      'Number of tunnels from agents and SDK programs. Enable upstream.rebalance to spread ' +
       'them evenly across nodes.',
     unit: 'short',
-    queries: perNode(TUNNELS),
+    queries: perNode(TUNNELS_QUERY),
   }),
-  graph({
+  graphPanel({
     title: 'Tunnel imbalance',
     description:
       'Load imbalance: the tunnel count of the busiest node, divided by the average per ' +
-        'node. 1 is perfectly balanced. If the value exceeds 2 (twice the average), enable ' +
-        'upstream.rebalance.',
+      'node. 1 is perfectly balanced. If the value exceeds 2 (twice the average), enable ' +
+      'upstream.rebalance.',
     unit: 'short',
     queries: {
-      skew: `max(${TUNNELS}) / avg(${TUNNELS})`,
+      skew: `max(${TUNNELS_QUERY}) / avg(${TUNNELS_QUERY})`,
     },
     steps: [['transparent'], ['yellow', 2]],
   }),
-  graph({
+  graphPanel({
     title: 'Streams on tunnels',
     description:
       "Requests and connections in flight on each node's tunnels, including relayed ones.",
     unit: 'short',
     queries: perNode(series('piko_upstreams_open_streams')),
   }),
-  matrix({
+  matrixPanel({
     title: 'Relays between nodes',
     description:
       'Requests per second relayed from one node (row) to another (column). A node relays a ' +
-        'request when it has no local tunnel for the endpoint.',
+      'request when it has no local tunnel for the endpoint.',
     unit: 'reqps',
-    query: sumBy('from, node_id', RELAYS),
+    query: sumBy('from, node_id', RELAYS_QUERY),
     row: 'from',
     column: 'node_id',
   }),
-  graph({
+  graphPanel({
     title: 'Client requests by node',
     description:
       'The traffic that the load balancer sends to each node. A node with no requests is out ' +
@@ -138,26 +139,27 @@ const TUNNEL_PANELS = [
 ]
 
 const PROCESS_PANELS = [
-  graph({
+  graphPanel({
     title: 'Event loop utilization',
     description:
       "Percentage of time that the event loop is busy. This shows how much of a node's " +
-        'capacity is in use. Near 100 %, requests start to queue. Add nodes when utilization ' +
-        'exceeds 70 %.',
+      'capacity is in use. Near 100 %, requests start to queue. Add nodes when utilization ' +
+      'exceeds 70 %.',
     unit: 'percentunit',
     queries: perNode(rate('piko_event_loop_busy_seconds_total')),
     max: 1,
     steps: [['transparent'], ['yellow', 0.7], ['red', 0.9]],
   }),
-  graph({
+  graphPanel({
     title: 'Event loop delay',
-    description: '99th percentile of event loop delay, measured by how late timers fire. Each request ' +
+    description:
+      '99th percentile of event loop delay, measured by how late timers fire. Each request ' +
       'is delayed by about this much.',
     unit: 's',
     queries: perNode(series('nodejs_eventloop_lag_p99_seconds')),
     steps: [['transparent'], ['yellow', 0.1]],
   }),
-  graph({
+  graphPanel({
     title: 'CPU',
     description:
       'CPU cores in use. This can exceed event loop utilization because of garbage ' +
@@ -165,14 +167,14 @@ const PROCESS_PANELS = [
     unit: 'short',
     queries: perNode(rate('process_cpu_seconds_total')),
   }),
-  graph({
+  graphPanel({
     title: 'Memory',
     description:
       "Resident memory of the process, which is what a container's memory limit applies to.",
     unit: 'bytes',
     queries: perNode(series('process_resident_memory_bytes')),
   }),
-  graph({
+  graphPanel({
     title: 'Heap in use',
     description:
       'Heap usage as a percentage of the limit. The process crashes at 100 %. Raise the ' +
@@ -184,7 +186,7 @@ const PROCESS_PANELS = [
     max: 1,
     steps: [['transparent'], ['yellow', 0.8], ['red', 0.9]],
   }),
-  graph({
+  graphPanel({
     title: 'File descriptors in use',
     description:
       'Open file descriptors as a percentage of the limit (ulimit -n). Each tunnel and ' +
@@ -197,7 +199,7 @@ const PROCESS_PANELS = [
 ]
 
 const GOSSIP_PANELS = [
-  graph({
+  graphPanel({
     title: 'Gossip traffic',
     description:
       'UDP gossip traffic sent by each node. It grows with the cluster size and the rate of ' +
@@ -205,7 +207,7 @@ const GOSSIP_PANELS = [
     unit: 'Bps',
     queries: perNode(rate('piko_gossip_packet_bytes_outbound_total')),
   }),
-  graph({
+  graphPanel({
     title: 'Gossip entries by node',
     description:
       'The number of gossip keys that each node holds for the whole cluster. The lines ' +
@@ -215,7 +217,7 @@ const GOSSIP_PANELS = [
       '{{node_id}}': withNodeId(sumBy('job, instance', series('piko_gossip_entries'))),
     },
   }),
-  graph({
+  graphPanel({
     title: 'Datagrams dropped',
     description:
       'Datagrams that were malformed, came from an unknown sender, or were encrypted with a ' +

@@ -1,8 +1,8 @@
-import { graph, heatmap, stat } from './panels.ts'
+import { graphPanel, heatmapPanel, statPanel } from './panels.ts'
 import { buildPikoDashboard } from './piko-dashboard.ts'
 import { quantile, rate, series, sumBy, topTen } from './queries.ts'
 
-const REQUESTS = `sum(${rate('piko_proxy_requests_total')})`
+const REQUEST_RATE_QUERY = `sum(${rate('piko_proxy_requests_total')})`
 
 /**
  * Label matcher for failed requests. It excludes client disconnects and rejected requests, which
@@ -10,7 +10,7 @@ const REQUESTS = `sum(${rate('piko_proxy_requests_total')})`
  */
 const FAILURE_MATCHER = 'reason!~"client_.*|refused"'
 
-const LATENCY = rate('piko_proxy_request_latency_seconds_bucket')
+const LATENCY_QUERY = rate('piko_proxy_request_latency_seconds_bucket')
 
 const STATUS_COLORS = {
   '/^1/': 'semi-dark-blue',
@@ -21,7 +21,7 @@ const STATUS_COLORS = {
 }
 
 const SUMMARY_PANELS = [
-  stat({
+  statPanel({
     title: 'Nodes',
     description:
       'The number of ready nodes and the number of nodes known to the cluster. A difference ' +
@@ -32,49 +32,52 @@ const SUMMARY_PANELS = [
       known: `max(sum by (job, instance) (${series('piko_cluster_nodes', 'status!="left"')}))`,
     },
   }),
-  stat({
+  statPanel({
     title: 'Tunnels',
-    description: 'Number of tunnels from agents and SDK programs. In a cluster, each listener opens two ' +
+    description:
+      'Number of tunnels from agents and SDK programs. In a cluster, each listener opens two ' +
       'tunnels.',
     unit: 'short',
     queries: { tunnels: `sum(${series('piko_upstreams_connected_upstreams')})` },
     steps: [['red'], ['text', 1]],
   }),
-  stat({
+  statPanel({
     title: 'Endpoints',
     description: 'Distinct endpoints with a tunnel to at least one node.',
     unit: 'short',
     queries: { endpoints: `max(${series('piko_cluster_endpoints')})` },
     steps: [['red'], ['text', 1]],
   }),
-  stat({
+  statPanel({
     title: 'Requests',
     description: 'Completed client requests per second, across all nodes.',
     unit: 'reqps',
-    queries: { requests: REQUESTS },
+    queries: { requests: REQUEST_RATE_QUERY },
   }),
-  stat({
+  statPanel({
     title: 'Failed',
     description:
       'Percentage of requests that did not get a complete response from a service. Client ' +
-        'disconnects and rejected requests do not count as errors. See "Errors by reason" for ' +
-        'the causes.',
+      'disconnects and rejected requests do not count as errors. See "Errors by reason" for ' +
+      'the causes.',
     unit: 'percentunit',
-    queries: { failed: `sum(${rate('piko_proxy_errors_total', FAILURE_MATCHER)}) / ${REQUESTS}` },
+    queries: {
+      failed: `sum(${rate('piko_proxy_errors_total', FAILURE_MATCHER)}) / ${REQUEST_RATE_QUERY}`,
+    },
     steps: [['green'], ['yellow', 0.01], ['red', 0.05]],
     noDataText: 'idle',
     decimals: 2,
   }),
-  stat({
+  statPanel({
     title: 'p99 latency',
     description:
       '99th percentile of the time to the last byte of the response, including the time ' +
       'spent in services.',
     unit: 's',
-    queries: { p99: quantile(0.99, LATENCY) },
+    queries: { p99: quantile(0.99, LATENCY_QUERY) },
     noDataText: 'idle',
   }),
-  stat({
+  statPanel({
     title: 'Certificates',
     description:
       'Time until the next certificate expires. The thresholds assume a 90-day lifetime.',
@@ -85,12 +88,12 @@ const SUMMARY_PANELS = [
     steps: [['red'], ['yellow', 7 * 86_400], ['green', 21 * 86_400]],
     noDataText: 'no TLS',
   }),
-  stat({
+  statPanel({
     title: 'Retries denied',
     description:
       'Failed requests per second that were not retried because the retry budget (20 % of ' +
-        'requests) was exhausted. Any value above 0 means that many upstreams are failing at ' +
-        'once.',
+      'requests) was exhausted. Any value above 0 means that many upstreams are failing at ' +
+      'once.',
     unit: 'reqps',
     queries: { denied: `sum(${rate('piko_proxy_retries_total', 'result="denied"')})` },
     steps: [['green'], ['red', 0.01]],
@@ -98,7 +101,7 @@ const SUMMARY_PANELS = [
 ]
 
 const REQUEST_PANELS = [
-  graph({
+  graphPanel({
     title: 'Requests by status',
     description:
       'Completed requests. 499 means that the client disconnected before the response started.',
@@ -107,7 +110,7 @@ const REQUEST_PANELS = [
     isStacked: true,
     colors: STATUS_COLORS,
   }),
-  graph({
+  graphPanel({
     title: 'Errors by reason',
     description:
       'Requests that did not get a complete response from a service. no_upstreams: no agent ' +
@@ -117,7 +120,7 @@ const REQUEST_PANELS = [
     queries: { '{{reason}}': sumBy('reason', rate('piko_proxy_errors_total')) },
     isStacked: true,
   }),
-  graph({
+  graphPanel({
     title: 'In flight',
     description:
       'Requests and TCP connections in flight. A steady rise under constant traffic means ' +
@@ -128,23 +131,23 @@ const REQUEST_PANELS = [
       'TCP connections': `sum(${series('piko_proxy_tcp_connections_in_flight')})`,
     },
   }),
-  heatmap({
+  heatmapPanel({
     title: 'Latency',
     description: 'Distribution of request latency, measured to the last byte of the response.',
     unit: 's',
     buckets: sumBy('le', rate('piko_proxy_request_latency_seconds_bucket')),
   }),
-  graph({
+  graphPanel({
     title: 'Latency percentiles',
     description: 'Time to the last byte of the response, including the time spent in services.',
     unit: 's',
     queries: {
-      p99: quantile(0.99, LATENCY),
-      p95: quantile(0.95, LATENCY),
-      p50: quantile(0.5, LATENCY),
+      p99: quantile(0.99, LATENCY_QUERY),
+      p95: quantile(0.95, LATENCY_QUERY),
+      p50: quantile(0.5, LATENCY_QUERY),
     },
   }),
-  graph({
+  graphPanel({
     title: 'Bytes',
     description:
       'Request bytes received from clients and response bytes sent to them, excluding TCP ' +
@@ -160,7 +163,7 @@ const REQUEST_PANELS = [
 const ENDPOINT_MATCHER = 'endpoint=~"$endpoint"'
 
 const ENDPOINT_PANELS = [
-  graph({
+  graphPanel({
     title: 'Busiest endpoints',
     description:
       'The ten endpoints with the most requests. Endpoints without per-endpoint metrics are ' +
@@ -172,7 +175,7 @@ const ENDPOINT_PANELS = [
       ),
     },
   }),
-  graph({
+  graphPanel({
     title: 'Errors by endpoint',
     description: 'The ten endpoints with the most failed requests, by reason.',
     unit: 'reqps',
@@ -183,7 +186,7 @@ const ENDPOINT_PANELS = [
     },
     noDataText: 'no errors',
   }),
-  graph({
+  graphPanel({
     title: 'Slowest endpoints',
     description: 'The ten endpoints with the highest p99 latency.',
     unit: 's',
@@ -200,14 +203,14 @@ const ENDPOINT_PANELS = [
 ]
 
 const TCP_PANELS = [
-  graph({
+  graphPanel({
     title: 'TCP connections opened',
     description: 'Connections per second from piko forward and the SDK.',
     unit: 'ops',
     queries: { connections: `sum(${rate('piko_proxy_tcp_connections_total')})` },
     span: 12,
   }),
-  graph({
+  graphPanel({
     title: 'TCP bytes',
     description: 'Throughput from clients to services and back.',
     unit: 'Bps',
@@ -226,26 +229,26 @@ const TENANT_UTILIZATION = [
 ].join(' ')
 
 const LIMIT_PANELS = [
-  graph({
+  graphPanel({
     title: 'Limits exceeded',
     description:
       'Requests and connections that were rejected or closed because they exceeded a limit, ' +
-        "grouped by the limit's setting. A few are normal on the public Internet, but " +
-        'limits.max_buffered_bytes and open_files should never be exceeded.',
+      "grouped by the limit's setting. A few are normal on the public Internet, but " +
+      'limits.max_buffered_bytes and open_files should never be exceeded.',
     unit: 'ops',
     queries: { '{{limit}}': `sum by (limit) (${rate('piko_limits_exceeded_total')}) > 0` },
     noDataText: 'no limit exceeded',
   }),
-  graph({
+  graphPanel({
     title: 'Rejected requests',
     description:
       'Requests that the proxy port rejected before routing them, grouped by the error ' +
-        'returned to the client.',
+      'returned to the client.',
     unit: 'reqps',
     queries: { '{{reason}}': sumBy('reason', rate('piko_proxy_refused_requests_total')) },
     noDataText: 'none rejected',
   }),
-  graph({
+  graphPanel({
     title: 'Rejected tokens',
     description:
       'Requests and listeners that were rejected because of their token, by port and reason.',
@@ -255,23 +258,23 @@ const LIMIT_PANELS = [
     },
     noDataText: 'none rejected',
   }),
-  graph({
+  graphPanel({
     title: 'Retries',
     description:
       'Retries of failed requests on another upstream. Also shows the retries that were ' +
-        'denied because the retry budget (20 % of requests) was exhausted.',
+      'denied because the retry budget (20 % of requests) was exhausted.',
     unit: 'reqps',
     queries: { '{{result}}': sumBy('result', rate('piko_proxy_retries_total')) },
     colors: { denied: 'semi-dark-red' },
   }),
-  graph({
+  graphPanel({
     title: 'Bytes buffered for clients',
     description:
       'Response bytes that slow clients have not read yet. Capped by limits.max_buffered_bytes.',
     unit: 'bytes',
     queries: { '{{instance}}': series('piko_buffered_bytes') },
   }),
-  graph({
+  graphPanel({
     title: 'Tenants near their limits',
     description:
       'The ten tenant quotas with the highest usage on any node, as a percentage of the ' +
@@ -285,7 +288,7 @@ const LIMIT_PANELS = [
   }),
 ]
 
-export const overview = buildPikoDashboard({
+export const overviewDashboard = buildPikoDashboard({
   uid: 'piko-overview',
   title: 'Piko / Overview',
   description: 'Are clients getting responses? If not, since when, on which endpoints, and why?',

@@ -69,7 +69,7 @@ export interface StatOptions extends PanelText {
 const STAT_COLUMNS = 3
 
 /** Builds a stat panel: the latest value, with a sparkline in the background. */
-export function stat(options: StatOptions): Builder<Panel> {
+export function statPanel(options: StatOptions): Builder<Panel> {
   const {
     title,
     description,
@@ -86,7 +86,7 @@ export function stat(options: StatOptions): Builder<Panel> {
     .unit(unit)
     .noValue(noDataText)
     .mappings([mapNoValue(noDataText)])
-    .thresholds(thresholds(steps))
+    .thresholds(buildThresholds(steps))
     .colorMode(BigValueColorMode.Value)
     .graphMode(BigValueGraphMode.Area)
     .reduceOptions(new ReduceDataOptionsBuilder().calcs(['lastNotNull']))
@@ -111,7 +111,7 @@ export interface GraphOptions extends PanelText {
 }
 
 /** Builds a time series panel. */
-export function graph(options: GraphOptions): Builder<Panel> {
+export function graphPanel(options: GraphOptions): Builder<Panel> {
   const {
     title,
     description,
@@ -146,7 +146,7 @@ export function graph(options: GraphOptions): Builder<Panel> {
   if (noDataText !== undefined) panel.noValue(noDataText)
   if (steps !== undefined) {
     const style = new GraphThresholdsStyleConfigBuilder().mode(GraphThresholdsStyleMode.Dashed)
-    panel.thresholds(thresholds(steps)).thresholdsStyle(style)
+    panel.thresholds(buildThresholds(steps)).thresholdsStyle(style)
   }
   for (const [names, color] of Object.entries(colors)) {
     const fixedColor = { mode: FieldColorModeId.Fixed, fixedColor: color }
@@ -161,7 +161,7 @@ const LEGEND = new VizLegendOptionsBuilder()
   .placement(LegendPlacement.Bottom)
 
 /** Builds a heatmap panel that shows a histogram over time. */
-export function heatmap({
+export function heatmapPanel({
   title,
   description,
   unit,
@@ -204,28 +204,28 @@ export interface TableOptions extends Omit<PanelText, 'unit'> {
 }
 
 /** Builds a table of instant queries, with one row per combination of labels. */
-export function table({ title, description, labels, columns }: TableOptions): Builder<Panel> {
+export function tablePanel({ title, description, labels, columns }: TableOptions): Builder<Panel> {
   const panel = createTableBuilder({ title, description })
-  const names: Record<string, string> = { ...labels }
+  const displayNames: Record<string, string> = { ...labels }
   for (const [index, column] of columns.entries()) {
     const id = refId(index)
     const field = `Value #${id}`
     panel.withTarget(query(id, column.query, '').instant().format(PromQueryFormat.Table))
     panel.overrideByName(column.name, buildColumnOverrides(column))
-    names[field] = column.name
+    displayNames[field] = column.name
   }
-  const order = Object.fromEntries(Object.keys(names).map((name, index) => [name, index]))
+  const order = Object.fromEntries(Object.keys(displayNames).map((name, index) => [name, index]))
   return panel.transformations([
     { id: 'merge', options: {} },
     {
       id: 'organize',
-      options: { excludeByName: { Time: true }, indexByName: order, renameByName: names },
+      options: { excludeByName: { Time: true }, indexByName: order, renameByName: displayNames },
     },
   ])
 }
 
 /** Builds a table from one instant query, with one label as rows and another as columns. */
-export function matrix(
+export function matrixPanel(
   options: PanelText & { readonly query: string; readonly row: string; readonly column: string },
 ): Builder<Panel> {
   const { row, column, unit } = options
@@ -246,29 +246,32 @@ function createTableBuilder({ title, description }: Omit<PanelText, 'unit'>): Ta
     .description(description)
     .datasource(DATA_SOURCE)
     .colorScheme(new FieldColorBuilder().mode(FieldColorModeId.Thresholds))
-    .thresholds(thresholds([['text']]))
+    .thresholds(buildThresholds([['text']]))
     .span(12)
     .height(8)
 }
 
 function buildColumnOverrides({ unit = 'short', mappings }: Column): DynamicConfigValue[] {
-  const format: DynamicConfigValue[] = [{ id: 'unit', value: unit }]
+  const overrides: DynamicConfigValue[] = [{ id: 'unit', value: unit }]
   if (mappings !== undefined) {
-    format.push(
+    overrides.push(
       { id: 'mappings', value: mappings },
       { id: 'custom.cellOptions', value: { type: 'color-text' } },
     )
   }
-  return format
+  return overrides
 }
 
 /** Builds a value mapping that shows 1 and 0 as coloured text. */
-export function mapBoolean(yes: readonly [string, string], no: readonly [string, string]) {
-  const [yesText, yesColor] = yes
-  const [noText, noColor] = no
+export function mapBoolean(
+  whenTrue: readonly [string, string],
+  whenFalse: readonly [string, string],
+) {
+  const [trueText, trueColor] = whenTrue
+  const [falseText, falseColor] = whenFalse
   const options = {
-    '0': { text: noText, color: noColor },
-    '1': { text: yesText, color: yesColor },
+    '0': { text: falseText, color: falseColor },
+    '1': { text: trueText, color: trueColor },
   }
   return { type: MappingType.ValueToText, options } as const
 }
@@ -279,7 +282,7 @@ function mapNoValue(text: string): ValueMapping {
   return { type: MappingType.SpecialValue, options }
 }
 
-function thresholds(steps: ThresholdSteps): ThresholdsConfigBuilder {
+function buildThresholds(steps: ThresholdSteps): ThresholdsConfigBuilder {
   return new ThresholdsConfigBuilder()
     .mode(ThresholdsMode.Absolute)
     .steps(steps.map(([color, value = null]) => ({ color, value })))

@@ -24,11 +24,11 @@ export function topTen(expression: string): string {
 
 /** Adds the `node_id` label to a node's series, which Prometheus identifies only by address. */
 export function withNodeId(expression: string): string {
-  const info = series('piko_node_info', 'node_id=~"$node"')
-  return `${expression} * on (job, instance) group_left (node_id) ${info}`
+  const nodeInfo = series('piko_node_info', 'node_id=~"$node"')
+  return `${expression} * on (job, instance) group_left (node_id) ${nodeInfo}`
 }
 
 /** Builds a histogram quantile query. To get one series per label value, add the label to `by`. */
-export function quantile(fraction: number, histogram: string, by = 'le'): string {
-  return `histogram_quantile(${fraction}, ${sumBy(by, histogram)})`
+export function quantile(fraction: number, histogram: string, groupByLabels = 'le'): string {
+  return `histogram_quantile(${fraction}, ${sumBy(groupByLabels, histogram)})`
 }

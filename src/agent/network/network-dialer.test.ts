@@ -15,7 +15,10 @@ function dialerOf(...entries) {
       return () => (lookup.isCancelled = true)
     },
   })
-  const resolvers = { exactNames: resolverOf('listed'), otherNames: resolverOf('chosen') }
+  const resolvers = {
+    exactNameResolver: resolverOf('listed'),
+    otherNameResolver: resolverOf('chosen'),
+  }
   const gate = new NetworkGate({ allow: entries }, () => {})
   const begin = (host, caller, done, port = 22) =>
     new NetworkDialer(new SocketDialer(), { gate, resolvers, caller }).dial(

@@ -7,7 +7,7 @@ import type {
   SocketDialer,
   SocketOptions,
 } from '../../net/socket/socket-dialer.ts'
-import { ForbiddenDial } from '../../net/socket/tcp-connection.ts'
+import { ForbiddenDialError } from '../../net/socket/tcp-connection.ts'
 import { assert } from '../../std/assert.ts'
 import { clientNetwork } from '../../std/client-network.ts'
 import { formatHostPort, type HostPort } from '../../std/host-port.ts'
@@ -21,23 +21,23 @@ import { type Addresses, ResolverProcess } from './resolver-process.ts'
  * names cannot delay the exact matches.
  */
 export class NetworkResolvers {
-  readonly exactNames: NameResolver
-  readonly otherNames: NameResolver
+  readonly exactNameResolver: NameResolver
+  readonly otherNameResolver: NameResolver
 
   constructor(logger: Pick<Logger, 'warn'>) {
-    this.exactNames = new NameResolver(new ResolverProcess(logger))
-    this.otherNames = new NameResolver(new ResolverProcess(logger))
+    this.exactNameResolver = new NameResolver(new ResolverProcess(logger))
+    this.otherNameResolver = new NameResolver(new ResolverProcess(logger))
   }
 
   close(): void {
-    this.exactNames.close()
-    this.otherNames.close()
+    this.exactNameResolver.close()
+    this.otherNameResolver.close()
   }
 }
 
 export interface NetworkDialerOptions {
   readonly gate: Pick<NetworkGate, 'allowlist' | 'register'>
-  readonly resolvers: Pick<NetworkResolvers, 'exactNames' | 'otherNames'>
+  readonly resolvers: Pick<NetworkResolvers, 'exactNameResolver' | 'otherNameResolver'>
   /** The caller, formatted as in TargetHeader: `203.0.113.9 as alice`. */
   readonly caller: string
 }
@@ -60,9 +60,9 @@ export class NetworkDialer implements ServiceDialer {
   dial(target: SocketAddress, options: SocketOptions, done: DialCallback): () => void {
     assert('host' in target, 'the target must be a host and port')
     let isCancelled = false
-    let cancel = this.findAddresses(target, (resolved) => {
+    let cancel = this.findAddresses(target, (lookupResult) => {
       if (isCancelled) return
-      const result = this.filterAllowed(target, resolved)
+      const result = this.filterAllowed(target, lookupResult)
       if (result instanceof Error) done(result)
       else
         cancel = this.dialer.dialResolved(result, target, options, this.withGateCheck(target, done))
@@ -96,10 +96,10 @@ export class NetworkDialer implements ServiceDialer {
    * Returns the allowed addresses, or an error if there are none. The error does not depend on what
    * the name resolves to, so it leaks nothing about the network.
    */
-  private filterAllowed(target: HostPort, resolved: Addresses | Error): Addresses | Error {
+  private filterAllowed(target: HostPort, lookupResult: Addresses | Error): Addresses | Error {
     const { allowlist } = this.options.gate
-    if (resolved instanceof Error && allowlist.matches(target)) return resolved
-    const addresses = resolved instanceof Error ? [] : resolved
+    if (lookupResult instanceof Error && allowlist.matches(target)) return lookupResult
+    const addresses = lookupResult instanceof Error ? [] : lookupResult
     const allowedAddresses = addresses.filter(({ address }) => allowlist.permits(target, address))
     return allowedAddresses.length > 0 ? allowedAddresses : createForbiddenError(target)
   }
@@ -119,12 +119,16 @@ export class NetworkDialer implements ServiceDialer {
     }
     // Each name in the allowlist gets its own thread quota, regardless of the caller.
     if (allowlist.matchesExactly(target))
-      return resolvers.exactNames.resolve(host, host, onResolved)
-    return resolvers.otherNames.resolve(host, caller.replace(/^\S+/, clientNetwork), onResolved)
+      return resolvers.exactNameResolver.resolve(host, host, onResolved)
+    return resolvers.otherNameResolver.resolve(
+      host,
+      caller.replace(/^\S+/, clientNetwork),
+      onResolved,
+    )
   }
 }
 
-function createForbiddenError(target: HostPort): ForbiddenDial {
+function createForbiddenError(target: HostPort): ForbiddenDialError {
   const message = `the agent does not allow the target ${formatHostPort(target)}`
-  return new ForbiddenDial('forbidden', message)
+  return new ForbiddenDialError('forbidden', message)
 }

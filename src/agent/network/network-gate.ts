@@ -30,9 +30,12 @@ export class NetworkGate {
   allowlist: AllowList
 
   /** `onRevoked` is called for each connection that an allowlist change closes. */
-  constructor(list: AllowlistSettings, onRevoked: (connection: AdmittedConnection) => void) {
-    this.settings = list
-    this.allowlist = new AllowList(list.allow)
+  constructor(
+    allowlistSettings: AllowlistSettings,
+    onRevoked: (connection: AdmittedConnection) => void,
+  ) {
+    this.settings = allowlistSettings
+    this.allowlist = new AllowList(allowlistSettings.allow)
     this.onRevoked = onRevoked
   }
 
@@ -40,11 +43,11 @@ export class NetworkGate {
    * Replaces the allowlist and resets connections it no longer allows. Returns true if the entries
    * changed.
    */
-  replace(list: AllowlistSettings): boolean {
-    const isSame = list.allow.join() === this.settings.allow.join()
-    this.settings = list
+  replace(allowlistSettings: AllowlistSettings): boolean {
+    const isSame = allowlistSettings.allow.join() === this.settings.allow.join()
+    this.settings = allowlistSettings
     if (isSame) return false
-    this.allowlist = new AllowList(list.allow)
+    this.allowlist = new AllowList(allowlistSettings.allow)
     for (const [socket, connection] of this.connections) {
       if (this.allowlist.permits(connection.target, connection.address)) continue
       this.connections.delete(socket)

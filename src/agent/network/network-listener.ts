@@ -3,7 +3,7 @@ import type { NetworkHeader, ServiceDefinition } from '../../protocol/network-he
 import type { TargetHeader } from '../../protocol/target-header.ts'
 import { HandshakeQueue } from '../../net/pool/handshake-queue.ts'
 import { type ServiceDialer, SocketDialer } from '../../net/socket/socket-dialer.ts'
-import { ForbiddenDial } from '../../net/socket/tcp-connection.ts'
+import { ForbiddenDialError } from '../../net/socket/tcp-connection.ts'
 import { formatHostPort } from '../../std/host-port.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 import { ConnectionListener, type ConnectionListenerOptions } from '../connection-listener.ts'
@@ -24,12 +24,12 @@ export class NetworkListener extends ConnectionListener {
 
   constructor(
     options: ConnectionListenerOptions,
-    list: AllowlistSettings,
+    allowlistSettings: AllowlistSettings,
     resolvers: NetworkResolvers,
   ) {
     super(options)
     this.resolvers = resolvers
-    this.gate = new NetworkGate(list, (connection) =>
+    this.gate = new NetworkGate(allowlistSettings, (connection) =>
       this.warn('connection ended: its target is no longer allowed', toLogFields(connection)),
     )
     const { timeoutMs, tunnel } = options
@@ -44,8 +44,9 @@ export class NetworkListener extends ConnectionListener {
         ...sharedOptions,
         dialer: this.createServiceDialer(definition),
       }),
-      failed: (service, failure) => this.logFailure(failure, service.target, toLogFields(service)),
-      closed: () => this.notifyIfIdle(),
+      onFailure: (service, failure) =>
+        this.logFailure(failure, service.target, toLogFields(service)),
+      onClosed: () => this.notifyIfIdle(),
     })
   }
 
@@ -54,8 +55,8 @@ export class NetworkListener extends ConnectionListener {
   }
 
   /** Applies a new allowlist immediately, including to open connections. */
-  setAllowlist(list: AllowlistSettings): void {
-    if (this.gate.replace(list)) this.services.onAllowlistChange()
+  setAllowlist(allowlistSettings: AllowlistSettings): void {
+    if (this.gate.replace(allowlistSettings)) this.services.onAllowlistChange()
   }
 
   override async drain(): Promise<void> {
@@ -76,7 +77,7 @@ export class NetworkListener extends ConnectionListener {
    * Closes pooled connections when the tunnel disconnects. While disconnected, the agent cannot be
    * notified that a service was removed (for example, because its tenant was deleted).
    */
-  override disconnected(): void {
+  override onDisconnected(): void {
     this.services.releaseAll()
   }
 
@@ -124,7 +125,7 @@ export class NetworkListener extends ConnectionListener {
         service?.resetState()
         this.warn('target not allowed', logFields)
       },
-      unreachable: (reason) => service?.recordResult(reason),
+      onUnreachable: (reason) => service?.recordResult(reason),
     })
   }
 
@@ -143,7 +144,7 @@ export class NetworkListener extends ConnectionListener {
       dial: (address, options, done) =>
         dialer.dial(address, options, (result) => {
           if (result instanceof Socket) this.trackSocket(result, logFields)
-          else if (result instanceof ForbiddenDial) this.warn('target not allowed', logFields)
+          else if (result instanceof ForbiddenDialError) this.warn('target not allowed', logFields)
           done(result)
         }),
     }
@@ -159,7 +160,7 @@ export class NetworkListener extends ConnectionListener {
         return socket.bytesRead
       },
     }
-    this.options.counters.opened(byteCounts)
+    this.options.counters.recordOpened(byteCounts)
     this.logAccess('connection opened', { ...logFields, address: socket.remoteAddress })
     socket.once('close', () => this.recordClosed(byteCounts, startedMs, logFields))
   }

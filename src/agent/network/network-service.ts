@@ -1,13 +1,13 @@
 import { Socket } from 'node:net'
 import { ANSWER_TIMEOUT_MS, type ServiceDefinition } from '../../protocol/network-header.ts'
 import { parseTarget } from '../../protocol/target.ts'
-import { HeadRewrite, formatServiceHost } from '../../net/http/head-rewrite.ts'
+import { HeadRewriter, formatServiceHost } from '../../net/http/head-rewrite.ts'
 import type { BatchFlusher } from '../../net/loop/batch-flusher.ts'
 import { HandshakeQueue } from '../../net/pool/handshake-queue.ts'
 import { SocketPool } from '../../net/pool/socket-pool.ts'
 import { DIAL_TIMED_OUT, describeServiceFailure } from '../../net/socket/dial-failure.ts'
 import type { ServiceDialer } from '../../net/socket/socket-dialer.ts'
-import { ForbiddenDial } from '../../net/socket/tcp-connection.ts'
+import { ForbiddenDialError } from '../../net/socket/tcp-connection.ts'
 import { ClientTls, type ClientTlsOptions } from '../../net/tls/client-tls.ts'
 import { TlsDialer } from '../../net/tls/tls-dialer.ts'
 import { describeError } from '../../std/errors.ts'
@@ -32,7 +32,7 @@ export interface NetworkServiceOptions {
  * limit, because a network has many services.
  */
 const POOL_OPTIONS = {
-  idleMax: 256,
+  idleSocketsMax: 256,
   idleTimeoutMs: 90_000,
   keepAliveMs: 30_000,
   ageMaxMs: 300_000,
@@ -52,8 +52,8 @@ const NO_CHANGES = { set: [], setFromFile: [], remove: [] }
 export class NetworkService {
   readonly target: HostPort
   readonly caller: string
-  readonly reasons: FailureReasons
-  readonly rewrite: HeadRewrite | undefined
+  readonly failureReasons: FailureReasons
+  readonly rewrite: HeadRewriter | undefined
   /** When a stream or a status query last referred to this service. */
   lastUsedMs = performance.now()
   private readonly options: NetworkServiceOptions
@@ -64,14 +64,14 @@ export class NetworkService {
   /** Why the target is unreachable. Empty if it is reachable, undefined if unknown. */
   private cause: string | undefined
   private checkedAtMs = 0
-  private check: { readonly done: Promise<void>; cancel(): void } | undefined
+  private pendingCheck: { readonly done: Promise<void>; cancel(): void } | undefined
 
   constructor(definition: ServiceDefinition, options: NetworkServiceOptions) {
     const { protocol, host: hostHeader, serverName, rootCas, insecureSkipVerify } = definition
     this.options = options
     this.target = parseTarget(definition.target) as HostPort
     this.caller = `service ${definition.id}`
-    this.reasons = new FailureReasons(this.target, false)
+    this.failureReasons = new FailureReasons(this.target, false)
     this.stateTtlMs = protocol === 'tcp' ? STATE_TTL_MS.tcp : STATE_TTL_MS.http
     const tls = {
       ...(serverName !== undefined && { serverName }),
@@ -80,7 +80,7 @@ export class NetworkService {
     }
     this.tlsOptions = protocol === 'https' ? tls : undefined
     const tlsTarget = { ...this.target, host: serverName ?? this.target.host }
-    this.rewrite = HeadRewrite.of(
+    this.rewrite = HeadRewriter.of(
       { hostHeader, requestHeaders: NO_CHANGES, responseHeaders: NO_CHANGES },
       { host: formatServiceHost(tlsTarget, this.isTls), basePath: '', logger: undefined },
     )
@@ -125,7 +125,7 @@ export class NetworkService {
   /** Clears the cached health state. Called when the allowlist changes. */
   resetState(): void {
     this.cause = undefined
-    this.check?.cancel()
+    this.pendingCheck?.cancel()
   }
 
   /**
@@ -135,7 +135,7 @@ export class NetworkService {
   async getFailureCause(): Promise<string> {
     const stateTtlMs = this.cause === '' ? this.stateTtlMs : STATE_TTL_MS.failed
     if (this.cause === undefined || performance.now() - this.checkedAtMs >= stateTtlMs) {
-      const { done } = (this.check ??= this.startCheck())
+      const { done } = (this.pendingCheck ??= this.startCheck())
       await new Promise<void>((resolve) => {
         const timer = setTimeout(resolve, ANSWER_TIMEOUT_MS)
         void done.then(() => resolve(clearTimeout(timer)))
@@ -153,13 +153,13 @@ export class NetworkService {
     }
   }
 
-  private startCheck(): NonNullable<NetworkService['check']> {
+  private startCheck(): NonNullable<NetworkService['pendingCheck']> {
     let resolve = (): void => {}
     const done = new Promise<void>((resolveDone) => {
       resolve = resolveDone
     })
     const finish = (cause?: string): void => {
-      this.check = undefined
+      this.pendingCheck = undefined
       if (cause !== undefined) this.recordResult(cause)
       resolve()
     }
@@ -194,7 +194,7 @@ export class NetworkService {
     }, options.timeoutMs)
     const cancelDial = dialer.dial(target, {}, (result) => {
       clearTimeout(timer)
-      if (result instanceof ForbiddenDial) return onDone(result.message)
+      if (result instanceof ForbiddenDialError) return onDone(result.message)
       if (!(result instanceof Socket)) return onDone(describeServiceFailure(result, target, dialer))
       result.on('error', () => {}).destroy()
       onDone('')

@@ -7,11 +7,11 @@ import {
   type ServiceDefinition,
 } from '../../protocol/network-header.ts'
 import { sanitizeReason, type ServiceFailure } from '../../protocol/service-failure.ts'
-import { ShortMessage } from '../../mux/short-message.ts'
+import { ShortMessageReader } from '../../mux/short-message.ts'
 import { SlotSet } from '../../net/loop/slot-set.ts'
 import {
   type TrackedConnection,
-  AbandonedConnections,
+  AbandonedConnectionReaper,
 } from '../../net/socket/abandoned-connections.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 import { HEAD_BYTES_MAX, ServiceExchange } from '../service/service-exchange.ts'
@@ -22,9 +22,9 @@ export interface NetworkServicesOptions {
   readonly gate: Pick<NetworkGate, 'settings'>
   readonly getServiceOptions: (definition: ServiceDefinition) => NetworkServiceOptions
   /** Called when a request does not get a complete response from its target. */
-  readonly failed: (service: NetworkService, failure: ServiceFailure) => void
+  readonly onFailure: (service: NetworkService, failure: ServiceFailure) => void
   /** Called when a request finishes. */
-  readonly closed: () => void
+  readonly onClosed: () => void
 }
 
 /**
@@ -43,7 +43,7 @@ export class NetworkServices {
   private readonly options: NetworkServicesOptions
   private readonly services = new Map<string, NetworkService>()
   private readonly exchanges = new SlotSet<ServiceExchange>()
-  private readonly upgradedConnections = new AbandonedConnections<TrackedConnection>()
+  private readonly upgradedConnections = new AbandonedConnectionReaper<TrackedConnection>()
 
   constructor(options: NetworkServicesOptions) {
     this.options = options
@@ -99,19 +99,20 @@ export class NetworkServices {
       // No timeout here: the node enforces `proxy.timeout` on the response.
       timeoutMs: 0,
       headBytesMax: HEAD_BYTES_MAX,
-      reasons: service.reasons,
+      failureReasons: service.failureReasons,
       rewrite: service.rewrite,
       tracer: NO_TRACER,
       connections: this.upgradedConnections,
-      failed: (failure) => {
+      onFailure: (failure) => {
         if (failure.cause === 'service_unreachable') service.recordResult(failure.reason)
-        this.options.failed(service, failure)
+        this.options.onFailure(service, failure)
       },
       forbidden: (reason) => service.recordResult(reason),
-      closed: (closed) => {
-        this.exchanges.remove(closed)
-        if (closed.response.status !== 0 && closed.reason === undefined) service.recordResult('')
-        this.options.closed()
+      onClosed: (closedExchange) => {
+        this.exchanges.remove(closedExchange)
+        if (closedExchange.response.status !== 0 && closedExchange.reason === undefined)
+          service.recordResult('')
+        this.options.onClosed()
       },
     })
     this.exchanges.add(exchange)
@@ -120,7 +121,7 @@ export class NetworkServices {
 
   /** Reads a node's status query from the stream and answers it. */
   handleQuery(stream: Stream): StreamHandler {
-    const message = new ShortMessage(stream, QUERY_BYTES_MAX, (text) => {
+    const message = new ShortMessageReader(stream, QUERY_BYTES_MAX, (text) => {
       void this.answerQuery(stream, text ?? '')
     })
     stream.attach(message)
@@ -134,7 +135,7 @@ export class NetworkServices {
 
   close(): void {
     this.upgradedConnections.stop()
-    for (const exchange of this.exchanges.members()) exchange.abort()
+    for (const exchange of this.exchanges.toArray()) exchange.abort()
     for (const [key, service] of this.services) this.remove(key, service)
   }
 

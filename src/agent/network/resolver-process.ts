@@ -23,7 +23,7 @@ const START_RETRY_MS = 60_000
  * - It submits one thread pool job at startup, which either starts all threads or aborts the
  *   process.
  */
-const PROGRAM = `{
+const RESOLVER_SCRIPT = `{
   const { lookup } = process.getBuiltinModule('node:dns')
   const end = () => process.kill(process.pid, 'SIGKILL')
   const send = (message) => process.send(message, () => {})
@@ -44,7 +44,7 @@ type LookupCallback = (result: Addresses | Error) => void
 
 /** Runs the resolver inside the single executable, which does not support `-e`. Never returns. */
 export async function runResolver(): Promise<never> {
-  runInThisContext(PROGRAM)
+  runInThisContext(RESOLVER_SCRIPT)
   return new Promise(() => {})
 }
 
@@ -59,7 +59,7 @@ export class ResolverProcess {
   private readonly logger: Pick<Logger, 'warn'>
   private readonly execPath: string
   /** Callbacks of the pending lookups, by name. */
-  private readonly pending = new Map<string, LookupCallback>()
+  private readonly pendingCallbacks = new Map<string, LookupCallback>()
   private child: ChildProcess | undefined
   private nextStartMs = 0
 
@@ -75,7 +75,7 @@ export class ResolverProcess {
   lookup(name: string, callback: LookupCallback): void {
     this.start()
     if (this.child === undefined) return lookUpInProcess(name, callback)
-    this.pending.set(name, callback)
+    this.pendingCallbacks.set(name, callback)
     // If file descriptors ran out, the child has no IPC channel. An error event will follow.
     if (this.child.connected) this.child.send({ name, order: getDefaultResultOrder() }, () => {})
   }
@@ -88,8 +88,8 @@ export class ResolverProcess {
 
   /** Kills the child process and returns the lookups that were still pending. */
   stop(): readonly (readonly [string, LookupCallback])[] {
-    const pendingLookups = [...this.pending]
-    this.pending.clear()
+    const pendingLookups = [...this.pendingCallbacks]
+    this.pendingCallbacks.clear()
     // A child that failed to spawn has no PID.
     if (this.child?.pid !== undefined) this.child.kill('SIGKILL')
     this.child = undefined
@@ -99,7 +99,7 @@ export class ResolverProcess {
   private start(): void {
     if (this.child !== undefined || performance.now() < this.nextStartMs) return
     try {
-      this.child = spawn(this.execPath, isSea() ? [] : ['-e', PROGRAM], {
+      this.child = spawn(this.execPath, isSea() ? [] : ['-e', RESOLVER_SCRIPT], {
         env: {
           ...process.env,
           NODE_OPTIONS: '',
@@ -130,8 +130,8 @@ export class ResolverProcess {
       hasStarted = true
       if (message === 'started' || this.child !== child) return
       const { name, found = [], error } = message
-      const callback = this.pending.get(name)
-      this.pending.delete(name)
+      const callback = this.pendingCallbacks.get(name)
+      this.pendingCallbacks.delete(name)
       callback?.(error === null ? found : Object.assign(new Error(error.message), error))
     })
     child.unref()

@@ -16,7 +16,7 @@ import {
 export interface Http1CarrierOptions {
   readonly pool: Pick<
     SocketPool,
-    'acquire' | 'dial' | 'dialDetachable' | 'takeBound' | 'unbind' | 'release'
+    'acquire' | 'dial' | 'dialDetachable' | 'takePinned' | 'unpin' | 'release'
   >
   readonly headBytesMax: number
 }
@@ -60,7 +60,7 @@ export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
   }
 
   get isEstablished(): boolean {
-    return this.socket.hasReceived
+    return this.socket.hasReceivedData
   }
 
   data(bytes: Uint8Array): void {
@@ -88,7 +88,7 @@ export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
     const isRefusedUpgrade = this.request.upgrade !== undefined && handler.response.status >= 300
     if (!isReusable || isRefusedUpgrade) return socket.destroy()
     if (offersConnectionBoundAuth(handler.response.headers))
-      this.socket.bind(this.request.connectionId)
+      this.socket.pinTo(this.request.connectionId)
     this.options.pool.release(socket)
   }
 
@@ -99,7 +99,7 @@ export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
 
   // Socket events.
 
-  received(chunk: Uint8Array): void {
+  onData(chunk: Uint8Array): void {
     const { socket, reader, handler } = this
     const rest = reader.push(chunk)
     if (!this.isDone) handler.response.flush()
@@ -112,17 +112,17 @@ export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
   }
 
   ended(): void {
-    if (this.reader.finish() === 'truncated') this.lost(undefined)
+    if (this.reader.finish() === 'truncated') this.onLost(undefined)
   }
 
   drained(): void {
     this.handler.drained()
   }
 
-  lost(error: Error | undefined): void {
+  onLost(error: Error | undefined): void {
     if (this.isDone) return
     const { socket, handler, options } = this
-    const mayRetry = socket.reused && socket.receivedBytes === 0 && handler.isReplayable
+    const mayRetry = socket.isReused && socket.receivedBytes === 0 && handler.isReplayable
     if (!mayRetry) return handler.lost(error)
     // Destroy the old socket so that its late events do not reach this request.
     socket.destroy()
@@ -142,8 +142,9 @@ export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
     const { pool } = this.options
     if (upgrade !== undefined) return pool.dialDetachable(this)
     if (connectionId === undefined && hasBoundAuth) return pool.dial(this)
-    const boundSocket = connectionId === undefined ? undefined : pool.takeBound(this, connectionId)
-    return boundSocket ?? pool.acquire(this, this.handler.isReplayable)
+    const pinnedSocket =
+      connectionId === undefined ? undefined : pool.takePinned(this, connectionId)
+    return pinnedSocket ?? pool.acquire(this, this.handler.isReplayable)
   }
 
   private createResponseReader(): ResponseReader {
@@ -158,7 +159,7 @@ export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
 
   private sendHead(): void {
     const { socket, request } = this
-    if (request.hasBoundAuth) this.socket.bind(this.request.connectionId)
+    if (request.hasBoundAuth) this.socket.pinTo(this.request.connectionId)
     socket.resume()
     socket.write(formatServiceHead(request))
   }
@@ -175,8 +176,8 @@ export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
  */
 export function needsHttp1(
   { head, upgrade, hasBoundAuth, connectionId }: ServiceRequest,
-  pool: Pick<SocketPool, 'hasBound'>,
+  pool: Pick<SocketPool, 'hasPinned'>,
 ): boolean {
   if (upgrade !== undefined || hasBoundAuth || head.method === 'CONNECT') return true
-  return connectionId !== undefined && pool.hasBound(connectionId)
+  return connectionId !== undefined && pool.hasPinned(connectionId)
 }

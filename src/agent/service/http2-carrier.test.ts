@@ -38,7 +38,7 @@ async function start(
   const options = {
     address: { host: '127.0.0.1', port: service.port },
     tls: undefined,
-    idleMax: 10,
+    idleSocketsMax: 10,
     idleTimeoutMs: 10_000,
     ageMaxMs: 0,
     keepAliveMs: 0,
@@ -46,14 +46,18 @@ async function start(
     headBytesMax: 65_536,
   } as const
   const pool = new SocketPool({ ...options, flusher: new BatchFlusher() })
-  const http2 = new Http2Pools({ ...options, handshakes, http1: (socket) => pool.adopt(socket) })
+  const http2 = new Http2Pools({
+    ...options,
+    handshakes,
+    onHttp1Socket: (socket) => pool.adopt(socket),
+  })
   onTestFinished(() => {
     http2.close()
     pool.close()
   })
   const request = (text: string) => {
     const stream = new FakeStream()
-    const closed = vi.fn()
+    const onClosed = vi.fn()
     const exchange = new ServiceExchange(stream, {
       pool,
       http2,
@@ -61,19 +65,19 @@ async function start(
       basePath: '',
       timeoutMs: 10_000,
       headBytesMax: 65_536,
-      reasons: new FailureReasons(options.address, hasCertificate),
-      failed: () => {},
+      failureReasons: new FailureReasons(options.address, hasCertificate),
+      onFailure: () => {},
       tracer: { begin: () => undefined },
       connections: { add: () => {}, remove: () => {} },
-      closed,
+      onClosed,
     })
     exchange.data(Buffer.from(text, 'latin1'))
     return {
       stream,
       exchange,
-      closed,
+      closed: onClosed,
       get done() {
-        return eventually(() => expect(closed).toHaveBeenCalled())
+        return eventually(() => expect(onClosed).toHaveBeenCalled())
       },
     }
   }

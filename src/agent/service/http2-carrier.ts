@@ -4,7 +4,7 @@ import { withoutHopByHop } from '../../http/hop-by-hop.ts'
 import { responseBodyFraming } from '../../http1/body/body-framing.ts'
 import type { ResponseHead as Http1ResponseHead } from '../../http1/head/head-parser.ts'
 import { HttpViolation } from '../../http1/head/violation.ts'
-import { INFORMATIONAL_MAX } from '../../http1/response-reader.ts'
+import { INFORMATIONAL_RESPONSES_MAX } from '../../http1/response-reader.ts'
 import { type CloseCause, toForwardedResetCode } from '../../http2/close-cause.ts'
 import { DEFAULT_WINDOW_BYTES } from '../../http2/frame/settings.ts'
 import type { ResponseHead } from '../../http2/message.ts'
@@ -53,7 +53,7 @@ export class Http2Carrier implements ServiceCarrier {
   private bufferedByte: { readonly byte: Uint8Array; readonly timer: NodeJS.Timeout } | undefined
   /** Request bytes that the service may discard unread, counted up to the initial window size. */
   private unreadBytes = 0
-  private smallChunks: WindowCounter | undefined
+  private smallChunkCounter: WindowCounter | undefined
   /** True until the request body has ended. */
   private isSending: boolean
   private informationalCount = 0
@@ -134,7 +134,7 @@ export class Http2Carrier implements ServiceCarrier {
   private send(bytes: Uint8Array): void {
     const unreadCount = Math.min(bytes.length, DEFAULT_WINDOW_BYTES - this.unreadBytes)
     this.unreadBytes += unreadCount
-    this.connection.countUnread(unreadCount)
+    this.connection.addUnreadBytes(unreadCount)
     this.stream.write(bytes)
   }
 
@@ -163,8 +163,8 @@ export class Http2Carrier implements ServiceCarrier {
   private onInformational(head: ResponseHead): void {
     const { handler } = this
     this.informationalCount += 1
-    if (this.informationalCount <= INFORMATIONAL_MAX) {
-      handler.response.informational(toHttp1ResponseHead(head))
+    if (this.informationalCount <= INFORMATIONAL_RESPONSES_MAX) {
+      handler.response.onInformational(toHttp1ResponseHead(head))
     } else {
       handler.onInvalidResponse(new HttpViolation('too-many-informational'))
     }
@@ -175,7 +175,8 @@ export class Http2Carrier implements ServiceCarrier {
     const framedHead = this.chooseFraming(toHttp1ResponseHead(head), hasBody)
     if (framedHead instanceof HttpViolation) return handler.onInvalidResponse(framedHead)
     const { framing } = framedHead
-    if (this.unreadBytes > 0 && isGrpc(head.headers)) this.connection.countUnread(-this.unreadBytes)
+    if (this.unreadBytes > 0 && isGrpc(head.headers))
+      this.connection.addUnreadBytes(-this.unreadBytes)
     if (framing.kind === 'none') this.remainingBytes = 0
     if (framing.kind === 'length' && !expectsTrailers(head.headers))
       this.remainingBytes = framing.bytes
@@ -206,8 +207,8 @@ export class Http2Carrier implements ServiceCarrier {
   }
 
   private countSmallChunk(): void {
-    this.smallChunks ??= new WindowCounter()
-    if (this.smallChunks.add(performance.now()) === SMALL_CHUNK_FLOOD.chunks)
+    this.smallChunkCounter ??= new WindowCounter()
+    if (this.smallChunkCounter.add(performance.now()) === SMALL_CHUNK_FLOOD.chunks)
       this.connection.retire()
   }
 
@@ -218,7 +219,7 @@ export class Http2Carrier implements ServiceCarrier {
 
   private onClosed(cause: CloseCause | undefined): void {
     const { handler, connection } = this
-    connection.streamClosed(cause)
+    connection.onStreamClosed(cause)
     if (this.isDone || cause === undefined || this.trailers !== undefined) return
     const hasResponse = handler.response.status !== 0
     const isConnectionClosed = cause.kind === 'lost' || cause.kind === 'peer-go-away'
@@ -230,7 +231,7 @@ export class Http2Carrier implements ServiceCarrier {
     const closeCause: CloseCause = isRefused ? { ...cause, isUnprocessed: true } : cause
     // The service may have closed the connection as idle just before the request arrived.
     const mayBeUnread =
-      isConnectionClosed && !hasResponse && connection.hasServed && handler.isReplayable
+      isConnectionClosed && !hasResponse && connection.hasServedRequest && handler.isReplayable
     const isUnprocessed = closeCause.isUnprocessed === true
     if ((isUnprocessed || mayBeUnread) && handler.resend(isUnprocessed)) return
     const error = cause.kind === 'lost' ? connection.socketError : new Http2Error(closeCause)

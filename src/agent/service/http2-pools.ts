@@ -1,9 +1,9 @@
 import type { Socket } from 'node:net'
 import { headerValue } from '../../http/headers.ts'
 import { isGrpc } from '../../http/grpc.ts'
-import { GrowthBudget } from '../../net/pool/growth-budget.ts'
+import { WindowGrowthBudget } from '../../net/pool/growth-budget.ts'
 import type { HandshakeQueue } from '../../net/pool/handshake-queue.ts'
-import type { Http1Offer } from '../../net/pool/http1-offer.ts'
+import type { Http1AlpnProbe } from '../../net/pool/http1-offer.ts'
 import {
   GROWTH_BYTES_MAX,
   type Http2AcquireCallback,
@@ -21,7 +21,7 @@ export interface Http2PoolsOptions extends Omit<
   'budget' | 'streamsMax' | 'requiresHttp1'
 > {
   /** If set, requests that do not need HTTP/2 use HTTP/1.1 when the service supports it. */
-  readonly offer?: Pick<Http1Offer, 'isOffered' | 'check'> | undefined
+  readonly offer?: Pick<Http1AlpnProbe, 'isHttp1Supported' | 'check'> | undefined
   /** TLS services only: queues the handshakes of new dedicated connections. */
   readonly handshakes?: Pick<HandshakeQueue, 'add'> | undefined
 }
@@ -75,8 +75,8 @@ const HTTP1_FALLBACK_TTL_MS = 10 * 60_000
  *     unshareable ──▶ dedicated: one request at a time ── quota used ──▶ overflow: many at a time
  */
 export class Http2Pools {
-  private readonly offer: Http2PoolsOptions['offer']
-  private readonly handshakes: Http2PoolsOptions['handshakes']
+  private readonly http1Offer: Http2PoolsOptions['offer']
+  private readonly handshakeQueue: Http2PoolsOptions['handshakes']
   private readonly sharedPool: Http2Pool
   private readonly dedicatedPool: Http2Pool
   private readonly dedicatedQuota = new DedicatedConnectionQuota()
@@ -90,25 +90,25 @@ export class Http2Pools {
    * Time until which the service is assumed not to support HTTP/2. Set when it selects HTTP/1.1 in
    * an ALPN negotiation that offered both versions.
    */
-  private lacksHttp2UntilMs = 0
+  private noHttp2ExpiresAtMs = 0
   /**
    * Time until which non-gRPC requests use HTTP/1.1. Set when the service rejects a request with
    * HTTP_1_1_REQUIRED.
    */
-  private requiresHttp1UntilMs = 0
+  private http1OnlyExpiresAtMs = 0
 
-  constructor({ offer, handshakes, ...options }: Http2PoolsOptions) {
-    this.handshakes = handshakes
-    this.offer = offer
+  constructor({ offer: http1Offer, handshakes: handshakeQueue, ...options }: Http2PoolsOptions) {
+    this.handshakeQueue = handshakeQueue
+    this.http1Offer = http1Offer
     const commonOptions = {
       ...options,
-      budget: new GrowthBudget(GROWTH_BYTES_MAX),
-      http1: (socket: Socket) => {
-        this.lacksHttp2UntilMs = performance.now() + HTTP1_FALLBACK_TTL_MS
-        options.http1(socket)
+      budget: new WindowGrowthBudget(GROWTH_BYTES_MAX),
+      onHttp1Socket: (socket: Socket) => {
+        this.noHttp2ExpiresAtMs = performance.now() + HTTP1_FALLBACK_TTL_MS
+        options.onHttp1Socket(socket)
       },
       requiresHttp1: () => {
-        this.requiresHttp1UntilMs = performance.now() + HTTP1_FALLBACK_TTL_MS
+        this.http1OnlyExpiresAtMs = performance.now() + HTTP1_FALLBACK_TTL_MS
       },
     }
     const idleTimeoutMs = Math.min(options.idleTimeoutMs || Infinity, DEDICATED_IDLE_TIMEOUT_MS)
@@ -119,18 +119,20 @@ export class Http2Pools {
 
   /** Returns true if the request is already known to go over HTTP/1.1. */
   prefersHttp1({ headers }: ServiceRequest, isHttp2Needed: boolean): boolean {
-    if (!isHttp2Needed && this.offer?.isOffered === true) return true
+    if (!isHttp2Needed && this.http1Offer?.isHttp1Supported === true) return true
     const nowMs = performance.now()
     // gRPC ignores HTTP_1_1_REQUIRED. Otherwise one client requesting an HTTP/1.1-only path would
     // break every other client's gRPC calls.
-    return nowMs < this.lacksHttp2UntilMs || (nowMs < this.requiresHttp1UntilMs && !isGrpc(headers))
+    return (
+      nowMs < this.noHttp2ExpiresAtMs || (nowMs < this.http1OnlyExpiresAtMs && !isGrpc(headers))
+    )
   }
 
   /** Gets a connection for the request. `callback` may be called synchronously. */
   acquire(connectionRequest: ConnectionRequest, callback: Http2AcquireCallback): void {
-    if (connectionRequest.needsHttp2 || this.offer === undefined)
+    if (connectionRequest.needsHttp2 || this.http1Offer === undefined)
       return this.acquireHttp2(connectionRequest, callback)
-    this.offer.check((answer) => {
+    this.http1Offer.check((answer) => {
       if (answer === false) this.acquireHttp2(connectionRequest, callback)
       else callback(answer === true ? 'http/1.1' : answer)
     })
@@ -165,14 +167,14 @@ export class Http2Pools {
     { request, isActive }: ConnectionRequest,
     callback: Http2AcquireCallback,
   ): void {
-    const { handshakes, dedicatedPool } = this
+    const { handshakeQueue, dedicatedPool } = this
     const bytes = requiredWindowBytes(request)
     const sender = getSender(request)
     this.dedicatedQuota.add(sender, isActive)
-    if (handshakes === undefined || this.hasIdleDedicatedFor(request))
+    if (handshakeQueue === undefined || this.hasIdleDedicatedFor(request))
       return dedicatedPool.acquire(callback, bytes)
     this.queuedCount += 1
-    handshakes.add(sender.address, (releaseSlot) => {
+    handshakeQueue.add(sender.address, (releaseSlot) => {
       this.queuedCount -= 1
       if (!isActive()) return releaseSlot()
       dedicatedPool.acquire((result) => {

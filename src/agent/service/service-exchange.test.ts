@@ -4,7 +4,7 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import type { PooledSocket, PooledSocketHandler } from '../../net/pool/pooled-socket.ts'
 import { FakeStream } from '../../../test/support/fake-stream.ts'
 import {
-  AbandonedConnections,
+  AbandonedConnectionReaper,
   type TrackedConnection,
 } from '../../net/socket/abandoned-connections.ts'
 import { FailureReasons } from './service-failure.ts'
@@ -138,9 +138,9 @@ const tracer = new ServiceTracer({
 function start(options: Partial<ServiceExchangeOptions> = {}) {
   const stream = new FakeStream()
   const pool = new FakePool()
-  const closed = vi.fn()
-  const connections = new AbandonedConnections<TrackedConnection>()
-  const failed = vi.fn()
+  const onClosed = vi.fn()
+  const connections = new AbandonedConnectionReaper<TrackedConnection>()
+  const onFailure = vi.fn()
   const exchange = new ServiceExchange(stream, {
     pool,
     http2: undefined,
@@ -148,21 +148,31 @@ function start(options: Partial<ServiceExchangeOptions> = {}) {
     basePath: '/base',
     timeoutMs: 10_000,
     headBytesMax: 4_096,
-    reasons: new FailureReasons({ host: '127.0.0.1', port: 3000 }, false),
-    failed,
+    failureReasons: new FailureReasons({ host: '127.0.0.1', port: 3000 }, false),
+    onFailure,
     tracer,
     connections,
-    closed,
+    onClosed,
     ...options,
   })
   const receive = (text: string): void => exchange.data(Buffer.from(text, 'latin1'))
   const respond = (text: string): void => {
     const socket = pool.sockets.at(-1) as FakeSocket
     socket.receivedBytes += text.length
-    pool.user?.received(Buffer.from(text, 'latin1'))
+    pool.user?.onData(Buffer.from(text, 'latin1'))
   }
   const socket = (index = 0): FakeSocket => pool.sockets[index] as FakeSocket
-  return { exchange, stream, pool, closed, connections, failed, receive, respond, socket }
+  return {
+    exchange,
+    stream,
+    pool,
+    closed: onClosed,
+    connections,
+    failed: onFailure,
+    receive,
+    respond,
+    socket,
+  }
 }
 
 function dialFailure(): Error {
@@ -206,7 +216,7 @@ test('ServiceExchange: an x-piko-connection-over notice unpins the socket of the
   const over = `x-piko-connection-id: ${id}\r\nx-piko-connection-over: true`
   receive(`GET / HTTP/1.1\r\nHost: a\r\n${over}\r\n\r\n`)
   expect(pool).toMatchObject({ sockets: [], unbound: [id] })
-  expect([stream.calls, exchange.isNotice]).toEqual([['reset'], true])
+  expect([stream.calls, exchange.isCloseNotification]).toEqual([['reset'], true])
   expect(closed).toHaveBeenCalledTimes(1)
 })
 
@@ -265,7 +275,7 @@ test.each([
 ])('ServiceExchange: a request that %s is not retried', (_, request) => {
   const { receive, pool, stream } = start()
   receive(request)
-  pool.user?.lost(new Error('read ECONNRESET'))
+  pool.user?.onLost(new Error('read ECONNRESET'))
   expect([pool.sockets.length, stream.calls]).toEqual([1, [UNREACHABLE, 'end']])
 })
 
@@ -273,7 +283,7 @@ test('ServiceExchange: a request is not retried once its response has started', 
   const { receive, respond, pool, stream } = start()
   receive(GET)
   respond('HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\npart')
-  pool.user?.lost(new Error('read ECONNRESET'))
+  pool.user?.onLost(new Error('read ECONNRESET'))
   // A truncated response never ends cleanly.
   expect([pool.sockets.length, stream.calls.at(-1)]).toEqual([1, 'reset'])
 })
@@ -281,7 +291,7 @@ test('ServiceExchange: a request is not retried once its response has started', 
 test('ServiceExchange: declines the tunnel stream if it cannot connect to the service', () => {
   const { receive, exchange, stream, socket, closed, pool } = start()
   receive(POST)
-  pool.user?.lost(dialFailure())
+  pool.user?.onLost(dialFailure())
   expect([stream.calls, exchange.response.status]).toEqual([['decline'], 502])
   expect(exchange.reason).toBe('dial tcp 127.0.0.1:3000: connection refused')
   expect(socket().isDestroyed).toBe(true)
@@ -474,7 +484,7 @@ test.each(CASES)(
     started.receive('late')
     exchange.end()
     pool.user?.ended()
-    pool.user?.lost(new Error('late'))
+    pool.user?.onLost(new Error('late'))
     exchange.reset()
     expect([stream.calls.length, pool.sockets.length]).toEqual([
       callCount,

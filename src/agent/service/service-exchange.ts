@@ -19,12 +19,12 @@ import type { PooledHttp2Connection } from '../../net/pool/pooled-http2-connecti
 import { decodeLatin1 } from '../../net/http/latin1.ts'
 import type { SocketPool } from '../../net/pool/socket-pool.ts'
 import type { WithDeadline } from '../../net/loop/in-flight-set.ts'
-import { Splice } from '../../net/socket/socket-splice.ts'
+import { SocketSplice } from '../../net/socket/socket-splice.ts'
 import type {
   TrackedConnection,
-  AbandonedConnections,
+  AbandonedConnectionReaper,
 } from '../../net/socket/abandoned-connections.ts'
-import { ForbiddenDial } from '../../net/socket/tcp-connection.ts'
+import { ForbiddenDialError } from '../../net/socket/tcp-connection.ts'
 import { assert } from '../../std/assert.ts'
 import { toError } from '../../std/errors.ts'
 import { getPeerReason, type YamuxError } from '../../yamux/errors.ts'
@@ -51,26 +51,26 @@ export const HEAD_BYTES_MAX = (1024 + 16) * 1024
 
 export interface ServiceExchangeOptions extends Http1CarrierOptions, ReadOptions {
   /** The service's HTTP/1.1 connection pool. */
-  readonly pool: Http1CarrierOptions['pool'] & Pick<SocketPool, 'hasBound'>
+  readonly pool: Http1CarrierOptions['pool'] & Pick<SocketPool, 'hasPinned'>
   /** The service's HTTP/2 connection pools, if it may support HTTP/2. */
   readonly http2: Pick<Http2Pools, 'prefersHttp1' | 'hasDedicatedFor' | 'acquire'> | undefined
   /** Whether clients can half-close an upgraded connection. */
   readonly halfCloses: boolean
   /** Response timeout, restarted whenever the service accepts request bytes. 0 means no limit. */
   readonly timeoutMs: number
-  readonly reasons: FailureReasons
+  readonly failureReasons: FailureReasons
   /** The service's health check. Requests are declined while it is failing. */
   readonly healthCheck?: Pick<HealthCheck, 'failure'> | undefined
   /** Called when the service is unreachable or does not send a complete response. */
-  readonly failed: (failure: ServiceFailure) => void
+  readonly onFailure: (failure: ServiceFailure) => void
   /** Called when the pool's dialer denies the target. This does not count as a service failure. */
   readonly forbidden?: (reason: string) => void
   /** Tracks upgraded connections until they close. */
-  readonly connections: Pick<AbandonedConnections<TrackedConnection>, 'add' | 'remove'>
+  readonly connections: Pick<AbandonedConnectionReaper<TrackedConnection>, 'add' | 'remove'>
   /** Receives a copy of the request body as it streams through. */
   readonly bodyCopy?: { push(bytes: Uint8Array): void } | undefined
   /** Called once, when both sides of the exchange are done. */
-  readonly closed: (exchange: ServiceExchange) => void
+  readonly onClosed: (exchange: ServiceExchange) => void
 }
 
 /** The state in which the request and the response are being forwarded, possibly concurrently. */
@@ -84,7 +84,7 @@ interface ForwardingState {
    * Request bytes buffered until a connection to the service is available or, in an upgrade
    * request, until the 101 response. Bounded by the stream's flow-control window.
    */
-  pending: Uint8Array[]
+  pendingChunks: Uint8Array[]
   /** The request trailers. Set once the request body is complete. */
   trailers: RawHeaders | undefined
   /** The body, buffered for a retry. Set only during the first attempt over HTTP/2. */
@@ -95,9 +95,9 @@ interface ForwardingState {
 }
 
 type State =
-  | { readonly kind: 'reading'; readonly heads: HeadReader }
+  | { readonly kind: 'reading'; readonly headReader: HeadReader }
   | ForwardingState
-  | { readonly kind: 'spliced'; readonly splice: Splice }
+  | { readonly kind: 'spliced'; readonly splice: SocketSplice }
   | { readonly kind: 'over' }
 
 const TRANSITIONS = {
@@ -107,7 +107,7 @@ const TRANSITIONS = {
   over: [],
 } as const satisfies Readonly<Record<State['kind'], readonly State['kind'][]>>
 
-const OVER: State = { kind: 'over' }
+const FINISHED_STATE: State = { kind: 'over' }
 
 /**
  * Proxies the request on one tunnel stream to the service, and the response back:
@@ -137,7 +137,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
   /** The failure reason, if the agent sent an error response instead of the service's response. */
   reason: string | undefined
   /** True if the stream carried a "client connection closed" notification instead of a request. */
-  isNotice = false
+  isCloseNotification = false
   requestBytes = 0
   private timeoutMs = 0
   slot = 0
@@ -147,7 +147,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
     this.stream = stream
     this.options = options
     this.response = new ServiceResponse(stream, () => this.onResponseComplete())
-    this.state = { kind: 'reading', heads: new HeadReader(options.headBytesMax, decodeLatin1) }
+    this.state = { kind: 'reading', headReader: new HeadReader(options.headBytesMax, decodeLatin1) }
     stream.attach(this)
   }
 
@@ -169,7 +169,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
     const { state } = this
     if (state.kind === 'over') return
     this.uncreditedBytes += bytes.length
-    if (state.kind === 'reading') this.readHead(state.heads, bytes)
+    if (state.kind === 'reading') this.readHead(state.headReader, bytes)
     else if (state.kind === 'forwarding') this.forward(state, bytes)
     if (!this.hasBackpressure) this.returnCredit()
   }
@@ -202,7 +202,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
     if (progress.kind === 'violation') return this.respond(badRequest(progress.violation.message))
     const request = readServiceRequest(progress.text, this.options)
     if ('status' in request) return this.respond(request)
-    if (request.kind === 'connection-over') return this.unbind(request.connectionId)
+    if (request.kind === 'connection-over') return this.unpinConnection(request.connectionId)
     this.startForwarding(request, progress.rest)
   }
 
@@ -226,7 +226,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
       request,
       body,
       carrier: undefined,
-      pending: [rest],
+      pendingChunks: [rest],
       trailers: undefined,
       retryBuffer: undefined,
       isRetry: false,
@@ -237,9 +237,9 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
     this.findCarrier(state)
   }
 
-  private unbind(connectionId: string): void {
-    this.isNotice = true
-    this.options.pool.unbind(connectionId)
+  private unpinConnection(connectionId: string): void {
+    this.isCloseNotification = true
+    this.options.pool.unpin(connectionId)
     this.abort()
   }
 
@@ -296,7 +296,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
       state.retryBuffer = new RetryBuffer()
     }
     if (state.trailers !== undefined) carrier.end(state.trailers)
-    for (const bytes of state.pending.splice(0)) this.forward(state, bytes)
+    for (const bytes of state.pendingChunks.splice(0)) this.forward(state, bytes)
     if (!this.hasBackpressure) this.returnCredit()
   }
 
@@ -305,16 +305,19 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
    * the 101 response, because a service that declines the upgrade would parse them as another
    * request.
    */
-  private forward({ carrier, body, request, pending }: ForwardingState, bytes: Uint8Array): void {
+  private forward(
+    { carrier, body, request, pendingChunks }: ForwardingState,
+    bytes: Uint8Array,
+  ): void {
     if (carrier === undefined) {
-      pending.push(bytes)
+      pendingChunks.push(bytes)
       return
     }
     const end = body.push(bytes)
     const rest = end === 0 ? bytes : bytes.subarray(end)
     if (body.violation !== undefined) return this.abort()
     if (request.upgrade === undefined || rest.length === 0) return
-    pending.push(rest)
+    pendingChunks.push(rest)
     this.uncreditedBytes -= rest.length
   }
 
@@ -357,15 +360,15 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
     assert(state.kind === 'forwarding', 'an upgrade must only be reported in the forwarding state')
     this.deadlineMs = Number.POSITIVE_INFINITY
     if (rest.length > 0) stream.write(rest)
-    const splice = new Splice(stream, service, () => this.finish(), options.halfCloses)
+    const splice = new SocketSplice(stream, service, () => this.finish(), options.halfCloses)
     options.connections.add(splice)
     this.setState({ kind: 'spliced', splice })
     this.returnCredit()
-    for (const bytes of state.pending) splice.data(bytes)
+    for (const bytes of state.pendingChunks) splice.data(bytes)
   }
 
   onInvalidResponse(violation: HttpViolation): void {
-    this.fail(this.options.reasons.malformed(violation))
+    this.fail(this.options.failureReasons.malformed(violation))
   }
 
   resend(isUnprocessed: boolean): boolean {
@@ -379,11 +382,11 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
   }
 
   lost(error: Error | undefined, resetCode?: number): void {
-    if (error instanceof ForbiddenDial) return this.rejectForbidden(error.message)
+    if (error instanceof ForbiddenDialError) return this.rejectForbidden(error.message)
     const { state } = this
     const mayBeProcessed = state.kind === 'forwarding' && state.mayBeProcessed
     const isCodeMisleading = mayBeProcessed && resetCode === ErrorCode.refusedStream
-    const failure = this.options.reasons.lost(error, this.carrier?.isEstablished)
+    const failure = this.options.failureReasons.lost(error, this.carrier?.isEstablished)
     this.fail(failure, isCodeMisleading ? undefined : resetCode)
   }
 
@@ -393,7 +396,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
    */
   expired(): void {
     if (this.response.status !== 0 || this.isWaitingForClient) return
-    this.fail(this.options.reasons.timedOut(this.timeoutMs))
+    this.fail(this.options.failureReasons.timedOut(this.timeoutMs))
   }
 
   // Response handling.
@@ -404,7 +407,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
     assert(state.kind === 'forwarding', 'a response must only complete in the forwarding state')
     this.stream.end()
     state.carrier?.release(state.body.done)
-    this.setState(OVER)
+    this.setState(FINISHED_STATE)
   }
 
   /**
@@ -412,7 +415,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
    */
   private fail(failure: ServiceFailure, resetCode?: number): void {
     if (this.isFinished) return
-    this.options.failed(failure)
+    this.options.onFailure(failure)
     const { stream } = this
     if (this.response.status !== 0) {
       this.reason = failure.reason
@@ -441,7 +444,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
     this.recordLocalReply(reply)
     const { trace, status } = this.response
     const bytes = serializeReply(reply)
-    const spans = trace?.responded({ status, error: this.reason })
+    const spans = trace?.recordResponse({ status, error: this.reason })
     // Write a single frame, because the node resets the stream once it has read the failure reason.
     this.stream.write(spans === undefined ? bytes : Buffer.concat([bytes, spans]))
     this.stream.end()
@@ -482,8 +485,8 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
     const { state } = this
     if (state.kind !== 'forwarding' || state.body.done || this.hasBackpressure) return false
     // RFC 9110 §10.1.1: the client may be waiting for the service's 100.
-    const isExpecting = headerValue(state.request.headers, 'expect') !== undefined
-    return !isExpecting || this.requestBytes > 0 || this.response.hasContinued
+    const expectsContinue = headerValue(state.request.headers, 'expect') !== undefined
+    return !expectsContinue || this.requestBytes > 0 || this.response.hasSent100Continue
   }
 
   private hasNoBody({ body }: ForwardingState): boolean {
@@ -495,25 +498,25 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
     if (state.kind === 'over') return
     if (state.kind === 'spliced') this.options.connections.remove(state.splice)
     this.carrier?.cancel(resetCode)
-    this.setState(OVER)
+    this.setState(FINISHED_STATE)
   }
 
   private setState(next: State): void {
     const allowedStates: readonly State['kind'][] = TRANSITIONS[this.state.kind]
     assert(allowedStates.includes(next.kind), 'the state transition must be valid')
     this.state = next
-    if (next.kind === 'over') this.options.closed(this)
+    if (next.kind === 'over') this.options.onClosed(this)
   }
 }
 
 /** Returns true if a Content-Length body has arrived in full, without trailers. */
 function hasCompleteBody({
   request: { framing },
-  pending,
+  pendingChunks,
   trailers,
   isRetry,
 }: ForwardingState): boolean {
   if (isRetry || framing.kind !== 'length') return trailers?.length === 0
-  const pendingBytes = pending.reduce((sum, { length }) => sum + length, 0)
+  const pendingBytes = pendingChunks.reduce((sum, { length }) => sum + length, 0)
   return pendingBytes === framing.bytes + (framing.hasTrailers === true ? '\r\n'.length : 0)
 }

@@ -56,8 +56,8 @@ export class FailureReasons {
   }
 
   timedOut(timeoutMs: number): ServiceFailure {
-    const limit = `the listener's timeout of ${formatDuration(timeoutMs)}`
-    return createFailure('timeout', `${this.name} did not respond within ${limit}`)
+    const timeoutText = `the listener's timeout of ${formatDuration(timeoutMs)}`
+    return createFailure('timeout', `${this.name} did not respond within ${timeoutText}`)
   }
 }
 

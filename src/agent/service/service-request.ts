@@ -9,7 +9,7 @@ import { withoutHopByHop, getUpgradeProtocols } from '../../http/hop-by-hop.ts'
 import { isIdempotent } from '../../http/idempotent.ts'
 import { ANY_PATH, PATH_OVERRIDE_HEADERS, parseRequestPath } from '../../http/request-path.ts'
 import { HttpViolation } from '../../http1/head/violation.ts'
-import type { HeadRewrite } from '../../net/http/head-rewrite.ts'
+import type { HeadRewriter } from '../../net/http/head-rewrite.ts'
 import { badRequest, type LocalReply } from '../../net/http/local-reply.ts'
 import { clientNetwork } from '../../std/client-network.ts'
 import type { Sender } from './dedicated-connection-quota.ts'
@@ -50,10 +50,10 @@ export interface ReadOptions {
   /** Prepended to every request path. */
   readonly basePath: string
   readonly tracer: Pick<ServiceTracer, 'begin'>
-  readonly rewrite?: HeadRewrite | undefined
+  readonly rewrite?: HeadRewriter | undefined
 }
 
-const ESCAPES_BASE_PATH = badRequest('the request could leave the path of the service')
+const PATH_ESCAPE_REPLY = badRequest('the request could leave the path of the service')
 
 /** Parses and validates the head of a stream. Returns an error reply if it is invalid. */
 export function readServiceRequest(
@@ -73,7 +73,7 @@ export function readServiceRequest(
   }
   const lateTrailers = takeLateTrailers(head.headers)
   const upgrade = getUpgradeProtocols(head.headers)
-  if (basePath !== '' && mayEscapeBasePath(head.target, upgrade)) return ESCAPES_BASE_PATH
+  if (basePath !== '' && mayEscapeBasePath(head.target, upgrade)) return PATH_ESCAPE_REPLY
   const trace = tracer.begin(head, upgrade !== undefined)
   let forwardedHeaders = withoutHopByHop(head.headers)
   if (basePath !== '') forwardedHeaders = withoutPathOverrideHeaders(forwardedHeaders)
@@ -134,10 +134,10 @@ export function getSender({ head: { headers } }: ServiceRequest): Sender {
   for (let i = 0; i < headers.length; i += 2) {
     if (isHeader(headers[i] as string, 'x-forwarded-for')) forwardedFor = headers[i + 1] as string
   }
-  const comma = forwardedFor.lastIndexOf(',')
-  const earlierHops = forwardedFor.slice(0, Math.max(0, comma))
+  const commaIndex = forwardedFor.lastIndexOf(',')
+  const earlierHops = forwardedFor.slice(0, Math.max(0, commaIndex))
   return {
-    address: clientNetwork(forwardedFor.slice(comma + 1).trim()),
+    address: clientNetwork(forwardedFor.slice(commaIndex + 1).trim()),
     forwardedFor: clientNetwork(earlierHops.slice(earlierHops.lastIndexOf(',') + 1).trim()),
   }
 }

@@ -1,4 +1,4 @@
-import { HAS_TRAILERS } from '../../protocol/late-trailers.ts'
+import { HAS_TRAILERS_OPTION } from '../../protocol/late-trailers.ts'
 import type { BodyFraming } from '../../http1/body/body-framing.ts'
 import { isKeepAlive } from '../../http/connection.ts'
 import type { RawHeaders } from '../../http/headers.ts'
@@ -30,7 +30,7 @@ export class ServiceResponse implements ResponseHandler {
   headers: RawHeaders = []
   byteCount = 0
   /** Whether the service has sent 100 Continue. */
-  hasContinued = false
+  hasSent100Continue = false
   /** Whether the service keeps the connection open for another request. */
   keepsAlive = false
   /** Whether the stream accepted the last write without queueing it. */
@@ -45,8 +45,8 @@ export class ServiceResponse implements ResponseHandler {
     this.onComplete = onComplete
   }
 
-  informational(head: ResponseHead): void {
-    this.hasContinued ||= head.status === 100
+  onInformational(head: ResponseHead): void {
+    this.hasSent100Continue ||= head.status === 100
     this.pendingHead = formatHead(head, withoutHopByHop(head.headers))
     this.flush()
   }
@@ -85,7 +85,7 @@ export class ServiceResponse implements ResponseHandler {
     this.flush()
     if (this.isChunked) this.stream.write(encodeLastChunk(trailers))
     else if (this.hasLateTrailers) this.stream.write(encodeTrailers(trailers))
-    const spans = this.trace?.responded({ status: this.status })
+    const spans = this.trace?.recordResponse({ status: this.status })
     if (spans !== undefined && spans.length > 0) this.stream.write(spans)
     this.onComplete()
   }
@@ -111,7 +111,7 @@ export class ServiceResponse implements ResponseHandler {
     if (head.status === 101) {
       return ['Connection', 'Upgrade', 'Upgrade', getUpgradeProtocols(head.headers) ?? '']
     }
-    if (this.hasLateTrailers) return ['Connection', `close, ${HAS_TRAILERS}`]
+    if (this.hasLateTrailers) return ['Connection', `close, ${HAS_TRAILERS_OPTION}`]
     return this.isChunked
       ? ['Transfer-Encoding', 'chunked', 'Connection', 'close']
       : ['Connection', 'close']

@@ -19,7 +19,7 @@ const EMPTY = new Uint8Array(0)
 
 /** The span exporter and sampler of an agent that has its own collector. */
 export interface AgentCollector {
-  readonly spans: SpanSink
+  readonly spanExporter: SpanSink
   readonly sampler: Pick<Sampler, 'sample'>
 }
 
@@ -48,9 +48,9 @@ export class ServiceTracer {
     const { collector, target } = this
     const value = headerValue(head.headers, TRACE_HEADER)
     if (value === undefined) {
-      const sampled = collector?.sampler.sample(head.headers, '')
-      if (collector === undefined || sampled === undefined) return undefined
-      return new ServiceTrace(sampled.parent, { head, target, sink: collector.spans })
+      const sampledRequest = collector?.sampler.sample(head.headers, '')
+      if (collector === undefined || sampledRequest === undefined) return undefined
+      return new ServiceTrace(sampledRequest.parent, { head, target, sink: collector.spanExporter })
     }
     head.headers = withoutHeader(head.headers, TRACE_HEADER)
     const parent = parseTraceparent(value)
@@ -60,7 +60,7 @@ export class ServiceTracer {
       head.headers = withTraceContext(head.headers, parent)
       return undefined
     }
-    return new ServiceTrace(parent, { head, target, sink: collector?.spans })
+    return new ServiceTrace(parent, { head, target, sink: collector?.spanExporter })
   }
 }
 
@@ -86,8 +86,8 @@ export class ServiceTrace {
   readonly traceId: string
   private readonly parent: SpanContext | undefined
   private readonly options: ServiceTraceOptions
-  private readonly agentId = newSpanId()
-  private readonly serviceId = newSpanId()
+  private readonly agentSpanId = newSpanId()
+  private readonly serviceSpanId = newSpanId()
   private readonly startedMs = performance.now()
   private isEnded = false
 
@@ -104,11 +104,11 @@ export class ServiceTrace {
 
   /** Returns the request headers with this trace's context, for sending to the service. */
   injectHeaders(headers: Readonly<RawHeaders>): RawHeaders {
-    return withTraceContext(headers, { traceId: this.traceId, spanId: this.serviceId })
+    return withTraceContext(headers, { traceId: this.traceId, spanId: this.serviceSpanId })
   }
 
   /** Called when the response is complete. Returns the span data to write after it, if any. */
-  responded(response: TracedResponse): Uint8Array {
+  recordResponse(response: TracedResponse): Uint8Array {
     if (!this.sendsSpansToNode) this.ended(response)
     this.isEnded = true
     return this.sendsSpansToNode ? formatServiceCall(this.toServiceCall(response)) : EMPTY
@@ -131,8 +131,8 @@ export class ServiceTrace {
   private toServiceCall({ status, error }: TracedResponse): ServiceCall {
     return {
       parentId: this.parent?.spanId ?? '',
-      agentId: this.agentId,
-      serviceId: this.serviceId,
+      agentSpanId: this.agentSpanId,
+      serviceSpanId: this.serviceSpanId,
       durationMs: performance.now() - this.startedMs,
       service: this.options.target.service,
       status,
@@ -144,11 +144,11 @@ export class ServiceTrace {
 /** Sets `traceparent` to `context`. Drops `tracestate` if it belongs to a different trace. */
 function withTraceContext(headers: Readonly<RawHeaders>, context: SpanContext): RawHeaders {
   const oldTraceparent = headerValue(headers, 'traceparent')
-  const isContinued = oldTraceparent?.includes(context.traceId) === true
+  const isSameTrace = oldTraceparent?.includes(context.traceId) === true
   const result: RawHeaders = []
   for (let i = 0; i < headers.length; i += 2) {
     const name = headers[i] as string
-    const isStale = isHeader(name, 'traceparent') || (!isContinued && isHeader(name, 'tracestate'))
+    const isStale = isHeader(name, 'traceparent') || (!isSameTrace && isHeader(name, 'tracestate'))
     if (!isStale) result.push(name, headers[i + 1] as string)
   }
   result.push('traceparent', formatTraceparent(context, oldTraceparent))

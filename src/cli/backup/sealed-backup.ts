@@ -11,16 +11,16 @@ import { CodedError } from '../../std/errors.ts'
  * checksum, over all preceding bytes, only serves to distinguish a corrupt file from a wrong
  * passphrase.
  */
-const FORMAT = 1
-const FIRST_LINE = Buffer.from(`piko backup ${FORMAT}\n`)
-const NONCE_OFFSET = FIRST_LINE.length + 16
+const FORMAT_VERSION = 1
+const MAGIC_LINE = Buffer.from(`piko backup ${FORMAT_VERSION}\n`)
+const NONCE_OFFSET = MAGIC_LINE.length + 16
 const HEADER_BYTES = NONCE_OFFSET + 12
 const TAG_BYTES = 16
 const CHECKSUM_BYTES = 32
 /**
  * The scrypt parameters are part of the format. They use 32 MiB, which fits in a small container.
  */
-const SCRYPT = { N: 2 ** 15, r: 8, p: 3, maxmem: 64 * 1024 * 1024 }
+const SCRYPT_PARAMS = { N: 2 ** 15, r: 8, p: 3, maxmem: 64 * 1024 * 1024 }
 
 /** The chunk size for decryption. */
 const CHUNK_BYTES = 64 * 1024
@@ -41,7 +41,7 @@ export async function* encryptBackup(
   pages: AsyncIterable<readonly object[]> | Iterable<readonly object[]>,
   passphrase: string,
 ): AsyncGenerator<Buffer> {
-  const header = Buffer.concat([FIRST_LINE, randomBytes(HEADER_BYTES - FIRST_LINE.length)])
+  const header = Buffer.concat([MAGIC_LINE, randomBytes(HEADER_BYTES - MAGIC_LINE.length)])
   const key = await deriveKey(passphrase, header)
   const cipher = createCipheriv('aes-256-gcm', key, header.subarray(NONCE_OFFSET)).setAAD(header)
   const checksum = createHash('sha256')
@@ -82,7 +82,7 @@ export async function decryptBackup(file: Buffer, passphrase: string): Promise<D
 function verifyChecksum(file: Buffer): Buffer {
   const format = /^piko backup (\d+)\n/.exec(file.toString('latin1', 0, 32))?.[1]
   if (format === undefined) throw new BackupError('foreign', 'the file is not a Piko backup')
-  if (format !== String(FORMAT)) {
+  if (format !== String(FORMAT_VERSION)) {
     throw new BackupError(
       'format',
       `unsupported backup format ${format}; use the release that wrote it`,
@@ -99,30 +99,39 @@ function verifyChecksum(file: Buffer): Buffer {
 function* decryptLines(encrypted: Buffer, key: Buffer): Generator<Buffer> {
   const header = encrypted.subarray(0, HEADER_BYTES)
   const body = encrypted.subarray(HEADER_BYTES, -TAG_BYTES)
-  const cipher = createDecipheriv('aes-256-gcm', key, header.subarray(NONCE_OFFSET))
-  cipher.setAAD(header).setAuthTag(encrypted.subarray(-TAG_BYTES))
+  const decipher = createDecipheriv('aes-256-gcm', key, header.subarray(NONCE_OFFSET))
+  decipher.setAAD(header).setAuthTag(encrypted.subarray(-TAG_BYTES))
   let rest = Buffer.alloc(0)
   for (let offset = 0; offset < body.length; offset += CHUNK_BYTES) {
-    const plain = Buffer.concat([rest, cipher.update(body.subarray(offset, offset + CHUNK_BYTES))])
+    const plaintext = Buffer.concat([
+      rest,
+      decipher.update(body.subarray(offset, offset + CHUNK_BYTES)),
+    ])
     let start = 0
-    for (let end = plain.indexOf(NEWLINE); end !== -1; end = plain.indexOf(NEWLINE, start)) {
-      yield plain.subarray(start, end)
+    for (
+      let end = plaintext.indexOf(NEWLINE);
+      end !== -1;
+      end = plaintext.indexOf(NEWLINE, start)
+    ) {
+      yield plaintext.subarray(start, end)
       start = end + 1
     }
-    rest = plain.subarray(start)
+    rest = plaintext.subarray(start)
   }
   try {
-    cipher.final()
+    decipher.final()
   } catch {
     throw new BackupError('passphrase', 'the passphrase is wrong')
   }
 }
 
 async function deriveKey(passphrase: string, header: Buffer): Promise<Buffer> {
-  const salt = header.subarray(FIRST_LINE.length, NONCE_OFFSET)
+  const salt = header.subarray(MAGIC_LINE.length, NONCE_OFFSET)
   // Apply Unicode normalization, because operating systems encode accented letters differently.
   const text = passphrase.normalize('NFC')
   return new Promise((resolve, reject) => {
-    scrypt(text, salt, 32, SCRYPT, (error, key) => (error === null ? resolve(key) : reject(error)))
+    scrypt(text, salt, 32, SCRYPT_PARAMS, (error, key) =>
+      error === null ? resolve(key) : reject(error),
+    )
   })
 }

@@ -12,7 +12,7 @@ import { renderStatus } from '../status/status-output.ts'
 import { defineAdminCommand } from './admin-commands.ts'
 import { defineListCommand } from './list-commands.ts'
 
-const list = defineListCommand({
+const listCommand = defineListCommand({
   word: 'access',
   path: 'access/rules',
   list: 'rules',
@@ -22,17 +22,27 @@ const list = defineListCommand({
   examples: ['piko status access --output table'],
   flags: section({}),
   headings: ['RULE', 'NAME', 'ENDPOINT', 'TENANT', 'PATH', 'ADMITS'],
-  row: ({ number, name = '', endpoint, tenant = '', path = '', admits, invalid }: RuleDocument) => [
+  toRow: ({
+    number,
+    name = '',
+    endpoint,
+    tenant = '',
+    path = '',
+    admits,
+    invalid: validationError,
+  }: RuleDocument) => [
     number,
     name,
     endpoint,
     tenant,
     path,
-    invalid === undefined ? admits : `${admits}, because the rule is invalid: ${invalid}`,
+    validationError === undefined
+      ? admits
+      : `${admits}, because the rule is invalid: ${validationError}`,
   ],
 })
 
-const setRule = defineAdminCommand({
+const setRuleCommand = defineAdminCommand({
   word: 'set-rule',
   arguments: '<name>',
   summary: 'Create or replace an access rule',
@@ -45,7 +55,7 @@ const setRule = defineAdminCommand({
     "piko admin set-rule grafana --endpoint grafana --allow login --claims 'groups: ops'",
   ],
   flags: accessRuleSection,
-  call: ({ positionals: [name = ''], flags }) => ({
+  buildCall: ({ positionals: [name = ''], flags }) => ({
     operation: `set rule ${JSON.stringify(name)}`,
     method: 'PUT',
     path: `access/rules/${encodeURIComponent(name)}`,
@@ -53,27 +63,27 @@ const setRule = defineAdminCommand({
   }),
 })
 
-const deleteRule = defineAdminCommand({
+const deleteRuleCommand = defineAdminCommand({
   word: 'delete-rule',
   arguments: '<name>',
   summary: 'Delete an access rule',
   description: 'Requests that matched the rule then fall through to later rules, or to proxy.auth.',
   examples: ['piko admin delete-rule www'],
   flags: section({}),
-  call: ({ positionals: [name = ''] }) => ({
+  buildCall: ({ positionals: [name = ''] }) => ({
     operation: `delete rule ${JSON.stringify(name)}`,
     method: 'DELETE',
     path: `access/rules/${encodeURIComponent(name)}`,
   }),
 })
 
-const explain = defineCommand({
+const explainCommand = defineCommand({
   words: ['access', 'explain'],
   arguments: '<url>',
   summary: 'Show which access rule applies to a URL, and why',
   description:
     'Shows who is allowed to access the URL. No request is sent to the endpoint. To check a ' +
-      'TCP connection, use the path /_piko/v1/tcp/<endpoint>.',
+    'TCP connection, use the path /_piko/v1/tcp/<endpoint>.',
   examples: [
     'piko access explain https://grafana.piko.example.com/api/health',
     'piko access explain /api/health --endpoint grafana',
@@ -93,13 +103,13 @@ const explain = defineCommand({
     // Strip the share link token: it is a secret, and rules ignore the query anyway.
     const url = urlArgument.replace(new RegExp(`[?&]${LINK_PARAMETER}=.*`), '')
     const query = { url, ...flags }
-    const call = {
+    const apiCall = {
       operation: `explain ${url}`,
       method: 'GET',
       path: 'access/explain',
       query,
     } as const
-    const value = (await callApi(config, call)) as ExplanationDocument
+    const value = (await callApi(config, apiCall)) as ExplanationDocument
     const paths = value.host_path === undefined ? [] : [value.host_path, value.path]
     const rows = [[value.endpoint_id, ...paths, value.admits, value.applied.join(' '), value.why]]
     const pathHeadings = paths.length === 0 ? [] : ['HOST PATH', 'SERVICE GETS']
@@ -109,4 +119,9 @@ const explain = defineCommand({
   },
 })
 
-export const COMMANDS: readonly Command[] = [list, setRule, deleteRule, explain]
+export const COMMANDS: readonly Command[] = [
+  listCommand,
+  setRuleCommand,
+  deleteRuleCommand,
+  explainCommand,
+]

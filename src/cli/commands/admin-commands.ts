@@ -17,21 +17,23 @@ interface AdminCommandOptions<Flags extends Section> {
   readonly description: string
   readonly examples: readonly string[]
   readonly flags: Flags
-  readonly call: (invocation: Invocation<typeof apiConfig, Flags>) => ApiCall
+  readonly buildCall: (invocation: Invocation<typeof apiConfig, Flags>) => ApiCall
 }
 
 /** Defines a command that makes one mutating admin API call and prints the response. */
 export function defineAdminCommand<Flags extends Section>(
   options: AdminCommandOptions<Flags>,
 ): Command {
-  const { word, call, ...helpInfo } = options
+  const { word, buildCall, ...helpInfo } = options
   return defineCommand({
     ...helpInfo,
     words: ['admin', ...word.split(' ')],
     root: apiConfig,
     async run(invocation) {
       const { config, context } = invocation
-      const result = (await callApi(config, call(invocation))) as Readonly<Record<string, unknown>>
+      const result = (await callApi(config, buildCall(invocation))) as Readonly<
+        Record<string, unknown>
+      >
       context.print(renderResult(result, config.output))
       for (const warning of getWriteWarnings(result)) context.warn(warning)
       return ExitCode.ok
@@ -39,9 +41,9 @@ export function defineAdminCommand<Flags extends Section>(
   })
 }
 
-const tenant = text({ ifEmpty: 'refused', help: 'Tenant of the endpoint.' })
+const tenantFlag = text({ ifEmpty: 'refused', help: 'Tenant of the endpoint.' })
 
-const drain = defineAdminCommand({
+const drainCommand = defineAdminCommand({
   word: 'drain',
   arguments: '<node|local>',
   summary: 'Drain a node before maintenance',
@@ -51,33 +53,33 @@ const drain = defineAdminCommand({
     'means the node that receives this command.',
   examples: ['piko admin drain n2'],
   flags: NO_FLAGS,
-  call: ({ positionals: [id] }) => buildNodeCall('POST', 'drain', id),
+  buildCall: ({ positionals: [id] }) => buildNodeCall('POST', 'drain', id),
 })
 
-const undrain = defineAdminCommand({
+const undrainCommand = defineAdminCommand({
   word: 'undrain',
   arguments: '<node|local>',
   summary: 'Return a drained node to service',
   description: 'The node becomes ready again and accepts tunnels. A restart has the same effect.',
   examples: ['piko admin undrain n2'],
   flags: NO_FLAGS,
-  call: ({ positionals: [id] }) => buildNodeCall('DELETE', 'drain', id),
+  buildCall: ({ positionals: [id] }) => buildNodeCall('DELETE', 'drain', id),
 })
 
-const rebalance = defineAdminCommand({
+const rebalanceCommand = defineAdminCommand({
   word: 'rebalance',
   arguments: '<node|local>',
   summary: "Move a node's excess tunnels to other nodes",
   description:
     'If the node has more tunnels than the cluster average, asks agents to move the excess ' +
-      'to nodes that have fewer. No requests fail. If upstream.rebalance is set, nodes do this ' +
-      'automatically and gradually.',
+    'to nodes that have fewer. No requests fail. If upstream.rebalance is set, nodes do this ' +
+    'automatically and gradually.',
   examples: ['piko admin rebalance n1'],
   flags: NO_FLAGS,
-  call: ({ positionals: [id] }) => buildNodeCall('POST', 'rebalance', id),
+  buildCall: ({ positionals: [id] }) => buildNodeCall('POST', 'rebalance', id),
 })
 
-const disconnect = defineAdminCommand({
+const disconnectCommand = defineAdminCommand({
   word: 'disconnect',
   arguments: '<tunnel>',
   summary: 'Ask an agent to close a tunnel',
@@ -87,14 +89,14 @@ const disconnect = defineAdminCommand({
     'its token or block its endpoint.',
   examples: ['piko admin disconnect n1.4fe2a0c1'],
   flags: NO_FLAGS,
-  call: ({ positionals: [id = ''] }) => ({
+  buildCall: ({ positionals: [id = ''] }) => ({
     operation: `disconnect tunnel ${JSON.stringify(id)}`,
     method: 'POST',
     path: `tunnels/${encodeURIComponent(id)}/disconnect`,
   }),
 })
 
-const block = defineAdminCommand({
+const blockCommand = defineAdminCommand({
   word: 'block',
   arguments: '<endpoint>',
   summary: 'Temporarily block an endpoint',
@@ -108,9 +110,9 @@ const block = defineAdminCommand({
   flags: section({
     forMs: duration({ default: '1h', max: '8784h', help: 'How long the block lasts.' }),
     reason: text({ ifEmpty: 'harmless', help: 'Reason for the block, shown to other operators.' }),
-    tenant,
+    tenant: tenantFlag,
   }),
-  call: ({ positionals: [id = ''], flags }) => ({
+  buildCall: ({ positionals: [id = ''], flags }) => ({
     ...buildEndpointCall(id, flags.tenant, 'block'),
     method: 'POST',
     operation: `block endpoint ${JSON.stringify(id)}`,
@@ -121,14 +123,14 @@ const block = defineAdminCommand({
   }),
 })
 
-const unblock = defineAdminCommand({
+const unblockCommand = defineAdminCommand({
   word: 'unblock',
   arguments: '<endpoint>',
   summary: 'Unblock an endpoint',
   description: "The endpoint's agents reconnect within 10 s.",
   examples: ['piko admin unblock orders'],
-  flags: section({ tenant }),
-  call: ({ positionals: [id = ''], flags }) => ({
+  flags: section({ tenant: tenantFlag }),
+  buildCall: ({ positionals: [id = ''], flags }) => ({
     ...buildEndpointCall(id, flags.tenant, 'block'),
     method: 'DELETE',
     operation: `unblock endpoint ${JSON.stringify(id)}`,
@@ -141,14 +143,14 @@ const capture = defineAdminCommand({
   summary: 'Temporarily record all requests to an endpoint',
   description:
     'All nodes record the requests and their headers, excluding credentials. If ' +
-      'admin.inspector.bodies is set, they also record the start of each body. View the ' +
-      'requests with "piko status capture". They are kept for an hour after the capture ends.',
+    'admin.inspector.bodies is set, they also record the start of each body. View the ' +
+    'requests with "piko status capture". They are kept for an hour after the capture ends.',
   examples: ['piko admin capture orders --for 5m'],
   flags: section({
     forMs: duration({ default: '1m', max: '5m', help: 'How long to record.' }),
-    tenant,
+    tenant: tenantFlag,
   }),
-  call: ({ positionals: [id = ''], flags }) => ({
+  buildCall: ({ positionals: [id = ''], flags }) => ({
     ...buildEndpointCall(id, flags.tenant, 'capture'),
     method: 'POST',
     operation: `capture endpoint ${JSON.stringify(id)}`,
@@ -156,43 +158,43 @@ const capture = defineAdminCommand({
   }),
 })
 
-const stopCapture = defineAdminCommand({
+const stopCaptureCommand = defineAdminCommand({
   word: 'stop-capture',
   arguments: '<endpoint>',
   summary: 'Stop a capture early',
   description: 'The recorded requests are kept for an hour.',
   examples: ['piko admin stop-capture orders'],
-  flags: section({ tenant }),
-  call: ({ positionals: [id = ''], flags }) => ({
+  flags: section({ tenant: tenantFlag }),
+  buildCall: ({ positionals: [id = ''], flags }) => ({
     ...buildEndpointCall(id, flags.tenant, 'capture/stop'),
     method: 'POST',
     operation: `stop the capture of endpoint ${JSON.stringify(id)}`,
   }),
 })
 
-const deleteCapture = defineAdminCommand({
+const deleteCaptureCommand = defineAdminCommand({
   word: 'delete-capture',
   arguments: '<endpoint>',
   summary: 'Delete a capture and its recorded requests',
   description: 'A running capture is stopped first.',
   examples: ['piko admin delete-capture orders'],
-  flags: section({ tenant }),
-  call: ({ positionals: [id = ''], flags }) => ({
+  flags: section({ tenant: tenantFlag }),
+  buildCall: ({ positionals: [id = ''], flags }) => ({
     ...buildEndpointCall(id, flags.tenant, 'capture'),
     method: 'DELETE',
     operation: `delete the capture of endpoint ${JSON.stringify(id)}`,
   }),
 })
 
-const revoke = defineAdminCommand({
+const revokeCommand = defineAdminCommand({
   word: 'revoke',
   arguments: '',
   summary: 'Revoke a token, or all tokens of a subject',
   description:
     'Within 2 s, all nodes reject the tokens on every port. They also close the tunnels, ' +
-      'connections and streaming responses that use the tokens, and the command prints how ' +
-      "many were closed. --sub also accepts a user's email address or name, and ends that " +
-      "user's login sessions. Tokens issued to the subject later remain valid.",
+    'connections and streaming responses that use the tokens, and the command prints how ' +
+    "many were closed. --sub also accepts a user's email address or name, and ends that " +
+    "user's login sessions. Tokens issued to the subject later remain valid.",
   examples: [
     'piko admin revoke --sub device-17',
     'piko admin revoke --jti 5f3a --expires-at 2027-01-31T00:00:00Z',
@@ -208,7 +210,7 @@ const revoke = defineAdminCommand({
         'revocation is deleted at that time.',
     }),
   }),
-  call({ flags: { jti, sub, tenant: tenantId, expiresAt } }) {
+  buildCall({ flags: { jti, sub, tenant: tenantId, expiresAt } }) {
     if ((jti === '') === (sub === ''))
       throw new UsageError('specify exactly one of --jti and --sub')
     const body = { jti, sub, tenant: tenantId, expires_at: expiresAt }
@@ -222,7 +224,7 @@ const revoke = defineAdminCommand({
   },
 })
 
-const unrevoke = defineAdminCommand({
+const unrevokeCommand = defineAdminCommand({
   word: 'unrevoke',
   arguments: '<revocation>',
   summary: 'Undo a revocation',
@@ -231,7 +233,7 @@ const unrevoke = defineAdminCommand({
     'revocation id.',
   examples: ['piko admin unrevoke sub:device-17'],
   flags: NO_FLAGS,
-  call: ({ positionals: [id = ''] }) => ({
+  buildCall: ({ positionals: [id = ''] }) => ({
     operation: `undo revocation ${JSON.stringify(id)}`,
     method: 'DELETE',
     path: `tokens/revocations/${encodeURIComponent(id)}`,
@@ -250,15 +252,15 @@ function buildEndpointCall(id: string, tenantId: string, action: string) {
 }
 
 export const COMMANDS: readonly Command[] = [
-  drain,
-  undrain,
-  rebalance,
-  disconnect,
-  block,
-  unblock,
+  drainCommand,
+  undrainCommand,
+  rebalanceCommand,
+  disconnectCommand,
+  blockCommand,
+  unblockCommand,
   capture,
-  stopCapture,
-  deleteCapture,
-  revoke,
-  unrevoke,
+  stopCaptureCommand,
+  deleteCaptureCommand,
+  revokeCommand,
+  unrevokeCommand,
 ]

@@ -15,7 +15,7 @@ import {
   enrollConfig,
   fromHttpConfig,
   fromNetworkConfig,
-  NO_LISTENERS,
+  NO_LISTENERS_ERROR,
   fromTcpConfig,
 } from '../../agent/settings.ts'
 import {
@@ -46,9 +46,16 @@ const agentStartCommand = defineCommand({
   examples: ['piko agent start --config.path agent.yaml'],
   root: agentConfig,
   async run({ config, source, context }) {
-    const read = (changed: AgentConfig): AgentConfig => changed
-    const onReloadRejected = closeNetworks
-    return runProgram({ context, config, source, read, onReloadRejected, create: createAgent })
+    const toProgramConfig = (newConfig: AgentConfig): AgentConfig => newConfig
+    const onReloadRejected = withoutNetworkAccess
+    return runProgram({
+      context,
+      config,
+      source,
+      toProgramConfig,
+      onReloadRejected,
+      create: createAgent,
+    })
   },
 })
 
@@ -57,11 +64,11 @@ const agentStartCommand = defineCommand({
  * configuration with all network allowlists emptied, because an operator who removes the last
  * network listener expects access to end. Returns undefined for any other error.
  */
-function closeNetworks(
+function withoutNetworkAccess(
   config: AgentConfig,
   problems: readonly ConfigDiagnostic[],
 ): AgentConfig | undefined {
-  if (!problems.some(({ text }) => text === NO_LISTENERS)) return undefined
+  if (!problems.some(({ text }) => text === NO_LISTENERS_ERROR)) return undefined
   const listeners = config.listeners.map((listener) =>
     listener.protocol === 'network' ? { ...listener, allow: [] } : listener,
   )
@@ -92,24 +99,30 @@ const agentHttpCommand = defineCommand({
   }),
   async run({ config, flags, positionals, source, context }) {
     const services = parseServices(positionals, flags.endpoints)
-    const toAgentConfig = (changed: AgentHttpConfig): AgentConfig =>
-      fromHttpConfig(changed, services)
-    return runProgram({ context, config, source, read: toAgentConfig, create: createAgent })
+    const toAgentConfig = (newConfig: AgentHttpConfig): AgentConfig =>
+      fromHttpConfig(newConfig, services)
+    return runProgram({
+      context,
+      config,
+      source,
+      toProgramConfig: toAgentConfig,
+      create: createAgent,
+    })
   },
 })
 
 /** Parses the services from the positional arguments and `--endpoints`. Throws a UsageError. */
 function parseServices(positionals: readonly string[], endpoints: readonly string[]): Service[] {
   const [endpointId, addr] = positionals
-  const services = endpoints.map((specs) => {
-    const [, id = '', service = ''] = /^([^/]*)\/?(.*)$/.exec(specs) ?? []
+  const services = endpoints.map((spec) => {
+    const [, id = '', service = ''] = /^([^/]*)\/?(.*)$/.exec(spec) ?? []
     return { endpointId: id, addr: service }
   })
   if (endpointId !== undefined && addr !== undefined) services.unshift({ endpointId, addr })
   if (services.length === 0) {
     throw new UsageError(`<endpoint> is missing; usage: ${formatUsage(agentHttpCommand)}`)
   }
-  const specs = services.map(({ endpointId: id, addr: to }) => `${id}/${to}`)
+  const specs = services.map(({ endpointId: id, addr: address }) => `${id}/${address}`)
   const duplicate = specs.find((service, index) => specs.indexOf(service) !== index)
   if (duplicate !== undefined) throw new UsageError(`${duplicate} is specified twice`)
   for (const service of services) {
@@ -136,7 +149,7 @@ const agentTcpCommand = defineCommand({
     'piko agent tcp my-db 10.0.0.7:5432 --connect.url https://piko.example.com:8001',
   ],
   root: agentTcpConfig,
-  run: async (input) => runTcpAgent(input, 'tcp'),
+  run: async (invocation) => runTcpAgent(invocation, 'tcp'),
 })
 
 const agentTlsCommand = defineCommand({
@@ -145,16 +158,16 @@ const agentTlsCommand = defineCommand({
   summary: 'Register one endpoint for a TLS passthrough service',
   description:
     'Registers the endpoint and forwards TLS connections to the service at <addr>: ' +
-      `${TCP_SERVICE_ADDRESS_FORMS}. The service terminates TLS, so Piko cannot read the ` +
-      "traffic. Clients connect to the proxy port using the endpoint's host name; nodes need " +
-      '--proxy.tls.passthrough. Avoid wildcard certificates: browsers would reuse this ' +
-      "service's HTTP/2 connections for requests to other endpoints.",
+    `${TCP_SERVICE_ADDRESS_FORMS}. The service terminates TLS, so Piko cannot read the ` +
+    "traffic. Clients connect to the proxy port using the endpoint's host name; nodes need " +
+    '--proxy.tls.passthrough. Avoid wildcard certificates: browsers would reuse this ' +
+    "service's HTTP/2 connections for requests to other endpoints.",
   examples: [
     'piko agent tls my-shop 8443',
     'piko agent tls my-shop 10.0.0.7:443 --hosts shop.customer.com',
   ],
   root: agentTcpConfig,
-  run: async (input) => runTcpAgent(input, 'tls'),
+  run: async (invocation) => runTcpAgent(invocation, 'tls'),
 })
 
 const agentNetworkCommand = defineCommand({
@@ -168,9 +181,15 @@ const agentNetworkCommand = defineCommand({
   examples: ["piko agent network site-a --allow 10.0.0.0/24:5432 --allow '*.corp.example:443'"],
   root: agentNetworkConfig,
   async run({ config, positionals, source, context }) {
-    const toAgentConfig = (changed: AgentNetworkConfig): AgentConfig =>
-      fromNetworkConfig(changed, positionals[0] as string)
-    return runProgram({ context, config, source, read: toAgentConfig, create: createAgent })
+    const toAgentConfig = (newConfig: AgentNetworkConfig): AgentConfig =>
+      fromNetworkConfig(newConfig, positionals[0] as string)
+    return runProgram({
+      context,
+      config,
+      source,
+      toProgramConfig: toAgentConfig,
+      create: createAgent,
+    })
   },
 })
 
@@ -180,7 +199,7 @@ const enrollCommand = defineCommand({
   summary: 'Enroll this machine and print a token',
   description:
     'Use this command if you write your own agent; "piko agent" enrolls automatically. The ' +
-      'first run needs a join key. Each run prints a new token for the upstream port.',
+    'first run needs a join key. Each run prints a new token for the upstream port.',
   examples: [
     'piko enroll --state-dir /var/lib/piko --connect.name pump-17 --connect.join-key-file join.key',
     'piko enroll --state-dir /var/lib/piko --connect.name pump-17',
@@ -204,9 +223,15 @@ async function runTcpAgent(
   if (config.servesHttp && protocol !== 'tcp') {
     throw new UsageError('--serves-http only applies to tcp listeners')
   }
-  const toAgentConfig = (changed: AgentTcpConfig): AgentConfig =>
-    fromTcpConfig(changed, { endpointId, addr }, protocol)
-  return runProgram({ context, config, source, read: toAgentConfig, create: createAgent })
+  const toAgentConfig = (newConfig: AgentTcpConfig): AgentConfig =>
+    fromTcpConfig(newConfig, { endpointId, addr }, protocol)
+  return runProgram({
+    context,
+    config,
+    source,
+    toProgramConfig: toAgentConfig,
+    create: createAgent,
+  })
 }
 
 function checkTcpAddress(addr: string): void {

@@ -83,7 +83,7 @@ const importCommand = defineCommand({
   async run({ config, flags, positionals: [file = ''], context }) {
     const backup = await readBackup(file, readPassphrase(flags.passphraseFile, context))
     const results = await importRecords(config, backup, flags.overwrite)
-    const { unknown_kinds: kinds, ...total } = sumResults(results)
+    const { unknown_kinds: unknownKinds, ...total } = sumResults(results)
     context.print(renderResult(total, config.output))
     if (total.restored > 0) context.warn(formatRestoreWarning(flags.overwrite))
     if (total.changed_since + total.deleted_since > 0) {
@@ -92,7 +92,7 @@ const importCommand = defineCommand({
           '--overwrite restores them\n',
       )
     }
-    for (const kind of kinds) {
+    for (const kind of unknownKinds) {
       context.warn(
         `piko: warning: the backup contains records of kind ${kind}, which the node does not ` +
           'recognize; they were stored anyway\n',
@@ -128,9 +128,13 @@ async function* exportPages(
   config: ApiConfig,
   onRecords: (count: number) => void,
 ): AsyncGenerator<object[]> {
-  const call = { operation: 'export the records', method: 'POST', path: 'records/export' } as const
+  const apiCall = {
+    operation: 'export the records',
+    method: 'POST',
+    path: 'records/export',
+  } as const
   const read = async (body: Record<string, unknown>) =>
-    (await callApi(config, { ...call, body })) as ExportedDocument
+    (await callApi(config, { ...apiCall, body })) as ExportedDocument
   const key = generateExportKey()
   let cursor: string | undefined
   do {
@@ -138,8 +142,8 @@ async function* exportPages(
     // Only send `seal_key` if the node withheld records that it must encrypt. Older nodes reject
     // the unknown property.
     if (page.withheld !== undefined) page = await read({ cursor, seal_key: key })
-    const unsealed = page.sealed === undefined ? [] : decryptRecords(page.sealed, key)
-    const records = unsealed.concat(page.records)
+    const decryptedRecords = page.sealed === undefined ? [] : decryptRecords(page.sealed, key)
+    const records = decryptedRecords.concat(page.records)
     onRecords(records.length)
     yield records
     cursor = page.next
@@ -182,8 +186,8 @@ async function importRecords(config: ApiConfig, backup: DecryptedBackup, overwri
   for (const batch of splitIntoBatches(backup.records)) {
     const operation = `import the records (${count} of ${backup.count} imported)`
     const body = { records: batch, overwrite }
-    const call = { operation, method: 'POST', path: 'records/import', body } as const
-    results.push((await callApi(config, call)) as ImportedDocument)
+    const apiCall = { operation, method: 'POST', path: 'records/import', body } as const
+    results.push((await callApi(config, apiCall)) as ImportedDocument)
     count += batch.length
   }
   return results

@@ -5,7 +5,7 @@ import type { ApiCall } from '../status/admin-client.ts'
 import { UsageError } from '../usage.ts'
 import { defineAdminCommand } from './admin-commands.ts'
 
-const renew = defineAdminCommand({
+const renewCommand = defineAdminCommand({
   word: 'certificate renew',
   arguments: '<name>',
   summary: 'Renew an automatic certificate now, with a new key',
@@ -18,10 +18,10 @@ const renew = defineAdminCommand({
     "piko admin certificate renew '*.piko.example.com'",
   ],
   flags: NO_FLAGS,
-  call: ({ positionals: [name = ''] }) => buildCertificateCall('renew', name),
+  buildCall: ({ positionals: [name = ''] }) => buildCertificateCall('renew', name),
 })
 
-const revoke = defineAdminCommand({
+const revokeCommand = defineAdminCommand({
   word: 'certificate revoke',
   arguments: '<name>',
   summary: 'Revoke and replace an automatic certificate',
@@ -34,13 +34,13 @@ const revoke = defineAdminCommand({
       help: 'Revocation reason, which the CA publishes.',
     }),
   }),
-  call: ({ positionals: [name = ''], flags: { reason } }) => ({
+  buildCall: ({ positionals: [name = ''], flags: { reason } }) => ({
     ...buildCertificateCall('revoke', name),
     body: { reason },
   }),
 })
 
-const newAccount = defineAdminCommand({
+const newAccountCommand = defineAdminCommand({
   word: 'certificate new-account',
   arguments: '',
   summary: 'Register a new account with the certificate authority',
@@ -50,7 +50,7 @@ const newAccount = defineAdminCommand({
     'account URL.',
   examples: ['piko admin certificate new-account'],
   flags: NO_FLAGS,
-  call: () => ({ operation: 'register a new account', method: 'POST', path: 'acme/account' }),
+  buildCall: () => ({ operation: 'register a new account', method: 'POST', path: 'acme/account' }),
 })
 
 function buildCertificateCall(verb: 'renew' | 'revoke', name: string): ApiCall {
@@ -59,4 +59,4 @@ function buildCertificateCall(verb: 'renew' | 'revoke', name: string): ApiCall {
   return { operation, method: 'POST', path: `certificates/${encodeURIComponent(name)}/${verb}` }
 }
 
-export const COMMANDS: readonly Command[] = [renew, revoke, newAccount]
+export const COMMANDS: readonly Command[] = [renewCommand, revokeCommand, newAccountCommand]

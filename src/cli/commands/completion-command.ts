@@ -10,7 +10,7 @@ import { UsageError } from '../usage.ts'
  * Builds the `piko completion` command. The command list is injected, because it includes this
  * command and importing it would be circular.
  */
-export function createCompletionModule(allCommands: () => Promise<readonly Command[]>) {
+export function createCompletionModule(loadAllCommands: () => Promise<readonly Command[]>) {
   const command = definePlainCommand({
     words: ['completion'],
     arguments: `<${SHELLS.join('|')}>`,
@@ -30,7 +30,7 @@ export function createCompletionModule(allCommands: () => Promise<readonly Comma
         const hint = suggestion === undefined ? '' : `; did you mean ${suggestion}?`
         throw new UsageError(`unsupported shell ${JSON.stringify(word)}${hint}`)
       }
-      context.print(buildCompletionScript(shell, await allCommands()))
+      context.print(buildCompletionScript(shell, await loadAllCommands()))
       return ExitCode.ok
     },
   })
@@ -51,7 +51,7 @@ interface FlagCompletion {
 interface PrefixCompletion {
   /** The prefix without `piko`, with a space before each word: ` agent http`. */
   readonly commandPrefix: string
-  readonly next: readonly { readonly word: string; readonly summary: string }[]
+  readonly subcommands: readonly { readonly word: string; readonly summary: string }[]
   readonly flags: readonly FlagCompletion[]
 }
 
@@ -85,24 +85,28 @@ function buildCompletions(commands: readonly Command[]): PrefixCompletion[] {
   return [...prefixes].map(([commandPrefix, prefix]) => {
     const descendants = commandPaths.filter(({ words }) => beginsWith(words, prefix))
     const command = descendants.find(({ words }) => words.length === prefix.length)?.command
-    const next = new Map<string, string>()
+    const subcommands = new Map<string, string>()
     for (const {
       words,
       command: { summary },
     } of descendants) {
       const word = words[prefix.length]
       const isLast = words.length === prefix.length + 1
-      if (word !== undefined && (isLast || !next.has(word))) next.set(word, isLast ? summary : '')
+      if (word !== undefined && (isLast || !subcommands.has(word)))
+        subcommands.set(word, isLast ? summary : '')
     }
     return {
       commandPrefix,
-      next: Array.from(next, ([word, summary]) => ({ word, summary })),
-      flags: command === undefined ? [HELP] : [...getFlagCompletions(command), HELP, HELP_ALL],
+      subcommands: Array.from(subcommands, ([word, summary]) => ({ word, summary })),
+      flags:
+        command === undefined
+          ? [HELP_FLAG]
+          : [...getFlagCompletions(command), HELP_FLAG, HELP_ALL_FLAG],
     }
   })
 }
 
-const HELP: FlagCompletion = {
+const HELP_FLAG: FlagCompletion = {
   name: '--help',
   help: 'Show help for the command.',
   takesValue: false,
@@ -110,7 +114,11 @@ const HELP: FlagCompletion = {
   isPath: false,
 }
 
-const HELP_ALL: FlagCompletion = { ...HELP, name: '--help-all', help: 'Show help for all flags.' }
+const HELP_ALL_FLAG: FlagCompletion = {
+  ...HELP_FLAG,
+  name: '--help-all',
+  help: 'Show help for all flags.',
+}
 
 function getFlagCompletions(command: Command): FlagCompletion[] {
   return command.sections.flatMap((section) =>
@@ -145,14 +153,15 @@ function shellQuote(text: string): string {
 /** Builds the bash or zsh `case` branches that complete flag values. */
 function buildValueCases(
   completions: readonly PrefixCompletion[],
-  choose: (words: string) => string,
-  files: string,
+  completeChoices: (words: string) => string,
+  completeFiles: string,
 ) {
   return completions.flatMap(({ commandPrefix, flags }) =>
     flags.flatMap(({ name, choices, isPath }) => {
       const pattern = shellQuote(`${commandPrefix} ${name}`)
-      if (choices.length > 0) return [`    ${pattern}) ${choose(choices.join(' '))}; return ;;`]
-      return isPath ? [`    ${pattern}) ${files}; return ;;`] : []
+      if (choices.length > 0)
+        return [`    ${pattern}) ${completeChoices(choices.join(' '))}; return ;;`]
+      return isPath ? [`    ${pattern}) ${completeFiles}; return ;;`] : []
     }),
   )
 }
@@ -165,10 +174,11 @@ function prefixPattern(completions: readonly PrefixCompletion[]): string {
 }
 
 function buildBashScript(completions: readonly PrefixCompletion[]): string {
-  const choose = (words: string) => `COMPREPLY=($(compgen -W ${shellQuote(words)} -- "$cur"))`
-  const files = 'COMPREPLY=($(compgen -f -- "$cur"))'
-  const cases = completions.map(({ commandPrefix, next, flags }) => {
-    const words = next.map(({ word }) => word).join(' ')
+  const completeChoices = (words: string) =>
+    `COMPREPLY=($(compgen -W ${shellQuote(words)} -- "$cur"))`
+  const completeFiles = 'COMPREPLY=($(compgen -f -- "$cur"))'
+  const cases = completions.map(({ commandPrefix, subcommands, flags }) => {
+    const words = subcommands.map(({ word }) => word).join(' ')
     const names = flags.map(({ name }) => name).join(' ')
     return (
       `    ${shellQuote(commandPrefix)}) words=${shellQuote(words)} ` +
@@ -190,7 +200,7 @@ _piko() {
   done
   COMPREPLY=()
   case "$called $prev" in
-${buildValueCases(completions, choose, files).join('\n')}
+${buildValueCases(completions, completeChoices, completeFiles).join('\n')}
   esac
   case "$called" in
 ${cases.join('\n')}
@@ -205,8 +215,8 @@ complete -o default -F _piko piko pico
 function buildZshScript(completions: readonly PrefixCompletion[]): string {
   const withDescription = (name: string, help: string) =>
     shellQuote(`${name.replaceAll(':', String.raw`\:`)}:${help}`)
-  const cases = completions.map(({ commandPrefix, next, flags }) => {
-    const words = next.map(({ word, summary }) => withDescription(word, summary)).join(' ')
+  const cases = completions.map(({ commandPrefix, subcommands, flags }) => {
+    const words = subcommands.map(({ word, summary }) => withDescription(word, summary)).join(' ')
     const names = flags.map(({ name, help }) => withDescription(name, help)).join(' ')
     return `    ${shellQuote(commandPrefix)}) words_of=(${words}); flags_of=(${names}) ;;`
   })
@@ -236,11 +246,11 @@ compdef _piko piko pico
 }
 
 function buildFishScript(completions: readonly PrefixCompletion[]): string {
-  const lines = completions.flatMap(({ commandPrefix, next, flags }) => {
+  const lines = completions.flatMap(({ commandPrefix, subcommands, flags }) => {
     const quotedPrefix = shellQuote(commandPrefix.trim()).replaceAll("'", '"')
     const condition = `-n ${shellQuote(`__piko_called ${quotedPrefix}`)}`
     return [
-      ...next.map(
+      ...subcommands.map(
         ({ word, summary }) =>
           `complete -c piko -f ${condition} -a ${word} -d ${shellQuote(summary)}`,
       ),

@@ -37,9 +37,9 @@ const configCheckCommand = definePlainCommand({
   summary: 'Check a configuration file',
   description:
     'Validates the file and the keys and certificates it references, and prints all errors. ' +
-      'If the file is valid, prints the resolved configuration, with defaults filled in and ' +
-      "secrets masked. If the program is not given, it is inferred from the file's top-level " +
-      'keys.',
+    'If the file is valid, prints the resolved configuration, with defaults filled in and ' +
+    "secrets masked. If the program is not given, it is inferred from the file's top-level " +
+    'keys.',
   examples: [
     'piko config check server.yaml',
     'piko config check server --config.path server.yaml',
@@ -53,9 +53,9 @@ const configCheckCommand = definePlainCommand({
     }),
   }),
   async run({ positionals, flags, context }) {
-    const { file, named } = parseCheckArguments(positionals, flags.config.path)
+    const { file, programName } = parseCheckArguments(positionals, flags.config.path)
     const content = readText(file)
-    const kind = named ?? inferProgram(file, content)
+    const kind = programName ?? inferProgram(file, content)
     const root = getProgramSchema(kind)
     const config = loadConfig(root, {
       file,
@@ -75,14 +75,14 @@ const configCheckCommand = definePlainCommand({
 function parseCheckArguments(
   positionals: readonly string[],
   pathFlag: string,
-): { file: string; named: string | undefined } {
+): { file: string; programName: string | undefined } {
   const args = pathFlag === '' ? positionals : [...positionals, pathFlag]
   const file = args.at(-1)
   if (file === undefined)
     throw new UsageError(`<file> is missing; usage: ${formatUsage(configCheckCommand)}`)
   if (args.length > 2)
     throw new UsageError('specify the file as an argument or with --config.path, not both')
-  return { file, named: args.length > 1 ? args[0] : undefined }
+  return { file, programName: args.length > 1 ? args[0] : undefined }
 }
 
 const configSchemaCommand = definePlainCommand({
@@ -124,12 +124,12 @@ function inferProgram(file: string, content: FileText): string {
     const names = new Set(getChildren(settings).map(({ name }) => name))
     return { word, score: keys.filter((key) => names.has(key)).length }
   })
-  const best = Math.max(...scores.map(({ score }) => score))
-  const [first, second] = scores.filter(({ score }) => score === best)
+  const bestScore = Math.max(...scores.map(({ score }) => score))
+  const [first, second] = scores.filter(({ score }) => score === bestScore)
   if (first === undefined || root === undefined || second === undefined) {
     return first?.word ?? 'server'
   }
-  const words = scores.filter(({ score }) => score === best).map(({ word }) => word)
+  const words = scores.filter(({ score }) => score === bestScore).map(({ word }) => word)
   throw new UsageError(
     `cannot tell whether ${file} configures ${words.join(' or ')}; specify the program: piko ` +
       `config check ${first.word} ${file}`,

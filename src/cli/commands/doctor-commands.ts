@@ -29,7 +29,7 @@ import { ExitCode } from '../exit-code.ts'
 import { statusConfig } from '../status/settings.ts'
 import { UsageError } from '../usage.ts'
 
-const output = choice(['text', 'json'], { basic: true, help: 'Output format.' })
+const outputFlag = choice(['text', 'json'], { basic: true, help: 'Output format.' })
 
 /**
  * The settings of `piko doctor`: the union of the settings of all agent types. If several types
@@ -50,7 +50,7 @@ export const doctorConfig = section(
       help: "Host and port to check in the agent's network.",
       check: (value) => (value === '' || parseTarget(value) ? undefined : 'invalid target'),
     }),
-    output,
+    output: outputFlag,
   },
   { check: validateEnrollment },
 )
@@ -61,7 +61,13 @@ function hideFromShortHelp<Value>(field: Field<Value>): Field<Value> {
 
 /** Settings for connecting to a node's admin port, as in `piko status`. */
 const { server: node, token, tokenFile, tls } = statusConfig.fields
-export const serverDoctorConfig = section({ server: node, token, tokenFile, tls, output })
+export const serverDoctorConfig = section({
+  server: node,
+  token,
+  tokenFile,
+  tls,
+  output: outputFlag,
+})
 
 interface Listener {
   readonly endpointId: string
@@ -87,8 +93,8 @@ const doctorCommand = defineCommand({
     const { services, networks } = collectListeners(config, positionals)
     const configuredIds = config.listeners.map(({ endpointId }) => endpointId)
     const endpointIds = [...new Set([...positionals.slice(0, 1), ...configuredIds])]
-    const [first] = endpointIds
-    if (first === undefined) {
+    const [firstEndpointId] = endpointIds
+    if (firstEndpointId === undefined) {
       throw new UsageError(
         'no endpoint specified; run piko doctor <endpoint> <addr>, or use --config.path',
       )
@@ -104,7 +110,7 @@ const doctorCommand = defineCommand({
     const { url, tenantId, name, timeoutMs } = settings
     const piko = {
       url,
-      endpointId: first,
+      endpointId: firstEndpointId,
       token: settings.token.reveal(),
       tenantId,
       tls: withSectionPrefix('connect: tls', () => loadClientTls(settings.tls)),
@@ -112,9 +118,9 @@ const doctorCommand = defineCommand({
       timeoutMs,
     }
     const enrollment = { stateDir, name, hasJoinKey: settings.joinKey.isSet, endpointIds }
-    const list = new CheckList()
-    await checkPiko(list, piko, stateDir === '' ? undefined : enrollment)
-    const checks = [...list.checks, ...(await checkServices(services, timeoutMs))]
+    const checkList = new CheckList()
+    await checkPiko(checkList, piko, stateDir === '' ? undefined : enrollment)
+    const checks = [...checkList.checks, ...(await checkServices(services, timeoutMs))]
     if (target !== undefined) checks.push(await checkTarget(target, networks, timeoutMs))
     return printReport(checks, config.output, context)
   },
@@ -137,10 +143,10 @@ const serverDoctorCommand = defineCommand({
   ],
   root: serverDoctorConfig,
   async run({ config, context }) {
-    const { checks, answers } = await queryCluster(config)
-    const dnsChecks = answers.length === 0 ? [] : await checkPublicNames(config)
+    const { checks, answers: responses } = await queryCluster(config)
+    const dnsChecks = responses.length === 0 ? [] : await checkPublicNames(config)
     return printReport(
-      [...checks, ...runClusterChecks(answers), ...dnsChecks],
+      [...checks, ...runClusterChecks(responses), ...dnsChecks],
       config.output,
       context,
     )
@@ -183,9 +189,9 @@ async function checkServices(services: readonly Listener[], timeoutMs: number): 
       if (address === undefined) {
         throw new UsageError(`${addr} is not an address; use ${SERVICE_ADDRESS_FORMS}`)
       }
-      const list = new CheckList()
-      await list.run('service', async () => checkTcpConnect(address, timeoutMs))
-      return list.checks
+      const checkList = new CheckList()
+      await checkList.run('service', async () => checkTcpConnect(address, timeoutMs))
+      return checkList.checks
     }),
   )
   return results.flat()

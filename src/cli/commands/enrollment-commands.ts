@@ -14,14 +14,14 @@ import { adminConfig, apiConfig } from '../status/settings.ts'
 import { renderStatus, getWriteWarnings } from '../status/status-output.ts'
 import { defineAdminCommand } from './admin-commands.ts'
 
-const createJoinKey = defineCommand({
+const createJoinKeyCommand = defineCommand({
   words: ['admin', 'join-key', 'create'],
   arguments: '',
   summary: 'Create a join key for enrolling agents',
   description:
     'Prints the join key, which cannot be retrieved later. An agent needs it once, as ' +
-      '--connect.join-key. Nodes must have persistent storage (state_dir or state_url) and a ' +
-      'JWT key configured in upstream.auth.',
+    '--connect.join-key. Nodes must have persistent storage (state_dir or state_url) and a ' +
+    'JWT key configured in upstream.auth.',
   examples: [
     'piko admin join-key create --names pump-17',
     "piko admin join-key create --names 'pump-*' --uses 1000 --expires-in 7d --labels fleet=pumps",
@@ -57,33 +57,37 @@ const createJoinKey = defineCommand({
       help: 'Whether a re-imaged device may reuse the name of an offline agent.',
     }),
   }),
-  async run({ config, flags: { expiresInMs, labels, shared, reenroll, ...keyOptions }, context }) {
+  async run({
+    config,
+    flags: { expiresInMs, labels, shared: sharedEndpoints, reenroll, ...keyOptions },
+    context,
+  }) {
     const expiry = { expires_in: formatDuration(expiresInMs) }
     // 0.3.0 nodes reject these properties, so only send them if they differ from the defaults.
-    const newerProperties = {
-      ...(shared.length > 0 && { shared }),
+    const optionalProperties = {
+      ...(sharedEndpoints.length > 0 && { shared: sharedEndpoints }),
       ...(reenroll !== 'never' && { reenroll }),
     }
     const body = {
       ...keyOptions,
       ...expiry,
-      ...newerProperties,
+      ...optionalProperties,
       labels: Object.fromEntries(labels),
     }
-    const call = {
+    const apiCall = {
       operation: 'create a join key',
       method: 'POST',
       path: 'join-keys',
       body,
     } as const
-    const created = (await callApi(config, call)) as CreatedJoinKeyDocument
-    context.print(`${created.key}\n`)
-    for (const warning of getWriteWarnings(created)) context.warn(warning)
+    const createdKey = (await callApi(config, apiCall)) as CreatedJoinKeyDocument
+    context.print(`${createdKey.key}\n`)
+    for (const warning of getWriteWarnings(createdKey)) context.warn(warning)
     return ExitCode.ok
   },
 })
 
-const listJoinKeys = defineCommand({
+const listJoinKeysCommand = defineCommand({
   words: ['admin', 'join-key', 'list'],
   arguments: '',
   summary: 'List join keys and their usage',
@@ -91,8 +95,8 @@ const listJoinKeys = defineCommand({
   examples: ['piko admin join-key list --output table'],
   root: apiConfig,
   async run({ config, context }) {
-    const call = { operation: 'get join keys', method: 'GET', path: 'join-keys' } as const
-    const value = (await callApi(config, call)) as JoinKeysDocument
+    const apiCall = { operation: 'get join keys', method: 'GET', path: 'join-keys' } as const
+    const value = (await callApi(config, apiCall)) as JoinKeysDocument
     const headings = ['ID', 'NAMES', 'TENANT', 'USED', 'USES', 'APPROVE', 'EXPIRES']
     const rows = value.join_keys.map(({ id, names, used, uses, approve, ...key }) => {
       return [id, names, key.tenant_id, used, uses, approve, key.expires_at]
@@ -102,7 +106,7 @@ const listJoinKeys = defineCommand({
   },
 })
 
-const deleteJoinKey = defineAdminCommand({
+const deleteJoinKeyCommand = defineAdminCommand({
   word: 'join-key delete',
   arguments: '<id>',
   summary: 'Delete a join key',
@@ -111,7 +115,7 @@ const deleteJoinKey = defineAdminCommand({
     'admin join-key list" shows the ids.',
   examples: ['piko admin join-key delete 3f9a61c04be27d58'],
   flags: section({}),
-  call: ({ positionals: [id = ''] }) => ({
+  buildCall: ({ positionals: [id = ''] }) => ({
     operation: 'delete the join key',
     method: 'DELETE',
     path: `join-keys/${encodeURIComponent(id)}`,
@@ -120,15 +124,15 @@ const deleteJoinKey = defineAdminCommand({
 
 const tenantFlag = text({ ifEmpty: 'refused', help: 'Tenant of the agent.' })
 
-const approveAgent = defineAdminCommand({
+const approveAgentCommand = defineAdminCommand({
   word: 'agent approve',
   arguments: '<name>',
   summary: 'Approve a pending agent',
   description:
     'An agent can be pending approval because it is new, it was re-imaged, or the cluster ' +
-      "lost its enrollment. Compare its key fingerprint with the one in the agent's log. If " +
-      'the enrollment was lost, --key-fingerprint is required. The agent connects on its next ' +
-      'retry.',
+    "lost its enrollment. Compare its key fingerprint with the one in the agent's log. If " +
+    'the enrollment was lost, --key-fingerprint is required. The agent connects on its next ' +
+    'retry.',
   examples: ['piko admin agent approve pump-17'],
   flags: section({
     tenant: tenantFlag,
@@ -137,7 +141,7 @@ const approveAgent = defineAdminCommand({
       help: 'Only approve the key pair with this fingerprint.',
     }),
   }),
-  call: ({ positionals: [name = ''], flags: { tenant, keyFingerprint } }) => ({
+  buildCall: ({ positionals: [name = ''], flags: { tenant, keyFingerprint } }) => ({
     operation: `approve agent ${JSON.stringify(name)}`,
     method: 'POST',
     path: `agents/${encodeURIComponent(name)}/approve`,
@@ -145,13 +149,13 @@ const approveAgent = defineAdminCommand({
   }),
 })
 
-const changeAgent = defineAdminCommand({
+const changeAgentCommand = defineAdminCommand({
   word: 'agent change',
   arguments: '<name>',
   summary: 'Change the labels or endpoints of an enrolled agent',
   description:
     "Each flag replaces the existing list. Within 2 s, all nodes close the agent's tunnels " +
-      'for endpoints that --listen no longer allows.',
+    'for endpoints that --listen no longer allows.',
   examples: [
     'piko admin agent change pump-17 --labels fleet=pumps --labels site=basel',
     "piko admin agent change pump-17 --listen '{name}'",
@@ -167,7 +171,7 @@ const changeAgent = defineAdminCommand({
     labels: labelList({ ifEmpty: 'refused', help: "The agent's labels in the agent list." }),
     dropLabels: flag({ help: "Remove all of the agent's labels." }),
   }),
-  call: ({ positionals: [name = ''], flags: { tenant, listen, labels, dropLabels } }) => ({
+  buildCall: ({ positionals: [name = ''], flags: { tenant, listen, labels, dropLabels } }) => ({
     operation: `change agent ${JSON.stringify(name)}`,
     method: 'PATCH',
     path: `agents/${encodeURIComponent(name)}`,
@@ -187,7 +191,7 @@ function defineAgentCommand(verb: 'remove' | 'clear', summary: string, descripti
     description,
     examples: [`piko admin agent ${verb} pump-17`],
     flags: section({ tenant: tenantFlag }),
-    call: ({ positionals: [name = ''], flags: { tenant } }) => ({
+    buildCall: ({ positionals: [name = ''], flags: { tenant } }) => ({
       operation: `${verb} agent ${JSON.stringify(name)}`,
       method: verb === 'clear' ? 'DELETE' : 'POST',
       path: `agents/${encodeURIComponent(name)}${verb === 'clear' ? '' : `/${verb}`}`,
@@ -197,11 +201,11 @@ function defineAgentCommand(verb: 'remove' | 'clear', summary: string, descripti
 }
 
 export const COMMANDS: readonly Command[] = [
-  createJoinKey,
-  listJoinKeys,
-  deleteJoinKey,
-  approveAgent,
-  changeAgent,
+  createJoinKeyCommand,
+  listJoinKeysCommand,
+  deleteJoinKeyCommand,
+  approveAgentCommand,
+  changeAgentCommand,
   defineAgentCommand(
     'remove',
     'Remove an enrolled agent and deny it access',

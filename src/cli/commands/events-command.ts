@@ -1,4 +1,4 @@
-import { AdminPort } from '../../sdk/admin/admin-port.ts'
+import { AdminClient } from '../../sdk/admin/admin-port.ts'
 import type { PikoEvent } from '../../sdk/admin/documents.ts'
 import { followEvents } from '../../sdk/admin/events.ts'
 import { flag, integer } from '../../config/schema/number-fields.ts'
@@ -39,9 +39,9 @@ const eventsCommand = defineCommand({
   summary: 'Show or follow cluster events',
   description:
     'Shows recent events from all nodes, such as an endpoint, agent or node going online or ' +
-      'offline, an expiring certificate, or an exceeded limit. With --follow, it streams new ' +
-      'events, one per line in JSON output. If the node stops, it reconnects without missing ' +
-      'events.',
+    'offline, an expiring certificate, or an exceeded limit. With --follow, it streams new ' +
+    'events, one per line in JSON output. If the node stops, it reconnects without missing ' +
+    'events.',
   examples: [
     'piko status events --output table',
     'piko status events --follow --types endpoint.*,node.*',
@@ -85,7 +85,7 @@ async function follow(
   context: CommandContext,
 ): Promise<void> {
   const { output } = config
-  const events = followEvents(new AdminPort(toAdminTarget(config)), {
+  const events = followEvents(new AdminClient(toAdminTarget(config)), {
     types,
     tenantId: tenant === '' ? undefined : tenant,
     subject: subject === '' ? undefined : subject,

@@ -32,10 +32,10 @@ const forwardTcpCommand = defineCommand({
   async run({ config, positionals, source, context }) {
     const [addr, endpointId] = positionals as [string, string]
     checkAddress(addr)
-    const toForwardConfig = ({ target, ...changed }: ForwardTcpConfig): ForwardConfig => {
-      return { ...changed, ports: [{ addr, endpointId, target, protocol: 'tcp' }] }
+    const toForwardConfig = ({ target, ...newConfig }: ForwardTcpConfig): ForwardConfig => {
+      return { ...newConfig, ports: [{ addr, endpointId, target, protocol: 'tcp' }] }
     }
-    return runForward({ context, config, source, read: toForwardConfig })
+    return runForward({ context, config, source, toProgramConfig: toForwardConfig })
   },
 })
 
@@ -45,8 +45,8 @@ const forwardSocksCommand = defineCommand({
   summary: "Run a local proxy into an agent's network",
   description:
     'Runs a SOCKS5 and HTTP CONNECT proxy on <addr>. Each connection is forwarded through a ' +
-      '"piko agent network" endpoint to the target that the client requests. <addr> is a port, ' +
-      'or a loopback address and port.',
+    '"piko agent network" endpoint to the target that the client requests. <addr> is a port, ' +
+    'or a loopback address and port.',
   examples: ['piko forward socks 1080 site-a'],
   root: forwardSocksConfig,
   async run({ config, positionals, source, context }) {
@@ -54,10 +54,10 @@ const forwardSocksCommand = defineCommand({
     checkAddress(addr)
     const error = validateProxyAddress(addr)
     if (error !== undefined) throw new UsageError(error)
-    const toForwardConfig = (changed: ForwardSocksConfig): ForwardConfig => {
-      return { ...changed, ports: [{ addr, endpointId, target: '', protocol: 'socks' }] }
+    const toForwardConfig = (newConfig: ForwardSocksConfig): ForwardConfig => {
+      return { ...newConfig, ports: [{ addr, endpointId, target: '', protocol: 'socks' }] }
     }
-    return runForward({ context, config, source, read: toForwardConfig })
+    return runForward({ context, config, source, toProgramConfig: toForwardConfig })
   },
 })
 
@@ -67,9 +67,9 @@ const forwardStdioCommand = defineCommand({
   summary: 'Connect standard input and output to a TCP endpoint',
   description:
     'Forwards one connection through Piko without a local port, for use as an ssh ' +
-      'ProxyCommand. Exits when both standard input and the service have closed. On a ' +
-      'terminal, exits as soon as the service closes. The exit code is 1 if the connection ' +
-      'cannot be opened or is aborted.',
+    'ProxyCommand. Exits when both standard input and the service have closed. On a ' +
+    'terminal, exits as soon as the service closes. The exit code is 1 if the connection ' +
+    'cannot be opened or is aborted.',
   examples: ['piko forward stdio pump-17--ssh', 'piko forward stdio site-a --target 10.0.0.7:22'],
   root: forwardStdioConfig,
   async run({ config, positionals }) {
@@ -88,7 +88,7 @@ const forwardStartCommand = defineCommand({
   examples: ['piko forward start --config.path forward.yaml'],
   root: forwardConfig,
   async run({ config, source, context }) {
-    return runForward({ context, config, source, read: (changed) => changed })
+    return runForward({ context, config, source, toProgramConfig: (newConfig) => newConfig })
   },
 })
 

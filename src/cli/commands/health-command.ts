@@ -1,5 +1,5 @@
-import { AdminPort, type AdminResponse, type AdminTarget } from '../../sdk/admin/admin-port.ts'
-import { orFile } from '../../config/schema/file-fields.ts'
+import { AdminClient, type AdminResponse, type AdminTarget } from '../../sdk/admin/admin-port.ts'
+import { withFileVariant } from '../../config/schema/file-fields.ts'
 import { duration, flag } from '../../config/schema/number-fields.ts'
 import { section } from '../../config/schema/section.ts'
 import type { ConfigOf } from '../../config/schema/section.ts'
@@ -39,11 +39,12 @@ export const healthConfig = section({
     help: 'Check readiness to serve requests, not just liveness.',
   }),
   optional: flag({
-    help: 'Treat a refused connection as healthy. Use this for an agent that may run without a ' +
+    help:
+      'Treat a refused connection as healthy. Use this for an agent that may run without a ' +
       'metrics port.',
   }),
   timeoutMs: duration({ default: '5s', help: 'Response timeout.' }),
-  ...orFile(
+  ...withFileVariant(
     'token',
     bearerToken({ help: 'Bearer token, if a proxy in front of the port requires one.' }),
   ),
@@ -86,8 +87,8 @@ class HealthError extends CodedError<'unhealthy'> {
 async function checkHealth(config: HealthConfig): Promise<string> {
   const { url: configuredUrl } = config.server
   const signal = AbortSignal.timeout(config.timeoutMs)
-  for (const base of configuredUrl === '' ? LOCAL_URLS : [configuredUrl]) {
-    const result = await checkUrl(base, config, signal)
+  for (const baseUrl of configuredUrl === '' ? LOCAL_URLS : [configuredUrl]) {
+    const result = await checkUrl(baseUrl, config, signal)
     if (result !== undefined) return result
   }
   const notListeningMessage =
@@ -102,33 +103,33 @@ async function checkHealth(config: HealthConfig): Promise<string> {
  * Checks the health of the program at `base`. Resolves with undefined if the connection is refused.
  */
 async function checkUrl(
-  base: string,
+  baseUrl: string,
   config: HealthConfig,
   signal: AbortSignal,
 ): Promise<string | undefined> {
   const path = config.ready ? 'ready' : 'health'
   // A health check tests the program itself, so it never goes through an HTTP proxy.
   const target = {
-    ...toAdminTarget({ ...config, server: { url: base } }),
+    ...toAdminTarget({ ...config, server: { url: baseUrl } }),
     proxyUrl: 'none',
   } as const
   const send = async (overrides?: Partial<AdminTarget>): Promise<AdminResponse> =>
-    new AdminPort({ ...target, ...overrides }).exchange({ path }, signal)
+    new AdminClient({ ...target, ...overrides }).exchange({ path }, signal)
   try {
-    const response = await (config.server.url === '' ? requestLocal(base, send, signal) : send())
+    const response = await (config.server.url === '' ? requestLocal(baseUrl, send, signal) : send())
     const { status } = response
-    if (status === 200) return `${base} is ${config.ready ? 'ready' : 'healthy'}`
-    const wrongPort = explainWrongPort(response, base)
-    if (wrongPort !== undefined) throw new HealthError(wrongPort)
+    if (status === 200) return `${baseUrl} is ${config.ready ? 'ready' : 'healthy'}`
+    const wrongPortHint = explainWrongPort(response, baseUrl)
+    if (wrongPortHint !== undefined) throw new HealthError(wrongPortHint)
     const state = status === 503 && config.ready ? 'is not ready' : 'is not healthy'
-    throw new HealthError(`${base} ${state}: status ${status}`)
+    throw new HealthError(`${baseUrl} ${state}: status ${status}`)
   } catch (thrown) {
     if (thrown instanceof HealthError) throw thrown
     const error = toError(thrown)
     if (getFailureCode(error) === 'ECONNREFUSED') return undefined
     const reason = signal.aborted
-      ? `${base} did not respond within ${formatDuration(config.timeoutMs)}`
-      : explainFailure(base, error, target.tls.hasCertificate)
+      ? `${baseUrl} did not respond within ${formatDuration(config.timeoutMs)}`
+      : explainFailure(baseUrl, error, target.tls.hasCertificate)
     throw new HealthError(reason)
   }
 }
@@ -138,7 +139,7 @@ async function checkUrl(
  * not cover localhost and the request contains no secrets.
  */
 async function requestLocal(
-  base: string,
+  baseUrl: string,
   send: (target: Partial<AdminTarget>) => Promise<AdminResponse>,
   signal: AbortSignal,
 ): Promise<AdminResponse> {
@@ -146,8 +147,8 @@ async function requestLocal(
     return await send({ token: '' })
   } catch (error) {
     if (getFailureCode(error) === 'ECONNREFUSED' || signal.aborted) throw error
-    const secure = new URL(base.replace('http:', 'https:'))
-    return send({ url: secure, token: '', tls: new ClientTls({ insecureSkipVerify: true }) })
+    const httpsUrl = new URL(baseUrl.replace('http:', 'https:'))
+    return send({ url: httpsUrl, token: '', tls: new ClientTls({ insecureSkipVerify: true }) })
   }
 }
 

@@ -47,7 +47,8 @@ const initFlags = section({
     dns: section({
       bindAddr: address({
         ifEmpty: 'harmless',
-        help: 'Listen address of the DNS server used by --wildcard, instead of :53. Implies ' +
+        help:
+          'Listen address of the DNS server used by --wildcard, instead of :53. Implies ' +
           '--wildcard.',
       }),
       hook: path({
@@ -99,9 +100,9 @@ const initCommand = definePlainCommand({
   summary: 'Generate settings and keys for an Internet-facing node',
   description:
     'Writes a directory with server.yaml, keys and an admin token. The configuration enables ' +
-      'HTTPS with automatic certificates and serves clients and agents on one port. Every ' +
-      'endpoint requires a token. Prints the DNS records to create and the commands to run ' +
-      'next. It never overwrites files or connects to the network.',
+    'HTTPS with automatic certificates and serves clients and agents on one port. Every ' +
+    'endpoint requires a token. Prints the DNS records to create and the commands to run ' +
+    'next. It never overwrites files or connects to the network.',
   examples: [
     'piko init --domain piko.example.com --email ops@example.com',
     'piko init --domain piko.example.com --email ops@example.com --dir /etc/piko',
@@ -138,14 +139,14 @@ function writeAll(dir: string, files: Readonly<Record<string, string>>): void {
       `${existingPath} already exists, so nothing was written; choose another --dir`,
     )
   }
-  const written: string[] = []
+  const writtenPaths: string[] = []
   try {
     for (const [name, content] of Object.entries(files)) {
       writeFileSync(join(dir, name), content, { flag: 'wx', mode: 0o600, flush: true })
-      written.push(join(dir, name))
+      writtenPaths.push(join(dir, name))
     }
   } catch (error) {
-    for (const file of written) rmSync(file)
+    for (const file of writtenPaths) rmSync(file)
     throw error
   }
 }
@@ -154,16 +155,16 @@ const ADMIN_TOKEN_TTL_S = (365 * DAY_MS) / 1_000
 
 /** Generates the files of a new node, including fresh keys, keyed by file name. */
 async function generateNodeFiles(config: InitConfig): Promise<Readonly<Record<string, string>>> {
-  const keys = await import('../tokens/signing-key.ts')
-  const { newSigningKey, publicPem, readSigningKey, signToken } = keys
-  const [signing, admin] = [newSigningKey('ES256'), newSigningKey('ES256')]
+  const signingKeyModule = await import('../tokens/signing-key.ts')
+  const { newSigningKey, publicPem, readSigningKey, signToken } = signingKeyModule
+  const [signingPem, admin] = [newSigningKey('ES256'), newSigningKey('ES256')]
   const adminKey = await readSigningKey(admin)
   const iat = Math.floor(Date.now() / 1_000)
   const claims = { sub: 'admin', exp: iat + ADMIN_TOKEN_TTL_S, iat, jti: randomUUID() }
   return {
     'server.yaml': generateServerYaml(config),
-    'signing.pem': signing,
-    'public.pem': publicPem(await readSigningKey(signing)),
+    'signing.pem': signingPem,
+    'public.pem': publicPem(await readSigningKey(signingPem)),
     'admin.pem': admin,
     'admin-public.pem': publicPem(adminKey),
     'admin.token': `${await signToken({ ...claims, piko: { admin: 'write' } }, adminKey)}\n`,
@@ -261,10 +262,10 @@ function formatNetworkStep(config: InitConfig): string {
   const ports = `${bindAddr.port} and ${redirectAddr.port}`
   const step = `Create these DNS records, and open ports ${ports}:\n\n${table}`
   if (dnsAddr === undefined) return step
-  const forward = dnsAddr.port === 53 ? '' : `, and forward it to port ${dnsAddr.port}`
+  const forwardHint = dnsAddr.port === 53 ? '' : `, and forward it to port ${dnsAddr.port}`
   return `${step}
 
-   Open port 53 too, for UDP and TCP${forward}.
+   Open port 53 too, for UDP and TCP${forwardHint}.
    Keep the first record an A or AAAA record: an NS record must not name a CNAME.`
 }
 
@@ -275,7 +276,7 @@ function formatNetworkStep(config: InitConfig): string {
 function formatNextSteps(config: InitConfig): string {
   const { dir, acme } = config
   const host = getPublicHost(config)
-  const certificate =
+  const certificateNote =
     acme.dns.hook === '' && getNameServerAddress(config) === undefined
       ? 'The endpoint gets its certificate a few seconds after the agent connects.'
       : 'One certificate serves all endpoints.'
@@ -297,7 +298,7 @@ function formatNextSteps(config: InitConfig): string {
     ${token} --sub my-agent --listen my-app --expires-in 8760h > agent.token
     piko agent http my-app 3000 --connect.url https://${host} --connect.token-file agent.token
 
-4. Send a request. ${certificate}
+4. Send a request. ${certificateNote}
 
     ${token} --sub me --connect my-app > client.token
     curl -H "Authorization: Bearer $(cat client.token)" https://my-app.${host}

@@ -13,7 +13,11 @@ import type { Command, CommandContext } from '../command.ts'
 import { definePlainCommand, hideSecrets } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
 import { LOCAL_MACHINE as machine } from '../install/machine.ts'
-import { type InstallInvocation, readAgent, readServer } from '../install/read-service.ts'
+import {
+  type InstallInvocation,
+  readAgentService,
+  readServerService,
+} from '../install/read-service.ts'
 import type { ProgramFiles, Service, ServiceNames } from '../install/service-plan.ts'
 import {
   getAgentServiceNames,
@@ -32,13 +36,13 @@ import {
 } from '../install/systemd.ts'
 import { UsageError } from '../usage.ts'
 
-const dryRun = flag({ basic: true, help: 'Print the steps without changing anything.' })
+const dryRunFlag = flag({ basic: true, help: 'Print the steps without changing anything.' })
 
 interface InstallOptions extends Omit<Command, 'sections' | 'execute'> {
   readonly flags: Section
   /** The settings to list in the help. */
   readonly root: Section
-  readonly read: (call: InstallInvocation) => Service
+  readonly read: (invocation: InstallInvocation) => Service
 }
 
 /**
@@ -95,10 +99,10 @@ interface StartInfo {
 
 async function reportStartup(
   service: Service,
-  start: StartInfo,
+  startInfo: StartInfo,
   context: CommandContext,
 ): Promise<number> {
-  const { startMs, previousInvocationId, isConfigFileMounted } = start
+  const { startMs, previousInvocationId, isConfigFileMounted } = startInfo
   const { names, configFile, stateDir } = service
   const { unit, user } = names
   context.print(`Starting ${unit} as the user ${user}.\n`)
@@ -126,7 +130,7 @@ ${state}  Log:       journalctl -u ${unit}
   return ExitCode.ok
 }
 
-const installServer = defineInstallCommand({
+const installServerCommand = defineInstallCommand({
   words: ['install', 'server'],
   arguments: '',
   summary: 'Install a node as a systemd service',
@@ -138,20 +142,20 @@ const installServer = defineInstallCommand({
     'piko install server --config.path piko/server.yaml',
     'piko install server --config.path piko/server.yaml --dry-run',
   ],
-  flags: section({ dryRun }),
+  flags: section({ dryRun: dryRunFlag }),
   root: serverConfig,
-  read: readServer,
+  read: readServerService,
 })
 
-const installAgent = defineInstallCommand({
+const installAgentCommand = defineInstallCommand({
   words: ['install', 'agent'],
   arguments: '[http|tcp|tls|network <endpoint>] [<addr>]',
   summary: 'Install an agent as a systemd service',
   description:
     'Accepts the arguments and flags of "piko agent". Creates a user and a unit, copies this ' +
-      'program to /usr/local/bin/piko, starts the agent and waits for its tunnels. Secrets ' +
-      '(from flags or variables) and any files passed in flags are copied to a directory that ' +
-      'only the service can read. Run it again to upgrade. Requires root.',
+    'program to /usr/local/bin/piko, starts the agent and waits for its tunnels. Secrets ' +
+    '(from flags or variables) and any files passed in flags are copied to a directory that ' +
+    'only the service can read. Run it again to upgrade. Requires root.',
   examples: [
     'piko install agent http pump-17 8080 --join-key-file key',
     'piko install agent --config.path agent.yaml --name shop',
@@ -167,10 +171,10 @@ const installAgent = defineInstallCommand({
       basic: true,
       help: "Short for --connect.join-key-file. The agent enrolls under its endpoint's name.",
     }),
-    dryRun,
+    dryRun: dryRunFlag,
   }),
   root: agentConfig,
-  read: readAgent,
+  read: readAgentService,
 })
 
 function uninstall(names: ServiceNames, isDryRun: boolean, context: CommandContext): number {
@@ -186,17 +190,17 @@ const UNINSTALL_DESCRIPTION =
   'Stops the service and removes its unit and copied secrets. The state, configuration file, ' +
   'user and /usr/local/bin/piko are kept. Requires root.'
 
-const uninstallServer = definePlainCommand({
+const uninstallServerCommand = definePlainCommand({
   words: ['uninstall', 'server'],
   arguments: '',
   summary: "Remove a node's systemd service, keeping its state",
   description: UNINSTALL_DESCRIPTION,
   examples: ['piko uninstall server'],
-  flags: section({ dryRun }),
+  flags: section({ dryRun: dryRunFlag }),
   run: async ({ flags, context }) => uninstall(SERVER_NAMES, flags.dryRun, context),
 })
 
-const uninstallAgent = definePlainCommand({
+const uninstallAgentCommand = definePlainCommand({
   words: ['uninstall', 'agent'],
   arguments: '',
   summary: "Remove an agent's systemd service, keeping its state",
@@ -208,7 +212,7 @@ const uninstallAgent = definePlainCommand({
       basic: true,
       help: 'Name of the service, if several are installed.',
     }),
-    dryRun,
+    dryRun: dryRunFlag,
   }),
   run: async ({ flags, context }) =>
     uninstall(getAgentServiceNames(flags.name || findOnlyAgent()), flags.dryRun, context),
@@ -226,8 +230,8 @@ function findOnlyAgent(): string {
 }
 
 export const COMMANDS: readonly Command[] = [
-  installServer,
-  installAgent,
-  uninstallServer,
-  uninstallAgent,
+  installServerCommand,
+  installAgentCommand,
+  uninstallServerCommand,
+  uninstallAgentCommand,
 ]

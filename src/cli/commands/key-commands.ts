@@ -6,7 +6,7 @@ import { type Command, definePlainCommand } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
 import { UsageError } from '../usage.ts'
 
-const keyGenerate = definePlainCommand({
+const keyGenerateCommand = definePlainCommand({
   words: ['key', 'generate'],
   arguments: '<file>',
   summary: 'Generate a token signing key',
@@ -34,12 +34,14 @@ const keyGenerate = definePlainCommand({
     if (algorithm === 'HS256' && output === 'jwks') {
       throw new UsageError('HS256 has no public key to put in a key set')
     }
-    const keys = await import('../tokens/signing-key.ts')
-    const text = keys.newSigningKey(algorithm)
+    const signingKeyModule = await import('../tokens/signing-key.ts')
+    const text = signingKeyModule.newSigningKey(algorithm)
     writeNewFile(positionals[0] as string, text)
     if (algorithm === 'HS256') return ExitCode.ok
-    const key = await keys.readSigningKey(text)
-    context.print(output === 'pem' ? keys.publicPem(key) : keys.publicKeySet(key))
+    const key = await signingKeyModule.readSigningKey(text)
+    context.print(
+      output === 'pem' ? signingKeyModule.publicPem(key) : signingKeyModule.publicKeySet(key),
+    )
     return ExitCode.ok
   },
 })
@@ -57,4 +59,4 @@ function writeNewFile(path: string, text: string): void {
   }
 }
 
-export const COMMANDS: readonly Command[] = [keyGenerate]
+export const COMMANDS: readonly Command[] = [keyGenerateCommand]

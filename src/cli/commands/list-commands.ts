@@ -36,28 +36,28 @@ interface ListCommandOptions<Item, Flags extends Section> {
     flags: Invocation<typeof apiConfig, Flags>['flags'],
   ) => Readonly<Record<string, string>>
   readonly headings: readonly string[]
-  readonly row: (item: Item) => TableRow
+  readonly toRow: (item: Item) => TableRow
 }
 
 /** Defines a `piko status …` command that prints a cluster-wide list from the API. */
 export function defineListCommand<Item, Flags extends Section>(
   options: ListCommandOptions<Item, Flags>,
 ): Command {
-  const { word, path = word, list = word, query, headings, row, ...helpInfo } = options
+  const { word, path = word, list: listKey = word, query, headings, toRow, ...helpInfo } = options
   return defineCommand({
     arguments: '',
     ...helpInfo,
     words: ['status', word],
     root: apiConfig,
     async run({ config, flags, positionals, context }) {
-      const { items, missing } = await fetchList(config, {
-        list,
+      const { items, missing: missingNodes } = await fetchList(config, {
+        listKey,
         path: typeof path === 'string' ? path : path(positionals),
         query: query?.(flags) ?? {},
       })
-      for (const [id, error] of missing)
+      for (const [id, error] of missingNodes)
         context.warn(`results from node ${id} are missing: ${error}\n`)
-      const document = { value: { [list]: items }, headings, rows: (items as Item[]).map(row) }
+      const document = { value: { [listKey]: items }, headings, rows: (items as Item[]).map(toRow) }
       context.print(renderStatus(document, config.output))
       return ExitCode.ok
     },
@@ -65,7 +65,7 @@ export function defineListCommand<Item, Flags extends Section>(
 }
 
 interface ListRequest {
-  readonly list: string
+  readonly listKey: string
   readonly path: string
   readonly query: Readonly<Record<string, string>>
 }
@@ -73,19 +73,19 @@ interface ListRequest {
 /**
  * Fetches all pages of a list. Also returns the nodes whose results are missing, with their errors.
  */
-async function fetchList(config: ApiConfig, { list, path, query }: ListRequest) {
+async function fetchList(config: ApiConfig, { listKey, path, query }: ListRequest) {
   const items: unknown[] = []
   const missing = new Map<string, string>()
   let cursor: string | undefined
   do {
-    const call = {
-      operation: `get ${list}`,
+    const apiCall = {
+      operation: `get ${listKey}`,
       method: 'GET',
       path,
       query: { ...query, cursor },
     } as const
-    const page = (await callApi(config, call)) as Readonly<Record<string, unknown>>
-    items.push(...(page[list] as unknown[]))
+    const page = (await callApi(config, apiCall)) as Readonly<Record<string, unknown>>
+    items.push(...(page[listKey] as unknown[]))
     const missingNodes = (page['missing_nodes'] ?? []) as readonly MissingNode[]
     for (const { id, error } of missingNodes) missing.set(id, error)
     cursor = page['next'] as string | undefined
@@ -95,7 +95,7 @@ async function fetchList(config: ApiConfig, { list, path, query }: ListRequest) 
 
 const PAGE_QUERY = { limit: '1000' }
 
-const search = {
+const searchFlags = {
   search: text({
     ifEmpty: 'harmless',
     help: 'Show only entries containing this text (case-insensitive).',
@@ -104,17 +104,17 @@ const search = {
   node: text({ ifEmpty: 'harmless', help: 'Show only entries with a tunnel to this node.' }),
 }
 
-const problems = defineListCommand({
+const problemsCommand = defineListCommand({
   word: 'problems',
   summary: "Show the nodes' current problems",
   description:
     'Lists the problems that nodes report, such as a full disk, each with a suggested fix. ' +
-      'Nodes that could not be queried are listed on standard error. To get a non-zero exit ' +
-      'code on errors, use "piko server doctor" instead.',
+    'Nodes that could not be queried are listed on standard error. To get a non-zero exit ' +
+    'code on errors, use "piko server doctor" instead.',
   examples: ['piko status problems', 'piko status problems --output table'],
   flags: section({}),
   headings: ['NODE', 'CODE', 'SINCE', 'PROBLEM', 'REMEDY'],
-  row: (problem: ProblemDocument) => [
+  toRow: (problem: ProblemDocument) => [
     problem.node_id,
     problem.code,
     problem.since,
@@ -123,7 +123,7 @@ const problems = defineListCommand({
   ],
 })
 
-const endpoints = defineListCommand({
+const endpointsCommand = defineListCommand({
   word: 'endpoints',
   summary: "List the cluster's endpoints",
   description:
@@ -134,7 +134,7 @@ const endpoints = defineListCommand({
     'piko status endpoints --state gone --search device-',
   ],
   flags: section({
-    ...search,
+    ...searchFlags,
     state: choice(['online', 'gone', 'all'], { help: 'Show only endpoints in this state.' }),
   }),
   query: ({ search: q, tenant, node, state }) => ({
@@ -145,7 +145,7 @@ const endpoints = defineListCommand({
     state,
   }),
   headings: ['ENDPOINT', 'TENANT', 'STATE', 'SINCE', 'TUNNELS', 'NODES'],
-  row: (endpoint: EndpointDocument) => [
+  toRow: (endpoint: EndpointDocument) => [
     endpoint.id,
     endpoint.tenant_id,
     endpoint.state,
@@ -155,7 +155,7 @@ const endpoints = defineListCommand({
   ],
 })
 
-const tunnels = defineListCommand({
+const tunnelsCommand = defineListCommand({
   word: 'tunnels',
   summary: "List the cluster's tunnels and their agents",
   description:
@@ -167,7 +167,7 @@ const tunnels = defineListCommand({
   ],
   flags: section({
     endpoint: text({ ifEmpty: 'harmless', help: "Show only this endpoint's tunnels." }),
-    ...search,
+    ...searchFlags,
   }),
   query: ({ search: q, endpoint, tenant, node }) => ({
     ...PAGE_QUERY,
@@ -187,7 +187,7 @@ const tunnels = defineListCommand({
     'IN FLIGHT',
     'STATE',
   ],
-  row: (tunnel: TunnelDocument) => [
+  toRow: (tunnel: TunnelDocument) => [
     tunnel.id,
     tunnel.endpoint_id,
     tunnel.node_id,
@@ -200,20 +200,20 @@ const tunnels = defineListCommand({
   ],
 })
 
-const agents = defineListCommand({
+const agentsCommand = defineListCommand({
   word: 'agents',
   summary: "List the cluster's agents, including offline ones",
   description:
     'Lists all agents. An agent that uses a token instead of enrolling is listed under its ' +
-      'self-reported name. --search matches names, versions, platforms, addresses, labels ' +
-      '(region=eu) and endpoints.',
+    'self-reported name. --search matches names, versions, platforms, addresses, labels ' +
+    '(region=eu) and endpoints.',
   examples: [
     'piko status agents --output table',
     'piko status agents --state gone --search fleet=pumps',
   ],
   flags: section({
-    search: search.search,
-    tenant: search.tenant,
+    search: searchFlags.search,
+    tenant: searchFlags.tenant,
     state: choice(['all', 'online', 'gone', 'pending', 'removed'], {
       help: 'Show only agents in this state.',
     }),
@@ -230,7 +230,7 @@ const agents = defineListCommand({
     'LABELS',
     'ENDPOINTS',
   ],
-  row: (agent: ListedAgentDocument) => [
+  toRow: (agent: ListedAgentDocument) => [
     agent.name,
     agent.tenant_id,
     agent.state,
@@ -245,14 +245,14 @@ const agents = defineListCommand({
   ],
 })
 
-const blocks = defineListCommand({
+const blocksCommand = defineListCommand({
   word: 'blocks',
   summary: 'List blocked endpoints',
   description: 'Lists the endpoints blocked by "piko admin block", and when each block expires.',
   examples: ['piko status blocks --output table'],
   flags: section({}),
   headings: ['ENDPOINT', 'TENANT', 'SINCE', 'UNTIL', 'REASON'],
-  row: (block: BlockDocument) => [
+  toRow: (block: BlockDocument) => [
     block.endpoint_id,
     block.tenant_id,
     block.since,
@@ -261,14 +261,14 @@ const blocks = defineListCommand({
   ],
 })
 
-const captures = defineListCommand({
+const capturesCommand = defineListCommand({
   word: 'captures',
   summary: 'List running and recent captures',
   description: 'Lists the captures started by "piko admin capture" in the last hour.',
   examples: ['piko status captures --output table'],
   flags: section({}),
   headings: ['ENDPOINT', 'TENANT', 'RUNNING', 'SINCE', 'UNTIL'],
-  row: (capture: CaptureDocument) => [
+  toRow: (capture: CaptureDocument) => [
     capture.endpoint_id,
     capture.tenant_id,
     capture.running ? 'yes' : 'no',
@@ -293,7 +293,7 @@ const capture = defineListCommand({
   flags: section({ tenant: text({ ifEmpty: 'harmless', help: 'Tenant of the endpoint.' }) }),
   query: ({ tenant }) => ({ tenant }),
   headings: ['TIME', 'NODE', 'CLIENT', 'REQUEST', 'STATUS', 'MS', 'REASON'],
-  row: (request: CapturedRequestDocument) => [
+  toRow: (request: CapturedRequestDocument) => [
     request.time,
     request.node_id,
     request.client ?? '',
@@ -304,7 +304,7 @@ const capture = defineListCommand({
   ],
 })
 
-const revocations = defineListCommand({
+const revocationsCommand = defineListCommand({
   word: 'revocations',
   path: 'tokens/revocations',
   summary: 'List token revocations',
@@ -312,10 +312,10 @@ const revocations = defineListCommand({
   examples: ['piko status revocations --output table'],
   flags: section({}),
   headings: ['ID', 'SINCE', 'EXPIRES'],
-  row: ({ id, since, expires_at: expiresAt }: RevocationDocument) => [id, since, expiresAt ?? ''],
+  toRow: ({ id, since, expires_at: expiresAt }: RevocationDocument) => [id, since, expiresAt ?? ''],
 })
 
-const certificates = defineListCommand({
+const certificatesCommand = defineListCommand({
   word: 'certificates',
   summary: 'List automatic certificates and their order status',
   description:
@@ -324,7 +324,7 @@ const certificates = defineListCommand({
   examples: ['piko status certificates --output table'],
   flags: section({}),
   headings: ['NAME', 'STATE', 'EXPIRES', 'NEXT ATTEMPT', 'LAST ERROR'],
-  row: ({ name, state, expires, revoked, ...order }: CertificateDocument) => [
+  toRow: ({ name, state, expires, revoked, ...order }: CertificateDocument) => [
     name,
     state,
     revoked === undefined ? (expires ?? '') : 'revoked',
@@ -334,13 +334,13 @@ const certificates = defineListCommand({
 })
 
 export const COMMANDS: readonly Command[] = [
-  problems,
-  endpoints,
-  tunnels,
-  agents,
-  blocks,
-  captures,
+  problemsCommand,
+  endpointsCommand,
+  tunnelsCommand,
+  agentsCommand,
+  blocksCommand,
+  capturesCommand,
   capture,
-  revocations,
-  certificates,
+  revocationsCommand,
+  certificatesCommand,
 ]

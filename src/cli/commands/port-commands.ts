@@ -7,10 +7,11 @@ import type { Command } from '../command.ts'
 import { defineAdminCommand } from './admin-commands.ts'
 import { defineListCommand } from './list-commands.ts'
 
-const list = defineListCommand({
+const listCommand = defineListCommand({
   word: 'ports',
   summary: 'List the TCP ports that forward to endpoints',
-  description: 'Lists the ports opened from proxy.tcp_port_range, and the ports set in the queried ' +
+  description:
+    'Lists the ports opened from proxy.tcp_port_range, and the ports set in the queried ' +
     "node's configuration.",
   examples: ['piko status ports --output table'],
   flags: section({
@@ -19,7 +20,7 @@ const list = defineListCommand({
   }),
   query: (flags) => flags,
   headings: ['PORT', 'ENDPOINT', 'TENANT', 'FROM', 'UNTIL', 'SOURCE', 'CAUSE'],
-  row: (port: PortDocument) => [
+  toRow: (port: PortDocument) => [
     String(port.port),
     port.endpoint_id,
     port.tenant_id,
@@ -30,14 +31,14 @@ const list = defineListCommand({
   ],
 })
 
-const open = defineAdminCommand({
+const openCommand = defineAdminCommand({
   word: 'port open',
   arguments: '<endpoint>',
   summary: 'Open a TCP port for an endpoint, for clients such as ssh',
   description:
     'Opens a port from proxy.tcp_port_range on all nodes, and prints the host and port ' +
-      'number. Clients on this port cannot send a token. If the endpoint requires a token, use ' +
-      '--networks or --public to specify who may connect.',
+    'number. Clients on this port cannot send a token. If the endpoint requires a token, use ' +
+    '--networks or --public to specify who may connect.',
   examples: ['piko admin port open pump-17--ssh --for 1h --networks 203.0.113.0/24'],
   flags: section({
     for: text({
@@ -53,7 +54,7 @@ const open = defineAdminCommand({
     public: flag({ help: 'Allow anyone to connect.' }),
     tenant: text({ ifEmpty: 'refused', help: 'Tenant of the endpoint.' }),
   }),
-  call: ({ positionals: [id = ''], flags }) => ({
+  buildCall: ({ positionals: [id = ''], flags }) => ({
     operation: `open a port for ${JSON.stringify(id)}`,
     method: 'POST',
     path: `endpoints/${encodeURIComponent(id)}/ports`,
@@ -73,11 +74,11 @@ const close = defineAdminCommand({
   description: "Closes the port's connections. Its number is not reused for an hour.",
   examples: ['piko admin port close 20417'],
   flags: section({}),
-  call: ({ positionals: [port = ''] }) => ({
+  buildCall: ({ positionals: [port = ''] }) => ({
     operation: `close port ${JSON.stringify(port)}`,
     method: 'DELETE',
     path: `ports/${encodeURIComponent(port)}`,
   }),
 })
 
-export const COMMANDS: readonly Command[] = [list, open, close]
+export const COMMANDS: readonly Command[] = [listCommand, openCommand, close]

@@ -23,7 +23,7 @@ const serverCommand = defineCommand({
       context,
       config,
       source,
-      read: (changed) => changed,
+      toProgramConfig: (newConfig) => newConfig,
       async create(resolvedConfig, logger) {
         const { Server } = await import('../../server/server.ts')
         const { valueSources } = source

@@ -11,9 +11,12 @@ import { UsageError } from '../usage.ts'
 import { defineAdminCommand } from './admin-commands.ts'
 import { defineListCommand } from './list-commands.ts'
 
-const tenant = text({ ifEmpty: 'refused', help: 'Tenant of the network service and its network.' })
+const tenantFlag = text({
+  ifEmpty: 'refused',
+  help: 'Tenant of the network service and its network.',
+})
 
-const list = defineListCommand({
+const listCommand = defineListCommand({
   word: 'services',
   summary: 'List network services',
   description: 'A network service is online while an agent in its network can reach its target.',
@@ -24,7 +27,7 @@ const list = defineListCommand({
   }),
   query: (flags) => ({ limit: '1000', ...flags }),
   headings: ['SERVICE', 'TENANT', 'STATE', 'VIA', 'TARGET', 'PROTOCOL', 'CAUSE'],
-  row: ({ id, tenant_id: tenantId, state, via, target, protocol, cause }: ServiceDocument) => [
+  toRow: ({ id, tenant_id: tenantId, state, via, target, protocol, cause }: ServiceDocument) => [
     id,
     tenantId,
     state,
@@ -35,7 +38,7 @@ const list = defineListCommand({
   ],
 })
 
-const create = defineAdminCommand({
+const createCommand = defineAdminCommand({
   word: 'service create',
   arguments: '<endpoint>',
   summary: "Expose a target in an agent's network as an endpoint",
@@ -59,8 +62,8 @@ const create = defineAdminCommand({
       allowed: 'preserve, rewrite, or a host such as app.internal:8080',
       help:
         "Host header sent to the target. preserve: the client's Host (default for http). " +
-          'rewrite: the TLS server name if set, otherwise the target address (default for ' +
-          'https).',
+        'rewrite: the TLS server name if set, otherwise the target address (default for ' +
+        'https).',
     }),
     serverName: text({
       ifEmpty: 'refused',
@@ -73,10 +76,10 @@ const create = defineAdminCommand({
     insecureSkipVerify: flag({
       help: 'For https: accept any certificate. This allows man-in-the-middle attacks.',
     }),
-    tenant,
+    tenant: tenantFlag,
     replace: flag({ help: 'Replace an existing network service with the same name.' }),
   }),
-  call: ({ positionals: [id = ''], flags }) => {
+  buildCall: ({ positionals: [id = ''], flags }) => {
     const { via, target, protocol, host, serverName, rootCas } = flags
     // Omit unset properties, because older nodes reject unknown ones.
     const settings = {
@@ -98,14 +101,14 @@ const create = defineAdminCommand({
   },
 })
 
-const remove = defineAdminCommand({
+const removeCommand = defineAdminCommand({
   word: 'service delete',
   arguments: '<endpoint>',
   summary: 'Delete a network service',
   description: "The service's open connections are closed.",
   examples: ['piko admin service delete acme-db'],
-  flags: section({ tenant }),
-  call: ({ positionals: [id = ''], flags }) => ({
+  flags: section({ tenant: tenantFlag }),
+  buildCall: ({ positionals: [id = ''], flags }) => ({
     operation: `delete service ${JSON.stringify(id)}`,
     method: 'DELETE',
     path: servicePath(id),
@@ -113,7 +116,7 @@ const remove = defineAdminCommand({
   }),
 })
 
-export const COMMANDS: readonly Command[] = [list, create, remove]
+export const COMMANDS: readonly Command[] = [listCommand, createCommand, removeCommand]
 
 function readCaFile(file: string): string {
   try {

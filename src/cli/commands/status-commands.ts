@@ -4,7 +4,7 @@ import { defineCommand } from '../command.ts'
 import type { Command, Invocation } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
 import { StatusError, fetchStatus } from '../status/admin-client.ts'
-import { endpointDetail, nodeFilter, statusConfig } from '../status/settings.ts'
+import { endpointDetailFlags, nodeFilterFlags, statusConfig } from '../status/settings.ts'
 import type { StatusConfig } from '../status/settings.ts'
 import {
   buildClusterNodeDocument,
@@ -59,27 +59,27 @@ function defineStatusCommand<Flags extends Section>(options: StatusCommandOption
   })
 }
 
-const clusterNodes = defineStatusCommand({
+const clusterNodesCommand = defineStatusCommand({
   words: ['cluster', 'nodes'],
   arguments: '',
   summary: 'Show the nodes of the cluster',
   description:
     'Shows every node known to the queried node, with its endpoint and upstream counts. A ' +
-      'node\'s status is "active", "unreachable" (not responding) or "left" (shut down). Nodes ' +
-      'that are unreachable or have left are removed from the list after a minute.',
+    'node\'s status is "active", "unreachable" (not responding) or "left" (shut down). Nodes ' +
+    'that are unreachable or have left are removed from the list after a minute.',
   examples: [
     'piko status cluster nodes --output table',
     'piko status cluster nodes --status unreachable',
     'piko status cluster nodes --server.url http://10.0.0.1:8002 --forward n2',
   ],
-  flags: nodeFilter,
+  flags: nodeFilterFlags,
   async fetchDocument({ config, flags }) {
     const nodes = await fetchStatus(config, { operation: 'cluster nodes', path: 'cluster/nodes' })
     return buildClusterNodesDocument(nodes as ClusterNodeSummary[], flags.status)
   },
 })
 
-const clusterNode = defineStatusCommand({
+const clusterNodeCommand = defineStatusCommand({
   words: ['cluster', 'node'],
   arguments: '<id|local>',
   summary: 'Show a node and its endpoints',
@@ -99,7 +99,7 @@ const clusterNode = defineStatusCommand({
   },
 })
 
-const gossipNodes = defineStatusCommand({
+const gossipNodesCommand = defineStatusCommand({
   words: ['gossip', 'nodes'],
   arguments: '',
   summary: 'Show the gossip state of all nodes',
@@ -112,7 +112,7 @@ const gossipNodes = defineStatusCommand({
   },
 })
 
-const gossipNode = defineStatusCommand({
+const gossipNodeCommand = defineStatusCommand({
   words: ['gossip', 'node'],
   arguments: '<id>',
   summary: 'Show the gossip entries of a node',
@@ -130,7 +130,7 @@ const gossipNode = defineStatusCommand({
   },
 })
 
-const upstreamEndpoints = defineStatusCommand({
+const upstreamEndpointsCommand = defineStatusCommand({
   words: ['upstream', 'endpoints'],
   arguments: '',
   summary: "Show a node's endpoints and upstream counts",
@@ -142,7 +142,7 @@ const upstreamEndpoints = defineStatusCommand({
     'piko status upstream endpoints --verbose --output table',
     'piko status upstream endpoints --forward n2',
   ],
-  flags: endpointDetail,
+  flags: endpointDetailFlags,
   async fetchDocument({ config, flags }) {
     const request = { operation: 'upstream endpoints', path: 'upstream/endpoints' }
     return flags.verbose
@@ -151,7 +151,7 @@ const upstreamEndpoints = defineStatusCommand({
   },
 })
 
-const proxyEndpoints = defineStatusCommand({
+const proxyEndpointsCommand = defineStatusCommand({
   words: ['proxy', 'endpoints'],
   arguments: '',
   summary: "Show a node's endpoints and upstream addresses",
@@ -159,7 +159,7 @@ const proxyEndpoints = defineStatusCommand({
     'Shows the endpoints with upstreams connected to the queried node, and the address of each ' +
     'upstream. "upstream endpoints" shows the number of upstreams.',
   examples: ['piko status proxy endpoints', 'piko status proxy endpoints --forward n2'],
-  flags: endpointDetail,
+  flags: endpointDetailFlags,
   async fetchDocument({ config, flags }) {
     const upstreams = await fetchUpstreams(config, 'proxy endpoints')
     if (!flags.verbose) return buildProxyEndpointsDocument(upstreams)
@@ -178,10 +178,10 @@ async function fetchUpstreams(config: StatusConfig, operation: string): Promise<
 }
 
 export const COMMANDS: readonly Command[] = [
-  clusterNodes,
-  clusterNode,
-  gossipNodes,
-  gossipNode,
-  upstreamEndpoints,
-  proxyEndpoints,
+  clusterNodesCommand,
+  clusterNodeCommand,
+  gossipNodesCommand,
+  gossipNodeCommand,
+  upstreamEndpointsCommand,
+  proxyEndpointsCommand,
 ]

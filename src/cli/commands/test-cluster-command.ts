@@ -15,11 +15,11 @@ const testClusterCommand = defineCommand({
   summary: 'Run a local cluster for experiments',
   description:
     'Starts several nodes as separate processes on free ports. A load balancer on the ' +
-      'default ports sends each connection to the next ready node. Agents, clients and status ' +
-      'commands use the balancer like a single node. To see how the cluster handles a failure, ' +
-      'kill a node using the process id shown. Ctrl-C stops all nodes. SIGHUP reloads the ' +
-      '--config.path file and starts or stops nodes to match its node count. Without a file, ' +
-      'SIGHUP stops the cluster.',
+    'default ports sends each connection to the next ready node. Agents, clients and status ' +
+    'commands use the balancer like a single node. To see how the cluster handles a failure, ' +
+    'kill a node using the process id shown. Ctrl-C stops all nodes. SIGHUP reloads the ' +
+    '--config.path file and starts or stops nodes to match its node count. Without a file, ' +
+    'SIGHUP stops the cluster.',
   examples: [
     'piko test cluster',
     'piko agent http my-endpoint 3000              # in another terminal, as with one node',
@@ -30,7 +30,7 @@ const testClusterCommand = defineCommand({
   root: testClusterConfig,
   async run({ config, context, source }) {
     const canReload = source.files.length > 0
-    const stopping = waitForStopSignal([
+    const stopSignal = waitForStopSignal([
       'SIGINT',
       'SIGTERM',
       ...(canReload ? [] : (['SIGHUP'] as const)),
@@ -52,7 +52,7 @@ const testClusterCommand = defineCommand({
         }
       }
       if (canReload) process.on('SIGHUP', () => void queue.run(reload))
-      const outcome = await Promise.race([stopping, started.then(async () => cluster.failed)])
+      const outcome = await Promise.race([stopSignal, started.then(async () => cluster.failed)])
       if (outcome instanceof Error) throw outcome
       printLine('Stopping.')
       return ExitCode.ok

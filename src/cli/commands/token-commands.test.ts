@@ -37,7 +37,7 @@ function folder(): (name: string) => string {
 
 async function verdict(token: string, keys: readonly VerificationKey[], audience = '') {
   const verifier = new JwtVerifier({
-    keys: new StaticKeys(keys),
+    keySource: new StaticKeys(keys),
     audience,
     issuer: '',
     requireEndpoints: false,

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto'
 import { LINK_CHARACTERS_MAX, LINK_PARAMETER, readLink } from '../../auth/link-claim.ts'
-import { orFile } from '../../config/schema/file-fields.ts'
+import { withFileVariant } from '../../config/schema/file-fields.ts'
 import { duration } from '../../config/schema/number-fields.ts'
 import { readValueFile } from '../../config/schema/secret-file.ts'
 import { type ConfigOf, list, section } from '../../config/schema/section.ts'
@@ -14,7 +14,7 @@ import { renderStatus } from '../status/status-output.ts'
 import { UsageError } from '../usage.ts'
 
 const tokenFlags = section({
-  ...orFile(
+  ...withFileVariant(
     'key',
     secret({
       ifEmpty: 'harmless',
@@ -63,7 +63,7 @@ const tokenFlags = section({
   }),
 })
 
-const tokenCreate = definePlainCommand({
+const tokenCreateCommand = definePlainCommand({
   words: ['token', 'create'],
   arguments: '',
   summary: 'Create a token for an agent, a client or an operator',
@@ -134,8 +134,8 @@ function toLinkClaims(
   if (flags.expiresInMs === 0)
     throw new UsageError('a share link must expire: --expires-in cannot be 0')
   const { piko } = claims as { piko?: object }
-  const link = { ...claims, piko: { ...piko, connect: flags.connect[0], link: url.hostname } }
-  if (flags.connect.length === 1 && readLink(link) !== undefined) return link
+  const linkClaims = { ...claims, piko: { ...piko, connect: flags.connect[0], link: url.hostname } }
+  if (flags.connect.length === 1 && readLink(linkClaims) !== undefined) return linkClaims
   throw new UsageError(
     'a share link is for one endpoint and one host name: set --connect to a single endpoint ' +
       'without wildcards, and grant no other permissions',
@@ -155,7 +155,7 @@ function omitEmpty(values: Readonly<Record<string, object | string>>): Record<st
   return Object.fromEntries(Object.entries(values).filter(([, value]) => isNonEmpty(value)))
 }
 
-const tokenInspect = definePlainCommand({
+const tokenInspectCommand = definePlainCommand({
   words: ['token', 'inspect'],
   arguments: '<token|file>',
   summary: "Show a token's claims and expiry",
@@ -167,7 +167,7 @@ const tokenInspect = definePlainCommand({
     'piko token inspect agent.token --key-file signing.pem',
   ],
   flags: section({
-    ...orFile(
+    ...withFileVariant(
       'key',
       secret({
         ifEmpty: 'refused',
@@ -193,7 +193,7 @@ const tokenInspect = definePlainCommand({
   },
 })
 
-const TOKEN = /^[\w-]+\.[\w-]+\.[\w-]*$/
+const TOKEN_PATTERN = /^[\w-]+\.[\w-]+\.[\w-]*$/
 
 /** Extracts the token from the argument, which may be a token, a share link or a file path. */
 function readTokenArgument(argument: string): string {
@@ -201,8 +201,8 @@ function readTokenArgument(argument: string): string {
   const input = normalizeToken('text' in content ? content.text : argument)
   const linkToken = URL.canParse(input) ? new URL(input).searchParams.get(LINK_PARAMETER) : null
   if (linkToken !== null) return linkToken
-  if ('text' in content || TOKEN.test(input)) return input
+  if ('text' in content || TOKEN_PATTERN.test(input)) return input
   throw new UsageError('the argument is neither a token nor the path of a file containing one')
 }
 
-export const COMMANDS: readonly Command[] = [tokenCreate, tokenInspect]
+export const COMMANDS: readonly Command[] = [tokenCreateCommand, tokenInspectCommand]

@@ -73,9 +73,9 @@ export function formatCheckReport(checks: readonly Check[], columns?: number): s
 function formatSummary(checks: readonly Check[]): string {
   const count = (expected: Check['status']) =>
     checks.filter(({ status }) => status === expected).length
-  const [errors, warnings] = [count('error'), count('warning')]
-  if (errors + warnings === 0) return 'No problems found.'
-  return `Errors: ${errors}, warnings: ${warnings}.`
+  const [errorCount, warningCount] = [count('error'), count('warning')]
+  if (errorCount + warningCount === 0) return 'No problems found.'
+  return `Errors: ${errorCount}, warnings: ${warningCount}.`
 }
 
 export function formatCheckJson(checks: readonly Check[]): string {

@@ -26,19 +26,19 @@ export async function queryCluster(
 ): Promise<{ checks: readonly Check[]; answers: readonly NodeResponse[] }> {
   const responses: NodeResponse[] = []
   const runQuery = async (query: () => Promise<NodeResponse>): Promise<readonly Check[]> => {
-    const list = new CheckList()
-    await list.run('admin', async () => {
+    const checkList = new CheckList()
+    await checkList.run('admin', async () => {
       const response = await query()
       responses.push(response)
       return `${response.id} responds`
     })
-    return list.checks
+    return checkList.checks
   }
   const entryChecks = await runQuery(async () => queryNode({ ...target, forward: '' }))
-  const [local] = responses
-  if (local === undefined) return { checks: entryChecks, answers: responses }
-  const peers = [...local.nodeStatuses].filter(
-    ([id, status]) => id !== local.id && status === 'active',
+  const [localResponse] = responses
+  if (localResponse === undefined) return { checks: entryChecks, answers: responses }
+  const peers = [...localResponse.nodeStatuses].filter(
+    ([id, status]) => id !== localResponse.id && status === 'active',
   )
   const peerChecks = await Promise.all(
     peers.map(async ([id]) => runQuery(async () => queryPeer(target, id))),

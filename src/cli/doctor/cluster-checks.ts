@@ -61,7 +61,8 @@ const CHECKS: readonly {
   },
   {
     check: 'rules',
-    ok: "all access rules are valid, and none allows a trusted proxy's address or leaves " +
+    ok:
+      "all access rules are valid, and none allows a trusted proxy's address or leaves " +
       'tenants unprotected',
     find: findRuleWarnings,
   },
@@ -108,13 +109,13 @@ export function runClusterChecks(responses: readonly NodeResponse[]): Check[] {
  * problem, the earliest start time is shown.
  */
 function findReportedProblems(reports: readonly Report[], check: string): readonly Finding[] {
-  const all = reports.flatMap(({ problems = [] }) => problems)
+  const allProblems = reports.flatMap(({ problems = [] }) => problems)
   return mergeFindings(reports, ({ problems = [] }) =>
     problems
       .filter(({ code }) => (CHECK_BY_PROBLEM_CODE.get(code) ?? 'problems') === check)
       .map(({ code, text, remedy }) => {
-        const same = all.filter((other) => other.code === code && other.text === text)
-        const [since] = same.map((other) => other.since).toSorted()
+        const duplicates = allProblems.filter((other) => other.code === code && other.text === text)
+        const [since] = duplicates.map((other) => other.since).toSorted()
         const status = code === 'certificate-expiring' ? 'warning' : 'error'
         return { status, detail: `${text} (${code}, since ${since})`, advice: remedy }
       }),
@@ -168,15 +169,18 @@ function findVersionMismatches(responses: readonly NodeResponse[]): readonly Fin
  */
 function findClockSkew(reports: readonly Report[]): Finding[] {
   if (findReportedProblems(reports, 'clocks').length > 0) return []
-  const byClock = [...reports].sort((a, b) => a.aheadMs - b.aheadMs)
-  const [slowest, fastest] = [byClock[0] as Report, byClock.at(-1) as Report]
-  const skewMs = fastest.aheadMs - slowest.aheadMs
+  const sortedByOffset = [...reports].sort((a, b) => a.aheadMs - b.aheadMs)
+  const [slowestClock, fastestClock] = [
+    sortedByOffset[0] as Report,
+    sortedByOffset.at(-1) as Report,
+  ]
+  const skewMs = fastestClock.aheadMs - slowestClock.aheadMs
   if (skewMs <= SKEW_MAX_MS) return []
   const difference = formatDuration(Math.round(skewMs / 1_000) * 1_000)
   return [
     {
       status: 'error',
-      detail: `the clock of ${fastest.id} is ${difference} ahead of ${slowest.id}`,
+      detail: `the clock of ${fastestClock.id} is ${difference} ahead of ${slowestClock.id}`,
       advice:
         'synchronize the clocks (NTP): token and certificate validation depends on accurate time',
     },
@@ -217,15 +221,15 @@ function findOpenNetworks(reports: readonly Report[]): readonly Finding[] {
           formatNameList(names),
         advice:
           'add a proxy.access rule: "allow: [token]" requires a token, and "allow: []" ' +
-            'permits only network services',
+          'permits only network services',
       },
     ]
   })
 }
 
 function formatNameList(names: readonly string[]): string {
-  const more = names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : ''
-  return names.slice(0, NAMES_MAX).join(', ') + more
+  const moreSuffix = names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : ''
+  return names.slice(0, NAMES_MAX).join(', ') + moreSuffix
 }
 
 function findPlaintextTokenPorts(reports: readonly Report[]): readonly Finding[] {
@@ -253,8 +257,8 @@ function findShortKeys(reports: readonly Report[]): readonly Finding[] {
 
 /** Checks certificate expiry for nodes before 0.4.0, which do not report problems. */
 function findExpiringCertificates(reports: readonly Report[], nowMs: number): readonly Finding[] {
-  const older = reports.filter(({ problems }) => problems === undefined)
-  return mergeFindings(older, ({ certificates }) =>
+  const legacyReports = reports.filter(({ problems }) => problems === undefined)
+  return mergeFindings(legacyReports, ({ certificates }) =>
     certificates
       .map((certificate) => ({ ...certificate, leftMs: Date.parse(certificate.expires) - nowMs }))
       .filter(({ leftMs: remainingMs }) => remainingMs < EXPIRES_SOON_MS)
@@ -275,7 +279,8 @@ function findMissingStorage(reports: readonly Report[]): readonly Finding[] {
     return [
       {
         status: 'warning',
-        detail: 'no state_dir is set: revocations, blocks and tenants can be lost if all nodes stop',
+        detail:
+          'no state_dir is set: revocations, blocks and tenants can be lost if all nodes stop',
         advice: 'set state_dir or state_url on every node; with the Helm chart, set state.enabled',
       },
     ]
@@ -289,15 +294,15 @@ function mergeFindings<Node extends { readonly id: string }>(
   nodes: readonly Node[],
   find: (node: Node) => readonly Finding[],
 ): readonly Finding[] {
-  const byDetail = new Map<string, { finding: Finding; ids: string[] }>()
+  const findingsByDetail = new Map<string, { finding: Finding; ids: string[] }>()
   for (const node of nodes) {
     for (const finding of find(node)) {
-      const existing = byDetail.get(finding.detail)
-      if (existing === undefined) byDetail.set(finding.detail, { finding, ids: [node.id] })
+      const existing = findingsByDetail.get(finding.detail)
+      if (existing === undefined) findingsByDetail.set(finding.detail, { finding, ids: [node.id] })
       else existing.ids.push(node.id)
     }
   }
-  return Array.from(byDetail.values(), ({ finding, ids }) => ({
+  return Array.from(findingsByDetail.values(), ({ finding, ids }) => ({
     ...finding,
     detail: `${ids.join(', ')}: ${finding.detail}`,
   }))

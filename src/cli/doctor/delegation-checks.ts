@@ -4,7 +4,7 @@ import { describeError, errorCode } from '../../std/errors.ts'
 import type { Check } from './check.ts'
 
 type Delegation = NonNullable<CertificatesDocument['delegations']>[number]
-type Lookups = Pick<Resolver, 'resolveSoa' | 'resolveCname'>
+type DnsResolver = Pick<Resolver, 'resolveSoa' | 'resolveCname'>
 
 /**
  * The contact mailbox (RNAME) in the SOA record that Piko nodes serve. It distinguishes a node from
@@ -23,20 +23,20 @@ const NO_ZONE_CODES: ReadonlySet<string | undefined> = new Set(['ENOTFOUND', 'EN
  */
 export async function checkDelegations(
   delegations: readonly Delegation[],
-  resolver: Lookups = new Resolver({ timeout: 5_000, tries: 2 }),
+  resolver: DnsResolver = new Resolver({ timeout: 5_000, tries: 2 }),
 ): Promise<Check[]> {
   return Promise.all(delegations.map(async (delegation) => checkDelegation(delegation, resolver)))
 }
 
-async function checkDelegation(delegation: Delegation, resolver: Lookups): Promise<Check> {
+async function checkDelegation(delegation: Delegation, resolver: DnsResolver): Promise<Check> {
   const [zone, host] = [`_acme-challenge.${delegation.domain}`, delegation.name_server]
   const check = 'delegation'
-  const failed = (detail: string, advice: string): Check => {
+  const failedCheck = (detail: string, advice: string): Check => {
     return { check, status: 'error', detail, advice }
   }
   const [alias] = await resolver.resolveCname(host).catch(() => [])
   if (alias !== undefined) {
-    return failed(
+    return failedCheck(
       `${host} is a CNAME for ${alias}, but an NS record must not point to a CNAME: ` +
         'resolvers may not follow it',
       'set both the NS record and acme.dns.name_server to a host that has an A or AAAA record',
@@ -48,7 +48,7 @@ async function checkDelegation(delegation: Delegation, resolver: Lookups): Promi
       return { check, status: 'ok', detail: `${zone} is delegated to a node` }
   } catch (error) {
     if (!NO_ZONE_CODES.has(errorCode(error))) {
-      return failed(
+      return failedCheck(
         `the DNS lookup of ${zone} failed on this machine: ` +
           (errorCode(error) ?? describeError(error)),
         `allow UDP and TCP traffic to reach the nodes on port 53 of ${host}, including ` +
@@ -56,5 +56,8 @@ async function checkDelegation(delegation: Delegation, resolver: Lookups): Promi
       )
     }
   }
-  return failed(`${zone} is not delegated to the nodes`, `create the record ${zone}. NS ${host}.`)
+  return failedCheck(
+    `${zone} is not delegated to the nodes`,
+    `create the record ${zone}. NS ${host}.`,
+  )
 }

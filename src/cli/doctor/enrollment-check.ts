@@ -18,13 +18,13 @@ export async function checkEnrollment(
   { url, tls, proxyUrl, timeoutMs }: PikoTarget,
   { stateDir, name, hasJoinKey }: EnrollmentTarget,
 ): Promise<{ readonly token: string; readonly detail: string }> {
-  const enrollAdvice = hasJoinKey
+  const enrollHint = hasJoinKey
     ? 'start the agent and check its log for a rejected join key; piko doctor does not test ' +
       'the join key'
     : 'give the agent a join key (connect.join_key_file), and start it'
   if (!hasIdentityKey(stateDir)) {
     const detail = `not enrolled: ${stateDir} has no private key that is visible to this user`
-    throw new CheckError(detail, enrollAdvice)
+    throw new CheckError(detail, enrollHint)
   }
   const connectOptions = { url, tls: () => tls, proxyUrl, connectTimeoutMs: timeoutMs }
   const agent = new EnrolledAgent({
@@ -47,7 +47,7 @@ export async function checkEnrollment(
     }
     if (error.retryable) throw error
     if (loadName(stateDir) === undefined) {
-      throw new CheckError('not enrolled: the cluster does not know this key pair', enrollAdvice)
+      throw new CheckError('not enrolled: the cluster does not know this key pair', enrollHint)
     }
     throw new CheckError(
       'not enrolled any more: the cluster has lost this enrollment, or an operator cleared it',

@@ -56,13 +56,13 @@ export async function checkDnsRecords(
   )
   const checkHost = async (host: string): Promise<Check> => {
     try {
-      const resolved = await resolve(host.replace('*', SAMPLE_LABEL))
-      const isPrivate = resolved.every((address) => PRIVATE_RANGES.includes(address))
+      const addresses = await resolve(host.replace('*', SAMPLE_LABEL))
+      const isPrivate = addresses.every((address) => PRIVATE_RANGES.includes(address))
       const reachabilityNote = isPrivate ? ', which is not reachable from the Internet' : ''
       return {
         check: 'dns',
         status: 'ok',
-        detail: `${host} resolves to ${resolved.join(', ')}${reachabilityNote}`,
+        detail: `${host} resolves to ${addresses.join(', ')}${reachabilityNote}`,
       }
     } catch (error) {
       return {
@@ -99,7 +99,7 @@ export function checkAcmeCertificates({ directory, certificates }: CertificatesD
       state,
       expires = '',
       last_error: error,
-      next_attempt: next,
+      next_attempt: nextAttempt,
       revoked,
     } = certificate
     if (state === 'valid') return []
@@ -112,27 +112,28 @@ export function checkAcmeCertificates({ directory, certificates }: CertificatesD
       return [{ check: 'acme', status: 'warning', detail: `${name}: ${error}` }]
     }
     const status = Date.parse(expires) > Date.now() && revoked === undefined ? 'warning' : 'error'
-    const challengeAdvice = name.startsWith('*.')
+    const challengeHint = name.startsWith('*.')
       ? `check that the TXT records of _acme-challenge.${name.slice(2)} resolve publicly`
       : 'check that the name resolves to the nodes, and that port 443 is reachable from the ' +
         'Internet'
-    const failureAdvice = /validat|challenge/.test(error ?? '')
-      ? challengeAdvice
+    const failureHint = /validat|challenge/.test(error ?? '')
+      ? challengeHint
       : `check that the nodes can reach ${directory}, and read the CA's error`
     const remedy =
       state === 'deferred'
         ? 'set acme.dns to use one wildcard certificate for all endpoints'
-        : failureAdvice
-    const advice = next === undefined ? remedy : `${remedy}; the next attempt is at ${next}`
+        : failureHint
+    const advice =
+      nextAttempt === undefined ? remedy : `${remedy}; the next attempt is at ${nextAttempt}`
     const subject = revoked === undefined ? name : `${name}, whose certificate is revoked`
     return [{ check: 'acme', status, detail: `${subject}: ${error ?? state}`, advice }]
   })
   if (findings.length === 0) {
     return [{ check: 'acme', status: 'ok', detail: `valid certificates: ${certificates.length}` }]
   }
-  const sorted = findings.toSorted((a, b) => a.status.localeCompare(b.status))
+  const sortedFindings = findings.toSorted((a, b) => a.status.localeCompare(b.status))
   const detail = `${findings.length - FINDINGS_MAX} more; see piko status certificates`
-  const rest: Check[] =
-    sorted.length > FINDINGS_MAX ? [{ check: 'acme', status: 'warning', detail }] : []
-  return [...sorted.slice(0, FINDINGS_MAX), ...rest]
+  const overflowChecks: Check[] =
+    sortedFindings.length > FINDINGS_MAX ? [{ check: 'acme', status: 'warning', detail }] : []
+  return [...sortedFindings.slice(0, FINDINGS_MAX), ...overflowChecks]
 }

@@ -3,7 +3,7 @@ import type { IncomingMessage } from 'node:http'
 import { Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
 import { NODE_HEADER, TENANT_HEADER } from '../../protocol/piko-headers.ts'
-import { getAdvice } from '../../sdk/connect/connect-advice.ts'
+import { getHint } from '../../sdk/connect/connect-advice.ts'
 import { PikoError } from '../../sdk/connect/piko-error.ts'
 import { buildListenerUrl } from '../../sdk/connect/piko-url.ts'
 import { explainWrongPort } from '../../sdk/connect/wrong-port.ts'
@@ -39,57 +39,57 @@ interface EnrollmentCheckOptions extends EnrollmentTarget {
 
 /** Checks each step of an agent's connection to the upstream port, in order. */
 export async function checkPiko(
-  list: CheckList,
+  checkList: CheckList,
   target: PikoTarget,
   enrollment?: EnrollmentCheckOptions,
 ): Promise<void> {
   const url = new URL(target.url)
   const route = { url, tls: target.tls, proxyUrl: target.proxyUrl }
   let firstHop = { host: url.hostname.replace(/^\[|\]$/g, ''), port: getPort(url) }
-  await list.run('proxy', () => {
+  await checkList.run('proxy', () => {
     const proxy = selectProxy(route)
     if (proxy === undefined) return 'none'
     firstHop = { host: proxy.url.hostname, port: getPort(proxy.url) }
     return describeProxy(proxy)
   })
-  await list.run('dns', async () => resolve(firstHop.host))
-  await list.run('tcp', async () => checkTcpConnect(firstHop, target.timeoutMs))
+  await checkList.run('dns', async () => resolve(firstHop.host))
+  await checkList.run('tcp', async () => checkTcpConnect(firstHop, target.timeoutMs))
   let response: IncomingMessage | undefined
-  await list.run(url.protocol === 'https:' ? 'tls' : 'http', async () => {
+  await checkList.run(url.protocol === 'https:' ? 'tls' : 'http', async () => {
     response = await probeListenerRoute(target)
     return describeConnection(response)
   })
-  await list.run('clock', () => compareClocks(response as IncomingMessage))
+  await checkList.run('clock', () => compareClocks(response as IncomingMessage))
   let rejection: DialError | undefined
-  await list.run('port', async () => {
+  await checkList.run('port', async () => {
     rejection = await readDialError(response as IncomingMessage)
     return checkPort(rejection, target)
   })
-  if (enrollment !== undefined) return checkEnrolled(list, target, enrollment)
-  await list.run('token', () => checkToken(rejection as DialError, target))
-  await list.run('tunnel', async () => checkTunnel(target))
+  if (enrollment !== undefined) return checkEnrolled(checkList, target, enrollment)
+  await checkList.run('token', () => checkToken(rejection as DialError, target))
+  await checkList.run('tunnel', async () => checkTunnel(target))
 }
 
 /** Runs the remaining checks for an agent that obtains its token by enrolling. */
 async function checkEnrolled(
-  list: CheckList,
+  checkList: CheckList,
   target: PikoTarget,
   enrollment: EnrollmentCheckOptions,
 ) {
-  let enrolled = { ...target, isEnrolled: true }
-  await list.run('enrollment', async () => {
+  let enrolledTarget = { ...target, isEnrolled: true }
+  await checkList.run('enrollment', async () => {
     const { token, detail } = await checkEnrollment(target, enrollment)
-    enrolled = { ...enrolled, token }
+    enrolledTarget = { ...enrolledTarget, token }
     return detail
   })
-  await list.run('token', async () => {
+  await checkList.run('token', async () => {
     for (const endpointId of enrollment.endpointIds) {
-      const listener = { ...enrolled, endpointId }
+      const listener = { ...enrolledTarget, endpointId }
       checkToken(await readDialError(await probeListenerRoute(listener)), listener)
     }
     return "accepted for the agent's endpoints"
   })
-  await list.run('tunnel', async () => checkTunnel(enrolled))
+  await checkList.run('tunnel', async () => checkTunnel(enrolledTarget))
 }
 
 async function resolve(host: string): Promise<string> {
@@ -108,7 +108,7 @@ async function resolve(host: string): Promise<string> {
 export async function checkTcpConnect(target: SocketAddress, timeoutMs: number): Promise<string> {
   const address = formatSocketAddress(target)
   const startedMs = performance.now()
-  await new Promise<void>((connected, reject) => {
+  await new Promise<void>((resolveConnected, reject) => {
     const cancel = new SocketDialer().dial(target, {}, (outcome) => {
       clearTimeout(timer)
       if (!(outcome instanceof Socket)) {
@@ -120,7 +120,7 @@ export async function checkTcpConnect(target: SocketAddress, timeoutMs: number):
         )
       }
       outcome.destroy()
-      connected()
+      resolveConnected()
     })
     const timer = setTimeout(() => {
       cancel()
@@ -185,8 +185,8 @@ function compareClocks({ headers }: IncomingMessage): string {
 
 function checkPort(rejection: DialError, target: PikoTarget): string {
   const { status, isFromNode, error, message } = rejection
-  const wrongPort = explainWrongPort(rejection, buildListenerUrl(target.url, target.endpointId))
-  if (wrongPort !== undefined) throw new CheckError(wrongPort)
+  const wrongPortHint = explainWrongPort(rejection, buildListenerUrl(target.url, target.endpointId))
+  if (wrongPortHint !== undefined) throw new CheckError(wrongPortHint)
   if (isFromNode) return 'the upstream port of a Piko node'
   // The Go Piko sends no node header, so recognize it by its error responses.
   if (status === 401 && error !== undefined) return 'the upstream port of a Piko-compatible server'
@@ -207,5 +207,5 @@ function checkToken(rejection: DialError, target: PikoTarget): string {
   if (status !== 401 && status !== 403) {
     return target.token === '' ? 'no token is required' : 'accepted for the endpoint'
   }
-  throw new CheckError(message, getAdvice(new PikoError('unauthorized', message), target))
+  throw new CheckError(message, getHint(new PikoError('unauthorized', message), target))
 }

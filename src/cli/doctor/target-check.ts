@@ -2,7 +2,7 @@ import { Socket } from 'node:net'
 import { NetworkDialer, NetworkResolvers } from '../../agent/network/network-dialer.ts'
 import { AllowList } from '../../net/limits/allow-list.ts'
 import { SocketDialer } from '../../net/socket/socket-dialer.ts'
-import { ForbiddenDial } from '../../net/socket/tcp-connection.ts'
+import { ForbiddenDialError } from '../../net/socket/tcp-connection.ts'
 import { formatDuration } from '../../std/duration.ts'
 import { formatHostPort, type HostPort } from '../../std/host-port.ts'
 import type { Check } from './check.ts'
@@ -25,7 +25,7 @@ export async function checkTarget(
   const [check, targetText] = ['target', formatHostPort(target)]
   for (const { endpointId, allow } of networks) {
     const outcome = await dial(target, new AllowList(allow), timeoutMs)
-    if (outcome instanceof ForbiddenDial) continue
+    if (outcome instanceof ForbiddenDialError) continue
     if (typeof outcome === 'string') {
       return {
         check,
@@ -33,8 +33,8 @@ export async function checkTarget(
         detail: `${endpointId} allows ${targetText}; connected to ${outcome}`,
       }
     }
-    const detail =
-      `${endpointId} allows ${targetText}, but the target ` + `is unreachable: ${outcome.message}`
+    const { message } = outcome
+    const detail = `${endpointId} allows ${targetText}, but the target is unreachable: ${message}`
     const advice =
       'check that the target is running, and check DNS, routing and firewalls between it and ' +
       'this machine'

@@ -2,7 +2,7 @@ import { CLIENT_HEADER, NODE_HEADER, PROBE_HEADER } from '../../protocol/piko-he
 import { connect } from '../../sdk/connect/connect.ts'
 import { PikoError } from '../../sdk/connect/piko-error.ts'
 import { buildListenerUrl } from '../../sdk/connect/piko-url.ts'
-import { MuxConnection, MuxShared } from '../../mux/mux-connection.ts'
+import { MuxConnection, MuxSharedState } from '../../mux/mux-connection.ts'
 import type { Transport, TransportHandler } from '../../mux/transport.ts'
 import { HEADROOM_BYTES } from '../../mux/transport.ts'
 import type { ClientTls } from '../../net/tls/client-tls.ts'
@@ -81,9 +81,9 @@ async function exchangePackets(transport: CountingTransport, timeoutMs: number):
   })
   const connection = new MuxConnection(
     transport,
-    { accepted: (stream) => stream.decline(), peerGoAway() {}, closed() {} },
+    { onStreamAccepted: (stream) => stream.decline(), peerGoAway() {}, closed() {} },
     {
-      runtime: new MuxShared(),
+      runtime: new MuxSharedState(),
       config: { ...DEFAULT_SESSION_CONFIG, role: 'client', acceptStreams: true },
     },
   )
@@ -139,8 +139,8 @@ class CountingTransport implements Transport {
     })
   }
 
-  send(pieces: readonly Uint8Array[], byteLength: number): void {
-    this.inner.send(pieces, byteLength)
+  send(chunks: readonly Uint8Array[], byteLength: number): void {
+    this.inner.send(chunks, byteLength)
   }
 
   close(): void {

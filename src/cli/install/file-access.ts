@@ -1,6 +1,6 @@
 import { dirname, join, resolve } from 'node:path'
 import { UsageError } from '../usage.ts'
-import { command, type Machine, type Step } from './machine.ts'
+import { commandStep, type Machine, type Step } from './machine.ts'
 
 /**
  * The files a service needs. The service uses its configuration in place, so that there is only one
@@ -53,7 +53,7 @@ const OPERATOR_FILES = ['signing.pem', 'admin.pem', 'admin.token']
  * Matches the names of Piko's state files. A non-empty directory is only accepted as a state_dir if
  * it contains one of them.
  */
-const STATE_FILE = /^(records\.(json|log)|members\.json|usage|agent\.key|owner\..+)$/
+const STATE_FILE_PATTERN = /^(records\.(json|log)|members\.json|usage|agent\.key|owner\..+)$/
 /**
  * Matches general-purpose directories, such as /etc or a home directory, that are not dedicated to
  * Piko.
@@ -80,21 +80,21 @@ function isOwnedBy(user: string, path: string, machine: Machine): boolean {
 
 function planChown(user: string, path: string): FileAccess['steps'] {
   return [
-    command('mkdir', '-p', '-m', '700', path),
+    commandStep('mkdir', '-p', '-m', '700', path),
     // -P and -h stop chown from following symlinks that the service left in its directory.
-    command('chown', '-R', '-P', '-h', `${user}:${user}`, path),
+    commandStep('chown', '-R', '-P', '-h', `${user}:${user}`, path),
   ]
 }
 
 export function planFileAccess(files: ServiceFiles, machine: Machine): FileAccess {
   const { user, cwd, configFile, ownsStateDir } = files
   const state = files.stateDir === '' ? undefined : machine.realPath(resolve(cwd, files.stateDir))
-  const all = configFile === undefined ? [] : [configFile, ...files.referencedFiles]
-  const [config] = all.map((path) => machine.realPath(resolve(cwd, path)))
+  const allFiles = configFile === undefined ? [] : [configFile, ...files.referencedFiles]
+  const [config] = allFiles.map((path) => machine.realPath(resolve(cwd, path)))
   // The service controls symlinks in its state directory, so root must not act on paths inside it.
   const isInStateDir = (path: string): boolean =>
     getAncestors(path).some((directory) => isWithin(machine.realPath(directory), state))
-  const paths = all.map((path) => resolve(cwd, path)).filter((path) => !isInStateDir(path))
+  const paths = allFiles.map((path) => resolve(cwd, path)).filter((path) => !isInStateDir(path))
   const readPaths = [...new Set(paths.map((path) => machine.realPath(path)))].filter(
     (path) => machine.stat(path) !== undefined,
   )
@@ -184,7 +184,7 @@ function planGroupAccess(
     if (canChangeGroup && (isDirectory || adjustablePaths.includes(path))) {
       // With setgid on the directory, a file keeps its group when an editor replaces it.
       const mode = isDirectory ? 'g=rxs' : (stat.mode & 0o100) === 0 ? 'g=r' : 'g=rx'
-      steps.push(command('chgrp', '-h', user, path), command('chmod', mode, path))
+      steps.push(commandStep('chgrp', '-h', user, path), commandStep('chmod', mode, path))
     } else if (stat.gid !== serviceGid) {
       notes.push(
         `the permissions of ${path} were not changed: make sure that user ${user} can read it`,
@@ -206,7 +206,7 @@ function lookUpId(name: string, file: string, machine: Machine): number {
 function checkStateDir(state: string, config: string | undefined, machine: Machine): void {
   const names = machine.list(state).filter((name) => name !== 'lost+found')
   const isDedicated =
-    (names.length === 0 || names.some((name) => STATE_FILE.test(name))) &&
+    (names.length === 0 || names.some((name) => STATE_FILE_PATTERN.test(name))) &&
     !names.some((name) => OPERATOR_FILES.includes(name)) &&
     !(config !== undefined && isWithin(config, state))
   if (isDedicated) return

@@ -43,6 +43,6 @@ export type Step =
       readonly isSecret: boolean
     }
 
-export function command(...words: readonly string[]): Step {
+export function commandStep(...words: readonly string[]): Step {
   return { command: words }
 }

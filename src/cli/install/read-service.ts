@@ -64,14 +64,17 @@ interface Settings {
  * Builds the service definition for a node. Throws a ConfigError or UsageError if the node would
  * not start with these settings.
  */
-export function readServer(call: InstallInvocation): Service {
-  const commandLine = parseFlags([serverConfig, call.installFlags, configFlags], call.argv)
+export function readServerService(invocation: InstallInvocation): Service {
+  const commandLine = parseFlags(
+    [serverConfig, invocation.installFlags, configFlags],
+    invocation.argv,
+  )
   checkArguments({ words: ['install', 'server'], arguments: '' }, commandLine.positionals)
   const extraFlags =
-    peekSettings(serverConfig, call).stateDir === '' ? [stateFlag(SERVER_NAMES)] : []
+    peekSettings(serverConfig, invocation).stateDir === '' ? [stateFlag(SERVER_NAMES)] : []
   return buildService(
     { names: SERVER_NAMES, words: ['server'], root: serverConfig, extraFlags },
-    call,
+    invocation,
   )
 }
 
@@ -79,9 +82,9 @@ export function readServer(call: InstallInvocation): Service {
  * Builds the service definition for an agent. The service name is `--name`, or else the name of the
  * endpoint or configuration file. Throws a ConfigError or UsageError if the settings are invalid.
  */
-export function readAgent(call: InstallInvocation): Service {
-  const roots = [...AGENT_SCHEMAS.values(), call.installFlags, configFlags]
-  const { positionals, flags } = parseFlags(roots, call.argv)
+export function readAgentService(invocation: InstallInvocation): Service {
+  const roots = [...AGENT_SCHEMAS.values(), invocation.installFlags, configFlags]
+  const { positionals, flags } = parseFlags(roots, invocation.argv)
   const [kind = 'start', ...rest] = positionals
   const root = AGENT_SCHEMAS.get(kind)
   const file = flags.get('config.path')?.at(-1)?.text
@@ -94,16 +97,19 @@ export function readAgent(call: InstallInvocation): Service {
   const [endpoint] = rest
   const nameFromFile = basename(file ?? '').replaceAll(/^agent-|\.ya?ml$/g, '')
   const names = getAgentServiceNames(flags.get('name')?.at(-1)?.text ?? endpoint ?? nameFromFile)
-  const { stateDir, connect } = peekSettings(root, call) as Required<Settings>
+  const { stateDir, connect } = peekSettings(root, invocation) as Required<Settings>
   const stateDirectory = stateDir || defaultStateDir(names)
-  const stateFiles = call.machine.list(stateDirectory)
+  const stateFiles = invocation.machine.list(stateDirectory)
   const hasJoinKey = connect.joinKey.isSet || connect.joinKeyFile !== ''
-  const enrolls = stateDir !== '' || hasJoinKey || (stateFiles.length > 0 && !connect.token.isSet)
-  if (enrolls && !connect.joinKey.isSet && !stateFiles.includes('agent.key')) {
+  const usesEnrollment =
+    stateDir !== '' || hasJoinKey || (stateFiles.length > 0 && !connect.token.isSet)
+  if (usesEnrollment && !connect.joinKey.isSet && !stateFiles.includes('agent.key')) {
     throw new UsageError('this agent has not enrolled yet, and has no readable join key')
   }
-  const storedName = String(call.machine.read(join(stateDirectory, 'agent.name')) ?? '').trim()
-  if (enrolls && storedName !== '' && ![storedName, ''].includes(connect.name)) {
+  const storedName = String(
+    invocation.machine.read(join(stateDirectory, 'agent.name')) ?? '',
+  ).trim()
+  if (usesEnrollment && storedName !== '' && ![storedName, ''].includes(connect.name)) {
     throw new UsageError(
       `${names.unit} is already enrolled as agent ${storedName}; use a different --name for ` +
         'another agent',
@@ -111,12 +117,12 @@ export function readAgent(call: InstallInvocation): Service {
   }
   // By default, a join key allows the endpoints <name> and <name>--*.
   const [name = ''] = endpoint?.split('--') ?? []
-  const needsName = enrolls && connect.name === '' && !stateFiles.includes('agent.name')
+  const needsName = usesEnrollment && connect.name === '' && !stateFiles.includes('agent.name')
   const extraFlags = [
-    ...(enrolls && stateDir === '' ? [stateFlag(names)] : []),
+    ...(usesEnrollment && stateDir === '' ? [stateFlag(names)] : []),
     ...(needsName && isAgentName(name) ? [`--connect.name=${name}`] : []),
   ]
-  return buildService({ names, words: ['agent', kind, ...rest], root, extraFlags }, call)
+  return buildService({ names, words: ['agent', kind, ...rest], root, extraFlags }, invocation)
 }
 
 function stateFlag(names: ServiceNames): string {
@@ -139,35 +145,38 @@ interface ServiceCommand {
 
 function buildService(
   { names, words, root, extraFlags }: ServiceCommand,
-  call: InstallInvocation,
+  invocation: InstallInvocation,
 ): Service {
-  const { installFlags, env, cwd, machine } = call
-  const argv = [...extraFlags, ...call.argv]
+  const { installFlags, env, cwd, machine } = invocation
+  const argv = [...extraFlags, ...invocation.argv]
   const { config, file, files } = loadCommand({ root, flags: installFlags, argv, env })
   const { stateDir, gracePeriodMs, listeners = [] } = config as unknown as Settings
   const commandLine = parseFlags([root, installFlags, configFlags], argv)
-  const copies = new Map<string, string | Buffer>()
+  const privateFiles = new Map<string, string | Buffer>()
   const copy = (name: string, content: string | Buffer): string => {
-    copies.set(name, content)
+    privateFiles.set(name, content)
     return join(names.privateDir, name)
   }
-  const flags = [...buildUnitFlags(commandLine, call, root, copy)]
+  const flags = [...buildUnitFlags(commandLine, invocation, root, copy)]
   const configFile = file === undefined ? undefined : machine.realPath(resolve(cwd, file))
-  const text = file === undefined ? '' : String(readRegularFile(file, call))
-  const expands = (commandLine.flags.get('config.expand-env')?.at(-1)?.text ?? 'false') !== 'false'
+  const text = file === undefined ? '' : String(readRegularFile(file, invocation))
+  const expandsEnv =
+    (commandLine.flags.get('config.expand-env')?.at(-1)?.text ?? 'false') !== 'false'
   const variables = new Map<string, string>()
   for (const [name, value = ''] of Object.entries(env)) {
     if (value === '' || !/^\w+$/.test(name)) continue
     const content = PASSTHROUGH_FILE_VARIABLES.has(name)
       ? machine.read(resolve(cwd, value))
       : undefined
-    const isExpanded = expands && new RegExp(String.raw`\$\{?${name}\b`).test(text)
+    const isExpanded = expandsEnv && new RegExp(String.raw`\$\{?${name}\b`).test(text)
     if (content !== undefined) variables.set(name, copy(name, content))
     else if (PASSTHROUGH_VARIABLES.test(name) || isExpanded) variables.set(name, value)
   }
   if (configFile !== undefined) flags.unshift(`--config.path=${configFile}`)
-  if (expands) flags.push('--config.expand-env')
-  const flagValues = new Set([...commandLine.flags.values()].flat().map((use) => use.text))
+  if (expandsEnv) flags.push('--config.expand-env')
+  const flagValues = new Set(
+    [...commandLine.flags.values()].flat().map((occurrence) => occurrence.text),
+  )
   const headerFiles = listeners
     .map(toRewriteSettings)
     .flatMap(({ requestHeaders, responseHeaders }) => [requestHeaders, responseHeaders])
@@ -175,7 +184,7 @@ function buildService(
   const referencedFiles = [...files.filter((path) => !flagValues.has(path)), ...headerFiles]
   const service = {
     names,
-    copies,
+    privateFiles,
     variables,
     cwd,
     configFile,
@@ -203,7 +212,7 @@ function readRegularFile(path: string, { cwd, machine }: InstallInvocation): Buf
  */
 function* buildUnitFlags(
   commandLine: CommandLine,
-  call: InstallInvocation,
+  invocation: InstallInvocation,
   root: Section,
   copy: (name: string, content: string | Buffer) => string,
 ): Generator<string> {
@@ -211,17 +220,22 @@ function* buildUnitFlags(
   for (const { flag = '', setting } of leaves) {
     if (setting.node === 'items') continue
     const field = setting.node === 'list' ? setting.of : setting
-    const uses = commandLine.flags.get(flag) ?? []
-    for (const [index, { text }] of (setting.node === 'list' ? uses : uses.slice(-1)).entries()) {
+    const occurrences = commandLine.flags.get(flag) ?? []
+    for (const [index, { text }] of (setting.node === 'list'
+      ? occurrences
+      : occurrences.slice(-1)
+    ).entries()) {
       if (text === '') {
         yield `--${flag}=`
       } else if (field.file === true) {
-        const isMissing = call.machine.stat(resolve(call.cwd, text)) === undefined
+        const isMissing = invocation.machine.stat(resolve(invocation.cwd, text)) === undefined
         if (isMissing && field.options.mayBeErased === true) continue
-        yield `--${flag}=${copy(flag, readRegularFile(text, call))}`
+        yield `--${flag}=${copy(flag, readRegularFile(text, invocation))}`
       } else if (flag.endsWith('.set-from-file')) {
         const [name = '', path = ''] = text.split(/:(.*)/s)
-        yield `--${flag}=${name}:${copy(`${flag}.${index}`, readRegularFile(path.trim(), call))}`
+        yield (
+          `--${flag}=${name}:` + copy(`${flag}.${index}`, readRegularFile(path.trim(), invocation))
+        )
       } else if (field.secret !== true && (field.mask ?? maskUrls)(text) === text) {
         yield `--${flag}=${text}`
       } else if (leaves.some((leaf) => leaf.flag === `${flag}-file`)) {

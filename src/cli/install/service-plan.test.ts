@@ -37,7 +37,7 @@ function planOf(dir: string, files = {}, changes: Partial<Service> = {}, node = 
   const service: Service = {
     names: SERVER_NAMES,
     argv: ['server'],
-    copies: new Map(),
+    privateFiles: new Map(),
     variables: new Map(),
     cwd: '/',
     configFile: `${dir}/server.yaml`,
@@ -108,7 +108,7 @@ describe('systemd install plan for a server node', () => {
     (name, content, lost) => {
       const files = { [UNIT]: INSTALL_MARKER, [`/etc/piko-server.d/${name}`]: content }
       expect(() => planOf('/etc/piko', files)).toThrow(`was installed with ${lost}; pass`)
-      const again = { copies: new Map([[name, '']]), variables: new Map([[lost, 'c']]) }
+      const again = { privateFiles: new Map([[name, '']]), variables: new Map([[lost, 'c']]) }
       expect(planOf('/etc/piko', files, again).text).toContain('restart')
     },
   )

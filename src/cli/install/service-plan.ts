@@ -7,7 +7,7 @@ import {
   planFileAccess,
   isHiddenBySandbox,
 } from './file-access.ts'
-import { command, type Machine, type Step } from './machine.ts'
+import { commandStep, type Machine, type Step } from './machine.ts'
 import {
   quoteExecArgument,
   INSTALL_MARKER,
@@ -43,9 +43,9 @@ const USER_LENGTH_MAX = 31
 
 export function getAgentServiceNames(name: string): ServiceNames {
   if (!/^\w[\w.-]{0,63}$/.test(name)) {
-    const rule = 'up to 64 letters, digits, dots, - and _'
+    const nameRule = 'up to 64 letters, digits, dots, - and _'
     throw new UsageError(
-      `${JSON.stringify(name)} is not a valid service name; set --name to ${rule}`,
+      `${JSON.stringify(name)} is not a valid service name; set --name to ${nameRule}`,
     )
   }
   const id = `piko-agent-${name}`
@@ -70,7 +70,7 @@ export interface Service {
   readonly names: ServiceNames
   readonly argv: readonly string[]
   /** The contents of `privateDir`, by file name. */
-  readonly copies: ReadonlyMap<string, string | Buffer>
+  readonly privateFiles: ReadonlyMap<string, string | Buffer>
   readonly variables: ReadonlyMap<string, string>
   readonly cwd: string
   readonly configFile: string | undefined
@@ -111,32 +111,34 @@ export function planInstall(
   const isManaged = previousUnit !== undefined && !isHandWritten
   if (isManaged) checkSecretsPreserved(service, machine)
   const ownsStateDir = stateDir !== '' && !hasDefaultState
-  const files = planFileAccess({ ...service, user, ownsStateDir }, machine)
-  const { steps, directives, notes, changesOwners, isConfigFileMounted } = files
-  const access = [
+  const fileAccess = planFileAccess({ ...service, user, ownsStateDir }, machine)
+  const { steps, directives, notes, changesOwners, isConfigFileMounted } = fileAccess
+  const accessDirectives = [
     ...(hasDefaultState ? [`StateDirectory=${names.stateName}`] : []),
     ...(variables.size > 0 ? [`EnvironmentFile=${join(names.privateDir, 'environment')}`] : []),
     ...directives,
   ]
   const commandLine = argv.map(quoteExecArgument).join(' ')
-  const text = generateUnitFile({ ...names, commandLine, gracePeriodMs, access })
-  const template = join(UNIT_DIR, unit.replace(/@.*\./, '@.'))
-  const mayRun = previousUnit !== undefined || machine.stat(template) !== undefined
+  const text = generateUnitFile({ ...names, commandLine, gracePeriodMs, accessDirectives })
+  const templatePath = join(UNIT_DIR, unit.replace(/@.*\./, '@.'))
+  const mayBeRunning = previousUnit !== undefined || machine.stat(templatePath) !== undefined
   const backupPath = `${unitPath}.before-install`
   return {
     steps: [
       ...planProgramInstall(program, machine),
       // Stop the service first. A running service could swap files during the chown, and its
       // systemd dynamic user would prevent the permanent user from being created.
-      ...(mayRun && (!isManaged || changesOwners) ? [command('systemctl', 'stop', unit)] : []),
-      command('systemd-sysusers', '--inline', `u ${user} - "${names.description}"`),
+      ...(mayBeRunning && (!isManaged || changesOwners)
+        ? [commandStep('systemctl', 'stop', unit)]
+        : []),
+      commandStep('systemd-sysusers', '--inline', `u ${user} - "${names.description}"`),
       ...planPrivateFiles(service),
       ...steps,
-      ...(isHandWritten ? [command('mv', unitPath, backupPath)] : []),
+      ...(isHandWritten ? [commandStep('mv', unitPath, backupPath)] : []),
       { file: unitPath, content: `${INSTALL_MARKER}\n${text}`, mode: 0o644, isSecret: false },
-      command('systemctl', 'daemon-reload'),
-      command('systemctl', 'reenable', unit),
-      command('systemctl', 'restart', '--no-block', unit),
+      commandStep('systemctl', 'daemon-reload'),
+      commandStep('systemctl', 'reenable', unit),
+      commandStep('systemctl', 'restart', '--no-block', unit),
     ],
     isConfigFileMounted,
     notes: [...notes, ...(isHandWritten ? [`the previous unit is kept as ${backupPath}`] : [])],
@@ -147,16 +149,19 @@ export function planInstall(
  * Rejects a reinstall that would drop a secret file or environment variable used by the installed
  * service.
  */
-function checkSecretsPreserved({ names, copies, variables }: Service, machine: Machine): void {
+function checkSecretsPreserved(
+  { names, privateFiles, variables }: Service,
+  machine: Machine,
+): void {
   const { unit, privateDir, program } = names
   const files = machine.list(privateDir).filter((name) => name !== 'environment')
   const environment = String(machine.read(join(privateDir, 'environment')) ?? '')
-  const lost = [...files, ...(environment.match(/^\w+(?==")/gm) ?? [])]
-    .filter((name) => !copies.has(name) && !variables.has(name) && !/join.key/i.test(name))
+  const lostSecrets = [...files, ...(environment.match(/^\w+(?==")/gm) ?? [])]
+    .filter((name) => !privateFiles.has(name) && !variables.has(name) && !/join.key/i.test(name))
     .map((name) => (name.includes('-') ? `--${name}` : name))
-  if (lost.length === 0) return
+  if (lostSecrets.length === 0) return
   throw new UsageError(
-    `${unit} was installed with ${[...new Set(lost)].join(', ')}; pass the same flags and ` +
+    `${unit} was installed with ${[...new Set(lostSecrets)].join(', ')}; pass the same flags and ` +
       `variables again (sudo -E preserves variables), or run "piko uninstall ${program}" first`,
   )
 }
@@ -190,8 +195,8 @@ function planProgramInstall({ file, node }: ProgramFiles, machine: Machine): Ste
   const isVisible = (path: string): boolean =>
     !isHiddenBySandbox(path) && findPrivateAncestor(path, machine) === undefined
   const copy = (from: string, to: string): Step[] => [
-    command('install', '-D', '-m', '755', from, `${to}.new`),
-    command('mv', '-f', `${to}.new`, to),
+    commandStep('install', '-D', '-m', '755', from, `${to}.new`),
+    commandStep('mv', '-f', `${to}.new`, to),
   ]
   const isInPlace = machine.realPath(PROGRAM_PATH) === file && isVisible(file)
   const steps = isInPlace ? [] : copy(file, PROGRAM_PATH)
@@ -199,21 +204,32 @@ function planProgramInstall({ file, node }: ProgramFiles, machine: Machine): Ste
   if (node === undefined || node === target) return steps
   if (!isVisible(node)) return [...steps, ...copy(node, target)]
   // Use a symlink, so that updates to the system's Node take effect.
-  return [...steps, command('mkdir', '-p', dirname(target)), command('ln', '-sf', node, target)]
+  return [
+    ...steps,
+    commandStep('mkdir', '-p', dirname(target)),
+    commandStep('ln', '-sf', node, target),
+  ]
 }
 
-function planPrivateFiles({ names: { privateDir, user }, copies, variables }: Service): Step[] {
+function planPrivateFiles({
+  names: { privateDir, user },
+  privateFiles,
+  variables,
+}: Service): Step[] {
   const lines = Array.from(
     variables,
     ([name, value]) => `${name}="${value.replaceAll(/["\\`$]/g, String.raw`\$&`)}"\n`,
   )
-  const files = [...copies, ...(lines.length > 0 ? [['environment', lines.join('')] as const] : [])]
-  const clear = command('rm', '-rf', privateDir)
-  if (files.length === 0) return [clear]
+  const files = [
+    ...privateFiles,
+    ...(lines.length > 0 ? [['environment', lines.join('')] as const] : []),
+  ]
+  const clearStep = commandStep('rm', '-rf', privateDir)
+  if (files.length === 0) return [clearStep]
   return [
-    clear,
+    clearStep,
     // With setgid, new files inherit the directory's group.
-    command('install', '-d', '-m', '2750', '-g', user, privateDir),
+    commandStep('install', '-d', '-m', '2750', '-g', user, privateDir),
     ...files.map(([name, content]) => {
       return { file: join(privateDir, name), content, mode: 0o640, isSecret: true }
     }),
@@ -230,9 +246,9 @@ export function planUninstall({ unit, privateDir }: ServiceNames, machine: Machi
     throw new UsageError(`${unit} was not installed by piko install on this machine`)
   }
   const steps = [
-    command('systemctl', 'disable', '--now', unit),
-    command('rm', '-rf', unitPath, privateDir),
-    command('systemctl', 'daemon-reload'),
+    commandStep('systemctl', 'disable', '--now', unit),
+    commandStep('rm', '-rf', unitPath, privateDir),
+    commandStep('systemctl', 'daemon-reload'),
   ]
   return { steps, notes: [] }
 }

@@ -30,9 +30,9 @@ export function checkSystemd(): void {
 export function formatSteps(steps: readonly Step[]): string {
   const texts = steps.map((step) => {
     if ('command' in step) return `${step.command.map(shellQuote).join(' ')}\n`
-    const head = `# write ${step.file}, mode ${step.mode.toString(8)}`
-    if (step.isSecret) return `${head}; its content is not shown\n`
-    return `${head}:\n${String(step.content).replaceAll(/^(?=.)/gm, '    ')}`
+    const header = `# write ${step.file}, mode ${step.mode.toString(8)}`
+    if (step.isSecret) return `${header}; its content is not shown\n`
+    return `${header}:\n${String(step.content).replaceAll(/^(?=.)/gm, '    ')}`
   })
   return texts.join('')
 }
@@ -54,8 +54,8 @@ export function applySteps(steps: readonly Step[]): void {
 
 /** Returns the unit's properties from `systemctl show`. `InvocationID` changes on every start. */
 export function getUnitState(unit: string): Readonly<Record<string, string | undefined>> {
-  const show = ['systemctl', 'show', '--property=SubState,StatusText,InvocationID,Job', unit]
-  const pairs = [...runCommand(show).matchAll(/^(\w+)=(.*)$/gm)]
+  const showCommand = ['systemctl', 'show', '--property=SubState,StatusText,InvocationID,Job', unit]
+  const pairs = [...runCommand(showCommand).matchAll(/^(\w+)=(.*)$/gm)]
   return Object.fromEntries(pairs.map(([, name = '', value]) => [name, value]))
 }
 
@@ -89,8 +89,8 @@ export async function waitForStart(
  */
 export function readUnitLog(unit: string, sinceMs: number): string {
   spawnSync('journalctl', ['--sync'])
-  const since = `--since=@${(sinceMs / 1_000).toFixed(3)}`
-  const lines = runCommand(['journalctl', `--unit=${unit}`, since, '--output=cat', '--quiet'])
+  const sinceFlag = `--since=@${(sinceMs / 1_000).toFixed(3)}`
+  const lines = runCommand(['journalctl', `--unit=${unit}`, sinceFlag, '--output=cat', '--quiet'])
   return lines.trimEnd().split('\n').slice(-LOG_LINES).join('\n')
 }
 

@@ -20,7 +20,7 @@ export interface UnitOptions {
   readonly commandLine: string
   readonly gracePeriodMs: number
   /** Directives for the extra paths that the service may read and write. */
-  readonly access: Lines
+  readonly accessDirectives: Lines
 }
 
 /** Extra time after the grace period for the program to save its state and exit. */
@@ -38,7 +38,7 @@ CapabilityBoundingSet=`,
 
 /** Generates a unit file. Used for both `piko install` and the units in deploy/systemd. */
 export function generateUnitFile(options: UnitOptions): string {
-  const { program, description, user, commandLine, gracePeriodMs, access } = options
+  const { program, description, user, commandLine, gracePeriodMs, accessDirectives } = options
   return `[Unit]
 Description=${description}
 After=network-online.target
@@ -64,7 +64,7 @@ LimitNOFILE=65536
 # If this user does not exist, systemd allocates it for as long as the service runs.
 User=${user}
 DynamicUser=yes
-${[...access, PROGRAM_DIRECTIVES[program]].join('\n')}
+${[...accessDirectives, PROGRAM_DIRECTIVES[program]].join('\n')}
 NoNewPrivileges=yes
 ProtectSystem=strict
 ProtectHome=tmpfs

@@ -1,4 +1,4 @@
-import { AdminPort, type AdminRequest, type AdminResponse } from '../../sdk/admin/admin-port.ts'
+import { AdminClient, type AdminRequest, type AdminResponse } from '../../sdk/admin/admin-port.ts'
 import { CodedError, describeError, errorCode, toError } from '../../std/errors.ts'
 import { inferPortFromError, describePort } from '../../net/http/port-routes.ts'
 import { parseErrorBody } from '../../net/outbound/dial-error.ts'
@@ -120,16 +120,18 @@ async function sendAdminRequest(
   const { url } = config.server
   const target = toAdminTarget(config)
   const signal = AbortSignal.timeout(TIMEOUT_MS)
-  const response = await new AdminPort(target).exchange(request, signal).catch((error: unknown) => {
-    // Do not set `cause`, because the reason already includes its message.
-    throw createError(
-      signal.aborted
-        ? `${url} did not respond within ${formatDuration(TIMEOUT_MS)}`
-        : explainFailure(url, toError(error), target.tls.hasCertificate),
-    )
-  })
-  const wrongPort = response.status === 200 ? undefined : explainWrongPort(response, url)
-  if (wrongPort !== undefined) throw createError(wrongPort)
+  const response = await new AdminClient(target)
+    .exchange(request, signal)
+    .catch((error: unknown) => {
+      // Do not set `cause`, because the reason already includes its message.
+      throw createError(
+        signal.aborted
+          ? `${url} did not respond within ${formatDuration(TIMEOUT_MS)}`
+          : explainFailure(url, toError(error), target.tls.hasCertificate),
+      )
+    })
+  const wrongPortHint = response.status === 200 ? undefined : explainWrongPort(response, url)
+  if (wrongPortHint !== undefined) throw createError(wrongPortHint)
   return response
 }
 
@@ -199,10 +201,10 @@ function parseErrorMessage(text: string): string {
   return error.length <= ERROR_CHARACTERS_MAX ? error.replaceAll(/\p{Cc}/gu, '') : ''
 }
 
-function explain404({ forward }: StatusTarget, { notFound }: StatusRequest): string {
+function explain404({ forward }: StatusTarget, { notFound: notFoundHint }: StatusRequest): string {
   const reasons = [
     ...(forward === '' ? [] : [`cannot forward to unknown node ${JSON.stringify(forward)}`]),
-    ...(notFound === undefined ? [] : [notFound]),
+    ...(notFoundHint === undefined ? [] : [notFoundHint]),
   ]
   return reasons.length === 0 ? '' : ` (${reasons.join(', or ')})`
 }

@@ -1,11 +1,11 @@
-import { orFile } from '../../config/schema/file-fields.ts'
+import { withFileVariant } from '../../config/schema/file-fields.ts'
 import { flag } from '../../config/schema/number-fields.ts'
 import { section } from '../../config/schema/section.ts'
 import type { ConfigOf } from '../../config/schema/section.ts'
 import { clientTlsSection } from '../../net/tls/settings.ts'
 import { choice, bearerToken, text, url } from '../../config/schema/text-fields.ts'
 
-const adminPort = {
+const adminPortFields = {
   server: section(
     {
       url: url({
@@ -19,7 +19,7 @@ const adminPort = {
     },
     { help: 'The node to query.' },
   ),
-  ...orFile(
+  ...withFileVariant(
     'token',
     bearerToken({
       variable: 'PIKO_ADMIN_TOKEN',
@@ -30,29 +30,29 @@ const adminPort = {
   tls: clientTlsSection('the admin port'),
 }
 
-const output = choice(['yaml', 'json', 'table'], {
+const outputFlag = choice(['yaml', 'json', 'table'], {
   default: 'yaml',
   help: 'Output format.',
 })
 
 /** Settings for status commands that query a single node. */
 export const statusConfig = section({
-  ...adminPort,
+  ...adminPortFields,
   forward: text({
     ifEmpty: 'harmless',
     help: 'Forward the request to the node with this id.',
   }),
-  output,
+  output: outputFlag,
 })
 
 /** Settings for commands that use the admin API, where any node responds for the whole cluster. */
-export const apiConfig = section({ ...adminPort, output })
+export const apiConfig = section({ ...adminPortFields, output: outputFlag })
 
 /** Settings for admin API commands that print a single value, and so have no `--output`. */
-export const adminConfig = section(adminPort)
+export const adminConfig = section(adminPortFields)
 
 /** The flags of `cluster nodes`. */
-export const nodeFilter = section({
+export const nodeFilterFlags = section({
   status: choice(['all', 'active', 'unreachable', 'left'], {
     default: 'all',
     help: 'Show only the nodes with this status.',
@@ -60,7 +60,7 @@ export const nodeFilter = section({
 })
 
 /** The flags of `upstream endpoints` and `proxy endpoints`. */
-export const endpointDetail = section({
+export const endpointDetailFlags = section({
   verbose: flag({
     help: "Show each upstream's address, affinity and fraction of requests.",
   }),

@@ -48,14 +48,17 @@ const YAML_OPTIONS = {
 export function renderStatus(document: StatusDocument, format: OutputFormat): string {
   switch (format) {
     case 'yaml': {
-      const end = document.endsWithEmptyLine === true ? '\n' : ''
+      const trailingNewline = document.endsWithEmptyLine === true ? '\n' : ''
       const options = { ...YAML_OPTIONS, customTags: [TIMESTAMP_TAG] }
       const text = stringify(document.value, options)
-      if (escapeControls(text) === text) return text + end
+      if (escapeControls(text) === text) return text + trailingNewline
       // The output contains control characters, which must be escaped. YAML only supports escape
       // sequences inside double quotes.
-      const quoted = stringify(document.value, { ...options, defaultStringType: 'QUOTE_DOUBLE' })
-      return quoted + end
+      const quotedYaml = stringify(document.value, {
+        ...options,
+        defaultStringType: 'QUOTE_DOUBLE',
+      })
+      return quotedYaml + trailingNewline
     }
     case 'json':
       return `${JSON.stringify(document.value, mapToObjectReplacer, 2)}\n`
@@ -94,7 +97,7 @@ interface WriteResult {
 /** Yields warnings for standard error if a write may be lost or has not reached every node. */
 export function* getWriteWarnings({
   durable,
-  missing_nodes: missing = [],
+  missing_nodes: missingNodes = [],
   warnings = [],
 }: WriteResult) {
   for (const warning of warnings) yield `piko: warning: ${warning}\n`
@@ -104,7 +107,7 @@ export function* getWriteWarnings({
         'nodes stop; check state_dir\n'
     )
   }
-  for (const { id, error } of missing) {
+  for (const { id, error } of missingNodes) {
     yield `piko: warning: node ${id} has not applied this change yet: ${error}\n`
   }
 }

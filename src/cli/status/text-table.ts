@@ -1,7 +1,7 @@
 /** One row of a table: a value for each column. */
 export type TableRow = readonly (string | number | boolean | null)[]
 
-const GAP = '   '
+const COLUMN_GAP = '   '
 
 /**
  * Formats rows as an aligned table:
@@ -15,18 +15,23 @@ const GAP = '   '
 export function formatTable(headings: readonly string[], rows: readonly TableRow[]): string {
   const cells = rows.map((row) => row.map(formatCell))
   const widths = headings.map((heading, column) =>
-    cells.reduce((widest, row) => Math.max(widest, width(row[column] ?? '')), width(heading)),
+    cells.reduce(
+      (widest, row) => Math.max(widest, displayWidth(row[column] ?? '')),
+      displayWidth(heading),
+    ),
   )
-  const isNumber = headings.map((_heading, column) =>
+  const numericColumns = headings.map((_heading, column) =>
     rows.some((row) => typeof row[column] === 'number'),
   )
   const line = (row: readonly string[]): string =>
     widths
       .map((columnWidth, column) => {
-        const padding = ' '.repeat(columnWidth - width(row[column] ?? ''))
-        return isNumber[column] ? padding + (row[column] ?? '') : (row[column] ?? '') + padding
+        const padding = ' '.repeat(columnWidth - displayWidth(row[column] ?? ''))
+        return numericColumns[column]
+          ? padding + (row[column] ?? '')
+          : (row[column] ?? '') + padding
       })
-      .join(GAP)
+      .join(COLUMN_GAP)
       .trimEnd()
   return [headings, ...cells].map((row) => `${line(row)}\n`).join('')
 }
@@ -42,6 +47,6 @@ function escapeCharacter(character: string): string {
 }
 
 /** Returns the width in code points. Wide (CJK) characters count as one column. */
-function width(text: string): number {
+function displayWidth(text: string): number {
   return Array.from(text).length
 }

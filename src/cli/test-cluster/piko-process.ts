@@ -62,10 +62,10 @@ export class PikoProcess {
    * first.
    */
   async waitForMessage(message: string, times = 1): Promise<LogLine> {
-    let remaining = times
+    let remainingCount = times
     return this.waitForLine((line) => {
-      if (line.fields['msg'] === message) remaining -= 1
-      return remaining === 0
+      if (line.fields['msg'] === message) remainingCount -= 1
+      return remainingCount === 0
     })
   }
 

@@ -59,9 +59,9 @@ export class TcpBalancer {
   private orderTargets(): readonly HostPort[] {
     const targets = this.targets()
     this.nextIndex = (this.nextIndex + 1) % Math.max(1, targets.length)
-    const rotated = [...targets.slice(this.nextIndex), ...targets.slice(0, this.nextIndex)]
-    if (this.policy === 'round-robin') return rotated
-    return rotated.sort((a, b) => this.getConnectionCount(a) - this.getConnectionCount(b))
+    const rotatedTargets = [...targets.slice(this.nextIndex), ...targets.slice(0, this.nextIndex)]
+    if (this.policy === 'round-robin') return rotatedTargets
+    return rotatedTargets.sort((a, b) => this.getConnectionCount(a) - this.getConnectionCount(b))
   }
 
   private getConnectionCount({ port }: HostPort): number {

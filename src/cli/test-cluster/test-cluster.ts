@@ -27,7 +27,7 @@ interface ClusterNode {
   /** The node's port addresses. Only set while the node is ready. */
   addresses: BalancedAddresses | undefined
   /** The gossip address that other nodes join. Set once the node is ready. */
-  gossip: string | undefined
+  gossipAddress: string | undefined
   /** Whether the node is being stopped on purpose. */
   isStopping: boolean
 }
@@ -80,12 +80,12 @@ export class TestCluster {
     // Listen before starting any nodes, since a port in use is the most common error.
     const addresses = await this.listen()
     const count = this.config.nodes
-    const first = await this.startNode(count - 1)
-    const joined = Array.from({ length: count - 1 }, async () => {
-      const node = await this.startNode(count - 1, first.gossip)
-      return node.complete
+    const firstNode = await this.startNode(count - 1)
+    const joinPromises = Array.from({ length: count - 1 }, async () => {
+      const node = await this.startNode(count - 1, firstNode.gossipAddress)
+      return node.peersJoined
     })
-    await Promise.all([first.complete, ...joined])
+    await Promise.all([firstNode.peersJoined, ...joinPromises])
     return addresses
   }
 
@@ -97,11 +97,15 @@ export class TestCluster {
     this.config = config
     // Remove nodes that were killed from the list, so that they are replaced.
     this.nodes = this.nodes.filter(({ addresses }) => addresses !== undefined)
-    const surplus = this.nodes.slice(0, Math.max(0, this.nodes.length - config.nodes))
-    const seed = this.nodes.find(({ gossip, isStopping }) => gossip !== undefined && !isStopping)
+    const surplusNodes = this.nodes.slice(0, Math.max(0, this.nodes.length - config.nodes))
+    const seedNode = this.nodes.find(
+      ({ gossipAddress, isStopping }) => gossipAddress !== undefined && !isStopping,
+    )
     const missingCount = Math.max(0, config.nodes - this.nodes.length)
-    const added = Array.from({ length: missingCount }, async () => this.startNode(0, seed?.gossip))
-    await Promise.all([...added, ...surplus.map(async (node) => this.stopNode(node))])
+    const addedNodes = Array.from({ length: missingCount }, async () =>
+      this.startNode(0, seedNode?.gossipAddress),
+    )
+    await Promise.all([...addedNodes, ...surplusNodes.map(async (node) => this.stopNode(node))])
     const count = this.nodes.length
     this.printLine(`the cluster now has ${count} ${count === 1 ? 'node' : 'nodes'}`)
   }
@@ -118,11 +122,11 @@ export class TestCluster {
   }
 
   private async listen(): Promise<BalancedAddresses> {
-    const bound: Partial<Record<PortName, HostPort>> = {}
+    const boundAddresses: Partial<Record<PortName, HostPort>> = {}
     for (const [name, balancer] of this.balancers) {
-      bound[name] = await balancer.listen(this.config[name].bindAddr, name)
+      boundAddresses[name] = await balancer.listen(this.config[name].bindAddr, name)
     }
-    return bound as BalancedAddresses
+    return boundAddresses as BalancedAddresses
   }
 
   /**
@@ -131,26 +135,26 @@ export class TestCluster {
    */
   private async startNode(
     peerCount: number,
-    join?: string,
-  ): Promise<{ gossip: string; complete: Promise<unknown> }> {
+    joinAddress?: string,
+  ): Promise<{ gossipAddress: string; peersJoined: Promise<unknown> }> {
     this.startedCount += 1
-    const nodeProcess = this.spawn(`n${this.startedCount}`, join)
+    const nodeProcess = this.spawn(`n${this.startedCount}`, joinAddress)
     const node: ClusterNode = {
       process: nodeProcess,
       addresses: undefined,
-      gossip: undefined,
+      gossipAddress: undefined,
       isStopping: false,
     }
     this.nodes.push(node)
     nodeProcess.onLine((line) => this.handleLogLine(node, line))
-    const complete =
+    const peersJoined =
       peerCount === 0 ? undefined : nodeProcess.waitForMessage('node joined', peerCount)
     void nodeProcess.ended.then((exitError) => this.handleExit(node, exitError))
     // `start` awaits this promise later. Until then, prevent an unhandled rejection.
-    complete?.catch(() => {})
+    peersJoined?.catch(() => {})
     const { fields } = await nodeProcess.waitForMessage('node started')
-    node.gossip = `${HOST}:${String(fields['gossip-port'])}`
-    return { gossip: node.gossip, complete: Promise.resolve(complete) }
+    node.gossipAddress = `${HOST}:${String(fields['gossip-port'])}`
+    return { gossipAddress: node.gossipAddress, peersJoined: Promise.resolve(peersJoined) }
   }
 
   private async stopNode(node: ClusterNode): Promise<void> {
@@ -159,24 +163,26 @@ export class TestCluster {
     this.nodes = this.nodes.filter((other) => other !== node)
   }
 
-  private spawn(id: string, join: string | undefined): PikoProcess {
+  private spawn(id: string, joinAddress: string | undefined): PikoProcess {
     if (this.isShuttingDown) throw new TestClusterError('ended', 'the cluster is shutting down')
-    const anyPort = [...PORTS, 'cluster.gossip'].map((name) => `--${name}.bind-addr=${HOST}:0`)
+    const ephemeralPortFlags = [...PORTS, 'cluster.gossip'].map(
+      (name) => `--${name}.bind-addr=${HOST}:0`,
+    )
     // Advertise the load balancers, since that is what users connect to.
     const publicUrls = this.balancers
       .filter(([name]) => name !== 'admin')
       .map(([name, { port }]) => `--${name}.public-url=http://localhost:${port}`)
     const { gracePeriodMs, log } = this.config
-    const grace = formatDuration(gracePeriodMs)
+    const gracePeriod = formatDuration(gracePeriodMs)
     return new PikoProcess(id, [
       ...this.program,
       'server',
       `--cluster.node-id=${id}`,
       `--cluster.secret=${this.secret}`,
-      ...anyPort,
+      ...ephemeralPortFlags,
       ...publicUrls,
-      ...(join === undefined ? [] : [`--cluster.join=${join}`]),
-      `--grace-period=${grace}`,
+      ...(joinAddress === undefined ? [] : [`--cluster.join=${joinAddress}`]),
+      `--grace-period=${gracePeriod}`,
       `--log.level=${log.level}`,
       ...log.subsystems.map((name) => `--log.subsystems=${name}`),
       // Disable the shutdown delay, because the test load balancer learns immediately that a node

@@ -79,16 +79,16 @@ export function formatBasicFlagHelp(roots: readonly Section[], columns = COLUMNS
   const leaves = roots
     .flatMap((root) => [...walkLeaves(root)])
     .filter(({ flag, setting }) => flag !== undefined && setting.options.deprecated === undefined)
-  const basic = leaves.filter(({ setting }) => setting.options.basic === true)
-  const rest = leaves.filter((leaf) => !basic.includes(leaf))
+  const basicLeaves = leaves.filter(({ setting }) => setting.options.basic === true)
+  const advancedLeaves = leaves.filter((leaf) => !basicLeaves.includes(leaf))
   const groups = new Set(
-    rest.map(({ path, flag }) =>
+    advancedLeaves.map(({ path, flag }) =>
       path.length > 1 ? `--${flagName(path.slice(0, 1))}.*` : `--${flag ?? ''}`,
     ),
   )
-  const lines = basic.flatMap((leaf) => formatFlag(leaf, columns, firstSentence))
-  const more = wrapText('More flags (--help-all): ', [...groups].join(' '), columns)
-  return ['Flags:', ...lines, '', ...more].join('\n')
+  const lines = basicLeaves.flatMap((leaf) => formatFlag(leaf, columns, firstSentence))
+  const moreFlagsLines = wrapText('More flags (--help-all): ', [...groups].join(' '), columns)
+  return ['Flags:', ...lines, '', ...moreFlagsLines].join('\n')
 }
 
 function firstSentence(help: string): string {

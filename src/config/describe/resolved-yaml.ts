@@ -63,7 +63,7 @@ export function serializeValue(setting: Setting, value: unknown): unknown {
  */
 function toScalar(value: string | number | boolean): unknown {
   if (typeof value !== 'string' || !/^[ \t]|[ \t]$/m.test(value)) return value
-  const quoted = new Scalar(value)
-  quoted.type = Scalar.QUOTE_DOUBLE
-  return quoted
+  const quotedScalar = new Scalar(value)
+  quotedScalar.type = Scalar.QUOTE_DOUBLE
+  return quotedScalar
 }

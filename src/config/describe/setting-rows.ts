@@ -30,19 +30,22 @@ export interface SettingRow {
  */
 export function* settingRows<Root extends Section>(
   root: Root,
-  start: SourcedConfig<Root>,
-  last: SourcedConfig<Root>,
+  startupConfig: SourcedConfig<Root>,
+  latestConfig: SourcedConfig<Root>,
   hasWorkers = false,
 ): Generator<SettingRow> {
-  const startupValues = walkSettingValues(root, start.config)
-  for (const latest of walkSettingValues(root, last.config)) {
-    const startupValue = startupValues.next().value ?? latest
-    const name = latest.path.join('.')
-    const reloads = isReloadable(latest.reload, hasWorkers)
-    const [effective, { valueSources }] = reloads ? [latest, last] : [startupValue, start]
-    const value = serializeValue(effective.setting, effective.value)
+  const startupValues = walkSettingValues(root, startupConfig.config)
+  for (const latestValue of walkSettingValues(root, latestConfig.config)) {
+    const startupValue = startupValues.next().value ?? latestValue
+    const name = latestValue.path.join('.')
+    const reloads = isReloadable(latestValue.reload, hasWorkers)
+    const [effectiveValue, { valueSources }] = reloads
+      ? [latestValue, latestConfig]
+      : [startupValue, startupConfig]
+    const value = serializeValue(effectiveValue.setting, effectiveValue.value)
     const isSame =
-      JSON.stringify(value) === JSON.stringify(serializeValue(latest.setting, latest.value))
+      JSON.stringify(value) ===
+      JSON.stringify(serializeValue(latestValue.setting, latestValue.value))
     yield {
       name,
       value,

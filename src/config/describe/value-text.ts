@@ -5,13 +5,18 @@ import type { LeafSetting, List } from '../schema/section.ts'
 export function formatDefaultValue(setting: LeafSetting['setting']): string | undefined {
   if (setting.node === 'items') return undefined
   if (setting.node === 'list') return formatListDefault(setting)
-  const { initial } = setting
-  const hasNoDefault = setting.isEmpty(initial) && !hasImplicitDefault(setting)
-  return hasNoDefault ? undefined : String(setting.format(initial))
+  const { initial: defaultValue } = setting
+  const hasNoDefault = setting.isEmpty(defaultValue) && !hasImplicitDefault(setting)
+  return hasNoDefault ? undefined : String(setting.format(defaultValue))
 }
 
-function formatListDefault({ of, initial }: List<unknown>): string | undefined {
-  return initial.length === 0 ? undefined : initial.map((value) => of.format(value)).join(',')
+function formatListDefault({
+  of: itemField,
+  initial: defaultItems,
+}: List<unknown>): string | undefined {
+  return defaultItems.length === 0
+    ? undefined
+    : defaultItems.map((value) => itemField.format(value)).join(',')
 }
 
 /**

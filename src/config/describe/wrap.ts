@@ -5,13 +5,13 @@ export const COLUMNS = 100
 export function wrapText(title: string, text: string, columns = COLUMNS): string[] {
   const indent = ' '.repeat(title.length)
   const lines: string[] = []
-  let current = title
+  let currentLine = title
   for (const word of text.split(' ')) {
-    const isLineStart = current === title || current === indent
-    if (!isLineStart && current.length + 1 + word.length > columns) {
-      lines.push(current)
-      current = indent + word
-    } else current += isLineStart ? word : ` ${word}`
+    const isLineStart = currentLine === title || currentLine === indent
+    if (!isLineStart && currentLine.length + 1 + word.length > columns) {
+      lines.push(currentLine)
+      currentLine = indent + word
+    } else currentLine += isLineStart ? word : ` ${word}`
   }
-  return [...lines, current]
+  return [...lines, currentLine]
 }

@@ -31,8 +31,8 @@ export class ConfigError extends CodedError<'config'> {
   readonly problems: readonly ConfigDiagnostic[]
 
   constructor(problems: readonly ConfigDiagnostic[]) {
-    const more = problems.length > 1 ? ` (and ${problems.length - 1} more)` : ''
-    super('config', `config: ${problems[0]?.text ?? 'invalid'}${more}`)
+    const moreSuffix = problems.length > 1 ? ` (and ${problems.length - 1} more)` : ''
+    super('config', `config: ${problems[0]?.text ?? 'invalid'}${moreSuffix}`)
     this.problems = problems
   }
 }

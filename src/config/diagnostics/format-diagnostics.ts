@@ -45,14 +45,14 @@ function formatSourceExcerpt({
   if (sourceLine === undefined || sourceLine.trim() === '') return []
   // Masking a secret can shorten the line, so it may end before the error column.
   const isLong = column > CONTEXT_COLUMNS && sourceLine.length >= column
-  const from = isLong ? column - CONTEXT_COLUMNS : 0
-  const part = sourceLine.slice(from, from + COLUMNS - 10)
-  const excerpt = from === 0 ? part : `…${part.slice(1)}`
-  const offset = column - 1 - from
-  const number = String(line).padStart(5)
+  const startColumn = isLong ? column - CONTEXT_COLUMNS : 0
+  const visibleText = sourceLine.slice(startColumn, startColumn + COLUMNS - 10)
+  const excerpt = startColumn === 0 ? visibleText : `…${visibleText.slice(1)}`
+  const offset = column - 1 - startColumn
+  const lineNumber = String(line).padStart(5)
   const caret = '^'.repeat(Math.max(1, Math.min(width, excerpt.length - offset)))
-  const margin = ' '.repeat(number.length)
-  const code = `${number} | ${excerpt.replaceAll('\t', ' ')}`
+  const margin = ' '.repeat(lineNumber.length)
+  const code = `${lineNumber} | ${excerpt.replaceAll('\t', ' ')}`
   return offset > excerpt.length ? [code] : [code, `${margin} | ${' '.repeat(offset)}${caret}`]
 }
 

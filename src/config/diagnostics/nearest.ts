@@ -4,16 +4,16 @@
  */
 export function findClosestMatch(input: string, candidates: Iterable<string>): string | undefined {
   const normalized = normalizeName(input)
-  let best: string | undefined
+  let bestMatch: string | undefined
   let bestDistance = Math.max(1, Math.floor(normalized.length / 3)) + 1
   for (const candidate of candidates) {
     const distance = editDistance(normalized, normalizeName(candidate), bestDistance)
     if (distance < bestDistance) {
-      best = candidate
+      bestMatch = candidate
       bestDistance = distance
     }
   }
-  return best
+  return bestMatch
 }
 
 /** Ignores case and separators, so that `bindAddr`, `bind-addr` and `Bind_Addr` compare equal. */
@@ -33,24 +33,25 @@ function normalizeName(name: string): string {
  */
 function editDistance(left: string, right: string, limit: number): number {
   if (Math.abs(left.length - right.length) >= limit || left.length > 100) return limit
-  let twoUp: number[] = []
-  let above = Array.from({ length: right.length + 1 }, (_, column) => column)
+  let rowBeforePrevious: number[] = []
+  let previousRow = Array.from({ length: right.length + 1 }, (_, column) => column)
   for (let row = 1; row <= left.length; row += 1) {
-    const current = [row]
+    const currentRow = [row]
     for (let column = 1; column <= right.length; column += 1) {
-      const same = left[row - 1] === right[column - 1]
+      const isMatch = left[row - 1] === right[column - 1]
       let distance = Math.min(
-        (current[column - 1] as number) + 1,
-        (above[column] as number) + 1,
-        (above[column - 1] as number) + (same ? 0 : 1),
+        (currentRow[column - 1] as number) + 1,
+        (previousRow[column] as number) + 1,
+        (previousRow[column - 1] as number) + (isMatch ? 0 : 1),
       )
-      const swapped = left[row - 1] === right[column - 2] && left[row - 2] === right[column - 1]
-      if (row > 1 && column > 1 && swapped)
-        distance = Math.min(distance, (twoUp[column - 2] ?? 0) + 1)
-      current.push(distance)
+      const isTransposed =
+        left[row - 1] === right[column - 2] && left[row - 2] === right[column - 1]
+      if (row > 1 && column > 1 && isTransposed)
+        distance = Math.min(distance, (rowBeforePrevious[column - 2] ?? 0) + 1)
+      currentRow.push(distance)
     }
-    twoUp = above
-    above = current
+    rowBeforePrevious = previousRow
+    previousRow = currentRow
   }
-  return above[right.length] as number
+  return previousRow[right.length] as number
 }

@@ -16,7 +16,7 @@ export interface Range {
  */
 export type Redaction = 'nothing' | 'value' | 'rest'
 
-const KEY = /^\s*(?:- )?["']?([\w.-]+)["']?\s*:(?:\s|$)/
+const KEY_PATTERN = /^\s*(?:- )?["']?([\w.-]+)["']?\s*:(?:\s|$)/
 
 /** The text of a configuration file. Maps ranges to source lines with secrets masked. */
 export class SourceFile {
@@ -27,7 +27,7 @@ export class SourceFile {
   private readonly lineStarts: number[] = []
   /** For each line, the index of the nearest line at or above it that has a key, or -1. */
   private readonly keyLines: number[] = []
-  private readonly secretKey: RegExp
+  private readonly secretKeyPattern: RegExp
 
   /** `secretNames` are the keys whose values are masked in every displayed line. */
   constructor(path: string, text: string, secretNames: readonly string[] = []) {
@@ -37,18 +37,23 @@ export class SourceFile {
     let start = 0
     for (const [index, line] of this.lines.entries()) {
       this.lineStarts.push(start)
-      this.keyLines.push(KEY.test(line) ? index : (this.keyLines.at(-1) ?? -1))
+      this.keyLines.push(KEY_PATTERN.test(line) ? index : (this.keyLines.at(-1) ?? -1))
       start += line.length + 1
     }
     const names = secretNames.map((name) => name.replaceAll(/\W/g, String.raw`\$&`)).join('|')
-    this.secretKey = new RegExp(`(?:^|[^\\w])(?:${names === '' ? '(?!)' : names})["']?\\s*:`)
+    this.secretKeyPattern = new RegExp(`(?:^|[^\\w])(?:${names === '' ? '(?!)' : names})["']?\\s*:`)
   }
 
-  locate({ start, end }: Range, hide: Redaction = 'nothing'): SourceLocation {
+  locate({ start, end }: Range, redaction: Redaction = 'nothing'): SourceLocation {
     const { index, offset } = this.position(start)
     const line = (this.lines[index] ?? '').replace(/\r$/, '')
     const width = Math.max(1, Math.min(end - start, line.length - offset))
-    const sourceLine = this.redactLine(index, line, { start: offset, end: offset + width }, hide)
+    const sourceLine = this.redactLine(
+      index,
+      line,
+      { start: offset, end: offset + width },
+      redaction,
+    )
     return { file: this.path, line: index + 1, column: offset + 1, width, sourceLine }
   }
 
@@ -56,15 +61,18 @@ export class SourceFile {
   isSecretAt(start: number): boolean {
     const { index, offset } = this.position(start)
     const line = this.lines[index] ?? ''
-    return this.secretKey.test(KEY.test(line) ? line.slice(0, offset) : this.keyLine(index))
+    return this.secretKeyPattern.test(
+      KEY_PATTERN.test(line) ? line.slice(0, offset) : this.keyLine(index),
+    )
   }
 
   /** Returns the last YAML key that precedes the offset `start`. */
   keyBefore(start: number): string | undefined {
     const { index, offset } = this.position(start)
-    const before = (this.lines[index] ?? '').slice(Math.max(0, offset - 200), offset)
+    const precedingText = (this.lines[index] ?? '').slice(Math.max(0, offset - 200), offset)
     return (
-      [...before.matchAll(/([\w.-]+)["']?: /g)].at(-1)?.[1] ?? KEY.exec(this.keyLine(index))?.[1]
+      [...precedingText.matchAll(/([\w.-]+)["']?: /g)].at(-1)?.[1] ??
+      KEY_PATTERN.exec(this.keyLine(index))?.[1]
     )
   }
 
@@ -78,15 +86,20 @@ export class SourceFile {
     return { index: low, offset: start - (this.lineStarts[low] as number) }
   }
 
-  private redactLine(index: number, line: string, range: Range, hide: Redaction): string {
-    const key = this.secretKey.exec(line)
-    const secretAt = key === null ? Number.POSITIVE_INFINITY : key.index + key[0].length
-    if (hide === 'value' && range.start < secretAt) return `${line.slice(0, range.start)}${MASK}`
-    if (hide === 'rest' && range.end < secretAt && /^["']?\s*:?\s*\S/.test(line.slice(range.end))) {
+  private redactLine(index: number, line: string, range: Range, redaction: Redaction): string {
+    const key = this.secretKeyPattern.exec(line)
+    const secretOffset = key === null ? Number.POSITIVE_INFINITY : key.index + key[0].length
+    if (redaction === 'value' && range.start < secretOffset)
+      return `${line.slice(0, range.start)}${MASK}`
+    if (
+      redaction === 'rest' &&
+      range.end < secretOffset &&
+      /^["']?\s*:?\s*\S/.test(line.slice(range.end))
+    ) {
       return `${line.slice(0, range.end)}: …`
     }
-    if (key !== null) return `${line.slice(0, secretAt)} ${MASK}`
-    return this.secretKey.test(this.keyLine(index)) ? MASK : maskUrls(line)
+    if (key !== null) return `${line.slice(0, secretOffset)} ${MASK}`
+    return this.secretKeyPattern.test(this.keyLine(index)) ? MASK : maskUrls(line)
   }
 
   /** Returns the nearest line at or above line `index` that contains a YAML key. */

@@ -37,14 +37,14 @@ export class EmptyValueChecker {
   ): boolean {
     const ifEmpty = this.getPolicy(setting, settingPath)
     if (ifEmpty === 'harmless') return false
-    const effect = ifEmpty === 'deliberate' ? ' to run without it' : ''
-    const hint = isRequired(setting) ? '' : `, or omit the flag${effect}`
-    const empty = flags.filter(({ text }) => EMPTY_LIST_PATTERN.test(text))
-    for (const { rawName } of empty) {
+    const hintSuffix = ifEmpty === 'deliberate' ? ' to run without it' : ''
+    const hint = isRequired(setting) ? '' : `, or omit the flag${hintSuffix}`
+    const emptyFlags = flags.filter(({ text }) => EMPTY_LIST_PATTERN.test(text))
+    for (const { rawName } of emptyFlags) {
       const message = `${rawName} is empty; provide a value${hint}`
       this.diagnostics.report(settingPath.path, message, { flag: rawName })
     }
-    return empty.length > 0
+    return emptyFlags.length > 0
   }
 
   /**
@@ -53,13 +53,13 @@ export class EmptyValueChecker {
    * `&` or `#` as an anchor or comment.
    */
   rejectEmptyNode(setting: Setting, settingPath: SettingPath): boolean {
-    const form = settingPath.node && classifyEmpty(settingPath.node, setting)
-    if (form === undefined) return false
+    const emptyKind = settingPath.node && classifyEmpty(settingPath.node, setting)
+    if (emptyKind === undefined) return false
     const ifEmpty = this.getPolicy(setting, settingPath)
-    if (form === '&' || form === '#') {
+    if (emptyKind === '&' || emptyKind === '#') {
       if (ifEmpty === 'harmless' && !(setting.node === 'field' && setting.secret)) return false
-      this.report(settingPath, `a value that begins with ${form} must be written in quotes`)
-    } else if (ifEmpty === 'refused' || (ifEmpty === 'deliberate' && form === 'nothing')) {
+      this.report(settingPath, `a value that begins with ${emptyKind} must be written in quotes`)
+    } else if (ifEmpty === 'refused' || (ifEmpty === 'deliberate' && emptyKind === 'nothing')) {
       this.reportEmpty(setting, settingPath)
     } else return false
     return true

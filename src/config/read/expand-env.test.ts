@@ -51,7 +51,10 @@ test.each([
   ['${EMPTY:-${UNSET:?}}', 'requires the variable UNSET, which is empty or not set'],
   ['${HOST:+other}', 'uses ${HOST:+…}, which is not supported'],
   ['${HOST:=other}', 'uses ${HOST:=…}, which is not supported'],
-  ['${MISSING:${HOST}}', 'has a variable in the default for MISSING; use ${MISSING:-…} to nest variables'],
+  [
+    '${MISSING:${HOST}}',
+    'has a variable in the default for MISSING; use ${MISSING:-…} to nest variables',
+  ],
   ['${A:-'.repeat(10_000) + '}'.repeat(10_000), 'has more than 10 nested defaults'],
 ])('a malformed variable reference is rejected (case %#)', (written, refused) => {
   expect(expandEnv(written, env)).toEqual({ refused })

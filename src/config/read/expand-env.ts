@@ -1,9 +1,9 @@
 export type Environment = Readonly<Record<string, string | undefined>>
 
 /** The expanded value, or an error phrase to append to the setting's name. */
-export type Expansion = Expanded | { readonly refused: string }
+export type Expansion = ExpandedText | { readonly refused: string }
 
-interface Expanded {
+interface ExpandedText {
   readonly text: string
   /**
    * The name of the first variable that was unset, empty or only whitespace. Variables written as
@@ -25,28 +25,33 @@ interface Expanded {
  */
 export function expandEnv(input: string, env: Environment, depth = 0): Expansion {
   if (depth > DEPTH_MAX) return { refused: `has more than ${DEPTH_MAX} nested defaults` }
-  const references = /\$\$|\$([A-Za-z_]\w*)|\$\{/g
+  const referencePattern = /\$\$|\$([A-Za-z_]\w*)|\$\{/g
   let text = ''
-  let missing: string | undefined
+  let missingVariable: string | undefined
   let offset = 0
-  for (let match = references.exec(input); match !== null; match = references.exec(input)) {
+  for (
+    let match = referencePattern.exec(input);
+    match !== null;
+    match = referencePattern.exec(input)
+  ) {
     const [reference, bareName] = match
     text += input.slice(offset, match.index)
-    offset = references.lastIndex
+    offset = referencePattern.lastIndex
     if (reference !== '${') {
       const value = bareName === undefined ? '$' : getVariable(bareName, env)
-      if (value.trim() === '') missing ??= bareName
+      if (value.trim() === '') missingVariable ??= bareName
       text += value
       continue
     }
     const end = findClosingBrace(input, offset)
-    const part = end === undefined ? MALFORMED : expandBraced(input.slice(offset, end), env, depth)
+    const part =
+      end === undefined ? MALFORMED_ERROR : expandBraced(input.slice(offset, end), env, depth)
     if ('refused' in part) return part
     text += part.text
-    missing ??= part.missing
-    offset = references.lastIndex = (end as number) + 1
+    missingVariable ??= part.missing
+    offset = referencePattern.lastIndex = (end as number) + 1
   }
-  return { text: text + input.slice(offset), missing }
+  return { text: text + input.slice(offset), missing: missingVariable }
 }
 
 /**
@@ -59,45 +64,47 @@ export function findUnexpandedVariable(text: string): string | undefined {
 }
 
 const DEPTH_MAX = 10
-const BRACED = /^([A-Za-z_]\w*)(?::([-?+=]?)([\s\S]*))?$/
-const MALFORMED = { refused: 'has a ${ with no valid variable name or no closing brace' }
+const BRACED_PATTERN = /^([A-Za-z_]\w*)(?::([-?+=]?)([\s\S]*))?$/
+const MALFORMED_ERROR = { refused: 'has a ${ with no valid variable name or no closing brace' }
 
 /** Expands one `${…}` reference. `inner` is the text between the braces. */
-function expandBraced(inner: string, env: Environment, depth: number): Expansion {
-  const [, name, operator = '', word = ''] = BRACED.exec(inner) ?? []
-  if (name === undefined) return MALFORMED
+function expandBraced(expression: string, env: Environment, depth: number): Expansion {
+  const [, name, operator = '', operand = ''] = BRACED_PATTERN.exec(expression) ?? []
+  if (name === undefined) return MALFORMED_ERROR
   if (operator === '+' || operator === '=') {
     return { refused: `uses \${${name}:${operator}…}, which is not supported` }
   }
-  if (operator === '' && word.includes('${')) {
-    return { refused: `has a variable in the default for ${name}; use \${${name}:-…} to nest variables` }
+  if (operator === '' && operand.includes('${')) {
+    return {
+      refused: `has a variable in the default for ${name}; use \${${name}:-…} to nest variables`,
+    }
   }
   const value = getVariable(name, env)
   if (value !== '' || operator === '') {
-    const isMissing = value === '' ? inner === name : value.trim() === ''
-    return { text: value || word, missing: isMissing ? name : undefined }
+    const isMissing = value === '' ? expression === name : value.trim() === ''
+    return { text: value || operand, missing: isMissing ? name : undefined }
   }
   if (operator === '?') {
-    const message = word === '' ? '' : `: ${word}`
+    const message = operand === '' ? '' : `: ${operand}`
     return { refused: `requires the variable ${name}, which is empty or not set${message}` }
   }
-  const fallback = expandEnv(word, env, depth + 1)
+  const fallback = expandEnv(operand, env, depth + 1)
   if ('refused' in fallback || fallback.text !== '') return fallback
-  return { text: '', missing: word === '' || fallback.missing !== undefined ? name : undefined }
+  return { text: '', missing: operand === '' || fallback.missing !== undefined ? name : undefined }
 }
 
 /** Returns the index of the `}` that closes the `${` before `start`. */
 function findClosingBrace(text: string, start: number): number | undefined {
-  const delimiters = /\$\$|\$\{|\}/g
-  delimiters.lastIndex = start
-  let open = 1
+  const delimiterPattern = /\$\$|\$\{|\}/g
+  delimiterPattern.lastIndex = start
+  let depth = 1
   for (
-    let delimiter = delimiters.exec(text);
+    let delimiter = delimiterPattern.exec(text);
     delimiter !== null;
-    delimiter = delimiters.exec(text)
+    delimiter = delimiterPattern.exec(text)
   ) {
-    if (delimiter[0] === '${') open += 1
-    else if (delimiter[0] === '}' && --open === 0) return delimiter.index
+    if (delimiter[0] === '${') depth += 1
+    else if (delimiter[0] === '}' && --depth === 0) return delimiter.index
   }
   return undefined
 }

@@ -27,8 +27,8 @@ interface FileContentOptions {
 const SKIPPED_FILE_PLACEHOLDER = '?'.repeat(1_024)
 
 /**
- * Fills in the settings whose values are read from files (`orFile`). Returns the names of the
- * settings whose files were skipped.
+ * Fills in the settings whose values are read from files (`withFileVariant`). Returns the names of
+ * the settings whose files were skipped.
  */
 export function resolveFileContents(
   children: readonly ChildSetting[],
@@ -39,13 +39,13 @@ export function resolveFileContents(
   for (const { file, content, field } of findFileSettingPairs(children)) {
     const path = values[file.key]
     if (typeof path !== 'string' || path === '') continue
-    const winner = field.isEmpty(values[content.key])
+    const winningSource = field.isEmpty(values[content.key])
       ? 'file'
       : resolveConflict(file, content, origins)
-    if (winner === 'neither') {
+    if (winningSource === 'neither') {
       const message = `${content.name} and ${file.name} cannot both be set`
       diagnostics.report(origins.getSettingPath(file).path, message, getOrigin(file, origins))
-    } else if (winner === 'content') {
+    } else if (winningSource === 'content') {
       values[file.key] = ''
     } else if (skipFiles) {
       values[content.key] =
@@ -75,9 +75,11 @@ function readContent(
   origins: SectionOrigins,
 ): unknown {
   const settingPath = origins.getSettingPath(file)
-  const read = readValueFile(path)
+  const readResult = readValueFile(path)
   const variable =
-    field.secret === true && 'text' in read ? findUnexpandedVariable(read.text) : undefined
+    field.secret === true && 'text' in readResult
+      ? findUnexpandedVariable(readResult.text)
+      : undefined
   if (variable !== undefined) {
     const message =
       `${getDisplayName(settingPath)} contains ${variable}, but variables in referenced ` +
@@ -85,10 +87,13 @@ function readContent(
     diagnostics.report(settingPath.path, message, getOrigin(file, origins), { found: path })
     return undefined
   }
-  const parsed = 'refused' in read ? read : field.parse(read.text, getDisplayName(settingPath))
+  const parsed =
+    'refused' in readResult ? readResult : field.parse(readResult.text, getDisplayName(settingPath))
   if ('refused' in parsed) {
     const message =
-      'refused' in read ? `${getDisplayName(settingPath)} ${read.refused}` : parsed.refused
+      'refused' in readResult
+        ? `${getDisplayName(settingPath)} ${readResult.refused}`
+        : parsed.refused
     if (field.options.mayBeErased === true) {
       diagnostics.warn(
         settingPath.path,
@@ -100,8 +105,8 @@ function readContent(
     diagnostics.report(settingPath.path, message, getOrigin(file, origins), { found: path })
     return undefined
   }
-  if ('refused' in read) return undefined
-  const warning = field.advise?.(read.text)
+  if ('refused' in readResult) return undefined
+  const warning = field.getWarning?.(readResult.text)
   if (warning !== undefined) {
     diagnostics.warn(
       settingPath.path,
@@ -110,7 +115,7 @@ function readContent(
     )
   }
   const watchedValue =
-    field.options.followsFile === true ? field.fromFile?.(path, read.text) : undefined
+    field.options.followsFile === true ? field.fromFile?.(path, readResult.text) : undefined
   return watchedValue ?? parsed.value
 }
 

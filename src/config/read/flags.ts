@@ -35,7 +35,7 @@ interface OptionToken {
 
 class FlagParser {
   private readonly knownFlags = new Map<string, LeafSetting>()
-  private readonly yamlOnly = new Map<string, LeafSetting>()
+  private readonly yamlOnlySettings = new Map<string, LeafSetting>()
   private readonly flags = new Map<string, FlagOccurrence[]>()
   private readonly problems: ConfigDiagnostic[] = []
   /** Indices of arguments that are values of unknown flags. */
@@ -44,7 +44,7 @@ class FlagParser {
   constructor(roots: readonly Section[]) {
     for (const leaf of roots.flatMap((root) => [...walkLeaves(root)])) {
       const { path, flag, setting } = leaf
-      if (flag === undefined) this.yamlOnly.set(flagName(path), leaf)
+      if (flag === undefined) this.yamlOnlySettings.set(flagName(path), leaf)
       else this.knownFlags.set(flag, leaf)
       for (const alias of flag === undefined ? [] : (setting.options.aliases ?? [])) {
         this.knownFlags.set(flagName([...path.slice(0, -1), alias]), leaf)
@@ -85,14 +85,16 @@ class FlagParser {
   }
 
   private handleUnknownFlag({ name, rawName, value, inlineValue, index }: OptionToken): void {
-    const negated = rawName.startsWith('--no-') ? this.knownFlags.get(name.slice(3)) : undefined
-    if (negated !== undefined && isBoolean(negated) && value === undefined) {
-      return this.add(negated, rawName, 'false')
+    const negatedSetting = rawName.startsWith('--no-')
+      ? this.knownFlags.get(name.slice(3))
+      : undefined
+    if (negatedSetting !== undefined && isBoolean(negatedSetting) && value === undefined) {
+      return this.add(negatedSetting, rawName, 'false')
     }
-    const yamlOnly = this.yamlOnly.get(name)
-    if (yamlOnly !== undefined) {
+    const yamlOnlySetting = this.yamlOnlySettings.get(name)
+    if (yamlOnlySetting !== undefined) {
       const text = `${rawName} is not a flag: it can only be set in the configuration file`
-      this.problems.push({ ...diagnosticLocation(yamlOnly, rawName), text })
+      this.problems.push({ ...diagnosticLocation(yamlOnlySetting, rawName), text })
     } else {
       const suggestion = rawName.startsWith('--') ? this.suggestFlag(name) : undefined
       if (suggestion !== undefined && !inlineValue && !isBoolean(this.knownFlags.get(suggestion))) {
@@ -114,16 +116,18 @@ class FlagParser {
 
   private add(leaf: LeafSetting, rawName: string, text: string): void {
     const name = flagName(leaf.path)
-    const previous = this.flags.get(name) ?? []
-    this.flags.set(name, [...previous, { rawName, text }])
+    const earlierOccurrences = this.flags.get(name) ?? []
+    this.flags.set(name, [...earlierOccurrences, { rawName, text }])
     if (leaf.setting.node !== 'field') return
     // Repeating a flag overrides it, but different values under two aliases are ambiguous.
-    const conflicting = previous.find(
-      (use) => use.text !== text && stripFlagPrefix(use.rawName) !== stripFlagPrefix(rawName),
+    const conflictingFlag = earlierOccurrences.find(
+      (occurrence) =>
+        occurrence.text !== text &&
+        stripFlagPrefix(occurrence.rawName) !== stripFlagPrefix(rawName),
     )
-    if (conflicting === undefined) return
+    if (conflictingFlag === undefined) return
     const problem =
-      `${conflicting.rawName} and ${rawName} are aliases for the same setting, ` +
+      `${conflictingFlag.rawName} and ${rawName} are aliases for the same setting, ` +
       'but have different values'
     this.problems.push({ ...diagnosticLocation(leaf, rawName), text: problem })
   }

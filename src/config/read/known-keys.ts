@@ -28,11 +28,11 @@ export class KnownKeys {
    * one or two other sections.
    */
   suggestKey(name: string, root: Section): string | undefined {
-    const similar = findClosestMatch(name, this.names)
-    if (similar !== undefined) return similar
-    const elsewhere = [...walkLeaves(root)].filter(({ path }) => path.at(-1) === name)
-    if (elsewhere.length === 0 || elsewhere.length > 2) return undefined
-    return elsewhere.map(({ path }) => path.join('.')).join(' or ')
+    const similarName = findClosestMatch(name, this.names)
+    if (similarName !== undefined) return similarName
+    const matchesElsewhere = [...walkLeaves(root)].filter(({ path }) => path.at(-1) === name)
+    if (matchesElsewhere.length === 0 || matchesElsewhere.length > 2) return undefined
+    return matchesElsewhere.map(({ path }) => path.join('.')).join(' or ')
   }
 }
 

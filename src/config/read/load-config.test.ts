@@ -203,7 +203,7 @@ test('deprecated settings are read, with a warning', () => {
 test("a section's warnings point at the setting, and are only reported if the section is valid", () => {
   const shop = section(
     { doors: integer({ help }), keys: integer({ help }) },
-    { advise: ({ doors }) => (doors === 0 ? [{ at: 'keys', text: 'no door, no key' }] : []) },
+    { getWarning: ({ doors }) => (doors === 0 ? [{ at: 'keys', text: 'no door, no key' }] : []) },
   )
   const warningsOf = (yaml: string) => {
     const warnings: ConfigDiagnostic[] = []

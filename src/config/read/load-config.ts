@@ -131,13 +131,13 @@ export function loadCommand<Root extends Section, Flags extends Section>(
   const file = path === '' ? undefined : path
   const flagResolution = resolveSection(flagSection, flags, {})
   const resolution = resolveSection(root, flags, { ...sources, file, expandEnv })
-  const all = [
+  const allProblems = [
     ...problems,
     ...configFlagResolution.problems,
     ...flagResolution.problems,
     ...resolution.problems,
   ]
-  const config = throwIfInvalid(resolution.config, all)
+  const config = throwIfInvalid(resolution.config, allProblems)
   const files = [...(file === undefined ? [] : [file]), ...getReferencedFiles(root, config)]
   const { valueSources } = resolution
   return { config, flags: flagResolution.config, positionals, file, files, valueSources }
@@ -162,11 +162,15 @@ function resolveSection<Root extends Section>(
   if (onWarning !== undefined) diagnostics.warnings.forEach(onWarning)
   // If the file is unreadable, its settings are unknown, so only report problems with flags.
   const isFileUnreadable = file !== undefined && node === undefined
-  const reported = diagnostics.list.filter(
+  const reportedProblems = diagnostics.list.filter(
     ({ flag: flagName }) => !isFileUnreadable || flagName !== undefined,
   )
   const { valueSources } = resolver
-  return { config, problems: [...problems, ...reported.sort(compareByPosition)], valueSources }
+  return {
+    config,
+    problems: [...problems, ...reportedProblems.sort(compareByPosition)],
+    valueSources,
+  }
 }
 
 /** Sorts errors in flags first, followed by errors in the file in order of position. */
@@ -180,9 +184,9 @@ interface ConfigFile {
   readonly problems: readonly ConfigDiagnostic[]
 }
 
-function readFile(root: Section, file: string | undefined, preloaded?: FileText): ConfigFile {
+function readFile(root: Section, file: string | undefined, preloadedText?: FileText): ConfigFile {
   if (file === undefined) return { problems: [] }
-  const content = preloaded ?? readText(file)
+  const content = preloadedText ?? readText(file)
   if ('refused' in content) {
     return { problems: [{ file, path: '', text: `the file ${content.refused}` }] }
   }

@@ -28,9 +28,9 @@ export function normalizeLineEndings(text: string): string {
 export function parseYaml(text: string): ParsedYaml {
   const tokens = [...new Parser().parse(text)]
   const levels = groupByDepth(tokens)
-  const tooDeep = levels[DEPTH_MAX]?.[0]
-  if (tooDeep !== undefined) {
-    const range = { start: tooDeep.offset, end: tooDeep.offset + 1 }
+  const tooDeepToken = levels[DEPTH_MAX]?.[0]
+  if (tooDeepToken !== undefined) {
+    const range = { start: tooDeepToken.offset, end: tooDeepToken.offset + 1 }
     return failedParse({ text: `nested more than ${DEPTH_MAX} levels deep`, range })
   }
   const commonError =
@@ -39,12 +39,12 @@ export function parseYaml(text: string): ParsedYaml {
     findUnquotedAddress(text, levels.flat())
   if (commonError !== undefined) return failedParse(commonError)
   const options = { prettyErrors: false, logLevel: 'silent', uniqueKeys: false } as const
-  const [document, second] = new Composer(options).compose(tokens, false, text.length)
+  const [document, secondDocument] = new Composer(options).compose(tokens, false, text.length)
   const [error] = document?.errors ?? []
   if (error !== undefined) return failedParse(syntaxProblem(error, text, levels.flat()))
   if (document === undefined) return failedParse(EMPTY)
-  if (second !== undefined) {
-    const start = second.range[0]
+  if (secondDocument !== undefined) {
+    const start = secondDocument.range[0]
     const range = { start, end: start + 1 }
     return failedParse({ text: 'the file contains more than one YAML document', range })
   }
@@ -81,13 +81,14 @@ function syntaxProblem(
   text: string,
   tokens: readonly CST.Token[],
 ): YamlDiagnostic {
-  const inFlow = message.startsWith('Missing , or :') && text.slice(start - 1, start + 1) === '${'
-  const friendlyMessage = inFlow
+  const isInFlowCollection =
+    message.startsWith('Missing , or :') && text.slice(start - 1, start + 1) === '${'
+  const friendlyMessage = isInFlowCollection
     ? 'a ${VARIABLE} inside [ ] or { } must be written in quotes'
     : SYNTAX_MESSAGES.find(([pattern]) => pattern.test(message))?.[1]
-  const opening =
+  const openingRange =
     friendlyMessage?.startsWith('the closing') === true ? findUnclosedDelimiter(tokens) : undefined
-  const range = opening ?? { start, end }
+  const range = openingRange ?? { start, end }
   return {
     text: friendlyMessage ?? `not valid YAML: ${message}`,
     range,
@@ -148,13 +149,13 @@ function findUnquotedAddress(
 
 /** Finds the unclosed quote or bracket. The parser itself reports the end of the file. */
 function findUnclosedDelimiter(tokens: readonly CST.Token[]): Range | undefined {
-  const open = tokens.filter(
+  const unclosedTokens = tokens.filter(
     (token) =>
       (token.type === 'flow-collection' && token.end.length === 0) ||
       ((token.type === 'double-quoted-scalar' || token.type === 'single-quoted-scalar') &&
         !/^(["'])[\s\S]*\1$/.test(token.source)),
   )
-  const offset = Math.max(...open.map((token) => token.offset))
+  const offset = Math.max(...unclosedTokens.map((token) => token.offset))
   return Number.isFinite(offset) ? { start: offset, end: offset + 1 } : undefined
 }
 

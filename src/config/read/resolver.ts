@@ -16,7 +16,7 @@ import { VariableDefaults } from './variable-defaults.ts'
 import type { YamlEntry, YamlNode } from './yaml-tree.ts'
 
 interface LocatedDiagnostic {
-  readonly place: { readonly section: readonly string[]; readonly at: string | undefined }
+  readonly location: { readonly section: readonly string[]; readonly at: string | undefined }
   readonly text: string
   readonly origin: Origin
 }
@@ -24,7 +24,8 @@ interface LocatedDiagnostic {
 /**
  * How to treat files that settings refer to.
  *
- * - `read`: read the files that hold a value (`orFile`), and leave the rest to the program.
+ * - `read`: read the files that hold a value (`withFileVariant`), and leave the rest to the
+ *   program.
  * - `check`: also check that the other files are usable.
  * - `skip`: open no files.
  */
@@ -80,54 +81,54 @@ export class Resolver {
     return this.resolveSection(this.root, { path: [], node })
   }
 
-  private resolveSection(resolveSection: Section, rawPath: SettingPath): object {
-    const settingPath = expandBooleanShorthand(resolveSection, rawPath)
+  private resolveSection(section: Section, rawPath: SettingPath): object {
+    const settingPath = expandBooleanShorthand(section, rawPath)
     const errorCountBefore = this.diagnostics.list.length
-    const keys = new KnownKeys(resolveSection)
+    const keys = new KnownKeys(section)
     if (
       settingPath.node !== undefined &&
       settingPath.node.kind !== 'map' &&
       settingPath.node.kind !== 'null'
     ) {
-      const switches = resolveSection.options.off === undefined ? [] : ['true', 'false']
-      const allowed = [...switches, ...keys.names].join(', ')
-      const secret = containsSecrets(resolveSection)
+      const booleanShorthands = section.options.off === undefined ? [] : ['true', 'false']
+      const allowed = [...booleanShorthands, ...keys.names].join(', ')
+      const secret = containsSecrets(section)
       reportWrongShape(this.diagnostics, settingPath, { shape: 'a section', allowed, secret })
       return {}
     }
-    const matchEntries = this.matchEntries(keys, settingPath)
-    const createOrigins = this.createOrigins(resolveSection, settingPath, matchEntries)
-    const valueReader = keys.children.map(
-      (child) =>
-        [child.key, this.resolveSetting(child, createOrigins.getSettingPath(child))] as const,
+    const matchedEntries = this.matchEntries(keys, settingPath)
+    const origins = this.createOrigins(section, settingPath, matchedEntries)
+    const resolvedEntries = keys.children.map(
+      (child) => [child.key, this.resolveSetting(child, origins.getSettingPath(child))] as const,
     )
-    const config: Record<string, unknown> = Object.fromEntries(valueReader)
+    const config: Record<string, unknown> = Object.fromEntries(resolvedEntries)
     const skipFiles = this.files === 'skip'
     const { diagnostics } = this
     const skippedNames = resolveFileContents(keys.children, config, {
       diagnostics,
-      origins: createOrigins,
+      origins: origins,
       skipFiles,
     })
-    this.variableDefaults.apply(keys.children, config, createOrigins)
-    applyComputedDefaults(resolveSection.options.defaults?.(config) ?? {}, config, {
+    this.variableDefaults.apply(keys.children, config, origins)
+    applyComputedDefaults(section.options.defaults?.(config) ?? {}, config, {
       children: keys.children,
-      origins: createOrigins,
+      origins: origins,
     })
     const report = (results: Iterable<Diagnostic> = []): void => {
       for (const diagnostic of results) {
-        const { place, text, origin } = this.locate(diagnostic, settingPath, matchEntries)
-        if (!skippedNames.includes(place.at ?? '')) diagnostics.reportSection(place, text, origin)
+        const { location, text, origin } = this.locate(diagnostic, settingPath, matchedEntries)
+        if (!skippedNames.includes(location.at ?? ''))
+          diagnostics.reportSection(location, text, origin)
       }
     }
-    if (diagnostics.list.length === errorCountBefore) report(resolveSection.options.check?.(config))
+    if (diagnostics.list.length === errorCountBefore) report(section.options.check?.(config))
     if (diagnostics.list.length === errorCountBefore && this.files === 'check') {
-      report(resolveSection.options.checkFiles?.(config))
+      report(section.options.checkFiles?.(config))
     }
     if (this.diagnostics.list.length === errorCountBefore) {
-      for (const diagnostic of resolveSection.options.advise?.(config) ?? []) {
-        const { place, text, origin } = this.locate(diagnostic, settingPath, matchEntries)
-        this.diagnostics.warnSection(place, text, origin)
+      for (const diagnostic of section.options.getWarning?.(config) ?? []) {
+        const { location, text, origin } = this.locate(diagnostic, settingPath, matchedEntries)
+        this.diagnostics.warnSection(location, text, origin)
       }
     }
     return config
@@ -136,13 +137,13 @@ export class Resolver {
   private createOrigins(
     { options: { printedKeys } }: Section,
     settingPath: SettingPath,
-    matchEntries: ReadonlyMap<ChildSetting, YamlEntry>,
+    matchedEntries: ReadonlyMap<ChildSetting, YamlEntry>,
   ): SectionOrigins {
-    const names = new Set(Array.from(matchEntries.values(), ({ name }) => name))
+    const names = new Set(Array.from(matchedEntries.values(), ({ name }) => name))
     const isPrinted = printedKeys?.every((name) => names.has(name)) ?? false
     return {
       getSettingPath: (child) => {
-        const entry = matchEntries.get(child)
+        const entry = matchedEntries.get(child)
         const path = [...settingPath.path, child.name]
         return { path, key: entry?.key ?? settingPath.key, node: entry?.value, isPrinted }
       },
@@ -150,14 +151,11 @@ export class Resolver {
     }
   }
 
-  private resolveSetting(
-    { name, setting: resolveSetting }: ChildSetting,
-    settingPath: SettingPath,
-  ): unknown {
+  private resolveSetting({ name, setting }: ChildSetting, settingPath: SettingPath): unknown {
     const flags = this.getFlags(settingPath.path)
     const fileSource = settingPath.node === undefined ? 'default' : 'file'
     this.valueSources.set(settingPath.path.join('.'), flags.length > 0 ? 'flag' : fileSource)
-    const { deprecated } = resolveSetting.options
+    const { deprecated } = setting.options
     if (deprecated !== undefined && (settingPath.node !== undefined || flags.length > 0)) {
       const flag = flags.at(-1)?.rawName
       const origin = flag === undefined ? getKeyOrigin(settingPath) : { flag }
@@ -167,31 +165,31 @@ export class Resolver {
         origin,
       )
     }
-    switch (resolveSetting.node) {
+    switch (setting.node) {
       case 'section':
         if (!this.hasFlagsBelow(settingPath.path))
-          this.emptyChecker.rejectEmptyNode(resolveSetting, settingPath)
-        return this.resolveSection(resolveSetting, settingPath)
+          this.emptyChecker.rejectEmptyNode(setting, settingPath)
+        return this.resolveSection(setting, settingPath)
       case 'items':
-        return this.resolveItems(resolveSetting, settingPath)
+        return this.resolveItems(setting, settingPath)
       case 'list':
-        return this.valueReader.list(resolveSetting, settingPath, flags)
+        return this.valueReader.readList(setting, settingPath, flags)
       case 'field':
-        return this.valueReader.field(resolveSetting, settingPath, flags)
+        return this.valueReader.readField(setting, settingPath, flags)
       default:
-        return unreachable(resolveSetting)
+        return unreachable(setting)
     }
   }
 
-  private resolveItems(resolveItems: Items, settingPath: SettingPath): readonly object[] {
+  private resolveItems(items: Items, settingPath: SettingPath): readonly object[] {
     const { node, path } = settingPath
-    if (this.emptyChecker.rejectEmptyNode(resolveItems, settingPath)) return []
+    if (this.emptyChecker.rejectEmptyNode(items, settingPath)) return []
     if (node === undefined || node.kind === 'null') {
-      if (resolveItems.options.required === true) reportMissing(this.diagnostics, settingPath)
+      if (items.options.required === true) reportMissing(this.diagnostics, settingPath)
       return []
     }
     if (node.kind !== 'list') {
-      const secret = containsSecrets(resolveItems.of)
+      const secret = containsSecrets(items.of)
       reportWrongShape(this.diagnostics, settingPath, {
         shape: 'a list',
         allowed: LIST_SYNTAX,
@@ -201,10 +199,10 @@ export class Resolver {
     }
     return node.items.map((item, index) => {
       const itemPath = [...path.slice(0, -1), `${path.at(-1)}[${index}]`]
-      if (resolveItems.options.itemName !== undefined) {
-        this.diagnostics.setItemName(itemPath, getItemName(resolveItems.options.itemName, item))
+      if (items.options.itemName !== undefined) {
+        this.diagnostics.setItemName(itemPath, getItemName(items.options.itemName, item))
       }
-      return this.resolveSection(resolveItems.of, {
+      return this.resolveSection(items.of, {
         path: itemPath,
         key: getItemRange(item),
         node: item,
@@ -214,16 +212,16 @@ export class Resolver {
 
   /** Matches the file's entries to this section's settings, and reports unknown keys. */
   private matchEntries(keys: KnownKeys, settingPath: SettingPath): Map<ChildSetting, YamlEntry> {
-    const matched = new Map<ChildSetting, YamlEntry>()
+    const matchedEntries = new Map<ChildSetting, YamlEntry>()
     const { node } = settingPath
-    if (node?.kind !== 'map') return matched
+    if (node?.kind !== 'map') return matchedEntries
     for (const entry of node.entries) {
       const child = keys.find(entry.name)
       if (child === undefined) this.reportUnknownKey(entry, keys, settingPath)
-      else if (!matched.has(child)) matched.set(child, entry)
-      else this.reportDuplicateSetting(entry, matched.get(child)?.name ?? '', settingPath)
+      else if (!matchedEntries.has(child)) matchedEntries.set(child, entry)
+      else this.reportDuplicateSetting(entry, matchedEntries.get(child)?.name ?? '', settingPath)
     }
-    return matched
+    return matchedEntries
   }
 
   private reportUnknownKey(
@@ -241,10 +239,10 @@ export class Resolver {
   /** Reports a setting that is set under both its current name and a legacy alias. */
   private reportDuplicateSetting(
     { name, key }: YamlEntry,
-    other: string,
+    otherName: string,
     settingPath: SettingPath,
   ): void {
-    const text = `${other} and ${name} are aliases for the same setting; set only one of them`
+    const text = `${otherName} and ${name} are aliases for the same setting; set only one of them`
     const origin = { range: key, hide: 'rest' } as const
     this.diagnostics.report([...settingPath.path, name], text, origin)
   }
@@ -253,17 +251,17 @@ export class Resolver {
   private locate(
     diagnostic: Diagnostic,
     settingPath: SettingPath,
-    matchEntries: ReadonlyMap<ChildSetting, YamlEntry>,
+    matchedEntries: ReadonlyMap<ChildSetting, YamlEntry>,
   ): LocatedDiagnostic {
     const { at, text } =
       typeof diagnostic === 'string' ? { at: undefined, text: diagnostic } : diagnostic
     const findKey = (name?: string) =>
-      [...matchEntries].find(([child]) => child.name === name)?.[1].key
+      [...matchedEntries].find(([child]) => child.name === name)?.[1].key
     const key = findKey(at) ?? findKey(`${at}_file`) ?? settingPath.key
     const flag = at === undefined ? undefined : this.getFlags([...settingPath.path, at]).at(-1)
     const origin =
       flag === undefined ? getKeyOrigin({ ...settingPath, key }) : { flag: flag.rawName }
-    return { place: { section: settingPath.path, at }, text, origin }
+    return { location: { section: settingPath.path, at }, text, origin }
   }
 
   private hasFlagsBelow(path: readonly string[]): boolean {
@@ -304,14 +302,14 @@ function getItemRange(item: YamlNode): Range {
  * names the key, here `disable`.
  */
 function expandBooleanShorthand(
-  { options: { off } }: Section,
+  { options: { off: disableKey } }: Section,
   settingPath: SettingPath,
 ): SettingPath {
   const { node } = settingPath
-  if (off === undefined || node?.kind !== 'text' || !/^(true|false)$/.test(node.text))
+  if (disableKey === undefined || node?.kind !== 'text' || !/^(true|false)$/.test(node.text))
     return settingPath
   const value = { ...node, text: String(node.text === 'false') }
-  const entries = [{ name: off, key: node, value }]
+  const entries = [{ name: disableKey, key: node, value }]
   return { ...settingPath, node: { kind: 'map', start: node.start, end: node.end, entries } }
 }
 
@@ -319,7 +317,10 @@ function expandBooleanShorthand(
  * Returns a list item's display name, e.g. `listener: orders`, or just `listener` if it has no
  * name.
  */
-function getItemName({ noun, by }: { readonly noun: string; readonly by: string }, item: YamlNode) {
-  const entry = item.kind === 'map' ? item.entries.find(({ name }) => name === by) : undefined
+function getItemName(
+  { noun, by: nameKey }: { readonly noun: string; readonly by: string },
+  item: YamlNode,
+) {
+  const entry = item.kind === 'map' ? item.entries.find(({ name }) => name === nameKey) : undefined
   return entry?.value.kind === 'text' ? `${noun}: ${maskUrls(entry.value.text)}` : noun
 }

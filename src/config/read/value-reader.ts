@@ -49,7 +49,7 @@ export class ValueReader {
   }
 
   /** Resolves a scalar field. The last flag wins, but the file's value is still validated. */
-  field(
+  readField(
     field: Field<unknown>,
     settingPath: SettingPath,
     flags: readonly FlagOccurrence[],
@@ -86,26 +86,30 @@ export class ValueReader {
   }
 
   /** Resolves a list. Repeated flags accumulate, and replace the file's values. */
-  list(list: List<unknown>, settingPath: SettingPath, flags: readonly FlagOccurrence[]): unknown {
+  readList(
+    list: List<unknown>,
+    settingPath: SettingPath,
+    flags: readonly FlagOccurrence[],
+  ): unknown {
     if (this.emptyChecker.rejectEmptyFlags(list, settingPath, flags)) return list.initial
     if (flags.length === 0 && this.emptyChecker.rejectEmptyNode(list, settingPath))
       return list.initial
     const errorCountBefore = this.diagnostics.list.length
-    const fromFile = this.readListItems(list, settingPath)
+    const rawFileItems = this.readListItems(list, settingPath)
     if (
       flags.length === 0 &&
       this.diagnostics.list.length === errorCountBefore &&
-      !fromFile?.length
+      !rawFileItems?.length
     ) {
       this.checkEmptyList(list, settingPath)
     }
-    const fromFlags = flags.flatMap(({ rawName: raw, text }) =>
+    const rawFlagItems = flags.flatMap(({ rawName: raw, text }) =>
       list.isPairs
         ? { text, origin: { flag: raw }, unexpandedHint: UNEXPANDED_FLAG_HINT }
         : splitList(list, { text, origin: { flag: raw }, unexpandedHint: UNEXPANDED_FLAG_HINT }),
     )
-    const fileValues = fromFile?.map((raw) => this.parse(list.of, settingPath, raw))
-    const flagValues = fromFlags.map((raw) => this.parse(list.of, settingPath, raw))
+    const fileValues = rawFileItems?.map((raw) => this.parse(list.of, settingPath, raw))
+    const flagValues = rawFlagItems.map((raw) => this.parse(list.of, settingPath, raw))
     const values = flags.length > 0 ? flagValues : (fileValues ?? list.initial)
     const refused = list.options.check?.(values)
     if (refused !== undefined)
@@ -130,13 +134,13 @@ export class ValueReader {
   /** Returns the list's raw items from the file, or undefined if the file does not set it. */
   private readListItems(list: List<unknown>, settingPath: SettingPath): RawValue[] | undefined {
     const { isPairs } = list
-    const of = getItemField(list)
+    const itemField = getItemField(list)
     const { node } = settingPath
-    const { allowed, secret = false } = of
+    const { allowed, secret = false } = itemField
     if (node === undefined || node.kind === 'null') return undefined
     if (isPairs) return this.readPairs(list, settingPath, node)
     if (node.kind === 'text') {
-      const [raw] = this.expandValue(of, settingPath, node)
+      const [raw] = this.expandValue(itemField, settingPath, node)
       return raw === undefined ? undefined : splitList(list, raw)
     }
     if (node.kind === 'map') {
@@ -149,8 +153,8 @@ export class ValueReader {
     }
     return node.items.flatMap((item) => {
       const childPath = { ...settingPath, node: item }
-      if (this.emptyChecker.rejectEmptyNode(of, childPath) || item.kind === 'null') return []
-      if (item.kind === 'text') return this.expandValue(of, childPath, item)
+      if (this.emptyChecker.rejectEmptyNode(itemField, childPath) || item.kind === 'null') return []
+      if (item.kind === 'text') return this.expandValue(itemField, childPath, item)
       reportWrongShape(this.diagnostics, childPath, {
         shape: 'a list of single values',
         allowed,
@@ -163,12 +167,12 @@ export class ValueReader {
   /** Returns a `name: value` string for each entry of a map or item of a list. */
   private readPairs(list: List<unknown>, settingPath: SettingPath, node: YamlNode): RawValue[] {
     const { hasLists } = list
-    const of = getItemField(list)
+    const itemField = getItemField(list)
     if (node.kind === 'null') return []
-    if (node.kind === 'text') return this.expandValue(of, { ...settingPath, node }, node)
+    if (node.kind === 'text') return this.expandValue(itemField, { ...settingPath, node }, node)
     if (node.kind === 'list') {
       return node.items.flatMap((item) =>
-        this.emptyChecker.rejectEmptyNode(of, { ...settingPath, node: item })
+        this.emptyChecker.rejectEmptyNode(itemField, { ...settingPath, node: item })
           ? []
           : this.readPairs(list, settingPath, item),
       )
@@ -178,24 +182,24 @@ export class ValueReader {
       if (hasLists) {
         const values =
           value.kind === 'text'
-            ? this.expandValue(of, childPath, value)
+            ? this.expandValue(itemField, childPath, value)
             : this.readListItems({ ...list, isPairs: false }, childPath)
         // Report a key whose list of values is empty, rather than silently dropping it.
-        const nonEmpty = (values ?? []).filter(({ text }) => text.trim() !== '')
-        if (nonEmpty.length === 0) {
+        const nonEmptyValues = (values ?? []).filter(({ text }) => text.trim() !== '')
+        if (nonEmptyValues.length === 0) {
           this.diagnostics.report(
             settingPath.path,
             `${name} has no value`,
             getKeyOrigin(settingPath),
           )
         }
-        return nonEmpty.map((each) => toPair(name, each))
+        return nonEmptyValues.map((rawValue) => toPair(name, rawValue))
       }
       if (value.kind === 'text') {
-        const [raw] = this.expandValue(of, childPath, value)
+        const [raw] = this.expandValue(itemField, childPath, value)
         return raw === undefined ? [] : toPair(name, raw)
       }
-      const { allowed, secret = false } = of
+      const { allowed, secret = false } = itemField
       reportWrongShape(this.diagnostics, childPath, { shape: 'a single value', allowed, secret })
       return []
     })
@@ -222,20 +226,21 @@ export class ValueReader {
       return [{ text: node.text, origin, unexpandedHint: UNEXPANDED_FILE_HINT }]
     const expansion = expandEnv(node.text, this.env)
     if ('refused' in expansion) return reject(expansion.refused, VARIABLE_SYNTAX)
-    const { text, missing } = expansion
+    const { text, missing: missingVariable } = expansion
     const isEmpty = text.trim() === ''
     const ifEmpty = this.emptyChecker.getPolicy(field, settingPath)
     const mustNotBeEmpty = field.file === true || ifEmpty !== 'harmless'
     if (
-      missing !== undefined &&
+      missingVariable !== undefined &&
       field.options.mayBeErased !== true &&
       (requiresAllVariables(field, text) || (mustNotBeEmpty && /^[\s,]*$/.test(text)))
     ) {
-      const [state, hint] = isEmpty ? EMPTY : INCOMPLETE
+      const [state, hint] = isEmpty ? EMPTY_WORDING : INCOMPLETE_WORDING
       const isOptional = !isEmpty || ifEmpty !== 'refused'
       return reject(
-        `is ${state}, because the variable ${missing} is empty or not set`,
-        `a non-empty value in ${missing}${isOptional ? `; or \${${missing}:} ${hint}` : ''}`,
+        `is ${state}, because the variable ${missingVariable} is empty or not set`,
+        'a non-empty value in ' +
+          `${missingVariable}${isOptional ? `; or \${${missingVariable}:} ${hint}` : ''}`,
       )
     }
     return text !== '' || node.text === '' ? [{ text, origin }] : []
@@ -259,7 +264,7 @@ export class ValueReader {
       : field.parse(text, getDisplayName(settingPath))
     const refused = 'refused' in parsed ? parsed.refused : this.validateFile(field, parsed.value)
     if (refused === undefined && 'value' in parsed) {
-      const warning = field.advise?.(text)
+      const warning = field.getWarning?.(text)
       const name = getDisplayName(settingPath)
       if (warning !== undefined)
         this.diagnostics.warn(settingPath.path, `${name} ${warning}`, origin)
@@ -281,8 +286,11 @@ export class ValueReader {
 /** Describes list syntax in error messages. */
 export const LIST_SYNTAX = 'a YAML list, with each item starting with "- "'
 
-const EMPTY = ['empty', 'to run without this setting'] as const
-const INCOMPLETE = ['incomplete', 'if the variable may be empty; write $$ for a literal $'] as const
+const EMPTY_WORDING = ['empty', 'to run without this setting'] as const
+const INCOMPLETE_WORDING = [
+  'incomplete',
+  'if the variable may be empty; write $$ for a literal $',
+] as const
 
 const VARIABLE_SYNTAX =
   '${VARIABLE}, ${VARIABLE:-default} or ${VARIABLE:?message}; write $$ for a literal $'
@@ -301,10 +309,10 @@ function requiresAllVariables({ secret, type, options }: Field<unknown>, rest: s
  * Returns the list's item field with the list's `ifEmpty` policy applied, so that items cannot be
  * dropped by accident.
  */
-function getItemField({ of, options }: List<unknown>): Field<unknown> {
+function getItemField({ of: itemField, options }: List<unknown>): Field<unknown> {
   const { ifEmpty = 'harmless' } = options
-  if (ifEmpty === 'harmless' || of.options.ifEmpty === 'refused') return of
-  return { ...of, options: { ...of.options, ifEmpty } }
+  if (ifEmpty === 'harmless' || itemField.options.ifEmpty === 'refused') return itemField
+  return { ...itemField, options: { ...itemField.options, ifEmpty } }
 }
 
 /** The `allowed` hints for a secret with an unexpanded variable, in a file and in a flag. */
@@ -322,9 +330,9 @@ function findUnexpandedSecret(field: Field<unknown>, text: string): string | und
  * Splits a comma-separated list. Empty items are dropped. If the field forbids empty items, they
  * are kept so that `parse` rejects them.
  */
-function splitList({ of }: List<unknown>, raw: RawValue): RawValue[] {
+function splitList({ of: itemField }: List<unknown>, raw: RawValue): RawValue[] {
   const parts = raw.text.split(',').map((part) => part.trim())
-  const keepsEmpty = of.options.ifEmpty === 'refused' && parts.some((part) => part !== '')
+  const keepsEmpty = itemField.options.ifEmpty === 'refused' && parts.some((part) => part !== '')
   const { origin, unexpandedHint } = raw
   return parts
     .filter((text) => keepsEmpty || text !== '')

@@ -32,12 +32,12 @@ export class VariableDefaults {
       if (setting.node !== 'field' || setting.options.variable === undefined) continue
       const { variable } = setting.options
       const text = this.env[variable]
-      const isHarmless = (setting.options.ifEmpty ?? 'harmless') === 'harmless'
-      if (text === undefined || (text === '' && isHarmless)) continue
+      const allowsEmpty = (setting.options.ifEmpty ?? 'harmless') === 'harmless'
+      if (text === undefined || (text === '' && allowsEmpty)) continue
       const settingPath = origins.getSettingPath(child)
       const isExplicit = origins.getFlag(child) !== undefined || settingPath.node?.kind === 'text'
       if (!isExplicit && values[key] === setting.initial) {
-        if (isHarmless || text.trim() !== '') {
+        if (allowsEmpty || text.trim() !== '') {
           values[key] = this.read(setting, settingPath, { variable, text })
         } else {
           const message = `${variable} is empty; provide a value, or unset it`
@@ -62,7 +62,7 @@ export class VariableDefaults {
     if (sentTo !== undefined && this.overriddenUrls.has(sentTo)) {
       const message =
         `${variable} is not sent, because it belongs to the URL in ${sentTo} and a flag or ` +
-          `the configuration file sets a different URL; unset ${sentTo} to send it anyway`
+        `the configuration file sets a different URL; unset ${sentTo} to send it anyway`
       this.diagnostics.warn(settingPath.path, message, origin)
       return field.initial
     }

@@ -114,12 +114,12 @@ export class YamlTree {
     if (node === null) return { kind: 'null', blank: 'nothing', ...range }
     if (isAlias(node)) return this.resolveAlias(node, range)
     this.checkTag(node, range)
-    const anchored: AnchorEntry = { count: 0 }
-    if (node.anchor !== undefined) this.anchors.set(node.anchor, anchored)
+    const anchorEntry: AnchorEntry = { count: 0 }
+    if (node.anchor !== undefined) this.anchors.set(node.anchor, anchorEntry)
     const countBefore = this.valueCount++
-    anchored.built = this.buildContent(node, range)
-    anchored.count = this.valueCount - countBefore
-    return anchored.built
+    anchorEntry.built = this.buildContent(node, range)
+    anchorEntry.count = this.valueCount - countBefore
+    return anchorEntry.built
   }
 
   private buildContent(node: Node, range: Range): YamlNode {
@@ -131,14 +131,14 @@ export class YamlTree {
 
   private buildEntries(pairs: readonly Pair[]): YamlEntry[] {
     const explicitEntries: YamlEntry[] = []
-    const merged: YamlEntry[] = []
+    const inheritedEntries: YamlEntry[] = []
     const names = new Set<string>()
     for (const pair of pairs) {
       const key = getRange(pair.key as Node | null)
       if (isScalar(pair.key) && pair.key.anchor !== undefined) this.build(pair.key)
       const value = this.build(pair.value as Node | null)
       const name = isScalar(pair.key) ? (pair.key.source ?? '') : ''
-      if (name === '<<') merged.push(...this.mergedEntries(value, key))
+      if (name === '<<') inheritedEntries.push(...this.mergedEntries(value, key))
       else if (name === '')
         this.problems.push({ text: 'a key must be a non-empty string', range: key })
       else if (names.has(name)) {
@@ -148,7 +148,10 @@ export class YamlTree {
         explicitEntries.push({ name, key, value })
       }
     }
-    return [...explicitEntries, ...merged.filter(({ name }) => !names.has(name) && names.add(name))]
+    return [
+      ...explicitEntries,
+      ...inheritedEntries.filter(({ name }) => !names.has(name) && names.add(name)),
+    ]
   }
 
   /** Returns the entries merged in by `<<: *defaults`. The section's own keys take precedence. */
@@ -160,13 +163,13 @@ export class YamlTree {
   }
 
   private resolveAlias({ source: name }: Alias, range: Range): YamlNode {
-    const anchored = this.anchors.get(name)
-    if (anchored?.built === undefined) {
+    const anchorEntry = this.anchors.get(name)
+    if (anchorEntry?.built === undefined) {
       this.complete = false
       const text =
-        anchored === undefined ? describeMissingAnchor(name) : `alias *${name} contains itself`
+        anchorEntry === undefined ? describeMissingAnchor(name) : `alias *${name} contains itself`
       this.problems.push({ text, range, quotesSource: true, isAboutValue: name.startsWith('.') })
-    } else if (this.withinLimit(anchored.count)) return anchored.built
+    } else if (this.withinLimit(anchorEntry.count)) return anchorEntry.built
     return { kind: 'null', ...range }
   }
 
@@ -208,10 +211,10 @@ function describeMissingAnchor(name: string): string {
  */
 function buildScalar(node: Scalar, range: Range): YamlNode {
   const { value, source = '', type } = node
-  const blank = source === '' ? getBlankReason(node) : undefined
-  if (value === null) return { kind: 'null', blank, ...range }
+  const blankReason = source === '' ? getBlankReason(node) : undefined
+  if (value === null) return { kind: 'null', blank: blankReason, ...range }
   const text = typeof value === 'string' ? value : source
-  return { kind: 'text', text, isPlain: type === 'PLAIN', blank, ...range }
+  return { kind: 'text', text, isPlain: type === 'PLAIN', blank: blankReason, ...range }
 }
 
 function getBlankReason({ type, anchor, comment }: Scalar): BlankReason | undefined {

@@ -9,14 +9,14 @@ export function findChangedSettings(
   before: unknown,
   after: unknown,
 ): SettingValue[] {
-  const old = [...walkSettingValues(root, before)]
-  const current = [...walkSettingValues(root, after)]
-  return current.filter((entry, index) => {
+  const oldValues = [...walkSettingValues(root, before)]
+  const newValues = [...walkSettingValues(root, after)]
+  return newValues.filter((entry, index) => {
     // Ignore a changed value that comes from a file that the program watches itself. The next entry
     // is the value's `_file` setting, and a change to that path is reported separately.
-    const isInFile = old[index + 1]?.value !== '' && current[index + 1]?.value !== ''
+    const isInFile = oldValues[index + 1]?.value !== '' && newValues[index + 1]?.value !== ''
     if (entry.setting.options.followsFile === true && isInFile) return false
-    return !isSame(entry, old[index]?.value, entry.value)
+    return !isSame(entry, oldValues[index]?.value, entry.value)
   })
 }
 
@@ -26,12 +26,12 @@ export function findChangedSettings(
  */
 export function getEffectiveSettings<Root extends Section>(
   root: Root,
-  start: ConfigOf<Root>,
-  last: ConfigOf<Root>,
+  startupConfig: ConfigOf<Root>,
+  latestConfig: ConfigOf<Root>,
   hasWorkers: boolean,
 ): ConfigOf<Root> {
   const isApplied = (reload: ReloadMode): boolean => isReloadable(reload, hasWorkers)
-  return mergeConfigs(root, [start, last], isApplied) as ConfigOf<Root>
+  return mergeConfigs(root, [startupConfig, latestConfig], isApplied) as ConfigOf<Root>
 }
 
 /**
@@ -59,12 +59,12 @@ type Values = Readonly<Record<string, unknown>>
 function isSame({ setting }: SettingValue, before: unknown, after: unknown): boolean {
   if (setting.node === 'field')
     return toComparable(before, setting) === toComparable(after, setting)
-  const [old, current] = [before as readonly unknown[], after as readonly unknown[]]
-  if (old.length !== current.length) return false
-  return current.every((value, index) => {
+  const [oldItems, newItems] = [before as readonly unknown[], after as readonly unknown[]]
+  if (oldItems.length !== newItems.length) return false
+  return newItems.every((value, index) => {
     if (setting.node === 'items')
-      return findChangedSettings(setting.of, old[index], value).length === 0
-    return toComparable(old[index], setting.of) === toComparable(value, setting.of)
+      return findChangedSettings(setting.of, oldItems[index], value).length === 0
+    return toComparable(oldItems[index], setting.of) === toComparable(value, setting.of)
   })
 }
 

@@ -5,7 +5,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { RecordingLogger } from '../../../test/support/recording-logger.ts'
 import { getEffectiveSettings } from './changed-settings.ts'
 import { ConfigReload, type ReloadOutcome } from './config-reload.ts'
-import { orFile } from '../schema/file-fields.ts'
+import { withFileVariant } from '../schema/file-fields.ts'
 import { loadCommand } from '../read/load-config.ts'
 import { duration, integer } from '../schema/number-fields.ts'
 import { type ConfigOf, items, section } from '../schema/section.ts'
@@ -21,7 +21,7 @@ const root = section({
     headMax: integer({ help, default: 8, reload: 'workers' }),
   }),
   listeners: items(section({ id: text({ help }) }), { help, reload: true }),
-  ...orFile('token', secret({ help, reload: true })),
+  ...withFileVariant('token', secret({ help, reload: true })),
 })
 
 type Config = ConfigOf<typeof root>

@@ -16,7 +16,7 @@ export interface Reloadable<Config> {
    */
   reload(config: Config, valueSources: ValueSources): void | Promise<void>
   /** Called instead of `reload` if the new configuration is invalid. */
-  refused?(problems: readonly ConfigDiagnostic[]): void
+  onRejected?(problems: readonly ConfigDiagnostic[]): void
 }
 
 /** The subset of Logger that reloading needs. */
@@ -66,10 +66,10 @@ export class ConfigReload<Root extends Section> {
   private readonly logger: ReloadLog
   private readonly report: (outcome: ReloadOutcome) => void
   private readonly hasWorkers: boolean
-  private readonly watch: FileWatch
+  private readonly fileWatch: FileWatch
   /** The startup configuration. Settings that are not reloadable keep these values. */
-  private readonly initial: ConfigOf<Root>
-  private current: ConfigOf<Root>
+  private readonly initialConfig: ConfigOf<Root>
+  private currentConfig: ConfigOf<Root>
   /** Runs reloads one at a time. */
   private readonly reloadQueue = new SerialQueue()
   /** Whether the most recent reload succeeded. */
@@ -87,10 +87,10 @@ export class ConfigReload<Root extends Section> {
     this.logger = logger
     this.report = report
     this.hasWorkers = hasWorkers
-    this.initial = source.config
-    this.current = source.config
-    this.watch = new FileWatch((files) => void this.reload({ files }))
-    this.watch.watch(source.files)
+    this.initialConfig = source.config
+    this.currentConfig = source.config
+    this.fileWatch = new FileWatch((files) => void this.reload({ files }))
+    this.fileWatch.watch(source.files)
   }
 
   /** Reloads the configuration. `cause` is added to the log fields. Never rejects. */
@@ -99,17 +99,17 @@ export class ConfigReload<Root extends Section> {
   }
 
   close(): void {
-    this.watch.close()
+    this.fileWatch.close()
   }
 
   private async tryReload(cause: Readonly<Record<string, unknown>>): Promise<void> {
     try {
       const { config, files, valueSources } = this.source.load()
-      this.watch.watch(files)
-      const changedSinceLast = findChangedSettings(this.source.root, this.current, config)
-      const changedSinceStart = findChangedSettings(this.source.root, this.initial, config)
+      this.fileWatch.watch(files)
+      const changedSinceLast = findChangedSettings(this.source.root, this.currentConfig, config)
+      const changedSinceStart = findChangedSettings(this.source.root, this.initialConfig, config)
       await this.target.reload(config, valueSources)
-      this.current = config
+      this.currentConfig = config
       this.isLastSuccessful = true
       this.lastSuccessMs = Date.now()
       const settings = toSettingNames(changedSinceLast.filter(({ reload }) => reload === true))
@@ -146,12 +146,12 @@ export class ConfigReload<Root extends Section> {
       reason,
     })
     this.report({ reason })
-    if (isConfigError) this.target.refused?.(error.problems)
+    if (isConfigError) this.target.onRejected?.(error.problems)
   }
 }
 
-function toSettingNames(changed: readonly SettingValue[]): string[] {
-  return changed.map(({ path }) => path.join('.'))
+function toSettingNames(changedSettings: readonly SettingValue[]): string[] {
+  return changedSettings.map(({ path }) => path.join('.'))
 }
 
 /** Converts a diagnostic to log fields. */

@@ -83,10 +83,10 @@ export class FileWatch {
     this.debounceTimer = undefined
     this.watchDirectories()
     const changedPaths: string[] = []
-    for (const [path, before] of this.fingerprints) {
-      const current = getFingerprint(path)
-      if (current === before) continue
-      this.fingerprints.set(path, current)
+    for (const [path, oldFingerprint] of this.fingerprints) {
+      const newFingerprint = getFingerprint(path)
+      if (newFingerprint === oldFingerprint) continue
+      this.fingerprints.set(path, newFingerprint)
       changedPaths.push(path)
     }
     if (changedPaths.length > 0) this.onChange(changedPaths)

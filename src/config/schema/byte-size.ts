@@ -18,7 +18,7 @@ const BINARY_UNITS = [
   ['KiB', UNIT_BYTES.kib],
 ] as const
 
-const SIZE = /^(\d[\d_]{0,30})(?:\.(\d{1,30}))?\s*([kmg]?i?b)?$/i
+const SIZE_PATTERN = /^(\d[\d_]{0,30})(?:\.(\d{1,30}))?\s*([kmg]?i?b)?$/i
 
 /**
  * Parses a size such as `262144`, `256KiB` or `1.5 MB` into bytes. Returns undefined if it is
@@ -26,7 +26,7 @@ const SIZE = /^(\d[\d_]{0,30})(?:\.(\d{1,30}))?\s*([kmg]?i?b)?$/i
  * rounded down to whole bytes.
  */
 export function parseByteSize(text: string): number | undefined {
-  const [, whole, fraction = '', unit = 'b'] = SIZE.exec(text) ?? []
+  const [, whole, fraction = '', unit = 'b'] = SIZE_PATTERN.exec(text) ?? []
   const unitBytes = (UNIT_BYTES as Partial<Record<string, number>>)[unit.toLowerCase()]
   if (whole === undefined || unitBytes === undefined) return undefined
   // Use BigInt, because 4.1 × 10⁹ is not a whole number in floating point.

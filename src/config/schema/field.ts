@@ -110,7 +110,7 @@ export interface FieldKind<Value> {
   /** Masks the secret parts of an unparsed, possibly invalid value. */
   readonly mask?: (text: string) => string
   /** Returns a warning about a valid value, as a phrase to append to the setting's name. */
-  advise?(text: string): string | undefined
+  getWarning?(text: string): string | undefined
 }
 
 /**

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, expect, test } from 'vitest'
-import { orFile, path } from './file-fields.ts'
+import { withFileVariant, path } from './file-fields.ts'
 import { formatDiagnostics } from '../diagnostics/format-diagnostics.ts'
 import { loadCommand, loadConfig } from '../read/load-config.ts'
 import { ConfigError } from '../diagnostics/diagnostic.ts'
@@ -13,8 +13,11 @@ import { secret, text } from './text-fields.ts'
 const help = 'Explained elsewhere.'
 
 const auth = section({
-  ...orFile('hmacSecretKey', secret({ help, followsFile: true })),
-  ...orFile('name', text({ help, check: (name) => (name === 'no' ? 'not this one' : undefined) })),
+  ...withFileVariant('hmacSecretKey', secret({ help, followsFile: true })),
+  ...withFileVariant(
+    'name',
+    text({ help, check: (name) => (name === 'no' ? 'not this one' : undefined) }),
+  ),
 })
 const root = section({
   auth,

@@ -33,7 +33,7 @@ const pathKind: FieldKind<string> = {
   format: (value) => value,
 }
 
-/** A setting and its `_file` variant, as defined by `orFile`: `<key>` and `<key>File`. */
+/** A setting and its `_file` variant, as defined by `withFileVariant`: `<key>` and `<key>File`. */
 type WithFile<Key extends string, Value> = Readonly<Record<Key, Field<Value>>> &
   Readonly<Record<`${Key}File`, Field<string>>>
 
@@ -41,7 +41,7 @@ type WithFile<Key extends string, Value> = Readonly<Record<Key, Field<Value>>> &
  * Defines a setting whose value can also come from a separate file, as is usual for keys and tokens
  * in Kubernetes:
  *
- *     section({ ...orFile('token', secret({ help: 'Token to authenticate with.' })), … })
+ *     section({ ...withFileVariant('token', secret({ help: 'Token to authenticate with.' })), … })
  *
  *     token: abc                    config.token holds the value either way; trailing line
  *     token_file: /run/token        breaks in the file are removed
@@ -51,17 +51,22 @@ type WithFile<Key extends string, Value> = Readonly<Record<Key, Field<Value>>> &
  * reload. With `followsFile`, a secret's `reveal()` reads the file on every call, so each new
  * connection uses the current token.
  */
-export function orFile<const Key extends string, Value>(
+export function withFileVariant<const Key extends string, Value>(
   key: Key,
   field: Field<Value>,
 ): WithFile<Key, Value> {
   const displayName = toDisplayName(yamlName(key))
-  const { reload = false, basic = false, ifEmpty = 'harmless', mayBeErased = false } = field.options
+  const {
+    reload = false,
+    basic = false,
+    ifEmpty = 'harmless',
+    mayBeErased: isOneTimeSecret = false,
+  } = field.options
   const options = {
     reload,
     basic,
     ifEmpty,
-    mayBeErased,
+    mayBeErased: isOneTimeSecret,
     help: `File containing the ${displayName}. An alternative to setting it inline.`,
   }
   const pair: Record<string, Field<Value> | Field<string>> = {

@@ -39,11 +39,11 @@ export function integer(options: NumberOptions): Field<number> {
     type: 'integer',
     allowed: `a whole number${describeRange(options)}`,
     empty: 0,
-    json: { type: 'integer', ...limits(options) },
+    json: { type: 'integer', ...rangeKeywords(options) },
     parse(text, name) {
       const value = /^[+-]?\d[\d_]*$/.test(text) ? Number(text.replaceAll('_', '')) : Number.NaN
       if (!Number.isSafeInteger(value)) return { refused: `${name} is not a whole number` }
-      return checkRange(value, name, { min, max, show: String })
+      return checkRange(value, name, { min, max, formatLimit: String })
     },
     format: (value) => value,
   }
@@ -53,16 +53,16 @@ export function integer(options: NumberOptions): Field<number> {
 /** Defines a floating-point setting. */
 export function number(options: NumberOptions): Field<number> {
   const { min = -Number.MAX_VALUE, max = Number.MAX_VALUE } = options
-  const decimal = /^[+-]?(\d[\d_]*(\.\d*)?|\.\d+)(e[+-]?\d+)?$/i
+  const decimalPattern = /^[+-]?(\d[\d_]*(\.\d*)?|\.\d+)(e[+-]?\d+)?$/i
   const kind: FieldKind<number> = {
     type: 'number',
     allowed: `a number${describeRange(options)}`,
     empty: 0,
-    json: { type: 'number', ...limits(options) },
+    json: { type: 'number', ...rangeKeywords(options) },
     parse(text, name) {
-      const value = decimal.test(text) ? Number(text.replaceAll('_', '')) : Number.NaN
+      const value = decimalPattern.test(text) ? Number(text.replaceAll('_', '')) : Number.NaN
       if (!Number.isFinite(value)) return { refused: `${name} is not a number` }
-      return checkRange(value, name, { min, max, show: String })
+      return checkRange(value, name, { min, max, formatLimit: String })
     },
     format: (value) => value,
   }
@@ -90,7 +90,7 @@ export function duration(options: DurationOptions): Field<number> {
       const value = parseDuration(text)
       if (value === undefined) return { refused: `${name} is not a duration` }
       const rounded = Math.round(value * NS_PER_MS) / NS_PER_MS
-      return checkRange(rounded, name, { min, max, show: formatDuration })
+      return checkRange(rounded, name, { min, max, formatLimit: formatDuration })
     },
     format: formatDuration,
   }
@@ -100,17 +100,17 @@ export function duration(options: DurationOptions): Field<number> {
 /** Defines a byte size setting, such as 262144, 256KiB or 1MB. */
 export function bytes(options: BytesOptions): Field<number> {
   const { min = 0, max = Number.MAX_SAFE_INTEGER } = options
-  const show = (value: number) => String(formatByteSize(value))
+  const formatLimit = (value: number) => String(formatByteSize(value))
   const kind: FieldKind<number> = {
     type: 'bytes',
-    allowed: `a size in bytes${describeRange(options, show)}, such as 262144, 256KiB or 1MB`,
+    allowed: `a size in bytes${describeRange(options, formatLimit)}, such as 262144, 256KiB or 1MB`,
     empty: 0,
     json: { type: ['integer', 'string'], minimum: min, pattern: '^[0-9_.]+ ?([kKmMgG]?i?[bB])?$' },
     parse(text, name) {
       if (/^-\d/.test(text)) return { refused: `${name} cannot be negative` }
       const value = parseByteSize(text)
       if (value === undefined) return { refused: `${name} is not a size in bytes` }
-      return checkRange(value, name, { min, max, show })
+      return checkRange(value, name, { min, max, formatLimit })
     },
     format: formatByteSize,
   }
@@ -174,13 +174,17 @@ export function impliedNumber({
 interface Range {
   readonly min: number
   readonly max: number
-  readonly show: (value: number) => string
+  readonly formatLimit: (value: number) => string
 }
 
-function checkRange(value: number, name: string, { min, max, show }: Range): ParseResult<number> {
+function checkRange(
+  value: number,
+  name: string,
+  { min, max, formatLimit }: Range,
+): ParseResult<number> {
   if (value < 0 && min === 0) return { refused: `${name} cannot be negative` }
-  if (value < min) return { refused: `${name} cannot be less than ${show(min)}` }
-  if (value > max) return { refused: `${name} cannot exceed ${show(max)}` }
+  if (value < min) return { refused: `${name} cannot be less than ${formatLimit(min)}` }
+  if (value > max) return { refused: `${name} cannot exceed ${formatLimit(max)}` }
   return { value }
 }
 
@@ -189,14 +193,15 @@ function checkRange(value: number, name: string, { min, max, show }: Range): Par
  */
 function describeRange<Limit extends string | number>(
   { min, max }: { readonly min?: Limit; readonly max?: Limit },
-  show: (limit: Limit) => string = String,
+  formatLimit: (limit: Limit) => string = String,
 ): string {
-  if (min !== undefined && max !== undefined) return ` from ${show(min)} to ${show(max)}`
-  if (min !== undefined) return ` of at least ${show(min)}`
-  return max === undefined ? '' : ` of at most ${show(max)}`
+  if (min !== undefined && max !== undefined)
+    return ` from ${formatLimit(min)} to ${formatLimit(max)}`
+  if (min !== undefined) return ` of at least ${formatLimit(min)}`
+  return max === undefined ? '' : ` of at most ${formatLimit(max)}`
 }
 
-function limits({ min, max }: NumberOptions): JsonSchema {
+function rangeKeywords({ min, max }: NumberOptions): JsonSchema {
   return {
     ...(min === undefined ? {} : { minimum: min }),
     ...(max === undefined ? {} : { maximum: max }),

@@ -25,19 +25,19 @@ export type FileText = { readonly text: string } | FileError
  * Reads a configuration file, key file or pipe, up to a size limit. The default limit is over a
  * thousand times the size of a large configuration.
  */
-export function readBytes(path: string, mibMax = 1): { readonly bytes: Buffer } | FileError {
+export function readBytes(path: string, maxMib = 1): { readonly bytes: Buffer } | FileError {
   let fd: number | undefined
   try {
     fd = openSync(path, 'r')
     const chunk = Buffer.alloc(CHUNK_BYTES)
     const chunks: Buffer[] = []
-    for (let total = 0; total <= mibMax * MIB;) {
+    for (let totalBytes = 0; totalBytes <= maxMib * MIB;) {
       const count = readSync(fd, chunk)
       if (count === 0) return { bytes: Buffer.concat(chunks) }
       chunks.push(Buffer.from(chunk.subarray(0, count)))
-      total += count
+      totalBytes += count
     }
-    return { refused: `is larger than ${mibMax} MiB` }
+    return { refused: `is larger than ${maxMib} MiB` }
   } catch (error) {
     const code = errorCode(error)
     return { refused: `cannot be read: ${REASONS[code ?? ''] ?? describeError(error)}`, code }

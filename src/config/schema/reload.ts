@@ -9,10 +9,10 @@ export type ReloadMode = boolean | 'workers'
 
 /** Combines a section's reload mode with a setting's. The one that takes effect sooner wins. */
 export function combineReloadModes(
-  inherited: ReloadMode,
-  declared: ReloadMode = false,
+  inheritedMode: ReloadMode,
+  declaredMode: ReloadMode = false,
 ): ReloadMode {
-  return inherited === true || declared === true || inherited || declared
+  return inheritedMode === true || declaredMode === true || inheritedMode || declaredMode
 }
 
 /** Whether a changed value takes effect without restarting the program. */

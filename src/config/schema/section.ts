@@ -94,7 +94,7 @@ export interface SectionOptions<Fields extends Shape = Shape> {
   /** For `config check`: validates the files that a valid section refers to, as startup would. */
   checkFiles?(config: ConfigOf<Section<Fields>>): Iterable<Diagnostic>
   /** Returns warnings for a valid section, such as settings that have no effect. */
-  advise?(config: ConfigOf<Section<Fields>>): Iterable<Diagnostic>
+  getWarning?(config: ConfigOf<Section<Fields>>): Iterable<Diagnostic>
 }
 
 export function section<const Fields extends Shape>(
@@ -109,11 +109,18 @@ export function list(options: ListOptions<string>): List<string>
 export function list<Value>(options: ListOptions<Value> & { of: Field<Value> }): List<Value>
 export function list(options: ListOptions<unknown>): List<unknown> {
   const {
-    of = text({ ifEmpty: 'harmless', help: options.help }),
-    default: initial = [],
+    of: itemField = text({ ifEmpty: 'harmless', help: options.help }),
+    default: defaultItems = [],
     isPairs = false,
   } = options
-  return { node: 'list', of, options, initial, isPairs, hasLists: options.hasLists === true }
+  return {
+    node: 'list',
+    of: itemField,
+    options,
+    initial: defaultItems,
+    isPairs,
+    hasLists: options.hasLists === true,
+  }
 }
 
 type ListOptions<Value> = FieldOptions<readonly Value[]> &
@@ -129,10 +136,10 @@ type ListOptions<Value> = FieldOptions<readonly Value[]> &
   }
 
 export function items<Fields extends Shape>(
-  of: Section<Fields>,
+  itemSection: Section<Fields>,
   options: ItemsOptions<readonly ConfigOf<Section<Fields>>[]> & EmptyPolicy,
 ): Items<Fields> {
-  return { node: 'items', of, options }
+  return { node: 'items', of: itemSection, options }
 }
 
 /** A setting in a section, with its key in code and its YAML name. */
@@ -170,15 +177,15 @@ export function* walkLeaves(
   { path = [], yamlOnly = false, reload = false }: InheritedOptions = {},
 ): Generator<LeafSetting> {
   for (const { name, setting } of getChildren(root)) {
-    const inherited = {
+    const inheritedOptions = {
       path: [...path, name],
       yamlOnly: yamlOnly || setting.options.yamlOnly === true || setting.node === 'items',
       reload: combineReloadModes(reload, setting.options.reload),
     }
-    if (setting.node === 'section') yield* walkLeaves(setting, inherited)
+    if (setting.node === 'section') yield* walkLeaves(setting, inheritedOptions)
     else {
-      const flag = inherited.yamlOnly ? undefined : flagName(inherited.path)
-      yield { path: inherited.path, flag, setting, reload: inherited.reload }
+      const flag = inheritedOptions.yamlOnly ? undefined : flagName(inheritedOptions.path)
+      yield { path: inheritedOptions.path, flag, setting, reload: inheritedOptions.reload }
     }
   }
 }

@@ -26,18 +26,18 @@ export function* walkSettingValues(
 ): Generator<SettingValue> {
   const values = config as Readonly<Record<string, unknown>>
   for (const { key, name, setting } of getChildren(root)) {
-    const inherited = {
+    const inheritedOptions = {
       path: [...path, name],
       reload: combineReloadModes(reload, setting.options.reload),
     }
-    if (setting.node === 'section') yield* walkSettingValues(setting, values[key], inherited)
-    else yield { ...inherited, setting, value: values[key] }
+    if (setting.node === 'section') yield* walkSettingValues(setting, values[key], inheritedOptions)
+    else yield { ...inheritedOptions, setting, value: values[key] }
   }
 }
 
 /**
- * Returns the paths of all files that settings refer to (`path`, `orFile`), including in list
- * items.
+ * Returns the paths of all files that settings refer to (`path`, `withFileVariant`), including in
+ * list items.
  */
 export function getReferencedFiles(root: Section, config: unknown): string[] {
   return [...walkSettingValues(root, config)].flatMap(({ setting, value }) => {

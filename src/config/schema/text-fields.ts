@@ -50,7 +50,7 @@ export function secret(options: FieldOptions<SecretText> & EmptyPolicy): Field<S
  */
 export function sharedSecret(options: FieldOptions<SecretText>): Field<SecretText> {
   return defineField(
-    { ...secretKind, advise: findSecretWarning },
+    { ...secretKind, getWarning: findSecretWarning },
     { ifEmpty: 'deliberate', ...options },
   )
 }

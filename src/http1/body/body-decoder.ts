@@ -63,7 +63,7 @@ export class BodyDecoder {
   private lineReader: LineReader | undefined
   private state: State
   /** Bytes of the body, or of the current chunk, that have not arrived yet. */
-  private remaining: number
+  private remainingBytes: number
   /** The number of chunks decoded so far in the current `push`. */
   private chunkCount = 0
   private trailerText = ''
@@ -74,7 +74,7 @@ export class BodyDecoder {
     this.trailerBytesMax = options.trailerBytesMax
     this.allowsPaddedSizes = options.allowsPaddedSizes === true
     this.decodeLatin1 = options.decodeLatin1
-    this.remaining = framing.kind === 'length' ? framing.bytes : 0
+    this.remainingBytes = framing.kind === 'length' ? framing.bytes : 0
     this.hasTrailers = framing.kind === 'length' && framing.hasTrailers === true
     this.state = initialState(framing)
   }
@@ -92,12 +92,12 @@ export class BodyDecoder {
   /** Decodes a chunk. Returns how many of its bytes belong to the body. */
   push(chunk: Uint8Array): number {
     if (this.state === 'empty') this.complete(NO_TRAILERS)
-    let at = 0
+    let offset = 0
     this.chunkCount = 0
-    while (at < chunk.length && this.state !== 'done' && this.bodyViolation === undefined) {
-      at = this.step(chunk, at)
+    while (offset < chunk.length && this.state !== 'done' && this.bodyViolation === undefined) {
+      offset = this.step(chunk, offset)
     }
-    return at
+    return offset
   }
 
   /** Signals EOF. This completes a close-delimited body; any other unfinished body is truncated. */
@@ -110,50 +110,50 @@ export class BodyDecoder {
    * Decodes the next piece of the body (data or a framing line) at index `at`. Returns the index
    * after it.
    */
-  private step(chunk: Uint8Array, at: number): number {
+  private step(chunk: Uint8Array, offset: number): number {
     switch (this.state) {
       case 'bytes':
       case 'chunk-data':
-        return this.readData(chunk, at)
+        return this.readData(chunk, offset)
       case 'until-close':
-        this.sink.data(at === 0 ? chunk : chunk.subarray(at))
+        this.sink.data(offset === 0 ? chunk : chunk.subarray(offset))
         return chunk.length
       case 'chunk-size':
-        return this.readChunks(chunk, at)
+        return this.readChunks(chunk, offset)
       case 'chunk-end':
-        return this.readLine(chunk, at, 0)
+        return this.readLine(chunk, offset, 0)
       case 'trailers':
-        return this.readLine(chunk, at, this.remainingTrailerBytes())
+        return this.readLine(chunk, offset, this.remainingTrailerBytes())
       case 'empty':
       case 'done':
-        return at
+        return offset
       default:
         return unreachable(this.state)
     }
   }
 
-  private readData(chunk: Uint8Array, at: number): number {
-    const end = Math.min(chunk.length, at + this.remaining)
-    this.remaining -= end - at
-    this.sink.data(at === 0 && end === chunk.length ? chunk : chunk.subarray(at, end))
-    if (this.remaining > 0) return end
+  private readData(chunk: Uint8Array, offset: number): number {
+    const end = Math.min(chunk.length, offset + this.remainingBytes)
+    this.remainingBytes -= end - offset
+    this.sink.data(offset === 0 && end === chunk.length ? chunk : chunk.subarray(offset, end))
+    if (this.remainingBytes > 0) return end
     if (this.state !== 'bytes') this.state = 'chunk-end'
     else if (this.hasTrailers) this.state = 'trailers'
     else this.complete(NO_TRAILERS)
     return end
   }
 
-  private readChunks(chunk: Uint8Array, at: number): number {
-    const coalesced =
-      ++this.chunkCount > UNCOALESCED_CHUNKS_MAX ? coalesceSmallChunks(chunk, at) : undefined
-    if (coalesced === undefined) return this.readLine(chunk, at, CHUNK_LINE_BYTES_MAX)
-    this.sink.data(coalesced.data)
-    return coalesced.end
+  private readChunks(chunk: Uint8Array, offset: number): number {
+    const coalescedChunks =
+      ++this.chunkCount > UNCOALESCED_CHUNKS_MAX ? coalesceSmallChunks(chunk, offset) : undefined
+    if (coalescedChunks === undefined) return this.readLine(chunk, offset, CHUNK_LINE_BYTES_MAX)
+    this.sink.data(coalescedChunks.data)
+    return coalescedChunks.end
   }
 
-  private readLine(chunk: Uint8Array, at: number, bytesMax: number): number {
+  private readLine(chunk: Uint8Array, offset: number, bytesMax: number): number {
     this.lineReader ??= new LineReader(this.decodeLatin1)
-    const progress = this.lineReader.read(chunk, at, bytesMax)
+    const progress = this.lineReader.read(chunk, offset, bytesMax)
     switch (progress.kind) {
       case 'more':
         return chunk.length
@@ -162,10 +162,10 @@ export class BodyDecoder {
         return progress.end
       case 'too-long':
         this.bodyViolation = new HttpViolation(this.tooLongCode())
-        return at
+        return offset
       case 'bare-line-feed':
         this.bodyViolation = new HttpViolation('bare-line-feed')
-        return at
+        return offset
       default:
         return unreachable(progress)
     }
@@ -187,7 +187,7 @@ export class BodyDecoder {
       this.bodyViolation = size
       return
     }
-    this.remaining = size
+    this.remainingBytes = size
     this.state = size === 0 ? 'trailers' : 'chunk-data'
   }
 

@@ -11,7 +11,7 @@ export type BodyFraming =
   /** Responses only: the body ends with the connection, so truncation cannot be detected. */
   | { readonly kind: 'until-close' }
 
-const NONE: BodyFraming = { kind: 'none' }
+const NO_BODY: BodyFraming = { kind: 'none' }
 const CHUNKED: BodyFraming = { kind: 'chunked' }
 const UNTIL_CLOSE: BodyFraming = { kind: 'until-close' }
 
@@ -21,7 +21,7 @@ const UNTIL_CLOSE: BodyFraming = { kind: 'until-close' }
  */
 export function requestBodyFraming(head: RequestHead): BodyFraming | HttpViolation {
   const framing = parseDeclaredFraming(head.headers, head.minorVersion)
-  if (framing === undefined) return NONE
+  if (framing === undefined) return NO_BODY
   if (framing instanceof HttpViolation) return framing
   return head.method === 'CONNECT' ? new HttpViolation('connect-body') : framing
 }
@@ -40,7 +40,7 @@ export function responseBodyFraming(
   // Transfer-Encoding is honoured even in HTTP/1.0, but the connection is then not reused (§6.1).
   const framing = parseDeclaredFraming(head.headers, 1) ?? UNTIL_CLOSE
   if (framing instanceof HttpViolation) return framing
-  return hasNoBody(head.status, requestMethod) ? NONE : framing
+  return hasNoBody(head.status, requestMethod) ? NO_BODY : framing
 }
 
 /**

@@ -7,13 +7,15 @@ import { HttpViolation } from '../head/violation.ts'
  */
 export const CHUNK_LINE_BYTES_MAX = 1_024
 
-const QUOTED = '"(?:[\\t !#-\\[\\]-~\\x80-\\xff]|\\\\[\\t -~\\x80-\\xff])*"'
+const QUOTED_STRING = '"(?:[\\t !#-\\[\\]-~\\x80-\\xff]|\\\\[\\t -~\\x80-\\xff])*"'
 
 /**
  * Matches a chunk size line (RFC 9112 §7.1.1). Optional whitespace is rejected, because parsers
  * disagree on it.
  */
-const CHUNK_LINE = new RegExp(`^([0-9A-Fa-f]{1,16})(?:;${TOKEN}(?:=(?:${TOKEN}|${QUOTED}))?)*$`)
+const CHUNK_LINE = new RegExp(
+  `^([0-9A-Fa-f]{1,16})(?:;${TOKEN}(?:=(?:${TOKEN}|${QUOTED_STRING}))?)*$`,
+)
 
 /**
  * Parses a chunk size line (RFC 9112 §7.1) and returns the size in bytes. Chunk extensions are
@@ -27,7 +29,7 @@ export function parseChunkSize(line: string): number | HttpViolation {
 
 /** Strips whitespace after the size in a chunk size line, which is invalid but unambiguous. */
 export function stripSizePadding(line: string): string {
-  const last = line.charCodeAt(line.length - 1)
-  if (last !== SP && last !== HTAB && !line.includes(';')) return line
+  const lastCharCode = line.charCodeAt(line.length - 1)
+  if (lastCharCode !== SP && lastCharCode !== HTAB && !line.includes(';')) return line
   return line.replace(/^([0-9A-Fa-f]+)[ \t]+(?=;|$)/, '$1')
 }

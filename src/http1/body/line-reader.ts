@@ -9,14 +9,14 @@ export type LineProgress =
   | { readonly kind: 'too-long' }
   | { readonly kind: 'bare-line-feed' }
 
-const MORE: LineProgress = { kind: 'more' }
+const NEEDS_MORE_DATA: LineProgress = { kind: 'more' }
 const TOO_LONG: LineProgress = { kind: 'too-long' }
 const BARE_LINE_FEED: LineProgress = { kind: 'bare-line-feed' }
 
 /** Reads the framing lines of a chunked body, returning each one as soon as its LF arrives. */
 export class LineReader {
   private readonly decodeLatin1: DecodeLatin1
-  private readonly pending = new GrowableBuffer()
+  private readonly partialLine = new GrowableBuffer()
 
   constructor(decodeLatin1: DecodeLatin1) {
     this.decodeLatin1 = decodeLatin1
@@ -27,24 +27,24 @@ export class LineReader {
    * means that the rest of the chunk was consumed.
    */
   read(chunk: Uint8Array, start: number, bytesMax: number): LineProgress {
-    const limit = start + bytesMax + 2 - this.pending.length
+    const limit = start + bytesMax + 2 - this.partialLine.length
     const lineFeed = findLineFeed(chunk, start, Math.min(chunk.length, limit))
     if (lineFeed === -1) {
       if (chunk.length >= limit) return TOO_LONG
-      this.pending.append(chunk, start, chunk.length)
-      return MORE
+      this.partialLine.append(chunk, start, chunk.length)
+      return NEEDS_MORE_DATA
     }
     const previousByte =
-      lineFeed > start ? chunk[lineFeed - 1] : this.pending.buffer[this.pending.length - 1]
+      lineFeed > start ? chunk[lineFeed - 1] : this.partialLine.buffer[this.partialLine.length - 1]
     if (previousByte !== CR) return BARE_LINE_FEED
     return { kind: 'line', text: this.decodeLine(chunk, start, lineFeed + 1), end: lineFeed + 1 }
   }
 
   private decodeLine(chunk: Uint8Array, start: number, end: number): string {
-    if (this.pending.length === 0) return this.decodeLatin1(chunk, start, end - 2)
-    this.pending.append(chunk, start, end)
-    const text = this.decodeLatin1(this.pending.buffer, 0, this.pending.length - 2)
-    this.pending.clear()
+    if (this.partialLine.length === 0) return this.decodeLatin1(chunk, start, end - 2)
+    this.partialLine.append(chunk, start, end)
+    const text = this.decodeLatin1(this.partialLine.buffer, 0, this.partialLine.length - 2)
+    this.partialLine.clear()
     return text
   }
 }
@@ -54,8 +54,8 @@ export class LineReader {
  * lines are short, so a loop is used.
  */
 function findLineFeed(bytes: Uint8Array, from: number, to: number): number {
-  for (let at = from; at < to; at += 1) {
-    if (bytes[at] === LF) return at
+  for (let offset = from; offset < to; offset += 1) {
+    if (bytes[offset] === LF) return offset
   }
   return -1
 }

@@ -1,7 +1,7 @@
 import { CR, LF } from '../../http/characters.ts'
 
 const CRLF_BYTES = 2
-const DIGITS_MAX = 2
+const SIZE_DIGITS_MAX = 2
 
 /** The concatenated data of several chunks, and the index after the last one. */
 export interface CoalescedChunks {
@@ -20,14 +20,14 @@ export function coalesceSmallChunks(bytes: Uint8Array, start: number): Coalesced
   let length = 0
   for (let size = smallChunkSizeAt(bytes, end); size > 0; size = smallChunkSizeAt(bytes, end)) {
     length += size
-    end = dataStart(bytes, end) + size + CRLF_BYTES
+    end = findDataStart(bytes, end) + size + CRLF_BYTES
   }
   if (length === 0) return undefined
   const data = new Uint8Array(length)
-  for (let at = start, to = 0; at < end; at += CRLF_BYTES) {
-    const copyEnd = to + smallChunkSizeAt(bytes, at)
-    at = dataStart(bytes, at)
-    while (to < copyEnd) data[to++] = bytes[at++] as number
+  for (let offset = start, to = 0; offset < end; offset += CRLF_BYTES) {
+    const copyEnd = to + smallChunkSizeAt(bytes, offset)
+    offset = findDataStart(bytes, offset)
+    while (to < copyEnd) data[to++] = bytes[offset++] as number
   }
   return { data, end }
 }
@@ -35,25 +35,25 @@ export function coalesceSmallChunks(bytes: Uint8Array, start: number): Coalesced
 /** Returns the size of the complete small chunk at `start`, or 0 if there is none. */
 function smallChunkSizeAt(bytes: Uint8Array, start: number): number {
   let size = 0
-  let at = start
-  for (; at < start + DIGITS_MAX && bytes[at] !== CR; at++) {
-    const digit = hexValue(bytes[at] ?? 0)
+  let offset = start
+  for (; offset < start + SIZE_DIGITS_MAX && bytes[offset] !== CR; offset++) {
+    const digit = hexValue(bytes[offset] ?? 0)
     if (digit === -1) return 0
     size = 16 * size + digit
   }
-  return isLineEnd(bytes, at) && isLineEnd(bytes, at + CRLF_BYTES + size) ? size : 0
+  return isLineEnd(bytes, offset) && isLineEnd(bytes, offset + CRLF_BYTES + size) ? size : 0
 }
 
-function dataStart(bytes: Uint8Array, start: number): number {
-  return start + (bytes[start + 1] === CR ? 1 : DIGITS_MAX) + CRLF_BYTES
+function findDataStart(bytes: Uint8Array, start: number): number {
+  return start + (bytes[start + 1] === CR ? 1 : SIZE_DIGITS_MAX) + CRLF_BYTES
 }
 
-function isLineEnd(bytes: Uint8Array, at: number): boolean {
-  return bytes[at] === CR && bytes[at + 1] === LF
+function isLineEnd(bytes: Uint8Array, offset: number): boolean {
+  return bytes[offset] === CR && bytes[offset + 1] === LF
 }
 
 function hexValue(code: number): number {
   if (code >= 0x30 && code <= 0x39) return code - 0x30
-  const lower = code | 0x20
-  return lower >= 0x61 && lower <= 0x66 ? lower - 0x61 + 10 : -1
+  const lowerCaseCode = code | 0x20
+  return lowerCaseCode >= 0x61 && lowerCaseCode <= 0x66 ? lowerCaseCode - 0x61 + 10 : -1
 }

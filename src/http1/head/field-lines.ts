@@ -1,5 +1,5 @@
 import { assert } from '../../std/assert.ts'
-import { COLON, CR, isToken, LF, SP, TEXT, TOKEN } from '../../http/characters.ts'
+import { COLON, CR, isToken, LF, SP, TEXT_CLASS, TOKEN_CLASS } from '../../http/characters.ts'
 import {
   isAllInClass,
   isWhitespace,
@@ -32,16 +32,19 @@ export function parseFieldLines(
   fieldsMax = FIELDS_MAX,
 ): RawHeaders | HttpViolation {
   const fields: RawHeaders = []
-  let at = from
-  while (at < text.length) {
+  let offset = from
+  while (offset < text.length) {
     if (fields.length === 2 * fieldsMax) return new HttpViolation('too-many-fields')
-    const nameEnd = skipClass(text, at, TOKEN)
-    if (nameEnd === at || text.charCodeAt(nameEnd) !== COLON) return nameViolation(text, at)
+    const nameEnd = skipClass(text, offset, TOKEN_CLASS)
+    if (nameEnd === offset || text.charCodeAt(nameEnd) !== COLON) return nameViolation(text, offset)
     const start = skipWhitespace(text, nameEnd + 1)
-    const lineEnd = skipClass(text, start, TEXT)
+    const lineEnd = skipClass(text, start, TEXT_CLASS)
     if (!isLineEnd(text, lineEnd)) return characterViolation(text, lineEnd)
-    fields.push(text.slice(at, nameEnd), text.slice(start, findTrimmedEnd(text, start, lineEnd)))
-    at = lineEnd + 2
+    fields.push(
+      text.slice(offset, nameEnd),
+      text.slice(start, findTrimmedEnd(text, start, lineEnd)),
+    )
+    offset = lineEnd + 2
   }
   return fields
 }
@@ -50,8 +53,11 @@ export function parseFieldLines(
  * Serializes fields as header lines. A name or value that could inject a line break fails an
  * assertion, since fields from peers were already validated when they were parsed.
  */
-export function formatFieldLines(fields: Readonly<RawHeaders>, received?: ReceivedLines): string {
-  if (received !== undefined) return received.format(fields)
+export function formatFieldLines(
+  fields: Readonly<RawHeaders>,
+  receivedLines?: ReceivedLines,
+): string {
+  if (receivedLines !== undefined) return receivedLines.format(fields)
   let text = ''
   for (let i = 0; i < fields.length; i += 2) {
     text += formatLine(fields[i] as string, fields[i + 1] as string)
@@ -61,7 +67,7 @@ export function formatFieldLines(fields: Readonly<RawHeaders>, received?: Receiv
 
 function formatLine(name: string, value: string): string {
   assert(isToken(name), 'a field name must be a token')
-  assert(isAllInClass(value, TEXT), 'a field value must not contain control characters')
+  assert(isAllInClass(value, TEXT_CLASS), 'a field value must not contain control characters')
   return `${name}: ${value}\r\n`
 }
 
@@ -104,11 +110,11 @@ export class ReceivedLines {
    * every line is exactly `name: value` plus CRLF, so unusual whitespace is never forwarded.
    */
   static of(text: string, start: number, fields: Readonly<RawHeaders>): ReceivedLines | undefined {
-    let at = start
+    let offset = start
     for (let i = 0; i < fields.length; i += 2) {
-      if (text.charCodeAt(at + (fields[i] as string).length + 1) !== SP) return undefined
-      at += lineBytes(fields, i)
-      if (text.charCodeAt(at - 1) !== LF) return undefined
+      if (text.charCodeAt(offset + (fields[i] as string).length + 1) !== SP) return undefined
+      offset += lineBytes(fields, i)
+      if (text.charCodeAt(offset - 1) !== LF) return undefined
     }
     return new ReceivedLines(text, start, fields)
   }
@@ -120,21 +126,22 @@ export class ReceivedLines {
     // received header after that run.
     let start = this.start
     let end = start
-    let next = 0
+    let nextFieldIndex = 0
     for (let i = 0; i < fields.length; i += 2) {
       const name = fields[i] as string
       const value = fields[i + 1] as string
-      const matchIndex = this.indexOf(name, value, next)
-      if (matchIndex !== next) {
+      const matchIndex = this.indexOf(name, value, nextFieldIndex)
+      if (matchIndex !== nextFieldIndex) {
         lines += this.text.slice(start, end)
-        for (; next < matchIndex; next += 2) end += lineBytes(this.fields, next)
+        for (; nextFieldIndex < matchIndex; nextFieldIndex += 2)
+          end += lineBytes(this.fields, nextFieldIndex)
         start = end
       }
       if (matchIndex === -1) {
         lines += formatLine(name, value)
       } else {
         end += lineBytes(fields, i)
-        next += 2
+        nextFieldIndex += 2
       }
     }
     return lines + this.text.slice(start, end)
@@ -142,8 +149,8 @@ export class ReceivedLines {
 
   private indexOf(name: string, value: string, from: number): number {
     const { fields } = this
-    const last = Math.min(fields.length - 2, from + 2 * LOOKAHEAD_FIELDS_MAX)
-    for (let i = from; i <= last; i += 2) {
+    const lastIndex = Math.min(fields.length - 2, from + 2 * LOOKAHEAD_FIELDS_MAX)
+    for (let i = from; i <= lastIndex; i += 2) {
       if (fields[i] === name && fields[i + 1] === value) return i
     }
     return -1
@@ -157,14 +164,14 @@ function lineBytes(fields: Readonly<RawHeaders>, index: number): number {
 }
 
 /** Whether a line ends at `at`: at a CRLF or at the end of the section. */
-export function isLineEnd(text: string, at: number): boolean {
-  if (at === text.length) return true
-  return text.charCodeAt(at) === CR && text.charCodeAt(at + 1) === LF
+export function isLineEnd(text: string, offset: number): boolean {
+  if (offset === text.length) return true
+  return text.charCodeAt(offset) === CR && text.charCodeAt(offset + 1) === LF
 }
 
 /** Returns the violation for the forbidden character at index `at`. */
-export function characterViolation(text: string, at: number): HttpViolation {
-  return new HttpViolation(text.charCodeAt(at) === LF ? 'bare-line-feed' : 'control-character')
+export function characterViolation(text: string, offset: number): HttpViolation {
+  return new HttpViolation(text.charCodeAt(offset) === LF ? 'bare-line-feed' : 'control-character')
 }
 
 function nameViolation(text: string, lineStart: number): HttpViolation {

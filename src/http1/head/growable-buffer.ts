@@ -11,10 +11,10 @@ export class GrowableBuffer {
   length = 0
 
   append(bytes: Uint8Array, start: number, end: number): void {
-    const needed = this.length + end - start
-    if (needed > this.buffer.length) this.grow(needed)
+    const neededBytes = this.length + end - start
+    if (neededBytes > this.buffer.length) this.grow(neededBytes)
     this.buffer.set(bytes.subarray(start, end), this.length)
-    this.length = needed
+    this.length = neededBytes
   }
 
   /** Drops the bytes and releases their memory. */
@@ -24,9 +24,9 @@ export class GrowableBuffer {
     this.length = 0
   }
 
-  private grow(needed: number): void {
-    const larger = new Uint8Array(Math.max(needed, 2 * this.buffer.length, 64))
-    larger.set(this.buffer.subarray(0, this.length))
-    this.buffer = larger
+  private grow(neededBytes: number): void {
+    const grownBuffer = new Uint8Array(Math.max(neededBytes, 2 * this.buffer.length, 64))
+    grownBuffer.set(this.buffer.subarray(0, this.length))
+    this.buffer = grownBuffer
   }
 }

@@ -1,4 +1,4 @@
-import { SP, TARGET, TEXT, TOKEN, skipClass } from '../../http/characters.ts'
+import { SP, TARGET_CLASS, TEXT_CLASS, TOKEN_CLASS, skipClass } from '../../http/characters.ts'
 import {
   characterViolation,
   isLineEnd,
@@ -33,7 +33,7 @@ export interface ResponseHead {
   lines?: ReceivedLines | undefined
 }
 
-const VERSION = 'HTTP/1.'
+const VERSION_PREFIX = 'HTTP/1.'
 const VERSION_LENGTH = 'HTTP/1.1'.length
 
 /**
@@ -51,9 +51,9 @@ export function parseRequestHead(text: string): RequestHead | HttpViolation {
 
 /** Parses a request head without validating the target form or Host. The caller must check both. */
 export function parseRequestLines(text: string): RequestHead | HttpViolation {
-  const methodEnd = skipClass(text, 0, TOKEN)
+  const methodEnd = skipClass(text, 0, TOKEN_CLASS)
   const targetStart = methodEnd + 1
-  const targetEnd = skipClass(text, targetStart, TARGET)
+  const targetEnd = skipClass(text, targetStart, TARGET_CLASS)
   const hasSeparators = text.charCodeAt(methodEnd) === SP && text.charCodeAt(targetEnd) === SP
   if (!hasSeparators || methodEnd === 0 || targetEnd === targetStart) {
     return new HttpViolation('bad-request-line')
@@ -86,7 +86,7 @@ export function parseResponseHead(text: string): ResponseHead | HttpViolation {
   if (text.charCodeAt(statusEnd) !== SP && !isLineEnd(text, statusEnd)) {
     return new HttpViolation('bad-status-line')
   }
-  const lineEnd = skipClass(text, statusEnd, TEXT)
+  const lineEnd = skipClass(text, statusEnd, TEXT_CLASS)
   if (!isLineEnd(text, lineEnd)) return characterViolation(text, lineEnd)
   const headers = parseFieldLines(text, lineEnd + 2, RESPONSE_FIELDS_MAX)
   if (headers instanceof HttpViolation) return headers
@@ -98,15 +98,15 @@ export function parseResponseHead(text: string): ResponseHead | HttpViolation {
  * Parses the HTTP version and returns its minor digit. "HTTP" is case-sensitive, and there is no
  * version 1.2 (RFC 9112 §2.3).
  */
-function parseMinorVersion(text: string, at: number): 0 | 1 | undefined {
-  if (!text.startsWith(VERSION, at)) return undefined
-  const digit = text.charAt(at + VERSION.length)
+function parseMinorVersion(text: string, offset: number): 0 | 1 | undefined {
+  if (!text.startsWith(VERSION_PREFIX, offset)) return undefined
+  const digit = text.charAt(offset + VERSION_PREFIX.length)
   if (digit === '1') return 1
   return digit === '0' ? 0 : undefined
 }
 
-function parseStatus(text: string, at: number): number | undefined {
-  const digits = text.slice(at, at + 3)
+function parseStatus(text: string, offset: number): number | undefined {
+  const digits = text.slice(offset, offset + 3)
   return /^[1-9][0-9][0-9]$/.test(digits) ? Number(digits) : undefined
 }
 

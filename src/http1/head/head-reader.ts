@@ -15,7 +15,7 @@ export type HeadProgress =
   | { readonly kind: 'head'; readonly text: string; readonly rest: Uint8Array }
   | { readonly kind: 'violation'; readonly violation: HttpViolation }
 
-const MORE: HeadProgress = { kind: 'more' }
+const NEEDS_MORE_DATA: HeadProgress = { kind: 'more' }
 
 /**
  * Finds the end of a message head across chunks. Nearly all heads arrive in a single chunk and are
@@ -29,7 +29,7 @@ const MORE: HeadProgress = { kind: 'more' }
 export class HeadReader {
   private readonly headBytesMax: number
   private readonly decodeLatin1: DecodeLatin1
-  private readonly pending = new GrowableBuffer()
+  private readonly partialLine = new GrowableBuffer()
   private readonly allowsBareLineFeeds: boolean
   private ended = false
   /** Whether any head so far contained a bare LF. */
@@ -48,23 +48,27 @@ export class HeadReader {
 
   push(chunk: Uint8Array): HeadProgress {
     assert(!this.ended, 'reset() must be called before reading another head')
-    const previousLength = this.pending.length
+    const previousLength = this.partialLine.length
     if (previousLength === 0) {
       const end = findHeadEnd(chunk, 0, Math.min(chunk.length, this.headBytesMax))
       if (end !== -1) return this.completeHead(chunk, end - 2, chunk.subarray(end))
     }
-    this.pending.append(chunk, 0, Math.min(chunk.length, this.headBytesMax - previousLength))
+    this.partialLine.append(chunk, 0, Math.min(chunk.length, this.headBytesMax - previousLength))
     // The empty line may begin in the last three bytes of the previous chunk.
     const from = Math.max(0, previousLength - 3)
-    const end = findHeadEnd(this.pending.buffer, from, this.pending.length)
+    const end = findHeadEnd(this.partialLine.buffer, from, this.partialLine.length)
     if (end !== -1)
-      return this.completeHead(this.pending.buffer, end - 2, chunk.subarray(end - previousLength))
+      return this.completeHead(
+        this.partialLine.buffer,
+        end - 2,
+        chunk.subarray(end - previousLength),
+      )
     return this.handleIncomplete(chunk, previousLength)
   }
 
   /** Prepares for the next head, for example after a 1xx response. */
   reset(): void {
-    this.pending.clear()
+    this.partialLine.clear()
     this.ended = false
   }
 
@@ -72,34 +76,34 @@ export class HeadReader {
   private completeHead(bytes: Uint8Array, end: number, rest: Uint8Array): HeadProgress {
     const text = this.decodeLatin1(bytes, 0, end)
     this.ended = true
-    this.pending.clear()
+    this.partialLine.clear()
     return { kind: 'head', text, rest }
   }
 
   private handleIncomplete(chunk: Uint8Array, previousLength: number): HeadProgress {
-    const { buffer, length } = this.pending
+    const { buffer, length } = this.partialLine
     if (this.allowsBareLineFeeds) {
       // The terminator may begin in the last two bytes of the previous chunk.
-      const last = findFinalHeaderLineFeed(
+      const lastIndex = findFinalHeaderLineFeed(
         buffer.subarray(0, length),
         Math.max(0, previousLength - 2),
       )
-      if (last !== -1) {
+      if (lastIndex !== -1) {
         this.hadBareLineFeed = true
-        const end = last + (buffer[last + 1] === CR ? 3 : 2)
-        return this.completeHead(buffer, last + 1, chunk.subarray(end - previousLength))
+        const end = lastIndex + (buffer[lastIndex + 1] === CR ? 3 : 2)
+        return this.completeHead(buffer, lastIndex + 1, chunk.subarray(end - previousLength))
       }
     } else if (hasBareLineFeed(buffer.subarray(0, length), previousLength)) {
       // Reject now, or a peer that uses bare LFs would hang until it times out.
       return this.reject(new HttpViolation('bare-line-feed'))
     }
-    if (this.pending.length < this.headBytesMax) return MORE
+    if (this.partialLine.length < this.headBytesMax) return NEEDS_MORE_DATA
     return this.reject(new HttpViolation('head-too-large'))
   }
 
   private reject(violation: HttpViolation): HeadProgress {
     this.ended = true
-    this.pending.clear()
+    this.partialLine.clear()
     return { kind: 'violation', violation }
   }
 }
@@ -113,34 +117,42 @@ export class HeadReader {
  *     CR             may be the third byte        skip 1
  */
 function findHeadEnd(bytes: Uint8Array, from: number, to: number): number {
-  let at = from + 3
-  while (at < to) {
-    const byte = bytes[at]
+  let offset = from + 3
+  while (offset < to) {
+    const byte = bytes[offset]
     if (byte === LF) {
-      if (endsHead(bytes, at)) return at + 1
-      at += 2
+      if (endsHead(bytes, offset)) return offset + 1
+      offset += 2
     } else {
-      at += byte === CR ? 1 : 4
+      offset += byte === CR ? 1 : 4
     }
   }
   return -1
 }
 
-function endsHead(bytes: Uint8Array, at: number): boolean {
-  return bytes[at - 1] === CR && bytes[at - 2] === LF && bytes[at - 3] === CR
+function endsHead(bytes: Uint8Array, offset: number): boolean {
+  return bytes[offset - 1] === CR && bytes[offset - 2] === LF && bytes[offset - 3] === CR
 }
 
 function hasBareLineFeed(bytes: Uint8Array, from: number): boolean {
-  for (let at = bytes.indexOf(LF, from); at !== -1; at = bytes.indexOf(LF, at + 1)) {
-    if (bytes[at - 1] !== CR) return true
+  for (
+    let offset = bytes.indexOf(LF, from);
+    offset !== -1;
+    offset = bytes.indexOf(LF, offset + 1)
+  ) {
+    if (bytes[offset - 1] !== CR) return true
   }
   return false
 }
 
 /** Returns the index of the LF just before the first empty line (LF or CRLF), or -1. */
 function findFinalHeaderLineFeed(bytes: Uint8Array, from: number): number {
-  for (let at = bytes.indexOf(LF, from); at !== -1; at = bytes.indexOf(LF, at + 1)) {
-    if (bytes[bytes[at + 1] === CR ? at + 2 : at + 1] === LF) return at
+  for (
+    let offset = bytes.indexOf(LF, from);
+    offset !== -1;
+    offset = bytes.indexOf(LF, offset + 1)
+  ) {
+    if (bytes[bytes[offset + 1] === CR ? offset + 2 : offset + 1] === LF) return offset
   }
   return -1
 }

@@ -1,5 +1,5 @@
 import { assert } from '../../std/assert.ts'
-import { TARGET, TEXT, isAllInClass, isToken } from '../../http/characters.ts'
+import { TARGET_CLASS, TEXT_CLASS, isAllInClass, isToken } from '../../http/characters.ts'
 import { formatFieldLines } from './field-lines.ts'
 import type { RequestHead, ResponseHead } from './head-parser.ts'
 
@@ -12,7 +12,7 @@ export function formatRequestHead(head: Readonly<RequestHead>): string {
   const { method, target, minorVersion, headers, lines } = head
   assert(isToken(method), 'the method must be a token')
   assert(
-    target !== '' && isAllInClass(target, TARGET),
+    target !== '' && isAllInClass(target, TARGET_CLASS),
     'the target must not be empty or contain whitespace or control characters',
   )
   return `${method} ${target} HTTP/1.${minorVersion}\r\n${formatFieldLines(headers, lines)}\r\n`
@@ -28,6 +28,6 @@ export function formatResponseHead(head: Readonly<ResponseHead>): string {
     Number.isInteger(status) && status >= 100 && status <= 999,
     'the status must have three digits',
   )
-  assert(isAllInClass(reason, TEXT), 'the reason phrase must not contain control characters')
+  assert(isAllInClass(reason, TEXT_CLASS), 'the reason phrase must not contain control characters')
   return `HTTP/1.${minorVersion} ${status} ${reason}\r\n${formatFieldLines(headers, lines)}\r\n`
 }

@@ -17,20 +17,21 @@ const VIOLATIONS = {
   },
   'control-character': {
     text: 'a line contains a control character',
-    meaning: 'RFC 9110 §5.5: CR, LF and NUL are dangerous in a header value, and other control ' +
+    meaning:
+      'RFC 9110 §5.5: CR, LF and NUL are dangerous in a header value, and other control ' +
       'characters are invalid.',
   },
   'bad-request-line': {
     text: 'the request line is malformed',
     meaning:
       'RFC 9112 §3: the line must be a method, a valid request target and a version, ' +
-        'separated by single spaces.',
+      'separated by single spaces.',
   },
   'bad-status-line': {
     text: 'the status line is malformed',
     meaning:
       'RFC 9112 §4: the line must be a version, a status code and an optional reason phrase, ' +
-        'separated by spaces.',
+      'separated by spaces.',
   },
   'bad-version': {
     text: 'the HTTP version is neither 1.0 nor 1.1',
@@ -52,11 +53,12 @@ const VIOLATIONS = {
     text: 'the Content-Length is malformed or repeated',
     meaning:
       'RFC 9110 §8.6: Content-Length must appear once and contain only digits. In a ' +
-        'response, identical duplicates are merged.',
+      'response, identical duplicates are merged.',
   },
   'bad-transfer-encoding': {
     text: 'the Transfer-Encoding is not exactly "chunked"',
-    meaning: 'RFC 9112 §6.1: Piko rejects any coding other than chunked, a repeated ' +
+    meaning:
+      'RFC 9112 §6.1: Piko rejects any coding other than chunked, a repeated ' +
       'Transfer-Encoding, and Transfer-Encoding in an HTTP/1.0 request.',
   },
   'two-framings': {
@@ -66,7 +68,8 @@ const VIOLATIONS = {
   },
   'connect-body': {
     text: 'a CONNECT request cannot have a body',
-    meaning: 'RFC 9110 §9.3.6: parsers could disagree on whether the bytes after the headers are a ' +
+    meaning:
+      'RFC 9110 §9.3.6: parsers could disagree on whether the bytes after the headers are a ' +
       'body or tunnel data.',
   },
   'bad-chunk': {
@@ -87,14 +90,15 @@ const VIOLATIONS = {
   },
   'no-switch': {
     text: 'the service did not switch to the protocol of the request',
-    meaning: 'RFC 8441 §5: an HTTP/2 client would interpret any 2xx response as a successful ' +
+    meaning:
+      'RFC 8441 §5: an HTTP/2 client would interpret any 2xx response as a successful ' +
       'WebSocket upgrade.',
   },
   'unasked-switch': {
     text: 'the response switches to a protocol that was not requested',
     meaning:
       'RFC 9110 §15.2.2: a 101 response is valid only if the request had an Upgrade header. ' +
-        'Otherwise, other parsers would treat the data after it as HTTP.',
+      'Otherwise, other parsers would treat the data after it as HTTP.',
   },
 } as const satisfies Record<string, { text: string; meaning: string }>
 

@@ -50,10 +50,10 @@ export class FieldBlock {
 
   join(): Uint8Array {
     const block = new Uint8Array(this.length)
-    let at = 0
+    let offset = 0
     for (const fragment of this.fragments) {
-      block.set(fragment, at)
-      at += fragment.length
+      block.set(fragment, offset)
+      offset += fragment.length
     }
     return block
   }

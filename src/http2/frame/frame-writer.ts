@@ -1,7 +1,7 @@
 import { Flag, FrameType, HEADER_BYTES, NO_BYTES, PAYLOAD_BYTES_MAX, writeUint32 } from './frame.ts'
 
 /** The transport of a connection. */
-export interface Output {
+export interface FrameOutput {
   /**
    * Sends bytes to the peer. The bytes are immutable, so they can be batched until the end of the
    * event-loop iteration. The only connection method that `write` may call is `setCongested(true)`.
@@ -22,11 +22,11 @@ export class FrameWriter {
    * frames.
    */
   controlBytes = 0
-  private output: Output | undefined
+  private output: FrameOutput | undefined
   private slab = NO_BYTES
-  private slabAt = 0
+  private slabOffset = 0
 
-  constructor(output: Output) {
+  constructor(output: FrameOutput) {
     this.output = output
   }
 
@@ -53,7 +53,7 @@ export class FrameWriter {
     this.writeFrame(type, flags | Flag.endHeaders, streamId, rest)
   }
 
-  reset(streamId: number, code: number): void {
+  writeReset(streamId: number, code: number): void {
     this.writeFrame(FrameType.reset, 0, streamId, this.encodeUint32s(code))
   }
 
@@ -61,7 +61,7 @@ export class FrameWriter {
     this.writeFrame(FrameType.settings, 0, 0, payload)
   }
 
-  settingsAck(): void {
+  writeSettingsAck(): void {
     this.writeFrame(FrameType.settings, Flag.ack, 0, NO_BYTES)
   }
 
@@ -69,15 +69,15 @@ export class FrameWriter {
    * Writes a PING. The payload is passed as two integers, so that a queued ACK does not retain the
    * read buffer.
    */
-  ping(high: number, low: number, isAck: boolean): void {
-    this.writeFrame(FrameType.ping, isAck ? Flag.ack : 0, 0, this.encodeUint32s(high, low))
+  writePing(highWord: number, lowWord: number, isAck: boolean): void {
+    this.writeFrame(FrameType.ping, isAck ? Flag.ack : 0, 0, this.encodeUint32s(highWord, lowWord))
   }
 
   goAway(lastStreamId: number, code: number): void {
     this.writeFrame(FrameType.goAway, 0, 0, this.encodeUint32s(lastStreamId, code))
   }
 
-  windowUpdate(streamId: number, creditBytes: number): void {
+  writeWindowUpdate(streamId: number, creditBytes: number): void {
     this.writeFrame(FrameType.windowUpdate, 0, streamId, this.encodeUint32s(creditBytes))
   }
 
@@ -99,11 +99,11 @@ export class FrameWriter {
   }
 
   private allocate(byteCount: number): Uint8Array {
-    if (this.slabAt + byteCount > this.slab.length) {
+    if (this.slabOffset + byteCount > this.slab.length) {
       this.slab = new Uint8Array(SLAB_BYTES)
-      this.slabAt = 0
+      this.slabOffset = 0
     }
-    this.slabAt += byteCount
-    return this.slab.subarray(this.slabAt - byteCount, this.slabAt)
+    this.slabOffset += byteCount
+    return this.slab.subarray(this.slabOffset - byteCount, this.slabOffset)
   }
 }

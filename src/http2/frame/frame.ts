@@ -61,7 +61,7 @@ export interface Frame {
 }
 
 /** A connection error (§5.4.1): the rule that the peer violated, and the GOAWAY error code. */
-export class Violation {
+export class FrameViolation {
   readonly code: number
   readonly rule: string
 
@@ -71,22 +71,22 @@ export class Violation {
   }
 }
 
-export function readUint16(bytes: Uint8Array, at: number): number {
-  return ((bytes[at] as number) << 8) | (bytes[at + 1] as number)
+export function readUint16(bytes: Uint8Array, offset: number): number {
+  return ((bytes[offset] as number) << 8) | (bytes[offset + 1] as number)
 }
 
-export function readUint32(bytes: Uint8Array, at: number): number {
-  return readUint16(bytes, at) * 0x1_00_00 + readUint16(bytes, at + 2)
+export function readUint32(bytes: Uint8Array, offset: number): number {
+  return readUint16(bytes, offset) * 0x1_00_00 + readUint16(bytes, offset + 2)
 }
 
 /** Reads a 31-bit integer, ignoring the reserved high bit. */
-export function readUint31(bytes: Uint8Array, at: number): number {
-  return readUint32(bytes, at) & UINT31_MAX
+export function readUint31(bytes: Uint8Array, offset: number): number {
+  return readUint32(bytes, offset) & UINT31_MAX
 }
 
-export function writeUint32(bytes: Uint8Array, at: number, value: number): void {
-  bytes[at] = value >>> 24
-  bytes[at + 1] = value >>> 16
-  bytes[at + 2] = value >>> 8
-  bytes[at + 3] = value
+export function writeUint32(bytes: Uint8Array, offset: number, value: number): void {
+  bytes[offset] = value >>> 24
+  bytes[offset + 1] = value >>> 16
+  bytes[offset + 2] = value >>> 8
+  bytes[offset + 3] = value
 }

@@ -4,7 +4,7 @@ import {
   readUint16,
   readUint32,
   UINT31_MAX,
-  Violation,
+  FrameViolation,
   writeUint32,
 } from './frame.ts'
 
@@ -64,28 +64,28 @@ export function encodeSettings(settings: readonly (readonly [number, number])[])
 
 /** Returns `before` updated with a SETTINGS frame's payload. Unknown settings are ignored. */
 export function applySettings(
-  before: PeerSettings,
+  previousSettings: PeerSettings,
   payload: Uint8Array,
   isFromServer: boolean,
-): PeerSettings | Violation {
-  const after = { ...before, lowestTableBytes: before.tableBytes }
-  for (let at = 0; at < payload.length; at += SETTING_BYTES) {
-    const value = readUint32(payload, at + 2)
-    switch (readUint16(payload, at)) {
+): PeerSettings | FrameViolation {
+  const newSettings = { ...previousSettings, lowestTableBytes: previousSettings.tableBytes }
+  for (let offset = 0; offset < payload.length; offset += SETTING_BYTES) {
+    const value = readUint32(payload, offset + 2)
+    switch (readUint16(payload, offset)) {
       case Setting.headerTableSize:
-        after.tableBytes = Math.min(value, TABLE_BYTES)
-        after.lowestTableBytes = Math.min(value, after.lowestTableBytes)
+        newSettings.tableBytes = Math.min(value, TABLE_BYTES)
+        newSettings.lowestTableBytes = Math.min(value, newSettings.lowestTableBytes)
         break
       case Setting.enablePush:
         if (value > (isFromServer ? 0 : 1)) return invalidSetting('ENABLE_PUSH', value)
         break
       case Setting.maxConcurrentStreams:
-        after.streamsMax = value
+        newSettings.streamsMax = value
         break
       case Setting.initialWindowSize:
         if (value > UINT31_MAX)
           return invalidSetting('INITIAL_WINDOW_SIZE', value, ErrorCode.flowControl)
-        after.windowBytes = value
+        newSettings.windowBytes = value
         break
       case Setting.maxFrameSize:
         if (value < PAYLOAD_BYTES_MAX || value > FRAME_SIZE_MAX) {
@@ -93,20 +93,24 @@ export function applySettings(
         }
         break
       case Setting.maxHeaderListSize:
-        after.headBytesMax = value
+        newSettings.headBytesMax = value
         break
       case Setting.enableConnectProtocol:
-        if (value > 1 || (value === 0 && after.allowsExtendedConnect)) {
+        if (value > 1 || (value === 0 && newSettings.allowsExtendedConnect)) {
           return invalidSetting('ENABLE_CONNECT_PROTOCOL', value)
         }
-        after.allowsExtendedConnect = value === 1
+        newSettings.allowsExtendedConnect = value === 1
         break
       default:
     }
   }
-  return after
+  return newSettings
 }
 
-function invalidSetting(name: string, value: number, code: number = ErrorCode.protocol): Violation {
-  return new Violation(code, `SETTINGS_${name} of ${value}`)
+function invalidSetting(
+  name: string,
+  value: number,
+  code: number = ErrorCode.protocol,
+): FrameViolation {
+  return new FrameViolation(code, `SETTINGS_${name} of ${value}`)
 }

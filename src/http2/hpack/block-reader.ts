@@ -1,5 +1,5 @@
 import { BAD_PADDING, decodedBytesMax, decodeHuffman, CONTAINS_EOS } from './huffman-decoder.ts'
-import { latin1 } from './latin1.ts'
+import { decodeLatin1 } from './latin1.ts'
 import { HUFFMAN_STRING, type Representation, matchesRepresentation } from './representation.ts'
 
 /** The largest integer accepted, as RFC 7541 §5.1 requires a limit. Any SETTINGS value fits. */
@@ -7,7 +7,7 @@ const INTEGER_MAX = 0xff_ff_ff_ff
 const CONTINUATION_BYTES_MAX = 5
 
 /** Scratch buffer for Huffman decoding. All readers can share it, since reads are synchronous. */
-const SCRATCH = new Uint8Array(16_384)
+const SCRATCH_BUFFER = new Uint8Array(16_384)
 
 /**
  * Reads the integers and strings of one header block (RFC 7541 §5). The first error is stored in
@@ -35,7 +35,7 @@ export class BlockReader {
     this.#at = this.#block.length
   }
 
-  isAt(representation: Representation): boolean {
+  isNextRepresentation(representation: Representation): boolean {
     return !this.isAtEnd && matchesRepresentation(this.#block[this.#at] as number, representation)
   }
 
@@ -57,24 +57,24 @@ export class BlockReader {
    * Reads a string (RFC 7541 §5.2). If it is longer than `bytesMax`, validates and skips it, and
    * returns undefined.
    */
-  string(bytesMax: number): string | undefined {
-    const isHuffman = this.isAt(HUFFMAN_STRING)
+  readString(bytesMax: number): string | undefined {
+    const isHuffman = this.isNextRepresentation(HUFFMAN_STRING)
     const length = this.integer(HUFFMAN_STRING)
     const start = this.#at
     if (length > this.#block.length - start) this.fail('the block ends within a string')
     if (this.#error !== undefined) return undefined
     this.#at += length
     if (isHuffman) return this.#huffmanString(start, this.#at, bytesMax)
-    return length > bytesMax ? undefined : latin1(this.#block, start, this.#at)
+    return length > bytesMax ? undefined : decodeLatin1(this.#block, start, this.#at)
   }
 
   #huffmanString(start: number, end: number, bytesMax: number): string | undefined {
     const capacity = Math.min(bytesMax, decodedBytesMax(end - start))
-    const target = capacity > SCRATCH.length ? new Uint8Array(capacity) : SCRATCH
+    const target = capacity > SCRATCH_BUFFER.length ? new Uint8Array(capacity) : SCRATCH_BUFFER
     const length = decodeHuffman(this.#block, start, end, target)
     if (length === CONTAINS_EOS) this.fail('a Huffman string contains EOS')
     if (length === BAD_PADDING) this.fail('a Huffman string has invalid padding')
-    return length < 0 || length > bytesMax ? undefined : latin1(target, 0, length)
+    return length < 0 || length > bytesMax ? undefined : decodeLatin1(target, 0, length)
   }
 
   #byte(): number {

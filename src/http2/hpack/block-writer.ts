@@ -9,7 +9,7 @@ export const INTEGER_BYTES_MAX = 6
  * Scratch buffer for the block being written. All writers can share it, since encoding is
  * synchronous.
  */
-const SCRATCH = new Uint8Array(16_384)
+const SCRATCH_BUFFER = new Uint8Array(16_384)
 
 /** Writes the integers and strings of one block (RFC 7541 §5). */
 export class BlockWriter {
@@ -18,38 +18,38 @@ export class BlockWriter {
 
   /** `bytesMax` must allow for each string's length plus one encoded integer. */
   constructor(bytesMax: number) {
-    this.#bytes = bytesMax > SCRATCH.length ? new Uint8Array(bytesMax) : SCRATCH
+    this.#bytes = bytesMax > SCRATCH_BUFFER.length ? new Uint8Array(bytesMax) : SCRATCH_BUFFER
   }
 
   /** Writes a prefix-encoded integer (RFC 7541 §5.1). */
   integer({ pattern, prefixMask }: Representation, value: number): void {
     this.#bytes[this.#at++] = pattern | Math.min(value, prefixMask)
     if (value < prefixMask) return
-    let rest = value - prefixMask
-    for (; rest >= 0x80; rest >>>= 7) this.#bytes[this.#at++] = 0x80 | (rest & 0x7f)
-    this.#bytes[this.#at++] = rest
+    let remainder = value - prefixMask
+    for (; remainder >= 0x80; remainder >>>= 7) this.#bytes[this.#at++] = 0x80 | (remainder & 0x7f)
+    this.#bytes[this.#at++] = remainder
   }
 
   /** Writes a string (§5.2), Huffman-encoded if that is shorter. */
-  string(text: string): void {
-    const codedBytes = huffmanBytes(text)
-    if (codedBytes < text.length) {
-      this.integer(HUFFMAN_STRING, codedBytes)
+  readString(text: string): void {
+    const encodedBytes = huffmanBytes(text)
+    if (encodedBytes < text.length) {
+      this.integer(HUFFMAN_STRING, encodedBytes)
       this.#writeHuffman(text)
-    } else this.plainString(text)
+    } else this.writePlainString(text)
   }
 
-  plainString(text: string): void {
+  writePlainString(text: string): void {
     this.integer(PLAIN_STRING, text.length)
     const bytes = this.#bytes
     const start = this.#at
-    let allCodes = 0
-    for (let at = 0; at < text.length; at++) {
-      const code = text.charCodeAt(at)
-      allCodes |= code
-      bytes[start + at] = code
+    let combinedCharCodes = 0
+    for (let offset = 0; offset < text.length; offset++) {
+      const code = text.charCodeAt(offset)
+      combinedCharCodes |= code
+      bytes[start + offset] = code
     }
-    assertLatin1(allCodes)
+    assertLatin1(combinedCharCodes)
     this.#at += text.length
   }
 
@@ -63,39 +63,39 @@ export class BlockWriter {
     const bytes = this.#bytes
     let end = this.#at
     // The low `pendingBits` bits of `pending` are unwritten. At most 7 remain after each symbol.
-    let pending = 0
+    let bitBuffer = 0
     let pendingBits = 0
-    for (let at = 0; at < text.length; at++) {
-      const symbol = text.charCodeAt(at)
+    for (let offset = 0; offset < text.length; offset++) {
+      const symbol = text.charCodeAt(offset)
       const code = CODES[symbol] as number
       let bits = CODE_BITS[symbol] as number
       if (bits > 24) {
         // A code this long could overflow the 32-bit accumulator, so emit one byte of it first.
         bits -= 8
-        pending = (pending << 8) | (code >> bits)
-        bytes[end++] = pending >> pendingBits
+        bitBuffer = (bitBuffer << 8) | (code >> bits)
+        bytes[end++] = bitBuffer >> pendingBits
       }
-      pending = (pending << bits) | (code & ((1 << bits) - 1))
+      bitBuffer = (bitBuffer << bits) | (code & ((1 << bits) - 1))
       pendingBits += bits
       while (pendingBits >= 8) {
         pendingBits -= 8
-        bytes[end++] = pending >> pendingBits
+        bytes[end++] = bitBuffer >> pendingBits
       }
     }
-    if (pendingBits > 0) bytes[end++] = (pending << (8 - pendingBits)) | (0xff >> pendingBits)
+    if (pendingBits > 0) bytes[end++] = (bitBuffer << (8 - pendingBits)) | (0xff >> pendingBits)
     this.#at = end
   }
 }
 
 function huffmanBytes(text: string): number {
   let bits = 0
-  let allSymbols = 0
-  for (let at = 0; at < text.length; at++) {
-    const symbol = text.charCodeAt(at)
-    allSymbols |= symbol
+  let combinedSymbols = 0
+  for (let offset = 0; offset < text.length; offset++) {
+    const symbol = text.charCodeAt(offset)
+    combinedSymbols |= symbol
     bits += CODE_BITS[symbol & 0xff] as number
   }
-  assertLatin1(allSymbols)
+  assertLatin1(combinedSymbols)
   return (bits + 7) >>> 3
 }
 
@@ -103,6 +103,6 @@ function huffmanBytes(text: string): number {
  * Asserts that a string is latin1, given the bitwise OR of its character codes. Without this check,
  * U+010A would be truncated to a line feed.
  */
-function assertLatin1(allCodes: number): void {
-  assert(allCodes <= 0xff, 'header names and values must be latin1')
+function assertLatin1(combinedCharCodes: number): void {
+  assert(combinedCharCodes <= 0xff, 'header names and values must be latin1')
 }

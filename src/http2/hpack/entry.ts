@@ -1,5 +1,5 @@
 /** A field in the static or the dynamic table. */
-export interface Entry {
+export interface TableEntry {
   readonly name: string
   readonly value: string
   /** The field's size as counted in a table (RFC 7541 §4.1) or header list (RFC 9113 §6.5.2). */
@@ -9,6 +9,6 @@ export interface Entry {
 /** Per-field overhead, added to the length of the name and value. */
 export const ENTRY_OVERHEAD_BYTES = 32
 
-export function createEntry(name: string, value: string): Entry {
+export function createEntry(name: string, value: string): TableEntry {
   return { name, value, bytes: name.length + value.length + ENTRY_OVERHEAD_BYTES }
 }

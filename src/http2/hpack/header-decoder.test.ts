@@ -22,7 +22,11 @@ const ERRORS = [
   ['§2.3.3 an index out of range', 'be', 'no table has index 62'],
   ['§2.3.3 a name index out of range', '7e 00', 'no table has index 62'],
   ['§2.3.3 a never-indexed name out of range', '1f2f 00', 'no table has index 62'],
-  ['§4.2 a size update after a field', '82 20', 'a table size update must precede all header fields'],
+  [
+    '§4.2 a size update after a field',
+    '82 20',
+    'a table size update must precede all header fields',
+  ],
   ['§5.1 the largest integer as an index', 'ff 80ffffff0f', 'no table has index 4294967295'],
   ['§5.1 an integer beyond 32 bits', 'ff 81ffffff0f', 'an integer is too large'],
   ['§5.1 an integer with too many zeros', '0f 808080808000 00', 'an integer is too large'],

@@ -1,7 +1,7 @@
 import { BlockReader } from './block-reader.ts'
-import { type Entry, ENTRY_OVERHEAD_BYTES, createEntry } from './entry.ts'
+import { type TableEntry, ENTRY_OVERHEAD_BYTES, createEntry } from './entry.ts'
 import { HeaderTable } from './header-table.ts'
-import { INCREMENTAL, INDEXED, NOT_INDEXED, SIZE_UPDATE } from './representation.ts'
+import { INCREMENTAL_INDEXING, INDEXED, NOT_INDEXED, SIZE_UPDATE } from './representation.ts'
 
 export type DecodeResult =
   /** Alternating names and values as latin1, in block order. They are not validated. */
@@ -14,7 +14,7 @@ export type DecodeResult =
   /** A COMPRESSION_ERROR (RFC 9113 §4.3). The table is corrupt, so all later blocks fail too. */
   | { kind: 'broken'; reason: string }
 
-export interface ListLimits {
+export interface HeaderListLimits {
   /** Maximum total size of names and values, plus 32 bytes per field (RFC 9113 §6.5.2). */
   readonly listBytesMax: number
   readonly fieldsMax: number
@@ -39,10 +39,10 @@ export class HeaderDecoder {
     this.#table = new HeaderTable(tableBytesMax)
   }
 
-  decode(block: Uint8Array, limits: ListLimits): DecodeResult {
+  decode(block: Uint8Array, limits: HeaderListLimits): DecodeResult {
     if (this.#error !== undefined) return { kind: 'broken', reason: this.#error }
     const reader = new BlockReader(block)
-    while (reader.isAt(SIZE_UPDATE)) this.#readSizeUpdate(reader)
+    while (reader.isNextRepresentation(SIZE_UPDATE)) this.#readSizeUpdate(reader)
     const fields = this.#readList(reader, limits)
     this.#error = reader.error
     if (this.#error !== undefined) return { kind: 'broken', reason: this.#error }
@@ -57,7 +57,10 @@ export class HeaderDecoder {
   }
 
   /** Reads to the end of the block. Returns undefined if the list exceeds a limit. */
-  #readList(reader: BlockReader, { listBytesMax, fieldsMax }: ListLimits): string[] | undefined {
+  #readList(
+    reader: BlockReader,
+    { listBytesMax, fieldsMax }: HeaderListLimits,
+  ): string[] | undefined {
     const fields: string[] = []
     let remainingBytes = listBytesMax
     while (!reader.isAtEnd) {
@@ -77,16 +80,16 @@ export class HeaderDecoder {
    * Reads a field (§3.2). Returns undefined for a literal that fits neither `remainingBytes` nor
    * the table.
    */
-  #readField(reader: BlockReader, remainingBytes: number): Entry | undefined {
-    if (reader.isAt(INDEXED)) return this.#lookUp(reader, reader.integer(INDEXED))
-    if (reader.isAt(INCREMENTAL)) {
+  #readField(reader: BlockReader, remainingBytes: number): TableEntry | undefined {
+    if (reader.isNextRepresentation(INDEXED)) return this.#lookUp(reader, reader.integer(INDEXED))
+    if (reader.isNextRepresentation(INCREMENTAL_INDEXING)) {
       const bytesMax = Math.max(remainingBytes, this.#table.bytesMax)
-      const field = this.#readLiteral(reader, reader.integer(INCREMENTAL), bytesMax)
+      const field = this.#readLiteral(reader, reader.integer(INCREMENTAL_INDEXING), bytesMax)
       if (field === undefined) this.#table.clear()
       else this.#table.add(field)
       return field
     }
-    if (reader.isAt(SIZE_UPDATE)) {
+    if (reader.isNextRepresentation(SIZE_UPDATE)) {
       reader.fail('a table size update must precede all header fields')
       return undefined
     }
@@ -95,16 +98,16 @@ export class HeaderDecoder {
   }
 
   /** Reads a literal field (§6.2), skipping it if it is larger than `bytesMax`. */
-  #readLiteral(reader: BlockReader, nameIndex: number, bytesMax: number): Entry | undefined {
+  #readLiteral(reader: BlockReader, nameIndex: number, bytesMax: number): TableEntry | undefined {
     const textBytesMax = bytesMax - ENTRY_OVERHEAD_BYTES
     const name =
-      nameIndex === 0 ? reader.string(textBytesMax) : this.#lookUp(reader, nameIndex)?.name
-    const value = reader.string(name === undefined ? -1 : textBytesMax - name.length)
+      nameIndex === 0 ? reader.readString(textBytesMax) : this.#lookUp(reader, nameIndex)?.name
+    const value = reader.readString(name === undefined ? -1 : textBytesMax - name.length)
     return name === undefined || value === undefined ? undefined : createEntry(name, value)
   }
 
   /** Looks up an index in the static and dynamic tables (RFC 7541 §2.3.3). */
-  #lookUp(reader: BlockReader, index: number): Entry | undefined {
+  #lookUp(reader: BlockReader, index: number): TableEntry | undefined {
     const entry = this.#table.at(index)
     if (entry === undefined) reader.fail(`no table has index ${index}`)
     return entry

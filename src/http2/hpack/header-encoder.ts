@@ -3,7 +3,13 @@ import { BlockWriter, INTEGER_BYTES_MAX } from './block-writer.ts'
 import { ENTRY_OVERHEAD_BYTES, createEntry } from './entry.ts'
 import { HeaderTable } from './header-table.ts'
 import { chooseIndexing } from './indexing.ts'
-import { INCREMENTAL, INDEXED, NEVER_INDEXED, NOT_INDEXED, SIZE_UPDATE } from './representation.ts'
+import {
+  INCREMENTAL_INDEXING,
+  INDEXED,
+  NEVER_INDEXED,
+  NOT_INDEXED,
+  SIZE_UPDATE,
+} from './representation.ts'
 import { findStaticIndex } from './static-table.ts'
 
 /** The initial table size (RFC 9113 §6.5.2). The encoder's table never grows beyond it. */
@@ -40,8 +46,8 @@ export class HeaderEncoder {
     assert(fields.length % 2 === 0, 'each header name must be followed by a value')
     const writer = new BlockWriter(blockBytesMax(fields))
     this.#writeSizeUpdates(writer)
-    for (let at = 0; at < fields.length; at += 2) {
-      this.#writeField(writer, fields[at] as string, fields[at + 1] as string)
+    for (let offset = 0; offset < fields.length; offset += 2) {
+      this.#writeField(writer, fields[offset] as string, fields[offset + 1] as string)
     }
     return writer.finish()
   }
@@ -66,22 +72,23 @@ export class HeaderEncoder {
     const { staticIndex, literal } = chooseIndexing(name, value)
     let index = 0
     if (staticIndex !== 0 && literal !== NEVER_INDEXED) index = findStaticIndex(staticIndex, value)
-    if (index === 0 && literal === INCREMENTAL) index = this.#table.indexOfField(name, value)
+    if (index === 0 && literal === INCREMENTAL_INDEXING)
+      index = this.#table.indexOfField(name, value)
     if (index !== 0) {
       writer.integer(INDEXED, index)
       return
     }
     const bytes = name.length + value.length + ENTRY_OVERHEAD_BYTES
-    const fits = bytes <= this.#table.bytesMax * ENTRY_FRACTION_MAX
-    const representation = literal === INCREMENTAL && !fits ? NOT_INDEXED : literal
+    const fitsInTable = bytes <= this.#table.bytesMax * ENTRY_FRACTION_MAX
+    const representation = literal === INCREMENTAL_INDEXING && !fitsInTable ? NOT_INDEXED : literal
     const nameIndex = staticIndex === 0 ? this.#table.indexOfName(name) : staticIndex
     writer.integer(representation, nameIndex)
-    if (nameIndex === 0) writer.string(name)
+    if (nameIndex === 0) writer.readString(name)
     // Skip Huffman coding for credentials. They are long, random and sent with every request, so
     // compressing them is expensive and saves little.
-    if (representation === NEVER_INDEXED) writer.plainString(value)
-    else writer.string(value)
-    if (representation !== INCREMENTAL) return
+    if (representation === NEVER_INDEXED) writer.writePlainString(value)
+    else writer.readString(value)
+    if (representation !== INCREMENTAL_INDEXING) return
     this.#table.add(
       createEntry(this.#table.at(nameIndex)?.name ?? copyString(name), copyString(value)),
     )
@@ -99,7 +106,7 @@ function blockBytesMax(fields: readonly string[]): number {
 
 /** Copies a string. A slice of a head would keep the whole head from being garbage-collected. */
 function copyString(text: string): string {
-  const codes: number[] = []
-  for (let at = 0; at < text.length; at++) codes.push(text.charCodeAt(at))
-  return String.fromCharCode(...codes)
+  const charCodes: number[] = []
+  for (let offset = 0; offset < text.length; offset++) charCodes.push(text.charCodeAt(offset))
+  return String.fromCharCode(...charCodes)
 }

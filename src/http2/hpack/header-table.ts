@@ -1,4 +1,4 @@
-import { type Entry, createEntry } from './entry.ts'
+import { type TableEntry, createEntry } from './entry.ts'
 import { STATIC_TABLE } from './static-table.ts'
 
 const FIRST_DYNAMIC_INDEX = STATIC_TABLE.length + 1
@@ -11,7 +11,7 @@ const FIRST_DYNAMIC_INDEX = STATIC_TABLE.length + 1
  */
 export class HeaderTable {
   /** Ring buffer of dynamic entries, starting at `#oldest`. Its length is a power of two. */
-  #ring: (Entry | undefined)[] = emptyRing(8)
+  #ring: (TableEntry | undefined)[] = emptyRing(8)
   #oldest = 0
   #count = 0
   /** The size of all dynamic entries, at most `#bytesMax`. */
@@ -26,19 +26,19 @@ export class HeaderTable {
     return this.#bytesMax
   }
 
-  at(index: number): Entry | undefined {
+  at(index: number): TableEntry | undefined {
     if (index < FIRST_DYNAMIC_INDEX) return index === 0 ? undefined : STATIC_TABLE[index - 1]
-    const age = index - FIRST_DYNAMIC_INDEX
-    return age < this.#count ? this.#dynamic(age) : undefined
+    const dynamicIndex = index - FIRST_DYNAMIC_INDEX
+    return dynamicIndex < this.#count ? this.#dynamic(dynamicIndex) : undefined
   }
 
   /** The index of a dynamic entry with this name and value, or 0. */
   indexOfField(name: string, value: string): number {
     const { bytes } = createEntry(name, value)
-    for (let age = 0; age < this.#count; age++) {
-      const entry = this.#dynamic(age)
+    for (let dynamicIndex = 0; dynamicIndex < this.#count; dynamicIndex++) {
+      const entry = this.#dynamic(dynamicIndex)
       if (entry.bytes === bytes && entry.value === value && entry.name === name) {
-        return FIRST_DYNAMIC_INDEX + age
+        return FIRST_DYNAMIC_INDEX + dynamicIndex
       }
     }
     return 0
@@ -46,8 +46,8 @@ export class HeaderTable {
 
   /** The index of a dynamic entry with this name, or 0. */
   indexOfName(name: string): number {
-    for (let age = 0; age < this.#count; age++) {
-      if (this.#dynamic(age).name === name) return FIRST_DYNAMIC_INDEX + age
+    for (let dynamicIndex = 0; dynamicIndex < this.#count; dynamicIndex++) {
+      if (this.#dynamic(dynamicIndex).name === name) return FIRST_DYNAMIC_INDEX + dynamicIndex
     }
     return 0
   }
@@ -62,7 +62,7 @@ export class HeaderTable {
    * Adds an entry. An entry larger than the table empties the table, which is not an error (RFC
    * 7541 §4.4).
    */
-  add(entry: Entry): void {
+  add(entry: TableEntry): void {
     this.#evictDownTo(this.#bytesMax - entry.bytes)
     if (entry.bytes > this.#bytesMax) return
     if (this.#count === this.#ring.length) this.#grow()
@@ -76,13 +76,15 @@ export class HeaderTable {
   }
 
   /** Returns a dynamic table entry by age, where 0 is the newest. */
-  #dynamic(age: number): Entry {
-    return this.#ring[(this.#oldest + this.#count - 1 - age) & (this.#ring.length - 1)] as Entry
+  #dynamic(dynamicIndex: number): TableEntry {
+    return this.#ring[
+      (this.#oldest + this.#count - 1 - dynamicIndex) & (this.#ring.length - 1)
+    ] as TableEntry
   }
 
   #evictDownTo(bytes: number): void {
     while (this.#count > 0 && this.#bytes > bytes) {
-      this.#bytes -= (this.#ring[this.#oldest] as Entry).bytes
+      this.#bytes -= (this.#ring[this.#oldest] as TableEntry).bytes
       this.#ring[this.#oldest] = undefined
       this.#oldest = (this.#oldest + 1) & (this.#ring.length - 1)
       this.#count--
@@ -98,6 +100,6 @@ export class HeaderTable {
   }
 }
 
-function emptyRing(length: number): (Entry | undefined)[] {
-  return Array.from<Entry | undefined>({ length })
+function emptyRing(length: number): (TableEntry | undefined)[] {
+  return Array.from<TableEntry | undefined>({ length })
 }

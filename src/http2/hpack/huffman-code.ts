@@ -23,11 +23,11 @@ export const CODES = buildCanonicalCodes()
 
 function buildCanonicalCodes(): Uint32Array {
   const codes = new Uint32Array(CODE_BITS.length)
-  let next = 0
+  let nextCode = 0
   for (let bits = 1; bits <= (CODE_BITS[EOS] as number); bits++) {
-    next *= 2
+    nextCode *= 2
     for (let symbol = 0; symbol <= EOS; symbol++) {
-      if (CODE_BITS[symbol] === bits) codes[symbol] = next++
+      if (CODE_BITS[symbol] === bits) codes[symbol] = nextCode++
     }
   }
   return codes

@@ -1,8 +1,13 @@
-import { INCREMENTAL, NEVER_INDEXED, NOT_INDEXED, type Representation } from './representation.ts'
+import {
+  INCREMENTAL_INDEXING,
+  NEVER_INDEXED,
+  NOT_INDEXED,
+  type Representation,
+} from './representation.ts'
 import { STATIC_TABLE } from './static-table.ts'
 
 /** How the encoder represents a field that is not in either table. */
-export interface Indexing {
+export interface IndexingRule {
   /** The first static table index with this name, or 0. Entries with the same name are adjacent. */
   readonly staticIndex: number
   readonly literal: Representation
@@ -45,18 +50,21 @@ const RARELY_REPEATED_HEADERS = [
   'x-request-id',
 ]
 
-const DEFAULT_INDEXING: Indexing = { staticIndex: 0, literal: INCREMENTAL }
+const DEFAULT_INDEXING: IndexingRule = { staticIndex: 0, literal: INCREMENTAL_INDEXING }
 
-const RULES = new Map<string, Indexing>()
+const RULES = new Map<string, IndexingRule>()
 addRules(
   STATIC_TABLE.map(({ name }) => name),
-  INCREMENTAL,
+  INCREMENTAL_INDEXING,
 )
 addRules(RARELY_REPEATED_HEADERS, NOT_INDEXED)
 addRules(SENSITIVE_HEADERS, NEVER_INDEXED)
 
-const COOKIE = findRule('cookie')
-const SHORT_COOKIE: Indexing = { staticIndex: COOKIE.staticIndex, literal: NEVER_INDEXED }
+const COOKIE_RULE = findRule('cookie')
+const SHORT_COOKIE_RULE: IndexingRule = {
+  staticIndex: COOKIE_RULE.staticIndex,
+  literal: NEVER_INDEXED,
+}
 
 function addRules(names: readonly string[], literal: Representation): void {
   for (const name of names) {
@@ -65,12 +73,12 @@ function addRules(names: readonly string[], literal: Representation): void {
   }
 }
 
-function findRule(name: string): Indexing {
+function findRule(name: string): IndexingRule {
   return RULES.get(name) ?? DEFAULT_INDEXING
 }
 
 /** Decides whether a field may enter the dynamic table. */
-export function chooseIndexing(name: string, value: string): Indexing {
+export function chooseIndexing(name: string, value: string): IndexingRule {
   const rule = findRule(name)
-  return rule === COOKIE && value.length < INDEXED_COOKIE_BYTES_MIN ? SHORT_COOKIE : rule
+  return rule === COOKIE_RULE && value.length < INDEXED_COOKIE_BYTES_MIN ? SHORT_COOKIE_RULE : rule
 }

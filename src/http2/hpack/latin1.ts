@@ -2,14 +2,15 @@
 const BATCH_BYTES = 4_096
 
 /** Decodes a byte range as latin1. */
-export function latin1(bytes: Uint8Array, start: number, end: number): string {
+export function decodeLatin1(bytes: Uint8Array, start: number, end: number): string {
   let text = ''
-  for (let from = start; from < end; from += BATCH_BYTES) {
-    const length = Math.min(BATCH_BYTES, end - from)
+  for (let fromState = start; fromState < end; fromState += BATCH_BYTES) {
+    const length = Math.min(BATCH_BYTES, end - fromState)
     // oxlint-disable-next-line unicorn/no-new-array -- the fastest way to an array of this length
-    const codes = new Array<number>(length)
-    for (let at = 0; at < length; at++) codes[at] = bytes[from + at] as number
-    text += String.fromCharCode(...codes)
+    const charCodes = new Array<number>(length)
+    for (let offset = 0; offset < length; offset++)
+      charCodes[offset] = bytes[fromState + offset] as number
+    text += String.fromCharCode(...charCodes)
   }
   return text
 }

@@ -16,7 +16,7 @@ export interface Representation {
 }
 
 export const INDEXED: Representation = { pattern: 0x80, prefixMask: 0x7f }
-export const INCREMENTAL: Representation = { pattern: 0x40, prefixMask: 0x3f }
+export const INCREMENTAL_INDEXING: Representation = { pattern: 0x40, prefixMask: 0x3f }
 export const SIZE_UPDATE: Representation = { pattern: 0x20, prefixMask: 0x1f }
 export const NEVER_INDEXED: Representation = { pattern: 0x10, prefixMask: 0x0f }
 export const NOT_INDEXED: Representation = { pattern: 0x00, prefixMask: 0x0f }

@@ -1,7 +1,7 @@
-import { type Entry, createEntry } from './entry.ts'
+import { type TableEntry, createEntry } from './entry.ts'
 
 /** The HPACK static table (RFC 7541 Appendix A). Indices start at 1. */
-export const STATIC_TABLE: readonly Entry[] = [
+export const STATIC_TABLE: readonly TableEntry[] = [
   createEntry(':authority', ''),
   createEntry(':method', 'GET'),
   createEntry(':method', 'POST'),
@@ -67,11 +67,11 @@ export const STATIC_TABLE: readonly Entry[] = [
 
 /** Returns the static index of a field, or 0. `nameIndex` is the first index with its name. */
 export function findStaticIndex(nameIndex: number, value: string): number {
-  const { name } = STATIC_TABLE[nameIndex - 1] as Entry
-  for (let at = nameIndex - 1; at < STATIC_TABLE.length; at++) {
-    const entry = STATIC_TABLE[at] as Entry
+  const { name } = STATIC_TABLE[nameIndex - 1] as TableEntry
+  for (let offset = nameIndex - 1; offset < STATIC_TABLE.length; offset++) {
+    const entry = STATIC_TABLE[offset] as TableEntry
     if (entry.name !== name) break
-    if (entry.value === value) return at + 1
+    if (entry.value === value) return offset + 1
   }
   return 0
 }

@@ -6,19 +6,24 @@ import type { CloseCause } from '../close-cause.ts'
 import { ErrorCode, Flag, type Frame, NO_BYTES } from '../frame/frame.ts'
 import {
   parseContentLength,
-  Malformed,
+  MalformedMessage,
   parseResponse,
   parseTrailerList,
   type ResponseHead,
   appendHeaders,
 } from '../message.ts'
-import { ReceiveWindow, type WindowHost } from './receive-window.ts'
-import { type SenderHandler, type SenderHost, StreamSender } from './stream-sender.ts'
-import { type ClosedState, STATES, type StreamEvent, type StreamState } from './stream-state.ts'
+import { ReceiveWindow, type WindowOwner } from './receive-window.ts'
+import { type SenderHandler, type SenderOwner, StreamSender } from './stream-sender.ts'
+import {
+  type ClosedState,
+  STATE_RULES,
+  type StreamEvent,
+  type StreamState,
+} from './stream-state.ts'
 import type { Stream, StreamHandler } from './stream.ts'
 
 /** Connection-level state and callbacks shared by all streams. */
-export interface StreamHost extends SenderHost, WindowHost {
+export interface StreamOwner extends SenderOwner, WindowOwner {
   readonly isServer: boolean
   /** The initial size of a stream's send window. */
   readonly peerWindowBytes: number
@@ -38,11 +43,11 @@ export interface StreamHost extends SenderHost, WindowHost {
 const NO_TRAILERS: Readonly<RawHeaders> = []
 
 /**
- * The maximum number of small payloads (below SMALL_BYTES) delivered individually to a slow reader.
- * Further small payloads are coalesced.
+ * The maximum number of small payloads (below SMALL_CHUNK_BYTES) delivered individually to a slow
+ * reader. Further small payloads are coalesced.
  */
 const SMALL_CHUNKS_MAX = 256
-const SMALL_BYTES = 256
+const SMALL_CHUNK_BYTES = 256
 
 /**
  * An HTTP/2 stream. Tracks the stream state and enforces the order of the parts of the peer's
@@ -63,10 +68,10 @@ export class Http2Stream implements Stream, SenderHandler, BufferHolder {
   /** Bytes received but not yet consumed. */
   bufferedBytes = 0
   lastProgressMs = 0
-  private readonly host: StreamHost
+  private readonly host: StreamOwner
   private readonly method: string
   private readonly window: ReceiveWindow
-  private readonly coalescer = new ChunkCoalescer(SMALL_BYTES, SMALL_CHUNKS_MAX)
+  private readonly coalescer = new ChunkCoalescer(SMALL_CHUNK_BYTES, SMALL_CHUNKS_MAX)
   private handler: StreamHandler | undefined
   private hasSentHead: boolean
   /** Whether the server has sent any head, which means that it started processing the request. */
@@ -79,7 +84,7 @@ export class Http2Stream implements Stream, SenderHandler, BufferHolder {
   /** The remaining body bytes expected from the peer, if the length is known. */
   private expectedBytes: number | undefined
 
-  constructor(host: StreamHost, id: number, method: string, expectedBytes?: number) {
+  constructor(host: StreamOwner, id: number, method: string, expectedBytes?: number) {
     this.host = host
     this.id = id
     this.method = method
@@ -91,7 +96,7 @@ export class Http2Stream implements Stream, SenderHandler, BufferHolder {
   }
 
   get isClosed(): boolean {
-    return STATES[this.state].aborted === 'never'
+    return STATE_RULES[this.state].aborted === 'never'
   }
 
   get queuedBytes(): number {
@@ -99,7 +104,7 @@ export class Http2Stream implements Stream, SenderHandler, BufferHolder {
   }
 
   /** Whether incoming data will be either delivered to a handler or discarded. */
-  get isHandled(): boolean {
+  get hasConsumer(): boolean {
     return this.handler !== undefined || this.isDiscardingInput || this.isClosed
   }
 
@@ -117,7 +122,7 @@ export class Http2Stream implements Stream, SenderHandler, BufferHolder {
     this.hasSentHead = status >= 200
     this.isTunnel = this.opensTunnel(status)
     this.host.sendHeaders(this.id, appendHeaders([':status', String(status)], headers), isLast)
-    if (isLast) this.sentEnd()
+    if (isLast) this.onEndSent()
   }
 
   write(bytes: Uint8Array): boolean {
@@ -129,13 +134,13 @@ export class Http2Stream implements Stream, SenderHandler, BufferHolder {
     return this.sender.write(bytes)
   }
 
-  end(trailers: Readonly<RawHeaders> = NO_TRAILERS, last: Uint8Array = NO_BYTES): void {
+  end(trailers: Readonly<RawHeaders> = NO_TRAILERS, lastChunk: Uint8Array = NO_BYTES): void {
     if (this.isClosed) return
     assert(
       this.hasSentHead && this.state !== 'localEnded',
       'end() must be called once, after the head',
     )
-    this.sender.end(trailers, last)
+    this.sender.end(trailers, lastChunk)
   }
 
   finish(): void {
@@ -170,20 +175,20 @@ export class Http2Stream implements Stream, SenderHandler, BufferHolder {
     this.handler?.drain()
   }
 
-  sentEnd(): void {
+  onEndSent(): void {
     this.transition('sentEnd')
     if (this.isClosed) this.notifyClosed()
     else if (this.isDiscardingInput) this.resetUnfinishedPeer()
   }
 
   /** Handles a field block on an already open stream: a response head or trailers. */
-  onHeaders(list: RawHeaders, isLast: boolean): CloseCause | undefined {
-    if (!this.hasHead) return this.onResponseHead(list, isLast)
-    if (this.isTunnel) return malformed('HEADERS in a tunnel')
-    const trailers = parseTrailerList(list)
-    if (trailers instanceof Malformed) return malformed(trailers.text)
-    if (!isLast) return malformed('trailers that do not end the stream')
-    if ((this.expectedBytes ?? 0) > 0) return malformed('less DATA than content-length')
+  onHeaders(headerList: RawHeaders, isLast: boolean): CloseCause | undefined {
+    if (!this.hasHead) return this.onResponseHead(headerList, isLast)
+    if (this.isTunnel) return malformedCause('HEADERS in a tunnel')
+    const trailers = parseTrailerList(headerList)
+    if (trailers instanceof MalformedMessage) return malformedCause(trailers.text)
+    if (!isLast) return malformedCause('trailers that do not end the stream')
+    if ((this.expectedBytes ?? 0) > 0) return malformedCause('less DATA than content-length')
     this.onPeerEnd(trailers)
     return undefined
   }
@@ -193,11 +198,11 @@ export class Http2Stream implements Stream, SenderHandler, BufferHolder {
     if (!this.window.take(length)) {
       return { kind: 'protocol', code: ErrorCode.flowControl, detail: 'DATA beyond the window' }
     }
-    if (!this.hasHead) return malformed('DATA before the head')
+    if (!this.hasHead) return malformedCause('DATA before the head')
     if (this.expectedBytes !== undefined) {
       this.expectedBytes -= payload.length
-      if (this.expectedBytes < 0) return malformed('more DATA than the head allows')
-      if (isLast && this.expectedBytes > 0) return malformed('less DATA than content-length')
+      if (this.expectedBytes < 0) return malformedCause('more DATA than the head allows')
+      if (isLast && this.expectedBytes > 0) return malformedCause('less DATA than content-length')
     }
     if (!isLast) this.replenishWindow(this.isDiscardingInput ? length : length - payload.length)
     if (!this.isDiscardingInput && payload.length > 0) this.bufferPayload(payload)
@@ -236,7 +241,7 @@ export class Http2Stream implements Stream, SenderHandler, BufferHolder {
   /** Sends RST_STREAM and closes the stream. */
   abort(cause: CloseCause): void {
     if (this.isClosed) return
-    this.host.writer.reset(this.id, cause.code)
+    this.host.writer.writeReset(this.id, cause.code)
     this.close('aborted', cause)
   }
 
@@ -251,14 +256,14 @@ export class Http2Stream implements Stream, SenderHandler, BufferHolder {
     this.notifyClosed()
   }
 
-  private onResponseHead(list: RawHeaders, isLast: boolean): CloseCause | undefined {
+  private onResponseHead(headerList: RawHeaders, isLast: boolean): CloseCause | undefined {
     this.hasResponseStarted = true
-    const head = parseResponse(list)
-    if (head instanceof Malformed) return malformed(head.text)
+    const head = parseResponse(headerList)
+    if (head instanceof MalformedMessage) return malformedCause(head.text)
     const { status } = head
     if (status >= 200) {
       const length = parseContentLength(head.headers)
-      if (length instanceof Malformed) return malformed(length.rule)
+      if (length instanceof MalformedMessage) return malformedCause(length.rule)
       // CONNECT tunnels and responses to HEAD, 204 and 304 have no content (RFC 9110 §6.4.1,
       // §9.3.6).
       this.isTunnel = this.opensTunnel(status)
@@ -266,8 +271,9 @@ export class Http2Stream implements Stream, SenderHandler, BufferHolder {
       if (!this.isTunnel) this.expectedBytes = isEmpty ? 0 : length
       this.hasHead = true
     }
-    if (isLast && !this.hasHead) return malformed('a 1xx that ends the stream')
-    if (isLast && (this.expectedBytes ?? 0) > 0) return malformed('less DATA than content-length')
+    if (isLast && !this.hasHead) return malformedCause('a 1xx that ends the stream')
+    if (isLast && (this.expectedBytes ?? 0) > 0)
+      return malformedCause('less DATA than content-length')
     if (!this.isDiscardingInput) this.handler?.head?.(head, this.hasHead && !isLast)
     if (isLast) this.onPeerEnd(NO_TRAILERS)
     return undefined
@@ -299,9 +305,9 @@ export class Http2Stream implements Stream, SenderHandler, BufferHolder {
   }
 
   private replenishWindow(byteCount: number): void {
-    if (byteCount === 0 || STATES[this.state].data !== 'take') return
+    if (byteCount === 0 || STATE_RULES[this.state].data !== 'take') return
     const creditBytes = this.window.consume(byteCount)
-    if (creditBytes > 0) this.host.writer.windowUpdate(this.id, creditBytes)
+    if (creditBytes > 0) this.host.writer.writeWindowUpdate(this.id, creditBytes)
   }
 
   private discardBuffered(): number {
@@ -313,12 +319,12 @@ export class Http2Stream implements Stream, SenderHandler, BufferHolder {
   }
 
   private resetUnfinishedPeer(): void {
-    this.host.writer.reset(this.id, this.host.isServer ? ErrorCode.none : ErrorCode.cancel)
+    this.host.writer.writeReset(this.id, this.host.isServer ? ErrorCode.none : ErrorCode.cancel)
     this.close('aborted', undefined)
   }
 
   private transition(event: StreamEvent): void {
-    const state = STATES[this.state][event]
+    const state = STATE_RULES[this.state][event]
     assert(state !== 'never', 'invalid stream state transition')
     this.state = state
   }
@@ -338,6 +344,6 @@ export class Http2Stream implements Stream, SenderHandler, BufferHolder {
   }
 }
 
-function malformed(detail: string): CloseCause {
+function malformedCause(detail: string): CloseCause {
   return { kind: 'malformed', code: ErrorCode.protocol, detail }
 }

@@ -1,8 +1,8 @@
-import { windowGrowth } from '../../std/window-growth.ts'
+import { computeWindowGrowth } from '../../std/window-growth.ts'
 import type { ConnectionConfig } from '../config.ts'
 
 /** What a receive window needs from its connection for auto-tuning. */
-export interface WindowHost {
+export interface WindowOwner {
   readonly config: ConnectionConfig
   /** The connection's RTT, or 0 while it is unknown. */
   readonly rttMs: number
@@ -19,20 +19,20 @@ export interface WindowHost {
  * as tunnel windows.
  *
  *     ├─────────────────────── sizeBytes ───────────────────────┤
- *     │ availableBytes      │ buffered           │ pendingCredit │
+ *     │ availableBytes      │ buffered           │ pendingCreditBytes │
  *              ▲ take ─────────▶ consume ───────────▶ │
- *              ╰──── WINDOW_UPDATE, once pendingCredit ≥ sizeBytes / 2
+ *              ╰──── WINDOW_UPDATE, once pendingCreditBytes ≥ sizeBytes / 2
  */
 export class ReceiveWindow {
-  private readonly host: WindowHost
+  private readonly host: WindowOwner
   private sizeBytes: number
   private availableBytes: number
-  private pendingCredit = 0
+  private pendingCreditBytes = 0
   /** Bytes consumed in the current throughput sample, which started at `sampleStartMs`. */
   private sampleBytes = 0
   private sampleStartMs: number | undefined
 
-  constructor(host: WindowHost) {
+  constructor(host: WindowOwner) {
     this.host = host
     this.sizeBytes = host.config.windowBytes
     this.availableBytes = this.sizeBytes
@@ -49,14 +49,14 @@ export class ReceiveWindow {
    * due.
    */
   consume(byteCount: number): number {
-    this.pendingCredit += byteCount
-    if (this.pendingCredit * 2 < this.sizeBytes) return 0
-    const growth = this.computeGrowth(this.pendingCredit)
-    const credit = this.pendingCredit + growth
-    this.sizeBytes += growth
-    this.availableBytes += credit
-    this.pendingCredit = 0
-    return credit
+    this.pendingCreditBytes += byteCount
+    if (this.pendingCreditBytes * 2 < this.sizeBytes) return 0
+    const growthBytes = this.computeGrowth(this.pendingCreditBytes)
+    const creditBytes = this.pendingCreditBytes + growthBytes
+    this.sizeBytes += growthBytes
+    this.availableBytes += creditBytes
+    this.pendingCreditBytes = 0
+    return creditBytes
   }
 
   /** Releases the window's extra memory to the connection. Call when no more data can arrive. */
@@ -79,7 +79,13 @@ export class ReceiveWindow {
     const bytesPerMs = this.sampleBytes / Math.max(1, nowMs - (sampleStartMs ?? -Infinity))
     this.sampleBytes = 0
     this.sampleStartMs = nowMs
-    const growth = windowGrowth({ sizeBytes, bytesMin, bytesMax, bytesPerMs, rttMs: host.rttMs })
-    return growth !== 0 && host.growWindow(growth) ? growth : 0
+    const growthBytes = computeWindowGrowth({
+      sizeBytes,
+      bytesMin,
+      bytesMax,
+      bytesPerMs,
+      rttMs: host.rttMs,
+    })
+    return growthBytes !== 0 && host.growWindow(growthBytes) ? growthBytes : 0
   }
 }

@@ -8,30 +8,30 @@ import { appendHeaders } from '../message.ts'
 import type { Sender, SendScheduler } from './send-scheduler.ts'
 
 /** Connection-level state shared by all stream senders. */
-export interface SenderHost {
+export interface SenderOwner {
   readonly writer: FrameWriter
   readonly scheduler: SendScheduler
-  readonly flood: FloodGuard
+  readonly floodGuard: FloodGuard
   clockMs(): number
-  sendHeaders(streamId: number, list: RawHeaders, isLast: boolean): void
+  sendHeaders(streamId: number, headerList: RawHeaders, isLast: boolean): void
 }
 
 export interface SenderHandler {
   readonly id: number
   drained(): void
   /** Called after END_STREAM has been sent. */
-  sentEnd(): void
+  onEndSent(): void
 }
 
 /**
  * Protects against the data dribble attack: if the peer's window limits a DATA frame to less than
  * this size, the resulting WINDOW_UPDATEs count against the flood limit.
  */
-const DRIBBLE_BYTES = 256
+const TINY_FRAME_BYTES = 256
 
 /** The sending half of a stream: its queue, send window and END_STREAM handling. */
 export class StreamSender implements Sender {
-  private readonly host: SenderHost
+  private readonly host: SenderOwner
   private readonly stream: SenderHandler
   private readonly queue = new ByteQueue()
   /**
@@ -45,7 +45,7 @@ export class StreamSender implements Sender {
   /** When data was first queued or last sent. */
   private lastProgressMs = 0
 
-  constructor(host: SenderHost, stream: SenderHandler, windowBytes: number) {
+  constructor(host: SenderOwner, stream: SenderHandler, windowBytes: number) {
     this.host = host
     this.stream = stream
     this.windowBytes = windowBytes
@@ -67,13 +67,13 @@ export class StreamSender implements Sender {
     return !this.needsDrain
   }
 
-  end(trailers: Readonly<RawHeaders>, last: Uint8Array): void {
+  end(trailers: Readonly<RawHeaders>, lastChunk: Uint8Array): void {
     assert(this.trailers === undefined, 'end() was called twice')
     this.trailers = appendHeaders([], trailers)
     const hasTrailers = this.trailers.length > 0
-    if (last.length > 0) {
-      if (!this.canSendNow(last)) return this.enqueue(last)
-      this.send(last, !hasTrailers)
+    if (lastChunk.length > 0) {
+      if (!this.canSendNow(lastChunk)) return this.enqueue(lastChunk)
+      this.send(lastChunk, !hasTrailers)
     } else if (this.queuedBytes > 0) return
     else if (!hasTrailers) this.host.writer.data(this.stream.id, NO_BYTES, true)
     this.sendTrailers(this.trailers)
@@ -82,7 +82,7 @@ export class StreamSender implements Sender {
   /**
    * Adjusts the send window. Returns false on overflow (§6.9.1). The caller must run the scheduler.
    */
-  grant(byteCount: number): boolean {
+  grantCredit(byteCount: number): boolean {
     this.windowBytes += byteCount
     this.schedule()
     return this.windowBytes <= UINT31_MAX
@@ -146,8 +146,8 @@ export class StreamSender implements Sender {
 
   private send(bytes: Uint8Array, isLast: boolean): void {
     const { host } = this
-    if (bytes.length >= DRIBBLE_BYTES || bytes.length < this.sendableBytes)
-      host.flood.recordDataSent()
+    if (bytes.length >= TINY_FRAME_BYTES || bytes.length < this.sendableBytes)
+      host.floodGuard.recordDataSent()
     this.windowBytes -= bytes.length
     host.scheduler.windowBytes -= bytes.length
     host.writer.data(this.stream.id, bytes, isLast)
@@ -156,6 +156,6 @@ export class StreamSender implements Sender {
   /** Sends the trailers, if any. Otherwise the last DATA frame already carried END_STREAM. */
   private sendTrailers(trailers: RawHeaders): void {
     if (trailers.length > 0) this.host.sendHeaders(this.stream.id, trailers, true)
-    this.stream.sentEnd()
+    this.stream.onEndSent()
   }
 }

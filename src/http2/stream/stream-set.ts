@@ -7,15 +7,15 @@ import {
 import { IdMap } from '../../std/id-map.ts'
 import type { ConnectionConfig } from '../config.ts'
 import { FloodGuard } from '../flood-guard.ts'
-import { FrameWriter, type Output } from '../frame/frame-writer.ts'
+import { FrameWriter, type FrameOutput } from '../frame/frame-writer.ts'
 import { ErrorCode } from '../frame/frame.ts'
 import { DEFAULT_SETTINGS, type PeerSettings } from '../frame/settings.ts'
 import { HeaderEncoder } from '../hpack/header-encoder.ts'
-import { Http2Stream, type StreamHost } from './http2-stream.ts'
+import { Http2Stream, type StreamOwner } from './http2-stream.ts'
 import { SendScheduler } from './send-scheduler.ts'
 import { type ClosedState, ClosedStreams, type StreamState } from './stream-state.ts'
 
-export interface StreamSetHost extends Output {
+export interface StreamSetOwner extends FrameOutput {
   /**
    * Returns the current time, for operations started by a stream's user. Must use the same clock as
    * `nowMs`. Defaults to the most recent `nowMs`.
@@ -24,11 +24,11 @@ export interface StreamSetHost extends Output {
 }
 
 /** A connection's streams and the state they share. Push is unsupported, so all IDs are odd. */
-export class StreamSet implements StreamHost, BufferHolderSet {
+export class StreamSet implements StreamOwner, BufferHolderSet {
   readonly config: ConnectionConfig
   readonly isServer: boolean
   readonly writer: FrameWriter
-  readonly flood: FloodGuard
+  readonly floodGuard: FloodGuard
   readonly scheduler = new SendScheduler()
   peerSettings = DEFAULT_SETTINGS
   nowMs = 0
@@ -36,7 +36,7 @@ export class StreamSet implements StreamHost, BufferHolderSet {
   /** The highest stream ID that the client has used. Higher IDs are idle. */
   lastId = -1
   bufferedBytes = 0
-  private readonly host: StreamSetHost
+  private readonly host: StreamSetOwner
   private readonly onEmpty: () => void
   private readonly encoder = new HeaderEncoder()
   private readonly streams = new IdMap<Http2Stream>()
@@ -46,7 +46,7 @@ export class StreamSet implements StreamHost, BufferHolderSet {
   constructor(
     config: ConnectionConfig,
     isServer: boolean,
-    host: StreamSetHost,
+    host: StreamSetOwner,
     onEmpty: () => void,
   ) {
     this.config = config
@@ -54,7 +54,7 @@ export class StreamSet implements StreamHost, BufferHolderSet {
     this.host = host
     this.onEmpty = onEmpty
     this.writer = new FrameWriter(host)
-    this.flood = new FloodGuard(config)
+    this.floodGuard = new FloodGuard(config)
     config.budget?.register?.(this)
   }
 
@@ -71,7 +71,7 @@ export class StreamSet implements StreamHost, BufferHolderSet {
   }
 
   /** Returns a snapshot of the streams, sorted by ID. */
-  members(): Http2Stream[] {
+  toArray(): Http2Stream[] {
     return this.streams.members().sort((a, b) => a.id - b.id)
   }
 
@@ -101,15 +101,17 @@ export class StreamSet implements StreamHost, BufferHolderSet {
       this.encoder.setTableBytesMax(settings.lowestTableBytes)
       this.encoder.setTableBytesMax(settings.tableBytes)
     }
-    const change = settings.windowBytes - windowBytes
-    return change === 0 || this.members().every(({ sender }) => sender.grant(change))
+    const windowDelta = settings.windowBytes - windowBytes
+    return (
+      windowDelta === 0 || this.toArray().every(({ sender }) => sender.grantCredit(windowDelta))
+    )
   }
 
   /** Resets streams whose writes have stalled for longer than the timeout. */
-  resetStalled(): void {
+  resetStalledStreams(): void {
     const { writeStallTimeoutMs } = this.config
     if (writeStallTimeoutMs === 0 || this.size === 0) return
-    for (const stream of this.members()) {
+    for (const stream of this.toArray()) {
       if (stream.sender.stalledMs(this.nowMs) < writeStallTimeoutMs) continue
       stream.abort({
         kind: 'stalled',
@@ -123,8 +125,8 @@ export class StreamSet implements StreamHost, BufferHolderSet {
     return this.host.clockMs?.() ?? this.nowMs
   }
 
-  sendHeaders(streamId: number, list: RawHeaders, isLast: boolean): void {
-    this.writer.headers(streamId, this.encoder.encode(list), isLast)
+  sendHeaders(streamId: number, headerList: RawHeaders, isLast: boolean): void {
+    this.writer.headers(streamId, this.encoder.encode(headerList), isLast)
   }
 
   holders(): Http2Stream[] {

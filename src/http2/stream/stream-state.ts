@@ -27,7 +27,7 @@ export type FrameEvent = 'headers' | 'data' | 'windowUpdate' | 'reset'
 /** The events that change a stream's state. */
 export type StreamEvent = 'peerEnd' | 'peerReset' | 'sentEnd' | 'aborted'
 
-export type Verdict =
+export type FrameAction =
   | 'take'
   | 'ignore'
   /** Raise a stream error of type STREAM_CLOSED. */
@@ -41,7 +41,7 @@ export type Verdict =
  * One row of the state transition table. `never` marks an impossible transition, which fails an
  * assertion.
  */
-type StateRules = Record<FrameEvent, Verdict> & Record<StreamEvent, StreamState | 'never'>
+type StateRules = Record<FrameEvent, FrameAction> & Record<StreamEvent, StreamState | 'never'>
 
 const NO_TRANSITIONS = {
   peerEnd: 'never',
@@ -57,7 +57,7 @@ const ACTIVE_STATE_RULES = {
 } as const
 const CLOSED_STATE_RULES = { ...NO_TRANSITIONS, windowUpdate: 'ignore', reset: 'ignore' } as const
 
-export const STATES = {
+export const STATE_RULES = {
   /** Only a server accepts HEADERS on an idle stream, and only with an odd ID. */
   idle: { ...NO_TRANSITIONS, headers: 'take', data: 'fail', windowUpdate: 'fail', reset: 'fail' },
   open: {
@@ -88,18 +88,18 @@ export const STATES = {
   forgotten: { ...CLOSED_STATE_RULES, headers: 'ignore', data: 'ignore' },
 } as const satisfies Record<StreamState, StateRules>
 
-const SLOTS = 64
+const SLOT_COUNT = 64
 
 /**
  * Remembers the states of recently closed streams in a direct-mapped cache. A higher ID evicts a
  * lower one from the same slot.
  */
 export class ClosedStreams {
-  private readonly ids = new Uint32Array(SLOTS)
-  private readonly states: ClosedState[] = Array.from({ length: SLOTS }, () => 'skipped')
+  private readonly ids = new Uint32Array(SLOT_COUNT)
+  private readonly states: ClosedState[] = Array.from({ length: SLOT_COUNT }, () => 'skipped')
 
   add(id: number, state: ClosedState): void {
-    const slot = (id >>> 1) % SLOTS
+    const slot = (id >>> 1) % SLOT_COUNT
     if (id < (this.ids[slot] as number)) return
     this.ids[slot] = id
     this.states[slot] = state
@@ -107,7 +107,7 @@ export class ClosedStreams {
 
   /** Returns the state of an odd ID that is neither idle nor open. */
   getState(id: number): ClosedState {
-    const slot = (id >>> 1) % SLOTS
+    const slot = (id >>> 1) % SLOT_COUNT
     const slotId = this.ids[slot] as number
     if (id === slotId) return this.states[slot] as ClosedState
     return id < slotId ? 'forgotten' : 'skipped'

@@ -40,7 +40,7 @@ export interface Stream {
    * Half-closes the stream after all written data, with optional trailers. Passing the final bytes
    * as `last` saves a frame compared with a separate `write`.
    */
-  end(trailers?: Readonly<RawHeaders>, last?: Uint8Array): void
+  end(trailers?: Readonly<RawHeaders>, lastChunk?: Uint8Array): void
 
   /**
    * Discards the rest of the peer's message. Once the local side has ended, a peer that is still

@@ -35,7 +35,7 @@ export interface InFlightHandler {
    * Called when the client's connection or stream has closed. `resetCode` is the HTTP/2 error code
    * to forward to the service.
    */
-  clientDone(resetCode?: number): void
+  onClientDone(resetCode?: number): void
   /**
    * Called if the request body is malformed. Sends `reply` unless a response has already started.
    */
@@ -105,7 +105,7 @@ export interface ClientRequest {
   readonly body: RequestBody
   readonly response: ResponseWriter
   /** Registers the handler to notify when the connection closes. */
-  begin(inFlight: InFlightHandler): void
+  begin(inFlightHandler: InFlightHandler): void
   /**
    * Sends a final response. On HTTP/1.1 this closes the connection without reading more requests.
    */

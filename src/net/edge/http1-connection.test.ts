@@ -26,7 +26,7 @@ function connected(isLeaving = false) {
     requests.push(received)
     received.response.attach({ drained: () => {}, closed: () => {} })
     received.begin({
-      clientDone: () => void gone.push(received.head.target),
+      onClientDone: () => void gone.push(received.head.target),
       reply: (reply) => received.replyAndClose(reply),
     })
   }
@@ -79,8 +79,8 @@ test('Http1Connection: a malformed body is reported only once', async () => {
   onTestFinished(() => void client.destroy())
   let refusals = 0
   acceptFake(client, {
-    request: (request) => request.begin({ clientDone: () => {}, reply: () => {} }),
-    malformed: ({ violation }) => {
+    request: (request) => request.begin({ onClientDone: () => {}, reply: () => {} }),
+    onMalformed: ({ violation }) => {
       refusals += 1
       return violationResponse(violation.code)
     },

@@ -14,7 +14,7 @@ import { assert } from '../../std/assert.ts'
 import { Http1Request } from './http1-request.ts'
 
 /** The settings and handler shared by all HTTP/1.1 connections on a port. */
-export interface Http1Port {
+export interface Http1PortContext {
   readonly headBytesMax: number
   /** The timeout for reading a request head; 0 disables it. */
   readonly headTimeoutMs: () => number
@@ -35,16 +35,16 @@ export interface Http1Handler {
   /** An upgrade request has arrived. */
   upgrade(request: Http1Request): void
   /** Returns the response to a malformed request, or undefined to close without responding. */
-  malformed(request: MalformedRequest): LocalReply | undefined
+  onMalformed(request: MalformedRequest): LocalReply | undefined
   /**
    * Called when the request header timeout expires. The handler may call `replyAndClose`
    * asynchronously.
    */
-  headTimedOut(connection: Http1Connection): void
+  onHeadTimeout(connection: Http1Connection): void
   /**
    * Called when a client keeps sending data after its request was rejected for oversized headers.
    */
-  headFlooded(socket: Socket): void
+  onHeadFlood(socket: Socket): void
 }
 
 export interface MalformedRequest {
@@ -98,12 +98,12 @@ const TCP_KEEP_ALIVE_DELAY_MS = 15_000
  */
 export class Http1Connection implements RequestHandler, WithDeadline {
   readonly socket: Socket
-  readonly port: Http1Port
+  readonly port: Http1PortContext
   private readonly reader: RequestReader
   private readonly quota: LoopQuota
   private readonly onData: (chunk: Buffer) => void
   private state: State = { kind: 'readingHead' }
-  private pipelined: Uint8Array[] = []
+  private pipelinedChunks: Uint8Array[] = []
   private pipelinedBytes = 0
   private droppedBytes = 0
   /** Whether the client has sent FIN. It may still be reading the response. */
@@ -115,7 +115,7 @@ export class Http1Connection implements RequestHandler, WithDeadline {
   slot = 0
   deadlineMs = Number.POSITIVE_INFINITY
 
-  constructor(socket: Socket, port: Http1Port) {
+  constructor(socket: Socket, port: Http1PortContext) {
     this.socket = socket
     this.port = port
     this.reader = new RequestReader(this, { decodeLatin1, headBytesMax: port.headBytesMax })
@@ -172,7 +172,7 @@ export class Http1Connection implements RequestHandler, WithDeadline {
     if (this.state.kind === 'closed' || this.state.kind === 'closing') return
     this.stopHeadDeadline()
     this.reader.stop()
-    this.pipelined = []
+    this.pipelinedChunks = []
     this.state = { kind: 'closing' }
     closeGracefully(this.socket)
   }
@@ -188,7 +188,7 @@ export class Http1Connection implements RequestHandler, WithDeadline {
   /** Called when the head timeout expires. */
   expired(): void {
     this.port.pendingHeads.remove(this)
-    this.port.handler.headTimedOut(this)
+    this.port.handler.onHeadTimeout(this)
   }
 
   // Methods called by Http1Request.
@@ -197,12 +197,12 @@ export class Http1Connection implements RequestHandler, WithDeadline {
    * Called when the response has been fully sent. Starts on the next request once the current
    * request's body has been read.
    */
-  responded(request: Http1Request): void {
+  onResponded(request: Http1Request): void {
     if (this.state.kind !== 'inFlight' || this.state.request !== request) return
     if (this.closesAfterResponse) return this.close()
     if (!request.body.isComplete) return
     if (this.pipelinedBytes > 0 && this.quota.isExhausted)
-      this.quota.wait(() => this.responded(request))
+      this.quota.wait(() => this.onResponded(request))
     else this.startNextRequest()
   }
 
@@ -225,10 +225,10 @@ export class Http1Connection implements RequestHandler, WithDeadline {
    * Takes the socket back after the service declined an upgrade. `early` holds bytes already read
    * from the socket, which are parsed first.
    */
-  reattach(early: Buffer): void {
+  reattach(earlyData: Buffer): void {
     if (this.state.kind !== 'detached') return
     this.addSocketListeners()
-    this.pipelined.push(early)
+    this.pipelinedChunks.push(earlyData)
     this.startNextRequest()
   }
 
@@ -255,7 +255,7 @@ export class Http1Connection implements RequestHandler, WithDeadline {
     const { request } = this.state
     request.body.end(trailers)
     // The response finished before the request body did.
-    if (request.isResponded) setImmediate(() => this.responded(request))
+    if (request.isResponded) setImmediate(() => this.onResponded(request))
   }
 
   private addSocketListeners(): void {
@@ -280,14 +280,14 @@ export class Http1Connection implements RequestHandler, WithDeadline {
 
   /** Buffers pipelined data until the current response has been sent. */
   private bufferPipelined(bytes: Uint8Array): void {
-    this.pipelined.push(bytes)
+    this.pipelinedChunks.push(bytes)
     this.pipelinedBytes += bytes.length
     if (this.pipelinedBytes > PIPELINED_BYTES_MAX) this.socket.pause()
   }
 
   private takePipelined(): Buffer {
-    const bytes = Buffer.concat(this.pipelined)
-    this.pipelined = []
+    const bytes = Buffer.concat(this.pipelinedChunks)
+    this.pipelinedChunks = []
     this.pipelinedBytes = 0
     return bytes
   }
@@ -295,9 +295,9 @@ export class Http1Connection implements RequestHandler, WithDeadline {
   private startNextRequest(): void {
     this.idleSinceMs = 0
     this.state = { kind: 'idle' }
-    this.reader.next()
+    this.reader.readNextRequest()
     if (this.socket.isPaused()) this.socket.resume()
-    if (this.pipelined.length > 0) {
+    if (this.pipelinedChunks.length > 0) {
       const sinceMs = performance.now()
       this.read(this.takePipelined())
       this.quota.charge(sinceMs)
@@ -309,12 +309,12 @@ export class Http1Connection implements RequestHandler, WithDeadline {
     const { state, socket } = this
     const isInBody = state.kind === 'inFlight'
     const head = isInBody ? undefined : this.reader.lastHead
-    const reply = this.port.handler.malformed({ socket, violation, head })
+    const reply = this.port.handler.onMalformed({ socket, violation, head })
     this.isLastRequest = true
     if (reply === undefined) socket.destroy()
     else if (!isInBody) this.replyAndClose(reply)
     else if (state.request.isResponded) this.close()
-    else state.request.malformed(reply)
+    else state.request.onMalformed(reply)
   }
 
   /**
@@ -325,7 +325,7 @@ export class Http1Connection implements RequestHandler, WithDeadline {
     if (this.reader.violation?.code !== 'head-too-large') return
     this.droppedBytes += length
     if (this.droppedBytes <= DROPPED_BYTES_MAX) return
-    this.port.handler.headFlooded(this.socket)
+    this.port.handler.onHeadFlood(this.socket)
     this.socket.destroy()
   }
 
@@ -340,12 +340,12 @@ export class Http1Connection implements RequestHandler, WithDeadline {
     const { state, reader } = this
     if (state.kind === 'idle' || state.kind === 'readingHead') return this.close()
     if (state.kind !== 'inFlight' || reader.isStopped) return
-    if (state.request.body.isComplete) return state.request.response.probe()
+    if (state.request.body.isComplete) return state.request.response.probeClient()
     reader.stop()
     this.isLastRequest = true
     // The client already has its response and abandoned the rest of the body.
     if (state.request.isResponded) this.close()
-    else state.request.malformed(ERROR_REPLIES.cutBody)
+    else state.request.onMalformed(ERROR_REPLIES.cutBody)
   }
 
   private readonly onDrain = (): void => {
@@ -356,7 +356,7 @@ export class Http1Connection implements RequestHandler, WithDeadline {
     const { state } = this
     this.stopHeadDeadline()
     this.state = { kind: 'closed' }
-    if (state.kind === 'inFlight' || state.kind === 'detached') state.request.clientDone()
+    if (state.kind === 'inFlight' || state.kind === 'detached') state.request.onClientDone()
   }
 
   private awaitHead(): void {

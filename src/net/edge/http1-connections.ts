@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net'
 import type { Tickable } from '../loop/coarse-timer.ts'
-import { Http1Connection, type Http1Port } from './http1-connection.ts'
+import { Http1Connection, type Http1PortContext } from './http1-connection.ts'
 
 /**
  * The grace period during which an idle connection may still send a request while the port is
@@ -10,10 +10,10 @@ const DRAIN_GRACE_MS = 500
 
 /** The open HTTP/1.1 connections of a port. */
 export class Http1Connections implements Tickable {
-  private readonly port: Http1Port
+  private readonly port: Http1PortContext
   private readonly connections = new Map<Socket, Http1Connection>()
 
-  constructor(port: Http1Port) {
+  constructor(port: Http1PortContext) {
     this.port = port
   }
 
@@ -74,9 +74,9 @@ export class Http1Connections implements Tickable {
 
   /** Waits before closing idle connections, so that a request already on the wire is not lost. */
   private closeWhenIdle(): void {
-    const idle = [...this.connections.values()].filter(({ isBusy }) => !isBusy)
+    const idleConnections = [...this.connections.values()].filter(({ isBusy }) => !isBusy)
     setTimeout(() => {
-      for (const connection of idle) if (!connection.isBusy) connection.close()
+      for (const connection of idleConnections) if (!connection.isBusy) connection.close()
       if (this.connections.size > 0) this.closeWhenIdle()
     }, DRAIN_GRACE_MS).unref()
   }

@@ -17,16 +17,16 @@ import { Http1ResponseWriter, type WritableConnection } from './http1-response-w
 /** The connection that a request arrived on. */
 interface RequestConnection extends WritableConnection {
   replyAndClose(reply: LocalReply): void
-  responded(request: Http1Request): void
+  onResponded(request: Http1Request): void
   detach(request: Http1Request): Buffer
-  reattach(early: Buffer): void
+  reattach(earlyData: Buffer): void
 }
 
 /** A request on an HTTP/1.1 connection. */
 export class Http1Request implements ClientRequest {
   private readonly connection: RequestConnection
   private readonly connectionOptions: ConnectionOptions
-  private inFlight: InFlightHandler | undefined
+  private inFlightHandler: InFlightHandler | undefined
   readonly head: ReceivedHead
   readonly expectation: Expectation
   readonly hasBody: boolean
@@ -64,9 +64,9 @@ export class Http1Request implements ClientRequest {
     return this.connectionOptions.upgrade && headerValue(this.head.headers, 'upgrade') !== undefined
   }
 
-  begin(inFlight: InFlightHandler): void {
-    this.inFlight = inFlight
-    if (this.socket.destroyed) inFlight.clientDone()
+  begin(inFlightHandler: InFlightHandler): void {
+    this.inFlightHandler = inFlightHandler
+    if (this.socket.destroyed) inFlightHandler.onClientDone()
   }
 
   replyAndClose(reply: LocalReply): void {
@@ -80,34 +80,34 @@ export class Http1Request implements ClientRequest {
   }
 
   /** Resumes HTTP on the connection after a declined upgrade. */
-  reattach(early: Buffer): void {
-    this.inFlight = undefined
-    this.connection.reattach(early)
+  reattach(earlyData: Buffer): void {
+    this.inFlightHandler = undefined
+    this.connection.reattach(earlyData)
   }
 
   // Methods called by the connection and the response writer.
 
   /** Called if the request body is malformed and no response has been sent yet. */
-  malformed(reply: LocalReply): void {
-    if (this.inFlight === undefined) this.connection.replyAndClose(reply)
-    else this.inFlight.reply(reply)
+  onMalformed(reply: LocalReply): void {
+    if (this.inFlightHandler === undefined) this.connection.replyAndClose(reply)
+    else this.inFlightHandler.reply(reply)
   }
 
-  responded(): void {
+  onResponded(): void {
     this.isResponded = true
-    this.inFlight?.clientDone()
-    this.connection.responded(this)
+    this.inFlightHandler?.onClientDone()
+    this.connection.onResponded(this)
   }
 
-  clientDone(): void {
-    this.inFlight?.clientDone()
+  onClientDone(): void {
+    this.inFlightHandler?.onClientDone()
   }
 }
 
 function parseExpectation({ headers }: RequestHead): Expectation {
-  const expected = headerValue(headers, 'expect')
-  if (expected === undefined) return 'none'
-  return expected.toLowerCase() === '100-continue' ? 'continue' : 'unknown'
+  const expectHeader = headerValue(headers, 'expect')
+  if (expectHeader === undefined) return 'none'
+  return expectHeader.toLowerCase() === '100-continue' ? 'continue' : 'unknown'
 }
 
 /** Converts a parsed HTTP/1.x head to the protocol-independent form. */
@@ -127,7 +127,7 @@ class Http1RequestBody implements RequestBody, BodyHandler {
   private readonly socket: Socket
   private handler: BodyHandler | undefined
   /** Data that arrived before a handler was attached. */
-  private buffered: Uint8Array[] = []
+  private bufferedChunks: Uint8Array[] = []
   private trailers: RawHeaders | undefined
   private isDiscarded = false
   isPaused = false
@@ -140,19 +140,19 @@ class Http1RequestBody implements RequestBody, BodyHandler {
 
   read(handler: BodyHandler): void {
     this.handler = handler
-    const { buffered, trailers } = this
-    this.buffered = []
+    const { bufferedChunks, trailers } = this
+    this.bufferedChunks = []
     this.resume()
     // Deliver the buffered data as one chunk, because the handler may call `unread` to pass the
     // body to another handler.
-    if (buffered.length > 0) handler.data(Buffer.concat(buffered))
+    if (bufferedChunks.length > 0) handler.data(Buffer.concat(bufferedChunks))
     if (trailers !== undefined && this.handler === handler) handler.end(trailers)
   }
 
   /** Detaches the handler and puts `bytes` back at the start of the body for the next handler. */
   unread(bytes: readonly Uint8Array[]): void {
     this.handler = undefined
-    this.buffered = [...bytes]
+    this.bufferedChunks = [...bytes]
   }
 
   pause(): void {
@@ -167,7 +167,7 @@ class Http1RequestBody implements RequestBody, BodyHandler {
 
   discard(): void {
     this.isDiscarded = true
-    this.buffered = []
+    this.bufferedChunks = []
     this.resume()
     setTimeout(() => {
       if (!this.isComplete) this.socket.destroy()
@@ -179,7 +179,7 @@ class Http1RequestBody implements RequestBody, BodyHandler {
   data(bytes: Uint8Array): void {
     if (this.isDiscarded) return
     if (this.handler !== undefined) return this.handler.data(bytes)
-    this.buffered.push(bytes)
+    this.bufferedChunks.push(bytes)
     this.socket.pause()
   }
 

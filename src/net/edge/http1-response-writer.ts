@@ -55,7 +55,7 @@ export interface RespondableRequest {
   readonly head: ReceivedHead
   readonly expectation: Expectation
   /** Called when the whole response has been sent. */
-  responded(): void
+  onResponded(): void
 }
 
 /** Writes a response on an HTTP/1.1 connection. */
@@ -134,8 +134,10 @@ export class Http1ResponseWriter implements ResponseWriter, Flushable {
   private connectionLines(): string {
     if (this.connection.closesAfterResponse) return 'Connection: close\r\n'
     const idleMs = this.connection.port.idleTimeoutMs()
-    const keepAlive = 'Connection: keep-alive\r\n'
-    return idleMs === 0 ? keepAlive : `${keepAlive}Keep-Alive: timeout=${idleMs / 1_000}\r\n`
+    const keepAliveLine = 'Connection: keep-alive\r\n'
+    return idleMs === 0
+      ? keepAliveLine
+      : `${keepAliveLine}Keep-Alive: timeout=${idleMs / 1_000}\r\n`
   }
 
   data(bytes: Uint8Array): boolean {
@@ -204,7 +206,7 @@ export class Http1ResponseWriter implements ResponseWriter, Flushable {
    * which makes the next write fail. A client that is waiting receives the same bytes as without
    * the probe.
    */
-  probe([delayMs, ...laterDelaysMs]: readonly number[] = PROBE_DELAYS_MS): void {
+  probeClient([delayMs, ...laterDelaysMs]: readonly number[] = PROBE_DELAYS_MS): void {
     if (delayMs === undefined) return
     setTimeout(() => {
       if (this.headersSent || !this.connection.socket.writable) return
@@ -214,7 +216,7 @@ export class Http1ResponseWriter implements ResponseWriter, Flushable {
         this.add(VERSION.charAt(this.probedBytes++))
         this.scheduleFlush()
       }
-      this.probe(laterDelaysMs)
+      this.probeClient(laterDelaysMs)
     }, delayMs).unref()
   }
 
@@ -258,18 +260,18 @@ export class Http1ResponseWriter implements ResponseWriter, Flushable {
 
   private readonly onSent = (error?: Error | null): void => {
     if (error) return
-    this.request.responded()
+    this.request.onResponded()
     this.handler?.closed()
   }
 }
 
 function concatChunks(chunks: readonly (string | Uint8Array)[], byteCount: number): Buffer {
   const buffer = Buffer.allocUnsafe(byteCount)
-  let at = 0
+  let offset = 0
   for (const chunk of chunks) {
-    if (typeof chunk === 'string') buffer.write(chunk, at, 'latin1')
-    else buffer.set(chunk, at)
-    at += chunk.length
+    if (typeof chunk === 'string') buffer.write(chunk, offset, 'latin1')
+    else buffer.set(chunk, offset)
+    offset += chunk.length
   }
   return buffer
 }

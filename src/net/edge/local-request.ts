@@ -25,9 +25,9 @@ export function toNodeHead({ head, socket }: ClientRequest) {
   const headers = Object.create(null) as IncomingHttpHeaders
   for (let i = 0; i < rawHeaders.length; i += 2) {
     const name = (rawHeaders[i] as string).toLowerCase()
-    const existing = headers[name]
+    const existingValue = headers[name]
     const value = rawHeaders[i + 1] as string
-    headers[name] = existing === undefined ? value : `${existing as string}, ${value}`
+    headers[name] = existingValue === undefined ? value : `${existingValue as string}, ${value}`
   }
   const httpVersion = head.protocol.slice('HTTP/'.length)
   return { method, httpVersion, headers, rawHeaders: [...rawHeaders], socket }
@@ -62,7 +62,7 @@ export class LocalRequest {
     if (!request.body.isComplete)
       this.deadline = setTimeout(() => this.onBodyTimeout(), bodyTimeoutMs)
     request.begin({
-      clientDone: () => this.clientDone(),
+      onClientDone: () => this.onClientDone(),
       reply: (reply) => this.replyAndClose(reply),
     })
   }
@@ -107,12 +107,12 @@ export class LocalRequest {
 
   /** Sends `reply` unless a response has already started, and closes the connection. */
   replyAndClose(reply: LocalReply): void {
-    this.clientDone()
+    this.onClientDone()
     if (this.request.response.headersSent) this.request.response.abort()
     else this.request.replyAndClose(reply)
   }
 
-  private clientDone(): void {
+  private onClientDone(): void {
     clearTimeout(this.deadline)
     this.abortController.abort()
   }

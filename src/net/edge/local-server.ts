@@ -53,13 +53,13 @@ export interface LocalHandler {
    * Called when a client sends malformed HTTP. Return true to close the connection without a
    * response.
    */
-  malformed?(socket: Socket): boolean
+  onMalformed?(socket: Socket): boolean
   /** Called when the request header timeout expires. */
-  headTimedOut?(socket: Socket): void
+  onHeadTimeout?(socket: Socket): void
   /**
    * Called when a client keeps sending data after its request was rejected for oversized headers.
    */
-  headFlooded?(socket: Socket): void
+  onHeadFlood?(socket: Socket): void
 }
 
 /**
@@ -82,7 +82,7 @@ export class LocalServer {
     // once would cause a reconnect storm.
     const timeoutQueue = new PacedQueue((connection: Http1Connection) => {
       if (!connection.isReadingHead) return
-      handler.headTimedOut?.(connection.socket)
+      handler.onHeadTimeout?.(connection.socket)
       connection.replyAndClose(this.withErrorHeaders(ERROR_REPLIES.requestTimeout))
     }, scheduleThrottled)
     this.connections = new Http1Connections({
@@ -96,20 +96,20 @@ export class LocalServer {
       handler: {
         request: (request) => this.handleRequest(request),
         upgrade: (request) => this.handleRequest(request),
-        malformed: ({ socket, violation }) =>
-          handler.malformed?.(socket) === true
+        onMalformed: ({ socket, violation }) =>
+          handler.onMalformed?.(socket) === true
             ? undefined
             : this.withErrorHeaders(violationResponse(violation.code)),
-        headTimedOut: (connection) => timeoutQueue.enqueue(connection),
-        headFlooded: (socket) => handler.headFlooded?.(socket),
+        onHeadTimeout: (connection) => timeoutQueue.enqueue(connection),
+        onHeadFlood: (socket) => handler.onHeadFlood?.(socket),
       },
     })
-    const http1 = (socket: Socket): void => this.accept(socket)
+    const acceptHttp1 = (socket: Socket): void => this.accept(socket)
     this.server = createSocketServer({
       security,
       handshakeTimeoutMs: timeoutMs,
-      http1,
-      http2: undefined,
+      acceptHttp1,
+      acceptHttp2: undefined,
     })
     guard?.attach(this.server, () => timeoutMs)
   }
@@ -156,9 +156,9 @@ export class LocalServer {
   private handleRequest(request: Http1Request): void {
     const url = validateRequest(request)
     if (typeof url !== 'string') return request.replyAndClose(this.withErrorHeaders(url))
-    const local = new LocalRequest(request, url, this.options.timeoutMs)
+    const localRequest = new LocalRequest(request, url, this.options.timeoutMs)
     // Defer until the current chunk is parsed, since the body may turn out to be malformed.
-    queueMicrotask(() => void this.serve(local))
+    queueMicrotask(() => void this.serve(localRequest))
   }
 
   private async serve(request: LocalRequest): Promise<void> {

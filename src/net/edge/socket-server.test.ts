@@ -15,8 +15,8 @@ async function reading(pieces: readonly string[]): Promise<[protocol: string, by
   const server = createSocketServer({
     security: undefined,
     handshakeTimeoutMs: 0,
-    http1: (socket) => decided(['HTTP/1.1', socket]),
-    http2: (socket) => decided(['HTTP/2', socket]),
+    acceptHttp1: (socket) => decided(['HTTP/1.1', socket]),
+    acceptHttp2: (socket) => decided(['HTTP/2', socket]),
   })
   const accepted = once(server, 'connection') as Promise<[Socket]>
   await once(server.listen(0, '127.0.0.1'), 'listening')

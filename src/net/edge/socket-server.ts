@@ -18,7 +18,7 @@ const PREFACE_TIMEOUT_MS = 2_000
 export interface PortSecurity {
   readonly tls: ServerTls
   readonly challenges?: AlpnChallenges
-  readonly handshakeFailed: (failure: HandshakeFailure) => void
+  readonly onHandshakeFailed: (failure: HandshakeFailure) => void
 }
 
 export interface SocketServerOptions {
@@ -26,9 +26,9 @@ export interface SocketServerOptions {
   readonly security: PortSecurity | undefined
   /** The TLS handshake timeout; 0 sets no limit. */
   readonly handshakeTimeoutMs: number
-  readonly http1: (socket: Socket) => void
+  readonly acceptHttp1: (socket: Socket) => void
   /** Serves an HTTP/2 connection. Undefined if HTTP/2 is disabled on the port. */
-  readonly http2: ((socket: Socket) => void) | undefined
+  readonly acceptHttp2: ((socket: Socket) => void) | undefined
 }
 
 /**
@@ -36,22 +36,22 @@ export interface SocketServerOptions {
  * connections, and otherwise by peeking at the first bytes.
  */
 export function createSocketServer(options: SocketServerOptions): Server {
-  const { security, handshakeTimeoutMs, http1, http2 } = options
+  const { security, handshakeTimeoutMs, acceptHttp1, acceptHttp2 } = options
   if (security === undefined) {
     return createServer({ allowHalfOpen: true, noDelay: true }, (socket) => {
-      if (http2 === undefined) http1(socket)
-      else readPreface(socket, (isHttp2) => (isHttp2 ? http2 : http1)(socket))
+      if (acceptHttp2 === undefined) acceptHttp1(socket)
+      else readPreface(socket, (isHttp2) => (isHttp2 ? acceptHttp2 : acceptHttp1)(socket))
     })
   }
   const server = createTlsServer({
     noDelay: true,
     ...security.tls.serverOptions,
     ...(handshakeTimeoutMs > 0 && { handshakeTimeout: handshakeTimeoutMs }),
-    ALPNProtocols: http2 === undefined ? ['http/1.1'] : ['h2', 'http/1.1'],
+    ALPNProtocols: acceptHttp2 === undefined ? ['http/1.1'] : ['h2', 'http/1.1'],
   })
   server.on('secureConnection', (socket) => {
-    if (socket instanceof TLSSocket && socket.alpnProtocol === 'h2') http2?.(socket)
-    else http1(socket)
+    if (socket instanceof TLSSocket && socket.alpnProtocol === 'h2') acceptHttp2?.(socket)
+    else acceptHttp1(socket)
   })
   configureTls(server, security)
   if (security.challenges) addFirstStep(server, alpnChallengeStep(security.challenges))
@@ -62,7 +62,7 @@ export function createSocketServer(options: SocketServerOptions): Server {
  * Keeps a TLS server's certificate up to date, handles failed handshakes, and allows half-open
  * connections after the handshake.
  */
-function configureTls(server: TlsServer, { tls, handshakeFailed }: PortSecurity): void {
+function configureTls(server: TlsServer, { tls, onHandshakeFailed }: PortSecurity): void {
   server.prependListener('secureConnection', (socket) => {
     inheritPeer(socket)
     socket.allowHalfOpen = true
@@ -76,7 +76,7 @@ function configureTls(server: TlsServer, { tls, handshakeFailed }: PortSecurity)
       )
     }
     socket.destroy()
-    handshakeFailed(failure)
+    onHandshakeFailed(failure)
   })
 }
 

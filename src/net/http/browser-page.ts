@@ -63,17 +63,17 @@ export function isNavigation(headers: Readonly<RawHeaders>): boolean {
 export function negotiateErrorPage(
   reply: LocalReply,
   headers: Readonly<RawHeaders>,
-  wording = ERROR_TEXTS[reply.status],
+  pageText = ERROR_TEXTS[reply.status],
 ): LocalReply {
   const { status, error, kind, json, detail, showsDetail } = reply
-  if (wording === undefined || kind === 'empty' || json !== undefined) return reply
+  if (pageText === undefined || kind === 'empty' || json !== undefined) return reply
   if (!isNavigation(headers)) return reply
   const reason = showsDetail === true && detail !== undefined ? ` (${detail})` : ''
   const note = `${status} ${STATUS_CODES[status] ?? ''}: ${error}${reason}`
-  const page = browserPage({ status, ...wording, note })
+  const page = browserPage({ status, ...pageText, note })
   // RFC 9110 §15.5.2: a 401 must include a challenge.
-  const challenge = status === 401 && { 'WWW-Authenticate': 'Bearer' }
-  const mergedHeaders = { ...challenge, ...reply.headers, ...PAGE_HEADERS }
+  const challengeHeaders = status === 401 && { 'WWW-Authenticate': 'Bearer' }
+  const mergedHeaders = { ...challengeHeaders, ...reply.headers, ...PAGE_HEADERS }
   return { ...reply, kind: 'empty', body: page.body ?? '', headers: mergedHeaders }
 }
 

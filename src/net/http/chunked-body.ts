@@ -6,11 +6,11 @@ import { encodeLatin1 } from './latin1.ts'
 /** Chunks up to this size are copied into one buffer with their framing, to save two writes. */
 const COALESCE_BYTES_MAX = 16 * 1024
 
-const TAIL = encodeLatin1(CHUNK_TAIL)
+const CHUNK_TAIL_BYTES = encodeLatin1(CHUNK_TAIL)
 
 /** Encodes body data as a chunk (RFC 9112 §7.1). The returned buffers must be sent in order. */
 export function encodeChunk(bytes: Uint8Array): Uint8Array[] {
-  const parts = [encodeLatin1(formatChunkSize(bytes.length)), bytes, TAIL]
+  const parts = [encodeLatin1(formatChunkSize(bytes.length)), bytes, CHUNK_TAIL_BYTES]
   return bytes.length <= COALESCE_BYTES_MAX ? [Buffer.concat(parts)] : parts
 }
 

@@ -35,19 +35,19 @@ export function isHostHeader(text: string): boolean {
 const LOCATION = /^(https?:)?\/\/([^/?#]*)(.*)$/i
 
 /** Rewrites headers between a listener and its HTTP service: Host, Location and custom rules. */
-export class HeadRewrite {
+export class HeadRewriter {
   private readonly service: RewriteTarget
   private readonly hostHeader: string
   private readonly requestRules: HeaderRules
   private readonly responseRules: HeaderRules
 
   /** Returns undefined if the settings require no rewriting. */
-  static of(settings: HeadRewriteSettings, service: RewriteTarget): HeadRewrite | undefined {
+  static of(settings: HeadRewriteSettings, service: RewriteTarget): HeadRewriter | undefined {
     const hasRules = [settings.requestHeaders, settings.responseHeaders].some(
       ({ set, setFromFile, remove }) => set.length + setFromFile.length + remove.length > 0,
     )
     const isNeeded = hasRules || settings.hostHeader !== 'preserve'
-    return isNeeded ? new HeadRewrite(settings, service) : undefined
+    return isNeeded ? new HeadRewriter(settings, service) : undefined
   }
 
   private constructor(settings: HeadRewriteSettings, service: RewriteTarget) {
@@ -63,9 +63,10 @@ export class HeadRewrite {
   request(method: string, headers: Readonly<RawHeaders>): RawHeaders {
     const { requestRules, hostHeader, service } = this
     // A TRACE response would echo the injected values back to the client (RFC 9110 §9.3.8).
-    const changed = method === 'TRACE' ? requestRules.strip(headers) : requestRules.apply(headers)
-    if (hostHeader === 'preserve') return changed
-    return mapHeaderValues(changed, 'host', () =>
+    const rewrittenHeaders =
+      method === 'TRACE' ? requestRules.strip(headers) : requestRules.apply(headers)
+    if (hostHeader === 'preserve') return rewrittenHeaders
+    return mapHeaderValues(rewrittenHeaders, 'host', () =>
       hostHeader === 'rewrite' ? service.host : hostHeader,
     )
   }
@@ -111,9 +112,9 @@ function firstListItem(headers: Readonly<RawHeaders>, lowerName: string): string
 function mapHeaderValues(
   headers: Readonly<RawHeaders>,
   lowerName: string,
-  change: (value: string) => string,
+  transform: (value: string) => string,
 ): RawHeaders {
   return headers.map((text, i) =>
-    i % 2 === 1 && isHeader(headers[i - 1] as string, lowerName) ? change(text) : text,
+    i % 2 === 1 && isHeader(headers[i - 1] as string, lowerName) ? transform(text) : text,
   )
 }

@@ -14,7 +14,7 @@ const PRIVATE_SUFFIXES = ['.localhost', '.svc', '.cluster.local', '.internal'] a
  * resolves to the port's address, a browser treats the port as that site's origin, and only the
  * Host header reveals the attack.
  */
-export class HostNames {
+export class HostAllowList {
   private readonly names: ReadonlySet<string>
   private readonly suffixes: readonly string[]
   private readonly allowsAny: boolean
@@ -23,11 +23,11 @@ export class HostNames {
    * `configured` holds host names, suffixes like `.example.com`, or `*` for any name. `localNames`
    * holds additional names of this machine and its ports.
    */
-  constructor(configured: readonly string[], localNames: readonly string[] = []) {
-    const all = configured.flatMap((name) => parseEntry(name) ?? [])
-    this.allowsAny = all.includes('*')
-    this.suffixes = [...PRIVATE_SUFFIXES, ...all.filter((name) => name.startsWith('.'))]
-    this.names = new Set([...all, ...[hostname(), ...localNames].map(normalizeHost)])
+  constructor(configuredNames: readonly string[], localNames: readonly string[] = []) {
+    const allPatterns = configuredNames.flatMap((name) => parseEntry(name) ?? [])
+    this.allowsAny = allPatterns.includes('*')
+    this.suffixes = [...PRIVATE_SUFFIXES, ...allPatterns.filter((name) => name.startsWith('.'))]
+    this.names = new Set([...allPatterns, ...[hostname(), ...localNames].map(normalizeHost)])
   }
 
   /**

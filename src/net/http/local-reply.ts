@@ -157,13 +157,13 @@ export function renderReply(reply: LocalReply): { headers: string[]; body: Buffe
   }
   const reason = reply.showsDetail === true ? reply.detail : undefined
   const json = JSON.stringify(reply.json ?? { error: reply.error, reason })
-  const isGateway = reply.kind === 'gateway'
-  const body = Buffer.from(isGateway ? `${json}\n` : json)
+  const isGatewayError = reply.kind === 'gateway'
+  const body = Buffer.from(isGatewayError ? `${json}\n` : json)
   const headers = [
     'Content-Type',
-    isGateway ? 'application/json' : 'application/json; charset=utf-8',
+    isGatewayError ? 'application/json' : 'application/json; charset=utf-8',
   ]
-  if (isGateway) headers.push('X-Content-Type-Options', 'nosniff')
+  if (isGatewayError) headers.push('X-Content-Type-Options', 'nosniff')
   // RFC 9110 §15.5.2: a 401 must include a challenge.
   if (reply.status === 401 && headerValue(extraHeaders, 'www-authenticate') === undefined) {
     headers.push('WWW-Authenticate', 'Bearer')

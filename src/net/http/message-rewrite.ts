@@ -7,7 +7,7 @@ import { formatRequestHead, formatResponseHead } from '../../http1/head/head-wri
 import { HttpViolation } from '../../http1/head/violation.ts'
 import { getUpgradeProtocols, withoutHopByHop } from '../../http/hop-by-hop.ts'
 import { repairResponseHead } from '../../http1/response-repair.ts'
-import type { HeadRewrite } from './head-rewrite.ts'
+import type { HeadRewriter } from './head-rewrite.ts'
 import { decodeLatin1, encodeLatin1 } from './latin1.ts'
 
 /**
@@ -23,16 +23,16 @@ export interface RequestRewriteHandler {
   /** Receives input that is forwarded unchanged. */
   data(bytes: Uint8Array): void
   /** Called with the number of input bytes consumed while reading the original head. */
-  consumed(byteCount: number): void
-  rejected(reason: string): void
+  onConsumed(byteCount: number): void
+  onRejected(reason: string): void
 }
 
 /**
  * Rewrites the head of a single request in a byte stream. Data after the request is forwarded only
  * after a 101, because a second request would bypass the rules.
  */
-export class RequestRewrite {
-  private readonly rewrite: HeadRewrite
+export class RequestRewriter {
+  private readonly rewrite: HeadRewriter
   private readonly handler: RequestRewriteHandler
   private readonly headReader = new HeadReader(HEAD_BYTES_MAX, decodeLatin1)
   private body: BodyDecoder | undefined
@@ -45,7 +45,7 @@ export class RequestRewrite {
   /** The original request headers, before rewriting. */
   headers: RawHeaders = []
 
-  constructor(rewrite: HeadRewrite, handler: RequestRewriteHandler) {
+  constructor(rewrite: HeadRewriter, handler: RequestRewriteHandler) {
     this.rewrite = rewrite
     this.handler = handler
   }
@@ -60,7 +60,7 @@ export class RequestRewrite {
   }
 
   /** Call when the service responds with 101. Forwards the data buffered after the request. */
-  upgraded(): void {
+  markUpgraded(): void {
     if (!this.isUpgrade) return
     const { bufferedChunks = [] } = this
     this.bufferedChunks = undefined
@@ -70,8 +70,8 @@ export class RequestRewrite {
   private readHead(bytes: Uint8Array): void {
     const progress = this.headReader.push(bytes)
     if (progress.kind === 'violation') return this.reject(progress.violation)
-    if (progress.kind === 'more') return this.handler.consumed(bytes.length)
-    this.handler.consumed(bytes.length - progress.rest.length)
+    if (progress.kind === 'more') return this.handler.onConsumed(bytes.length)
+    this.handler.onConsumed(bytes.length - progress.rest.length)
     const head = parseRequestHead(progress.text)
     if (head instanceof HttpViolation) return this.reject(head)
     const framing = requestBodyFraming(head)
@@ -92,17 +92,17 @@ export class RequestRewrite {
   }
 
   private reject({ message }: HttpViolation): void {
-    this.handler.rejected(`request refused: ${message}`)
+    this.handler.onRejected(`request refused: ${message}`)
   }
 }
 
 export interface ResponseRewriteHandler {
-  upgraded(): void
-  rejected(reason: string): void
+  markUpgraded(): void
+  onRejected(reason: string): void
 }
 
 /** Rewrites the final head of a single response in a byte stream. */
-export class ResponseRewrite {
+export class ResponseRewriter {
   private readonly rewrite: (headers: RawHeaders) => RawHeaders
   private readonly handler: ResponseRewriteHandler
   /** Reads response heads. Undefined once the final head has been read. */
@@ -127,7 +127,7 @@ export class ResponseRewrite {
     const progress = headReader.push(bytes)
     if (progress.kind === 'more') return EMPTY
     if (progress.kind === 'violation') return this.reject(progress.violation)
-    const { text = progress.text, after } = repairResponseHead(progress.text) ?? {}
+    const { text = progress.text, textAfterHead } = repairResponseHead(progress.text) ?? {}
     const head = parseResponseHead(text)
     if (head instanceof HttpViolation) return this.reject(head)
     const isFinal = head.status >= 200 || head.status === 101
@@ -135,12 +135,14 @@ export class ResponseRewrite {
     output.push(encodeLatin1(formatResponseHead({ ...head, headers })))
     if (isFinal) this.headReader = undefined
     else headReader.reset()
-    if (head.status === 101) this.handler.upgraded()
-    return after === undefined ? progress.rest : Buffer.concat([encodeLatin1(after), progress.rest])
+    if (head.status === 101) this.handler.markUpgraded()
+    return textAfterHead === undefined
+      ? progress.rest
+      : Buffer.concat([encodeLatin1(textAfterHead), progress.rest])
   }
 
   private reject({ message }: HttpViolation): Uint8Array {
-    this.handler.rejected(`response of the service refused: ${message}`)
+    this.handler.onRejected(`response of the service refused: ${message}`)
     return EMPTY
   }
 }

@@ -1,6 +1,6 @@
 import type { IncomingMessage } from 'node:http'
 import { headerCount, headerValue, headerValues, type RawHeaders } from '../../http/headers.ts'
-import type { HostNames } from './host-names.ts'
+import type { HostAllowList } from './host-names.ts'
 import { isLoopback } from '../../std/host-port.ts'
 import { parseHostPattern } from './host-pattern.ts'
 
@@ -18,9 +18,9 @@ export interface OriginCheckOptions {
   /** The allowed cross-site origins. `*` allows all. */
   readonly allowed: readonly string[]
   /** The name of the allowed-origins setting, for error messages. */
-  readonly setting: string
+  readonly settingName: string
   /** The host names of this machine. */
-  readonly hosts: HostNames
+  readonly allowedHosts: HostAllowList
   /** Called when a request is rejected. */
   readonly onRejected: () => void
 }
@@ -40,22 +40,22 @@ const FORWARDING_HEADERS = ['forwarded', 'x-forwarded-for', 'x-forwarded-host', 
  */
 export class OriginCheck {
   private readonly options: OriginCheckOptions
-  private allowed: ReadonlySet<string>
+  private allowedOrigins: ReadonlySet<string>
 
   constructor(options: OriginCheckOptions) {
     this.options = options
-    this.allowed = normalizeOrigins(options.allowed)
+    this.allowedOrigins = normalizeOrigins(options.allowed)
   }
 
   /** Replaces the list of allowed origins. */
   configure(allowed: readonly string[]): void {
-    this.allowed = normalizeOrigins(allowed)
+    this.allowedOrigins = normalizeOrigins(allowed)
   }
 
   /** Returns the reason for rejecting a handshake, or undefined if it is allowed. */
   validate(request: PageRequest): string | undefined {
     const origins = headerValues(request.rawHeaders, 'origin')
-    if (origins.length === 0 || this.allowed.has('*')) return undefined
+    if (origins.length === 0 || this.allowedOrigins.has('*')) return undefined
     const reason = origins.length > 1 ? 'more than one origin' : this.check(request, origins[0])
     if (reason !== undefined) this.options.onRejected()
     return reason
@@ -63,11 +63,11 @@ export class OriginCheck {
 
   private check(request: PageRequest, text = ''): string | undefined {
     const origin = parseOrigin(text)
-    if (origin !== undefined && this.allowed.has(formatOrigin(origin))) return undefined
+    if (origin !== undefined && this.allowedOrigins.has(formatOrigin(origin))) return undefined
     const isSameOrigin =
       origin !== undefined && origin.host === getRequestHost(request, origin.scheme)
     if (isSameOrigin && !this.isDnsRebinding(request, origin.host)) return undefined
-    const hint = `list it in ${this.options.setting} to let its pages in`
+    const hint = `list it in ${this.options.settingName} to let its pages in`
     return (
       `origin ${JSON.stringify(text.slice(0, SHOWN_ORIGIN_LENGTH_MAX))} ` +
       `is not allowed: ${hint}`
@@ -79,7 +79,8 @@ export class OriginCheck {
    * name that does not belong to this machine.
    */
   private isDnsRebinding({ socket, rawHeaders }: PageRequest, host: string): boolean {
-    if (!isLoopback(socket.localAddress ?? '') || this.options.hosts.includes(host)) return false
+    if (!isLoopback(socket.localAddress ?? '') || this.options.allowedHosts.includes(host))
+      return false
     return !isForwarded(rawHeaders)
   }
 }
@@ -109,11 +110,11 @@ function parseOrigin(text: string): Origin | undefined {
   const [, scheme, host] = ORIGIN.exec(text.toLowerCase()) ?? []
   if (scheme === undefined || host === undefined) return undefined
   // Browsers send internationalized names as Punycode.
-  const ascii = host.replace(
+  const asciiHost = host.replace(
     /^[^:]*/,
     (name) => (/[^ -~]/.test(name) && parseHostPattern(name)) || name,
   )
-  return { scheme, host: withoutDefaultPort(ascii, scheme) }
+  return { scheme, host: withoutDefaultPort(asciiHost, scheme) }
 }
 
 function formatOrigin({ scheme, host }: Origin): string {

@@ -25,9 +25,9 @@ const DEFAULT_PORTS = { proxy: 8000, upstream: 8001, admin: 8002, gossip: 8003 }
  * the user knows which URL to fix. Returns undefined if the path does not belong to another port.
  */
 export function wrongPortResponse(port: PortName, path: string): LocalReply | undefined {
-  const [, correctPort, users] = ROUTES.find(([route]) => route.test(path)) ?? []
+  const [, correctPort, intendedClients] = ROUTES.find(([route]) => route.test(path)) ?? []
   if (correctPort === undefined || correctPort === port) return undefined
-  const error = `this is the ${port} port; ${users} the ${describePort(correctPort)}`
+  const error = `this is the ${port} port; ${intendedClients} the ${describePort(correctPort)}`
   return { status: 404, error, kind: 'request' }
 }
 

@@ -79,26 +79,30 @@ export class StaticPages {
       return { ...requestError(405, 'this path has GET only'), headers: { Allow: 'GET, HEAD' } }
     }
     if (this.files.size === 0) return requestError(404, 'the pages are not built: npm run build')
-    const exact = this.files.get(name === '' ? 'index.html' : name)
-    const file = exact ?? this.filesByUnhashedName.get(name.replace(HASHED_NAME, '$1$2'))
+    const exactMatch = this.files.get(name === '' ? 'index.html' : name)
+    const file = exactMatch ?? this.filesByUnhashedName.get(name.replace(HASHED_NAME, '$1$2'))
     if (file === undefined) return requestError(404, `no file ${name.slice(0, 100)}`)
-    const isImmutable = exact !== undefined && HASHED_NAME.test(name)
+    const isImmutable = exactMatch !== undefined && HASHED_NAME.test(name)
     return fileReply(file, headers, isImmutable ? CACHE_IMMUTABLE : 'no-cache')
   }
 }
 
-function fileReply(file: StaticFile, headers: IncomingHttpHeaders, cache: string): LocalReply {
+function fileReply(
+  file: StaticFile,
+  headers: IncomingHttpHeaders,
+  cacheControl: string,
+): LocalReply {
   const etag = `"${file.hash}"`
   const responseHeaders = {
     ...SECURITY_HEADERS,
     etag,
-    'cache-control': cache,
+    'cache-control': cacheControl,
     vary: 'accept-encoding',
   }
   if (headers['if-none-match']?.includes(etag) === true) return localReply(304, responseHeaders)
   const contentHeaders = { ...responseHeaders, 'content-type': file.contentType }
-  const compressed = Buffer.from(file.gzip, 'base64')
+  const gzipBody = Buffer.from(file.gzip, 'base64')
   return ACCEPTS_GZIP.test(headers['accept-encoding'] ?? '')
-    ? localReply(200, { ...contentHeaders, 'content-encoding': 'gzip' }, compressed)
-    : localReply(200, contentHeaders, gunzipSync(compressed))
+    ? localReply(200, { ...contentHeaders, 'content-encoding': 'gzip' }, gzipBody)
+    : localReply(200, contentHeaders, gunzipSync(gzipBody))
 }

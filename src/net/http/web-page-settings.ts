@@ -16,8 +16,8 @@ export const allowedOrigins = (action: string) =>
     reload: true,
     help:
       `Origins that may ${action}, such as https://app.example.com; * allows any origin. ` +
-        'Same-origin pages are always allowed. So are non-browser clients, which send no ' +
-        'Origin header.',
+      'Same-origin pages are always allowed. So are non-browser clients, which send no ' +
+      'Origin header.',
   })
 
 /** A setting that lists the allowed Host values of a port. */

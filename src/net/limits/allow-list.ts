@@ -8,18 +8,18 @@ export const ALLOW_ENTRY_SYNTAX =
   '[fd00::/64]:8000-8099, db.corp:*, *.corp.example:443'
 
 /** A CIDR range as its IP version followed by its prefix bits: `4:00001010` is 10.0.0.0/8. */
-type Prefix = string
+type BitPrefix = string
 
-interface Entry {
+interface AllowEntry {
   /** An entry has either a CIDR prefix or a host name, which may start with `*.`. */
-  readonly prefix?: Prefix
+  readonly prefix?: BitPrefix
   readonly name?: string
   readonly firstPort: number
   readonly lastPort: number
 }
 
 const PORT_MAX = 65_535
-const ENTRY = /^(?:\[([^\]]*:[^\]]*)\]|([^:]+)):(?:\*|(\d+)(?:-(\d+))?)$/
+const ENTRY_PATTERN = /^(?:\[([^\]]*:[^\]]*)\]|([^:]+)):(?:\*|(\d+)(?:-(\d+))?)$/
 
 /** Loopback and link-local addresses, which include cloud metadata services. */
 const LOCAL_CIDRS = ['127.0.0.0/8', '169.254.0.0/16', '::1', 'fe80::/10', 'fd00:ec2::254']
@@ -27,8 +27,8 @@ const LOCAL_CIDRS = ['127.0.0.0/8', '169.254.0.0/16', '::1', 'fe80::/10', 'fd00:
 /** Unspecified addresses. The kernel treats 0.0.0.0 and :: as the local machine. */
 const UNSPECIFIED_CIDRS = ['0.0.0.0/8', '::']
 
-const LOCAL_PREFIXES = LOCAL_CIDRS.map((cidr) => parsePrefix(cidr) as Prefix)
-const UNSPECIFIED_PREFIXES = UNSPECIFIED_CIDRS.map((cidr) => parsePrefix(cidr) as Prefix)
+const LOCAL_PREFIXES = LOCAL_CIDRS.map((cidr) => parsePrefix(cidr) as BitPrefix)
+const UNSPECIFIED_PREFIXES = UNSPECIFIED_CIDRS.map((cidr) => parsePrefix(cidr) as BitPrefix)
 
 /**
  * An allowlist of the targets (see `parseTarget`) that an agent may dial or a token may request. A
@@ -36,7 +36,7 @@ const UNSPECIFIED_PREFIXES = UNSPECIFIED_CIDRS.map((cidr) => parsePrefix(cidr) a
  * 0.0.0.0/0 nor a host name permits it.
  */
 export class AllowList {
-  private readonly entries: readonly Entry[]
+  private readonly entries: readonly AllowEntry[]
 
   /** Parses the allowlist entries, ignoring malformed ones. */
   constructor(entries: readonly string[]) {
@@ -76,17 +76,17 @@ export class AllowList {
     const bits = parsePrefix(address)
     if (
       bits === undefined ||
-      UNSPECIFIED_PREFIXES.some((unspecified) => bits.startsWith(unspecified))
+      UNSPECIFIED_PREFIXES.some((unspecifiedPrefix) => bits.startsWith(unspecifiedPrefix))
     )
       return false
-    const local = LOCAL_PREFIXES.find((prefix) => bits.startsWith(prefix))
-    const covers = ({ prefix }: Entry): boolean =>
-      prefix !== undefined && bits.startsWith(prefix) && prefix.startsWith(local ?? '')
-    if (this.entriesForPort(target.port).some(covers)) return true
-    return local === undefined && parseIp(target.host) === undefined && this.matches(target)
+    const localPrefix = LOCAL_PREFIXES.find((prefix) => bits.startsWith(prefix))
+    const coversAddress = ({ prefix }: AllowEntry): boolean =>
+      prefix !== undefined && bits.startsWith(prefix) && prefix.startsWith(localPrefix ?? '')
+    if (this.entriesForPort(target.port).some(coversAddress)) return true
+    return localPrefix === undefined && parseIp(target.host) === undefined && this.matches(target)
   }
 
-  private entriesForPort(port: number): readonly Entry[] {
+  private entriesForPort(port: number): readonly AllowEntry[] {
     return this.entries.filter(({ firstPort, lastPort }) => firstPort <= port && port <= lastPort)
   }
 }
@@ -97,9 +97,9 @@ export function validateAllowEntry(text: string): string | undefined {
   return typeof entry === 'string' ? entry : undefined
 }
 
-function parseEntry(text: string): Entry | string {
-  const [, inBrackets, plain, first, last = first] = ENTRY.exec(text) ?? []
-  const host = inBrackets ?? plain
+function parseEntry(text: string): AllowEntry | string {
+  const [, bracketedHost, plainHost, first, last = first] = ENTRY_PATTERN.exec(text) ?? []
+  const host = bracketedHost ?? plainHost
   if (host === undefined) return 'an entry must have the form host:port'
   const firstPort = first === undefined ? 1 : (parsePort(first) ?? 0)
   const lastPort = last === undefined ? PORT_MAX : (parsePort(last) ?? 0)
@@ -107,7 +107,9 @@ function parseEntry(text: string): Entry | string {
     return 'ports must be between 1 and 65535, with the lower one first'
   const prefix = parsePrefix(host)
   if (prefix !== undefined) {
-    const isUnspecified = UNSPECIFIED_PREFIXES.some((unspecified) => prefix.startsWith(unspecified))
+    const isUnspecified = UNSPECIFIED_PREFIXES.some((unspecifiedPrefix) =>
+      prefix.startsWith(unspecifiedPrefix),
+    )
     return isUnspecified
       ? 'the unspecified address (0.0.0.0 or ::) cannot be a target'
       : { prefix, firstPort, lastPort }
@@ -125,7 +127,7 @@ function parseEntry(text: string): Entry | string {
  * Parses an IP or CIDR range. Returns undefined if it is invalid or has host bits set
  * (10.0.0.7/24).
  */
-function parsePrefix(cidr: string): Prefix | undefined {
+function parsePrefix(cidr: string): BitPrefix | undefined {
   const [, address = '', prefixLength] = /^([^/]+)(?:\/(0|[1-9]\d{0,2}))?$/.exec(cidr) ?? []
   const bytes = parseIp(address)
   if (bytes === undefined) return undefined

@@ -5,11 +5,11 @@ import { ALLOW_ENTRY_SYNTAX, validateAllowEntry } from './allow-list.ts'
 
 /** A setting that holds AllowList entries. */
 export function allowList(options: FieldOptions<readonly string[]> & EmptyPolicy): List<string> {
-  const of = text({
+  const itemField = text({
     ifEmpty: 'harmless',
     help: 'Targets.',
     allowed: ALLOW_ENTRY_SYNTAX,
     check: validateAllowEntry,
   })
-  return list({ of, ...options })
+  return list({ of: itemField, ...options })
 }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { BanList, Strikes } from './bans.ts'
+import { BanList, StrikeCounter } from './bans.ts'
 
 const FIRST_MS = 10_000
 
@@ -33,8 +33,8 @@ test('BanList: evicts the oldest ban above 10,000 IPs', () => {
   expect([list.remainingMs('0', 0), list.remainingMs('1', 0)]).toEqual([0, FIRST_MS])
 })
 
-test('Strikes: counts violations per IP and resets the count after one second', () => {
-  const strikes = new Strikes()
+test('StrikeCounter: counts violations per IP and resets the count after one second', () => {
+  const strikes = new StrikeCounter()
   expect([0, 1, 2].map((ms) => strikes.record('a', 10_000 + ms))).toEqual([1, 2, 3])
   expect(strikes.record('b', 10_003)).toBe(1)
   expect(strikes.record('a', 10_999)).toBe(4)

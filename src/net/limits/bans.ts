@@ -15,11 +15,11 @@ const MALFORMED_HEADS_MAX_ON_PROBATION = 5
 const BAD_TOKENS_MAX = 100
 const BAD_TOKENS_MAX_ON_PROBATION = 25
 
-export interface BansOptions {
+export interface BanManagerOptions {
   /** The duration of a first ban; 0 disables bans. */
   readonly banMs: number
   /** Addresses that are never banned. */
-  readonly exempt: CidrSet
+  readonly exemptCidrs: CidrSet
   /** Maximum number of connections kept in the tarpit. Additional ones are closed. */
   readonly tarpitMax: number
   /** Called for each new ban. */
@@ -30,15 +30,15 @@ export interface BansOptions {
  * Temporarily bans IPs that flood a port. Their new connections are tarpitted: held open but never
  * answered.
  */
-export class Bans {
-  private readonly options: BansOptions
+export class BanManager {
+  private readonly options: BanManagerOptions
   private banMs: number
   private readonly banList: BanList
-  private readonly malformedHeads = new Strikes()
-  private readonly badTokens = new Strikes()
+  private readonly malformedHeads = new StrikeCounter()
+  private readonly badTokens = new StrikeCounter()
   private readonly tarpit: Tarpit
 
-  constructor(options: BansOptions) {
+  constructor(options: BanManagerOptions) {
     this.options = options
     this.banMs = options.banMs
     this.banList = new BanList(options.banMs)
@@ -46,7 +46,7 @@ export class Bans {
   }
 
   /** Applies new limits. Existing bans keep their duration. */
-  configure({ banMs, tarpitMax }: Pick<BansOptions, 'banMs' | 'tarpitMax'>): void {
+  configure({ banMs, tarpitMax }: Pick<BanManagerOptions, 'banMs' | 'tarpitMax'>): void {
     this.banMs = banMs
     this.banList.firstBanMs = banMs
     this.tarpit.socketsMax = tarpitMax
@@ -58,7 +58,7 @@ export class Bans {
   }
 
   /** Applies a ban issued by another process, without calling `onBan`. */
-  adopt(address: string): void {
+  applyRemoteBan(address: string): void {
     if (this.canBan(address)) this.banList.ban(address, performance.now())
   }
 
@@ -72,7 +72,7 @@ export class Bans {
    * limit and is now banned.
    */
   recordMalformedHead(address: string): boolean {
-    return this.strike(address, this.malformedHeads, [
+    return this.addStrike(address, this.malformedHeads, [
       MALFORMED_HEADS_MAX,
       MALFORMED_HEADS_MAX_ON_PROBATION,
     ])
@@ -83,7 +83,7 @@ export class Bans {
    * banned.
    */
   recordBadToken(address: string): boolean {
-    return this.strike(address, this.badTokens, [BAD_TOKENS_MAX, BAD_TOKENS_MAX_ON_PROBATION])
+    return this.addStrike(address, this.badTokens, [BAD_TOKENS_MAX, BAD_TOKENS_MAX_ON_PROBATION])
   }
 
   /** If the IP is banned, tarpits the connection until the ban expires and returns true. */
@@ -95,13 +95,13 @@ export class Bans {
   }
 
   /** Returns the currently banned IPs and their remaining time. */
-  list(): readonly BannedAddress[] {
-    return this.banList.all(performance.now())
+  listBans(): readonly BannedAddress[] {
+    return this.banList.listActive(performance.now())
   }
 
   /** Lifts a ban, and returns whether there was one. Tarpitted connections are not released. */
-  lift(address: string): boolean {
-    return this.banList.lift(address, performance.now())
+  unban(address: string): boolean {
+    return this.banList.unban(address, performance.now())
   }
 
   /** Closes all tarpitted connections. */
@@ -109,9 +109,9 @@ export class Bans {
     this.tarpit.closeAll()
   }
 
-  private strike(
+  private addStrike(
     address: string,
-    strikes: Strikes,
+    strikes: StrikeCounter,
     [max, maxOnProbation]: readonly [number, number],
   ): boolean {
     if (!this.canBan(address)) return false
@@ -129,7 +129,7 @@ export class Bans {
   }
 
   private canBan(address: string): boolean {
-    return this.banMs > 0 && address !== '' && !this.options.exempt.includes(address)
+    return this.banMs > 0 && address !== '' && !this.options.exemptCidrs.includes(address)
   }
 }
 
@@ -170,11 +170,11 @@ export class BanList {
    */
   ban(address: string, nowMs: number): void {
     if (this.remainingMs(address, nowMs) > 0) return
-    const last = this.findRecentBan(address, nowMs)
+    const previousBan = this.findRecentBan(address, nowMs)
     const durationMs =
-      last === undefined
+      previousBan === undefined
         ? this.firstBanMs
-        : Math.min(2 * last.durationMs, DURATION_FACTOR_MAX * this.firstBanMs)
+        : Math.min(2 * previousBan.durationMs, DURATION_FACTOR_MAX * this.firstBanMs)
     this.bans.delete(address)
     this.bans.set(address, { expiresAtMs: nowMs + durationMs, durationMs })
   }
@@ -185,14 +185,14 @@ export class BanList {
     return Math.max(expiresAtMs - nowMs, 0)
   }
 
-  all(nowMs: number): BannedAddress[] {
+  listActive(nowMs: number): BannedAddress[] {
     return Array.from(this.bans, ([address, { expiresAtMs }]) => ({
       address,
       leftMs: expiresAtMs - nowMs,
     })).filter(({ leftMs: remainingMs }) => remainingMs > 0)
   }
 
-  lift(address: string, nowMs: number): boolean {
+  unban(address: string, nowMs: number): boolean {
     const wasBanned = this.remainingMs(address, nowMs) > 0
     this.bans.delete(address)
     return wasBanned
@@ -211,13 +211,13 @@ export class BanList {
 }
 
 /** Counts violations per IP in fixed one-second windows. */
-export class Strikes {
+export class StrikeCounter {
   private readonly counts = new Map<string, number>()
-  private readonly window = new WindowCounter()
+  private readonly windowCounter = new WindowCounter()
 
   /** Records a violation and returns the IP's count in the current window. */
   record(address: string, nowMs: number): number {
-    if (this.window.add(nowMs) === 1) this.counts.clear()
+    if (this.windowCounter.add(nowMs) === 1) this.counts.clear()
     const count = (this.counts.get(address) ?? 0) + 1
     this.counts.set(address, count)
     return count

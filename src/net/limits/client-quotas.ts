@@ -10,24 +10,25 @@ import type { CidrSet } from './cidr-set.ts'
  * gets a separate quota.
  */
 export class ClientQuotas {
-  private readonly exempt: CidrSet
-  private readonly clients = new Map<string, { readonly quota: LoopQuota; refs: number }>()
+  private readonly exemptCidrs: CidrSet
+  private readonly clients = new Map<string, { readonly quota: LoopQuota; refCount: number }>()
 
-  constructor(exempt: CidrSet) {
-    this.exempt = exempt
+  constructor(exemptCidrs: CidrSet) {
+    this.exemptCidrs = exemptCidrs
   }
 
   getQuota(socket: Socket): LoopQuota {
     const address = peerAddress(socket)
-    if (address === '' || socket.destroyed || this.exempt.includes(address)) return new LoopQuota()
+    if (address === '' || socket.destroyed || this.exemptCidrs.includes(address))
+      return new LoopQuota()
     const network = clientNetwork(address)
-    const client = this.clients.get(network) ?? { quota: new LoopQuota(), refs: 0 }
-    this.clients.set(network, client)
-    client.refs += 1
+    const clientEntry = this.clients.get(network) ?? { quota: new LoopQuota(), refCount: 0 }
+    this.clients.set(network, clientEntry)
+    clientEntry.refCount += 1
     socket.once('close', () => {
-      client.refs -= 1
-      if (client.refs === 0) this.clients.delete(network)
+      clientEntry.refCount -= 1
+      if (clientEntry.refCount === 0) this.clients.delete(network)
     })
-    return client.quota
+    return clientEntry.quota
   }
 }

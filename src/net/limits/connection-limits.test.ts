@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
-import { Bans } from './bans.ts'
+import { BanManager } from './bans.ts'
 import { type ConnectionLimit, ConnectionLimits } from './connection-limits.ts'
 import { CidrSet } from './cidr-set.ts'
 
@@ -14,22 +14,22 @@ const PORT = {
 interface Limits {
   readonly max: number
   readonly maxPerAddress: number
-  readonly exempt?: readonly string[]
+  readonly exemptCidrs?: readonly string[]
   readonly banMs?: number
 }
 
 async function guarded(given: Limits) {
   const exceeded: ConnectionLimit[] = []
   const server = createServer()
-  const exempt = new CidrSet(given.exempt ?? [])
-  const bans = new Bans({ banMs: given.banMs ?? 0, exempt, tarpitMax: 1 })
+  const exemptCidrs = new CidrSet(given.exemptCidrs ?? [])
+  const bans = new BanManager({ banMs: given.banMs ?? 0, exemptCidrs, tarpitMax: 1 })
   const limits = new ConnectionLimits({
     ...given,
-    exempt,
+    exemptCidrs,
     bans,
     onExceeded: (limit) => exceeded.push(limit),
   })
-  limits.limit(server, PORT)
+  limits.applyLimits(server, PORT)
   server.listen(0, '127.0.0.1')
   await once(server, 'listening')
   onTestFinished(() => void server.close())
@@ -77,7 +77,11 @@ test('a connection over the per-IP limit is refused, and closing one frees a slo
 })
 
 test('connections from exempt IPs do not count toward the limits', async () => {
-  const { server, exceeded } = await guarded({ max: 0, maxPerAddress: 1, exempt: ['127.0.0.0/8'] })
+  const { server, exceeded } = await guarded({
+    max: 0,
+    maxPerAddress: 1,
+    exemptCidrs: ['127.0.0.0/8'],
+  })
   const both = [await come(server), await come(server)]
   for (const { socket } of both) socket.end('welcome')
   expect(await Promise.all(both.map(async ({ heard }) => heard))).toEqual(['welcome', 'welcome'])
@@ -145,10 +149,10 @@ test('existing "connection" event handlers receive only the connections that are
   const limits = new ConnectionLimits({
     max: 0,
     maxPerAddress: 1,
-    exempt: new CidrSet([]),
+    exemptCidrs: new CidrSet([]),
     onExceeded: () => {},
   })
-  limits.limit(server, PORT)
+  limits.applyLimits(server, PORT)
   server.listen(0, '127.0.0.1')
   await once(server, 'listening')
   onTestFinished(() => void server.close())
@@ -159,8 +163,8 @@ test('existing "connection" event handlers receive only the connections that are
 })
 
 test('exempt addresses are never banned', async () => {
-  const exempt = ['127.0.0.0/8']
-  const { server, bans } = await guarded({ max: 0, maxPerAddress: 0, banMs: 60_000, exempt })
+  const exemptCidrs = ['127.0.0.0/8']
+  const { server, bans } = await guarded({ max: 0, maxPerAddress: 0, banMs: 60_000, exemptCidrs })
   bans.ban('127.0.0.1')
   const { socket, heard } = await come(server)
   socket.end('welcome')

@@ -1,6 +1,6 @@
 import type { Server, Socket } from 'node:net'
 import { Server as TlsServer } from 'node:tls'
-import type { Bans } from './bans.ts'
+import type { BanManager } from './bans.ts'
 import type { DescriptorReserve } from './descriptor-reserve.ts'
 import type { CidrSet } from './cidr-set.ts'
 import { TRANSFERRED_EVENT, onceClosedOrTransferred } from '../socket/moved-connection.ts'
@@ -14,7 +14,7 @@ import { PacedQueue } from './paced-queue.ts'
  * allocates about half this much, mostly short-lived. A connection flood thus triggers frequent
  * short GCs instead of one long pause that delays requests.
  */
-const CONNECTION_BYTES = 65_536
+const MEMORY_PER_CONNECTION_BYTES = 65_536
 
 /** The limits that can cause a connection to be refused. Used as a metric label. */
 export type ConnectionLimit =
@@ -33,8 +33,8 @@ export interface ConnectionLimitsOptions {
   /**
    * IPs exempt from the per-IP limit and from bans, such as load balancers and private networks.
    */
-  readonly exempt: CidrSet
-  readonly bans?: Bans
+  readonly exemptCidrs: CidrSet
+  readonly bans?: BanManager
   /** Triggers minor GCs. Each accepted connection counts towards its threshold. */
   readonly youngGc?: YoungGenerationGc
   readonly onExceeded: (limit: ConnectionLimit, address: string) => void
@@ -117,13 +117,15 @@ export class ConnectionLimits {
    * listeners receive a connection only after its first byte, and only a few per event-loop
    * iteration. A connection over a limit is closed without being read.
    */
-  limit(server: Server, port: LimitedPort): void {
+  applyLimits(server: Server, port: LimitedPort): void {
     const { onExceeded } = this.options
     if (port.handOver !== undefined)
       return this.handOver(server, port.rejectionResponse, port.handOver)
     this.server = server
     this.updateMaxConnections()
-    server.on('drop', (dropped) => onExceeded('max_connections', dropped?.remoteAddress ?? ''))
+    server.on('drop', (droppedConnection) =>
+      onExceeded('max_connections', droppedConnection?.remoteAddress ?? ''),
+    )
     const rejectionResponse = server instanceof TlsServer ? '' : port.rejectionResponse
     const listeners = server.rawListeners('connection')
     const dispatch = (socket: Socket): void => {
@@ -148,10 +150,10 @@ export class ConnectionLimits {
     server.removeAllListeners('connection')
     server.on('connection', (socket: Socket) => {
       if (this.options.reserve?.isReserved(socket) === true) return this.closeForReserve(socket)
-      this.track(socket)
+      this.trackSocket(socket)
       socket.once(TRANSFERRED_EVENT, () => this.trackTransferred(socket))
       if (!this.isWithinLimits(socket, rejectionResponse)) return
-      this.options.youngGc?.add(CONNECTION_BYTES)
+      this.options.youngGc?.add(MEMORY_PER_CONNECTION_BYTES)
       // Add an error listener, since the socket may fail while it waits for its first byte.
       socket.on('error', destroySocket)
       firstByteWaiter.add(socket)
@@ -178,7 +180,7 @@ export class ConnectionLimits {
     socket.on('error', destroySocket)
     if (!this.admit(socket, '')) return
     if (handOver !== undefined) return transferSocket(socket, handOver)
-    this.options.youngGc?.add(CONNECTION_BYTES)
+    this.options.youngGc?.add(MEMORY_PER_CONNECTION_BYTES)
     if (resolveClient === undefined) return next()
     resolveClient(socket, (isProxied) => {
       if (!isProxied || this.isWithinLimits(socket, '')) next()
@@ -195,7 +197,7 @@ export class ConnectionLimits {
       socket.destroy()
       return false
     }
-    this.track(socket)
+    this.trackSocket(socket)
     return this.isWithinLimits(socket, rejectionResponse)
   }
 
@@ -204,7 +206,7 @@ export class ConnectionLimits {
     this.firstByteWaiter?.close()
   }
 
-  private track(socket: Socket): void {
+  private trackSocket(socket: Socket): void {
     this.openCount += 1
     onceClosedOrTransferred(socket, () => {
       this.openCount -= 1
@@ -238,12 +240,12 @@ export class ConnectionLimits {
 
   private isWithinLimits(socket: Socket, rejectionResponse: string): boolean {
     const address = peerAddress(socket)
-    if (address === '' || this.options.exempt.includes(address)) return true
+    if (address === '' || this.options.exemptCidrs.includes(address)) return true
     const { bans, onExceeded } = this.options
     const { maxPerAddress } = this
     const count = this.countByAddress.get(address) ?? 0
     if (maxPerAddress > 0 && count >= maxPerAddress) {
-      this.refuse(socket, address, rejectionResponse)
+      this.rejectSocket(socket, address, rejectionResponse)
       return false
     }
     this.countByAddress.set(address, count + 1)
@@ -253,7 +255,7 @@ export class ConnectionLimits {
     return false
   }
 
-  private refuse(socket: Socket, address: string, rejectionResponse: string): void {
+  private rejectSocket(socket: Socket, address: string, rejectionResponse: string): void {
     this.options.onExceeded('max_connections_per_address', address)
     socket.on('error', () => socket.destroy())
     if (rejectionResponse === '') socket.destroy()

@@ -50,18 +50,18 @@ export class FirstByteWaiter {
     else socket.destroy()
   }
 
-  private scheduleExpiry(afterMs: number): NodeJS.Timeout | undefined {
+  private scheduleExpiry(delayMs: number): NodeJS.Timeout | undefined {
     if (this.options.firstByteTimeoutMs() === 0) return undefined
-    return setTimeout(() => this.expire(), Math.max(afterMs, CLOSE_INTERVAL_MS)).unref()
+    return setTimeout(() => this.expire(), Math.max(delayMs, CLOSE_INTERVAL_MS)).unref()
   }
 
   private expire(): void {
     this.timer = undefined
-    const [oldest] = this.acceptedAtMs
+    const [oldestEntry] = this.acceptedAtMs
     const timeoutMs = this.options.firstByteTimeoutMs()
     // The timeout may have been disabled since the timer was started.
-    if (oldest === undefined || timeoutMs === 0) return
-    const [socket, acceptedAtMs] = oldest
+    if (oldestEntry === undefined || timeoutMs === 0) return
+    const [socket, acceptedAtMs] = oldestEntry
     const remainingMs = timeoutMs - (performance.now() - acceptedAtMs)
     if (remainingMs <= 0) {
       this.acceptedAtMs.delete(socket)

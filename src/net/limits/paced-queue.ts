@@ -20,15 +20,15 @@ export function scheduleThrottled(runBatch: () => void): void {
  *     enqueue ──▶ [ d c b a ] ──▶ four per batch ──▶ handle
  */
 export class PacedQueue<Item> {
-  private readonly handle: (item: Item) => void
+  private readonly handleItem: (item: Item) => void
   private readonly schedule: Scheduler
   private readonly queue: Item[] = []
   private batchCount = 0
   private isScheduled = false
 
   /** `schedule` runs the next batch; by default, in the next event-loop iteration. */
-  constructor(handle: (item: Item) => void, schedule: Scheduler = setImmediate) {
-    this.handle = handle
+  constructor(handleItem: (item: Item) => void, schedule: Scheduler = setImmediate) {
+    this.handleItem = handleItem
     this.schedule = schedule
   }
 
@@ -36,7 +36,7 @@ export class PacedQueue<Item> {
   enqueue(item: Item): void {
     if (this.batchCount < BATCH_SIZE && this.queue.length === 0) {
       this.batchCount += 1
-      this.handle(item)
+      this.handleItem(item)
     } else {
       this.queue.push(item)
     }
@@ -48,7 +48,7 @@ export class PacedQueue<Item> {
   private readonly runBatch = (): void => {
     const batch = this.queue.splice(0, BATCH_SIZE)
     this.batchCount = batch.length
-    for (const item of batch) this.handle(item)
+    for (const item of batch) this.handleItem(item)
     this.isScheduled = batch.length > 0
     if (this.isScheduled) this.schedule(this.runBatch)
   }

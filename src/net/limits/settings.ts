@@ -69,6 +69,6 @@ export const trustedHopsField = integer({
   reload: true,
   help:
     'Number of trusted proxies (see trusted_proxies) that each request passes through, such ' +
-      'as 2 for a CDN in front of a load balancer. To find the client IP, Piko reads at most ' +
-      'this many X-Forwarded-For entries, starting from the right.',
+    'as 2 for a CDN in front of a load balancer. To find the client IP, Piko reads at most ' +
+    'this many X-Forwarded-For entries, starting from the right.',
 })

@@ -8,7 +8,7 @@ const INTERVAL_MS = 1_000
  * The number of slices that each second is divided into. Staggering the ticks avoids sending 10,000
  * keep-alives in one burst.
  */
-const SLICES = 20
+const SLICE_COUNT = 20
 
 /**
  * A low-resolution timer shared by all tunnels in a process. It calls `tick` on each registered
@@ -17,7 +17,7 @@ const SLICES = 20
  */
 export class CoarseTimer {
   private readonly slices: readonly Set<Tickable>[] = Array.from(
-    { length: SLICES },
+    { length: SLICE_COUNT },
     () => new Set(),
   )
   private nextSlice = 0
@@ -26,21 +26,21 @@ export class CoarseTimer {
   private timer: NodeJS.Timeout | undefined
 
   /** Registers an object to be ticked. Returns a function that unregisters it. */
-  add(member: Tickable): () => void {
+  add(tickable: Tickable): () => void {
     const slice = this.slices[this.nextSlice] as Set<Tickable>
-    this.nextSlice = (this.nextSlice + 1) % SLICES
-    slice.add(member)
+    this.nextSlice = (this.nextSlice + 1) % SLICE_COUNT
+    slice.add(tickable)
     this.size += 1
-    this.timer ??= setInterval(() => this.tickSlice(), INTERVAL_MS / SLICES).unref()
+    this.timer ??= setInterval(() => this.tickSlice(), INTERVAL_MS / SLICE_COUNT).unref()
     return () => {
-      if (slice.delete(member)) this.onRemoved()
+      if (slice.delete(tickable)) this.onRemoved()
     }
   }
 
   private tickSlice(): void {
     const nowMs = performance.now()
-    for (const member of this.slices[this.tickIndex] as Set<Tickable>) member.tick(nowMs)
-    this.tickIndex = (this.tickIndex + 1) % SLICES
+    for (const tickable of this.slices[this.tickIndex] as Set<Tickable>) tickable.tick(nowMs)
+    this.tickIndex = (this.tickIndex + 1) % SLICE_COUNT
   }
 
   private onRemoved(): void {

@@ -9,7 +9,7 @@ const DELAY_MS = 5
  * Flushes non-urgent output after a few milliseconds, unless another write has carried it first.
  * All objects share one timer.
  */
-export class DelayedFlush {
+export class DelayedFlusher {
   private readonly pending = new Set<DelayedFlushable>()
   private timer: NodeJS.Timeout | undefined
   private readonly run = (): void => {

@@ -25,7 +25,7 @@ test('InFlightSet: contains exactly the items that were added and not removed, f
         }
       }
       expect(inFlight.size).toBe(model.size)
-      expect(new Set(inFlight.members())).toEqual(model)
+      expect(new Set(inFlight.toArray())).toEqual(model)
     }),
   )
 })
@@ -35,7 +35,7 @@ test('InFlightSet: removing an unknown item is a no-op', () => {
   const member = timed()
   inFlight.add(member)
   inFlight.remove(timed())
-  expect(inFlight.members()).toEqual([member])
+  expect(inFlight.toArray()).toEqual([member])
 })
 
 test('InFlightSet: each item expires once at its deadline, unless it was removed or has no deadline', () => {

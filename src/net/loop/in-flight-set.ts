@@ -9,7 +9,7 @@ export interface WithDeadline extends SlotSetMember {
 }
 
 /** The sweep interval, which bounds how late an expired deadline is noticed. */
-const SWEEP_MS = 100
+const SWEEP_INTERVAL_MS = 100
 
 /**
  * A set of in-flight exchanges whose deadlines are checked ten times per second. This is cheaper
@@ -21,7 +21,7 @@ export class InFlightSet<T extends WithDeadline> extends SlotSet<T> {
 
   override add(member: T): void {
     super.add(member)
-    this.timer ??= setInterval(() => this.sweep(), SWEEP_MS).unref()
+    this.timer ??= setInterval(() => this.sweep(), SWEEP_INTERVAL_MS).unref()
   }
 
   private sweep(): void {
@@ -31,8 +31,8 @@ export class InFlightSet<T extends WithDeadline> extends SlotSet<T> {
       return
     }
     const nowMs = performance.now()
-    const expired = this.slots.filter(({ deadlineMs }) => deadlineMs <= nowMs)
-    for (const member of expired) {
+    const expiredItems = this.slots.filter(({ deadlineMs }) => deadlineMs <= nowMs)
+    for (const member of expiredItems) {
       member.deadlineMs = Number.POSITIVE_INFINITY
       member.expired()
     }

@@ -27,7 +27,7 @@ export class LoopQuota {
    * event-loop iterations need no refill callback.
    */
   private usedMs = 0
-  private readonly queue = new Set<() => void>()
+  private readonly waiters = new Set<() => void>()
   private isRefillScheduled = false
   private isResumingWaiters = false
 
@@ -37,7 +37,7 @@ export class LoopQuota {
 
   /** Whether new work must be deferred with `wait`. */
   get isExhausted(): boolean {
-    return this.usedMs >= this.quotaMs || (this.queue.size > 0 && !this.isResumingWaiters)
+    return this.usedMs >= this.quotaMs || (this.waiters.size > 0 && !this.isResumingWaiters)
   }
 
   /** Charges the time since `startMs`, a `performance.now()` timestamp, to the quota. */
@@ -48,7 +48,7 @@ export class LoopQuota {
 
   /** Queues `resume` to run once, in FIFO order, in a later iteration that has quota left. */
   wait(resume: () => void): void {
-    this.queue.add(resume)
+    this.waiters.add(resume)
     this.scheduleRefill()
   }
 
@@ -59,17 +59,17 @@ export class LoopQuota {
   }
 
   private refill(): void {
-    const { queue, quotaMs } = this
+    const { waiters, quotaMs } = this
     this.isRefillScheduled = false
     this.usedMs = Math.min(Math.max(0, this.usedMs - quotaMs), DEBT_ITERATIONS_MAX * quotaMs)
     this.isResumingWaiters = true
-    for (const resume of queue) {
+    for (const resume of waiters) {
       if (this.usedMs >= quotaMs) break
-      queue.delete(resume)
+      waiters.delete(resume)
       resume()
     }
     this.isResumingWaiters = false
-    if (queue.size > 0 || this.usedMs >= quotaMs) this.scheduleRefill()
+    if (waiters.size > 0 || this.usedMs >= quotaMs) this.scheduleRefill()
   }
 }
 

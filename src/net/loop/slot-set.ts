@@ -27,14 +27,14 @@ export class SlotSet<T extends SlotSetMember> {
   /** Removes a member; does nothing when it is not in the set. */
   remove(member: T): void {
     if (this.slots[member.slot] !== member) return
-    const last = this.slots.pop() as T
-    if (last === member) return
-    last.slot = member.slot
-    this.slots[last.slot] = last
+    const lastItem = this.slots.pop() as T
+    if (lastItem === member) return
+    lastItem.slot = member.slot
+    this.slots[lastItem.slot] = lastItem
   }
 
   /** Returns a snapshot, so that the set may change while the caller iterates. */
-  members(): T[] {
+  toArray(): T[] {
     return [...this.slots]
   }
 }

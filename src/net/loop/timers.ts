@@ -3,7 +3,7 @@ export interface Timers {
   /** Monotonic time. Only differences are meaningful. */
   nowMs(): number
   /** Wall-clock time, in milliseconds since the Unix epoch. */
-  dateMs(): number
+  wallClockMs(): number
   /** Calls `run` after `delayMs`. Returns a function that cancels the timer. */
   after(delayMs: number, run: () => void): () => void
   every(intervalMs: number, run: () => void): () => void
@@ -13,7 +13,7 @@ export interface Timers {
 /** The real clocks and timers. The timers do not keep the process alive. */
 export const SYSTEM_TIMERS: Timers = {
   nowMs: () => performance.now(),
-  dateMs: () => Date.now(),
+  wallClockMs: () => Date.now(),
   after: (delayMs, run) => {
     const timer = setTimeout(run, delayMs).unref()
     return () => clearTimeout(timer)

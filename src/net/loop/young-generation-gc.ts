@@ -17,7 +17,7 @@ const COLLECT_EVERY_BYTES = 8 * 1024 * 1024
 const SMALL_HEAP_BYTES = 64 * 1024 * 1024
 const SMALL_HEAP_GROWTH_PERCENT = 200
 
-type Collect = (options: { type: 'minor' }) => void
+type GcFunction = (options: { type: 'minor' }) => void
 
 /**
  * Triggers minor GCs based on how many bytes of socket buffers have become garbage. Each socket
@@ -26,14 +26,14 @@ type Collect = (options: { type: 'minor' }) => void
  * large transfer, that takes a third to a half of the CPU time.
  */
 export class YoungGenerationGc {
-  private readonly collect: Collect | undefined
+  private readonly collect: GcFunction | undefined
   private byteCount = 0
 
   /**
    * `collect` triggers a GC. Without it, the instance is a no-op and V8 schedules collections as
    * usual.
    */
-  constructor(collect?: Collect) {
+  constructor(collect?: GcFunction) {
     this.collect = collect
   }
 
@@ -43,15 +43,15 @@ export class YoungGenerationGc {
    */
   static enable(): YoungGenerationGc {
     setFlagsFromString('--expose-gc')
-    const collect = runInNewContext('gc') as Collect
-    let wasSmall = false
+    const collect = runInNewContext('gc') as GcFunction
+    let wasHeapSmall = false
     return new YoungGenerationGc((options) => {
       collect(options)
-      const isSmall = getHeapStatistics().used_heap_size < SMALL_HEAP_BYTES
-      if (isSmall === wasSmall) return
-      wasSmall = isSmall
+      const isHeapSmall = getHeapStatistics().used_heap_size < SMALL_HEAP_BYTES
+      if (isHeapSmall === wasHeapSmall) return
+      wasHeapSmall = isHeapSmall
       // 0 restores V8's default heap growth.
-      setFlagsFromString(`--heap-growing-percent=${isSmall ? SMALL_HEAP_GROWTH_PERCENT : 0}`)
+      setFlagsFromString(`--heap-growing-percent=${isHeapSmall ? SMALL_HEAP_GROWTH_PERCENT : 0}`)
     })
   }
 

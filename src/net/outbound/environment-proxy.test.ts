@@ -5,7 +5,7 @@ import { environmentProxy } from './environment-proxy.ts'
 function chosen(target: string, env: Record<string, string>): string | undefined {
   const choice = environmentProxy(new URL(target), env)
   if (choice === undefined) return undefined
-  if ('unusable' in choice) return `${choice.unusable} is unusable`
+  if ('unusableReason' in choice) return `${choice.unusableReason} is unusable`
   return `${choice.url.origin} of ${choice.variable}`
 }
 

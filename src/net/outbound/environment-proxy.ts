@@ -9,7 +9,7 @@ export interface ProxyChoice {
 
 /** Names a proxy environment variable whose value is not a valid HTTP proxy URL. */
 export interface UnusableProxy {
-  readonly unusable: string
+  readonly unusableReason: string
 }
 
 type Environment = Readonly<Record<string, string | undefined>>
@@ -31,12 +31,14 @@ export function environmentProxy(
   const isSecure = url.protocol === 'https:' || url.protocol === 'wss:'
   const schemeVariables = isSecure ? ['HTTPS_PROXY', 'https_proxy'] : ['HTTP_PROXY', 'http_proxy']
   const isCgi = (env['REQUEST_METHOD'] ?? '') !== ''
-  const names = schemeVariables.filter((name) => !(isCgi && name === 'HTTP_PROXY'))
-  const variable = [...names, 'ALL_PROXY', 'all_proxy'].find((name) => (env[name] ?? '') !== '')
+  const variableNames = schemeVariables.filter((name) => !(isCgi && name === 'HTTP_PROXY'))
+  const variable = [...variableNames, 'ALL_PROXY', 'all_proxy'].find(
+    (name) => (env[name] ?? '') !== '',
+  )
   if (variable === undefined) return undefined
   const proxy = parseProxy(env[variable] as string)
   if (proxy !== undefined) return { url: proxy, variable }
-  return schemeVariables.includes(variable) ? { unusable: variable } : undefined
+  return schemeVariables.includes(variable) ? { unusableReason: variable } : undefined
 }
 
 /** Returns the NO_PROXY list from the environment. */

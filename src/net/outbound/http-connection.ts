@@ -47,7 +47,7 @@ export function directConnection(target: ConnectionTarget): CreateConnection {
   return {
     createConnection: (_options, onCreated) => {
       const address = path === undefined ? { host: getHost(url), port: getPort(url) } : { path }
-      const cancel = dialer.dial(address, { noDelay: true }, (outcome) => {
+      const cancelDial = dialer.dial(address, { noDelay: true }, (outcome) => {
         signal.removeEventListener('abort', abort)
         if (outcome instanceof Socket) onCreated(null, wrapInTls(outcome, target))
         else onCreated(outcome, new Socket())
@@ -55,7 +55,7 @@ export function directConnection(target: ConnectionTarget): CreateConnection {
       // Call `onCreated` on abort too: node:http emits a destroyed request's error only after that
       // callback.
       const abort = (): void => {
-        cancel()
+        cancelDial()
         onCreated(toError(signal.reason), new Socket())
       }
       signal.addEventListener('abort', abort, { once: true })

@@ -6,7 +6,7 @@ import { createRequest, directConnection, getPort } from './http-connection.ts'
 import type { SocketDialer } from '../socket/socket-dialer.ts'
 import { DialError } from './dial-error.ts'
 
-export interface ProxyDial {
+export interface ProxyDialOptions {
   readonly dialer: SocketDialer
   /** Aborts the dial. */
   readonly signal: AbortSignal
@@ -19,7 +19,7 @@ export interface ProxyDial {
 export async function connectThroughProxy(
   proxy: ProxyChoice,
   target: URL,
-  { dialer, signal }: ProxyDial,
+  { dialer, signal }: ProxyDialOptions,
 ): Promise<Socket> {
   const { url: proxyUrl } = proxy
   const authority = formatAuthority(target)
@@ -69,6 +69,6 @@ function formatAuthority(url: URL): string {
  */
 function proxyAuthHeaders({ username, password }: URL): Record<string, string> {
   if (username === '' && password === '') return {}
-  const pair = `${unescape(username)}:${unescape(password)}`
-  return { 'Proxy-Authorization': `Basic ${Buffer.from(pair).toString('base64')}` }
+  const credentials = `${unescape(username)}:${unescape(password)}`
+  return { 'Proxy-Authorization': `Basic ${Buffer.from(credentials).toString('base64')}` }
 }

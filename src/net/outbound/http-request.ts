@@ -1,6 +1,6 @@
 import { Agent, type IncomingMessage, type OutgoingHttpHeaders } from 'node:http'
 import { createRequest, type CreateConnection } from './http-connection.ts'
-import { routeTo, type RouteTarget } from './route.ts'
+import { resolveRoute, type RouteTarget } from './route.ts'
 
 /** An outgoing HTTP request made by Piko. */
 export interface OutboundRequest extends RouteTarget {
@@ -30,7 +30,7 @@ export async function sendRequest(request: OutboundRequest): Promise<IncomingMes
   // Node omits Content-Length for a DELETE, so its body would be parsed as the next request.
   const length = body === undefined ? {} : { 'content-length': Buffer.byteLength(body) }
   const headers = { ...request.headers, ...length }
-  const { connection } = routeTo(request, signal)
+  const { connection } = resolveRoute(request, signal)
   const options = { ...connection, ...(path !== undefined && { path }), method, headers, signal }
   return new Promise((resolve, reject) => {
     const clientRequest = createRequest(url, {
@@ -68,8 +68,8 @@ export async function readBytes(
 }
 
 /** Creates a keep-alive connection pool. Idle connections stay open until `destroy` is called. */
-export function createKeepAliveAgent(idleMax = 1): Agent {
-  const agent = new Agent({ keepAlive: true, maxFreeSockets: idleMax })
+export function createKeepAliveAgent(idleSocketsMax = 1): Agent {
+  const agent = new Agent({ keepAlive: true, maxFreeSockets: idleSocketsMax })
   // An Agent ignores a request's `createConnection`, but does receive it in the options.
   agent.createConnection = (options, callback = () => {}) =>
     (options as CreateConnection).createConnection?.(options, callback)

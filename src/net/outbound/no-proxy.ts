@@ -6,11 +6,11 @@ import { BlockList, isIP } from 'node:net'
  * entry with a port matches only that port. The rules follow golang.org/x/net/http/httpproxy, which
  * the Go Piko uses.
  */
-export function bypassesProxy(url: URL, list: string | undefined): boolean {
-  if (list === undefined) return false
+export function bypassesProxy(url: URL, noProxyList: string | undefined): boolean {
+  if (noProxyList === undefined) return false
   const host = url.hostname.replace(/^\[|\]$/g, '').toLowerCase()
   const port = url.port === '' ? DEFAULT_PORTS[url.protocol] : url.port
-  return list
+  return noProxyList
     .split(',')
     .map((entry) => entry.trim().toLowerCase())
     .some((entry) => entry !== '' && matchesEntry(entry, host, port))
@@ -36,8 +36,8 @@ function matchesEntry(entry: string, host: string, port: string | undefined): bo
 
 /** Splits `name:port` or `[::1]:port`. The port is optional. */
 function splitPort(entry: string): [name: string, port: string | undefined] {
-  const bracketed = /^\[(.*)\](?::(\d+))?$/.exec(entry)
-  if (bracketed !== null) return [bracketed[1] as string, bracketed[2]]
+  const ipv6Match = /^\[(.*)\](?::(\d+))?$/.exec(entry)
+  if (ipv6Match !== null) return [ipv6Match[1] as string, ipv6Match[2]]
   if (isIP(entry) === 6) return [entry, undefined]
   const match = /^(.*):(\d+)$/.exec(entry)
   return match === null ? [entry, undefined] : [match[1] as string, match[2]]
@@ -45,12 +45,12 @@ function splitPort(entry: string): [name: string, port: string | undefined] {
 
 /** Whether an IP address is in a CIDR range such as `10.0.0.0/8`. */
 export function isInCidr(host: string, cidr: string): boolean {
-  const [address = '', bits = ''] = cidr.split('/')
+  const [address = '', prefixLength = ''] = cidr.split('/')
   const family = isIP(address)
-  if (family === 0 || family !== isIP(host) || !/^\d{1,3}$/.test(bits)) return false
-  if (Number(bits) > (family === 4 ? 32 : 128)) return false
+  if (family === 0 || family !== isIP(host) || !/^\d{1,3}$/.test(prefixLength)) return false
+  if (Number(prefixLength) > (family === 4 ? 32 : 128)) return false
   const name = family === 4 ? 'ipv4' : 'ipv6'
   const blockList = new BlockList()
-  blockList.addSubnet(address, Number(bits), name)
+  blockList.addSubnet(address, Number(prefixLength), name)
   return blockList.check(host, name)
 }

@@ -38,7 +38,7 @@ export interface OutboundRoute {
  * Chooses how to connect: through the configured proxy, the environment's proxy, or directly.
  * Throws a DialError if the environment's proxy is invalid.
  */
-export function routeTo(target: RouteTarget, signal: AbortSignal): OutboundRoute {
+export function resolveRoute(target: RouteTarget, signal: AbortSignal): OutboundRoute {
   const { url, dialer = new SocketDialer() } = target
   const proxy = selectProxy(target)
   if (proxy === undefined) {
@@ -65,11 +65,11 @@ export function selectProxy({ url, proxyUrl }: RouteTarget): ProxyChoice | undef
   if (proxyUrl !== undefined) {
     return bypassesProxy(url, getNoProxy(process.env)) ? undefined : { url: proxyUrl }
   }
-  const choice = environmentProxy(url, process.env)
-  if (choice !== undefined && 'unusable' in choice) {
-    throw new DialError('proxy', `${choice.unusable} is not a valid HTTP proxy URL`)
+  const proxyChoice = environmentProxy(url, process.env)
+  if (proxyChoice !== undefined && 'unusableReason' in proxyChoice) {
+    throw new DialError('proxy', `${proxyChoice.unusableReason} is not a valid HTTP proxy URL`)
   }
-  return choice
+  return proxyChoice
 }
 
 /**

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { GrowthBudget } from './growth-budget.ts'
+import { WindowGrowthBudget } from './growth-budget.ts'
 
-test('GrowthBudget: buffered bytes count toward the window growth limit, and exceeding the limit only denies growth', () => {
-  const budget = new GrowthBudget(100)
+test('WindowGrowthBudget: buffered bytes count toward the window growth limit, and exceeding the limit only denies growth', () => {
+  const budget = new WindowGrowthBudget(100)
   budget.adjustBufferedBytes(40)
   expect([budget.grow(61), budget.grow(60), budget.grow(1)]).toEqual([false, true, false])
   budget.adjustBufferedBytes(500)

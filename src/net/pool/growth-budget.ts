@@ -4,7 +4,7 @@ import type { ReceiveBudget } from '../../std/receive-budget.ts'
  * Lets receive windows grow as long as total growth plus buffered bytes stays within a limit. It
  * never resets a stream: every stream can always fill its initial window.
  */
-export class GrowthBudget implements ReceiveBudget {
+export class WindowGrowthBudget implements ReceiveBudget {
   private remainingBytes: number
 
   constructor(bytesMax: number) {

@@ -30,7 +30,7 @@ export class HandshakeQueue {
    * this queue.
    */
   private readonly dialQueue = new FairQueue<StartDial>(Number.POSITIVE_INFINITY)
-  private prefersShortest = false
+  private prefersShortestQueue = false
   /** The number of free handshake slots. Always 0 while dials are queued. */
   private freeSlots = HANDSHAKES_MAX
 
@@ -68,9 +68,11 @@ export class HandshakeQueue {
   }
 
   private reassignSlot(): void {
-    if (this.dialQueue.size > 0) this.prefersShortest = !this.prefersShortest
-    const next = this.prefersShortest ? this.dialQueue.nextFromShortest() : this.dialQueue.next()
-    if (next === undefined) this.freeSlots += 1
-    else this.run(next)
+    if (this.dialQueue.size > 0) this.prefersShortestQueue = !this.prefersShortestQueue
+    const nextDial = this.prefersShortestQueue
+      ? this.dialQueue.nextFromShortest()
+      : this.dialQueue.next()
+    if (nextDial === undefined) this.freeSlots += 1
+    else this.run(nextDial)
   }
 }

@@ -6,7 +6,7 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { readCertificate, TestAuthority } from '../../../test/support/certificates.ts'
 import { eventually } from '../../../test/support/eventually.ts'
 import type { ClientTls } from '../tls/client-tls.ts'
-import { Http1Offer } from './http1-offer.ts'
+import { Http1AlpnProbe } from './http1-offer.ts'
 
 const authority = new TestAuthority()
 const certificate = readCertificate(authority.issue())
@@ -19,15 +19,15 @@ async function start(protocols: string[] | undefined) {
   server.on('connection', dialled).on('secureConnection', (socket) => socket.on('error', () => {}))
   await once(server.listen(0, '127.0.0.1'), 'listening')
   const address = { host: '127.0.0.1', port: (server.address() as AddressInfo).port }
-  const http1 = vi.fn((socket) => socket.destroy())
-  const offer = new Http1Offer({ address, tls: () => tls, keepAliveMs: 0, http1 })
+  const onHttp1Socket = vi.fn((socket) => socket.destroy())
+  const offer = new Http1AlpnProbe({ address, tls: () => tls, keepAliveMs: 0, onHttp1Socket })
   onTestFinished(() => {
     offer.close()
     server.close()
     vi.useRealTimers()
   })
   const ask = async () => new Promise((resolve) => offer.check(resolve))
-  return { server, offer, ask, dialled, http1 }
+  return { server, offer, ask, dialled, http1: onHttp1Socket }
 }
 
 test.each([
@@ -35,7 +35,7 @@ test.each([
   ['supports only HTTP/2', ['h2'], false],
   ['selects no ALPN protocol', undefined, false],
 ])(
-  'Http1Offer: needs only one handshake to detect the protocol of a service that %s',
+  'Http1AlpnProbe: needs only one handshake to detect the protocol of a service that %s',
   async (_, protocols, isOffered) => {
     const { ask, dialled, http1 } = await start(protocols)
     const answers = [...(await Promise.all([ask(), ask()])), await ask()]
@@ -44,7 +44,7 @@ test.each([
   },
 )
 
-test('Http1Offer: an unreachable service is probed again on the next request', async () => {
+test('Http1AlpnProbe: an unreachable service is probed again on the next request', async () => {
   const { server, ask } = await start(['http/1.1'])
   const { port } = server.address() as AddressInfo
   await once(server.close(), 'close')
@@ -53,7 +53,7 @@ test('Http1Offer: an unreachable service is probed again on the next request', a
   expect(await ask()).toBe(true)
 })
 
-test('Http1Offer: probes again after 10 minutes, without blocking requests', async () => {
+test('Http1AlpnProbe: probes again after 10 minutes, without blocking requests', async () => {
   vi.useFakeTimers({ toFake: ['performance'] })
   const { offer, ask, dialled } = await start(['h2'])
   await ask()

@@ -6,18 +6,18 @@ import { DIAL_TIMED_OUT, DIAL_TIMEOUT_MS, isDialFailure } from '../socket/dial-f
 import type { ClientTls } from '../tls/client-tls.ts'
 import { TlsDialer } from '../tls/tls-dialer.ts'
 
-export interface Http1OfferOptions {
+export interface Http1ProbeOptions {
   readonly address: HostPort
   /** Returns the current TLS settings. Called for every dial. */
   readonly tls: () => ClientTls
   /** The TCP keep-alive interval; 0 disables it. */
   readonly keepAliveMs: number
   /** Receives a connection on which the service negotiated HTTP/1.1. */
-  readonly http1: (socket: Socket) => void
+  readonly onHttp1Socket: (socket: Socket) => void
 }
 
 /** Called once, with whether the service supports HTTP/1.1 or with the dial error. */
-export type Http1OfferCallback = (result: boolean | Error) => void
+export type Http1ProbeCallback = (result: boolean | Error) => void
 
 type State =
   | { readonly kind: 'unknown' }
@@ -43,24 +43,24 @@ const FAILURE_TTL_MS = 10_000
  *     unknown ───────────── selected ───────────▶ offered
  *        └── alert, or none selected ─▶ not-offered ─┘ probed again in the background
  */
-export class Http1Offer {
-  private readonly options: Http1OfferOptions
+export class Http1AlpnProbe {
+  private readonly options: Http1ProbeOptions
   private state: State = { kind: 'unknown' }
-  private callbacks: Http1OfferCallback[] = []
+  private callbacks: Http1ProbeCallback[] = []
   /** Cancels the ALPN probe. Set only while a probe is in progress. */
   private cancelDial: (() => void) | undefined
 
-  constructor(options: Http1OfferOptions) {
+  constructor(options: Http1ProbeOptions) {
     this.options = options
   }
 
   /** Whether the service is known to support HTTP/1.1. */
-  get isOffered(): boolean {
+  get isHttp1Supported(): boolean {
     return this.state.kind === 'offered'
   }
 
   /** Reports whether HTTP/1.1 is supported, probing if needed. `callback` may run synchronously. */
-  check(callback: Http1OfferCallback): void {
+  check(callback: Http1ProbeCallback): void {
     const { state } = this
     if (state.kind === 'offered') return callback(true)
     if (state.kind === 'unknown' || performance.now() >= state.expiresAtMs) {
@@ -75,7 +75,7 @@ export class Http1Offer {
    * since the service may have been replaced.
    */
   invalidate(): void {
-    if (this.isOffered) this.state = { kind: 'unknown' }
+    if (this.isHttp1Supported) this.state = { kind: 'unknown' }
   }
 
   /** Cancels the probe. Pending callbacks are never called. */
@@ -115,14 +115,14 @@ export class Http1Offer {
   private recordOutcome(outcome: Socket | Error): boolean | Error {
     if (outcome instanceof TLSSocket && outcome.alpnProtocol === 'http/1.1') {
       this.state = { kind: 'offered' }
-      this.options.http1(outcome)
+      this.options.onHttp1Socket(outcome)
       return true
     }
     let ttlMs = UNSUPPORTED_TTL_MS
     if (outcome instanceof Error) {
       if (this.state.kind === 'unknown' && isDialFailure(outcome)) return outcome
-      const isAlert = errorCode(outcome) === 'ERR_SSL_TLSV1_ALERT_NO_APPLICATION_PROTOCOL'
-      if (!isAlert) ttlMs = FAILURE_TTL_MS
+      const isAlpnAlert = errorCode(outcome) === 'ERR_SSL_TLSV1_ALERT_NO_APPLICATION_PROTOCOL'
+      if (!isAlpnAlert) ttlMs = FAILURE_TTL_MS
     } else {
       outcome.on('error', () => {}).destroy()
     }

@@ -88,9 +88,9 @@ function forward(
     target,
     withoutHopByHop(rawHeaders),
   )
-  const pseudo = { ':method': method, ':path': target, ':authority': authority }
+  const pseudoHeaders = { ':method': method, ':path': target, ':authority': authority }
   const stream = sendHeaders(requestHeaders, (headers) =>
-    session.request({ ...pseudo, ...headers }, { endStream: false, waitForTrailers: true }),
+    session.request({ ...pseudoHeaders, ...headers }, { endStream: false, waitForTrailers: true }),
   )
   stream.on('wantTrailers', () => {
     sendHeaders(withoutHopByHop(request.rawTrailers), (trailers) => stream.sendTrailers(trailers))
@@ -112,18 +112,21 @@ function forwardResponse(
       status: Number(rawHeaders[1]),
       headers: rawHeaders.slice(2),
     })
-    const framed = frameResponse(head, method, isEmpty)
+    const framedResponse = frameResponse(head, method, isEmpty)
     // Validate the status here, because nghttp2 accepts any three digits.
-    if (head.status < 200 || framed instanceof HttpViolation) {
+    if (head.status < 200 || framedResponse instanceof HttpViolation) {
       response.destroy()
       return
     }
-    const { status, headers } = framed.head
+    const { status, headers } = framedResponse.head
     // node:http throws if a non-chunked response has a Trailer header.
-    const isChunked = framed.framing.kind === 'chunked'
+    const isChunked = framedResponse.framing.kind === 'chunked'
     response.writeHead(status, isChunked ? headers : withoutHeader(headers, 'trailer'))
     if (!isEmpty) response.flushHeaders()
-    body.read(framed.framing, { data: (bytes) => response.write(bytes), end: () => response.end() })
+    body.read(framedResponse.framing, {
+      data: (bytes) => response.write(bytes),
+      end: () => response.end(),
+    })
   })
   stream.on('trailers', (_trailers: unknown, _flags: unknown, rawHeaders: RawHeaders) => {
     response.addTrailers(toPairs(rawHeaders))

@@ -33,7 +33,7 @@ async function start(options: Partial<Http2PoolOptions> = {}, streamsMax = 100) 
     idleTimeoutMs: 60_000,
     ageMaxMs: 0,
     keepAliveMs: 0,
-    http1: () => {},
+    onHttp1Socket: () => {},
     ...options,
   })
   onTestFinished(() => {

@@ -7,7 +7,7 @@ import { BatchFlusher } from '../loop/batch-flusher.ts'
 import { DIAL_TIMED_OUT, DIAL_TIMEOUT_MS } from '../socket/dial-failure.ts'
 import { SocketDialer } from '../socket/socket-dialer.ts'
 import type { ClientTls } from '../tls/client-tls.ts'
-import { GrowthBudget } from './growth-budget.ts'
+import { WindowGrowthBudget } from './growth-budget.ts'
 import { Http2Error, requiresHttp1 } from './http2-error.ts'
 import { PooledHttp2Connection } from './pooled-http2-connection.ts'
 
@@ -22,7 +22,7 @@ export interface Http2PoolOptions {
   /** The TCP keep-alive interval; 0 disables it. */
   readonly keepAliveMs: number
   /** Receives a connection on which the service negotiated HTTP/1.1. */
-  readonly http1: (socket: Socket) => void
+  readonly onHttp1Socket: (socket: Socket) => void
   /** Called when the service rejects a request or connection with HTTP_1_1_REQUIRED. */
   readonly requiresHttp1?: () => void
   /** Maximum concurrent requests per connection. The service's own limit may be lower. */
@@ -37,7 +37,7 @@ export interface Http2PoolOptions {
 /** Called once, with an available connection, 'http/1.1' if the service chose that, or an error. */
 export type Http2AcquireCallback = (outcome: PooledHttp2Connection | 'http/1.1' | Error) => void
 
-interface Dial {
+interface PendingDial {
   readonly timeout: NodeJS.Timeout
   cancel: () => void
 }
@@ -69,18 +69,18 @@ export class Http2Pool {
   private readonly budget: ReceiveBudget
   private readonly streamsMax: number
   private readonly connections = new Set<PooledHttp2Connection>()
-  private readonly dials = new Set<Dial>()
+  private readonly pendingDials = new Set<PendingDial>()
   private waiters: Waiter[] = []
 
   constructor(options: Http2PoolOptions) {
     this.options = options
-    this.budget = options.budget ?? new GrowthBudget(GROWTH_BYTES_MAX)
+    this.budget = options.budget ?? new WindowGrowthBudget(GROWTH_BYTES_MAX)
     this.streamsMax = options.streamsMax ?? STREAMS_MAX
   }
 
   /** The number of connections, including pending dials. */
   get size(): number {
-    return this.connections.size + this.dials.size
+    return this.connections.size + this.pendingDials.size
   }
 
   /** Finds a connection with a free stream and at least `creditBytes` of send window. */
@@ -105,7 +105,7 @@ export class Http2Pool {
   /** Closes all connections immediately. Pending callbacks are never called. */
   close(): void {
     this.waiters = []
-    for (const { timeout, cancel } of this.dials) {
+    for (const { timeout, cancel } of this.pendingDials) {
       clearTimeout(timeout)
       cancel()
     }
@@ -114,7 +114,7 @@ export class Http2Pool {
 
   /** The maximum number of requests that connections still being established could accept. */
   private get pendingCapacity(): number {
-    let count = this.dials.size
+    let count = this.pendingDials.size
     for (const { isStarting } of this.connections) if (isStarting) count += 1
     return count * this.streamsMax
   }
@@ -135,18 +135,20 @@ export class Http2Pool {
       keepAlive: keepAliveMs > 0,
       keepAliveInitialDelay: keepAliveMs,
     }
-    const cancel = this.dialer.dial(address, options, (tcp) => this.onConnected(dial, tcp))
-    const dial: Dial = { timeout, cancel }
-    this.dials.add(dial)
+    const cancel = this.dialer.dial(address, options, (tcpResult) =>
+      this.onConnected(dial, tcpResult),
+    )
+    const dial: PendingDial = { timeout, cancel }
+    this.pendingDials.add(dial)
   }
 
   /** Handles the result of the TCP dial, and starts the TLS handshake if needed. */
-  private onConnected(dial: Dial, tcp: Socket | Error): void {
+  private onConnected(dial: PendingDial, tcpResult: Socket | Error): void {
     const { address, tls } = this.options
-    if (tls === undefined || tcp instanceof Error) return this.onDialled(dial, tcp)
+    if (tls === undefined || tcpResult instanceof Error) return this.onDialled(dial, tcpResult)
     const socket = connectTls({
       ...tls().connectOptions(address.host),
-      socket: tcp,
+      socket: tcpResult,
       ALPNProtocols: ['h2', 'http/1.1'],
     })
     const onError = (error: Error): void => this.onDialled(dial, error)
@@ -158,13 +160,13 @@ export class Http2Pool {
     dial.cancel = () => socket.destroy()
   }
 
-  private onDialled(dial: Dial, outcome: Socket | Error): void {
+  private onDialled(dial: PendingDial, outcome: Socket | Error): void {
     clearTimeout(dial.timeout)
-    this.dials.delete(dial)
+    this.pendingDials.delete(dial)
     if (outcome instanceof Error) {
       this.notifyWaiters(outcome)
     } else if (outcome instanceof TLSSocket && outcome.alpnProtocol !== 'h2') {
-      this.options.http1(outcome)
+      this.options.onHttp1Socket(outcome)
       this.notifyWaiters('http/1.1')
     } else {
       this.open(outcome)
@@ -193,7 +195,7 @@ export class Http2Pool {
       flusher: this.flusher,
       budget: this.budget,
       onCapacityChange: () => this.serveWaiters(connection),
-      closed: (error) => {
+      onClosed: (error) => {
         this.connections.delete(connection)
         const wantsHttp1 = error instanceof Http2Error && requiresHttp1(error.closeCause)
         if (error !== undefined) this.notifyWaiters(wantsHttp1 ? 'http/1.1' : error)

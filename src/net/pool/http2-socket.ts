@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net'
-import type { Connection, ConnectionHost } from '../../http2/connection.ts'
+import type { Connection, ConnectionOwner } from '../../http2/connection.ts'
 import type { Flushable, BatchFlusher } from '../loop/batch-flusher.ts'
 import { readWithQuota, LoopQuota } from '../loop/loop-quota.ts'
 import { SocketOutput } from '../socket/socket-output.ts'
@@ -7,7 +7,10 @@ import { SocketOutput } from '../socket/socket-output.ts'
 /** How long the service has to read the remaining data and close its side. */
 const LINGER_MS = 2_000
 
-type Core = Pick<Connection<ConnectionHost>, 'receive' | 'setCongested' | 'onTransportClosed'>
+type Http2Protocol = Pick<
+  Connection<ConnectionOwner>,
+  'receive' | 'setCongested' | 'onTransportClosed'
+>
 
 /**
  * Connects an HTTP/2 client to its socket. Frames are batched into one write per event-loop
@@ -17,7 +20,7 @@ export class Http2Socket implements Flushable {
   private readonly socket: Socket
   private readonly flusher: BatchFlusher
   private readonly output: SocketOutput
-  private core: Core | undefined
+  private protocol: Http2Protocol | undefined
   private isFlushScheduled = false
   /** The socket's error, if it has failed. */
   error: Error | undefined
@@ -26,22 +29,22 @@ export class Http2Socket implements Flushable {
     this.socket = socket
     this.flusher = flusher
     this.output = new SocketOutput(socket, {
-      congested: (isCongested) => this.core?.setCongested(isCongested),
+      onCongestionChange: (isCongested) => this.protocol?.setCongested(isCongested),
     })
   }
 
   /** Starts reading. `afterRead` is called once each read's events have been dispatched. */
-  start(core: Core, afterRead?: () => void): void {
-    this.core = core
+  start(protocol: Http2Protocol, afterRead?: () => void): void {
+    this.protocol = protocol
     const read = (bytes: Buffer): void => {
-      core.receive(bytes, performance.now())
+      protocol.receive(bytes, performance.now())
       afterRead?.()
     }
     this.socket
       .on('data', readWithQuota(this.socket, new LoopQuota(), read))
       .on('error', (error) => (this.error = error))
-      .on('end', () => core.onTransportClosed())
-      .on('close', () => core.onTransportClosed())
+      .on('end', () => protocol.onTransportClosed())
+      .on('close', () => protocol.onTransportClosed())
   }
 
   write(bytes: Uint8Array): void {
@@ -60,8 +63,8 @@ export class Http2Socket implements Flushable {
     const { socket } = this
     this.output.flush()
     if (socket.destroyed) return
-    const linger = setTimeout(() => socket.destroy(), LINGER_MS).unref()
-    socket.once('close', () => clearTimeout(linger))
+    const lingerTimer = setTimeout(() => socket.destroy(), LINGER_MS).unref()
+    socket.once('close', () => clearTimeout(lingerTimer))
     socket.unref().end()
   }
 }

@@ -11,16 +11,16 @@ import { Http2Socket } from './http2-socket.ts'
  * Sends a GET over cleartext HTTP/2 (h2c) and resolves with its status. The caller closes `tcp`.
  */
 export async function probeHttp2(
-  tcp: Socket,
+  tcpSocket: Socket,
   target: string,
   headers: RawHeaders,
 ): Promise<number> {
-  const socket = new Http2Socket(tcp, new BatchFlusher())
-  const host = { write: (bytes: Uint8Array) => socket.write(bytes), closed: ignore }
-  const core = new ClientConnection(DEFAULT_CONNECTION_CONFIG, host, performance.now())
-  socket.start(core)
+  const socket = new Http2Socket(tcpSocket, new BatchFlusher())
+  const host = { write: (bytes: Uint8Array) => socket.write(bytes), onClosed: ignore }
+  const connection = new ClientConnection(DEFAULT_CONNECTION_CONFIG, host, performance.now())
+  socket.start(connection)
   return new Promise((resolve, reject) => {
-    core.open({ ...toHttp2RequestHead('GET', target, headers), scheme: 'http' }, false, {
+    connection.open({ ...toHttp2RequestHead('GET', target, headers), scheme: 'http' }, false, {
       head: ({ status }) => {
         if (status >= 200) resolve(status)
       },

@@ -3,7 +3,7 @@ import type { CloseCause } from '../../http2/close-cause.ts'
 import { ClientConnection } from '../../http2/client-connection.ts'
 import { DEFAULT_CONNECTION_CONFIG } from '../../http2/config.ts'
 import type { ReceiveBudget } from '../../std/receive-budget.ts'
-import type { ConnectionHost } from '../../http2/connection.ts'
+import type { ConnectionOwner } from '../../http2/connection.ts'
 import { ErrorCode } from '../../http2/frame/frame.ts'
 import type { RequestHead } from '../../http2/message.ts'
 import type { Stream, StreamHandler } from '../../http2/stream/stream.ts'
@@ -57,7 +57,7 @@ export interface Http2ConnectionOptions {
   /** Called when the connection may have gained capacity. */
   readonly onCapacityChange: () => void
   /** The final callback. `error` is set if the connection never became ready. */
-  readonly closed: (error: Error | undefined) => void
+  readonly onClosed: (error: Error | undefined) => void
 }
 
 /**
@@ -65,11 +65,11 @@ export interface Http2ConnectionOptions {
  * has advertised its concurrent stream limit, so that no request is refused for exceeding the
  * limit.
  */
-export class PooledHttp2Connection implements ConnectionHost {
+export class PooledHttp2Connection implements ConnectionOwner {
   private readonly options: Http2ConnectionOptions
   private readonly socket: Http2Socket
-  private readonly core: ClientConnection
-  private readonly ticker: NodeJS.Timeout
+  private readonly connection: ClientConnection
+  private readonly tickTimer: NodeJS.Timeout
   /** The SETTINGS timeout, which runs until the connection can first accept a request. */
   private settingsTimer: NodeJS.Timeout | undefined
   private hasTimedOut = false
@@ -85,7 +85,7 @@ export class PooledHttp2Connection implements ConnectionHost {
    * Whether a request has completed on this connection. If so, a later failure may be an idle close
    * by the service.
    */
-  hasServed = false
+  hasServedRequest = false
 
   constructor(socket: Socket, options: Http2ConnectionOptions) {
     this.options = options
@@ -100,12 +100,12 @@ export class PooledHttp2Connection implements ConnectionHost {
       bufferedBytesMax: Number.POSITIVE_INFINITY,
       budget: options.budget,
     }
-    this.core = new ClientConnection(config, this, performance.now())
-    this.socket.start(this.core, () => this.afterRead())
-    this.ticker = setInterval(() => this.tick(), TICK_MS).unref()
+    this.connection = new ClientConnection(config, this, performance.now())
+    this.socket.start(this.connection, () => this.afterRead())
+    this.tickTimer = setInterval(() => this.tick(), TICK_MS).unref()
     this.settingsTimer = setTimeout(() => {
       this.hasTimedOut = true
-      this.core.close(ErrorCode.none)
+      this.connection.close(ErrorCode.none)
     }, SETTINGS_TIMEOUT_MS).unref()
   }
 
@@ -118,8 +118,9 @@ export class PooledHttp2Connection implements ConnectionHost {
   get hasCapacity(): boolean {
     if (this.isStarting) return false
     // Even with a very short maximum age, serve the requests that waited for this connection.
-    if (this.core.hasOpened && performance.now() >= this.options.retireAtMs) this.retire()
-    return this.core.canOpen
+    if (this.connection.hasOpenedStream && performance.now() >= this.options.retireAtMs)
+      this.retire()
+    return this.connection.canOpenStream
   }
 
   /**
@@ -127,7 +128,7 @@ export class PooledHttp2Connection implements ConnectionHost {
    * replenishes the connection window only as handlers read, so one unread body blocks all others.
    */
   canAccept(creditBytes: number): boolean {
-    return this.hasCapacity && this.core.sendWindowBytes >= creditBytes
+    return this.hasCapacity && this.connection.sendWindowBytes >= creditBytes
   }
 
   /** Why the socket failed, if it did. */
@@ -139,7 +140,11 @@ export class PooledHttp2Connection implements ConnectionHost {
   request(head: Omit<RequestHead, 'scheme'>, hasBody: boolean, handler: StreamHandler): Stream {
     const { scheme } = this.options
     const { method, authority = this.options.authority, path, headers } = head
-    const stream = this.core.open({ method, scheme, authority, path, headers }, hasBody, handler)
+    const stream = this.connection.open(
+      { method, scheme, authority, path, headers },
+      hasBody,
+      handler,
+    )
     assert(stream !== undefined, 'the connection must have capacity for the request')
     this.lastUsedMs = performance.now()
     this.awaitingDataSinceMs ??= this.lastUsedMs
@@ -162,14 +167,14 @@ export class PooledHttp2Connection implements ConnectionHost {
    * Counts request body bytes that the service may discard unread. Pass a negative count once the
    * service has read them.
    */
-  countUnread(byteCount: number): void {
+  addUnreadBytes(byteCount: number): void {
     this.unreadBytes += byteCount
     if (this.unreadBytes > UNREAD_BYTES_MAX) this.retire()
   }
 
   /** Updates the connection's health from the way a stream closed. */
-  streamClosed(cause: CloseCause | undefined): void {
-    if (cause === undefined || cause.code === ErrorCode.none) this.hasServed = true
+  onStreamClosed(cause: CloseCause | undefined): void {
+    if (cause === undefined || cause.code === ErrorCode.none) this.hasServedRequest = true
     else if (requiresHttp1(cause)) this.options.requiresHttp1()
     // Node servers send ENHANCE_YOUR_CALM while other streams use up the session's memory.
     else if (cause.code === ErrorCode.enhanceYourCalm) this.retire()
@@ -178,14 +183,14 @@ export class PooledHttp2Connection implements ConnectionHost {
 
   /** Stops accepting requests, and closes once the in-flight ones complete. */
   retire(): void {
-    this.core.goAway()
+    this.connection.goAway()
   }
 
   destroy(): void {
-    this.core.close(ErrorCode.none)
+    this.connection.close(ErrorCode.none)
   }
 
-  // ConnectionHost implementation.
+  // ConnectionOwner implementation.
 
   write(bytes: Uint8Array): void {
     this.socket.write(bytes)
@@ -195,12 +200,12 @@ export class PooledHttp2Connection implements ConnectionHost {
     return performance.now()
   }
 
-  closed(cause: CloseCause | undefined): void {
-    clearInterval(this.ticker)
+  onClosed(cause: CloseCause | undefined): void {
+    clearInterval(this.tickTimer)
     clearTimeout(this.settingsTimer)
     this.socket.close()
     if (this.isStarting && cause !== undefined && requiresHttp1(cause)) this.options.requiresHttp1()
-    this.options.closed(this.isStarting ? this.startError(cause) : undefined)
+    this.options.onClosed(this.isStarting ? this.toStartupError(cause) : undefined)
   }
 
   private countReset(): void {
@@ -208,12 +213,16 @@ export class PooledHttp2Connection implements ConnectionHost {
     if (this.resetCount === RESETS_MAX) this.retire()
   }
 
-  private startError(cause: CloseCause | undefined): Error {
+  private toStartupError(cause: CloseCause | undefined): Error {
     if (this.hasTimedOut) return DIAL_TIMED_OUT
     if (this.socket.error !== undefined) return this.socket.error
-    const goAway: CloseCause = { kind: 'peer-go-away', code: ErrorCode.none, detail: 'going away' }
-    const closeCause: CloseCause = { ...(cause ?? goAway), isUnprocessed: true }
-    if (this.core.peerSettings !== undefined) return new Http2Error(closeCause)
+    const goAwayCause: CloseCause = {
+      kind: 'peer-go-away',
+      code: ErrorCode.none,
+      detail: 'going away',
+    }
+    const closeCause: CloseCause = { ...(cause ?? goAwayCause), isUnprocessed: true }
+    if (this.connection.peerSettings !== undefined) return new Http2Error(closeCause)
     return new Http2Error(
       closeCause,
       'the service sent no HTTP/2 settings: it may not speak HTTP/2',
@@ -222,7 +231,11 @@ export class PooledHttp2Connection implements ConnectionHost {
 
   private afterRead(): void {
     this.awaitingDataSinceMs = undefined
-    if (this.isStarting && this.core.peerSettings !== undefined && this.core.canOpen) {
+    if (
+      this.isStarting &&
+      this.connection.peerSettings !== undefined &&
+      this.connection.canOpenStream
+    ) {
       clearTimeout(this.settingsTimer)
       this.settingsTimer = undefined
     }
@@ -232,8 +245,8 @@ export class PooledHttp2Connection implements ConnectionHost {
   private tick(): void {
     const nowMs = performance.now()
     const { idleTimeoutMs } = this.options
-    this.core.tick(nowMs)
-    if (this.core.streamCount > 0 || this.isStarting) this.lastUsedMs = nowMs
+    this.connection.tick(nowMs)
+    if (this.connection.streamCount > 0 || this.isStarting) this.lastUsedMs = nowMs
     else if (idleTimeoutMs > 0 && nowMs - this.lastUsedMs >= idleTimeoutMs) this.retire()
   }
 }

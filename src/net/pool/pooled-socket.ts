@@ -11,13 +11,13 @@ export interface PooledSocketHandler {
    */
   readonly client?: string
   /** Data was received. The buffer is reused after this call returns. */
-  received(chunk: Uint8Array): void
+  onData(chunk: Uint8Array): void
   /** The peer sent FIN. */
   ended(): void
   /** The socket can accept writes again. */
   drained(): void
   /** The socket closed. `error` is set if it failed or could not be dialled. */
-  lost(error: Error | undefined): void
+  onLost(error: Error | undefined): void
 }
 
 type WriteCallback = (error?: Error | null) => void
@@ -51,7 +51,7 @@ export class PooledSocket implements Flushable {
    * Whether the socket has served a request before. If so, a failure may be an idle close by the
    * service.
    */
-  reused = false
+  isReused = false
   /**
    * Whether the socket's request is safe to retry. Only used while the dial waits for a handshake
    * slot.
@@ -61,16 +61,16 @@ export class PooledSocket implements Flushable {
   /** The socket is not reused after this time. */
   retireAtMs = Number.POSITIVE_INFINITY
   /** Called if the service closes the socket while it is idle. */
-  closedIdle: (() => void) | undefined
+  onIdleClose: (() => void) | undefined
   /** Bytes received since the socket was last taken from the pool. */
   receivedBytes = 0
   /** Whether the service has ever sent data on this socket. */
-  hasReceived = false
+  hasReceivedData = false
   /**
    * The ID of the client connection that this socket is pinned to, after NTLM or Negotiate
    * authentication.
    */
-  boundTo: string | undefined
+  pinnedConnectionId: string | undefined
   /**
    * Whether the socket must not be reused, because NTLM or Negotiate authenticated it for an
    * unknown client connection.
@@ -100,14 +100,14 @@ export class PooledSocket implements Flushable {
     this.cancelDial = dial((outcome) => {
       this.cancelDial = undefined
       if (outcome instanceof Socket) this.connect(outcome)
-      else this.lost(outcome)
+      else this.onLost(outcome)
     })
   }
 
   /** Pins the socket to one client connection, because it may now be authenticated as a user. */
-  bind(connectionId: string | undefined): void {
+  pinTo(connectionId: string | undefined): void {
     if (connectionId === undefined) this.isUnreusable = true
-    else this.boundTo = connectionId
+    else this.pinnedConnectionId = connectionId
   }
 
   /** Whether the socket is writable. */
@@ -200,16 +200,16 @@ export class PooledSocket implements Flushable {
   }
 
   /** Cancels the pending dial and takes over the connection of an idle socket instead. */
-  takeOver(idle: PooledSocket): void {
+  takeOver(idleSocket: PooledSocket): void {
     this.cancelDial?.()
     this.cancelDial = undefined
-    this.reused = true
-    this.hasReceived = idle.hasReceived
-    this.idleSinceMs = idle.idleSinceMs
-    this.retireAtMs = idle.retireAtMs
-    idle.flushWrites()
-    const socket = idle.detach()
-    idle.socket = undefined
+    this.isReused = true
+    this.hasReceivedData = idleSocket.hasReceivedData
+    this.idleSinceMs = idleSocket.idleSinceMs
+    this.retireAtMs = idleSocket.retireAtMs
+    idleSocket.flushWrites()
+    const socket = idleSocket.detach()
+    idleSocket.socket = undefined
     this.connect(socket.resume())
   }
 
@@ -225,7 +225,7 @@ export class PooledSocket implements Flushable {
    * safe to retry. A FIN that has already arrived is noticed within two event-loop iterations, and
    * `redial` then opens a replacement socket.
    */
-  checkBeforeWriting(redial: () => void): void {
+  checkAliveBeforeWrite(redial: () => void): void {
     this.redial = redial
     setImmediate(() =>
       setImmediate(() => {
@@ -237,7 +237,7 @@ export class PooledSocket implements Flushable {
   }
 
   /** Replaces a socket that the peer closed before the first write. */
-  private replace(redial: () => void): void {
+  private replaceSocket(redial: () => void): void {
     const { socket } = this
     if (socket !== undefined) {
       this.removeListeners(socket)
@@ -246,16 +246,16 @@ export class PooledSocket implements Flushable {
     }
     this.redial = undefined
     this.socket = undefined
-    this.reused = false
-    this.hasReceived = false
+    this.isReused = false
+    this.hasReceivedData = false
     this.error = undefined
     redial()
   }
 
-  private lost(error: Error | undefined): void {
+  private onLost(error: Error | undefined): void {
     const { user } = this
     this.user = undefined
-    user?.lost(error)
+    user?.onLost(error)
   }
 
   /**
@@ -266,12 +266,12 @@ export class PooledSocket implements Flushable {
   private deferWriteErrors(socket: Socket): void {
     const write = socket._write.bind(socket)
     const writev = socket._writev?.bind(socket)
-    const deferred = (done: WriteCallback) => (error?: Error | null) => {
+    const deferError = (done: WriteCallback) => (error?: Error | null) => {
       this.writeError ??= error ?? undefined
       done()
     }
-    socket._write = (chunk, encoding, done) => write(chunk, encoding, deferred(done))
-    if (writev !== undefined) socket._writev = (chunks, done) => writev(chunks, deferred(done))
+    socket._write = (chunk, encoding, done) => write(chunk, encoding, deferError(done))
+    if (writev !== undefined) socket._writev = (chunks, done) => writev(chunks, deferError(done))
   }
 
   // An idle socket is closed if it receives data or a FIN.
@@ -280,16 +280,16 @@ export class PooledSocket implements Flushable {
   read(chunk: Uint8Array): boolean {
     this.readCount = this.receivedBytes === 0 ? 1 : this.readCount + 1
     this.receivedBytes += chunk.length
-    this.hasReceived = true
-    if (this.redial !== undefined) this.replace(this.redial)
+    this.hasReceivedData = true
+    if (this.redial !== undefined) this.replaceSocket(this.redial)
     else if (this.user === undefined) this.socket?.destroy()
-    else this.user.received(chunk)
+    else this.user.onData(chunk)
     return this.socket?.isPaused() === false
   }
 
   private readonly onEnd = (): void => {
-    if (this.redial !== undefined) return this.replace(this.redial)
-    if (this.user === undefined) this.closedIdle?.()
+    if (this.redial !== undefined) return this.replaceSocket(this.redial)
+    if (this.user === undefined) this.onIdleClose?.()
     if (this.user === undefined || this.writeError !== undefined) {
       this.socket?.destroy(this.writeError)
     } else {
@@ -304,7 +304,7 @@ export class PooledSocket implements Flushable {
   }
 
   private readonly onClose = (): void => {
-    if (this.redial !== undefined) this.replace(this.redial)
-    else this.lost(this.error)
+    if (this.redial !== undefined) this.replaceSocket(this.redial)
+    else this.onLost(this.error)
   }
 }

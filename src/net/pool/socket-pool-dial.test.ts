@@ -16,7 +16,7 @@ test('SocketPool: a service whose TLS handshake times out is reported as unreach
     flusher: new BatchFlusher(),
   })
   const lost = new Promise((resolve) => {
-    pool.dial({ lost: resolve })
+    pool.dial({ onLost: resolve })
   })
   const [socket] = await once(server, 'connection')
   await once(socket, 'data')

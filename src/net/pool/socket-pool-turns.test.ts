@@ -24,7 +24,15 @@ async function start(reuse = 'all') {
   const handshakes = new HandshakeQueue()
   const tls = vi.fn(() => ({ connectOptions: (host) => ({ host, ca }) }))
   const address = { host: '127.0.0.1', port: server.address().port }
-  const options = { address, tls, handshakes, reuse, idleMax: 10, ageMaxMs: 0, keepAliveMs: 0 }
+  const options = {
+    address,
+    tls,
+    handshakes,
+    reuse,
+    idleSocketsMax: 10,
+    ageMaxMs: 0,
+    keepAliveMs: 0,
+  }
   const pool = new SocketPool({ ...options, idleTimeoutMs: 600_000, flusher: new BatchFlusher() })
   onTestFinished(() => {
     vi.useRealTimers()
@@ -32,11 +40,11 @@ async function start(reuse = 'all') {
     server.close()
   })
   const ask = (client: string, isReplayable = true) => {
-    let received
+    let onData
     const echoed = new Promise((resolve) => {
-      received = (bytes) => resolve(String(bytes))
+      onData = (bytes) => resolve(String(bytes))
     })
-    const pooled = pool.acquire({ client, received, lost() {}, ended() {} }, isReplayable)
+    const pooled = pool.acquire({ client, onData, onLost() {}, ended() {} }, isReplayable)
     pooled.write(client)
     onTestFinished(() => pooled.destroy())
     return { pooled, echoed }
@@ -69,7 +77,7 @@ test.each([true, false])(
     const { pooled, echoed } = ask('quiet', isReplayable)
     pool.release(used)
     expect(await echoed).toBe('quiet')
-    expect([pooled.socket === socket, pooled.reused]).toEqual([true, true])
+    expect([pooled.socket === socket, pooled.isReused]).toEqual([true, true])
   },
 )
 

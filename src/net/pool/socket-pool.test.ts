@@ -13,7 +13,7 @@ class Noting implements PooledSocketHandler {
   readonly events: string[] = []
   wake: () => void = () => {}
 
-  received(chunk: Buffer): void {
+  onData(chunk: Buffer): void {
     this.text += chunk.toString()
     this.wake()
   }
@@ -26,7 +26,7 @@ class Noting implements PooledSocketHandler {
     this.note('drained')
   }
 
-  lost(error: Error | undefined): void {
+  onLost(error: Error | undefined): void {
     this.note(error === undefined ? 'lost' : 'broken')
   }
 
@@ -75,7 +75,7 @@ function pool(options: Partial<SocketPoolOptions> = {}): SocketPool {
   const made = new SocketPool({
     address,
     tls: undefined,
-    idleMax: 2,
+    idleSocketsMax: 2,
     idleTimeoutMs: 60_000,
     keepAliveMs: 0,
     ageMaxMs: 0,
@@ -103,7 +103,7 @@ test('SocketPool: reuses the most recently used socket first', async () => {
   expect(from.take(new Noting(), Infinity)).toBe(second)
   expect(from.take(new Noting(), Infinity)).toBe(first)
   expect(from.take(new Noting(), Infinity)).toBeUndefined()
-  expect([first.reused, first.receivedBytes]).toEqual([true, 0])
+  expect([first.isReused, first.receivedBytes]).toEqual([true, 0])
 })
 
 test('PooledSocket: batches all writes of an event-loop iteration', async () => {
@@ -126,7 +126,7 @@ test('SocketPool: a socket idle for too long for the current request is skipped 
 })
 
 test('SocketPool: closes idle sockets above the limit', async () => {
-  const from = pool({ idleMax: 1 })
+  const from = pool({ idleSocketsMax: 1 })
   const [first, second] = [await dialled(from), await dialled(from)]
   from.release(first)
   from.release(second)
@@ -134,28 +134,28 @@ test('SocketPool: closes idle sockets above the limit', async () => {
 })
 
 test('SocketPool: a socket pinned to a client connection serves no other client', async () => {
-  const from = pool({ idleMax: 1 })
+  const from = pool({ idleSocketsMax: 1 })
   const [bound, plain] = [await dialled(from), await dialled(from)]
-  bound.boundTo = 'a'
+  bound.pinnedConnectionId = 'a'
   from.release(bound)
   expect(from.take(new Noting(), Infinity)).toBeUndefined()
-  expect(from.takeBound(new Noting(), 'b')).toBeUndefined()
+  expect(from.takePinned(new Noting(), 'b')).toBeUndefined()
   // A pinned socket does not count towards the limit for shared sockets.
   from.release(plain)
   expect(from.take(new Noting(), Infinity)).toBe(plain)
-  expect(from.takeBound(new Noting(), 'a')).toBe(bound)
-  expect(from.takeBound(new Noting(), 'a')).toBeUndefined()
+  expect(from.takePinned(new Noting(), 'a')).toBe(bound)
+  expect(from.takePinned(new Noting(), 'a')).toBeUndefined()
 })
 
 test('SocketPool: closes the oldest pinned socket when there are too many', async () => {
-  const from = pool({ idleMax: 1 })
+  const from = pool({ idleSocketsMax: 1 })
   const sockets = [await dialled(from), await dialled(from), await dialled(from)] as const
   for (const [i, id] of ['a', 'b', 'b'].entries()) {
-    ;(sockets[i] as PooledSocket).boundTo = id
+    ;(sockets[i] as PooledSocket).pinnedConnectionId = id
     from.release(sockets[i] as PooledSocket)
   }
   expect(sockets.map((pooled) => socketOf(pooled).destroyed)).toEqual([true, true, false])
-  from.unbind('b')
+  from.unpin('b')
   expect(socketOf(sockets[2]).destroyed).toBe(true)
 })
 
@@ -309,7 +309,7 @@ test('SocketPool: a non-idempotent request is given a different socket if the po
   pooled.write('a head')
   await user.until(() => user.text === 'hi')
   expect(peers).toHaveLength(2)
-  expect(pooled.reused).toBe(false)
+  expect(pooled.isReused).toBe(false)
   const [heard] = (await once(peers[1] as Socket, 'data')) as [Buffer]
   expect([heard.toString(), user.events]).toEqual(['a head', []])
 })

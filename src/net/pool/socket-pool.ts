@@ -5,7 +5,7 @@ import { FairQueue } from '../../std/fair-queue.ts'
 import type { HostPort } from '../../std/host-port.ts'
 import type { ClientTls } from '../tls/client-tls.ts'
 import type { HandshakeQueue } from './handshake-queue.ts'
-import type { Http1Offer } from './http1-offer.ts'
+import type { Http1AlpnProbe } from './http1-offer.ts'
 import { PooledSocket } from './pooled-socket.ts'
 import type { PooledSocketHandler } from './pooled-socket.ts'
 import { DIAL_TIMED_OUT, DIAL_TIMEOUT_MS } from '../socket/dial-failure.ts'
@@ -27,7 +27,7 @@ export interface SocketPoolOptions {
   /** Returns the TLS settings for each dial. Undefined for a plaintext service. */
   readonly tls: (() => ClientTls) | undefined
   /** The maximum number of idle sockets. */
-  readonly idleMax: number
+  readonly idleSocketsMax: number
   /** Idle sockets are closed after this time. */
   readonly idleTimeoutMs: number
   /** The maximum connection age; 0 means unlimited. */
@@ -41,7 +41,7 @@ export interface SocketPoolOptions {
    * The cached result of probing the service for HTTP/1.1 support. While it is positive, each
    * handshake revalidates it with ALPN.
    */
-  readonly offer?: Pick<Http1Offer, 'isOffered' | 'invalidate'> | undefined
+  readonly offer?: Pick<Http1AlpnProbe, 'isHttp1Supported' | 'invalidate'> | undefined
   /** Limits concurrent handshakes with a TLS service. */
   readonly handshakes?: HandshakeQueue | undefined
 }
@@ -59,7 +59,7 @@ export class SocketPool {
   private readonly options: SocketPoolOptions
   private readonly dialer: ServiceDialer
   private readonly quota = new LoopQuota(LONG_RESPONSE_QUOTA_MS)
-  private readonly idle: PooledSocket[] = []
+  private readonly idleSockets: PooledSocket[] = []
   /**
    * Idle sockets that are pinned to one client connection (NTLM or Negotiate authentication), keyed
    * by the connection's id, oldest first.
@@ -80,8 +80,8 @@ export class SocketPool {
    */
   private earlyCloseMs = Number.POSITIVE_INFINITY
   private earlyCloseExpiresAtMs = 0
-  private sweeper: NodeJS.Timeout | undefined
-  private closed = false
+  private sweepTimer: NodeJS.Timeout | undefined
+  private isClosed = false
 
   constructor(options: SocketPoolOptions) {
     this.options = options
@@ -90,44 +90,48 @@ export class SocketPool {
 
   /** Takes a socket that has been idle for less than `idleMaxMs`, if there is one. */
   take(user: PooledSocketHandler, idleMaxMs: number): PooledSocket | undefined {
-    const oldestMs = performance.now() - idleMaxMs
-    for (let pooled = this.idle.pop(); pooled !== undefined; pooled = this.idle.pop()) {
-      if (!pooled.isUsable) continue
-      if (pooled.retireAtMs <= performance.now()) {
-        pooled.destroy()
+    const idleCutoffMs = performance.now() - idleMaxMs
+    for (
+      let pooledSocket = this.idleSockets.pop();
+      pooledSocket !== undefined;
+      pooledSocket = this.idleSockets.pop()
+    ) {
+      if (!pooledSocket.isUsable) continue
+      if (pooledSocket.retireAtMs <= performance.now()) {
+        pooledSocket.destroy()
         continue
       }
-      if (pooled.idleSinceMs < oldestMs) {
-        this.idle.push(pooled)
+      if (pooledSocket.idleSinceMs < idleCutoffMs) {
+        this.idleSockets.push(pooledSocket)
         return undefined
       }
-      pooled.user = user
-      pooled.receivedBytes = 0
-      return pooled
+      pooledSocket.user = user
+      pooledSocket.receivedBytes = 0
+      return pooledSocket
     }
     return undefined
   }
 
   /** Whether an idle socket is pinned to this client connection. */
-  hasBound(connectionId: string): boolean {
+  hasPinned(connectionId: string): boolean {
     return this.pinnedSockets.has(connectionId)
   }
 
   /**
    * Takes the idle socket that is pinned to this client connection, regardless of its idle time.
    */
-  takeBound(user: PooledSocketHandler, connectionId: string): PooledSocket | undefined {
-    const pooled = this.pinnedSockets.get(connectionId)
-    if (pooled === undefined) return undefined
+  takePinned(user: PooledSocketHandler, connectionId: string): PooledSocket | undefined {
+    const pooledSocket = this.pinnedSockets.get(connectionId)
+    if (pooledSocket === undefined) return undefined
     this.pinnedSockets.delete(connectionId)
-    if (!pooled.isUsable) return undefined
-    pooled.user = user
-    pooled.receivedBytes = 0
-    return pooled
+    if (!pooledSocket.isUsable) return undefined
+    pooledSocket.user = user
+    pooledSocket.receivedBytes = 0
+    return pooledSocket
   }
 
   /** Closes the socket that is pinned to a client connection, once that connection has closed. */
-  unbind(connectionId: string): void {
+  unpin(connectionId: string): void {
     this.pinnedSockets.get(connectionId)?.destroy()
     this.pinnedSockets.delete(connectionId)
   }
@@ -144,50 +148,50 @@ export class SocketPool {
     const hasQueuedDials =
       this.waitingSockets.size > 0 && this.waitingSockets.peek(user.client ?? '') !== undefined
     const idleMaxMs = isReplayable ? Number.POSITIVE_INFINITY : this.safeIdleMs()
-    const pooled = hasQueuedDials ? undefined : this.take(user, idleMaxMs)
-    if (pooled === undefined) return this.dialOrQueue(user, isReplayable)
-    if (!isReplayable) this.checkBeforeWriting(pooled)
-    return pooled
+    const pooledSocket = hasQueuedDials ? undefined : this.take(user, idleMaxMs)
+    if (pooledSocket === undefined) return this.dialOrQueue(user, isReplayable)
+    if (!isReplayable) this.checkAliveBeforeWrite(pooledSocket)
+    return pooledSocket
   }
 
-  private checkBeforeWriting(pooled: PooledSocket): void {
-    pooled.checkBeforeWriting(() => {
-      this.recordIdleClose(pooled)
-      this.connect(pooled, this.readOptions(pooled))
+  private checkAliveBeforeWrite(pooledSocket: PooledSocket): void {
+    pooledSocket.checkAliveBeforeWrite(() => {
+      this.recordIdleClose(pooledSocket)
+      this.connect(pooledSocket, this.readOptions(pooledSocket))
     })
   }
 
   private dialOrQueue(user: PooledSocketHandler, isReplayable: boolean): PooledSocket {
     const mustQueue = this.options.handshakes?.isFull === true
-    const pooled = this.dial(user)
-    if (!mustQueue) return pooled
-    pooled.isReplayable = isReplayable
-    this.waitingSockets.add(user.client ?? '', pooled)
-    return pooled
+    const pooledSocket = this.dial(user)
+    if (!mustQueue) return pooledSocket
+    pooledSocket.isReplayable = isReplayable
+    this.waitingSockets.add(user.client ?? '', pooledSocket)
+    return pooledSocket
   }
 
   /** If `released` is still idle, hands its connection to the client's first queued socket. */
   private handOverToQueued(client: string, releasedSocket: PooledSocket): void {
-    const pooled = this.waitingSockets.peek(client)
-    const at = this.idle.lastIndexOf(releasedSocket)
-    if (pooled === undefined || at < 0 || !releasedSocket.isUsable) return
-    this.idle.splice(at, 1)
-    if (!pooled.isReplayable) this.checkBeforeWriting(pooled)
-    pooled.takeOver(releasedSocket)
+    const pooledSocket = this.waitingSockets.peek(client)
+    const idleIndex = this.idleSockets.lastIndexOf(releasedSocket)
+    if (pooledSocket === undefined || idleIndex < 0 || !releasedSocket.isUsable) return
+    this.idleSockets.splice(idleIndex, 1)
+    if (!pooledSocket.isReplayable) this.checkAliveBeforeWrite(pooledSocket)
+    pooledSocket.takeOver(releasedSocket)
   }
 
   /** Opens a new connection. Writes are queued until it is established. */
   dial(user: PooledSocketHandler): PooledSocket {
-    const pooled: PooledSocket = new PooledSocket(user, this.options.flusher, this.quota)
-    pooled.closedIdle = () => this.recordIdleClose(pooled)
-    this.connect(pooled, this.readOptions(pooled))
-    return pooled
+    const pooledSocket: PooledSocket = new PooledSocket(user, this.options.flusher, this.quota)
+    pooledSocket.onIdleClose = () => this.recordIdleClose(pooledSocket)
+    this.connect(pooledSocket, this.readOptions(pooledSocket))
+    return pooledSocket
   }
 
-  private readOptions(pooled: PooledSocket): OnReadOpts {
+  private readOptions(pooledSocket: PooledSocket): OnReadOpts {
     return {
       buffer: this.readBuffer,
-      callback: (byteCount, buffer) => pooled.read(buffer.subarray(0, byteCount)),
+      callback: (byteCount, buffer) => pooledSocket.read(buffer.subarray(0, byteCount)),
     }
   }
 
@@ -216,33 +220,33 @@ export class SocketPool {
 
   /** Dials a connection that can be detached from the pool after a protocol upgrade. */
   dialDetachable(user: PooledSocketHandler): PooledSocket {
-    const pooled = new PooledSocket(user, this.options.flusher, this.quota)
-    this.connect(pooled, undefined)
-    return pooled
+    const pooledSocket = new PooledSocket(user, this.options.flusher, this.quota)
+    this.connect(pooledSocket, undefined)
+    return pooledSocket
   }
 
   /** Adds an already established connection to the pool. */
   adopt(socket: Socket): void {
-    const pooled: PooledSocket = new PooledSocket(undefined, this.options.flusher, this.quota)
-    pooled.closedIdle = () => this.recordIdleClose(pooled)
-    this.limitAge(pooled)
-    pooled.connect(socket)
-    this.release(pooled)
+    const pooledSocket: PooledSocket = new PooledSocket(undefined, this.options.flusher, this.quota)
+    pooledSocket.onIdleClose = () => this.recordIdleClose(pooledSocket)
+    this.limitAge(pooledSocket)
+    pooledSocket.connect(socket)
+    this.release(pooledSocket)
   }
 
   /**
    * Sets the socket's maximum age, with jitter so that sockets opened together do not expire
    * together.
    */
-  private limitAge(pooled: PooledSocket): void {
+  private limitAge(pooledSocket: PooledSocket): void {
     const { ageMaxMs } = this.options
     const ageMs = ageMaxMs * (1 - AGE_JITTER * Math.random())
-    pooled.retireAtMs = ageMaxMs === 0 ? Number.POSITIVE_INFINITY : performance.now() + ageMs
+    pooledSocket.retireAtMs = ageMaxMs === 0 ? Number.POSITIVE_INFINITY : performance.now() + ageMs
   }
 
-  private connect(pooled: PooledSocket, onread: OnReadOpts | undefined): void {
+  private connect(pooledSocket: PooledSocket, onread: OnReadOpts | undefined): void {
     const { tls, keepAliveMs } = this.options
-    this.limitAge(pooled)
+    this.limitAge(pooledSocket)
     const options = {
       allowHalfOpen: true,
       noDelay: true,
@@ -251,7 +255,7 @@ export class SocketPool {
       // A TLS socket has its own buffers.
       ...(onread !== undefined && tls === undefined && { onread }),
     }
-    pooled.dial((done) => this.openWithSlot(pooled, options, done))
+    pooledSocket.dial((done) => this.openWithSlot(pooledSocket, options, done))
   }
 
   /**
@@ -259,16 +263,16 @@ export class SocketPool {
    * one client's burst would then make the service appear unreachable to all clients.
    */
   private openWithSlot(
-    pooled: PooledSocket,
+    pooledSocket: PooledSocket,
     options: SocketOptions,
     done: DialCallback,
   ): () => void {
-    const { handshakes } = this.options
-    if (handshakes === undefined) return this.open(options, done)
-    const client = pooled.user?.client ?? ''
+    const { handshakes: handshakeQueue } = this.options
+    if (handshakeQueue === undefined) return this.open(options, done)
+    const client = pooledSocket.user?.client ?? ''
     let cancel: (() => void) | undefined
-    const dequeue = handshakes.add(client, (release) => {
-      this.waitingSockets.remove(client, pooled)
+    const dequeue = handshakeQueue.add(client, (release) => {
+      this.waitingSockets.remove(client, pooledSocket)
       const cancelDial = this.open(options, (outcome) => {
         if (outcome instanceof Socket) outcome.once('secureConnect', release).once('close', release)
         else release()
@@ -280,7 +284,7 @@ export class SocketPool {
       }
     })
     return () => {
-      this.waitingSockets.remove(client, pooled)
+      this.waitingSockets.remove(client, pooledSocket)
       dequeue()
       cancel?.()
     }
@@ -313,46 +317,53 @@ export class SocketPool {
   }
 
   private startTls(options: ConnectionOptions): Socket {
-    const { offer } = this.options
-    if (offer?.isOffered !== true) return connectTls(options)
+    const { offer: http1Offer } = this.options
+    if (http1Offer?.isHttp1Supported !== true) return connectTls(options)
     const socket = connectTls({ ...options, ALPNProtocols: ['http/1.1'] })
-    const verify = (): void => {
-      if (socket.alpnProtocol !== 'http/1.1') offer.invalidate()
+    const verifyPeer = (): void => {
+      if (socket.alpnProtocol !== 'http/1.1') http1Offer.invalidate()
     }
-    return socket.once('error', verify).once('secureConnect', () => {
-      socket.off('error', verify)
-      verify()
+    return socket.once('error', verifyPeer).once('secureConnect', () => {
+      socket.off('error', verifyPeer)
+      verifyPeer()
     })
   }
 
   /** Returns a socket to the pool after a complete exchange. */
-  release(pooled: PooledSocket): void {
+  release(pooledSocket: PooledSocket): void {
     // NTLM and Negotiate authenticate the connection, so a pinned socket has no maximum age.
-    const isUnpinned = pooled.boundTo === undefined
-    const isExpired = isUnpinned && pooled.retireAtMs <= performance.now()
-    const isFull = isUnpinned && this.idle.length >= this.options.idleMax
-    if (this.closed || isFull || isExpired || pooled.isUnreusable || !pooled.isUsable) {
-      pooled.destroy()
+    const isUnpinned = pooledSocket.pinnedConnectionId === undefined
+    const isExpired = isUnpinned && pooledSocket.retireAtMs <= performance.now()
+    const isFull = isUnpinned && this.idleSockets.length >= this.options.idleSocketsMax
+    if (
+      this.isClosed ||
+      isFull ||
+      isExpired ||
+      pooledSocket.isUnreusable ||
+      !pooledSocket.isUsable
+    ) {
+      pooledSocket.destroy()
       return
     }
     if (this.waitingSockets.size > 0) {
-      const client = pooled.user?.client ?? ''
+      const client = pooledSocket.user?.client ?? ''
       // Hand the socket over asynchronously, because it may still be closed if extra bytes follow
       // the response.
-      setImmediate(() => this.handOverToQueued(client, pooled))
+      setImmediate(() => this.handOverToQueued(client, pooledSocket))
     }
-    pooled.user = undefined
-    pooled.reused = true
-    pooled.idleSinceMs = performance.now()
-    if (pooled.boundTo === undefined) this.idle.push(pooled)
-    else this.keepPinned(pooled.boundTo, pooled)
-    this.sweeper ??= setInterval(() => this.sweep(), SWEEP_INTERVAL_MS).unref()
+    pooledSocket.user = undefined
+    pooledSocket.isReused = true
+    pooledSocket.idleSinceMs = performance.now()
+    if (pooledSocket.pinnedConnectionId === undefined) this.idleSockets.push(pooledSocket)
+    else this.keepPinned(pooledSocket.pinnedConnectionId, pooledSocket)
+    this.sweepTimer ??= setInterval(() => this.sweep(), SWEEP_INTERVAL_MS).unref()
   }
 
   /** Closes the idle sockets. Sockets in use are closed when they are released. */
   close(): void {
-    this.closed = true
-    for (const pooled of [...this.idle.splice(0), ...this.pinnedSockets.values()]) pooled.destroy()
+    this.isClosed = true
+    for (const pooledSocket of [...this.idleSockets.splice(0), ...this.pinnedSockets.values()])
+      pooledSocket.destroy()
     this.pinnedSockets.clear()
     this.stopSweeping()
   }
@@ -361,33 +372,35 @@ export class SocketPool {
    * Pins a socket to a client connection, so that all its requests use the authenticated
    * connection. Pinned sockets have a separate limit, so they do not displace other idle sockets.
    */
-  private keepPinned(connectionId: string, pooled: PooledSocket): void {
-    this.unbind(connectionId)
-    this.pinnedSockets.set(connectionId, pooled)
-    if (this.pinnedSockets.size <= this.options.idleMax) return
-    for (const oldest of this.pinnedSockets.keys()) return this.unbind(oldest)
+  private keepPinned(connectionId: string, pooledSocket: PooledSocket): void {
+    this.unpin(connectionId)
+    this.pinnedSockets.set(connectionId, pooledSocket)
+    if (this.pinnedSockets.size <= this.options.idleSocketsMax) return
+    for (const oldestId of this.pinnedSockets.keys()) return this.unpin(oldestId)
   }
 
   /** Closes sockets that have exceeded the idle timeout. The oldest sockets come first. */
   private sweep(): void {
-    const oldestMs = performance.now() - this.options.idleTimeoutMs
-    const firstFreshIndex = this.idle.findIndex(({ idleSinceMs }) => idleSinceMs >= oldestMs)
-    for (const pooled of this.idle.splice(
+    const idleCutoffMs = performance.now() - this.options.idleTimeoutMs
+    const firstFreshIndex = this.idleSockets.findIndex(
+      ({ idleSinceMs }) => idleSinceMs >= idleCutoffMs,
+    )
+    for (const pooledSocket of this.idleSockets.splice(
       0,
-      firstFreshIndex === -1 ? this.idle.length : firstFreshIndex,
+      firstFreshIndex === -1 ? this.idleSockets.length : firstFreshIndex,
     )) {
-      pooled.destroy()
+      pooledSocket.destroy()
     }
     for (const [connectionId, { idleSinceMs }] of this.pinnedSockets) {
-      if (idleSinceMs >= oldestMs) break
-      this.unbind(connectionId)
+      if (idleSinceMs >= idleCutoffMs) break
+      this.unpin(connectionId)
     }
-    if (this.idle.length + this.pinnedSockets.size === 0) this.stopSweeping()
+    if (this.idleSockets.length + this.pinnedSockets.size === 0) this.stopSweeping()
   }
 
   private stopSweeping(): void {
-    clearInterval(this.sweeper)
-    this.sweeper = undefined
+    clearInterval(this.sweepTimer)
+    this.sweepTimer = undefined
   }
 }
 

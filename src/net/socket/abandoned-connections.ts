@@ -1,11 +1,11 @@
-/** The view of a client's TCP connection that AbandonedConnections needs. */
+/** The view of a client's TCP connection that AbandonedConnectionReaper needs. */
 export interface TrackedConnection {
   /** Whether the client has sent FIN. A half-close and a full close look the same. */
   readonly hasClientEnded: boolean
   /** A counter that increases with every byte transferred in either direction. */
   readonly progress: number
   /** Resets the connection. Data that the client already sent is still delivered to the service. */
-  resetAbandoned(): void
+  abortAbandonedConnection(): void
 }
 
 /** A half-closed connection that is idle for this long is considered abandoned. */
@@ -18,7 +18,7 @@ const POLL_INTERVAL_MS = 250
  * reveals the difference. A service that never writes would thus delay shutdown for the whole grace
  * period, so connections that are half-closed and idle are reset.
  */
-export class AbandonedConnections<T extends TrackedConnection> implements Iterable<T> {
+export class AbandonedConnectionReaper<T extends TrackedConnection> implements Iterable<T> {
   private readonly connections = new Map<T, { progress: number; sinceMs: number }>()
   private timer: NodeJS.Timeout | undefined
 
@@ -48,13 +48,13 @@ export class AbandonedConnections<T extends TrackedConnection> implements Iterab
   }
 
   private sweep(nowMs: number): void {
-    for (const [connection, last] of this.connections) {
+    for (const [connection, lastProgress] of this.connections) {
       const { hasClientEnded, progress } = connection
-      if (!hasClientEnded || progress !== last.progress) {
-        last.progress = progress
-        last.sinceMs = nowMs
-      } else if (nowMs - last.sinceMs >= IDLE_TIMEOUT_MS) {
-        connection.resetAbandoned()
+      if (!hasClientEnded || progress !== lastProgress.progress) {
+        lastProgress.progress = progress
+        lastProgress.sinceMs = nowMs
+      } else if (nowMs - lastProgress.sinceMs >= IDLE_TIMEOUT_MS) {
+        connection.abortAbandonedConnection()
       }
     }
   }

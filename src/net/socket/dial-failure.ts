@@ -12,7 +12,7 @@ export const DIAL_TIMED_OUT = Object.assign(new Error('connect ETIMEDOUT'), {
 })
 
 /** System calls that fail before a connection exists. */
-const DIAL_CALLS: ReadonlySet<unknown> = new Set(['connect', 'getaddrinfo'])
+const DIAL_SYSCALLS: ReadonlySet<unknown> = new Set(['connect', 'getaddrinfo'])
 
 /**
  * Whether the error or its cause means that no connection was established, so no data can have
@@ -21,7 +21,7 @@ const DIAL_CALLS: ReadonlySet<unknown> = new Set(['connect', 'getaddrinfo'])
  */
 export function isDialFailure(error: unknown): boolean {
   if (!(error instanceof Error)) return false
-  if ('syscall' in error && DIAL_CALLS.has(error.syscall)) return true
+  if ('syscall' in error && DIAL_SYSCALLS.has(error.syscall)) return true
   if (error instanceof AggregateError) return error.errors.every(isDialFailure)
   return isDialFailure(error.cause)
 }
@@ -46,7 +46,9 @@ export function explainSystemError(error: Error): string {
 export function describeDialFailure(error: Error, target: SocketAddress): string {
   if ('path' in target) return `dial unix ${target.path}: ${explainSystemError(error)}`
   if (error instanceof AggregateError) {
-    return error.errors.map((inner: Error) => describeDialFailure(inner, target)).join(', ')
+    return error.errors
+      .map((innerError: Error) => describeDialFailure(innerError, target))
+      .join(', ')
   }
   if ('syscall' in error && error.syscall === 'getaddrinfo') {
     return `dial tcp: lookup ${target.host}: ${explainSystemError(error)}`

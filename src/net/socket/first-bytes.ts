@@ -36,14 +36,14 @@ export function readFirstBytes(
   socket: Socket,
   { onChunk, timeoutMs, done }: FirstBytesOptions,
 ): void {
-  const first = socket.read() as Buffer | null
-  const chunks = first === null ? [] : [first]
+  const firstChunk = socket.read() as Buffer | null
+  const chunks = firstChunk === null ? [] : [firstChunk]
   const unshiftAndFinish = (): void => {
     const bytes = chunks.length === 1 ? (chunks[0] as Buffer) : Buffer.concat(chunks)
     if (bytes.length > 0) socket.unshift(bytes)
     done()
   }
-  if (first !== null && onChunk(first)) return unshiftAndFinish()
+  if (firstChunk !== null && onChunk(firstChunk)) return unshiftAndFinish()
   const destroy = (): void => void socket.destroy()
   const stop = (): void => {
     clearTimeout(timer)
@@ -54,10 +54,10 @@ export function readFirstBytes(
     unshiftAndFinish()
   }
   const onReadable = (): void => {
-    const next = socket.read() as Buffer | null
-    if (next !== null) chunks.push(next)
+    const nextChunk = socket.read() as Buffer | null
+    if (nextChunk !== null) chunks.push(nextChunk)
     // `read` returns null at EOF.
-    if (next === null || onChunk(next)) finish()
+    if (nextChunk === null || onChunk(nextChunk)) finish()
   }
   const timer = timeoutMs === 0 ? undefined : setTimeout(finish, timeoutMs)
   socket.on('readable', onReadable).on('error', destroy).once('close', stop)

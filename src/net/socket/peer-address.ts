@@ -21,7 +21,7 @@ export function withPeerPort(socket: Socket, host: string): HostPort {
 }
 
 /** Builds the PROXY protocol header that identifies a socket's client to a service. */
-export function proxyHeaderFor(socket: Socket, clientAddress: string): Uint8Array {
+export function buildProxyHeader(socket: Socket, clientAddress: string): Uint8Array {
   const { localAddress = '', localPort = 0 } = socket
   return encodeProxyHeader({
     client: withPeerPort(socket, clientAddress),

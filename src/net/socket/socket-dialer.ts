@@ -50,7 +50,7 @@ export interface ServiceDialer extends Pick<SocketDialer, 'dial'> {
 }
 
 /** The system calls that the dialer uses, which tests can replace. */
-export interface DialerHost {
+export interface DialerDeps {
   readonly lookup: (
     host: string,
     callback: (error: Error | null, addresses: readonly LookupAddress[]) => void,
@@ -74,7 +74,7 @@ const ADDRESSES_MAX = 32
 const DEPRIORITIZE_MS = 60_000
 const DEPRIORITIZED_ADDRESSES_MAX = 1_024
 
-const SYSTEM_CALLS: DialerHost = {
+const SYSTEM_CALLS: DialerDeps = {
   lookup: (host, callback) => lookupName(host, { all: true }, callback),
   connect: connectTcp,
 }
@@ -93,13 +93,13 @@ const SYSTEM_CALLS: DialerHost = {
  * which addresses did not connect, and tries them last.
  */
 export class SocketDialer {
-  private readonly host: DialerHost
+  private readonly host: DialerDeps
   /** Maps each deprioritized address to the time until which it is tried last. */
   private readonly deprioritizedUntilMs = new BoundedMap<string, number>(
     DEPRIORITIZED_ADDRESSES_MAX,
   )
 
-  constructor(host: DialerHost = SYSTEM_CALLS) {
+  constructor(host: DialerDeps = SYSTEM_CALLS) {
     this.host = host
   }
 
@@ -110,17 +110,18 @@ export class SocketDialer {
   dial(target: SocketAddress, options: SocketOptions, done: DialCallback): () => void {
     if ('path' in target) return dialPath(target.path, options, done)
     const family = isIP(target.host)
-    if (family !== 0) return this.race([{ address: target.host, family }], target, options, done)
+    if (family !== 0)
+      return this.raceAddresses([{ address: target.host, family }], target, options, done)
     let isCancelled = false
-    let endRace = (): void => {}
+    let cancelRace = (): void => {}
     this.host.lookup(target.host, (error, addresses) => {
       if (isCancelled) return
-      if (error === null) endRace = this.dialResolved(addresses, target, options, done)
+      if (error === null) cancelRace = this.dialResolved(addresses, target, options, done)
       else done(error)
     })
     return () => {
       isCancelled = true
-      endRace()
+      cancelRace()
     }
   }
 
@@ -131,10 +132,10 @@ export class SocketDialer {
     options: SocketOptions,
     done: DialCallback,
   ): () => void {
-    return this.race(this.sortAddresses(addresses), target, options, done)
+    return this.raceAddresses(this.sortAddresses(addresses), target, options, done)
   }
 
-  private race(
+  private raceAddresses(
     addresses: readonly LookupAddress[],
     { port }: HostPort,
     options: SocketOptions,
@@ -143,8 +144,8 @@ export class SocketDialer {
     const race = new DialRace(addresses, {
       connect: ({ address, family }) =>
         this.host.connect({ ...options, host: address, port, family, autoSelectFamily: false }),
-      slow: ({ address }) => this.deprioritize(address),
-      connected: ({ address }) => this.deprioritizedUntilMs.delete(address),
+      onSlow: ({ address }) => this.deprioritize(address),
+      onConnected: ({ address }) => this.deprioritizedUntilMs.delete(address),
       done,
     })
     race.next()
@@ -156,10 +157,12 @@ export class SocketDialer {
    * 8305 §4) and puts deprioritized addresses last.
    */
   private sortAddresses(addresses: readonly LookupAddress[]): readonly LookupAddress[] {
-    const first = addresses.filter(({ family }) => family === addresses[0]?.family)
-    const second = addresses.filter(({ family }) => family !== addresses[0]?.family)
-    const longer = first.length >= second.length ? first : second
-    const interleaved = longer.flatMap((_, i) => [first[i] ?? [], second[i] ?? []].flat())
+    const preferredFamily = addresses.filter(({ family }) => family === addresses[0]?.family)
+    const otherFamily = addresses.filter(({ family }) => family !== addresses[0]?.family)
+    const longerList = preferredFamily.length >= otherFamily.length ? preferredFamily : otherFamily
+    const interleaved = longerList.flatMap((_, i) =>
+      [preferredFamily[i] ?? [], otherFamily[i] ?? []].flat(),
+    )
     const nowMs = performance.now()
     const isDeprioritized = ({ address }: LookupAddress): boolean =>
       (this.deprioritizedUntilMs.get(address) ?? 0) > nowMs
@@ -175,25 +178,25 @@ export class SocketDialer {
   }
 }
 
-interface RaceHost {
+interface DialRaceDeps {
   readonly connect: (address: LookupAddress) => Socket
   /** Called if the address failed, or did not connect within its attempt delay. */
-  readonly slow: (address: LookupAddress) => void
-  readonly connected: (address: LookupAddress) => void
+  readonly onSlow: (address: LookupAddress) => void
+  readonly onConnected: (address: LookupAddress) => void
   readonly done: DialCallback
 }
 
 /** The concurrent attempts of one dial. */
 class DialRace {
   private readonly addresses: readonly LookupAddress[]
-  private readonly host: RaceHost
+  private readonly host: DialRaceDeps
   private readonly pendingSockets = new Set<Socket>()
   private readonly errors: Error[] = []
   private startedCount = 0
   private attemptDelayMs = ATTEMPT_DELAY_MS
   private timer: NodeJS.Timeout | undefined
 
-  constructor(addresses: readonly LookupAddress[], host: RaceHost) {
+  constructor(addresses: readonly LookupAddress[], host: DialRaceDeps) {
     this.addresses = addresses
     this.host = host
   }
@@ -210,7 +213,7 @@ class DialRace {
     socket.on('error', (error) => this.onFailed(socket, address, error))
     if (this.startedCount === this.addresses.length) return
     this.timer = setTimeout(() => {
-      this.host.slow(address)
+      this.host.onSlow(address)
       this.next()
     }, this.attemptDelayMs)
     this.attemptDelayMs = Math.min(ATTEMPT_DELAY_MAX_MS, this.attemptDelayMs * ATTEMPT_DELAY_FACTOR)
@@ -227,14 +230,14 @@ class DialRace {
     if (!this.pendingSockets.delete(socket)) return
     this.end()
     socket.removeAllListeners('error')
-    this.host.connected(address)
+    this.host.onConnected(address)
     this.host.done(socket)
   }
 
   private onFailed(socket: Socket, address: LookupAddress, error: Error): void {
     if (!this.pendingSockets.delete(socket)) return
     this.errors.push(error)
-    this.host.slow(address)
+    this.host.onSlow(address)
     if (this.startedCount < this.addresses.length) this.next()
     else if (this.pendingSockets.size === 0) this.host.done(combineErrors(this.errors))
   }
@@ -258,9 +261,9 @@ function dialPath(path: string, options: SocketOptions, done: DialCallback): () 
  * code.
  */
 function combineErrors(errors: readonly Error[]): Error {
-  const [first] = errors
-  if (first !== undefined && errors.length === 1) return first
+  const [firstError] = errors
+  if (firstError !== undefined && errors.length === 1) return firstError
   return Object.assign(new AggregateError(errors), {
-    code: first !== undefined && 'code' in first ? first.code : undefined,
+    code: firstError !== undefined && 'code' in firstError ? firstError.code : undefined,
   })
 }

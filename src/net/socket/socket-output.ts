@@ -11,7 +11,7 @@ const UNSENT_BYTES_MAX = 128 * 1024
 
 export interface SocketOutputHandler {
   /** Signals backpressure. Called with `true` again whenever a congested socket makes progress. */
-  congested(isCongested: boolean): void
+  onCongestionChange(isCongested: boolean): void
 }
 
 /** Batches a connection's frames into as few socket writes as possible. */
@@ -42,15 +42,15 @@ export class SocketOutput {
     this.chunkBytes = 0
     if (!socket.writable) return
     if (socket.writableLength === 0) this.lastProgressMs = performance.now()
-    const runs = coalesceSmallChunks(chunks)
-    const last = runs.pop() as Uint8Array
+    const coalescedChunks = coalesceSmallChunks(chunks)
+    const lastChunk = coalescedChunks.pop() as Uint8Array
     socket.cork()
-    for (const run of runs) socket.write(run)
-    socket.write(last, this.onWritten)
+    for (const chunk of coalescedChunks) socket.write(chunk)
+    socket.write(lastChunk, this.onWritten)
     socket.uncork()
     if (this.isCongested || socket.writableLength < UNSENT_BYTES_MAX) return
     this.isCongested = true
-    this.handler.congested(true)
+    this.handler.onCongestionChange(true)
   }
 
   /** How long the socket has had pending data without making progress. */
@@ -62,19 +62,19 @@ export class SocketOutput {
     this.lastProgressMs = performance.now()
     if (error || !this.isCongested) return
     this.isCongested = this.socket.writableLength >= UNSENT_BYTES_MAX
-    this.handler.congested(this.isCongested)
+    this.handler.onCongestionChange(this.isCongested)
   }
 }
 
 function coalesceSmallChunks(chunks: readonly Uint8Array[]): Uint8Array[] {
-  const runs: Uint8Array[] = []
+  const coalescedChunks: Uint8Array[] = []
   let start = 0
   for (let end = 0; end <= chunks.length; end++) {
     const chunk = chunks[end]
     if (chunk !== undefined && chunk.length <= COALESCED_BYTES_MAX) continue
-    if (end > start) runs.push(Buffer.concat(chunks.slice(start, end)))
-    if (chunk !== undefined) runs.push(chunk)
+    if (end > start) coalescedChunks.push(Buffer.concat(chunks.slice(start, end)))
+    if (chunk !== undefined) coalescedChunks.push(chunk)
     start = end + 1
   }
-  return runs
+  return coalescedChunks
 }

@@ -3,7 +3,7 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { onTestFinished, expect, test } from 'vitest'
 import { YamuxError } from '../../yamux/errors.ts'
 import type { Stream } from '../../yamux/session.ts'
-import { Splice } from './socket-splice.ts'
+import { SocketSplice } from './socket-splice.ts'
 
 /** A stream that records the calls it receives. */
 class FakeStream implements Stream {
@@ -82,7 +82,7 @@ async function spliced(closed?: () => void, halfCloses?: boolean) {
     socket.destroy()
   })
   const stream = new FakeStream()
-  return { stream, socket, peer, splice: new Splice(stream, socket, closed, halfCloses) }
+  return { stream, socket, peer, splice: new SocketSplice(stream, socket, closed, halfCloses) }
 }
 
 test('data and FINs are forwarded independently in each direction', async () => {

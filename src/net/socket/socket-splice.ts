@@ -38,7 +38,7 @@ const LINGER_MS = 500
  * The socket must allow half-open connections. Its `error` event is handled here. Resetting the
  * stream directly does not affect the socket, so call `reset` on the splice as well.
  */
-export class Splice implements StreamHandler, TrackedConnection {
+export class SocketSplice implements StreamHandler, TrackedConnection {
   private readonly stream: SplicedStream
   private readonly socket: Socket
   /** Bytes written to the socket that have not yet been reported to the stream as consumed. */
@@ -46,13 +46,13 @@ export class Splice implements StreamHandler, TrackedConnection {
   private isFinished = false
   private readonly halfCloses: boolean
   /** The reason that the peer gave for resetting the stream, if any. */
-  peerReason: string | undefined
+  peerResetReason: string | undefined
 
   /** `closed` is called once the socket has closed. */
   constructor(
     stream: SplicedStream,
     socket: Socket,
-    closed: () => void = () => {},
+    onClosed: () => void = () => {},
     /** Whether the stream's peer supports half-close. */
     halfCloses = true,
   ) {
@@ -63,13 +63,13 @@ export class Splice implements StreamHandler, TrackedConnection {
     socket.on('data', (chunk: Buffer) => {
       if (!this.isFinished && !stream.write(chunk)) socket.pause()
     })
-    socket.on('end', () => this.socketEnded())
+    socket.on('end', () => this.onSocketEnded())
     socket.on('drain', () => this.reportConsumed())
     socket.on('error', () => this.onSocketLost())
     socket.once('close', () => {
       // After a clean close, the stream flushes its queued data on its own.
       if (!socket.readableEnded || !stream.peerEnded) this.onSocketLost()
-      closed()
+      onClosed()
     })
   }
 
@@ -93,12 +93,12 @@ export class Splice implements StreamHandler, TrackedConnection {
   /**
    * Handles the socket's FIN. Call it manually if the FIN arrived before the splice was created.
    */
-  socketEnded(): void {
+  onSocketEnded(): void {
     if (this.halfCloses) this.stream.end()
     else this.finish()
   }
 
-  resetAbandoned(): void {
+  abortAbandonedConnection(): void {
     this.stream.reset()
     this.reset()
   }
@@ -119,7 +119,7 @@ export class Splice implements StreamHandler, TrackedConnection {
   }
 
   reset(error?: YamuxError): void {
-    if (error !== undefined) this.peerReason = getPeerReason(error)
+    if (error !== undefined) this.peerResetReason = getPeerReason(error)
     if (error?.code === 'ended') this.finish()
     else abortSocket(this.socket)
   }

@@ -1,7 +1,7 @@
 import { Socket } from 'node:net'
 import { describeServiceFailure, explainSystemError } from './dial-failure.ts'
 import { formatSocketAddress, type ServiceDialer, type SocketAddress } from './socket-dialer.ts'
-import { Splice, type SplicedStream } from './socket-splice.ts'
+import { SocketSplice, type SplicedStream } from './socket-splice.ts'
 import type { TrackedConnection } from './abandoned-connections.ts'
 import { sanitizeReason, type ServiceFailure } from '../../protocol/service-failure.ts'
 import { CodedError } from '../../std/errors.ts'
@@ -12,12 +12,12 @@ import type { StreamHandler } from '../../yamux/session.ts'
 const KEEP_ALIVE_MS = 15_000
 
 /** The error for a connection to a service that timed out. */
-class ConnectTimeout extends CodedError<'connect-timeout'> {
+class ConnectTimeoutError extends CodedError<'connect-timeout'> {
   override readonly name = 'ConnectTimeout'
 }
 
 /** The error for a target that the dialer's policy forbids. The message is sent to the client. */
-export class ForbiddenDial extends CodedError<'forbidden'> {
+export class ForbiddenDialError extends CodedError<'forbidden'> {
   override readonly name = 'ForbiddenDial'
 }
 
@@ -40,7 +40,7 @@ export interface TcpConnectionOptions {
    * Called once, when the connection has closed. `failure` is set if the service was unreachable or
    * sent nothing.
    */
-  readonly closed: (connection: TcpConnection, failure: ServiceFailure | undefined) => void
+  readonly onClosed: (connection: TcpConnection, failure: ServiceFailure | undefined) => void
 }
 
 /**
@@ -59,10 +59,10 @@ export class TcpConnection implements StreamHandler, TrackedConnection {
   private readonly earlyData: Uint8Array[] = []
   private hasEnded = false
   /** Set if the client ended both directions before the service accepted the connection. */
-  private earlyClose: YamuxError | undefined
+  private earlyCloseError: YamuxError | undefined
   private isClosed = false
   private socket: Socket | undefined
-  private splice: Splice | undefined
+  private splice: SocketSplice | undefined
 
   constructor(stream: SplicedStream, options: TcpConnectionOptions) {
     this.stream = stream
@@ -77,8 +77,8 @@ export class TcpConnection implements StreamHandler, TrackedConnection {
       keepAliveInitialDelay: KEEP_ALIVE_MS,
     }
     this.cancelDial = dialer.dial(service, socketOptions, (outcome) => {
-      if (outcome instanceof Socket) this.connected(outcome)
-      else if (outcome instanceof ForbiddenDial) this.forbid(outcome)
+      if (outcome instanceof Socket) this.onConnected(outcome)
+      else if (outcome instanceof ForbiddenDialError) this.rejectForbidden(outcome)
       else this.failUnreachable(outcome)
     })
   }
@@ -99,7 +99,7 @@ export class TcpConnection implements StreamHandler, TrackedConnection {
     return this.splice?.progress ?? 0
   }
 
-  resetAbandoned(): void {
+  abortAbandonedConnection(): void {
     this.abort()
   }
 
@@ -127,14 +127,14 @@ export class TcpConnection implements StreamHandler, TrackedConnection {
   reset(error?: YamuxError): void {
     // Keep dialling, so that the data the client already sent is delivered to the service.
     if (error?.code === 'ended' && this.earlyData.length > 0) {
-      this.earlyClose = error
+      this.earlyCloseError = error
       return
     }
     this.cancelDial()
     this.close(undefined)
   }
 
-  private connected(socket: Socket): void {
+  private onConnected(socket: Socket): void {
     clearTimeout(this.timer)
     this.socket = socket
     let failure: ServiceFailure | undefined
@@ -146,15 +146,15 @@ export class TcpConnection implements StreamHandler, TrackedConnection {
     if (this.options.preface !== undefined) socket.write(this.options.preface)
     this.stream.confirm()
     this.options.connected?.(socket)
-    const splice: Splice = new Splice(
+    const splice: SocketSplice = new SocketSplice(
       this.stream,
       socket,
-      () => this.close(failure ?? toNodeAbortFailure(splice.peerReason)),
+      () => this.close(failure ?? toNodeAbortFailure(splice.peerResetReason)),
       this.options.halfCloses,
     )
     this.splice = splice
     for (const bytes of this.earlyData.splice(0)) splice.data(bytes)
-    if (this.earlyClose !== undefined) splice.reset(this.earlyClose)
+    if (this.earlyCloseError !== undefined) splice.reset(this.earlyCloseError)
     else if (this.hasEnded) splice.end()
   }
 
@@ -188,7 +188,7 @@ export class TcpConnection implements StreamHandler, TrackedConnection {
     this.close({ cause: 'service_unreachable', reason })
   }
 
-  private forbid({ message }: ForbiddenDial): void {
+  private rejectForbidden({ message }: ForbiddenDialError): void {
     this.stream.decline(message, 'forbidden')
     this.options.forbidden?.()
     this.close(undefined)
@@ -198,7 +198,7 @@ export class TcpConnection implements StreamHandler, TrackedConnection {
     clearTimeout(this.timer)
     if (this.isClosed) return
     this.isClosed = true
-    this.options.closed(this, failure)
+    this.options.onClosed(this, failure)
   }
 }
 
@@ -207,6 +207,9 @@ function toNodeAbortFailure(reason: string | undefined): ServiceFailure | undefi
   return reason === undefined ? undefined : { cause: 'service_failed', reason }
 }
 
-function connectTimeoutError(timeoutMs: number): ConnectTimeout {
-  return new ConnectTimeout('connect-timeout', `the service did not accept within ${timeoutMs} ms`)
+function connectTimeoutError(timeoutMs: number): ConnectTimeoutError {
+  return new ConnectTimeoutError(
+    'connect-timeout',
+    `the service did not accept within ${timeoutMs} ms`,
+  )
 }

@@ -37,9 +37,10 @@ export function alpnChallengeStep(challenges: AlpnChallenges): ConnectionStep {
       onChunk: (chunk) => (hello = reader.read(chunk)) !== undefined,
       done: () => {
         const name = hello?.kind === 'hello' && hello.isAcme ? hello.serverName : undefined
-        const pair = name === undefined ? undefined : challenges.getCertificate(normalizeHost(name))
-        if (pair === undefined) next()
-        else respond(socket, pair)
+        const certificatePair =
+          name === undefined ? undefined : challenges.getCertificate(normalizeHost(name))
+        if (certificatePair === undefined) next()
+        else respond(socket, certificatePair)
       },
     })
   }

@@ -35,9 +35,9 @@ export class ClientTlsFiles {
 
   /** The current configuration, reloaded first if the files have changed. */
   get current(): ClientTls {
-    const latest = this.computeFingerprint()
-    if (latest === this.fingerprint) return this.tls
-    this.fingerprint = latest
+    const latestFingerprint = this.computeFingerprint()
+    if (latestFingerprint === this.fingerprint) return this.tls
+    this.fingerprint = latestFingerprint
     try {
       this.tls = withSectionPrefix(this.section, () => loadClientTls(this.settings))
       this.logger.info('certificates reloaded', { setting: this.section })

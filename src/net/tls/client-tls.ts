@@ -6,7 +6,7 @@ import {
   type SecureContext,
   type SecureContextOptions,
 } from 'node:tls'
-import { DefaultTrust } from './system-trust.ts'
+import { DefaultTrustStore } from './system-trust.ts'
 import { MIN_TLS_VERSION } from './tls-versions.ts'
 import { TlsError } from './tls-error.ts'
 
@@ -68,12 +68,12 @@ export class ClientTls {
 
   private createDefaultContext(): SecureContext {
     if (!this.hasCertificate) return DEFAULT_TRUST.sharedContext(this.options)
-    return createContext({ ...this.options, ca: [...DEFAULT_TRUST.list] })
+    return createContext({ ...this.options, ca: [...DEFAULT_TRUST.caList] })
   }
 }
 
 /** The CAs that are trusted when none are configured. */
-const DEFAULT_TRUST = new DefaultTrust()
+const DEFAULT_TRUST = new DefaultTrustStore()
 
 function createContext(options: SecureContextOptions): SecureContext {
   try {

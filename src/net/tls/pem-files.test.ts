@@ -110,6 +110,6 @@ test.each([
   const before = tls.certificate
   written('b.pem', cert)
   written('b.key', readFileSync(keyPath))
-  expect(() => tls.renew(Date.now())).toThrow(TlsError)
+  expect(() => tls.reloadFiles(Date.now())).toThrow(TlsError)
   expect(tls.certificate).toBe(before)
 })

@@ -48,12 +48,12 @@ export function readCertificate(paths: CertificateFiles): LoadedCertificate {
     throw pemFileError(certFile, `has its chain in the wrong order; ${hint}`)
   }
   wrapErrors(certFile, 'cannot be used for TLS', () => createSecureContext({ cert, key }))
-  const [startsMs, expiresMs] = [Date.parse(leaf.validFrom), Date.parse(leaf.validTo)]
-  return { cert, key, startsMs, expiresMs, names: parseDnsNames(leaf) }
+  const [notBeforeMs, expiresMs] = [Date.parse(leaf.validFrom), Date.parse(leaf.validTo)]
+  return { cert, key, startsMs: notBeforeMs, expiresMs, names: parseDnsNames(leaf) }
 }
 
 /** Loads a certificate that is selected by SNI. Throws a TlsError if it has no DNS names. */
-export function readNamedCertificate(paths: CertificateFiles): LoadedCertificate {
+export function readSniCertificate(paths: CertificateFiles): LoadedCertificate {
   const certificate = readCertificate(paths)
   if (certificate.names.size > 0) return certificate
   throw new TlsError('certificate', `cert ${paths.cert} contains no DNS names`)
@@ -105,8 +105,8 @@ function readBlocks(file: PemFile): PemBlock[] {
     throw pemFileError(file, READ_FAILURES[content.code ?? ''] ?? content.refused)
   }
   if (isDer(content.bytes)) {
-    const command = `openssl ${file.code === 'key' ? 'pkey' : 'x509'} -inform der`
-    const hint = `convert it with ${command}, or use openssl pkcs12 -nodes for a .pfx file`
+    const convertCommand = `openssl ${file.code === 'key' ? 'pkey' : 'x509'} -inform der`
+    const hint = `convert it with ${convertCommand}, or use openssl pkcs12 -nodes for a .pfx file`
     throw pemFileError(file, `is binary (DER), not PEM; ${hint}`)
   }
   // Comments in CA bundles may use any encoding.

@@ -4,7 +4,7 @@ import { TLSSocket } from 'node:tls'
 /**
  * A socket's native handle, which is a Node internal. `hasPendingRead` does not exist in Node 20.
  */
-interface Handle {
+interface SocketHandle {
   hasPendingRead?: () => boolean
 }
 
@@ -19,7 +19,7 @@ interface Handle {
 export function skipFirstPendingReadCheck<Connection extends Socket>(
   socket: Connection,
 ): Connection {
-  const { _handle: handle } = socket as Socket & { _handle?: Handle | null }
+  const { _handle: handle } = socket as Socket & { _handle?: SocketHandle | null }
   if (socket instanceof TLSSocket && handle?.hasPendingRead !== undefined) {
     handle.hasPendingRead = () => {
       delete handle.hasPendingRead

@@ -87,7 +87,7 @@ describe.each(['TLSv1.2', 'TLSv1.3'])('%s', (maxVersion) => {
     const [one, other] = [await listen({ clientCas }), await listen({ clientCas })]
     const { session } = await visitTls(one.port, client)
     copyFileSync(stranger.cert, clientCas)
-    for (const { tls } of [one, other]) expect(tls.renew(Date.now())).toBe(true)
+    for (const { tls } of [one, other]) expect(tls.reloadFiles(Date.now())).toBe(true)
     expect((await visitTls(one.port, { ...client, session })).isServed).toBe(false)
     const next = { ...anonymous, ...readCertificate(stranger.issue()) }
     expect(await resumes(one, other, next)).toBe(true)

@@ -14,7 +14,7 @@ import {
   type LoadedCertificate,
   readCaBundle,
   readCertificate,
-  readNamedCertificate,
+  readSniCertificate,
 } from './pem-files.ts'
 import { TlsError } from './tls-error.ts'
 import { MIN_TLS_VERSION, TLS_CIPHERS } from './tls-versions.ts'
@@ -54,11 +54,11 @@ const HANDSHAKE_TIMEOUT_MS = 10_000
 export class ServerTls {
   private readonly files: ServerTlsFiles
   private readonly certificateFor: CertificateSource
-  private readonly tickets: TicketScope | undefined
+  private readonly ticketScope: TicketScope | undefined
   private readonly servers = new Set<Server>()
   /** The rotation period of the session ticket keys that are currently installed. */
   private ticketPeriod = 0
-  private current: LoadedFiles
+  private loadedFiles: LoadedFiles
   private contexts = new WeakMap<CertificatePair, SecureContext>()
   /** Sockets whose SNI name had no matching certificate. */
   private readonly unmatchedSockets = new WeakSet<TLSSocket>()
@@ -70,17 +70,17 @@ export class ServerTls {
   constructor(
     files: ServerTlsFiles,
     certificateFor: CertificateSource = () => undefined,
-    tickets?: TicketScope,
+    ticketScope?: TicketScope,
   ) {
     this.files = files
     this.certificateFor = certificateFor
-    this.tickets = tickets
-    this.current = loadFiles(files)
+    this.ticketScope = ticketScope
+    this.loadedFiles = loadFiles(files)
   }
 
   /** The default certificate. Undefined if `cert` is not set. */
   get certificate(): LoadedCertificate | undefined {
-    return this.current.certificate
+    return this.loadedFiles.certificate
   }
 
   /**
@@ -89,7 +89,7 @@ export class ServerTls {
    */
   hadNoCertificate(socket: TLSSocket): boolean {
     return (
-      this.current.certificate === undefined &&
+      this.loadedFiles.certificate === undefined &&
       (!socket.servername || this.unmatchedSockets.has(socket))
     )
   }
@@ -100,7 +100,7 @@ export class ServerTls {
     const contextFor = async (name: string) => this.contextFor(normalizeHost(name))
     const requiresClientCert = this.files.clientCas !== ''
     return {
-      ...toContextOptions(this.current.certificate, this.current.ca),
+      ...toContextOptions(this.loadedFiles.certificate, this.loadedFiles.ca),
       requestCert: requiresClientCert,
       rejectUnauthorized: requiresClientCert,
       handshakeTimeout: HANDSHAKE_TIMEOUT_MS,
@@ -118,11 +118,13 @@ export class ServerTls {
    * same client CAs.
    */
   private async contextFor(name: string): Promise<SecureContext | undefined> {
-    const pair = await this.certificateFor(name)
-    if (pair === undefined || pair === this.current.certificate) return undefined
+    const certificatePair = await this.certificateFor(name)
+    if (certificatePair === undefined || certificatePair === this.loadedFiles.certificate)
+      return undefined
     const context =
-      this.contexts.get(pair) ?? createSecureContext(toContextOptions(pair, this.current.ca))
-    this.contexts.set(pair, context)
+      this.contexts.get(certificatePair) ??
+      createSecureContext(toContextOptions(certificatePair, this.loadedFiles.ca))
+    this.contexts.set(certificatePair, context)
     return context
   }
 
@@ -143,32 +145,32 @@ export class ServerTls {
    * certificate. Throws a TlsError and keeps the current files if a file is unusable, or if a valid
    * certificate would be replaced by one that has expired by `nowMs`.
    */
-  renew(nowMs: number): boolean {
-    const next = loadFiles(this.files)
-    if (hasSameContents(next, this.current)) return false
-    const expiresMs = next.certificate?.expiresMs ?? Number.POSITIVE_INFINITY
-    if (expiresMs <= nowMs && (this.current.certificate?.expiresMs ?? 0) > nowMs) {
-      const date = new Date(expiresMs).toISOString()
-      throw new TlsError('certificate', `cert ${this.files.cert} expired on ${date}`)
+  reloadFiles(nowMs: number): boolean {
+    const newFiles = loadFiles(this.files)
+    if (hasSameContents(newFiles, this.loadedFiles)) return false
+    const expiresMs = newFiles.certificate?.expiresMs ?? Number.POSITIVE_INFINITY
+    if (expiresMs <= nowMs && (this.loadedFiles.certificate?.expiresMs ?? 0) > nowMs) {
+      const expiryDate = new Date(expiresMs).toISOString()
+      throw new TlsError('certificate', `cert ${this.files.cert} expired on ${expiryDate}`)
     }
-    this.current = next
+    this.loadedFiles = newFiles
     this.contexts = new WeakMap()
     for (const server of this.servers)
-      server.setSecureContext(toContextOptions(next.certificate, next.ca))
+      server.setSecureContext(toContextOptions(newFiles.certificate, newFiles.ca))
     this.setTicketKeys()
     return true
   }
 
   private setTicketKeys(): void {
     this.ticketPeriod = currentTicketPeriod()
-    if (this.tickets === undefined) return
-    const { certificate, ca } = this.current
-    const keys = deriveTicketKeys(
-      this.tickets,
+    if (this.ticketScope === undefined) return
+    const { certificate, ca } = this.loadedFiles
+    const ticketKeys = deriveTicketKeys(
+      this.ticketScope,
       { key: certificate?.key ?? '', ca },
       this.ticketPeriod,
     )
-    for (const server of this.servers) server.setTicketKeys(keys)
+    for (const server of this.servers) server.setTicketKeys(ticketKeys)
   }
 }
 
@@ -184,17 +186,17 @@ interface LoadedFiles {
 function loadFiles(files: ServerTlsFiles): LoadedFiles {
   const { clientCas } = files
   const ca = clientCas === '' ? undefined : readCaBundle(clientCas, 'client cas')
-  const read = files.isNamed === true ? readNamedCertificate : readCertificate
-  return { certificate: files.cert === '' ? undefined : read(files), ca }
+  const readCert = files.isNamed === true ? readSniCertificate : readCertificate
+  return { certificate: files.cert === '' ? undefined : readCert(files), ca }
 }
 
 function toContextOptions(
-  pair: CertificatePair | undefined,
+  certificatePair: CertificatePair | undefined,
   ca: Buffer | undefined,
 ): SecureContextOptions {
   return {
-    cert: pair?.cert,
-    key: pair?.key,
+    cert: certificatePair?.cert,
+    key: certificatePair?.key,
     ca,
     minVersion: MIN_TLS_VERSION,
     ciphers: TLS_CIPHERS,
@@ -218,7 +220,7 @@ function hasSameContents(left: LoadedFiles, right: LoadedFiles): boolean {
 export const TICKET_PERIOD_MS = 3_600_000
 
 /** The size that `setTicketKeys` expects: key name, HMAC key and AES key. */
-const KEYS_BYTES = 48
+const TICKET_KEYS_BYTES = 48
 
 /** The values that servers must share to resume each other's sessions. */
 interface TicketScope {
@@ -248,9 +250,11 @@ function deriveTicketKeys(
   { key, ca }: PortFiles,
   period: number,
 ): Buffer {
-  const material = sha256Hex(secret) + sha256Hex(key)
-  const info = `tls tickets ${port} ${period} ${ca === undefined ? 'anyone' : sha256Hex(ca)}`
-  return Buffer.from(hkdfSync('sha256', material, 'piko cluster secret', info, KEYS_BYTES))
+  const keyMaterial = sha256Hex(secret) + sha256Hex(key)
+  const hkdfInfo = `tls tickets ${port} ${period} ${ca === undefined ? 'anyone' : sha256Hex(ca)}`
+  return Buffer.from(
+    hkdfSync('sha256', keyMaterial, 'piko cluster secret', hkdfInfo, TICKET_KEYS_BYTES),
+  )
 }
 
 function sha256Hex(content: string | Buffer): string {

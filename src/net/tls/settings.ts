@@ -9,7 +9,7 @@ import {
   type CertificateFiles,
   readCaBundle,
   readCertificate,
-  readNamedCertificate,
+  readSniCertificate,
 } from './pem-files.ts'
 import { TlsError } from './tls-error.ts'
 
@@ -18,24 +18,24 @@ const KEY_HELP = "PEM file with the certificate's private key, without a passphr
 /**
  * Settings for outbound TLS. `server` describes the peer in help texts, such as `an https service`.
  */
-export function clientTlsSection(server: string) {
+export function clientTlsSection(serverLabel: string) {
   const fields = {
     cert: path({
       ifEmpty: 'harmless',
-      help: `PEM file with the client certificate and chain to present to ${server}.`,
+      help: `PEM file with the client certificate and chain to present to ${serverLabel}.`,
     }),
     key: path({ ifEmpty: 'harmless', help: KEY_HELP }),
     rootCas: path({
       ifEmpty: 'harmless',
       help:
-        `PEM file of CA certificates used to verify ${server}. Replaces the Node.js and ` +
-          'system CAs.',
+        `PEM file of CA certificates used to verify ${serverLabel}. Replaces the Node.js and ` +
+        'system CAs.',
     }),
     serverName: text({
       ifEmpty: 'harmless',
       help:
-        `Host name expected in the certificate of ${server}, if it differs from the host in ` +
-          'the address.',
+        `Host name expected in the certificate of ${serverLabel}, if it differs from the host in ` +
+        'the address.',
     }),
     insecureSkipVerify: flag({
       help:
@@ -44,7 +44,7 @@ export function clientTlsSection(server: string) {
     }),
   }
   return section(fields, {
-    help: `TLS settings for connections to ${server}.`,
+    help: `TLS settings for connections to ${serverLabel}.`,
     check: checkCertAndKeySet,
     checkFiles: (tls) => [...checkCertificateFiles(tls), ...checkCaFile(tls.rootCas, 'root_cas')],
   })
@@ -73,7 +73,7 @@ const hostCertificate = section(
   },
   {
     help: 'A certificate and its key.',
-    checkFiles: (pair) => checkCertificateFiles(pair, readNamedCertificate),
+    checkFiles: (pair) => checkCertificateFiles(pair, readSniCertificate),
   },
 )
 
@@ -111,7 +111,7 @@ export function serverTlsSection(
       deprecated: 'TLS is enabled by setting cert',
       help:
         'Accepted for compatibility with early versions of Piko. Enabling it without a ' +
-          'certificate is an error.',
+        'certificate is an error.',
     }),
   }
   return section(fields, {
@@ -161,9 +161,9 @@ export function proxyTlsSection(client: ReturnType<typeof clientTlsSection>) {
   const passthrough = choice(['off', 'on', 'unauthenticated'], {
     help:
       'Enables TLS passthrough for `piko agent tls` endpoints, whose services terminate TLS ' +
-        'themselves. Piko cannot read this traffic and does not check tokens. If the port ' +
-        'requires tokens or client certificates, use `unauthenticated` instead of `on`. ' +
-        'Passthrough does not require a certificate on the port.',
+      'themselves. Piko cannot read this traffic and does not check tokens. If the port ' +
+      'requires tokens or client certificates, use `unauthenticated` instead of `on`. ' +
+      'Passthrough does not require a certificate on the port.',
   })
   return section(
     { ...fields, passthrough },
@@ -181,8 +181,10 @@ export function proxyTlsSection(client: ReturnType<typeof clientTlsSection>) {
 
 /** The validation error for `passthrough: on` on a port that requires `credentials`. */
 export function passthroughAuthError(credentials: string): string {
-  return `passthrough does not check ${credentials}: to accept unauthenticated connections, set ` +
+  return (
+    `passthrough does not check ${credentials}: to accept unauthenticated connections, set ` +
     'passthrough to "unauthenticated"'
+  )
 }
 
 function* checkCertAndKeySet({ cert, key }: { cert: string; key: string }): Iterable<Diagnostic> {
@@ -194,20 +196,20 @@ function* checkCertAndKeySet({ cert, key }: { cert: string; key: string }): Iter
 
 function* checkCertificateFiles(
   pair: CertificateFiles,
-  read = readCertificate,
+  readCert = readCertificate,
 ): Iterable<Diagnostic> {
   try {
-    if (pair.cert !== '') read(pair)
+    if (pair.cert !== '') readCert(pair)
   } catch (error) {
-    const at = error instanceof TlsError && error.code === 'key' ? 'key' : 'cert'
-    yield { at, text: describeError(error) }
+    const settingPath = error instanceof TlsError && error.code === 'key' ? 'key' : 'cert'
+    yield { at: settingPath, text: describeError(error) }
   }
 }
 
-export function* checkCaFile(file: string, at: string): Iterable<Diagnostic> {
+export function* checkCaFile(file: string, settingPath: string): Iterable<Diagnostic> {
   try {
-    if (file !== '') readCaBundle(file, toDisplayName(at))
+    if (file !== '') readCaBundle(file, toDisplayName(settingPath))
   } catch (error) {
-    yield { at, text: describeError(error) }
+    yield { at: settingPath, text: describeError(error) }
   }
 }

@@ -56,7 +56,7 @@ export function loadDefaultCas(
 
 function* systemCertificates(env: Environment, { files, directories }: TrustLocations) {
   const { SSL_CERT_FILE: file = '', SSL_CERT_DIR: directory = '' } = env
-  yield* extractCertificates(readFirst(file === '' ? files : [file]))
+  yield* extractCertificates(readFirstBundle(file === '' ? files : [file]))
   for (const path of directory === '' ? directories : directory.split(':')) {
     for (const entry of listDirectory(path))
       yield* extractCertificates(readBundle(join(path, entry)))
@@ -69,7 +69,7 @@ function* systemCertificates(env: Environment, { files, directories }: TrustLoca
   }
 }
 
-function readFirst(paths: readonly string[]): string {
+function readFirstBundle(paths: readonly string[]): string {
   for (const path of paths) {
     const text = readBundle(path)
     if (text !== '') return text
@@ -116,18 +116,18 @@ function isCertificate(pem: string): boolean {
  * The CAs that are trusted when none are configured. These few hundred certificates are loaded on
  * first use and shared by all connections.
  */
-export class DefaultTrust {
+export class DefaultTrustStore {
   private cas: readonly string[] | undefined
   private context: tls.SecureContext | undefined
 
-  get list(): readonly string[] {
+  get caList(): readonly string[] {
     this.cas ??= loadDefaultCas()
     return this.cas
   }
 
   /** Returns the shared context for connections without a client certificate. */
   sharedContext(options: tls.SecureContextOptions): tls.SecureContext {
-    this.context ??= tls.createSecureContext({ ...options, ca: [...this.list] })
+    this.context ??= tls.createSecureContext({ ...options, ca: [...this.caList] })
     return this.context
   }
 }

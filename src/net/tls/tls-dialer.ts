@@ -29,14 +29,14 @@ export class TlsDialer {
    */
   dial(target: SocketAddress, options: SocketOptions, done: DialCallback): () => void {
     let socket: TLSSocket | undefined
-    const cancel = this.dialer.dial(target, options, (outcome) => {
+    const cancelDial = this.dialer.dial(target, options, (outcome) => {
       if (!(outcome instanceof Socket)) return done(outcome)
       const name = 'path' in target ? 'localhost' : target.host
       socket = connectTls({ ...this.tls.connectOptions(name), ...this.alpn, socket: outcome })
       awaitHandshake(socket, done)
     })
     return () => {
-      cancel()
+      cancelDial()
       socket?.removeAllListeners().on('error', () => {})
       socket?.destroy()
     }

@@ -53,7 +53,7 @@ export interface AdminResponse {
  * An HTTP client for a node's admin port. The SDK uses `read` and `open`, which fail with
  * PikoErrors. CLI commands use `exchange`, and explain failures in terms of their own flags.
  */
-export class AdminPort {
+export class AdminClient {
   readonly signal: AbortSignal | undefined
   private readonly target: AdminTarget
 
@@ -102,10 +102,10 @@ export class AdminPort {
       if (response.statusCode !== 200) throw await readDialError(response)
       response.once('close', removeAbortHook)
       return response
-    } catch (caught) {
+    } catch (caughtError) {
       removeAbortHook()
       if (signal?.aborted === true) throw createAbortError(signal)
-      throw toAdminError(abortController.signal.aborted ? timeoutError : caught, this.target)
+      throw toAdminError(abortController.signal.aborted ? timeoutError : caughtError, this.target)
     } finally {
       clearTimeout(timer)
     }
@@ -113,8 +113,8 @@ export class AdminPort {
 
   private async send(request: AdminRequest, signal: AbortSignal): Promise<IncomingMessage> {
     const { method, path, query = {}, waitMs = 0 } = request
-    const { url: base, token, timeoutMs } = this.target
-    const url = new URL(`${base.href.replace(/\/$/, '')}/${path}`)
+    const { url: baseUrl, token, timeoutMs } = this.target
+    const url = new URL(`${baseUrl.href.replace(/\/$/, '')}/${path}`)
     for (const [name, value] of Object.entries(query)) {
       if (value !== undefined) url.searchParams.set(name, String(value))
     }
@@ -128,18 +128,20 @@ export class AdminPort {
   }
 }
 
-function toAdminError(caught: unknown, { url, tls }: AdminTarget): PikoError {
-  if (caught instanceof PikoError) return caught
-  if (!(caught instanceof DialError)) {
-    return toConnectError(networkError({ url, tls }, toError(caught), url.origin))
+function toAdminError(caughtError: unknown, { url, tls }: AdminTarget): PikoError {
+  if (caughtError instanceof PikoError) return caughtError
+  if (!(caughtError instanceof DialError)) {
+    return toConnectError(networkError({ url, tls }, toError(caughtError), url.origin))
   }
-  const { message, status, error, cause } = caught
-  const port = inferPortFromError(caught)
+  const { message, status, error, cause } = caughtError
+  const port = inferPortFromError(caughtError)
   if (port !== undefined && port !== 'admin') {
-    const advice = `change the URL to the node's ${describePort('admin')}`
-    return new PikoError('rejected', `${url.host} is the ${port} port of a Piko node; ${advice}`)
+    const hint = `change the URL to the node's ${describePort('admin')}`
+    return new PikoError('rejected', `${url.host} is the ${port} port of a Piko node; ${hint}`)
   }
   // Only a node sends a JSON error body.
   const isFromNode = error !== undefined
-  return toConnectError(new DialError(caught.code, message, { status, error, isFromNode, cause }))
+  return toConnectError(
+    new DialError(caughtError.code, message, { status, error, isFromNode, cause }),
+  )
 }

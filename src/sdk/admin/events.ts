@@ -5,7 +5,7 @@ import { BoundedSet } from '../../std/bounded-map.ts'
 import { createAbortError } from '../connect/connect-target.ts'
 import { PikoError } from '../connect/piko-error.ts'
 import { toAdminTarget, type AdminOptions } from './admin-options.ts'
-import { AdminPort } from './admin-port.ts'
+import { AdminClient } from './admin-port.ts'
 import type { PikoEvent } from './documents.ts'
 import { EventParser, type ServerSentEvent } from './event-parser.ts'
 
@@ -53,7 +53,7 @@ const SEEN_IDS_MAX = 5_000
 export async function* events(
   options: EventOptions = {},
 ): AsyncGenerator<PikoEvent, void, undefined> {
-  yield* followEvents(new AdminPort(toAdminTarget(options)), options)
+  yield* followEvents(new AdminClient(toAdminTarget(options)), options)
 }
 
 interface FollowOptions extends Omit<EventOptions, keyof AdminOptions | 'types'> {
@@ -62,7 +62,7 @@ interface FollowOptions extends Omit<EventOptions, keyof AdminOptions | 'types'>
 
 /** Yields the events from `port`, reconnecting as needed. */
 export async function* followEvents(
-  port: AdminPort,
+  port: AdminClient,
   { types, tenantId, subject, last, after, onReconnecting }: FollowOptions,
 ): AsyncGenerator<PikoEvent, void, undefined> {
   const query = { types: types?.join(',') || undefined, tenant: tenantId, subject, last }

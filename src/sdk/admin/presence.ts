@@ -1,6 +1,6 @@
 import { PikoError } from '../connect/piko-error.ts'
 import { toAdminTarget, type AdminOptions } from './admin-options.ts'
-import { AdminPort } from './admin-port.ts'
+import { AdminClient } from './admin-port.ts'
 import type { Endpoint, EndpointDetail } from './documents.ts'
 
 /** Options for `presence`. */
@@ -26,11 +26,11 @@ export async function presence(
   options: PresenceOptions = {},
 ): Promise<EndpointDetail | undefined> {
   const { tenantId, waitMs = 0 } = options
-  const wait = waitMs > 0 && { wait: 'online', timeout: `${Math.ceil(waitMs)}ms` }
+  const waitParams = waitMs > 0 && { wait: 'online', timeout: `${Math.ceil(waitMs)}ms` }
   try {
-    return (await new AdminPort(toAdminTarget(options)).read({
+    return (await new AdminClient(toAdminTarget(options)).read({
       path: `api/v1/endpoints/${encodeURIComponent(endpoint)}`,
-      query: { tenant: tenantId, ...wait },
+      query: { tenant: tenantId, ...waitParams },
       waitMs,
     })) as EndpointDetail
   } catch (error) {
@@ -68,11 +68,11 @@ const PAGE_SIZE = 1_000
 export async function* endpoints(
   options: EndpointsOptions = {},
 ): AsyncGenerator<Endpoint, void, undefined> {
-  const { state, search: q, tenantId: tenant, nodeId: node } = options
-  const port = new AdminPort(toAdminTarget(options))
+  const { state, search: searchText, tenantId: tenant, nodeId: node } = options
+  const port = new AdminClient(toAdminTarget(options))
   let cursor: string | undefined
   do {
-    const query = { state, q, tenant, node, cursor, limit: PAGE_SIZE }
+    const query = { state, q: searchText, tenant, node, cursor, limit: PAGE_SIZE }
     const page = (await port.read({ path: 'api/v1/endpoints', query })) as EndpointPage
     yield* page.endpoints
     cursor = page.next

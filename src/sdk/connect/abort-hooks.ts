@@ -1,5 +1,5 @@
 /** The callbacks registered for each signal. */
-const HOOKS = new WeakMap<AbortSignal, Set<() => void>>()
+const ABORT_HOOKS = new WeakMap<AbortSignal, Set<() => void>>()
 
 /**
  * Calls `callback` once when the signal is aborted, or immediately if it already is. Returns a
@@ -12,14 +12,14 @@ export function onAbort(signal: AbortSignal | undefined, callback: () => void): 
     callback()
     return () => {}
   }
-  const hooks = HOOKS.get(signal) ?? listenTo(signal)
+  const hooks = ABORT_HOOKS.get(signal) ?? attachAbortListener(signal)
   hooks.add(callback)
   return () => void hooks.delete(callback)
 }
 
-function listenTo(signal: AbortSignal): Set<() => void> {
+function attachAbortListener(signal: AbortSignal): Set<() => void> {
   const hooks = new Set<() => void>()
-  HOOKS.set(signal, hooks)
+  ABORT_HOOKS.set(signal, hooks)
   signal.addEventListener(
     'abort',
     () => {

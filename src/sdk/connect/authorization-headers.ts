@@ -7,7 +7,7 @@ import { PikoError } from './piko-error.ts'
  * Matches a valid token. Only visible ASCII is allowed (RFC 9110 §5.5), which prevents header
  * injection.
  */
-const TOKEN = /^[\x21-\x7e]+$/
+const TOKEN_PATTERN = /^[\x21-\x7e]+$/
 
 export interface TokenDeadline {
   /** Timeout for a token function. */
@@ -37,7 +37,7 @@ export async function buildAuthorizationHeaders(
     )
   }
   // Do not include the token in the error message: it may be a real secret with one bad character.
-  if (!TOKEN.test(text)) {
+  if (!TOKEN_PATTERN.test(text)) {
     throw new PikoError('invalid-option', 'token: contains invalid characters')
   }
   return { authorization: `Bearer ${text}` }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { getAdvice } from './connect-advice.ts'
+import { getHint } from './connect-advice.ts'
 import { PikoError } from './piko-error.ts'
 
 function token(claims: object): string {
@@ -24,9 +24,9 @@ test.each([
       'a different tenant: "acme"',
   ],
   ['503: node is leaving', ORDERS, undefined],
-])('getAdvice: %s', (message, credential, expected) => {
+])('getHint: %s', (message, credential, expected) => {
   const reason = new PikoError('unauthorized', message)
-  const advice = getAdvice(reason, {
+  const advice = getHint(reason, {
     token: credential,
     tenantId: 'umbrella',
     endpointId: 'shop',

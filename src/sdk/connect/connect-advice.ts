@@ -13,7 +13,7 @@ export interface Credentials {
 /**
  * The JWT claims that troubleshooting hints may quote. They are read without verifying the token.
  */
-interface QuotedClaims {
+interface UnverifiedClaims {
   readonly exp?: number
   readonly nbf?: number
   readonly piko?: {
@@ -24,7 +24,7 @@ interface QuotedClaims {
   }
 }
 
-const HOST_ADVICE =
+const HOST_HINT =
   'the piko.hosts claim of connect.token must include the host; if the server has tenants, ' +
   'the tenant’s "hosts" setting must include it too'
 
@@ -32,12 +32,12 @@ const HOST_ADVICE =
  * Returns the troubleshooting hint for a rejection as an `advice` log field, or an empty object if
  * there is no hint.
  */
-export function toAdviceField(
+export function toHintField(
   reason: PikoError,
   credentials: Credentials,
 ): Readonly<Record<string, string>> {
-  const advice = getAdvice(reason, credentials)
-  return advice === undefined ? {} : { advice }
+  const hint = getHint(reason, credentials)
+  return hint === undefined ? {} : { advice: hint }
 }
 
 /**
@@ -45,15 +45,15 @@ export function toAdviceField(
  * response's error. Returns undefined if the error is self-explanatory. May quote the token's
  * claims, but never the token.
  */
-export function getAdvice(reason: PikoError, credentials: Credentials): string | undefined {
+export function getHint(reason: PikoError, credentials: Credentials): string | undefined {
   const { token, tenantId, endpointId } = credentials
-  const claims: QuotedClaims = unverifiedClaims(token)
+  const claims: UnverifiedClaims = unverifiedClaims(token)
   const text = reason.message.replace(/^\d+: /, '')
   if (credentials.isEnrolled === true && text !== 'unknown tenant') {
     if (text !== 'endpoint not permitted') return undefined
     // The token may predate an operator's change, so do not quote its endpoint patterns.
-    const remedy = 'an operator can allow it with "piko admin agent change --listen"'
-    return `the enrollment does not permit the endpoint ${JSON.stringify(endpointId)}; ${remedy}`
+    const fixHint = 'an operator can allow it with "piko admin agent change --listen"'
+    return `the enrollment does not permit the endpoint ${JSON.stringify(endpointId)}; ${fixHint}`
   }
   switch (text) {
     case 'missing authorization':
@@ -77,20 +77,23 @@ export function getAdvice(reason: PikoError, credentials: Credentials): string |
         `${JSON.stringify(endpointId)}${describePermissions(claims)}`
       )
     default:
-      return text.startsWith('host not permitted') ? HOST_ADVICE : undefined
+      return text.startsWith('host not permitted') ? HOST_HINT : undefined
   }
 }
 
 /** How far the node's clock may lag behind the local clock. */
 const CLOCK_SKEW_MS = 300_000
 
-function explainInvalidToken({ nbf }: QuotedClaims): string {
+function explainInvalidToken({ nbf }: UnverifiedClaims): string {
   const aheadMs = Number(nbf) * 1_000 - Date.now()
-  const notYetValid = `is not valid${formatClaimTime(' before ', nbf)}`
+  const notYetValidMessage = `is not valid${formatClaimTime(' before ', nbf)}`
   if (aheadMs > 0)
-    return `connect.token ${notYetValid}; check for clock skew, or set auth.leeway on the server`
+    return (
+      `connect.token ${notYetValidMessage}; check for clock ` +
+      'skew, or set auth.leeway on the server'
+    )
   const skewHint =
-    aheadMs > -CLOCK_SKEW_MS ? `, or it ${notYetValid} according to the node's clock` : ''
+    aheadMs > -CLOCK_SKEW_MS ? `, or it ${notYetValidMessage} according to the node's clock` : ''
   return (
     'connect.token was signed with a key that the server does not trust, or it has the wrong ' +
     `audience or issuer${skewHint}`
@@ -102,14 +105,14 @@ function formatClaimTime(prefix: string, seconds: number | undefined): string {
   return Number.isNaN(time.getTime()) ? '' : prefix + time.toISOString()
 }
 
-function describeTokenTenant({ piko }: QuotedClaims): string {
+function describeTokenTenant({ piko }: UnverifiedClaims): string {
   const tenant = piko?.tenant_id
   return tenant === undefined
     ? ''
     : `, or the token is for a different tenant: ${JSON.stringify(tenant)}`
 }
 
-function describePermissions({ piko }: QuotedClaims): string {
+function describePermissions({ piko }: UnverifiedClaims): string {
   const lists = [
     ['; it permits', piko?.endpoints],
     ['; it may listen on', piko?.listen],

@@ -8,19 +8,19 @@ import { explainWrongPort } from './wrong-port.ts'
  * Converts a failed connection attempt's error to a PikoError. `url` is the dialled URL, used to
  * detect a response from the wrong Piko port.
  */
-export function toConnectError(caught: unknown, url?: URL): PikoError {
-  const error = toError(caught)
+export function toConnectError(caughtError: unknown, url?: URL): PikoError {
+  const error = toError(caughtError)
   if (error instanceof PikoError) return error
   if (!(error instanceof DialError))
     return new PikoError('unreachable', undefined, { cause: error })
   const { status, message, cause } = error
   const code = classifyDialError(error)
-  const wrongPort = url && explainWrongPort(error, url)
-  if (wrongPort !== undefined) {
+  const wrongPortHint = url && explainWrongPort(error, url)
+  if (wrongPortHint !== undefined) {
     // Keep some codes unchanged, because the response may come from a second Piko in the path whose
     // upstream is still starting or that requires a token.
     const wrongPortCode = CODES_KEPT_ON_WRONG_PORT.has(code) ? code : 'rejected'
-    return new PikoError(wrongPortCode, wrongPort, { status, cause })
+    return new PikoError(wrongPortCode, wrongPortHint, { status, cause })
   }
   const isNotPiko = code === 'not-piko'
   const text = isNotPiko ? `${message}; ${PIKO_ERRORS[code].text}` : message
@@ -48,14 +48,14 @@ function classifyDialError({
   isFromProxyPort,
   error,
 }: DialError): PikoErrorCode {
-  if (code !== 'status') return CODES[code]
+  if (code !== 'status') return ERROR_CODES[code]
   const permanentCode = PERMANENT_STATUSES.get(status)
   const isFromPiko = isFromNode || isFromProxyPort || PIKO_MESSAGES.has(error ?? '')
   if (permanentCode !== undefined && isFromPiko) return permanentCode
   return RETRYABLE_STATUSES.get(status) ?? (isFromPiko ? 'unavailable' : 'not-piko')
 }
 
-const CODES = {
+const ERROR_CODES = {
   aborted: 'aborted',
   proxy: 'proxy-refused',
   network: 'unreachable',

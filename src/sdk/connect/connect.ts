@@ -49,8 +49,8 @@ export async function connect(
       timeoutMs,
       signal: options.signal,
     })
-    const tenant = tenantId !== undefined && { [TENANT_HEADER]: tenantId }
-    const headers = { ...authorization, ...tenant, ...extraHeaders }
+    const tenantHeaders = tenantId !== undefined && { [TENANT_HEADER]: tenantId }
+    const headers = { ...authorization, ...tenantHeaders, ...extraHeaders }
     return await dialWebSocket({
       url,
       headers,

@@ -15,7 +15,7 @@ export function explainWrongPort(
     inferPortFromError(response) ??
     (response.isFromNode && response.status === 404 ? 'upstream' : undefined)
   if (actualPort === undefined || actualPort === expectedPort) return undefined
-  const advice = `change the URL (connect.url) to its ${describePort(expectedPort)}`
+  const hint = `change the URL (connect.url) to its ${describePort(expectedPort)}`
   const sharedPortHint = actualPort === 'proxy' ? ', or to the host of its upstream.public_url' : ''
-  return `${url.host} is the ${actualPort} port of a Piko node; ${advice}${sharedPortHint}`
+  return `${url.host} is the ${actualPort} port of a Piko node; ${hint}${sharedPortHint}`
 }

@@ -56,7 +56,7 @@ export class EnrolledAgent {
   private readonly url: URL
   private name: string
   private readonly key: KeyObject
-  private readonly machine: string
+  private readonly machineId: string
   private cachedToken: CachedToken | undefined
   private pendingFetch: Promise<string> | undefined
 
@@ -70,7 +70,7 @@ export class EnrolledAgent {
       throw new PikoError('invalid-option', text)
     }
     this.key = loadOrCreateKey(options.stateDir, this.joinKey !== undefined)
-    this.machine = options.isProbe === true ? '' : getMachineId(options.stateDir)
+    this.machineId = options.isProbe === true ? '' : getMachineId(options.stateDir)
   }
 
   /** The token most recently given to listeners, or '' if there is none. */
@@ -127,16 +127,15 @@ export class EnrolledAgent {
     const name = parseEnrolledAs(error.message)
     if (name === undefined) throw error
     if (this.options.name !== '') {
-      const advice =
-        'use that name, omit the name, or use a different ' + `state directory for ${this.name}`
-      throw new PikoError(error.code, `${error.message}; ${advice}`, { status: error.status })
+      const hint = `use that name, omit the name, or use another state directory for ${this.name}`
+      throw new PikoError(error.code, `${error.message}; ${hint}`, { status: error.status })
     }
     this.name = name
     return this.runEnrollment()
   }
 
   private async runEnrollment(): Promise<CachedToken> {
-    const { url, name, key, machine } = this
+    const { url, name, key, machineId } = this
     const {
       tls,
       proxyUrl,
@@ -147,7 +146,7 @@ export class EnrolledAgent {
     } = this.options
     const target = { url, tls: tls?.(), proxyUrl, timeoutMs, signal }
     const { challenge } = await sendEnrollmentRequest({ ...target, parse: parseChallenge })
-    const proof = { challenge, name, machine }
+    const proof = { challenge, name, machine: machineId }
     const publicKey = createPublicKey(key).export({ type: 'spki', format: 'der' }).subarray(-32)
     const body = {
       ...proof,
@@ -159,13 +158,13 @@ export class EnrolledAgent {
     }
     const [monotonicMs, wallClockMs] = [performance.now(), Date.now()]
     const tokenResponse = await sendEnrollmentRequest({ ...target, body, parse: parseToken })
-    const { token: getToken, expires_in: lifetimeS, receipt } = tokenResponse
+    const { token, expires_in: lifetimeSeconds, receipt } = tokenResponse
     if (!isProbe) {
       saveName(stateDir, name)
       if (receipt !== undefined) saveReceipt(stateDir, receipt)
     }
     // Use both clocks: the monotonic clock stops during sleep, and the wall clock can be set back.
-    const ageMs = () => Math.max(performance.now() - monotonicMs, Date.now() - wallClockMs)
-    return { token: getToken, elapsedFraction: () => ageMs() / (lifetimeS * 1_000) }
+    const getAgeMs = () => Math.max(performance.now() - monotonicMs, Date.now() - wallClockMs)
+    return { token: token, elapsedFraction: () => getAgeMs() / (lifetimeSeconds * 1_000) }
   }
 }

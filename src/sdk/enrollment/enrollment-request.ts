@@ -25,7 +25,7 @@ export async function sendEnrollmentRequest<Result>(
 ): Promise<Result> {
   const { url, body, parse, timeoutMs, signal: stopSignal } = options
   const timeoutSignal = AbortSignal.timeout(timeoutMs)
-  const post = body && {
+  const postOptions = body && {
     method: 'POST',
     headers: { 'content-type': 'application/json' },
     body: JSON.stringify(body),
@@ -37,7 +37,7 @@ export async function sendEnrollmentRequest<Result>(
       ...options,
       headers: {},
       body: undefined,
-      ...post,
+      ...postOptions,
       signal,
     })
     if (response.statusCode !== 200) throw await toEnrollmentError(response, url)

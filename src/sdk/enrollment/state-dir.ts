@@ -127,13 +127,13 @@ function createKey(path: string): void {
 function writeAtomically(
   path: string,
   content: string | Buffer,
-  publish: (tempPath: string) => void,
+  commitFile: (tempPath: string) => void,
 ): void {
   const tempPath = `${path}.${randomUUID()}`
   try {
     writeFileSync(tempPath, content, { mode: 0o600, flag: 'wx' })
     fsyncPath(tempPath, 'r+')
-    publish(tempPath)
+    commitFile(tempPath)
   } finally {
     rmSync(tempPath, { force: true })
   }

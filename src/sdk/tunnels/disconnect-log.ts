@@ -7,7 +7,7 @@ import type { PikoError } from '../connect/piko-error.ts'
 /** Minimum interval between warnings with the same disconnect reason. */
 const REPEAT_INTERVAL_MS = 60_000
 
-export interface Disconnect {
+export interface DisconnectInfo {
   readonly reason: PikoError
   readonly retryMs: number
   /** True if the disconnect is expected, and so never logged as a warning. */
@@ -21,7 +21,7 @@ export class DisconnectLog {
   private readonly logger: ClientLogger | undefined
   private readonly logFields: Readonly<Record<string, string>>
   /** Suppresses repeated warnings for the most recent disconnect reason. */
-  private readonly lastReason = new RepeatFilter(REPEAT_INTERVAL_MS, 1)
+  private readonly repeatFilter = new RepeatFilter(REPEAT_INTERVAL_MS, 1)
 
   constructor(logger: ClientLogger | undefined, logFields: Readonly<Record<string, string>>) {
     this.logger = logger
@@ -33,12 +33,15 @@ export class DisconnectLog {
    * the tunnel reconnects.
    */
   reset(): void {
-    this.lastReason.clear()
+    this.repeatFilter.clear()
   }
 
   /** Logs that an unresponsive tunnel is keeping its streams open. */
-  logUnresponsive(streams: number): void {
-    this.logger?.info('silent tunnel keeps its streams', { ...this.logFields, streams })
+  logUnresponsive(streamCount: number): void {
+    this.logger?.info('silent tunnel keeps its streams', {
+      ...this.logFields,
+      streams: streamCount,
+    })
   }
 
   logResumed(): void {
@@ -53,9 +56,9 @@ export class DisconnectLog {
     })
   }
 
-  write({ reason, retryMs, isExpected, advice }: Disconnect): void {
+  write({ reason, retryMs, isExpected, advice }: DisconnectInfo): void {
     const text = describeError(reason)
-    const level = !isExpected && this.lastReason.isNew(text, performance.now()) ? 'warn' : 'debug'
+    const level = !isExpected && this.repeatFilter.isNew(text, performance.now()) ? 'warn' : 'debug'
     this.logger?.[level]('disconnected', {
       ...this.logFields,
       reason: text,

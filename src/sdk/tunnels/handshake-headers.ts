@@ -18,7 +18,7 @@ const AVOID_DIAL_COUNT = 3
 export class HandshakeHeaders {
   private readonly options: ListenerTunnelOptions
   /** The node that is shutting down, and how many more dials should avoid it. */
-  private stoppingNode = { node: '', dials: 0 }
+  private drainingNode = { node: '', dials: 0 }
   /** True if the next tunnel replaces one whose node asked the listener to reconnect elsewhere. */
   isReplacement = false
 
@@ -28,7 +28,7 @@ export class HandshakeHeaders {
 
   /** Records that a node has asked the listener to reconnect elsewhere. */
   avoidDrainingNode(node: string): void {
-    this.stoppingNode = { node, dials: AVOID_DIAL_COUNT }
+    this.drainingNode = { node, dials: AVOID_DIAL_COUNT }
     this.isReplacement = true
   }
 
@@ -37,7 +37,7 @@ export class HandshakeHeaders {
    * already connected to. To allow a duplicate tunnel instead, pass `extraTunnelCount`, the number
    * of duplicates that are already open.
    */
-  next(extraTunnelCount: number | undefined): Record<string, string> {
+  buildNext(extraTunnelCount: number | undefined): Record<string, string> {
     const { announcement, hosts = [], wantsNodes, siblings } = this.options
     const avoidedNodes = this.nextAvoidedNodes(
       extraTunnelCount === undefined ? (siblings?.() ?? []) : [],
@@ -58,9 +58,9 @@ export class HandshakeHeaders {
    * Returns the IDs of the nodes that this dial should avoid. Those nodes reject the dial with a
    * 503.
    */
-  private nextAvoidedNodes(siblings: readonly string[]): readonly string[] {
-    const { node, dials } = this.stoppingNode
-    this.stoppingNode.dials = Math.max(0, dials - 1)
-    return dials > 0 ? [...siblings, node] : siblings
+  private nextAvoidedNodes(siblingNodes: readonly string[]): readonly string[] {
+    const { node, dials: remainingDials } = this.drainingNode
+    this.drainingNode.dials = Math.max(0, remainingDials - 1)
+    return remainingDials > 0 ? [...siblingNodes, node] : siblingNodes
   }
 }

@@ -19,14 +19,14 @@ export interface HandshakeInfo {
   /** The node's percent-encoded ID. Undefined for a Go Piko server, which does not send one. */
   readonly node: string | undefined
   /** The number of live nodes in the cluster. */
-  readonly clusterNodes: number
+  readonly clusterNodeCount: number
   readonly features: Features<NodeFeature>
   /** A warning for the listener's operator. */
   readonly notice: string | undefined
   /** The URL that clients use to reach the endpoint, or undefined if the node does not know it. */
   readonly publicUrl: string | undefined
   /** The number of other machines that serve the endpoint. */
-  readonly otherMachines: number
+  readonly otherMachineCount: number
   /**
    * Time until the listener must renew its token on this tunnel. Infinity if no renewal is needed.
    */
@@ -35,11 +35,11 @@ export interface HandshakeInfo {
 
 export const NO_HANDSHAKE_INFO: HandshakeInfo = {
   node: undefined,
-  clusterNodes: 1,
+  clusterNodeCount: 1,
   features: NO_FEATURES,
   notice: undefined,
   publicUrl: undefined,
-  otherMachines: 0,
+  otherMachineCount: 0,
   renewInMs: Number.POSITIVE_INFINITY,
 }
 
@@ -48,11 +48,11 @@ export function parseHandshakeInfo(headers: IncomingHttpHeaders): HandshakeInfo 
   const count = Number(headers[CLUSTER_HEADER])
   return {
     node: typeof node === 'string' ? node : undefined,
-    clusterNodes: Number.isSafeInteger(count) ? count : 1,
+    clusterNodeCount: Number.isSafeInteger(count) ? count : 1,
     features: parseNodeFeatures(headers[NODE_FEATURES_HEADER]),
     notice: parseNotice(headers[NOTICE_HEADER]),
     publicUrl: parsePublicUrl(headers[PUBLIC_URL_HEADER]),
-    otherMachines: parseOtherMachines(headers[OTHER_MACHINES_HEADER]),
+    otherMachineCount: parseOtherMachines(headers[OTHER_MACHINES_HEADER]),
     renewInMs: parseRenewIn(headers[RENEW_IN_HEADER]),
   }
 }

@@ -1,19 +1,19 @@
 import type { Features, NodeFeature } from '../../protocol/features.ts'
-import type { MuxShared } from '../../mux/mux-connection.ts'
+import type { MuxSharedState } from '../../mux/mux-connection.ts'
 import type { BackoffOptions } from '../../std/backoff.ts'
 import type { Stream } from '../../yamux/session.ts'
 import type { ConnectTarget } from '../connect/connect.ts'
 import type { ClientLogger } from '../connect/connect-options.ts'
 import type { DialQueue } from './dial-queue.ts'
 import type { HandshakeInfo } from './handshake-info.ts'
-import type { NodeWait } from './node-wait.ts'
+import type { NodeWaitList } from './node-wait.ts'
 import type { PikoError } from '../connect/piko-error.ts'
 
 export interface ListenerTunnelOptions extends ConnectTarget {
   /** URL of the server's upstream port, such as `http://localhost:8001`. Its path is preserved. */
   readonly url: string
   readonly endpointId: string
-  readonly runtime: MuxShared
+  readonly runtime: MuxSharedState
   readonly backoff?: BackoffOptions
   /** Maximum receive window per stream. At least 256 KiB. */
   readonly windowBytesMax?: number
@@ -31,7 +31,7 @@ export interface ListenerTunnelOptions extends ConnectTarget {
    */
   readonly wantsNodes?: () => number
   /** Coordinates the tunnels that are waiting to redial. Shared by all tunnels in the process. */
-  readonly nodeWait?: NodeWait
+  readonly nodeWait?: NodeWaitList
   /** Limits concurrent dials. Shared by all tunnels in the process. */
   readonly dialQueue?: DialQueue
   /** Returns an extra reconnect delay, so that other tunnels reconnect first. */
@@ -61,17 +61,17 @@ export interface ListenerTunnelHandler {
     peerAddress: string,
     features: Features<NodeFeature>,
   ): void
-  connected(): void
+  onConnected(): void
   /** Called when a node reports the cluster size. */
-  clusterSizeReported?(): void
+  onClusterSizeReported?(): void
   /** Called when a node accepts the handshake, before `connected`. */
-  handshakeAccepted?(nodeInfo: HandshakeInfo): void
+  onHandshakeAccepted?(nodeInfo: HandshakeInfo): void
   /**
    * Called when the tunnel is lost or cannot be opened. The next attempt follows after `retryMs`.
    * With the code `draining`, the node has only stopped sending new requests, and open streams
    * continue.
    */
-  disconnected(reason: PikoError, retryMs: number): void
+  onDisconnected(reason: PikoError, retryMs: number): void
   /** Called when the server permanently rejects this listener. No further callbacks follow. */
-  refused(reason: PikoError): void
+  onRejected(reason: PikoError): void
 }

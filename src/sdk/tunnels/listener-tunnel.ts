@@ -21,7 +21,7 @@ import {
   toNodeLogFields,
   type HandshakeInfo,
 } from './handshake-info.ts'
-import { NodeWait, type NodeWaiter } from './node-wait.ts'
+import { NodeWaitList, type NodeWaiter } from './node-wait.ts'
 import { RedialBackoff } from './redial-backoff.ts'
 import { retireSession, RetiredSessions } from './retired-sessions.ts'
 import { TokenRenewal } from './token-renewal.ts'
@@ -41,7 +41,7 @@ import type { ListenerTunnelOptions, ListenerTunnelHandler } from './listener-tu
 type TunnelState =
   /** The timer exists only to keep the process alive. */
   | { readonly kind: 'queued'; readonly timer: NodeJS.Timeout }
-  | { readonly kind: 'connecting'; readonly abort: AbortController }
+  | { readonly kind: 'connecting'; readonly abortController: AbortController }
   | ConnectedState
   | { readonly kind: 'waiting'; readonly timer: NodeJS.Timeout; readonly hasFailed: boolean }
   | { readonly kind: 'closed' }
@@ -50,7 +50,7 @@ interface ConnectedState {
   readonly kind: 'connected'
   readonly conn: MuxConnection
   readonly transport: WebSocketTransport
-  readonly openedMs: number
+  readonly openedAtMs: number
   readonly result: DialResult
 }
 
@@ -98,15 +98,15 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
   private readonly handler: ListenerTunnelHandler
   private readonly url: URL
   private readonly redialBackoff: RedialBackoff
-  private readonly nodeWait: NodeWait
+  private readonly nodeWait: NodeWaitList
   private readonly dialQueue: DialQueue
   private readonly retiredSessions = new RetiredSessions()
   private state: TunnelState = { kind: 'closed' }
   private hasConnected = false
-  private clusterNodes = 1
+  private clusterNodeCount = 1
   private readonly handshakeHeaders: HandshakeHeaders
-  private readonly log: DisconnectLog
-  private limitLog: RepeatFilter | undefined
+  private readonly disconnectLog: DisconnectLog
+  private limitLogFilter: RepeatFilter | undefined
   private keepsProcessAlive = true
 
   /** Throws a PikoError if the URL is invalid. */
@@ -116,9 +116,9 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     this.url = buildListenerUrl(options.url, options.endpointId)
     this.handshakeHeaders = new HandshakeHeaders(options)
     this.redialBackoff = new RedialBackoff(options.backoff)
-    this.nodeWait = options.nodeWait ?? new NodeWait()
+    this.nodeWait = options.nodeWait ?? new NodeWaitList()
     this.dialQueue = options.dialQueue ?? new DialQueue()
-    this.log = new DisconnectLog(options.logger, this.logFields)
+    this.disconnectLog = new DisconnectLog(options.logger, this.logFields)
   }
 
   get isConnected(): boolean {
@@ -145,7 +145,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
 
   /** The number of live nodes in the cluster, as last reported by a node. */
   get nodeCount(): number {
-    return this.clusterNodes
+    return this.clusterNodeCount
   }
 
   /**
@@ -177,8 +177,8 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
   }
 
   nodeJoined(nodeCount: number, withinMs: number): void {
-    this.clusterNodes = nodeCount
-    this.handler.clusterSizeReported?.()
+    this.clusterNodeCount = nodeCount
+    this.handler.onClusterSizeReported?.()
     this.dialEarly(withinMs, false)
   }
 
@@ -195,9 +195,10 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
   }
 
   /** Sets whether the tunnel keeps the process alive, which it does by default. */
-  keepAlive(keepsProcessAlive: boolean): void {
+  setKeepsProcessAlive(keepsProcessAlive: boolean): void {
     this.keepsProcessAlive = keepsProcessAlive
-    if (this.state.kind === 'connected') this.state.transport.keepAlive(keepsProcessAlive)
+    if (this.state.kind === 'connected')
+      this.state.transport.setKeepsProcessAlive(keepsProcessAlive)
     if ('timer' in this.state) this.state.timer[keepsProcessAlive ? 'ref' : 'unref']()
   }
 
@@ -211,16 +212,16 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
 
   async dial(): Promise<boolean> {
     if (this.state.kind === 'queued') clearTimeout(this.state.timer)
-    const abort = new AbortController()
-    this.state = { kind: 'connecting', abort }
+    const abortController = new AbortController()
+    this.state = { kind: 'connecting', abortController }
     const result = {
       nodeInfo: NO_HANDSHAKE_INFO,
       isFromNode: false,
       needsOtherNode: false,
       retryAfterMs: 0,
     }
-    await this.connect(abort.signal, result)
-    return result.isFromNode || abort.signal.aborted
+    await this.connect(abortController.signal, result)
+    return result.isFromNode || abortController.signal.aborted
   }
 
   /**
@@ -242,7 +243,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
 
   private stop(): void {
     if (this.state.kind === 'queued') this.dialQueue.delete(this.url.origin, this)
-    if (this.state.kind === 'connecting') this.state.abort.abort()
+    if (this.state.kind === 'connecting') this.state.abortController.abort()
     if ('timer' in this.state) clearTimeout(this.state.timer)
     this.nodeWait.remove(this)
     this.state = { kind: 'closed' }
@@ -253,7 +254,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     try {
       const transport = await connect(this.url, this.options, {
         signal,
-        headers: this.handshakeHeaders.next(
+        headers: this.handshakeHeaders.buildNext(
           this.shouldKeepDuplicate ? this.retiredSessions.duplicateCount : undefined,
         ),
         onUpgrade: (headers) => this.onHandshakeAccepted(parseHandshakeInfo(headers), result),
@@ -289,8 +290,8 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
   private onHandshakeAccepted(nodeInfo: HandshakeInfo, result: DialResult): void {
     result.isFromNode = true
     result.nodeInfo = nodeInfo
-    this.clusterNodes = nodeInfo.clusterNodes
-    this.handler.handshakeAccepted?.(nodeInfo)
+    this.clusterNodeCount = nodeInfo.clusterNodeCount
+    this.handler.onHandshakeAccepted?.(nodeInfo)
   }
 
   private onHandshakeRejected(headers: IncomingHttpHeaders, result: DialResult): void {
@@ -306,15 +307,15 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     const count = Number(otherNodes)
     if (typeof otherNodes !== 'string' || !Number.isSafeInteger(count)) return
     result.needsOtherNode = true
-    this.clusterNodes = count + 1
-    this.nodeWait.reportClusterSize(this.clusterNodes)
-    this.handler.clusterSizeReported?.()
+    this.clusterNodeCount = count + 1
+    this.nodeWait.reportClusterSize(this.clusterNodeCount)
+    this.handler.onClusterSizeReported?.()
   }
 
   private onStreamReset({ code, message: reason }: YamuxError): void {
     if (code !== 'held-too-much') return
-    this.limitLog ??= new RepeatFilter(LIMIT_LOG_INTERVAL_MS)
-    if (!this.limitLog.isNew(code, performance.now())) return
+    this.limitLogFilter ??= new RepeatFilter(LIMIT_LOG_INTERVAL_MS)
+    if (!this.limitLogFilter.isNew(code, performance.now())) return
     this.options.logger?.warn('limit exceeded', { ...this.logFields, reason })
   }
 
@@ -334,28 +335,29 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     }
     const { runtime, windowBytesMax = SESSION_CONFIG.windowBytesMax } = this.options
     const { peerAddress } = transport
-    transport.keepAlive(this.keepsProcessAlive)
+    transport.setKeepsProcessAlive(this.keepsProcessAlive)
     let renewal: TokenRenewal | undefined
     const conn: MuxConnection = new MuxConnection(
       transport,
       {
-        accepted: (stream) => this.handler.accepted(stream, halfCloses, peerAddress, features),
+        onStreamAccepted: (stream) =>
+          this.handler.accepted(stream, halfCloses, peerAddress, features),
         peerGoAway: () => this.onGoAway(conn, renewal?.lastError),
         onStreamAborted: (error) => this.onStreamReset(error),
         onUnresponsive: (cause) => {
           this.retiredSessions.addUnresponsive(conn)
-          this.onLost(conn, cause)
-          this.log.logUnresponsive(conn.session.streamCount)
+          this.onLinesLost(conn, cause)
+          this.disconnectLog.logUnresponsive(conn.session.streamCount)
         },
-        resumed: () => {
-          this.log.logResumed()
+        onResumed: () => {
+          this.disconnectLog.logResumed()
           retireSession(conn)
         },
         closed: (error) => {
           renewal?.stop()
           this.retiredSessions.delete(conn)
-          if (conn.session.isUnresponsive) this.log.logClosed(error)
-          else this.onLost(conn, error)
+          if (conn.session.isUnresponsive) this.disconnectLog.logClosed(error)
+          else this.onLinesLost(conn, error)
         },
       },
       {
@@ -373,20 +375,20 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     this.hasConnected = true
     // Report the cluster size on success too, because behind a least-connections load balancer
     // there may never be a rejected dial to report it.
-    this.nodeWait.reportClusterSize(this.clusterNodes)
-    if (this.isDuplicate(result.nodeInfo)) return this.continueSearch(conn, result)
+    this.nodeWait.reportClusterSize(this.clusterNodeCount)
+    if (this.isDuplicate(result.nodeInfo)) return this.continueNodeSearch(conn, result)
     this.retireOldSessions()
     this.redialBackoff.resetSearch()
     this.handshakeHeaders.isReplacement = false
-    this.state = { kind: 'connected', conn, transport, openedMs: performance.now(), result }
-    this.log.reset()
+    this.state = { kind: 'connected', conn, transport, openedAtMs: performance.now(), result }
+    this.disconnectLog.reset()
     // Log one info line per listener. Additional tunnels are only of interest for debugging.
     const level = this.siblingNodes.length === 0 ? 'info' : 'debug'
     this.options.logger?.[level]('connected', {
       ...this.logFields,
       ...toNodeLogFields(result.nodeInfo),
     })
-    this.handler.connected()
+    this.handler.onConnected()
   }
 
   /** Returns true if another of the listener's tunnels is connected to this node. */
@@ -399,7 +401,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
    * the load balancer keeps picking the same node, the duplicate session stays open and serves
    * requests, which steers the balancer elsewhere. Otherwise the session drains and closes.
    */
-  private continueSearch(conn: MuxConnection, result: DialResult): void {
+  private continueNodeSearch(conn: MuxConnection, result: DialResult): void {
     if (this.shouldKeepDuplicate) this.retiredSessions.addDuplicate(conn)
     else {
       this.retiredSessions.add(conn)
@@ -420,7 +422,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
       reason: describeError(reason),
       ...this.options.getAdvice?.(reason),
     })
-    this.handler.refused(reason)
+    this.handler.onRejected(reason)
   }
 
   /**
@@ -458,7 +460,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     this.retry(new PikoError('draining', text), result)
   }
 
-  private onLost(conn: MuxConnection, { code, message, cause }: YamuxError): void {
+  private onLinesLost(conn: MuxConnection, { code, message, cause }: YamuxError): void {
     // After an unexpected disconnect, the next tunnel is an ordinary reconnect, not a planned
     // replacement.
     if (code !== 'peer-go-away') this.handshakeHeaders.isReplacement = false
@@ -473,12 +475,14 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     const wasConnected = state.kind === 'connected'
     const isDraining = reason.code === 'draining'
     const resetAfterMs = BACKOFF_RESET_MS[isDraining ? 'draining' : 'lost']
-    if (wasConnected && performance.now() - state.openedMs > resetAfterMs)
+    if (wasConnected && performance.now() - state.openedAtMs > resetAfterMs)
       this.redialBackoff.resetFailures()
     // Set the state first, because `extraDelayMs` checks whether any tunnel is connected.
     this.state = { kind: 'closed' }
-    const extraMs = wasConnected && !isDraining ? (this.options.extraDelayMs?.() ?? 0) : 0
-    const retryMs = Math.round(Math.max(this.retryDelayMs(result), result.retryAfterMs) + extraMs)
+    const extraDelayMs = wasConnected && !isDraining ? (this.options.extraDelayMs?.() ?? 0) : 0
+    const retryMs = Math.round(
+      Math.max(this.retryDelayMs(result), result.retryAfterMs) + extraDelayMs,
+    )
     if (!this.redialBackoff.isStuck && this.retiredSessions.duplicateCount > 0)
       this.retireOldSessions()
     this.scheduleDial(retryMs, !wasConnected && !result.needsOtherNode)
@@ -486,8 +490,13 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     // connected node.
     const isExpected =
       (result.needsOtherNode || result.retryAfterMs > 0) && this.siblingNodes.length > 0
-    this.log.write({ reason, retryMs, isExpected, advice: this.options.getAdvice?.(reason) })
-    this.handler.disconnected(reason, retryMs)
+    this.disconnectLog.write({
+      reason,
+      retryMs,
+      isExpected,
+      advice: this.options.getAdvice?.(reason),
+    })
+    this.handler.onDisconnected(reason, retryMs)
   }
 
   private scheduleDial(delayMs: number, hasFailed: boolean): void {
@@ -506,7 +515,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
       this.nodeWait.waitAfterFailure(this)
       return this.redialBackoff.nextFailureDelayMs()
     }
-    if (this.clusterNodes > this.siblingCount) return this.redialBackoff.nextSearchDelayMs()
+    if (this.clusterNodeCount > this.siblingCount) return this.redialBackoff.nextSearchDelayMs()
     return this.nodeWait.waitForNewNode(this)
   }
 

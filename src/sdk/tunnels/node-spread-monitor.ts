@@ -14,7 +14,7 @@ export class NodeSpreadMonitor {
   private readonly logFields: Readonly<Record<string, string>>
   private sinceMs: number | undefined
   private timer: NodeJS.Timeout | undefined
-  private isReported = false
+  private isAlreadyReported = false
 
   constructor(logger: ClientLogger | undefined, logFields: Readonly<Record<string, string>>) {
     this.logger = logger
@@ -39,10 +39,10 @@ export class NodeSpreadMonitor {
       return
     }
     this.sinceMs = undefined
-    if (this.isReported && new Set(nodes).size > 1) {
+    if (this.isAlreadyReported && new Set(nodes).size > 1) {
       this.logger?.info('tunnels are connected to several nodes again', this.logFields)
     }
-    this.isReported = false
+    this.isAlreadyReported = false
   }
 
   stop(): void {
@@ -51,7 +51,7 @@ export class NodeSpreadMonitor {
   }
 
   private report(node: string): void {
-    this.isReported = true
+    this.isAlreadyReported = true
     this.logger?.warn('tunnels lead to one node only; looking for another', {
       ...this.logFields,
       node,

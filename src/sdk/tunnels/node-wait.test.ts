@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { NodeWait } from './node-wait.ts'
+import { NodeWaitList } from './node-wait.ts'
 import type { NodeWaiter } from './node-wait.ts'
 
 /**
@@ -15,19 +15,19 @@ function waiter(siblingCount = 1): NodeWaiter & { readonly told: number[] } {
   }
 }
 
-test('NodeWait: a single waiting tunnel redials every 1 to 3 s', () => {
-  expect(new NodeWait(() => 0).waitForNewNode(waiter())).toBe(1_000)
-  expect(new NodeWait(() => 0.999).waitForNewNode(waiter())).toBeLessThanOrEqual(3_000)
+test('NodeWaitList: a single waiting tunnel redials every 1 to 3 s', () => {
+  expect(new NodeWaitList(() => 0).waitForNewNode(waiter())).toBe(1_000)
+  expect(new NodeWaitList(() => 0.999).waitForNewNode(waiter())).toBeLessThanOrEqual(3_000)
 })
 
-test('NodeWait: 1,000 waiting tunnels redial at a combined rate of five per second', () => {
-  const wait = new NodeWait(() => 0.5)
+test('NodeWaitList: 1,000 waiting tunnels redial at a combined rate of five per second', () => {
+  const wait = new NodeWaitList(() => 0.5)
   const delays = Array.from({ length: 1_000 }, () => wait.waitForNewNode(waiter()))
   expect(delays.at(-1)).toBe(200_000)
 })
 
-test('NodeWait: notifies each waiting tunnel once when a node joins', () => {
-  const wait = new NodeWait()
+test('NodeWaitList: notifies each waiting tunnel once when a node joins', () => {
+  const wait = new NodeWaitList()
   const [staying, gone] = [waiter(), waiter()]
   wait.waitForNewNode(staying)
   wait.waitForNewNode(gone)
@@ -37,8 +37,8 @@ test('NodeWait: notifies each waiting tunnel once when a node joins', () => {
   expect([staying.told, gone.told]).toEqual([[2], []])
 })
 
-test('NodeWait: a tunnel keeps waiting until the cluster has a node that its listener is not connected to', () => {
-  const wait = new NodeWait()
+test('NodeWaitList: a tunnel keeps waiting until the cluster has a node that its listener is not connected to', () => {
+  const wait = new NodeWaitList()
   const [second, third] = [waiter(1), waiter(2)]
   wait.waitForNewNode(second)
   wait.waitForNewNode(third)
@@ -47,8 +47,8 @@ test('NodeWait: a tunnel keeps waiting until the cluster has a node that its lis
   expect([second.told, third.told]).toEqual([[2], [3]])
 })
 
-test('NodeWait: notifies each failed tunnel once when another tunnel reaches a node', () => {
-  const wait = new NodeWait()
+test('NodeWaitList: notifies each failed tunnel once when another tunnel reaches a node', () => {
+  const wait = new NodeWaitList()
   const [failed, gone] = [waiter(), waiter()]
   wait.waitAfterFailure(failed)
   wait.waitAfterFailure(gone)
@@ -58,8 +58,8 @@ test('NodeWait: notifies each failed tunnel once when another tunnel reaches a n
   expect([failed.told, gone.told]).toEqual([[0], []])
 })
 
-test('NodeWait: a tunnel that redials early and fails again waits for its full backoff', () => {
-  const wait = new NodeWait()
+test('NodeWaitList: a tunnel that redials early and fails again waits for its full backoff', () => {
+  const wait = new NodeWaitList()
   const failing = waiter()
   for (let failures = 0; failures < 4; failures++) {
     wait.waitAfterFailure(failing)

@@ -31,11 +31,11 @@ const WAKE_BASE_MS = 200
  * - Its listener already has a tunnel to every node. It polls occasionally until a node joins.
  * - It failed to reach a node. It backs off exponentially until any tunnel succeeds.
  */
-export class NodeWait {
+export class NodeWaitList {
   private readonly waiters = new Set<NodeWaiter>()
   private readonly failedWaiters = new Set<NodeWaiter>()
   /** Tunnels whose backoff was cut short and that have not failed since. */
-  private readonly wokenEarly = new WeakSet<NodeWaiter>()
+  private readonly earlyWokenWaiters = new WeakSet<NodeWaiter>()
   private readonly random: Random
 
   constructor(random: Random = Math.random) {
@@ -58,7 +58,7 @@ export class NodeWait {
    * tight loop if it kept failing while others succeed.
    */
   waitAfterFailure(waiter: NodeWaiter): void {
-    if (!this.wokenEarly.delete(waiter)) this.failedWaiters.add(waiter)
+    if (!this.earlyWokenWaiters.delete(waiter)) this.failedWaiters.add(waiter)
   }
 
   remove(waiter: NodeWaiter): void {
@@ -71,17 +71,17 @@ export class NodeWait {
     const failedWaiters = [...this.failedWaiters]
     this.failedWaiters.clear()
     for (const waiter of failedWaiters) {
-      this.wokenEarly.add(waiter)
-      waiter.nodesReachable(withinMs(failedWaiters.length))
+      this.earlyWokenWaiters.add(waiter)
+      waiter.nodesReachable(getWakeWindowMs(failedWaiters.length))
     }
     const waiters = [...this.waiters].filter(({ siblingCount }) => siblingCount < nodeCount)
     for (const waiter of waiters) {
       this.waiters.delete(waiter)
-      waiter.nodeJoined(nodeCount, withinMs(waiters.length))
+      waiter.nodeJoined(nodeCount, getWakeWindowMs(waiters.length))
     }
   }
 }
 
-function withinMs(waiterCount: number): number {
+function getWakeWindowMs(waiterCount: number): number {
   return WAKE_BASE_MS + waiterCount * SPACING_MS
 }

@@ -14,19 +14,20 @@ import type { Random } from '../../std/prng.ts'
 const SEARCH_BACKOFF = { minMs: 200, maxMs: 4_000, factor: 1.3 } as const
 
 /**
- * The search for a different node runs in rounds of ROUND_DIALS dials. From dial STUCK_FROM to dial
- * STUCK_UNTIL of each round, the listener keeps duplicate tunnels open to make a least-connections
- * load balancer pick another node. Every round repeats this, since the cluster may have changed.
+ * The search for a different node runs in rounds of DIALS_PER_ROUND dials. From dial
+ * STUCK_FROM_DIAL to dial STUCK_UNTIL_DIAL of each round, the listener keeps duplicate tunnels open
+ * to make a least-connections load balancer pick another node. Every round repeats this, since the
+ * cluster may have changed.
  */
-const STUCK_FROM = 2
-const STUCK_UNTIL = 15
-const ROUND_DIALS = 20
+const STUCK_FROM_DIAL = 2
+const STUCK_UNTIL_DIAL = 15
+const DIALS_PER_ROUND = 20
 
 /**
  * Number of dials after which the listener assumes that the URL points to a single node. It then
  * keeps no duplicate tunnels and dials only every SLOW_SEARCH_MS.
  */
-const SEARCH_DIALS_MAX = 3 * ROUND_DIALS
+const SEARCH_DIALS_MAX = 3 * DIALS_PER_ROUND
 const SLOW_SEARCH_MS = 60_000
 
 /** Computes the delays before a tunnel's next dial. */
@@ -86,8 +87,8 @@ export class RedialBackoff {
    */
   get isStuck(): boolean {
     if (this.searchDials >= SEARCH_DIALS_MAX) return false
-    const dials = this.searchDials % ROUND_DIALS
-    return dials >= STUCK_FROM && dials < STUCK_UNTIL
+    const remainingDials = this.searchDials % DIALS_PER_ROUND
+    return remainingDials >= STUCK_FROM_DIAL && remainingDials < STUCK_UNTIL_DIAL
   }
 
   /** Resets the backoff for finding a different node. Called when a node accepts the tunnel. */

@@ -4,7 +4,7 @@ import {
   RENEWAL_PAUSE_MS,
 } from '../../protocol/token-renewal.ts'
 import type { MuxConnection } from '../../mux/mux-connection.ts'
-import { ShortMessage } from '../../mux/short-message.ts'
+import { ShortMessageReader } from '../../mux/short-message.ts'
 import { describeError } from '../../std/errors.ts'
 import { buildAuthorizationHeaders, isEnrollment } from '../connect/authorization-headers.ts'
 import type { ListenerTunnelOptions } from './listener-tunnel-options.ts'
@@ -70,9 +70,9 @@ export class TokenRenewal {
   private async renew(): Promise<void> {
     const { token, connectTimeoutMs: timeoutMs } = this.options
     const { signal } = this.stopController
-    const source = (isEnrollment(token) ? token.renewed : undefined) ?? token
+    const tokenSource = (isEnrollment(token) ? token.renewed : undefined) ?? token
     try {
-      const { authorization } = await buildAuthorizationHeaders(source, { timeoutMs, signal })
+      const { authorization } = await buildAuthorizationHeaders(tokenSource, { timeoutMs, signal })
       if (authorization === undefined) return this.onFailure('the token is empty')
       if (authorization.length > RENEWAL_BYTES_MAX) return this.onFailure('the token is too long')
       this.failingSinceMs = undefined
@@ -93,7 +93,7 @@ export class TokenRenewal {
   private send(authorization: string): void {
     const stream = this.conn.open(NOOP_HANDLER)
     if (stream === undefined) return this.schedule(RETRY_MS)
-    stream.attach(new ShortMessage(stream, RENEWAL_BYTES_MAX, (text) => this.onAnswer(text)))
+    stream.attach(new ShortMessageReader(stream, RENEWAL_BYTES_MAX, (text) => this.onAnswer(text)))
     if (authorization !== '') stream.write(Buffer.from(authorization, 'latin1'))
     stream.end()
   }

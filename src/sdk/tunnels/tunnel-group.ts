@@ -37,11 +37,11 @@ export interface TunnelGroupHandler extends ListenerTunnelHandler {
    * Called when one tunnel is lost, rejected or fails to open, even if others are open. Precedes
    * `disconnected` and `refused`.
    */
-  tunnelDown?(reason: PikoError): void
+  onTunnelDown?(reason: PikoError): void
   /** Called when a lost tunnel has reconnected. */
-  reconnected?(): void
+  onReconnected?(): void
   /** Called when all tunnels are open: the configured number, or one per node if that is fewer. */
-  allConnected?(): void
+  onAllConnected?(): void
 }
 
 /**
@@ -138,9 +138,9 @@ export class TunnelGroup {
   }
 
   /** Sets whether the tunnels keep the process alive, which they do by default. */
-  keepAlive(keepsProcessAlive: boolean): void {
+  setKeepsProcessAlive(keepsProcessAlive: boolean): void {
     this.keepsProcessAlive = keepsProcessAlive
-    for (const tunnel of this.tunnels) tunnel.keepAlive(keepsProcessAlive)
+    for (const tunnel of this.tunnels) tunnel.setKeepsProcessAlive(keepsProcessAlive)
   }
 
   private markClosing(): void {
@@ -161,7 +161,7 @@ export class TunnelGroup {
       { ...this.options, wantsNodes, siblings, extraDelayMs },
       this.createHandler(() => tunnel),
     )
-    tunnel.keepAlive(this.keepsProcessAlive)
+    tunnel.setKeepsProcessAlive(this.keepsProcessAlive)
     this.tunnels.push(tunnel)
     return tunnel
   }
@@ -169,11 +169,11 @@ export class TunnelGroup {
   private createHandler(tunnel: () => ListenerTunnel): ListenerTunnelHandler {
     return {
       accepted: (...args) => this.handler.accepted(...args),
-      connected: () => this.onConnected(tunnel()),
-      clusterSizeReported: () => this.updateSpread(tunnel()),
-      handshakeAccepted: (nodeInfo) => this.onHandshakeAccepted(nodeInfo),
-      disconnected: (reason, retryMs) => this.onDisconnected(tunnel(), reason, retryMs),
-      refused: (reason) => this.onRejected(tunnel(), reason),
+      onConnected: () => this.onConnected(tunnel()),
+      onClusterSizeReported: () => this.updateSpread(tunnel()),
+      onHandshakeAccepted: (nodeInfo) => this.onHandshakeAccepted(nodeInfo),
+      onDisconnected: (reason, retryMs) => this.onDisconnected(tunnel(), reason, retryMs),
+      onRejected: (reason) => this.onRejected(tunnel(), reason),
     }
   }
 
@@ -190,27 +190,32 @@ export class TunnelGroup {
     const count = Math.min(this.desiredTunnelCount, tunnel.nodeCount)
     while (!this.isClosing && this.tunnels.length < count) this.addTunnel().start()
     this.updateSpread(tunnel)
-    if (this.previouslyConnected.has(tunnel)) this.handler.reconnected?.()
+    if (this.previouslyConnected.has(tunnel)) this.handler.onReconnected?.()
     this.previouslyConnected.add(tunnel)
     const isFirst = !this.isUp
     this.isUp = true
-    if (isFirst) this.handler.connected()
-    if (this.connectedCount >= count) this.handler.allConnected?.()
+    if (isFirst) this.handler.onConnected()
+    if (this.connectedCount >= count) this.handler.onAllConnected?.()
   }
 
   /**
    * Stores the public URL and logs the node's warnings. Each warning is logged only once, although
    * every handshake repeats it.
    */
-  private onHandshakeAccepted({ notice, publicUrl, otherMachines, features }: HandshakeInfo): void {
+  private onHandshakeAccepted({
+    notice,
+    publicUrl,
+    otherMachineCount,
+    features,
+  }: HandshakeInfo): void {
     this.publicUrl = publicUrl
     const { hosts = [] } = this.options
     if (hosts.length > 0 && !features.has('claimed-hosts')) this.warnOnce(HOSTS_IGNORED_WARNING)
-    if (otherMachines > 0 && !this.isShared) {
+    if (otherMachineCount > 0 && !this.isShared) {
       this.isShared = true
       this.options.logger?.info('other machines also serve this endpoint and share its requests', {
         'endpoint-id': this.options.endpointId,
-        'other-machines': otherMachines,
+        'other-machines': otherMachineCount,
       })
     }
     if (notice !== undefined) this.warnOnce(notice)
@@ -224,14 +229,14 @@ export class TunnelGroup {
   }
 
   private onDisconnected(tunnel: ListenerTunnel, reason: PikoError, retryMs: number): void {
-    this.handler.tunnelDown?.(reason)
+    this.handler.onTunnelDown?.(reason)
     this.updateSpread(tunnel)
     if (this.isConnected) return
     const [primaryTunnel] = this.tunnels
     // The last open tunnel was lost, so the primary tunnel should stop waiting and redial now.
     if (this.isUp && primaryTunnel !== tunnel) primaryTunnel?.dialEarly(EARLY_DIAL_MS, false)
     this.isUp = false
-    this.handler.disconnected(reason, retryMs)
+    this.handler.onDisconnected(reason, retryMs)
   }
 
   /**
@@ -261,9 +266,9 @@ export class TunnelGroup {
    * tunnels have been.
    */
   private onRejected(tunnel: ListenerTunnel, reason: PikoError): void {
-    this.handler.tunnelDown?.(reason)
+    this.handler.onTunnelDown?.(reason)
     this.tunnels.splice(this.tunnels.indexOf(tunnel), 1)
-    if (this.tunnels.length === 0) this.handler.refused(reason)
+    if (this.tunnels.length === 0) this.handler.onRejected(reason)
   }
 }
 

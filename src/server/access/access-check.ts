@@ -5,7 +5,7 @@ import { asRouteKey, type RouteKey } from '../../cluster/route-key.ts'
 import type { LocalReply } from '../../net/http/local-reply.ts'
 import type { EdgeRequest } from '../edge/edge-request.ts'
 import type { Mount } from '../hosts/host-paths.ts'
-import type { Proof } from './access-method.ts'
+import type { AuthResult } from './access-method.ts'
 import type { AccessRequest } from './access-request.ts'
 import type { Caller } from './caller.ts'
 import type { Client } from './client-address.ts'
@@ -41,14 +41,14 @@ export interface AccessCheck extends AccessRequest {
    * The rejection of an invalid share link cookie. It is sent as the reply if the request has no
    * bearer token either.
    */
-  linkRefusal: { readonly reply: LocalReply; readonly denied?: Denied } | undefined
+  shareLinkRejection: { readonly reply: LocalReply; readonly denied?: Denied } | undefined
   /** Set for connections that arrive on a TCP port. */
   port: PortLookup | undefined
   routeKey: RouteKey
   policy: EndpointPolicy
   ruleSelection: RuleSelection
   /** The accepted credentials that satisfied the request's access rules, in rule order. */
-  proofs: readonly Proof[]
+  authResults: readonly AuthResult[]
   /** The authenticated caller. Set even if a rule then denies the request. */
   caller: Caller | undefined
   /**
@@ -57,7 +57,7 @@ export interface AccessCheck extends AccessRequest {
    */
   isAdmitted: boolean
   /** Set when an open connection is re-evaluated: the original check that admitted it. */
-  readonly original: AccessCheck | undefined
+  readonly originalCheck: AccessCheck | undefined
 }
 
 const NO_ENDPOINT = asRouteKey('')
@@ -70,9 +70,9 @@ const NO_POLICY: EndpointPolicy = {
 const EMPTY_RULE_SELECTION: RuleSelection = {
   rules: [],
   fallsBackToProxyAuth: true,
-  why: 'no-match',
+  reason: 'no-match',
 }
-const NO_PROOFS: readonly Proof[] = []
+const NO_AUTH_RESULTS: readonly AuthResult[] = []
 
 export function createAccessCheck(request: EdgeRequest, client: Client): AccessCheck {
   return {
@@ -84,14 +84,14 @@ export function createAccessCheck(request: EdgeRequest, client: Client): AccessC
     tenantId: '',
     incarnation: undefined,
     token: undefined,
-    linkRefusal: undefined,
+    shareLinkRejection: undefined,
     port: undefined,
     routeKey: NO_ENDPOINT,
     policy: NO_POLICY,
     ruleSelection: EMPTY_RULE_SELECTION,
-    proofs: NO_PROOFS,
+    authResults: NO_AUTH_RESULTS,
     caller: undefined,
     isAdmitted: false,
-    original: undefined,
+    originalCheck: undefined,
   }
 }

@@ -26,13 +26,13 @@ import { ShareLinks, withoutLinkTokens } from './share-links.ts'
 import { lacksKeys, ProxyTokenAuth } from './proxy-token-auth.ts'
 import { RuleEvaluator } from './rules/rule-evaluator.ts'
 import { selectRules } from './rules/rule-selection.ts'
-import type { RuleRates } from './rules/rule-rates.ts'
+import type { RuleRateLimiter } from './rules/rule-rates.ts'
 import { buildServiceRequest } from './service-request.ts'
 import { authorizesClients, type PortLookup, checkPortAccess, type TcpPort } from './tcp-port.ts'
 import { SHARED_ORIGIN_DENIED, findPublicNeighbour } from './public-neighbour.ts'
 
 /** The result of access control: forward the request to its service, or send a local reply. */
-export type Decision =
+export type AccessDecision =
   | {
       readonly reply?: undefined
       /** The request as it is forwarded to the service. */
@@ -42,7 +42,7 @@ export type Decision =
       /** Releases the request's slot in the tenant's quota. */
       readonly release: Release
       /** The bandwidth limit that all of the tenant's requests share. */
-      readonly rate: BandwidthLimiter | undefined
+      readonly bandwidthLimiter: BandwidthLimiter | undefined
     }
   | {
       readonly reply: LocalReply
@@ -70,12 +70,12 @@ export interface AccessControlOptions {
   readonly hosts: HostDirectory
   readonly internalHosts: readonly InternalHostHandler[]
   readonly methods: ReadonlyMap<string, AccessMethod>
-  readonly rates: RuleRates
+  readonly rateLimiter: RuleRateLimiter
   /** Whether share links are enabled (`proxy.links`). */
   readonly areLinksEnabled: boolean
 }
 
-interface Step {
+interface AccessStep {
   /** `always` steps run again for open connections whenever the access configuration changes. */
   readonly when: 'once' | 'always'
   readonly run: (check: AccessCheck) => Verdict | Promise<Verdict>
@@ -92,11 +92,11 @@ const MISDIRECTED_REPLY = requestError(421, 'this endpoint takes TLS connections
 export class AccessControl {
   private readonly options: AccessControlOptions
   private readonly token: ProxyTokenAuth
-  private readonly links: ShareLinks
+  private readonly shareLinks: ShareLinks
   private readonly ruleEvaluator: RuleEvaluator
 
   /** The access control pipeline. The first step that returns a reply stops it. */
-  private readonly steps: readonly Step[] = [
+  private readonly steps: readonly AccessStep[] = [
     // Resolve the target: one of Piko's internal hosts, or an endpoint and its tenant.
     { when: 'once', run: (check) => this.serveInternalHost(check) },
     { when: 'once', run: (check) => this.resolveHost(check) },
@@ -127,10 +127,10 @@ export class AccessControl {
     const { gate, methods, revokedTokens, mayServeHttp } = options
     this.options = options
     this.token = new ProxyTokenAuth(gate)
-    this.links = new ShareLinks(gate, options.areLinksEnabled)
+    this.shareLinks = new ShareLinks(gate, options.areLinksEnabled)
     this.ruleEvaluator = new RuleEvaluator({
       methods,
-      revoked: revokedTokens,
+      revokedTokens: revokedTokens,
       mayServeHttp,
       token: this.token,
     })
@@ -140,7 +140,7 @@ export class AccessControl {
    * Returns a promise only if an uncached token must be verified or an access method is
    * asynchronous. The promise never rejects.
    */
-  decide(request: EdgeRequest, client: Client): Decision | Promise<Decision> {
+  decide(request: EdgeRequest, client: Client): AccessDecision | Promise<AccessDecision> {
     const check = createAccessCheck(request, client)
     const verdict = firstReply(this.steps, ({ run }) => run(check))
     if (!(verdict instanceof Promise)) return this.toDecision(check, verdict)
@@ -157,7 +157,7 @@ export class AccessControl {
    * undefined if the host does not map to a TLS passthrough endpoint. A listener can never take
    * over one of Piko's internal hosts.
    */
-  decideTls(request: EdgeRequest, client: Client): Decision | undefined {
+  decideTls(request: EdgeRequest, client: Client): AccessDecision | undefined {
     const check = createAccessCheck(request, client)
     const verdict = firstReply(this.steps, ({ run }) => run(check))
     assert(!(verdict instanceof Promise), 'access control must be synchronous for TLS connections')
@@ -173,7 +173,7 @@ export class AccessControl {
     client: Client,
     port: TcpPort,
     lookUpPort: PortLookup,
-  ): Decision {
+  ): AccessDecision {
     const check = createAccessCheck(request, client)
     const { untilMs } = port
     check.tenantId = port.tenantId
@@ -182,7 +182,7 @@ export class AccessControl {
     // Store the port's expiry time with the connection's credentials. A worker process has no other
     // way to learn that the port has expired.
     if (untilMs)
-      check.proofs = [{ method: 'public', caller: undefined, expiresAtMs: () => untilMs }]
+      check.authResults = [{ method: 'public', caller: undefined, expiresAtMs: () => untilMs }]
     const verdict = firstReply(this.steps, ({ run }) => run(check))
     assert(!(verdict instanceof Promise), 'access control must be synchronous for TCP connections')
     return this.toDecision(check, verdict)
@@ -191,8 +191,8 @@ export class AccessControl {
   /**
    * Re-evaluates an admitted request against the current configuration, using its recorded caller.
    */
-  reevaluate(original: AccessCheck): Verdict {
-    const check = { ...original, proofs: [], caller: undefined, original }
+  reevaluate(originalCheck: AccessCheck): Verdict {
+    const check = { ...originalCheck, authResults: [], caller: undefined, originalCheck }
     const verdict = firstReply(this.repeatedSteps, ({ run }) => run(check))
     assert(!(verdict instanceof Promise), 're-evaluating access must be synchronous')
     return verdict
@@ -231,7 +231,10 @@ export class AccessControl {
     const { request, tenantId: hostTenantId } = check
     const verdict = this.token.authenticate(check)
     if (!mayContainLinkToken(request)) return verdict
-    return whenResolved(verdict, (reply) => reply ?? this.links.authenticate(check, hostTenantId))
+    return whenResolved(
+      verdict,
+      (reply) => reply ?? this.shareLinks.authenticate(check, hostTenantId),
+    )
   }
 
   /**
@@ -262,8 +265,9 @@ export class AccessControl {
   private requireTenant({ tenantId, incarnation }: AccessCheck): Verdict {
     const { tenants } = this.options
     if (tenantId === '') return undefined
-    const isGone = tenants.get(tenantId) === undefined || tenants.isReplaced(tenantId, incarnation)
-    return isGone ? DENIALS['unknown-tenant'] : undefined
+    const isTenantDeleted =
+      tenants.get(tenantId) === undefined || tenants.isReplaced(tenantId, incarnation)
+    return isTenantDeleted ? DENIALS['unknown-tenant'] : undefined
   }
 
   private findRules(check: AccessCheck): Verdict {
@@ -277,7 +281,7 @@ export class AccessControl {
       policy.rules,
       mount ? { ...request, target: mount.target } : request,
     )
-    return check.ruleSelection.why === 'http-only' ? HTTP_ONLY_REPLY : undefined
+    return check.ruleSelection.reason === 'http-only' ? HTTP_ONLY_REPLY : undefined
   }
 
   private serveInternalPath(check: AccessCheck): Verdict | Promise<Verdict> {
@@ -294,8 +298,8 @@ export class AccessControl {
   private requireToken(check: AccessCheck): Verdict {
     if (check.port !== undefined) {
       const port = check.port()
-      const refusal = checkPortAccess(port, check)
-      if (refusal !== undefined || (port && authorizesClients(port))) return refusal
+      const rejection = checkPortAccess(port, check)
+      if (rejection !== undefined || (port && authorizesClients(port))) return rejection
     }
     return check.ruleSelection.fallsBackToProxyAuth ? this.token.authorize(check) : undefined
   }
@@ -310,20 +314,25 @@ export class AccessControl {
    */
   private rejectSharedOriginSession(check: AccessCheck): Verdict {
     const { hosts, policies, tenants } = this.options
-    const { request, tenantId, proofs } = check.original ?? check
-    if (!hosts.hasPaths || proofs.every(({ expiresAtMs }) => expiresAtMs === undefined))
+    const { request, tenantId, authResults } = check.originalCheck ?? check
+    if (!hosts.hasPathRules || authResults.every(({ expiresAtMs }) => expiresAtMs === undefined))
       return undefined
     const paths = hosts.findConfigured(request.host)?.paths ?? []
-    const neighbour = findPublicNeighbour(paths, request.endpointId ?? '', {
+    const publicNeighbor = findPublicNeighbour(paths, request.endpointId ?? '', {
       getRules: (id) => policies.get(tenants.toRouteKey(tenantId, id)).rules,
       isAuthDisabled: lacksKeys(check),
     })
-    return neighbour && { ...SHARED_ORIGIN_DENIED, detail: `${neighbour.endpointId} is public` }
+    return (
+      publicNeighbor && {
+        ...SHARED_ORIGIN_DENIED,
+        detail: `${publicNeighbor.endpointId} is public`,
+      }
+    )
   }
 
   private enforceRateLimits({ ruleSelection, routeKey }: AccessCheck): Verdict {
     for (const rule of ruleSelection.rules) {
-      const waitMs = rule.rate && this.options.rates.take(rule, routeKey, performance.now())
+      const waitMs = rule.rate && this.options.rateLimiter.take(rule, routeKey, performance.now())
       if (!waitMs) continue
       const headers = { 'Retry-After': String(Math.ceil(waitMs / 1_000)) }
       return { ...requestError(429, 'too many requests'), headers }
@@ -332,7 +341,7 @@ export class AccessControl {
   }
 
   /** Builds the decision. Acquires a slot in the tenant's quota unless a step has replied. */
-  private toDecision(check: AccessCheck, reply: Verdict): Decision {
+  private toDecision(check: AccessCheck, reply: Verdict): AccessDecision {
     const { quotas } = this.options
     const { request, routeKey, tenantId, caller, isAdmitted } = check
     if (reply !== undefined) {
@@ -345,7 +354,13 @@ export class AccessControl {
     if (typeof release === 'string') {
       return { request, routeKey, reply: requestError(429, `too many ${release} of the tenant`) }
     }
-    return { request, routeKey, check, release, rate: quotas.getBandwidthLimiter(tenantId) }
+    return {
+      request,
+      routeKey,
+      check,
+      release,
+      bandwidthLimiter: quotas.getBandwidthLimiter(tenantId),
+    }
   }
 }
 
@@ -374,7 +389,8 @@ function admit(check: AccessCheck): undefined {
 function applyFilters(check: AccessCheck): Verdict {
   let verdict: Verdict
   for (const filter of check.policy.filters) verdict ??= filter.request?.(check)
-  for (const filter of check.original?.policy.filters ?? []) verdict ??= filter.request?.(check)
+  for (const filter of check.originalCheck?.policy.filters ?? [])
+    verdict ??= filter.request?.(check)
   return verdict
 }
 

@@ -8,7 +8,7 @@ import type { AccessRule, AccessMethodName } from './rules/settings.ts'
  * The result of a successful authentication. The rule's `claims` have not been checked yet. An open
  * connection keeps these results, so it can be re-evaluated without authenticating again.
  */
-export interface Proof {
+export interface AuthResult {
   readonly method: AccessMethodName
   /** Undefined if the request was accepted anonymously. */
   readonly caller: Caller | undefined
@@ -45,23 +45,26 @@ export interface AccessMethod {
    * Authenticates the request. Returns undefined if it has no credentials of this kind. The rule's
    * other methods are still tried after a rejection.
    */
-  identify(access: AccessRequest, rule: AccessRule): Proof | Verdict | Promise<Proof | Verdict>
+  identify(
+    accessRequest: AccessRequest,
+    rule: AccessRule,
+  ): AuthResult | Verdict | Promise<AuthResult | Verdict>
   /**
    * Returns the reply for a request with missing or revoked credentials. If a rule allows several
    * methods, the first reply that is not a 401 wins. Otherwise their WWW-Authenticate headers are
    * combined.
    */
-  challenge(access: AccessRequest, rule: AccessRule): LocalReply | Promise<LocalReply>
+  challenge(accessRequest: AccessRequest, rule: AccessRule): LocalReply | Promise<LocalReply>
   /**
    * Serves Piko's internal paths before any rule is applied. Called for endpoints that have a rule
    * allowing this method. `rules` holds all of the endpoint's rules, in order.
    */
   serveInternalPath?(
-    access: AccessRequest,
+    accessRequest: AccessRequest,
     rules: readonly AccessRule[],
   ): Verdict | Promise<Verdict>
   /** Returns a custom reply for a caller that lacks the claims the rule requires. */
-  denial?(access: AccessRequest, caller: Caller, rule: AccessRule): Verdict
+  buildDenialReply?(accessRequest: AccessRequest, caller: Caller, rule: AccessRule): Verdict
 }
 
 /** A request whose endpoint has not been resolved yet. */
@@ -71,4 +74,4 @@ export type HostRequest = Pick<AccessRequest, 'request' | 'clientAddress' | 'isS
  * Serves a host that belongs to Piko rather than to an endpoint, before any token check. Returns
  * undefined to continue with normal processing.
  */
-export type InternalHostHandler = (access: HostRequest) => Verdict | Promise<LocalReply>
+export type InternalHostHandler = (hostRequest: HostRequest) => Verdict | Promise<LocalReply>

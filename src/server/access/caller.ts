@@ -62,7 +62,7 @@ export function getCallerValues(caller: Caller, name: string): readonly string[]
 function getVerifiedEmail(claims: Claims, settings: CallerSettings): string | undefined {
   const claim = settings.emailClaim || 'email'
   const [email] = getClaimValues(claims, claim)
-  const [flag] = claim === 'email' ? getClaimValues(claims, 'email_verified') : []
-  const isVerified = flag === undefined ? settings.trustEmail : flag === 'true'
+  const [verifiedClaim] = claim === 'email' ? getClaimValues(claims, 'email_verified') : []
+  const isVerified = verifiedClaim === undefined ? settings.trustEmail : verifiedClaim === 'true'
   return isVerified && email !== undefined && email.length <= EMAIL_LENGTH_MAX ? email : undefined
 }

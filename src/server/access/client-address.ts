@@ -71,7 +71,7 @@ export class TrustedProxies {
   private readonly logger: Pick<Logger, 'warn'>
   private readonly trustedCidrs = new CidrSet([])
   private readonly repeatFilter = new RepeatFilter(WARNING_INTERVAL_MS)
-  private hops = 1
+  private trustedHops = 1
 
   constructor(port: 'proxy' | 'upstream', settings: ProxyTrust, logger: Pick<Logger, 'warn'>) {
     this.port = port
@@ -81,7 +81,7 @@ export class TrustedProxies {
 
   configure({ trustedProxies, trustedHops }: ProxyTrust): void {
     this.trustedCidrs.replace(trustedProxies)
-    this.hops = trustedHops
+    this.trustedHops = trustedHops
     this.repeatFilter.clear()
   }
 
@@ -92,20 +92,23 @@ export class TrustedProxies {
   resolveClient(socket: Socket, headers: Readonly<RawHeaders>): ClientAddress {
     const address = peerAddress(socket)
     const isProxy = this.includes(address)
-    let remaining = isProxy ? joinForwardedFor(headers) : undefined
+    let remainingHops = isProxy ? joinForwardedFor(headers) : undefined
     let clientIp = address
     let isAddressUnverified = false
-    for (let hop = isProxy && hasProxiedPeer(socket) ? 2 : 1; remaining !== undefined; hop++) {
-      const comma = remaining.lastIndexOf(',')
-      const entry = remaining.slice(comma + 1).trim()
-      const entryAddress = hop > this.hops ? undefined : parseEntryAddress(entry)
+    for (let hop = isProxy && hasProxiedPeer(socket) ? 2 : 1; remainingHops !== undefined; hop++) {
+      const commaIndex = remainingHops.lastIndexOf(',')
+      const entry = remainingHops.slice(commaIndex + 1).trim()
+      const entryAddress = hop > this.trustedHops ? undefined : parseEntryAddress(entry)
       if (entryAddress === undefined) {
-        this.warnUnverified(hop > this.hops ? 'unread' : 'malformed', clientIp, entry)
+        this.warnUnverified(hop > this.trustedHops ? 'unread' : 'malformed', clientIp, entry)
         isAddressUnverified = true
         break
       }
       clientIp = entryAddress
-      remaining = comma >= 0 && this.includes(entryAddress) ? remaining.slice(0, comma) : undefined
+      remainingHops =
+        commaIndex >= 0 && this.includes(entryAddress)
+          ? remainingHops.slice(0, commaIndex)
+          : undefined
     }
     return { address, isProxy, clientIp, isAddressUnverified }
   }
@@ -121,7 +124,7 @@ export class TrustedProxies {
       reason: UNVERIFIED_REASONS[reason],
       entry: entry.slice(0, ENTRY_CHARACTERS_MAX),
       setting: `${this.port}.trusted_hops`,
-      hops: this.hops,
+      hops: this.trustedHops,
     })
   }
 }
@@ -170,8 +173,8 @@ const IPV6_WITH_ZONE = /^(.*:.*)%[\w.-]+$/
 function parseEntryAddress(entry: string): string | undefined {
   if (PLAIN_IPV4.test(entry) || PLAIN_IPV6.test(entry)) return entry
   if (entry.length > ENTRY_CHARACTERS_MAX) return undefined
-  const [, bracketed, beforePort] = BRACKETED_OR_WITH_PORT.exec(entry) ?? []
-  const host = bracketed ?? beforePort ?? entry
+  const [, bracketedHost, hostBeforePort] = BRACKETED_OR_WITH_PORT.exec(entry) ?? []
+  const host = bracketedHost ?? hostBeforePort ?? entry
   const bytes = parseIp(IPV6_WITH_ZONE.exec(host)?.[1] ?? host)
   return bytes && formatIp(bytes)
 }

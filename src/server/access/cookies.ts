@@ -2,7 +2,7 @@ import { hash } from 'node:crypto'
 import { type RawHeaders, isHeader } from '../../http/headers.ts'
 
 /** Browsers accept a `__Host-` cookie only from the exact host (RFC 6265bis §4.1.3.2). */
-const PREFIX = '__Host-piko-'
+const COOKIE_PREFIX = '__Host-piko-'
 
 /**
  * Matches Piko's cookies loosely: browsers and frameworks differ in case handling, and a nameless
@@ -27,7 +27,7 @@ export class Cookie {
 
   constructor(name: string) {
     this.name = name
-    this.namePrefix = `${PREFIX}${name}=`
+    this.namePrefix = `${COOKIE_PREFIX}${name}=`
   }
 
   /**
@@ -45,12 +45,16 @@ export class Cookie {
     for (let i = 0; i < headers.length; i += 2) {
       if (!isHeader(headers[i] as string, 'cookie')) continue
       const line = headers[i + 1] as string
-      for (let at = line.indexOf(namePrefix); at >= 0; at = line.indexOf(namePrefix, at + 1)) {
+      for (
+        let offset = line.indexOf(namePrefix);
+        offset >= 0;
+        offset = line.indexOf(namePrefix, offset + 1)
+      ) {
         // Require a cookie boundary: a sibling host could set a cookie with this string inside its
         // name or value.
-        if (at > 0 && line[at - 1] !== ';' && !line.startsWith('; ', at - 2)) continue
-        const end = line.indexOf(';', at)
-        return line.slice(at + namePrefix.length, end < 0 ? line.length : end)
+        if (offset > 0 && line[offset - 1] !== ';' && !line.startsWith('; ', offset - 2)) continue
+        const end = line.indexOf(';', offset)
+        return line.slice(offset + namePrefix.length, end < 0 ? line.length : end)
       }
     }
     return undefined
@@ -79,7 +83,7 @@ export function withoutPikoCookies(
   for (let i = 0; i < headers.length; i += 2) {
     const name = headers[i] as string
     const value = headers[i + 1] as string
-    if (!isHeader(name, 'cookie') || !value.includes(PREFIX)) {
+    if (!isHeader(name, 'cookie') || !value.includes(COOKIE_PREFIX)) {
       keptHeaders?.push(name, value)
       continue
     }

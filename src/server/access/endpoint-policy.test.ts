@@ -10,7 +10,7 @@ const WIKI = asRouteKey('wiki')
 
 /** Endpoints have upstreams unless their names begin with `made-up`. */
 function policiesOf(...sources: FilterProvider[]) {
-  const table = new ClusterTable('n1', { random: Math.random, inFlight: () => 0 })
+  const table = new ClusterTable('n1', { random: Math.random, getInFlightCount: () => 0 })
   const balancingRules = new BalancingRules({
     affinity: [{ endpoint: 'mcp-*', mode: 'mcp' }],
     routes: [],

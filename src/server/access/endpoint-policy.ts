@@ -91,9 +91,9 @@ export class EndpointPolicies {
 
   /** Returns the reply of the first filter that rejects listeners for the endpoint. */
   checkListener(routeKey: RouteKey): Verdict {
-    let refusal: Verdict
-    for (const filter of this.get(routeKey).filters) refusal ??= filter.listener?.()
-    return refusal
+    let rejection: Verdict
+    for (const filter of this.get(routeKey).filters) rejection ??= filter.listener?.()
+    return rejection
   }
 
   private buildPolicy(routeKey: RouteKey): EndpointPolicy {

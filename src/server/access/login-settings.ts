@@ -3,7 +3,7 @@ import {
   validateCallerSettings,
   type CallerSettings,
 } from '../../auth/caller-settings.ts'
-import { orFile } from '../../config/schema/file-fields.ts'
+import { withFileVariant } from '../../config/schema/file-fields.ts'
 import { duration } from '../../config/schema/number-fields.ts'
 import { list, section, type ConfigOf, type Diagnostic } from '../../config/schema/section.ts'
 import { secret, text, url } from '../../config/schema/text-fields.ts'
@@ -23,7 +23,7 @@ const providerFields = {
     ifEmpty: 'deliberate',
     help: 'OAuth client id that the provider assigned to Piko.',
   }),
-  ...orFile(
+  ...withFileVariant(
     'clientSecret',
     secret({
       ifEmpty: 'harmless',
@@ -46,7 +46,8 @@ const providerFields = {
   lifetimeMs: duration({
     default: '24h',
     min: '1s',
-    help: "Maximum session lifetime. Changes to a user's account at the OIDC provider take " +
+    help:
+      "Maximum session lifetime. Changes to a user's account at the OIDC provider take " +
       'effect at the next login.',
   }),
   ...callerFields,
@@ -61,8 +62,8 @@ export const proxyLoginSection = section(
       check: (value) => validateUrl('url', value) ?? validateNoPath(value),
       help:
         'URL of a dedicated host name for logins, which must resolve to the proxy ports. At ' +
-          'the OIDC provider, register this URL plus /_piko/callback as the redirect URI. ' +
-          'Defaults to proxy.public_url with the asterisk replaced by piko-login.',
+        'the OIDC provider, register this URL plus /_piko/callback as the redirect URI. ' +
+        'Defaults to proxy.public_url with the asterisk replaced by piko-login.',
     }),
     ...providerFields,
   },
@@ -82,7 +83,7 @@ export const adminLoginSection = section(
       check: (value) => validateUrl('url', value),
       help:
         'URL at which browsers reach the admin ports. At the OIDC provider, register this ' +
-          'URL plus /_piko/callback as the redirect URI.',
+        'URL plus /_piko/callback as the redirect URI.',
     }),
     ...providerFields,
     read: claimList(
@@ -94,12 +95,13 @@ export const adminLoginSection = section(
   },
   {
     ifEmpty: 'deliberate',
-    help: 'OIDC login for the dashboard. When it is enabled, API clients need a token that ' +
+    help:
+      'OIDC login for the dashboard. When it is enabled, API clients need a token that ' +
       'admin.auth accepts.',
     *check(login) {
       yield* validateProvider(login)
-      const { issuer, clientId, read, write } = login
-      const hasUsers = read.length + write.length > 0
+      const { issuer, clientId, read: readers, write: writers } = login
+      const hasUsers = readers.length + writers.length > 0
       if (issuer === '' && clientId === '' && (hasUsers || login.url !== '')) yield 'missing issuer'
       if (issuer === '') return
       if (clientId === '') yield 'missing client id'
@@ -141,10 +143,13 @@ export function* validateLogins(config: {
   readonly proxy: ProxyLoginSettings
   readonly admin: { readonly login: LoginConfig }
 }): Generator<Diagnostic> {
-  for (const at of ['proxy', 'admin'] as const) {
-    if (!hasLogin(config[at].login) || config.cluster.secret.isSet) continue
-    const remedy = 'set the same secret on all nodes, e.g. from openssl rand -hex 32'
-    yield { at, text: `${at}.login requires cluster.secret to encrypt sessions: ${remedy}` }
+  for (const sectionName of ['proxy', 'admin'] as const) {
+    if (!hasLogin(config[sectionName].login) || config.cluster.secret.isSet) continue
+    const fixHint = 'set the same secret on all nodes, e.g. from openssl rand -hex 32'
+    yield {
+      at: sectionName,
+      text: `${sectionName}.login requires cluster.secret to encrypt sessions: ${fixHint}`,
+    }
   }
   const error = validateProxyLogin(config.proxy)
   if (error !== undefined) yield { at: 'proxy', text: error }
@@ -177,7 +182,7 @@ function validateProxyLogin(proxy: ProxyLoginSettings): string | undefined {
   if (!isSecureUrl(publicUrl)) {
     return (
       `proxy.public_url ${HTTPS_REQUIRED_MESSAGE} (browsers store the proxy.login cookie ` +
-        'only over TLS)'
+      'only over TLS)'
     )
   }
   const isShared = publicUrl.hostname === new URL(origin).hostname

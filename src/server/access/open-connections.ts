@@ -49,24 +49,24 @@ export class OpenConnection implements SlotSetMember {
    * Drops the connection's expired credentials. Traffic in either direction resets their idle
    * timeout.
    */
-  dropExpiredProofs(nowMs: number): void {
+  dropExpiredAuthResults(nowMs: number): void {
     const { check } = this
-    if (!check.proofs.some(({ expiresAtMs }) => expiresAtMs)) return
+    if (!check.authResults.some(({ expiresAtMs }) => expiresAtMs)) return
     const { requestBytes, responseBytes } = this.exchange()
     const byteCount = requestBytes + responseBytes
     if (byteCount !== this.byteCount) this.lastActiveAtMs = nowMs
     this.byteCount = byteCount
-    const validProofs = check.proofs.filter(
+    const validAuthResults = check.authResults.filter(
       ({ expiresAtMs }) => !expiresAtMs || nowMs < expiresAtMs(this.lastActiveAtMs),
     )
-    if (validProofs.length === check.proofs.length) return
-    check.proofs = validProofs
+    if (validAuthResults.length === check.authResults.length) return
+    check.authResults = validAuthResults
     this.isStale = true
   }
 }
 
 export interface OpenConnectionsOptions {
-  readonly access: Pick<AccessControl, 'reevaluate'>
+  readonly accessControl: Pick<AccessControl, 'reevaluate'>
   readonly logger: Logger
   readonly metrics: Metrics
 }
@@ -97,7 +97,7 @@ export class OpenConnections implements Tickable {
         'longer authorized, by kind.',
       ['kind'],
     )
-    for (const kind of KINDS) this.closedCounters.with(kind)
+    for (const kind of KINDS) this.closedCounters.withLabels(kind)
   }
 
   add(check: AccessCheck, kind: ConnectionKind, exchange: () => AbortableExchange): OpenConnection {
@@ -129,25 +129,25 @@ export class OpenConnections implements Tickable {
   reevaluate(): readonly OpenConnection[] {
     const { changedEndpoints, isAllStale } = this
     const nowMs = Date.now()
-    const connections = this.connections.members()
+    const connections = this.connections.toArray()
     for (const connection of connections) {
       connection.isStale ||= isAllStale || changedEndpoints.has(connection.check.routeKey)
-      connection.dropExpiredProofs(nowMs)
+      connection.dropExpiredAuthResults(nowMs)
     }
     changedEndpoints.clear()
     this.isAllStale = false
-    const closed: OpenConnection[] = []
+    const closedConnections: OpenConnection[] = []
     for (const connection of connections) {
       const reply = connection.isStale
-        ? this.options.access.reevaluate(connection.check)
+        ? this.options.accessControl.reevaluate(connection.check)
         : undefined
       connection.isStale = reply !== undefined
       if (reply === undefined || !connection.exchange().abort(reply)) continue
       this.connections.remove(connection)
-      this.closedCounters.with(connection.kind).inc()
-      if (closed.push(connection) <= LOG_LINES_MAX) this.log(connection, reply)
+      this.closedCounters.withLabels(connection.kind).inc()
+      if (closedConnections.push(connection) <= LOG_LINES_MAX) this.log(connection, reply)
     }
-    return closed
+    return closedConnections
   }
 
   private log({ check, kind }: OpenConnection, { error, detail }: LocalReply): void {

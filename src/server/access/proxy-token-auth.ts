@@ -10,7 +10,7 @@ import { tagProxyPort, wrongPortResponse } from '../../net/http/port-routes.ts'
 import { unverifiedClaims } from '../../net/http/token-claims.ts'
 import { splitRouteKey } from '../tenants/route-key.ts'
 import type { AccessCheck, TokenResult } from './access-check.ts'
-import type { Proof } from './access-method.ts'
+import type { AuthResult } from './access-method.ts'
 import type { Verdict } from './access-request.ts'
 import { callerFromClaims } from './caller.ts'
 
@@ -31,7 +31,7 @@ const STATIC_KEY_CALLER_SETTINGS: CallerSettings = {
   trustEmail: true,
 }
 
-const ANONYMOUS_PROOF: Proof = { method: 'token', caller: undefined }
+const ANONYMOUS_AUTH_RESULT: AuthResult = { method: 'token', caller: undefined }
 
 /**
  * Authenticates Piko tokens on the proxy port. Applies when no access rule matches, or when a rule
@@ -43,7 +43,7 @@ export class ProxyTokenAuth {
    * Caches the authentication result for each verified token. An entry lives as long as the token
    * is in the token cache.
    */
-  private readonly proofs = new WeakMap<Grant, Proof>()
+  private readonly authResults = new WeakMap<Grant, AuthResult>()
 
   constructor(gate: ProxyGate) {
     this.gate = gate
@@ -70,8 +70,8 @@ export class ProxyTokenAuth {
         'refused' in outcome
           ? hostTenantId || credentials.tenantId || gate.findTenantByHost(request.host)
           : outcome.tenantId
-      const isUnknown = 'refused' in outcome && outcome.refused === 'unknown-tenant'
-      return isUnknown ? this.refuse(check, outcome) : undefined
+      const isUnknownTenant = 'refused' in outcome && outcome.refused === 'unknown-tenant'
+      return isUnknownTenant ? this.rejectRequest(check, outcome) : undefined
     })
   }
 
@@ -81,18 +81,19 @@ export class ProxyTokenAuth {
    */
   recheckRevocation(check: AccessCheck): undefined {
     const { token } = check
-    if (token === undefined || check.original === undefined) return
+    if (token === undefined || check.originalCheck === undefined) return
     check.token = { ...token, outcome: this.gate.recheck(token.outcome) }
   }
 
   /** Enforces `proxy.auth`. Returns the denial, or undefined if the request is authorized. */
   authorize(check: AccessCheck): Verdict {
     const denied = findDenial(check)
-    const { linkRefusal, original } = check
+    const { shareLinkRejection, originalCheck } = check
     if (denied === undefined) return undefined
-    if (linkRefusal === undefined || hasBearer(check)) return this.refuse(check, denied)
-    if (original === undefined) this.gate.refuse(linkRefusal.denied ?? denied)
-    return linkRefusal.reply
+    if (shareLinkRejection === undefined || hasBearer(check))
+      return this.rejectRequest(check, denied)
+    if (originalCheck === undefined) this.gate.refuse(shareLinkRejection.denied ?? denied)
+    return shareLinkRejection.reply
   }
 
   /**
@@ -100,32 +101,33 @@ export class ProxyTokenAuth {
    * so the request may be meant for another tenant's endpoint with the same name.
    */
   rejectInvalidToken(check: AccessCheck): Verdict {
-    const { token, original } = check
+    const { token, originalCheck } = check
     if (token === undefined || !('refused' in token.outcome) || !mayBePikoToken(token))
       return undefined
-    const isAlreadyAdmitted = original !== undefined && token.outcome.refused !== 'revoked-token'
-    return isAlreadyAdmitted ? undefined : this.refuse(check, token.outcome)
+    const isAlreadyAdmitted =
+      originalCheck !== undefined && token.outcome.refused !== 'revoked-token'
+    return isAlreadyAdmitted ? undefined : this.rejectRequest(check, token.outcome)
   }
 
   /**
    * Returns the proof for a rule that allows `token`, or undefined unless a valid token covers the
    * endpoint.
    */
-  getProof(check: AccessCheck): Proof | undefined {
+  getAuthResult(check: AccessCheck): AuthResult | undefined {
     const grant = getGrant(check)
     const rawToken = check.token?.credentials.token
     if (grant === undefined || typeof rawToken !== 'string' || findDenial(check)) return undefined
     // A tenant signs its own tokens, so on a shared endpoint it could claim any identity.
-    if (check.tenantId !== splitRouteKey(check.routeKey).tenantId) return ANONYMOUS_PROOF
-    const cached = this.proofs.get(grant)
+    if (check.tenantId !== splitRouteKey(check.routeKey).tenantId) return ANONYMOUS_AUTH_RESULT
+    const cached = this.authResults.get(grant)
     if (cached !== undefined) return cached
     const caller = callerFromClaims(
       unverifiedClaims(rawToken),
       grant.callerSettings ?? STATIC_KEY_CALLER_SETTINGS,
     )
-    const proof = { method: 'token', caller } as const
-    this.proofs.set(grant, proof)
-    return proof
+    const authResult = { method: 'token', caller } as const
+    this.authResults.set(grant, authResult)
+    return authResult
   }
 
   /**
@@ -148,8 +150,8 @@ export class ProxyTokenAuth {
    * Counts the denial and builds the reply. If an agent or the CLI connected to the wrong port, the
    * reply says so, because the user would otherwise assume that the token is invalid.
    */
-  private refuse({ request, original }: AccessCheck, denied: Denied): LocalReply {
-    if (original === undefined) this.gate.refuse(denied)
+  private rejectRequest({ request, originalCheck }: AccessCheck, denied: Denied): LocalReply {
+    if (originalCheck === undefined) this.gate.refuse(denied)
     const reply = DENIALS[denied.refused]
     return wrongPortResponse('proxy', request.target) === undefined ? reply : tagProxyPort(reply)
   }
@@ -200,7 +202,10 @@ function mayBePikoToken({ credentials, outcome }: TokenResult): boolean {
   return typeof credentials.token === 'string' && !isForeignToken(outcome)
 }
 
-function isForeignToken({ refused, failed }: Denied): boolean {
-  if (refused === 'unknown-key') return true
-  return refused === 'invalid-token' && (failed === undefined || FOREIGN_CLAIMS.has(failed.claim))
+function isForeignToken({ refused: denialReason, failed: failedClaim }: Denied): boolean {
+  if (denialReason === 'unknown-key') return true
+  return (
+    denialReason === 'invalid-token' &&
+    (failedClaim === undefined || FOREIGN_CLAIMS.has(failedClaim.claim))
+  )
 }

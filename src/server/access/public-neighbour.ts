@@ -28,12 +28,12 @@ export function findPublicNeighbour(
   endpointId: string,
   { getRules, isAuthDisabled }: NeighbourLookup,
 ): PathTarget | undefined {
-  return paths.find((neighbour) => {
-    const id = neighbour.endpointId
-    const isSame = neighbour.hasLabel
+  return paths.find((publicNeighbor) => {
+    const id = publicNeighbor.endpointId
+    const isSame = publicNeighbor.hasLabel
       ? id.toLowerCase() === endpointId.toLowerCase()
       : id === endpointId
-    if (isSame || neighbour.sharesOrigin) return false
+    if (isSame || publicNeighbor.sharesOrigin) return false
     const rules = getRules(id)
     return (
       rules.some(({ allow }) => allow.includes('public')) ||
@@ -55,14 +55,14 @@ export function* validateSharedOrigins(
       rules.get(toRouteKey(hasNamespaces ? tenantId : '', id))
     for (const { endpointId } of paths) {
       if (!getRules(endpointId).some(({ allow }) => allow.includes('login'))) continue
-      const neighbour = findPublicNeighbour(paths, endpointId, {
+      const publicNeighbor = findPublicNeighbour(paths, endpointId, {
         getRules,
         isAuthDisabled,
       })?.endpointId
-      if (neighbour === undefined) continue
+      if (publicNeighbor === undefined) continue
       const text =
-        `hosts: on ${host}, pages of the public endpoint ${neighbour} could use the login ` +
-        `sessions of ${endpointId}; move ${neighbour} to its own host, or set share_origin ` +
+        `hosts: on ${host}, pages of the public endpoint ${publicNeighbor} could use the login ` +
+        `sessions of ${endpointId}; move ${publicNeighbor} to its own host, or set share_origin ` +
         'in its host rule'
       yield { at: 'proxy', text }
     }

@@ -10,11 +10,11 @@ export interface RequestFilter {
    * The hook runs again whenever an open connection is re-evaluated, even if the endpoint has a
    * different filter by then. It must be synchronous and must not count requests.
    */
-  request?(access: AccessRequest): Verdict
+  request?(accessRequest: AccessRequest): Verdict
   /** Removes headers that must not reach the service from an admitted request. */
   stripHeaders?(headers: Readonly<RawHeaders>): Readonly<RawHeaders>
   /** Rewrites the service's response headers. Not called for TCP or TLS connections. */
-  response?(headers: RawHeaders, status: number, access: AccessRequest): RawHeaders
+  response?(headers: RawHeaders, status: number, accessRequest: AccessRequest): RawHeaders
   /** Runs when a listener registers for the endpoint or renews its token. */
   listener?(): Verdict
 }

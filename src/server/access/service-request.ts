@@ -14,17 +14,17 @@ import { getGrant, hasPikoTokenInAuthorization } from './proxy-token-auth.ts'
  * that clients may not set, and adds the caller's identity headers.
  */
 export function buildServiceRequest(check: AccessCheck): EdgeRequest {
-  const { request, policy, token, tenantId, caller, proofs } = check
+  const { request, policy, token, tenantId, caller, authResults } = check
   const headers = sanitizeClientHeaders(check)
   if (
     headers === request.headers &&
     token === undefined &&
     tenantId === '' &&
-    proofs.length === 0
+    authResults.length === 0
   ) {
     return request
   }
-  const methodHeaders = proofs.find(({ serviceHeaders }) => serviceHeaders)?.serviceHeaders
+  const methodHeaders = authResults.find(({ serviceHeaders }) => serviceHeaders)?.serviceHeaders
   const callerHeaders = policy.rules.length === 0 ? undefined : buildCallerHeaders(caller)
   // Copy each property explicitly for speed. An object spread that adds properties would take
   // longer than evaluating the access rules.
@@ -51,9 +51,10 @@ export function buildServiceRequest(check: AccessCheck): EdgeRequest {
 function sanitizeClientHeaders(check: AccessCheck): Readonly<RawHeaders> {
   const { request, policy } = check
   let { headers } = request
-  for (const { headers: remaining } of check.proofs) {
-    if (remaining !== undefined)
-      headers = headers === request.headers ? remaining : intersectHeaders(headers, remaining)
+  for (const { headers: remainingHeaders } of check.authResults) {
+    if (remainingHeaders !== undefined)
+      headers =
+        headers === request.headers ? remainingHeaders : intersectHeaders(headers, remainingHeaders)
   }
   if (policy.rules.length > 0) headers = withoutReservedHeaders(headers, policy.rules)
   if (check.mount !== undefined) headers = withoutNamedHeaders(headers, PATH_OVERRIDE_HEADERS)

@@ -64,8 +64,8 @@ const METHOD_NOT_ALLOWED: LocalReply = {
  */
 export const LINK_FILTER: RequestFilter = {
   response: (headers, _status, { request: { grant } }) => {
-    const sanitized = withoutForgedCookies(headers, LINK_COOKIE)
-    return grant?.link === undefined ? sanitized : withPrivateCaching(sanitized)
+    const sanitizedHeaders = withoutForgedCookies(headers, LINK_COOKIE)
+    return grant?.link === undefined ? sanitizedHeaders : withPrivateCaching(sanitizedHeaders)
   },
 }
 
@@ -142,19 +142,19 @@ export class ShareLinks {
     const { method, headers } = request
     // A sibling host is same-site, so browsers also send the cookie on requests from its pages.
     if (isCrossOrigin(headers, getOrigin(check)) && !isPageNavigation(method, headers)) {
-      check.linkRefusal = { reply: CROSS_ORIGIN_DENIED }
+      check.shareLinkRejection = { reply: CROSS_ORIGIN_DENIED }
       return undefined
     }
     return whenResolved(this.verify(check, token, hostTenantId), (outcome): undefined => {
       if ('refused' in outcome) {
-        check.linkRefusal = { denied: outcome, reply: toDenialReply(outcome, request) }
+        check.shareLinkRejection = { denied: outcome, reply: toDenialReply(outcome, request) }
         return
       }
       const { tenantId } = outcome
       const expiresAtMs = (): number => this.gate.getLinkExpiryMs(outcome)
       check.token = { credentials: { token, tokenHeader: undefined, tenantId, address }, outcome }
       check.tenantId = tenantId
-      check.proofs = [{ method: 'token', caller: undefined, expiresAtMs }]
+      check.authResults = [{ method: 'token', caller: undefined, expiresAtMs }]
     })
   }
 
@@ -167,16 +167,18 @@ export class ShareLinks {
     return whenResolved(this.gate.authenticateLink(credentials, request.host), (outcome) => {
       if ('refused' in outcome) return outcome
       const { endpointId: requestedId = '', isNamedByHost } = request
-      const found = outcome.grant?.connect?.[0] ?? ''
+      const grantedEndpoint = outcome.grant?.connect?.[0] ?? ''
       // Host labels are case-insensitive. The resolved endpoint id is compared exactly in a later
       // step.
       if (
-        isNamedByHost ? found.toLowerCase() === requestedId.toLowerCase() : found === requestedId
+        isNamedByHost
+          ? grantedEndpoint.toLowerCase() === requestedId.toLowerCase()
+          : grantedEndpoint === requestedId
       ) {
         return outcome
       }
-      const failed = { claim: 'piko.connect', found, expected: requestedId }
-      return { refused: 'endpoint-not-permitted', failed } as const
+      const failedClaim = { claim: 'piko.connect', found: grantedEndpoint, expected: requestedId }
+      return { refused: 'endpoint-not-permitted', failed: failedClaim } as const
     })
   }
 }
@@ -199,7 +201,8 @@ export function withoutLinkTokens(request: EdgeRequest): EdgeRequest {
     headers = withoutHeader(headers, 'referer')
   target = target.replace(
     LINK_PARAMETER_PATTERN,
-    (_, before: string, __, after: string) => after && before,
+    (_, leadingSeparator: string, __, trailingSeparator: string) =>
+      trailingSeparator && leadingSeparator,
   )
   // A valid link never has the parameter twice, so drop everything from a second occurrence on.
   const secondIndex = target.search(LINK_PARAMETER_PATTERN)
@@ -233,10 +236,13 @@ function getOrigin({ isSecure, request: { host } }: AccessCheck): string {
   return `${!isSecure && isLocalhost(host) ? 'http' : 'https'}://${host.toLowerCase()}`
 }
 
-function toDenialReply({ refused }: Denied, { method, headers }: EdgeRequest): LocalReply {
-  const reply = DENIALS[refused]
+function toDenialReply(
+  { refused: denialReason }: Denied,
+  { method, headers }: EdgeRequest,
+): LocalReply {
+  const reply = DENIALS[denialReason]
   if (reply.status !== 401) return reply
-  const isExpiredOrRevoked = refused === 'expired-token' || refused === 'revoked-token'
+  const isExpiredOrRevoked = denialReason === 'expired-token' || denialReason === 'revoked-token'
   // Replace the app's service worker. It would otherwise serve the next link from its cache, and
   // Piko would never see it.
   if (isExpiredOrRevoked && isWorkerScriptRequest(method, headers))

@@ -33,7 +33,7 @@ const HTTP_SERVICE_DENIED = requestError(
   'the rule names callers to a web server, so a port leads only to a connected TCP or TLS agent',
 )
 
-const networkSets = new WeakMap<TcpPort, CidrSet>()
+const cidrsByPort = new WeakMap<TcpPort, CidrSet>()
 
 /**
  * Whether the port admits clients without a token, because it is public or has an IP allowlist.
@@ -47,14 +47,16 @@ export function authorizesClients({ isPublic, networks }: TcpPort): boolean {
  * Rejects the connection unless the port still forwards to the requested endpoint and allows the
  * client IP.
  */
-export function checkPortAccess(port: TcpPort | undefined, access: AccessRequest): Verdict {
-  const { request, tenantId, clientAddress, isAddressUnverified } = access
+export function checkPortAccess(port: TcpPort | undefined, accessRequest: AccessRequest): Verdict {
+  const { request, tenantId, clientAddress, isAddressUnverified } = accessRequest
   if (port === undefined || port.endpointId !== request.endpointId) return PORT_CLOSED
   if (port.tenantId !== tenantId) return PORT_CLOSED
   if (port.networks.length === 0) return undefined
-  let networks = networkSets.get(port)
-  if (networks === undefined) networkSets.set(port, (networks = new CidrSet(port.networks)))
-  return !isAddressUnverified && networks.includes(clientAddress) ? undefined : ADDRESS_NOT_ALLOWED
+  let allowedCidrs = cidrsByPort.get(port)
+  if (allowedCidrs === undefined) cidrsByPort.set(port, (allowedCidrs = new CidrSet(port.networks)))
+  return !isAddressUnverified && allowedCidrs.includes(clientAddress)
+    ? undefined
+    : ADDRESS_NOT_ALLOWED
 }
 
 /**

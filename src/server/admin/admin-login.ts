@@ -28,7 +28,7 @@ export interface AdminSession {
    * Returns whether the login session has ended. Called periodically while a response is streaming,
    * which counts as session activity.
    */
-  readonly hasEnded: () => boolean
+  readonly hasExpired: () => boolean
 }
 
 /** Browser login for the admin port, provided by a feature as an alternative to tokens. */

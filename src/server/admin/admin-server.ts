@@ -52,13 +52,13 @@ export interface AdminServerOptions {
    */
   readonly isIsolated: () => boolean
   /** Whether /metrics is served without a token. */
-  readonly openMetrics: boolean
+  readonly useOpenMetrics: boolean
   /** The dashboard's static files, or undefined if the dashboard is disabled. */
   readonly dashboard: StaticPages | undefined
   /** Enforces the port's connection limits. */
   readonly guard: AdminPortGuard
   /** Returns the proxy port's current load balancer settings. */
-  readonly balancers: () => LoadBalancerSettings
+  readonly getBalancerSettings: () => LoadBalancerSettings
 }
 
 interface AdminPortGuard extends ConnectionGuard {
@@ -70,7 +70,7 @@ interface AdminPortGuard extends ConnectionGuard {
 }
 
 const NOT_FOUND = localReply(404)
-const NOT_ALLOWED = localReply(405)
+const METHOD_NOT_ALLOWED = localReply(405)
 const MISDIRECTED = requestError(421, 'the request is for another node')
 const LOGIN_REQUIRED = requestError(401, 'login required; tokens need admin.auth')
 
@@ -101,10 +101,14 @@ export class AdminServer {
   constructor(options: AdminServerOptions) {
     const { operations, metrics, isLoopbackPort, logger, security, guard } = options
     this.options = options
-    this.publicPaths = new Set(['/health', '/ready', ...(options.openMetrics ? ['/metrics'] : [])])
+    this.publicPaths = new Set([
+      '/health',
+      '/ready',
+      ...(options.useOpenMetrics ? ['/metrics'] : []),
+    ])
     this.api = new Api({
       operations,
-      rules: { isAuthDisabled: this.isAuthDisabled, isLoopbackPort },
+      callerRules: { isAuthDisabled: this.isAuthDisabled, isLoopbackPort },
       logger,
     })
     this.server = new LocalServer({
@@ -116,7 +120,7 @@ export class AdminServer {
           guard.attach(
             server,
             firstByteTimeoutMs,
-            optionalProxyProtocol(options.balancers, REQUEST_TIMEOUT_MS),
+            optionalProxyProtocol(options.getBalancerSettings, REQUEST_TIMEOUT_MS),
           ),
         getQuota: guard.getQuota,
         close: () => guard.close(),
@@ -175,12 +179,12 @@ export class AdminServer {
     const publicReply =
       login?.serveLoginPath(request, url) ?? this.serveDashboardFile(request, url.pathname)
     if (publicReply !== undefined) return publicReply
-    const scope = isRead(request) ? 'read' : 'write'
+    const scope = isReadRequest(request) ? 'read' : 'write'
     const session = login?.admit(request, scope)
     if (session !== undefined) {
       if ('error' in session) return session
       const reply = closeStreamWhen(
-        session.hasEnded,
+        session.hasExpired,
         await this.serve(request, url, session.identity),
       )
       return { ...reply, headers: { ...reply.headers, ...session.responseHeaders } } as Reply
@@ -237,10 +241,10 @@ export class AdminServer {
 
   private async serveProbeOrStatus(request: LocalRequest, url: URL): Promise<Reply> {
     const { metrics, status } = this.options
-    if (!isRead(request)) return NOT_ALLOWED
+    if (!isReadRequest(request)) return METHOD_NOT_ALLOWED
     const { isReady } = this
-    const probe = await respondToProbe(request, url.pathname, { metrics, isReady })
-    if (probe !== undefined) return probe
+    const probeReply = await respondToProbe(request, url.pathname, { metrics, isReady })
+    if (probeReply !== undefined) return probeReply
     const statusValue = await getStatusPage(status, url)
     if (statusValue === undefined) return NOT_FOUND
     return localReply(
@@ -258,10 +262,13 @@ const ACCESS_CHECK_INTERVAL_MS = 1_000
  * Closes a streaming response once `hasEnded` returns true. Event and request streams can stay open
  * for days and must not outlive the client's access.
  */
-function closeStreamWhen(hasEnded: () => boolean, reply: Reply): Reply {
+function closeStreamWhen(hasExpired: () => boolean, reply: Reply): Reply {
   if (!('stream' in reply) || reply.stream.destroyed) return reply
   const { stream } = reply
-  const timer = setInterval(() => hasEnded() && stream.destroy(), ACCESS_CHECK_INTERVAL_MS).unref()
+  const timer = setInterval(
+    () => hasExpired() && stream.destroy(),
+    ACCESS_CHECK_INTERVAL_MS,
+  ).unref()
   stream.once('close', () => clearInterval(timer))
   return reply
 }
@@ -282,7 +289,7 @@ function isForOtherNode({ rawHeaders }: LocalRequest, nodeId: string): boolean {
   return targetNodeId !== undefined && targetNodeId !== encodeURIComponent(nodeId)
 }
 
-function isRead({ method }: LocalRequest): boolean {
+function isReadRequest({ method }: LocalRequest): boolean {
   return method === 'GET' || method === 'HEAD'
 }
 

@@ -31,14 +31,14 @@ export const adminSection = section(
     openMetrics: flag({
       help:
         'Whether /metrics is public, like /health and /ready. If it is, no token is required ' +
-          'and any Host header is accepted.',
+        'and any Host header is accepted.',
     }),
     rememberGoneMs: duration({
       default: '24h',
       help:
         'How long the API keeps listing endpoints and agents after their last tunnel closes. ' +
-          'Does not apply to enrolled agents. At most 20000 endpoints and 20000 agents are ' +
-          'kept.',
+        'Does not apply to enrolled agents. At most 20000 endpoints and 20000 agents are ' +
+        'kept.',
     }),
     inspector: section(
       {

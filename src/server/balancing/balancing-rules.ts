@@ -18,24 +18,27 @@ export interface EndpointBalancing {
 }
 
 /** Rules in configuration order, each paired with its endpoint pattern. */
-type Rules<Rule> = readonly (readonly [RegExp, Rule])[]
+type PatternRules<Rule> = readonly (readonly [RegExp, Rule])[]
 
 /** The operator's rules for load balancing across an endpoint's listeners. */
 export class BalancingRules {
-  private affinity: Rules<AffinityMode> = []
-  private routes: Rules<LabelRoute> = []
+  private affinityRules: PatternRules<AffinityMode> = []
+  private routeRules: PatternRules<LabelRoute> = []
 
   constructor(settings: BalancingSettings) {
     this.configure(settings)
   }
 
   configure({ affinity, routes }: BalancingSettings): void {
-    this.affinity = affinity.map(({ endpoint, mode: text }) => {
+    this.affinityRules = affinity.map(({ endpoint, mode: text }) => {
       const mode = parseAffinityMode(text)
       assert(mode !== undefined, 'configured affinity modes have already been validated')
       return [compileEndpointPattern(endpoint), mode]
     })
-    this.routes = routes.map((rule) => [compileEndpointPattern(rule.endpoint), toLabelRoute(rule)])
+    this.routeRules = routes.map((rule) => [
+      compileEndpointPattern(rule.endpoint),
+      toLabelRoute(rule),
+    ])
   }
 
   /**
@@ -43,16 +46,16 @@ export class BalancingRules {
    * listeners choose the mode.
    */
   getAffinity(routeKey: RouteKey): AffinityMode | undefined {
-    return findMatchingRules(this.affinity, routeKey)[0]
+    return findMatchingRules(this.affinityRules, routeKey)[0]
   }
 
   /** Returns the `proxy.routes` entries that match the endpoint. */
   getRoutes(routeKey: RouteKey): readonly LabelRoute[] {
-    return findMatchingRules(this.routes, routeKey)
+    return findMatchingRules(this.routeRules, routeKey)
   }
 }
 
-function findMatchingRules<Rule>(rules: Rules<Rule>, routeKey: RouteKey): Rule[] {
+function findMatchingRules<Rule>(rules: PatternRules<Rule>, routeKey: RouteKey): Rule[] {
   if (rules.length === 0) return []
   const { endpointId } = splitRouteKey(routeKey)
   return rules.filter(([pattern]) => pattern.test(endpointId)).map(([, rule]) => rule)

@@ -11,7 +11,7 @@ export interface LabelRoute {
   readonly labels: ReadonlyMap<string, string>
 }
 
-type Labelled = Pick<ListenerTraits, 'labels'>
+type LabeledListener = Pick<ListenerTraits, 'labels'>
 
 export function toLabelRoute({ match, labels }: RouteRule): LabelRoute {
   const { header, value } = match
@@ -25,7 +25,7 @@ export function toLabelRoute({ match, labels }: RouteRule): LabelRoute {
 export function buildListenerFilter(
   routes: readonly LabelRoute[],
   headers: Readonly<RawHeaders>,
-): (listener: Labelled) => boolean {
+): (listener: LabeledListener) => boolean {
   const matchedRoute = routes.find((route) => matches(route, headers))
   if (matchedRoute !== undefined) return (listener) => selectsListener(matchedRoute, listener)
   return (listener) => !routes.some((route) => selectsListener(route, listener))
@@ -46,11 +46,11 @@ export function selectRoutedLabels(
 }
 
 function matches({ header, value }: LabelRoute, headers: Readonly<RawHeaders>): boolean {
-  const actual = headerValue(headers, header)
-  return actual !== undefined && (value === '' || actual === value)
+  const actualValue = headerValue(headers, header)
+  return actualValue !== undefined && (value === '' || actualValue === value)
 }
 
-function selectsListener(route: LabelRoute, { labels }: Labelled): boolean {
+function selectsListener(route: LabelRoute, { labels }: LabeledListener): boolean {
   for (const [name, value] of route.labels) if (labels.get(name) !== value) return false
   return true
 }

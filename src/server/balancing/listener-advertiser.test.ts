@@ -13,11 +13,11 @@ const SHOP = asRouteKey('shop')
 
 function tunnel(listenerId: string, affinity = 'none', weight = 100): LocalUpstream {
   return {
-    canOpen: true,
+    canOpenStream: true,
     streamCount: 0,
     open: () => undefined,
     remoteAddress: '192.0.2.1:50000',
-    agent: {
+    announcement: {
       ...DEFAULT_ANNOUNCEMENT,
       affinity: parseAffinityMode(affinity) ?? expect.fail(affinity),
       weight,
@@ -30,7 +30,7 @@ function tunnel(listenerId: string, affinity = 'none', weight = 100): LocalUpstr
 /** The node `me`, wired as in process-parts.ts. `told` lists the advertised listeners. */
 function world() {
   const registry = new EndpointRegistry()
-  const table = new ClusterTable('me', { random: () => 0, inFlight: () => 0 })
+  const table = new ClusterTable('me', { random: () => 0, getInFlightCount: () => 0 })
   table.addNode('n1', 'n1:1', 0)
   const told = new Map<string, string>()
   const notices = new ListenerAdvertiser({

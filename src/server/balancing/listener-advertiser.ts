@@ -76,8 +76,8 @@ export class ListenerAdvertiser {
 
   private shouldAdvertise(routeKey: RouteKey, upstreams: readonly LocalUpstream[]): boolean {
     const { balancingRules, table } = this.options
-    const rule = balancingRules.getAffinity(routeKey)
-    if (rule !== undefined && rule.kind !== 'none') return true
+    const affinityMode = balancingRules.getAffinity(routeKey)
+    if (affinityMode !== undefined && affinityMode.kind !== 'none') return true
     if (balancingRules.getRoutes(routeKey).length > 0) return true
     return (
       upstreams.some((upstream) => hasRoutingOptions(this.getTraits(upstream))) ||
@@ -92,15 +92,15 @@ export class ListenerAdvertiser {
     const routes = this.options.balancingRules.getRoutes(routeKey)
     return new Map(
       upstreams.map((upstream) => {
-        const labels = selectRoutedLabels(routes, upstream.agent.labels)
+        const labels = selectRoutedLabels(routes, upstream.announcement.labels)
         const traits = formatTraits({ ...this.getTraits(upstream), labels })
         return [listenerKey({ routeKey, listenerId: upstream.listenerId }), traits]
       }),
     )
   }
 
-  private getTraits({ agent, listenerId, dialsTargets }: LocalUpstream): ListenerTraits {
-    const { affinity, weight, priority } = agent
+  private getTraits({ announcement, listenerId, dialsTargets }: LocalUpstream): ListenerTraits {
+    const { affinity, weight, priority } = announcement
     const mode = affinity.kind === 'none' ? '' : formatAffinityMode(affinity)
     const isNetwork = dialsTargets === true
     return {

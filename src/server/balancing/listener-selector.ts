@@ -7,7 +7,7 @@ import { formatTagCookie, withMcpTag } from './session-headers.ts'
 import type { SessionTags } from './session-tags.ts'
 
 /** The request attributes that determine which listener serves it. */
-export interface SelectorInput {
+export interface SelectorOptions {
   readonly routeKey: RouteKey
   readonly mode: AffinityMode
   /** The hash of the affinity key, if any. See ListenerCriteria. */
@@ -35,27 +35,27 @@ export class ListenerSelector {
   readonly keyHash: number | undefined
   /** Matches the preferred listeners for the request, as selected by label routes. */
   readonly isPreferred: (target: ListenerTarget) => boolean
-  private readonly input: SelectorInput
+  private readonly options: SelectorOptions
   /**
    * The listener that the request was last sent to. Empty if its node does not advertise individual
    * listeners.
    */
-  pickedId = ''
+  selectedListenerId = ''
   /**
    * For a network endpoint, the listeners that already failed to reach the requested target and
    * must not be retried.
    */
   excludedListenerIds: readonly string[] | undefined
 
-  constructor(input: SelectorInput) {
-    this.mode = input.mode
-    this.keyHash = input.keyHash
-    this.isPreferred = input.isPreferred ?? MATCH_ALL
-    this.input = input
+  constructor(options: SelectorOptions) {
+    this.mode = options.mode
+    this.keyHash = options.keyHash
+    this.isPreferred = options.isPreferred ?? MATCH_ALL
+    this.options = options
   }
 
   get hasSession(): boolean {
-    return this.input.sessionTag !== ''
+    return this.options.sessionTag !== ''
   }
 
   /**
@@ -68,7 +68,7 @@ export class ListenerSelector {
 
   /** Returns the listener that holds the request's session, or undefined if it has disconnected. */
   findSessionListener(listeners: EndpointListeners): ListenerTarget | undefined {
-    const { routeKey, sessionTag, tags } = this.input
+    const { routeKey, sessionTag, tags } = this.options
     return tags.find(routeKey, listeners, sessionTag)
   }
 
@@ -77,10 +77,10 @@ export class ListenerSelector {
    * same listener.
    */
   addAffinityTag(headers: RawHeaders): RawHeaders {
-    const { mode, pickedId } = this
-    if (pickedId === '' || (mode.kind !== 'mcp' && mode.kind !== 'cookie')) return headers
-    const { tags, routeKey, sessionTag, isSecure } = this.input
-    const tag = tags.getTag(routeKey, pickedId)
+    const { mode, selectedListenerId } = this
+    if (selectedListenerId === '' || (mode.kind !== 'mcp' && mode.kind !== 'cookie')) return headers
+    const { tags, routeKey, sessionTag, isSecure } = this.options
+    const tag = tags.getTag(routeKey, selectedListenerId)
     if (mode.kind === 'mcp') return withMcpTag(headers, tag)
     if (tag === sessionTag) return headers
     return [...headers, 'Set-Cookie', formatTagCookie(mode.name, tag, isSecure)]

@@ -16,7 +16,7 @@ export interface ListenerSelectorsOptions {
 }
 
 /** A request's client, as reported by trusted proxies. */
-interface BalancedClient {
+interface BalancingClientInfo {
   readonly clientIp: string
   /** Whether the client uses TLS. */
   readonly isSecure: boolean
@@ -38,13 +38,13 @@ export class ListenerSelectors {
   /** Returns undefined if any upstream may serve the request. */
   forRequest(
     routeKey: RouteKey,
-    { affinity: rule, routes }: EndpointBalancing,
+    { affinity: affinityMode, routes }: EndpointBalancing,
     headers: Readonly<RawHeaders>,
-    { clientIp, isSecure }: BalancedClient,
+    { clientIp, isSecure }: BalancingClientInfo,
   ): ListenerSelector | undefined {
-    const { listeners: table, tags } = this.options
-    const listeners = table.get(routeKey)
-    const mode = rule ?? this.getRequestedMode(listeners)
+    const { listeners: listenerTable, tags } = this.options
+    const listeners = listenerTable.get(routeKey)
+    const mode = affinityMode ?? this.getRequestedMode(listeners)
     const isUniform = listeners?.isUniform !== false && routes.length === 0
     if (mode.kind === 'none' && isUniform && listeners?.isNetwork !== true) return undefined
     const key = getAffinityKey(mode, headers, clientIp)
@@ -77,10 +77,10 @@ export class ListenerSelectors {
  * request.
  */
 export function resolveAffinityMode(
-  rule: AffinityMode | undefined,
+  affinityMode: AffinityMode | undefined,
   listeners: EndpointListeners | undefined,
 ): AffinityMode {
-  return rule ?? parseAffinityMode(listeners?.affinity ?? '') ?? NO_AFFINITY
+  return affinityMode ?? parseAffinityMode(listeners?.affinity ?? '') ?? NO_AFFINITY
 }
 
 function readSessionTag({ kind, name }: AffinityMode, headers: Readonly<RawHeaders>): string {

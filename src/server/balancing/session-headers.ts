@@ -24,8 +24,8 @@ export function withMcpTag(headers: Readonly<RawHeaders>, tag: string): RawHeade
 
 function mapMcpIds(headers: Readonly<RawHeaders>, transform: (id: string) => string): RawHeaders {
   return headers.map((text, i) => {
-    const isId = i % 2 === 1 && isHeader(headers[i - 1] as string, MCP_SESSION_HEADER)
-    return isId ? transform(text) : text
+    const isSessionIdValue = i % 2 === 1 && isHeader(headers[i - 1] as string, MCP_SESSION_HEADER)
+    return isSessionIdValue ? transform(text) : text
   })
 }
 
@@ -33,9 +33,9 @@ function mapMcpIds(headers: Readonly<RawHeaders>, transform: (id: string) => str
 export function readCookieTag(headers: Readonly<RawHeaders>, name: string): string {
   for (const line of headerValues(headers, 'cookie')) {
     for (const pair of line.split(';')) {
-      const at = pair.indexOf('=')
-      const value = pair.slice(at + 1).trim()
-      if (pair.slice(0, at).trim() === name && SESSION_TAG.test(value)) return value
+      const equalsIndex = pair.indexOf('=')
+      const value = pair.slice(equalsIndex + 1).trim()
+      if (pair.slice(0, equalsIndex).trim() === name && SESSION_TAG.test(value)) return value
     }
   }
   return ''

@@ -34,10 +34,10 @@ export class SessionTags {
   ): ListenerTarget | undefined {
     let byTag = this.byTag.get(listeners)
     if (byTag === undefined) {
-      const identified = listeners.targets.filter(({ id }) => id !== '')
+      const targetsWithId = listeners.targets.filter(({ id }) => id !== '')
       byTag = new Map(
         this.keys.flatMap((key) =>
-          identified.map((target) => [computeTag(key, routeKey, target.id), target] as const),
+          targetsWithId.map((target) => [computeTag(key, routeKey, target.id), target] as const),
         ),
       )
       this.byTag.set(listeners, byTag)

@@ -96,15 +96,15 @@ export function* findShadowedRules({ affinity, routes }: BalancingConfig): Gener
   for (const [i, { endpoint }] of affinity.entries()) {
     const shadowingRule = affinity
       .slice(0, i)
-      .find((earlier) => isCovered(endpoint, earlier.endpoint))
+      .find((earlierRule) => isCovered(endpoint, earlierRule.endpoint))
     if (shadowingRule !== undefined)
       yield { at: 'affinity', text: formatShadowedWarning('affinity', endpoint, shadowingRule) }
   }
   for (const [i, { endpoint, match }] of routes.entries()) {
-    const shadowingRule = routes.slice(0, i).find((earlier) => {
-      const isSameHeader = earlier.match.header.toLowerCase() === match.header.toLowerCase()
-      const isWider = earlier.match.value === '' || earlier.match.value === match.value
-      return isSameHeader && isWider && isCovered(endpoint, earlier.endpoint)
+    const shadowingRule = routes.slice(0, i).find((earlierRule) => {
+      const isSameHeader = earlierRule.match.header.toLowerCase() === match.header.toLowerCase()
+      const isWider = earlierRule.match.value === '' || earlierRule.match.value === match.value
+      return isSameHeader && isWider && isCovered(endpoint, earlierRule.endpoint)
     })
     if (shadowingRule !== undefined)
       yield { at: 'routes', text: formatShadowedWarning('routes', endpoint, shadowingRule) }
@@ -115,8 +115,8 @@ export function* findShadowedRules({ affinity, routes }: BalancingConfig): Gener
  * Whether `wider` matches every endpoint that `endpoint` matches. A wildcard in `endpoint` is
  * covered only by a wildcard in `wider`.
  */
-function isCovered(endpoint: string, wider: string): boolean {
-  return compileEndpointPattern(wider).test(endpoint)
+function isCovered(endpoint: string, widerPattern: string): boolean {
+  return compileEndpointPattern(widerPattern).test(endpoint)
 }
 
 function formatShadowedWarning(

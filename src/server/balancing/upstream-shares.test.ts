@@ -18,7 +18,7 @@ function shares(
   told: { readonly here?: Record<string, string>; readonly n1?: Record<string, string> } = {},
   rules: Partial<BalancingSettings> = {},
 ): readonly [string, readonly number[]] {
-  const table = new ClusterTable('here', { random: () => 0, inFlight: () => 0 })
+  const table = new ClusterTable('here', { random: () => 0, getInFlightCount: () => 0 })
   table.addNode('n1', 'n1:1', 0)
   for (const [nodeId, listeners] of Object.entries(told)) {
     for (const [name, traits] of Object.entries(listeners)) {

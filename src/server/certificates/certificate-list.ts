@@ -55,7 +55,7 @@ export interface ListedCertificate {
   /** Undefined if no certificate has ever been issued for the name. */
   readonly validity: Validity | undefined
   /** What the operator should do if the certificate is not renewed. */
-  readonly remedy: string
+  readonly fixHint: string
 }
 
 /** A certificate that needs the operator's attention. */
@@ -69,14 +69,14 @@ export interface CertificateIssue extends ListedCertificate {
  *
  *     files ────┐                     ┌─▶ metrics ─▶ alert
  *               ├─▶ CertificateList ──┼─▶ problems ─▶ doctor, dashboard, log
- *     features ─┘                     └─▶ CertificateWatch ─▶ events
+ *     features ─┘                     └─▶ CertificateMonitor ─▶ events
  *
  * Each file has its own time series and problem. A port's automatic certificates share one of each,
  * showing the most urgent certificate, so 10,000 names cost no more than one.
  */
 export class CertificateList {
   private readonly getSnapshot: () => {
-    readonly all: readonly ListedCertificate[]
+    readonly certificates: readonly ListedCertificate[]
     readonly issues: readonly CertificateIssue[]
     readonly problems: readonly ProblemDetails[]
   }
@@ -86,9 +86,9 @@ export class CertificateList {
   constructor(listCertificates: () => readonly ListedCertificate[]) {
     this.getSnapshot = memoizeByCost(() => {
       const nowMs = Date.now()
-      const all = listCertificates()
-      const issues = this.findIssues(all, nowMs)
-      return { all, issues: issues, problems: toProblems(issues) }
+      const certificates = listCertificates()
+      const issues = this.findIssues(certificates, nowMs)
+      return { certificates, issues: issues, problems: toProblems(issues) }
     })
   }
 
@@ -116,18 +116,18 @@ export class CertificateList {
     )
   }
 
-  private buildSeries(getMs: (validity: Validity) => number) {
+  private buildSeries(getTimeMs: (validity: Validity) => number) {
     const nowMs = Date.now()
-    const issuedCertificates = this.getSnapshot().all.filter(
+    const issuedCertificates = this.getSnapshot().certificates.filter(
       ({ validity }) => validity !== undefined,
     )
     return groupBy(issuedCertificates, formatLocation).flatMap((group) => {
-      const { port, file, automatic, validity } = group.reduce((first, other) =>
-        daysLeft(other.validity, nowMs) < daysLeft(first.validity, nowMs) ? other : first,
+      const { port, file, automatic, validity } = group.reduce((earliest, other) =>
+        daysLeft(other.validity, nowMs) < daysLeft(earliest.validity, nowMs) ? other : earliest,
       )
       const source = automatic?.source
       const labels = { port, ...(file && { file }), ...(source && { source }) }
-      const value = getMs(validity as Validity) / 1_000
+      const value = getTimeMs(validity as Validity) / 1_000
       return Number.isFinite(value) ? { labels, value } : []
     })
   }
@@ -139,7 +139,10 @@ export class CertificateList {
    * renewed within seconds. To avoid false alarms, a domain is not reported during the grace period
    * of its first order.
    */
-  private findIssues(all: readonly ListedCertificate[], nowMs: number): CertificateIssue[] {
+  private findIssues(
+    certificates: readonly ListedCertificate[],
+    nowMs: number,
+  ): CertificateIssue[] {
     const previousDeadlines = this.graceDeadlines
     this.graceDeadlines = new Map()
     const isOverdue = ({ automatic, validity }: ListedCertificate): boolean => {
@@ -151,15 +154,15 @@ export class CertificateList {
       this.graceDeadlines.set(key, deadlineMs)
       return !automatic.isOrderPending || deadlineMs <= nowMs
     }
-    const rank = ({ automatic }: ListedCertificate) => Number(automatic?.isConfigured === false)
-    return all
+    const getRank = ({ automatic }: ListedCertificate) => Number(automatic?.isConfigured === false)
+    return certificates
       .filter(isOverdue)
       .map((certificate) =>
         Object.assign({ code: getIssueCode(certificate.validity, nowMs) }, certificate),
       )
       .sort(
         (a, b) =>
-          rank(a) - rank(b) ||
+          getRank(a) - getRank(b) ||
           daysLeft(a.validity, nowMs) - daysLeft(b.validity, nowMs) ||
           ((a.automatic?.name ?? '') < (b.automatic?.name ?? '') ? -1 : 1),
       )
@@ -203,8 +206,8 @@ function getIssueCode(validity: Validity | undefined, nowMs: number): Certificat
 }
 
 function formatLocation({ port, file, automatic }: ListedCertificate): string {
-  const origin = file ?? automatic?.source
-  return origin === undefined ? port : `${port} ${origin}`
+  const source = file ?? automatic?.source
+  return source === undefined ? port : `${port} ${source}`
 }
 
 /**
@@ -214,15 +217,16 @@ function formatLocation({ port, file, automatic }: ListedCertificate): string {
 function toProblems(issues: readonly CertificateIssue[]): ProblemDetails[] {
   return groupBy(issues, (certificate) => `${certificate.code} ${formatLocation(certificate)}`).map(
     (group) => {
-      const [first] = group
-      const error = first.automatic?.error
-      const more = group.length > 1 ? ` (and ${group.length - 1} more)` : ''
-      const remedy = error === undefined ? first.remedy : `${first.remedy}. Last error: ${error}`
+      const [firstIssue] = group
+      const error = firstIssue.automatic?.error
+      const moreSuffix = group.length > 1 ? ` (and ${group.length - 1} more)` : ''
+      const fixHint =
+        error === undefined ? firstIssue.fixHint : `${firstIssue.fixHint}. Last error: ${error}`
       return {
-        code: first.code,
-        subject: formatLocation(first),
-        text: describeIssue(first) + more,
-        remedy,
+        code: firstIssue.code,
+        subject: formatLocation(firstIssue),
+        text: describeIssue(firstIssue) + moreSuffix,
+        remedy: fixHint,
       }
     },
   )
@@ -233,8 +237,11 @@ function describeIssue({ code, port, file, automatic, validity }: CertificateIss
   if (validity === undefined) return `there is no certificate for ${subject}`
   const expiredVerb = validity.isRevoked === true ? 'was revoked' : 'expired'
   const verb = code === 'certificate-expired' ? expiredVerb : 'expires'
-  const time = new Date(validity.expiresMs).toISOString()
-  return `the certificate ${file === undefined ? '' : `${file} `}for ${subject} ${verb} at ${time}`
+  const expiryTime = new Date(validity.expiresMs).toISOString()
+  return (
+    `the certificate ${file === undefined ? '' : `${file} `}for ` +
+    `${subject} ${verb} at ${expiryTime}`
+  )
 }
 
 function groupBy<Item>(

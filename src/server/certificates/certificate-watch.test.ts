@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { EventBus } from '../events/event-bus.ts'
 import { CertificateList } from './certificate-list.ts'
-import { CertificateWatch, EVENTS_PER_HOUR_MAX } from './certificate-watch.ts'
+import { CertificateMonitor, EVENTS_PER_HOUR_MAX } from './certificate-watch.ts'
 
 const DAY_MS = 86_400_000
 
@@ -24,7 +24,7 @@ function watch(nodeId, certificates, known = []) {
   const heard = []
   bus.subscribe((event) => heard.push(event))
   const isKnown = (id) => known.some((event) => event.id === id)
-  new CertificateWatch(bus, new CertificateList(() => certificates), isKnown).start()
+  new CertificateMonitor(bus, new CertificateList(() => certificates), isKnown).start()
   return heard
 }
 
@@ -33,7 +33,7 @@ function wait(days) {
   vi.advanceTimersByTime(2_000)
 }
 
-test('CertificateWatch: warns once each at two weeks, one week and one day before expiry', () => {
+test('CertificateMonitor: warns once each at two weeks, one week and one day before expiry', () => {
   const certificates = [{ port: 'proxy', validity: endingIn(20.5) }]
   const heard = watch('n1', certificates)
   const counts = [5, 2, 6, 5, 2, 5].map((days) => {
@@ -48,14 +48,14 @@ test('CertificateWatch: warns once each at two weeks, one week and one day befor
   expect(heard.length).toBe(4)
 })
 
-test('CertificateWatch: every node reports its own certificate files, but only one node reports an ACME certificate', () => {
+test('CertificateMonitor: every node reports its own certificate files, but only one node reports an ACME certificate', () => {
   const certificates = [{ port: 'admin', validity: endingIn(3) }, failing('a.test', 4)]
   const first = watch('n1', certificates)
   expect(first).toMatchObject([{ subject: 'admin' }, { subject: 'a.test', tenantId: 'x' }])
   expect(watch('n2', certificates, first)).toMatchObject([{ subject: 'admin' }])
 })
 
-test('CertificateWatch: limits the hostnames reported per hour and reports configured hostnames first', () => {
+test('CertificateMonitor: limits the hostnames reported per hour and reports configured hostnames first', () => {
   const many = Array.from({ length: 45 }, (_, i) => failing(`${i}.test`, 2))
   const heard = watch('n1', [...many, failing('own.test', 5, true)])
   vi.advanceTimersByTime(5_000)

@@ -23,9 +23,9 @@ export const EVENTS_PER_HOUR_MAX = 20
 const REPORTED_MAX = 50_000
 
 /** Emits events for certificates that expire soon, so that a failed renewal is noticed. */
-export class CertificateWatch {
+export class CertificateMonitor {
   private readonly bus: EventBus
-  private readonly list: Pick<CertificateList, 'issues'>
+  private readonly certificateList: Pick<CertificateList, 'issues'>
   /** Whether any node has already emitted the event with this id. */
   private readonly isAlreadyEmitted: (id: string) => boolean
   private readonly reportedKeys = new BoundedSet<string>(REPORTED_MAX)
@@ -34,11 +34,11 @@ export class CertificateWatch {
 
   constructor(
     bus: EventBus,
-    list: Pick<CertificateList, 'issues'>,
+    certificateList: Pick<CertificateList, 'issues'>,
     isAlreadyEmitted: (id: string) => boolean,
   ) {
     this.bus = bus
-    this.list = list
+    this.certificateList = certificateList
     this.isAlreadyEmitted = isAlreadyEmitted
   }
 
@@ -54,7 +54,7 @@ export class CertificateWatch {
   private check(): void {
     const nowMs = performance.now()
     if (nowMs >= this.rateWindow.endsMs) this.rateWindow = { endsMs: nowMs + HOUR_MS, names: 0 }
-    for (const issue of this.list.issues()) {
+    for (const issue of this.certificateList.issues()) {
       const isAutomatic = issue.automatic !== undefined
       if (isAutomatic && this.rateWindow.names >= EVENTS_PER_HOUR_MAX) continue
       const event = this.buildNewEvent(issue)
@@ -77,16 +77,16 @@ export class CertificateWatch {
     const subjectParts = automatic
       ? [automatic.name]
       : [this.bus.nodeId, port, ...(file ? [file] : [])]
-    const parts = [...subjectParts, String(validity.expiresMs), String(days)]
-    if (!this.reportedKeys.add(parts.join(' '))) return undefined
+    const idParts = [...subjectParts, String(validity.expiresMs), String(days)]
+    if (!this.reportedKeys.add(idParts.join(' '))) return undefined
     const type = 'certificate.expiring'
-    const id = deriveEventId(type, ...parts)
-    const expires = new Date(validity.expiresMs).toISOString()
+    const id = deriveEventId(type, ...idParts)
+    const expiryTime = new Date(validity.expiresMs).toISOString()
     if (automatic === undefined) {
-      return { type, id, subject: port, data: { expires, ...(file && { file }) } }
+      return { type, id, subject: port, data: { expires: expiryTime, ...(file && { file }) } }
     }
     const { name, tenantId, source, error } = automatic
-    const data = { expires, port, source, ...(error && { error }) }
+    const data = { expires: expiryTime, port, source, ...(error && { error }) }
     return { type, id, subject: name, tenantId, data }
   }
 }

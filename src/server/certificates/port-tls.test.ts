@@ -70,7 +70,7 @@ test('CertificateStore: reloads an additional certificate while the server is li
   const next = authority.issue({ names: ['DNS:a.org', 'DNS:b.org'] })
   copyFileSync(next.cert, files.cert)
   copyFileSync(next.key, files.key)
-  expect(other.renew(Date.now())).toBe(true)
+  expect(other.reloadFiles(Date.now())).toBe(true)
   for (const name of ['a.org', 'b.org']) {
     expect(await namesFor(port, name)).toBe('DNS:a.org, DNS:b.org')
   }

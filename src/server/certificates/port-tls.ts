@@ -48,21 +48,21 @@ interface PortFiles extends ServerTlsFiles {
 }
 
 /** The pending ACME challenges that a CA is about to validate. */
-export interface Challenges extends AlpnChallenges {
+export interface AcmeChallenges extends AlpnChallenges {
   /** Returns the response to an HTTP-01 challenge. */
   getKeyAuthorization(name: string, token: string): string | undefined
 }
 
 /** A listener whose hosts may need certificates. */
-export interface CertifiedListener {
+export interface ListenerWithHosts {
   readonly routeKey: RouteKey
   /** The hosts that the listener claims. */
   readonly hosts: readonly string[]
-  readonly agent: Pick<AgentAnnouncement, 'features'>
+  readonly announcement: Pick<AgentAnnouncement, 'features'>
 }
 
 /** A listener's host name that has no certificate. */
-export interface UncertifiedHost {
+export interface HostWithoutCertificate {
   readonly host: string
   /** A warning for the listener's log. Undefined if the listener did not request a certificate. */
   readonly notice: string | undefined
@@ -78,7 +78,7 @@ export interface CertificateProvider {
   readonly certificateFor: CertificateSource
   /** Lists the provider's certificates. Called only in the primary process. */
   listCertificates(): readonly ListedCertificate[]
-  findUncertifiedHosts(listener: CertifiedListener): readonly UncertifiedHost[]
+  findHostsWithoutCertificate(listener: ListenerWithHosts): readonly HostWithoutCertificate[]
 }
 
 /** The node settings that refer to certificates. */
@@ -101,13 +101,13 @@ export interface PortTlsOptions {
  */
 export class PortTls {
   /** The pending ACME challenges, set by the ACME feature. Every TLS port answers them. */
-  challenges: Challenges | undefined
+  challenges: AcmeChallenges | undefined
   private readonly ports = new Map<SecuredPort, ServerTls>()
   private certificates: PortCertificate[] = []
   private readonly providers: CertificateProvider[] = []
-  private readonly client: ClientTlsFiles
+  private readonly clientTlsFiles: ClientTlsFiles
   private readonly logger: Logger
-  private readonly failures: Family<Counter>
+  private readonly handshakeFailures: Family<Counter>
   private readonly ticketSecret: string
   private readonly failureLogCounter = new WindowCounter()
 
@@ -116,10 +116,10 @@ export class PortTls {
     this.logger = logger
     this.ticketSecret = ticketSecret
     const { client } = config.admin.tls
-    this.client = new ClientTlsFiles(client, 'admin: tls: client', logger)
+    this.clientTlsFiles = new ClientTlsFiles(client, 'admin: tls: client', logger)
     this.loadPorts(config, PORTS)
     for (const certificate of this.certificates) this.warnOfExpiry(certificate)
-    this.failures = metrics.counterFamily(
+    this.handshakeFailures = metrics.counterFamily(
       'piko_tls_handshake_failures_total',
       'Failed TLS handshakes, by port.',
       ['port'],
@@ -135,7 +135,7 @@ export class PortTls {
   }
 
   /** Returns a port's TLS configuration, or undefined if the port is plaintext. */
-  security(port: SecuredPort): PortSecurity | undefined {
+  getSecurity(port: SecuredPort): PortSecurity | undefined {
     const tls = this.ports.get(port)
     if (tls === undefined) return undefined
     return {
@@ -144,8 +144,8 @@ export class PortTls {
         isPending: () => this.challenges?.isPending() === true,
         getCertificate: (name) => this.challenges?.getCertificate(name),
       },
-      handshakeFailed: ({ clientIp, reason }) => {
-        this.failures.with(port).inc()
+      onHandshakeFailed: ({ clientIp, reason }) => {
+        this.handshakeFailures.withLabels(port).inc()
         if (this.shouldLogFailure()) {
           this.logger.info('tls handshake failed', { port, 'client-ip': clientIp, reason })
         }
@@ -154,7 +154,7 @@ export class PortTls {
   }
 
   /** Lists the certificates loaded from files. `file` is set for entries in `certs`. */
-  files(): { port: SecuredPort; file?: string; validity: Validity }[] {
+  listFiles(): { port: SecuredPort; file?: string; validity: Validity }[] {
     return this.certificates.flatMap(({ tls: { certificate: validity }, ...location }) =>
       validity === undefined ? [] : { ...location, validity },
     )
@@ -162,17 +162,17 @@ export class PortTls {
 
   /** Lists all certificates in use, both from files and from providers. */
   listCertificates(): ListedCertificate[] {
-    const files = this.files().map((location) => {
-      const remedy =
+    const files = this.listFiles().map((location) => {
+      const fixHint =
         `renew or remove the certificate files in ${location.port}.tls; nodes reload changed ` +
         'files immediately'
-      return Object.assign(location, { remedy })
+      return Object.assign(location, { fixHint })
     })
     return [...files, ...this.providers.flatMap((provider) => provider.listCertificates())]
   }
 
-  findUncertifiedHosts(listener: CertifiedListener): UncertifiedHost[] {
-    return this.providers.flatMap((provider) => provider.findUncertifiedHosts(listener))
+  findHostsWithoutCertificate(listener: ListenerWithHosts): HostWithoutCertificate[] {
+    return this.providers.flatMap((provider) => provider.findHostsWithoutCertificate(listener))
   }
 
   /**
@@ -180,32 +180,32 @@ export class PortTls {
    * during its last day, so that an automatic certificate is ready when it expires.
    */
   namesInFiles(port: SecuredPort): ReadonlySet<string> {
-    const unexpired = this.certificates
+    const unexpiredCertificates = this.certificates
       .flatMap((entry) => (entry.port === port && entry.tls.certificate) || [])
       .filter((certificate) => daysLeft(certificate, Date.now()) > 1)
-    return new Set(unexpired.flatMap(({ names }) => Array.from(names)))
+    return new Set(unexpiredCertificates.flatMap(({ names }) => Array.from(names)))
   }
 
   /** The client TLS configuration for connecting to other nodes' admin ports, if they use TLS. */
   get clientTls(): ClientTls {
-    return this.client.current
+    return this.clientTlsFiles.current
   }
 
   /**
    * Loads the proxy and upstream certificates after a config reload. Worker processes serve those
    * ports, but this process monitors certificate expiry. Throws a TlsError if a file is unusable.
    */
-  replace(config: PortTlsSettings): void {
+  reconfigure(config: PortTlsSettings): void {
     this.loadPorts(config, ['proxy', 'upstream'])
   }
 
   /**
    * Reloads all certificate files. If the new files are unusable, the old certificate stays in use.
    */
-  renew(): void {
+  reloadFiles(): void {
     for (const certificate of this.certificates) {
       try {
-        if (certificate.tls.renew(Date.now())) {
+        if (certificate.tls.reloadFiles(Date.now())) {
           this.logger.info('certificate renewed', toLogFields(certificate))
         }
       } catch (error) {
@@ -227,7 +227,7 @@ export class PortTls {
 
   private load(port: SecuredPort, files: PortFiles): PortCertificate[] {
     const { clientCas } = files
-    const additional = files.certs.map((pair) => ({
+    const additionalCertificates = files.certs.map((pair) => ({
       port,
       file: pair.cert,
       tls: withSectionPrefix(
@@ -237,17 +237,17 @@ export class PortTls {
     }))
     const store = new CertificateStore(
       () =>
-        [tls, ...additional.map((other) => other.tls)].flatMap(
+        [tls, ...additionalCertificates.map((other) => other.tls)].flatMap(
           ({ certificate }) => certificate ?? [],
         ),
       files.acme ? this.providers : [],
     )
-    const tickets = { secret: this.ticketSecret, port }
+    const ticketScope = { secret: this.ticketSecret, port }
     const tls: ServerTls = withSectionPrefix(
       `${port}: tls`,
-      () => new ServerTls(files, store.certificateFor, tickets),
+      () => new ServerTls(files, store.certificateFor, ticketScope),
     )
-    return [{ port, tls }, ...additional]
+    return [{ port, tls }, ...additionalCertificates]
   }
 
   private warnOfExpiry(certificate: PortCertificate): void {
@@ -271,12 +271,15 @@ function toLogFields({ tls, ...location }: PortCertificate): Record<string, stri
 
 /** Looks up a port's certificate by host name, first in its files and then from the providers. */
 export class CertificateStore {
-  private readonly files: () => readonly LoadedCertificate[]
+  private readonly listFiles: () => readonly LoadedCertificate[]
   private readonly providers: readonly Pick<CertificateProvider, 'certificateFor'>[]
 
   /** The files and the providers may both change while the port is listening. */
-  constructor(files: () => readonly LoadedCertificate[], providers: CertificateStore['providers']) {
-    this.files = files
+  constructor(
+    listFiles: () => readonly LoadedCertificate[],
+    providers: CertificateStore['providers'],
+  ) {
+    this.listFiles = listFiles
     this.providers = providers
   }
 
@@ -286,11 +289,12 @@ export class CertificateStore {
    */
   readonly certificateFor: CertificateSource = async (name) => {
     const wildcard = name.replace(/^[^.]+/, '*')
-    const findMatch = (files: readonly LoadedCertificate[]): CertificatePair | undefined =>
-      files.find(({ names }) => names.has(name)) ?? files.find(({ names }) => names.has(wildcard))
-    const [files, nowMs] = [this.files(), Date.now()]
-    let match = findMatch(files.filter(({ expiresMs }) => expiresMs > nowMs))
+    const findMatch = (certificates: readonly LoadedCertificate[]): CertificatePair | undefined =>
+      certificates.find(({ names }) => names.has(name)) ??
+      certificates.find(({ names }) => names.has(wildcard))
+    const [certificates, nowMs] = [this.listFiles(), Date.now()]
+    let match = findMatch(certificates.filter(({ expiresMs }) => expiresMs > nowMs))
     for (const provider of this.providers) match ??= await provider.certificateFor(name)
-    return match ?? findMatch(files)
+    return match ?? findMatch(certificates)
   }
 }

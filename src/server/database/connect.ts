@@ -3,7 +3,7 @@ import { type ConnectionOptions, type SecureVersion, TLSSocket } from 'node:tls'
 import type { Client, ClientConfig } from 'pg'
 import { errorCode, toError } from '../../std/errors.ts'
 import { DatabaseError } from './database-health.ts'
-import type { ConnectionValues } from './database-url.ts'
+import type { ConnectionParameters } from './database-url.ts'
 
 /** The connect timeout and the default statement timeout. */
 const TIMEOUT_MS = 5_000
@@ -20,7 +20,7 @@ const NO_TLS_MESSAGE = 'The server does not support SSL connections'
  * libpq and ignores others. `onClient` receives each client before it connects and must close it.
  */
 export async function connect(
-  values: ConnectionValues,
+  values: ConnectionParameters,
   onClient: (client: Client) => void,
 ): Promise<Client> {
   const { default: pg } = await import('pg')
@@ -36,8 +36,8 @@ export async function connect(
     const lacksTls = errorCode(error) === undefined && toError(error).message === NO_TLS_MESSAGE
     if (!lacksTls) throw error
     if (sslmode === 'prefer' || sslmode === 'allow') return dial(false)
-    const remedy = 'enable TLS on the database server, because state_url or PGSSLMODE requires it'
-    throw new DatabaseError('no-tls', NO_TLS_MESSAGE, remedy)
+    const fixHint = 'enable TLS on the database server, because state_url or PGSSLMODE requires it'
+    throw new DatabaseError('no-tls', NO_TLS_MESSAGE, fixHint)
   })
 }
 
@@ -45,7 +45,7 @@ export async function connect(
  * Builds the TLS options, or returns false if TLS is disabled. Throws if a certificate, key or CRL
  * file cannot be read.
  */
-export function buildTlsOptions(values: ConnectionValues): ConnectionOptions | false {
+export function buildTlsOptions(values: ConnectionParameters): ConnectionOptions | false {
   const { sslmode, sslrootcert, sslcertmode } = values
   if (sslmode === 'disable') return false
   const readPemFile = (name: 'sslrootcert' | 'sslcrl' | 'sslcert' | 'sslkey') => {
@@ -70,7 +70,10 @@ export function buildTlsOptions(values: ConnectionValues): ConnectionOptions | f
   }
 }
 
-function buildClientConfig(values: ConnectionValues, ssl: ConnectionOptions | false): ClientConfig {
+function buildClientConfig(
+  values: ConnectionParameters,
+  ssl: ConnectionOptions | false,
+): ClientConfig {
   const { host, user, password, options, application_name, channel_binding = 'disable' } = values
   const config = {
     host,
@@ -98,7 +101,7 @@ function buildClientConfig(values: ConnectionValues, ssl: ConnectionOptions | fa
  * whichever authentication method the server requests. These listeners run before those of `pg` and
  * close the socket before it can send a password with a forbidden method.
  */
-async function authenticate(client: Client, values: ConnectionValues): Promise<void> {
+async function authenticate(client: Client, values: ConnectionParameters): Promise<void> {
   const { connection } = client
   const authMethods = values.require_auth?.split(',')
   let authError: Error | undefined
@@ -151,10 +154,10 @@ interface SessionRow {
 /**
  * Enforces `target_session_attrs` and verifies that the session uses the schema given in the URL.
  */
-async function checkSession(client: Client, values: ConnectionValues): Promise<void> {
+async function checkSession(client: Client, values: ConnectionParameters): Promise<void> {
   const { target_session_attrs: target, options = '', schema } = values
-  const paths = options.matchAll(/(?:-c\s*|--)search[_-]path=((?:\\.|\S)*)/gi)
-  const path = [...paths].at(-1)?.[1]
+  const searchPaths = options.matchAll(/(?:-c\s*|--)search[_-]path=((?:\\.|\S)*)/gi)
+  const path = [...searchPaths].at(-1)?.[1]
   if ((target ?? path ?? schema) === undefined) return
   const session = (await client.query<SessionRow>(SESSION_QUERY)).rows[0] as SessionRow
   if (target === 'primary' ? session.is_standby : target === 'read-write' && session.is_read_only) {
@@ -162,10 +165,10 @@ async function checkSession(client: Client, values: ConnectionValues): Promise<v
   }
   const normalize = (names: string) => names.replaceAll(/[\\"'\s]/g, '').toLowerCase()
   if (path !== undefined && normalize(path) !== normalize(session.path)) {
-    const remedy =
+    const fixHint =
       'remove search_path from the "options" parameter to keep using the existing tables; ' +
       'behind a connection pooler, select a schema with ALTER ROLE … SET search_path'
-    throw new DatabaseError('unmet', 'a pooler drops the search_path of options', remedy)
+    throw new DatabaseError('unmet', 'a pooler drops the search_path of options', fixHint)
   }
   if (schema !== undefined && schema !== session.schema) {
     const text = `the parameter schema says public, and the default schema is ${session.schema}`

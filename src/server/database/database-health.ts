@@ -9,18 +9,18 @@ const DEBOUNCE_MS = 5_000
 
 /** An error raised by Piko's own database checks rather than by PostgreSQL or the driver. */
 export class DatabaseError extends CodedError {
-  readonly remedy: string | undefined
+  readonly fixHint: string | undefined
 
-  constructor(code: string, message: string, remedy?: string) {
+  constructor(code: string, message: string, fixHint?: string) {
     super(code, message)
-    this.remedy = remedy
+    this.fixHint = fixHint
   }
 }
 
 const POOLER_HINT = 'if a dump or restore ran through a connection pooler, restart the pooler'
 
 /** Suggested fixes, matched by SQLSTATE code or class, or by TLS error code. */
-const REMEDIES: readonly (readonly [code: RegExp, remedy: string])[] = [
+const FIX_HINTS: readonly (readonly [code: RegExp, remedy: string])[] = [
   [/^25006$/, 'point state_url at the primary, or turn off default_transaction_read_only'],
   [
     /^42501$/,
@@ -45,9 +45,9 @@ const REMEDIES: readonly (readonly [code: RegExp, remedy: string])[] = [
   [/CERT|TLS|SSL|SIGNATURE/, "correct sslrootcert in state_url, or the server's certificate"],
 ]
 
-export function findRemedy(error: unknown): string {
-  if (error instanceof DatabaseError && error.remedy !== undefined) return error.remedy
-  const match = REMEDIES.find(([code]) => code.test(errorCode(error) ?? ''))
+export function findFixHint(error: unknown): string {
+  if (error instanceof DatabaseError && error.fixHint !== undefined) return error.fixHint
+  const match = FIX_HINTS.find(([code]) => code.test(errorCode(error) ?? ''))
   return (
     match?.[1] ?? 'check that the database in state_url is running and reachable from this node'
   )
@@ -55,7 +55,7 @@ export function findRemedy(error: unknown): string {
 
 export function toDatabaseProblem(error: unknown, location: string): ProblemDetails {
   const text = `the database ${location} is not writable: ${describeError(error)}`
-  return { code: 'database-unwritable', text, remedy: findRemedy(error) }
+  return { code: 'database-unwritable', text, remedy: findFixHint(error) }
 }
 
 /**

@@ -7,12 +7,12 @@ import {
   getUnknownParameterRule,
 } from './url-parameters.ts'
 
-const USER_PATTERN = String.raw`postgres(?:ql)?://(?:(?<user>[^/?#:]*)(?::(?<password>[^/?#]*))?@)?`
+const USER_INFO_PATTERN = String.raw`postgres(?:ql)?://(?:(?<user>[^/?#:]*)(?::(?<password>[^/?#]*))?@)?`
 /** The host may be empty, because the `host` query parameter can supply it. */
-const HOST_REGEX = String.raw`(?:\[(?<address>[^\]]+)\]|(?<host>[^/?#:@,]*))(?::(?<port>\d{1,5}))?`
-const LOCATION_PATTERN = String.raw`(?<place>${HOST_REGEX}(?:/(?<dbname>[^?#@]*))?)`
+const HOST_PATTERN = String.raw`(?:\[(?<address>[^\]]+)\]|(?<host>[^/?#:@,]*))(?::(?<port>\d{1,5}))?`
+const LOCATION_PATTERN = String.raw`(?<place>${HOST_PATTERN}(?:/(?<dbname>[^?#@]*))?)`
 const URL_PATTERN = new RegExp(
-  String.raw`^${USER_PATTERN}${LOCATION_PATTERN}(?:\?(?<query>[^#]*))?$`,
+  String.raw`^${USER_INFO_PATTERN}${LOCATION_PATTERN}(?:\?(?<query>[^#]*))?$`,
 )
 
 const MALFORMED_URL_MESSAGE =
@@ -25,7 +25,7 @@ const TLS_REQUIRED_MODES: ReadonlySet<string | undefined> = new Set([
   'verify-full',
 ])
 
-export type ConnectionValues = Partial<Record<ParameterName, string>>
+export type ConnectionParameters = Partial<Record<ParameterName, string>>
 
 /**
  * Parses a PostgreSQL URL the way libpq does, with `PG…` environment variables as defaults. Errors
@@ -36,7 +36,7 @@ export class DatabaseUrl {
    * The effective connection parameters. `sslmode` may be stricter than in the URL if other
    * parameters require it.
    */
-  readonly values: ConnectionValues = {}
+  readonly values: ConnectionParameters = {}
   /** Validation errors that make the URL unusable. */
   readonly errors: string[] = []
   /** Warnings about parameters that have no effect. */
@@ -50,8 +50,8 @@ export class DatabaseUrl {
   private readonly variableLabels = new Map<ParameterName, string>()
 
   constructor(url: string, env: NodeJS.ProcessEnv = process.env) {
-    const parts = URL_PATTERN.exec(url.trim())?.groups
-    if (parts === undefined) {
+    const urlParts = URL_PATTERN.exec(url.trim())?.groups
+    if (urlParts === undefined) {
       this.errors.push(
         /^postgres(ql)?:\/\//.test(url)
           ? MALFORMED_URL_MESSAGE
@@ -59,13 +59,13 @@ export class DatabaseUrl {
       )
       return
     }
-    this.location = parts['place'] ?? ''
-    parts['host'] ??= parts['address'] ?? ''
+    this.location = urlParts['place'] ?? ''
+    urlParts['host'] ??= urlParts['address'] ?? ''
     for (const name of ['user', 'password', 'host', 'port', 'dbname'] as const) {
-      if (parts[name]) this.values[name] = unescape(parts[name])
+      if (urlParts[name]) this.values[name] = unescape(urlParts[name])
     }
     const pathDatabase = this.values.dbname ?? env['PGDATABASE']
-    this.readQuery(parts['query'] ?? '')
+    this.readQuery(urlParts['query'] ?? '')
     this.readVariables(env)
     this.resolveTlsMode()
     this.validateLocation(pathDatabase)
@@ -108,11 +108,17 @@ export class DatabaseUrl {
     const rule: ParameterRule = isParameterName(name)
       ? PARAMETERS[name]
       : getUnknownParameterRule(name)
-    const { values, pattern, refused, ignored } = rule
-    if (values?.includes(value) ?? pattern?.test(value) ?? (refused ?? ignored) === undefined) {
+    const { values, pattern, refused: rejectedReason, ignored: ignoredReason } = rule
+    if (
+      values?.includes(value) ??
+      pattern?.test(value) ??
+      (rejectedReason ?? ignoredReason) === undefined
+    ) {
       if (value !== '') this.values[name as ParameterName] = value
-    } else if (ignored !== undefined) this.warnings.push(`${label} is ignored: ${ignored}`)
-    else if (refused !== undefined) this.errors.push(`${label} is refused: ${refused}`)
+    } else if (ignoredReason !== undefined)
+      this.warnings.push(`${label} is ignored: ${ignoredReason}`)
+    else if (rejectedReason !== undefined)
+      this.errors.push(`${label} is refused: ${rejectedReason}`)
     else this.errors.push(`${label} is none of ${values?.join(', ')}`)
   }
 
@@ -176,8 +182,8 @@ export class DatabaseUrl {
     const methods = values.require_auth?.split(',') ?? []
     const negation = methods[0]?.startsWith('!') === true ? '!' : ''
     if (!methods.every((method) => AUTH_METHODS.some((name) => method === negation + name))) {
-      const list = `a list of ${AUTH_METHODS.join(', ')}, all with or all without !`
-      errors.push(`${this.getLabel('require_auth')} is not ${list}`)
+      const expectedFormat = `a list of ${AUTH_METHODS.join(', ')}, all with or all without !`
+      errors.push(`${this.getLabel('require_auth')} is not ${expectedFormat}`)
     }
   }
 

@@ -153,9 +153,9 @@ export class Database {
     this.disconnect()
   }
 
-  private async run<Result>(work: (client: Client) => Promise<Result>): Promise<Result> {
+  private async run<Result>(task: (client: Client) => Promise<Result>): Promise<Result> {
     try {
-      const result = await work(this.client ?? (await this.openConnection()))
+      const result = await task(this.client ?? (await this.openConnection()))
       this.lastError = undefined
       return result
     } catch (error) {
@@ -190,10 +190,14 @@ export class Database {
     if (!this.schemaIssues.includes(NO_OWNER_ISSUE)) await claimTables(client, this.fingerprints)
     const reason = this.schemaIssues.join('; ')
     if (reason !== '' && reason !== this.loggedIssues) {
-      const remedy =
+      const fixHint =
         'start one node with a database user that owns the tables, connected to a writable ' +
         'primary'
-      this.logger?.warn('the tables are not migrated', { database: this.location, reason, remedy })
+      this.logger?.warn('the tables are not migrated', {
+        database: this.location,
+        reason,
+        remedy: fixHint,
+      })
     }
     this.loggedIssues = reason
   }

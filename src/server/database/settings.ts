@@ -1,6 +1,6 @@
 import { accessSync, constants, existsSync, statSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
-import { orFile } from '../../config/schema/file-fields.ts'
+import { withFileVariant } from '../../config/schema/file-fields.ts'
 import type { Diagnostic } from '../../config/schema/section.ts'
 import { secret, text } from '../../config/schema/text-fields.ts'
 import type { SecretText } from '../../config/schema/secret-text.ts'
@@ -17,7 +17,7 @@ export const stateFields = {
       'endpoints, revoked tokens and usage counters. Created if missing. Without this or ' +
       'state_url, the state is lost once all nodes have stopped.',
   }),
-  ...orFile(
+  ...withFileVariant(
     'stateUrl',
     secret({
       ifEmpty: 'harmless',

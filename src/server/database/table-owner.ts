@@ -26,7 +26,7 @@ export async function claimTables(
   client: ClientBase,
   fingerprints: readonly string[],
 ): Promise<void> {
-  const [current = ''] = fingerprints
+  const [currentFingerprint = ''] = fingerprints
   const readAndVerify = async () => {
     const { rows } = await client.query<{ readonly mark: string }>('SELECT mark FROM piko_cluster')
     if (rows.length === 0 || rows.some(({ mark }) => fingerprints.includes(mark))) return rows
@@ -35,17 +35,17 @@ export async function claimTables(
       'its tables belong to a cluster with another cluster.secret',
       'give this cluster its own database or schema. If the tables do belong to this ' +
         'cluster, add the previous secret to cluster.previous_secrets, or take ownership with: ' +
-        `TRUNCATE piko_cluster; INSERT INTO piko_cluster VALUES ('${current}')`,
+        `TRUNCATE piko_cluster; INSERT INTO piko_cluster VALUES ('${currentFingerprint}')`,
     )
   }
-  if ((await readAndVerify()).some(({ mark }) => mark === current)) return
+  if ((await readAndVerify()).some(({ mark }) => mark === currentFingerprint)) return
   // The lock ensures that only one of two racing clusters wins. A multi-statement query cannot take
   // parameters, but interpolation is safe because a fingerprint has only letters, digits and
   // dashes.
   const claimSql = `
     SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
     LOCK piko_cluster IN EXCLUSIVE MODE;
-    INSERT INTO piko_cluster SELECT '${current}' FROM piko_cluster
+    INSERT INTO piko_cluster SELECT '${currentFingerprint}' FROM piko_cluster
     HAVING count(*) = 0 OR bool_or(mark IN ('${fingerprints.join("', '")}')) ON CONFLICT DO NOTHING`
   await client.query(claimSql).catch((error: unknown) => {
     if (errorCode(error) !== READ_ONLY_CODE) throw error

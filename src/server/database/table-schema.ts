@@ -28,7 +28,7 @@ const SCHEMA_OID = `(
   ), place LIMIT 1)`
 
 /** Returns a SQL condition that is true if all the named tables or indexes exist. */
-const allExist = (names: string): string => `(
+const allTablesExistSql = (names: string): string => `(
   SELECT count(*) = cardinality(ARRAY[${names}]) FROM pg_class
   WHERE relnamespace = ${SCHEMA_OID} AND relname IN (${names}))`
 
@@ -82,10 +82,10 @@ const CREATE_TABLES = `
   );`
 
 /** Returns SQL that keeps only the first row for each ID, by the given order. */
-const deduplicate = (table: string, order: string): string => `
+const deduplicateSql = (table: string, orderBy: string): string => `
   DELETE FROM ${table} WHERE ctid IN (
     SELECT ctid FROM (
-      SELECT ctid, row_number() OVER (PARTITION BY id ORDER BY ${order}) AS place FROM ${table}
+      SELECT ctid, row_number() OVER (PARTITION BY id ORDER BY ${orderBy}) AS place FROM ${table}
     ) ranked WHERE place > 1);`
 
 interface Invariant {
@@ -97,7 +97,7 @@ interface Invariant {
    * PL/pgSQL that repairs a violation of the invariant. The resulting schema must stay compatible
    * with 0.3.0 nodes.
    */
-  readonly repair: string
+  readonly repairSql: string
 }
 
 export const NO_OWNER_ISSUE = 'the tables do not record which cluster owns them'
@@ -107,14 +107,14 @@ const INVARIANTS: readonly Invariant[] = [
   {
     issue: 'the piko_format table must have exactly one row',
     condition: '(SELECT count(*) = 1 FROM piko_format)',
-    repair: `DELETE FROM piko_format; INSERT INTO piko_format VALUES (${SCHEMA_VERSION});`,
+    repairSql: `DELETE FROM piko_format; INSERT INTO piko_format VALUES (${SCHEMA_VERSION});`,
   },
   {
     issue: 'piko_records is missing its unique constraints on id and revision',
-    condition: allExist(`'piko_records_pkey', 'piko_records_revision_key'`),
-    repair: `
+    condition: allTablesExistSql(`'piko_records_pkey', 'piko_records_revision_key'`),
+    repairSql: `
       LOCK piko_head, piko_records;
-      ${deduplicate('piko_records', `${extractCounterSql('record')} DESC`)}
+      ${deduplicateSql('piko_records', `${extractCounterSql('record')} DESC`)}
       UPDATE piko_records held SET revision = renumbered FROM (
         SELECT id, greatest(${MAX_REVISION}, (SELECT max(revision) FROM piko_head))
                    + row_number() OVER () AS renumbered
@@ -130,10 +130,10 @@ const INVARIANTS: readonly Invariant[] = [
   },
   {
     issue: 'piko_usage is missing its primary key',
-    condition: allExist(`'piko_usage_pkey'`),
-    repair: `
+    condition: allTablesExistSql(`'piko_usage_pkey'`),
+    repairSql: `
       LOCK piko_usage;
-      ${deduplicate('piko_usage', 'weight DESC, open_at_ms DESC NULLS FIRST')}
+      ${deduplicateSql('piko_usage', 'weight DESC, open_at_ms DESC NULLS FIRST')}
       ALTER TABLE piko_usage ADD PRIMARY KEY (id);`,
   },
   {
@@ -141,7 +141,7 @@ const INVARIANTS: readonly Invariant[] = [
       'the piko_head table must have exactly one row, and its revision must not be behind ' +
       'piko_records',
     condition: HEAD_IS_VALID,
-    repair: `
+    repairSql: `
       LOCK piko_head IN EXCLUSIVE MODE;
       WITH heads AS (DELETE FROM piko_head RETURNING *)
       SELECT greatest(max(revision), ${MAX_REVISION}) AS revision, max(since_ms) AS since_ms
@@ -150,17 +150,17 @@ const INVARIANTS: readonly Invariant[] = [
   },
   {
     issue: 'the single-row indexes on piko_head and piko_format are missing',
-    condition: allExist(`'piko_head_one_row', 'piko_format_one_row'`),
-    repair: `
+    condition: allTablesExistSql(`'piko_head_one_row', 'piko_format_one_row'`),
+    repairSql: `
       CREATE UNIQUE INDEX IF NOT EXISTS piko_head_one_row ON piko_head ((true));
       CREATE UNIQUE INDEX IF NOT EXISTS piko_format_one_row ON piko_format ((true));`,
   },
   {
     issue: NO_OWNER_ISSUE,
-    condition: allExist(`'piko_cluster', 'piko_cluster_pkey'`),
+    condition: allTablesExistSql(`'piko_cluster', 'piko_cluster_pkey'`),
     // Copy the grants from `piko_head` to the new table, so that nodes with a restricted user keep
     // working.
-    repair: `
+    repairSql: `
       CREATE TABLE IF NOT EXISTS piko_cluster (mark text NOT NULL);
       ALTER TABLE piko_cluster ADD PRIMARY KEY (mark);
       FOR item IN
@@ -176,12 +176,12 @@ const INVARIANTS: readonly Invariant[] = [
       SELECT count(*) = ${TRIGGERS.count} FROM pg_trigger JOIN pg_class held ON held.oid = tgrelid
       WHERE relnamespace = ${SCHEMA_OID} AND relname IN (${ALL_TABLES})
         AND tgname IN (${TRIGGERS.names}))`,
-    repair: TRIGGERS.create,
+    repairSql: TRIGGERS.create,
   },
   {
     issue: 'PUBLIC or a Supabase API role has privileges on the tables',
     condition: `NOT EXISTS (${PUBLIC_GRANTS})`,
-    repair: `
+    repairSql: `
       FOR item IN ${PUBLIC_GRANTS} LOOP
         EXECUTE format('REVOKE ALL ON %I FROM %s CASCADE', item.relname, item.grantee);
       END LOOP;`,
@@ -199,12 +199,12 @@ const MIGRATION = `
   SELECT pg_advisory_xact_lock(${ADVISORY_LOCK_KEY});
   SELECT set_config('search_path', coalesce(${SCHEMA_OID}::regnamespace::text, ''), true);
   DO $mend$ DECLARE item record; BEGIN
-    IF NOT ${allExist(BASE_TABLES)} THEN ${CREATE_TABLES} END IF;
+    IF NOT ${allTablesExistSql(BASE_TABLES)} THEN ${CREATE_TABLES} END IF;
     IF EXISTS (SELECT FROM piko_format WHERE format > ${SCHEMA_VERSION}) THEN RETURN; END IF;
     ${INVARIANTS.map(
-      ({ condition, repair }) => `
+      ({ condition, repairSql }) => `
       BEGIN
-        IF NOT ${condition} THEN ${repair} END IF;
+        IF NOT ${condition} THEN ${repairSql} END IF;
       EXCEPTION WHEN insufficient_privilege OR undefined_table THEN NULL;
       END;`,
     ).join('')}
@@ -212,7 +212,7 @@ const MIGRATION = `
 
 const INSPECT_SCHEMA = `
   WITH ${LOCKS_IN_ORDER}
-  SELECT (SELECT max(format) FROM piko_format) AS format, ${allExist(BASE_TABLES)} AS is_there,
+  SELECT (SELECT max(format) FROM piko_format) AS format, ${allTablesExistSql(BASE_TABLES)} AS is_there,
          ARRAY[${INVARIANTS.map(({ condition }) => condition).join(', ')}] AS holds`
 
 interface InspectionRow {
@@ -260,8 +260,8 @@ async function findSchemaIssues(client: ClientBase): Promise<readonly string[] |
   const row = result?.rows[0]
   if (row === undefined || !row.is_there) return undefined
   if ((row.format ?? 0) > SCHEMA_VERSION) {
-    const text =
-      `the tables have format ${row.format}, and this release ` + `reads format ${SCHEMA_VERSION}`
+    const supported = `this release reads format ${SCHEMA_VERSION}`
+    const text = `the tables have format ${row.format}, and ${supported}`
     throw new DatabaseError('newer-format', text, 'upgrade to the release that wrote the tables')
   }
   return INVARIANTS.filter((_, index) => row.holds[index] !== true).map(({ issue }) => issue)

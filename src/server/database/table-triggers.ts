@@ -99,8 +99,8 @@ export const TRIGGERS = {
   create:
     MERGE_FUNCTION +
     TRIGGER_DEFINITIONS.map(
-      ([name, event, table, when]) => `
+      ([name, event, table, condition]) => `
       DROP TRIGGER IF EXISTS ${name} ON ${table};
-      CREATE TRIGGER ${name} ${event} ON ${table} FOR EACH ${when} EXECUTE PROCEDURE piko_merge();`,
+      CREATE TRIGGER ${name} ${event} ON ${table} FOR EACH ${condition} EXECUTE PROCEDURE piko_merge();`,
     ).join(''),
 }

@@ -28,16 +28,16 @@ export interface ConnectionSettings {
 }
 
 export interface ClientConnectionsHandler
-  extends Pick<Http1Handler, 'upgrade' | 'malformed' | 'headFlooded'>, Http2ConnectionHandler {
+  extends Pick<Http1Handler, 'upgrade' | 'onMalformed' | 'onHeadFlood'>, Http2ConnectionHandler {
   /** Called for each HTTP/1.1 or HTTP/2 request. */
   request(request: ClientRequest): void
   /** Returns the reply for a request head that timed out. */
-  headTimedOut(socket: Socket): LocalReply
+  onHeadTimeout(socket: Socket): LocalReply
 }
 
 export interface ClientConnectionsOptions {
   readonly settings: ConnectionSettings
-  readonly memory: UploadMemory
+  readonly uploadMemory: UploadMemory
   readonly flusher: BatchFlusher
   readonly clients: Http2ConnectionOptions['clients']
   readonly isDraining: () => boolean
@@ -47,25 +47,25 @@ export interface ClientConnectionsOptions {
 /** The proxy port's open HTTP/1.1 and HTTP/2 connections. */
 export class ClientConnections implements Tickable {
   private settings: ConnectionSettings
-  private readonly memory: UploadMemory
+  private readonly uploadMemory: UploadMemory
   private readonly http1: Http1Connections
   private readonly http2: Http2Connections
 
   constructor({
     settings,
-    memory,
+    uploadMemory,
     flusher,
     clients,
     isDraining,
     handler,
   }: ClientConnectionsOptions) {
-    this.memory = memory
+    this.uploadMemory = uploadMemory
     this.settings = settings
     // Spread the handling of header timeouts over several event-loop iterations. Thousands of
     // connections can time out at once, and their clients reconnect immediately.
     const timedOutHeads = new PacedQueue((connection: Http1Connection) => {
       if (connection.isReadingHead)
-        connection.replyAndClose(handler.headTimedOut(connection.socket))
+        connection.replyAndClose(handler.onHeadTimeout(connection.socket))
     }, scheduleThrottled)
     this.http1 = new Http1Connections({
       headBytesMax: settings.http.maxHeaderBytes,
@@ -78,12 +78,12 @@ export class ClientConnections implements Tickable {
       handler: {
         request: (request) => handler.request(request),
         upgrade: (request) => handler.upgrade(request),
-        malformed: (refused) => handler.malformed(refused),
-        headTimedOut: (connection) => timedOutHeads.enqueue(connection),
-        headFlooded: (socket) => handler.headFlooded(socket),
+        onMalformed: (request) => handler.onMalformed(request),
+        onHeadTimeout: (connection) => timedOutHeads.enqueue(connection),
+        onHeadFlood: (socket) => handler.onHeadFlood(socket),
       },
     })
-    this.http2 = new Http2Connections(toHttp2Limits(settings, memory), {
+    this.http2 = new Http2Connections(toHttp2Limits(settings, uploadMemory), {
       flusher: flusher,
       clients,
       handler,
@@ -92,7 +92,7 @@ export class ClientConnections implements Tickable {
 
   configure(settings: ConnectionSettings): void {
     this.settings = settings
-    this.http2.configure(toHttp2Limits(settings, this.memory))
+    this.http2.configure(toHttp2Limits(settings, this.uploadMemory))
   }
 
   readonly acceptHttp1 = (socket: Socket): void => this.http1.accept(socket)
@@ -148,9 +148,12 @@ export class ClientConnections implements Tickable {
   }
 }
 
-function toHttp2Limits({ http, http2 }: ConnectionSettings, memory: UploadMemory): Http2Limits {
+function toHttp2Limits(
+  { http, http2 }: ConnectionSettings,
+  uploadMemory: UploadMemory,
+): Http2Limits {
   return {
-    ...memory,
+    ...uploadMemory,
     maxConcurrentStreams: http2.maxConcurrentStreams,
     maxResets: http2.maxResets,
     headBytesMax: http.maxHeaderBytes,

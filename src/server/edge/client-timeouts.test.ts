@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net'
 import { expect, test } from 'vitest'
-import { HalfClosedClients } from './client-timeouts.ts'
+import { HalfCloseMonitor } from './client-timeouts.ts'
 
 const TIMEOUT_MS = 10_000
 
@@ -17,10 +17,10 @@ function halfClosed(differences: object = {}, timeoutMs = TIMEOUT_MS) {
     ...differences,
   }
   const connections = { respondingSockets: () => [socket as unknown as Socket] }
-  return { socket, events, clients: new HalfClosedClients(connections, timeoutMs) }
+  return { socket, events, clients: new HalfCloseMonitor(connections, timeoutMs) }
 }
 
-test('HalfClosedClients: uses an empty write to detect a connection reset', () => {
+test('HalfCloseMonitor: uses an empty write to detect a connection reset', () => {
   const { clients, events } = halfClosed()
   clients.tick(0)
   expect(events).toEqual(['write 0'])
@@ -30,14 +30,14 @@ test.each([
   ['is still sending', { readableEnded: false }],
   ['is being written to', { writableLength: 1 }],
   ['has disconnected', { writable: false }],
-])('HalfClosedClients: does not close a client that %s', (_name, differences) => {
+])('HalfCloseMonitor: does not close a client that %s', (_name, differences) => {
   const { clients, events } = halfClosed(differences)
   clients.tick(0)
   clients.tick(TIMEOUT_MS)
   expect(events).toEqual([])
 })
 
-test('HalfClosedClients: closes a half-closed connection if no response data is written before the timeout', () => {
+test('HalfCloseMonitor: closes a half-closed connection if no response data is written before the timeout', () => {
   const { clients, events } = halfClosed()
   clients.tick(5)
   clients.tick(5 + TIMEOUT_MS - 1)
@@ -46,7 +46,7 @@ test('HalfClosedClients: closes a half-closed connection if no response data is 
   expect(events).toEqual(['write 0', 'write 0', 'destroy'])
 })
 
-test('HalfClosedClients: response data restarts the timeout', () => {
+test('HalfCloseMonitor: response data restarts the timeout', () => {
   const { clients, events, socket } = halfClosed()
   clients.tick(0)
   socket.bytesWritten = 1
@@ -57,7 +57,7 @@ test('HalfClosedClients: response data restarts the timeout', () => {
   expect(events).toContain('destroy')
 })
 
-test('HalfClosedClients: 0 disables the timeout, and a reloaded timeout takes effect', () => {
+test('HalfCloseMonitor: 0 disables the timeout, and a reloaded timeout takes effect', () => {
   const { clients, events } = halfClosed({}, 0)
   clients.tick(0)
   clients.tick(1e9)

@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net'
 import type { CoarseTimer, Tickable } from '../../net/loop/coarse-timer.ts'
-import { toBodyRateLimits, SlowBodies, type SlowBodyLimit } from './slow-bodies.ts'
-import { StalledReaders, type RespondingConnections } from './stalled-readers.ts'
+import { toBodyRateLimits, SlowBodyMonitor, type SlowBodyLimit } from './slow-bodies.ts'
+import { StalledReaderMonitor, type RespondingConnections } from './stalled-readers.ts'
 
 /** The `proxy.http` settings that limit how long a client may be inactive. */
 export interface ClientTimeoutSettings {
@@ -17,9 +17,9 @@ export interface ClientTimeoutSettings {
  * request.
  */
 export class ClientTimeouts {
-  readonly slowBodies: SlowBodies
-  private readonly stalledReaders: StalledReaders
-  private readonly halfClosed: HalfClosedClients
+  readonly slowBodyMonitor: SlowBodyMonitor
+  private readonly stalledReaderMonitor: StalledReaderMonitor
+  private readonly halfCloseMonitor: HalfCloseMonitor
   private readonly stopCallbacks: readonly (() => void)[]
 
   constructor(
@@ -27,25 +27,25 @@ export class ClientTimeouts {
     dependencies: {
       readonly connections: RespondingConnections
       readonly timer: CoarseTimer
-      readonly exceeded: (limit: SlowBodyLimit | 'write_timeout') => void
+      readonly onLimitExceeded: (limit: SlowBodyLimit | 'write_timeout') => void
     },
   ) {
-    const { connections, timer, exceeded: onExceeded } = dependencies
-    this.slowBodies = new SlowBodies({ ...toBodyRateLimits(settings), onExceeded })
-    this.stalledReaders = new StalledReaders({
+    const { connections, timer, onLimitExceeded: onExceeded } = dependencies
+    this.slowBodyMonitor = new SlowBodyMonitor({ ...toBodyRateLimits(settings), onExceeded })
+    this.stalledReaderMonitor = new StalledReaderMonitor({
       connections,
       timeoutMs: settings.writeTimeoutMs,
       onExceeded: () => onExceeded('write_timeout'),
     })
-    this.halfClosed = new HalfClosedClients(connections, settings.halfCloseTimeoutMs)
-    const checkers = [this.slowBodies, this.stalledReaders, this.halfClosed]
+    this.halfCloseMonitor = new HalfCloseMonitor(connections, settings.halfCloseTimeoutMs)
+    const checkers = [this.slowBodyMonitor, this.stalledReaderMonitor, this.halfCloseMonitor]
     this.stopCallbacks = checkers.map((checker) => timer.add(checker))
   }
 
   configure(settings: ClientTimeoutSettings): void {
-    this.slowBodies.configure(toBodyRateLimits(settings))
-    this.stalledReaders.configure(settings.writeTimeoutMs)
-    this.halfClosed.configure(settings.halfCloseTimeoutMs)
+    this.slowBodyMonitor.configure(toBodyRateLimits(settings))
+    this.stalledReaderMonitor.configure(settings.writeTimeoutMs)
+    this.halfCloseMonitor.configure(settings.halfCloseTimeoutMs)
   }
 
   stop(): void {
@@ -69,7 +69,7 @@ interface WriteProgress {
  * A TCP reset closes it sooner. Only a read or a write reports a reset, and the socket is no longer
  * read, so an empty write is made once a second.
  */
-export class HalfClosedClients implements Tickable {
+export class HalfCloseMonitor implements Tickable {
   private readonly connections: RespondingConnections
   private readonly progress = new WeakMap<Socket, WriteProgress>()
   private timeoutMs: number
@@ -95,9 +95,9 @@ export class HalfClosedClients implements Tickable {
 
   private hasTimedOut(socket: Socket, nowMs: number): boolean {
     const writtenBytes = socket.bytesWritten
-    const previous = this.progress.get(socket)
-    if (previous?.writtenBytes === writtenBytes) {
-      return this.timeoutMs > 0 && nowMs - previous.sinceMs >= this.timeoutMs
+    const previousProgress = this.progress.get(socket)
+    if (previousProgress?.writtenBytes === writtenBytes) {
+      return this.timeoutMs > 0 && nowMs - previousProgress.sinceMs >= this.timeoutMs
     }
     this.progress.set(socket, { writtenBytes, sinceMs: nowMs })
     return false

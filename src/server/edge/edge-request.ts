@@ -14,7 +14,7 @@ import {
   isRequestId,
   isRequestIdHeader,
   type RequestId,
-  type RequestIds,
+  type RequestIdGenerator,
   withoutRequestId,
 } from './request-ids.ts'
 import { isDownloadPath, isListenerPath } from '../../net/http/port-routes.ts'
@@ -59,7 +59,7 @@ export interface EdgeRequest {
 /** The settings for parsing requests. */
 export interface EdgeSettings {
   readonly headersMax: number
-  readonly ids?: RequestIds | undefined
+  readonly ids?: RequestIdGenerator | undefined
   /** Whether `x-piko-endpoint` may select the endpoint. If false, only the host does. */
   readonly endpointHeader?: boolean
   /** The host at which listeners register on this port. It does not map to an endpoint. */
@@ -76,7 +76,7 @@ export const LOOP_HEADER = ['CDN-Loop', 'piko'] as const
  * The number of passes through Piko at which a request is treated as a forwarding loop. A few
  * passes are normal, because a service may copy request headers into its calls to other endpoints.
  */
-const PASSES_MAX = 10
+const LOOP_COUNT_MAX = 10
 
 const TCP_NEEDS_UPGRADE: LocalReply = {
   status: 426,
@@ -90,12 +90,12 @@ const TCP_NEEDS_UPGRADE: LocalReply = {
  */
 export function readEdgeRequest(
   { protocol, method, target, headers, lines, hasBody, error: headError }: ReceivedHead,
-  { headersMax, ids, endpointHeader = true, agentHost }: EdgeSettings,
+  { headersMax, ids: requestIds, endpointHeader = true, agentHost }: EdgeSettings,
 ): EdgeRequest | RequestViolation {
   if (headError !== undefined) return { status: 400, error: headError }
   if (method === 'CONNECT') return { status: 400, error: 'CONNECT is not supported' }
   if (headers.length > 2 * headersMax) return TOO_MANY_HEADERS
-  const keyHeaders = new FramingAndHostHeaders()
+  const framingHeaders = new FramingAndHostHeaders()
   let headerEndpointId: string | undefined
   let clientRequestId: string | undefined
   let hasInvalidRequestId = false
@@ -105,30 +105,30 @@ export function readEdgeRequest(
     if (isRequestIdHeader(name)) {
       if (clientRequestId === undefined && isRequestId(value)) clientRequestId = value
       else hasInvalidRequestId = true
-    } else if (!isEndpointHeader(name)) keyHeaders.record(name, value)
+    } else if (!isEndpointHeader(name)) framingHeaders.record(name, value)
     else if (endpointHeader && value !== '') headerEndpointId ??= decodeUtf8(value)
   }
-  const error = keyHeaders.validate(protocol === 'HTTP/1.0' ? 0 : 1)
+  const error = framingHeaders.validate(protocol === 'HTTP/1.0' ? 0 : 1)
   if (error !== undefined) return { status: 400, error }
-  const normalized = toOriginForm(method, target, keyHeaders.host)
-  if (normalized === undefined) return { status: 400, error: 'invalid target' }
-  const tcpEndpointId = parseTcpEndpoint(normalized.target)
+  const originForm = toOriginForm(method, target, framingHeaders.host)
+  if (originForm === undefined) return { status: 400, error: 'invalid target' }
+  const tcpEndpointId = parseTcpEndpoint(originForm.target)
   if (tcpEndpointId === null) return { status: 400, error: 'invalid endpoint id' }
   const explicitEndpointId = tcpEndpointId ?? headerEndpointId
-  const isNamedByHost = explicitEndpointId === undefined && !isAgentHost(normalized.host, agentHost)
+  const isNamedByHost = explicitEndpointId === undefined && !isAgentHost(originForm.host, agentHost)
   return {
     protocol,
     method,
-    target: normalized.target,
-    host: normalized.host,
-    endpointId: isNamedByHost ? endpointFromHost(normalized.host) : explicitEndpointId,
+    target: originForm.target,
+    host: originForm.host,
+    endpointId: isNamedByHost ? endpointFromHost(originForm.host) : explicitEndpointId,
     isNamedByHost,
     isTcp: tcpEndpointId !== undefined,
-    body: getBodyFraming(keyHeaders, hasBody),
+    body: getBodyFraming(framingHeaders, hasBody),
     // Drop duplicate and malformed request ids, so that the service sees the id that is logged.
     headers: hasInvalidRequestId ? withSingleRequestId(headers, clientRequestId) : headers,
     lines,
-    requestId: ids?.getOrCreate(clientRequestId),
+    requestId: requestIds?.getOrCreate(clientRequestId),
   }
 }
 
@@ -167,12 +167,12 @@ function withSingleRequestId(headers: Readonly<RawHeaders>, id: string | undefin
  * is then forwarded chunked. A body of length 0 may still have trailers.
  */
 function getBodyFraming(
-  keyHeaders: FramingAndHostHeaders,
+  framingHeaders: FramingAndHostHeaders,
   hasBody: boolean | undefined,
 ): EdgeRequest['body'] {
-  if (hasBody === undefined) return keyHeaders.body
+  if (hasBody === undefined) return framingHeaders.body
   if (!hasBody) return 'none'
-  return keyHeaders.contentLength === undefined ? 'chunked' : 'length'
+  return framingHeaders.contentLength === undefined ? 'chunked' : 'length'
 }
 
 /** Returns the reply for a well-formed request that must be rejected regardless of its endpoint. */
@@ -186,8 +186,10 @@ export function findRejection(
 
 /** Returns an error reply if the request is in a forwarding loop (RFC 9110 §7.6). */
 export function checkForwardingLoop(headers: Readonly<RawHeaders>): LocalReply | undefined {
-  const passes = headerListItems(headers, 'cdn-loop').filter((member) => member === LOOP_HEADER[1])
-  return passes.length >= PASSES_MAX ? ERROR_REPLIES.loop : undefined
+  const loopEntries = headerListItems(headers, 'cdn-loop').filter(
+    (entry) => entry === LOOP_HEADER[1],
+  )
+  return loopEntries.length >= LOOP_COUNT_MAX ? ERROR_REPLIES.loop : undefined
 }
 
 /** Builds a minimal EdgeRequest from a rejected head, for the access log. */
@@ -219,9 +221,9 @@ function decodeUtf8(value: string): string {
 /** Returns the first label of a host name: `My-Endpoint.piko.example.com:8000` → `My-Endpoint`. */
 export function endpointFromHost(host: string): string | undefined {
   const name = host.replace(/:\d*$/, '')
-  const dot = name.indexOf('.')
-  if (dot <= 0 || isIpAddress(name)) return undefined
-  return name.slice(0, dot)
+  const dotIndex = name.indexOf('.')
+  if (dotIndex <= 0 || isIpAddress(name)) return undefined
+  return name.slice(0, dotIndex)
 }
 
 /**

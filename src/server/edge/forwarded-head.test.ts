@@ -7,9 +7,9 @@ const CLIENT = {
   address: '9.9.9.9',
   scheme: 'http',
   isProxy: false,
-  forwarded: 'replace',
+  forwardedPolicy: 'replace',
 } as const
-const APPENDED = { ...CLIENT, forwarded: 'append' } as const
+const APPENDED = { ...CLIENT, forwardedPolicy: 'append' } as const
 const PROXY = { ...CLIENT, isProxy: true } as const
 
 function requestWith(headers: string[], body: EdgeRequest['body'] = 'none'): EdgeRequest {

@@ -17,7 +17,7 @@ export interface ClientInfo {
   /** True if the peer is in `proxy.trusted_proxies`. Its client identity headers are then kept. */
   readonly isProxy: boolean
   /** The policy for peers that are not trusted proxies. */
-  readonly forwarded: ForwardedPolicy
+  readonly forwardedPolicy: ForwardedPolicy
 }
 
 /**
@@ -37,10 +37,13 @@ export function buildForwardedHead(
   client: ClientInfo,
   upgrade: string | undefined,
 ): string {
-  const policy = client.isProxy ? 'trust' : client.forwarded
-  const received = classifyHeaders(withoutHopByHop(request.headers, isProtectedHeader), policy)
-  const { forwardedFor, forwardedHost, forwardedProto } = received
-  const headers = withoutTokenCopies(received)
+  const policy = client.isProxy ? 'trust' : client.forwardedPolicy
+  const receivedHeaders = classifyHeaders(
+    withoutHopByHop(request.headers, isProtectedHeader),
+    policy,
+  )
+  const { forwardedFor, forwardedHost, forwardedProto } = receivedHeaders
+  const headers = withoutTokenCopies(receivedHeaders)
   const previousHops = forwardedFor === '' ? '' : `${forwardedFor}, `
   headers.push('X-Forwarded-For', previousHops + client.address)
   headers.push('X-Forwarded-Host', forwardedHost ?? request.host)
@@ -86,7 +89,7 @@ interface ReceivedHeaders {
 
 /** Classifies the client's headers and drops those that the policy does not allow. */
 function classifyHeaders(headers: Readonly<RawHeaders>, policy: ForwardedPolicy): ReceivedHeaders {
-  const received: ReceivedHeaders = {
+  const receivedHeaders: ReceivedHeaders = {
     headers: [],
     forwardedFor: '',
     forwardedHost: undefined,
@@ -96,13 +99,13 @@ function classifyHeaders(headers: Readonly<RawHeaders>, policy: ForwardedPolicy)
     hasEndpoint: false,
   }
   for (let i = 0; i < headers.length; i += 2) {
-    classifyHeader(received, headers[i] as string, headers[i + 1] as string, policy)
+    classifyHeader(receivedHeaders, headers[i] as string, headers[i + 1] as string, policy)
   }
-  return received
+  return receivedHeaders
 }
 
 function classifyHeader(
-  received: ReceivedHeaders,
+  receivedHeaders: ReceivedHeaders,
   name: string,
   value: string,
   policy: ForwardedPolicy,
@@ -110,27 +113,27 @@ function classifyHeader(
   const kind = getHeaderKind(name)
   switch (kind) {
     case 'authorization':
-      received.hasAuthorization = true
+      receivedHeaders.hasAuthorization = true
       break
     case 'endpoint':
       // Forward only the first endpoint header, which is the one used for routing. A duplicate
       // could name a different endpoint.
-      if (received.hasEndpoint || value === '') return
-      received.hasEndpoint = true
+      if (receivedHeaders.hasEndpoint || value === '') return
+      receivedHeaders.hasEndpoint = true
       break
     case 'token':
-      received.token ||= value
+      receivedHeaders.token ||= value
       return
     case 'forwarded-for':
       if (policy !== 'replace' && value !== '') {
-        received.forwardedFor += received.forwardedFor === '' ? value : `, ${value}`
+        receivedHeaders.forwardedFor += receivedHeaders.forwardedFor === '' ? value : `, ${value}`
       }
       return
     case 'forwarded-host':
     case 'forwarded-proto':
       if (policy !== 'trust') return
-      if (kind === 'forwarded-host') received.forwardedHost = value
-      else received.forwardedProto = value
+      if (kind === 'forwarded-host') receivedHeaders.forwardedHost = value
+      else receivedHeaders.forwardedProto = value
       return
     case 'identity':
       if (policy !== 'trust') return
@@ -141,18 +144,18 @@ function classifyHeader(
       return
     case 'ordinary':
   }
-  received.headers.push(name, value)
+  receivedHeaders.headers.push(name, value)
 }
 
 /** Removes any Authorization header that duplicates the Piko token, whatever its scheme. */
 function withoutTokenCopies({ headers, token, hasAuthorization }: ReceivedHeaders): RawHeaders {
   if (token === '' || !hasAuthorization) return headers
-  const secret = stripAuthScheme(token)
+  const bareToken = stripAuthScheme(token)
   const keptHeaders: RawHeaders = []
   for (let i = 0; i < headers.length; i += 2) {
     const name = headers[i] as string
     const value = headers[i + 1] as string
-    if (!isHeader(name, 'authorization') || stripAuthScheme(value) !== secret)
+    if (!isHeader(name, 'authorization') || stripAuthScheme(value) !== bareToken)
       keptHeaders.push(name, value)
   }
   return keptHeaders

@@ -95,8 +95,8 @@ export function getHeaderKind(name: string): HeaderKind {
       if (match !== 'none') return getMatchedKind(candidate, match)
     }
   }
-  const first = name.charCodeAt(0)
-  return first === LOWER_X || first === UPPER_X ? getPrefixKind(name) : 'ordinary'
+  const firstCharCode = name.charCodeAt(0)
+  return firstCharCode === LOWER_X || firstCharCode === UPPER_X ? getPrefixKind(name) : 'ordinary'
 }
 
 /**
@@ -122,8 +122,8 @@ function getMatchedKind(candidate: string, match: 'exact' | 'look-alike'): Heade
 }
 
 function getPrefixKind(name: string): HeaderKind {
-  const forwarded = matchPrefix(name, FORWARDED_PREFIX)
-  if (forwarded !== 'none') return forwarded === 'exact' ? 'identity' : 'look-alike'
+  const forwardedPolicy = matchPrefix(name, FORWARDED_PREFIX)
+  if (forwardedPolicy !== 'none') return forwardedPolicy === 'exact' ? 'identity' : 'look-alike'
   for (const prefix of PIKO_PREFIXES) if (matchPrefix(name, prefix) !== 'none') return 'private'
   return 'ordinary'
 }
@@ -137,13 +137,13 @@ function matchPrefix(name: string, lowerName: string): 'exact' | 'look-alike' | 
   if (name.length < lowerName.length) return 'none'
   let isExact = true
   for (let i = 0; i < lowerName.length; i++) {
-    const lower = lowerName.charCodeAt(i)
+    const lowerCharCode = lowerName.charCodeAt(i)
     const code = name.charCodeAt(i)
-    if (code === lower) continue
-    if (lower === DASH) {
+    if (code === lowerCharCode) continue
+    if (lowerCharCode === DASH) {
       if (isAlphanumeric(code)) return 'none'
       isExact = false
-    } else if (code < UPPER_A || code > UPPER_Z || code + TO_LOWER !== lower) {
+    } else if (code < UPPER_A || code > UPPER_Z || code + CASE_OFFSET !== lowerCharCode) {
       return 'none'
     }
   }
@@ -151,8 +151,10 @@ function matchPrefix(name: string, lowerName: string): 'exact' | 'look-alike' | 
 }
 
 function isAlphanumeric(code: number): boolean {
-  const lower = code | TO_LOWER
-  return (lower >= LOWER_A && lower <= LOWER_Z) || (code >= DIGIT_0 && code <= DIGIT_9)
+  const lowerCharCode = code | CASE_OFFSET
+  return (
+    (lowerCharCode >= LOWER_A && lowerCharCode <= LOWER_Z) || (code >= DIGIT_0 && code <= DIGIT_9)
+  )
 }
 
 function indexByLength(names: readonly string[]): (readonly string[] | undefined)[] {
@@ -170,4 +172,4 @@ const UPPER_X = 0x58
 const LOWER_A = 0x61
 const LOWER_X = 0x78
 const LOWER_Z = 0x7a
-const TO_LOWER = 0x20
+const CASE_OFFSET = 0x20

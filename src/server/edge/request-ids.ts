@@ -16,7 +16,7 @@ export interface RequestId {
 }
 
 /** Generates ids for requests that lack one. Each has 64 random bits, so it cannot be guessed. */
-export class RequestIds {
+export class RequestIdGenerator {
   /** A pool of random bytes. Fetching them separately for each id would dominate the cost. */
   private readonly randomPool = Buffer.alloc(512 * ID_BYTES)
   private usedBytes = this.randomPool.length

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { SlowBodies } from './slow-bodies.ts'
+import { SlowBodyMonitor } from './slow-bodies.ts'
 import type { IncomingBody, SlowBodyLimit } from './slow-bodies.ts'
 
 /** A fake body that the test feeds manually, and its outcome. */
@@ -15,7 +15,7 @@ class Body implements IncomingBody {
 
 function watched(limits: { idleMs: number; minRate: number }) {
   const exceeded: SlowBodyLimit[] = []
-  const bodies = new SlowBodies({ ...limits, onExceeded: (limit) => exceeded.push(limit) })
+  const bodies = new SlowBodyMonitor({ ...limits, onExceeded: (limit) => exceeded.push(limit) })
   const body = new Body()
   bodies.watch(body)
   const startMs = performance.now()
@@ -28,14 +28,14 @@ function watched(limits: { idleMs: number; minRate: number }) {
   return { bodies, body, exceeded, run }
 }
 
-test('SlowBodies: aborts a stalled body exactly once', () => {
+test('SlowBodyMonitor: aborts a stalled body exactly once', () => {
   const { body, exceeded, run } = watched({ idleMs: 10_000, minRate: 0 })
   run(40)
   expect(exceeded).toEqual(['read_timeout'])
   expect(body.ended).toBe(1)
 })
 
-test('SlowBodies: never aborts a body that makes progress, however long it takes', () => {
+test('SlowBodyMonitor: never aborts a body that makes progress, however long it takes', () => {
   const { body, exceeded, run } = watched({ idleMs: 10_000, minRate: 0 })
   run(3_600, (second) => {
     if (second % 9 === 0) body.requestBytes += 1
@@ -43,7 +43,7 @@ test('SlowBodies: never aborts a body that makes progress, however long it takes
   expect(exceeded).toEqual([])
 })
 
-test('SlowBodies: aborts a body below the minimum rate, if one is set', () => {
+test('SlowBodyMonitor: aborts a body below the minimum rate, if one is set', () => {
   const fast = watched({ idleMs: 10_000, minRate: 100 })
   fast.run(300, () => (fast.body.requestBytes += 101))
   expect(fast.exceeded).toEqual([])
@@ -52,7 +52,7 @@ test('SlowBodies: aborts a body below the minimum rate, if one is set', () => {
   expect(slow.exceeded).toEqual(['min_body_rate'])
 })
 
-test('SlowBodies: a changed limit also applies to in-flight bodies', () => {
+test('SlowBodyMonitor: a changed limit also applies to in-flight bodies', () => {
   const { bodies, exceeded, run } = watched({ idleMs: 0, minRate: 0 })
   run(40)
   bodies.configure({ idleMs: 10_000, minRate: 0 })
@@ -60,14 +60,14 @@ test('SlowBodies: a changed limit also applies to in-flight bodies', () => {
   expect(exceeded).toEqual(['read_timeout'])
 })
 
-test('SlowBodies: time spent under upstream backpressure does not count toward the body timeout', () => {
+test('SlowBodyMonitor: time spent under upstream backpressure does not count toward the body timeout', () => {
   const { body, exceeded, run } = watched({ idleMs: 10_000, minRate: 100 })
   body.awaitsClient = false
   run(300)
   expect(exceeded).toEqual([])
 })
 
-test('SlowBodies: aborts no request if no limits are set, and stops tracking finished requests', () => {
+test('SlowBodyMonitor: aborts no request if no limits are set, and stops tracking finished requests', () => {
   const unlimited = watched({ idleMs: 0, minRate: 0 })
   unlimited.run(3_600)
   expect(unlimited.exceeded).toEqual([])

@@ -26,7 +26,7 @@ export function toBodyRateLimits(http: {
   return { idleMs: http.readTimeoutMs, minRate: http.minBodyRate }
 }
 
-export interface SlowBodiesOptions extends BodyRateLimits {
+export interface SlowBodyMonitorOptions extends BodyRateLimits {
   readonly onExceeded: (limit: SlowBodyLimit) => void
 }
 
@@ -48,11 +48,11 @@ interface BodyProgress {
  * Aborts requests whose clients send the body too slowly. All requests are polled once a second.
  * Time spent waiting for the upstream does not count.
  */
-export class SlowBodies implements Tickable {
-  private options: SlowBodiesOptions
+export class SlowBodyMonitor implements Tickable {
+  private options: SlowBodyMonitorOptions
   private readonly progressByBody = new Map<IncomingBody, BodyProgress>()
 
-  constructor(options: SlowBodiesOptions) {
+  constructor(options: SlowBodyMonitorOptions) {
     this.options = options
   }
 

@@ -1,8 +1,8 @@
 import type { Socket } from 'node:net'
 import { expect, test } from 'vitest'
-import { StalledReaders } from './stalled-readers.ts'
+import { StalledReaderMonitor } from './stalled-readers.ts'
 
-/** The subset of a client socket that StalledReaders reads. */
+/** The subset of a client socket that StalledReaderMonitor reads. */
 class FakeConnection {
   bytesWritten = 500
   writableLength = 500
@@ -22,7 +22,7 @@ function watched(
 ) {
   const socket = new FakeConnection()
   let exceeded = 0
-  const stalled = new StalledReaders({
+  const stalled = new StalledReaderMonitor({
     connections: {
       respondingSockets: () => (socket.destroyed ? [] : [socket as unknown as Socket]),
     },
@@ -37,7 +37,7 @@ function watched(
   return socket.destroyed
 }
 
-test('StalledReaders: closes a client that does not read its response', () => {
+test('StalledReaderMonitor: closes a client that does not read its response', () => {
   expect(watched([0, 99])).toBe(false)
   expect(watched([0, 100, 200])).toBe(true)
 })
@@ -46,11 +46,11 @@ test.each<[string, (socket: FakeConnection, ms: number) => void]>([
   ['reads slowly', (socket, ms) => void (socket.writableLength = 500 - ms / 10)],
   ['reads part of one write', (socket, ms) => void (socket._handle.writeQueueSize = 500 - ms)],
   ['has read everything', (socket) => void (socket.writableLength = 0)],
-])('StalledReaders: does not close a client that %s', (_what, happens) => {
+])('StalledReaderMonitor: does not close a client that %s', (_what, happens) => {
   expect(watched([0, 90, 180, 270], happens)).toBe(false)
 })
 
-test('StalledReaders: more data from the upstream does not count as client progress', () => {
+test('StalledReaderMonitor: more data from the upstream does not count as client progress', () => {
   const more = (socket: FakeConnection) => {
     socket.bytesWritten += 100
     socket.writableLength += 100
@@ -58,6 +58,6 @@ test('StalledReaders: more data from the upstream does not count as client progr
   expect(watched([0, 50, 100], more)).toBe(true)
 })
 
-test('StalledReaders: 0 disables the timeout', () => {
+test('StalledReaderMonitor: 0 disables the timeout', () => {
   expect(watched([0, 1e9], () => {}, 0)).toBe(false)
 })

@@ -10,7 +10,7 @@ export interface RespondingConnections {
   respondingSockets(): Iterable<Socket>
 }
 
-export interface StalledReadersOptions {
+export interface StalledReaderMonitorOptions {
   readonly connections: RespondingConnections
   /** How long a client may go without reading while data is pending. 0 disables the limit. */
   readonly timeoutMs: number
@@ -28,13 +28,13 @@ interface SendProgress {
  * Closes connections whose clients do not read their pending response. All busy connections are
  * polled once a second, which avoids a timer per response.
  */
-export class StalledReaders implements Tickable {
+export class StalledReaderMonitor implements Tickable {
   private readonly connections: RespondingConnections
   private readonly onExceeded: () => void
   private readonly progress = new WeakMap<Socket, SendProgress>()
   private timeoutMs: number
 
-  constructor({ connections, timeoutMs, onExceeded }: StalledReadersOptions) {
+  constructor({ connections, timeoutMs, onExceeded }: StalledReaderMonitorOptions) {
     this.connections = connections
     this.timeoutMs = timeoutMs
     this.onExceeded = onExceeded
@@ -58,9 +58,9 @@ export class StalledReaders implements Tickable {
   private getStalledSinceMs(socket: Socket, nowMs: number): number {
     const sentBytes = socket.bytesWritten - socket.writableLength
     const queuedBytes = getWriteQueueBytes(socket)
-    const previous = this.progress.get(socket)
-    if (previous?.sentBytes === sentBytes && previous.queuedBytes === queuedBytes)
-      return previous.sinceMs
+    const previousProgress = this.progress.get(socket)
+    if (previousProgress?.sentBytes === sentBytes && previousProgress.queuedBytes === queuedBytes)
+      return previousProgress.sinceMs
     this.progress.set(socket, { sentBytes, queuedBytes, sinceMs: nowMs })
     return nowMs
   }

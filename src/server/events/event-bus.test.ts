@@ -25,7 +25,7 @@ test('EventBus: generates a unique event ID unless the caller provides an ID', (
 
 test('EventBus: event sequence numbers keep increasing within a millisecond and after the clock is set back', () => {
   const times = [0, 7, 7, 3, 8]
-  const bus = new EventBus('n1', { ...SYSTEM_TIMERS, dateMs: () => times.shift() as number })
+  const bus = new EventBus('n1', { ...SYSTEM_TIMERS, wallClockMs: () => times.shift() as number })
   const serials = [1, 2, 3, 4].map(() => bus.emit({ type: 'node.left', subject: 'n2' }).serial)
   expect(serials).toEqual([7_000, 7_001, 7_002, 8_000])
 })

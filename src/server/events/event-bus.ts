@@ -31,11 +31,11 @@ export class EventBus {
   constructor(nodeId: string, timers = SYSTEM_TIMERS) {
     this.nodeId = nodeId
     this.timers = timers
-    this.startedMs = timers.dateMs()
+    this.startedMs = timers.wallClockMs()
   }
 
   emit({ type, subject, tenantId = '', data = {}, id }: NewEvent): PikoEvent {
-    const timeMs = this.timers.dateMs()
+    const timeMs = this.timers.wallClockMs()
     this.serial = Math.max(this.serial + 1, getSerial({ timeMs }))
     const event: PikoEvent = {
       id: id ?? this.nextId(),

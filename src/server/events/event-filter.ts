@@ -1,6 +1,6 @@
 import { EVENT_TYPES, type EventType, type PikoEvent } from './event.ts'
 
-const TYPES = Object.keys(EVENT_TYPES) as [EventType, ...EventType[]]
+const EVENT_TYPE_NAMES = Object.keys(EVENT_TYPES) as [EventType, ...EventType[]]
 
 type Wildcard<Type extends string> = Type extends `${infer Name}.${string}` ? `${Name}.*` : never
 
@@ -9,8 +9,8 @@ export type EventPattern = EventType | Wildcard<EventType>
 
 /** All valid event patterns. */
 export const EVENT_PATTERNS: readonly [EventPattern, ...EventPattern[]] = [
-  ...TYPES,
-  ...new Set(TYPES.map(toWildcard)),
+  ...EVENT_TYPE_NAMES,
+  ...new Set(EVENT_TYPE_NAMES.map(toWildcard)),
 ]
 
 /** Selects events. An empty or omitted list matches everything. */

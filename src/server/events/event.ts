@@ -11,14 +11,15 @@ export const EVENT_TYPES = {
   'node.returned':
     'An unreachable node is responding again, or a drained node is accepting tunnels again.',
   'node.draining': 'A node is draining, and its agents are reconnecting to other nodes.',
-  'node.uninformed': 'A node started serving traffic before it had synced the shared state from the cluster.',
+  'node.uninformed':
+    'A node started serving traffic before it had synced the shared state from the cluster.',
   'node.left': 'A node shut down gracefully.',
   'problem.raised': "A node has a problem that needs an operator's attention.",
   'problem.cleared': 'A problem on a node was resolved.',
   'endpoint.online': 'An endpoint has a connected agent and is serving requests.',
   'endpoint.offline':
     'An endpoint is offline: no agent has been connected to any node for the duration set in ' +
-      '`events.settle`.',
+    '`events.settle`.',
   'tunnel.connected': 'An agent or SDK program opened a tunnel to a node.',
   'tunnel.disconnected': 'An agent or SDK program lost or closed its tunnel to a node.',
   'agent.enrolled': 'An agent enrolled with a join key. It may still be pending approval.',

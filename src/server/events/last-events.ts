@@ -5,10 +5,10 @@ const FLUSH_TIMEOUT_MS = 1_000
 const POLL_INTERVAL_MS = 20
 
 /** Waits during shutdown until the node's final events are sent or the timeout expires. */
-export async function waitForLastEvents(
-  areSent: () => boolean,
+export async function waitForEventFlush(
+  isFlushed: () => boolean,
   timers = SYSTEM_TIMERS,
 ): Promise<void> {
   const deadlineMs = timers.nowMs() + FLUSH_TIMEOUT_MS
-  while (!areSent() && timers.nowMs() < deadlineMs) await timers.wait(POLL_INTERVAL_MS)
+  while (!isFlushed() && timers.nowMs() < deadlineMs) await timers.wait(POLL_INTERVAL_MS)
 }

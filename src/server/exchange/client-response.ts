@@ -10,15 +10,15 @@ import { parseReportedFailure } from '../routing/failure.ts'
 
 export interface ClientResponseHandler {
   /** Called when the agent reports that its service did not respond. */
-  failed(reply: LocalReply): void
+  onFailed(reply: LocalReply): void
   /** Called when the response starts. Returns the headers to send to the client. */
-  responding(head: ResponseHead): RawHeaders
+  onResponseStart(head: ResponseHead): RawHeaders
   /** Called when the client can accept more data. */
   drained(): void
   /** Called when the upstream's response is complete and fully written. */
-  responded(): void
+  onResponded(): void
   /** Called when the client has received its response or has disconnected. */
-  clientDone(): void
+  onClientDone(): void
 }
 
 /** Forwards an upstream's response to the client, and records what was sent. */
@@ -33,7 +33,7 @@ export class ClientResponse implements ResponseHandler, ResponseWriterHandler {
   headers: RawHeaders = []
   byteCount = 0
   /** True if the agent's response was replaced with a local error reply. */
-  private isReplaced = false
+  private isReplacedByError = false
 
   constructor(writer: ResponseWriter, handler: ClientResponseHandler, observer?: BodyObserver) {
     this.writer = writer
@@ -43,7 +43,7 @@ export class ClientResponse implements ResponseHandler, ResponseWriterHandler {
   }
 
   /** Forwards a 1xx response, unless the final response has already started. */
-  informational(head: ResponseHead): void {
+  onInformational(head: ResponseHead): void {
     if (this.writer.headersSent) return
     this.writer.informational({ ...head, headers: withoutHopByHop(head.headers) })
   }
@@ -51,25 +51,25 @@ export class ClientResponse implements ResponseHandler, ResponseWriterHandler {
   head(head: ResponseHead, framing: BodyFraming): void {
     const failure = parseReportedFailure(head)
     if (failure !== undefined) {
-      this.isReplaced = true
-      return this.handler.failed(failure)
+      this.isReplacedByError = true
+      return this.handler.onFailed(failure)
     }
     this.status = head.status
-    this.headers = this.handler.responding(head)
+    this.headers = this.handler.onResponseStart(head)
     this.writer.head({ ...head, headers: this.headers }, framing)
   }
 
   data(bytes: Uint8Array): void {
-    if (this.isReplaced) return
+    if (this.isReplacedByError) return
     this.byteCount += bytes.length
     this.observer?.responseData(bytes)
     if (!this.writer.data(bytes)) this.isBlocked = true
   }
 
   end(trailers: RawHeaders): void {
-    if (this.isReplaced) return
+    if (this.isReplacedByError) return
     this.writer.end(trailers)
-    this.handler.responded()
+    this.handler.onResponded()
   }
 
   /** Sends a local reply. No other response may have started. */
@@ -94,6 +94,6 @@ export class ClientResponse implements ResponseHandler, ResponseWriterHandler {
   }
 
   closed(): void {
-    this.handler.clientDone()
+    this.handler.onClientDone()
   }
 }

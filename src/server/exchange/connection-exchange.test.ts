@@ -50,7 +50,10 @@ class FakeTransport implements MessageTransport {
 }
 
 /** Sets up a client that has requested a TCP connection. */
-function asked({ early = '', isGone = false } = {}, ...picks: (FakeUpstream | undefined)[]) {
+function asked(
+  { early = '', isTenantDeleted = false } = {},
+  ...picks: (FakeUpstream | undefined)[]
+) {
   const [upstream = fakeUpstream()] = picks
   const port = new FakePort(...(picks.length > 0 ? picks : [upstream]))
   const client = new FakeSocket()
@@ -68,7 +71,7 @@ function asked({ early = '', isGone = false } = {}, ...picks: (FakeUpstream | un
   const exchange = new ConnectionExchange(
     client.asSocket,
     {
-      shared: port,
+      sharedState: port,
       request: { ...request, isNamedByHost: false, isTcp: true, body: 'none' },
       timeoutMs: TIMEOUT_MS,
       release: () => events.push('release'),
@@ -79,15 +82,18 @@ function asked({ early = '', isGone = false } = {}, ...picks: (FakeUpstream | un
         halfCloses: true,
         accept: (bytes, halfCloses, opened) => {
           events.push(`accept ${bytes.toString()}${halfCloses ? '' : 'without half-close'}`)
-          if (!isGone) opened(transport)
+          if (!isTenantDeleted) opened(transport)
         },
-        flooded: () => events.push('flooded'),
+        onFlood: () => events.push('flooded'),
       },
-      counters: { opened: () => events.push('connected'), closed: () => events.push('closed') },
+      counters: {
+        recordOpened: () => events.push('connected'),
+        recordClosed: () => events.push('closed'),
+      },
       connections: { add: () => {}, remove: () => {} },
     },
   )
-  client.once('close', () => exchange.clientDone())
+  client.once('close', () => exchange.onClientDone())
   exchange.start(routeTo('', { kind: 'connection' }))
   return { port, client, upstream, exchange, transport, events }
 }
@@ -148,7 +154,7 @@ test('TCP: a half-close leaves the other direction open', () => {
   transport.handler?.bytes(Buffer.from('more'))
   expect(upstream.stream.written).toBe('more')
   expect(exchange.hasClientEnded).toBe(false)
-  transport.handler?.emptyMessage?.()
+  transport.handler?.onEmptyMessage?.()
   expect(exchange.hasClientEnded).toBe(true)
   expect(upstream.stream.calls).toEqual(['open', 'end'])
   expect(transport.closeCode).toBe(1_000)
@@ -215,7 +221,7 @@ test('TCP: resets the stream if the client disconnects before it is connected', 
 })
 
 test('TCP: a client that disconnects just as the service connects is logged as 499', async () => {
-  const { port, client, upstream, events } = asked({ isGone: true })
+  const { port, client, upstream, events } = asked({ isTenantDeleted: true })
   upstream.stream.opened()
   expect(upstream.stream.calls).toEqual(['open', 'reset'])
   client.destroy()
@@ -227,7 +233,7 @@ test('TCP: a client that disconnects just as the service connects is logged as 4
 test('TCP: shutdown aborts the client, but the service still gets the data already sent', () => {
   const { upstream, transport, exchange } = asked()
   upstream.stream.opened()
-  exchange.resetAbandoned()
+  exchange.abortAbandonedConnection()
   expect(upstream.stream.calls).toEqual(['open', 'finish'])
   expect(transport.closeCode).toBe(4_001)
 })

@@ -7,9 +7,9 @@ import { tagProxyPort } from '../../net/http/port-routes.ts'
 import { abortSocket } from '../../net/socket/abort-socket.ts'
 import type {
   TrackedConnection,
-  AbandonedConnections,
+  AbandonedConnectionReaper,
 } from '../../net/socket/abandoned-connections.ts'
-import { Splice } from '../../net/socket/socket-splice.ts'
+import { SocketSplice } from '../../net/socket/socket-splice.ts'
 import type { MessageTransport } from '../../websocket/message-transport.ts'
 import { WebSocketStream } from '../../websocket/tcp-stream.ts'
 import type { YamuxError } from '../../yamux/errors.ts'
@@ -17,7 +17,7 @@ import type { Stream, StreamHandler } from '../../yamux/session.ts'
 import { Attempts, type AttemptsOptions, type Route } from '../routing/attempts.ts'
 import type { ClientExchange } from '../routing/client-exchange.ts'
 import type { Upstream } from '../upstreams/upstream.ts'
-import { CLIENT_KEEP_ALIVE_IDLE_MS, WaitingSocket } from './waiting-socket.ts'
+import { CLIENT_KEEP_ALIVE_IDLE_MS, PendingClientSocket } from './waiting-socket.ts'
 
 /** A TCP client's pending WebSocket upgrade. */
 interface PendingWebSocket {
@@ -27,10 +27,10 @@ interface PendingWebSocket {
   accept(
     earlyData: Buffer,
     halfCloses: boolean,
-    opened: (transport: MessageTransport) => void,
+    onOpened: (transport: MessageTransport) => void,
   ): void
   /** Called when the client sends too many frames without data. Its connection is closed. */
-  readonly flooded: () => void
+  readonly onFlood: () => void
 }
 
 export interface ConnectionExchangeOptions {
@@ -46,8 +46,8 @@ export interface ConnectionExchangeOptions {
   /**
    * The connection is registered with both `counters` and `connections` while it is being proxied.
    */
-  readonly counters: Pick<ConnectionCounters, 'opened' | 'closed'>
-  readonly connections: Pick<AbandonedConnections<TrackedConnection>, 'add' | 'remove'>
+  readonly counters: Pick<ConnectionCounters, 'recordOpened' | 'recordClosed'>
+  readonly connections: Pick<AbandonedConnectionReaper<TrackedConnection>, 'add' | 'remove'>
 }
 
 /** Maps HTTP statuses to TLS alerts. All other statuses map to internal_error (RFC 8446 §6). */
@@ -72,33 +72,37 @@ export class ConnectionExchange
 {
   private readonly socket: Socket
   private readonly options: ConnectionExchangeOptions
-  private readonly waitingSocket: WaitingSocket
+  private readonly pendingSocket: PendingClientSocket
   private readonly attempts: Attempts
   /** True if the client connected to a TCP port, so its protocol is unknown. */
   private readonly isTcpPort: boolean
   private upstream: Upstream | undefined
   /** The client's side of the splice, if it is a WebSocket rather than a raw socket. */
-  private client: WebSocketStream | undefined
-  private splice: Splice | undefined
+  private clientStream: WebSocketStream | undefined
+  private splice: SocketSplice | undefined
   /** Receives data from the tunnel stream once the connection is established. */
-  private fromTunnel: StreamHandler | undefined
+  private tunnelHandler: StreamHandler | undefined
   status = 0
   readonly responseHeaders = []
 
-  constructor(socket: Socket, attempts: AttemptsOptions, options: ConnectionExchangeOptions) {
+  constructor(
+    socket: Socket,
+    attemptsOptions: AttemptsOptions,
+    options: ConnectionExchangeOptions,
+  ) {
     this.socket = socket
     this.options = options
-    this.isTcpPort = attempts.request.protocol === 'TCP'
-    this.waitingSocket = new WaitingSocket(socket, options.earlyData, this.isTcpPort)
-    this.attempts = new Attempts(this, attempts)
+    this.isTcpPort = attemptsOptions.request.protocol === 'TCP'
+    this.pendingSocket = new PendingClientSocket(socket, options.earlyData, this.isTcpPort)
+    this.attempts = new Attempts(this, attemptsOptions)
   }
 
   get fromClientBytes(): number {
-    return this.isRawSocket ? this.socket.bytesRead : (this.client?.receivedBytes ?? 0)
+    return this.isRawSocket ? this.socket.bytesRead : (this.clientStream?.receivedBytes ?? 0)
   }
 
   get toClientBytes(): number {
-    return this.isRawSocket ? this.socket.bytesWritten : (this.client?.sentBytes ?? 0)
+    return this.isRawSocket ? this.socket.bytesWritten : (this.clientStream?.sentBytes ?? 0)
   }
 
   get requestBytes(): number {
@@ -110,7 +114,7 @@ export class ConnectionExchange
   }
 
   get hasClientEnded(): boolean {
-    return this.client?.peerEnded ?? this.socket.readableEnded
+    return this.clientStream?.peerEnded ?? this.socket.readableEnded
   }
 
   get progress(): number {
@@ -132,15 +136,15 @@ export class ConnectionExchange
     return true
   }
 
-  resetAbandoned(): void {
-    if (this.splice !== undefined) return this.splice.resetAbandoned()
+  abortAbandonedConnection(): void {
+    if (this.splice !== undefined) return this.splice.abortAbandonedConnection()
     this.attempts.stream?.finish()
-    this.client?.reset()
+    this.clientStream?.reset()
   }
 
   /** Called when the client's socket has closed. */
-  clientDone(): void {
-    this.options.counters.closed(this)
+  onClientDone(): void {
+    this.options.counters.recordClosed(this)
     this.options.connections.remove(this)
     this.attempts.close()
   }
@@ -157,9 +161,17 @@ export class ConnectionExchange
     this.status = status
     if (this.isTcpPort) return abortSocket(this.socket)
     // A fatal alert is the only response that a TLS client can read.
-    const alert = Buffer.of(21, 3, 3, 0, 2, 2, TLS_ALERTS.get(status) ?? TLS_ALERT_INTERNAL_ERROR)
-    this.socket.write(this.isRawSocket ? alert : serializeReply(tagProxyPort(reply)))
-    this.waitingSocket.close()
+    const tlsAlert = Buffer.of(
+      21,
+      3,
+      3,
+      0,
+      2,
+      2,
+      TLS_ALERTS.get(status) ?? TLS_ALERT_INTERNAL_ERROR,
+    )
+    this.socket.write(this.isRawSocket ? tlsAlert : serializeReply(tagProxyPort(reply)))
+    this.pendingSocket.close()
   }
 
   // Called by the stream, until it is spliced.
@@ -174,12 +186,12 @@ export class ConnectionExchange
 
   data(bytes: Uint8Array): void {
     this.connect()
-    this.fromTunnel?.data(bytes)
+    this.tunnelHandler?.data(bytes)
   }
 
   end(): void {
     this.connect()
-    this.fromTunnel?.end()
+    this.tunnelHandler?.end()
   }
 
   drain(): void {
@@ -204,30 +216,30 @@ export class ConnectionExchange
     const { webSocket } = this.options
     const { stream, isDone } = this.attempts
     if (isDone || stream === undefined) return
-    const earlyData = this.waitingSocket.stopWaiting()
+    const earlyData = this.pendingSocket.stopWaiting()
     const halfCloses = this.upstream?.halfCloses !== false && webSocket?.halfCloses !== false
     if (webSocket === undefined) {
       this.markConnected()
-      this.fromTunnel = this.splice = new Splice(stream, socket, undefined, halfCloses)
+      this.tunnelHandler = this.splice = new SocketSplice(stream, socket, undefined, halfCloses)
       if (stream.write(earlyData)) socket.resume()
       else socket.pause()
-      if (socket.readableEnded) this.splice.socketEnded()
+      if (socket.readableEnded) this.splice.onSocketEnded()
       return
     }
     webSocket.accept(earlyData, halfCloses, (transport) => {
       this.markConnected()
-      this.client = new WebSocketStream(transport, { halfCloses, flooded: webSocket.flooded })
-      this.fromTunnel = spliceStreams(this.client, stream).fromB
+      this.clientStream = new WebSocketStream(transport, { halfCloses, flooded: webSocket.onFlood })
+      this.tunnelHandler = spliceStreams(this.clientStream, stream).handlerB
     })
     // The client has just disconnected, and its socket has not reported it yet.
-    if (this.client === undefined) stream.reset()
+    if (this.clientStream === undefined) stream.reset()
   }
 
   private markConnected(): void {
     this.status = 101
-    this.attempts.done()
+    this.attempts.onDone()
     this.socket.setKeepAlive(true, CLIENT_KEEP_ALIVE_IDLE_MS)
-    this.options.counters.opened(this)
+    this.options.counters.recordOpened(this)
     this.options.connections.add(this)
   }
 }

@@ -9,7 +9,7 @@ import {
 } from '../../../test/support/fake-upstream.ts'
 import { type EdgeRequest, readEdgeRequest } from '../edge/edge-request.ts'
 import type { Http1Request } from '../../net/edge/http1-request.ts'
-import { type SlowBodyLimit, SlowBodies } from '../edge/slow-bodies.ts'
+import { type SlowBodyLimit, SlowBodyMonitor } from '../edge/slow-bodies.ts'
 import { HttpExchange } from './http-exchange.ts'
 
 const TIMEOUT_MS = 10_000
@@ -32,7 +32,7 @@ async function exchanged(request: string, ...picks: (FakeUpstream | undefined)[]
   const port = new FakePort(...(picks.length > 0 ? picks : [upstream]))
   const client = new FakeSocket()
   const exceeded: SlowBodyLimit[] = []
-  const slowBodies = new SlowBodies({
+  const slowBodyMonitor = new SlowBodyMonitor({
     idleMs: 1_000,
     minRate: 0,
     onExceeded: (limit) => exceeded.push(limit),
@@ -43,7 +43,7 @@ async function exchanged(request: string, ...picks: (FakeUpstream | undefined)[]
     const exchange = new HttpExchange(
       { body, response },
       {
-        shared: port,
+        sharedState: port,
         request: readEdgeRequest(asked.head, { headersMax: 100 }) as EdgeRequest,
         timeoutMs: TIMEOUT_MS,
         release: () => {},
@@ -51,7 +51,7 @@ async function exchanged(request: string, ...picks: (FakeUpstream | undefined)[]
       {
         isUpgrade: false,
         headBytesMax: 16_384,
-        slowBodies,
+        slowBodyMonitor,
       },
     )
     asked.begin(exchange)
@@ -66,7 +66,7 @@ async function exchanged(request: string, ...picks: (FakeUpstream | undefined)[]
     port,
     client,
     upstream,
-    slowBodies,
+    slowBodyMonitor,
     exceeded,
     exchange: exchanges[0] as HttpExchange,
     /** Sends data from the upstream and waits until it is forwarded. */
@@ -307,14 +307,14 @@ describe('timeouts', () => {
   })
 
   test('HttpExchange: a request body slowed by upstream backpressure does not trigger the slow-body timeout', async () => {
-    const { client, upstream, slowBodies, exceeded } = await exchanged(POST)
+    const { client, upstream, slowBodyMonitor, exceeded } = await exchanged(POST)
     upstream.stream.hasRoom = false
     client.receive('01')
     await settled()
-    slowBodies.tick(performance.now() + 60_000)
+    slowBodyMonitor.tick(performance.now() + 60_000)
     expect(exceeded).toEqual([])
     upstream.stream.drained()
-    slowBodies.tick(performance.now() + 120_000)
+    slowBodyMonitor.tick(performance.now() + 120_000)
     expect(exceeded).toEqual(['read_timeout'])
   })
 })

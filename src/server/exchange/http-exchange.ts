@@ -1,4 +1,4 @@
-import { HAS_TRAILERS, withLateTrailers } from '../../protocol/late-trailers.ts'
+import { HAS_TRAILERS_OPTION, withLateTrailers } from '../../protocol/late-trailers.ts'
 import type { RawHeaders } from '../../http/headers.ts'
 import type { ResponseHead } from '../../http1/head/head-parser.ts'
 import { ResponseReader } from '../../http1/response-reader.ts'
@@ -9,7 +9,7 @@ import type { YamuxError } from '../../yamux/errors.ts'
 import type { Stream } from '../../yamux/session.ts'
 import type { ClientRequest, RequestBody, InFlightHandler } from '../../net/edge/client-request.ts'
 import type { EdgeRequest } from '../edge/edge-request.ts'
-import type { IncomingBody, SlowBodies } from '../edge/slow-bodies.ts'
+import type { IncomingBody, SlowBodyMonitor } from '../edge/slow-bodies.ts'
 import { Attempts, type AttemptsOptions, type Route } from '../routing/attempts.ts'
 import type { BodyObserver, ClientExchange } from '../routing/client-exchange.ts'
 import { EVICTED_RESPONSE, malformedResponse, TRUNCATED_RESPONSE } from '../routing/failure.ts'
@@ -21,12 +21,12 @@ export interface HttpExchangeOptions {
   /** True if an HTTP/2 client asks to switch its stream to another protocol (RFC 8441). */
   readonly isUpgrade: boolean
   readonly headBytesMax: number
-  readonly slowBodies: SlowBodies
+  readonly slowBodyMonitor: SlowBodyMonitor
   readonly budget: Pick<BufferBudget, 'reserve'>
   /**
    * Called when a complete response is dropped to free buffer memory before the client has read it.
    */
-  readonly evicted: (client: string) => void
+  readonly onEvicted: (client: string) => void
 }
 
 /**
@@ -62,26 +62,26 @@ export class HttpExchange
 
   constructor(
     { body, response }: Pick<ClientRequest, 'body' | 'response'>,
-    attempts: AttemptsOptions,
+    attemptsOptions: AttemptsOptions,
     options: HttpExchangeOptions,
   ) {
     this.body = body
     this.options = options
-    const { shared, request } = attempts
+    const { sharedState, request } = attemptsOptions
     const { isUpgrade } = options
     this.framing = request.body
     this.hasLateTrailers = request.protocol === 'HTTP/2.0' && !isUpgrade
     // After an upgrade, the bodies carry another protocol and are not observed.
-    this.observer = isUpgrade ? undefined : shared.telemetry.bodyObserver(request)
+    this.observer = isUpgrade ? undefined : sharedState.telemetry.bodyObserver(request)
     this.response = new ClientResponse(response, this, this.observer)
     this.reader = new ResponseReader(this.response, {
       requestMethod: request.method,
       mayUpgrade: isUpgrade && 'as-body',
-      trailersOption: this.hasLateTrailers ? HAS_TRAILERS : undefined,
+      trailersOption: this.hasLateTrailers ? HAS_TRAILERS_OPTION : undefined,
       headBytesMax: options.headBytesMax,
       decodeLatin1,
     })
-    this.attempts = new Attempts(this, attempts)
+    this.attempts = new Attempts(this, attemptsOptions)
   }
 
   get status(): number {
@@ -140,7 +140,7 @@ export class HttpExchange
       this.upload.replayTo(stream, framing)
     } else {
       this.startUpload(stream, framing)
-      this.options.slowBodies.watch(this)
+      this.options.slowBodyMonitor.watch(this)
     }
   }
 
@@ -158,7 +158,7 @@ export class HttpExchange
 
   expired(): boolean {
     if (!this.awaitsClient) return false
-    this.options.slowBodies.abortStalled(this)
+    this.options.slowBodyMonitor.abortStalled(this)
     return true
   }
 
@@ -175,13 +175,13 @@ export class HttpExchange
 
   data(bytes: Uint8Array): void {
     const { attempts, response, reader } = this
-    if (attempts.isDone) return attempts.receivedAfterResponse(bytes)
+    if (attempts.isDone) return attempts.onDataAfterResponse(bytes)
     attempts.received()
     this.upload?.commit()
     this.uncreditedBytes += bytes.length
     const rest = reader.push(bytes)
     if (attempts.isDone) {
-      if (rest.length > 0) attempts.receivedAfterResponse(rest)
+      if (rest.length > 0) attempts.onDataAfterResponse(rest)
     } else if (reader.violation !== undefined) {
       this.reply(malformedResponse(reader.violation))
     } else if (!response.isBlocked) {
@@ -208,13 +208,13 @@ export class HttpExchange
 
   // Called by ClientResponse.
 
-  failed(reply: LocalReply): void {
+  onFailed(reply: LocalReply): void {
     this.reply(reply)
   }
 
-  responding(head: ResponseHead): RawHeaders {
+  onResponseStart(head: ResponseHead): RawHeaders {
     const { attempts, reader } = this
-    const headers = attempts.responding(head)
+    const headers = attempts.onResponseHead(head)
     // Start the upload only after the upgrade. A service that declined would parse the data as its
     // next request.
     if (reader.upgraded) this.startUpload(attempts.stream as Stream, 'until-end')
@@ -227,9 +227,9 @@ export class HttpExchange
     this.attempts.stream?.consumed(uncreditedBytes)
   }
 
-  responded(): void {
+  onResponded(): void {
     const { attempts } = this
-    attempts.done()
+    attempts.onDone()
     if (this.response.isBlocked) this.reserveBufferedTail()
     if (this.isUploaded) {
       attempts.stream?.end()
@@ -245,11 +245,11 @@ export class HttpExchange
   }
 
   /** Called when the response has been sent or the client connection has closed. */
-  clientDone(resetCode?: number): void {
+  onClientDone(resetCode?: number): void {
     if (this.attempts.isClosed) return
     this.releaseReservation()
     this.attempts.close(resetCode)
-    if (this.upload !== undefined) this.options.slowBodies.unwatch(this)
+    if (this.upload !== undefined) this.options.slowBodyMonitor.unwatch(this)
   }
 
   /**
@@ -263,7 +263,7 @@ export class HttpExchange
     const evict = (): void => {
       isEvicted = true
       this.releaseReservation()
-      options.evicted(client)
+      options.onEvicted(client)
       this.response.truncate(EVICTED_RESPONSE)
     }
     this.drained()

@@ -52,13 +52,13 @@ export class UpgradeBody implements InFlightHandler, BodyHandler {
     request.body.read(this)
   }
 
-  clientDone(): void {
+  onClientDone(): void {
     this.isClosed = true
     clearTimeout(this.timer)
   }
 
   reply(reply: LocalReply): void {
-    this.clientDone()
+    this.onClientDone()
     this.request.replyAndClose(reply)
   }
 
@@ -75,12 +75,12 @@ export class UpgradeBody implements InFlightHandler, BodyHandler {
   end(trailers: RawHeaders): void {
     clearTimeout(this.timer)
     const isChunked = this.options.framing === 'chunked'
-    const framed = isChunked
+    const framedChunks = isChunked
       ? [...this.chunks.flatMap(encodeChunk), encodeLastChunk(filterTrailers(trailers))]
       : this.chunks
     // Wait until the current read is processed, so that the bytes after the request are known.
     process.nextTick(() => {
-      if (!this.isClosed) this.options.onBody(Buffer.concat(framed))
+      if (!this.isClosed) this.options.onBody(Buffer.concat(framedChunks))
     })
   }
 

@@ -7,7 +7,7 @@ import {
   routeTo,
 } from '../../../test/support/fake-upstream.ts'
 import {
-  AbandonedConnections,
+  AbandonedConnectionReaper,
   type TrackedConnection,
 } from '../../net/socket/abandoned-connections.ts'
 import { UpgradeExchange } from './upgrade-exchange.ts'
@@ -36,7 +36,7 @@ function asked(
   const client = new FakeSocket()
   onTestFinished(() => void client.destroy())
   const kept: string[] = []
-  const connections = new AbandonedConnections<TrackedConnection>()
+  const connections = new AbandonedConnectionReaper<TrackedConnection>()
   const headers = ['Upgrade', 'chat', 'Connection', 'Upgrade']
   const request = {
     protocol: 'HTTP/1.1' as const,
@@ -49,7 +49,7 @@ function asked(
   const exchange = new UpgradeExchange(
     client.asSocket,
     {
-      shared: port,
+      sharedState: port,
       request: { ...request, isNamedByHost: true, isTcp: false, body: 'none' },
       timeoutMs: TIMEOUT_MS,
       release: () => {},
@@ -65,7 +65,7 @@ function asked(
       connections,
     },
   )
-  client.once('close', () => exchange.clientDone())
+  client.once('close', () => exchange.onClientDone())
   exchange.start(routeTo(HEAD))
   return {
     port,
@@ -159,7 +159,7 @@ test('UpgradeExchange: an upgraded connection has no deadline', async () => {
   vi.advanceTimersByTime(10 * TIMEOUT_MS)
   await settled()
   expect(client.destroyed).toBe(false)
-  expect(port.waiting.size).toBe(0)
+  expect(port.waitingRequests.size).toBe(0)
 })
 
 test('UpgradeExchange: sends the body after the head, and replays it to the next upstream', () => {

@@ -10,10 +10,10 @@ import { encodeChunk, encodeLastChunk } from '../../net/http/chunked-body.ts'
 import { type LocalReply, serializeReply, renderReply } from '../../net/http/local-reply.ts'
 import { decodeLatin1, encodeLatin1 } from '../../net/http/latin1.ts'
 import { abortSocket } from '../../net/socket/abort-socket.ts'
-import { Splice } from '../../net/socket/socket-splice.ts'
+import { SocketSplice } from '../../net/socket/socket-splice.ts'
 import type {
   TrackedConnection,
-  AbandonedConnections,
+  AbandonedConnectionReaper,
 } from '../../net/socket/abandoned-connections.ts'
 import { assert } from '../../std/assert.ts'
 import type { YamuxError } from '../../yamux/errors.ts'
@@ -21,7 +21,7 @@ import type { Stream } from '../../yamux/session.ts'
 import { Attempts, type AttemptsOptions, type Route } from '../routing/attempts.ts'
 import type { ClientExchange } from '../routing/client-exchange.ts'
 import { malformedResponse, parseReportedFailure, TRUNCATED_RESPONSE } from '../routing/failure.ts'
-import { CLIENT_KEEP_ALIVE_IDLE_MS, WaitingSocket } from './waiting-socket.ts'
+import { CLIENT_KEEP_ALIVE_IDLE_MS, PendingClientSocket } from './waiting-socket.ts'
 
 export interface UpgradeExchangeOptions {
   /** The request body, framed as declared in the head. Empty if there is none. */
@@ -41,13 +41,13 @@ export interface UpgradeExchangeOptions {
   readonly upgrade: string
   readonly headBytesMax: number
   /** Tracks the connection after it has been upgraded. */
-  readonly connections: Pick<AbandonedConnections<TrackedConnection>, 'add' | 'remove'>
+  readonly connections: Pick<AbandonedConnectionReaper<TrackedConnection>, 'add' | 'remove'>
 }
 
 type State =
   | { readonly kind: 'waiting' }
   | { readonly kind: 'responding'; readonly isChunked: boolean; readonly isKeepAlive: boolean }
-  | { readonly kind: 'spliced'; readonly splice: Splice }
+  | { readonly kind: 'spliced'; readonly splice: SocketSplice }
   | { readonly kind: 'kept' }
   | { readonly kind: 'closing' }
 
@@ -69,7 +69,7 @@ export class UpgradeExchange implements ClientExchange, InFlightHandler, Tracked
    * Buffers the client's bytes until the 101. A service that declines the upgrade would parse them
    * as a request.
    */
-  private readonly waitingSocket: WaitingSocket
+  private readonly pendingSocket: PendingClientSocket
   private readonly bytesReadBefore: number
   private readonly bytesWrittenBefore: number
   private state: State = { kind: 'waiting' }
@@ -77,19 +77,19 @@ export class UpgradeExchange implements ClientExchange, InFlightHandler, Tracked
   status = 0
   responseHeaders: RawHeaders = []
 
-  constructor(socket: Socket, attempts: AttemptsOptions, options: UpgradeExchangeOptions) {
+  constructor(socket: Socket, attemptsOptions: AttemptsOptions, options: UpgradeExchangeOptions) {
     this.socket = socket
     this.options = options
     this.bytesReadBefore = socket.bytesRead
     this.bytesWrittenBefore = socket.bytesWritten
-    this.waitingSocket = new WaitingSocket(socket, options.earlyData)
+    this.pendingSocket = new PendingClientSocket(socket, options.earlyData)
     this.reader = new ResponseReader(this.responseHandler, {
-      requestMethod: attempts.request.method,
+      requestMethod: attemptsOptions.request.method,
       mayUpgrade: true,
       headBytesMax: options.headBytesMax,
       decodeLatin1,
     })
-    this.attempts = new Attempts(this, attempts)
+    this.attempts = new Attempts(this, attemptsOptions)
     socket.on('drain', this.returnCredit)
   }
 
@@ -125,13 +125,13 @@ export class UpgradeExchange implements ClientExchange, InFlightHandler, Tracked
     return this.state.kind === 'spliced' ? this.state.splice.progress : 0
   }
 
-  resetAbandoned(): void {
+  abortAbandonedConnection(): void {
     this.attempts.stream?.finish()
     abortSocket(this.socket)
   }
 
   /** Called when the client connection has closed. */
-  clientDone(): void {
+  onClientDone(): void {
     this.options.connections.remove(this)
     this.attempts.close()
   }
@@ -149,7 +149,7 @@ export class UpgradeExchange implements ClientExchange, InFlightHandler, Tracked
     this.responseHeaders = renderReply(reply).headers
     this.state = { kind: 'closing' }
     this.socket.write(serializeReply(reply))
-    this.waitingSocket.close()
+    this.pendingSocket.close()
   }
 
   abortResponse(): void {
@@ -189,7 +189,7 @@ export class UpgradeExchange implements ClientExchange, InFlightHandler, Tracked
 
   /** Called by the response reader. */
   private readonly responseHandler: ResponseHandler = {
-    informational: (head) => this.writeHead(head, withoutHopByHop(head.headers)),
+    onInformational: (head) => this.writeHead(head, withoutHopByHop(head.headers)),
     head: (head, framing) => this.respond(head, framing),
     data: (bytes) => {
       if (this.state.kind !== 'responding') return
@@ -204,7 +204,7 @@ export class UpgradeExchange implements ClientExchange, InFlightHandler, Tracked
   private respond(head: ResponseHead, framing: BodyFraming): void {
     const failure = parseReportedFailure(head)
     if (failure !== undefined) return this.reply(failure)
-    this.responseHeaders = this.attempts.responding(head)
+    this.responseHeaders = this.attempts.onResponseHead(head)
     this.status = head.status
     const { mayKeepAlive, upgrade } = this.options
     if (head.status === 101) {
@@ -215,22 +215,22 @@ export class UpgradeExchange implements ClientExchange, InFlightHandler, Tracked
     this.options.onDeclined()
     const isChunked = framing.kind === 'chunked'
     const isKeepAlive =
-      framing.kind !== 'until-close' && this.waitingSocket.hasNoEarlyData && mayKeepAlive()
-    const connection = ['Connection', isKeepAlive ? 'keep-alive' : 'close']
-    const coding = isChunked ? ['Transfer-Encoding', 'chunked'] : []
+      framing.kind !== 'until-close' && this.pendingSocket.hasNoEarlyData && mayKeepAlive()
+    const connectionHeader = ['Connection', isKeepAlive ? 'keep-alive' : 'close']
+    const encodingHeader = isChunked ? ['Transfer-Encoding', 'chunked'] : []
     this.state = { kind: 'responding', isChunked, isKeepAlive }
-    this.writeHead(head, [...this.responseHeaders, ...connection, ...coding])
+    this.writeHead(head, [...this.responseHeaders, ...connectionHeader, ...encodingHeader])
   }
 
   private finishResponse(trailers: RawHeaders): void {
     const { state, attempts, socket } = this
     assert(state.kind === 'responding', 'the response head must be sent before the response ends')
-    attempts.done()
+    attempts.onDone()
     attempts.stream?.end()
     if (state.isChunked) socket.write(encodeLastChunk(trailers))
     if (!state.isKeepAlive) {
       this.state = { kind: 'closing' }
-      return this.waitingSocket.close()
+      return this.pendingSocket.close()
     }
     this.state = { kind: 'kept' }
     socket.off('drain', this.returnCredit)
@@ -238,7 +238,7 @@ export class UpgradeExchange implements ClientExchange, InFlightHandler, Tracked
     socket.write('', () => {
       if (socket.destroyed) return
       attempts.close()
-      this.options.onKeepAlive(this.waitingSocket.release())
+      this.options.onKeepAlive(this.pendingSocket.release())
     })
   }
 
@@ -248,12 +248,12 @@ export class UpgradeExchange implements ClientExchange, InFlightHandler, Tracked
 
   private splice(stream: Stream, rest: Uint8Array): void {
     const { socket } = this
-    this.attempts.done()
-    const earlyData = this.waitingSocket.stopWaiting()
+    this.attempts.onDone()
+    const earlyData = this.pendingSocket.stopWaiting()
     if (earlyData.length > 0) stream.write(earlyData)
     socket.off('drain', this.returnCredit)
     socket.setKeepAlive(true, CLIENT_KEEP_ALIVE_IDLE_MS)
-    const splice = new Splice(stream, socket)
+    const splice = new SocketSplice(stream, socket)
     this.state = { kind: 'spliced', splice }
     this.options.connections.add(this)
     socket.resume()

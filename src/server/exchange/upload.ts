@@ -77,10 +77,10 @@ export class Upload implements BodyHandler {
     this.isRewound = false
     this.stream = stream
     this.framing = framing
-    let writable = true
-    for (const chunk of this.replayBuffer) writable = stream.write(chunk)
+    let isWritable = true
+    for (const chunk of this.replayBuffer) isWritable = stream.write(chunk)
     if (this.trailers !== undefined) this.writeEnd(this.trailers)
-    if (writable) this.body.resume()
+    if (isWritable) this.body.resume()
   }
 
   /** Drops the replay buffer. Once the response has started, the request cannot be retried. */
@@ -99,9 +99,9 @@ export class Upload implements BodyHandler {
     this.byteCount += bytes.length
     this.onData(bytes)
     const isChunked = this.framing === 'chunked'
-    let writable = true
-    for (const chunk of isChunked ? encodeChunk(bytes) : [bytes]) writable = this.write(chunk)
-    if (!writable) this.body.pause()
+    let isWritable = true
+    for (const chunk of isChunked ? encodeChunk(bytes) : [bytes]) isWritable = this.write(chunk)
+    if (!isWritable) this.body.pause()
   }
 
   end(trailers: RawHeaders): void {

@@ -9,7 +9,7 @@ const EARLY_BYTES_MAX = 64 * 1024
  * Unlike for ordinary requests, a half-close counts as a disconnect, since the client could send
  * nothing in the new protocol.
  */
-export class WaitingSocket {
+export class PendingClientSocket {
   private readonly socket: Socket
   private readonly earlyData: Buffer[]
   private earlyBytes: number

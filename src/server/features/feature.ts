@@ -12,7 +12,7 @@ import type { ListenerAdvertiser } from '../balancing/listener-advertiser.ts'
 import type { Calls, CallHandler } from '../rpc/call.ts'
 import type { NodeOrder } from '../rpc/node-order.ts'
 import type { CertificateList } from '../certificates/certificate-list.ts'
-import type { CertificateProvider, Challenges, PortTls } from '../certificates/port-tls.ts'
+import type { CertificateProvider, AcmeChallenges, PortTls } from '../certificates/port-tls.ts'
 import type { EventBus } from '../events/event-bus.ts'
 import type { NodeLimits } from '../limits/node-limits.ts'
 import type { AccessMethod, InternalHostHandler } from '../access/access-method.ts'
@@ -85,13 +85,13 @@ export interface PortAccess {
 /** Looks up endpoint labels, such as `region=eu`. */
 export interface EndpointLabels {
   /** Finds the endpoints with a label that contains `part`, which must be lowercase. */
-  findByLabel(part: string): Promise<ReadonlySet<RouteKey>>
+  findByLabel(substring: string): Promise<ReadonlySet<RouteKey>>
   getLabels(routeKeys: readonly RouteKey[]): Promise<ReadonlyMap<RouteKey, ReadonlySet<string>>>
 }
 
 /** The services that exist once per node, in its primary process. */
 export interface PrimaryServices {
-  readonly order: NodeOrder
+  readonly nodeOrder: NodeOrder
   readonly problems: ProblemList
   readonly certificates: CertificateList
   /** Undefined if `state_url` is not set. */
@@ -104,7 +104,7 @@ export interface PrimaryServices {
   /** Whether the node is serving traffic without having synced the cluster's records. */
   readonly isUnsynced: () => boolean
   /** Whether the cluster may contain nodes that this node has not discovered yet. */
-  readonly mayMissNodes: () => boolean
+  readonly mayHaveUnknownNodes: () => boolean
   /** The node's tunnels, across all workers. */
   readonly tunnels: NodeTunnels
   /** The effective configuration, and the source of each setting. */
@@ -114,7 +114,7 @@ export interface PrimaryServices {
     rows(): Iterable<SettingRow>
   }
   /** Hooks that one feature provides to other features. Available once all features are built. */
-  readonly features: Pick<FeatureParts, 'endpointLabels'>
+  readonly features: Pick<FeatureComponents, 'endpointLabels'>
   portAccess(): readonly PortAccess[]
   /** Drains the node without stopping it. Returns a function that cancels the drain. */
   drain(): () => void
@@ -125,7 +125,7 @@ interface ExclusiveHooks {
   /** Authenticates browsers on the admin port. Primary process only. */
   readonly adminLogin?: AdminLogin | undefined
   /** Provides the responses to ACME challenges. */
-  readonly challenges?: Challenges
+  readonly challenges?: AcmeChallenges
   /** Serves the Piko binaries on the host that agents connect to. */
   readonly downloads?: DownloadRoute
   /** Provides the labels shown in the endpoint list. Primary process only. */
@@ -148,7 +148,7 @@ export function getExclusiveHook<Name extends keyof ExclusiveHooks>(
 }
 
 /** Everything that a feature adds to a process, including its lifecycle hooks. */
-export interface FeatureParts extends ExclusiveHooks {
+export interface FeatureComponents extends ExclusiveHooks {
   /** Handlers for RPCs from other nodes. */
   readonly handlers?: readonly CallHandler[]
   /** The replicated record kinds that the feature reads on demand. */
@@ -207,7 +207,9 @@ export interface Feature {
   readonly build: (
     node: NodeServices,
     primary: PrimaryServices | undefined,
-  ) => { readonly parts: FeatureParts; readonly operations: readonly BoundOperation[] } | undefined
+  ) =>
+    | { readonly featureParts: FeatureComponents; readonly operations: readonly BoundOperation[] }
+    | undefined
 }
 
 /**
@@ -216,7 +218,7 @@ export interface Feature {
  */
 interface FeatureDefinition<Context, Primary> {
   readonly operations?: readonly Operation<Context>[]
-  readonly build: (node: NodeServices, primary: Primary) => NoInfer<Context> & FeatureParts
+  readonly build: (node: NodeServices, primary: Primary) => NoInfer<Context> & FeatureComponents
 }
 
 /** Defines a feature that runs in every process of a node. */
@@ -227,8 +229,11 @@ export function defineFeature<Context>({
   return {
     operations,
     build: (node, primary) => {
-      const parts = build(node, primary)
-      return { parts, operations: operations.map(({ bind }) => bind(parts)) }
+      const components = build(node, primary)
+      return {
+        featureParts: components,
+        operations: operations.map(({ bind }) => bind(components)),
+      }
     },
   }
 }

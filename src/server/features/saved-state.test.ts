@@ -9,7 +9,7 @@ test('SavedState: logs failures and retries a failed save', async () => {
   const stateDir = await mkdtemp(join(tmpdir(), 'piko-state-'))
   onTestFinished(async () => rm(stateDir, { recursive: true }))
   const logger = new LogWatch()
-  const options = { stateDir, name: 'a.json', content: () => ({ count: 1 }), logger }
+  const options = { stateDir, name: 'a.json', getContent: () => ({ count: 1 }), logger }
   await writeFile(join(stateDir, 'a.json'), '{')
   // A folder in the place of the next version refuses the write, also to root.
   await mkdir(join(stateDir, 'a.json.new'))

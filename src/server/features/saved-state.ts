@@ -13,7 +13,7 @@ export interface SavedStateOptions {
   /** The directory for the state file. An empty string disables persistence. */
   readonly stateDir: string
   readonly name: string
-  readonly content: () => object
+  readonly getContent: () => object
   readonly logger: Logger
   readonly timers?: Timers
   /** Opens the state file. Can be overridden to replace file system access. */
@@ -29,7 +29,7 @@ export class SavedState {
   private readonly path: string
   private readonly file: SavedFile | undefined
   private cancelTimer: (() => void) | undefined
-  private writing: Promise<void> | undefined
+  private pendingWrite: Promise<void> | undefined
   private hasChanged = false
   private isFailing = false
 
@@ -63,22 +63,22 @@ export class SavedState {
   async close(): Promise<void> {
     if (this.cancelTimer === undefined) return
     this.cancelTimer()
-    await this.writing
+    await this.pendingWrite
     await this.save()
   }
 
   private async save(): Promise<void> {
-    if (!this.hasChanged || this.writing !== undefined) return
+    if (!this.hasChanged || this.pendingWrite !== undefined) return
     this.hasChanged = false
-    this.writing = this.write()
-    await this.writing
-    this.writing = undefined
+    this.pendingWrite = this.write()
+    await this.pendingWrite
+    this.pendingWrite = undefined
   }
 
   private async write(): Promise<void> {
-    const { content, logger } = this.options
+    const { getContent, logger } = this.options
     try {
-      await this.file?.write(content)
+      await this.file?.write(getContent)
       this.isFailing = false
     } catch (error) {
       const logFields = { path: this.path, reason: describeError(error) }

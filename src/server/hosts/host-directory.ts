@@ -35,7 +35,7 @@ export interface PathTarget extends HostTarget {
  */
 export class HostDirectory {
   /** Whether any host routes by path. */
-  hasPaths = false
+  hasPathRules = false
   /** The rules for each host, longest path first. */
   private readonly rules = new Map<string, HostRule[]>()
   private readonly findClaimingEndpoint: (name: string) => RouteKey | undefined
@@ -55,7 +55,7 @@ export class HostDirectory {
   /** Replaces the rules. If two have the same host and path, the first wins. */
   configure(rules: readonly HostRule[]): void {
     this.rules.clear()
-    this.hasPaths = rules.some((rule) => getPathPrefix(rule) !== '')
+    this.hasPathRules = rules.some((rule) => getPathPrefix(rule) !== '')
     for (const rule of rules.toSorted(
       (a, b) => getPathPrefix(b).length - getPathPrefix(a).length,
     )) {
@@ -82,14 +82,14 @@ export class HostDirectory {
 }
 
 function buildHostTarget(rules: readonly HostRule[], host: string): HostTarget {
-  const last = rules.at(-1) as HostRule
-  if (rules.length === 1 && getPathPrefix(last) === '') return toTarget(last, host)
+  const lastRule = rules.at(-1) as HostRule
+  if (rules.length === 1 && getPathPrefix(lastRule) === '') return toTarget(lastRule, host)
   const paths = rules.map((rule): PathTarget => {
     const { endpointId, hasLabel, tenantId } = toTarget(rule, host)
     const { stripPath: isStripped, shareOrigin: sharesOrigin } = rule
     return { endpointId, hasLabel, tenantId, prefix: getPathPrefix(rule), isStripped, sharesOrigin }
   })
-  return { ...toTarget(last, host), paths }
+  return { ...toTarget(lastRule, host), paths }
 }
 
 function toTarget({ endpoint, tenant: tenantId }: HostRule, host: string): HostTarget {

@@ -129,19 +129,23 @@ function addPrefixToLocation(
   { prefix, target }: Mount,
   forwarded: ForwardedUrl,
 ): string {
-  const [, start = '', authority, rest = ''] = URI_REFERENCE.exec(location) ?? []
+  const [, originPart = '', authority, rest = ''] = URI_REFERENCE.exec(location) ?? []
   const isSameHost = forwarded.hosts.some(
     (host) => normalizeHost(host) === normalizeHost(authority ?? ''),
   )
-  if (start !== '' && !(isSameHost && /^(?:https?:)?\/\//i.test(start))) return location
+  if (originPart !== '' && !(isSameHost && /^(?:https?:)?\/\//i.test(originPart))) return location
   if (hasPrefix(rest, prefix) || hasPrefix(rest, forwarded.prefix)) return location
   // Percent-encode non-ASCII bytes, which `URL` would otherwise treat as characters and encode as
   // UTF-8.
-  const encoded = rest.replaceAll(/[\x80-\xff]/g, (byte) => `%${byte.charCodeAt(0).toString(16)}`)
-  const base = 'http://service'
-  const url = start === '' ? URL.parse(encoded, base + target) : URL.parse(base + encoded)
-  if (url?.origin !== base) return location
-  return start + prefix + url.href.slice(base.length)
+  const encodedPath = rest.replaceAll(
+    /[\x80-\xff]/g,
+    (byte) => `%${byte.charCodeAt(0).toString(16)}`,
+  )
+  const baseUrl = 'http://service'
+  const url =
+    originPart === '' ? URL.parse(encodedPath, baseUrl + target) : URL.parse(baseUrl + encodedPath)
+  if (url?.origin !== baseUrl) return location
+  return originPart + prefix + url.href.slice(baseUrl.length)
 }
 
 function normalizeHost(host: string): string {

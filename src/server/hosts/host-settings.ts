@@ -28,13 +28,13 @@ const ruleSection = section(
       check: validatePath,
       help:
         'Path prefix to match, such as /api. The longest matching prefix wins. A rule ' +
-          'without a path matches every path that no other rule for the host matches.',
+        'without a path matches every path that no other rule for the host matches.',
     }),
     endpoint: text({
       required: true,
       help:
         'Endpoint that receives the requests. If the host has a wildcard, {1} is replaced ' +
-          'with the subdomain that the wildcard matched.',
+        'with the subdomain that the wildcard matched.',
     }),
     tenant: text({
       ifEmpty: 'deliberate',
@@ -48,8 +48,8 @@ const ruleSection = section(
     shareOrigin: flag({
       help:
         'Whether this endpoint may be public even though other endpoints on the same host ' +
-          "require a login or a share link. Because they share an origin, this endpoint's " +
-          "pages can then access the other endpoints with the visitor's session.",
+        "require a login or a share link. Because they share an origin, this endpoint's " +
+        "pages can then access the other endpoints with the visitor's session.",
     }),
   },
   {
@@ -79,7 +79,7 @@ export const hostRules = items(ruleSection, {
   itemName: { noun: 'host', by: 'host' },
   help:
     'Rules that map custom domains to endpoints. If no rule matches a host, its first DNS ' +
-      'label is used as the endpoint ID.',
+    'label is used as the endpoint ID.',
 })
 
 /** Returns a rule's path without the trailing slash. */

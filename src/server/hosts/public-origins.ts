@@ -57,10 +57,10 @@ export class PublicOrigins {
     const { hosts, tenants, findTenantByHost } = this.options
     const dot = name.indexOf('.')
     const [label, domain] = [name.slice(0, Math.max(0, dot)), name.slice(dot + 1)]
-    const configured = hosts.findConfigured(name)
-    if (configured !== undefined) {
-      const { paths } = configured
-      const target = paths ? paths.find(({ prefix }) => prefix === mount?.prefix) : configured
+    const configuredTarget = hosts.findConfigured(name)
+    if (configuredTarget !== undefined) {
+      const { paths } = configuredTarget
+      const target = paths ? paths.find(({ prefix }) => prefix === mount?.prefix) : configuredTarget
       return (
         target && tenants.toRouteKey(target.tenantId || findTenantByHost(name), target.endpointId)
       )

@@ -59,13 +59,13 @@ const LOG_INTERVAL_MS = 10_000
 export class ExceededLimits {
   private readonly counters: Family<Counter>
   private readonly logger: Logger
-  private readonly report: LimitExceededCallback
+  private readonly onLimitExceeded: LimitExceededCallback
   private readonly lastLoggedMs = new Map<Limit, number>()
 
   /** `report` is rate limited together with the log: it is called whenever a warning is logged. */
-  constructor(metrics: Metrics, logger: Logger, report: LimitExceededCallback = () => {}) {
+  constructor(metrics: Metrics, logger: Logger, onLimitExceeded: LimitExceededCallback = () => {}) {
     this.logger = logger
-    this.report = report
+    this.onLimitExceeded = onLimitExceeded
     this.counters = metrics.counterFamily(
       'piko_limits_exceeded_total',
       'Rejections and disconnects caused by exceeding a limit. The `limit` label names the ' +
@@ -73,7 +73,7 @@ export class ExceededLimits {
       ['limit'],
     )
     // Initialize every counter to 0, so that alerts on an increase see the first event.
-    for (const limit of LIMITS) this.counters.with(limit)
+    for (const limit of LIMITS) this.counters.withLabels(limit)
   }
 
   /** Returns how often each limit was exceeded, omitting zero counts. */
@@ -88,7 +88,7 @@ export class ExceededLimits {
    * Records that a limit was exceeded. `peer` is the address to log, which may be spoofed for UDP.
    */
   record(limit: Limit, peer = ''): void {
-    const counter = this.counters.with(limit)
+    const counter = this.counters.withLabels(limit)
     counter.inc()
     const nowMs = performance.now()
     if (nowMs - (this.lastLoggedMs.get(limit) ?? -Infinity) < LOG_INTERVAL_MS) return
@@ -98,6 +98,6 @@ export class ExceededLimits {
       total: counter.value,
       ...(peer !== '' && { 'client-ip': peer }),
     })
-    this.report(limit, { total: counter.value, ...(peer !== '' && { client_ip: peer }) })
+    this.onLimitExceeded(limit, { total: counter.value, ...(peer !== '' && { client_ip: peer }) })
   }
 }

@@ -13,7 +13,7 @@ test('NodeLimits: applies reloaded limits without a restart, and exempts newly c
     metrics: new Metrics(),
     youngGc: YoungGenerationGc.enable(),
     logger: new RecordingLogger(),
-    report: () => {},
+    onLimitExceeded: () => {},
   })
   const { guard } = limits.forPort('proxy')
   guard.ban('203.0.113.1')

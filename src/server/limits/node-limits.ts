@@ -10,7 +10,7 @@ import { ExceededLimits, type Limit, type LimitExceededCallback } from './exceed
 import { createPortGuard } from './port-guard.ts'
 import type { PortGuard, PortLimits } from './port-guard.ts'
 import { recordSessionLimit } from './session-limit.ts'
-import { bufferedBytesMax } from './settings.ts'
+import { resolveBufferedBytesMax } from './settings.ts'
 
 /**
  * Everything that a port needs to enforce limits: its connection limiter, the node's buffer budget
@@ -18,7 +18,7 @@ import { bufferedBytesMax } from './settings.ts'
  */
 export interface PortLimiters {
   readonly guard: PortGuard
-  readonly exceeded: ExceededLimits
+  readonly exceededLimits: ExceededLimits
   readonly budget: BufferBudget
 }
 
@@ -45,7 +45,7 @@ export interface ProcessHooks {
    * itself.
    */
   readonly handOver?:
-    | ((port: SharedPort, socket: Socket, ended: () => void, tcpPort?: string) => void)
+    | ((port: SharedPort, socket: Socket, onClosed: () => void, tcpPort?: string) => void)
     | undefined
   /** Called for each address that this process bans. */
   readonly onBan?: ((port: PortName, address: string) => void) | undefined
@@ -55,7 +55,7 @@ export interface NodeLimitsOptions {
   readonly metrics: Metrics
   readonly youngGc: YoungGenerationGc
   readonly logger: Logger
-  readonly report: LimitExceededCallback
+  readonly onLimitExceeded: LimitExceededCallback
   readonly processes?: ProcessHooks | undefined
 }
 
@@ -65,7 +65,7 @@ export type PortName = 'proxy' | 'upstream' | 'admin'
 export class NodeLimits {
   readonly budget: BufferBudget
   private readonly config: LimitSettings
-  private readonly exceeded: ExceededLimits
+  private readonly exceededLimits: ExceededLimits
   private readonly youngGc: YoungGenerationGc
   /**
    * The guards of all ports. `proxy` can appear twice, because the HTTP redirect port has a
@@ -75,12 +75,12 @@ export class NodeLimits {
   private readonly processes: ProcessHooks
 
   constructor(config: LimitSettings, options: NodeLimitsOptions) {
-    const { metrics, youngGc, logger, report, processes = {} } = options
+    const { metrics, youngGc, logger, onLimitExceeded, processes = {} } = options
     this.processes = processes
     this.config = config
     this.youngGc = youngGc
-    this.exceeded = new ExceededLimits(metrics, logger, report)
-    this.budget = new BufferBudget(bufferedBytesMax(config.limits.maxBufferedBytes))
+    this.exceededLimits = new ExceededLimits(metrics, logger, onLimitExceeded)
+    this.budget = new BufferBudget(resolveBufferedBytesMax(config.limits.maxBufferedBytes))
     metrics.gauge(
       'piko_buffered_bytes',
       'Bytes currently buffered: responses waiting to be sent to clients, and HTTP/2 uploads ' +
@@ -90,24 +90,24 @@ export class NodeLimits {
   }
 
   /**
-   * Creates the guard for a port. If `isServedHere` is true, this process serves the port's
+   * Creates the guard for a port. If `isServedLocally` is true, this process serves the port's
    * connections instead of handing them to a worker.
    */
-  forPort(port: PortName, isServedHere = false): PortLimiters {
-    const { exceeded, budget, youngGc } = this
+  forPort(port: PortName, isServedLocally = false): PortLimiters {
+    const { exceededLimits, budget, youngGc } = this
     const { handOver, onBan } = this.processes
     const guard = createPortGuard(port, {
       limits: getPortLimits(this.config, port),
-      exceeded,
+      exceededLimits,
       youngGc,
       onBan: onBan && ((address) => onBan(port, address)),
       ...(port !== 'admin' &&
-        !isServedHere && {
-          handOver: handOver && ((...connection) => handOver(port, ...connection)),
+        !isServedLocally && {
+          handOver: handOver && ((...connectionArgs) => handOver(port, ...connectionArgs)),
         }),
     })
     this.guards.push([port, guard])
-    return { guard, exceeded, budget }
+    return { guard, exceededLimits, budget }
   }
 
   /** Applies reloaded connection limits. */
@@ -122,7 +122,7 @@ export class NodeLimits {
 
   /** Returns how often each limit was exceeded, omitting zero counts. */
   totals(): { limit: string; total: number }[] {
-    return this.exceeded.totals()
+    return this.exceededLimits.totals()
   }
 
   /** Lists the currently banned addresses of all ports. */
@@ -145,13 +145,13 @@ export class NodeLimits {
   forGossip(): GossipPortLimits {
     return {
       ...this.config.cluster.gossip,
-      exceeded: (limit, address) => this.exceeded.record(`cluster.gossip.${limit}`, address),
+      exceeded: (limit, address) => this.exceededLimits.record(`cluster.gossip.${limit}`, address),
     }
   }
 
   /** Records a violation of a limit that a feature enforces itself. */
   recordExceeded(limit: Limit, peer: string): void {
-    this.exceeded.record(limit, peer)
+    this.exceededLimits.record(limit, peer)
   }
 
   /**
@@ -159,7 +159,7 @@ export class NodeLimits {
    * violation.
    */
   readonly recordSessionLimit = (error: YamuxError): void =>
-    recordSessionLimit(this.exceeded, error)
+    recordSessionLimit(this.exceededLimits, error)
 }
 
 function getPortLimits(config: LimitSettings, port: PortName): PortLimits {

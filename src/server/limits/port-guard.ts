@@ -2,7 +2,7 @@ import type { Server, Socket } from 'node:net'
 import { isBadTokenResponse } from '../../auth/denial.ts'
 import { DescriptorReserve } from '../../net/limits/descriptor-reserve.ts'
 import { type LocalReply, serializeReply, requestError } from '../../net/http/local-reply.ts'
-import { Bans, type BannedAddress } from '../../net/limits/bans.ts'
+import { BanManager, type BannedAddress } from '../../net/limits/bans.ts'
 import { ConnectionLimits, type ClientResolver } from '../../net/limits/connection-limits.ts'
 import { ClientQuotas } from '../../net/limits/client-quotas.ts'
 import { CidrSet } from '../../net/limits/cidr-set.ts'
@@ -54,7 +54,7 @@ export interface PortGuard {
   /** Lifts an address's ban. Returns whether it was banned. */
   unban(address: string): boolean
   /** Counts and bans an address whose connection sent too many frames without data. */
-  flooded(address: string): void
+  onFloodDetected(address: string): void
   /**
    * Records a malformed request head. Returns true if the address has sent too many, in which case
    * no response should be sent.
@@ -86,7 +86,7 @@ export interface PortLimits {
 const TARPIT_MAX = 8_192
 const TARPIT_DIVISOR = 8
 
-const TOO_MANY_CONNECTIONS = serializeReply({
+const TOO_MANY_CONNECTIONS_REPLY = serializeReply({
   status: 429,
   error: 'too many connections from this address',
   kind: 'request',
@@ -107,10 +107,10 @@ const FIRST_BYTE_LIMITS = {
 
 interface PortGuardOptions {
   readonly limits: PortLimits
-  readonly exceeded: ExceededLimits
+  readonly exceededLimits: ExceededLimits
   readonly youngGc: YoungGenerationGc
   /** Hands connections to another process instead of the port's server. */
-  readonly handOver?: ((socket: Socket, ended: () => void, tcpPort?: string) => void) | undefined
+  readonly handOver?: ((socket: Socket, onClosed: () => void, tcpPort?: string) => void) | undefined
   /** Called for each address that this process bans. */
   readonly onBan?: ((address: string) => void) | undefined
 }
@@ -120,49 +120,50 @@ export function createPortGuard(
   port: 'proxy' | 'upstream' | 'admin',
   options: PortGuardOptions,
 ): PortGuard {
-  const { limits, exceeded, youngGc, handOver, onBan } = options
-  const exempt = new CidrSet(limits.exempt)
-  const bans = new Bans({ ...toBanLimits(limits), exempt, onBan })
-  const quotas = new ClientQuotas(exempt)
+  const { limits, exceededLimits, youngGc, handOver, onBan } = options
+  const exemptCidrs = new CidrSet(limits.exempt)
+  const bans = new BanManager({ ...toBanLimits(limits), exemptCidrs, onBan })
+  const quotas = new ClientQuotas(exemptCidrs)
   const connections = new ConnectionLimits({
     ...toConnectionLimits(limits),
-    exempt,
+    exemptCidrs,
     bans,
     youngGc,
     // The admin port may use the reserved file descriptors, since health checks and metrics matter
     // most during an overload.
     reserve: port === 'admin' ? undefined : new DescriptorReserve(),
     onExceeded: (limit, address) =>
-      exceeded.record(limit === 'open_files' ? limit : `${port}.limits.${limit}`, address),
+      exceededLimits.record(limit === 'open_files' ? limit : `${port}.limits.${limit}`, address),
   })
   return {
     get lastUsedMs() {
       return connections.lastUsedMs
     },
     attach: (server, firstByteTimeoutMs, resolveClient) =>
-      connections.limit(server, {
-        rejectionResponse: TOO_MANY_CONNECTIONS.toString(),
+      connections.applyLimits(server, {
+        rejectionResponse: TOO_MANY_CONNECTIONS_REPLY.toString(),
         handOver,
         firstByteTimeoutMs,
         resolveClient,
         onFirstByteTimeout: (address) => {
           const limit = FIRST_BYTE_LIMITS[port]
-          if (limit !== undefined) exceeded.record(limit, address)
+          if (limit !== undefined) exceededLimits.record(limit, address)
         },
       }),
-    admit: (socket) => connections.admit(socket, TOO_MANY_CONNECTIONS.toString()),
+    admit: (socket) => connections.admit(socket, TOO_MANY_CONNECTIONS_REPLY.toString()),
     acceptRawTcp: (socket, { name, resolveClient }, next) => {
-      const toWorker = handOver && ((_: Socket, ended: () => void) => handOver(socket, ended, name))
-      connections.acceptRawTcp(socket, { resolveClient, handOver: toWorker }, next)
+      const handOverToWorker =
+        handOver && ((_: Socket, onClosed: () => void) => handOver(socket, onClosed, name))
+      connections.acceptRawTcp(socket, { resolveClient, handOver: handOverToWorker }, next)
     },
     configure: (newLimits) => {
-      exempt.replace(newLimits.exempt)
+      exemptCidrs.replace(newLimits.exempt)
       bans.configure(toBanLimits(newLimits))
       connections.configure(toConnectionLimits(newLimits))
     },
-    isExempt: (address) => address === '' || exempt.includes(address),
+    isExempt: (address) => address === '' || exemptCidrs.includes(address),
     getQuota: (socket) => quotas.getQuota(socket),
-    ...createBanMethods(port, bans, exceeded),
+    ...createBanMethods(port, bans, exceededLimits),
     waitUntilEmpty: async () => connections.waitUntilEmpty(),
     close: () => {
       connections.close()
@@ -178,34 +179,34 @@ type BanMethods = Pick<
   | 'checkBan'
   | 'bans'
   | 'unban'
-  | 'flooded'
+  | 'onFloodDetected'
   | 'closeIfBadTokenFlood'
   | 'recordMalformedHead'
 >
 
 function createBanMethods(
   port: keyof typeof FIRST_BYTE_LIMITS,
-  bans: Bans,
-  exceeded: ExceededLimits,
+  bans: BanManager,
+  exceededLimits: ExceededLimits,
 ): BanMethods {
   return {
     ban: (address) => bans.ban(address),
-    adoptBan: (address) => bans.adopt(address),
+    adoptBan: (address) => bans.applyRemoteBan(address),
     checkBan: ({ address, clientIp }) => {
       const remainingMs = clientIp === address ? 0 : bans.remainingMs(clientIp)
       if (remainingMs === 0) return undefined
-      exceeded.record(`${port}.limits.flood_ban`, clientIp)
+      exceededLimits.record(`${port}.limits.flood_ban`, clientIp)
       return { ...BANNED_REPLY, headers: { 'Retry-After': String(Math.ceil(remainingMs / 1_000)) } }
     },
-    bans: () => bans.list(),
-    unban: (address) => bans.lift(address),
-    flooded: (address) => {
-      exceeded.record('flood', address)
+    bans: () => bans.listBans(),
+    unban: (address) => bans.unban(address),
+    onFloodDetected: (address) => {
+      exceededLimits.record('flood', address)
       bans.ban(address)
     },
     closeIfBadTokenFlood: (socket, reply, address = peerAddress(socket)) => {
       if (!isBadTokenResponse(reply) || !bans.recordBadToken(address)) return false
-      exceeded.record('bad_tokens', address)
+      exceededLimits.record('bad_tokens', address)
       if (address !== peerAddress(socket)) return false
       socket.destroy()
       return true

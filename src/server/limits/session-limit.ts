@@ -5,9 +5,13 @@ import type { ExceededLimits, Limit } from './exceeded-limits.ts'
 /**
  * If `error` closed a yamux session or stream because a limit was exceeded, counts that violation.
  */
-export function recordSessionLimit(exceeded: ExceededLimits, error: YamuxError, peer = ''): void {
+export function recordSessionLimit(
+  exceededLimits: ExceededLimits,
+  error: YamuxError,
+  peer = '',
+): void {
   const limit = limitForError(error)
-  if (limit !== undefined) exceeded.record(limit, error.client || peer)
+  if (limit !== undefined) exceededLimits.record(limit, error.client || peer)
 }
 
 function limitForError(error: YamuxError): Limit | undefined {
@@ -21,12 +25,12 @@ function limitForError(error: YamuxError): Limit | undefined {
     case 'budget-spent':
       return 'limits.max_buffered_bytes'
     case 'connection-lost':
-      return isTooBig(error.cause) ? 'upstream.limits.max_message_bytes' : undefined
+      return isMessageTooBig(error.cause) ? 'upstream.limits.max_message_bytes' : undefined
     default:
       return undefined
   }
 }
 
-function isTooBig(cause: unknown): boolean {
+function isMessageTooBig(cause: unknown): boolean {
   return cause instanceof WebSocketError && cause.code === 'message-too-big'
 }

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { loadConfig } from '../../config/read/load-config.ts'
-import { bufferedBytesMax, limitsSection } from './settings.ts'
+import { resolveBufferedBytesMax, limitsSection } from './settings.ts'
 
 const MIB = 2 ** 20
 
@@ -12,7 +12,7 @@ test.each([
   [['--max-buffered-bytes=512MiB'], 128, 512],
 ])('limits.max_buffered_bytes: %j in a container of %d MiB is %d MiB', (argv, memory, mib) => {
   const { maxBufferedBytes } = loadConfig(limitsSection, { argv })
-  expect(bufferedBytesMax(maxBufferedBytes, memory * MIB)).toBe(mib * MIB)
+  expect(resolveBufferedBytesMax(maxBufferedBytes, memory * MIB)).toBe(mib * MIB)
 })
 
 test('limits.max_buffered_bytes: 0 is not treated as "auto"', () => {

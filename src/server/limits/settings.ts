@@ -18,10 +18,10 @@ export const limitsSection = section(
         reload: 'workers',
         help:
           'Maximum bytes that the node buffers in total for unread responses and HTTP/2 ' +
-            'uploads. To stay within the limit, the node pauses the client with the most ' +
-            "buffered data. If the limit is still exceeded, that client's streams are reset. " +
-            "The value auto means 512MiB or a quarter of the container's memory limit, " +
-            'whichever is less.',
+          'uploads. To stay within the limit, the node pauses the client with the most ' +
+          "buffered data. If the limit is still exceeded, that client's streams are reset. " +
+          "The value auto means 512MiB or a quarter of the container's memory limit, " +
+          'whichever is less.',
       }),
     ),
   },
@@ -29,7 +29,10 @@ export const limitsSection = section(
 )
 
 /** Resolves `limits.max_buffered_bytes` to a byte count. */
-export function bufferedBytesMax(setting: number, memoryBytes = getContainerMemory()): number {
+export function resolveBufferedBytesMax(
+  setting: number,
+  memoryBytes = getContainerMemory(),
+): number {
   if (setting !== AUTO) return setting
   return Math.min(AUTO_BYTES_MAX, Math.floor(memoryBytes * BUFFER_FRACTION))
 }

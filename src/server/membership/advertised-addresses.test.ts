@@ -24,7 +24,7 @@ async function find(machine) {
     },
     onResolveRetry: machine.waiting ?? (() => {}),
   })
-  return { own, gossip: formatHostPort(own.gossip(gossip.bindAddr, gossip.advertiseAddr)) }
+  return { own, gossip: formatHostPort(own.forGossip(gossip.bindAddr, gossip.advertiseAddr)) }
 }
 
 const DOCKER = '172.17.0.1'

@@ -92,26 +92,26 @@ export class AdvertisedAddresses {
     return new AdvertisedAddresses(host, hosts)
   }
 
-  gossip(bound: HostPort, configuredAddress: HostPort | undefined): HostPort {
-    return { host: this.gossipHost, port: choosePort(bound, configuredAddress) }
+  forGossip(boundAddress: HostPort, configuredAddress: HostPort | undefined): HostPort {
+    return { host: this.gossipHost, port: choosePort(boundAddress, configuredAddress) }
   }
 
   /** Returns the address to advertise for the proxy port or the admin port. */
-  forPort(bound: HostPort, configuredAddress: HostPort | undefined): HostPort {
-    const configuredHost = [configuredAddress?.host ?? '', bound.host].find(
+  forPort(boundAddress: HostPort, configuredAddress: HostPort | undefined): HostPort {
+    const configuredHost = [configuredAddress?.host ?? '', boundAddress.host].find(
       (host) => !isWildcardAddress(host),
     )
     const host =
       configuredHost ??
-      this.hosts.find((localIp) => supportsIpFamily(bound.host, localIp)) ??
+      this.hosts.find((localIp) => supportsIpFamily(boundAddress.host, localIp)) ??
       LOOPBACK
-    return { host, port: choosePort(bound, configuredAddress) }
+    return { host, port: choosePort(boundAddress, configuredAddress) }
   }
 }
 
-function choosePort(bound: HostPort, configuredAddress: HostPort | undefined): number {
+function choosePort(boundAddress: HostPort, configuredAddress: HostPort | undefined): number {
   return configuredAddress === undefined || configuredAddress.port === 0
-    ? bound.port
+    ? boundAddress.port
     : configuredAddress.port
 }
 
@@ -168,11 +168,13 @@ function rankHosts(sources: readonly string[], localIps: readonly string[]): str
  * on. Within that family it prefers an address of this machine, then any non-loopback address.
  */
 function chooseHost(
-  bound: string,
+  boundHost: string,
   candidates: readonly string[],
   hosts: readonly string[],
 ): string {
-  const usableHosts = candidates.filter((host) => supportsIpFamily(bound, host)).toSorted(ipv4First)
+  const usableHosts = candidates
+    .filter((host) => supportsIpFamily(boundHost, host))
+    .toSorted(ipv4First)
   const localIp = hosts.find((host) => usableHosts.includes(host))
   // Accept a configured address of the other IP family, because NAT may translate it.
   const natHost = candidates === hosts ? undefined : candidates[0]

@@ -31,7 +31,7 @@ interface ClusterJoinOptions {
   readonly needsRecords: boolean
   readonly addresses: GossipAddresses
   /** Starts gossiping with these addresses. They never include the local node's address. */
-  readonly contact: (addresses: readonly string[], nowMs: number) => void
+  readonly contactPeers: (addresses: readonly string[], nowMs: number) => void
   /** Syncs state from the node at an address (see `InitialSync.syncFrom`). */
   readonly syncFrom: (address: string) => Promise<SyncResult>
   /** Returns an error message while another live node holds this node's ID. */
@@ -59,7 +59,7 @@ export class ClusterJoin {
   private readonly syncingAddresses = new Set<string>()
   private state: 'idle' | 'waiting' | 'unsynced' | 'done' = 'idle'
   /** Settles the promise returned by `wait`. Set only while that promise is pending. */
-  private settleWait: ((outcome: StartVerdict['kind'] | JoinError) => void) | undefined
+  private resolveJoinWait: ((outcome: StartVerdict['kind'] | JoinError) => void) | undefined
   private cancelTimer: (() => void) | undefined
   private nextLogMs = 0
 
@@ -78,7 +78,7 @@ export class ClusterJoin {
    * Whether the cluster may contain undiscovered nodes. True if this node is unsynced, or has a
    * join list but has never found a peer.
    */
-  get mayMissNodes(): boolean {
+  get mayHaveUnknownNodes(): boolean {
     return this.isUnsynced || (this.options.config.join.length > 0 && this.readiness.mustFindPeer)
   }
 
@@ -95,7 +95,7 @@ export class ClusterJoin {
     this.state = 'waiting'
     this.nextLogMs = this.options.timers.nowMs() + FIRST_LOG_MS
     const outcome = await new Promise<StartVerdict['kind'] | JoinError>((resolve) => {
-      this.settleWait = resolve
+      this.resolveJoinWait = resolve
       this.evaluate()
     })
     this.state = outcome === 'unsynced' ? 'unsynced' : 'done'
@@ -118,7 +118,7 @@ export class ClusterJoin {
   /** Cancels the join. A pending `wait` never settles, so startup does not continue. */
   cancel(): void {
     this.state = 'done'
-    this.settleWait = undefined
+    this.resolveJoinWait = undefined
     this.cancelTimer?.()
   }
 
@@ -152,7 +152,7 @@ export class ClusterJoin {
     const remoteAddresses = resolvedAddresses
       .filter(({ isLocal }) => !isLocal)
       .map(({ address }) => address)
-    this.options.contact(remoteAddresses, nowMs)
+    this.options.contactPeers(remoteAddresses, nowMs)
     this.evaluate()
   }
 
@@ -187,7 +187,7 @@ export class ClusterJoin {
 
   /** Settles `wait` if the outcome is known, and otherwise schedules the next check. */
   private checkWait(): void {
-    if (this.settleWait === undefined) return
+    if (this.resolveJoinWait === undefined) return
     this.cancelTimer?.()
     const { config, getIdConflict, timers } = this.options
     const nowMs = timers.nowMs()
@@ -207,8 +207,8 @@ export class ClusterJoin {
   }
 
   private finish(outcome: StartVerdict['kind'] | JoinError): void {
-    this.settleWait?.(outcome)
-    this.settleWait = undefined
+    this.resolveJoinWait?.(outcome)
+    this.resolveJoinWait = undefined
   }
 
   private waitUntil(untilMs: number, nowMs: number): void {

@@ -6,9 +6,9 @@ import type { Membership } from './membership.ts'
 /** Registers the cluster metrics. Their values are read at scrape time. */
 export function registerClusterMetrics(
   metrics: Metrics,
-  parts: { status: ClusterStatus; membership: Membership; gossipPort: GossipPort },
+  deps: { status: ClusterStatus; membership: Membership; gossipPort: GossipPort },
 ): void {
-  const { status, membership, gossipPort } = parts
+  const { status, membership, gossipPort } = deps
   metrics.gauge('piko_cluster_nodes', 'Number of nodes by status, as seen by this node.', () =>
     Array.from(status.counts(), ([nodeStatus, value]) => ({
       labels: { status: nodeStatus },
@@ -28,7 +28,7 @@ export function registerClusterMetrics(
     "1 if the node is serving traffic but has not yet synced the cluster's records, else 0.",
     () => Number(membership.isUnsynced),
   )
-  const counts = () => membership.core?.counts
+  const counts = () => membership.activeGossiper?.counts
   metrics.counterFunc(
     'piko_gossip_packet_bytes_inbound_total',
     'Bytes of gossip datagrams received.',
@@ -66,27 +66,27 @@ export function registerClusterMetrics(
 
 /** Registers counters for the entries in gossip messages, over both UDP and TCP. */
 function registerEntryMetrics(metrics: Metrics, membership: Membership): void {
-  const sent = () => membership.core?.sent
-  const received = () => membership.core?.received
+  const getSent = () => membership.activeGossiper?.sent
+  const getReceived = () => membership.activeGossiper?.receivedCounts
   metrics.counterFunc(
     'piko_gossip_digest_entries_inbound_total',
     'Gossip digest entries received. A digest has one entry per node.',
-    () => received()?.digestEntries ?? 0,
+    () => getReceived()?.digestEntries ?? 0,
   )
   metrics.counterFunc(
     'piko_gossip_digest_entries_outbound_total',
     'Gossip digest entries sent. A digest has one entry per node.',
-    () => sent()?.digestEntries ?? 0,
+    () => getSent()?.digestEntries ?? 0,
   )
   metrics.counterFunc(
     'piko_gossip_delta_entries_inbound_total',
     'Gossip delta entries (changed keys) received.',
-    () => received()?.entries ?? 0,
+    () => getReceived()?.entries ?? 0,
   )
   metrics.counterFunc(
     'piko_gossip_delta_entries_outbound_total',
     'Gossip delta entries (changed keys) sent.',
-    () => sent()?.entries ?? 0,
+    () => getSent()?.entries ?? 0,
   )
 }
 
@@ -115,9 +115,13 @@ function registerSyncMetrics(metrics: Metrics, { syncs }: Membership): void {
 }
 
 function toEntrySamples({ id, live, internal, deleted }: EntryCount) {
-  const sample = (isDeleted: boolean, isInternal: boolean, value: number) => ({
+  const toSample = (isDeleted: boolean, isInternal: boolean, value: number) => ({
     labels: { node_id: id, deleted: String(isDeleted), internal: String(isInternal) },
     value,
   })
-  return [sample(false, false, live), sample(false, true, internal), sample(true, false, deleted)]
+  return [
+    toSample(false, false, live),
+    toSample(false, true, internal),
+    toSample(true, false, deleted),
+  ]
 }

@@ -18,7 +18,7 @@ export interface NodeIdentity {
 }
 
 /** How to connect to a node's admin port. */
-export interface AdminPort {
+export interface AdminClient {
   readonly address: string
   readonly tls: boolean
 }
@@ -99,7 +99,7 @@ export class ClusterStatus {
   }
 
   /** Returns a node's admin port, or undefined if the node or its address is unknown. */
-  adminPort(id: string): AdminPort | undefined {
+  adminPort(id: string): AdminClient | undefined {
     const { adminAddress: address = '', adminTls: tls = false } = this.table.node(id) ?? {}
     return address === '' ? undefined : { address, tls }
   }
@@ -155,12 +155,12 @@ export class ClusterStatus {
   }
 
   private formatExpiry(id: string): string {
-    const atMs = this.membership.core?.getExpiryTime(id)
+    const atMs = this.membership.activeGossiper?.getExpiryTime(id)
     return atMs === undefined ? NO_EXPIRY : new Date(performance.timeOrigin + atMs).toISOString()
   }
 
   private getNodeState(id: string) {
-    return this.membership.core?.cluster.node(id)?.state
+    return this.membership.activeGossiper?.cluster.node(id)?.state
   }
 }
 

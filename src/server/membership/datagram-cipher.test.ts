@@ -66,7 +66,7 @@ test('DatagramCipher: each node, including the sender, accepts an encrypted pack
   expect(first.decrypt(sealed)).toBeUndefined()
   expect(sender.decrypt(sealed)).toEqual(packet)
   expect(sender.decrypt(sealed)).toBeUndefined()
-  expect([first.replays, second.replays, sender.replays]).toEqual([1, 0, 1])
+  expect([first.replayCount, second.replayCount, sender.replayCount]).toEqual([1, 0, 1])
 })
 
 test('DatagramCipher: a forged datagram does not cause the genuine datagram to be rejected as a replay', () => {
@@ -77,6 +77,6 @@ test('DatagramCipher: a forged datagram does not cause the genuine datagram to b
   const forged = Buffer.from(sealed)
   forged[forged.length - 1] = (forged.at(-1) as number) ^ 1
   expect(reader.decrypt(forged)).toBeUndefined()
-  expect(reader.replays).toBe(0)
+  expect(reader.replayCount).toBe(0)
   expect(reader.decrypt(sealed)).toEqual(Buffer.from('news'))
 })

@@ -45,17 +45,17 @@ export class DatagramCipher {
   /**
    * The replay window of each sending process. The least recently active sender is evicted first.
    */
-  private readonly windows = new BoundedMap<string, ReplayWindow>(SENDERS_MAX)
+  private readonly replayWindows = new BoundedMap<string, ReplayWindow>(SENDERS_MAX)
   private counter = 0
   /** The number of datagrams rejected as duplicates or as too old for the replay window. */
-  replays = 0
+  replayCount = 0
 
   constructor(keys: KeyRing) {
     this.keys = keys
   }
 
   encrypt(packet: Uint8Array): Buffer {
-    const { id, packetKey } = this.keys.current
+    const { id, packetKey } = this.keys.currentKey
     const nonce = Buffer.alloc(NONCE_BYTES)
     this.noncePrefix.copy(nonce)
     nonce.writeUIntBE(this.counter, NONCE_PREFIX_BYTES, COUNTER_BYTES)
@@ -77,8 +77,8 @@ export class DatagramCipher {
     const sender = nonce.toString('latin1', 0, NONCE_PREFIX_BYTES)
     const counter = nonce.readUIntBE(NONCE_PREFIX_BYTES, COUNTER_BYTES)
     // Check for a replay before decrypting, so that replayed datagrams cost almost no CPU.
-    if (this.windows.get(sender)?.isFresh(counter) === false) {
-      this.replays += 1
+    if (this.replayWindows.get(sender)?.isFresh(counter) === false) {
+      this.replayCount += 1
       return undefined
     }
     const packet = decrypt(datagram, key)
@@ -88,10 +88,10 @@ export class DatagramCipher {
   }
 
   private recordCounter(sender: string, counter: number): void {
-    const window = this.windows.get(sender) ?? new ReplayWindow()
+    const window = this.replayWindows.get(sender) ?? new ReplayWindow()
     window.accept(counter)
-    this.windows.delete(sender)
-    this.windows.set(sender, window)
+    this.replayWindows.delete(sender)
+    this.replayWindows.set(sender, window)
   }
 }
 
@@ -119,7 +119,9 @@ export class ReplayWindow {
   accept(counter: number): void {
     // Slide the window, clearing bits left over from the previous wraparound.
     if (counter - this.highestCounter >= WINDOW_SIZE) this.seenBitmap.fill(0)
-    else for (let next = this.highestCounter + 1; next < counter; next++) this.clearBit(next)
+    else
+      for (let skippedCounter = this.highestCounter + 1; skippedCounter < counter; skippedCounter++)
+        this.clearBit(skippedCounter)
     this.highestCounter = Math.max(this.highestCounter, counter)
     this.seenBitmap[getWordIndex(counter)] = this.getWord(counter) | getBitMask(counter)
   }

@@ -34,9 +34,9 @@ interface OpenPort {
 async function openPort(nodeAddresses: readonly string[]): Promise<OpenPort> {
   const heard: string[] = []
   const handler = {
-    packet: (_from: string, bytes: Buffer) => heard.push(bytes.toString()),
-    refused: () => {},
-    nodeAddresses: () => nodeAddresses,
+    onPacket: (_from: string, bytes: Buffer) => heard.push(bytes.toString()),
+    onRejected: () => {},
+    getNodeAddresses: () => nodeAddresses,
   }
   const datagrams = new DatagramSocket(handler, 10)
   ports.push(datagrams)
@@ -119,7 +119,7 @@ test('DatagramSocket: closing the socket during a flood releases the port', asyn
 
 test('DatagramSocket: the bind error names the port that is in use', async () => {
   const taken = (await openSocket('127.0.0.1')).address().port
-  const handler = { packet: () => {}, refused: () => {}, nodeAddresses: () => [] }
+  const handler = { onPacket: () => {}, onRejected: () => {}, getNodeAddresses: () => [] }
   const bound = new DatagramSocket(handler, 10).bind({ host: '127.0.0.1', port: taken })
   await expect(bound).rejects.toThrow(`listen on 127.0.0.1:${taken} (UDP)`)
 })

@@ -7,17 +7,17 @@ import { WindowCounter } from '../../std/window-counter.ts'
 import { isWildcardAddress, parseNodeAddress, supportsIpFamily } from './node-address.ts'
 
 interface DatagramSocketHandler {
-  packet(from: string, bytes: Buffer): void
+  onPacket(from: string, bytes: Buffer): void
   /**
    * Called when the rate limit drops a datagram from an unknown sender. `address` is the sender's
    * IP, without a port.
    */
-  refused(address: string): void
+  onRejected(address: string): void
   /** Returns the addresses of known nodes, whose datagrams are accepted even during a flood. */
-  nodeAddresses(): Iterable<string>
+  getNodeAddresses(): Iterable<string>
 }
 
-type Family = 'udp4' | 'udp6'
+type SocketFamily = 'udp4' | 'udp6'
 
 /** Limits the number of connected sockets, because the kernel scans a port's sockets linearly. */
 const CONNECTED_SOCKETS_MAX = 256
@@ -56,7 +56,7 @@ export class DatagramSocket {
   private readonly connectedSockets = new Map<string, Socket>()
   private address: HostPort = { host: '', port: 0 }
   /** The shared sockets. Empty while a flood is being shed. */
-  private sharedSockets: ReadonlyMap<Family, Socket> = new Map()
+  private sharedSockets: ReadonlyMap<SocketFamily, Socket> = new Map()
   private isShedding = false
   private isClosed = false
   private reopenTimer: NodeJS.Timeout | undefined
@@ -65,14 +65,14 @@ export class DatagramSocket {
   /** Above `ratePerSecond` datagrams per second, only datagrams from known nodes are accepted. */
   constructor(handler: DatagramSocketHandler, ratePerSecond: number) {
     this.handler = handler
-    this.limiter = new DatagramRateLimiter(ratePerSecond, () => handler.nodeAddresses())
+    this.limiter = new DatagramRateLimiter(ratePerSecond, () => handler.getNodeAddresses())
   }
 
   /** Binds the UDP port. Rejects with a ListenError on failure. */
   async bind(address: HostPort): Promise<void> {
     this.address = address
     try {
-      this.sharedSockets = await this.bindShared()
+      this.sharedSockets = await this.bindSharedSockets()
     } catch (cause) {
       const description = `${formatHostPort(address)} (UDP)`
       throw new ListenError('listen', `gossip port: failed to listen on ${description}`, { cause })
@@ -93,16 +93,16 @@ export class DatagramSocket {
     this.isClosed = true
     clearTimeout(this.reopenTimer)
     clearTimeout(this.cooldownTimer)
-    this.closeConnected()
-    await this.closeShared()
+    this.closeConnectedSockets()
+    await this.closeSharedSockets()
   }
 
   private handleDatagram(bytes: Buffer, from: { address: string; port: number }): void {
     // An address with a zone is link-local, which no node advertises. Port 0 cannot be answered.
     if (from.address.includes('%') || from.port === 0) return
     const address = formatHostPort({ host: from.address, port: from.port })
-    if (this.limiter.allow(address, performance.now())) return this.handler.packet(address, bytes)
-    this.handler.refused(from.address)
+    if (this.limiter.allow(address, performance.now())) return this.handler.onPacket(address, bytes)
+    this.handler.onRejected(from.address)
     if (!this.isShedding) void this.startShedding()
   }
 
@@ -114,8 +114,8 @@ export class DatagramSocket {
     clearTimeout(this.cooldownTimer)
     await this.connectAll(nodes)
     if (this.isClosed) return
-    void this.closeShared()
-    this.reopenAfter(this.limiter.window.resetsAtMs - performance.now())
+    void this.closeSharedSockets()
+    this.reopenAfter(this.limiter.windowCounter.resetsAtMs - performance.now())
   }
 
   private reopenAfter(delayMs: number): void {
@@ -123,13 +123,13 @@ export class DatagramSocket {
   }
 
   private async reopen(): Promise<void> {
-    const sharedSockets = await this.bindShared().catch(() => undefined)
+    const sharedSockets = await this.bindSharedSockets().catch(() => undefined)
     if (this.isClosed) return sharedSockets?.forEach((socket) => void socket.close())
     // Another program may have taken the port in the meantime, so try again later.
     if (sharedSockets === undefined) return this.reopenAfter(COOLDOWN_MS)
     this.sharedSockets = sharedSockets
     this.isShedding = false
-    this.cooldownTimer = setTimeout(() => this.closeConnected(), COOLDOWN_MS)
+    this.cooldownTimer = setTimeout(() => this.closeConnectedSockets(), COOLDOWN_MS)
   }
 
   private async connectAll(nodes: ReadonlySet<string>): Promise<void> {
@@ -167,35 +167,35 @@ export class DatagramSocket {
     else this.connectedSockets.set(address, socket)
   }
 
-  private closeConnected(): void {
+  private closeConnectedSockets(): void {
     for (const socket of this.connectedSockets.values()) socket.close()
     this.connectedSockets.clear()
   }
 
-  private async closeShared(): Promise<void> {
+  private async closeSharedSockets(): Promise<void> {
     const sockets = [...this.sharedSockets.values()]
     this.sharedSockets = new Map()
     await Promise.all(sockets.map(async (socket) => once(socket.close(), 'close')))
   }
 
-  private async bindShared(): Promise<ReadonlyMap<Family, Socket>> {
+  private async bindSharedSockets(): Promise<ReadonlyMap<SocketFamily, Socket>> {
     const { host } = this.address
-    const first = await this.bindSocket(getSocketType(host))
-    const sharedSockets = new Map([[getSocketType(host), first]])
+    const primarySocket = await this.bindSocket(getSocketType(host))
+    const sharedSockets = new Map([[getSocketType(host), primarySocket]])
     try {
       return host === '::'
         ? sharedSockets.set('udp4', await this.bindSocket('udp4'))
         : sharedSockets
     } catch (error) {
-      first.close()
+      primarySocket.close()
       throw error
     }
   }
 
-  private async bindSocket(type: Family): Promise<Socket> {
+  private async bindSocket(type: SocketFamily): Promise<Socket> {
     const { host, port } = this.address
     const socket = createSocket({ type, reuseAddr: true, ipv6Only: type === 'udp6' })
-    socket.on('message', (bytes, from) => this.handleDatagram(bytes, from))
+    socket.on('message', (bytes, remoteInfo) => this.handleDatagram(bytes, remoteInfo))
     try {
       await once(
         socket.bind({ port, ...(!isWildcardAddress(host) && { address: host }) }),
@@ -212,7 +212,7 @@ export class DatagramSocket {
   }
 }
 
-function getSocketType(host: string): Family {
+function getSocketType(host: string): SocketFamily {
   return isIPv6(host) ? 'udp6' : 'udp4'
 }
 
@@ -223,7 +223,7 @@ function getSocketType(host: string): Family {
 export class DatagramRateLimiter {
   private readonly ratePerSecond: number
   private readonly getKnownAddresses: () => Iterable<string>
-  readonly window = new WindowCounter()
+  readonly windowCounter = new WindowCounter()
   private cachedAddresses: ReadonlySet<string> | undefined
 
   constructor(ratePerSecond: number, getKnownAddresses: () => Iterable<string>) {
@@ -232,7 +232,7 @@ export class DatagramRateLimiter {
   }
 
   allow(from: string, nowMs: number): boolean {
-    const count = this.window.add(nowMs)
+    const count = this.windowCounter.add(nowMs)
     if (count === 1) this.cachedAddresses = undefined
     return count <= this.ratePerSecond || this.knownAddresses.has(from)
   }

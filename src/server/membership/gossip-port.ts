@@ -22,13 +22,13 @@ export type StreamKind = (typeof StreamKind)[keyof typeof StreamKind]
  * Handles traffic received on the port. If the cluster has a secret, all of it is authenticated.
  */
 interface GossipPortHandler {
-  packet(from: string, bytes: Uint8Array): void
+  onPacket(from: string, bytes: Uint8Array): void
   /**
    * Called when a peer opens a stream. Its first byte has been consumed and the socket is paused.
    */
   stream(kind: StreamKind, socket: Socket): void
   /** Returns the addresses of known nodes, whose datagrams are accepted even during a flood. */
-  nodeAddresses(): Iterable<string>
+  getNodeAddresses(): Iterable<string>
 }
 
 /** Limits for the gossip port, shared across all senders. */
@@ -55,9 +55,9 @@ interface GossipPortOptions {
 
 /** The default handler, used until `attach` is called. */
 const NO_HANDLER: GossipPortHandler = {
-  packet: () => {},
+  onPacket: () => {},
   stream: (_kind, socket) => socket.destroy(),
-  nodeAddresses: () => [],
+  getNodeAddresses: () => [],
 }
 
 /** The maximum number of accepted connections that have not sent their first byte yet. */
@@ -106,7 +106,7 @@ export class GossipPort {
   private readonly datagramSocket: DatagramSocket
   private readonly dialer = new SocketDialer()
   /** Cancel functions for the dials in progress. */
-  private readonly dials = new Map<symbol, () => void>()
+  private readonly dialCancellers = new Map<symbol, () => void>()
   private readonly sockets = new Set<Socket>()
   private readonly limits: GossipPortLimits
   private readonly youngGc: YoungGenerationGc
@@ -127,19 +127,21 @@ export class GossipPort {
     this.keys = keys
     this.cipher = keys && new DatagramCipher(keys)
     const handler = {
-      packet: (from: string, bytes: Buffer) => this.handleDatagram(from, bytes),
-      refused: (address: string) => this.handleDroppedDatagram(address),
-      nodeAddresses: () => this.handler.nodeAddresses(),
+      onPacket: (from: string, bytes: Buffer) => this.handleDatagram(from, bytes),
+      onRejected: (address: string) => this.handleDroppedDatagram(address),
+      getNodeAddresses: () => this.handler.getNodeAddresses(),
     }
     this.datagramSocket = new DatagramSocket(handler, limits.maxStrangerPackets)
     this.server = this.createServer()
     this.server.maxConnections = limits.maxConnections
-    this.server.on('drop', (dropped) => this.reportConnectionLimit(dropped?.remoteAddress ?? ''))
+    this.server.on('drop', (droppedConnection) =>
+      this.reportConnectionLimit(droppedConnection?.remoteAddress ?? ''),
+    )
   }
 
   /** The number of encrypted datagrams rejected as replays. */
   get replayedPackets(): number {
-    return this.cipher?.replays ?? 0
+    return this.cipher?.replayCount ?? 0
   }
 
   /** Sets the handler for datagrams and streams. Call this before `listen`. */
@@ -160,12 +162,12 @@ export class GossipPort {
 
   /** Binds TCP and UDP to the same port number. Rejects with a ListenError on failure. */
   async listen(address: HostPort): Promise<HostPort> {
-    const bound = await listen(this.server, address, 'gossip')
+    const boundAddress = await listen(this.server, address, 'gossip')
     // Bind UDP to the address that the OS chose for TCP. At this point a hostname has been resolved
     // to one IP, and an empty host has become `::` if the machine has IPv6.
     const { address: host } = this.server.address() as AddressInfo
-    await this.datagramSocket.bind({ ...bound, host })
-    return address.host === '' ? bound : { ...bound, host }
+    await this.datagramSocket.bind({ ...boundAddress, host })
+    return address.host === '' ? boundAddress : { ...boundAddress, host }
   }
 
   /**
@@ -183,9 +185,9 @@ export class GossipPort {
 
   /** Opens a stream to another node, and returns a function that cancels the dial. */
   dial(address: string, kind: StreamKind, done: DialCallback): () => void {
-    const dial = Symbol('dial')
+    const dialId = Symbol('dial')
     const cancel = this.dialer.dial(parseNodeAddress(address), {}, (outcome) => {
-      this.dials.delete(dial)
+      this.dialCancellers.delete(dialId)
       if (!(outcome instanceof Socket)) return done(outcome)
       if (this.isClosed) {
         outcome.destroy()
@@ -196,15 +198,15 @@ export class GossipPort {
       socket.write(Uint8Array.of(kind))
       return done(socket)
     })
-    this.dials.set(dial, cancel)
+    this.dialCancellers.set(dialId, cancel)
     return () => {
-      this.dials.delete(dial)
+      this.dialCancellers.delete(dialId)
       cancel()
     }
   }
 
   async close(): Promise<void> {
-    for (const cancel of this.dials.values()) cancel()
+    for (const cancel of this.dialCancellers.values()) cancel()
     for (const socket of this.sockets) socket.destroy()
     await Promise.all([
       this.datagramSocket.close(),
@@ -233,7 +235,7 @@ export class GossipPort {
     })
   }
 
-  private wrapInTls(socket: Socket, { current: { id, streamKey } }: KeyRing): Socket {
+  private wrapInTls(socket: Socket, { currentKey: { id, streamKey } }: KeyRing): Socket {
     return connectTls({
       ...PSK_OPTIONS,
       socket,
@@ -306,7 +308,7 @@ export class GossipPort {
     this.youngGc.add(DATAGRAM_GARBAGE_BYTES)
     const packet = this.decrypt(bytes)
     if (packet === undefined) this.rejectedPackets += 1
-    else this.handler.packet(from, packet)
+    else this.handler.onPacket(from, packet)
   }
 
   private decrypt(bytes: Buffer): Buffer | undefined {

@@ -9,7 +9,7 @@ const LOG_INTERVAL_MS = 60_000
 const CONFLICTS_MAX = 64
 
 /** The log level and message for each outcome of an ID conflict. */
-const LOG_LINES = {
+const LOG_LINES_BY_OUTCOME = {
   waits: ['error', 'node ID is already in use; waiting for the other node to stop'],
   keeps: ['warn', "another node is using this node's ID; keeping the ID"],
   yields: ['error', 'node id belongs to an older node: leaving'],
@@ -36,7 +36,7 @@ export class IdConflicts {
 
   report({ address, outcome }: IdConflictEvent): void {
     if (this.repeatFilter.isNew(`${outcome} ${address}`, performance.now())) {
-      const [level, message] = LOG_LINES[outcome]
+      const [level, message] = LOG_LINES_BY_OUTCOME[outcome]
       const { nodeId, localAddress } = this
       this.logger[level](message, { 'node-id': nodeId, address: localAddress, other: address })
     }
@@ -44,11 +44,11 @@ export class IdConflicts {
   }
 
   /** Formats the conflict error. `holder` is the other node's address, or '' if unknown. */
-  describe(holder: string): string {
-    const otherNode = holder === '' ? 'another node' : `the node at ${holder}`
+  describe(holderAddress: string): string {
+    const otherNode = holderAddress === '' ? 'another node' : `the node at ${holderAddress}`
     return (
-      `cluster: node id "${this.nodeId}" of this node (${this.localAddress}) is already in ` +
-      `use by ${otherNode}; give each node a unique ID with cluster.node_id or ` +
+      `cluster: node id "${this.nodeId}" of this node (${this.localAddress}) belongs to ` +
+      `${otherNode}; give each node a unique ID with cluster.node_id or ` +
       'cluster.node_id_prefix'
     )
   }

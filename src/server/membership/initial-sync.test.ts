@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { ClusterTable } from '../../cluster/cluster-table.ts'
-import { PROXY_ADDRESS_KEY, RECORDS_KEY } from '../../cluster/node.ts'
+import { PROXY_ADDRESS_KEY, RECORDS_DIGEST_KEY } from '../../cluster/node.ts'
 import { ClusterState } from '../../gossip/cluster-state.ts'
 import { DEFAULT_GOSSIP } from '../../gossip/config.ts'
 import type { DigestEntry } from '../../gossip/digest.ts'
@@ -9,7 +9,7 @@ import { LocalNode } from '../../gossip/local-node.ts'
 import { InitialSync } from './initial-sync.ts'
 
 const ADDRESS = '10.0.0.2:8003'
-const SERVING = { [RECORDS_KEY]: 'digest 1', [PROXY_ADDRESS_KEY]: '10.0.0.2:8000' }
+const SERVING = { [RECORDS_DIGEST_KEY]: 'digest 1', [PROXY_ADDRESS_KEY]: '10.0.0.2:8000' }
 
 /** Sets up the local node and a peer `n2` that has gossiped these keys. */
 class Scene {
@@ -17,14 +17,14 @@ class Scene {
   sender: DigestEntry = {
     id: 'n2',
     generation: 5,
-    life: 0,
+    refutationCount: 0,
     heartbeat: 9,
     liveness: 'alive',
     version: 1,
   }
   others: DigestEntry[] = []
   catchUp = async (): Promise<void> => {}
-  readonly table = new ClusterTable('n1', { random: Math.random, inFlight: () => 0 })
+  readonly table = new ClusterTable('n1', { random: Math.random, getInFlightCount: () => 0 })
   readonly cluster: ClusterState
 
   constructor(keys: Record<string, string>) {
@@ -37,7 +37,7 @@ class Scene {
 
   gossip(): void {
     const entries = [{ key: ADDRESS_KEY, value: ADDRESS, version: 1, deleted: false }]
-    const delta = { from: 0, to: 1, gcWatermark: 0, entries }
+    const delta = { fromVersion: 0, toVersion: 1, gcWatermark: 0, entries }
     this.cluster.applyNodeDelta({ digestEntry: this.sender, delta }, 0)
   }
 
@@ -54,11 +54,11 @@ class Scene {
 
 test('InitialSync: treats a peer as serving traffic once it has published its proxy address', async () => {
   expect(await new Scene(SERVING).visit()).toBe('serving')
-  expect(await new Scene({ [RECORDS_KEY]: 'digest 1' }).visit()).toBe('merged')
+  expect(await new Scene({ [RECORDS_DIGEST_KEY]: 'digest 1' }).visit()).toBe('merged')
 })
 
 test('InitialSync: returns "merged", not "serving", for a peer that starts serving while its records are being pulled', async () => {
-  const scene = new Scene({ [RECORDS_KEY]: 'digest 1' })
+  const scene = new Scene({ [RECORDS_DIGEST_KEY]: 'digest 1' })
   scene.catchUp = async () => scene.table.upsertKey('n2', PROXY_ADDRESS_KEY, '10.0.0.2:8000', 0)
   expect(await scene.visit()).toBe('merged')
 })

@@ -40,7 +40,7 @@ export class InitialSync {
    * Records are pulled from one node at a time, so that each later node sends only what is still
    * missing.
    */
-  private readonly pulls = new SerialQueue()
+  private readonly pullQueue = new SerialQueue()
 
   constructor(options: InitialSyncOptions) {
     this.options = options
@@ -67,7 +67,7 @@ export class InitialSync {
     // sync.
     if (node.records === '') return 'merged'
     try {
-      await this.pulls.run(async () => catchUp(id))
+      await this.pullQueue.run(async () => catchUp(id))
     } catch {
       return 'pending'
     }

@@ -64,11 +64,12 @@ export class IsolationDetector {
 
   /** Records the response to a probe. */
   recordResponse(address: string, response: ProbedNode, nowMs: number): void {
-    const last = this.lastResponses.get(address)
+    const lastResponse = this.lastResponses.get(address)
     this.lastResponses.set(address, response)
     if (this.responsiveAddresses.size < ADDRESSES_PER_ROUND) this.responsiveAddresses.add(address)
-    const isSameProcess = last?.id === response.id && last.generation === response.generation
-    if (isSameProcess && response.heartbeat > last.heartbeat)
+    const isSameProcess =
+      lastResponse?.id === response.id && lastResponse.generation === response.generation
+    if (isSameProcess && response.heartbeat > lastResponse.heartbeat)
       this.isolatedUntilMs = nowMs + ISOLATION_TTL_MS
   }
 }

@@ -28,25 +28,27 @@ const ID_BYTES = 8
  *     secret: new                         nodes no longer accept the old secret
  */
 export class KeyRing {
-  readonly current: ClusterKey
-  private readonly byId: ReadonlyMap<string, ClusterKey>
+  readonly currentKey: ClusterKey
+  private readonly keysById: ReadonlyMap<string, ClusterKey>
 
   /** Builds the key ring from the configuration. Returns undefined if no secret is set. */
   static fromConfig(config: ClusterConfig): KeyRing | undefined {
-    const [current, ...previous] = clusterSecrets(config)
-    return current === undefined ? undefined : new KeyRing([current, ...previous])
+    const [currentSecret, ...previousSecrets] = clusterSecrets(config)
+    return currentSecret === undefined
+      ? undefined
+      : new KeyRing([currentSecret, ...previousSecrets])
   }
 
   /** The first secret is used for sending. */
-  constructor([current, ...others]: readonly [string, ...string[]]) {
-    const keys = [current, ...others].map(deriveKey)
-    this.current = keys[0] as ClusterKey
-    this.byId = new Map(keys.map((key) => [key.id.toString('hex'), key]))
+  constructor([currentSecret, ...otherSecrets]: readonly [string, ...string[]]) {
+    const keys = [currentSecret, ...otherSecrets].map(deriveKey)
+    this.currentKey = keys[0] as ClusterKey
+    this.keysById = new Map(keys.map((key) => [key.id.toString('hex'), key]))
   }
 
   /** Returns the key with this ID, or undefined if this node does not have the matching secret. */
   find(id: Buffer): ClusterKey | undefined {
-    return this.byId.get(id.toString('hex'))
+    return this.keysById.get(id.toString('hex'))
   }
 }
 

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { LocalAddresses } from './local-addresses.ts'
 
 const everyAddress = new LocalAddresses(
-  { bound: { host: '', port: 8003 }, advertised: { host: '192.0.2.1', port: 30_003 } },
+  { boundAddress: { host: '', port: 8003 }, advertised: { host: '192.0.2.1', port: 30_003 } },
   ['10.0.0.1', 'fe80::1'],
 )
 
@@ -22,7 +22,7 @@ test.each([
 
 test('LocalAddresses: with a specific bind address, only that address is local', () => {
   const place = { host: '127.0.0.1', port: 8003 }
-  const own = new LocalAddresses({ bound: place, advertised: place }, ['10.0.0.1'])
+  const own = new LocalAddresses({ boundAddress: place, advertised: place }, ['10.0.0.1'])
   const asked = ['127.0.0.1:8003', '127.0.0.2:8003', '10.0.0.1:8003']
   expect(asked.map((address) => own.includes(address))).toEqual([true, false, false])
 })
@@ -37,6 +37,6 @@ test.each([
 ])('LocalAddresses: when bound to "%s" and advertised as %s, filters %j to %j', (...row) => {
   const [bound, advertised, found, usable] = row
   const at = (host: string) => ({ host, port: 8003 })
-  const own = new LocalAddresses({ bound: at(bound), advertised: at(advertised) })
+  const own = new LocalAddresses({ boundAddress: at(bound), advertised: at(advertised) })
   expect(own.selectUsable(found.map(at))).toEqual(usable.map(at))
 })

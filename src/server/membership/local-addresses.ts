@@ -5,12 +5,12 @@ import { SYSTEM_NETWORK } from './host-network.ts'
 import { isWildcardAddress, supportsIpFamily } from './node-address.ts'
 
 /** Loopback addresses, and those that mean "this host" (RFC 6890 §2.2.2). */
-const LOOPBACK = ['127.0.0.0/8', '0.0.0.0', '::1', '::']
+const LOOPBACK_CIDRS = ['127.0.0.0/8', '0.0.0.0', '::1', '::']
 
 /** The bind and advertise addresses of the local gossip port. */
 export interface GossipAddresses {
   /** The listen address. An empty host means all interfaces. */
-  readonly bound: HostPort
+  readonly boundAddress: HostPort
   /** The address advertised to other nodes. */
   readonly advertised: HostPort
 }
@@ -26,16 +26,16 @@ export class LocalAddresses {
 
   constructor(addresses: GossipAddresses, hosts = SYSTEM_NETWORK.interfaces()) {
     this.addresses = addresses
-    const { host } = addresses.bound
-    this.hosts = new CidrSet(isWildcardAddress(host) ? [...LOOPBACK, ...hosts] : [host])
+    const { host } = addresses.boundAddress
+    this.hosts = new CidrSet(isWildcardAddress(host) ? [...LOOPBACK_CIDRS, ...hosts] : [host])
   }
 
   /** Whether a datagram to this address reaches this node's gossip port. */
   includes(address: string): boolean {
-    const { bound, advertised } = this.addresses
+    const { boundAddress, advertised } = this.addresses
     if (address === formatHostPort(advertised)) return true
     const parsed = parseHostPort(address)
-    return parsed?.port === bound.port && this.hosts.includes(parsed.host)
+    return parsed?.port === boundAddress.port && this.hosts.includes(parsed.host)
   }
 
   /**
@@ -43,10 +43,14 @@ export class LocalAddresses {
    * family if there are any, otherwise all that the port can reach. A dual-stack hostname lists
    * each node twice, and a firewall may drop the family that the nodes do not advertise.
    */
-  selectUsable(resolved: readonly HostPort[]): readonly HostPort[] {
-    const { bound, advertised } = this.addresses
-    const supported = resolved.filter(({ host }) => supportsIpFamily(bound.host, host))
-    const sameFamily = supported.filter(({ host }) => isIPv6(host) === isIPv6(advertised.host))
-    return sameFamily.length > 0 ? sameFamily : supported
+  selectUsable(resolvedAddresses: readonly HostPort[]): readonly HostPort[] {
+    const { boundAddress, advertised } = this.addresses
+    const supportedAddresses = resolvedAddresses.filter(({ host }) =>
+      supportsIpFamily(boundAddress.host, host),
+    )
+    const sameFamilyAddresses = supportedAddresses.filter(
+      ({ host }) => isIPv6(host) === isIPv6(advertised.host),
+    )
+    return sameFamilyAddresses.length > 0 ? sameFamilyAddresses : supportedAddresses
   }
 }

@@ -77,27 +77,27 @@ export class MembershipEvents {
   /** Logs a changed key and invokes the matching callback. */
   private notify({ id, key, value }: KeyChange): void {
     const { logger, onEndpointAvailable, onPeerReady, onHostClaimChanged } = this.options
-    const parsed = parseNodeKey(key)
-    if (parsed.kind === 'listener') {
-      const { routeKey, listenerId } = parsed
+    const parsedKey = parseNodeKey(key)
+    if (parsedKey.kind === 'listener') {
+      const { routeKey, listenerId } = parsedKey
       const logFields = { 'node-id': id, 'endpoint-id': routeKey, 'listener-id': listenerId }
       return logger.debug('listener changed', { ...logFields, traits: value || 'gone' })
     }
-    if (parsed.kind !== 'endpoint') {
-      const isAddress = parsed.kind === 'proxy-address' || parsed.kind === 'admin-address'
+    if (parsedKey.kind !== 'endpoint') {
+      const isAddress = parsedKey.kind === 'proxy-address' || parsedKey.kind === 'admin-address'
       const message = isAddress ? 'node advertised an address' : 'node metadata changed'
       logger.debug(message, { 'node-id': id, key, value })
-      if (parsed.kind === 'proxy-address') onPeerReady()
-      if (parsed.kind === 'host') onHostClaimChanged(parsed.host)
-      if (parsed.kind === 'leaving') logger.info('node is leaving', { 'node-id': id })
+      if (parsedKey.kind === 'proxy-address') onPeerReady()
+      if (parsedKey.kind === 'host') onHostClaimChanged(parsedKey.host)
+      if (parsedKey.kind === 'leaving') logger.info('node is leaving', { 'node-id': id })
       return
     }
     const logFields = {
       'node-id': id,
-      'endpoint-id': parsed.routeKey,
+      'endpoint-id': parsedKey.routeKey,
       upstreams: parseCount(value),
     }
     logger.debug('endpoint changed', logFields)
-    if (logFields.upstreams > 0) onEndpointAvailable(parsed.routeKey)
+    if (logFields.upstreams > 0) onEndpointAvailable(parsedKey.routeKey)
   }
 }

@@ -61,7 +61,7 @@ class Network {
     const copy = Uint8Array.from(bytes)
     setImmediate(() => {
       if (this.cut.has(from) || this.cut.has(to) || this.isolated.has(to)) return
-      this.members.get(to)?.membership.packet(from, copy)
+      this.members.get(to)?.membership.onPacket(from, copy)
     })
   }
 
@@ -94,7 +94,7 @@ class Member {
     this.address = `${host}:8003`
     network.members.set(this.address, this)
     const argv = join.flatMap((address) => ['--cluster.join', address])
-    this.table = new ClusterTable(id, { random: Math.random, inFlight: () => 0 })
+    this.table = new ClusterTable(id, { random: Math.random, getInFlightCount: () => 0 })
     this.membership = new Membership({
       nodeId: id,
       config: loadConfig(serverConfig, { argv: [...argv, ...flags] }).cluster,
@@ -110,7 +110,7 @@ class Member {
       onPeerGone: (nodeId) => this.gone.push(nodeId),
     })
     const place = { host, port: 8003 }
-    this.membership.start({ bound: place, advertised: place })
+    this.membership.start({ boundAddress: place, advertised: place })
   }
 
   /** Returns the status of each node known to this member. */
@@ -328,7 +328,7 @@ test('Membership: a node that is killed after announcing its shutdown is reporte
 })
 
 test('Membership: leaving is a no-op for a node that failed to start', () => {
-  const table = new ClusterTable('n1', { random: Math.random, inFlight: () => 0 })
+  const table = new ClusterTable('n1', { random: Math.random, getInFlightCount: () => 0 })
   const membership = new Membership({
     nodeId: 'n1',
     config: loadConfig(serverConfig, { argv: [] }).cluster,
@@ -341,6 +341,6 @@ test('Membership: leaving is a no-op for a node that failed to start', () => {
     onPeerGone: () => {},
   })
   membership.announceDraining()
-  expect([table.localNode.isLeaving, membership.core]).toEqual([false, undefined])
+  expect([table.localNode.isLeaving, membership.activeGossiper]).toEqual([false, undefined])
   expect([...membership.peerAddresses()]).toEqual([])
 })

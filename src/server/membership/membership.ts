@@ -1,11 +1,11 @@
 import { randomInt } from 'node:crypto'
 import { Socket } from 'node:net'
 import { GOSSIPED_FEATURES } from '../../protocol/node-announcement.ts'
-import { endpointKey, hostKey, LEAVING_KEY, RELAY_VERSION_KEY } from '../../cluster/node.ts'
+import { endpointKey, hostKey, DRAINING_KEY, RELAY_VERSION_KEY } from '../../cluster/node.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import { DEFAULT_GOSSIP } from '../../gossip/config.ts'
 import type { MembershipEvent } from '../../gossip/events.ts'
-import { Gossiper, type GossipHost } from '../../gossip/gossiper.ts'
+import { Gossiper, type GossipContext } from '../../gossip/gossiper.ts'
 import { parseProbeResponse, buildProbeRequest, type ProbeResponse } from '../../gossip/probe.ts'
 import type { Logger } from '../../log/logger.ts'
 import { assert } from '../../std/assert.ts'
@@ -89,12 +89,12 @@ interface RunningComponents {
  * failure detector notices, so relays to it can fail in the meantime. During a partition, each side
  * sees the other as unreachable and keeps serving with its own nodes.
  */
-export class Membership implements GossipHost {
+export class Membership implements GossipContext {
   readonly syncs = new SyncCounters()
   private readonly options: MembershipOptions
   private readonly idConflicts: IdConflicts
   private readonly events: MembershipEvents
-  private readonly isolation = new IsolationDetector()
+  private readonly isolationDetector = new IsolationDetector()
   private components: RunningComponents | undefined
   private timer: NodeJS.Timeout | undefined
   private checkLeaveAcks: (() => void) | undefined
@@ -111,7 +111,7 @@ export class Membership implements GossipHost {
   }
 
   /** The gossip core, or undefined before `start`. */
-  get core(): Gossiper | undefined {
+  get activeGossiper(): Gossiper | undefined {
     return this.components?.gossiper
   }
 
@@ -119,7 +119,7 @@ export class Membership implements GossipHost {
    * Whether this node receives no datagrams although other nodes are alive (see IsolationDetector).
    */
   get isIsolated(): boolean {
-    return this.isolation.isIsolated(performance.now())
+    return this.isolationDetector.isIsolated(performance.now())
   }
 
   /** Whether this node started serving without the cluster's state and has not caught up yet. */
@@ -135,8 +135,8 @@ export class Membership implements GossipHost {
   }
 
   /** Whether the cluster may contain nodes that this node has not discovered. */
-  get mayMissNodes(): boolean {
-    return this.isIsolated || this.components?.join.mayMissNodes === true
+  get mayHaveUnknownNodes(): boolean {
+    return this.isIsolated || this.components?.join.mayHaveUnknownNodes === true
   }
 
   /** Starts gossiping. Join addresses without a port default to the advertised port. */
@@ -152,10 +152,10 @@ export class Membership implements GossipHost {
       needsRecords: config.waitForSilent && (this.options.needsRecords?.() ?? config.secret.isSet),
       addresses: gossipAddresses,
       syncFrom: async (target) => initialSync.syncFrom(target),
-      contact: (addresses, nowMs) => gossiper.contact(addresses, nowMs),
+      contactPeers: (addresses, nowMs) => gossiper.contact(addresses, nowMs),
       getIdConflict: () => {
-        const holder = gossiper.idHolder
-        return holder === undefined ? undefined : this.idConflicts.describe(holder)
+        const holderAddress = gossiper.idHolder
+        return holderAddress === undefined ? undefined : this.idConflicts.describe(holderAddress)
       },
       timers: SYSTEM_TIMERS,
       logger,
@@ -209,12 +209,12 @@ export class Membership implements GossipHost {
   /** Advertises that this node is draining and accepts no new upstreams. */
   announceDraining(): void {
     // A node that failed to start has published nothing, so it has nothing to announce.
-    if (this.components !== undefined) this.advertise(LEAVING_KEY, 'true')
+    if (this.components !== undefined) this.advertise(DRAINING_KEY, 'true')
   }
 
   /** Advertises that this node has stopped draining and accepts new upstreams again. */
   announceServing(): void {
-    this.advertise(LEAVING_KEY, 'false')
+    this.advertise(DRAINING_KEY, 'false')
   }
 
   /** Leaves the cluster. Resolves once enough peers have acknowledged, or after one second. */
@@ -230,12 +230,12 @@ export class Membership implements GossipHost {
 
   /** Yields the gossip addresses of all known peers. */
   *peerAddresses(): Generator<string> {
-    for (const { address } of this.core?.cluster.peers() ?? []) yield address
+    for (const { address } of this.activeGossiper?.cluster.peers() ?? []) yield address
   }
 
   /** Handles a datagram, which may come from an untrusted source. */
-  packet(from: string, bytes: Uint8Array): void {
-    this.core?.receivePacket(from, bytes, performance.now())
+  onPacket(from: string, bytes: Uint8Array): void {
+    this.activeGossiper?.receivePacket(from, bytes, performance.now())
   }
 
   /** Serves a gossip sync that a peer has opened. */
@@ -243,7 +243,7 @@ export class Membership implements GossipHost {
     this.runSync(socket)
   }
 
-  // The next four methods implement GossipHost.
+  // The next four methods implement GossipContext.
 
   send(address: string, packet: Uint8Array): void {
     this.options.port.send(address, packet)
@@ -377,8 +377,8 @@ export class Membership implements GossipHost {
 
   private checkIsolation(): void {
     const { gossiper } = this.runningComponents
-    if (gossiper.isReceiving) return this.isolation.recordTraffic()
-    for (const address of this.isolation.getDueProbes(
+    if (gossiper.isReceiving) return this.isolationDetector.recordTraffic()
+    for (const address of this.isolationDetector.getDueProbes(
       () => gossiper.getCandidateAddresses(),
       performance.now(),
     )) {
@@ -392,7 +392,7 @@ export class Membership implements GossipHost {
     if (typeof response === 'string' || response.sender.id === nodeId) return
     if (this.runningComponents.gossiper.isReceiving) return
     const wasIsolated = this.isIsolated
-    this.isolation.recordResponse(address, response.sender, performance.now())
+    this.isolationDetector.recordResponse(address, response.sender, performance.now())
     if (wasIsolated || !this.isIsolated) return
     logger.warn('not ready: other nodes live, but no datagram reaches the gossip port', { address })
   }

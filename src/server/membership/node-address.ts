@@ -18,6 +18,6 @@ export function isWildcardAddress(host: string): boolean {
 }
 
 /** Whether a socket bound to `bound` supports the IP family of `host`. */
-export function supportsIpFamily(bound: string, host: string): boolean {
-  return bound === '::' || isIP(bound) === 0 || isIP(bound) === isIP(host)
+export function supportsIpFamily(boundHost: string, host: string): boolean {
+  return boundHost === '::' || isIP(boundHost) === 0 || isIP(boundHost) === isIP(host)
 }

@@ -95,12 +95,17 @@ export class Readiness {
   }
 
   /** Records the addresses that a join list entry resolved to. */
-  recordLookup(joinAddress: string, resolved: readonly ResolvedAddress[], nowMs: number): void {
+  recordLookup(
+    joinAddress: string,
+    resolvedAddresses: readonly ResolvedAddress[],
+    nowMs: number,
+  ): void {
     this.lookups.set(joinAddress, {
       kind: 'found',
-      addresses: resolved.map(({ address }) => address),
+      addresses: resolvedAddresses.map(({ address }) => address),
     })
-    for (const { address, isLocal } of resolved) if (isLocal) this.recordResult(address, 'own')
+    for (const { address, isLocal } of resolvedAddresses)
+      if (isLocal) this.recordResult(address, 'own')
     this.checkLookupsDone(nowMs)
   }
 
@@ -183,8 +188,9 @@ export class Readiness {
         `${lookup.kind === 'failed' ? lookup.reason : 'DNS lookup in progress'})`
       )
     })
-    const format = (address: string) => `${address} (${SYNC_RESULTS[this.getResult(address)].text})`
-    return [...this.addresses().map(format), ...unresolvedNames].join(', ')
+    const formatAddressResult = (address: string) =>
+      `${address} (${SYNC_RESULTS[this.getResult(address)].text})`
+    return [...this.addresses().map(formatAddressResult), ...unresolvedNames].join(', ')
   }
 
   formatElapsed(nowMs: number): string {

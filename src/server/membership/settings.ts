@@ -1,5 +1,5 @@
 import { isIP } from 'node:net'
-import { orFile } from '../../config/schema/file-fields.ts'
+import { withFileVariant } from '../../config/schema/file-fields.ts'
 import { bytes, duration, flag, integer } from '../../config/schema/number-fields.ts'
 import type { SecretText } from '../../config/schema/secret-text.ts'
 import { list, section, type ConfigOf } from '../../config/schema/section.ts'
@@ -17,8 +17,7 @@ function validateSecret(value: SecretText): string | undefined {
   return isShort ? `secret must be at least ${SECRET_BYTES_MIN} bytes long` : undefined
 }
 
-const SECRET_FORMAT_HELP =
-  `at least ${SECRET_BYTES_MIN} bytes, such as the ` + 'output of openssl rand -hex 32'
+const SECRET_HINT = `at least ${SECRET_BYTES_MIN} bytes, such as the output of openssl rand -hex 32`
 
 const JOIN_FORMAT_HELP = 'a host or host:port, such as piko.internal or 10.0.0.1:8003'
 
@@ -52,9 +51,9 @@ export const clusterSection = section(
       basic: true,
       help:
         'Addresses of the nodes to join, or a DNS name that resolves to them. The port is ' +
-          'optional. Every resolved address is tried, and names are re-resolved periodically. ' +
-          'All nodes can use the same list. If the list resolves only to the node itself, the ' +
-          'node starts immediately.',
+        'optional. Every resolved address is tried, and names are re-resolved periodically. ' +
+        'All nodes can use the same list. If the list resolves only to the node itself, the ' +
+        'node starts immediately.',
     }),
     joinTimeoutMs: duration({
       default: '1m',
@@ -68,21 +67,21 @@ export const clusterSection = section(
       variable: 'PIKO_WAIT_FOR_SILENT',
       help:
         'Whether a starting node waits for unresponsive addresses in the join list, because ' +
-          'those nodes may have records that it lacks. Disable this only in a single-node ' +
-          "cluster, where it avoids waiting for the node's own previous address in a stale DNS " +
-          'answer.',
+        'those nodes may have records that it lacks. Disable this only in a single-node ' +
+        "cluster, where it avoids waiting for the node's own previous address in a stale DNS " +
+        'answer.',
     }),
     abortIfJoinFails: flag({
       default: true,
       help:
         'Whether startup fails when no node in the join list responds. This does not apply ' +
-          'to a node whose own address is in the list. If disabled, the node starts alone.',
+        'to a node whose own address is in the list. If disabled, the node starts alone.',
     }),
-    ...orFile(
+    ...withFileVariant(
       'secret',
       sharedSecret({
         basic: true,
-        allowed: SECRET_FORMAT_HELP,
+        allowed: SECRET_HINT,
         check: validateSecret,
         help:
           'Secret shared by all nodes, used to encrypt and authenticate all traffic between ' +
@@ -91,15 +90,16 @@ export const clusterSection = section(
     ),
     previousSecrets: list({
       ifEmpty: 'harmless',
-      of: sharedSecret({ help: 'A secret.', allowed: SECRET_FORMAT_HELP, check: validateSecret }),
-      help: 'Additional secrets to accept while rotating the cluster secret, such as the ' +
+      of: sharedSecret({ help: 'A secret.', allowed: SECRET_HINT, check: validateSecret }),
+      help:
+        'Additional secrets to accept while rotating the cluster secret, such as the ' +
         'previous or the next one.',
     }),
     insecure: flag({
       help:
         'Whether to allow the gossip port to stay open without cluster.secret when other ' +
-          'ports require authentication. Any host that can reach the gossip port can then ' +
-          'bypass that authentication.',
+        'ports require authentication. Any host that can reach the gossip port can then ' +
+        'bypass that authentication.',
     }),
     gossip: section({
       bindAddr: address({
@@ -111,8 +111,8 @@ export const clusterSection = section(
         ifEmpty: 'harmless',
         help:
           'Address to advertise to other nodes. A hostname is resolved once, at startup. If ' +
-            'the host is omitted, Piko uses the local IP address through which this machine ' +
-            'reaches the join addresses.',
+          'the host is omitted, Piko uses the local IP address through which this machine ' +
+          'reaches the join addresses.',
       }),
       intervalMs: duration({
         default: '100ms',
@@ -130,14 +130,14 @@ export const clusterSection = section(
         min: 1,
         help:
           'Maximum number of concurrent connections to the gossip port. Connections from ' +
-            'cluster nodes and from unknown hosts both count.',
+          'cluster nodes and from unknown hosts both count.',
       }),
       maxStrangerPackets: integer({
         default: 2_000,
         min: 1,
         help:
           'Rate limit for incoming gossip datagrams, per second. Above this rate, only ' +
-            'datagrams from known nodes are accepted.',
+          'datagrams from known nodes are accepted.',
       }),
     }),
   },

@@ -30,15 +30,15 @@ interface SyncStreamOptions {
  */
 export function runSync(socket: Socket, options: SyncStreamOptions): void {
   const { firstMessage, bytesMax, receive, counters } = options
-  let incoming = Buffer.alloc(LENGTH_BYTES)
+  let receiveBuffer = Buffer.alloc(LENGTH_BYTES)
   let bufferedBytes = 0
   let isLengthKnown = false
   const expectBytes = (byteCount: number): void => {
-    incoming = Buffer.allocUnsafe(byteCount)
+    receiveBuffer = Buffer.allocUnsafe(byteCount)
     bufferedBytes = 0
   }
   const bufferChunk = (chunk: Buffer): Buffer => {
-    const count = chunk.copy(incoming, bufferedBytes)
+    const count = chunk.copy(receiveBuffer, bufferedBytes)
     bufferedBytes += count
     return chunk.subarray(count)
   }
@@ -54,13 +54,13 @@ export function runSync(socket: Socket, options: SyncStreamOptions): void {
     socket.write(message)
   }
   const readLength = (): boolean => {
-    const length = incoming.readUInt32BE(0)
+    const length = receiveBuffer.readUInt32BE(0)
     isLengthKnown = length > 0 && length <= bytesMax
     if (isLengthKnown) expectBytes(length)
     return isLengthKnown
   }
   const handleMessage = (): void => {
-    const reply = receive(incoming)
+    const reply = receive(receiveBuffer)
     isLengthKnown = false
     expectBytes(LENGTH_BYTES)
     if (reply === undefined) socket.end()
@@ -75,7 +75,7 @@ export function runSync(socket: Socket, options: SyncStreamOptions): void {
     }
     // The peer must wait for the reply before it sends another message.
     if (rest.length > 0) socket.destroy()
-    else if (isLengthKnown && bufferedBytes === incoming.length) handleMessage()
+    else if (isLengthKnown && bufferedBytes === receiveBuffer.length) handleMessage()
   })
   if (firstMessage === undefined) counters.connectionsIn += 1
   else {

@@ -9,8 +9,8 @@ import { serverConfig, type ServerConfig } from '../settings.ts'
 
 /** Tracks a node's effective configuration across reloads. */
 export class EffectiveConfig {
-  private readonly initial: SourcedConfig<typeof serverConfig>
-  private latest: SourcedConfig<typeof serverConfig>
+  private readonly initialConfig: SourcedConfig<typeof serverConfig>
+  private latestConfig: SourcedConfig<typeof serverConfig>
   loadedAtMs = Date.now()
   private readonly hasWorkers: boolean
   /** The settings currently in effect. */
@@ -22,23 +22,23 @@ export class EffectiveConfig {
   ) {
     this.hasWorkers = hasWorkers
     this.effective = config
-    this.initial = { config, valueSources }
-    this.latest = this.initial
+    this.initialConfig = { config, valueSources }
+    this.latestConfig = this.initialConfig
   }
 
   /** Returns the settings that would be in effect after reloading `config`. */
   previewReload(config: ServerConfig): ServerConfig {
-    return getEffectiveSettings(serverConfig, this.initial.config, config, this.hasWorkers)
+    return getEffectiveSettings(serverConfig, this.initialConfig.config, config, this.hasWorkers)
   }
 
   reload(config: ServerConfig, valueSources: ValueSources): void {
     this.effective = this.previewReload(config)
-    this.latest = { config, valueSources }
+    this.latestConfig = { config, valueSources }
     this.loadedAtMs = Date.now()
   }
 
   /** Lists each setting with its effective value and the source of that value. */
   rows(): Iterable<SettingRow> {
-    return settingRows(serverConfig, this.initial, this.latest, this.hasWorkers)
+    return settingRows(serverConfig, this.initialConfig, this.latestConfig, this.hasWorkers)
   }
 }

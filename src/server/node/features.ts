@@ -14,7 +14,7 @@ import { eventFeed } from '../features/event-feed/event-feed.ts'
 import {
   type EndpointLabels,
   type Feature,
-  type FeatureParts,
+  type FeatureComponents,
   type NodeServices,
   type PrimaryServices,
   getExclusiveHook,
@@ -106,13 +106,13 @@ export const OPERATIONS: readonly DescribedOperation[] = [
 
 /**
  * Manages all features of a process. Each lifecycle method calls the matching hook (see
- * FeatureParts) on every feature.
+ * FeatureComponents) on every feature.
  */
 export class Features {
   readonly operations: readonly BoundOperation[]
   readonly adminLogin: AdminLogin | undefined
   readonly endpointLabels: EndpointLabels | undefined
-  private readonly features: readonly FeatureParts[]
+  private readonly features: readonly FeatureComponents[]
 
   /** Builds the features and registers their hooks. `primary` is undefined in a worker. */
   constructor(node: NodeServices, primary: PrimaryServices | undefined) {
@@ -121,13 +121,19 @@ export class Features {
       ...builtFeatures.flatMap(({ operations }) => operations),
       getOpenApi.bind(node),
     ]
-    this.features = builtFeatures.map(({ parts }) => parts)
+    this.features = builtFeatures.map(({ featureParts }) => featureParts)
     for (const feature of this.features) {
-      const { handlers = [], recordHandlers = [], filterFor, watcher, certificates } = feature
-      node.relays.calls.handle(...handlers)
+      const {
+        handlers = [],
+        recordHandlers = [],
+        filterFor: getEndpointFilter,
+        watcher,
+        certificates,
+      } = feature
+      node.relays.calls.registerHandlers(...handlers)
       node.records.registerKinds(...(feature.recordKinds ?? []))
-      node.records.handle(...recordHandlers)
-      if (filterFor !== undefined) node.policies.add(filterFor)
+      node.records.registerHandlers(...recordHandlers)
+      if (getEndpointFilter !== undefined) node.policies.add(getEndpointFilter)
       const { accessMethod, internalHost } = feature
       if (accessMethod !== undefined) node.accessRules.methods.set(accessMethod.name, accessMethod)
       if (internalHost !== undefined) node.internalHosts.push(internalHost)
@@ -143,7 +149,7 @@ export class Features {
     }
     node.upstream.downloads = getExclusiveHook(this.features, 'downloads')
     node.upstream.enrollment = getExclusiveHook(this.features, 'enrollment')
-    node.authentication.upstream.verifyEnrolled = getExclusiveHook(
+    node.authentication.upstreamGate.verifyEnrolled = getExclusiveHook(
       this.features,
       'enrollment',
     )?.verify

@@ -3,7 +3,7 @@ import type { Socket } from 'node:net'
 import { Authentication } from '../../auth/authentication.ts'
 import type { Logger } from '../../log/logger.ts'
 import { Metrics } from '../../metrics/metrics.ts'
-import { MuxShared } from '../../mux/mux-connection.ts'
+import { MuxSharedState } from '../../mux/mux-connection.ts'
 import { YoungGenerationGc } from '../../net/loop/young-generation-gc.ts'
 import type { NodeCallsOptions } from '../rpc/node-calls.ts'
 import { PortTls } from '../certificates/port-tls.ts'
@@ -30,7 +30,7 @@ export interface NodeProcesses
 }
 
 /** The base components of a process, shared by all ports. They depend only on the configuration. */
-export class Foundation {
+export class CoreServices {
   readonly config: ServerConfig
   readonly logger: Logger
   readonly nodeId: string
@@ -40,14 +40,14 @@ export class Foundation {
   readonly metrics: Metrics
   readonly authentication: Authentication
   readonly tls: PortTls
-  readonly webPages: WebPageGuard
+  readonly webPageGuard: WebPageGuard
   readonly tenants: TenantDirectory
   readonly quotas: TenantQuotas
   readonly limits: NodeLimits
   readonly tracing: NodeTracing | undefined
   protected readonly processes: NodeProcesses
   protected readonly youngGc = YoungGenerationGc.enable()
-  protected readonly runtime = new MuxShared(this.youngGc)
+  protected readonly runtime = new MuxSharedState(this.youngGc)
 
   constructor(config: ServerConfig, logger: Logger, processes: NodeProcesses) {
     const { proxy, upstream, admin, cluster } = config
@@ -56,10 +56,10 @@ export class Foundation {
     // Share TLS session ticket keys across nodes only if they are also derived from a TLS private
     // key. Otherwise the cluster secret alone would be enough to decrypt and forge session tickets.
     const hasKeyFiles = [proxy, upstream, admin].every(({ tls }) => !tls.acme || tls.cert !== '')
-    const sharesTickets = cluster.secret.isSet && hasKeyFiles
+    const sharesTlsTickets = cluster.secret.isSet && hasKeyFiles
     const ticketSecret =
       processes.ticketSecret ??
-      (sharesTickets ? cluster.secret.reveal() : randomBytes(32).toString('hex'))
+      (sharesTlsTickets ? cluster.secret.reveal() : randomBytes(32).toString('hex'))
     this.config = config
     this.logger = logger
     this.processes = processes
@@ -78,7 +78,7 @@ export class Foundation {
       metrics,
     })
     this.tls = new PortTls(config, { logger: logger.child('tls'), metrics, ticketSecret })
-    this.webPages = new WebPageGuard(config, this.authentication.refusals)
+    this.webPageGuard = new WebPageGuard(config, this.authentication.refusals)
     this.tenants = new TenantDirectory(upstream.tenants, upstream.tenantNamespaces)
     this.quotas = TenantQuotas.withMetrics(upstream.tenants, metrics, processes.count)
     this.limits = new NodeLimits(config, {
@@ -86,7 +86,8 @@ export class Foundation {
       youngGc: this.youngGc,
       logger: logger.child('limits'),
       processes,
-      report: (limit, data) => this.events.emit({ type: 'limit.exceeded', subject: limit, data }),
+      onLimitExceeded: (limit, data) =>
+        this.events.emit({ type: 'limit.exceeded', subject: limit, data }),
     })
     this.tracing = NodeTracing.fromConfig(config, {
       nodeId,

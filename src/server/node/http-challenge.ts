@@ -1,6 +1,6 @@
 import type { LocalReply } from '../../net/http/local-reply.ts'
 import { normalizeHost } from '../../std/host-name.ts'
-import type { Challenges } from '../certificates/port-tls.ts'
+import type { AcmeChallenges } from '../certificates/port-tls.ts'
 
 const CHALLENGE_PATH = '/.well-known/acme-challenge/'
 
@@ -12,7 +12,7 @@ const CHALLENGE_PATH = '/.well-known/acme-challenge/'
  */
 export function httpChallengeReply(
   { host, target }: { readonly host: string; readonly target: string },
-  challenges: Pick<Challenges, 'getKeyAuthorization'>,
+  challenges: Pick<AcmeChallenges, 'getKeyAuthorization'>,
 ): LocalReply | undefined {
   if (!target.startsWith(CHALLENGE_PATH)) return undefined
   const body = challenges.getKeyAuthorization(

@@ -2,11 +2,17 @@ import type { ClusterNode } from '../../cluster/node.ts'
 import { VERSION } from '../../std/version.ts'
 import type { NodeReport, NodeView, UpstreamDetail } from '../admin/status-source.ts'
 import { type UpstreamSharesOptions, computeUpstreamShares } from '../balancing/upstream-shares.ts'
-import { defineCall, noBody, type CallHandler, handler, type Calls } from '../rpc/call.ts'
+import {
+  defineCall,
+  parseNoBody,
+  type CallHandler,
+  createCallHandler,
+  type Calls,
+} from '../rpc/call.ts'
 import type { ServerConfig } from '../settings.ts'
 import { displayName } from '../tenants/route-key.ts'
 import type { EndpointRegistry } from '../upstreams/registry.ts'
-import type { Foundation } from './foundation.ts'
+import type { CoreServices } from './foundation.ts'
 import {
   type PortSettings,
   openPortWarnings,
@@ -19,7 +25,7 @@ import {
 /** Returns this node's version, clock and security settings. */
 export function buildNodeReport(
   settings: PortSettings & Pick<ServerConfig, 'proxy' | 'stateDir' | 'stateUrl'>,
-  { authentication, tls, tenants }: Pick<Foundation, 'authentication' | 'tls' | 'tenants'>,
+  { authentication, tls, tenants }: Pick<CoreServices, 'authentication' | 'tls' | 'tenants'>,
 ): NodeReport {
   return {
     version: VERSION,
@@ -28,7 +34,7 @@ export function buildNodeReport(
     plain_token_ports: findPlaintextTokenPorts(settings),
     rule_warnings: ruleWarnings(settings, tenants.all()),
     hmac_keys: authentication.hmacKeyLengths(),
-    certificates: tls.files().map(({ port, file, validity }) => ({
+    certificates: tls.listFiles().map(({ port, file, validity }) => ({
       port,
       file,
       expires: new Date(validity.expiresMs).toISOString(),
@@ -43,7 +49,7 @@ export function buildNodeReport(
  */
 export const NODE_VIEW_CALL = defineCall<null, NodeView>({
   name: 'node-view',
-  parse: noBody,
+  parse: parseNoBody,
   needsSecret: true,
   merge: 'primary',
 })
@@ -56,20 +62,20 @@ export function getEndpointCounts({ endpoints }: ClusterNode): ReadonlyMap<strin
 /** RPC that lists a node's endpoints and their upstreams. */
 const UPSTREAMS_CALL = defineCall<null, readonly (readonly [string, readonly UpstreamDetail[]])[]>({
   name: 'node-upstreams',
-  parse: noBody,
+  parse: parseNoBody,
   merge: (results) => results.flat(),
 })
 
-export function upstreamsHandler(
+export function createUpstreamsHandler(
   options: UpstreamSharesOptions & { readonly registry: EndpointRegistry },
 ): CallHandler {
-  return handler(UPSTREAMS_CALL, () =>
+  return createCallHandler(UPSTREAMS_CALL, () =>
     Array.from(options.registry.counts(), ([routeKey]) => {
       const { affinity, upstreams } = computeUpstreamShares(options, routeKey)
-      const details = upstreams.map(({ upstream, share }) => ({
+      const details = upstreams.map(({ upstream, share: trafficShare }) => ({
         remote_addr: upstream.remoteAddress,
         affinity,
-        share: Math.round(share * 1_000) / 1_000,
+        share: Math.round(trafficShare * 1_000) / 1_000,
       }))
       return [displayName(routeKey), details] as const
     }),
@@ -89,12 +95,12 @@ export async function fetchUpstreamDetails(
   for (const [name, details] of entries)
     detailsByEndpoint.set(name, [...(detailsByEndpoint.get(name) ?? []), ...details])
   for (const [name, details] of detailsByEndpoint) {
-    const total = details.reduce((sum, { share }) => sum + share, 0)
+    const total = details.reduce((sum, { share: trafficShare }) => sum + trafficShare, 0)
     if (total <= 1.01) continue
     detailsByEndpoint.set(
       name,
-      details.map(({ remote_addr, affinity, share }) => {
-        return { remote_addr, affinity, share: Math.round((share / total) * 1_000) / 1_000 }
+      details.map(({ remote_addr, affinity, share: trafficShare }) => {
+        return { remote_addr, affinity, share: Math.round((trafficShare / total) * 1_000) / 1_000 }
       }),
     )
   }

@@ -45,23 +45,28 @@ export function formatNodeSummary(
   { nodeId, version, addresses }: NodeIdentity,
   settings: SummarySettings,
 ): string {
-  const rows = PORTS.map(([port, users]) => {
+  const rows = PORTS.map(([port, audience]) => {
     // Show a wildcard address as an empty host, which means all interfaces.
-    const { host, port: number } = addresses[port]
+    const { host, port: portNumber } = addresses[port]
     const address = formatHostPort({
       host: WILDCARD_ADDRESS.test(host) ? '' : host,
-      port: number,
+      port: portNumber,
     })
-    return { port, address, users, access: describeAccess(port, addresses[port].host, settings) }
+    return {
+      port,
+      address,
+      users: audience,
+      access: describeAccess(port, addresses[port].host, settings),
+    }
   })
   const width = Math.max(...rows.map(({ address }) => address.length))
-  const lines = rows.map(({ port, address, users, access }) =>
-    ['', port.padEnd(8), address.padEnd(width), users.padEnd(9), access].join('  '),
+  const lines = rows.map(({ port, address, users: audience, access }) =>
+    ['', port.padEnd(8), address.padEnd(width), audience.padEnd(9), access].join('  '),
   )
-  const dashboard = settings.admin.ui
+  const dashboardLines = settings.admin.ui
     ? [`Dashboard: ${dashboardUrl(addresses.admin, settings)}`, '']
     : []
-  return ['', `Piko ${version}, node ${nodeId}`, '', ...lines, '', ...dashboard, ''].join('\n')
+  return ['', `Piko ${version}, node ${nodeId}`, '', ...lines, '', ...dashboardLines, ''].join('\n')
 }
 
 function dashboardUrl({ host, port }: HostPort, { admin }: SummarySettings): string {

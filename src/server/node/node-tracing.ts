@@ -12,18 +12,23 @@ import type { ServerConfig } from '../settings.ts'
 /** A node's tracing components. Created only if a collector is configured. */
 export class NodeTracing {
   /** Samples and traces client requests. */
-  readonly requests: RequestTracer
+  readonly requestTracer: RequestTracer
   /** Traces requests relayed from other nodes. */
-  readonly relays: RelayTracer
-  readonly spans: SpanExporter
+  readonly relayTracer: RelayTracer
+  readonly spanExporter: SpanExporter
   private readonly sampler: Sampler
 
-  private constructor(config: ServerConfig, nodeId: string, spans: SpanExporter) {
-    this.spans = spans
+  private constructor(config: ServerConfig, nodeId: string, spanExporter: SpanExporter) {
+    this.spanExporter = spanExporter
     this.sampler = new Sampler(toSamplerOptions(config))
     const scheme = hasTls(config.proxy.tls) ? 'https' : 'http'
-    this.requests = new RequestTracer({ nodeId, scheme, sampler: this.sampler, spans })
-    this.relays = new RelayTracer(nodeId, spans)
+    this.requestTracer = new RequestTracer({
+      nodeId,
+      scheme,
+      sampler: this.sampler,
+      spans: spanExporter,
+    })
+    this.relayTracer = new RelayTracer(nodeId, spanExporter)
   }
 
   /** Returns undefined if no collector is configured, which disables tracing. */
@@ -43,7 +48,7 @@ export class NodeTracing {
   }
 
   async start(): Promise<void> {
-    await this.spans.start()
+    await this.spanExporter.start()
   }
 
   reload(config: ServerConfig): void {
@@ -52,7 +57,7 @@ export class NodeTracing {
 
   /** Flushes the queued spans. */
   async close(): Promise<void> {
-    await this.spans.close()
+    await this.spanExporter.close()
   }
 }
 

@@ -1,7 +1,7 @@
 import type { ServerConfig } from '../settings.ts'
 import { getAgentHost } from '../tunnels/agent-host.ts'
 import type { DrainOptions } from '../tunnels/tunnel-set.ts'
-import type { ProcessParts } from './process-parts.ts'
+import type { ProcessComponents } from './process-parts.ts'
 
 /** Options for draining a node or worker. */
 export interface ShutdownOptions {
@@ -68,62 +68,65 @@ export interface Traffic {
 
 /** Controls the traffic served by this process. */
 export class NodeTraffic implements Traffic {
-  private readonly parts: ProcessParts
+  private readonly components: ProcessComponents
 
-  constructor(parts: ProcessParts) {
-    this.parts = parts
+  constructor(components: ProcessComponents) {
+    this.components = components
   }
 
   get load(): TrafficLoad {
-    const { proxy, upstream } = this.parts
+    const { proxy, upstream } = this.components
     return { requests: proxy.requestCount, streams: upstream.tunnels.streamCount }
   }
 
   reload(config: ServerConfig): void {
-    const { hosts, proxy, listenerAdvertiser, webPages, limits, tls, tracing } = this.parts
-    this.parts.exposure.reload(config)
+    const { hosts, proxy, listenerAdvertiser, webPageGuard, limits, tls, tracing } = this.components
+    this.components.exposureMonitor.reload(config)
     limits.reload(config)
     hosts.configure(config.proxy.hosts)
-    this.parts.agentHost = getAgentHost(config)
+    this.components.agentHost = getAgentHost(config)
     proxy.reload(config.proxy)
-    this.parts.upstream.proxyTimeoutMs = config.proxy.timeoutMs
-    this.parts.upstream.proxies.configure(config.upstream)
-    this.parts.gracePeriodMs = config.gracePeriodMs
+    this.components.upstream.proxyTimeoutMs = config.proxy.timeoutMs
+    this.components.upstream.proxies.configure(config.upstream)
+    this.components.gracePeriodMs = config.gracePeriodMs
     listenerAdvertiser.configure(config.proxy)
-    this.parts.accessRules.configure(config.proxy.access)
-    this.parts.policies.invalidate()
-    webPages.reload(config)
-    tls.renew()
+    this.components.accessRules.configure(config.proxy.access)
+    this.components.policies.invalidate()
+    webPageGuard.reload(config)
+    tls.reloadFiles()
     tracing?.reload(config)
-    this.parts.features.reload(config)
+    this.components.features.reload(config)
   }
 
   startDraining(): void {
-    this.parts.proxy.startDraining()
-    this.parts.upstream.startDraining()
+    this.components.proxy.startDraining()
+    this.components.upstream.startDraining()
   }
 
   stopDraining(): void {
-    this.parts.upstream.stopDraining()
-    this.parts.proxy.stopDraining()
+    this.components.upstream.stopDraining()
+    this.components.proxy.stopDraining()
   }
 
   migrateListeners(options: ShutdownOptions): void {
-    this.parts.upstream.tunnels.redial({ reason: 'stops-soon', ...this.toDrainOptions(options) })
+    this.components.upstream.tunnels.redial({
+      reason: 'stops-soon',
+      ...this.toDrainOptions(options),
+    })
   }
 
   async finishRequests(): Promise<void> {
-    this.parts.relays.prepareShutdown()
-    for (const tunnel of this.parts.upstream.tunnels.all()) tunnel.endAtSilence()
-    await this.parts.proxy.drain()
+    this.components.relays.prepareShutdown()
+    for (const tunnel of this.components.upstream.tunnels.all()) tunnel.closeWhenUnresponsive()
+    await this.components.proxy.drain()
   }
 
   async drainTunnels(options: ShutdownOptions): Promise<void> {
-    await this.parts.upstream.drain(this.toDrainOptions(options))
+    await this.components.upstream.drain(this.toDrainOptions(options))
   }
 
   abort(): void {
-    const { proxy, relays, upstream } = this.parts
+    const { proxy, relays, upstream } = this.components
     proxy.destroy()
     relays.close()
     void upstream.close()
@@ -132,13 +135,13 @@ export class NodeTraffic implements Traffic {
   async close(): Promise<void> {
     // No new relayed requests arrive at this point: peers know that this node is draining, because
     // it has been rejecting them.
-    await this.parts.relays.drain()
-    await this.parts.upstream.close()
+    await this.components.relays.drain()
+    await this.components.upstream.close()
   }
 
   async end(): Promise<void> {
-    this.parts.relays.close()
-    await this.parts.tracing?.close()
+    this.components.relays.close()
+    await this.components.tracing?.close()
   }
 
   private toDrainOptions({
@@ -146,12 +149,12 @@ export class NodeTraffic implements Traffic {
     withinMs,
     isWorker: toWorkers = false,
   }: ShutdownOptions): DrainOptions {
-    const { table } = this.parts
+    const { table } = this.components
     return {
       hasOthers,
       isServedElsewhere: (routeKey) =>
         table
-          .candidates(routeKey)
+          .getCandidates(routeKey)
           .some(({ isLeaving, isWorker }) => !isLeaving && (toWorkers || !isWorker)),
       withinMs,
       toWorkers,

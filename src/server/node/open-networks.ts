@@ -1,5 +1,11 @@
 import type { RouteKey } from '../../cluster/route-key.ts'
-import { type Calls, type CallHandler, defineCall, handler, noBody } from '../rpc/call.ts'
+import {
+  type Calls,
+  type CallHandler,
+  defineCall,
+  createCallHandler,
+  parseNoBody,
+} from '../rpc/call.ts'
 import type { AccessRules } from '../access/rules/access-rules.ts'
 import { selectRules, hasPath } from '../access/rules/rule-selection.ts'
 import { displayName } from '../tenants/route-key.ts'
@@ -9,14 +15,14 @@ import { allowsUnauthenticated, type PortSettings } from './port-exposure.ts'
 /** RPC that lists which of a node's endpoints are agent networks. */
 const NETWORKS_CALL = defineCall<null, readonly RouteKey[]>({
   name: 'node-networks',
-  parse: noBody,
+  parse: parseNoBody,
   merge: (results) => [...new Set(results.flat())],
 })
 
 const TCP_CONNECTION_REQUEST = { target: '/', isTcp: true, headers: [] }
 
-export function networksHandler(registry: EndpointRegistry): CallHandler {
-  return handler(NETWORKS_CALL, () =>
+export function createNetworksHandler(registry: EndpointRegistry): CallHandler {
+  return createCallHandler(NETWORKS_CALL, () =>
     [...registry.upstreams()]
       .filter(([, upstreams]) => upstreams.some(({ dialsTargets }) => dialsTargets === true))
       .map(([routeKey]) => routeKey),

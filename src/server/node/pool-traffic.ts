@@ -2,10 +2,10 @@ import { findChangedSettings } from '../../config/reload/changed-settings.ts'
 import { SecretText } from '../../config/schema/secret-text.ts'
 import { MergedMetrics } from '../../metrics/merged-metrics.ts'
 import { serializeSettings } from '../../workers/serialize-settings.ts'
-import { bufferedBytesMax } from '../limits/settings.ts'
+import { resolveBufferedBytesMax } from '../limits/settings.ts'
 import type { Membership } from '../membership/membership.ts'
 import { serverConfig, type ServerConfig } from '../settings.ts'
-import type { SheddingUpstreams, NodeTunnels } from '../tunnels/rebalancer.ts'
+import type { SheddableUpstreams, NodeTunnels } from '../tunnels/rebalancer.ts'
 import type { NodeRedial } from '../tunnels/tunnel-set.ts'
 import type { HandshakeObservations } from '../tunnels/upstream-demand.ts'
 import type { WorkerPool } from '../workers/worker-pool.ts'
@@ -15,35 +15,35 @@ import {
   type Traffic,
   type TrafficLoad,
 } from './node-traffic.ts'
-import type { ProcessParts } from './process-parts.ts'
+import type { ProcessComponents } from './process-parts.ts'
 
 /**
  * Controls the traffic of a node that runs worker processes. `local` controls the primary process,
  * which only accepts connections.
  */
 export class PoolTraffic implements Traffic {
-  private readonly local: NodeTraffic
+  private readonly localTraffic: NodeTraffic
   private readonly pool: WorkerPool
-  private readonly parts: ProcessParts
+  private readonly components: ProcessComponents
   private readonly membership: Membership
   private config: ServerConfig
   private isDraining = false
 
-  constructor(parts: ProcessParts, pool: WorkerPool, membership: Membership) {
-    this.local = new NodeTraffic(parts)
+  constructor(components: ProcessComponents, pool: WorkerPool, membership: Membership) {
+    this.localTraffic = new NodeTraffic(components)
     this.pool = pool
-    this.parts = parts
+    this.components = components
     this.membership = membership
-    this.config = parts.config
+    this.config = components.config
     const mergedMetrics = new MergedMetrics(async () => pool.workers.metrics())
     pool.onWorkerRetire(async () => mergedMetrics.update())
-    pool.onWorkerExit((id) => mergedMetrics.processEnded(id))
-    parts.metrics.withProcesses(mergedMetrics)
+    pool.onWorkerExit((id) => mergedMetrics.onProcessExited(id))
+    components.metrics.withProcesses(mergedMetrics)
   }
 
   async start(): Promise<void> {
     const { pool, membership } = this
-    const { nodeId, events, limits, ticketSecret, records, relays } = this.parts
+    const { nodeId, events, limits, ticketSecret, records, relays } = this.components
     records.subscribe((changedRecords) => pool.workers.notify('recordsChanged', changedRecords))
     await pool.start({
       nodeId,
@@ -74,23 +74,23 @@ export class PoolTraffic implements Traffic {
     const needsNewWorkers = changes.some(({ reload }) => reload === 'workers')
     if (needsNewWorkers) {
       await this.pool.startCanary(this.serializeWorkerSettings(config))
-      this.parts.tls.replace(config)
+      this.components.tls.reconfigure(config)
     }
-    this.local.reload(config)
+    this.localTraffic.reload(config)
     this.config = config
     await this.pool.workers.request('reload', this.serializeWorkerSettings(config))
-    void this.pool.replaceOutdated()
+    void this.pool.replaceOutdatedWorkers()
   }
 
   startDraining(): void {
     this.isDraining = true
-    this.local.startDraining()
+    this.localTraffic.startDraining()
     this.pool.workers.notify('leave', null)
   }
 
   stopDraining(): void {
     this.isDraining = false
-    this.local.stopDraining()
+    this.localTraffic.stopDraining()
     this.pool.workers.notify('stay', null)
   }
 
@@ -101,7 +101,7 @@ export class PoolTraffic implements Traffic {
   async finishRequests(): Promise<void> {
     this.pool.beginShutdown()
     await Promise.all([
-      this.local.finishRequests(),
+      this.localTraffic.finishRequests(),
       this.pool.workers.request('finishRequests', null),
     ])
   }
@@ -111,22 +111,22 @@ export class PoolTraffic implements Traffic {
   }
 
   abort(): void {
-    this.local.abort()
+    this.localTraffic.abort()
     this.pool.abort()
   }
 
   async close(): Promise<void> {
     await this.pool.workers.request('close', null)
-    await this.local.close()
+    await this.localTraffic.close()
   }
 
   async end(): Promise<void> {
-    await this.local.end()
+    await this.localTraffic.end()
     await this.pool.end()
   }
 
   private serializeWorkerSettings(config: ServerConfig): object {
-    const { logger } = this.parts
+    const { logger } = this.components
     return serializeSettings(deriveWorkerSettings(config, this.pool.count, logger.isText))
   }
 }
@@ -147,7 +147,7 @@ export class PoolTunnels implements NodeTunnels {
     return this.pool.workers.load.stayingTunnels
   }
 
-  get workers(): SheddingUpstreams[] {
+  get workers(): SheddableUpstreams[] {
     const activeWorkers = [...this.pool.workers.all()].filter(({ isRetiring }) => !isRetiring)
     return activeWorkers.map(({ load, process }) => ({
       activeCount: load.stayingTunnels,
@@ -191,7 +191,7 @@ export function deriveWorkerSettings(
   isTextLog: boolean,
 ): ServerConfig {
   const { proxy, upstream, cluster, limits, log } = config
-  const perWorker = (limit: number): number => Math.ceil(limit / count)
+  const dividePerWorker = (limit: number): number => Math.ceil(limit / count)
   return {
     ...config,
     proxy: { ...proxy, limits: { ...proxy.limits, maxConnections: 0 } },
@@ -201,15 +201,20 @@ export function deriveWorkerSettings(
         ...upstream.limits,
         // If the proxy port is shared, workers enforce this limit, because the primary process
         // cannot tell which connections are tunnels.
-        maxConnections: upstream.shareProxyPort ? perWorker(upstream.limits.maxConnections) : 0,
-        maxTunnels: perWorker(upstream.limits.maxTunnels),
+        maxConnections: upstream.shareProxyPort
+          ? dividePerWorker(upstream.limits.maxConnections)
+          : 0,
+        maxTunnels: dividePerWorker(upstream.limits.maxTunnels),
       },
     },
     cluster: {
       ...cluster,
-      gossip: { ...cluster.gossip, maxConnections: perWorker(cluster.gossip.maxConnections) },
+      gossip: { ...cluster.gossip, maxConnections: dividePerWorker(cluster.gossip.maxConnections) },
     },
-    limits: { ...limits, maxBufferedBytes: perWorker(bufferedBytesMax(limits.maxBufferedBytes)) },
+    limits: {
+      ...limits,
+      maxBufferedBytes: dividePerWorker(resolveBufferedBytesMax(limits.maxBufferedBytes)),
+    },
     log: { ...log, format: isTextLog ? 'text' : 'json' },
     // Only the primary process persists the node's state.
     stateDir: '',

@@ -8,7 +8,7 @@ import { loadConfig } from '../../config/read/load-config.ts'
 import { RecordingLogger } from '../../../test/support/recording-logger.ts'
 import { listen } from '../../net/socket/listen.ts'
 import { TcpTransport } from '../../mux/tcp-transport.ts'
-import { PrimaryParts } from './primary-parts.ts'
+import { PrimaryComponents } from './primary-parts.ts'
 import { StreamKind } from '../membership/gossip-port.ts'
 import { serverConfig } from '../settings.ts'
 import { asRouteKey } from '../../cluster/route-key.ts'
@@ -18,37 +18,37 @@ import { eventually } from '../../../test/support/eventually.ts'
 
 const LOOPBACK = { host: '127.0.0.1', port: 0 }
 
-function builtNode(...argv: string[]): PrimaryParts {
-  return new PrimaryParts(loadConfig(serverConfig, { argv }), new RecordingLogger())
+function builtNode(...argv: string[]): PrimaryComponents {
+  return new PrimaryComponents(loadConfig(serverConfig, { argv }), new RecordingLogger())
 }
 
 const upserted = (key: string, value: string) =>
   ({ type: 'upserted', id: 'n2', key, value }) as const
 
-test('PrimaryParts: aborts requests relayed to an expired or unreachable node', () => {
+test('PrimaryComponents: aborts requests relayed to an expired or unreachable node', () => {
   const { membership, relays } = builtNode()
   const drop = vi.spyOn(relays, 'markUnresponsive')
   membership.event({ type: 'unreachable', id: 'n2' })
-  membership.event({ type: 'expired', id: 'n3', generation: 1, life: 0 })
+  membership.event({ type: 'expired', id: 'n3', generation: 1, refutationCount: 0 })
   expect(drop.mock.calls).toEqual([['n2'], ['n3']])
 })
 
-test('PrimaryParts: does not abort requests relayed to a node that leaves gracefully', () => {
+test('PrimaryComponents: does not abort requests relayed to a node that leaves gracefully', () => {
   const { membership, relays } = builtNode()
   const drop = vi.spyOn(relays, 'markUnresponsive')
-  membership.event({ type: 'left', id: 'n2', generation: 1, life: 0 })
+  membership.event({ type: 'left', id: 'n2', generation: 1, refutationCount: 0 })
   expect(drop).not.toHaveBeenCalled()
 })
 
-test('PrimaryParts: resumes requests waiting for an endpoint when another node advertises it', () => {
+test('PrimaryComponents: resumes requests waiting for an endpoint when another node advertises it', () => {
   const { membership, router } = builtNode()
-  const appeared = vi.spyOn(router, 'appeared')
+  const appeared = vi.spyOn(router, 'onEndpointAvailable')
   membership.event(upserted(endpointKey(asRouteKey('shop')), '1'))
   membership.event(upserted(endpointKey(asRouteKey('wiki')), '0'))
   expect(appeared.mock.calls).toEqual([['shop']])
 })
 
-test('PrimaryParts: notifies tunnels when a peer opens its ports or becomes reachable again', () => {
+test('PrimaryComponents: notifies tunnels when a peer opens its ports or becomes reachable again', () => {
   const { membership, upstream } = builtNode()
   const redial = vi.spyOn(upstream.tunnels, 'redial')
   membership.event(upserted(PROXY_ADDRESS_KEY, '10.0.0.2:8000'))
@@ -57,16 +57,16 @@ test('PrimaryParts: notifies tunnels when a peer opens its ports or becomes reac
   expect(redial).toHaveBeenCalledTimes(2)
 })
 
-test('PrimaryParts: advertises a local endpoint and resumes the requests waiting for it', () => {
+test('PrimaryComponents: advertises a local endpoint and resumes the requests waiting for it', () => {
   const { registry, membership, router } = builtNode()
   const advertised = vi.spyOn(membership, 'advertiseEndpoint').mockReturnValue()
-  const appeared = vi.spyOn(router, 'appeared')
+  const appeared = vi.spyOn(router, 'onEndpointAvailable')
   const remove = registry.add(asRouteKey('shop'), {
-    canOpen: true,
+    canOpenStream: true,
     streamCount: 0,
     open: () => undefined,
     remoteAddress: '192.0.2.1:50000',
-    agent: DEFAULT_ANNOUNCEMENT,
+    announcement: DEFAULT_ANNOUNCEMENT,
     listenerId: '',
     watchClose: () => () => {},
   })
@@ -78,7 +78,7 @@ test('PrimaryParts: advertises a local endpoint and resumes the requests waiting
   expect(appeared.mock.calls).toEqual([['shop']])
 })
 
-test('PrimaryParts: ejects a node if a relay session to it cannot be opened', async () => {
+test('PrimaryComponents: ejects a node if a relay session to it cannot be opened', async () => {
   const { relays, table } = builtNode()
   onTestFinished(() => relays.close())
   const closed = createServer()
@@ -93,13 +93,13 @@ test('PrimaryParts: ejects a node if a relay session to it cannot be opened', as
     clientAddress: '',
     kind: 'request',
   } as const
-  relays.upstream(peer, preamble, () => {})
+  relays.createUpstream(peer, preamble, () => {})
   await eventually(() => expect(table.ejections.isEjected('n2', performance.now())).toBe(true))
 })
 
-test('PrimaryParts: routes datagrams and sync streams to membership, and relay streams to the relay sessions', async () => {
+test('PrimaryComponents: routes datagrams and sync streams to membership, and relay streams to the relay sessions', async () => {
   const { gossipPort, membership, relays } = builtNode()
-  const packet = vi.spyOn(membership, 'packet').mockReturnValue()
+  const packet = vi.spyOn(membership, 'onPacket').mockReturnValue()
   const syncAsked = vi.spyOn(membership, 'acceptSync').mockImplementation((socket) => {
     socket.destroy()
   })

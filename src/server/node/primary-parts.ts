@@ -8,7 +8,7 @@ import { isLoopback } from '../../std/host-port.ts'
 import { READ_TIMEOUT_MS } from '../../workers/worker-channel.ts'
 import { AdminServer } from '../admin/admin-server.ts'
 import type { NodeReport } from '../admin/status-source.ts'
-import { handler } from '../rpc/call.ts'
+import { createCallHandler } from '../rpc/call.ts'
 import { NodeOrder } from '../rpc/node-order.ts'
 import { CertificateList } from '../certificates/certificate-list.ts'
 import type { PortAccess, PrimaryServices } from '../features/feature.ts'
@@ -33,7 +33,7 @@ import {
 import { findOpenNetworks } from './open-networks.ts'
 import { type Traffic, NodeTraffic } from './node-traffic.ts'
 import { PoolTunnels, PoolTraffic, PoolListeners } from './pool-traffic.ts'
-import { ProcessParts } from './process-parts.ts'
+import { ProcessComponents } from './process-parts.ts'
 import { createRedirectServer } from './redirect-port.ts'
 import { describePortAccess } from './node-summary.ts'
 
@@ -41,11 +41,11 @@ import { describePortAccess } from './node-summary.ts'
  * Builds the components of the primary process without opening any ports. If there is a `pool`, its
  * workers serve clients and listeners, and this process only accepts connections for them.
  */
-export class PrimaryParts extends ProcessParts implements PrimaryServices {
+export class PrimaryComponents extends ProcessComponents implements PrimaryServices {
   readonly configuration: EffectiveConfig
   readonly membership: Membership
   readonly announcer: Announcer
-  readonly order: NodeOrder
+  readonly nodeOrder: NodeOrder
   readonly problems = new ProblemList(() => Date.now())
   /** Why the most recent configuration reload failed, if it did. */
   reloadFailure: string | undefined
@@ -59,10 +59,10 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
    * The HTTP-to-HTTPS redirect server, if `proxy.redirect_addr` is set. It runs in the primary
    * process, because a redirect costs less than a handoff to a worker.
    */
-  readonly redirect: LocalServer | undefined
+  readonly redirectServer: LocalServer | undefined
   readonly isIsolated = (): boolean => this.membership.isIsolated
   readonly isUnsynced = (): boolean => this.membership.isUnsynced
-  readonly mayMissNodes = (): boolean => this.membership.mayMissNodes
+  readonly mayHaveUnknownNodes = (): boolean => this.membership.mayHaveUnknownNodes
 
   constructor(
     config: ServerConfig,
@@ -80,17 +80,17 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
       logger: logger.child('gossip'),
       catchUp: config.cluster.secret.isSet ? async (id) => this.records.catchUp(id) : undefined,
       needsRecords: () => this.records.needsPeers,
-      changed: pool && ((event) => pool.peerChanged(event)),
+      changed: pool && ((event) => pool.onPeerChanged(event)),
     })
     gossipPort.attach({
-      packet: (from, bytes) => membership.packet(from, bytes),
-      nodeAddresses: () => membership.peerAddresses(),
+      onPacket: (from, bytes) => membership.onPacket(from, bytes),
+      getNodeAddresses: () => membership.peerAddresses(),
       stream: (kind, socket) => {
         if (kind === StreamKind.sync) membership.acceptSync(socket)
         else relays.accept(new TcpTransport(socket))
       },
     })
-    relays.calls.handle(...this.records.handlers)
+    relays.calls.registerHandlers(...this.records.handlers)
     registerRecordMetrics(this.metrics, this.records)
     this.problems.watch(() => this.records.getProblems())
     this.problems.watch(() => membership.getProblems())
@@ -104,10 +104,10 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
     })
     this.membership = membership
     this.announcer = membership
-    this.order = new NodeOrder({
+    this.nodeOrder = new NodeOrder({
       nodeId,
       nodes: () => table.nodes(),
-      getStartMs: (id) => membership.core?.cluster.node(id)?.generation,
+      getStartMs: (id) => membership.activeGossiper?.cluster.node(id)?.generation,
     })
     this.tunnels = pool === undefined ? this.upstream.tunnels : new PoolTunnels(pool)
     this.traffic =
@@ -122,11 +122,11 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
     })
     this.features = new Features(this, this)
     this.admin = this.buildAdminPort()
-    this.redirect = config.proxy.redirectAddr && this.buildRedirectPort()
+    this.redirectServer = config.proxy.redirectAddr && this.buildRedirectPort()
   }
 
   portAccess(): readonly PortAccess[] {
-    return describePortAccess(this.exposure.settings)
+    return describePortAccess(this.exposureMonitor.settings)
   }
 
   drain(): () => void {
@@ -143,29 +143,32 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
   }
 
   protected override coordinator(): string {
-    return this.order.firstWith('takes-records')
+    return this.nodeOrder.findOldestWithFeature('takes-records')
   }
 
   private buildRedirectPort(): LocalServer {
     return createRedirectServer({
       ...this.limits.forPort('proxy', true),
-      proxy: () => this.configuration.effective.proxy,
-      proxyPort: () => this.proxy.port,
+      getProxySettings: () => this.configuration.effective.proxy,
+      getProxyPort: () => this.proxy.port,
       getKeyAuthorization: (name, token) => this.tls.challenges?.getKeyAuthorization(name, token),
     })
   }
 
   private buildAdminPort(): AdminServer {
-    const { config, metrics, limits, tls, authentication, webPages, table, membership } = this
+    const { config, metrics, limits, tls, authentication, webPageGuard, table, membership } = this
     const status = new ClusterStatus(table, membership)
     registerClusterMetrics(metrics, { status, membership, gossipPort: this.gossipPort })
     const buildReport = async (): Promise<NodeReport> => ({
-      ...buildNodeReport(this.exposure.settings, this),
-      open_networks: await findOpenNetworks(this.exposure.settings, this),
-      problems: this.problems.current().map(toProblemReport),
+      ...buildNodeReport(this.exposureMonitor.settings, this),
+      open_networks: await findOpenNetworks(this.exposureMonitor.settings, this),
+      problems: this.problems.listActive().map(toProblemReport),
     })
-    this.relays.calls.handle(
-      handler(NODE_VIEW_CALL, async () => ({ report: await buildReport(), nodes: status.nodes() })),
+    this.relays.calls.registerHandlers(
+      createCallHandler(NODE_VIEW_CALL, async () => ({
+        report: await buildReport(),
+        nodes: status.nodes(),
+      })),
     )
     return new AdminServer({
       nodeId: this.nodeId,
@@ -180,16 +183,16 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
       },
       metrics,
       guard: limits.forPort('admin').guard,
-      balancers: () => this.configuration.effective.proxy,
+      getBalancerSettings: () => this.configuration.effective.proxy,
       logger: this.logger.child('admin'),
-      security: tls.security('admin'),
+      security: tls.getSecurity('admin'),
       forwardTls: () => tls.clientTls,
-      gate: authentication.admin,
+      gate: authentication.adminGate,
       login: this.features.adminLogin,
-      isAllowedHost: webPages.isAdminHost,
+      isAllowedHost: webPageGuard.isAdminHost,
       isLoopbackPort: isLoopback(config.admin.bindAddr.host),
       isIsolated: this.isIsolated,
-      openMetrics: config.admin.openMetrics,
+      useOpenMetrics: config.admin.openMetrics,
       dashboard: config.admin.ui ? new StaticPages(builtPages().dashboard) : undefined,
     })
   }

@@ -14,7 +14,7 @@ import { AccessControl } from '../access/access-control.ts'
 import { TrustedProxies } from '../access/client-address.ts'
 import { LINK_FILTER } from '../access/share-links.ts'
 import { OpenConnections } from '../access/open-connections.ts'
-import { RuleRates } from '../access/rules/rule-rates.ts'
+import { RuleRateLimiter } from '../access/rules/rule-rates.ts'
 import { ProxyPort } from '../proxy/proxy-port.ts'
 import { RequestTelemetry } from '../proxy/request-telemetry.ts'
 import { SYSTEM_TIMERS } from '../../net/loop/timers.ts'
@@ -32,18 +32,18 @@ import { TlsEndpointAdvertiser } from '../tunnels/tls-endpoint-advertiser.ts'
 import { UpstreamPort } from '../tunnels/upstream-port.ts'
 import type { Features } from './features.ts'
 import type { NodeProcesses } from './foundation.ts'
-import { upstreamsHandler } from './node-status.ts'
-import { networksHandler } from './open-networks.ts'
-import { Routing } from './routing.ts'
+import { createUpstreamsHandler } from './node-status.ts'
+import { createNetworksHandler } from './open-networks.ts'
+import { RoutingServices } from './routing.ts'
 
 /**
  * The components of a process that serves clients and listeners. They are built bottom-up in field
  * order, so each component's dependencies already exist when it is constructed.
  *
- *     Foundation ◀─ Routing ◀─ ProcessParts ◀─┬─ PrimaryParts    membership, admin port
- *                                             └─ WorkerParts
+ *     Foundation ◀─ Routing ◀─ ProcessComponents ◀─┬─ PrimaryComponents    membership, admin port
+ *                                             └─ WorkerComponents
  */
-export abstract class ProcessParts extends Routing implements NodeServices {
+export abstract class ProcessComponents extends RoutingServices implements NodeServices {
   /** Advertises this process's endpoints and other gossip keys to the cluster. */
   abstract readonly announcer: Announcer
   abstract readonly features: Features
@@ -59,7 +59,7 @@ export abstract class ProcessParts extends Routing implements NodeServices {
   })
   private readonly claimedHosts = new ClaimedHosts({
     advertise: (host, routeKey) => this.announcer.advertiseHost(host, routeKey),
-    find: (host) => this.hosts.find(host),
+    findHostTarget: (host) => this.hosts.find(host),
     lingerMs: this.config.proxy.holdMs,
     logger: this.logger.child('upstream'),
   })
@@ -81,9 +81,9 @@ export abstract class ProcessParts extends Routing implements NodeServices {
     accessLog: new AccessLog(this.logger.child('proxy.access'), this.config.proxy.accessLog),
     endpointMetricsMax: this.config.proxy.endpointMetrics,
   })
-  private readonly access = this.buildAccessControl()
+  private readonly accessControl = this.buildAccessControl()
   readonly openConnections = new OpenConnections({
-    access: this.access,
+    accessControl: this.accessControl,
     logger: this.logger.child('auth'),
     metrics: this.metrics,
   })
@@ -92,7 +92,7 @@ export abstract class ProcessParts extends Routing implements NodeServices {
   /** Callbacks that update these components when cluster membership or a peer's state changes. */
   protected readonly peerHandlers: Omit<MembershipEventsOptions, 'logger'> = {
     table: this.table,
-    onEndpointAvailable: (routeKey) => this.router.appeared(routeKey),
+    onEndpointAvailable: (routeKey) => this.router.onEndpointAvailable(routeKey),
     onHostClaimChanged: (host) => this.claimedHosts.check(host),
     onPeerReady: () => this.upstream.tunnels.redial({ reason: 'peer-joined' }),
     onPeerGone: (id) => this.relays.markUnresponsive(id),
@@ -143,7 +143,7 @@ export abstract class ProcessParts extends Routing implements NodeServices {
       tlsAdvertiser.update(routeKey)
       this.announcer.advertiseEndpoint(routeKey, upstreamCount)
       if (upstreamCount === 0) updateAdvertisers()
-      else router.appeared(routeKey)
+      else router.onEndpointAvailable(routeKey)
     })
     // When an endpoint's listeners change, resume sticky requests that are waiting for a specific
     // listener. Also refresh the load balancing policy, since one listener's requirements affect
@@ -151,12 +151,12 @@ export abstract class ProcessParts extends Routing implements NodeServices {
     table.listeners.watch((routeKey) => {
       policies.invalidate(routeKey)
       listenerAdvertiser.update(routeKey)
-      router.appeared(routeKey)
+      router.onEndpointAvailable(routeKey)
     })
     table.tlsEndpoints.watch((routeKey) => policies.invalidate(routeKey))
     policies.watch((routeKey) => this.openConnections.invalidate(routeKey))
-    this.relays.calls.handle(upstreamsHandler({ registry, table, balancingRules }))
-    this.relays.calls.handle(networksHandler(registry))
+    this.relays.calls.registerHandlers(createUpstreamsHandler({ registry, table, balancingRules }))
+    this.relays.calls.registerHandlers(createNetworksHandler(registry))
   }
 
   /**
@@ -170,18 +170,18 @@ export abstract class ProcessParts extends Routing implements NodeServices {
   private buildUpstreamPort(): UpstreamPort {
     const { config, tenants } = this
     return new UpstreamPort({
-      security: this.tls.security('upstream'),
+      security: this.tls.getSecurity('upstream'),
       registry: this.registry,
       runtime: this.runtime,
-      gate: this.authentication.upstream,
+      gate: this.authentication.upstreamGate,
       proxies: new TrustedProxies('upstream', config.upstream, this.logger.child('upstream')),
       policies: this.policies,
-      origins: this.webPages.upstream,
+      originCheck: this.webPageGuard.upstreamOriginCheck,
       quotas: this.quotas,
       tenants,
       graceMs: () => this.gracePeriodMs,
       placement: this.placement,
-      caseVariants: (prefix, endpointId) => this.table.findCaseVariants(prefix, endpointId),
+      findCaseVariants: (prefix, endpointId) => this.table.findCaseVariants(prefix, endpointId),
       claimedHosts: this.claimedHosts,
       tenantHosts: { get: (id) => tenants.get(id)?.hosts },
       emit: (event) => this.events.emit(event),
@@ -194,7 +194,7 @@ export abstract class ProcessParts extends Routing implements NodeServices {
         publicUrl: config.proxy.publicUrl,
         tenants,
       }),
-      findUncertifiedHosts: (listener) => this.tls.findUncertifiedHosts(listener),
+      findHostsWithoutCertificate: (listener) => this.tls.findHostsWithoutCertificate(listener),
       agentHost: () => this.agentHost,
       isPassthroughEnabled: config.proxy.tls.passthrough !== 'off',
       proxyTimeoutMs: config.proxy.timeoutMs,
@@ -211,8 +211,8 @@ export abstract class ProcessParts extends Routing implements NodeServices {
     if (areLinksEnabled) this.policies.add(() => LINK_FILTER)
     return new AccessControl({
       areLinksEnabled,
-      gate: authentication.proxy,
-      revokedTokens: authentication.revoked,
+      gate: authentication.proxyGate,
+      revokedTokens: authentication.revokedTokens,
       policies: this.policies,
       quotas: this.quotas,
       tenants: this.tenants,
@@ -221,7 +221,10 @@ export abstract class ProcessParts extends Routing implements NodeServices {
       hosts: this.hosts,
       internalHosts: this.internalHosts,
       methods: this.accessRules.methods,
-      rates: new RuleRates({ processCount, isServed: (routeKey) => router.isServed(routeKey) }),
+      rateLimiter: new RuleRateLimiter({
+        processCount,
+        isServed: (routeKey) => router.isServed(routeKey),
+      }),
     })
   }
 
@@ -230,16 +233,16 @@ export abstract class ProcessParts extends Routing implements NodeServices {
     const tags = new SessionTags(clusterSecrets(config.cluster))
     return new ProxyPort({
       config: config.proxy,
-      security: this.tls.security('proxy'),
+      security: this.tls.getSecurity('proxy'),
       upstreams: this.router,
       agentHost: () => this.agentHost,
       upstreamPort: this.upstream,
       selectors: new ListenerSelectors({ listeners: table.listeners, tags }),
       policies: this.policies,
-      tracer: this.tracing?.requests,
+      tracer: this.tracing?.requestTracer,
       retryBudget: this.retryBudget,
-      origins: this.webPages.proxy,
-      access: this.access,
+      originCheck: this.webPageGuard.proxyOriginCheck,
+      accessControl: this.accessControl,
       openConnections: this.openConnections,
       flusher: runtime.flusher,
       timer: runtime.timer,
@@ -268,7 +271,7 @@ export abstract class ProcessParts extends Routing implements NodeServices {
       nodes: () => this.table.nodes(),
       advertise: (key, digest) => this.announcer.advertise(key, digest),
       isShared: cluster.secret.isSet,
-      joins: cluster.join.length > 0,
+      joinsCluster: cluster.join.length > 0,
       storage: stateDir === '' ? undefined : new RecordFiles(stateDir, logger),
       database: this.database,
       coordinator: () => this.coordinator(),

@@ -13,11 +13,11 @@ import { httpChallengeReply } from './http-challenge.ts'
 
 const HEAD_TIMEOUT_MS = 10_000
 
-export interface RedirectPortOptions extends Pick<PortLimiters, 'guard' | 'exceeded'> {
+export interface RedirectPortOptions extends Pick<PortLimiters, 'guard' | 'exceededLimits'> {
   /** Returns the current proxy port settings. */
-  readonly proxy: () => LoadBalancerSettings & { readonly publicUrl: string }
+  readonly getProxySettings: () => LoadBalancerSettings & { readonly publicUrl: string }
   /** Returns the proxy port number, which is used if `public_url` is not set. */
-  readonly proxyPort: () => number
+  readonly getProxyPort: () => number
   /** Returns the key authorization for a pending ACME HTTP-01 challenge (RFC 8555 §8.3). */
   readonly getKeyAuthorization: (name: string, token: string) => string | undefined
 }
@@ -28,8 +28,8 @@ export interface RedirectPortOptions extends Pick<PortLimiters, 'guard' | 'excee
  * upstream service.
  */
 export function createRedirectServer(options: RedirectPortOptions): LocalServer {
-  const { guard, exceeded, proxy } = options
-  const resolveClient = optionalProxyProtocol(proxy, HEAD_TIMEOUT_MS)
+  const { guard, exceededLimits, getProxySettings } = options
+  const resolveClient = optionalProxyProtocol(getProxySettings, HEAD_TIMEOUT_MS)
   return new LocalServer({
     name: 'redirect',
     timeoutMs: HEAD_TIMEOUT_MS,
@@ -41,10 +41,10 @@ export function createRedirectServer(options: RedirectPortOptions): LocalServer 
     },
     handler: {
       respond: (request) => buildReply(request, options),
-      malformed: (socket) => guard.recordMalformedHead(socket),
-      headTimedOut: (socket) =>
-        exceeded.record('proxy.http.read_header_timeout', peerAddress(socket)),
-      headFlooded: (socket) => guard.ban(peerAddress(socket)),
+      onMalformed: (socket) => guard.recordMalformedHead(socket),
+      onHeadTimeout: (socket) =>
+        exceededLimits.record('proxy.http.read_header_timeout', peerAddress(socket)),
+      onHeadFlood: (socket) => guard.ban(peerAddress(socket)),
     },
   })
 }
@@ -53,8 +53,8 @@ function buildReply({ url, headers }: LocalRequest, options: RedirectPortOptions
   const name = normalizeHost(headers.host ?? '')
   if (!isValidHost(name)) return badRequest('invalid host')
   if (!url.startsWith('/')) return badRequest('invalid target')
-  const challenge = httpChallengeReply({ host: name, target: url }, options)
-  if (challenge !== undefined) return challenge
+  const challengeReply = httpChallengeReply({ host: name, target: url }, options)
+  if (challengeReply !== undefined) return challengeReply
   const responseHeaders = { Location: `https://${name}${portSuffix(options)}${url}` }
   return { status: 308, error: '', kind: 'empty', headers: responseHeaders }
 }
@@ -65,8 +65,8 @@ function isValidHost(name: string): boolean {
   return isHostOrWildcard(name) && !name.startsWith('*')
 }
 
-function portSuffix({ proxy, proxyPort }: RedirectPortOptions): string {
-  const { publicUrl } = proxy()
-  const port = publicUrl === '' ? String(proxyPort()) : new URL(publicUrl).port
+function portSuffix({ getProxySettings, getProxyPort }: RedirectPortOptions): string {
+  const { publicUrl } = getProxySettings()
+  const port = publicUrl === '' ? String(getProxyPort()) : new URL(publicUrl).port
   return port === '' || port === '443' ? '' : `:${port}`
 }

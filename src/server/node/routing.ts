@@ -14,13 +14,13 @@ import { Router } from '../routing/router.ts'
 import { EndpointRegistry } from '../upstreams/registry.ts'
 import { WorkerSelector } from '../workers/worker-selector.ts'
 import { ExposureMonitor } from './exposure-monitor.ts'
-import { Foundation } from './foundation.ts'
+import { CoreServices } from './foundation.ts'
 
 /**
  * The routing components: this process's upstreams, the table of other nodes, and the router that
  * chooses between them.
  */
-export class Routing extends Foundation {
+export class RoutingServices extends CoreServices {
   readonly registry = EndpointRegistry.withMetrics(this.metrics)
   readonly gossipPort = new GossipPort({
     keys: KeyRing.fromConfig(this.config.cluster),
@@ -32,7 +32,7 @@ export class Routing extends Foundation {
   })
   readonly table: ClusterTable = new ClusterTable(
     this.nodeId,
-    { random: Math.random, inFlight: (id) => this.relays.inFlight(id) },
+    { random: Math.random, getInFlightCount: (id) => this.relays.getInFlightCount(id) },
     { ...DEFAULT_CLUSTER_TABLE, disappearedTtlMs: this.config.proxy.holdMs },
   )
   readonly relays = this.buildRelays()
@@ -58,10 +58,10 @@ export class Routing extends Foundation {
     publicUrl: this.config.proxy.publicUrl,
     hosts: this.hosts,
     tenants: this.tenants,
-    findTenantByHost: (host) => this.authentication.proxy.findTenantByHost(host),
+    findTenantByHost: (host) => this.authentication.proxyGate.findTenantByHost(host),
   })
   readonly accessRules = new AccessRules(this.config.proxy.access)
-  readonly exposure: ExposureMonitor = new ExposureMonitor(this.config, this)
+  readonly exposureMonitor: ExposureMonitor = new ExposureMonitor(this.config, this)
   readonly balancingRules = new BalancingRules(this.config.proxy)
   readonly policies = new EndpointPolicies({
     table: this.table,
@@ -91,9 +91,9 @@ export class Routing extends Foundation {
       budget: limits.budget,
       windowBytesMax: config.stream.maxWindowSize,
       outageTimeoutMs: config.stream.outageTimeoutMs,
-      limited: limits.recordSessionLimit,
+      onLimitExceeded: limits.recordSessionLimit,
       isAuthenticated: config.cluster.secret.isSet,
-      tracer: this.tracing?.relays,
+      tracer: this.tracing?.relayTracer,
       workers: {
         forwardCall,
         callWorkers,
@@ -101,7 +101,7 @@ export class Routing extends Foundation {
       },
     })
     // When the relay session to a node is lost, temporarily eject that node from load balancing.
-    relays.watchLost((id) => table.ejections.recordFailure(id, performance.now()))
+    relays.watchSessionLost((id) => table.ejections.recordFailure(id, performance.now()))
     return relays
   }
 }

@@ -1,5 +1,5 @@
 import type { RefusalCounts } from '../../auth/port-gate.ts'
-import { HostNames } from '../../net/http/host-names.ts'
+import { HostAllowList } from '../../net/http/host-names.ts'
 import { OriginCheck } from '../../net/http/origin-check.ts'
 import type { ServerConfig } from '../settings.ts'
 
@@ -7,36 +7,36 @@ import type { ServerConfig } from '../settings.ts'
  * Protects a node's ports from cross-site browser requests by checking the Origin and Host headers.
  */
 export class WebPageGuard {
-  readonly proxy: OriginCheck
-  readonly upstream: OriginCheck
+  readonly proxyOriginCheck: OriginCheck
+  readonly upstreamOriginCheck: OriginCheck
   private readonly refusals: RefusalCounts
-  private adminHosts: HostNames
+  private adminHosts: HostAllowList
 
   constructor(config: ServerConfig, refusals: RefusalCounts) {
     this.refusals = refusals
     const createOriginCheck = (port: 'proxy' | 'upstream') =>
       new OriginCheck({
         allowed: config[port].allowedOrigins,
-        setting: `${port}.allowed_origins`,
-        hosts: new HostNames([], getConfiguredHosts(config)),
-        onRejected: () => refusals.with(port, 'foreign-origin').inc(),
+        settingName: `${port}.allowed_origins`,
+        allowedHosts: new HostAllowList([], getConfiguredHosts(config)),
+        onRejected: () => refusals.withLabels(port, 'foreign-origin').inc(),
       })
-    this.proxy = createOriginCheck('proxy')
-    this.upstream = createOriginCheck('upstream')
-    this.adminHosts = new HostNames(config.admin.hosts, getConfiguredHosts(config))
+    this.proxyOriginCheck = createOriginCheck('proxy')
+    this.upstreamOriginCheck = createOriginCheck('upstream')
+    this.adminHosts = new HostAllowList(config.admin.hosts, getConfiguredHosts(config))
   }
 
   /** Applies the allowlists from a reloaded configuration. */
   reload(config: ServerConfig): void {
-    this.proxy.configure(config.proxy.allowedOrigins)
-    this.upstream.configure(config.upstream.allowedOrigins)
-    this.adminHosts = new HostNames(config.admin.hosts, getConfiguredHosts(config))
+    this.proxyOriginCheck.configure(config.proxy.allowedOrigins)
+    this.upstreamOriginCheck.configure(config.upstream.allowedOrigins)
+    this.adminHosts = new HostAllowList(config.admin.hosts, getConfiguredHosts(config))
   }
 
   /** Returns whether `host` is allowed on the admin port, and counts the rejection if it is not. */
   readonly isAdminHost = (host: string): boolean => {
     const isAllowed = this.adminHosts.includes(host)
-    if (!isAllowed) this.refusals.with('admin', 'foreign-host').inc()
+    if (!isAllowed) this.refusals.withLabels('admin', 'foreign-host').inc()
     return isAllowed
   }
 }

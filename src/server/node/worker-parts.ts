@@ -7,7 +7,7 @@ import type { KeyChange } from '../workers/worker-messages.ts'
 import { Features } from './features.ts'
 import type { NodeProcesses } from './foundation.ts'
 import { NodeTraffic } from './node-traffic.ts'
-import { ProcessParts } from './process-parts.ts'
+import { ProcessComponents } from './process-parts.ts'
 
 /** The callbacks that a worker uses to communicate with the primary process. */
 export interface PrimaryCallbacks extends NodeProcesses {
@@ -15,7 +15,7 @@ export interface PrimaryCallbacks extends NodeProcesses {
 }
 
 /** The components of a worker process. Membership and the admin port run only in the primary. */
-export class WorkerParts extends ProcessParts {
+export class WorkerComponents extends ProcessComponents {
   readonly announcer: Announcer
   readonly features: Features = new Features(this, undefined)
   readonly traffic: NodeTraffic = new NodeTraffic(this)

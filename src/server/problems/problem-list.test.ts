@@ -22,31 +22,33 @@ test('ProblemList: a problem keeps its original start time when its description 
   const cleared = [{ ...DISK, text: 'read-only', sinceMs: 1_000 }]
   expect(list.takeChanges()).toEqual({ raised: [], cleared })
   world.faults = [DISK]
-  expect(list.current()).toMatchObject([{ sinceMs: 2_000 }])
+  expect(list.listActive()).toMatchObject([{ sinceMs: 2_000 }])
 })
 
 test('ProblemList: reading the current problems does not consume pending changes', () => {
   const { world, list } = scene()
   world.faults = [DISK]
-  list.current()
+  list.listActive()
   expect(list.takeChanges().raised).toHaveLength(1)
   world.faults = []
-  list.current()
+  list.listActive()
   expect(list.takeChanges().cleared).toHaveLength(1)
 })
 
 test('ProblemList: summarizes problems beyond the per-code limit without hiding problems with other codes', () => {
   const { world, list } = scene()
   world.faults = rules(PROBLEMS_PER_CODE_MAX)
-  expect(list.current().map(({ subject }) => subject)).toEqual(world.faults.map((f) => f.subject))
+  expect(list.listActive().map(({ subject }) => subject)).toEqual(
+    world.faults.map((f) => f.subject),
+  )
   world.faults = [...rules(PROBLEMS_PER_CODE_MAX + 1), DISK]
-  expect(list.current().slice(PROBLEMS_PER_CODE_MAX)).toMatchObject([
+  expect(list.listActive().slice(PROBLEMS_PER_CODE_MAX)).toMatchObject([
     { code: 'invalid-rule', text: '1 more of this kind', remedy: DISK.remedy },
     DISK,
   ])
   list.takeChanges()
   world.faults = [...rules(10_000), DISK]
-  expect(list.current()).toHaveLength(PROBLEMS_PER_CODE_MAX + 2)
+  expect(list.listActive()).toHaveLength(PROBLEMS_PER_CODE_MAX + 2)
   expect(list.takeChanges()).toEqual({ raised: [], cleared: [] })
 })
 
@@ -54,5 +56,5 @@ test('ProblemList: truncates a description that exceeds the length limit', () =>
   const { world, list } = scene()
   const longest = 'x'.repeat(TEXT_LENGTH_MAX)
   world.faults = [{ ...DISK, text: longest, remedy: `${longest}x` }]
-  expect(list.current()).toMatchObject([{ text: longest, remedy: `${longest}…` }])
+  expect(list.listActive()).toMatchObject([{ text: longest, remedy: `${longest}…` }])
 })

@@ -7,7 +7,7 @@ export const PROBLEM_CODES = {
   'invalid-rule': 'A stored access rule is invalid and denies all requests.',
   'port-unavailable':
     'The node cannot listen on a TCP port, or a TCP port defined in the config file is ' +
-      'rejecting all clients.',
+    'rejecting all clients.',
   'config-not-reloaded': 'A changed configuration, key or certificate file has not been applied.',
   'disk-unwritable': 'The node cannot write to its `state_dir`.',
   'database-unwritable': 'The `state_url` database is unavailable or is rejecting writes.',
@@ -77,21 +77,21 @@ export const TEXT_LENGTH_MAX = 1_000
  */
 export class ProblemList {
   private readonly sources: ProblemSource[] = []
-  private readonly dateMs: () => number
+  private readonly wallClockMs: () => number
   /** Current problems, keyed by code and subject. */
   private problems = new Map<string, Problem>()
   /** Snapshot of `problems` at the last call to `takeChanges`. */
   private reportedProblems = this.problems
 
-  constructor(dateMs: () => number) {
-    this.dateMs = dateMs
+  constructor(wallClockMs: () => number) {
+    this.wallClockMs = wallClockMs
   }
 
   watch(source: ProblemSource): void {
     this.sources.push(source)
   }
 
-  current(): readonly Problem[] {
+  listActive(): readonly Problem[] {
     const previousProblems = this.problems
     this.problems = new Map()
     for (const problem of limitPerCode(this.sources.flatMap((source) => source()))) {
@@ -100,7 +100,7 @@ export class ProblemList {
         ...problem,
         text: truncate(problem.text),
         remedy: truncate(problem.remedy),
-        sinceMs: previousProblems.get(id)?.sinceMs ?? this.dateMs(),
+        sinceMs: previousProblems.get(id)?.sinceMs ?? this.wallClockMs(),
       })
     }
     return [...this.problems.values()]
@@ -108,7 +108,7 @@ export class ProblemList {
 
   /** Returns the problems raised and cleared since the last call. */
   takeChanges(): { readonly raised: readonly Problem[]; readonly cleared: readonly Problem[] } {
-    this.current()
+    this.listActive()
     const { reportedProblems, problems } = this
     this.reportedProblems = problems
     return {
@@ -138,6 +138,6 @@ function truncate(text: string): string {
   return text.length <= TEXT_LENGTH_MAX ? text : `${text.slice(0, TEXT_LENGTH_MAX)}…`
 }
 
-function difference(all: Map<string, Problem>, others: Map<string, Problem>): Problem[] {
-  return [...all].filter(([id]) => !others.has(id)).map(([, problem]) => problem)
+function difference(problems: Map<string, Problem>, excluded: Map<string, Problem>): Problem[] {
+  return [...problems].filter(([id]) => !excluded.has(id)).map(([, problem]) => problem)
 }

@@ -18,9 +18,9 @@ function limited(connectionsMax = 10) {
   const crowding = new Set()
   const limits = new ClientLimits({
     budget: { isThrottled: (address) => crowding.has(address) },
-    exceeded: { record: (limit) => noted.add(limit) },
+    exceededLimits: { record: (limit) => noted.add(limit) },
     isExempt: (address) => address === EXEMPT,
-    connectionsMax: () => connectionsMax,
+    getConnectionsMax: () => connectionsMax,
   })
   const ask = (address, value = '') => {
     const request = { method: 'GET', target: '/', headers: ['x', value] }

@@ -6,7 +6,7 @@ import { clientNetwork } from '../../std/client-network.ts'
 import { bucketDebtMs, chargeBucket } from '../../std/token-bucket.ts'
 import type { EdgeRequest } from '../edge/edge-request.ts'
 import type { ExceededLimits } from '../limits/exceeded-limits.ts'
-import type { Decision } from '../access/access-control.ts'
+import type { AccessDecision } from '../access/access-control.ts'
 
 /**
  * The minimum for the per-client limit on concurrent requests. It equals the default
@@ -18,7 +18,7 @@ export const REQUEST_LIMIT_MIN = 4_096
  * Request heads up to this cost are never throttled. The cost is the head's size in bytes plus a
  * charge per header (see `estimateHeadCost`).
  */
-const ORDINARY_HEAD_BYTES = 8 * 1024
+const FREE_HEAD_BYTES = 8 * 1024
 
 /**
  * The extra cost, in bytes, of each header, header list item, path segment or query parameter.
@@ -34,9 +34,9 @@ const SCANNED_BYTES_MIN = 2 * 1024
 
 /**
  * The per-client rate limit for oversized request heads: 2 MiB/s, with a burst of 1 MiB. Only the
- * cost above ORDINARY_HEAD_BYTES counts.
+ * cost above FREE_HEAD_BYTES counts.
  */
-const COSTLY_BYTES_PER_MS = (2 * 1024 * 1024) / 1_000
+const EXCESS_BYTES_PER_MS = (2 * 1024 * 1024) / 1_000
 const BURST_MS = 500
 
 /**
@@ -47,32 +47,32 @@ export const HEAD_WAIT_MS_MAX = 2_000
 export const MEMORY_WAIT_MS_MAX = 10_000
 
 const RETRY_AFTER_HEADER = { 'Retry-After': '1' } as const
-const TOO_MANY_REQUESTS = {
+const TOO_MANY_REQUESTS_REPLY = {
   ...requestError(429, 'too many requests from this address'),
   headers: RETRY_AFTER_HEADER,
 }
-const TOO_MANY_LARGE_HEADS = {
+const TOO_MANY_LARGE_HEADS_REPLY = {
   ...requestError(429, 'too many large heads from this address'),
   headers: RETRY_AFTER_HEADER,
 }
-const BUFFERS_FULL = {
+const BUFFERS_FULL_REPLY = {
   ...requestError(503, 'too many buffered bytes'),
   headers: RETRY_AFTER_HEADER,
 }
 
 export interface ClientLimitsOptions {
   readonly budget: Pick<BufferBudget, 'isThrottled'>
-  readonly exceeded: Pick<ExceededLimits, 'record'>
+  readonly exceededLimits: Pick<ExceededLimits, 'record'>
   /**
    * Whether an address is exempt from per-client limits. The lookup is relatively slow, so it runs
    * only for clients that have reached a limit.
    */
   readonly isExempt: (address: string) => boolean
   /** Returns `proxy.limits.max_connections_per_address`. 0 means unlimited. */
-  readonly connectionsMax: () => number
+  readonly getConnectionsMax: () => number
 }
 
-type PendingDecision = Decision | Promise<Decision>
+type PendingDecision = AccessDecision | Promise<AccessDecision>
 
 /**
  * Limits each client's use of shared resources, across all its connections: tunnel streams, the CPU
@@ -100,61 +100,64 @@ export class ClientLimits {
    * `release` is called on the decision.
    */
   admit(address: string, request: EdgeRequest, decide: () => PendingDecision): PendingDecision {
-    const { isExempt, connectionsMax, budget, exceeded } = this.options
+    const { isExempt, getConnectionsMax, budget, exceededLimits } = this.options
     const client = clientNetwork(address)
     const count = this.requestCounts.get(client) ?? 0
-    if (count >= Math.max(REQUEST_LIMIT_MIN, connectionsMax() || Infinity) && !isExempt(address)) {
-      exceeded.record('requests_per_address', address)
-      return { request, reply: TOO_MANY_REQUESTS }
+    if (
+      count >= Math.max(REQUEST_LIMIT_MIN, getConnectionsMax() || Infinity) &&
+      !isExempt(address)
+    ) {
+      exceededLimits.record('requests_per_address', address)
+      return { request, reply: TOO_MANY_REQUESTS_REPLY }
     }
-    const costlyBytes = estimateHeadCost(request) - ORDINARY_HEAD_BYTES
-    const waitMs = costlyBytes <= 0 || isExempt(address) ? 0 : this.charge(client, costlyBytes)
-    if (waitMs > 0) exceeded.record('costly_heads', address)
+    const excessBytes = estimateHeadCost(request) - FREE_HEAD_BYTES
+    const waitMs = excessBytes <= 0 || isExempt(address) ? 0 : this.charge(client, excessBytes)
+    if (waitMs > 0) exceededLimits.record('costly_heads', address)
     this.requestCounts.set(client, count + 1)
-    const pending =
+    const pendingDecision =
       waitMs > 0 || (budget.isThrottled(address) && !isExempt(address))
         ? this.delay(address, waitMs).then(async (reply) =>
             reply === undefined ? decide() : { request, reply },
           )
         : decide()
-    if (pending instanceof Promise)
-      return pending.then((decision) => this.trackUntilReleased(client, decision))
-    return this.trackUntilReleased(client, pending)
+    if (pendingDecision instanceof Promise)
+      return pendingDecision.then((decision) => this.trackUntilReleased(client, decision))
+    return this.trackUntilReleased(client, pendingDecision)
   }
 
   /**
    * Charges the client's bucket and returns how long the request must wait. A request that will be
    * rejected is not charged.
    */
-  private charge(client: string, costlyBytes: number): number {
+  private charge(client: string, excessBytes: number): number {
     const { buckets } = this
     const nowMs = performance.now()
-    for (const [oldest, fullAtMs] of buckets) {
+    for (const [oldestClient, fullAtMs] of buckets) {
       if (fullAtMs > nowMs) break
-      buckets.delete(oldest)
+      buckets.delete(oldestClient)
     }
     const bucket = buckets.get(client)
     const waitMs = bucketDebtMs(bucket, nowMs) - BURST_MS
     if (waitMs > HEAD_WAIT_MS_MAX) return waitMs
     buckets.delete(client)
-    buckets.set(client, chargeBucket(bucket, costlyBytes / COSTLY_BYTES_PER_MS, nowMs))
+    buckets.set(client, chargeBucket(bucket, excessBytes / EXCESS_BYTES_PER_MS, nowMs))
     return waitMs
   }
 
   private async delay(address: string, waitMs: number): Promise<LocalReply | undefined> {
-    const { budget, exceeded } = this.options
+    const { budget, exceededLimits } = this.options
     // Delay a rejection too. Otherwise the client would send its next costly head immediately.
     if (waitMs > 0) await SYSTEM_TIMERS.wait(Math.min(waitMs, HEAD_WAIT_MS_MAX))
-    if (waitMs > HEAD_WAIT_MS_MAX) return TOO_MANY_LARGE_HEADS
-    if (budget.isThrottled(address)) exceeded.record('limits.max_buffered_bytes', address)
-    for (let ms = 0; budget.isThrottled(address); ms += THROTTLE_CACHE_MS) {
-      if (ms >= MEMORY_WAIT_MS_MAX) return BUFFERS_FULL
+    if (waitMs > HEAD_WAIT_MS_MAX) return TOO_MANY_LARGE_HEADS_REPLY
+    if (budget.isThrottled(address)) exceededLimits.record('limits.max_buffered_bytes', address)
+    for (let waitedMs = 0; budget.isThrottled(address); waitedMs += THROTTLE_CACHE_MS) {
+      if (waitedMs >= MEMORY_WAIT_MS_MAX) return BUFFERS_FULL_REPLY
       await SYSTEM_TIMERS.wait(THROTTLE_CACHE_MS)
     }
     return undefined
   }
 
-  private trackUntilReleased(client: string, decision: Decision): Decision {
+  private trackUntilReleased(client: string, decision: AccessDecision): AccessDecision {
     if (decision.reply !== undefined) {
       this.decrement(client)
       return decision
@@ -182,19 +185,19 @@ export class ClientLimits {
 function estimateHeadCost({ method, target, headers }: EdgeRequest): number {
   const bytes = requestHeadBytes(method, target, headers)
   if (bytes < SCANNED_BYTES_MIN) return bytes
-  let elements = countOccurrences('/', target) + countOccurrences('&', target)
+  let elementCount = countOccurrences('/', target) + countOccurrences('&', target)
   for (let i = 1; i < headers.length; i += 2) {
-    elements +=
+    elementCount +=
       1 + countOccurrences(',', headers[i] as string) + countOccurrences(';', headers[i] as string)
   }
-  return bytes + ELEMENT_COST_BYTES * elements
+  return bytes + ELEMENT_COST_BYTES * elementCount
 }
 
 function countOccurrences(character: string, text: string): number {
   const code = character.charCodeAt(0)
   let count = 0
-  for (let at = text.indexOf(character); at !== -1 && at < text.length; at++) {
-    if (text.charCodeAt(at) === code) count += 1
+  for (let index = text.indexOf(character); index !== -1 && index < text.length; index++) {
+    if (text.charCodeAt(index) === code) count += 1
   }
   return count
 }

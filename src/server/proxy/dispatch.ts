@@ -14,7 +14,7 @@ import type { OriginCheck } from '../../net/http/origin-check.ts'
 import { AllowList } from '../../net/limits/allow-list.ts'
 import type {
   TrackedConnection,
-  AbandonedConnections,
+  AbandonedConnectionReaper,
 } from '../../net/socket/abandoned-connections.ts'
 import { hasProxiedPeer } from '../../net/socket/peer-address.ts'
 import { formatHostPort } from '../../std/host-port.ts'
@@ -29,14 +29,14 @@ import {
   type EdgeRequest,
   type EdgeSettings,
 } from '../edge/edge-request.ts'
-import type { SlowBodies } from '../edge/slow-bodies.ts'
+import type { SlowBodyMonitor } from '../edge/slow-bodies.ts'
 import { bodyPreventsUpgrade, UpgradeBody } from '../exchange/upgrade-body.ts'
 import { ConnectionExchange } from '../exchange/connection-exchange.ts'
 import { HttpExchange, type HttpExchangeOptions } from '../exchange/http-exchange.ts'
 import { UpgradeExchange } from '../exchange/upgrade-exchange.ts'
 import type { PortGuard } from '../limits/port-guard.ts'
-import type { AttemptsOptions, AttemptsShared, Route } from '../routing/attempts.ts'
-import type { AccessControl, Decision } from '../access/access-control.ts'
+import type { AttemptsOptions, AttemptsDeps, Route } from '../routing/attempts.ts'
+import type { AccessControl, AccessDecision } from '../access/access-control.ts'
 import type { Client } from '../access/client-address.ts'
 import type {
   ConnectionKind,
@@ -49,22 +49,22 @@ import type { RefusedRequests } from './refused-requests.ts'
 import type { RequestRoutes } from './request-routes.ts'
 import type { ProxyConfig } from './settings.ts'
 
-export interface DispatchOptions {
-  readonly shared: AttemptsShared
-  readonly access: AccessControl
+export interface ProxyDispatcherOptions {
+  readonly sharedState: AttemptsDeps
+  readonly accessControl: AccessControl
   readonly limits: ClientLimits
-  readonly memory: Pick<HttpExchangeOptions, 'budget' | 'evicted'>
+  readonly memory: Pick<HttpExchangeOptions, 'budget' | 'onEvicted'>
   readonly routes: RequestRoutes
-  readonly refused: RefusedRequests
+  readonly refusedRequests: RefusedRequests
   readonly guard: PortGuard
   /** Decides which web pages may open TCP connections. */
-  readonly origins: OriginCheck
-  readonly slowBodies: SlowBodies
+  readonly originCheck: OriginCheck
+  readonly slowBodyMonitor: SlowBodyMonitor
   readonly counters: ConnectionCounters
   /** Tracks long-lived connections (upgraded, TCP and TLS) for graceful shutdown. */
-  readonly connections: AbandonedConnections<TrackedConnection>
+  readonly connections: AbandonedConnectionReaper<TrackedConnection>
   readonly openConnections: OpenConnections
-  readonly edge: () => EdgeSettings
+  readonly getEdgeSettings: () => EdgeSettings
   /** Takes over a listener's tunnel request and its connection. */
   readonly onTunnelRequest: (request: Http1Request) => void
   /** Serves a download of the Piko program. */
@@ -75,7 +75,7 @@ export interface DispatchOptions {
   readonly isDraining: () => boolean
 }
 
-const HTTP1_REQUIRED: LocalReply = {
+const HTTP1_REQUIRED_REPLY: LocalReply = {
   status: 426,
   error: 'listeners connect with a WebSocket over HTTP/1.1',
   kind: 'request',
@@ -97,23 +97,24 @@ interface Exchange {
  * After the edge has parsed a request, per-client limits may delay it (ClientLimits). The edge
  * sends its rejections immediately. All later rejections are sent and counted by the exchange.
  */
-export class Dispatch {
-  private readonly options: DispatchOptions
+export class ProxyDispatcher {
+  private readonly options: ProxyDispatcherOptions
 
-  constructor(options: DispatchOptions) {
+  constructor(options: ProxyDispatcherOptions) {
     this.options = options
   }
 
   request(clientRequest: ClientRequest): void {
-    const request = readEdgeRequest(clientRequest.head, this.options.edge())
+    const request = readEdgeRequest(clientRequest.head, this.options.getEdgeSettings())
     if ('error' in request) return this.refuse(clientRequest, { ...request, kind: 'request' })
-    if (isTunnelRequest(request, this.options.edge())) {
+    if (isTunnelRequest(request, this.options.getEdgeSettings())) {
       if (clientRequest instanceof Http1Request) return this.options.onTunnelRequest(clientRequest)
-      return this.refuse(clientRequest, HTTP1_REQUIRED)
+      return this.refuse(clientRequest, HTTP1_REQUIRED_REPLY)
     }
-    if (isDownload(request, this.options.edge())) return this.download(clientRequest, request)
-    const refusal = findRejection(request, clientRequest.expectation)
-    if (refusal !== undefined) return this.refuse(clientRequest, refusal)
+    if (isDownload(request, this.options.getEdgeSettings()))
+      return this.download(clientRequest, request)
+    const rejection = findRejection(request, clientRequest.expectation)
+    if (rejection !== undefined) return this.refuse(clientRequest, rejection)
     this.decide(clientRequest, request, (client, decision) =>
       this.proxyRequest(clientRequest, client, decision),
     )
@@ -123,13 +124,14 @@ export class Dispatch {
    * Handles an HTTP/1.1 upgrade request. If the upgrade cannot be honoured, it is handled as an
    * ordinary request.
    */
-  upgrade(clientRequest: Http1Request): void {
-    const request = readEdgeRequest(clientRequest.head, this.options.edge())
+  handleUpgrade(clientRequest: Http1Request): void {
+    const request = readEdgeRequest(clientRequest.head, this.options.getEdgeSettings())
     const handleAsRequest = (): void => this.request(clientRequest)
     if ('error' in request || checkForwardingLoop(request.headers) !== undefined)
       return handleAsRequest()
-    const edge = this.options.edge()
-    if (isTunnelRequest(request, edge) || isDownload(request, edge)) return handleAsRequest()
+    const edgeSettings = this.options.getEdgeSettings()
+    if (isTunnelRequest(request, edgeSettings) || isDownload(request, edgeSettings))
+      return handleAsRequest()
     const upgrade = getUpgradeProtocols(request.headers)
     if (upgrade === undefined || bodyPreventsUpgrade(request, clientRequest))
       return handleAsRequest()
@@ -156,7 +158,7 @@ export class Dispatch {
   handleTls(socket: Socket, request: EdgeRequest, fallbackReply: LocalReply | undefined): boolean {
     const client = this.options.routes.resolveClient(socket, request.headers)
     const decision =
-      this.options.access.decideTls(request, client) ??
+      this.options.accessControl.decideTls(request, client) ??
       (fallbackReply && { request, reply: fallbackReply })
     if (decision === undefined) return false
     socket.allowHalfOpen = true
@@ -165,17 +167,13 @@ export class Dispatch {
   }
 
   /** Handles a connection to a TCP port. The client may not have sent anything yet. */
-  handleTcpPort(socket: Socket, handleTcpPort: TcpPort, lookUpPort: PortLookup): void {
-    const { routes, access } = this.options
-    const request = toPortRequest(handleTcpPort)
+  handleTcpPort(socket: Socket, port: TcpPort, lookUpPort: PortLookup): void {
+    const { routes, accessControl } = this.options
+    const request = toPortRequest(port)
     const peer = routes.resolveClient(socket, request.headers)
     // On a TCP port, only a PROXY protocol header can identify the client behind a proxy.
     const client = { ...peer, isAddressUnverified: peer.isProxy && !hasProxiedPeer(socket) }
-    this.proxyRawSocket(
-      client,
-      access.decidePort(request, client, handleTcpPort, lookUpPort),
-      'tcp',
-    )
+    this.proxyRawSocket(client, accessControl.decidePort(request, client, port, lookUpPort), 'tcp')
     socket.resume()
   }
 
@@ -188,46 +186,52 @@ export class Dispatch {
   }
 
   private refuse(clientRequest: ClientRequest, reply: LocalReply): void {
-    this.options.refused.recordRequest(clientRequest.head, clientRequest.socket, reply)
+    this.options.refusedRequests.recordRequest(clientRequest.head, clientRequest.socket, reply)
     clientRequest.replyAndClose(reply)
   }
 
   private decide(
     clientRequest: ClientRequest,
     request: EdgeRequest,
-    forward: (client: Client, decision: Decision) => void,
+    forward: (client: Client, decision: AccessDecision) => void,
   ): void {
-    const { routes, access, limits, guard } = this.options
+    const { routes, accessControl, limits, guard } = this.options
     const client = routes.resolveClient(clientRequest.socket, request.headers)
     const banReply = guard.checkBan(client)
     if (banReply !== undefined) return forward(client, { request, reply: banReply })
-    const onDecision = (result: Decision): void => {
+    const onDecision = (result: AccessDecision): void => {
       const { reply } = result
       if (reply !== undefined && guard.closeIfBadTokenFlood(client.socket, reply, client.clientIp))
         return
       forward(client, result)
     }
-    const decision = limits.admit(client.clientIp, request, () => access.decide(request, client))
+    const decision = limits.admit(client.clientIp, request, () =>
+      accessControl.decide(request, client),
+    )
     if (decision instanceof Promise) void awaitDecision(clientRequest, decision, onDecision)
     else onDecision(decision)
   }
 
-  private proxyRequest(clientRequest: ClientRequest, client: Client, decision: Decision): void {
+  private proxyRequest(
+    clientRequest: ClientRequest,
+    client: Client,
+    decision: AccessDecision,
+  ): void {
     const { http } = this.options.config()
     const { upgrade } = clientRequest.head
     const kind = upgrade === undefined ? 'request' : 'websocket'
-    const attempts = this.buildAttemptsOptions(
+    const attemptsOptions = this.buildAttemptsOptions(
       client,
       decision,
       kind,
       (): AbortableExchange => exchange,
     )
-    const exchange = new HttpExchange(clientRequest, attempts, {
+    const exchange = new HttpExchange(clientRequest, attemptsOptions, {
       isUpgrade: upgrade !== undefined,
       headBytesMax: http.maxHeaderBytes,
-      slowBodies: this.options.slowBodies,
+      slowBodyMonitor: this.options.slowBodyMonitor,
       budget: this.options.memory.budget,
-      evicted: this.options.memory.evicted,
+      onEvicted: this.options.memory.onEvicted,
     })
     clientRequest.begin(exchange)
     this.start(exchange, client, decision, upgrade)
@@ -236,17 +240,17 @@ export class Dispatch {
   private proxyUpgrade(
     clientRequest: Http1Request,
     client: Client,
-    decision: Decision,
+    decision: AccessDecision,
     { upgrade, body }: { upgrade: string; body: Uint8Array },
   ): void {
     const { connections, config, isDraining } = this.options
-    const attempts = this.buildAttemptsOptions(
+    const attemptsOptions = this.buildAttemptsOptions(
       client,
       decision,
       'websocket',
       (): AbortableExchange => exchange,
     )
-    const exchange = new UpgradeExchange(client.socket, attempts, {
+    const exchange = new UpgradeExchange(client.socket, attemptsOptions, {
       upgrade,
       body,
       earlyData: clientRequest.detach(),
@@ -260,35 +264,39 @@ export class Dispatch {
     this.start(exchange, client, decision, upgrade)
   }
 
-  private proxyTcp(clientRequest: Http1Request, client: Client, decision: Decision): void {
-    const { origins, guard, counters, connections, routes } = this.options
+  private proxyTcp(clientRequest: Http1Request, client: Client, decision: AccessDecision): void {
+    const { originCheck, guard, counters, connections, routes } = this.options
     const { socket } = client
     const request = toNodeHead(clientRequest)
-    const attempts = this.buildAttemptsOptions(
+    const attemptsOptions = this.buildAttemptsOptions(
       client,
       decision,
       'tcp',
       (): AbortableExchange => exchange,
     )
-    const exchange = new ConnectionExchange(socket, attempts, {
+    const exchange = new ConnectionExchange(socket, attemptsOptions, {
       earlyData: clientRequest.detach(),
       counters,
       connections,
       webSocket: {
         halfCloses: request.headers[HALF_CLOSE_HEADER] === 'true',
-        accept: (head, halfCloses, opened) => {
+        accept: (head, halfCloses, onOpened) => {
           const target = headerValue(decision.request.headers, TARGET_HEADER)
           const headers = {
             ...(halfCloses && { [HALF_CLOSE_HEADER]: 'true' }),
             ...(target !== undefined && { [TARGET_HEADER]: target }),
           }
-          acceptWebSocket(request, { socket, head, headers, quota: guard.getQuota(socket) }, opened)
+          acceptWebSocket(
+            request,
+            { socket, head, headers, quota: guard.getQuota(socket) },
+            onOpened,
+          )
         },
-        flooded: () => guard.flooded(client.clientIp),
+        onFlood: () => guard.onFloodDetected(client.clientIp),
       },
     })
     clientRequest.begin(exchange)
-    const originError = origins.validate(request)
+    const originError = originCheck.validate(request)
     if (originError !== undefined) {
       return exchange.reply({ status: 403, error: originError, kind: 'request' })
     }
@@ -301,21 +309,21 @@ export class Dispatch {
     exchange.start({ ...routes.build(client, decision, undefined), targetHeader })
   }
 
-  private proxyRawSocket(client: Client, decision: Decision, kind: 'tcp' | 'tls'): void {
+  private proxyRawSocket(client: Client, decision: AccessDecision, kind: 'tcp' | 'tls'): void {
     const { counters, connections } = this.options
     const { socket } = client
-    const attempts = this.buildAttemptsOptions(
+    const attemptsOptions = this.buildAttemptsOptions(
       client,
       decision,
       kind,
       (): AbortableExchange => exchange,
     )
-    const exchange = new ConnectionExchange(socket, attempts, {
+    const exchange = new ConnectionExchange(socket, attemptsOptions, {
       earlyData: (socket.read() as Buffer | null) ?? Buffer.alloc(0),
       counters,
       connections,
     })
-    socket.once('close', () => exchange.clientDone())
+    socket.once('close', () => exchange.onClientDone())
     this.start(exchange, client, decision)
   }
 
@@ -325,27 +333,32 @@ export class Dispatch {
    */
   private buildAttemptsOptions(
     { clientIp: clientAddress }: Client,
-    decision: Decision,
+    decision: AccessDecision,
     kind: ConnectionKind,
-    exchange: () => AbortableExchange,
+    getExchange: () => AbortableExchange,
   ): AttemptsOptions {
-    const { shared, openConnections, config } = this.options
+    const { sharedState, openConnections, config } = this.options
     const { request, routeKey } = decision
     const defaultTimeoutMs = config().timeoutMs
     const isStream = kind === 'request' || request.protocol === 'HTTP/2.0'
     const timeoutMs = isStream ? nodeTimeoutMs(defaultTimeoutMs, request.headers) : defaultTimeoutMs
     if (decision.reply !== undefined) {
-      return { shared, request, routeKey, clientAddress, timeoutMs, release: undefined }
+      return { sharedState, request, routeKey, clientAddress, timeoutMs, release: undefined }
     }
-    const connection = openConnections.add(decision.check, kind, exchange)
+    const connection = openConnections.add(decision.check, kind, getExchange)
     const release = (): void => {
       openConnections.remove(connection)
       decision.release()
     }
-    return { shared, request, routeKey, clientAddress, timeoutMs, release }
+    return { sharedState, request, routeKey, clientAddress, timeoutMs, release }
   }
 
-  private start(exchange: Exchange, client: Client, decision: Decision, upgrade?: string): void {
+  private start(
+    exchange: Exchange,
+    client: Client,
+    decision: AccessDecision,
+    upgrade?: string,
+  ): void {
     if (decision.reply !== undefined) exchange.reply(decision.reply)
     else exchange.start(this.options.routes.build(client, decision, upgrade))
   }
@@ -366,12 +379,12 @@ function toPortRequest({ endpointId }: TcpPort): EdgeRequest {
  */
 async function awaitDecision(
   clientRequest: ClientRequest,
-  decision: Promise<Decision>,
-  onDecision: (result: Decision) => void,
+  decision: Promise<AccessDecision>,
+  onDecision: (result: AccessDecision) => void,
 ): Promise<void> {
   let hasEnded = false
   clientRequest.begin({
-    clientDone: () => {
+    onClientDone: () => {
       hasEnded = true
     },
     reply: (reply) => {

@@ -69,7 +69,7 @@ export class StatusCounts {
   }
 }
 
-interface Families {
+interface MetricFamilies {
   readonly requests: Family<Counter>
   readonly errors: Family<Counter>
   readonly latency: Family<Histogram>
@@ -83,10 +83,10 @@ interface Families {
  *     candidates  { search 77 }     once a minute: search takes the slot of a-preview
  */
 export class EndpointMetrics {
-  private readonly families: Families
+  private readonly families: MetricFamilies
   private readonly slotsMax: number
   private readonly slots = new Map<RouteKey, EndpointSeries>()
-  private readonly other: EndpointSeries
+  private readonly overflowSeries: EndpointSeries
   /** Request counts since the last ranking, for endpoints that are not tracked individually. */
   private readonly candidates = new Map<RouteKey, number>()
   private lastRankedMs = 0
@@ -111,7 +111,7 @@ export class EndpointMetrics {
         { labelNames: ['endpoint'], bounds: LATENCY_BUCKETS },
       ),
     }
-    this.other = new EndpointSeries(this.families, OTHER_LABEL)
+    this.overflowSeries = new EndpointSeries(this.families, OTHER_LABEL)
   }
 
   record(request: EndpointRequest, nowMs: number): void {
@@ -125,17 +125,17 @@ export class EndpointMetrics {
   }
 
   private getSeries({ routeKey, hadUpstream }: EndpointRequest, nowMs: number): EndpointSeries {
-    if (routeKey === undefined) return this.other
-    if (nowMs - this.lastRankedMs >= RANKING_INTERVAL_MS) this.rank(nowMs)
+    if (routeKey === undefined) return this.overflowSeries
+    if (nowMs - this.lastRankedMs >= RANKING_INTERVAL_MS) this.rankEndpoints(nowMs)
     const series = this.slots.get(routeKey)
     if (series !== undefined) return series
-    if (!hadUpstream || displayName(routeKey) === OTHER_LABEL) return this.other
+    if (!hadUpstream || displayName(routeKey) === OTHER_LABEL) return this.overflowSeries
     if (this.slots.size < this.slotsMax) return this.assignSlot(routeKey)
     const count = this.candidates.get(routeKey)
     if (count !== undefined || this.candidates.size < CANDIDATES_PER_SLOT * this.slotsMax) {
       this.candidates.set(routeKey, (count ?? 0) + 1)
     }
-    return this.other
+    return this.overflowSeries
   }
 
   private assignSlot(routeKey: RouteKey): EndpointSeries {
@@ -147,21 +147,23 @@ export class EndpointMetrics {
   /**
    * Re-ranks the endpoints, replacing the least busy tracked endpoints with busier untracked ones.
    */
-  private rank(nowMs: number): void {
+  private rankEndpoints(nowMs: number): void {
     this.lastRankedMs = nowMs
-    if (this.candidates.size > 0) this.replaceIdlest()
+    if (this.candidates.size > 0) this.replaceLeastActive()
     this.candidates.clear()
     // Halve the counts instead of resetting them, so that one quiet minute does not evict an
     // endpoint.
     for (const series of this.slots.values()) series.recentRequests /= 2
   }
 
-  private replaceIdlest(): void {
+  private replaceLeastActive(): void {
     const count = Math.ceil(this.slotsMax * REPLACED_FRACTION)
-    const busiest = [...this.candidates].toSorted(([, a], [, b]) => b - a).slice(0, count)
-    const idlest = [...this.slots].toSorted(([, a], [, b]) => a.recentRequests - b.recentRequests)
-    for (const [i, [routeKey, requests]] of busiest.entries()) {
-      const [evictedKey, series] = idlest[i] as [RouteKey, EndpointSeries]
+    const busiestCandidates = [...this.candidates].toSorted(([, a], [, b]) => b - a).slice(0, count)
+    const leastActiveSlots = [...this.slots].toSorted(
+      ([, a], [, b]) => a.recentRequests - b.recentRequests,
+    )
+    for (const [i, [routeKey, requests]] of busiestCandidates.entries()) {
+      const [evictedKey, series] = leastActiveSlots[i] as [RouteKey, EndpointSeries]
       if (requests <= series.recentRequests) return
       series.remove()
       this.slots.delete(evictedKey)
@@ -172,7 +174,7 @@ export class EndpointMetrics {
 
 /** The time series of one endpoint. */
 class EndpointSeries {
-  private readonly families: Families
+  private readonly families: MetricFamilies
   private readonly label: string
   private readonly latency: Histogram
   /** Request counters, indexed by the first digit of the status code. */
@@ -182,23 +184,23 @@ class EndpointSeries {
   /** An exponentially decayed request count. */
   recentRequests = 0
 
-  constructor(families: Families, label: string) {
+  constructor(families: MetricFamilies, label: string) {
     this.families = families
     this.label = label
-    this.latency = families.latency.with(label)
+    this.latency = families.latency.withLabels(label)
   }
 
   count({ status, durationMs, cause }: EndpointRequest): void {
     this.recentRequests += 1
-    const digit = Math.floor(status / 100)
-    const requests = (this.requests[digit] ??= this.families.requests.with(
+    const statusClass = Math.floor(status / 100)
+    const requests = (this.requests[statusClass] ??= this.families.requests.withLabels(
       this.label,
-      `${digit}xx`,
+      `${statusClass}xx`,
     ))
     requests.inc()
     this.latency.observe(durationMs / 1_000)
     if (cause === undefined) return this.statuses.add(status)
-    this.families.errors.with(this.label, cause).inc()
+    this.families.errors.withLabels(this.label, cause).inc()
     this.errors.set(cause, (this.errors.get(cause) ?? 0) + 1)
   }
 

@@ -34,13 +34,13 @@ interface PinCandidate {
  */
 export class PinnedConnections {
   private readonly connections: BusyConnections
-  private readonly upstreams: Pick<UpstreamSource, 'pinEnded'>
-  private readonly bySocket = new Map<Socket, PinnedConnection>()
+  private readonly upstreams: Pick<UpstreamSource, 'onPinEnded'>
+  private readonly connectionsBySocket = new Map<Socket, PinnedConnection>()
   private policy: ConnectionAuth
 
   constructor(
     connections: BusyConnections,
-    upstreams: Pick<UpstreamSource, 'pinEnded'>,
+    upstreams: Pick<UpstreamSource, 'onPinEnded'>,
     policy: ConnectionAuth,
   ) {
     this.connections = connections
@@ -64,16 +64,17 @@ export class PinnedConnections {
     routeKey,
   }: PinCandidate): PinnedRequest | undefined {
     if (this.policy === 'off') return undefined
-    const pinnedConnection = this.bySocket.size === 0 ? undefined : this.bySocket.get(socket)
+    const pinnedConnection =
+      this.connectionsBySocket.size === 0 ? undefined : this.connectionsBySocket.get(socket)
     const hasBoundAuth = hasConnectionBoundAuth(headers)
     if (!hasBoundAuth && pinnedConnection?.getPin(routeKey) === undefined) return undefined
     const isShared = !mayPin || this.isShared(headers, client)
     if (!hasBoundAuth) return isShared ? undefined : new PinnedRequest(routeKey, pinnedConnection)
-    const isBound =
+    const isPinned =
       !isShared && (pinnedConnection === undefined || pinnedConnection.hasRoom(routeKey))
     return new PinnedRequest(
       routeKey,
-      isBound ? (pinnedConnection ?? this.pinConnection(socket)) : undefined,
+      isPinned ? (pinnedConnection ?? this.pinConnection(socket)) : undefined,
     )
   }
 
@@ -83,18 +84,21 @@ export class PinnedConnections {
   }
 
   private pinConnection(socket: Socket): PinnedConnection {
-    const pinned = new PinnedConnection(randomBytes(16).toString('hex'), (immediately) => {
-      if (immediately) socket.destroy()
-      else if (!this.connections.isBusy(socket)) socket.destroySoon()
-    })
-    this.bySocket.set(socket, pinned)
+    const pinnedConnection = new PinnedConnection(
+      randomBytes(16).toString('hex'),
+      (immediately) => {
+        if (immediately) socket.destroy()
+        else if (!this.connections.isBusy(socket)) socket.destroySoon()
+      },
+    )
+    this.connectionsBySocket.set(socket, pinnedConnection)
     socket.once('close', () => {
-      this.bySocket.delete(socket)
-      for (const [routeKey, pin] of pinned.closed()) {
-        this.upstreams.pinEnded(routeKey, pin, pinned.connectionId)
+      this.connectionsBySocket.delete(socket)
+      for (const [routeKey, pin] of pinnedConnection.releaseAllPins()) {
+        this.upstreams.onPinEnded(routeKey, pin, pinnedConnection.connectionId)
       }
     })
-    return pinned
+    return pinnedConnection
   }
 }
 

@@ -9,7 +9,7 @@ import { InFlightSet } from '../../net/loop/in-flight-set.ts'
 import type { BatchFlusher } from '../../net/loop/batch-flusher.ts'
 import {
   type TrackedConnection,
-  AbandonedConnections,
+  AbandonedConnectionReaper,
 } from '../../net/socket/abandoned-connections.ts'
 import { adoptConnection, boundPort, listen } from '../../net/socket/listen.ts'
 import { peerAddress } from '../../net/socket/peer-address.ts'
@@ -22,15 +22,15 @@ import type { UploadMemory } from '../edge/http2/http2-limits.ts'
 import type { ExceededLimits } from '../limits/exceeded-limits.ts'
 import type { PortGuard } from '../limits/port-guard.ts'
 import type { EndpointPolicies } from '../access/endpoint-policy.ts'
-import type { AttemptsShared, RetryLimit, UpstreamSource } from '../routing/attempts.ts'
+import type { AttemptsDeps, RetryLimit, UpstreamSource } from '../routing/attempts.ts'
 import type { UpstreamPort } from '../tunnels/upstream-port.ts'
 import type { AccessControl } from '../access/access-control.ts'
 import { TrustedProxies } from '../access/client-address.ts'
 import type { OpenConnections } from '../access/open-connections.ts'
 import { ClientLimits } from './client-limits.ts'
 import { PinnedConnections } from './pinned-connections.ts'
-import { Dispatch } from './dispatch.ts'
-import { RequestIds } from '../edge/request-ids.ts'
+import { ProxyDispatcher } from './dispatch.ts'
+import { RequestIdGenerator } from '../edge/request-ids.ts'
 import { ProxyProtocol } from './proxy-protocol.ts'
 import { RefusedRequests } from './refused-requests.ts'
 import type { RequestTelemetry } from './request-telemetry.ts'
@@ -48,19 +48,19 @@ export interface ProxyPortOptions extends UploadMemory {
   readonly agentHost: () => string | undefined
   readonly upstreamPort: Pick<UpstreamPort, 'takeOver' | 'download'>
   readonly selectors: ListenerSelectors
-  readonly tracer: AttemptsShared['tracer']
+  readonly tracer: AttemptsDeps['tracer']
   readonly retryBudget: RetryLimit
-  readonly access: AccessControl
+  readonly accessControl: AccessControl
   readonly openConnections: OpenConnections
   readonly policies: EndpointPolicies
   /** Decides which web pages may open TCP connections. */
-  readonly origins: OriginCheck
+  readonly originCheck: OriginCheck
   readonly telemetry: RequestTelemetry
   readonly tcpCounters: ConnectionCounters
   readonly flusher: BatchFlusher
   readonly timer: CoarseTimer
   readonly guard: PortGuard
-  readonly exceeded: ExceededLimits
+  readonly exceededLimits: ExceededLimits
   readonly metrics: Metrics
   readonly logger: Logger
 }
@@ -85,17 +85,17 @@ export class ProxyPort {
   private readonly proxies: TrustedProxies
   private readonly routes: RequestRoutes
   /** Upgraded, TCP and TLS connections. */
-  private readonly splicedConnections = new AbandonedConnections<TrackedConnection>()
-  private readonly dispatch: Dispatch
+  private readonly splicedConnections = new AbandonedConnectionReaper<TrackedConnection>()
+  private readonly dispatcher: ProxyDispatcher
   private readonly passthrough: TlsPassthrough | undefined
   private readonly proxyProtocol: ProxyProtocol | undefined
   private readonly stopTickCallbacks: readonly (() => void)[]
   private edgeSettings: EdgeSettings
-  private readonly requestIds = new RequestIds()
+  private readonly requestIds = new RequestIdGenerator()
   private isDraining = false
 
   constructor(options: ProxyPortOptions) {
-    const { config, security, upstreams, timer, exceeded, guard } = options
+    const { config, security, upstreams, timer, exceededLimits, guard } = options
     const proxies = new TrustedProxies('proxy', config, options.logger)
     const refusedRequests = new RefusedRequests({ ...options, proxies })
     this.proxies = proxies
@@ -108,7 +108,7 @@ export class ProxyPort {
     this.timeouts = new ClientTimeouts(config.http, {
       connections,
       timer,
-      exceeded: (limit) => exceeded.record(`proxy.http.${limit}`),
+      onLimitExceeded: (limit) => exceededLimits.record(`proxy.http.${limit}`),
     })
     this.pins = new PinnedConnections(connections, upstreams, config.connectionAuth)
     this.routes = new RequestRoutes(
@@ -120,30 +120,35 @@ export class ProxyPort {
       },
       config,
     )
-    this.dispatch = this.createDispatch(refusedRequests)
+    this.dispatcher = this.createDispatcher(refusedRequests)
     this.server = createSocketServer({
       security,
       handshakeTimeoutMs: config.http.readHeaderTimeoutMs,
-      http1: connections.acceptHttp1,
-      http2: config.http2.enabled ? connections.acceptHttp2 : undefined,
+      acceptHttp1: connections.acceptHttp1,
+      acceptHttp2: config.http2.enabled ? connections.acceptHttp2 : undefined,
     })
-    const headerTimeoutMs = (): number => this.config.http.readHeaderTimeoutMs
+    const getHeaderTimeoutMs = (): number => this.config.http.readHeaderTimeoutMs
     if (config.tls.passthrough !== 'off') {
       this.passthrough = new TlsPassthrough({
-        dispatch: this.dispatch,
+        dispatcher: this.dispatcher,
         policies: options.policies,
         hasCertificate: security !== undefined,
         agentHost: options.agentHost,
-        helloTimeoutMs: headerTimeoutMs,
+        getHelloTimeoutMs: getHeaderTimeoutMs,
       })
       this.passthrough.attach(this.server)
     }
     if (config.proxyProtocol) {
       const { metrics, logger } = options
       const { trustedProxies } = config
-      this.proxyProtocol = new ProxyProtocol({ trustedProxies, headerTimeoutMs, metrics, logger })
+      this.proxyProtocol = new ProxyProtocol({
+        trustedProxies,
+        getHeaderTimeoutMs,
+        metrics,
+        logger,
+      })
     }
-    guard.attach(this.server, headerTimeoutMs, this.proxyProtocol?.resolveClient)
+    guard.attach(this.server, getHeaderTimeoutMs, this.proxyProtocol?.resolveClient)
     this.tcpPorts = new TcpPorts(config, {
       admit: (socket, name, next) =>
         guard.acceptRawTcp(
@@ -151,8 +156,8 @@ export class ProxyPort {
           { name, resolveClient: this.proxyProtocol?.resolveClient },
           next,
         ),
-      dispatch: (...connection) => this.dispatch.handleTcpPort(...connection),
-      changed: () => options.openConnections.invalidate(),
+      dispatch: (...connectionArgs) => this.dispatcher.handleTcpPort(...connectionArgs),
+      onChanged: () => options.openConnections.invalidate(),
     })
   }
 
@@ -236,10 +241,10 @@ export class ProxyPort {
   }
 
   private createConnections(refusedRequests: RefusedRequests): ClientConnections {
-    const { config, flusher, guard, exceeded, budget, windowBytesMax } = this.options
+    const { config, flusher, guard, exceededLimits, budget, windowBytesMax } = this.options
     return new ClientConnections({
       settings: config,
-      memory: { budget, windowBytesMax },
+      uploadMemory: { budget, windowBytesMax },
       flusher,
       clients: {
         getQuota: guard.getQuota,
@@ -248,43 +253,46 @@ export class ProxyPort {
       },
       isDraining: () => this.isDraining,
       handler: {
-        request: (request) => this.dispatch.request(request),
-        upgrade: (request) => this.dispatch.upgrade(request),
-        malformed: (request) => refusedRequests.malformed(request),
-        refused: (socket, cause) => refusedRequests.recordHttp2(socket, cause),
-        headTimedOut: (socket) => refusedRequests.headTimedOut(socket),
-        headFlooded: (socket) => guard.ban(peerAddress(socket)),
-        flooded: (socket) => guard.flooded(peerAddress(socket)),
-        stalled: () => exceeded.record('proxy.http.write_timeout'),
-        bufferLimitExceeded: (socket) =>
-          exceeded.record('limits.max_buffered_bytes', peerAddress(socket)),
+        request: (request) => this.dispatcher.request(request),
+        upgrade: (request) => this.dispatcher.handleUpgrade(request),
+        onMalformed: (request) => refusedRequests.recordMalformed(request),
+        onRejected: (socket, cause) => refusedRequests.recordHttp2(socket, cause),
+        onHeadTimeout: (socket) => refusedRequests.onHeadTimeout(socket),
+        onHeadFlood: (socket) => guard.ban(peerAddress(socket)),
+        onFlood: (socket) => guard.onFloodDetected(peerAddress(socket)),
+        onStalled: () => exceededLimits.record('proxy.http.write_timeout'),
+        onBufferLimitExceeded: (socket) =>
+          exceededLimits.record('limits.max_buffered_bytes', peerAddress(socket)),
       },
     })
   }
 
-  private createDispatch(refusedRequests: RefusedRequests): Dispatch {
-    const { upstreams, retryBudget, telemetry, tracer, access, guard } = this.options
-    const { budget, exceeded } = this.options
-    return new Dispatch({
-      shared: {
+  private createDispatcher(refusedRequests: RefusedRequests): ProxyDispatcher {
+    const { upstreams, retryBudget, telemetry, tracer, accessControl, guard } = this.options
+    const { budget, exceededLimits } = this.options
+    return new ProxyDispatcher({
+      sharedState: {
         upstreams,
         retryBudget: retryBudget,
         telemetry,
         tracer,
-        waiting: new InFlightSet(),
+        waitingRequests: new InFlightSet(),
         showsDetail: () => this.config.errorDetail,
       },
-      access,
+      accessControl,
       limits: new ClientLimits({
         budget,
-        exceeded,
+        exceededLimits,
         isExempt: guard.isExempt,
-        connectionsMax: () => this.config.limits.maxConnectionsPerAddress,
+        getConnectionsMax: () => this.config.limits.maxConnectionsPerAddress,
       }),
-      memory: { budget, evicted: (client) => exceeded.record('limits.max_buffered_bytes', client) },
+      memory: {
+        budget,
+        onEvicted: (client) => exceededLimits.record('limits.max_buffered_bytes', client),
+      },
       routes: this.routes,
-      refused: refusedRequests,
-      edge: () => this.edgeSettings,
+      refusedRequests: refusedRequests,
+      getEdgeSettings: () => this.edgeSettings,
       onTunnelRequest: (request) =>
         this.options.upstreamPort.takeOver(
           this.connections.remove(request.socket),
@@ -293,8 +301,8 @@ export class ProxyPort {
         ),
       download: (...downloadArgs) => this.options.upstreamPort.download(...downloadArgs),
       guard,
-      origins: this.options.origins,
-      slowBodies: this.timeouts.slowBodies,
+      originCheck: this.options.originCheck,
+      slowBodyMonitor: this.timeouts.slowBodyMonitor,
       counters: this.options.tcpCounters,
       connections: this.splicedConnections,
       openConnections: this.options.openConnections,

@@ -13,7 +13,7 @@ const WARNING_INTERVAL_MS = 60_000
 export interface ProxyProtocolOptions {
   readonly trustedProxies: readonly string[]
   /** The timeout for receiving the PROXY header. 0 disables it. */
-  readonly headerTimeoutMs: () => number
+  readonly getHeaderTimeoutMs: () => number
   readonly metrics: Metrics
   readonly logger: Logger
 }
@@ -50,7 +50,7 @@ export class ProxyProtocol {
     const address = peerAddress(socket)
     if (!this.trustedCidrs.includes(address)) return next(false)
     readProxiedClient(socket, {
-      timeoutMs: this.options.headerTimeoutMs(),
+      timeoutMs: this.options.getHeaderTimeoutMs(),
       done: (hasHeader) => {
         if (hasHeader) return next(peerAddress(socket) !== address)
         this.refuse(address)

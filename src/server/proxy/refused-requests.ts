@@ -35,7 +35,7 @@ export type Refusal = Pick<LocalReply, 'status' | 'error'>
 export interface RefusedRequestsOptions {
   readonly proxies: TrustedProxies
   readonly telemetry: RequestTelemetry
-  readonly exceeded: ExceededLimits
+  readonly exceededLimits: ExceededLimits
   readonly guard: PortGuard
   readonly metrics: Metrics
   readonly logger: Logger
@@ -61,9 +61,9 @@ export class RefusedRequests {
 
   /** Records a rejected request whose head could be parsed. */
   recordRequest(head: ReceivedHead, socket: Socket, { status, error }: Refusal): void {
-    const { telemetry, exceeded, proxies } = this.options
+    const { telemetry, exceededLimits, proxies } = this.options
     const address = proxies.resolveClient(socket, head.headers).clientIp
-    if (status === 431) exceeded.record('proxy.http.max_headers', address)
+    if (status === 431) exceededLimits.record('proxy.http.max_headers', address)
     this.count(error, address, status !== 431)
     telemetry.finished(telemetry.started(), {
       request: withoutLinkTokens(toRejectedRequest(head)),
@@ -83,8 +83,8 @@ export class RefusedRequests {
    * Records a malformed or oversized request and returns its error reply. Returns undefined,
    * meaning no reply, if the client has sent too many malformed requests.
    */
-  malformed({ socket, violation, head }: MalformedRequest): LocalReply | undefined {
-    const { exceeded, guard } = this.options
+  recordMalformed({ socket, violation, head }: MalformedRequest): LocalReply | undefined {
+    const { exceededLimits, guard } = this.options
     const { code } = violation
     const reply = violationResponse(code)
     if (head !== undefined) {
@@ -92,16 +92,16 @@ export class RefusedRequests {
     } else {
       const limit = LIMITS_BY_VIOLATION[code]
       const address = peerAddress(socket)
-      if (limit !== undefined) exceeded.record(limit, address)
+      if (limit !== undefined) exceededLimits.record(limit, address)
       this.count(reply.error, address, limit === undefined)
     }
     return guard.recordMalformedHead(socket) ? undefined : reply
   }
 
   /** Records a timeout while reading request headers, and returns the error reply. */
-  headTimedOut(socket: Socket): LocalReply {
+  onHeadTimeout(socket: Socket): LocalReply {
     const address = peerAddress(socket)
-    this.options.exceeded.record('proxy.http.read_header_timeout', address)
+    this.options.exceededLimits.record('proxy.http.read_header_timeout', address)
     this.count(ERROR_REPLIES.requestTimeout.error, address, false)
     return ERROR_REPLIES.requestTimeout
   }
@@ -113,7 +113,7 @@ export class RefusedRequests {
   recordHttp2(socket: Socket, { kind, detail }: Pick<CloseCause, 'kind' | 'detail'>): void {
     const address = peerAddress(socket)
     if (kind === 'head-too-large') {
-      this.options.exceeded.record('proxy.http.max_header_bytes', address)
+      this.options.exceededLimits.record('proxy.http.max_header_bytes', address)
       this.count(violationResponse(kind).error, address, false)
     } else {
       // Use a fixed metric label for frame errors. Their details may contain numbers, which would
@@ -127,7 +127,7 @@ export class RefusedRequests {
    * which ExceededLimits already logs.
    */
   private count(reason: string, address: string, shouldLog: boolean): void {
-    const counter = this.counters.with(reason)
+    const counter = this.counters.withLabels(reason)
     counter.inc()
     const nowMs = performance.now()
     if (!shouldLog || nowMs - (this.lastLoggedMs.get(reason) ?? -Infinity) < LOG_INTERVAL_MS) return

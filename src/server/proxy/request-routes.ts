@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net'
 import { type RawHeaders, headerValues, withoutHeader } from '../../http/headers.ts'
-import { proxyHeaderFor } from '../../net/socket/peer-address.ts'
+import { buildProxyHeader } from '../../net/socket/peer-address.ts'
 import type { ListenerSelector } from '../balancing/listener-selector.ts'
 import type { ListenerSelectors } from '../balancing/listener-selectors.ts'
 import { withoutMcpTag } from '../balancing/session-headers.ts'
@@ -8,12 +8,12 @@ import type { EdgeRequest } from '../edge/edge-request.ts'
 import { buildForwardedHead } from '../edge/forwarded-head.ts'
 import { type Mount, type ForwardedUrl, withPrefixedLocation } from '../hosts/host-paths.ts'
 import type { Route } from '../routing/attempts.ts'
-import type { Decision } from '../access/access-control.ts'
+import type { AccessDecision } from '../access/access-control.ts'
 import { type Client, clientUsesTls, type TrustedProxies } from '../access/client-address.ts'
 import type { PinnedConnections } from './pinned-connections.ts'
 import type { ProxyConfig } from './settings.ts'
 
-type AllowedDecision = Extract<Decision, { readonly check: unknown }>
+type AllowedDecision = Extract<AccessDecision, { readonly check: unknown }>
 
 type RouteSettings = Pick<ProxyConfig, 'forwarded'>
 
@@ -48,16 +48,25 @@ export class RequestRoutes {
       headers,
     )
     const isSecure = clientUsesTls(isProxy, headers, scheme)
-    const { forwarded } = this
-    return { socket, address, scheme, isProxy, forwarded, clientIp, isAddressUnverified, isSecure }
+    const { forwarded: forwardedPolicy } = this
+    return {
+      socket,
+      address,
+      scheme,
+      isProxy,
+      forwardedPolicy,
+      clientIp,
+      isAddressUnverified,
+      isSecure,
+    }
   }
 
   /** Builds the route for an admitted request. `upgrade` is the protocol it requests, if any. */
   build(client: Client, decision: AllowedDecision, upgrade: string | undefined): Route {
     const { pins, selectors } = this.options
-    const { request, routeKey, check, rate } = decision
+    const { request, routeKey, check, bandwidthLimiter } = decision
     const { policy, mount } = check
-    const extraHeaders = check.proofs.find(
+    const extraHeaders = check.authResults.find(
       ({ responseHeaders }) => responseHeaders,
     )?.responseHeaders
     const { headers, protocol, isTcp } = request
@@ -69,11 +78,14 @@ export class RequestRoutes {
         ? { ...request, headers: withoutMcpTag(headers) }
         : request
     const mayPin = upgrade === undefined && protocol !== 'HTTP/2.0'
-    let hook = buildResponseHook(decision, selector)
+    let responseHook = buildResponseHook(decision, selector)
     if (mount?.isStripped === true) {
-      const [forwardedUrl, innerHook] = [buildForwardedUrl(forwardedRequest, client, mount), hook]
+      const [forwardedUrl, innerHook] = [
+        buildForwardedUrl(forwardedRequest, client, mount),
+        responseHook,
+      ]
       forwardedRequest = withStrippedPrefix(forwardedRequest, mount, forwardedUrl)
-      hook = (serviceHeaders, status) =>
+      responseHook = (serviceHeaders, status) =>
         withPrefixedLocation(
           innerHook?.(serviceHeaders, status) ?? serviceHeaders,
           mount,
@@ -86,17 +98,20 @@ export class RequestRoutes {
       clientIp: client.clientIp,
       kind: isTcp ? 'connection' : 'request',
       hasLateTrailers: protocol === 'HTTP/2.0' && upgrade === undefined,
-      proxyHeader: isTcp ? proxyHeaderFor(socket, client.clientIp) : undefined,
+      proxyHeader: isTcp ? buildProxyHeader(socket, client.clientIp) : undefined,
       triedNodes: new Set(),
       healthyOnly: false,
       pinning: isTcp ? undefined : pins.forRequest({ socket, mayPin, headers, client, routeKey }),
       selector,
       head: isTcp ? '' : buildForwardedHead(forwardedRequest, client, upgrade),
-      rate,
+      rate: bandwidthLimiter,
       responseHook:
         extraHeaders === undefined
-          ? hook
-          : (received, status) => [...(hook?.(received, status) ?? received), ...extraHeaders],
+          ? responseHook
+          : (receivedHeaders, status) => [
+              ...(responseHook?.(receivedHeaders, status) ?? receivedHeaders),
+              ...extraHeaders,
+            ],
     }
   }
 }
@@ -110,7 +125,7 @@ function buildForwardedUrl(
   client: Client,
   mount: Mount,
 ): ForwardedUrl {
-  const isTrusted = client.isProxy || client.forwarded === 'trust'
+  const isTrusted = client.isProxy || client.forwardedPolicy === 'trust'
   const readTrustedHeader = (name: string): string | undefined =>
     isTrusted ? headerValues(headers, name).at(-1)?.split(',', 1)[0]?.trim() : undefined
   const outerPrefix = readTrustedHeader('x-forwarded-prefix')?.replace(/\/$/, '') ?? ''
@@ -140,9 +155,9 @@ function buildResponseHook(
 ): Route['responseHook'] {
   const { filters } = check.policy
   if (filters.length === 0) return selector && ((headers) => selector.addAffinityTag(headers))
-  return (received, status) =>
+  return (receivedHeaders, status) =>
     filters.reduce(
       (headers, filter) => filter.response?.(headers, status, check) ?? headers,
-      selector?.addAffinityTag(received) ?? received,
+      selector?.addAffinityTag(receivedHeaders) ?? receivedHeaders,
     )
 }

@@ -44,10 +44,10 @@ export interface RequestTelemetryOptions {
 /** Records request metrics, writes the access log, and notifies the watchers. */
 export class RequestTelemetry implements RequestObserver {
   private readonly counters: RequestCounters
-  private readonly errors: ReadonlyMap<ErrorCause, Counter>
-  private readonly protocols: Readonly<Record<ClientProtocol, Counter>>
+  private readonly errorCounters: ReadonlyMap<ErrorCause, Counter>
+  private readonly protocolCounters: Readonly<Record<ClientProtocol, Counter>>
   private readonly statuses = new StatusCounts()
-  private readonly endpoints: EndpointMetrics
+  private readonly endpointMetrics: EndpointMetrics
   private readonly accessLog: AccessLog
   private readonly watchers: RequestWatcher[] = []
 
@@ -59,20 +59,20 @@ export class RequestTelemetry implements RequestObserver {
       ['reason'],
     )
     // Initialize every series to 0, so that the first error shows up as an increase.
-    this.errors = new Map(ERROR_CAUSES.map((cause) => [cause, errors.with(cause)]))
-    const protocols = metrics.counterFamily(
+    this.errorCounters = new Map(ERROR_CAUSES.map((cause) => [cause, errors.withLabels(cause)]))
+    const protocolFamily = metrics.counterFamily(
       'piko_proxy_protocol_requests_total',
       'Total requests, by client protocol.',
       ['proto'],
     )
-    this.protocols = {
-      'HTTP/1.0': protocols.with('HTTP/1.0'),
-      'HTTP/1.1': protocols.with('HTTP/1.1'),
-      'HTTP/2.0': protocols.with('HTTP/2.0'),
-      TLS: protocols.with('TLS'),
-      TCP: protocols.with('TCP'),
+    this.protocolCounters = {
+      'HTTP/1.0': protocolFamily.withLabels('HTTP/1.0'),
+      'HTTP/1.1': protocolFamily.withLabels('HTTP/1.1'),
+      'HTTP/2.0': protocolFamily.withLabels('HTTP/2.0'),
+      TLS: protocolFamily.withLabels('TLS'),
+      TCP: protocolFamily.withLabels('TCP'),
     }
-    this.endpoints = new EndpointMetrics(metrics, endpointMetricsMax)
+    this.endpointMetrics = new EndpointMetrics(metrics, endpointMetricsMax)
     this.accessLog = accessLog
   }
 
@@ -88,29 +88,30 @@ export class RequestTelemetry implements RequestObserver {
   /** Returns the counters for all requests combined. */
   totals(): TrafficTotals {
     const histograms = [...this.counters.latencies()]
-    const sumAt = (i: number) => histograms.reduce((sum, { counts }) => sum + (counts[i] ?? 0), 0)
+    const sumBucket = (i: number) =>
+      histograms.reduce((sum, { counts }) => sum + (counts[i] ?? 0), 0)
     return {
-      latency: Array.from({ length: LATENCY_BUCKETS.length + 1 }, (_, i) => sumAt(i)),
-      errors: ERROR_CAUSES.map((cause) => this.errors.get(cause)?.value ?? 0),
+      latency: Array.from({ length: LATENCY_BUCKETS.length + 1 }, (_, i) => sumBucket(i)),
+      errors: ERROR_CAUSES.map((cause) => this.errorCounters.get(cause)?.value ?? 0),
       statuses: this.statuses.totals(),
     }
   }
 
   /** Returns the counters of each individually tracked endpoint. */
   endpointTotals(): Iterable<readonly [RouteKey, TrafficTotals]> {
-    return this.endpoints.totals()
+    return this.endpointMetrics.totals()
   }
 
   /** Records the start of a request. Returns the start time to pass to `finished`. */
   started(): number {
-    this.counters.started()
+    this.counters.recordStarted()
     return performance.now()
   }
 
-  connected(startedMs: number, outcome: () => Outcome): void {
-    const getUsage = (): RequestUsage => measureUsage(outcome(), performance.now() - startedMs)
+  connected(startedMs: number, getOutcome: () => Outcome): void {
+    const getUsage = (): RequestUsage => measureUsage(getOutcome(), performance.now() - startedMs)
     for (const watcher of this.watchers) {
-      if (watcher.isActive) watcher.connected?.(outcome(), getUsage)
+      if (watcher.isActive) watcher.connected?.(getOutcome(), getUsage)
     }
   }
 
@@ -132,12 +133,19 @@ export class RequestTelemetry implements RequestObserver {
     const usage = measureUsage(outcome, durationMs)
     const { requestBytes } = usage
     const { traceId } = outcome
-    this.counters.finished({ method, status, durationMs, requestBytes, responseBytes, traceId })
-    this.protocols[request.protocol].inc()
+    this.counters.recordFinished({
+      method,
+      status,
+      durationMs,
+      requestBytes,
+      responseBytes,
+      traceId,
+    })
+    this.protocolCounters[request.protocol].inc()
     const hadUpstream = attempts > 0
-    this.endpoints.record({ routeKey, status, durationMs, cause, hadUpstream }, nowMs)
+    this.endpointMetrics.record({ routeKey, status, durationMs, cause, hadUpstream }, nowMs)
     if (cause === undefined) this.statuses.add(status)
-    else this.errors.get(cause)?.inc()
+    else this.errorCounters.get(cause)?.inc()
     for (const watcher of this.watchers) {
       if (watcher.isActive) watcher.finished(outcome, usage, nowMs)
     }

@@ -49,7 +49,7 @@ export const proxySection = section(
       ifEmpty: 'harmless',
       help:
         'Address of a plain HTTP port, such as :80. It answers ACME HTTP-01 challenges and ' +
-          'redirects all other requests to HTTPS. Redirects use the port number in public_url.',
+        'redirects all other requests to HTTPS. Redirects use the port number in public_url.',
     }),
     publicUrl: url({
       ifEmpty: 'harmless',
@@ -64,10 +64,10 @@ export const proxySection = section(
       reload: true,
       help:
         'How long to wait for an upstream to start its response before returning a 504. The ' +
-          'timer starts when the last request byte is sent to the upstream. If this setting is ' +
-          "left at its default, a request's grpc-timeout header can extend the timeout to at " +
-          'most 1h. The timeout does not apply once a response has started, or to upgraded ' +
-          'connections and TCP connections. 0 disables the timeout.',
+        'timer starts when the last request byte is sent to the upstream. If this setting is ' +
+        "left at its default, a request's grpc-timeout header can extend the timeout to at " +
+        'most 1h. The timeout does not apply once a response has started, or to upgraded ' +
+        'connections and TCP connections. 0 disables the timeout.',
     }),
     holdMs: duration({
       default: '2s',
@@ -75,8 +75,8 @@ export const proxySection = section(
       reload: 'workers',
       help:
         'Grace period after an endpoint loses its last upstream. Requests that arrive during ' +
-          'this period wait, for at most this long, for an upstream to reconnect. At most 256 ' +
-          'requests can wait per endpoint, and 4096 in total. 0 disables waiting.',
+        'this period wait, for at most this long, for an upstream to reconnect. At most 256 ' +
+        'requests can wait per endpoint, and 4096 in total. 0 disables waiting.',
     }),
     affinity: affinitySetting,
     routes: routesSetting,
@@ -93,18 +93,18 @@ export const proxySection = section(
       reload: 'workers',
       help:
         'Whether the load balancers in trusted_proxies start each connection with a PROXY ' +
-          'protocol header (version 1 or 2) that identifies the client. If a load balancer ' +
-          'omits the header, its connection is closed. If any other address sends the header, ' +
-          'it is treated as a malformed request. On the admin port the header is optional, so ' +
-          'that load balancer health checks work.',
+        'protocol header (version 1 or 2) that identifies the client. If a load balancer ' +
+        'omits the header, its connection is closed. If any other address sends the header, ' +
+        'it is treated as a malformed request. On the admin port the header is optional, so ' +
+        'that load balancer health checks work.',
     }),
     forwarded: choice(['replace', 'append', 'trust'], {
       reload: true,
       help:
         'What to do with client identity headers (X-Forwarded-* and similar) sent by clients ' +
-          "that are not in trusted_proxies. replace: discard the client's values. append: keep " +
-          'only X-Forwarded-For and append the client IP to it, as the Go implementation of ' +
-          'Piko does. trust: pass all of them to the service, as for a trusted proxy.',
+        "that are not in trusted_proxies. replace: discard the client's values. append: keep " +
+        'only X-Forwarded-For and append the client IP to it, as the Go implementation of ' +
+        'Piko does. trust: pass all of them to the service, as for a trusted proxy.',
     }),
     hosts: hostRules,
     tcpPorts: tcpPortsSetting,
@@ -115,19 +115,19 @@ export const proxySection = section(
       reload: true,
       help:
         'Whether clients may select the endpoint with the x-piko-endpoint header, which ' +
-          'takes precedence over the host name. If disabled, the endpoint is always selected ' +
-          'by host name. TCP connections always specify their endpoint in the URL path.',
+        'takes precedence over the host name. If disabled, the endpoint is always selected ' +
+        'by host name. TCP connections always specify their endpoint in the URL path.',
     }),
     allowedOrigins: allowedOrigins('open TCP connections here'),
     connectionAuth: choice(['direct', 'always', 'off'], {
       reload: true,
       help:
         'How to handle connection-based authentication (NTLM, Negotiate). direct: a client ' +
-          'that connects directly stays logged in for the life of its connection. A client ' +
-          'behind a proxy must log in again on each request. always: clients behind ' +
-          'trusted_proxies stay logged in too. The proxy must then use a separate connection ' +
-          'for each client. off: no special handling. With agents of the Go implementation, ' +
-          "one client can then inherit another client's login.",
+        'that connects directly stays logged in for the life of its connection. A client ' +
+        'behind a proxy must log in again on each request. always: clients behind ' +
+        'trusted_proxies stay logged in too. The proxy must then use a separate connection ' +
+        'for each client. off: no special handling. With agents of the Go implementation, ' +
+        "one client can then inherit another client's login.",
     }),
     tls: proxyTlsSection(
       unusedClientTlsSection(
@@ -139,7 +139,7 @@ export const proxySection = section(
     links: flag({
       help:
         'Whether browsers may use an expiring share link (piko token create --link) instead ' +
-          'of a token to open an endpoint. Requires a JWT key in proxy.auth.',
+        'of a token to open an endpoint. Requires a JWT key in proxy.auth.',
     }),
     login: proxyLoginSection,
     forward: section(
@@ -153,9 +153,9 @@ export const proxySection = section(
       reload: true,
       help:
         'Whether error responses tell the client why a service did not respond. The JSON ' +
-          'body then has a "reason" property, such as "dial tcp 10.0.0.7:3000: connection ' +
-          'refused". This exposes internal addresses. The access log always includes the ' +
-          'reason.',
+        'body then has a "reason" property, such as "dial tcp 10.0.0.7:3000: connection ' +
+        'refused". This exposes internal addresses. The access log always includes the ' +
+        'reason.',
     }),
     accessLog: accessLogSection,
     endpointMetrics: integer({
@@ -164,8 +164,8 @@ export const proxySection = section(
       reload: 'workers',
       help:
         'How many of the busiest endpoints, by request count, get their own metrics ' +
-          '(piko_endpoint_*). The rest are counted under the endpoint "other". 0 disables ' +
-          'these metrics.',
+        '(piko_endpoint_*). The rest are counted under the endpoint "other". 0 disables ' +
+        'these metrics.',
     }),
     limits: section(
       {
@@ -175,11 +175,11 @@ export const proxySection = section(
           reload: true,
           help:
             'How long to ban a client IP that floods the port. A banned client gets no ' +
-              'response. Each of these counts as a flood: a stream of empty frames on a TCP ' +
-              'connection; request headers that never end; more than 20 requests in one second ' +
-              'that are not HTTP or have oversized headers; more than 100 invalid tokens in ' +
-              'one second. If the flood continues, the ban grows to at most eight times this ' +
-              'duration. 0 disables bans.',
+            'response. Each of these counts as a flood: a stream of empty frames on a TCP ' +
+            'connection; request headers that never end; more than 20 requests in one second ' +
+            'that are not HTTP or have oversized headers; more than 100 invalid tokens in ' +
+            'one second. If the flood continues, the ban grows to at most eight times this ' +
+            'duration. 0 disables bans.',
         }),
       },
       { help: 'Limits for clients. Trusted proxies are exempt.' },
@@ -198,7 +198,7 @@ export const proxySection = section(
         reload: true,
         help:
           'How long a client may take to send the request headers. This is also the TLS ' +
-            'handshake timeout, but a change affects handshakes only after a restart.',
+          'handshake timeout, but a change affects handshakes only after a restart.',
       }),
       writeTimeoutMs: duration({
         default: '5m',
@@ -212,8 +212,8 @@ export const proxySection = section(
         reload: true,
         help:
           'How long a response may be idle after the client has half-closed its connection. ' +
-            'After this timeout the client is treated as disconnected, because Piko cannot ' +
-            'always tell a half-close from a full close. 0 disables the timeout.',
+          'After this timeout the client is treated as disconnected, because Piko cannot ' +
+          'always tell a half-close from a full close. 0 disables the timeout.',
       }),
       idleTimeoutMs: duration({
         default: '5m',
@@ -224,7 +224,8 @@ export const proxySection = section(
         default: 65_536,
         min: 1_024,
         reload: 'workers',
-        help: 'Maximum total size of the headers of a request or response, including the first ' +
+        help:
+          'Maximum total size of the headers of a request or response, including the first ' +
           'line. A request that exceeds it gets a 431.',
       }),
       maxHeaders: integer({
@@ -250,7 +251,7 @@ export const proxySection = section(
           reload: 'workers',
           help:
             'Whether clients may use HTTP/2, which gRPC requires. With TLS, it is negotiated ' +
-              'through ALPN. Without TLS, clients must use prior knowledge (h2c).',
+            'through ALPN. Without TLS, clients must use prior knowledge (h2c).',
         }),
         maxConcurrentStreams: integer({
           default: 250,
@@ -265,8 +266,8 @@ export const proxySection = section(
           reload: true,
           help:
             'Maximum number of streams that a client may reset per second on one connection. ' +
-              'If a client exceeds the limit, its connection is closed and its IP is banned ' +
-              'for proxy.limits.flood_ban.',
+            'If a client exceeds the limit, its connection is closed and its IP is banned ' +
+            'for proxy.limits.flood_ban.',
         }),
         websocket: flag({
           default: false,
@@ -282,7 +283,7 @@ export const proxySection = section(
   },
   {
     help: 'The port that receives client requests.',
-    *advise({ hosts, affinity, routes, access }) {
+    *getWarning({ hosts, affinity, routes, access }) {
       yield* findShadowedAccessRules(access)
       yield* findDuplicateHostRules(hosts)
       yield* findShadowedRules({ affinity, routes })

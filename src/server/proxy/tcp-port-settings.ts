@@ -13,7 +13,7 @@ export const RANGE_SIZE_MAX = 10_000
  */
 export const TCP_PORTS_MAX = 1_000
 
-export const PUBLIC_WITH_NETWORKS = 'public admits everybody: use it or networks, not both'
+export const PUBLIC_WITH_CIDRS_MESSAGE = 'public admits everybody: use it or networks, not both'
 
 const portSection = section(
   {
@@ -33,7 +33,7 @@ const portSection = section(
     *check({ endpoint, tenant, networks: allowlist, public: isPublic }) {
       const error = endpointIdError(endpoint, tenant)
       if (error !== undefined) yield { at: 'endpoint', text: error }
-      if (isPublic && allowlist.length > 0) yield { at: 'public', text: PUBLIC_WITH_NETWORKS }
+      if (isPublic && allowlist.length > 0) yield { at: 'public', text: PUBLIC_WITH_CIDRS_MESSAGE }
     },
   },
 )
@@ -45,7 +45,7 @@ export const tcpPortsSetting = items(portSection, {
   itemName: { noun: 'endpoint', by: 'endpoint' },
   help:
     'TCP ports for clients such as ssh and psql. Each port forwards to one endpoint. If the ' +
-      'endpoint requires a token, set "networks" or "public" on the port.',
+    'endpoint requires a token, set "networks" or "public" on the port.',
 })
 
 /** The `proxy.tcp_port_range` setting. */
@@ -56,7 +56,7 @@ export const tcpPortRangeSetting = text({
   check: (range) => (range === '' || parsePortRange(range) ? undefined : 'not a port range'),
   help:
     'Port range from which "piko admin port open" allocates ports. The ports listen on the ' +
-      'same IP address as proxy.bind_addr. Use the same range on all nodes.',
+    'same IP address as proxy.bind_addr. Use the same range on all nodes.',
 })
 
 export interface TcpPortSettings {

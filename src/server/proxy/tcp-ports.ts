@@ -18,9 +18,9 @@ interface TcpPortsSettings extends TcpPortSettings {
 export interface TcpPortsOptions {
   /** Applies the proxy port's limits, and calls `next` if this process serves the socket. */
   readonly admit: (socket: Socket, name: string, next: () => void) => void
-  readonly dispatch: (socket: Socket, port: TcpPort, current: PortLookup) => void
+  readonly dispatch: (socket: Socket, port: TcpPort, lookUpPort: PortLookup) => void
   /** Called when open connections must be re-evaluated. */
-  readonly changed: () => void
+  readonly onChanged: () => void
 }
 
 /** One of this node's TCP ports, as listed for operators. */
@@ -39,7 +39,7 @@ interface PortListener {
   failure: string | undefined
 }
 
-const OUTSIDE_RANGE = "it is outside this node's proxy.tcp_port_range"
+const OUTSIDE_RANGE_MESSAGE = "it is outside this node's proxy.tcp_port_range"
 
 /**
  * A node's TCP ports: those in the config file, and those opened at run time from
@@ -91,14 +91,14 @@ export class TcpPorts {
         { address, endpointId: endpoint, tenantId: tenant, networks, isPublic },
       ]),
     )
-    this.changed()
+    this.onChanged()
   }
 
   /** Opens a port from `proxy.tcp_port_range`, or closes it if `port` is undefined. */
   set(number: number, port: TcpPort | undefined): void {
     if (port === undefined) this.dynamicPorts.delete(String(number))
     else this.dynamicPorts.set(String(number), port)
-    this.changed()
+    this.onChanged()
   }
 
   /** Lists the ports that have not expired. */
@@ -111,8 +111,8 @@ export class TcpPorts {
     const dynamicEntries = [...this.dynamicPorts]
       .filter(([, port]) => !hasExpired(port))
       .map(([name, port]) => {
-        const isOutside = !isInRange(this.range, Number(name))
-        const failure = isOutside ? OUTSIDE_RANGE : this.listeners.get(name)?.failure
+        const isOutsideRange = !isInRange(this.range, Number(name))
+        const failure = isOutsideRange ? OUTSIDE_RANGE_MESSAGE : this.listeners.get(name)?.failure
         return { port, number: Number(name), isFixed: false, failure }
       })
     return [...staticEntries, ...dynamicEntries].toSorted((a, b) => a.number - b.number)
@@ -163,8 +163,8 @@ export class TcpPorts {
     return authorizesClients(port) || !this.requiresClientCerts ? port : undefined
   }
 
-  private changed(): void {
-    this.options.changed()
+  private onChanged(): void {
+    this.options.onChanged()
     this.scheduleReconcile()
   }
 
@@ -196,14 +196,14 @@ export class TcpPorts {
       failure: existingListener?.failure,
       listenAttempt: Promise.resolve(),
     }
-    const attempt = async (): Promise<void> => {
+    const tryListen = async (): Promise<void> => {
       await listen(server, address, 'TCP')
       listener.failure = undefined
       // The port may have been closed during the DNS lookup.
       if (this.listeners.get(name) !== listener) server.close()
     }
     this.listeners.set(name, listener)
-    listener.listenAttempt = attempt().catch((error: unknown) => {
+    listener.listenAttempt = tryListen().catch((error: unknown) => {
       listener.failure = toError(error).message
     })
   }

@@ -4,21 +4,21 @@ import type { LocalReply } from '../../net/http/local-reply.ts'
 import { addFirstStep, readFirstBytes } from '../../net/socket/first-bytes.ts'
 import { type EdgeRequest, endpointFromHost, isAgentHost } from '../edge/edge-request.ts'
 import type { EndpointPolicies } from '../access/endpoint-policy.ts'
-import type { Dispatch } from './dispatch.ts'
+import type { ProxyDispatcher } from './dispatch.ts'
 
 export interface TlsPassthroughOptions {
-  readonly dispatch: Dispatch
+  readonly dispatcher: ProxyDispatcher
   readonly policies: EndpointPolicies
   /** Whether the port terminates TLS. Otherwise it serves plaintext HTTP. */
   readonly hasCertificate: boolean
   /** The host at which listeners register. It is never passed through to a service. */
   readonly agentHost: () => string | undefined
   /** The timeout for receiving the ClientHello. */
-  readonly helloTimeoutMs: () => number
+  readonly getHelloTimeoutMs: () => number
 }
 
 /** The reply when the SNI name is unknown and this port cannot terminate TLS. */
-const UNKNOWN_SERVER_NAME: LocalReply = {
+const UNKNOWN_SERVER_NAME_REPLY: LocalReply = {
   status: 421,
   error: 'no endpoint with a certificate of its own has this name',
   kind: 'request',
@@ -57,13 +57,13 @@ export class TlsPassthrough {
   }
 
   private accept(socket: Socket, next: () => void): void {
-    const { policies, hasCertificate, helloTimeoutMs } = this.options
+    const { policies, hasCertificate, getHelloTimeoutMs } = this.options
     if (hasCertificate && !policies.hasTlsEndpoints) return next()
     const reader = new ClientHelloReader()
     let hello: ClientHello
     let isDecided = false
     readFirstBytes(socket, {
-      timeoutMs: helloTimeoutMs(),
+      timeoutMs: getHelloTimeoutMs(),
       onChunk: (chunk) => {
         hello = reader.read(chunk)
         return hello !== undefined
@@ -84,10 +84,10 @@ export class TlsPassthrough {
 
   /** Returns false if the port should terminate TLS for the connection instead. */
   private tryPassThrough(socket: Socket, host = ''): boolean {
-    const { dispatch, hasCertificate, agentHost } = this.options
-    const fallbackReply = hasCertificate ? undefined : UNKNOWN_SERVER_NAME
+    const { dispatcher, hasCertificate, agentHost } = this.options
+    const fallbackReply = hasCertificate ? undefined : UNKNOWN_SERVER_NAME_REPLY
     const request = toTlsRequest(host, !isAgentHost(host, agentHost()))
-    if (!dispatch.handleTls(socket, request, fallbackReply)) return false
+    if (!dispatcher.handleTls(socket, request, fallbackReply)) return false
     this.track(socket)
     this.connectionCount += 1
     socket.once('close', () => (this.connectionCount -= 1))

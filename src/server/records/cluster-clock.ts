@@ -1,7 +1,7 @@
 import type { ClusterNode } from '../../cluster/node.ts'
 import type { Timers } from '../../net/loop/timers.ts'
 import { DAY_MS, formatDuration } from '../../std/duration.ts'
-import { type Calls, defineCall, handler, noBody } from '../rpc/call.ts'
+import { type Calls, defineCall, createCallHandler, parseNoBody } from '../rpc/call.ts'
 import type { ProblemDetails } from '../problems/problem-list.ts'
 import type { WriteResult } from './record-backend.ts'
 import { RecordError } from './record-set.ts'
@@ -20,13 +20,17 @@ const SAMPLE_TTL_MS = 30_000
  */
 const PEERS_MAX = 6
 
-const READ_CLOCK_CALL = defineCall<null, number>({ name: 'clock', parse: noBody, merge: 'primary' })
+const READ_CLOCK_CALL = defineCall<null, number>({
+  name: 'clock',
+  parse: parseNoBody,
+  merge: 'primary',
+})
 
 interface ClusterClockOptions {
   readonly nodeId: string
   readonly calls: Calls
   readonly nodes: () => Iterable<ClusterNode>
-  readonly timers: Pick<Timers, 'nowMs' | 'dateMs'>
+  readonly timers: Pick<Timers, 'nowMs' | 'wallClockMs'>
 }
 
 /** A wall-clock sample (`dateMs`) and the local monotonic time at which it was taken (`atMs`). */
@@ -66,7 +70,7 @@ export interface ClusterTime {
  * immediately, and a jump of another clock at the next comparison.
  */
 export class ClusterClock {
-  readonly handler = handler(READ_CLOCK_CALL, () => this.options.timers.dateMs())
+  readonly handler = createCallHandler(READ_CLOCK_CALL, () => this.options.timers.wallClockMs())
   private readonly options: ClusterClockOptions
   /** The latest sample from each clock, by source name: `node a`, `the database`. */
   private readonly samples = new Map<string, ClockSample>()
@@ -115,7 +119,7 @@ export class ClusterClock {
    * Returns the cluster time. If the local clock appears skewed, resamples the peers first, since a
    * clock may have just been corrected.
    */
-  async check(): Promise<ClusterTime> {
+  async checkClusterTime(): Promise<ClusterTime> {
     if (this.read().status !== 'agreed') await this.compare()
     return this.read()
   }
@@ -135,13 +139,13 @@ export class ClusterClock {
       const isSevere = Math.abs(localSample.dateMs - agreedMs) > SEVERE_SKEW_MS
       return { ...toTimeRange([agreedMs]), offsetMs, status: isSevere ? 'far-off' : 'disputed' }
     }
-    const steadyTimes = this.lastAgreedSample
+    const timesNearLastAgreed = this.lastAgreedSample
       ? filterWithin(allTimes, extrapolate(this.lastAgreedSample, localSample.atMs), SEVERE_SKEW_MS)
       : []
     const isSevere =
-      Math.abs(offsetMs) > SEVERE_SKEW_MS && !steadyTimes.includes(localSample.dateMs)
-    const span = toTimeRange(steadyTimes.length > 0 ? steadyTimes : allTimes)
-    return { ...span, offsetMs, status: isSevere ? 'far-off' : 'disputed' }
+      Math.abs(offsetMs) > SEVERE_SKEW_MS && !timesNearLastAgreed.includes(localSample.dateMs)
+    const timeRange = toTimeRange(timesNearLastAgreed.length > 0 ? timesNearLastAgreed : allTimes)
+    return { ...timeRange, offsetMs, status: isSevere ? 'far-off' : 'disputed' }
   }
 
   /** The `clock-skew` problem, or undefined if the local clock agrees with the majority. */
@@ -149,14 +153,14 @@ export class ClusterClock {
     const { status, offsetMs } = this.read()
     if (status === 'agreed') return undefined
     const skewMs = Math.round(Math.abs(offsetMs) / 1_000) * 1_000
-    const skew =
+    const skewText =
       skewMs < 2 * DAY_MS ? formatDuration(skewMs) : `${Math.round(skewMs / DAY_MS)} days`
     const [onlySource, ...otherSources] = this.samples.keys()
-    const others = otherSources.length === 0 ? `that of ${onlySource}` : 'the others'
+    const referenceText = otherSources.length === 0 ? `that of ${onlySource}` : 'the others'
     const direction = offsetMs > 0 ? 'ahead of' : 'behind'
     return {
       code: 'clock-skew',
-      text: `the clock of node ${this.options.nodeId} is ${skew} ${direction} ${others}`,
+      text: `the clock of node ${this.options.nodeId} is ${skewText} ${direction} ${referenceText}`,
       remedy:
         'correct the clocks of the nodes and the database, and keep them synchronized with NTP',
     }
@@ -172,9 +176,8 @@ export class ClusterClock {
   async rejectIfSkewed(): Promise<void> {
     await this.compare()
     if (!this.isSeverelySkewed) return
-    const text =
-      `this change depends on time, and ${this.problem?.text}; ` + 'set it, or use another node'
-    throw new RecordError('wrong-clock', text)
+    const cause = `this change depends on time, and ${this.problem?.text}`
+    throw new RecordError('wrong-clock', `${cause}; set it, or use another node`)
   }
 
   /** The clock skew warnings to include in the response to a time-dependent write. */
@@ -187,7 +190,7 @@ export class ClusterClock {
 
   private sampleLocalClock(): ClockSample {
     const { timers } = this.options
-    return { dateMs: timers.dateMs(), atMs: timers.nowMs() }
+    return { dateMs: timers.wallClockMs(), atMs: timers.nowMs() }
   }
 
   private estimateRemoteTimes(nowMs: number): number[] {
@@ -204,8 +207,8 @@ export class ClusterClock {
   private selectPeerIds(): string[] {
     const { nodeId } = this.options
     const ids = this.getCapablePeerIds().sort()
-    const ring = [...ids.filter((id) => id > nodeId), ...ids.filter((id) => id < nodeId)]
-    return ring.slice(0, PEERS_MAX)
+    const peerRing = [...ids.filter((id) => id > nodeId), ...ids.filter((id) => id < nodeId)]
+    return peerRing.slice(0, PEERS_MAX)
   }
 
   private getCapablePeerIds(): string[] {

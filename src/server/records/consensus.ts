@@ -1,8 +1,8 @@
 import { type ClusterNode, getReportedStatus } from '../../cluster/node.ts'
 import { SerialQueue } from '../../std/serial-queue.ts'
 import { shapeValidator } from '../../std/shape.ts'
-import { type Calls, defineCall, handler } from '../rpc/call.ts'
-import { findAbsentMembers, isMajority, isQuorum, computeNextMembers } from './members.ts'
+import { type Calls, defineCall, createCallHandler } from '../rpc/call.ts'
+import { findAbsentMembers, isMajorityPresent, isQuorum, computeNextMembers } from './members.ts'
 import { RecordError } from './record-set.ts'
 import type { SharedRecord } from './record.ts'
 import type { Replica } from './replica.ts'
@@ -71,7 +71,7 @@ export interface PollResult {
 }
 
 /** The voters taking part in a round, and the last proposal known to be committed. */
-interface Round {
+interface ConsensusRound {
   readonly votes: readonly Vote[]
   readonly last: Proposal
 }
@@ -108,14 +108,14 @@ interface Round {
 export class Consensus {
   readonly voter: Voter
   readonly handlers = [
-    handler(POLL_CALL, async ({ stamp }) => this.buildVote(stamp)),
-    handler(ACCEPT_CALL, async ({ decision, after }) => this.accept(decision, after)),
+    createCallHandler(POLL_CALL, async ({ stamp }) => this.buildVote(stamp)),
+    createCallHandler(ACCEPT_CALL, async ({ decision, after }) => this.accept(decision, after)),
   ]
   /** The most recent poll result, or undefined before the first poll. */
   lastPoll: PollResult | undefined
   isStopping = false
   /** Whether the cluster may contain nodes that this node has not discovered. */
-  isInDoubt = (): boolean => false
+  mayHaveUnknownNodes = (): boolean => false
   private readonly options: ConsensusOptions
   private readonly roundQueue = new SerialQueue()
   /**
@@ -241,7 +241,7 @@ export class Consensus {
   private recordStartupPeers(): void {
     const peerIds = this.getPeers().flatMap((node) => (supportsVoting(node) ? node.id : []))
     this.knownMembers = [...new Set([...this.knownMembers, this.options.nodeId, ...peerIds])]
-    this.isJoining = this.isInDoubt()
+    this.isJoining = this.mayHaveUnknownNodes()
   }
 
   private async pollResponsiveFirst(): Promise<PollResult> {
@@ -253,7 +253,7 @@ export class Consensus {
    * Starts a Paxos round, running the prepare phase unless this node is still the proposer. Returns
    * undefined in a single-node cluster, which skips consensus.
    */
-  private async beginRound(poll: PollResult): Promise<Round | undefined> {
+  private async beginRound(poll: PollResult): Promise<ConsensusRound | undefined> {
     if (!poll.hasQuorum) throw createNoQuorumError(poll)
     if (isSingleNodeCluster(poll)) return undefined
     const { lastCommitted } = this
@@ -273,15 +273,15 @@ export class Consensus {
   private async prepare(
     { votes: polledVotes }: PollResult,
     forcedMembers?: readonly string[],
-  ): Promise<Round> {
+  ): Promise<ConsensusRound> {
     const { nodeId, nowMs, replicator } = this.options
     this.lastCommitted = undefined
     // Seed the term from the wall clock, so that a rebuilt cluster is likely to have higher ballots
     // than a leftover node from the old cluster. Safety does not depend on the clock.
     const terms = polledVotes.map(({ promised }) => promised?.term ?? 0)
     this.term = Math.max(Math.floor(nowMs()) - 1, this.term, ...terms) + 1
-    const stamp = { term: this.term, nodeId, count: 0 }
-    const promises = await this.requestVotes(getNodeIds(polledVotes), stamp)
+    const ballot = { term: this.term, nodeId, count: 0 }
+    const promises = await this.requestVotes(getNodeIds(polledVotes), ballot)
     const poll = this.tallyVotes(
       await collectFulfilled(promises, async (vote) => {
         if (vote.nodeId !== nodeId) await replicator.pull(vote.nodeId)
@@ -292,7 +292,7 @@ export class Consensus {
     const { members, votes, latest } = poll
     const { former, records = [] } = latest ?? {}
     const content = forcedMembers === undefined ? { members, former } : { members: forcedMembers }
-    const initialRound = { votes: votes, last: { stamp, members, records: [] } }
+    const initialRound = { votes: votes, last: { stamp: ballot, members, records: [] } }
     const round = await this.propose(initialRound, { ...content, records })
     void this.voter.applyCommitted(records)
     if (round.last.former === undefined) return round
@@ -326,19 +326,22 @@ export class Consensus {
    * Runs Paxos phase 2 (accept) with the next ballot. Resolves once a quorum has accepted the
    * proposal.
    */
-  private async propose({ votes: participants, last }: Round, content: Omit<Proposal, 'stamp'>) {
+  private async propose(
+    { votes: participants, last }: ConsensusRound,
+    content: Omit<Proposal, 'stamp'>,
+  ) {
     const { nodeId, calls } = this.options
-    const decision = { ...content, stamp: { ...last.stamp, count: last.stamp.count + 1 } }
+    const proposal = { ...content, stamp: { ...last.stamp, count: last.stamp.count + 1 } }
     const after = last.stamp
     this.lastCommitted = undefined
     const votes = await collectFulfilled(getNodeIds(participants), async (id) =>
       id === nodeId
-        ? this.accept(decision, after)
-        : calls.call(id, ACCEPT_CALL, { decision, after }, ACCEPT_TIMEOUT_MS),
+        ? this.accept(proposal, after)
+        : calls.call(id, ACCEPT_CALL, { decision: proposal, after }, ACCEPT_TIMEOUT_MS),
     )
-    if (!isQuorum(decision, votes)) throw createUnconfirmedError()
-    this.lastCommitted = decision
-    return { votes: votes, last: decision }
+    if (!isQuorum(proposal, votes)) throw createUnconfirmedError()
+    this.lastCommitted = proposal
+    return { votes: votes, last: proposal }
   }
 
   private async requestVotes(ids: readonly string[], ballot: Ballot | undefined): Promise<Vote[]> {
@@ -372,7 +375,7 @@ export class Consensus {
     if (peers.every(supportsVoting)) return true
     const ids = [this.options.nodeId, ...peers.map(({ id }) => id)].sort()
     const unreachableIds = peers.flatMap(({ id, status }) => (status === 'reachable' ? [] : id))
-    return isMajority(ids, unreachableIds)
+    return isMajorityPresent(ids, unreachableIds)
   }
 
   private async accept(proposal: Proposal, previousBallot: Ballot | undefined): Promise<Vote> {
@@ -397,7 +400,7 @@ export class Consensus {
       nodeId: options.nodeId,
       phase: this.isStopping ? 'stopping' : runningPhase,
       hasDisk: voter.hasDisk,
-      isInDoubt: this.isInDoubt(),
+      isInDoubt: this.mayHaveUnknownNodes(),
     }
   }
 }

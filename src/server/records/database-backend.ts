@@ -2,9 +2,9 @@ import type { Logger } from '../../log/logger.ts'
 import { describeError, toError } from '../../std/errors.ts'
 import { SerialQueue } from '../../std/serial-queue.ts'
 import type { Timers } from '../../net/loop/timers.ts'
-import { DatabaseHealth, toDatabaseProblem, findRemedy } from '../database/database-health.ts'
+import { DatabaseHealth, toDatabaseProblem, findFixHint } from '../database/database-health.ts'
 import type { ProblemDetails } from '../problems/problem-list.ts'
-import { isWitness, mayBeDeleted } from './history.ts'
+import { isAuthoritativeFor, mayBeDeleted } from './history.ts'
 import {
   type WriteResultWithRecords,
   type RecordBackend,
@@ -35,7 +35,7 @@ interface DatabaseBackendOptions extends Pick<ReplicationOptions, 'nodeId' | 'no
   readonly table: RecordTable
   readonly replica: Replica
   readonly replicator: Pick<RecordReplicator, 'push'>
-  readonly timers: Pick<Timers, 'dateMs' | 'wait'>
+  readonly timers: Pick<Timers, 'wallClockMs' | 'wait'>
   readonly logger: Logger
 }
 
@@ -63,7 +63,7 @@ interface DatabaseBackendOptions extends Pick<ReplicationOptions, 'nodeId' | 'no
 export class DatabaseBackend implements RecordBackend {
   readonly handlers = []
   /** Whether the node has read the whole table at least once. */
-  hasRead = false
+  hasReadDatabase = false
   /** Whether the table has been populated: at least one node has uploaded all of its records. */
   isPopulated = false
   /** Whether the last sync round succeeded. */
@@ -96,8 +96,8 @@ export class DatabaseBackend implements RecordBackend {
    * immediately, without debouncing.
    */
   get problem(): ProblemDetails | undefined {
-    const { failure, hasRead, health, options } = this
-    return hasRead || failure === undefined
+    const { failure, hasReadDatabase, health, options } = this
+    return hasReadDatabase || failure === undefined
       ? health.problem
       : toDatabaseProblem(failure, options.table.location)
   }
@@ -154,11 +154,11 @@ export class DatabaseBackend implements RecordBackend {
 
   async compareAndSwap(
     record: SharedRecord,
-    expected: SharedRecord | undefined,
+    expectedRecord: SharedRecord | undefined,
   ): Promise<WriteResult | undefined> {
     const { set } = this.options.replica
     const { records, ...result } = await this.write(() =>
-      isNewerThan(set.latest(record.kind, record.key), expected) ? [] : [record],
+      isNewerThan(set.latest(record.kind, record.key), expectedRecord) ? [] : [record],
     )
     return records.length === 0 ? undefined : result
   }
@@ -200,8 +200,8 @@ export class DatabaseBackend implements RecordBackend {
   }
 
   private toLogFields(error: unknown): Record<string, string> {
-    const database = this.options.table.location
-    return { database, reason: describeError(error), remedy: findRemedy(error) }
+    const databaseLocation = this.options.table.location
+    return { database: databaseLocation, reason: describeError(error), remedy: findFixHint(error) }
   }
 
   /**
@@ -267,12 +267,12 @@ export class DatabaseBackend implements RecordBackend {
       this.cursor = cursor
       isFullRead ||= isReset
       if (isReset || records.length === ROWS_MAX) continue
-      this.hasRead = true
+      this.hasReadDatabase = true
       this.isPopulated = Number.isFinite(cursor.sinceMs)
       replica.clock.recordSample('the database', nowMs)
       // This node was out of sync for longer than the tombstone TTL. Purged rows do not appear as
       // changes, so re-read the whole table.
-      if (!isFullRead && isWitness(cursor, replica.history.current)) {
+      if (!isFullRead && isAuthoritativeFor(cursor, replica.history.current)) {
         this.cursor = NO_CURSOR
         continue
       }
@@ -288,16 +288,20 @@ export class DatabaseBackend implements RecordBackend {
    */
   private applyHistory(): void {
     const { replica } = this.options
-    const { nowMs, current: local } = replica.history
-    const remote = { sinceMs: this.cursor.sinceMs }
-    const candidates = isWitness(remote, local) ? [...this.unconfirmedRecords.values()] : []
+    const { nowMs, current: localHistory } = replica.history
+    const remoteHistory = { sinceMs: this.cursor.sinceMs }
+    const candidates = isAuthoritativeFor(remoteHistory, localHistory)
+      ? [...this.unconfirmedRecords.values()]
+      : []
     const deletedRecords = candidates
       .flatMap(({ kind, key, hasRow }) =>
         hasRow === true ? [] : (replica.set.latest(kind, key) ?? []),
       )
-      .filter((record) => mayBeDeleted(record, { absent: local, witness: remote }, nowMs))
+      .filter((record) =>
+        mayBeDeleted(record, { absent: localHistory, reference: remoteHistory }, nowMs),
+      )
     replica.drop(deletedRecords)
-    replica.history.recordSync(remote)
+    replica.history.recordSync(remoteHistory)
   }
 
   /**

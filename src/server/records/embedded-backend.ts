@@ -1,11 +1,11 @@
 import { describeError } from '../../std/errors.ts'
 import { isObject, shapeValidator } from '../../std/shape.ts'
-import { type Call, defineCall, handler } from '../rpc/call.ts'
+import { type Call, defineCall, createCallHandler } from '../rpc/call.ts'
 import type { MissingNode } from '../rpc/gather.ts'
 import { type ConsensusOptions, Consensus } from './consensus.ts'
 import { findAbsentMembers } from './members.ts'
 import {
-  type Exclusion,
+  type ExclusivityMode,
   type WriteResultWithRecords,
   type RecordBackend,
   type WriteResult,
@@ -126,14 +126,14 @@ export class EmbeddedBackend implements RecordBackend {
     this.consensus = new Consensus(options)
     this.handlers = [
       ...this.consensus.handlers,
-      handler(READ_CALL, async ({ kind, key, exclusion }) => {
+      createCallHandler(READ_CALL, async ({ kind, key, exclusion }) => {
         const isExact = exclusion === 'exact'
         const outcome = isExact ? await this.enqueueCommit({}) : null
         if (isNoQuorum(outcome)) return outcome
         const stamp = isExact ? this.committedBallot : undefined
         return { record: replica.set.latest(kind, key), nowMs: nowMs(), stamp }
       }),
-      handler(SWAP_CALL, async (body) => {
+      createCallHandler(SWAP_CALL, async (body) => {
         const [record, seen] = [replica.parse(body.record), replica.parse(body.seen)]
         if (record === undefined) throw new Error('the record is malformed')
         if (coordinator() !== nodeId) throw new Error('another node coordinates')
@@ -149,7 +149,7 @@ export class EmbeddedBackend implements RecordBackend {
     return { records, ...(await this.applyAndReplicate(records)) }
   }
 
-  async refresh({ kind, key }: RecordId, exclusion: Exclusion): Promise<number> {
+  async refresh({ kind, key }: RecordId, exclusion: ExclusivityMode): Promise<number> {
     const { replica, coordinator } = this.options
     const id = coordinator()
     const timeoutMs = exclusion === 'exact' ? SWAP_TIMEOUT_MS : undefined
@@ -164,29 +164,29 @@ export class EmbeddedBackend implements RecordBackend {
 
   async compareAndSwap(
     record: SharedRecord,
-    expected: SharedRecord | undefined,
-    exclusion: Exclusion,
+    expectedRecord: SharedRecord | undefined,
+    exclusion: ExclusivityMode,
   ): Promise<WriteResult | undefined> {
     const { replica, nodeId, coordinator } = this.options
-    const body = { record, seen: expected, exclusion }
+    const body = { record, seen: expectedRecord, exclusion }
     const result = await this.callCoordinator(coordinator(), SWAP_CALL, body, SWAP_TIMEOUT_MS)
     if (result === null) return undefined
     const durable = await replica.merge([record], false)
-    const missing = (result.missing_nodes ?? []).filter(({ id }) => id !== nodeId)
-    return toWriteResult(durable, missing)
+    const missingNodes = (result.missing_nodes ?? []).filter(({ id }) => id !== nodeId)
+    return toWriteResult(durable, missingNodes)
   }
 
   /** Applies records locally, then persists them and pushes them to peers. */
   private async applyAndReplicate(records: readonly SharedRecord[]): Promise<WriteResult> {
     const { replica, replicator, hasDisk } = this.options
-    const [durable, { isSaved, missing }] = await Promise.all([
+    const [durable, { isSaved, missing: missingNodes }] = await Promise.all([
       replica.merge(records, false),
       replicator.push(records),
     ])
     if (hasDisk && !durable && !isSaved) throw new RecordError('not-saved', NOT_SAVED_MESSAGE)
     return toWriteResult(
       durable,
-      records.length === 0 ? missing : [...missing, ...this.getExpiredVoters()],
+      records.length === 0 ? missingNodes : [...missingNodes, ...this.getExpiredVoters()],
     )
   }
 
@@ -205,8 +205,8 @@ export class EmbeddedBackend implements RecordBackend {
       .map((id) => ({ id, error: EXPIRED_VOTER_MESSAGE }))
   }
 
-  private hasChanged({ kind, key }: RecordId, expected: SharedRecord | undefined): boolean {
-    return isNewerThan(this.options.replica.set.latest(kind, key), expected)
+  private hasChanged({ kind, key }: RecordId, expectedRecord: SharedRecord | undefined): boolean {
+    return isNewerThan(this.options.replica.set.latest(kind, key), expectedRecord)
   }
 
   /**
@@ -246,11 +246,11 @@ export class EmbeddedBackend implements RecordBackend {
 
   private takeNextBatch(): PendingWrite[] {
     let length = 0
-    const end = this.pendingWrites.findIndex(({ record }) => {
+    const endIndex = this.pendingWrites.findIndex(({ record }) => {
       length += record === undefined ? 0 : serializeCanonical(record).length
       return length >= PROPOSAL_CHARACTERS_MAX
     })
-    return this.pendingWrites.splice(0, end === -1 ? this.pendingWrites.length : end + 1)
+    return this.pendingWrites.splice(0, endIndex === -1 ? this.pendingWrites.length : endIndex + 1)
   }
 
   /**

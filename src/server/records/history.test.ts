@@ -12,7 +12,7 @@ import {
   ticks,
 } from '../../../test/support/record-cluster.ts'
 import { DAY_MS } from '../../std/duration.ts'
-import { isWitness } from './history.ts'
+import { isAuthoritativeFor } from './history.ts'
 
 const HOUR_MS = 3_600_000
 const YEARS_MS = 730 * DAY_MS
@@ -171,12 +171,11 @@ test('History: a stale node does not resurrect a deleted record after syncing wi
   expect([await run('ba'), await run('ca')].flat()).toEqual(Array(4).fill('acme'))
 })
 
-test('isWitness: a node that never had peers cannot prove that a record was deleted', () => {
+test('isAuthoritativeFor: a node that never had peers cannot prove that a record was deleted', () => {
   const absent = { sinceMs: 1, absence: { fromMs: 2, toMs: 40 * DAY_MS } }
-  expect([{}, { isLone: true }].map((lone) => isWitness({ sinceMs: 0, ...lone }, absent))).toEqual([
-    true,
-    false,
-  ])
+  expect(
+    [{}, { isLone: true }].map((lone) => isAuthoritativeFor({ sinceMs: 0, ...lone }, absent)),
+  ).toEqual([true, false])
 })
 
 test('History: a node whose clock is years ahead purges no records during its first two days of uptime', async () => {

@@ -147,14 +147,17 @@ export function getHistoryAsOf(history: History, nowMs: number): History {
  * deletions that it missed. If `witness` was offline too, it qualifies only if it came back before
  * the second replica went offline, or went offline clearly later.
  */
-export function isWitness(witness: History, { absence: otherAbsence }: History): boolean {
-  if (witness.isLone === true) return false
-  if (otherAbsence === undefined || witness.sinceMs > otherAbsence.fromMs) return false
-  const { absence: witnessAbsence } = witness
-  if (witnessAbsence === undefined || witnessAbsence.toMs <= otherAbsence.fromMs) return true
+export function isAuthoritativeFor(
+  reference: History,
+  { absence: otherAbsence }: History,
+): boolean {
+  if (reference.isLone === true) return false
+  if (otherAbsence === undefined || reference.sinceMs > otherAbsence.fromMs) return false
+  const { absence: referenceAbsence } = reference
+  if (referenceAbsence === undefined || referenceAbsence.toMs <= otherAbsence.fromMs) return true
   return (
-    witnessAbsence.fromMs > otherAbsence.fromMs + SYNC_TOLERANCE_MS &&
-    witnessAbsence.fromMs < otherAbsence.toMs
+    referenceAbsence.fromMs > otherAbsence.fromMs + SYNC_TOLERANCE_MS &&
+    referenceAbsence.fromMs < otherAbsence.toMs
   )
 }
 
@@ -165,12 +168,12 @@ export function isWitness(witness: History, { absence: otherAbsence }: History):
  */
 export function mayBeDeleted(
   record: SharedRecord,
-  { absent, witness }: { readonly absent: History; readonly witness: History },
+  { absent, reference }: { readonly absent: History; readonly reference: History },
   nowMs: number,
 ): boolean {
   if (absent.absence === undefined || record.keptUntilMs !== undefined) return false
-  const isOld = record.counter < Math.min(absent.absence.toMs, nowMs - TOMBSTONE_TTL_MS)
-  return isOld && coversVersion(getReplacedVersions(witness, nowMs), record)
+  const isOrderStale = record.counter < Math.min(absent.absence.toMs, nowMs - TOMBSTONE_TTL_MS)
+  return isOrderStale && coversVersion(getReplacedVersions(reference, nowMs), record)
 }
 
 function getReplacedVersions({ replaced }: History, nowMs: number): ReplacedVersions {
@@ -188,30 +191,32 @@ function getReplacedVersions({ replaced }: History, nowMs: number): ReplacedVers
  * month would never be detected as stale.
  */
 export function mergeHistories(
-  local: History,
+  localHistory: History,
   remote: History,
   { nowMs, hasStayedConnected }: { readonly nowMs: number; readonly hasStayedConnected: boolean },
 ): History {
-  const syncTimes = [local, remote].flatMap(({ isLone, agreedAtMs = nowMs }) =>
+  const syncTimes = [localHistory, remote].flatMap(({ isLone, agreedAtMs = nowMs }) =>
     isLone ? [] : agreedAtMs,
   )
   const lastSyncMs = syncTimes.length === 0 ? nowMs : Math.max(...syncTimes)
   const isOutOfSync = nowMs - lastSyncMs > SYNC_TOLERANCE_MS && !hasStayedConnected
   return {
-    sinceMs: Math.min(local.sinceMs, remote.sinceMs),
+    sinceMs: Math.min(localHistory.sinceMs, remote.sinceMs),
     agreedAtMs: isOutOfSync ? lastSyncMs : nowMs,
     replaced: mergeReplacedVersions(
-      getReplacedVersions(local, nowMs),
+      getReplacedVersions(localHistory, nowMs),
       getReplacedVersions(remote, nowMs),
     ),
-    absence: expireAbsence(mergeAbsences(local, remote), nowMs),
-    horizon: local.horizon,
+    absence: expireAbsence(mergeAbsences(localHistory, remote), nowMs),
+    horizon: localHistory.horizon,
   }
 }
 
-function mergeAbsences(local: History, remote: History): Absence | undefined {
-  if (isWitness(remote, local)) return remote.absence
-  return local.absence ?? (isWitness(local, remote) ? undefined : remote.absence)
+function mergeAbsences(localHistory: History, remote: History): Absence | undefined {
+  if (isAuthoritativeFor(remote, localHistory)) return remote.absence
+  return (
+    localHistory.absence ?? (isAuthoritativeFor(localHistory, remote) ? undefined : remote.absence)
+  )
 }
 
 /**

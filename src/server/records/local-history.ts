@@ -21,7 +21,7 @@ const RECONNECT_PERIOD_MS = 3_600_000
 interface LocalHistoryOptions {
   readonly nodeId: string
   readonly clock: Pick<ClusterClock, 'read'>
-  readonly timers: Pick<Timers, 'nowMs' | 'dateMs'>
+  readonly timers: Pick<Timers, 'nowMs' | 'wallClockMs'>
   readonly logger: Logger
   /** Persists the history immediately, without waiting for the next record write. */
   readonly save: () => Promise<unknown>
@@ -45,7 +45,7 @@ export class LocalHistory {
   constructor(options: LocalHistoryOptions) {
     this.options = options
     this.lastTickMs = options.timers.nowMs()
-    this.value = { sinceMs: options.timers.dateMs(), isLone: true, replaced: coverAllUpTo(0) }
+    this.value = { sinceMs: options.timers.wallClockMs(), isLone: true, replaced: coverAllUpTo(0) }
   }
 
   /**
@@ -85,12 +85,12 @@ export class LocalHistory {
     }
     // Warn if the downtime is implausible. A single node has no peers to compare clocks with, so
     // this is its only way to detect a wrong clock.
-    const downtimeMs = this.options.timers.dateMs() - savedAtMs
+    const downtimeMs = this.options.timers.wallClockMs() - savedAtMs
     if (downtimeMs >= -SKEW_MAX_MS && downtimeMs <= TOMBSTONE_TTL_MS) return
-    const when = downtimeMs < 0 ? 'in the future' : 'more than 30 days ago'
+    const ageText = downtimeMs < 0 ? 'in the future' : 'more than 30 days ago'
     const logFields = { 'last-run': new Date(savedAtMs).toJSON() }
     this.options.logger.warn(
-      `the timestamp of the node's last run is ${when}; check the system clock`,
+      `the timestamp of the node's last run is ${ageText}; check the system clock`,
       logFields,
     )
   }

@@ -22,9 +22,12 @@ export function findAbsentMembers(members: readonly string[], votes: readonly Vo
  * Whether more than half of the members are present. If exactly half are, the first member breaks
  * the tie.
  */
-export function isMajority(members: readonly string[], absentIds: readonly string[]): boolean {
-  const margin = members.length - 2 * absentIds.length
-  return margin > 0 || (margin === 0 && !absentIds.includes(members[0] as string))
+export function isMajorityPresent(
+  members: readonly string[],
+  absentIds: readonly string[],
+): boolean {
+  const majorityMargin = members.length - 2 * absentIds.length
+  return majorityMargin > 0 || (majorityMargin === 0 && !absentIds.includes(members[0] as string))
 }
 
 /**
@@ -42,7 +45,7 @@ export function isQuorum(
   return [members, former ?? members].every(
     (ids) =>
       findAbsentMembers(ids, votes).length === 0 ||
-      isMajority(ids, findAbsentMembers(ids, votesWithState)),
+      isMajorityPresent(ids, findAbsentMembers(ids, votesWithState)),
   )
 }
 

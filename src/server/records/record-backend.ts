@@ -24,7 +24,7 @@ export interface WriteResultWithRecords extends WriteResult {
  * requires a quorum. `best-effort` can succeed on both sides of a partition, so use it only for
  * work that is safe to do twice.
  */
-export type Exclusion = 'exact' | 'best-effort'
+export type ExclusivityMode = 'exact' | 'best-effort'
 
 /**
  * Arbitrates and stores writes. The backend is either the nodes themselves (embedded-backend.ts) or
@@ -54,18 +54,18 @@ export interface RecordBackend {
    * Refreshes the local copy of a record from the backend, and resolves with the backend's current
    * time.
    */
-  refresh(id: RecordId, exclusion: Exclusion): Promise<number>
+  refresh(id: RecordId, exclusion: ExclusivityMode): Promise<number>
   /**
    * Writes a record unless the backend has a newer version than `expected`, in which case it writes
    * nothing and resolves with undefined.
    */
   compareAndSwap(
     record: SharedRecord,
-    expected: SharedRecord | undefined,
-    exclusion: Exclusion,
+    expectedRecord: SharedRecord | undefined,
+    exclusion: ExclusivityMode,
   ): Promise<WriteResult | undefined>
 }
 
-export function toWriteResult(durable: boolean, missing: readonly MissingNode[]): WriteResult {
-  return { durable, ...(missing.length > 0 && { missing_nodes: missing }) }
+export function toWriteResult(durable: boolean, missingNodes: readonly MissingNode[]): WriteResult {
+  return { durable, ...(missingNodes.length > 0 && { missing_nodes: missingNodes }) }
 }

@@ -10,7 +10,7 @@ import { type History, parseHistory } from './history.ts'
 import type { RecordStorage, SavedRecords } from './record-saver.ts'
 import { TOMBSTONE_TTL_MS } from './record-set.ts'
 import type { RecordParser, SharedRecord } from './record.ts'
-import { StateFile, OWNER_ONLY, syncParentDirectory } from './state-file.ts'
+import { StateFile, OWNER_ONLY_MODES, syncParentDirectory } from './state-file.ts'
 
 /** The minimum size of the write-ahead log before it is compacted. */
 const LOG_BYTES_MIN = 1024 * 1024
@@ -60,8 +60,8 @@ const parseEntry = shapeValidator({
  */
 export class RecordFiles implements RecordStorage {
   readonly path: string
-  private readonly snapshot: StateFile
-  private readonly log: StateFile
+  private readonly snapshotFile: StateFile
+  private readonly logFile: StateFile
   private readonly logPath: string
   private readonly probePath: string
   private readonly logger: Logger
@@ -81,8 +81,8 @@ export class RecordFiles implements RecordStorage {
     this.path = join(directory, 'records.json')
     this.logPath = join(directory, 'records.log')
     this.probePath = join(directory, 'probe')
-    this.snapshot = new StateFile(this.path, { hasChecksum: true, remedy: CORRUPTION_REMEDY })
-    this.log = new StateFile(this.logPath, { remedy: CORRUPTION_REMEDY })
+    this.snapshotFile = new StateFile(this.path, { hasChecksum: true, remedy: CORRUPTION_REMEDY })
+    this.logFile = new StateFile(this.logPath, { remedy: CORRUPTION_REMEDY })
     this.logger = logger
   }
 
@@ -106,9 +106,9 @@ export class RecordFiles implements RecordStorage {
     this.generation = Math.max(snapshot?.generation ?? 0, lastEntry?.generation ?? 0)
     if (lastEntry === undefined) return snapshot
     if (snapshot === undefined)
-      throw this.log.createCorruptionError('the matching snapshot, records.json, is missing')
+      throw this.logFile.createCorruptionError('the matching snapshot, records.json, is missing')
     if ((snapshot.generation ?? this.generation) < this.generation) {
-      throw this.log.createCorruptionError('the log is newer than the snapshot in records.json')
+      throw this.logFile.createCorruptionError('the log is newer than the snapshot in records.json')
     }
     const isLogNewer =
       lastEntry.generation === undefined
@@ -136,7 +136,11 @@ export class RecordFiles implements RecordStorage {
       throw new Error('another program has removed or truncated the record files')
     const entry = { atMs, generation: this.generation, line: this.logLines + 1, history, records }
     const line = Buffer.from(`${withChecksum(JSON.stringify(entry))}\n`)
-    const file = await open(this.logPath, constants.O_WRONLY | constants.O_CREAT, OWNER_ONLY.file)
+    const file = await open(
+      this.logPath,
+      constants.O_WRONLY | constants.O_CREAT,
+      OWNER_ONLY_MODES.file,
+    )
     try {
       await file.truncate(this.logBytes)
       const { bytesWritten } = await file.write(line, 0, line.length, this.logBytes)
@@ -151,7 +155,7 @@ export class RecordFiles implements RecordStorage {
   }
 
   async replace(content: SavedRecords): Promise<void> {
-    await this.snapshot.write(() => ({ generation: this.generation + 1, ...content }))
+    await this.snapshotFile.write(() => ({ generation: this.generation + 1, ...content }))
     this.generation += 1
     await rm(this.logPath, { force: true })
     this.logBytes = 0
@@ -168,7 +172,7 @@ export class RecordFiles implements RecordStorage {
    */
   async probe(): Promise<void> {
     try {
-      await writeFile(this.probePath, randomBytes(PROBE_BYTES), { mode: OWNER_ONLY.file })
+      await writeFile(this.probePath, randomBytes(PROBE_BYTES), { mode: OWNER_ONLY_MODES.file })
     } finally {
       await rm(this.probePath, { force: true }).catch(() => {})
     }
@@ -184,17 +188,17 @@ export class RecordFiles implements RecordStorage {
   }
 
   private async readSnapshot(parse: RecordParser): Promise<Snapshot | undefined> {
-    const content = await this.snapshot.read()
+    const content = await this.snapshotFile.read()
     if (content === undefined) return undefined
     const { savedAtMs, history, records, generation } = content
     if (!Array.isArray(records))
-      throw this.snapshot.createCorruptionError('the "records" array is missing')
+      throw this.snapshotFile.createCorruptionError('the "records" array is missing')
     if (typeof savedAtMs !== 'number')
-      throw this.snapshot.createCorruptionError('the "savedAtMs" timestamp is missing')
-    const parsed = records.map((raw, index) => {
-      const record = parse(raw)
+      throw this.snapshotFile.createCorruptionError('the "savedAtMs" timestamp is missing')
+    const parsed = records.map((rawRecord, index) => {
+      const record = parse(rawRecord)
       if (record !== undefined) return record
-      throw this.snapshot.createCorruptionError(
+      throw this.snapshotFile.createCorruptionError(
         `record ${index + 1} of ${records.length} is corrupt`,
       )
     })
@@ -207,10 +211,12 @@ export class RecordFiles implements RecordStorage {
   }
 
   private async readLog(parse: RecordParser): Promise<LogEntry[]> {
-    const lines = ((await this.log.readText()) ?? '').split(/\r?\n/).filter((line) => line !== '')
+    const lines = ((await this.logFile.readText()) ?? '')
+      .split(/\r?\n/)
+      .filter((line) => line !== '')
     return lines.flatMap((line, index) => {
       const json = tryParseJson(line)
-      if (json === undefined && index === lines.length - 1 && isTorn(line)) {
+      if (json === undefined && index === lines.length - 1 && isTornWrite(line)) {
         this.logger.warn('dropped an incomplete entry at the end of the write-ahead log', {
           path: this.logPath,
         })
@@ -218,13 +224,13 @@ export class RecordFiles implements RecordStorage {
       }
       const position = `line ${index + 1} of ${lines.length}`
       const entry = parseEntry(json)
-      const records = entry?.records.flatMap((raw) => parse(raw) ?? []) ?? []
+      const records = entry?.records.flatMap((rawRecord) => parse(rawRecord) ?? []) ?? []
       const hasBadChecksum = entry?.checksum !== undefined && !hasValidChecksum(line)
       if (entry?.records.length !== records.length || hasBadChecksum) {
-        throw this.log.createCorruptionError(`${position} is corrupt`)
+        throw this.logFile.createCorruptionError(`${position} is corrupt`)
       }
       if (entry.line !== undefined && entry.line !== index + 1) {
-        throw this.log.createCorruptionError(
+        throw this.logFile.createCorruptionError(
           `${position}: line number mismatch (the entry was written as line ${entry.line})`,
         )
       }
@@ -248,7 +254,7 @@ interface LogEntry {
 /**
  * Whether a line is a torn write: a crash leaves it incomplete, or with unwritten blocks of zeros.
  */
-function isTorn(line: string): boolean {
+function isTornWrite(line: string): boolean {
   return !endsWithChecksum(line) || line.includes('\0')
 }
 

@@ -3,13 +3,17 @@ import type { RecordStore } from './record-store.ts'
 
 /** Registers the record store's metrics. */
 export function registerRecordMetrics(metrics: Metrics, records: RecordStore): void {
-  const byKind = (field: 'count' | 'budget') => () =>
+  const readByKind = (field: 'count' | 'budget') => () =>
     records.getStats().kinds.map((stats) => ({ labels: { kind: stats.kind }, value: stats[field] }))
-  metrics.gauge('piko_records', 'Number of active replicated records, by kind.', byKind('count'))
+  metrics.gauge(
+    'piko_records',
+    'Number of active replicated records, by kind.',
+    readByKind('count'),
+  )
   metrics.gauge(
     'piko_records_budget',
     'Maximum number of active records, by kind.',
-    byKind('budget'),
+    readByKind('budget'),
   )
   metrics.gauge(
     'piko_records_unsaved',

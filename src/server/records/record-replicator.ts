@@ -1,12 +1,22 @@
-import { type ClusterNode, LATER_RECORDS_KEY, RECORDS_KEY } from '../../cluster/node.ts'
+import {
+  type ClusterNode,
+  EXTENDED_RECORDS_DIGEST_KEY,
+  RECORDS_DIGEST_KEY,
+} from '../../cluster/node.ts'
 import type { Logger } from '../../log/logger.ts'
 import { describeError } from '../../std/errors.ts'
 import { shapeValidator } from '../../std/shape.ts'
-import { defineCall, noBody, type Calls, handler } from '../rpc/call.ts'
+import { defineCall, parseNoBody, type Calls, createCallHandler } from '../rpc/call.ts'
 import { type MissingNode, gather } from '../rpc/gather.ts'
 import { readPages } from '../rpc/peer-pages.ts'
 import type { Timers } from '../../net/loop/timers.ts'
-import { type History, getHistoryAsOf, isWitness, mayBeDeleted, parseHistory } from './history.ts'
+import {
+  type History,
+  getHistoryAsOf,
+  isAuthoritativeFor,
+  mayBeDeleted,
+  parseHistory,
+} from './history.ts'
 import { type RecordPage, EMPTY_DIGEST, TOMBSTONE_TTL_MS } from './record-set.ts'
 import { type SharedRecord, formatRecordId, isNewerThan, LEGACY_KINDS } from './record.ts'
 import type { Replica } from './replica.ts'
@@ -26,7 +36,7 @@ const BATCH_TIMEOUT_MS = 10_000
 const FETCH_WAIT_MS = 3_000
 const FETCH_CHECK_MS = 50
 
-interface PullRequest {
+interface PullQuery {
   readonly buckets: readonly unknown[]
   readonly firstBucket: number
   readonly after?: string | undefined
@@ -47,7 +57,7 @@ interface PulledPage extends RecordPage {
 }
 
 /** Requests the records in the buckets whose digests differ from `buckets`. */
-const PULL_CALL = defineCall<PullRequest, PulledPage>({
+const PULL_CALL = defineCall<PullQuery, PulledPage>({
   name: 'records.pull',
   parse: shapeValidator({
     buckets: 'list',
@@ -73,7 +83,7 @@ const PUSH_CALL = defineCall<
 /** Asks a peer to pull from the caller now, because the caller is about to shut down. */
 const HAND_OVER_CALL = defineCall<null, void>({
   name: 'records.hand-over',
-  parse: noBody,
+  parse: parseNoBody,
   needsSecret: true,
   merge: 'primary',
 })
@@ -85,7 +95,7 @@ export interface ReplicationOptions {
   readonly nodes: () => Iterable<ClusterNode>
   /** Publishes a digest under a gossip key. */
   readonly advertise: (key: string, digest: string) => void
-  readonly timers: Pick<Timers, 'nowMs' | 'dateMs' | 'wait'>
+  readonly timers: Pick<Timers, 'nowMs' | 'wallClockMs' | 'wait'>
   readonly logger: Logger
 }
 
@@ -113,28 +123,28 @@ interface PushResult {
  */
 export class RecordReplicator {
   readonly handlers = [
-    handler(PULL_CALL, ({ buckets, firstBucket, after, nowMs }) => {
+    createCallHandler(PULL_CALL, ({ buckets, firstBucket, after, nowMs }) => {
       const history = this.replica.history.current
       const page = this.replica.set.getDiffPage(buckets, firstBucket, after, nowMs)
       const isInformed = this.replica.hasFinishedStartup
       return { ...page, history, isStale: history.absence !== undefined, isInformed }
     }),
-    handler(PUSH_CALL, async ({ records: incoming }) => {
+    createCallHandler(PUSH_CALL, async ({ records: incomingRecords }) => {
       const { replica } = this
-      const records = incoming.flatMap((record) => replica.parse(record) ?? [])
-      if (records.length < incoming.length) throw new Error('the record is malformed')
+      const records = incomingRecords.flatMap((record) => replica.parse(record) ?? [])
+      if (records.length < incomingRecords.length) throw new Error('the record is malformed')
       const isSaved = await replica.merge(records)
       const isMissing = (record: SharedRecord) =>
         isNewerThan(record, replica.set.latest(record.kind, record.key))
       if (records.some(isMissing)) throw new Error('the node has not taken it')
       const isExpired = ({ expiresAtMs = Infinity }: SharedRecord) =>
-        expiresAtMs <= this.options.timers.dateMs()
+        expiresAtMs <= this.options.timers.wallClockMs()
       const clockProblem = records.some(isExpired) ? replica.clock.problem : undefined
       if (clockProblem !== undefined)
         throw new Error(`it takes the change for ended: ${clockProblem.text}`)
       return { isSaved, isEnforced: records.every(({ kind }) => replica.kinds.has(kind)) }
     }),
-    handler(HAND_OVER_CALL, async (_, { nodeId }) => void (await this.pull(nodeId))),
+    createCallHandler(HAND_OVER_CALL, async (_, { nodeId }) => void (await this.pull(nodeId))),
   ]
   private readonly options: ReplicationOptions
   private readonly replica: Replica
@@ -144,7 +154,7 @@ export class RecordReplicator {
    * For each peer, the number of consecutive ticks in which its digest differed from the local one.
    */
   private mismatchTicks = new Map<string, number>()
-  private readonly advertisedDigests = new Map([[LATER_RECORDS_KEY, '']])
+  private readonly advertisedDigests = new Map([[EXTENDED_RECORDS_DIGEST_KEY, '']])
 
   constructor(options: ReplicationOptions, replica: Replica) {
     this.options = options
@@ -158,10 +168,13 @@ export class RecordReplicator {
 
   /** Gossips the digests that have changed. The `records` key also carries the highest counter. */
   advertise(): void {
-    const { digest, laterDigest, highestCounter } = this.replica.set
-    // Publish LATER_RECORDS_KEY first, so that a peer that has received RECORDS_KEY has both
-    // digests.
-    const keys = { [LATER_RECORDS_KEY]: laterDigest, [RECORDS_KEY]: `${digest} ${highestCounter}` }
+    const { digest, newKindsDigest, highestCounter } = this.replica.set
+    // Publish EXTENDED_RECORDS_DIGEST_KEY first, so that a peer that has received
+    // RECORDS_DIGEST_KEY has both digests.
+    const keys = {
+      [EXTENDED_RECORDS_DIGEST_KEY]: newKindsDigest,
+      [RECORDS_DIGEST_KEY]: `${digest} ${highestCounter}`,
+    }
     for (const [key, value] of Object.entries(keys)) {
       if (this.advertisedDigests.get(key) !== value) this.options.advertise(key, value)
       this.advertisedDigests.set(key, value)
@@ -207,33 +220,36 @@ export class RecordReplicator {
     ])
     // Detecting missed deletions requires all of the peer's records, not only the buckets that
     // differ.
-    const needsFullSet = isWitness(
+    const needsFullSet = isAuthoritativeFor(
       getHistoryAsOf(differences.history, replica.history.nowMs),
       replica.history.current,
     )
-    const remote = needsFullSet ? await this.fetch(nodeId, []) : differences
-    const { nowMs, current: local } = replica.history
-    const history = getHistoryAsOf(remote.history, nowMs)
-    let { records } = remote
-    if (isWitness(local, history)) {
+    const remoteResult = needsFullSet ? await this.fetch(nodeId, []) : differences
+    const { nowMs, current: localHistory } = replica.history
+    const history = getHistoryAsOf(remoteResult.history, nowMs)
+    let { records } = remoteResult
+    if (isAuthoritativeFor(localHistory, history)) {
       const isMissing = ({ kind, key }: SharedRecord) => replica.set.latest(kind, key) === undefined
-      const histories = { absent: history, witness: local }
+      const histories = { absent: history, reference: localHistory }
       records = records.filter(
-        (incoming) => !isMissing(incoming) || !mayBeDeleted(incoming, histories, nowMs),
+        (incomingRecord) =>
+          !isMissing(incomingRecord) || !mayBeDeleted(incomingRecord, histories, nowMs),
       )
     }
-    if (isWitness(history, local)) {
+    if (isAuthoritativeFor(history, localHistory)) {
       if (!needsFullSet) throw new Error('the history has changed meanwhile')
       const ids = new Set(records.map(formatRecordId))
-      const histories = { absent: local, witness: history }
+      const histories = { absent: localHistory, reference: history }
       const candidates = [...replica.set.all()].filter((record) =>
         mayBeDeleted(record, histories, nowMs),
       )
       replica.drop(candidates.filter((record) => !ids.has(formatRecordId(record))))
     }
     replica.history.recordSync(history)
-    await replica.merge(records.map((incoming) => replica.set.renewIfLate(incoming, nowMs)))
-    return remote.isInformed
+    await replica.merge(
+      records.map((incomingRecord) => replica.set.renewIfLate(incomingRecord, nowMs)),
+    )
+    return remoteResult.isInformed
   }
 
   /**
@@ -243,7 +259,7 @@ export class RecordReplicator {
     if (records.length === 0) return { isSaved: false, missing: [] }
     const timeoutMs = records.length > 1 ? BATCH_TIMEOUT_MS : undefined
     const targets = this.pushTargets()
-    const missing: MissingNode[] = []
+    const missingNodes: MissingNode[] = []
     let isSaved = false
     let isReceived = false
     await Promise.all(
@@ -252,9 +268,9 @@ export class RecordReplicator {
           const response = await this.options.calls.call(id, PUSH_CALL, { records }, timeoutMs)
           isReceived = true
           isSaved ||= response.isSaved
-          if (!response.isEnforced) missing.push({ id, error: CANNOT_ENFORCE_MESSAGE })
+          if (!response.isEnforced) missingNodes.push({ id, error: CANNOT_ENFORCE_MESSAGE })
         } catch (error) {
-          missing.push({ id, error: describeError(error) })
+          missingNodes.push({ id, error: describeError(error) })
         }
       }),
     )
@@ -262,9 +278,9 @@ export class RecordReplicator {
     if (!isReceived && isLegacyKind) await this.waitForLegacyPull()
     for (const node of this.getKnownPeers().filter(({ id }) => !targets.includes(id))) {
       const error = this.describeMissing(node, isLegacyKind)
-      if (error !== undefined) missing.push({ id: node.id, error })
+      if (error !== undefined) missingNodes.push({ id: node.id, error })
     }
-    return { isSaved, missing: missing.sort((a, b) => (a.id < b.id ? -1 : 1)) }
+    return { isSaved, missing: missingNodes.sort((a, b) => (a.id < b.id ? -1 : 1)) }
   }
 
   /**
@@ -272,7 +288,7 @@ export class RecordReplicator {
    * lost. This is best effort: it also resolves if no peer responds in time.
    */
   async handOver(): Promise<void> {
-    if (this.replica.set.digest === EMPTY_DIGEST && this.replica.set.laterDigest === '') return
+    if (this.replica.set.digest === EMPTY_DIGEST && this.replica.set.newKindsDigest === '') return
     const { results } = await gather(this.options.calls, this.pushTargets(), HAND_OVER_CALL, null)
     if (results.length === 0) await this.waitForLegacyPull()
   }
@@ -322,8 +338,9 @@ export class RecordReplicator {
    * Whether the peer holds the same versions as this node, for all kinds that its release supports.
    */
   private isInSyncWith(node: ClusterNode): boolean {
-    const hasSameLaterDigest = isLegacy(node) || node.laterRecords === this.replica.set.laterDigest
-    return hasSameLaterDigest && this.hasSameDigest(node)
+    const hasSameNewKindsDigest =
+      isLegacy(node) || node.laterRecords === this.replica.set.newKindsDigest
+    return hasSameNewKindsDigest && this.hasSameDigest(node)
   }
 
   /**
@@ -332,7 +349,7 @@ export class RecordReplicator {
    */
   private differsFrom(node: ClusterNode): boolean {
     if (!this.hasSameDigest(node)) return true
-    return node.laterRecords !== '' && node.laterRecords !== this.replica.set.laterDigest
+    return node.laterRecords !== '' && node.laterRecords !== this.replica.set.newKindsDigest
   }
 
   private async tryPull(nodeId: string): Promise<void> {
@@ -357,7 +374,7 @@ export class RecordReplicator {
       timeoutMs: BATCH_TIMEOUT_MS,
     })
     const records = pages.flatMap((page) =>
-      page.records.flatMap((incoming) => this.replica.parse(incoming) ?? []),
+      page.records.flatMap((incomingRecord) => this.replica.parse(incomingRecord) ?? []),
     )
     // Use the history from the first page. The peer may drop stale records between pages, and its
     // newer history would wrongly mark the copies already fetched as up to date.

@@ -8,7 +8,7 @@ test('RecordSaver: retries a failed save after 2 s even without a new change', a
   const logger = new LogWatch()
   const history = { sinceMs: 0 }
   let nowMs = 0
-  const saver = new RecordSaver({ storage, logger, history: () => history, nowMs: () => nowMs })
+  const saver = new RecordSaver({ storage, logger, getHistory: () => history, nowMs: () => nowMs })
   const record = { kind: 'block', key: 'shop', counter: 1, nodeId: 'n1', value: {} }
   expect(await saver.save([record])).toBe(false)
   for (nowMs of [1_999, 2_000]) {
@@ -30,8 +30,8 @@ test('RecordSaver: after stale records are dropped, the updated sync history is 
   const storage = { append, replace: async () => Promise.reject(new Error('the disk is full')) }
   const absent = { sinceMs: 0, absence: { fromMs: 1, toMs: 2 } }
   let history = absent
-  const parts = { storage, logger: new LogWatch(), content: () => ({}), nowMs: () => 0 }
-  const saver = new RecordSaver({ ...parts, history: () => history })
+  const parts = { storage, logger: new LogWatch(), getContent: () => ({}), nowMs: () => 0 }
+  const saver = new RecordSaver({ ...parts, getHistory: () => history })
   history = { sinceMs: 0 }
   await saver.saveSnapshot()
   await saver.save([])

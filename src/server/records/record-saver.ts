@@ -34,8 +34,8 @@ export interface RecordStorage {
 
 interface RecordSaverOptions {
   readonly storage: RecordStorage
-  readonly content: () => SavedRecords
-  readonly history: () => History
+  readonly getContent: () => SavedRecords
+  readonly getHistory: () => History
   readonly nowMs: () => number
   readonly logger: Logger
 }
@@ -81,7 +81,7 @@ export class RecordSaver {
 
   constructor(options: RecordSaverOptions) {
     this.options = options
-    this.savedHistory = options.history()
+    this.savedHistory = options.getHistory()
     this.lastAttemptMs = options.nowMs()
     this.lastProbeMs = this.lastAttemptMs
   }
@@ -148,7 +148,7 @@ export class RecordSaver {
   }
 
   private async write(): Promise<boolean> {
-    const { storage, content, history, nowMs } = this.options
+    const { storage, getContent, getHistory, nowMs } = this.options
     const records = [...this.unsavedRecords.values()]
     let { isSnapshotDue } = this
     this.isSnapshotDue = false
@@ -156,11 +156,11 @@ export class RecordSaver {
     // Append to the log even if a snapshot follows, because a nearly full disk may have room for
     // the append but not for the snapshot. In that case write the old history: the new history
     // would mark the dropped records that are still on disk as up to date.
-    if (!isSnapshotDue) this.savedHistory = history()
+    if (!isSnapshotDue) this.savedHistory = getHistory()
     const appendError = await captureError(storage.append(records, nowMs(), this.savedHistory))
     isSnapshotDue ||= appendError !== undefined && storage.needsSnapshot
     const replaceError = isSnapshotDue
-      ? await captureError(storage.replace(content()))
+      ? await captureError(storage.replace(getContent()))
       : appendError
     if (isSnapshotDue && replaceError !== undefined) this.isSnapshotDue = true
     this.recordWriteResult(replaceError)

@@ -71,9 +71,9 @@ export class RecordError extends CodedError<RecordErrorCode> {
  * is excluded from digests, and is sent only to nodes whose clocks have not reached its
  * `keptUntilMs`.
  */
-type Phase = 'live' | 'inactive' | 'purgeable'
+type RecordPhase = 'live' | 'inactive' | 'purgeable'
 
-interface Entry {
+interface RecordEntry {
   readonly id: string
   readonly record: SharedRecord
   readonly byteLength: number
@@ -81,12 +81,12 @@ interface Entry {
   /** The hash of this version, which contributes to its bucket's digest. */
   readonly hash: bigint
   /** The phase as of the last `expire` call. Only live records count against the kind's limit. */
-  readonly phase: Phase
+  readonly phase: RecordPhase
 }
 
 /** The records of one kind, by key. */
 interface KindIndex {
-  readonly entries: Map<string, Entry>
+  readonly entries: Map<string, RecordEntry>
   byteLength: number
   liveCount: number
 }
@@ -116,13 +116,13 @@ export interface RecordPage {
  * the buckets whose digests differ.
  *
  *     legacy kinds ─▶ buckets 0 to 63   ─▶ one digest each ─▶ digest
- *     later kinds  ─▶ buckets 64 to 127 ─▶ one digest each ─▶ laterDigest
+ *     later kinds  ─▶ buckets 64 to 127 ─▶ one digest each ─▶ newKindsDigest
  */
 export class RecordSet {
   private readonly kinds = new Map<string, KindIndex>()
-  private readonly buckets = Array.from({ length: BUCKET_COUNT }, () => new Set<Entry>())
+  private readonly buckets = Array.from({ length: BUCKET_COUNT }, () => new Set<RecordEntry>())
   /** The purgeable entries, which are not in any bucket. */
-  private readonly purgeableEntries = new Set<Entry>()
+  private readonly purgeableEntries = new Set<RecordEntry>()
   /**
    * The XOR of the hashes in each bucket. It is order-independent, and XORing a hash again removes
    * it.
@@ -176,13 +176,13 @@ export class RecordSet {
   }
 
   /**
-   * Whether the set can accept another record of this kind from a peer or a backup. `otherKinds`
-   * reserves room for additional new kinds in the same batch.
+   * Whether the set can accept another record of this kind from a peer or a backup.
+   * `otherKindCount` reserves room for additional new kinds in the same batch.
    */
-  hasRoomFor(kind: string, otherKinds = 0): boolean {
+  hasRoomFor(kind: string, otherKindCount = 0): boolean {
     const index = this.kinds.get(kind)
     if (index !== undefined) return index.byteLength < MERGED_BYTES_MAX
-    return this.kinds.size + otherKinds < KINDS_MAX || LEGACY_KINDS.includes(kind)
+    return this.kinds.size + otherKindCount < KINDS_MAX || LEGACY_KINDS.includes(kind)
   }
 
   /**
@@ -192,15 +192,19 @@ export class RecordSet {
    */
   draft(record: NewRecord, nowMs: number, countLimit = Number.POSITIVE_INFINITY): SharedRecord {
     const { kind, key, value, expiresAtMs } = record
-    const previous = this.entry(kind, key)
-    const counter = Math.max(nowMs, this.highestCounter + 1, (previous?.record.counter ?? 0) + 1)
+    const previousEntry = this.entry(kind, key)
+    const counter = Math.max(
+      nowMs,
+      this.highestCounter + 1,
+      (previousEntry?.record.counter ?? 0) + 1,
+    )
     // Retain the new version for at least as long as the previous version, or for 30 days if the
     // previous version had no expiry. Otherwise a node that missed this write could resurrect the
     // previous version. If a fast clock put the previous counter in the future, count the 30 days
     // from that counter, as `mayBeDeleted` expects.
-    const tombstoneExpiryMs = Math.max(nowMs, previous?.record.counter ?? 0) + TOMBSTONE_TTL_MS
+    const tombstoneExpiryMs = Math.max(nowMs, previousEntry?.record.counter ?? 0) + TOMBSTONE_TTL_MS
     const previousKeptUntilMs =
-      previous === undefined ? 0 : (previous.record.keptUntilMs ?? tombstoneExpiryMs)
+      previousEntry === undefined ? 0 : (previousEntry.record.keptUntilMs ?? tombstoneExpiryMs)
     const retainUntilMs = value === undefined ? tombstoneExpiryMs : expiresAtMs
     const draftedRecord = {
       ...record,
@@ -217,9 +221,10 @@ export class RecordSet {
     let [addedCount, addedBytes] = [0, 0]
     // Deletions are always allowed, even if the kind is full, because they free up space.
     for (const record of drafts.filter(({ value }) => value !== undefined)) {
-      const previous = this.entry(kind, record.key)
-      if (previous?.phase !== 'live') addedCount += 1
-      addedBytes += estimateMemoryBytes(serializeCanonical(record)) - (previous?.byteLength ?? 0)
+      const previousEntry = this.entry(kind, record.key)
+      if (previousEntry?.phase !== 'live') addedCount += 1
+      addedBytes +=
+        estimateMemoryBytes(serializeCanonical(record)) - (previousEntry?.byteLength ?? 0)
     }
     const isFull = addedCount > 0 && this.liveCount(kind) + addedCount > countLimit
     if (isFull || !this.ensureCapacity(kind, addedBytes)) {
@@ -237,13 +242,17 @@ export class RecordSet {
    */
   merge(records: Iterable<SharedRecord>, nowMs: number, isBounded = true): SharedRecord[] {
     const storedRecords: SharedRecord[] = []
-    for (const incoming of records) {
-      const existing = this.latest(incoming.kind, incoming.key)
-      if (existing === undefined && isBounded && !this.hasRoomFor(incoming.kind)) continue
-      const record = existing === undefined ? incoming : resolveConflict(existing, incoming, nowMs)
-      if (record === existing) continue
+    for (const incomingRecord of records) {
+      const existingRecord = this.latest(incomingRecord.kind, incomingRecord.key)
+      if (existingRecord === undefined && isBounded && !this.hasRoomFor(incomingRecord.kind))
+        continue
+      const record =
+        existingRecord === undefined
+          ? incomingRecord
+          : resolveConflict(existingRecord, incomingRecord, nowMs)
+      if (record === existingRecord) continue
       this.set(createEntry(record, nowMs))
-      this.onVersionStored(record, existing)
+      this.onVersionStored(record, existingRecord)
       storedRecords.push(record)
     }
     return storedRecords
@@ -257,7 +266,7 @@ export class RecordSet {
     if (this.lastTransitionMs <= nowMs && nowMs < this.nextTransitionMs) return []
     this.lastTransitionMs = Number.NEGATIVE_INFINITY
     this.nextTransitionMs = Number.POSITIVE_INFINITY
-    const changedEntries: Entry[] = []
+    const changedEntries: RecordEntry[] = []
     for (const entry of this.entries()) {
       const phase = getPhase(entry.record, nowMs)
       if (phase === entry.phase) this.trackTransitions(entry)
@@ -282,12 +291,12 @@ export class RecordSet {
    * Renews the TTL of a tombstone that arrives late. A node that went offline before the tombstone
    * arrived still holds the record, and needs the tombstone to last 30 days from that point.
    */
-  renewIfLate(incoming: SharedRecord, nowMs: number): SharedRecord {
-    const existing = this.latest(incoming.kind, incoming.key)
-    const hadNoExpiry = existing !== undefined && existing.keptUntilMs === undefined
+  renewIfLate(incomingRecord: SharedRecord, nowMs: number): SharedRecord {
+    const existingRecord = this.latest(incomingRecord.kind, incomingRecord.key)
+    const hadNoExpiry = existingRecord !== undefined && existingRecord.keptUntilMs === undefined
     const isLate =
-      hadNoExpiry && isPurgeable(incoming, nowMs + TOMBSTONE_TTL_MS - LATE_TOMBSTONE_MS)
-    return isLate ? extendRetention(incoming, nowMs) : incoming
+      hadNoExpiry && isPurgeable(incomingRecord, nowMs + TOMBSTONE_TTL_MS - LATE_TOMBSTONE_MS)
+    return isLate ? extendRetention(incomingRecord, nowMs) : incomingRecord
   }
 
   /** Removes the purgeable versions whose retention ended at or before `watermarkMs`. */
@@ -311,7 +320,7 @@ export class RecordSet {
   }
 
   /** The digest of the record kinds added after 0.2.0, or '' if the set has no such records. */
-  get laterDigest(): string {
+  get newKindsDigest(): string {
     const digest = this.combineDigests(BUCKETS_PER_GROUP, BUCKET_COUNT)
     return digest === EMPTY_DIGEST ? '' : digest
   }
@@ -360,11 +369,11 @@ export class RecordSet {
     return { records }
   }
 
-  private entry(kind: string, key: string): Entry | undefined {
+  private entry(kind: string, key: string): RecordEntry | undefined {
     return this.kinds.get(kind)?.entries.get(key)
   }
 
-  private *entries(): Generator<Entry> {
+  private *entries(): Generator<RecordEntry> {
     for (const { entries } of this.kinds.values()) yield* entries.values()
   }
 
@@ -372,10 +381,11 @@ export class RecordSet {
    * Returns whether a kind can grow by `grownBytes`, evicting its purgeable versions if necessary.
    */
   private ensureCapacity(kind: string, addedBytes: number): boolean {
-    const fits = () => (this.kinds.get(kind)?.byteLength ?? 0) + addedBytes <= KIND_BYTES_MAX
-    if (addedBytes <= 0 || fits()) return true
+    const fitsByteLimit = () =>
+      (this.kinds.get(kind)?.byteLength ?? 0) + addedBytes <= KIND_BYTES_MAX
+    if (addedBytes <= 0 || fitsByteLimit()) return true
     for (const entry of this.purgeableEntries) if (entry.record.kind === kind) this.remove(entry)
-    return fits()
+    return fitsByteLimit()
   }
 
   private checkLimits(record: SharedRecord, countLimit: number): void {
@@ -389,10 +399,10 @@ export class RecordSet {
     this.checkCapacity(kind, [record], countLimit)
   }
 
-  private set(entry: Entry): void {
+  private set(entry: RecordEntry): void {
     const { kind, key, counter } = entry.record
-    const previous = this.entry(kind, key)
-    if (previous !== undefined) this.remove(previous)
+    const previousEntry = this.entry(kind, key)
+    if (previousEntry !== undefined) this.remove(previousEntry)
     const index = this.kinds.get(kind) ?? { entries: new Map(), byteLength: 0, liveCount: 0 }
     this.kinds.set(kind, index)
     index.entries.set(key, entry)
@@ -403,7 +413,7 @@ export class RecordSet {
       this.highestCounter = Math.max(this.highestCounter, counter)
   }
 
-  private remove(entry: Entry): void {
+  private remove(entry: RecordEntry): void {
     const { kind, key } = entry.record
     const index = this.kinds.get(kind) as KindIndex
     index.entries.delete(key)
@@ -412,13 +422,15 @@ export class RecordSet {
     this.updateTotals(index, entry, -1)
   }
 
-  private getContainer({ phase, bucket }: Entry): Set<Entry> {
-    return phase === 'purgeable' ? this.purgeableEntries : (this.buckets[bucket] as Set<Entry>)
+  private getContainer({ phase, bucket }: RecordEntry): Set<RecordEntry> {
+    return phase === 'purgeable'
+      ? this.purgeableEntries
+      : (this.buckets[bucket] as Set<RecordEntry>)
   }
 
   private updateTotals(
     index: KindIndex,
-    { byteLength, phase, bucket, hash }: Entry,
+    { byteLength, phase, bucket, hash }: RecordEntry,
     sign: 1 | -1,
   ): void {
     index.byteLength += sign * byteLength
@@ -426,7 +438,7 @@ export class RecordSet {
     if (phase !== 'purgeable') this.digests[bucket] = (this.digests[bucket] as bigint) ^ hash
   }
 
-  private trackTransitions({ record: { expiresAtMs, keptUntilMs }, phase }: Entry): void {
+  private trackTransitions({ record: { expiresAtMs, keptUntilMs }, phase }: RecordEntry): void {
     const phaseStartMs = { live: undefined, inactive: expiresAtMs, purgeable: keptUntilMs }[phase]
     const phaseEndMs = {
       live: expiresAtMs ?? keptUntilMs,
@@ -442,7 +454,7 @@ export class RecordSet {
 
   private combineDigests(firstBucket: number, endBucket: number): string {
     const digests = this.digests.subarray(firstBucket, endBucket)
-    return formatDigest(digests.reduce((all, digest) => all ^ digest))
+    return formatDigest(digests.reduce((combined, digest) => combined ^ digest))
   }
 }
 
@@ -453,7 +465,7 @@ function formatDigest(digest: bigint): string {
   return digest.toString(16).padStart(16, '0')
 }
 
-function createEntry(record: SharedRecord, nowMs: number): Entry {
+function createEntry(record: SharedRecord, nowMs: number): RecordEntry {
   const id = formatRecordId(record)
   const text = serializeCanonical(record)
   const firstBucket = LEGACY_KINDS.includes(record.kind) ? 0 : BUCKETS_PER_GROUP
@@ -467,19 +479,19 @@ function createEntry(record: SharedRecord, nowMs: number): Entry {
   }
 }
 
-function getPhase(record: SharedRecord, nowMs: number): Phase {
+function getPhase(record: SharedRecord, nowMs: number): RecordPhase {
   if (isPurgeable(record, nowMs)) return 'purgeable'
   return isActive(record, nowMs) ? 'live' : 'inactive'
 }
 
 function resolveConflict(
-  existing: SharedRecord,
-  incoming: SharedRecord,
+  existingRecord: SharedRecord,
+  incomingRecord: SharedRecord,
   nowMs: number,
 ): SharedRecord {
-  const [winner, loser] = supersedes(incoming, existing)
-    ? [incoming, existing]
-    : [existing, incoming]
+  const [winner, loser] = supersedes(incomingRecord, existingRecord)
+    ? [incomingRecord, existingRecord]
+    : [existingRecord, incomingRecord]
   return isPurgeable(winner, nowMs) && !isPurgeable(loser, nowMs)
     ? extendRetention(winner, nowMs)
     : winner
@@ -497,7 +509,7 @@ function estimateMemoryBytes(text: string): number {
   return Buffer.byteLength(text) + OVERHEAD_BYTES
 }
 
-function byId(a: Entry, b: Entry): number {
+function byId(a: RecordEntry, b: RecordEntry): number {
   return a.id < b.id ? -1 : 1
 }
 

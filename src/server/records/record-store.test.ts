@@ -87,7 +87,7 @@ test('RecordStore: both sides of a partition converge when it heals', async () =
 
 test('RecordStore: a node with peers but no cluster secret rejects writes', async () => {
   const cluster = new FakeCluster()
-  const alone = await cluster.start('a', { isShared: false, joins: false })
+  const alone = await cluster.start('a', { isShared: false, joinsCluster: false })
   await alone.put(BLOCK, 'shop', {})
   cluster.add('b')
   await expect(alone.put(BLOCK, 'wiki', {})).rejects.toThrow('cluster.secret')

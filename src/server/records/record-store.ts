@@ -9,7 +9,7 @@ import { DatabaseBackend } from './database-backend.ts'
 import { EmbeddedBackend } from './embedded-backend.ts'
 import type { Consensus } from './consensus.ts'
 import type {
-  Exclusion,
+  ExclusivityMode,
   WriteResultWithRecords,
   RecordBackend,
   WriteResult,
@@ -33,7 +33,7 @@ import { type RestorePlan, planRestore } from './restore-plan.ts'
 /** How often the store expires records, compares digests and checks for pending saves. */
 const TICK_MS = 250
 
-const DELETIONS_PER_WRITE = 1_000
+const TOMBSTONES_PER_WRITE = 1_000
 
 const NO_SECRET_MESSAGE = 'nodes share this only if all of them have the same cluster.secret'
 
@@ -48,7 +48,7 @@ export interface RecordStoreOptions extends ReplicationOptions {
   /** Whether this node has a `cluster.secret`. Without one, records are not replicated. */
   readonly isShared: boolean
   /** Whether this node is configured to join other nodes. */
-  readonly joins: boolean
+  readonly joinsCluster: boolean
   readonly storage: RecordStorage | undefined
   /** If set, the database is the backend and `storage` holds only a local copy. */
   readonly database?: Database | undefined
@@ -91,12 +91,12 @@ export class RecordStore {
     })
     this.replica = replica
     this.replicator = new RecordReplicator(options, replica)
-    const parts = { ...options, replica, replicator: this.replicator }
+    const backendOptions = { ...options, replica, replicator: this.replicator }
     const table = options.database && new RecordTable(options.database)
-    this.database = table && new DatabaseBackend({ ...parts, table })
+    this.database = table && new DatabaseBackend({ ...backendOptions, table })
     const hasDisk = options.storage !== undefined
     const nowMs = () => (this.clock.isSeverelySkewed ? replica.history.nowMs : this.nowMs)
-    this.backend = this.database ?? new EmbeddedBackend({ ...parts, hasDisk, nowMs })
+    this.backend = this.database ?? new EmbeddedBackend({ ...backendOptions, hasDisk, nowMs })
     this.registerKinds(LEASE)
   }
 
@@ -127,7 +127,7 @@ export class RecordStore {
 
   /** Returns the cluster's estimate of the time, for writes that must not trust the local clock. */
   async getClusterTime(): Promise<ClusterTime> {
-    return this.clock.check()
+    return this.clock.checkClusterTime()
   }
 
   /**
@@ -141,15 +141,15 @@ export class RecordStore {
 
   /** Registers kinds that need no change handler. Call this before `load`. */
   registerKinds(...kinds: readonly RecordKind<object>[]): void {
-    this.handle(...kinds.map((kind) => recordHandler(kind, () => {})))
+    this.registerHandlers(...kinds.map((kind) => recordHandler(kind, () => {})))
   }
 
   /**
    * Registers record kinds with their change handlers. Call this before `load`. A kind may have
    * several handlers.
    */
-  handle(...handlers: readonly RecordHandler[]): void {
-    this.replica.handle(...handlers)
+  registerHandlers(...handlers: readonly RecordHandler[]): void {
+    this.replica.registerHandlers(...handlers)
   }
 
   get<Value extends object>(kind: RecordKind<Value>, key: string): LiveRecord<Value> | undefined {
@@ -173,8 +173,8 @@ export class RecordStore {
    * after 30 days.
    */
   getDeletedAtMs({ name }: RecordKind<object>, key: string): number | undefined {
-    const latest = this.replica.set.latest(name, key)
-    return latest?.value === undefined ? latest?.counter : undefined
+    const latestRecord = this.replica.set.latest(name, key)
+    return latestRecord?.value === undefined ? latestRecord?.counter : undefined
   }
 
   /**
@@ -266,7 +266,7 @@ export class RecordStore {
       })
       while (tenantRecords.length > 0) {
         const deletions = tenantRecords
-          .splice(0, DELETIONS_PER_WRITE)
+          .splice(0, TOMBSTONES_PER_WRITE)
           .map(({ key }) => [key, {}] as const)
         result = await this.putAll(kind, deletions)
       }
@@ -286,7 +286,7 @@ export class RecordStore {
     kind: RecordKind<Value>,
     key: string,
     replace: (value: Value | undefined, nowMs: number) => RecordUpdate<Value> | undefined,
-    exclusion: Exclusion = 'exact',
+    exclusion: ExclusivityMode = 'exact',
   ): Promise<WriteResult | undefined> {
     const { value, nowMs, swap } = await this.readForSwap(kind, key, exclusion)
     const change = replace(value, nowMs)
@@ -300,16 +300,20 @@ export class RecordStore {
   async readForSwap<Value extends object>(
     kind: RecordKind<Value>,
     key: string,
-    exclusion: Exclusion = 'exact',
+    exclusion: ExclusivityMode = 'exact',
   ) {
     this.requireReplication()
     const nowMs = await this.backend.refresh({ kind: kind.name, key }, exclusion)
-    const expected = this.replica.set.latest(kind.name, key)
+    const expectedRecord = this.replica.set.latest(kind.name, key)
     const value = this.replica.set.get(kind.name, key, nowMs)?.value as Value | undefined
     const swap = async (change: RecordUpdate<Value>) => {
       const isTimeDependent = hasExpiry(change) && kind.revokesAccess !== true
       if (isTimeDependent && this.clock.isSeverelySkewed) await this.clock.rejectIfSkewed()
-      return this.backend.compareAndSwap(this.replica.draft(kind, key, change), expected, exclusion)
+      return this.backend.compareAndSwap(
+        this.replica.draft(kind, key, change),
+        expectedRecord,
+        exclusion,
+      )
     }
     return { value, nowMs, swap }
   }
@@ -324,12 +328,16 @@ export class RecordStore {
    * With a database, a lease has one holder at a time, unless a failover loses its commit. Without
    * one, each side of a partition can grant it, so the guarded work must tolerate running twice.
    */
-  async lease(name: string, holder: string, durationMs: number): Promise<boolean> {
+  async acquireLease(name: string, holder: string, durationMs: number): Promise<boolean> {
     const result = await this.compareAndSet(
       LEASE,
       name,
-      (current, nowMs) => {
-        if (current !== undefined && current.holder !== holder && current.untilMs > nowMs)
+      (currentLease, nowMs) => {
+        if (
+          currentLease !== undefined &&
+          currentLease.holder !== holder &&
+          currentLease.untilMs > nowMs
+        )
           return undefined
         const untilMs = nowMs + Math.ceil(durationMs)
         // Each node expires records by its own clock. The extra day keeps a node with a fast clock
@@ -344,13 +352,13 @@ export class RecordStore {
   /** Restores records from a backup (see restore-plan.ts). Resolves and rejects like `put`. */
   async restore(
     backup: readonly SharedRecord[],
-    overwrites: boolean,
+    shouldOverwrite: boolean,
   ): Promise<WriteResultWithRecords & Pick<RestorePlan, 'skipped'>> {
     this.requireReplication()
     // With a fast clock, the restore would skip valid records as expired.
     if (this.clock.isSeverelySkewed) await this.clock.rejectIfSkewed()
     // Require a quorum, because overwriting can undo deletions.
-    if (overwrites) await this.readForSwap(LEASE, 'restore')
+    if (shouldOverwrite) await this.readForSwap(LEASE, 'restore')
     const { set, kinds } = this.replica
     const getLimit = (kind: string) => kinds.get(kind)?.kind.budget ?? Number.POSITIVE_INFINITY
     // Report the skip counts from the first attempt. On a retry, the records that were already
@@ -359,7 +367,7 @@ export class RecordStore {
     const result = await this.backend.write(() => {
       const target = { set, nodeId: this.options.nodeId, nowMs: this.nowMs, getLimit }
       this.replica.expire()
-      const plan = planRestore(backup, overwrites, target)
+      const plan = planRestore(backup, shouldOverwrite, target)
       firstPlan ??= plan
       return plan.records.map((record) => toStoredRecord(record, this.parse))
     })
@@ -394,7 +402,11 @@ export class RecordStore {
    */
   async finishStartup(): Promise<void> {
     const { options } = this
-    for (let attempt = 0; this.database?.hasRead === false && this.state === 'running'; attempt++) {
+    for (
+      let attempt = 0;
+      this.database?.hasReadDatabase === false && this.state === 'running';
+      attempt++
+    ) {
       if (await this.pullFromReadyPeer()) break
       if (attempt === 0)
         options.logger.warn('waiting to load records from the database or from a ready node')
@@ -434,7 +446,7 @@ export class RecordStore {
   }
 
   private get nowMs(): number {
-    return this.options.timers.dateMs()
+    return this.options.timers.wallClockMs()
   }
 
   private get isReplicating(): boolean {
@@ -466,8 +478,8 @@ export class RecordStore {
 
   /** Rejects writes in a cluster without a secret, where they would never reach the other nodes. */
   private requireReplication(): void {
-    const { isShared, joins } = this.options
-    if (!isShared && (joins || this.replicator.peers().length > 0)) {
+    const { isShared, joinsCluster } = this.options
+    if (!isShared && (joinsCluster || this.replicator.peers().length > 0)) {
       throw new RecordError('needs-secret', NO_SECRET_MESSAGE)
     }
   }

@@ -26,7 +26,7 @@ export interface Cursor {
 
 export const NO_CURSOR: Cursor = { lineage: '', revision: 0, sinceMs: Number.POSITIVE_INFINITY }
 
-interface Changes {
+interface RecordChanges {
   readonly records: readonly SharedRecord[]
   readonly cursor: Cursor
   /**
@@ -38,14 +38,14 @@ interface Changes {
   readonly nowMs: number
 }
 
-const LINEAGE = `concat_ws(' ', extract(epoch FROM pg_postmaster_start_time()), head.tableoid,
+const LINEAGE_SQL = `concat_ws(' ', extract(epoch FROM pg_postmaster_start_time()), head.tableoid,
   pg_relation_filenode('piko_records'), pg_relation_filenode(to_regclass('piko_cluster')))`
-const NOW_MS = '(extract(epoch FROM now()) * 1000)::bigint'
+const NOW_MS_SQL = '(extract(epoch FROM now()) * 1000)::bigint'
 
 /** Reads the rows after revision $1. The left join returns one row even if nothing has changed. */
 const CHANGES_QUERY = `
   WITH ${LOCKS_IN_ORDER}
-  SELECT ${LINEAGE} AS lineage, head.revision AS head, since_ms, ${NOW_MS} AS now_ms,
+  SELECT ${LINEAGE_SQL} AS lineage, head.revision AS head, since_ms, ${NOW_MS_SQL} AS now_ms,
          ${HEAD_IS_VALID} AS is_sound, changed.revision, changed.record
   FROM piko_head head LEFT JOIN (
     SELECT revision, record FROM piko_records WHERE revision > $1 ORDER BY revision LIMIT $2
@@ -60,7 +60,7 @@ const CHANGES_QUERY = `
 const PUT_QUERY = `
   WITH ${LOCKS_IN_ORDER}, moved AS (
     UPDATE piko_head head SET revision = revision + cardinality($3::bytea[])
-    WHERE ${LINEAGE} = $1 AND revision >= $2
+    WHERE ${LINEAGE_SQL} = $1 AND revision >= $2
     RETURNING revision - cardinality($3::bytea[]) AS base
   )
   INSERT INTO piko_records AS held (id, kind, kept_until_ms, record, revision)
@@ -111,15 +111,15 @@ export class RecordTable {
    * Reads the next batch of changes after a cursor. Rejects if a row is corrupt, rather than
    * skipping what might be a revocation.
    */
-  async readChanges(cursor: Cursor, parse: RecordParser): Promise<Changes> {
+  async readChanges(cursor: Cursor, parse: RecordParser): Promise<RecordChanges> {
     const { rows, last: lastRow } = await this.read(cursor)
     const { lineage } = lastRow
     const nowMs = Number(lastRow.now_ms)
     const sinceMs = Number(lastRow.since_ms ?? Number.POSITIVE_INFINITY)
     const isValid = lineage === cursor.lineage && Number(lastRow.head) >= cursor.revision
     const records = (isValid ? rows : []).flatMap(({ record, revision }) => {
-      const parsed = record === null ? [] : parse(tryParseJson(record))
-      if (parsed !== undefined) return parsed
+      const parsedRecord = record === null ? [] : parse(tryParseJson(record))
+      if (parsedRecord !== undefined) return parsedRecord
       this.wasCorrupt = true
       throw new DatabaseError(
         'damaged',
@@ -165,7 +165,7 @@ export class RecordTable {
   /** Marks the table as populated with all records of a replica that was created at `sinceMs`. */
   async markPopulatedSince(sinceMs: number, cursor: Cursor): Promise<void> {
     await this.database.query(
-      `UPDATE piko_head head SET since_ms = least(since_ms, $2) WHERE ${LINEAGE} = $1`,
+      `UPDATE piko_head head SET since_ms = least(since_ms, $2) WHERE ${LINEAGE_SQL} = $1`,
       [cursor.lineage, sinceMs],
     )
   }
@@ -176,7 +176,7 @@ export class RecordTable {
    */
   async purge(watermarkMs: number): Promise<void> {
     await this.database.query(
-      `DELETE FROM piko_records WHERE kept_until_ms < least($1, ${NOW_MS})`,
+      `DELETE FROM piko_records WHERE kept_until_ms < least($1, ${NOW_MS_SQL})`,
       [watermarkMs],
     )
   }

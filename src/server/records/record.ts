@@ -104,11 +104,11 @@ export function parseRecord(
   const { kind, value } = parsed
   const needsRounding =
     isObject(value) && typeof kind === 'string' && !isValidValue(findKind(kind), value)
-  const normalized = {
+  const normalizedRecord = {
     ...roundTimestamps(parsed),
     value: needsRounding ? roundTimestamps(value) : value,
   }
-  const roundedRecord = parseStrict(normalized, findKind)
+  const roundedRecord = parseStrict(normalizedRecord, findKind)
   if (roundedRecord === undefined || supersedes(roundedRecord, parsed as never))
     return roundedRecord
   return { ...roundedRecord, nodeId: `${roundedRecord.nodeId}+` }

@@ -28,7 +28,7 @@ interface ReplicaOptions {
   readonly nodeId: string
   readonly storage: RecordStorage | undefined
   readonly clock: ClusterClock
-  readonly timers: Pick<Timers, 'nowMs' | 'dateMs'>
+  readonly timers: Pick<Timers, 'nowMs' | 'wallClockMs'>
   readonly logger: Logger
   /** Receives each new version, from any source, to forward it to peers and the database. */
   readonly changed: RecordSubscriber
@@ -63,16 +63,16 @@ export class Replica {
   readonly parse: RecordParser = (parsed) =>
     parseRecord(parsed, (name) => this.kinds.get(name)?.kind)
 
-  handle(...handlers: readonly RecordHandler[]): void {
+  registerHandlers(...handlers: readonly RecordHandler[]): void {
     for (const newHandler of handlers) {
       const { kind } = newHandler
-      const existing = this.kinds.get(kind.name)
+      const existingHandler = this.kinds.get(kind.name)
       assert(
-        existing === undefined || existing.kind === kind,
+        existingHandler === undefined || existingHandler.kind === kind,
         `a different record kind is already registered as ${kind.name}`,
       )
       const combinedHandler = recordHandler(kind, (key, record) => {
-        existing?.changed(key, record)
+        existingHandler?.changed(key, record)
         newHandler.changed(key, record)
       })
       this.kinds.set(kind.name, combinedHandler)
@@ -107,13 +107,13 @@ export class Replica {
       const logFields = { path: storage.path, kinds: [...unknownKinds].join(', ') }
       logger.warn('records of unknown kinds are stored but have no effect on this node', logFields)
     }
-    const history = () => this.history.value
-    const content = () => ({
+    const getHistory = () => this.history.value
+    const getContent = () => ({
       savedAtMs: this.nowMs,
-      history: history(),
+      history: getHistory(),
       records: [...this.set.allIncludingPurgeable()],
     })
-    const isSaved = await storage.replace(content()).then(
+    const isSaved = await storage.replace(getContent()).then(
       () => true,
       (cause: unknown) => {
         if (savedRecords !== undefined && DISK_FULL_CODES.has(errorCode(cause))) return false
@@ -121,7 +121,13 @@ export class Replica {
         throw new Error(`failed to write ${storage.path}; ${remedy}`, { cause })
       },
     )
-    this.saver = new RecordSaver({ storage, content, history, nowMs: () => this.nowMs, logger })
+    this.saver = new RecordSaver({
+      storage,
+      getContent,
+      getHistory,
+      nowMs: () => this.nowMs,
+      logger,
+    })
     if (!isSaved) await this.saver.saveSnapshot()
   }
 
@@ -155,9 +161,9 @@ export class Replica {
    * Applies newer versions synchronously, and resolves with whether they and all earlier versions
    * have been persisted. See `RecordSet.merge` for `isBounded`. Never rejects.
    */
-  async merge(incoming: readonly SharedRecord[], isBounded = true): Promise<boolean> {
+  async merge(incomingRecords: readonly SharedRecord[], isBounded = true): Promise<boolean> {
     const { saver } = this
-    const records = this.set.merge(incoming, this.nowMs, isBounded)
+    const records = this.set.merge(incomingRecords, this.nowMs, isBounded)
     if (records.length > 0) {
       this.options.changed(records)
       this.notify(records)
@@ -214,7 +220,7 @@ export class Replica {
   }
 
   private get nowMs(): number {
-    return this.options.timers.dateMs()
+    return this.options.timers.wallClockMs()
   }
 
   private notify(records: readonly SharedRecord[]): void {

@@ -29,7 +29,7 @@ interface RestoreTarget {
  */
 export function planRestore(
   backup: readonly SharedRecord[],
-  overwrites: boolean,
+  shouldOverwrite: boolean,
   target: RestoreTarget,
 ): RestorePlan {
   const { set, nowMs, getLimit } = target
@@ -39,7 +39,12 @@ export function planRestore(
   for (const record of backup) {
     const { kind, key } = record
     const plannedRecord = plannedRecords.get(formatRecordId(record))
-    const outcome = planRecord(record, plannedRecord ?? set.latest(kind, key), overwrites, target)
+    const outcome = planRecord(
+      record,
+      plannedRecord ?? set.latest(kind, key),
+      shouldOverwrite,
+      target,
+    )
     if (typeof outcome === 'string') {
       skipped[outcome] += 1
       continue
@@ -57,15 +62,15 @@ export function planRestore(
 
 function planRecord(
   record: SharedRecord,
-  current: SharedRecord | undefined,
-  overwrites: boolean,
+  currentRecord: SharedRecord | undefined,
+  shouldOverwrite: boolean,
   { set, nodeId, nowMs }: RestoreTarget,
 ): SharedRecord | SkipReason {
   const { kind, key, value, expiresAtMs, keptUntilMs } = record
   if (Math.min(expiresAtMs ?? Infinity, keptUntilMs ?? Infinity) <= nowMs) return 'expired'
-  if (current === undefined || isNewerThan(record, current)) return record
-  const isSame = JSON.stringify(current.value) === JSON.stringify(value)
-  if (isSame && current.expiresAtMs === expiresAtMs) return 'unchanged'
-  if (!overwrites) return current.value === undefined ? 'deleted' : 'changed'
+  if (currentRecord === undefined || isNewerThan(record, currentRecord)) return record
+  const isSame = JSON.stringify(currentRecord.value) === JSON.stringify(value)
+  if (isSame && currentRecord.expiresAtMs === expiresAtMs) return 'unchanged'
+  if (!shouldOverwrite) return currentRecord.value === undefined ? 'deleted' : 'changed'
   return set.draft({ kind, key, value, expiresAtMs, nodeId }, nowMs)
 }

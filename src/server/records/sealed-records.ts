@@ -15,19 +15,24 @@ export function generateExportKey(): string {
 export function encryptRecords(records: readonly object[], key: string): string {
   const nonce = randomBytes(NONCE_BYTES)
   const cipher = createCipheriv('aes-256-gcm', Buffer.from(key, 'hex'), nonce)
-  const parts = [nonce, cipher.update(JSON.stringify(records)), cipher.final(), cipher.getAuthTag()]
-  return Buffer.concat(parts).toString('base64')
+  const segments = [
+    nonce,
+    cipher.update(JSON.stringify(records)),
+    cipher.final(),
+    cipher.getAuthTag(),
+  ]
+  return Buffer.concat(segments).toString('base64')
 }
 
 /**
  * Decrypts the result of `encryptRecords`. Throws if the key is wrong or the data was tampered
  * with.
  */
-export function decryptRecords(sealed: string, key: string): object[] {
-  const bytes = Buffer.from(sealed, 'base64')
+export function decryptRecords(encrypted: string, key: string): object[] {
+  const bytes = Buffer.from(encrypted, 'base64')
   const nonce = bytes.subarray(0, NONCE_BYTES)
-  const cipher = createDecipheriv('aes-256-gcm', Buffer.from(key, 'hex'), nonce)
-  cipher.setAuthTag(bytes.subarray(-TAG_BYTES))
-  const parts = [cipher.update(bytes.subarray(NONCE_BYTES, -TAG_BYTES)), cipher.final()]
-  return JSON.parse(Buffer.concat(parts).toString()) as object[]
+  const decipher = createDecipheriv('aes-256-gcm', Buffer.from(key, 'hex'), nonce)
+  decipher.setAuthTag(bytes.subarray(-TAG_BYTES))
+  const segments = [decipher.update(bytes.subarray(NONCE_BYTES, -TAG_BYTES)), decipher.final()]
+  return JSON.parse(Buffer.concat(segments).toString()) as object[]
 }

@@ -6,7 +6,7 @@ import { tryParseJson } from '../../std/shape.ts'
 import { streamWithChecksum, hasValidChecksum } from './checksum.ts'
 
 /** The permissions for files and directories in `state_dir`, which may contain tenant keys. */
-export const OWNER_ONLY = { file: 0o600, directory: 0o700 } as const
+export const OWNER_ONLY_MODES = { file: 0o600, directory: 0o700 } as const
 
 /**
  * The format version that this build writes, and the highest that it can read. A file without a
@@ -93,9 +93,9 @@ export class StateFile {
    * concurrent calls are batched and only the first call's function is used. Arrays in the content
    * are serialized incrementally and must not be mutated during the write.
    */
-  async write(content: () => object): Promise<void> {
+  async write(getContent: () => object): Promise<void> {
     return this.writes.run(async () => {
-      const chunks = serializeInChunks({ ...content(), format: STATE_FORMAT })
+      const chunks = serializeInChunks({ ...getContent(), format: STATE_FORMAT })
       const { hasChecksum = false } = this.options
       return this.replace(hasChecksum ? streamWithChecksum(chunks) : [...chunks, '}'])
     })
@@ -107,7 +107,7 @@ export class StateFile {
    */
   async readText(): Promise<string | undefined> {
     const directory = dirname(this.path)
-    await mkdir(directory, { recursive: true, mode: OWNER_ONLY.directory }).catch(
+    await mkdir(directory, { recursive: true, mode: OWNER_ONLY_MODES.directory }).catch(
       (cause: unknown) => {
         throw new StateFileError('unreadable', `state_dir ${directory} cannot be created`, {
           cause,
@@ -127,7 +127,7 @@ export class StateFile {
   private async replace(chunks: Iterable<string>): Promise<void> {
     const temporaryPath = `${this.path}.new`
     try {
-      const file = await open(temporaryPath, 'w', OWNER_ONLY.file)
+      const file = await open(temporaryPath, 'w', OWNER_ONLY_MODES.file)
       try {
         await writeFile(file, chunks)
       } finally {

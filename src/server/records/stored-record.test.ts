@@ -43,7 +43,7 @@ test.each(Object.keys(WRITES))(
 
 test('toStoredRecord: rejects a lease whose duration is NaN', async () => {
   const a = await new FakeCluster().start('a')
-  await expect(a.lease('orders', 'a', Number.NaN)).rejects.toThrow('untilMs is NaN')
+  await expect(a.acquireLease('orders', 'a', Number.NaN)).rejects.toThrow('untilMs is NaN')
 })
 
 test('RecordStore: accepts a batch that reaches the record limit, and rejects a whole batch that would exceed it', async () => {

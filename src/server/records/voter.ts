@@ -99,7 +99,8 @@ export class Voter {
     const ids = loadedState.ids
       .filter((id) => id !== nodeId)
       .filter(
-        (id, i, all) => i >= all.length - PREVIOUS_IDS_MAX || [...members, ...former].includes(id),
+        (id, i, allIds) =>
+          i >= allIds.length - PREVIOUS_IDS_MAX || [...members, ...former].includes(id),
       )
     this.state = {
       ids: [...ids, nodeId],
@@ -121,8 +122,8 @@ export class Voter {
    * Handles a Paxos accept request: catches up on earlier commits, then persists the proposal.
    * `previous` is the preceding ballot, if the proposer knows that it was committed.
    */
-  async accept(proposal: Proposal, previous: Ballot | undefined): Promise<void> {
-    await this.catchUp(proposal.stamp.nodeId, previous)
+  async accept(proposal: Proposal, previousBallot: Ballot | undefined): Promise<void> {
+    await this.catchUp(proposal.stamp.nodeId, previousBallot)
     const isSaved = await this.options.replica.merge([])
     if (this.hasDisk && !isSaved) throw new Error('the node cannot save its records')
     await this.save(proposal.stamp, proposal)
@@ -185,22 +186,26 @@ export function compareBallots(left: Ballot | undefined, right: Ballot | undefin
 }
 
 export const parseBallot = shapeValidator({ term: 'integer', nodeId: 'text', count: 'integer' })
-const proposalShape = shapeValidator({
+const parseProposalShape = shapeValidator({
   stamp: 'object',
   members: 'list',
   former: 'list?',
   records: 'list',
 })
-const voterStateShape = shapeValidator({ ids: 'list', promised: 'object?', accepted: 'object?' })
+const parseVoterStateShape = shapeValidator({
+  ids: 'list',
+  promised: 'object?',
+  accepted: 'object?',
+})
 
 export function parseProposal(value: unknown): Proposal | undefined {
-  const { stamp, members = [], former = members } = proposalShape(value) ?? {}
+  const { stamp, members = [], former = members } = parseProposalShape(value) ?? {}
   const isValid = parseBallot(stamp) && [members, former].every(isIdList)
   return isValid === true ? (value as Proposal) : undefined
 }
 
 function parseVoterState(value: unknown): VoterState | undefined {
-  const { ids = [], promised, accepted } = voterStateShape(value) ?? {}
+  const { ids = [], promised, accepted } = parseVoterStateShape(value) ?? {}
   const isValid =
     isIdList(ids) &&
     parseBallot(promised) !== undefined &&

@@ -2,39 +2,39 @@ import { isIdempotent, RETRY_BUFFER_BYTES_MAX } from '../../http/idempotent.ts'
 import { spliceStreams, endAndDiscard } from '../../mux/stream-splice.ts'
 import type {
   TrackedConnection,
-  AbandonedConnections,
+  AbandonedConnectionReaper,
 } from '../../net/socket/abandoned-connections.ts'
 import type { YamuxError } from '../../yamux/errors.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 import { NOOP_STREAM_HANDLER } from '../upstreams/connection-pin.ts'
 import type { TrafficKind, LocalUpstream } from '../upstreams/upstream.ts'
-import { PlainRequest } from './plain-request.ts'
+import { PlainRequestConverter } from './plain-request.ts'
 import { RelayVerdict } from './preamble.ts'
 import type { RelaySpan } from './relay-span.ts'
 
 interface SplicedTunnel {
   readonly tunnel: Stream
-  /** The splice handlers for the relay stream (`fromA`) and the tunnel stream (`fromB`). */
-  spliced: SplicedHandlers
+  /** The splice handlers for the relay stream (`handlerA`) and the tunnel stream (`handlerB`). */
+  splicedHandlers: SplicedHandlers
 }
 
-type SplicedUpstream = Pick<LocalUpstream, 'confirms' | 'declined'>
+type SplicedUpstream = Pick<LocalUpstream, 'confirms' | 'onDeclined'>
 
 interface FirstResponseOptions {
   readonly kind: TrafficKind
   /** The first bytes of the request. */
-  readonly start: Buffer
+  readonly initialBytes: Buffer
   /**
    * Whether this node has another upstream for the endpoint that the request could be retried on.
    */
   readonly hasSibling: () => boolean
-  readonly connections: AbandonedConnections<TrackedConnection>
+  readonly connections: AbandonedConnectionReaper<TrackedConnection>
   /** The tracing span, if the request is sampled. */
   readonly span: RelaySpan | undefined
 }
 
 const STATUS_OFFSET = 'HTTP/1.1 '.length
-const [ONE, ZERO] = Buffer.from('10')
+const [ASCII_ONE, ASCII_ZERO] = Buffer.from('10')
 const SPACE = 0x20
 
 /**
@@ -43,9 +43,9 @@ const SPACE = 0x20
  */
 function isSwitchingProtocols(response: Uint8Array): boolean {
   return (
-    response[STATUS_OFFSET] === ONE &&
-    response[STATUS_OFFSET + 1] === ZERO &&
-    response[STATUS_OFFSET + 2] === ONE
+    response[STATUS_OFFSET] === ASCII_ONE &&
+    response[STATUS_OFFSET + 1] === ASCII_ZERO &&
+    response[STATUS_OFFSET + 2] === ASCII_ONE
   )
 }
 
@@ -55,21 +55,21 @@ function isSwitchingProtocols(response: Uint8Array): boolean {
  * connection is accepted when the agent confirms that it connected to the service or, for agents
  * that cannot confirm, when the stream opens. The two streams are then spliced directly.
  */
-export class FirstResponse implements StreamHandler {
-  private readonly relay: Stream
+export class FirstResponseHandler implements StreamHandler {
+  private readonly relayStream: Stream
   private readonly kind: TrafficKind
   private readonly method: string
   private readonly hasSibling: () => boolean
-  private readonly connections: AbandonedConnections<TrackedConnection>
+  private readonly connections: AbandonedConnectionReaper<TrackedConnection>
   private readonly span: RelaySpan | undefined
   private connection: RelayedConnection | undefined
   private upstream: SplicedUpstream | undefined
   private splicedTunnel: SplicedTunnel | undefined
 
-  constructor(relay: Stream, options: FirstResponseOptions) {
-    this.relay = relay
+  constructor(relayStream: Stream, options: FirstResponseOptions) {
+    this.relayStream = relayStream
     this.kind = options.kind
-    this.method = options.start.toString('latin1', 0, options.start.indexOf(SPACE))
+    this.method = options.initialBytes.toString('latin1', 0, options.initialBytes.indexOf(SPACE))
     this.connections = options.connections
     this.hasSibling = options.hasSibling
     this.span = options.span
@@ -84,14 +84,16 @@ export class FirstResponse implements StreamHandler {
     request: Uint8Array,
     { upstream, stripsLateTrailers }: { upstream: SplicedUpstream; stripsLateTrailers: boolean },
   ): void {
-    const { relay, kind } = this
+    const { relayStream, kind } = this
     this.upstream = upstream
-    const spliced = this.withTracing(spliceStreams(relay, tunnel))
-    this.splicedTunnel = { tunnel, spliced }
+    const splicedHandlers = this.withTracing(spliceStreams(relayStream, tunnel))
+    this.splicedTunnel = { tunnel, splicedHandlers }
     if (kind === 'connection') this.watchConnection(this.splicedTunnel)
     tunnel.attach(this)
-    const { fromA } = this.splicedTunnel.spliced
-    const fromRelay = stripsLateTrailers ? new PlainRequest(relay, tunnel, fromA) : fromA
+    const { handlerA } = this.splicedTunnel.splicedHandlers
+    const fromRelay = stripsLateTrailers
+      ? new PlainRequestConverter(relayStream, tunnel, handlerA)
+      : handlerA
     if (request.length > 0) fromRelay.data(request)
     if (kind === 'connection') tunnel.flushOpen()
   }
@@ -110,15 +112,15 @@ export class FirstResponse implements StreamHandler {
       this.watchConnection(splicedTunnel)
     }
     this.sendAccepted()
-    splicedTunnel?.spliced.fromB.data(bytes)
+    splicedTunnel?.splicedHandlers.handlerB.data(bytes)
   }
 
   end(): void {
-    this.splicedTunnel?.spliced.fromB.end()
+    this.splicedTunnel?.splicedHandlers.handlerB.end()
   }
 
   drain(): void {
-    this.splicedTunnel?.spliced.fromB.drain()
+    this.splicedTunnel?.splicedHandlers.handlerB.drain()
   }
 
   /**
@@ -128,7 +130,7 @@ export class FirstResponse implements StreamHandler {
    * failed.
    */
   onUnresponsive(error: YamuxError): void {
-    const isReplayable = this.relay.receivedBytes <= RETRY_BUFFER_BYTES_MAX
+    const isReplayable = this.relayStream.receivedBytes <= RETRY_BUFFER_BYTES_MAX
     if (this.kind === 'request' && !(isReplayable && isIdempotent(this.method))) return
     this.splicedTunnel?.tunnel.reset()
     this.reset(error)
@@ -139,17 +141,17 @@ export class FirstResponse implements StreamHandler {
     this.span?.end(error.message)
     const { refused, sibling, declined, forbidden } = RelayVerdict
     const { code, message, resetCode } = error
-    if (code === 'declined') this.upstream?.declined?.()
-    if (code === 'refused') refuse(this.relay, refused)
-    else if (code === 'forbidden') refuse(this.relay, forbidden, message)
+    if (code === 'declined') this.upstream?.onDeclined?.()
+    if (code === 'refused') refuse(this.relayStream, refused)
+    else if (code === 'forbidden') refuse(this.relayStream, forbidden, message)
     else if (code === 'declined')
-      refuse(this.relay, this.hasSibling() ? sibling : declined, message)
-    else this.relay.reset(undefined, resetCode)
+      refuse(this.relayStream, this.hasSibling() ? sibling : declined, message)
+    else this.relayStream.reset(undefined, resetCode)
   }
 
   private sendAccepted(): void {
-    this.relay.write(Uint8Array.of(RelayVerdict.taken))
-    this.splicedTunnel?.tunnel.attach(this.splicedTunnel.spliced.fromB)
+    this.relayStream.write(Uint8Array.of(RelayVerdict.taken))
+    this.splicedTunnel?.tunnel.attach(this.splicedTunnel.splicedHandlers.handlerB)
     // A connection may last for days, so its span covers only the time it took to open.
     if (this.connection !== undefined) this.span?.end()
   }
@@ -159,16 +161,20 @@ export class FirstResponse implements StreamHandler {
    * stay open while the client keeps reading.
    */
   private watchConnection(splicedTunnel: SplicedTunnel): void {
-    this.connection = new RelayedConnection(this.relay, splicedTunnel.tunnel, this.connections)
-    splicedTunnel.spliced = this.connection.watch(splicedTunnel.spliced)
+    this.connection = new RelayedConnection(
+      this.relayStream,
+      splicedTunnel.tunnel,
+      this.connections,
+    )
+    splicedTunnel.splicedHandlers = this.connection.watch(splicedTunnel.splicedHandlers)
   }
 
-  private withTracing(spliced: SplicedHandlers): SplicedHandlers {
-    const { span, relay } = this
-    if (span === undefined) return spliced
-    const fromA = span.wrapHandler(spliced.fromA)
-    relay.attach(fromA)
-    return { fromA, fromB: span.wrapHandler(spliced.fromB) }
+  private withTracing(splicedHandlers: SplicedHandlers): SplicedHandlers {
+    const { span, relayStream } = this
+    if (span === undefined) return splicedHandlers
+    const handlerA = span.wrapHandler(splicedHandlers.handlerA)
+    relayStream.attach(handlerA)
+    return { handlerA, handlerB: span.wrapHandler(splicedHandlers.handlerB) }
   }
 }
 
@@ -176,11 +182,11 @@ export class FirstResponse implements StreamHandler {
  * Rejects a relayed request by sending a status byte and a reason. Older nodes read only the status
  * byte.
  */
-export function refuse(relay: Stream, verdict: RelayVerdict, reason = ''): void {
+export function refuse(relayStream: Stream, verdict: RelayVerdict, reason = ''): void {
   // Discard the rest of the request, which keeps arriving until the peer has read the rejection.
-  relay.attach(NOOP_STREAM_HANDLER)
-  relay.write(Buffer.from([verdict, ...Buffer.from(reason, 'latin1')]))
-  relay.end()
+  relayStream.attach(NOOP_STREAM_HANDLER)
+  relayStream.write(Buffer.from([verdict, ...Buffer.from(reason, 'latin1')]))
+  relayStream.end()
 }
 
 /** The handlers for the two streams of a splice. */
@@ -188,25 +194,35 @@ type SplicedHandlers = ReturnType<typeof spliceStreams>
 
 /** A TCP connection or upgraded HTTP connection that was relayed to this node. */
 class RelayedConnection implements TrackedConnection {
-  private readonly relay: Stream
+  private readonly relayStream: Stream
   private readonly tunnel: Stream
-  private readonly connections: AbandonedConnections<TrackedConnection>
+  private readonly connections: AbandonedConnectionReaper<TrackedConnection>
   private hasServiceClosed = false
 
-  constructor(relay: Stream, tunnel: Stream, connections: AbandonedConnections<TrackedConnection>) {
-    this.relay = relay
+  constructor(
+    relayStream: Stream,
+    tunnel: Stream,
+    connections: AbandonedConnectionReaper<TrackedConnection>,
+  ) {
+    this.relayStream = relayStream
     this.tunnel = tunnel
     this.connections = connections
     connections.add(this)
   }
 
   /** Wraps the splice handlers so that they detect when the connection closes. */
-  watch({ fromA, fromB }: SplicedHandlers): SplicedHandlers {
-    const wrappedHandlers = { fromA: this.wrapHandler(fromA), fromB: this.wrapHandler(fromB) }
-    this.relay.attach(wrappedHandlers.fromA)
+  watch({ handlerA, handlerB }: SplicedHandlers): SplicedHandlers {
+    const wrappedHandlers = {
+      handlerA: this.wrapHandler(handlerA),
+      handlerB: this.wrapHandler(handlerB),
+    }
+    this.relayStream.attach(wrappedHandlers.handlerA)
     return {
       ...wrappedHandlers,
-      fromB: { ...wrappedHandlers.fromB, reset: (error) => this.handleTunnelReset(error, fromB) },
+      handlerB: {
+        ...wrappedHandlers.handlerB,
+        reset: (error) => this.handleTunnelReset(error, handlerB),
+      },
     }
   }
 
@@ -215,16 +231,16 @@ class RelayedConnection implements TrackedConnection {
    * there is then no reason to wait for the client.
    */
   get hasClientEnded(): boolean {
-    return this.relay.peerEnded || this.hasServiceClosed
+    return this.relayStream.peerEnded || this.hasServiceClosed
   }
 
   get progress(): number {
-    return this.tunnel.receivedBytes - this.relay.queuedBytes - this.tunnel.queuedBytes
+    return this.tunnel.receivedBytes - this.relayStream.queuedBytes - this.tunnel.queuedBytes
   }
 
-  resetAbandoned(): void {
+  abortAbandonedConnection(): void {
     this.tunnel.finish()
-    this.relay.reset()
+    this.relayStream.reset()
     this.untrack()
   }
 
@@ -237,12 +253,12 @@ class RelayedConnection implements TrackedConnection {
    * once. In that case the client receives a FIN and may close its own side later.
    */
   private handleTunnelReset(error: YamuxError, handler: StreamHandler): void {
-    if (error.code !== 'ended' || this.relay.peerEnded) {
+    if (error.code !== 'ended' || this.relayStream.peerEnded) {
       handler.reset(error)
       return this.untrack()
     }
     this.hasServiceClosed = true
-    endAndDiscard(this.relay, () => this.untrack())
+    endAndDiscard(this.relayStream, () => this.untrack())
   }
 
   private wrapHandler(handler: StreamHandler): StreamHandler {
@@ -250,7 +266,7 @@ class RelayedConnection implements TrackedConnection {
       data: (bytes) => handler.data(bytes),
       end: () => {
         handler.end()
-        if (this.relay.peerEnded && this.tunnel.peerEnded) this.untrack()
+        if (this.relayStream.peerEnded && this.tunnel.peerEnded) this.untrack()
       },
       drain: () => handler.drain(),
       reset: (error) => {

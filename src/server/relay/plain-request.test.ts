@@ -4,7 +4,7 @@ import { fakeStream } from '../../../test/support/fake-upstream.ts'
 import { withLateTrailers } from '../../protocol/late-trailers.ts'
 import { spliceStreams } from '../../mux/stream-splice.ts'
 import { NOOP_STREAM_HANDLER } from '../upstreams/connection-pin.ts'
-import { PlainRequest } from './plain-request.ts'
+import { PlainRequestConverter } from './plain-request.ts'
 
 const POST = 'POST / HTTP/1.1\r\nHost: e\r\n'
 /** A client body whose first line looks like the late-trailers option. */
@@ -17,13 +17,15 @@ test.each([
   ['a length and trailers', SIZED, BODY, 'b: c\r\n\r\n'],
   ['a length of 0 and no trailers', `${POST}content-length: 0\r\n\r\n`, '', '\r\n'],
 ])(
-  'PlainRequest: converts a request with %s to plain HTTP/1.1, however it is chunked',
+  'PlainRequestConverter: converts a request with %s to plain HTTP/1.1, however it is chunked',
   (_, head, body, trailers) => {
     const sent = withLateTrailers(head, trailers !== undefined) + body + (trailers ?? '')
     fc.assert(
       fc.property(fc.integer({ min: 1, max: sent.length }), (size) => {
         const [relay, tunnel] = [fakeStream(NOOP_STREAM_HANDLER), fakeStream(NOOP_STREAM_HANDLER)]
-        relay.attach(new PlainRequest(relay, tunnel, spliceStreams(relay, tunnel).fromA))
+        relay.attach(
+          new PlainRequestConverter(relay, tunnel, spliceStreams(relay, tunnel).handlerA),
+        )
         for (let at = 0; at < sent.length; at += size) relay.send(sent.slice(at, at + size))
         expect(tunnel.written).toBe(head + body)
         expect(relay.consumedBytes).toBe(sent.length)

@@ -15,50 +15,50 @@ const HEAD_END = '\r\n\r\n'
  * `late-trailers`. The receiving node does this, because the relaying node does not know which
  * listener will get the request. The converted bytes are passed on to the splice handler.
  */
-export class PlainRequest implements StreamHandler {
-  private readonly relay: Stream
+export class PlainRequestConverter implements StreamHandler {
+  private readonly relayStream: Stream
   private readonly tunnel: Stream
-  private readonly splice: StreamHandler
+  private readonly spliceHandler: StreamHandler
   /** The part of the head received so far. Undefined once the head is complete. */
   private head: string | undefined = ''
   /** The number of body bytes still to be forwarded. */
   private bodyBytes = 0
 
-  constructor(relay: Stream, tunnel: Stream, splice: StreamHandler) {
-    this.relay = relay
+  constructor(relayStream: Stream, tunnel: Stream, spliceHandler: StreamHandler) {
+    this.relayStream = relayStream
     this.tunnel = tunnel
-    this.splice = splice
-    relay.attach(this)
+    this.spliceHandler = spliceHandler
+    relayStream.attach(this)
   }
 
   data(bytes: Uint8Array): void {
     const rest = this.head === undefined ? bytes : this.readHead(this.head, bytes)
     const body = rest.length > this.bodyBytes ? rest.subarray(0, this.bodyBytes) : rest
     this.bodyBytes -= body.length
-    if (body.length < bytes.length) this.relay.consumed(bytes.length - body.length)
-    if (body.length > 0) this.splice.data(body)
+    if (body.length < bytes.length) this.relayStream.consumed(bytes.length - body.length)
+    if (body.length > 0) this.spliceHandler.data(body)
   }
 
   end(): void {
-    this.splice.end()
+    this.spliceHandler.end()
   }
 
   drain(): void {
-    this.splice.drain()
+    this.spliceHandler.drain()
   }
 
   reset(error: YamuxError): void {
-    this.splice.reset(error)
+    this.spliceHandler.reset(error)
   }
 
   /** Buffers the request head and forwards it once complete. Returns the bytes after the head. */
-  private readHead(buffered: string, bytes: Uint8Array): Uint8Array {
-    const text = buffered + decodeLatin1(bytes, 0, bytes.length)
-    const headEndIndex = text.indexOf(HEAD_END, buffered.length - HEAD_END.length)
+  private readHead(bufferedHead: string, bytes: Uint8Array): Uint8Array {
+    const text = bufferedHead + decodeLatin1(bytes, 0, bytes.length)
+    const headEndIndex = text.indexOf(HEAD_END, bufferedHead.length - HEAD_END.length)
     if (headEndIndex < 0) {
       this.head = text
       if (text.length > HEAD_BYTES_MAX)
-        for (const stream of [this.relay, this.tunnel]) stream.reset()
+        for (const stream of [this.relayStream, this.tunnel]) stream.reset()
       return bytes.subarray(bytes.length)
     }
     const end = headEndIndex + HEAD_END.length
@@ -66,6 +66,6 @@ export class PlainRequest implements StreamHandler {
     this.head = undefined
     this.bodyBytes = bodyBytes
     this.tunnel.write(encodeLatin1(head))
-    return bytes.subarray(end - buffered.length)
+    return bytes.subarray(end - bufferedHead.length)
   }
 }

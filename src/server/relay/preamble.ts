@@ -121,12 +121,12 @@ export const PREAMBLE_BYTES_MAX =
  * - with flag 64: a PROXY header, prefixed with its length (1 byte)
  */
 export function encodePreamble(preamble: RelayPreamble): Uint8Array {
-  const endpoint = Buffer.from(preamble.routeKey)
-  const tenant = Buffer.from(preamble.tenantId)
-  const longestLength = Math.max(endpoint.length, tenant.length)
+  const endpointBytes = Buffer.from(preamble.routeKey)
+  const tenantBytes = Buffer.from(preamble.tenantId)
+  const longestLength = Math.max(endpointBytes.length, tenantBytes.length)
   assert(longestLength <= STRING_BYTES_MAX, 'the route key and tenant ID must fit in the preamble')
   const address = Buffer.from(preamble.clientAddress).subarray(0, STRING_BYTES_MAX)
-  const strings = [endpoint, tenant, address]
+  const strings = [endpointBytes, tenantBytes, address]
   const { trace, pinning, listenerId, proxyHeader } = preamble
   const flags =
     (trace === undefined ? 0 : TRACED_FLAG) +
@@ -190,13 +190,13 @@ export type PreambleProgress =
 
 /** Decodes the preamble at the start of `bytes`. The client's request follows it. */
 export function decodePreamble(bytes: Uint8Array): PreambleProgress {
-  const [version, endpoint = 0, tenant = 0, address = 0, kindByte = 0] = bytes
+  const [version, endpointLength = 0, tenantLength = 0, address = 0, kindByte = 0] = bytes
   const isTraced = (kindByte & TRACED_FLAG) !== 0
   const isForListener = (kindByte & LISTENER_FLAG) !== 0
   const isProxied = (kindByte & PROXY_HEADER_FLAG) !== 0
   const kind = kindByte & ~(TRACED_FLAG | LISTENER_FLAG | PROXY_HEADER_FLAG | LATE_TRAILERS_FLAG)
   if (version !== undefined && version !== RELAY_VERSION) return { kind: 'violation' }
-  const stringsEnd = HEADER_BYTES + endpoint + tenant + address
+  const stringsEnd = HEADER_BYTES + endpointLength + tenantLength + address
   const idEnd = stringsEnd + (hasConnectionId(kind) ? CONNECTION_ID_BYTES : 0)
   const traceEnd = idEnd + (isTraced ? TRACE_BYTES : 0)
   const listenerEnd = traceEnd + (isForListener ? LISTENER_ID_BYTES : 0)
@@ -204,15 +204,15 @@ export function decodePreamble(bytes: Uint8Array): PreambleProgress {
   if (bytes.length < HEADER_BYTES || bytes.length < byteLength) return { kind: 'more' }
   const readString = (start: number, length: number): string =>
     Buffer.from(bytes.subarray(start, start + length)).toString('utf8')
-  const tenantId = readString(HEADER_BYTES + endpoint, tenant)
+  const tenantId = readString(HEADER_BYTES + endpointLength, tenantLength)
   if (kind === CALL_KIND) {
-    const call = { name: readString(HEADER_BYTES, endpoint), callerId: tenantId }
+    const call = { name: readString(HEADER_BYTES, endpointLength), callerId: tenantId }
     return { kind: 'call', call, byteLength }
   }
   const preamble = {
-    routeKey: asRouteKey(readString(HEADER_BYTES, endpoint)),
+    routeKey: asRouteKey(readString(HEADER_BYTES, endpointLength)),
     tenantId,
-    clientAddress: readString(HEADER_BYTES + endpoint + tenant, address),
+    clientAddress: readString(HEADER_BYTES + endpointLength + tenantLength, address),
     kind: kind === TARGET_KIND ? 'connection' : (TRAFFIC_KINDS[kind] ?? 'request'),
     hasTarget: kind === TARGET_KIND ? true : undefined,
     pinning: decodePin(kind, bytes.subarray(stringsEnd, idEnd)),

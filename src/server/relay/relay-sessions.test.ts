@@ -7,7 +7,7 @@ import { RecordingLogger } from '../../../test/support/recording-logger.ts'
 import { StallingLink } from '../../../test/support/stalling-link.ts'
 import { listen } from '../../net/socket/listen.ts'
 import { Metrics } from '../../metrics/metrics.ts'
-import { MuxShared } from '../../mux/mux-connection.ts'
+import { MuxSharedState } from '../../mux/mux-connection.ts'
 import { TcpTransport } from '../../mux/tcp-transport.ts'
 import type { HostPort } from '../../std/host-port.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
@@ -48,7 +48,7 @@ function relaySessions({ to, registry, lost, dialled }: SessionsOptions = {}): R
     nodeId: 'a',
     windowBytesMax: 262_144,
     outageTimeoutMs: 120_000,
-    runtime: new MuxShared(),
+    runtime: new MuxSharedState(),
     logger: new RecordingLogger(),
     registry: registry ?? new EndpointRegistry(),
     metrics: new Metrics(),
@@ -57,10 +57,10 @@ function relaySessions({ to, registry, lost, dialled }: SessionsOptions = {}): R
       return new TcpTransport(connect(to as HostPort))
     },
     budget: { adjustBufferedBytes: () => true, grow: () => true },
-    limited: () => {},
+    onLimitExceeded: () => {},
     isAuthenticated: false,
   })
-  sessions.watchLost((nodeId) => lost?.push(nodeId))
+  sessions.watchSessionLost((nodeId) => lost?.push(nodeId))
   onTestFinished(() => sessions.close())
   return sessions
 }
@@ -85,7 +85,7 @@ async function sendBack(relay: RelaySessions, preamble: RelayPreamble = PREAMBLE
     const responded = (): void => resolve('a response')
     const handler = { data: responded, end: responded, drain() {}, reset }
     relay
-      .upstream(NODE, preamble, () => {})
+      .createUpstream(NODE, preamble, () => {})
       .open(handler)
       ?.write(REQUEST)
   })
@@ -93,7 +93,7 @@ async function sendBack(relay: RelaySessions, preamble: RelayPreamble = PREAMBLE
 
 test('RelaySessions: a request in transit is refused if the destination node starts draining', async () => {
   const { owner, relay, connected } = await twoNodes()
-  relay.upstream(NODE, PREAMBLE, () => {})
+  relay.createUpstream(NODE, PREAMBLE, () => {})
   await connected
   const fate = sendBack(relay)
   await owner.drain()
@@ -119,7 +119,7 @@ test("RelaySessions: dials the new address when a node's address changes", async
   const dialled: string[] = []
   const relay = relaySessions({ to, dialled })
   for (const gossipAddress of ['10.0.0.1:1', '10.0.0.1:1', '10.0.0.2:1']) {
-    relay.upstream({ ...NODE, gossipAddress }, PREAMBLE, () => {})
+    relay.createUpstream({ ...NODE, gossipAddress }, PREAMBLE, () => {})
   }
   expect(dialled).toEqual(['10.0.0.1:1', '10.0.0.2:1'])
 })
@@ -146,14 +146,14 @@ const SILENT_STREAM: Stream = {
 /** A tunnel whose listener accepts requests. */
 function silentTunnel(listenerId: string, opened: () => void): LocalUpstream {
   return {
-    canOpen: true,
+    canOpenStream: true,
     streamCount: 0,
     open: () => {
       opened()
       return SILENT_STREAM
     },
     remoteAddress: '192.0.2.1:50000',
-    agent: DEFAULT_ANNOUNCEMENT,
+    announcement: DEFAULT_ANNOUNCEMENT,
     listenerId,
     watchClose: () => () => {},
   }
@@ -184,7 +184,7 @@ async function requestInFlight(): Promise<{
   const connected = once(server, 'connection')
   const reset = ({ code }: { code: string }): void => void ends.push(code)
   const handler = { data() {}, end() {}, drain() {}, reset }
-  const stream = relay.upstream(NODE, PREAMBLE, () => {}).open(handler)
+  const stream = relay.createUpstream(NODE, PREAMBLE, () => {}).open(handler)
   stream?.write(REQUEST)
   const [socket] = (await connected) as [Socket]
   await taken
@@ -228,10 +228,10 @@ test('RelaySessions: drain waits for the requests that other nodes relayed here'
 
 test('RelaySessions: drop() immediately fails in-flight requests to a 0.3.0 node', async () => {
   const { relay, ends, lost } = await requestInFlight()
-  expect(relay.inFlight('owner')).toBe(1)
+  expect(relay.getInFlightCount('owner')).toBe(1)
   relay.markUnresponsive('owner')
   expect(ends).toEqual(['session-lost'])
-  expect(relay.inFlight('owner')).toBe(0)
+  expect(relay.getInFlightCount('owner')).toBe(0)
   expect(lost).toEqual([])
 })
 
@@ -264,7 +264,7 @@ async function stalledRelay() {
     const events: string[] = []
     const peer = { ...NODE, features: new Set(['outlasts-outages']) }
     const stream = relay
-      .upstream(peer, PREAMBLE, () => {})
+      .createUpstream(peer, PREAMBLE, () => {})
       .open({
         data: (bytes) => events.push(Buffer.from(bytes).toString()),
         end() {},
@@ -300,13 +300,13 @@ test('RelaySessions: after drop(), existing streams stay on the old session and 
   tunnels[0]?.data(Buffer.from('second'))
   await eventually(() => expect(events).toEqual(['silent', 'second']))
   stream?.reset()
-  await eventually(() => expect(relay.allOutgoing.size).toBe(1))
+  await eventually(() => expect(relay.allOutgoingSessions.size).toBe(1))
 })
 
 test('RelaySessions: the destination node refuses a request that was delayed by a session outage', async () => {
   const { owner, relay, link, tunnels, lost, request } = await stalledRelay()
   const late = request()
-  fallSilent([...owner.incoming, ...relay.allOutgoing])
+  fallSilent([...owner.incomingSessions, ...relay.allOutgoingSessions])
   expect([late.events, lost]).toEqual([['silent'], ['owner']])
   link.resume()
   await eventually(() => expect(late.events).toEqual(['silent', 'refused']))
@@ -315,7 +315,7 @@ test('RelaySessions: the destination node refuses a request that was delayed by 
 
 test('RelaySessions: a stopping node does not wait for an unresponsive session', async () => {
   const { owner, relay, events } = await stalledRelay()
-  fallSilent([...owner.incoming, ...relay.allOutgoing])
+  fallSilent([...owner.incomingSessions, ...relay.allOutgoingSessions])
   relay.prepareShutdown()
   expect(events).toEqual(['silent', 'session-lost'])
   owner.prepareShutdown()

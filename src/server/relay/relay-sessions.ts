@@ -4,11 +4,11 @@ import type { Metrics } from '../../metrics/metrics.ts'
 import {
   MuxConnection,
   type MuxConnectionHandler,
-  type MuxShared,
+  type MuxSharedState,
 } from '../../mux/mux-connection.ts'
 import type { Transport } from '../../mux/transport.ts'
 import {
-  AbandonedConnections,
+  AbandonedConnectionReaper,
   type TrackedConnection,
 } from '../../net/socket/abandoned-connections.ts'
 import { describeError } from '../../std/errors.ts'
@@ -65,7 +65,7 @@ export interface RelayPeer {
 
 export interface RelaySessionsOptions {
   readonly nodeId: string
-  readonly runtime: MuxShared
+  readonly runtime: MuxSharedState
   readonly logger: Logger
   /** The local upstreams, which serve the requests relayed to this node. */
   readonly registry: EndpointRegistry
@@ -80,7 +80,7 @@ export interface RelaySessionsOptions {
   /** How long a session keeps its streams open while the peer is unresponsive. */
   readonly outageTimeoutMs: number
   /** Called when a session or stream hits a local limit. */
-  readonly limited: (error: YamuxError) => void
+  readonly onLimitExceeded: (error: YamuxError) => void
   /** Whether peers are authenticated with `cluster.secret`. */
   readonly isAuthenticated: boolean
   /** Undefined if tracing is disabled. */
@@ -91,7 +91,7 @@ export interface RelaySessionsOptions {
 
 /** Access to the other processes of a node with workers. A peer may relay to any worker. */
 export interface OtherWorkers extends Pick<CallHandlersOptions, 'forwardCall' | 'callWorkers'> {
-  readonly selector?: RelayWorkers['choice'] | undefined
+  readonly selector?: RelayWorkers['workerSelector'] | undefined
 }
 
 /**
@@ -104,15 +104,15 @@ export class RelaySessions {
   private readonly options: RelaySessionsOptions
   /** Serves RPCs from peers. */
   readonly calls: CallHandlers
-  private readonly outgoing = new Map<string, OutgoingSession>()
+  private readonly outgoingByPeer = new Map<string, OutgoingSession>()
   /**
    * All outgoing sessions: those in `outgoing`, plus replaced ones that are still finishing their
    * streams.
    */
-  private readonly allOutgoing = new Set<OutgoingSession>()
-  private readonly incoming = new Set<IncomingSession>()
+  private readonly allOutgoingSessions = new Set<OutgoingSession>()
+  private readonly incomingSessions = new Set<IncomingSession>()
   /** The TCP and upgraded connections that peers have relayed here. */
-  private readonly connections = new AbandonedConnections<TrackedConnection>()
+  private readonly connections = new AbandonedConnectionReaper<TrackedConnection>()
   /** The dependencies for requests relayed by other nodes. */
   private readonly nodeDependencies: RelayDependencies
   /**
@@ -135,51 +135,59 @@ export class RelaySessions {
     const { metrics, registry: upstreams, tracer, workers } = options
     this.calls = new CallHandlers({ ...options, ...workers })
     const { connections, calls } = this
-    const shared = { upstreams, pins: new RelayedPins(), connections, tracer, calls }
-    const received = metrics.counter(
+    const sharedDeps = { upstreams, pins: new RelayedPins(), connections, tracer, calls }
+    const receivedCounter = metrics.counter(
       'piko_upstreams_relayed_requests_total',
       'Requests and connections that other nodes relayed to this one.',
     )
-    const choice = workers?.selector
+    const workerSelector = workers?.selector
     const open = (worker: RelayPeer): Stream | undefined =>
       this.openStream(worker, NOOP_STREAM_HANDLER)
-    this.nodeDependencies = { ...shared, received, workers: choice && { choice, open } }
+    this.nodeDependencies = {
+      ...sharedDeps,
+      receivedCounter,
+      workers: workerSelector && { workerSelector, open },
+    }
     const workerRequestCounter =
-      choice &&
+      workerSelector &&
       metrics.counter(
         'piko_workers_relayed_requests_total',
         'Requests and connections that one worker of this node forwarded to another.',
       )
-    this.workerDependencies = { ...shared, received: workerRequestCounter, workers: undefined }
+    this.workerDependencies = {
+      ...sharedDeps,
+      receivedCounter: workerRequestCounter,
+      workers: undefined,
+    }
   }
 
   /** The number of requests and connections that peers have relayed to this node. */
   get receivedCount(): number {
-    return this.nodeDependencies.received?.value ?? 0
+    return this.nodeDependencies.receivedCounter?.value ?? 0
   }
 
   /** Calls `watcher` whenever a session to a peer breaks, stops responding or cannot be opened. */
-  watchLost(watcher: (nodeId: string) => void): void {
+  watchSessionLost(watcher: (nodeId: string) => void): void {
     this.sessionLostWatchers.push(watcher)
   }
 
   /** Returns the number of in-flight requests and connections to a peer. */
-  inFlight(nodeId: string): number {
-    return this.outgoing.get(nodeId)?.conn.session.streamCount ?? 0
+  getInFlightCount(nodeId: string): number {
+    return this.outgoingByPeer.get(nodeId)?.conn.session.streamCount ?? 0
   }
 
   /** Whether a usable session to the peer already exists. */
   hasSessionTo(nodeId: string): boolean {
-    return this.outgoing.get(nodeId)?.conn.session.canOpen === true
+    return this.outgoingByPeer.get(nodeId)?.conn.session.canOpenStream === true
   }
 
   /** Returns an upstream that relays one request to the peer. */
-  upstream(
+  createUpstream(
     peer: RelayPeer,
     preamble: RelayPreamble,
-    serviceUnreachable: ServiceUnreachableCallback,
+    onServiceUnreachable: ServiceUnreachableCallback,
   ): RelayUpstream {
-    return new RelayUpstream(this.getOrCreateSession(peer), preamble, serviceUnreachable)
+    return new RelayUpstream(this.getOrCreateSession(peer), preamble, onServiceUnreachable)
   }
 
   /** Opens an RPC stream to the peer. Returns undefined if the session accepts no more streams. */
@@ -209,7 +217,7 @@ export class RelaySessions {
    */
   markUnresponsive(nodeId: string): void {
     const error = new YamuxError('closed', 'the node is gone')
-    this.outgoing.get(nodeId)?.conn.session.markUnresponsive(error, performance.now())
+    this.outgoingByPeer.get(nodeId)?.conn.session.markUnresponsive(error, performance.now())
   }
 
   /**
@@ -219,7 +227,7 @@ export class RelaySessions {
   prepareShutdown(): void {
     this.connections.start()
     this.outageTimeoutMs = 0
-    for (const { conn } of [...this.incoming, ...this.allOutgoing])
+    for (const { conn } of [...this.incomingSessions, ...this.allOutgoingSessions])
       conn.session.closeWhenUnresponsive()
   }
 
@@ -230,46 +238,46 @@ export class RelaySessions {
    */
   async drain(): Promise<void> {
     this.isDraining = true
-    if (this.incoming.size === 0) return
+    if (this.incomingSessions.size === 0) return
     const done = new Promise<void>((resolve) => {
       this.onDrained = resolve
     })
-    for (const { conn } of this.incoming) conn.goAway()
+    for (const { conn } of this.incomingSessions) conn.goAway()
     await done
   }
 
   close(): void {
     this.connections.stop()
-    for (const { conn } of [...this.incoming, ...this.allOutgoing]) {
+    for (const { conn } of [...this.incomingSessions, ...this.allOutgoingSessions]) {
       conn.close(GoAwayCode.normal, new YamuxError('closed'))
     }
   }
 
   private startIncomingSession(transport: Transport, dependencies: RelayDependencies): void {
-    const { runtime, budget, windowBytesMax, limited } = this.options
+    const { runtime, budget, windowBytesMax, onLimitExceeded } = this.options
     const { outageTimeoutMs } = this
     const session = new IncomingSession(
       transport,
       { runtime, config: { ...INBOUND_CONFIG, budget, windowBytesMax, outageTimeoutMs } },
       {
-        relayed: (stream) => void new RelayedRequest(stream, dependencies),
-        limited,
-        closed: (closed) => this.handleIncomingClosed(closed),
+        onStreamRelayed: (stream) => void new RelayedRequest(stream, dependencies),
+        onLimitExceeded,
+        closed: (closedSession) => this.handleIncomingClosed(closedSession),
       },
     )
-    this.incoming.add(session)
+    this.incomingSessions.add(session)
     if (this.isDraining) session.conn.goAway()
   }
 
   private getOrCreateSession(peer: RelayPeer): OutgoingSession {
-    const existing = this.outgoing.get(peer.id)
+    const existingSession = this.outgoingByPeer.get(peer.id)
     if (
-      existing !== undefined &&
-      existing.address === peer.gossipAddress &&
-      !existing.conn.session.hasReceivedGoAway
+      existingSession !== undefined &&
+      existingSession.address === peer.gossipAddress &&
+      !existingSession.conn.session.hasReceivedGoAway
     )
-      return existing
-    const { runtime, budget, windowBytesMax, dial, limited, logger } = this.options
+      return existingSession
+    const { runtime, budget, windowBytesMax, dial, onLimitExceeded, logger } = this.options
     const peerConfig = {
       peerReadsEnded: peer.features.has('ends-in-order'),
       peerReadsResetCodes: peer.features.has('reset-codes'),
@@ -283,20 +291,21 @@ export class RelaySessions {
         config: { ...OUTBOUND_CONFIG, budget, windowBytesMax, ...peerConfig },
       },
       {
-        limited,
-        silent: (silent, cause) => this.handleOutgoingUnresponsive(silent, cause),
-        resumed: () => logger.info('relay session recovered', { 'node-id': peer.id }),
-        closed: (closed, error) => this.handleOutgoingClosed(closed, error),
+        onLimitExceeded,
+        onUnresponsive: (unresponsiveSession, cause) =>
+          this.handleOutgoingUnresponsive(unresponsiveSession, cause),
+        onResumed: () => logger.info('relay session recovered', { 'node-id': peer.id }),
+        closed: (closedSession, error) => this.handleOutgoingClosed(closedSession, error),
       },
     )
-    this.allOutgoing.add(session)
-    this.outgoing.set(peer.id, session)
+    this.allOutgoingSessions.add(session)
+    this.outgoingByPeer.set(peer.id, session)
     return session
   }
 
   private handleIncomingClosed(session: IncomingSession): void {
-    this.incoming.delete(session)
-    if (this.incoming.size === 0) this.onDrained?.()
+    this.incomingSessions.delete(session)
+    if (this.incomingSessions.size === 0) this.onDrained?.()
   }
 
   private handleOutgoingUnresponsive(session: OutgoingSession, cause: YamuxError): void {
@@ -306,7 +315,7 @@ export class RelaySessions {
   }
 
   private handleOutgoingClosed(session: OutgoingSession, error: YamuxError): void {
-    this.allOutgoing.delete(session)
+    this.allOutgoingSessions.delete(session)
     this.retireSession(session, error)
     if (isExpectedClose(session, error)) return
     const logFields = { 'node-id': session.nodeId, reason: describeError(error) }
@@ -315,8 +324,8 @@ export class RelaySessions {
 
   private retireSession(session: OutgoingSession, error: YamuxError): void {
     const { nodeId } = session
-    if (this.outgoing.get(nodeId) !== session) return
-    this.outgoing.delete(nodeId)
+    if (this.outgoingByPeer.get(nodeId) !== session) return
+    this.outgoingByPeer.delete(nodeId)
     if (!isExpectedClose(session, error))
       for (const watcher of this.sessionLostWatchers) watcher(nodeId)
   }
@@ -329,36 +338,38 @@ function isExpectedClose({ conn }: OutgoingSession, error: YamuxError): boolean 
 
 interface SessionHandler<Session> {
   /** Called when a session or stream hits a local limit. */
-  limited(error: YamuxError): void
+  onLimitExceeded(error: YamuxError): void
   closed(session: Session, error: YamuxError): void
 }
 
 interface OutgoingHandler extends SessionHandler<OutgoingSession> {
-  silent(session: OutgoingSession, cause: YamuxError): void
-  resumed(): void
+  onUnresponsive(session: OutgoingSession, cause: YamuxError): void
+  onResumed(): void
 }
 
 interface SessionOptions {
-  readonly runtime: MuxShared
+  readonly runtime: MuxSharedState
   readonly config: SessionConfig
 }
 
 /** A session from a peer that relays to this node. The peer opens the streams. */
 class IncomingSession implements MuxConnectionHandler {
   readonly conn: MuxConnection
-  private readonly handler: SessionHandler<IncomingSession> & { relayed(stream: Stream): void }
+  private readonly handler: SessionHandler<IncomingSession> & {
+    onStreamRelayed(stream: Stream): void
+  }
 
   constructor(
     transport: Transport,
     options: SessionOptions,
-    handler: SessionHandler<IncomingSession> & { relayed(stream: Stream): void },
+    handler: SessionHandler<IncomingSession> & { onStreamRelayed(stream: Stream): void },
   ) {
     this.handler = handler
     this.conn = new MuxConnection(transport, this, options)
   }
 
-  accepted(stream: Stream): void {
-    this.handler.relayed(stream)
+  onStreamAccepted(stream: Stream): void {
+    this.handler.onStreamRelayed(stream)
   }
 
   peerGoAway(): void {
@@ -374,11 +385,11 @@ class IncomingSession implements MuxConnectionHandler {
   }
 
   onStreamAborted(error: YamuxError): void {
-    this.handler.limited(error)
+    this.handler.onLimitExceeded(error)
   }
 
   closed(error: YamuxError): void {
-    this.handler.limited(error)
+    this.handler.onLimitExceeded(error)
     this.handler.closed(this, error)
   }
 }
@@ -401,7 +412,7 @@ class OutgoingSession implements MuxConnectionHandler {
     this.conn = new MuxConnection(transport, this, options)
   }
 
-  accepted(stream: Stream): void {
+  onStreamAccepted(stream: Stream): void {
     stream.reset()
   }
 
@@ -411,20 +422,20 @@ class OutgoingSession implements MuxConnectionHandler {
   }
 
   onUnresponsive(cause: YamuxError): void {
-    this.handler.silent(this, cause)
+    this.handler.onUnresponsive(this, cause)
   }
 
-  resumed(): void {
-    this.handler.resumed()
+  onResumed(): void {
+    this.handler.onResumed()
     this.closeWhenIdle()
   }
 
   onStreamAborted(error: YamuxError): void {
-    this.handler.limited(error)
+    this.handler.onLimitExceeded(error)
   }
 
   closed(error: YamuxError): void {
-    this.handler.limited(error)
+    this.handler.onLimitExceeded(error)
     this.handler.closed(this, error)
   }
 

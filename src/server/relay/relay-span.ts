@@ -7,15 +7,15 @@ import { displayName } from '../tenants/route-key.ts'
 /** Starts spans for the traced requests that peers relay to this node. */
 export class RelayTracer {
   private readonly nodeId: string
-  private readonly spans: SpanSink
+  private readonly spanSink: SpanSink
 
-  constructor(nodeId: string, spans: SpanSink) {
+  constructor(nodeId: string, spanSink: SpanSink) {
     this.nodeId = nodeId
-    this.spans = spans
+    this.spanSink = spanSink
   }
 
   startSpan(parent: SpanContext, routeKey: RouteKey): RelaySpan {
-    return new RelaySpan(parent, this.spans, {
+    return new RelaySpan(parent, this.spanSink, {
       'piko.node': this.nodeId,
       'piko.endpoint': displayName(routeKey),
     })
@@ -26,16 +26,20 @@ export class RelayTracer {
 export class RelaySpan {
   readonly context: SpanContext
   private readonly parentId: string
-  private readonly spans: SpanSink
+  private readonly spanSink: SpanSink
   private readonly attributes: Readonly<Record<string, string>>
   private readonly offsetMs = epochOffsetMs()
   private readonly startMs = performance.now()
   private hasEnded = false
 
-  constructor(parent: SpanContext, spans: SpanSink, attributes: Readonly<Record<string, string>>) {
+  constructor(
+    parent: SpanContext,
+    spanSink: SpanSink,
+    attributes: Readonly<Record<string, string>>,
+  ) {
     this.context = { traceId: parent.traceId, spanId: newSpanId() }
     this.parentId = parent.spanId
-    this.spans = spans
+    this.spanSink = spanSink
     this.attributes = attributes
   }
 
@@ -44,7 +48,7 @@ export class RelaySpan {
     if (this.hasEnded) return
     this.hasEnded = true
     const { context, parentId, offsetMs, startMs, attributes } = this
-    this.spans.add({
+    this.spanSink.add({
       ...context,
       parentId,
       name: 'relay',

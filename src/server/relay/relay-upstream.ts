@@ -32,8 +32,8 @@ export class RelayUpstream implements Upstream {
     this.onServiceUnreachable = onServiceUnreachable
   }
 
-  get canOpen(): boolean {
-    return this.conn.session.canOpen
+  get canOpenStream(): boolean {
+    return this.conn.session.canOpenStream
   }
 
   get readsLateTrailers(): boolean {

@@ -3,7 +3,7 @@ import type { Counter } from '../../metrics/counter.ts'
 import { spliceStreams } from '../../mux/stream-splice.ts'
 import type {
   TrackedConnection,
-  AbandonedConnections,
+  AbandonedConnectionReaper,
 } from '../../net/socket/abandoned-connections.ts'
 import { formatTraceparent, type SpanContext, withHeader } from '../../tracing/trace-context.ts'
 import type { ClusterNode } from '../../cluster/node.ts'
@@ -14,7 +14,7 @@ import { withConnectionId } from '../upstreams/connection-pin.ts'
 import { openStream } from '../upstreams/open-stream.ts'
 import type { LocalUpstream } from '../upstreams/upstream.ts'
 import type { CallHandlers } from '../rpc/call-handlers.ts'
-import { FirstResponse, refuse } from './first-response.ts'
+import { FirstResponseHandler, refuse } from './first-response.ts'
 import {
   decodePreamble,
   PREAMBLE_BYTES_MAX,
@@ -30,10 +30,10 @@ export interface RelayDependencies {
   readonly upstreams: EndpointRegistry
   readonly pins: RelayedPins
   /** Tracks relayed TCP and upgraded connections. */
-  readonly connections: AbandonedConnections<TrackedConnection>
+  readonly connections: AbandonedConnectionReaper<TrackedConnection>
   readonly tracer: RelayTracer | undefined
   /** Counts relayed requests and connections, excluding RPCs. */
-  readonly received: Counter | undefined
+  readonly receivedCounter: Counter | undefined
   /**
    * The other local workers, for forwarding. Undefined if there are none, or if the request was
    * already forwarded by a worker.
@@ -44,7 +44,7 @@ export interface RelayDependencies {
 
 /** The other local workers, which receive the requests that this worker cannot serve. */
 export interface RelayWorkers {
-  readonly choice: {
+  readonly workerSelector: {
     /** Returns the worker to forward a request to, or undefined to handle it in this process. */
     selectWorker(preamble: RelayPreamble): ClusterNode | undefined
     /** Whether another worker has a healthy upstream for the endpoint. */
@@ -64,16 +64,16 @@ export interface RelayWorkers {
  *     relay ◀─ verdict ◀─ first byte or refusal ◀──── tunnel      then spliced
  */
 export class RelayedRequest implements StreamHandler {
-  private readonly relay: Stream
+  private readonly relayStream: Stream
   private readonly dependencies: RelayDependencies
   private buffered = Buffer.alloc(0)
   /** Set while waiting for the first bytes of the request that follows the preamble. */
   private preamble: RelayPreamble | undefined
 
-  constructor(relay: Stream, dependencies: RelayDependencies) {
-    this.relay = relay
+  constructor(relayStream: Stream, dependencies: RelayDependencies) {
+    this.relayStream = relayStream
     this.dependencies = dependencies
-    relay.attach(this)
+    relayStream.attach(this)
   }
 
   data(bytes: Uint8Array): void {
@@ -82,10 +82,10 @@ export class RelayedRequest implements StreamHandler {
     const progress = decodePreamble(this.buffered)
     if (progress.kind === 'preamble') {
       const { preamble, byteLength } = progress
-      this.dependencies.received?.inc()
-      this.relay.client = preamble.clientAddress
+      this.dependencies.receivedCounter?.inc()
+      this.relayStream.client = preamble.clientAddress
       if (this.forwardToWorker(preamble)) return
-      this.relay.consumed(byteLength)
+      this.relayStream.consumed(byteLength)
       this.buffered = this.buffered.subarray(byteLength)
       if (preamble.pinning?.step === 'over') return this.releasePin(preamble)
       if (preamble.pinning === undefined && preamble.kind !== 'request')
@@ -93,19 +93,19 @@ export class RelayedRequest implements StreamHandler {
       this.preamble = preamble
       this.dispatchWhenReady(preamble)
     } else if (progress.kind === 'call') {
-      this.relay.consumed(progress.byteLength)
+      this.relayStream.consumed(progress.byteLength)
       this.dependencies.calls.accept(
-        this.relay,
+        this.relayStream,
         progress.call,
         this.buffered.subarray(progress.byteLength),
       )
     } else if (progress.kind === 'violation' || this.buffered.length > PREAMBLE_BYTES_MAX) {
-      this.relay.reset()
+      this.relayStream.reset()
     }
   }
 
   end(): void {
-    this.relay.reset()
+    this.relayStream.reset()
   }
 
   drain(): void {
@@ -119,25 +119,25 @@ export class RelayedRequest implements StreamHandler {
   /** Forwards the request to another worker if one should handle it. Returns whether it did. */
   private forwardToWorker(preamble: RelayPreamble): boolean {
     const { workers } = this.dependencies
-    const worker = workers?.choice.selectWorker(preamble)
+    const worker = workers?.workerSelector.selectWorker(preamble)
     const stream = worker && workers?.open(worker)
     if (workers === undefined || worker === undefined || stream === undefined) return false
     stream.client = preamble.clientAddress
-    const { fromA, fromB } = spliceStreams(this.relay, stream)
+    const { handlerA, handlerB } = spliceStreams(this.relayStream, stream)
     stream.attach({
       data: (bytes) => {
-        stream.attach(fromB)
+        stream.attach(handlerB)
         const isFailure = bytes[0] === RelayVerdict.declined && preamble.hasTarget !== true
-        if (!isFailure) return fromB.data(bytes)
-        workers.choice.recordServiceFailure(worker, preamble.routeKey)
+        if (!isFailure) return handlerB.data(bytes)
+        workers.workerSelector.recordServiceFailure(worker, preamble.routeKey)
         const verdict = this.hasSibling(preamble) ? RelayVerdict.sibling : RelayVerdict.declined
-        fromB.data(Uint8Array.of(verdict, ...bytes.subarray(1)))
+        handlerB.data(Uint8Array.of(verdict, ...bytes.subarray(1)))
       },
-      end: () => fromB.end(),
-      drain: () => fromB.drain(),
-      reset: (error) => fromB.reset(error),
+      end: () => handlerB.end(),
+      drain: () => handlerB.drain(),
+      reset: (error) => handlerB.reset(error),
     })
-    fromA.data(this.buffered)
+    handlerA.data(this.buffered)
     return true
   }
 
@@ -150,7 +150,7 @@ export class RelayedRequest implements StreamHandler {
     const { upstreams, workers } = this.dependencies
     return (
       upstreams.pick(routeKey) !== undefined ||
-      workers?.choice.hasHealthyUpstream(routeKey) === true
+      workers?.workerSelector.hasHealthyUpstream(routeKey) === true
     )
   }
 
@@ -158,25 +158,25 @@ export class RelayedRequest implements StreamHandler {
     const { routeKey, kind, pinning, trace, proxyHeader, hasTarget } = preamble
     const span =
       trace === undefined ? undefined : this.dependencies.tracer?.startSpan(trace, routeKey)
-    const response = new FirstResponse(this.relay, {
+    const response = new FirstResponseHandler(this.relayStream, {
       kind,
-      start: this.buffered,
+      initialBytes: this.buffered,
       hasSibling: () => this.hasSibling(preamble),
       connections: this.dependencies.connections,
       span,
     })
     const upstreams = { pick: () => this.pick(preamble) }
     const request = { kind, clientIp: preamble.clientAddress, proxyHeader, hasTarget }
-    const opened = openStream(upstreams.pick(), upstreams, request, response)
-    if (opened === undefined) {
+    const openResult = openStream(upstreams.pick(), upstreams, request, response)
+    if (openResult === undefined) {
       span?.end('no upstream takes the request')
-      return refuse(this.relay, RelayVerdict.refused)
+      return refuse(this.relayStream, RelayVerdict.refused)
     }
-    if ('forbidden' in opened) {
-      span?.end(opened.forbidden)
-      return refuse(this.relay, RelayVerdict.forbidden, opened.forbidden)
+    if ('forbidden' in openResult) {
+      span?.end(openResult.forbidden)
+      return refuse(this.relayStream, RelayVerdict.forbidden, openResult.forbidden)
     }
-    const { stream, upstream } = opened
+    const { stream, upstream } = openResult
     const parentSpan = kind === 'request' ? (span?.context ?? trace) : undefined
     response.splice(stream, this.injectAgentHeaders(upstream, stream, { pinning, parentSpan }), {
       upstream,
@@ -195,7 +195,7 @@ export class RelayedRequest implements StreamHandler {
     const upstream = this.pick(preamble)
     if (upstream !== undefined)
       this.dependencies.pins.unpin(upstream, preamble.pinning?.connectionId ?? '')
-    refuse(this.relay, RelayVerdict.refused)
+    refuse(this.relayStream, RelayVerdict.refused)
   }
 
   /**
@@ -218,7 +218,7 @@ export class RelayedRequest implements StreamHandler {
     const connectionId = pinning?.connectionId
     if (connectionId !== undefined) this.dependencies.pins.pin(upstream, connectionId)
     const sendsConnectionId =
-      connectionId !== undefined && upstream.agent.features.has('connection-id')
+      connectionId !== undefined && upstream.announcement.features.has('connection-id')
     const sendsTraceparent = parentSpan !== undefined && upstream.readsTrace === true
     if (!sendsConnectionId && !sendsTraceparent) return buffered
     const lineEnd = buffered.indexOf('\r\n') + 2
@@ -226,7 +226,7 @@ export class RelayedRequest implements StreamHandler {
     if (sendsTraceparent) line = withHeader(line, TRACE_HEADER, formatTraceparent(parentSpan))
     if (sendsConnectionId) line = withConnectionId(line, connectionId)
     tunnel.write(Buffer.from(line, 'latin1'))
-    this.relay.consumed(lineEnd)
+    this.relayStream.consumed(lineEnd)
     return buffered.subarray(lineEnd)
   }
 }

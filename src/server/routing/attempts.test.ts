@@ -49,7 +49,7 @@ class RecordingExchange implements ClientExchange {
       endpointId: 'e',
     }
     this.attempts = new Attempts(this, {
-      shared: port,
+      sharedState: port,
       request: { ...request, isNamedByHost: true, isTcp: false, body: 'none', headers: [] },
       timeoutMs,
       release: () => this.calls.push('release'),
@@ -92,7 +92,7 @@ function several(count: number): FakeUpstream[] {
 
 test('Attempts: sends a request to the first upstream that can open a stream', () => {
   const [full, free] = [fakeUpstream(), fakeUpstream()]
-  full.canOpen = false
+  full.canOpenStream = false
   const { port, attempts } = started([full, full, free])
   expect(free.stream.written).toBe(HEAD)
   expect(port.requestCount).toBe(1)
@@ -102,7 +102,7 @@ test('Attempts: sends a request to the first upstream that can open a stream', (
 
 test('Attempts: gives up after a bounded number of upstreams that cannot open a stream', () => {
   const full = fakeUpstream()
-  full.canOpen = false
+  full.canOpenStream = false
   const { port, exchange } = started([full])
   expect(port.healthyOnly.length).toBeLessThan(20)
   expect(exchange.replies).toMatchObject([{ status: 502, error: 'no available upstreams' }])
@@ -113,7 +113,7 @@ test('Attempts: charges request bytes to the bandwidth limit', () => {
   const upstream = fakeUpstream()
   started([upstream], {}, { rate })
   expect(upstream.stream.written).toBe(HEAD)
-  expect(rate.isOverdrawn).toBe(true)
+  expect(rate.isInDebt).toBe(true)
 })
 
 test('Attempts: returns 502 immediately if the endpoint has not had an upstream recently', () => {
@@ -360,7 +360,7 @@ describe('response timeout', () => {
     vi.advanceTimersByTime(200)
     expect(exchange.replies).toMatchObject([{ status: 504 }])
     expect(upstream.stream.calls).toEqual(['reset'])
-    expect(port.waiting.size).toBe(0)
+    expect(port.waitingRequests.size).toBe(0)
     attempts.close()
     expect(port.outcomes).toMatchObject([{ status: 504, reason: 'upstream timeout' }])
   })
@@ -386,11 +386,11 @@ describe('response timeout', () => {
 
   test('Attempts: the response timeout no longer applies once the response has started', () => {
     const { port, exchange, attempts } = started([fakeUpstream()])
-    attempts.responding(OK)
+    attempts.onResponseHead(OK)
     attempts.renewDeadline()
     vi.advanceTimersByTime(100 * TIMEOUT_MS)
     expect(exchange.calls).toEqual([])
-    expect(port.waiting.size).toBe(0)
+    expect(port.waitingRequests.size).toBe(0)
   })
 
   test('Attempts: a response timeout of 0 disables the timeout', () => {
@@ -425,15 +425,15 @@ describe('request completion', () => {
     expect(upstream.stream.calls).toEqual(['reset'])
     expect(exchange.calls).toEqual(['release'])
     expect(port.outcomes).toMatchObject([{ status: 499, reason: 'client closed' }])
-    expect(port.waiting.size).toBe(0)
+    expect(port.waitingRequests.size).toBe(0)
   })
 
   test('Attempts: a client disconnect after the complete response is not an error', () => {
     const upstream = fakeUpstream()
     const { port, exchange, attempts } = started([upstream])
-    attempts.responding(OK)
+    attempts.onResponseHead(OK)
     exchange.status = 200
-    attempts.done()
+    attempts.onDone()
     attempts.close()
     expect(upstream.stream.calls).toEqual([])
     expect(port.outcomes).toMatchObject([{ status: 200, reason: undefined }])
@@ -443,7 +443,7 @@ describe('request completion', () => {
     const [first, second] = several(2) as [FakeUpstream, FakeUpstream]
     const { port, exchange, attempts } = started([first, second])
     attempts.received()
-    attempts.responding(OK)
+    attempts.onResponseHead(OK)
     exchange.status = 200
     first.stream.fail('refused')
     expect(exchange.calls).toEqual(['broken off'])
@@ -456,7 +456,7 @@ describe('request completion', () => {
 
   test('Attempts: reports the specific reason for aborting a response', () => {
     const { port, attempts } = started([fakeUpstream()])
-    attempts.responding(OK)
+    attempts.onResponseHead(OK)
     attempts.reply({ status: 400, error: 'malformed chunk', kind: 'request' })
     attempts.close()
     expect(port.outcomes).toMatchObject([{ reason: 'malformed chunk' }])
@@ -465,8 +465,8 @@ describe('request completion', () => {
   test('Attempts: a completed request gets neither an error reply nor a retry', () => {
     const [first, second] = several(2) as [FakeUpstream, FakeUpstream]
     const { exchange, attempts } = started([first, second])
-    attempts.responding(OK)
-    attempts.done()
+    attempts.onResponseHead(OK)
+    attempts.onDone()
     attempts.reply({ status: 502, error: 'late', kind: 'gateway' })
     first.stream.fail('refused')
     expect(exchange.replies).toEqual([])

@@ -43,11 +43,11 @@ export interface UpstreamSource {
   /** Returns the error reply for a request that has no upstream. */
   noUpstreamReply(search: BalancedSearch): LocalReply
   /** Called when a client connection that was pinned to the endpoint has closed. */
-  pinEnded(routeKey: RouteKey, pin: ConnectionPin, connectionId: string): void
+  onPinEnded(routeKey: RouteKey, pin: ConnectionPin, connectionId: string): void
   /** Whether the endpoint has any upstreams, regardless of their capabilities. */
   isServed(routeKey: RouteKey): boolean
   /** Holds a request until its endpoint has an upstream. See `EndpointHolds.add`. */
-  hold(routeKey: RouteKey, resume: () => void, hold: HoldOptions): number | undefined
+  hold(routeKey: RouteKey, resume: () => void, holdOptions: HoldOptions): number | undefined
 }
 
 /** Limits retries to a fraction of each endpoint's requests. Implemented by RetryBudget. */
@@ -61,12 +61,12 @@ export interface RetryLimit {
 }
 
 /** The dependencies that all of a port's requests share. */
-export interface AttemptsShared {
+export interface AttemptsDeps {
   readonly upstreams: UpstreamSource
   readonly retryBudget: RetryLimit
   readonly telemetry: RequestObserver
   /** The requests that are waiting for a response and have a timeout. */
-  readonly waiting: InFlightSet<Attempts>
+  readonly waitingRequests: InFlightSet<Attempts>
   /** Whether error replies include the detailed reason (`proxy.error_detail`). */
   readonly showsDetail?: () => boolean
   /** Undefined if tracing is disabled. */
@@ -74,7 +74,7 @@ export interface AttemptsShared {
 }
 
 export interface AttemptsOptions {
-  readonly shared: AttemptsShared
+  readonly sharedState: AttemptsDeps
   readonly request: EdgeRequest
   /** Undefined if the request was rejected before it could be attributed to an endpoint. */
   readonly routeKey: RouteKey | undefined
@@ -114,7 +114,7 @@ const QUEUE_CHECK_MS = 1_000
  * - done: the client has its response or connection, and nothing more is expected from the upstream
  * - closed: the client is done, and the outcome has been reported to telemetry
  */
-type State = 'searching' | 'waiting' | 'received' | 'responding' | 'done' | 'closed'
+type AttemptState = 'searching' | 'waiting' | 'received' | 'responding' | 'done' | 'closed'
 
 /**
  * The state machine of a request, upgrade or TCP connection. It picks an upstream, retries on
@@ -133,7 +133,7 @@ export class Attempts implements WithDeadline {
   private readonly exchange: ClientExchange
   private readonly options: AttemptsOptions
   private readonly startedMs: number
-  private state: State = 'searching'
+  private state: AttemptState = 'searching'
   private route: Route | undefined
   /** The current attempt's stream. Undefined while searching. */
   stream: Stream | undefined
@@ -151,7 +151,7 @@ export class Attempts implements WithDeadline {
    * The rejection to send instead of retrying. Set if access was revoked while the request was in
    * flight.
    */
-  private refusal: LocalReply | undefined
+  private rejection: LocalReply | undefined
   private reason: string | undefined
   private cause: ErrorCause | undefined
   /**
@@ -167,7 +167,7 @@ export class Attempts implements WithDeadline {
   constructor(exchange: ClientExchange, options: AttemptsOptions) {
     this.exchange = exchange
     this.options = options
-    this.startedMs = options.shared.telemetry.started()
+    this.startedMs = options.sharedState.telemetry.started()
   }
 
   /** Whether nothing more is expected from the upstream. */
@@ -186,7 +186,7 @@ export class Attempts implements WithDeadline {
 
   /** Starts looking for an upstream. */
   start(route: Route): void {
-    const { retryBudget, upstreams, tracer } = this.options.shared
+    const { retryBudget, upstreams, tracer } = this.options.sharedState
     this.route = route
     const trace = tracer?.begin(this.options.request, route, this.startedMs)
     if (trace !== undefined) route.trace = trace
@@ -201,7 +201,7 @@ export class Attempts implements WithDeadline {
   }
 
   /** Call when the response head is about to be sent. Returns the headers for the client. */
-  responding(head: ResponseHead): RawHeaders {
+  onResponseHead(head: ResponseHead): RawHeaders {
     this.stopDeadline()
     this.state = 'responding'
     const headers = withoutHopByHop(head.headers)
@@ -209,21 +209,21 @@ export class Attempts implements WithDeadline {
   }
 
   /** Call when the client has its complete response, or its connection is established. */
-  done(): void {
+  onDone(): void {
     this.stopDeadline()
     this.state = 'done'
-    this.trace?.responded()
+    this.trace?.onResponse()
     if (this.exchange.status !== 101) return
     // An upgraded connection may last for days, so only its handshake is traced.
-    this.trace?.ended(this.outcome())
-    this.options.shared.telemetry.connected(this.startedMs, () => this.outcome())
+    this.trace?.ended(this.buildOutcome())
+    this.options.sharedState.telemetry.connected(this.startedMs, () => this.buildOutcome())
   }
 
   /**
    * Handles bytes after the end of the response. Anything other than the agent's trace spans resets
    * the stream.
    */
-  receivedAfterResponse(bytes: Uint8Array): void {
+  onDataAfterResponse(bytes: Uint8Array): void {
     if (this.trace?.received(bytes) !== true) this.stream?.reset()
   }
 
@@ -280,26 +280,26 @@ export class Attempts implements WithDeadline {
    * Call when the request's access is revoked. Returns true if an upstream already has the request
    * and may finish it. If that upstream fails, the client gets `refusal` instead of a retry.
    */
-  letUpstreamFinish(refusal: LocalReply): boolean {
-    this.refusal = refusal
+  letUpstreamFinish(rejection: LocalReply): boolean {
+    this.rejection = rejection
     return this.stream !== undefined
   }
 
   /** Ends the request with a local reply, or aborts the response if it has already started. */
   reply(reply: LocalReply): void {
     if (this.isDone) return
-    const hasBegun = this.state === 'responding'
-    this.done()
+    const hasResponseStarted = this.state === 'responding'
+    this.onDone()
     const { status, error, detail, cause = 'refused' } = reply
-    const isTruncated = hasBegun && error === ERROR_REPLIES.unreachable.error
+    const isTruncated = hasResponseStarted && error === ERROR_REPLIES.unreachable.error
     const text = isTruncated ? UPSTREAM_TRUNCATED : error
     // A redirect or page from a filter does not count as an error.
     this.cause = status < 400 ? undefined : cause
     this.reason = detail === undefined ? text : `${text}: ${detail}`
     this.stream?.reset(this.reason)
-    if (hasBegun) return this.exchange.abortResponse?.(reply)
-    const { shared, request } = this.options
-    const showsDetail = shared.showsDetail?.() === true
+    if (hasResponseStarted) return this.exchange.abortResponse?.(reply)
+    const { sharedState, request } = this.options
+    const showsDetail = sharedState.showsDetail?.() === true
     const headers = { ...reply.headers, ...requestIdHeader(request) }
     this.exchange.sendReply(negotiateErrorPage({ ...reply, showsDetail, headers }, request.headers))
   }
@@ -329,7 +329,7 @@ export class Attempts implements WithDeadline {
           : Math.min(this.responseDeadlineMs, nowMs + QUEUE_CHECK_MS)
       return
     }
-    this.options.shared.waiting.remove(this)
+    this.options.sharedState.waitingRequests.remove(this)
     if (this.exchange.expired?.() !== true) this.reply(timeoutReply(this.options.timeoutMs))
   }
 
@@ -339,10 +339,10 @@ export class Attempts implements WithDeadline {
 
   /** Starts the response timeout. It begins with the first attempt and covers all retries. */
   private startDeadline(): void {
-    const { timeoutMs, shared } = this.options
+    const { timeoutMs, sharedState } = this.options
     if (timeoutMs === 0) return
     this.setDeadline()
-    shared.waiting.add(this)
+    sharedState.waitingRequests.add(this)
   }
 
   private setDeadline(): void {
@@ -354,7 +354,7 @@ export class Attempts implements WithDeadline {
   private stopDeadline(): void {
     if (this.deadlineMs === Number.POSITIVE_INFINITY) return
     this.deadlineMs = Number.POSITIVE_INFINITY
-    this.options.shared.waiting.remove(this)
+    this.options.sharedState.waitingRequests.remove(this)
   }
 
   /**
@@ -389,8 +389,8 @@ export class Attempts implements WithDeadline {
     const { route } = this
     assert(route !== undefined, 'cannot retry a request that has no route')
     const { pinning, routeKey } = route
-    if (this.refusal !== undefined) {
-      this.reply(this.refusal)
+    if (this.rejection !== undefined) {
+      this.reply(this.rejection)
       return true
     }
     if (this.attemptCount >= ATTEMPTS_MAX) return false
@@ -407,7 +407,7 @@ export class Attempts implements WithDeadline {
       return this.attempt(route)
     }
     if (this.attempt(route)) return true
-    const isServed = this.options.shared.upstreams.isServed(routeKey)
+    const isServed = this.options.sharedState.upstreams.isServed(routeKey)
     if (pinning === undefined || !isServed) return this.holdRequest(route)
     this.giveUp(route)
     return true
@@ -422,12 +422,15 @@ export class Attempts implements WithDeadline {
     // There is no selector if the listeners are on older nodes, which do not advertise them
     // individually.
     if (selector === undefined) return false
-    selector.excludedListenerIds = [...(selector.excludedListenerIds ?? []), selector.pickedId]
+    selector.excludedListenerIds = [
+      ...(selector.excludedListenerIds ?? []),
+      selector.selectedListenerId,
+    ]
     return this.attempt(route)
   }
 
   private attempt(route: Route): boolean {
-    const { upstreams, retryBudget } = this.options.shared
+    const { upstreams, retryBudget } = this.options.sharedState
     const upstream = upstreams.pick(route)
     if (upstream === undefined) return route.pinning?.abandon() === true
     if (this.attemptCount > 0 && !retryBudget.tryWithdraw(route.routeKey)) return false
@@ -451,7 +454,7 @@ export class Attempts implements WithDeadline {
       this.trace?.startAttempt(pinnedHead, upstream) ?? pinnedHead,
       upstream,
     )
-    pinning?.started()
+    pinning?.onStarted()
   }
 
   /**
@@ -467,24 +470,24 @@ export class Attempts implements WithDeadline {
       route.triedNodes.clear()
       if (!this.attempt(route) && !this.holdRequest(route)) this.giveUp(route)
     }
-    const { shared, clientAddress } = this.options
-    const holdRequest = { clientAddress, deadlineMs: this.holdDeadlineMs }
-    const holdUntilMs = shared.upstreams.hold(route.routeKey, resume, holdRequest)
+    const { sharedState, clientAddress } = this.options
+    const holdOptions = { clientAddress, deadlineMs: this.holdDeadlineMs }
+    const holdUntilMs = sharedState.upstreams.hold(route.routeKey, resume, holdOptions)
     this.holdDeadlineMs ??= holdUntilMs
     return holdUntilMs !== undefined
   }
 
   private giveUp(route: Route): void {
-    this.reply(this.options.shared.upstreams.noUpstreamReply(route))
+    this.reply(this.options.sharedState.upstreams.noUpstreamReply(route))
   }
 
   private reportOutcome(): void {
-    const outcome = this.outcome()
-    this.options.shared.telemetry.finished(this.startedMs, outcome)
+    const outcome = this.buildOutcome()
+    this.options.sharedState.telemetry.finished(this.startedMs, outcome)
     this.trace?.ended(outcome)
   }
 
-  private outcome(): Outcome {
+  private buildOutcome(): Outcome {
     const { exchange } = this
     return {
       request: this.options.request,

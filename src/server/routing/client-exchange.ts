@@ -88,7 +88,7 @@ export interface RequestObserver {
   started(): number
   finished(startedMs: number, outcome: Outcome): void
   /** Called when a long-lived connection is established. `outcome` returns its current state. */
-  connected(startedMs: number, outcome: () => Outcome): void
+  connected(startedMs: number, buildOutcome: () => Outcome): void
   /** Returns undefined unless an operator is capturing the bodies of matching requests. */
   bodyObserver(request: EdgeRequest): BodyObserver | undefined
 }

@@ -26,7 +26,7 @@ interface QueuedRequest {
  */
 export class EndpointHolds {
   /** The waiting requests of each endpoint. Empty queues are removed. */
-  private readonly byEndpoint = new Map<RouteKey, FairQueue<QueuedRequest>>()
+  private readonly queuesByEndpoint = new Map<RouteKey, FairQueue<QueuedRequest>>()
   private readonly globalQueue = new FairQueue<QueuedRequest>(QUEUED_MAX)
   private readonly holdMs: number
 
@@ -41,24 +41,24 @@ export class EndpointHolds {
    * now. Returns undefined, without queuing the request, if the deadline has passed or the queue is
    * full.
    */
-  add(routeKey: RouteKey, resume: () => void, hold: HoldOptions = {}): number | undefined {
+  add(routeKey: RouteKey, resume: () => void, holdOptions: HoldOptions = {}): number | undefined {
     const nowMs = performance.now()
-    const { clientAddress = '', deadlineMs = nowMs + this.holdMs } = hold
+    const { clientAddress = '', deadlineMs = nowMs + this.holdMs } = holdOptions
     if (deadlineMs <= nowMs) return undefined
     const client = clientNetwork(clientAddress)
-    const queue = this.byEndpoint.get(routeKey) ?? new FairQueue(QUEUED_PER_ENDPOINT_MAX)
+    const queue = this.queuesByEndpoint.get(routeKey) ?? new FairQueue(QUEUED_PER_ENDPOINT_MAX)
     const dequeue = (): void => {
       clearTimeout(timer)
       queue.remove(client, queuedRequest)
       this.globalQueue.remove(client, queuedRequest)
-      if (queue.size === 0) this.byEndpoint.delete(routeKey)
+      if (queue.size === 0) this.queuesByEndpoint.delete(routeKey)
     }
     const queuedRequest = { dequeue, resume }
     const timer = setTimeout(() => {
       dequeue()
       resume()
     }, deadlineMs - nowMs)
-    this.byEndpoint.set(routeKey, queue)
+    this.queuesByEndpoint.set(routeKey, queue)
     const endpointEviction = queue.add(client, queuedRequest)
     endpointEviction?.dequeue()
     const globalEviction =
@@ -72,7 +72,7 @@ export class EndpointHolds {
 
   /** Resumes an endpoint's requests because it has a local or remote upstream again. */
   resumeRequests(routeKey: RouteKey): void {
-    const queue = this.byEndpoint.get(routeKey)
+    const queue = this.queuesByEndpoint.get(routeKey)
     if (queue === undefined) return
     // Dequeue all requests before resuming any. A resumed request may queue itself again, which
     // would otherwise cause an endless loop.

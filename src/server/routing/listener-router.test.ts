@@ -7,7 +7,7 @@ import { listenerKey } from '../../cluster/node.ts'
 import { asRouteKey } from '../../cluster/route-key.ts'
 import { Metrics } from '../../metrics/metrics.ts'
 import {
-  type SelectorInput,
+  type SelectorOptions,
   ListenerSelector,
   SESSION_GONE,
 } from '../balancing/listener-selector.ts'
@@ -28,7 +28,7 @@ const COOKIE: AffinityMode = { kind: 'cookie', name: 'r' }
 /** The router of the node `me`, which knows the nodes `n1` and `n2`. */
 function world() {
   const registry = new EndpointRegistry()
-  const table = new ClusterTable('me', { random: () => 0, inFlight: () => 0 })
+  const table = new ClusterTable('me', { random: () => 0, getInFlightCount: () => 0 })
   for (const id of ['n1', 'n2']) table.addNode(id, `${id}:1`, 0)
   /** Where requests were relayed to, as `node/listener`. */
   const relayed: string[] = []
@@ -54,7 +54,7 @@ function world() {
 function search(
   mode: AffinityMode,
   sessionOf = '',
-  isPreferred: SelectorInput['isPreferred'] = () => true,
+  isPreferred: SelectorOptions['isPreferred'] = () => true,
 ): BalancedSearch {
   const sessionTag = sessionOf === '' ? '' : TAGS.getTag(E, sessionOf)
   const facts = {
@@ -89,7 +89,7 @@ test('ListenerRouter: prefers a local tunnel to a relay', () => {
   const tunnel = Object.assign(fakeUpstream(), {
     streamCount: 0,
     remoteAddress: '192.0.2.1:50000',
-    agent: DEFAULT_ANNOUNCEMENT,
+    announcement: DEFAULT_ANNOUNCEMENT,
     listenerId: B,
     watchClose: () => () => {},
   })
@@ -165,7 +165,7 @@ test('ListenerRouter: a label route overrides cookie affinity but not MCP sessio
   const { router, relayed, tell } = world()
   tell('n1', A)
   tell('n2', B)
-  const isMeant: SelectorInput['isPreferred'] = ({ id }) => id === B
+  const isMeant: SelectorOptions['isPreferred'] = ({ id }) => id === B
   router.pick(search(COOKIE, A, isMeant))
   router.pick(search(MCP, A, isMeant))
   expect(relayed).toEqual([`n2/${B}`, `n1/${A}`])

@@ -15,7 +15,7 @@ export interface ListenerRouterOptions {
   readonly table: ClusterTable
   readonly metrics: Metrics
   /** Returns the number of in-flight requests and connections from this node to another. */
-  readonly inFlight: (nodeId: string) => number
+  readonly getInFlightCount: (nodeId: string) => number
   /**
    * Returns a relay upstream for the request. `unreachable` is called if the listener cannot reach
    * its service.
@@ -23,7 +23,7 @@ export interface ListenerRouterOptions {
   readonly relay: (
     node: ClusterNode,
     search: UpstreamSearch,
-    listener: { readonly id: string; readonly unreachable: () => void },
+    listener: { readonly id: string; readonly onUnreachable: () => void },
   ) => Upstream
 }
 
@@ -54,13 +54,13 @@ export class ListenerRouter {
    * listener ids and two may choose the same.
    */
   private readonly ejections = new OutlierEjection<string>(EJECTION_TIMES)
-  private readonly decisions: Family<Counter>
+  private readonly decisionCounters: Family<Counter>
   /** Caches the counters in `decisions` by mode, to avoid joining labels on every request. */
   private readonly counters: Record<string, Partial<Record<SelectionOutcome, Counter>>> = {}
 
   constructor(options: ListenerRouterOptions) {
     this.options = options
-    this.decisions = options.metrics.counterFamily(
+    this.decisionCounters = options.metrics.counterFamily(
       'piko_routing_decisions_total',
       'Routing decisions for endpoints that use session affinity, weights or routes, by mode ' +
         'and outcome.',
@@ -78,11 +78,13 @@ export class ListenerRouter {
     const isHealthyEnough =
       !search.healthyOnly ||
       (sessionListener !== undefined && this.isEligible({ search, selector }, sessionListener))
-    const isKept =
+    const keepsAffinity =
       sessionListener !== undefined &&
       isHealthyEnough &&
       !isRoutedElsewhere(selector, sessionListener, listeners)
-    const upstream = isKept ? this.findUpstream({ search, selector }, sessionListener) : undefined
+    const upstream = keepsAffinity
+      ? this.findUpstream({ search, selector }, sessionListener)
+      : undefined
     if (upstream !== undefined) this.recordOutcome(selector, 'kept')
     if (upstream !== undefined || selector.requiresSessionListener) return upstream
     return this.choose({ search, selector, listeners }, 'moved')
@@ -125,8 +127,8 @@ export class ListenerRouter {
       if (target === undefined) return undefined
       const upstream = this.findUpstream(request, target)
       if (upstream !== undefined) return upstream
-      const isUsableBefore = isUsable
-      isUsable = (other) => other !== target && isUsableBefore(other)
+      const wasUsable = isUsable
+      isUsable = (other) => other !== target && wasUsable(other)
     }
   }
 
@@ -164,7 +166,7 @@ export class ListenerRouter {
   ): Upstream | undefined {
     if (selector.excludedListenerIds?.includes(target.id) === true) return undefined
     const upstream = this.findLocalTunnel(search, target) ?? this.relayTo(search, target)
-    if (upstream !== undefined) selector.pickedId = target.id
+    if (upstream !== undefined) selector.selectedListenerId = target.id
     return upstream
   }
 
@@ -190,21 +192,23 @@ export class ListenerRouter {
     const node = this.findLeastBusy(healthyNodes.length > 0 ? healthyNodes : untriedNodes)
     if (node === undefined) return undefined
     triedNodes.add(toTriedKey(node, id))
-    const unreachable = (): void =>
+    const onUnreachable = (): void =>
       this.ejections.recordFailure(listenerKey({ routeKey, listenerId: id }), performance.now())
-    return relay(node, search, { id, unreachable })
+    return relay(node, search, { id, onUnreachable })
   }
 
   private findLeastBusy(nodes: readonly ClusterNode[]): ClusterNode | undefined {
-    const { inFlight } = this.options
-    return nodes.reduce<ClusterNode | undefined>((best, node) => {
-      return best === undefined || inFlight(node.id) < inFlight(best.id) ? node : best
+    const { getInFlightCount } = this.options
+    return nodes.reduce<ClusterNode | undefined>((leastBusy, node) => {
+      return leastBusy === undefined || getInFlightCount(node.id) < getInFlightCount(leastBusy.id)
+        ? node
+        : leastBusy
     }, undefined)
   }
 
   private recordOutcome({ mode }: ListenerSelector, decision: SelectionOutcome): void {
     const counters = (this.counters[mode.kind] ??= {})
-    const counter = (counters[decision] ??= this.decisions.with(mode.kind, decision))
+    const counter = (counters[decision] ??= this.decisionCounters.withLabels(mode.kind, decision))
     counter.inc()
   }
 }

@@ -14,11 +14,11 @@ const ID = '0123456789abcdef0123456789abcdef'
 function upstream(...features: ('connection-id' | 'connection-per-stream')[]) {
   const watchers = new Set<() => void>()
   const made = {
-    canOpen: true,
+    canOpenStream: true,
     streamCount: 0,
     open: () => undefined,
     remoteAddress: '192.0.2.1:50000',
-    agent: { ...DEFAULT_ANNOUNCEMENT, features: new Set(features) },
+    announcement: { ...DEFAULT_ANNOUNCEMENT, features: new Set(features) },
     listenerId: '',
     watchClose: (gone: () => void) => {
       watchers.add(gone)
@@ -31,7 +31,7 @@ function upstream(...features: ('connection-id' | 'connection-per-stream')[]) {
 /** A router that records its relayed requests. */
 function world() {
   const registry = new EndpointRegistry()
-  const table = new ClusterTable('me', { random: () => 0, inFlight: () => 0 })
+  const table = new ClusterTable('me', { random: () => 0, getInFlightCount: () => 0 })
   const relayed: [string, RelayedPin | undefined][] = []
   const ends: boolean[] = []
   const router = new PinRouter({
@@ -40,7 +40,7 @@ function world() {
     relay: (node, { triedNodes }, pinning) => {
       triedNodes.add(node.id)
       relayed.push([node.id, pinning])
-      return { canOpen: true, open: () => undefined }
+      return { canOpenStream: true, open: () => undefined }
     },
     notify: ({ id }, _endpointId, pinning) => void relayed.push([id, pinning]),
   })
@@ -84,7 +84,7 @@ test('PinRouter: sends no connection id to an agent that uses one connection per
   const pinning = new PinnedRequest(asRouteKey('e'), client)
   expect(ask(pinning)).toBeDefined()
   expect(pinning.prepareHead('GET')).toBe('GET')
-  pinning.started()
+  pinning.onStarted()
   expect(client.getPin(asRouteKey('e'))).toBeUndefined()
 })
 
@@ -94,14 +94,14 @@ test('PinRouter: requests stay on the pinned tunnel, and the client connection c
   const remove = serve(tunnel)
   const first = new PinnedRequest(asRouteKey('e'), client)
   ask(first)
-  first.started()
+  first.onStarted()
   serve(upstream('connection-id'))
   // The tunnel is draining and no longer gets unpinned requests.
   remove()
   for (let i = 0; i < 4; i++) expect(ask(new PinnedRequest(asRouteKey('e'), client))).toBe(tunnel)
   tunnel.end()
   expect(ends).toEqual([false])
-  tunnel.canOpen = false
+  tunnel.canOpenStream = false
   const late = new PinnedRequest(asRouteKey('e'), client)
   expect(ask(late)).toBeUndefined()
   expect([late.abandon(), ends]).toEqual([true, [false, true]])
@@ -113,7 +113,7 @@ test('PinRouter: prefers nodes that support connection pinning and sends them th
   node('new', 'connection-id')
   const pinning = new PinnedRequest(asRouteKey('e'), client)
   ask(pinning)
-  pinning.started()
+  pinning.onStarted()
   expect(relayed).toEqual([['new', { step: 'first', connectionId: ID }]])
   expect(client.getPin(asRouteKey('e'))).toEqual({ kind: 'node', nodeId: 'new' })
 })
@@ -123,7 +123,7 @@ test('PinRouter: relays an NTLM or Negotiate request to a node on an older relea
   node('old', 'avoid-node')
   const pinning = new PinnedRequest(asRouteKey('e'), client)
   ask(pinning)
-  pinning.started()
+  pinning.onStarted()
   expect(relayed).toEqual([['old', undefined]])
   expect(client.getPin(asRouteKey('e'))).toBeUndefined()
 })
@@ -146,6 +146,6 @@ test('PinRouter: notifies the node when a pinned client connection closes', () =
   node('n2', 'connection-id')
   client.pin(asRouteKey('e'), { kind: 'node', nodeId: 'n2' })
   client.pin(asRouteKey('f'), { kind: 'node', nodeId: 'gone' })
-  for (const [endpointId, pin] of client.closed()) router.ended(endpointId, pin, ID)
+  for (const [endpointId, pin] of client.releaseAllPins()) router.ended(endpointId, pin, ID)
   expect(relayed).toEqual([['n2', { step: 'over', connectionId: ID }]])
 })

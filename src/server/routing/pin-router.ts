@@ -51,7 +51,7 @@ export class PinRouter {
   ended(routeKey: RouteKey, pin: ConnectionPin, connectionId: string): void {
     const { table, notify } = this.options
     if (pin.kind === 'tunnel') return endPin(pin.tunnel, connectionId)
-    const node = table.candidates(routeKey).find(({ id }) => id === pin.nodeId)
+    const node = table.getCandidates(routeKey).find(({ id }) => id === pin.nodeId)
     if (node !== undefined) notify(node, routeKey, { step: 'over', connectionId })
   }
 
@@ -62,9 +62,9 @@ export class PinRouter {
   ): Upstream | undefined {
     if (pin.kind === 'tunnel') {
       pinning.sendsConnectionId = true
-      return pin.tunnel.canOpen ? pin.tunnel : undefined
+      return pin.tunnel.canOpenStream ? pin.tunnel : undefined
     }
-    const nodes = this.options.table.candidates(search.routeKey)
+    const nodes = this.options.table.getCandidates(search.routeKey)
     const node = nodes.find(({ id }) => id === pin.nodeId)
     if (node === undefined || search.triedNodes.has(node.id)) return undefined
     return this.options.relay(node, search, toRelayedPin(pinning, 'pinned'))
@@ -72,8 +72,10 @@ export class PinRouter {
 
   private pickTunnel({ routeKey }: UpstreamSearch, pinning: PinnedRequest): Upstream | undefined {
     const { registry } = this.options
-    const tunnel = registry.pickMatching(routeKey, ({ agent }) => isolatesClients(agent))
-    if (tunnel !== undefined && tunnel.agent.features.has('connection-id')) {
+    const tunnel = registry.pickMatching(routeKey, ({ announcement }) =>
+      isolatesClients(announcement),
+    )
+    if (tunnel !== undefined && tunnel.announcement.features.has('connection-id')) {
       pinning.sendsConnectionId = true
       pinning.pendingPin = { kind: 'tunnel', tunnel }
     }
@@ -89,19 +91,21 @@ export class PinRouter {
     const { table, relay } = this.options
     const { routeKey, triedNodes } = search
     const lacksPinning = ({ features }: ClusterNode): boolean => !features.has('connection-id')
-    const oldNodes = table.candidates(routeKey).filter(lacksPinning)
-    const excludedNodeIds = new Set([...triedNodes, ...oldNodes.map(({ id }) => id)])
+    const legacyNodes = table.getCandidates(routeKey).filter(lacksPinning)
+    const excludedNodeIds = new Set([...triedNodes, ...legacyNodes.map(({ id }) => id)])
     const nowMs = performance.now()
-    const node = table.choose(routeKey, nowMs, { ...search, triedNodes: excludedNodeIds })
+    const node = table.chooseNode(routeKey, nowMs, { ...search, triedNodes: excludedNodeIds })
     if (node !== undefined) {
       pinning.pendingPin = { kind: 'node', nodeId: node.id }
       return relay(node, search, toRelayedPin(pinning, 'first'))
     }
-    const oldNode = table.choose(routeKey, nowMs, search)
-    return oldNode === undefined ? undefined : relay(oldNode, search, undefined)
+    const legacyNode = table.chooseNode(routeKey, nowMs, search)
+    return legacyNode === undefined ? undefined : relay(legacyNode, search, undefined)
   }
 }
 
-function toRelayedPin({ client }: PinnedRequest, step: 'first' | 'pinned'): RelayedPin {
-  return client === undefined ? { step: 'single' } : { step, connectionId: client.connectionId }
+function toRelayedPin({ clientConnection }: PinnedRequest, step: 'first' | 'pinned'): RelayedPin {
+  return clientConnection === undefined
+    ? { step: 'single' }
+    : { step, connectionId: clientConnection.connectionId }
 }

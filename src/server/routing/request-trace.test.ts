@@ -49,7 +49,7 @@ test('RequestTrace: each attempt is a child span of the request span', () => {
   trace.startAttempt(HEAD, fakeUpstream())
   trace.failed('refused')
   trace.startAttempt(HEAD, fakeUpstream())
-  trace.responded()
+  trace.onResponse()
   trace.ended(OUTCOME)
   trace.ended(OUTCOME)
   const [first, second, request] = spans as [Span, Span, Span]
@@ -66,7 +66,7 @@ test('RequestTrace: each attempt is a child span of the request span', () => {
 test("RequestTrace: propagates the client's trace id with the attempt as the parent span", () => {
   const traceId = 'a'.repeat(32)
   const { trace, spans } = begun({ traceId, spanId: 'b'.repeat(16), isSampled: true })
-  const { spanId } = trace.attempt
+  const { spanId } = trace.attemptContext
   const traceparent = `traceparent: 00-${traceId}-${spanId}-01`
   expect(trace.startAttempt(HEAD, fakeUpstream())).toContain(traceparent)
   const reader = Object.assign(fakeUpstream(), { readsTrace: true })
@@ -80,9 +80,9 @@ test("RequestTrace: the only data accepted after a response is the agent's trace
   expect(trace.received(Buffer.from('x'))).toBe(false)
   trace.startAttempt(HEAD, fakeUpstream())
   const call = formatServiceCall({
-    parentId: trace.attempt.spanId,
-    agentId: '1'.repeat(16),
-    serviceId: '2'.repeat(16),
+    parentId: trace.attemptContext.spanId,
+    agentSpanId: '1'.repeat(16),
+    serviceSpanId: '2'.repeat(16),
     durationMs: 0,
     service: { host: 'a.b', port: 80 },
     status: 200,

@@ -34,7 +34,7 @@ interface RequestTracerOptions {
 /** Starts traces for sampled requests. */
 export class RequestTracer {
   private readonly options: RequestTracerOptions
-  private readonly attributes: Attributes
+  private readonly attributes: TraceAttributes
 
   constructor(options: RequestTracerOptions) {
     const { nodeId, scheme } = options
@@ -57,7 +57,7 @@ export class RequestTracer {
 }
 
 /** The shared attributes for this node's request spans and for agents' spans. */
-interface Attributes {
+interface TraceAttributes {
   readonly node: RequestAttributes
   readonly agent: RequestAttributes
 }
@@ -67,7 +67,7 @@ interface RequestTraceOptions {
   readonly search: UpstreamSearch
   readonly startedMs: number
   readonly parent: TraceParent | undefined
-  readonly attributes: Attributes
+  readonly attributes: TraceAttributes
   readonly spans: RequestSpanSink
 }
 
@@ -84,7 +84,7 @@ export class RequestTrace {
   private readonly offsetMs = epochOffsetMs()
   private readonly context: SpanContext
   /** The span context of the current or next attempt. */
-  attempt: SpanContext
+  attemptContext: SpanContext
   private attemptCount = 0
   /** When the current attempt started. Undefined if none is in progress. */
   private startMs: number | undefined
@@ -95,14 +95,14 @@ export class RequestTrace {
   private sentMs: number | undefined
   private endMs: number | undefined
   /** Parses the agent's report of its call to the service, which follows the response. */
-  private agentReport: ServiceCallParser | undefined
+  private agentReportParser: ServiceCallParser | undefined
   private hasEnded = false
 
   constructor(options: RequestTraceOptions) {
     this.options = options
     const traceId = options.parent?.traceId ?? newTraceId()
     this.context = { traceId, spanId: newSpanId() }
-    this.attempt = { traceId, spanId: newSpanId() }
+    this.attemptContext = { traceId, spanId: newSpanId() }
   }
 
   get traceId(): string {
@@ -111,27 +111,27 @@ export class RequestTrace {
 
   /** Starts an attempt's span. Returns the head with the trace context added. */
   startAttempt(head: string, upstream: Upstream): string {
-    const { options, attempt } = this
+    const { options, attemptContext } = this
     this.startMs = this.nowMs()
     this.sentMs = this.startMs
     this.endMs = undefined
     this.attemptCount += 1
-    this.agentReport = undefined
+    this.agentReportParser = undefined
     if (head === '') return head
     // An agent that supports tracing writes the `traceparent` for its service itself.
     if (upstream.readsTrace === true)
-      return withHeader(head, TRACE_HEADER, formatTraceparent(attempt))
-    return withTraceparent(head, attempt, options.parent !== undefined)
+      return withHeader(head, TRACE_HEADER, formatTraceparent(attemptContext))
+    return withTraceparent(head, attemptContext, options.parent !== undefined)
   }
 
   /** Ends the current attempt as failed, and prepares for the next. */
   failed(reason: string): void {
     this.endAttempt(0, reason)
-    this.attempt = { traceId: this.traceId, spanId: newSpanId() }
+    this.attemptContext = { traceId: this.traceId, spanId: newSpanId() }
   }
 
   /** Records that the upstream has sent its complete response. */
-  responded(): void {
+  onResponse(): void {
     this.endMs ??= this.nowMs()
   }
 
@@ -139,16 +139,16 @@ export class RequestTrace {
   received(bytes: Uint8Array): boolean {
     const { sentMs, options } = this
     if (sentMs === undefined) return false
-    this.agentReport ??= new ServiceCallParser()
-    const call = this.agentReport.push(bytes)
-    if (call === 'more') return true
+    this.agentReportParser ??= new ServiceCallParser()
+    const serviceCall = this.agentReportParser.push(bytes)
+    if (serviceCall === 'more') return true
     this.sentMs = undefined
-    if (call === undefined) return false
+    if (serviceCall === undefined) return false
     // Assume that latency is the same in both directions.
-    const startMs = sentMs + Math.max(0, (this.nowMs() - sentMs - call.durationMs) / 2)
+    const startMs = sentMs + Math.max(0, (this.nowMs() - sentMs - serviceCall.durationMs) / 2)
     const { endpointId = '', method } = options.request
     const request = { traceId: this.traceId, startMs, endpointId, method }
-    for (const span of buildAgentSpans(call, request, options.attributes.agent)) {
+    for (const span of buildAgentSpans(serviceCall, request, options.attributes.agent)) {
       options.spans.add(span, true)
     }
     return true
@@ -181,12 +181,12 @@ export class RequestTrace {
 
   /** Ends the current attempt's span. `status` is 0 if there was no response. */
   private endAttempt(status: number, error: string | undefined): void {
-    const { startMs, attemptCount, options, attempt } = this
+    const { startMs, attemptCount, options, attemptContext } = this
     if (startMs === undefined) return
     this.startMs = undefined
     options.spans.add({
-      traceId: attempt.traceId,
-      spanId: attempt.spanId,
+      traceId: attemptContext.traceId,
+      spanId: attemptContext.spanId,
       parentId: this.context.spanId,
       name: `attempt ${attemptCount}`,
       kind: 'client',

@@ -39,8 +39,8 @@ export class RetryBudget {
         'retry budget.',
       ['result'],
     )
-    this.sentCounter = total.with('sent')
-    this.deniedCounter = total.with('denied')
+    this.sentCounter = total.withLabels('sent')
+    this.deniedCounter = total.withLabels('denied')
   }
 
   /** The number of retries sent. */

@@ -29,7 +29,7 @@ function tunnel(streamCount = 0): LocalUpstream {
   return Object.assign(fakeUpstream(), {
     streamCount,
     remoteAddress: '192.0.2.1:50000',
-    agent: DEFAULT_ANNOUNCEMENT,
+    announcement: DEFAULT_ANNOUNCEMENT,
     listenerId: '',
     watchClose: () => () => {},
   })
@@ -47,7 +47,7 @@ function world() {
   const inFlight = new Map<string, number>()
   const table = new ClusterTable('me', {
     random: () => 0,
-    inFlight: (id) => inFlight.get(id) ?? 0,
+    getInFlightCount: (id) => inFlight.get(id) ?? 0,
   })
   const metrics = new Metrics()
   const relayed: Relayed[] = []
@@ -111,9 +111,9 @@ test.each([
 ])('Router: a node with the features "%s" is sent the trace context: %s', (is, told) => {
   const { router, join, relayed } = world()
   join('n2', 1, is)
-  const attempt = { traceId: 'a'.repeat(32), spanId: 'b'.repeat(16) }
-  router.pick({ ...search(), trace: { attempt } })
-  expect(relayed[0]?.preamble.trace).toEqual(told ? attempt : undefined)
+  const attemptContext = { traceId: 'a'.repeat(32), spanId: 'b'.repeat(16) }
+  router.pick({ ...search(), trace: { attemptContext } })
+  expect(relayed[0]?.preamble.trace).toEqual(told ? attemptContext : undefined)
 })
 
 test('Router: picks the node with the fewest in-flight requests per upstream', () => {
@@ -162,7 +162,7 @@ test('Router: prefers other nodes to a local tunnel whose service is unreachable
   const { registry, router, join, relayUpstream } = world()
   const bad = tunnel()
   registry.add(E, bad)
-  registry.serviceUnreachable(bad)
+  registry.onServiceUnreachable(bad)
   expect(router.pick({ ...search(), healthyOnly: true })).toBeUndefined()
   expect(router.pick(search())).toBe(bad)
   join('n2', 1)
@@ -194,7 +194,7 @@ test('Router: resumes a held request exactly once when its endpoint appears', ()
   const resumed: string[] = []
   expect(router.hold(E, () => resumed.push('e'))).toBe(performance.now() + HOLD_MS)
   router.hold(asRouteKey('f'), () => resumed.push('f'))
-  router.appeared(E)
+  router.onEndpointAvailable(E)
   expect(resumed).toEqual(['e'])
   vi.advanceTimersByTime(HOLD_MS)
   expect(resumed).toEqual(['e', 'f'])
@@ -224,7 +224,7 @@ test('Router: notifies a peer that a pinned connection closed only if a relay se
   const { router, join, relayed, relayUpstream, sessions } = world()
   join('n2', 1, 'connection-id')
   const ended = (): void => {
-    router.pinEnded(E, { kind: 'node', nodeId: 'n2' }, '0'.repeat(32))
+    router.onPinEnded(E, { kind: 'node', nodeId: 'n2' }, '0'.repeat(32))
   }
   ended()
   expect(relayed).toEqual([])

@@ -19,7 +19,7 @@ import type { ServiceUnreachableCallback } from '../relay/relay-upstream.ts'
 export interface RouterOptions {
   readonly registry: EndpointRegistry
   readonly table: ClusterTable
-  readonly relays: Pick<RelaySessions, 'upstream' | 'hasSessionTo' | 'inFlight'>
+  readonly relays: Pick<RelaySessions, 'createUpstream' | 'hasSessionTo' | 'getInFlightCount'>
   readonly metrics: Metrics
   /** How long to hold a request for an endpoint that has just lost its upstreams. */
   readonly holdMs: number
@@ -29,7 +29,7 @@ export interface RouterOptions {
  * A placeholder for a node whose version is too old to handle the request. It never opens a stream,
  * so another node is picked.
  */
-const UNUSABLE_UPSTREAM: Upstream = { canOpen: false, nodeId: '', open: () => undefined }
+const UNUSABLE_UPSTREAM: Upstream = { canOpenStream: false, nodeId: '', open: () => undefined }
 
 /**
  * Finds an upstream for a request: a local tunnel if there is one, or else a node that has one.
@@ -40,34 +40,34 @@ export class Router {
   private readonly table: ClusterTable
   private readonly relays: RouterOptions['relays']
   private readonly holds: EndpointHolds
-  private readonly remoteRequests: Family<Counter>
-  private readonly pins: PinRouter
-  private readonly listeners: ListenerRouter
+  private readonly remoteRequestCounters: Family<Counter>
+  private readonly pinRouter: PinRouter
+  private readonly listenerRouter: ListenerRouter
 
   constructor({ registry, table, relays, metrics, holdMs }: RouterOptions) {
     this.holds = new EndpointHolds(holdMs)
     this.registry = registry
     this.table = table
     this.relays = relays
-    this.remoteRequests = metrics.counterFamily(
+    this.remoteRequestCounters = metrics.counterFamily(
       'piko_upstreams_remote_requests_total',
       'Requests and connections relayed to other nodes.',
       ['node_id'],
     )
-    this.listeners = new ListenerRouter({
+    this.listenerRouter = new ListenerRouter({
       registry,
       table,
       metrics,
-      inFlight: (nodeId) => relays.inFlight(nodeId),
-      relay: (node, search, { id, unreachable }) =>
+      getInFlightCount: (nodeId) => relays.getInFlightCount(nodeId),
+      relay: (node, search, { id, onUnreachable }) =>
         this.createRelayUpstream(
           node,
           search,
           { listenerId: id === '' ? undefined : id },
-          unreachable,
+          onUnreachable,
         ),
     })
-    this.pins = new PinRouter({
+    this.pinRouter = new PinRouter({
       registry,
       table,
       relay: (node, search, pinning) => this.relay(node, search, pinning),
@@ -82,14 +82,17 @@ export class Router {
           kind: 'request',
           pinning,
         } as const
-        this.relays.upstream(node, preamble, () => {}).open(NOOP_STREAM_HANDLER)
+        this.relays.createUpstream(node, preamble, () => {}).open(NOOP_STREAM_HANDLER)
       },
     })
   }
 
   /** The number of requests and connections relayed to other nodes. */
   get relayedCount(): number {
-    return [...this.remoteRequests.entries()].reduce((sum, { member }) => sum + member.value, 0)
+    return [...this.remoteRequestCounters.entries()].reduce(
+      (sum, { member }) => sum + member.value,
+      0,
+    )
   }
 
   /**
@@ -108,30 +111,30 @@ export class Router {
     if (!this.isServed(routeKey)) return ERROR_REPLIES.noUpstream
     if (pinning !== undefined) return ERROR_REPLIES.sharedLogin
     if (selector?.requiresSessionListener !== true) return ERROR_REPLIES.noUpstream
-    this.listeners.recordLost(selector)
+    this.listenerRouter.recordLost(selector)
     return SESSION_GONE
   }
 
   /** Whether the endpoint has any upstreams, on this node or another. */
   isServed(routeKey: RouteKey): boolean {
-    return this.registry.has(routeKey) || this.table.candidates(routeKey).length > 0
+    return this.registry.has(routeKey) || this.table.getCandidates(routeKey).length > 0
   }
 
   /** Queues a request until its endpoint has an upstream. See `EndpointHolds.add`. */
-  hold(routeKey: RouteKey, resume: () => void, hold?: HoldOptions): number | undefined {
-    return this.holds.add(routeKey, resume, hold)
+  hold(routeKey: RouteKey, resume: () => void, holdOptions?: HoldOptions): number | undefined {
+    return this.holds.add(routeKey, resume, holdOptions)
   }
 
   /** Releases a pin after its client connection has closed. */
-  pinEnded(routeKey: RouteKey, pin: ConnectionPin, connectionId: string): void {
-    this.pins.ended(routeKey, pin, connectionId)
+  onPinEnded(routeKey: RouteKey, pin: ConnectionPin, connectionId: string): void {
+    this.pinRouter.ended(routeKey, pin, connectionId)
   }
 
   /**
    * Resumes an endpoint's waiting requests. Call when the endpoint gains a local or remote
    * upstream.
    */
-  appeared(routeKey: RouteKey): void {
+  onEndpointAvailable(routeKey: RouteKey): void {
     this.holds.resumeRequests(routeKey)
   }
 
@@ -141,10 +144,10 @@ export class Router {
    */
   pick(search: BalancedSearch): Upstream | undefined {
     const { routeKey, pinning, selector } = search
-    if (pinning !== undefined) return this.pins.pick(search, pinning)
+    if (pinning !== undefined) return this.pinRouter.pick(search, pinning)
     if (selector !== undefined) {
       const listeners = this.table.listeners.get(routeKey)
-      if (listeners !== undefined) return this.listeners.pick(search, selector, listeners)
+      if (listeners !== undefined) return this.listenerRouter.pick(search, selector, listeners)
     }
     const healthyUpstream = this.registry.pick(routeKey) ?? this.pickNode(search)
     if (healthyUpstream !== undefined || search.healthyOnly === true) return healthyUpstream
@@ -152,7 +155,7 @@ export class Router {
   }
 
   private pickNode(search: UpstreamSearch): Upstream | undefined {
-    const node = this.table.choose(search.routeKey, performance.now(), search)
+    const node = this.table.chooseNode(search.routeKey, performance.now(), search)
     return node === undefined ? undefined : this.relay(node, search)
   }
 
@@ -169,15 +172,15 @@ export class Router {
     node: ClusterNode,
     search: UpstreamSearch,
     routing: Pick<RelayPreamble, 'pinning' | 'listenerId'>,
-    serviceUnreachable: ServiceUnreachableCallback,
+    onServiceUnreachable: ServiceUnreachableCallback,
   ): Upstream {
     const { routeKey, kind, trace: requestTrace, proxyHeader: header } = search
     const { clientIp: clientAddress } = search
     const hasTarget = search.targetHeader !== undefined
     if (hasTarget && !node.features.has('targets')) return UNUSABLE_UPSTREAM
-    if (!node.isWorker) this.remoteRequests.with(node.id).inc()
+    if (!node.isWorker) this.remoteRequestCounters.withLabels(node.id).inc()
     const isTraced = requestTrace !== undefined && node.features.has('relays-traces')
-    const trace = isTraced ? requestTrace.attempt : undefined
+    const trace = isTraced ? requestTrace.attemptContext : undefined
     const proxyHeader = node.features.has('proxy-headers') ? header : undefined
     const hasLateTrailers = search.hasLateTrailers === true && node.features.has('late-trailers')
     const negotiatedOptions = { trace, proxyHeader, hasLateTrailers, hasTarget }
@@ -191,6 +194,6 @@ export class Router {
     }
     // For a network endpoint, one unreachable target is not a service failure: other targets may
     // still be reachable.
-    return this.relays.upstream(node, preamble, hasTarget ? () => {} : serviceUnreachable)
+    return this.relays.createUpstream(node, preamble, hasTarget ? () => {} : onServiceUnreachable)
   }
 }

@@ -35,7 +35,7 @@ export interface CallHandlersOptions {
   readonly callWorkers?: ((name: string, body: unknown) => Promise<unknown[]>) | undefined
 }
 
-type ReadMessage = Exclude<CallMessage, { readonly kind: 'lost' }>
+type ReceivedCallMessage = Exclude<CallMessage, { readonly kind: 'lost' }>
 
 /** Dispatches inbound RPCs to their handlers by name. */
 export class CallHandlers {
@@ -48,7 +48,7 @@ export class CallHandlers {
     this.options = options
   }
 
-  handle(...handlers: readonly CallHandler[]): void {
+  registerHandlers(...handlers: readonly CallHandler[]): void {
     for (const newHandler of handlers) {
       assert(
         !this.handlers.has(newHandler.name),
@@ -77,7 +77,7 @@ export class CallHandlers {
       if (isOpen) this.inFlight -= 1
       isOpen = false
     }
-    const respond = async (message: ReadMessage): Promise<void> => {
+    const respond = async (message: ReceivedCallMessage): Promise<void> => {
       const response = await this.buildResponse(call, message)
       close()
       stream.write(encode(response, this.options.nodeId))
@@ -96,7 +96,10 @@ export class CallHandlers {
     if (rest.length > 0) reader.data(rest)
   }
 
-  private async buildResponse(call: CallPreamble, message: ReadMessage): Promise<CallResponse> {
+  private async buildResponse(
+    call: CallPreamble,
+    message: ReceivedCallMessage,
+  ): Promise<CallResponse> {
     if (message.kind !== 'value') return { error: `the body of the call is ${message.reason}` }
     if (this.inFlight > INBOUND_CALLS_MAX) return { error: 'the node responds to too many calls' }
     const respond = this.options.forwardCall ?? this.respond

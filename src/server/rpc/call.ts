@@ -21,12 +21,12 @@ export function defineCall<Body, Result>(call: Call<Body, Result>): Call<Body, R
 }
 
 /** The `parse` function for an RPC without a body. */
-export function noBody(): null {
+export function parseNoBody(): null {
   return null
 }
 
 /** The `parse` function for an RPC whose body is a string. */
-export function textBody(body: unknown): string | undefined {
+export function parseTextBody(body: unknown): string | undefined {
   return typeof body === 'string' ? body : undefined
 }
 
@@ -44,7 +44,7 @@ export interface CallHandler extends Omit<Call<unknown, unknown>, 'parse'> {
   readonly run: (body: unknown, caller: CallingNode) => unknown
 }
 
-export function handler<Body, Result>(
+export function createCallHandler<Body, Result>(
   { parse, ...call }: Call<Body, Result>,
   respond: (body: Body, caller: CallingNode) => Result | Promise<Result>,
 ): CallHandler {

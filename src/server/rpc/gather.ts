@@ -22,25 +22,25 @@ export async function gather<Body, Result>(
   body: Body,
 ): Promise<GatherResult<Result>> {
   const results: Result[] = []
-  const missing: MissingNode[] = []
+  const missingNodes: MissingNode[] = []
   await Promise.all(
     nodeIds.map(async (id) => {
       try {
         results.push(await calls.call(id, call, body))
       } catch (error) {
-        missing.push({ id, error: toError(error).message })
+        missingNodes.push({ id, error: toError(error).message })
       }
     }),
   )
-  return { results, missing }
+  return { results, missing: missingNodes }
 }
 
 /**
  * Returns the IDs of all reachable nodes, starting with the local node. If `only` is given, returns
  * just that ID, provided that it is reachable.
  */
-export function reachableIds(table: ClusterTable, only?: string): string[] {
+export function reachableIds(table: ClusterTable, onlyNodeId?: string): string[] {
   return Array.from(table.nodes())
-    .filter(({ id, status }) => status === 'reachable' && (only ?? id) === id)
+    .filter(({ id, status }) => status === 'reachable' && (onlyNodeId ?? id) === id)
     .map(({ id }) => id)
 }

@@ -5,14 +5,14 @@ import { ClusterTable } from '../../cluster/cluster-table.ts'
 import { FEATURES_KEY } from '../../cluster/node.ts'
 import { RecordingLogger } from '../../../test/support/recording-logger.ts'
 import { Metrics } from '../../metrics/metrics.ts'
-import { MuxShared } from '../../mux/mux-connection.ts'
+import { MuxSharedState } from '../../mux/mux-connection.ts'
 import { TcpTransport } from '../../mux/tcp-transport.ts'
 import { listen } from '../../net/socket/listen.ts'
 import { parseHostPort, type HostPort } from '../../std/host-port.ts'
 import { EndpointRegistry } from '../upstreams/registry.ts'
 import { SECRET_NEEDED_MESSAGE } from './call-handlers.ts'
 import { CALL_BYTES_MAX, CallMessageReader } from './call-message.ts'
-import { defineCall, handler, textBody } from './call.ts'
+import { defineCall, createCallHandler, parseTextBody } from './call.ts'
 import { reachableIds, gather } from './gather.ts'
 import { NodeCalls } from './node-calls.ts'
 import { RelaySessions } from '../relay/relay-sessions.ts'
@@ -26,9 +26,9 @@ const named = (name: string, needsSecret = false) =>
 
 function respond(
   member: Member,
-  ...[call, run]: Parameters<typeof handler<unknown, unknown>>
+  ...[call, run]: Parameters<typeof createCallHandler<unknown, unknown>>
 ): void {
-  member.sessions.calls.handle(handler(call, run))
+  member.sessions.calls.registerHandlers(createCallHandler(call, run))
 }
 
 interface Member {
@@ -46,13 +46,13 @@ async function startMember(nodeId: string, { isAuthenticated = true } = {}): Pro
   const sessions = new RelaySessions({
     nodeId,
     windowBytesMax: 262_144,
-    runtime: new MuxShared(),
+    runtime: new MuxSharedState(),
     logger,
     registry: new EndpointRegistry(),
     metrics: new Metrics(),
     dial: (address) => new TcpTransport(connect(parseHostPort(address) as HostPort)),
     budget: BUDGET,
-    limited: () => {},
+    onLimitExceeded: () => {},
     isAuthenticated,
   })
   const sockets: Socket[] = []
@@ -65,7 +65,7 @@ async function startMember(nodeId: string, { isAuthenticated = true } = {}): Pro
     sessions.close()
     server.close()
   })
-  const table = new ClusterTable(nodeId, { random: Math.random, inFlight: () => 0 })
+  const table = new ClusterTable(nodeId, { random: Math.random, getInFlightCount: () => 0 })
   const runLocal = async (name: string, body: unknown) => sessions.calls.run(name, body, { nodeId })
   const calls = new NodeCalls({ nodeId, table, sessions, budget: BUDGET, runLocal })
   return { calls, table, sessions, address: `127.0.0.1:${port}`, sockets }
@@ -185,7 +185,7 @@ test('NodeCalls: an unanswered call times out and is cleaned up on both nodes', 
   await expect(caller.calls.call('b', named('wait'), null, 50)).rejects.toMatchObject({
     code: 'timeout',
   })
-  expect(caller.sessions.inFlight('b')).toBe(0)
+  expect(caller.sessions.getInFlightCount('b')).toBe(0)
   await eventually(() => expect(callee.sessions.calls.inFlight).toBe(0))
 })
 
@@ -223,7 +223,7 @@ test('NodeCalls: gather calls all nodes and reports each result or error separat
 test('NodeCalls: a malformed body never reaches the handler', async () => {
   const { caller, callee } = await twoMembers()
   const run = vi.fn()
-  respond(callee, { ...named('text'), parse: textBody }, run)
+  respond(callee, { ...named('text'), parse: parseTextBody }, run)
   await expect(caller.calls.call('b', named('text'), 1)).rejects.toThrow('text is malformed')
   expect(run).not.toHaveBeenCalled()
 })

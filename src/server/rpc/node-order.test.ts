@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest'
 import { ClusterTable } from '../../cluster/cluster-table.ts'
-import { FEATURES_KEY, LEAVING_KEY } from '../../cluster/node.ts'
+import { FEATURES_KEY, DRAINING_KEY } from '../../cluster/node.ts'
 import { NodeOrder } from './node-order.ts'
 
 /** Creates the order as seen by `n2`, among nodes that started one after another. */
 function cluster() {
-  const table = new ClusterTable('n2', { random: Math.random, inFlight: () => 0 })
+  const table = new ClusterTable('n2', { random: Math.random, getInFlightCount: () => 0 })
   for (const id of ['n4', 'n3', 'n1']) table.addNode(id, `${id}:1`, 0)
   for (const { id } of table.nodes()) table.upsertKey(id, FEATURES_KEY, 'node-calls', 0)
   const order = new NodeOrder({
@@ -25,9 +25,9 @@ test('NodeOrder: ranks the oldest node first', () => {
 
 test('NodeOrder: ranks a stopping node last and excludes nodes without RPC support', () => {
   const { order, ids, table } = cluster()
-  table.upsertKey('n1', LEAVING_KEY, 'true', 0)
+  table.upsertKey('n1', DRAINING_KEY, 'true', 0)
   expect([order.rank, ids()]).toEqual([0, ['n3', 'n4', 'n1']])
-  table.upsertKey('n2', LEAVING_KEY, 'true', 0)
+  table.upsertKey('n2', DRAINING_KEY, 'true', 0)
   expect(order.rank).toBe(3)
   table.upsertKey('n3', FEATURES_KEY, 'avoid-node', 0)
   expect([order.rank, ids()]).toEqual([2, ['n4', 'n1']])

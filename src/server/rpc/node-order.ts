@@ -39,7 +39,7 @@ export class NodeOrder {
    * Returns the ID of the highest-ranked (oldest) node among the local node and the peers that
    * support `feature`.
    */
-  firstWith(feature: NodeFeature): string {
+  findOldestWithFeature(feature: NodeFeature): string {
     const { nodeId, nodes } = this.dependencies
     const allNodes = [...nodes()]
     const peers = this.filterPeers(allNodes).filter(({ features }) => features.has(feature))
@@ -48,12 +48,12 @@ export class NodeOrder {
   }
 
   /** Returns a node's start time, which distinguishes successive processes with the same ID. */
-  startedMs(nodeId: string): number | undefined {
+  getStartedMs(nodeId: string): number | undefined {
     return this.dependencies.getStartMs(nodeId)
   }
 
   /** Whether a node may still come back: it is known to the cluster and has not left. */
-  mayReturn(nodeId: string): boolean {
+  mayRejoin(nodeId: string): boolean {
     return [...this.dependencies.nodes()].some(
       ({ id, status }) => id === nodeId && status !== 'left',
     )

@@ -33,7 +33,7 @@ export function paginate<Item>(
 ): Page<Item> {
   const compare = (a: SortKey, b: SortKey): number =>
     a[0] === b[0] ? compareStrings(a[1], b[1]) : a[0] - b[0]
-  const after = cursor === undefined ? undefined : decodeCursor(cursor)
+  const afterKey = cursor === undefined ? undefined : decodeCursor(cursor)
   // Keep one item more than the limit to detect a next page. The rest of a long list is never
   // sorted.
   const keepCount = limit + 1
@@ -41,7 +41,7 @@ export function paginate<Item>(
   let upperBound: SortKey | undefined
   for (const item of items) {
     const key = getKey(item)
-    if (after !== undefined && compare(key, after) <= 0) continue
+    if (afterKey !== undefined && compare(key, afterKey) <= 0) continue
     if (upperBound !== undefined && compare(key, upperBound) >= 0) continue
     candidates.push({ key, item })
     if (candidates.length < 2 * keepCount) continue
@@ -49,10 +49,10 @@ export function paginate<Item>(
     upperBound = candidates[limit]?.key
   }
   candidates.sort((a, b) => compare(a.key, b.key))
-  const last = candidates.length > limit ? candidates[limit - 1] : undefined
+  const lastCandidate = candidates.length > limit ? candidates[limit - 1] : undefined
   return {
     items: candidates.slice(0, limit).map(({ item }) => item),
-    next: last === undefined ? undefined : encodeCursor(last.key),
+    next: lastCandidate === undefined ? undefined : encodeCursor(lastCandidate.key),
   }
 }
 

@@ -22,7 +22,7 @@ class World {
         return Promise.resolve()
       },
     },
-    order: { peers: () => this.peers, mayReturn: (nodeId) => !this.gone.has(nodeId) },
+    nodeOrder: { peers: () => this.peers, mayRejoin: (nodeId) => !this.gone.has(nodeId) },
     onMessage: (message) => this.received.push(message),
   })
 

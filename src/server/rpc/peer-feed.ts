@@ -1,13 +1,13 @@
 import { errorCode } from '../../std/errors.ts'
 import { SYSTEM_TIMERS, type Timers } from '../../net/loop/timers.ts'
-import { type Calls, type CallHandler, type Call, defineCall, handler } from './call.ts'
+import { type Calls, type CallHandler, type Call, defineCall, createCallHandler } from './call.ts'
 import type { NodeOrder } from './node-order.ts'
 
 interface PeerFeedOptions {
   readonly calls: Calls
   /** The name of the RPC that carries the messages. */
   readonly name: string
-  readonly order: Pick<NodeOrder, 'peers' | 'mayReturn'>
+  readonly nodeOrder: Pick<NodeOrder, 'peers' | 'mayRejoin'>
   /** Handles a message from a peer. The message has not been validated. */
   readonly onMessage: (message: unknown) => void
   readonly timers?: Timers
@@ -48,18 +48,18 @@ export class PeerFeed<Message> {
     this.options = options
     const parse = (body: unknown) => (Array.isArray(body) ? body : undefined)
     this.call = defineCall({ name, parse, merge: 'primary' })
-    this.handler = handler(this.call, (messages) =>
+    this.handler = createCallHandler(this.call, (messages) =>
       messages.forEach((message) => onMessage(message)),
     )
   }
 
   /** Whether any peer that has not left still has undelivered messages. */
   get isBusy(): boolean {
-    return [...this.queues.keys()].some((nodeId) => this.options.order.mayReturn(nodeId))
+    return [...this.queues.keys()].some((nodeId) => this.options.nodeOrder.mayRejoin(nodeId))
   }
 
   send(message: Message): void {
-    for (const nodeId of new Set([...this.queues.keys(), ...this.options.order.peers()])) {
+    for (const nodeId of new Set([...this.queues.keys(), ...this.options.nodeOrder.peers()])) {
       const queue = this.queues.get(nodeId)
       if (queue === undefined) void this.drainQueue(nodeId, [message])
       else if (queue.push(message) > QUEUE_MAX) queue.shift()
@@ -68,7 +68,7 @@ export class PeerFeed<Message> {
 
   /** Drains a peer's queue, including messages added in the meantime. */
   private async drainQueue(nodeId: string, queue: Message[]): Promise<void> {
-    const { calls, order, timers = SYSTEM_TIMERS } = this.options
+    const { calls, nodeOrder, timers = SYSTEM_TIMERS } = this.options
     this.queues.set(nodeId, queue)
     while (queue.length > 0) {
       const batch = queue.splice(0, BATCH_MAX)
@@ -77,7 +77,7 @@ export class PeerFeed<Message> {
       } catch (error) {
         // Do not retry a batch that the peer rejected, since it would be rejected again.
         if (!RETRYABLE_CODES.has(errorCode(error) ?? '')) continue
-        if (!order.mayReturn(nodeId)) break
+        if (!nodeOrder.mayRejoin(nodeId)) break
         queue.unshift(...batch)
         await timers.wait(RETRY_MS)
       }

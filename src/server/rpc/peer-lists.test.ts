@@ -15,10 +15,10 @@ function worldOf(held: Readonly<Record<string, string[]>>) {
     const items = () => (reads.push(`${id}@${second}`), ids)
     const shared = new PeerLists({
       calls: calls.from(id),
-      order: { peers: () => [...peers.keys()], startedMs: (peer) => peers.get(peer) },
+      nodeOrder: { peers: () => [...peers.keys()], getStartedMs: (peer) => peers.get(peer) },
       timers: { nowMs: () => second * 1_000 },
       updates: { name: 'news', onMessage: () => {} },
-      digest: { name: 'digest', ids: () => ids },
+      digest: { name: 'digest', getIds: () => ids },
       lists: [
         { name: 'later', isOptional: true, items: () => [], merge: () => {} },
         { name: 'list', items, merge: () => {} },

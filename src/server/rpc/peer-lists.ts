@@ -1,7 +1,14 @@
 import { createHash } from 'node:crypto'
 import type { Timers } from '../../net/loop/timers.ts'
 import { errorCode } from '../../std/errors.ts'
-import { type Call, type Calls, type CallHandler, defineCall, handler, noBody } from './call.ts'
+import {
+  type Call,
+  type Calls,
+  type CallHandler,
+  defineCall,
+  createCallHandler,
+  parseNoBody,
+} from './call.ts'
 import type { NodeOrder } from './node-order.ts'
 import { PeerFeed } from './peer-feed.ts'
 import { defineListCall, listHandler, readList } from './peer-pages.ts'
@@ -22,7 +29,7 @@ const COMPARE_INTERVAL_MS = 10_000
 
 export interface PeerListsDependencies {
   readonly calls: Calls
-  readonly order: Pick<NodeOrder, 'peers' | 'startedMs' | 'mayReturn'>
+  readonly nodeOrder: Pick<NodeOrder, 'peers' | 'getStartedMs' | 'mayRejoin'>
   readonly timers: Timers
 }
 
@@ -33,7 +40,7 @@ export interface PeerListsDependencies {
 export interface PeerListsOptions extends PeerListsDependencies {
   readonly updates: { readonly name: string; readonly onMessage: (message: unknown) => void }
   /** `ids` returns the IDs of the local items, in any order. */
-  readonly digest: { readonly name: string; readonly ids: () => readonly string[] }
+  readonly digest: { readonly name: string; readonly getIds: () => readonly string[] }
   /** The lists to replicate, in the order in which they are read. */
   readonly lists: readonly {
     readonly name: string
@@ -92,17 +99,21 @@ export class PeerLists<Message> {
   constructor(options: PeerListsOptions) {
     this.options = options
     this.updates = new PeerFeed({ ...options, ...options.updates })
-    this.digestCall = defineCall({ name: options.digest.name, parse: noBody, merge: 'primary' })
+    this.digestCall = defineCall({
+      name: options.digest.name,
+      parse: parseNoBody,
+      merge: 'primary',
+    })
     this.handlers = [
       this.updates.handler,
-      handler(this.digestCall, () => this.digest()),
+      createCallHandler(this.digestCall, () => this.digest()),
       ...options.lists.map(({ name, items }) => listHandler(defineListCall(name), items)),
     ]
   }
 
   /** Whether the initial fetch from any peer is still pending. */
   get isBehind(): boolean {
-    return this.options.order.peers().some((id) => {
+    return this.options.nodeOrder.peers().some((id) => {
       const { readsLeft = INITIAL_READS, failures = 0 } = this.peers.get(id) ?? {}
       return readsLeft === INITIAL_READS && failures === 0
     })
@@ -113,10 +124,10 @@ export class PeerLists<Message> {
    * rejects.
    */
   async tick(): Promise<void> {
-    const { order, timers } = this.options
-    const [ids, nowMs] = [order.peers(), timers.nowMs()]
+    const { nodeOrder, timers } = this.options
+    const [ids, nowMs] = [nodeOrder.peers(), timers.nowMs()]
     for (const [id, { startedMs }] of this.peers) {
-      if (!ids.includes(id) || startedMs !== order.startedMs(id)) this.peers.delete(id)
+      if (!ids.includes(id) || startedMs !== nodeOrder.getStartedMs(id)) this.peers.delete(id)
     }
     this.compareAtMs ??= nowMs + COMPARE_INTERVAL_MS
     const isDue = nowMs >= this.compareAtMs
@@ -124,7 +135,7 @@ export class PeerLists<Message> {
     const comparedId = isDue ? ids[this.compareIndex++ % ids.length] : undefined
     const reads = ids.map(async (id) => {
       const initialState = {
-        startedMs: order.startedMs(id),
+        startedMs: nodeOrder.getStartedMs(id),
         readsLeft: INITIAL_READS,
         failures: 0,
         dueMs: nowMs,
@@ -180,7 +191,7 @@ export class PeerLists<Message> {
   }
 
   private digest(): string {
-    const ids = this.options.digest.ids().toSorted()
+    const ids = this.options.digest.getIds().toSorted()
     return createHash('sha256').update(ids.join()).digest('base64url')
   }
 }

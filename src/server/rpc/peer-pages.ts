@@ -1,5 +1,5 @@
 import { shapeValidator } from '../../std/shape.ts'
-import { type Call, defineCall, type CallHandler, handler, type Calls } from './call.ts'
+import { type Call, defineCall, type CallHandler, createCallHandler, type Calls } from './call.ts'
 
 /** The number of items per response, which keeps it well below the RPC size limit. */
 const PAGE_SIZE = 2_000
@@ -26,10 +26,10 @@ export function defineListCall(name: string): ListCall {
  */
 export function listHandler(
   call: ListCall,
-  list: (of: string) => Iterable<unknown> | undefined,
+  getList: (of: string) => Iterable<unknown> | undefined,
 ): CallHandler {
-  return handler(call, ({ of, from }) => {
-    const items = list(of)
+  return createCallHandler(call, ({ of, from }) => {
+    const items = getList(of)
     return items === undefined ? null : [...items].slice(from, from + PAGE_SIZE)
   })
 }

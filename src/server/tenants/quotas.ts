@@ -9,7 +9,7 @@ export type TenantLimit = 'endpoints' | 'connections' | 'requests' | 'bytes'
 /** Releases one unit of quota. Call it once. */
 export type Release = () => void
 
-interface Usage {
+interface TenantUsageState {
   readonly tenantId: string
   limits: TenantConfig['limits']
   /** The number of tunnels per endpoint. */
@@ -19,7 +19,7 @@ interface Usage {
   drainingTunnels: number
   requests: number
   /** Undefined if bandwidth is unlimited. */
-  rate: BandwidthLimiter | undefined
+  bandwidthLimiter: BandwidthLimiter | undefined
 }
 
 interface Quota {
@@ -60,7 +60,7 @@ export interface TenantUsage {
 
 /** Tracks each tenant's usage of this node and enforces the tenant limits. */
 export class TenantQuotas {
-  private readonly usages: Map<string, Usage>
+  private readonly usages: Map<string, TenantUsageState>
   private readonly onExceeded: (tenantId: string, limit: TenantLimit) => void
   private readonly processCount: number
   /**
@@ -97,12 +97,12 @@ export class TenantQuotas {
       ['tenant', 'limit'],
     )
     const count = (tenantId: string, limit: TenantLimit): void =>
-      exceededCounters.with(tenantId, limit).inc()
+      exceededCounters.withLabels(tenantId, limit).inc()
     const quotas = new TenantQuotas(tenants, count, processCount)
     metrics.gauge(
       'piko_tenant_usage',
       'How much of each limit a tenant is currently using on this node.',
-      () => quotas.readings,
+      () => quotas.gaugeReadings,
     )
     metrics.gauge(
       'piko_tenant_limit',
@@ -123,12 +123,12 @@ export class TenantQuotas {
     if (usage === undefined) return void this.usages.set(id, this.createUsage(tenant))
     const { limits } = tenant
     if (limits.bytesPerSecond !== usage.limits.bytesPerSecond)
-      usage.rate = this.createBandwidthLimiter(limits)
+      usage.bandwidthLimiter = this.createBandwidthLimiter(limits)
     usage.limits = limits
     this.markChangedIfInUse(usage)
   }
 
-  private get readings(): GaugeReading {
+  private get gaugeReadings(): GaugeReading {
     return [...this.usages.values()].flatMap(({ tenantId: tenant, ...usage }) => [
       { labels: { tenant, limit: 'endpoints' }, value: usage.endpoints.size },
       { labels: { tenant, limit: 'connections' }, value: usage.connections },
@@ -138,11 +138,11 @@ export class TenantQuotas {
 
   /** Returns each tenant's usage and limits on this node. A limit of 0 means unlimited. */
   usage(): TenantUsage[] {
-    return Array.from(this.usages.values(), ({ tenantId, limits, ...used }) => ({
+    return Array.from(this.usages.values(), ({ tenantId, limits, ...usedCounts }) => ({
       tenantId,
-      endpoints: { used: used.endpoints.size, limit: limits.endpoints },
-      connections: { used: used.connections, limit: limits.connections },
-      requests: { used: used.requests, limit: limits.requestsInFlight },
+      endpoints: { used: usedCounts.endpoints.size, limit: limits.endpoints },
+      connections: { used: usedCounts.connections, limit: limits.connections },
+      requests: { used: usedCounts.requests, limit: limits.requestsInFlight },
     }))
   }
 
@@ -152,12 +152,12 @@ export class TenantQuotas {
     if (usage === undefined) return () => {}
     const { limits, endpoints } = usage
     const otherProcesses = this.otherProcesses.get(tenantId) ?? NO_USAGE
-    if (isReached(limits.connections, usage.connections + otherProcesses.connections)) {
+    if (isLimitReached(limits.connections, usage.connections + otherProcesses.connections)) {
       return this.refuse(usage, 'connections')
     }
     const tunnels = endpoints.get(endpointId) ?? 0
     const isNew = tunnels === 0 && !otherProcesses.endpoints.has(endpointId)
-    if (isNew && isReached(limits.endpoints, endpointCount(usage, otherProcesses))) {
+    if (isNew && isLimitReached(limits.endpoints, endpointCount(usage, otherProcesses))) {
       return this.refuse(usage, 'endpoints')
     }
     usage.connections += 1
@@ -180,7 +180,7 @@ export class TenantQuotas {
     const { connections } = usage.limits
     if (
       usage.drainingTunnels >= DRAINING_TUNNELS_MIN &&
-      isReached(connections, usage.drainingTunnels)
+      isLimitReached(connections, usage.drainingTunnels)
     )
       return undefined
     usage.drainingTunnels += 1
@@ -191,12 +191,12 @@ export class TenantQuotas {
   beginRequest(tenantId: string): Release | TenantLimit {
     const usage = this.usages.get(tenantId)
     if (usage === undefined) return () => {}
-    const { limits, rate } = usage
+    const { limits, bandwidthLimiter } = usage
     const otherProcesses = this.otherProcesses.get(tenantId) ?? NO_USAGE
-    if (isReached(limits.requestsInFlight, usage.requests + otherProcesses.requests)) {
+    if (isLimitReached(limits.requestsInFlight, usage.requests + otherProcesses.requests)) {
       return this.refuse(usage, 'requests')
     }
-    if (rate?.isSaturated === true) return this.refuse(usage, 'bytes')
+    if (bandwidthLimiter?.isSaturated === true) return this.refuse(usage, 'bytes')
     usage.requests += 1
     this.markChanged(usage)
     return once(() => {
@@ -207,7 +207,7 @@ export class TenantQuotas {
 
   /** Returns the tenant's bandwidth limiter, or undefined if it is unlimited. */
   getBandwidthLimiter(tenantId: string): BandwidthLimiter | undefined {
-    return this.usages.get(tenantId)?.rate
+    return this.usages.get(tenantId)?.bandwidthLimiter
   }
 
   /** Returns this process's usage for each tenant whose usage changed since the last call. */
@@ -218,8 +218,8 @@ export class TenantQuotas {
       // processes.
       if (usage === undefined || !isLimited(usage)) return { ...NO_USAGE, tenantId, endpoints: [] }
       const { limits, endpoints, connections, requests } = usage
-      const names = limits.endpoints > 0 ? [...endpoints.keys()] : []
-      return { tenantId, endpoints: names, connections, requests }
+      const endpointIds = limits.endpoints > 0 ? [...endpoints.keys()] : []
+      return { tenantId, endpoints: endpointIds, connections, requests }
     })
     this.changedTenants.clear()
     return usages
@@ -235,7 +235,7 @@ export class TenantQuotas {
   }
 
   /** Marks the usage for reporting to the other processes, if the tenant has limits. */
-  private markChanged(usage: Usage): void {
+  private markChanged(usage: TenantUsageState): void {
     if (this.processCount > 1 && isLimited(usage)) this.changedTenants.add(usage.tenantId)
   }
 
@@ -243,11 +243,11 @@ export class TenantQuotas {
    * Marks the usage for reporting if it is not zero. Called both before and after a tenant's limits
    * change.
    */
-  private markChangedIfInUse(usage: Usage): void {
+  private markChangedIfInUse(usage: TenantUsageState): void {
     if (usage.connections + usage.requests > 0) this.markChanged(usage)
   }
 
-  private createUsage({ id, limits }: TenantConfig): Usage {
+  private createUsage({ id, limits }: TenantConfig): TenantUsageState {
     return {
       tenantId: id,
       limits,
@@ -255,7 +255,7 @@ export class TenantQuotas {
       connections: 0,
       drainingTunnels: 0,
       requests: 0,
-      rate: this.createBandwidthLimiter(limits),
+      bandwidthLimiter: this.createBandwidthLimiter(limits),
     }
   }
 
@@ -266,14 +266,14 @@ export class TenantQuotas {
     return bytesPerSecond > 0 ? new BandwidthLimiter(bytesPerSecond / this.processCount) : undefined
   }
 
-  private refuse({ tenantId }: Usage, limit: TenantLimit): TenantLimit {
+  private refuse({ tenantId }: TenantUsageState, limit: TenantLimit): TenantLimit {
     this.onExceeded(tenantId, limit)
     return limit
   }
 }
 
 /** Builds the gauge readings for the configured limits, omitting those that are 0 (unlimited). */
-function toLimitReadings(usages: Iterable<Usage>): GaugeReading {
+function toLimitReadings(usages: Iterable<TenantUsageState>): GaugeReading {
   return Array.from(usages)
     .flatMap(({ tenantId: tenant, limits }) => [
       { labels: { tenant, limit: 'endpoints' }, value: limits.endpoints },
@@ -284,13 +284,13 @@ function toLimitReadings(usages: Iterable<Usage>): GaugeReading {
 }
 
 /** Counts the endpoints that have a tunnel to any of the node's processes. */
-function endpointCount({ endpoints }: Usage, others: OtherProcessesUsage): number {
+function endpointCount({ endpoints }: TenantUsageState, otherUsage: OtherProcessesUsage): number {
   let count = endpoints.size
-  for (const endpointId of others.endpoints) if (!endpoints.has(endpointId)) count += 1
+  for (const endpointId of otherUsage.endpoints) if (!endpoints.has(endpointId)) count += 1
   return count
 }
 
-function closeTunnel(usage: Usage, endpointId: string): void {
+function closeTunnel(usage: TenantUsageState, endpointId: string): void {
   const tunnels = usage.endpoints.get(endpointId) ?? 0
   assert(tunnels > 0, 'closed a tunnel that was not counted')
   usage.connections -= 1
@@ -298,12 +298,12 @@ function closeTunnel(usage: Usage, endpointId: string): void {
   else usage.endpoints.set(endpointId, tunnels - 1)
 }
 
-function isLimited({ limits }: Usage): boolean {
+function isLimited({ limits }: TenantUsageState): boolean {
   return limits.endpoints + limits.connections + limits.requestsInFlight > 0
 }
 
 /** Whether `count` has reached `limit`. A limit of 0 means unlimited. */
-function isReached(limit: number, count: number): boolean {
+function isLimitReached(limit: number, count: number): boolean {
   return limit > 0 && count >= limit
 }
 

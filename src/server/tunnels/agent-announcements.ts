@@ -56,8 +56,8 @@ export class AgentAnnouncements {
    * Returns the handshake response headers that list the node's features. They also confirm to the
    * agent that its announcement was understood.
    */
-  responseHeaders(agent: AgentAnnouncement): Readonly<Record<string, string>> {
-    if (agent === DEFAULT_ANNOUNCEMENT) return NO_ENTRIES
+  responseHeaders(announcement: AgentAnnouncement): Readonly<Record<string, string>> {
+    if (announcement === DEFAULT_ANNOUNCEMENT) return NO_ENTRIES
     return { [NODE_FEATURES_HEADER]: NODE_FEATURES_VALUE }
   }
 }
@@ -67,11 +67,11 @@ export class AgentAnnouncements {
  * it.
  */
 export function buildNoticeHeader(
-  agent: AgentAnnouncement,
+  announcement: AgentAnnouncement,
   warnings: readonly (string | undefined)[],
 ): Readonly<Record<string, string>> {
   const text = warnings.filter((warning) => warning !== undefined).join('; ')
-  if (text === '' || !agent.features.has('notices')) return NO_ENTRIES
+  if (text === '' || !announcement.features.has('notices')) return NO_ENTRIES
   return { [NOTICE_HEADER]: serializeNotice(text) }
 }
 
@@ -81,16 +81,18 @@ export function buildNoticeHeader(
  */
 export function supportsMakeBeforeBreak(
   headers: IncomingHttpHeaders,
-  agent: AgentAnnouncement,
+  announcement: AgentAnnouncement,
 ): boolean {
-  return headers[CLIENT_HEADER] !== undefined || agent.features.has('moves-first')
+  return headers[CLIENT_HEADER] !== undefined || announcement.features.has('moves-first')
 }
 
 /** Returns the log fields that describe an agent. */
-export function toAgentLogFields(agent: AgentAnnouncement): Readonly<Record<string, string>> {
-  const { listenerId, name, version, platform } = agent
-  if (agent === DEFAULT_ANNOUNCEMENT) return NO_ENTRIES
-  const labels = Array.from(agent.labels, ([key, value]) => `${key}=${value}`).join(',')
+export function toAgentLogFields(
+  announcement: AgentAnnouncement,
+): Readonly<Record<string, string>> {
+  const { listenerId, name, version, platform } = announcement
+  if (announcement === DEFAULT_ANNOUNCEMENT) return NO_ENTRIES
+  const labels = Array.from(announcement.labels, ([key, value]) => `${key}=${value}`).join(',')
   return {
     'listener-id': listenerId,
     agent: name,

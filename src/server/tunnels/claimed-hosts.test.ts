@@ -23,7 +23,7 @@ function claimedHosts() {
   const hosts = new ClaimedHosts({
     advertise: (host, routeKey) =>
       routeKey === undefined ? claims.delete('n1', host) : claims.set('n1', host, routeKey),
-    find: (host) => directory.find(host),
+    findHostTarget: (host) => directory.find(host),
     lingerMs: 2_000,
     logger,
   })

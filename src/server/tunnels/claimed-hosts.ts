@@ -18,7 +18,7 @@ export interface ClaimedHostsOptions {
    */
   readonly advertise: (host: string, routeKey: RouteKey | undefined) => void
   /** Returns the endpoint that a host currently maps to. See `HostDirectory.find`. */
-  readonly find: (host: string) => HostTarget | undefined
+  readonly findHostTarget: (host: string) => HostTarget | undefined
   /**
    * How long a host claim is kept after its last tunnel closes. The listener may be reconnecting,
    * and in the meantime its requests must not go to the endpoint named by the host's first label.
@@ -68,7 +68,7 @@ export class ClaimedHosts {
   getConflictWarning(hosts: readonly string[], routeKey: RouteKey): string | undefined {
     const claimant = splitRouteKey(routeKey)
     const conflicts = hosts.flatMap((host) => {
-      const { endpointId, tenantId } = this.options.find(host) ?? claimant
+      const { endpointId, tenantId } = this.options.findHostTarget(host) ?? claimant
       const isSameEndpoint =
         endpointId === claimant.endpointId && ['', claimant.tenantId].includes(tenantId)
       return isSameEndpoint ? [] : `${host} (${displayName(toRouteKey(tenantId, endpointId))})`
@@ -84,7 +84,7 @@ export class ClaimedHosts {
       return false
     }
     this.claimCounts.set(host, claims.set(routeKey, (claims.get(routeKey) ?? 0) + 1))
-    this.changed(host, claims)
+    this.onClaimsChanged(host, claims)
     return true
   }
 
@@ -94,10 +94,10 @@ export class ClaimedHosts {
     if (count > 0) return void claims.set(routeKey, count)
     claims.delete(routeKey)
     if (claims.size === 0) this.claimCounts.delete(host)
-    this.changed(host, claims)
+    this.onClaimsChanged(host, claims)
   }
 
-  private changed(host: string, claims: ReadonlyMap<RouteKey, number>): void {
+  private onClaimsChanged(host: string, claims: ReadonlyMap<RouteKey, number>): void {
     this.options.advertise(host, [...claims.keys()].toSorted()[0])
     this.check(host)
   }

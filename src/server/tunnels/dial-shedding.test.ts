@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
-import { DialShedding, FIRST_DIALS_PER_SECOND } from './dial-shedding.ts'
+import { DialLoadShedder, FIRST_DIALS_PER_SECOND } from './dial-shedding.ts'
 
 /** A node after its first second, during which it was busy for `busyMs`. */
-function after(firstDials: number, busyMs: number): DialShedding {
-  const shedding = new DialShedding(() => busyMs)
+function after(firstDials: number, busyMs: number): DialLoadShedder {
+  const shedding = new DialLoadShedder(() => busyMs)
   for (let i = 0; i < firstDials; i++) shedding.recordFirstDial(500)
   return shedding
 }
@@ -13,14 +13,14 @@ test.each([
   [FIRST_DIALS_PER_SECOND - 1, 1_000, false],
   [10_000, 899, false],
 ])(
-  'DialShedding: with %i listeners per second opening their first tunnel and %i ms of busy ' +
+  'DialLoadShedder: with %i listeners per second opening their first tunnel and %i ms of busy ' +
     'time, load shedding is on: %s',
   (dials, busyMs, isOn) => {
     expect(after(dials, busyMs).isShedding(1_000)).toBe(isOn)
   },
 )
 
-test('DialShedding: load shedding stops one second after listeners stop opening their first tunnels', () => {
+test('DialLoadShedder: load shedding stops one second after listeners stop opening their first tunnels', () => {
   const shedding = after(1_000, 1_000)
   expect([1_000, 1_999, 2_000].map((nowMs) => shedding.isShedding(nowMs))).toEqual([
     true,
@@ -29,6 +29,6 @@ test('DialShedding: load shedding stops one second after listeners stop opening 
   ])
 })
 
-test('DialShedding: ignores a reconnect storm that ended long ago', () => {
+test('DialLoadShedder: ignores a reconnect storm that ended long ago', () => {
   expect(after(1_000, 60_000).isShedding(60_000)).toBe(false)
 })

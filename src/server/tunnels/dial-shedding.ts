@@ -22,9 +22,9 @@ export const SHED_ERROR: UpstreamError = {
  * listeners that already have a tunnel to another node, in favour of those that have none. Load
  * from client requests alone never triggers shedding, since it may last indefinitely.
  */
-export class DialShedding {
+export class DialLoadShedder {
   private readonly getBusyMs: () => number
-  private period = { sinceMs: 0, busyMs: 0, firstDials: 0 }
+  private currentPeriod = { sinceMs: 0, busyMs: 0, firstDials: 0 }
   private wasOverloaded = false
 
   /** `getBusyMs` returns the event loop's total active time so far. */
@@ -35,7 +35,7 @@ export class DialShedding {
   /** Records an authorized handshake from a listener that has no tunnel yet. */
   recordFirstDial(nowMs: number): void {
     this.reevaluate(nowMs)
-    this.period.firstDials += 1
+    this.currentPeriod.firstDials += 1
   }
 
   /** Whether the node is currently refusing listeners that already have a tunnel. */
@@ -45,13 +45,13 @@ export class DialShedding {
   }
 
   private reevaluate(nowMs: number): void {
-    const { sinceMs, firstDials } = this.period
+    const { sinceMs, firstDials } = this.currentPeriod
     const elapsedMs = nowMs - sinceMs
     if (elapsedMs < PERIOD_MS) return
     const busyMs = this.getBusyMs()
     this.wasOverloaded =
-      busyMs - this.period.busyMs >= elapsedMs * UTILIZATION_THRESHOLD &&
+      busyMs - this.currentPeriod.busyMs >= elapsedMs * UTILIZATION_THRESHOLD &&
       firstDials * 1_000 >= elapsedMs * FIRST_DIALS_PER_SECOND
-    this.period = { sinceMs: nowMs, busyMs, firstDials: 0 }
+    this.currentPeriod = { sinceMs: nowMs, busyMs, firstDials: 0 }
   }
 }

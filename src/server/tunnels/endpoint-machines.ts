@@ -27,9 +27,9 @@ export class EndpointMachines {
    */
   buildHeader(
     routeKey: RouteKey,
-    agent: Pick<AgentAnnouncement, 'name'>,
+    announcement: Pick<AgentAnnouncement, 'name'>,
   ): Readonly<Record<string, string>> {
-    const { length } = this.findOtherMachines(routeKey, agent)
+    const { length } = this.findOtherMachines(routeKey, announcement)
     return length === 0 ? {} : { [OTHER_MACHINES_HEADER]: String(length) }
   }
 
@@ -39,19 +39,19 @@ export class EndpointMachines {
    */
   opened(
     routeKey: RouteKey,
-    agent: Pick<AgentAnnouncement, 'name'>,
+    announcement: Pick<AgentAnnouncement, 'name'>,
     logFields: Readonly<Record<string, string>>,
   ): () => void {
-    const { name } = agent
+    const { name } = announcement
     // Go Piko agents do not report a machine name.
     if (name === '') return () => {}
     const machines = this.machines.get(routeKey) ?? new Map<string, number>()
     this.machines.set(routeKey, machines)
     machines.set(name, (machines.get(name) ?? 0) + 1)
-    this.log(routeKey, [name, ...this.findOtherMachines(routeKey, agent)], logFields)
+    this.logMachines(routeKey, [name, ...this.findOtherMachines(routeKey, announcement)], logFields)
     return () => {
-      const remaining = (machines.get(name) ?? 0) - 1
-      if (remaining > 0) machines.set(name, remaining)
+      const remainingCount = (machines.get(name) ?? 0) - 1
+      if (remainingCount > 0) machines.set(name, remainingCount)
       else machines.delete(name)
       if (machines.size === 0 && this.machines.get(routeKey) === machines) {
         this.machines.delete(routeKey)
@@ -67,7 +67,7 @@ export class EndpointMachines {
     return [...(this.machines.get(routeKey)?.keys() ?? [])].filter((other) => other !== name)
   }
 
-  private log(
+  private logMachines(
     routeKey: RouteKey,
     machines: readonly string[],
     logFields: Readonly<Record<string, string>>,

@@ -12,7 +12,7 @@ const LISTED_IDS_MAX = 3
 /**
  * Returns the ids of served endpoints that differ from `endpointId` only by case. See ClusterTable.
  */
-export type CaseVariants = (prefix: string, endpointId: string) => readonly string[]
+export type CaseVariantFinder = (prefix: string, endpointId: string) => readonly string[]
 
 /**
  * Warns about endpoint ids that cannot be addressed by host name: those that are not valid DNS
@@ -20,12 +20,12 @@ export type CaseVariants = (prefix: string, endpointId: string) => readonly stri
  * x-piko-endpoint header can address any id exactly.
  */
 export class EndpointNameWarnings {
-  private readonly caseVariants: CaseVariants
+  private readonly findCaseVariants: CaseVariantFinder
   private readonly logger: Logger
   private readonly warnedEndpoints = new BoundedSet<string>(WARNED_ENDPOINTS_MAX)
 
-  constructor(caseVariants: CaseVariants, logger: Logger) {
-    this.caseVariants = caseVariants
+  constructor(findCaseVariants: CaseVariantFinder, logger: Logger) {
+    this.findCaseVariants = findCaseVariants
     this.logger = logger
   }
 
@@ -46,12 +46,13 @@ export class EndpointNameWarnings {
    * agent, which cannot detect this conflict itself.
    */
   getCaseWarning(routeKey: RouteKey, endpointId: string): string | undefined {
-    const variants = this.caseVariants(routeKey.slice(0, -endpointId.length), endpointId)
+    const variants = this.findCaseVariants(routeKey.slice(0, -endpointId.length), endpointId)
     if (variants.length === 0) return undefined
     const listedIds = variants.slice(0, LISTED_IDS_MAX).join(', ')
-    const more = variants.length > LISTED_IDS_MAX ? ', …' : ''
+    const ellipsis = variants.length > LISTED_IDS_MAX ? ', …' : ''
     return (
-      `this endpoint id differs from ${listedIds}${more} by case only, so clients must select it ` +
+      `this endpoint id differs from ${listedIds}${ellipsis} by ` +
+      'case only, so clients must select it ' +
       'with the x-piko-endpoint header'
     )
   }

@@ -19,22 +19,22 @@ const EXPECTED_TTL_MS = 30_000
  */
 export class ExpectedListeners {
   /** When each entry expires, oldest first. */
-  private readonly expiresAtMs = new Map<string, number>()
+  private readonly expiryByListener = new Map<string, number>()
 
   add(listeners: readonly ListenerRef[], nowMs: number): void {
-    for (const [key, expiresAtMs] of this.expiresAtMs) {
+    for (const [key, expiresAtMs] of this.expiryByListener) {
       if (expiresAtMs > nowMs) break
-      this.expiresAtMs.delete(key)
+      this.expiryByListener.delete(key)
     }
     for (const listener of listeners) {
       const key = toKey(listener)
-      this.expiresAtMs.delete(key)
-      this.expiresAtMs.set(key, nowMs + EXPECTED_TTL_MS)
+      this.expiryByListener.delete(key)
+      this.expiryByListener.set(key, nowMs + EXPECTED_TTL_MS)
     }
   }
 
   has(listener: ListenerRef, nowMs: number): boolean {
-    return (this.expiresAtMs.get(toKey(listener)) ?? 0) > nowMs
+    return (this.expiryByListener.get(toKey(listener)) ?? 0) > nowMs
   }
 }
 

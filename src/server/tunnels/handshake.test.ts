@@ -57,7 +57,7 @@ class World {
       maxTunnels,
       maxTunnelsPerAddress: 0,
       isExempt: () => false,
-      exceeded: (limit) => this.exceeded.push(limit),
+      onLimitExceeded: (limit) => this.exceeded.push(limit),
     })
     const tunnels = {
       isReconnectExpected: () => false,
@@ -70,7 +70,7 @@ class World {
     const block = createBlockFilter(Number.POSITIVE_INFINITY)
     this.handshake = new Handshake({
       gate: this.gate({ grant: undefined, tenantId: '', tokenHeader: undefined, ...identity }),
-      origins: { validate: () => options.foreignOrigin } as unknown as OriginCheck,
+      originCheck: { validate: () => options.foreignOrigin } as unknown as OriginCheck,
       quotas: new TenantQuotas([tenant as never], exceeded),
       tenants: new TenantDirectory([], options.tenantNamespaces),
       tenantHosts: new Map([['acme', ['app.customer.com']]]),
@@ -208,7 +208,7 @@ test("Handshake: the registration contains the listener's details", async () => 
     expiresAtMs: 1_000,
     clientIp: '192.0.2.1',
     clientPort: 50_000,
-    agent: { listenerId: LISTENER_ID, name: 'web' },
+    announcement: { listenerId: LISTENER_ID, name: 'web' },
     isMakeBeforeBreak: true,
     wantsMoreNodes: true,
   })

@@ -50,7 +50,7 @@ export interface Registration extends AdmittedToken {
   readonly clientIp: string
   /** The client's source port, or 0 behind a proxy that reports only the IP. */
   readonly clientPort: number
-  readonly agent: AgentAnnouncement
+  readonly announcement: AgentAnnouncement
   readonly isMakeBeforeBreak: boolean
   /**
    * Whether the listener wants tunnels to more nodes than are currently live. It is asked to
@@ -66,7 +66,7 @@ export interface Registration extends AdmittedToken {
 export interface HandshakeOptions {
   readonly gate: PortGate
   /** Decides which web origins may register. */
-  readonly origins: OriginCheck
+  readonly originCheck: OriginCheck
   readonly quotas: TenantQuotas
   readonly tenants: Pick<TenantDirectory, 'getNamespace'>
   /** The hosts that each tenant's listeners may claim. */
@@ -113,7 +113,7 @@ export class Handshake {
   ): AuthorizedListener | UpstreamError | Promise<AuthorizedListener | UpstreamError> {
     const endpointId = parseEndpointId(request.url)
     if (typeof endpointId !== 'string') return endpointId
-    const originError = this.options.origins.validate(request)
+    const originError = this.options.originCheck.validate(request)
     if (originError !== undefined) return { status: 403, error: originError }
     const credentials = findCredentials(request.rawHeaders, clientIp)
     return this.admit(credentials, endpointId, parseHosts(request.headers[HOSTS_HEADER]))
@@ -172,12 +172,12 @@ export class Handshake {
     const { placement, limits, announcements, quotas, policies } = this.options
     const { tenantId } = identity
     const logFields = { 'endpoint-id': endpointId, 'client-ip': clientIp }
-    const agent = announcements.read(request.headers, logFields)
+    const announcement = announcements.read(request.headers, logFields)
     const routeKey = toRouteKey(this.options.tenants.getNamespace(tenantId), endpointId)
     placement.recordDial(request.headers)
     const filterReply = policies.checkListener(routeKey)
     if (filterReply !== undefined) return filterReply
-    const redirectReason = this.findRedirectReason(request, routeKey, agent)
+    const redirectReason = this.findRedirectReason(request, routeKey, announcement)
     if (redirectReason !== undefined) {
       const headers = placement.redirectHeaders(this.isDraining)
       return { status: 503, error: redirectReason, headers }
@@ -195,11 +195,11 @@ export class Handshake {
       routeKey,
       tenantId,
       ...token,
-      renewsToken: agent.features.has('renews-token') && Number.isFinite(token.expiresAtMs),
+      renewsToken: announcement.features.has('renews-token') && Number.isFinite(token.expiresAtMs),
       clientIp,
       clientPort: withPeerPort(request.socket, clientIp).port,
-      agent,
-      isMakeBeforeBreak: supportsMakeBeforeBreak(request.headers, agent),
+      announcement,
+      isMakeBeforeBreak: supportsMakeBeforeBreak(request.headers, announcement),
       wantsMoreNodes: placement.wantsMoreNodes(request.headers),
       isReplacement: placement.isReplacement(request.headers),
       release,

@@ -38,38 +38,38 @@ const COUNT_CACHE_MS = 250
  */
 export class Placement implements HandshakeObservations {
   private readonly encodedNodeId: string
-  private readonly liveNodes: () => number
+  private readonly getLiveNodeCount: () => number
   private readonly hasMostTunnels: () => boolean
   private mostTunnelsCache = { isTrue: false, untilMs: 0 }
-  private stuckAtMs = Number.NEGATIVE_INFINITY
+  private lastStuckMs = Number.NEGATIVE_INFINITY
   lastReplacementMs = Number.NEGATIVE_INFINITY
 
   /** `hasMostTunnels` reports whether this node has more tunnels than every other node. */
-  constructor(nodeId: string, liveNodes: () => number, hasMostTunnels: () => boolean) {
+  constructor(nodeId: string, getLiveNodeCount: () => number, hasMostTunnels: () => boolean) {
     this.hasMostTunnels = hasMostTunnels
     this.encodedNodeId = encodeURIComponent(nodeId)
-    this.liveNodes = liveNodes
+    this.getLiveNodeCount = getLiveNodeCount
   }
 
   /** Whether this is the only live node. */
   private get isOnlyNode(): boolean {
-    return this.liveNodes() < 2
+    return this.getLiveNodeCount() < 2
   }
 
   /** Records a handshake from a listener with a valid token. */
   recordDial(headers: IncomingHttpHeaders): void {
     if (Number(headers[TUNNEL_COUNT_HEADER]) >= STUCK_TUNNELS_MIN)
-      this.stuckAtMs = performance.now()
+      this.lastStuckMs = performance.now()
     if (this.isReplacement(headers)) this.lastReplacementMs = performance.now()
   }
 
   get hasStuckListener(): boolean {
-    return performance.now() - this.stuckAtMs < STUCK_TTL_MS
+    return performance.now() - this.lastStuckMs < STUCK_TTL_MS
   }
 
   /** The headers for every handshake response. */
   headers(): Readonly<Record<string, string>> {
-    return { [NODE_HEADER]: this.encodedNodeId, [CLUSTER_HEADER]: String(this.liveNodes()) }
+    return { [NODE_HEADER]: this.encodedNodeId, [CLUSTER_HEADER]: String(this.getLiveNodeCount()) }
   }
 
   /**
@@ -77,7 +77,7 @@ export class Placement implements HandshakeObservations {
    * one joins.
    */
   wantsMoreNodes(headers: IncomingHttpHeaders): boolean {
-    return this.liveNodes() < Number(headers[WANTS_NODES_HEADER] ?? DEFAULT_WANTED_NODES)
+    return this.getLiveNodeCount() < Number(headers[WANTS_NODES_HEADER] ?? DEFAULT_WANTED_NODES)
   }
 
   /**
@@ -107,7 +107,7 @@ export class Placement implements HandshakeObservations {
     listener: ListenerRef,
     tunnels: TunnelSet,
   ): string | undefined {
-    if (this.isAvoided(headers)) {
+    if (this.isNodeAvoided(headers)) {
       return tunnels.isReconnectExpected(listener) ? undefined : 'the listener avoids this node'
     }
     if (this.isOnlyNode) return undefined
@@ -134,11 +134,11 @@ export class Placement implements HandshakeObservations {
    * draining node is already excluded from the live count.
    */
   redirectHeaders(isDraining: boolean): Readonly<Record<string, string>> {
-    return { [OTHER_NODES_HEADER]: String(this.liveNodes() - (isDraining ? 0 : 1)) }
+    return { [OTHER_NODES_HEADER]: String(this.getLiveNodeCount() - (isDraining ? 0 : 1)) }
   }
 
   /** Whether the listener asks to avoid this node. */
-  private isAvoided(headers: IncomingHttpHeaders): boolean {
+  private isNodeAvoided(headers: IncomingHttpHeaders): boolean {
     const nodes = headers[AVOID_HEADER]
     return (
       typeof nodes === 'string' &&

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { ClusterTable } from '../../cluster/cluster-table.ts'
-import { endpointKey, LEAVING_KEY, SEEKS_UPSTREAMS_KEY } from '../../cluster/node.ts'
+import { endpointKey, DRAINING_KEY, WANTS_UPSTREAMS_KEY } from '../../cluster/node.ts'
 import type { RebalanceConfig } from '../../cluster/rebalance.ts'
 import { asRouteKey } from '../../cluster/route-key.ts'
 import { RecordingLogger } from '../../../test/support/recording-logger.ts'
@@ -13,7 +13,7 @@ afterEach(() => void vi.useRealTimers())
 /** A node with the given number of upstreams. Shed upstreams leave immediately. */
 class World {
   readonly logger = new RecordingLogger()
-  readonly table = new ClusterTable('n1', { random: Math.random, inFlight: () => 0 })
+  readonly table = new ClusterTable('n1', { random: Math.random, getInFlightCount: () => 0 })
   readonly upstreams = {
     activeCount: 0,
     redial: (why: RebalanceRequest): void => {
@@ -88,7 +88,7 @@ test('Rebalancer: ignores nodes that are unreachable, have left or are shutting 
   for (const id of ['unreachable', 'left', 'leaving']) world.join(id)
   world.table.markUnreachable('unreachable', 0)
   world.table.markLeft('left', 0)
-  world.table.upsertKey('leaving', LEAVING_KEY, 'true', 0)
+  world.table.upsertKey('leaving', DRAINING_KEY, 'true', 0)
   vi.advanceTimersByTime(10_000)
   expect(world.shed).toEqual([])
 })
@@ -106,7 +106,7 @@ test('Rebalancer: hands upstreams to a node that requests them until both nodes 
   world.join('n2', 29)
   vi.advanceTimersByTime(1_000)
   expect(world.lent).toEqual([])
-  world.table.upsertKey('n2', SEEKS_UPSTREAMS_KEY, 'true', 0)
+  world.table.upsertKey('n2', WANTS_UPSTREAMS_KEY, 'true', 0)
   vi.advanceTimersByTime(1_000)
   expect(world.lent).toEqual([[8, [true, false]]])
   world.table.upsertKey('n2', endpointKey(asRouteKey('endpoint-0')), '37', 0)
@@ -123,7 +123,7 @@ test('Rebalancer: only the node with the fewest upstreams requests more, and tha
       ['n3', 29],
     ] as const) {
       world.join(id, count)
-      world.table.upsertKey(id, SEEKS_UPSTREAMS_KEY, 'true', 0)
+      world.table.upsertKey(id, WANTS_UPSTREAMS_KEY, 'true', 0)
     }
   }
   vi.advanceTimersByTime(1_000)

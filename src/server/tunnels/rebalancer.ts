@@ -1,5 +1,5 @@
 import type { ClusterTable } from '../../cluster/cluster-table.ts'
-import { SEEKS_UPSTREAMS_KEY, type ClusterNode } from '../../cluster/node.ts'
+import { WANTS_UPSTREAMS_KEY, type ClusterNode } from '../../cluster/node.ts'
 import {
   upstreamsToHandOver,
   upstreamsToDonate,
@@ -14,12 +14,12 @@ import { UpstreamDemand, type HandshakeObservations } from './upstream-demand.ts
 const INTERVAL_MS = 1_000
 
 /** The maximum number of upstreams to hand over per round to a peer that has requested more. */
-const DONATED_MAX = 50
+const DONATED_TUNNELS_MAX = 50
 
 export interface RebalancerOptions {
   readonly config: RebalanceConfig
   readonly table: ClusterTable
-  readonly upstreams: SheddingUpstreams
+  readonly upstreams: SheddableUpstreams
   readonly listeners: HandshakeObservations
   /** Advertises one of this node's gossip keys. */
   readonly advertise: (key: string, value: string) => void
@@ -27,12 +27,12 @@ export interface RebalancerOptions {
 }
 
 /** The upstreams of this node or of one of its workers. */
-export interface SheddingUpstreams {
+export interface SheddableUpstreams {
   /** The number of active upstreams, excluding those that are draining. */
   readonly activeCount: number
   redial(request: RebalanceRequest): void
   /** Each worker's upstreams, if the node has workers. */
-  readonly workers?: readonly SheddingUpstreams[]
+  readonly workers?: readonly SheddableUpstreams[]
 }
 
 /**
@@ -73,7 +73,7 @@ export class Rebalancer {
         ? 0
         : Math.min(
             upstreamsToDonate(localCount, requestingPeer.count, peerCounts.length + 1),
-            DONATED_MAX,
+            DONATED_TUNNELS_MAX,
           )
     const count = Math.max(excessCount, donatedCount)
     if (count === 0) return this.balanceWorkers(peerCounts)
@@ -96,8 +96,8 @@ export class Rebalancer {
     const { workers } = upstreams
     if (workers === undefined) return
     const activeCounts = workers.map(({ activeCount }) => activeCount)
-    const counts = upstreamsToHandOver(activeCounts, peerCounts, config)
-    for (const [i, count] of counts.entries()) {
+    const handOverCounts = upstreamsToHandOver(activeCounts, peerCounts, config)
+    for (const [i, count] of handOverCounts.entries()) {
       if (count === 0) continue
       logger.info('rebalancing workers', { upstreams: activeCounts[i], 'sent-away': count })
       workers[i]?.redial({ reason: 'worker-has-too-many', count })
@@ -111,7 +111,7 @@ export class Rebalancer {
     )
     if (isRequestingUpstreams === this.isRequestingUpstreams) return
     this.isRequestingUpstreams = isRequestingUpstreams
-    this.options.advertise(SEEKS_UPSTREAMS_KEY, String(isRequestingUpstreams))
+    this.options.advertise(WANTS_UPSTREAMS_KEY, String(isRequestingUpstreams))
   }
 
   /**
@@ -157,7 +157,7 @@ export function hasMostTunnels(table: ClusterTable): boolean {
 }
 
 /** A node's tunnels across all of its workers. */
-export interface NodeTunnels extends SheddingUpstreams {
+export interface NodeTunnels extends SheddableUpstreams {
   readonly count: number
   redial(request: NodeRedial): void
 }

@@ -38,10 +38,10 @@ const limitsSection = section(
       reload: true,
       help:
         'How long to ban a client IP that floods the port. A banned client gets no response. ' +
-          'Each of these counts as a flood: a stream of empty frames on a tunnel; request ' +
-          'headers that never end; more than 20 requests in one second that are not HTTP or ' +
-          'have oversized headers; more than 100 invalid tokens in one second. If the flood ' +
-          'continues, the ban grows to at most eight times this duration. 0 disables bans.',
+        'Each of these counts as a flood: a stream of empty frames on a tunnel; request ' +
+        'headers that never end; more than 20 requests in one second that are not HTTP or ' +
+        'have oversized headers; more than 100 invalid tokens in one second. If the flood ' +
+        'continues, the ban grows to at most eight times this duration. 0 disables bans.',
     }),
     handshakeTimeoutMs: duration({
       default: '10s',
@@ -72,7 +72,7 @@ const limitsSection = section(
       reload: 'workers',
       help:
         'Maximum number of streams per tunnel that may be waiting for the listener to accept ' +
-          'them. Listeners of the Go implementation reset new streams once 256 are waiting.',
+        'them. Listeners of the Go implementation reset new streams once 256 are waiting.',
     }),
     maxBufferedBytes: bytes({
       default: '256MiB',
@@ -80,7 +80,7 @@ const limitsSection = section(
       reload: 'workers',
       help:
         'Maximum response bytes that a tunnel may buffer for slow clients. If the limit is ' +
-          'exceeded, Piko finds the client with the most buffered data and resets its streams.',
+        'exceeded, Piko finds the client with the most buffered data and resets its streams.',
     }),
   },
   { help: 'Connection and tunnel limits.' },
@@ -95,8 +95,8 @@ const rebalanceSection = section(
       min: 0,
       help:
         'Rebalancing threshold. A node moves upstreams to other nodes when it has this much ' +
-          'more than the average live node: 0.2 means 20% more upstreams. 0 disables ' +
-          'rebalancing.',
+        'more than the average live node: 0.2 means 20% more upstreams. 0 disables ' +
+        'rebalancing.',
     }),
     shedRate: number({
       default: 0.005,
@@ -104,7 +104,7 @@ const rebalanceSection = section(
       max: 1,
       help:
         'How many upstreams a node moves to other nodes per second when rebalancing, as a ' +
-          'fraction of the average number of upstreams per node.',
+        'fraction of the average number of upstreams per node.',
     }),
     minConns: integer({
       default: 50,
@@ -140,7 +140,7 @@ export const upstreamSection = section(
       ifEmpty: 'harmless',
       help:
         'Unused, because other nodes never connect to this port. Accepted for compatibility ' +
-          'with the Go implementation of Piko.',
+        'with the Go implementation of Piko.',
     }),
     publicUrl: url({
       ifEmpty: 'harmless',
@@ -153,18 +153,18 @@ export const upstreamSection = section(
       reload: true,
       help:
         'Whether agents may also connect through the proxy port, using the host name in ' +
-          "upstream.public_url. The upstream port's authentication and limits still apply to " +
-          'them. Requires a JWT key for the upstream port. Cannot be combined with ' +
-          'upstream.tls.client_cas.',
+        "upstream.public_url. The upstream port's authentication and limits still apply to " +
+        'them. Requires a JWT key for the upstream port. Cannot be combined with ' +
+        'upstream.tls.client_cas.',
     }),
     trustedProxies: cidrList({
       ifEmpty: 'harmless',
       reload: true,
       help:
         'Addresses or CIDR ranges (10.0.0.0/8) of the load balancers in front of this port. ' +
-          "Piko reads an agent's IP from the X-Forwarded-For header that they send. For agents " +
-          'that connect through the proxy port, proxy.trusted_proxies and proxy.trusted_hops ' +
-          'apply instead.',
+        "Piko reads an agent's IP from the X-Forwarded-For header that they send. For agents " +
+        'that connect through the proxy port, proxy.trusted_proxies and proxy.trusted_hops ' +
+        'apply instead.',
     }),
     trustedHops: trustedHopsField,
     allowedOrigins: allowedOrigins('register as upstreams here'),
@@ -178,8 +178,8 @@ export const upstreamSection = section(
       implied: true,
       help:
         'Whether each tenant has its own endpoint namespace. If disabled, all tenants share ' +
-          "one namespace, as in the Go implementation of Piko. One tenant's agents can then " +
-          "listen on another tenant's endpoints.",
+        "one namespace, as in the Go implementation of Piko. One tenant's agents can then " +
+        "listen on another tenant's endpoints.",
     }),
     enrollment: enrollmentSection,
     rebalance: rebalanceSection,

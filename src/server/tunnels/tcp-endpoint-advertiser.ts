@@ -41,7 +41,7 @@ export class TcpEndpointAdvertiser {
   update(routeKey: RouteKey): void {
     const { registry, membership, processCount } = this.options
     const upstreams = registry.getUpstreams(routeKey)
-    if (upstreams.length === 0 || !upstreams.every(({ agent }) => isTcpOnly(agent))) {
+    if (upstreams.length === 0 || !upstreams.every(({ announcement }) => isTcpOnly(announcement))) {
       if (this.advertisedEndpoints.delete(routeKey)) membership.withdraw(tcpKey(routeKey))
     } else if (
       !this.advertisedEndpoints.has(routeKey) &&

@@ -47,6 +47,6 @@ export class TlsEndpointAdvertiser {
 
   private hasTls(routeKey: RouteKey): boolean {
     const upstreams = this.options.registry.getUpstreams(routeKey)
-    return upstreams.some(({ agent }) => agent.features.has('serves-tls'))
+    return upstreams.some(({ announcement }) => announcement.features.has('serves-tls'))
   }
 }

@@ -8,8 +8,8 @@ afterEach(() => void vi.useRealTimers())
 function watched(afterMs: number): { events: string[]; expiry: TokenExpiry } {
   const events: string[] = []
   const expiry = new TokenExpiry(computeTokenSchedule(Date.now() + afterMs), {
-    expiring: () => events.push('expiring'),
-    expired: () => events.push('expired'),
+    onExpiring: () => events.push('expiring'),
+    onExpired: () => events.push('expired'),
   })
   return { events, expiry }
 }
@@ -46,8 +46,8 @@ test('TokenExpiry: jitters the notifications of tokens that expire together', ()
   const renewedMs = new Set<number>()
   for (let i = 0; i < 50; i++) {
     void new TokenExpiry(computeTokenSchedule(startMs + 100_000), {
-      expiring: () => renewedMs.add(Date.now()),
-      expired: () => {},
+      onExpiring: () => renewedMs.add(Date.now()),
+      onExpired: () => {},
     })
   }
   vi.advanceTimersByTime(100_000)

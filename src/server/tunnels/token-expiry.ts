@@ -6,9 +6,9 @@ export interface TokenExpiryHandler {
    * Called shortly before the token expires. A listener that cannot renew its token must then
    * reconnect.
    */
-  expiring(): void
+  onExpiring(): void
   /** Called when the token has expired. No further callbacks follow. */
-  expired(): void
+  onExpired(): void
 }
 
 /**
@@ -16,10 +16,10 @@ export interface TokenExpiryHandler {
  * to between 1.5 s and 30 s. The lead time is also capped at 60% of the lifetime, since 1.5 s would
  * be too much for a two-second token.
  */
-const LEAD_FRACTION = 0.2
-const LEAD_MIN_MS = 1_500
-const LEAD_MAX_MS = 30_000
-const LEAD_FRACTION_MAX = 0.6
+const RENEWAL_LEAD_FRACTION = 0.2
+const RENEWAL_LEAD_MIN_MS = 1_500
+const RENEWAL_LEAD_MAX_MS = 30_000
+const RENEWAL_LEAD_FRACTION_MAX = 0.6
 
 /**
  * When a token is due for renewal and when it expires, as Unix times in ms. Infinite for a token
@@ -39,8 +39,8 @@ export interface TokenSchedule {
  */
 export function computeTokenSchedule(expiresAtMs: number): TokenSchedule {
   const remainingMs = expiresAtMs - Date.now()
-  const fractionMs = Math.max(LEAD_MIN_MS, remainingMs * LEAD_FRACTION)
-  const leadMs = Math.min(LEAD_MAX_MS, remainingMs * LEAD_FRACTION_MAX, fractionMs)
+  const fractionMs = Math.max(RENEWAL_LEAD_MIN_MS, remainingMs * RENEWAL_LEAD_FRACTION)
+  const leadMs = Math.min(RENEWAL_LEAD_MAX_MS, remainingMs * RENEWAL_LEAD_FRACTION_MAX, fractionMs)
   return {
     renewAtMs: Date.now() + remainingMs * (0.4 + Math.random() / 10),
     expiringAtMs: expiresAtMs - leadMs * (0.5 + Math.random() / 2),
@@ -49,7 +49,7 @@ export function computeTokenSchedule(expiresAtMs: number): TokenSchedule {
 }
 
 /** Returns the time until renewal is due, in whole milliseconds. */
-export function renewInMs({ renewAtMs }: TokenSchedule): number {
+export function getRenewalDelayMs({ renewAtMs }: TokenSchedule): number {
   return Math.max(0, Math.round(renewAtMs - Date.now()))
 }
 
@@ -61,8 +61,8 @@ export class TokenExpiry {
   constructor(schedule: TokenSchedule, handler: TokenExpiryHandler) {
     this.schedule = schedule
     this.runAt(schedule.expiringAtMs, () => {
-      this.runAt(schedule.expiresAtMs, () => handler.expired())
-      handler.expiring()
+      this.runAt(schedule.expiresAtMs, () => handler.onExpired())
+      handler.onExpiring()
     })
   }
 

@@ -2,10 +2,14 @@ import { expect, test } from 'vitest'
 import { DEFAULT_ANNOUNCEMENT } from '../../protocol/agent-announcement.ts'
 import { asRouteKey } from '../../cluster/route-key.ts'
 import type { Registration } from './handshake.ts'
-import { TunnelEvents, type TunnelEnd } from './tunnel-events.ts'
+import { TunnelEvents, type TunnelCloseInfo } from './tunnel-events.ts'
 
-const LOST: TunnelEnd = { code: 'connection-lost', wasAskedToReconnect: false, hasExpired: false }
-const MOVED: TunnelEnd = { code: 'closed', wasAskedToReconnect: true, hasExpired: false }
+const LOST: TunnelCloseInfo = {
+  code: 'connection-lost',
+  wasAskedToReconnect: false,
+  hasExpired: false,
+}
+const MOVED: TunnelCloseInfo = { code: 'closed', wasAskedToReconnect: true, hasExpired: false }
 
 function registration(listenerId: string, isReplacement = false): Registration {
   return {
@@ -17,7 +21,7 @@ function registration(listenerId: string, isReplacement = false): Registration {
     expiresAtMs: Number.POSITIVE_INFINITY,
     clientIp: '192.0.2.1',
     clientPort: 50_000,
-    agent: {
+    announcement: {
       ...DEFAULT_ANNOUNCEMENT,
       listenerId,
       name: 'vm1',

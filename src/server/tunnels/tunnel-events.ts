@@ -3,7 +3,7 @@ import type { EventData, NewEvent } from '../events/event.ts'
 import type { Registration } from './handshake.ts'
 
 /** How a tunnel ended. */
-export interface TunnelEnd {
+export interface TunnelCloseInfo {
   readonly code: YamuxErrorCode
   /** Whether the node had asked the listener to open a replacement tunnel. */
   readonly wasAskedToReconnect: boolean
@@ -27,11 +27,12 @@ export class TunnelEvents {
   }
 
   /** Reports a new tunnel. Returns a function that reports its close. */
-  opened(registration: Registration): (end: TunnelEnd) => void {
-    const { agent, routeKey, endpointId, tenantId, isMakeBeforeBreak, isReplacement } = registration
+  opened(registration: Registration): (closeInfo: TunnelCloseInfo) => void {
+    const { announcement, routeKey, endpointId, tenantId, isMakeBeforeBreak, isReplacement } =
+      registration
     const subject = { subject: endpointId, tenantId }
     const data = toEventData(registration)
-    const listener = agent.listenerId === '' ? '' : `${agent.listenerId} ${routeKey}`
+    const listener = announcement.listenerId === '' ? '' : `${announcement.listenerId} ${routeKey}`
     const isFirst = this.count(listener, 1) === 1
     if (isFirst && !isReplacement) this.emit({ type: 'tunnel.connected', ...subject, data })
     return ({ code, wasAskedToReconnect, hasExpired }) => {
@@ -48,17 +49,17 @@ export class TunnelEvents {
    * Updates and returns a listener's tunnel count. Each tunnel without a listener id counts as a
    * separate listener.
    */
-  private count(listener: string, change: 1 | -1): number {
-    if (listener === '') return change === 1 ? 1 : 0
-    const newCount = (this.counts.get(listener) ?? 0) + change
+  private count(listener: string, delta: 1 | -1): number {
+    if (listener === '') return delta === 1 ? 1 : 0
+    const newCount = (this.counts.get(listener) ?? 0) + delta
     if (newCount === 0) this.counts.delete(listener)
     else this.counts.set(listener, newCount)
     return newCount
   }
 }
 
-function toEventData({ agent, clientIp }: Registration): EventData {
-  const { listenerId, name, version, labels } = agent
+function toEventData({ announcement, clientIp }: Registration): EventData {
+  const { listenerId, name, version, labels } = announcement
   return {
     client_ip: clientIp,
     ...(listenerId !== '' && { listener_id: listenerId, agent: name, version }),

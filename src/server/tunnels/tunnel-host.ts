@@ -1,7 +1,7 @@
 import type { Logger } from '../../log/logger.ts'
 import type { Counter } from '../../metrics/counter.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
-import type { MuxShared } from '../../mux/mux-connection.ts'
+import type { MuxSharedState } from '../../mux/mux-connection.ts'
 import type { Transport } from '../../mux/transport.ts'
 import { formatHostPort } from '../../std/host-port.ts'
 import type { YamuxError } from '../../yamux/errors.ts'
@@ -16,7 +16,7 @@ import type { ClaimedHosts } from './claimed-hosts.ts'
 import type { EndpointNameWarnings } from './endpoint-name-warnings.ts'
 import type { Handshake, Registration } from './handshake.ts'
 import type { EndpointMachines } from './endpoint-machines.ts'
-import type { TunnelEnd, TunnelEvents } from './tunnel-events.ts'
+import type { TunnelCloseInfo, TunnelEvents } from './tunnel-events.ts'
 import type { TunnelLimits } from './tunnel-limits.ts'
 import type { TunnelSet } from './tunnel-set.ts'
 import type { TunnelSessionConfig } from './tunnel-session-config.ts'
@@ -29,7 +29,7 @@ export interface TunnelUsage {
   tunnelOpened(tenantId: string, endpointId: string, tunnel: Tunnel): () => void
 }
 
-export interface TunnelHostOptions {
+export interface TunnelContextOptions {
   readonly handshake: Pick<Handshake, 'reauthorize' | 'readmit'>
   readonly registry: EndpointRegistry
   readonly tunnels: TunnelSet
@@ -45,9 +45,9 @@ export interface TunnelHostOptions {
   readonly endpointMachines: EndpointMachines
   readonly events: TunnelEvents
   readonly usage: TunnelUsage
-  readonly exceeded: ExceededLimits
+  readonly exceededLimits: ExceededLimits
   readonly guard: PortGuard
-  readonly runtime: MuxShared
+  readonly runtime: MuxSharedState
   readonly sessionConfig: TunnelSessionConfig
   readonly outageTimeoutMs: number
   /** How long in-flight requests may continue after their tunnel's token has expired. */
@@ -57,18 +57,18 @@ export interface TunnelHostOptions {
 }
 
 /** The dependencies that all of a node's tunnels share. */
-export class TunnelHost {
-  readonly options: TunnelHostOptions
+export class TunnelContext {
+  readonly options: TunnelContextOptions
   readonly requests: Counter
-  readonly serviceUnreachable: Counter
+  readonly serviceUnreachableCounter: Counter
 
-  constructor(options: TunnelHostOptions) {
+  constructor(options: TunnelContextOptions) {
     this.options = options
     this.requests = options.metrics.counter(
       'piko_upstreams_upstream_requests_total',
       "Requests and connections forwarded to this node's upstreams.",
     )
-    this.serviceUnreachable = options.metrics.counter(
+    this.serviceUnreachableCounter = options.metrics.counter(
       'piko_upstreams_declined_total',
       "Requests and connections that this node's upstreams could not deliver to their service.",
     )
@@ -76,7 +76,7 @@ export class TunnelHost {
 
   /** Opens the tunnel for a listener that has completed the handshake. */
   open(transport: Transport, registration: Registration): void {
-    this.options.sessionConfig.native.overload?.recordSignal(performance.now())
+    this.options.sessionConfig.pikoPeer.overload?.recordSignal(performance.now())
     void new RegisteredTunnel(transport, registration, this)
   }
 }
@@ -95,7 +95,7 @@ export class TunnelHost {
  * since its listener has another tunnel.
  */
 class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
-  private readonly host: TunnelHost
+  private readonly host: TunnelContext
   private readonly registration: Registration
   /** The log fields for every message about this tunnel. */
   private readonly logFields: Readonly<Record<string, string>>
@@ -110,12 +110,13 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
   private release: Release
   private isDraining = false
   private unregister = (): void => {}
-  private releasePresence: ((end: TunnelEnd) => void) | undefined
+  private releasePresence: ((closeInfo: TunnelCloseInfo) => void) | undefined
   private isRenewing = false
   private hasExpired = false
 
-  constructor(transport: Transport, registration: Registration, host: TunnelHost) {
-    const { endpointId, routeKey, tenantId, clientIp, agent, isMakeBeforeBreak } = registration
+  constructor(transport: Transport, registration: Registration, host: TunnelContext) {
+    const { endpointId, routeKey, tenantId, clientIp, announcement, isMakeBeforeBreak } =
+      registration
     const { tunnels, limits, nameWarnings, runtime, sessionConfig, logger } = host.options
     this.host = host
     this.registration = registration
@@ -132,7 +133,7 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
       requests: host.requests,
       remoteAddress: formatHostPort({ host: clientIp, port: registration.clientPort }),
       routeKey,
-      agent,
+      announcement,
       isMakeBeforeBreak,
       config: sessionConfig,
       outageTimeoutMs: host.options.outageTimeoutMs,
@@ -143,7 +144,7 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
       grant: registration.grant,
     })
     tunnels.add(this.tunnel, registration.wantsMoreNodes && isMakeBeforeBreak)
-    logger.info('upstream connected', { ...this.logFields, ...toAgentLogFields(agent) })
+    logger.info('upstream connected', { ...this.logFields, ...toAgentLogFields(announcement) })
     nameWarnings.onRegistered(routeKey, endpointId, this.logFields)
     this.publish(registration)
   }
@@ -153,15 +154,15 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
     this.moveToDrainingLimits()
   }
 
-  silent(): void {
+  onUnresponsive(): void {
     const { tunnel } = this
-    if (!this.moveToDrainingLimits()) return tunnel.endAtSilence()
+    if (!this.moveToDrainingLimits()) return tunnel.closeWhenUnresponsive()
     const logFields = { ...this.logFields, streams: tunnel.streamCount }
     this.host.options.logger.warn('upstream silent', logFields)
     this.unpublish('keep-alive-timeout')
   }
 
-  resumed(): void {
+  onResumed(): void {
     const { handshake, limits, tunnels, logger } = this.host.options
     const { tunnel, registration } = this
     logger.info('upstream is responsive again', this.logFields)
@@ -176,30 +177,33 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
     this.publish({ ...registration, isReplacement: false })
   }
 
-  gaveUp(error: YamuxError): void {
-    recordSessionLimit(this.host.options.exceeded, error, this.registration.clientIp)
+  onStreamAborted(error: YamuxError): void {
+    recordSessionLimit(this.host.options.exceededLimits, error, this.registration.clientIp)
   }
 
   onStreamLimit(): void {
-    const { exceeded } = this.host.options
-    exceeded.record('upstream.limits.max_streams_per_tunnel', this.registration.clientIp)
+    const { exceededLimits } = this.host.options
+    exceededLimits.record('upstream.limits.max_streams_per_tunnel', this.registration.clientIp)
   }
 
-  serviceUnreachable(): void {
-    this.host.serviceUnreachable.inc()
-    this.host.options.registry.serviceUnreachable(this.tunnel)
+  onServiceUnreachable(): void {
+    this.host.serviceUnreachableCounter.inc()
+    this.host.options.registry.onServiceUnreachable(this.tunnel)
   }
 
-  onForceClosed(streams: number): void {
-    this.host.options.logger.warn('ending a tunnel before the node', { ...this.logFields, streams })
+  onForceClosed(streamCount: number): void {
+    this.host.options.logger.warn('ending a tunnel before the node', {
+      ...this.logFields,
+      streams: streamCount,
+    })
   }
 
   closed(error: YamuxError): void {
-    const { exceeded, guard, tunnels, logger } = this.host.options
+    const { exceededLimits, guard, tunnels, logger } = this.host.options
     const { clientIp } = this.registration
     this.releaseNodeSlot()
     this.release()
-    recordSessionLimit(exceeded, error, clientIp)
+    recordSessionLimit(exceededLimits, error, clientIp)
     if (error.code === 'flood') guard.ban(clientIp)
     this.token.stop()
     tunnels.remove(this.tunnel)
@@ -215,14 +219,14 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
     return this.host.options.handshake.reauthorize(this.registration, authorization)
   }
 
-  renewed({ grant, expiresAtMs }: AdmittedToken): void {
+  onTokenRenewed({ grant, expiresAtMs }: AdmittedToken): void {
     const isExtended = expiresAtMs > this.tunnel.tokenExpiresAtMs
     this.tunnel.grant = grant
     this.tunnel.tokenExpiresAtMs = expiresAtMs
     if (isExtended) this.host.options.logger.info('upstream token renewed', this.logFields)
   }
 
-  renewalRefused(reason: string): void {
+  onRenewalRefused(reason: string): void {
     this.host.options.logger.warn('upstream token not renewed', { ...this.logFields, reason })
   }
 
@@ -230,7 +234,7 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
     this.tunnel.end()
   }
 
-  expiring(): void {
+  onExpiring(): void {
     // A make-before-break listener opens its new tunnel before closing this one, so release the
     // tenant quota now.
     if (this.registration.isMakeBeforeBreak) this.release()
@@ -238,7 +242,7 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
     this.host.options.tunnels.redial({ reason: 'token-expires', tunnel: this.tunnel })
   }
 
-  expired(): void {
+  onExpired(): void {
     const { logger, graceMs } = this.host.options
     logger.info('upstream token expired', this.logFields)
     this.hasExpired = true
@@ -251,21 +255,21 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
    */
   private publish(registration: Registration): void {
     const { registry, claimedHosts, endpointMachines, usage, events } = this.host.options
-    const { routeKey, hosts, agent, tenantId, endpointId } = registration
-    const cleanups: readonly ((end: TunnelEnd) => void)[] = [
+    const { routeKey, hosts, announcement, tenantId, endpointId } = registration
+    const cleanups: readonly ((closeInfo: TunnelCloseInfo) => void)[] = [
       claimedHosts.open(hosts, routeKey),
-      endpointMachines.opened(routeKey, agent, this.logFields),
+      endpointMachines.opened(routeKey, announcement, this.logFields),
       usage.tunnelOpened(tenantId, endpointId, this.tunnel),
       events.opened(registration),
     ]
-    this.releasePresence = (end) => cleanups.forEach((cleanup) => cleanup(end))
+    this.releasePresence = (closeInfo) => cleanups.forEach((cleanup) => cleanup(closeInfo))
     this.unregister = registry.add(routeKey, this.tunnel)
   }
 
   /**
    * Removes the tunnel from routing and releases everything that `publish` recorded. Idempotent.
    */
-  private unpublish(code: TunnelEnd['code']): void {
+  private unpublish(code: TunnelCloseInfo['code']): void {
     const { releasePresence, hasExpired } = this
     this.releasePresence = undefined
     this.unregister()

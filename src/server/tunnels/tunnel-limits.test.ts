@@ -10,7 +10,7 @@ function tunnelLimits(options: Partial<TunnelLimitsOptions> = {}) {
     maxTunnels: 0,
     maxTunnelsPerAddress: 0,
     isExempt: () => false,
-    exceeded: (limit, address) => exceeded.push(`${limit} ${address}`),
+    onLimitExceeded: (limit, address) => exceeded.push(`${limit} ${address}`),
     ...options,
   })
   return { limits, exceeded }

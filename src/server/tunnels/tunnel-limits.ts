@@ -7,15 +7,21 @@ export interface TunnelLimitsOptions {
   readonly maxTunnelsPerAddress: number
   /** Whether the address is exempt from the per-address limit. */
   readonly isExempt: (address: string) => boolean
-  readonly exceeded: (limit: 'max_tunnels' | 'max_tunnels_per_address', address: string) => void
+  readonly onLimitExceeded: (
+    limit: 'max_tunnels' | 'max_tunnels_per_address',
+    address: string,
+  ) => void
 }
 
 /**
  * The errors for exceeded tunnel limits. They use 503 and 429 because listeners of every version
  * retry on those statuses.
  */
-const NODE_FULL: UpstreamError = { status: 503, error: 'too many tunnels on this node' }
-const ADDRESS_FULL: UpstreamError = { status: 429, error: 'too many tunnels from this address' }
+const NODE_FULL_ERROR: UpstreamError = { status: 503, error: 'too many tunnels on this node' }
+const ADDRESS_FULL_ERROR: UpstreamError = {
+  status: 429,
+  error: 'too many tunnels from this address',
+}
 
 /** Limits a node's tunnels, in total and per address. */
 export class TunnelLimits {
@@ -29,16 +35,16 @@ export class TunnelLimits {
 
   /** Returns the error to send if a new tunnel from this address would exceed a limit. */
   checkLimits(address: string): UpstreamError | undefined {
-    const { maxTunnels, maxTunnelsPerAddress, exceeded } = this.options
+    const { maxTunnels, maxTunnelsPerAddress, onLimitExceeded } = this.options
     if (maxTunnels > 0 && this.count >= maxTunnels) {
-      exceeded('max_tunnels', address)
-      return NODE_FULL
+      onLimitExceeded('max_tunnels', address)
+      return NODE_FULL_ERROR
     }
     const addressCount = this.countByAddress.get(address) ?? 0
     if (maxTunnelsPerAddress === 0 || addressCount < maxTunnelsPerAddress) return undefined
     if (this.options.isExempt(address)) return undefined
-    exceeded('max_tunnels_per_address', address)
-    return ADDRESS_FULL
+    onLimitExceeded('max_tunnels_per_address', address)
+    return ADDRESS_FULL_ERROR
   }
 
   /** Counts a new tunnel. Returns a function that must be called once when it closes. */

@@ -8,8 +8,8 @@ import type { UpstreamLimits } from './settings.ts'
  * (`foreign`).
  */
 export interface TunnelSessionConfig {
-  readonly native: SessionConfig
-  readonly foreign: SessionConfig
+  readonly pikoPeer: SessionConfig
+  readonly thirdPartyPeer: SessionConfig
 }
 
 /** How often the node measures each tunnel's RTT. */
@@ -20,23 +20,23 @@ export function buildTunnelSessionConfig(
   budget: ReceiveBudget,
   windowBytesMax: number,
 ): TunnelSessionConfig {
-  const foreign = {
+  const thirdPartyConfig = {
     ...DEFAULT_SESSION_CONFIG,
     role: 'server',
     acceptStreams: false,
     windowBytesMax,
     streamsMax: limits.maxStreamsPerTunnel,
-    unackedMax: limits.maxUnackedStreams,
+    unackedStreamsMax: limits.maxUnackedStreams,
     bufferedBytesMax: limits.maxBufferedBytes,
-    bufferedBytesName: 'upstream.limits.max_buffered_bytes',
+    bufferLimitName: 'upstream.limits.max_buffered_bytes',
     budget,
     peerHalfCloses: false,
     rttIntervalMs: RTT_INTERVAL_MS,
   } as const
-  const native = {
+  const pikoConfig = {
     ...FAST_KEEP_ALIVE.server,
     peerHalfCloses: true,
     overload: new OverloadDetector(),
   }
-  return { native: { ...foreign, ...native }, foreign }
+  return { pikoPeer: { ...thirdPartyConfig, ...pikoConfig }, thirdPartyPeer: thirdPartyConfig }
 }

@@ -118,7 +118,7 @@ export type RedialReason =
 export class TunnelSet {
   private readonly tunnels = new Set<Tunnel>()
   /** The tunnels of each listener that announces an id. */
-  private readonly byListener = new Map<string, Set<Tunnel>>()
+  private readonly tunnelsByListener = new Map<string, Set<Tunnel>>()
   /** Tunnels whose listeners would open another if there were more nodes. */
   private readonly tunnelsWantingMoreNodes = new Set<Tunnel>()
   /** Tunnels whose listeners were asked to reconnect with a fresh token. */
@@ -158,10 +158,10 @@ export class TunnelSet {
    */
   add(tunnel: Tunnel, wantsMoreNodes: boolean): void {
     this.tunnels.add(tunnel)
-    const { listenerId } = tunnel.agent
+    const { listenerId } = tunnel.announcement
     if (listenerId !== '') {
-      const siblings = this.byListener.get(listenerId) ?? new Set()
-      this.byListener.set(listenerId, siblings.add(tunnel))
+      const siblings = this.tunnelsByListener.get(listenerId) ?? new Set()
+      this.tunnelsByListener.set(listenerId, siblings.add(tunnel))
     }
     if (wantsMoreNodes) this.tunnelsWantingMoreNodes.add(tunnel)
   }
@@ -171,9 +171,9 @@ export class TunnelSet {
     this.tunnelsWantingMoreNodes.delete(tunnel)
     this.renewingTunnels.delete(tunnel)
     this.earlyDrainedTunnels.delete(tunnel)
-    const siblings = this.byListener.get(tunnel.agent.listenerId)
+    const siblings = this.tunnelsByListener.get(tunnel.announcement.listenerId)
     siblings?.delete(tunnel)
-    if (siblings?.size === 0) this.byListener.delete(tunnel.agent.listenerId)
+    if (siblings?.size === 0) this.tunnelsByListener.delete(tunnel.announcement.listenerId)
     if (this.tunnels.size === 0) this.onEmpty?.()
   }
 
@@ -250,8 +250,8 @@ export class TunnelSet {
   isReconnectExpected(listener: ListenerRef): boolean {
     if (this.expectedListeners.has(listener, performance.now())) return true
     const { routeKey, listenerId } = listener
-    for (const { routeKey: renewingKey, agent } of this.renewingTunnels) {
-      if (renewingKey === routeKey && agent.listenerId === listenerId) return true
+    for (const { routeKey: renewingKey, announcement } of this.renewingTunnels) {
+      if (renewingKey === routeKey && announcement.listenerId === listenerId) return true
     }
     return false
   }
@@ -266,9 +266,9 @@ export class TunnelSet {
     { routeKey, listenerId }: ListenerRef,
     sinceMs = Number.NEGATIVE_INFINITY,
   ): boolean {
-    for (const tunnel of this.byListener.get(listenerId) ?? []) {
+    for (const tunnel of this.tunnelsByListener.get(listenerId) ?? []) {
       const isActive = tunnel.isActive && !this.renewingTunnels.has(tunnel)
-      if (isActive && tunnel.routeKey === routeKey && tunnel.openedMs > sinceMs) return true
+      if (isActive && tunnel.routeKey === routeKey && tunnel.openedAtMs > sinceMs) return true
     }
     return false
   }
@@ -362,10 +362,10 @@ function pickTunnelsForPeer(
   peerEndpoints: ReadonlySet<RouteKey>,
 ): Tunnel[] {
   const candidates = tunnels.filter(({ isMakeBeforeBreak }) => isMakeBeforeBreak)
-  const notServedByPeer = candidates.filter(({ routeKey }) => !peerEndpoints.has(routeKey))
-  const servedByPeer = candidates.filter(({ routeKey }) => peerEndpoints.has(routeKey))
-  const preferredTunnels = pickRandom(notServedByPeer, count)
-  return [...preferredTunnels, ...pickRandom(servedByPeer, count - preferredTunnels.length)]
+  const tunnelsNewToPeer = candidates.filter(({ routeKey }) => !peerEndpoints.has(routeKey))
+  const tunnelsServedByPeer = candidates.filter(({ routeKey }) => peerEndpoints.has(routeKey))
+  const preferredTunnels = pickRandom(tunnelsNewToPeer, count)
+  return [...preferredTunnels, ...pickRandom(tunnelsServedByPeer, count - preferredTunnels.length)]
 }
 
 /** Removes up to `count` random entries from `tunnels` and returns them. */
@@ -374,8 +374,8 @@ function pickRandom(tunnels: Tunnel[], count: number): Tunnel[] {
   return Array.from({ length: Math.min(count, tunnels.length) }, pickOne).flat()
 }
 
-function toListenerRef({ routeKey, agent }: Tunnel): ListenerRef {
-  return { routeKey, listenerId: agent.listenerId }
+function toListenerRef({ routeKey, announcement }: Tunnel): ListenerRef {
+  return { routeKey, listenerId: announcement.listenerId }
 }
 
 interface StaggerOptions<Item> {

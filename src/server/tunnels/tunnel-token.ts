@@ -6,9 +6,9 @@ import {
 } from '../../protocol/token-renewal.ts'
 import type { Grant } from '../../auth/grant.ts'
 import { whenResolved } from '../../auth/port-gate.ts'
-import { ShortMessage } from '../../mux/short-message.ts'
+import { ShortMessageReader } from '../../mux/short-message.ts'
 import type { Stream } from '../../yamux/session.ts'
-import { renewInMs, TokenExpiry, type TokenSchedule } from './token-expiry.ts'
+import { getRenewalDelayMs, TokenExpiry, type TokenSchedule } from './token-expiry.ts'
 import type { UpstreamError } from './upstream-errors.ts'
 
 /** The timeout for receiving a renewed token. */
@@ -26,13 +26,13 @@ export interface TunnelTokenHandler {
     authorization: string,
   ): AdmittedToken | UpstreamError | Promise<AdmittedToken | UpstreamError>
   /** Called when the tunnel switches to a new token. */
-  renewed(token: AdmittedToken): void
+  onTokenRenewed(token: AdmittedToken): void
   /** Called when a renewal is rejected. The tunnel keeps its current token until that expires. */
-  renewalRefused(reason: string): void
+  onRenewalRefused(reason: string): void
   /** Called at most once, when the listener must reconnect with a fresh token. */
-  expiring(): void
+  onExpiring(): void
   /** Called when the token has expired. Always follows `expiring`, and is the last callback. */
-  expired(): void
+  onExpired(): void
   /** Called when the listener violates the protocol by opening a stream that was not expected. */
   onProtocolViolation(): void
 }
@@ -53,7 +53,7 @@ export class TunnelToken {
   private state: 'ready' | 'busy' | 'over'
   /** True if the token is about to expire and the listener has not yet been asked to reconnect. */
   private isExpiryDue = false
-  private lastAnswerMs = Number.NEGATIVE_INFINITY
+  private lastResponseMs = Number.NEGATIVE_INFINITY
   private receiveTimer: NodeJS.Timeout | undefined
 
   constructor(schedule: TokenSchedule, isRenewable: boolean, handler: TunnelTokenHandler) {
@@ -66,7 +66,7 @@ export class TunnelToken {
   accepted(stream: Stream): void {
     // Listeners must wait RENEWAL_PAUSE_MS between renewals. Enforce only half of that, since their
     // timers may fire early.
-    const isEarly = performance.now() - this.lastAnswerMs < RENEWAL_PAUSE_MS / 2
+    const isEarly = performance.now() - this.lastResponseMs < RENEWAL_PAUSE_MS / 2
     if (this.state !== 'ready' || isEarly) {
       stream.reset()
       return this.handler.onProtocolViolation()
@@ -76,7 +76,9 @@ export class TunnelToken {
       () => this.refuse(stream, 'the token did not arrive'),
       RECEIVE_TIMEOUT_MS,
     )
-    stream.attach(new ShortMessage(stream, RENEWAL_BYTES_MAX, (text) => this.read(stream, text)))
+    stream.attach(
+      new ShortMessageReader(stream, RENEWAL_BYTES_MAX, (text) => this.read(stream, text)),
+    )
   }
 
   /** Stops the token's timers. Call when the tunnel has closed. */
@@ -89,13 +91,13 @@ export class TunnelToken {
 
   private watch(schedule: TokenSchedule): TokenExpiry {
     return new TokenExpiry(schedule, {
-      expiring: () => {
+      onExpiring: () => {
         this.isExpiryDue = true
         if (this.state === 'over') this.endRenewals()
       },
-      expired: () => {
+      onExpired: () => {
         this.endRenewals()
-        this.handler.expired()
+        this.handler.onExpired()
       },
     })
   }
@@ -117,21 +119,21 @@ export class TunnelToken {
       this.expiry.stop()
       this.isExpiryDue = false
       this.expiry = this.watch(token)
-      this.handler.renewed(token)
+      this.handler.onTokenRenewed(token)
     }
     this.state = 'ready'
-    this.answer(stream, { renewInMs: renewInMs(this.expiry.schedule) })
+    this.sendRenewalResponse(stream, { renewInMs: getRenewalDelayMs(this.expiry.schedule) })
   }
 
   private refuse(stream: Stream, error: string): void {
     if (this.state !== 'busy') return stream.reset()
-    this.answer(stream, { error })
-    this.handler.renewalRefused(error)
+    this.sendRenewalResponse(stream, { error })
+    this.handler.onRenewalRefused(error)
     this.endRenewals()
   }
 
-  private answer(stream: Stream, answer: RenewalAnswer): void {
-    this.lastAnswerMs = performance.now()
+  private sendRenewalResponse(stream: Stream, answer: RenewalAnswer): void {
+    this.lastResponseMs = performance.now()
     stream.write(Buffer.from(serializeRenewalAnswer(answer)))
     stream.finish()
   }
@@ -144,6 +146,6 @@ export class TunnelToken {
     this.state = 'over'
     if (!this.isExpiryDue) return
     this.isExpiryDue = false
-    this.handler.expiring()
+    this.handler.onExpiring()
   }
 }

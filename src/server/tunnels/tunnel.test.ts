@@ -3,7 +3,7 @@ import { FakeListener } from '../../../test/support/fake-listener.ts'
 import { DEFAULT_ANNOUNCEMENT, type AgentAnnouncement } from '../../protocol/agent-announcement.ts'
 import { asRouteKey } from '../../cluster/route-key.ts'
 import { Counter } from '../../metrics/counter.ts'
-import { MuxShared } from '../../mux/mux-connection.ts'
+import { MuxSharedState } from '../../mux/mux-connection.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 import type { UpstreamLimits } from './settings.ts'
 import { buildTunnelSessionConfig } from './tunnel-session-config.ts'
@@ -36,22 +36,22 @@ class TunnelPair {
   /** How each request ended. */
   readonly ends: string[] = []
 
-  constructor({ isMakeBeforeBreak = false, agent = DEFAULT_ANNOUNCEMENT } = {}) {
+  constructor({ isMakeBeforeBreak = false, agent: announcement = DEFAULT_ANNOUNCEMENT } = {}) {
     const { events } = this
     const handler: TunnelHandler = {
       onDeregistered: () => events.push('leaving'),
-      gaveUp: ({ code }) => events.push(`gave up: ${code}`),
+      onStreamAborted: ({ code }) => events.push(`gave up: ${code}`),
       onStreamLimit: () => events.push('full'),
-      serviceUnreachable: () => events.push('service unreachable'),
+      onServiceUnreachable: () => events.push('service unreachable'),
       onForceClosed: (streamCount) => events.push(`cut with ${streamCount}`),
       accepted: (stream) => stream.reset(),
       closed: ({ code }) => events.push(`closed: ${code}`),
     }
     this.tunnel = new Tunnel(this.listener.nodeEnd, handler, {
-      runtime: new MuxShared(),
+      runtime: new MuxSharedState(),
       routeKey: asRouteKey('shop'),
       remoteAddress: '192.0.2.1:50000',
-      agent,
+      announcement,
       requests: this.requests,
       isMakeBeforeBreak,
       config: buildTunnelSessionConfig(
@@ -100,9 +100,9 @@ function settle(): void {
 
 test('Tunnel: counts requests and reports when it reaches its stream limit', () => {
   const { tunnel, requests, events, ...pair } = new TunnelPair()
-  expect(tunnel.canOpen).toBe(true)
+  expect(tunnel.canOpenStream).toBe(true)
   for (let i = 0; i < 3; i++) tunnel.open({ data() {}, end() {}, drain() {}, reset() {} })
-  expect([requests.value, tunnel.streamCount, tunnel.canOpen]).toEqual([3, 3, false])
+  expect([requests.value, tunnel.streamCount, tunnel.canOpenStream]).toEqual([3, 3, false])
   expect(tunnel.open({ data() {}, end() {}, drain() {}, reset() {} })).toBeUndefined()
   expect([requests.value, events]).toEqual([3, ['full', 'full']])
   expect(pair.listener.events).toEqual([])
@@ -143,11 +143,11 @@ test('Tunnel: a make-before-break listener keeps getting requests until it has r
   const pair = new TunnelPair({ isMakeBeforeBreak: true })
   pair.drain()
   expect([pair.listener.events, pair.events]).toEqual([['asked to leave'], []])
-  expect([pair.tunnel.isDraining, pair.tunnel.canOpen]).toEqual([true, true])
+  expect([pair.tunnel.isDraining, pair.tunnel.canOpenStream]).toEqual([true, true])
   const request = pair.request()
   pair.listener.leave()
   settle()
-  expect([pair.events, pair.tunnel.canOpen]).toEqual([['leaving'], false])
+  expect([pair.events, pair.tunnel.canOpenStream]).toEqual([['leaving'], false])
   request.end()
   pair.listener.finish()
   settle()
@@ -160,9 +160,9 @@ test('Tunnel: a draining tunnel closes as soon as it is idle if its listener has
   const request = pair.request()
   pair.drain()
   vi.advanceTimersByTime(14_900)
-  expect(pair.tunnel.canOpen).toBe(true)
+  expect(pair.tunnel.canOpenStream).toBe(true)
   vi.advanceTimersByTime(200)
-  expect([pair.tunnel.canOpen, pair.events]).toEqual([true, []])
+  expect([pair.tunnel.canOpenStream, pair.events]).toEqual([true, []])
   request.end()
   pair.listener.finish()
   settle()
@@ -273,7 +273,7 @@ test('Tunnel: asks a make-before-break listener to open a new tunnel when its to
   for (const { tunnel } of [own, foreign]) tunnel.renew()
   settle()
   expect([own.listener.events, foreign.listener.events]).toEqual([['asked to leave'], []])
-  expect([own.tunnel.isDraining, own.tunnel.canOpen]).toEqual([false, true])
+  expect([own.tunnel.isDraining, own.tunnel.canOpenStream]).toEqual([false, true])
 })
 
 test('Tunnel: stops accepting requests when its token expires, and closes after the grace period', () => {

@@ -5,7 +5,7 @@ import type { RouteKey } from '../../cluster/route-key.ts'
 import {
   MuxConnection,
   type MuxConnectionHandler,
-  type MuxShared,
+  type MuxSharedState,
 } from '../../mux/mux-connection.ts'
 import type { Transport } from '../../mux/transport.ts'
 import type { Counter } from '../../metrics/counter.ts'
@@ -35,20 +35,20 @@ export interface TunnelHandler {
    * Called when the listener becomes unresponsive. The tunnel accepts no new requests, and
    * in-flight requests wait.
    */
-  silent(): void
+  onUnresponsive(): void
   /**
    * Called when an unresponsive listener recovers. The tunnel accepts requests again, unless it has
    * been deregistered in the meantime.
    */
-  resumed(): void
+  onResumed(): void
   /**
    * Called when the node aborts a stream on this tunnel, for example because a limit was exceeded.
    */
-  gaveUp(error: YamuxError): void
+  onStreamAborted(error: YamuxError): void
   /** Called when the tunnel reaches its stream limit. */
   onStreamLimit(): void
   /** Called when the listener could not deliver a request or connection to its service. */
-  serviceUnreachable(): void
+  onServiceUnreachable(): void
   /**
    * Called when a draining tunnel is force-closed with streams still in flight, so that its
    * listener reconnects to another node.
@@ -79,10 +79,10 @@ export interface TunnelDrainOptions {
 }
 
 export interface TunnelOptions {
-  readonly runtime: MuxShared
+  readonly runtime: MuxSharedState
   readonly routeKey: RouteKey
   readonly remoteAddress: string
-  readonly agent: AgentAnnouncement
+  readonly announcement: AgentAnnouncement
   /** Counts the requests forwarded to the listener. */
   readonly requests: Counter
   /**
@@ -127,9 +127,9 @@ export interface TunnelStats {
 export class Tunnel implements LocalUpstream, MuxConnectionHandler {
   readonly routeKey: RouteKey
   readonly remoteAddress: string
-  readonly agent: AgentAnnouncement
+  readonly announcement: AgentAnnouncement
   readonly listenerId: string
-  readonly openedMs = performance.now()
+  readonly openedAtMs = performance.now()
   /** The tunnel id, unique across the cluster. */
   readonly id = randomBytes(ID_BYTES).toString('hex')
   /**
@@ -161,8 +161,9 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
 
   constructor(transport: Transport, handler: TunnelHandler, options: TunnelOptions) {
     const { runtime, routeKey, remoteAddress, requests, isMakeBeforeBreak, config } = options
-    this.agent = options.agent
-    this.listenerId = options.agent.listenerId || randomBytes(LISTENER_ID_BYTES).toString('hex')
+    this.announcement = options.announcement
+    this.listenerId =
+      options.announcement.listenerId || randomBytes(LISTENER_ID_BYTES).toString('hex')
     this.routeKey = routeKey
     this.remoteAddress = remoteAddress
     this.isMakeBeforeBreak = isMakeBeforeBreak
@@ -172,38 +173,38 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
     this.grant = options.grant
     this.handler = handler
     this.requests = requests
-    const survivesOutages = options.agent.features.has('outlasts-outages')
+    const survivesOutages = options.announcement.features.has('outlasts-outages')
     this.conn = new MuxConnection(transport, this, {
       runtime,
       config: {
-        ...(isMakeBeforeBreak ? config.native : config.foreign),
+        ...(isMakeBeforeBreak ? config.pikoPeer : config.thirdPartyPeer),
         acceptStreams: options.acceptsStreams,
         outageTimeoutMs: survivesOutages ? options.outageTimeoutMs : 0,
-        peerReadsEnded: options.agent.features.has('ends-in-order'),
-        peerReadsReasons: options.agent.features.has('failure-reasons'),
-        peerReadsResetCodes: options.agent.features.has('reset-codes'),
+        peerReadsEnded: options.announcement.features.has('ends-in-order'),
+        peerReadsReasons: options.announcement.features.has('failure-reasons'),
+        peerReadsResetCodes: options.announcement.features.has('reset-codes'),
       },
     })
   }
 
   get confirms(): boolean {
-    return this.agent.features.has('confirms-connections')
+    return this.announcement.features.has('confirms-connections')
   }
 
   get readsTrace(): boolean {
-    return this.agent.features.has('returns-spans')
+    return this.announcement.features.has('returns-spans')
   }
 
   get readsLateTrailers(): boolean {
-    return this.agent.features.has('late-trailers')
+    return this.announcement.features.has('late-trailers')
   }
 
   get readsProxyHeader(): boolean {
-    return this.agent.features.has('proxy-header')
+    return this.announcement.features.has('proxy-header')
   }
 
   get dialsTargets(): boolean {
-    return this.agent.features.has('dials-targets')
+    return this.announcement.features.has('dials-targets')
   }
 
   /**
@@ -214,8 +215,8 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
     return this.isMakeBeforeBreak
   }
 
-  get canOpen(): boolean {
-    return this.conn.session.canOpen
+  get canOpenStream(): boolean {
+    return this.conn.session.canOpenStream
   }
 
   /** Requests and connections in flight. */
@@ -235,9 +236,9 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
   }
 
   stats(): TunnelStats {
-    const { conn, openedMs, lastRequestMs } = this
+    const { conn, openedAtMs, lastRequestMs } = this
     return {
-      connectedAtMs: performance.timeOrigin + openedMs,
+      connectedAtMs: performance.timeOrigin + openedAtMs,
       lastRequestAtMs:
         lastRequestMs === undefined ? undefined : performance.timeOrigin + lastRequestMs,
       requests: this.requestCount,
@@ -346,27 +347,27 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
    * Closes the tunnel as soon as the listener is unresponsive, instead of waiting for it to
    * recover.
    */
-  endAtSilence(): void {
+  closeWhenUnresponsive(): void {
     this.conn.session.closeWhenUnresponsive()
   }
 
   onUnresponsive(): void {
-    this.handler.silent()
+    this.handler.onUnresponsive()
   }
 
-  resumed(): void {
-    this.handler.resumed()
+  onResumed(): void {
+    this.handler.onResumed()
   }
 
-  accepted(stream: Stream): void {
+  onStreamAccepted(stream: Stream): void {
     this.handler.accepted(stream)
   }
 
-  serviceUnreachable(): void {
+  onServiceUnreachable(): void {
     this.declinedCount += 1
     // For a network endpoint, one unreachable target is not a service failure: other targets may
     // still be reachable.
-    if (!this.dialsTargets) this.handler.serviceUnreachable()
+    if (!this.dialsTargets) this.handler.onServiceUnreachable()
   }
 
   /**
@@ -378,7 +379,7 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
   }
 
   onStreamAborted(error: YamuxError): void {
-    this.handler.gaveUp(error)
+    this.handler.onStreamAborted(error)
   }
 
   closed(error: YamuxError): void {

@@ -8,8 +8,8 @@ import { asRouteKey } from '../../cluster/route-key.ts'
 import { LogWatch } from '../../../test/support/log-watch.ts'
 import { Metrics } from '../../metrics/metrics.ts'
 import { LoopQuota } from '../../net/loop/loop-quota.ts'
-import { MuxConnection, MuxShared } from '../../mux/mux-connection.ts'
-import { HostNames } from '../../net/http/host-names.ts'
+import { MuxConnection, MuxSharedState } from '../../mux/mux-connection.ts'
+import { HostAllowList } from '../../net/http/host-names.ts'
 import { OriginCheck } from '../../net/http/origin-check.ts'
 import type { HostPort } from '../../std/host-port.ts'
 import { dialWebSocket } from '../../websocket/dial.ts'
@@ -25,7 +25,7 @@ import { TenantDirectory } from '../tenants/tenant-directory.ts'
 import { EndpointRegistry } from '../upstreams/registry.ts'
 import { TrustedProxies } from '../access/client-address.ts'
 import { ClaimedHosts } from './claimed-hosts.ts'
-import { DialShedding } from './dial-shedding.ts'
+import { DialLoadShedder } from './dial-shedding.ts'
 import { Placement } from './placement.ts'
 import type { UpstreamLimits } from './settings.ts'
 import { PublicUrls } from './public-urls.ts'
@@ -58,7 +58,7 @@ class World {
   /** The streams that listeners have accepted. */
   readonly taken: Stream[] = []
   readonly events: NewEvent[] = []
-  readonly shedding = new DialShedding()
+  readonly shedding = new DialLoadShedder()
   readonly port: UpstreamPort
   address: HostPort = { host: '127.0.0.1', port: 0 }
 
@@ -70,17 +70,17 @@ class World {
       verifier: undefined,
       refusals,
       logger,
-      revoked: new RevokedTokens(),
+      revokedTokens: new RevokedTokens(),
     })
     this.port = new UpstreamPort({
       registry,
-      runtime: new MuxShared(),
+      runtime: new MuxSharedState(),
       gate,
       policies: { checkListener: () => undefined },
-      origins: new OriginCheck({
+      originCheck: new OriginCheck({
         allowed: [],
-        setting: 'upstream.allowed_origins',
-        hosts: new HostNames([], []),
+        settingName: 'upstream.allowed_origins',
+        allowedHosts: new HostAllowList([], []),
         onRejected: () => {},
       }),
       quotas: new TenantQuotas([], () => {}),
@@ -92,16 +92,16 @@ class World {
         () => 1,
         () => false,
       ),
-      caseVariants: () => [],
+      findCaseVariants: () => [],
       claimedHosts: new ClaimedHosts({
         advertise() {},
-        find: () => undefined,
+        findHostTarget: () => undefined,
         lingerMs: 0,
         logger,
       }),
       tenantHosts: new Map(),
       publicUrls: new PublicUrls({ publicUrl: '', tenants: new Map() }),
-      findUncertifiedHosts: () => [],
+      findHostsWithoutCertificate: () => [],
       isPassthroughEnabled: false,
       emit: (event) => this.events.push(event),
       usage: { tunnelOpened: () => () => {} },
@@ -109,7 +109,7 @@ class World {
       metrics,
       limits: LIMITS,
       guard: this.guard(),
-      exceeded: new ExceededLimits(metrics, logger),
+      exceededLimits: new ExceededLimits(metrics, logger),
       budget: { adjustBufferedBytes: () => true, grow: () => true },
       windowBytesMax: 262_144,
       outageTimeoutMs: 120_000,
@@ -135,7 +135,7 @@ class World {
       bans: () => [],
       configure: () => {},
       unban: () => false,
-      flooded: () => {},
+      onFloodDetected: () => {},
       recordMalformedHead: () => false,
       closeIfBadTokenFlood: () => false,
       waitUntilEmpty: async () => {},
@@ -153,7 +153,7 @@ class World {
       signal: new AbortController().signal,
     })
     const handler = {
-      accepted: (stream: Stream) => {
+      onStreamAccepted: (stream: Stream) => {
         stream.attach(SILENT)
         this.taken.push(stream)
       },
@@ -161,7 +161,7 @@ class World {
       closed: () => {},
     }
     const config = { ...DEFAULT_SESSION_CONFIG, role: 'client', acceptStreams: true } as const
-    return new MuxConnection(transport, handler, { runtime: new MuxShared(), config })
+    return new MuxConnection(transport, handler, { runtime: new MuxSharedState(), config })
   }
 
   /** Sends a raw request and returns the raw response. */

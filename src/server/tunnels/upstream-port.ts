@@ -4,7 +4,7 @@ import { PROBE_HEADER, RENEW_IN_HEADER, TENANT_HEADER } from '../../protocol/pik
 import { whenResolved, type PortGate } from '../../auth/port-gate.ts'
 import type { Logger } from '../../log/logger.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
-import { type MuxShared, MuxConnection } from '../../mux/mux-connection.ts'
+import { type MuxSharedState, MuxConnection } from '../../mux/mux-connection.ts'
 import type { Transport } from '../../mux/transport.ts'
 import type { Http1Connection } from '../../net/edge/http1-connection.ts'
 import type { Http1Request } from '../../net/edge/http1-request.ts'
@@ -25,7 +25,7 @@ import { acceptWebSocket } from '../../websocket/accept.ts'
 import type { SessionConfig } from '../../yamux/config.ts'
 import { YamuxError } from '../../yamux/errors.ts'
 import { GoAwayCode } from '../../yamux/frame.ts'
-import type { CertifiedListener, UncertifiedHost } from '../certificates/port-tls.ts'
+import type { ListenerWithHosts, HostWithoutCertificate } from '../certificates/port-tls.ts'
 import type { NewEvent } from '../events/event.ts'
 import type { ExceededLimits } from '../limits/exceeded-limits.ts'
 import type { PortGuard } from '../limits/port-guard.ts'
@@ -36,16 +36,16 @@ import type { TenantDirectory } from '../tenants/tenant-directory.ts'
 import type { EndpointRegistry } from '../upstreams/registry.ts'
 import { AgentAnnouncements, buildNoticeHeader } from './agent-announcements.ts'
 import type { ClaimedHosts } from './claimed-hosts.ts'
-import { DialShedding, SHED_ERROR } from './dial-shedding.ts'
+import { DialLoadShedder, SHED_ERROR } from './dial-shedding.ts'
 import { EndpointMachines } from './endpoint-machines.ts'
-import { EndpointNameWarnings, type CaseVariants } from './endpoint-name-warnings.ts'
+import { EndpointNameWarnings, type CaseVariantFinder } from './endpoint-name-warnings.ts'
 import { Handshake, type AuthorizedListener } from './handshake.ts'
 import type { Placement } from './placement.ts'
 import type { PublicUrls } from './public-urls.ts'
 import type { UpstreamLimits } from './settings.ts'
-import { renewInMs } from './token-expiry.ts'
+import { getRenewalDelayMs } from './token-expiry.ts'
 import { TunnelEvents } from './tunnel-events.ts'
-import { TunnelHost, type TunnelUsage } from './tunnel-host.ts'
+import { TunnelContext, type TunnelUsage } from './tunnel-host.ts'
 import { TunnelLimits } from './tunnel-limits.ts'
 import { buildTunnelSessionConfig } from './tunnel-session-config.ts'
 import { TunnelSet, type DrainOptions } from './tunnel-set.ts'
@@ -55,25 +55,27 @@ export interface UpstreamPortOptions {
   /** Set if the port terminates TLS. */
   readonly security?: PortSecurity | undefined
   readonly registry: EndpointRegistry
-  readonly runtime: MuxShared
+  readonly runtime: MuxSharedState
   readonly gate: PortGate
   /** The trusted proxies in front of this port. */
   readonly proxies: TrustedProxies
   /** Decides which web origins may register. */
-  readonly origins: OriginCheck
+  readonly originCheck: OriginCheck
   readonly quotas: TenantQuotas
   readonly tenants: Pick<TenantDirectory, 'getNamespace'>
   /** How long in-flight requests may continue after their tunnel's token has expired. */
   readonly graceMs: () => number
   readonly policies: Pick<EndpointPolicies, 'checkListener'>
   readonly placement: Placement
-  readonly caseVariants: CaseVariants
+  readonly findCaseVariants: CaseVariantFinder
   readonly claimedHosts: ClaimedHosts
   /** The hosts that each tenant's listeners may claim. */
   readonly tenantHosts: { get(tenantId: string): readonly string[] | undefined }
   readonly publicUrls: PublicUrls
   /** Returns a listener's host names that have no certificate. */
-  readonly findUncertifiedHosts: (listener: CertifiedListener) => readonly UncertifiedHost[]
+  readonly findHostsWithoutCertificate: (
+    listener: ListenerWithHosts,
+  ) => readonly HostWithoutCertificate[]
   /** The host at which listeners register on the proxy port. */
   readonly agentHost?: () => string | undefined
   /** Whether TLS passthrough is enabled on this node. */
@@ -85,7 +87,7 @@ export interface UpstreamPortOptions {
   readonly metrics: Metrics
   readonly limits: UpstreamLimits
   readonly guard: PortGuard
-  readonly exceeded: ExceededLimits
+  readonly exceededLimits: ExceededLimits
   /**
    * The node's buffer budget. It is shared with the relay sessions, which also buffer responses.
    */
@@ -95,7 +97,7 @@ export interface UpstreamPortOptions {
   /** How long a tunnel keeps its streams while its listener is unresponsive. */
   readonly outageTimeoutMs: number
   /** The load shedder for handshakes. By default it uses this process's event-loop utilization. */
-  readonly shedding?: DialShedding
+  readonly shedding?: DialLoadShedder
 }
 
 /** Serves agents that enroll or request their next token (protocol/enrollment.ts). */
@@ -118,7 +120,7 @@ export interface DownloadRoute {
 const PASSTHROUGH_OFF_WARNING =
   'TLS passthrough is disabled on this node (proxy.tls.passthrough is off)'
 
-const WEBSOCKET_REQUIRED: UpstreamError = {
+const WEBSOCKET_REQUIRED_ERROR: UpstreamError = {
   status: 426,
   error: 'listeners connect with a WebSocket',
 }
@@ -149,20 +151,20 @@ export class UpstreamPort {
   private readonly sharedPortProxies = new WeakMap<Socket, TrustedProxies>()
   private readonly placement: Placement
   private readonly guard: PortGuard
-  private readonly exceeded: ExceededLimits
+  private readonly exceededLimits: ExceededLimits
   private readonly nameWarnings: EndpointNameWarnings
   private readonly claimedHosts: ClaimedHosts
   private readonly publicUrls: PublicUrls
-  private readonly findUncertifiedHosts: UpstreamPortOptions['findUncertifiedHosts']
+  private readonly findHostsWithoutCertificate: UpstreamPortOptions['findHostsWithoutCertificate']
   private readonly isPassthroughEnabled: boolean
   /** The current value of `proxy.timeout`. */
   proxyTimeoutMs: number
   private readonly endpointMachines: EndpointMachines
   private readonly logger: Logger
   private readonly loggedRefusals = new RepeatFilter(REFUSAL_LOG_INTERVAL_MS, TRACKED_REFUSALS_MAX)
-  private readonly shedding: DialShedding
+  private readonly loadShedder: DialLoadShedder
   private readonly handshake: Handshake
-  private readonly host: TunnelHost
+  private readonly host: TunnelContext
   private readonly announcements: AgentAnnouncements
   private readonly messageBytesMax: number
   private readonly bodyTimeoutMs: number
@@ -170,21 +172,21 @@ export class UpstreamPort {
   private readonly server: LocalServer
 
   constructor(options: UpstreamPortOptions) {
-    const { placement, logger, metrics, limits, exceeded, guard } = options
+    const { placement, logger, metrics, limits, exceededLimits, guard } = options
     this.proxies = options.proxies
     this.placement = placement
     this.guard = guard
-    this.exceeded = exceeded
+    this.exceededLimits = exceededLimits
     this.tunnels = new TunnelSet(metrics)
-    this.nameWarnings = new EndpointNameWarnings(options.caseVariants, logger)
+    this.nameWarnings = new EndpointNameWarnings(options.findCaseVariants, logger)
     this.claimedHosts = options.claimedHosts
     this.publicUrls = options.publicUrls
-    this.findUncertifiedHosts = options.findUncertifiedHosts
+    this.findHostsWithoutCertificate = options.findHostsWithoutCertificate
     this.isPassthroughEnabled = options.isPassthroughEnabled
     this.proxyTimeoutMs = options.proxyTimeoutMs
     this.endpointMachines = new EndpointMachines(logger)
     this.logger = logger
-    this.shedding = options.shedding ?? new DialShedding()
+    this.loadShedder = options.shedding ?? new DialLoadShedder()
     this.announcements = new AgentAnnouncements(logger, metrics)
     this.messageBytesMax = limits.maxMessageBytes
     this.bodyTimeoutMs = limits.handshakeTimeoutMs
@@ -192,11 +194,12 @@ export class UpstreamPort {
     const tunnelLimits = new TunnelLimits({
       ...limits,
       isExempt: guard.isExempt,
-      exceeded: (limit, address) => exceeded.record(`upstream.limits.${limit}`, address),
+      onLimitExceeded: (limit, address) =>
+        exceededLimits.record(`upstream.limits.${limit}`, address),
     })
     const { tunnels, nameWarnings, endpointMachines, announcements } = this
     this.handshake = new Handshake({ ...options, tunnels, limits: tunnelLimits, announcements })
-    this.host = new TunnelHost({
+    this.host = new TunnelContext({
       ...options,
       handshake: this.handshake,
       tunnels,
@@ -204,7 +207,11 @@ export class UpstreamPort {
       endpointMachines,
       events: new TunnelEvents(options.emit),
       limits: tunnelLimits,
-      drainingLimits: new TunnelLimits({ ...limits, isExempt: guard.isExempt, exceeded() {} }),
+      drainingLimits: new TunnelLimits({
+        ...limits,
+        isExempt: guard.isExempt,
+        onLimitExceeded() {},
+      }),
       sessionConfig: buildTunnelSessionConfig(limits, options.budget, options.windowBytesMax),
     })
     this.server = this.createServer(options)
@@ -266,7 +273,12 @@ export class UpstreamPort {
     await this.server.close()
   }
 
-  private createServer({ limits, security, guard, exceeded }: UpstreamPortOptions): LocalServer {
+  private createServer({
+    limits,
+    security,
+    guard,
+    exceededLimits,
+  }: UpstreamPortOptions): LocalServer {
     return new LocalServer({
       name: 'upstream',
       timeoutMs: limits.handshakeTimeoutMs,
@@ -275,10 +287,10 @@ export class UpstreamPort {
       handler: {
         respond: (request) => this.handleRequest(request),
         errorHeaders: () => this.placement.headers(),
-        malformed: (socket) => guard.recordMalformedHead(socket),
-        headTimedOut: (socket) =>
-          exceeded.record('upstream.limits.handshake_timeout', peerAddress(socket)),
-        headFlooded: (socket) => guard.ban(peerAddress(socket)),
+        onMalformed: (socket) => guard.recordMalformedHead(socket),
+        onHeadTimeout: (socket) =>
+          exceededLimits.record('upstream.limits.handshake_timeout', peerAddress(socket)),
+        onHeadFlood: (socket) => guard.ban(peerAddress(socket)),
       },
     })
   }
@@ -322,8 +334,8 @@ export class UpstreamPort {
   private handleHandshake(request: LocalRequest, address: string): undefined {
     const { socket, signal, isUpgrade } = request
     const isAdditionalTunnel = isUpgrade && this.placement.isAdditionalTunnel(request.headers)
-    if (isAdditionalTunnel && this.shedding.isShedding(performance.now())) {
-      this.exceeded.record('dials', address)
+    if (isAdditionalTunnel && this.loadShedder.isShedding(performance.now())) {
+      this.exceededLimits.record('dials', address)
       this.refuse(request, SHED_ERROR, address)
       return
     }
@@ -334,8 +346,8 @@ export class UpstreamPort {
         if (socket.destroyed || signal.aborted) return
         if (this.guard.closeIfBadTokenFlood(socket, authorizedListener, address)) return
         if ('error' in authorizedListener) return this.refuse(request, authorizedListener, address)
-        if (!isUpgrade) return this.refuse(request, WEBSOCKET_REQUIRED, address)
-        if (!isAdditionalTunnel) this.shedding.recordFirstDial(performance.now())
+        if (!isUpgrade) return this.refuse(request, WEBSOCKET_REQUIRED_ERROR, address)
+        if (!isAdditionalTunnel) this.loadShedder.recordFirstDial(performance.now())
         if (socket.readableEnded) socket.destroy()
         else this.open(request, authorizedListener, address)
       })
@@ -350,39 +362,41 @@ export class UpstreamPort {
     const { socket } = request
     const registration = this.handshake.register(request, authorizedListener, address)
     if ('error' in registration) return this.refuse(request, registration, address)
-    const { agent, routeKey, endpointId, hosts, release } = registration
+    const { announcement, routeKey, endpointId, hosts, release } = registration
     socket.once('close', release)
     if (request.headers[PROBE_HEADER] === '1') return this.handleProbe(request)
     // Claim the hosts temporarily, only to detect conflicts for the warnings. The tunnel makes its
     // own claims once it opens.
-    const unclaim = this.claimedHosts.open(hosts, routeKey)
-    const hostsWithoutCertificate = this.findUncertifiedHosts(registration)
+    const releaseHostClaims = this.claimedHosts.open(hosts, routeKey)
+    const hostsWithoutCertificate = this.findHostsWithoutCertificate(registration)
     const uncertifiedHosts = hostsWithoutCertificate
       .filter(({ isFinal }) => isFinal)
       .map(({ host }) => host)
     const warnings = [
       this.nameWarnings.getCaseWarning(routeKey, endpointId),
       this.claimedHosts.getConflictWarning(hosts, routeKey),
-      agent.features.has('serves-tls') && !this.isPassthroughEnabled
+      announcement.features.has('serves-tls') && !this.isPassthroughEnabled
         ? PASSTHROUGH_OFF_WARNING
         : undefined,
-      getTimeoutWarning(agent, this.proxyTimeoutMs),
+      getTimeoutWarning(announcement, this.proxyTimeoutMs),
       ...hostsWithoutCertificate.map(({ notice }) => notice),
     ]
     const headers = {
       ...this.placement.headers(),
-      ...this.announcements.responseHeaders(agent),
-      ...buildNoticeHeader(agent, warnings),
+      ...this.announcements.responseHeaders(announcement),
+      ...buildNoticeHeader(announcement, warnings),
       ...this.publicUrls.buildHeader(registration, uncertifiedHosts),
-      ...this.endpointMachines.buildHeader(routeKey, agent),
-      ...(registration.renewsToken && { [RENEW_IN_HEADER]: String(renewInMs(registration)) }),
+      ...this.endpointMachines.buildHeader(routeKey, announcement),
+      ...(registration.renewsToken && {
+        [RENEW_IN_HEADER]: String(getRenewalDelayMs(registration)),
+      }),
     }
     const head = this.server.handOver(request)
     const { messageBytesMax } = this
     acceptWebSocket(request, { socket, head, headers, messageBytesMax }, (transport) =>
       this.host.open(transport, registration),
     )
-    unclaim()
+    releaseHostClaims()
   }
 
   private handleProbe(request: LocalRequest): void {
@@ -392,7 +406,7 @@ export class UpstreamPort {
     const { messageBytesMax } = this
     const headers = this.placement.headers()
     acceptWebSocket(request, { socket, head, headers, messageBytesMax }, (transport) =>
-      answerProbe(transport, runtime, sessionConfig.foreign),
+      answerProbe(transport, runtime, sessionConfig.thirdPartyPeer),
     )
   }
 
@@ -444,19 +458,26 @@ const PROBE_TIMEOUT_MS = 10_000
  * Answers the pings of `piko doctor`. The session is not registered as an upstream, so it creates
  * no endpoint, event or usage.
  */
-function answerProbe(transport: Transport, runtime: MuxShared, config: SessionConfig): void {
+function answerProbe(transport: Transport, runtime: MuxSharedState, config: SessionConfig): void {
   const end = (): void => connection.close(GoAwayCode.normal, new YamuxError('closed'))
   const timer = setTimeout(end, PROBE_TIMEOUT_MS).unref()
   const connection = new MuxConnection(
     transport,
-    { accepted: (stream) => stream.reset(), peerGoAway() {}, closed: () => clearTimeout(timer) },
+    {
+      onStreamAccepted: (stream) => stream.reset(),
+      peerGoAway() {},
+      closed: () => clearTimeout(timer),
+    },
     { runtime, config },
   )
 }
 
 /** Returns a warning if the agent's timeout for its service is longer than this node's. */
-function getTimeoutWarning(agent: AgentAnnouncement, proxyTimeoutMs: number): string | undefined {
-  const { timeoutMs = 0 } = agent
+function getTimeoutWarning(
+  announcement: AgentAnnouncement,
+  proxyTimeoutMs: number,
+): string | undefined {
+  const { timeoutMs = 0 } = announcement
   if (proxyTimeoutMs === 0 || timeoutMs <= proxyTimeoutMs) return undefined
   return (
     `the listener's timeout of ${formatDuration(timeoutMs)} exceeds the node's ` +

@@ -7,7 +7,7 @@ import {
   type NetworkQuery,
   parseNetworkAnswer,
 } from '../../protocol/network-header.ts'
-import { ShortMessage } from '../../mux/short-message.ts'
+import { ShortMessageReader } from '../../mux/short-message.ts'
 import { NOOP_STREAM_HANDLER } from './connection-pin.ts'
 import type { LocalUpstream } from './upstream.ts'
 
@@ -21,11 +21,11 @@ const TIMEOUT_MS = ANSWER_TIMEOUT_MS + 800
  * Sends a query to the agent of a network endpoint. Returns undefined if the agent is too old to
  * support queries, or does not answer in time.
  */
-export async function askNetwork(
+export async function queryNetwork(
   tunnel: LocalUpstream,
-  question: NetworkQuery,
+  query: NetworkQuery,
 ): Promise<NetworkAnswer | undefined> {
-  if (!tunnel.agent.features.has('network-services')) return undefined
+  if (!tunnel.announcement.features.has('network-services')) return undefined
   const stream = tunnel.open(NOOP_STREAM_HANDLER, 'message')
   if (stream === undefined) return undefined
   return new Promise((resolve) => {
@@ -35,9 +35,9 @@ export async function askNetwork(
       resolve(parseNetworkAnswer(text ?? ''))
     }
     const timer = setTimeout(done, TIMEOUT_MS)
-    stream.attach(new ShortMessage(stream, ANSWER_BYTES_MAX, done))
+    stream.attach(new ShortMessageReader(stream, ANSWER_BYTES_MAX, done))
     stream.write(encodeNetworkHeader({ kind: 'question' }))
-    stream.write(Buffer.from(toAsciiJson(question)))
+    stream.write(Buffer.from(toAsciiJson(query)))
     stream.end()
   })
 }

@@ -14,11 +14,11 @@ const BURST_MS = 1_000
  *
  *     debt   0 ─────────────── 1 s ───────────────── 2 s ──────────────────▶
  *              streams proceed     streams are queued    new requests are
- *                                  (`isOverdrawn`)       rejected (`isSaturated`)
+ *                                  (`isInDebt`)       rejected (`isSaturated`)
  */
 export class BandwidthLimiter {
   private readonly bytesPerSecond: number
-  private bucket: number | undefined
+  private bucketFullAtMs: number | undefined
   /** Callbacks of the waiting streams, in FIFO order. */
   private readonly queue: (() => void)[] = []
   private timer: NodeJS.Timeout | undefined
@@ -27,19 +27,19 @@ export class BandwidthLimiter {
     this.bytesPerSecond = bytesPerSecond
   }
 
-  get isOverdrawn(): boolean {
-    return this.overdraftMs() > 0
+  get isInDebt(): boolean {
+    return this.getDebtMs() > 0
   }
 
   /** Whether the bucket is overdrawn by more than one second's worth of bytes. */
   get isSaturated(): boolean {
-    return this.overdraftMs() > BURST_MS
+    return this.getDebtMs() > BURST_MS
   }
 
   /** Charges bytes to the bucket. A negative count refunds them. */
-  spend(byteCount: number): void {
+  consume(byteCount: number): void {
     const costMs = (1_000 * byteCount) / this.bytesPerSecond
-    this.bucket = chargeBucket(this.bucket, costMs, performance.now())
+    this.bucketFullAtMs = chargeBucket(this.bucketFullAtMs, costMs, performance.now())
   }
 
   /** Calls `resume` once the bucket is no longer overdrawn and all earlier waiters have resumed. */
@@ -49,17 +49,17 @@ export class BandwidthLimiter {
   }
 
   private scheduleResume(): NodeJS.Timeout {
-    const waitMs = Math.max(WAIT_MS_MIN, this.overdraftMs())
+    const waitMs = Math.max(WAIT_MS_MIN, this.getDebtMs())
     // The waiting connections keep the process alive, so the timer does not have to.
     return setTimeout(() => this.resumeWaiters(), waitMs).unref()
   }
 
   private resumeWaiters(): void {
-    while (this.queue.length > 0 && !this.isOverdrawn) this.queue.shift()?.()
+    while (this.queue.length > 0 && !this.isInDebt) this.queue.shift()?.()
     this.timer = this.queue.length > 0 ? this.scheduleResume() : undefined
   }
 
-  private overdraftMs(): number {
-    return bucketDebtMs(this.bucket, performance.now()) - BURST_MS
+  private getDebtMs(): number {
+    return bucketDebtMs(this.bucketFullAtMs, performance.now()) - BURST_MS
   }
 }

@@ -5,7 +5,7 @@ import type { Stream, StreamHandler } from '../../yamux/session.ts'
 
 /** A tunnel that a client connection can be pinned to. */
 export interface PinnableTunnel {
-  readonly canOpen: boolean
+  readonly canOpenStream: boolean
   open(handler: StreamHandler): Stream | undefined
   /** Calls `onClosed` when the tunnel closes. Returns a function that unsubscribes. */
   watchClose(onClosed: () => void): () => void
@@ -69,7 +69,7 @@ export class PinnedConnection {
   }
 
   /** Call when the client connection has closed. Returns the pins that it had. */
-  closed(): readonly (readonly [routeKey: RouteKey, pin: ConnectionPin])[] {
+  releaseAllPins(): readonly (readonly [routeKey: RouteKey, pin: ConnectionPin])[] {
     const releasedPins = Array.from(this.pins, ([routeKey, { pin, unwatch }]) => {
       unwatch()
       return [routeKey, pin] as const
@@ -85,7 +85,7 @@ export class PinnedRequest {
    * The pinned client connection. Undefined if several users may share the connection, in which
    * case it is not pinned.
    */
-  readonly client: PinnedConnection | undefined
+  readonly clientConnection: PinnedConnection | undefined
   /**
    * The connection's existing pin. The request must go there, because that is where the client
    * logged in.
@@ -97,22 +97,22 @@ export class PinnedRequest {
   /** Whether the selected upstream expects the connection id in the head. */
   sendsConnectionId = false
 
-  constructor(routeKey: RouteKey, client: PinnedConnection | undefined) {
+  constructor(routeKey: RouteKey, clientConnection: PinnedConnection | undefined) {
     this.routeKey = routeKey
-    this.client = client
-    this.pin = client?.getPin(routeKey)
+    this.clientConnection = clientConnection
+    this.pin = clientConnection?.getPin(routeKey)
   }
 
   /** Returns the head for the selected upstream, adding the connection id if it expects one. */
   prepareHead(head: string): string {
-    if (!this.sendsConnectionId || this.client === undefined) return head
-    return withConnectionId(head, this.client.connectionId)
+    if (!this.sendsConnectionId || this.clientConnection === undefined) return head
+    return withConnectionId(head, this.clientConnection.connectionId)
   }
 
   /** Call when the selected upstream has accepted the request. */
-  started(): void {
+  onStarted(): void {
     if (this.pendingPin !== undefined && this.pin === undefined) {
-      this.client?.pin(this.routeKey, this.pendingPin)
+      this.clientConnection?.pin(this.routeKey, this.pendingPin)
     }
   }
 
@@ -121,10 +121,10 @@ export class PinnedRequest {
    */
   abandon(): boolean {
     if (this.pin === undefined) {
-      this.client?.unpin(this.routeKey)
+      this.clientConnection?.unpin(this.routeKey)
       return false
     }
-    this.client?.abort()
+    this.clientConnection?.abort()
     return true
   }
 }

@@ -1,6 +1,6 @@
 import { UNKNOWN_CLIENT_HEADER } from '../../first-bytes/proxy-header.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
-import { PacedUpstream } from './paced-upstream.ts'
+import { ThrottledUpstream } from './paced-upstream.ts'
 import type { BandwidthLimiter } from './bandwidth-limiter.ts'
 import type { Upstream, UpstreamSearch } from './upstream.ts'
 
@@ -31,20 +31,26 @@ type OpenStreamResult<Target> =
  * or an ordinary listener would ignore the target.
  */
 export function openStream<Request extends StreamRequest, Target extends Upstream>(
-  first: Target | undefined,
+  firstUpstream: Target | undefined,
   upstreams: { pick(request: Request): Target | undefined },
   request: Request,
   handler: StreamHandler,
 ): OpenStreamResult<Target> | undefined {
-  const { proxyHeader, targetHeader, rate, hasTarget = targetHeader !== undefined } = request
-  for (let picks = 0; picks < PICKS_MAX; picks++) {
-    const upstream = picks === 0 ? first : upstreams.pick(request)
+  const {
+    proxyHeader,
+    targetHeader,
+    rate: bandwidthLimiter,
+    hasTarget = targetHeader !== undefined,
+  } = request
+  for (let pickCount = 0; pickCount < PICKS_MAX; pickCount++) {
+    const upstream = pickCount === 0 ? firstUpstream : upstreams.pick(request)
     if (upstream === undefined) break
     // Check local tunnels only. For a relayed connection, the remote node makes this check.
     if (upstream.nodeId === undefined && (upstream.dialsTargets === true) !== hasTarget) {
       return { forbidden: describeTargetMismatch(hasTarget) }
     }
-    const throttledUpstream = rate === undefined ? upstream : new PacedUpstream(upstream, rate)
+    const throttledUpstream =
+      bandwidthLimiter === undefined ? upstream : new ThrottledUpstream(upstream, bandwidthLimiter)
     const stream = throttledUpstream.open(handler, request.kind)
     if (stream === undefined) continue
     stream.client = request.clientIp

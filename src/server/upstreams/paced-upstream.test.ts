@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { YamuxError } from '../../yamux/errors.ts'
 import type { Stream, StreamHandler } from '../../yamux/stream.ts'
 import { BandwidthLimiter } from './bandwidth-limiter.ts'
-import { PacedUpstream } from './paced-upstream.ts'
+import { ThrottledUpstream } from './paced-upstream.ts'
 
 beforeEach(() => void vi.useFakeTimers())
 afterEach(() => void vi.useRealTimers())
@@ -39,13 +39,13 @@ function start(rate = new BandwidthLimiter(RATE)) {
     reset: ({ code }) => calls.push(`lost: ${code}`),
   }
   const upstream = {
-    canOpen: true,
+    canOpenStream: true,
     open: (given: StreamHandler) => {
       peer = given
       return inner
     },
   }
-  const stream = new PacedUpstream(upstream, rate).open(handler) as Stream
+  const stream = new ThrottledUpstream(upstream, rate).open(handler) as Stream
   return {
     rate,
     calls,
@@ -55,7 +55,7 @@ function start(rate = new BandwidthLimiter(RATE)) {
   }
 }
 
-test('PacedUpstream: forwards all calls unchanged while under the bandwidth limit', () => {
+test('ThrottledUpstream: forwards all calls unchanged while under the bandwidth limit', () => {
   const { calls, stream, peer } = start()
   stream.flushOpen()
   expect(stream.write(bytes(1_000))).toBe(true)
@@ -66,7 +66,7 @@ test('PacedUpstream: forwards all calls unchanged while under the bandwidth limi
   expect(calls).toEqual(['open', 'write 1000', 'data 2000', 'credit 2000', 'ended', 'end'])
 })
 
-test('PacedUpstream: delivers received data immediately but delays its flow control credit', () => {
+test('ThrottledUpstream: delivers received data immediately but delays its flow control credit', () => {
   const { calls, stream, peer } = start()
   peer.data(bytes(200_000))
   stream.consumed(150_000)
@@ -77,7 +77,7 @@ test('PacedUpstream: delivers received data immediately but delays its flow cont
   expect(calls).toEqual(['data 200000', 'credit 200000'])
 })
 
-test('PacedUpstream: a writer that exceeds the bandwidth limit must wait for the drain event', () => {
+test('ThrottledUpstream: a writer that exceeds the bandwidth limit must wait for the drain event', () => {
   const { calls, stream } = start()
   expect(stream.write(bytes(150_000))).toBe(false)
   vi.advanceTimersByTime(490)
@@ -86,7 +86,7 @@ test('PacedUpstream: a writer that exceeds the bandwidth limit must wait for the
   expect(calls).toEqual(['write 150000', 'drain'])
 })
 
-test('PacedUpstream: the drain event fires once, after both the bandwidth limit and the stream allow writing', () => {
+test('ThrottledUpstream: the drain event fires once, after both the bandwidth limit and the stream allow writing', () => {
   const { calls, stream, peer, fill } = start()
   fill()
   stream.write(bytes(150_000))
@@ -96,7 +96,7 @@ test('PacedUpstream: the drain event fires once, after both the bandwidth limit 
   expect(calls).toEqual(['write 150000', 'drain'])
 })
 
-test('PacedUpstream: throttled streams resume one at a time', () => {
+test('ThrottledUpstream: throttled streams resume one at a time', () => {
   const rate = new BandwidthLimiter(RATE)
   const all = Array.from({ length: 4 }, () => start(rate))
   for (const { peer, stream } of all) {
@@ -112,11 +112,11 @@ test('PacedUpstream: throttled streams resume one at a time', () => {
   expect(credited()).toBe(3)
 })
 
-test('PacedUpstream: refunds unused reserved bytes when a stream ends', () => {
+test('ThrottledUpstream: refunds unused reserved bytes when a stream ends', () => {
   const { rate, stream, peer } = start()
   peer.data(bytes(100_000))
   stream.consumed(100_000)
-  expect(rate.isOverdrawn).toBe(true)
+  expect(rate.isInDebt).toBe(true)
   peer.reset(new YamuxError('reset', 'gone'))
-  expect(rate.isOverdrawn).toBe(false)
+  expect(rate.isInDebt).toBe(false)
 })

@@ -10,17 +10,17 @@ import type { StreamKind, Upstream } from './upstream.ts'
 const WRITE_QUANTUM_BYTES = 64 * 1024
 
 /** Wraps an upstream so that its streams share a bandwidth limit with other streams. */
-export class PacedUpstream implements Upstream {
+export class ThrottledUpstream implements Upstream {
   private readonly upstream: Upstream
-  private readonly rate: BandwidthLimiter
+  private readonly bandwidthLimiter: BandwidthLimiter
 
-  constructor(upstream: Upstream, rate: BandwidthLimiter) {
+  constructor(upstream: Upstream, bandwidthLimiter: BandwidthLimiter) {
     this.upstream = upstream
-    this.rate = rate
+    this.bandwidthLimiter = bandwidthLimiter
   }
 
-  get canOpen(): boolean {
-    return this.upstream.canOpen
+  get canOpenStream(): boolean {
+    return this.upstream.canOpenStream
   }
 
   get confirms(): boolean {
@@ -28,8 +28,8 @@ export class PacedUpstream implements Upstream {
   }
 
   open(handler: StreamHandler, kind?: StreamKind): Stream | undefined {
-    const pacedStream = new PacedStream(handler, this.rate)
-    return pacedStream.open(this.upstream, kind) ? pacedStream : undefined
+    const throttledStream = new ThrottledStream(handler, this.bandwidthLimiter)
+    return throttledStream.open(this.upstream, kind) ? throttledStream : undefined
   }
 }
 
@@ -42,27 +42,27 @@ export class PacedUpstream implements Upstream {
  * Data that has already arrived is delivered immediately. Withholding flow control credit delays
  * the data that follows.
  */
-class PacedStream implements Stream {
-  private readonly rate: BandwidthLimiter
+class ThrottledStream implements Stream {
+  private readonly bandwidthLimiter: BandwidthLimiter
   private handler: StreamHandler
-  private readonly incoming: ByteReservation
-  private readonly outgoing: ByteReservation
-  private inner: Stream | undefined
+  private readonly inboundReservation: ByteReservation
+  private readonly outboundReservation: ByteReservation
+  private innerStream: Stream | undefined
   /** Consumed bytes for which the peer has not received flow control credit yet. */
   private uncreditedBytes = 0
   private isFull = false
   private isWriteThrottled = false
 
-  constructor(handler: StreamHandler, rate: BandwidthLimiter) {
+  constructor(handler: StreamHandler, bandwidthLimiter: BandwidthLimiter) {
     this.handler = handler
-    this.rate = rate
-    this.incoming = new ByteReservation(rate)
-    this.outgoing = new ByteReservation(rate)
+    this.bandwidthLimiter = bandwidthLimiter
+    this.inboundReservation = new ByteReservation(bandwidthLimiter)
+    this.outboundReservation = new ByteReservation(bandwidthLimiter)
   }
 
   open(upstream: Upstream, kind: StreamKind | undefined): boolean {
-    this.inner = upstream.open(this.fromPeer, kind)
-    return this.inner !== undefined
+    this.innerStream = upstream.open(this.peerHandler, kind)
+    return this.innerStream !== undefined
   }
 
   attach(handler: StreamHandler): void {
@@ -82,7 +82,7 @@ class PacedStream implements Stream {
   }
 
   end(): void {
-    this.outgoing.close()
+    this.outboundReservation.close()
     this.stream.end()
   }
 
@@ -109,7 +109,7 @@ class PacedStream implements Stream {
     const isQueued = this.uncreditedBytes > 0
     this.uncreditedBytes += byteCount
     if (isQueued) return
-    if (this.rate.isOverdrawn) this.rate.wait(() => this.returnCredit())
+    if (this.bandwidthLimiter.isInDebt) this.bandwidthLimiter.wait(() => this.returnCredit())
     else this.returnCredit()
   }
 
@@ -141,16 +141,16 @@ class PacedStream implements Stream {
     return this.stream.queuedBytes
   }
 
-  private readonly fromPeer: Required<StreamHandler> = {
+  private readonly peerHandler: Required<StreamHandler> = {
     opened: () => this.handler.opened?.(),
     confirmed: () => this.handler.confirmed?.(),
     onUnresponsive: (error) => this.handler.onUnresponsive?.(error),
     data: (bytes) => {
-      this.incoming.use(bytes.length)
+      this.inboundReservation.use(bytes.length)
       this.handler.data(bytes)
     },
     end: () => {
-      this.incoming.close()
+      this.inboundReservation.close()
       this.handler.end()
     },
     drain: () => {
@@ -164,36 +164,36 @@ class PacedStream implements Stream {
   }
 
   private afterWrite(byteCount: number, hasRoom: boolean): boolean {
-    this.outgoing.use(byteCount)
+    this.outboundReservation.use(byteCount)
     this.isFull = !hasRoom
-    if (!this.isWriteThrottled && this.rate.isOverdrawn) {
+    if (!this.isWriteThrottled && this.bandwidthLimiter.isInDebt) {
       this.isWriteThrottled = true
-      this.rate.wait(() => this.resumeWriting())
+      this.bandwidthLimiter.wait(() => this.resumeWriting())
     }
     return !this.isFull && !this.isWriteThrottled
   }
 
   private get stream(): Stream {
-    assert(this.inner !== undefined, 'the stream must be opened before it is used')
-    return this.inner
+    assert(this.innerStream !== undefined, 'the stream must be opened before it is used')
+    return this.innerStream
   }
 
   private returnCredit(): void {
     const { uncreditedBytes } = this
     this.uncreditedBytes = 0
-    this.incoming.reserve(uncreditedBytes)
+    this.inboundReservation.reserve(uncreditedBytes)
     this.stream.consumed(uncreditedBytes)
   }
 
   private resumeWriting(): void {
     this.isWriteThrottled = false
-    this.outgoing.reserve(WRITE_QUANTUM_BYTES)
+    this.outboundReservation.reserve(WRITE_QUANTUM_BYTES)
     if (!this.isFull && !this.isClosed) this.handler.drain()
   }
 
   private close(): void {
-    this.incoming.close()
-    this.outgoing.close()
+    this.inboundReservation.close()
+    this.outboundReservation.close()
   }
 }
 
@@ -202,31 +202,31 @@ class PacedStream implements Stream {
  * at the same moment do not overdraw it together.
  */
 class ByteReservation {
-  private readonly rate: BandwidthLimiter
+  private readonly bandwidthLimiter: BandwidthLimiter
   private reservedBytes = 0
   private isClosed = false
 
-  constructor(rate: BandwidthLimiter) {
-    this.rate = rate
+  constructor(bandwidthLimiter: BandwidthLimiter) {
+    this.bandwidthLimiter = bandwidthLimiter
   }
 
   /** Charges bytes that are being transferred now, using the reservation first. */
   use(byteCount: number): void {
-    const fromReserve = Math.min(this.reservedBytes, byteCount)
-    this.reservedBytes -= fromReserve
-    if (byteCount > fromReserve) this.rate.spend(byteCount - fromReserve)
+    const reservedBytesUsed = Math.min(this.reservedBytes, byteCount)
+    this.reservedBytes -= reservedBytesUsed
+    if (byteCount > reservedBytesUsed) this.bandwidthLimiter.consume(byteCount - reservedBytesUsed)
   }
 
   reserve(byteCount: number): void {
     if (this.isClosed) return
-    this.rate.spend(byteCount)
+    this.bandwidthLimiter.consume(byteCount)
     this.reservedBytes += byteCount
   }
 
   /** Refunds the unused reservation when the stream ends. */
   close(): void {
     this.isClosed = true
-    this.rate.spend(-this.reservedBytes)
+    this.bandwidthLimiter.consume(-this.reservedBytes)
     this.reservedBytes = 0
   }
 }

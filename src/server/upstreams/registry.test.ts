@@ -6,14 +6,14 @@ import { asRouteKey } from '../../cluster/route-key.ts'
 
 let upstreamCount = 0
 
-function upstream(canOpen = true, streamCount = 0): LocalUpstream {
+function upstream(canOpenStream = true, streamCount = 0): LocalUpstream {
   upstreamCount += 1
   return {
-    canOpen,
+    canOpenStream,
     streamCount,
     open: () => undefined,
     remoteAddress: '192.0.2.1:50000',
-    agent: DEFAULT_ANNOUNCEMENT,
+    announcement: DEFAULT_ANNOUNCEMENT,
     listenerId: String(upstreamCount),
     watchClose: () => () => {},
   }
@@ -54,7 +54,7 @@ test('EndpointRegistry: an upstream that cannot reach its service is picked last
   const [bad, good] = [upstream(), upstream(true, 5)]
   registry.add(asRouteKey('a'), bad)
   const removeGood = registry.add(asRouteKey('a'), good)
-  registry.serviceUnreachable(bad)
+  registry.onServiceUnreachable(bad)
   expect([registry.pick(asRouteKey('a')), registry.pick(asRouteKey('a'))]).toEqual([good, good])
   removeGood()
   expect(registry.pick(asRouteKey('a'))).toBeUndefined()
@@ -103,9 +103,9 @@ test('EndpointRegistry: ejection state is separate for the same listener id on d
   const copy = { ...upstream(), listenerId: own.listenerId }
   registry.add(asRouteKey('a'), own)
   const removeCopy = registry.add(asRouteKey('b'), copy)
-  registry.serviceUnreachable(copy)
+  registry.onServiceUnreachable(copy)
   expect([registry.pick(asRouteKey('a')), registry.pick(asRouteKey('b'))]).toEqual([own, undefined])
-  registry.serviceUnreachable(own)
+  registry.onServiceUnreachable(own)
   removeCopy()
   expect(registry.pick(asRouteKey('a'))).toBeUndefined()
 })

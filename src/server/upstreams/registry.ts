@@ -6,7 +6,7 @@ import type { RouteKey } from '../../cluster/route-key.ts'
 import type { LocalUpstream } from './upstream.ts'
 
 /** Called whenever an endpoint's local upstream count changes. */
-export type EndpointHandler = (routeKey: RouteKey, upstreamCount: number) => void
+export type EndpointWatcher = (routeKey: RouteKey, upstreamCount: number) => void
 
 /** How long an upstream is ejected after it fails to reach its service. */
 const EJECTION_TIMES = { ejectMs: 1_000, ejectMaxMs: 30_000 }
@@ -22,30 +22,30 @@ const CANDIDATES_MAX = 8
  */
 class UpstreamGroup {
   readonly members: LocalUpstream[] = []
-  private next = 0
+  private nextIndex = 0
 
   pick(isEligible: (member: LocalUpstream) => boolean): LocalUpstream | undefined {
     const { members } = this
-    let best: LocalUpstream | undefined
+    let bestUpstream: LocalUpstream | undefined
     let bestCount = Number.POSITIVE_INFINITY
-    let bestIndex = this.next
+    let bestIndex = this.nextIndex
     for (
       let candidateCount = 0, i = 0;
       i < members.length && candidateCount < CANDIDATES_MAX;
       i++
     ) {
-      const index = (this.next + i) % members.length
+      const index = (this.nextIndex + i) % members.length
       const member = members[index] as LocalUpstream
-      if (!member.canOpen || !isEligible(member)) continue
+      if (!member.canOpenStream || !isEligible(member)) continue
       candidateCount += 1
       const { streamCount } = member
       if (streamCount >= bestCount) continue
-      best = member
+      bestUpstream = member
       bestCount = streamCount
       bestIndex = index
     }
-    this.next = bestIndex + 1
-    return best
+    this.nextIndex = bestIndex + 1
+    return bestUpstream
   }
 }
 
@@ -54,7 +54,7 @@ const MATCH_ALL = (): boolean => true
 /** The local upstreams that accept requests, by endpoint. */
 export class EndpointRegistry {
   private readonly groups = new Map<RouteKey, UpstreamGroup>()
-  private readonly watchers: EndpointHandler[] = []
+  private readonly watchers: EndpointWatcher[] = []
   /**
    * Tracks ejected listeners. The key includes the endpoint, because agents choose their own
    * listener ids and two may choose the same.
@@ -62,7 +62,7 @@ export class EndpointRegistry {
   private readonly ejections = new OutlierEjection<string>(EJECTION_TIMES)
   /** The key of each upstream in `ejections`. */
   private readonly ejectionKeys = new WeakMap<LocalUpstream, string>()
-  private total = 0
+  private totalUpstreams = 0
 
   /** Creates a registry and registers its metrics. */
   static withMetrics(metrics: Metrics): EndpointRegistry {
@@ -81,7 +81,7 @@ export class EndpointRegistry {
   }
 
   get upstreamCount(): number {
-    return this.total
+    return this.totalUpstreams
   }
 
   get endpointCount(): number {
@@ -102,7 +102,7 @@ export class EndpointRegistry {
     return this.groups.get(routeKey)?.members ?? []
   }
 
-  watch(watcher: EndpointHandler): void {
+  watch(watcher: EndpointWatcher): void {
     this.watchers.push(watcher)
   }
 
@@ -115,8 +115,8 @@ export class EndpointRegistry {
     }
     group.members.push(upstream)
     this.ejectionKeys.set(upstream, listenerKey({ routeKey, listenerId: upstream.listenerId }))
-    this.total += 1
-    this.changed(routeKey, group)
+    this.totalUpstreams += 1
+    this.notifyWatchers(routeKey, group)
     let isRegistered = true
     return () => {
       if (isRegistered) this.remove(routeKey, upstream)
@@ -159,7 +159,7 @@ export class EndpointRegistry {
   }
 
   /** Temporarily ejects an upstream that cannot reach its service, so that `pick` skips it. */
-  serviceUnreachable(upstream: LocalUpstream): void {
+  onServiceUnreachable(upstream: LocalUpstream): void {
     this.ejections.recordFailure(this.getEjectionKey(upstream), performance.now())
   }
 
@@ -188,12 +188,12 @@ export class EndpointRegistry {
     assert(group !== undefined && index >= 0, 'cannot remove an upstream that is not registered')
     group.members.splice(index, 1)
     this.ejections.recordRecovery(this.getEjectionKey(upstream))
-    this.total -= 1
+    this.totalUpstreams -= 1
     if (group.members.length === 0) this.groups.delete(routeKey)
-    this.changed(routeKey, group)
+    this.notifyWatchers(routeKey, group)
   }
 
-  private changed(routeKey: RouteKey, group: UpstreamGroup): void {
+  private notifyWatchers(routeKey: RouteKey, group: UpstreamGroup): void {
     for (const watcher of this.watchers) watcher(routeKey, group.members.length)
   }
 }

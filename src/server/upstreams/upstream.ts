@@ -7,7 +7,7 @@ import type { PinnableTunnel, PinnedRequest } from './connection-pin.ts'
 /** A target for requests: a tunnel to a listener, or a node that has such a tunnel. */
 export interface Upstream {
   /** Whether the upstream currently accepts requests. */
-  readonly canOpen: boolean
+  readonly canOpenStream: boolean
   /**
    * Whether the upstream confirms each TCP connection once it has connected to its service.
    * Otherwise the node only learns that the stream was accepted.
@@ -38,7 +38,7 @@ export interface LocalUpstream extends Upstream, PinnableTunnel {
   /** The tunnel's remote address and port. */
   readonly remoteAddress: string
   /** The agent's announcement, which holds the listener id and the agent's features. */
-  readonly agent: AgentAnnouncement
+  readonly announcement: AgentAnnouncement
   /**
    * The listener's cluster-wide id, as 32 hex digits. If the agent announces none, the node
    * generates one per tunnel.
@@ -51,7 +51,7 @@ export interface LocalUpstream extends Upstream, PinnableTunnel {
    * Reports that the agent could not reach its service for a relayed stream. The relay must call
    * this, because the upstream does not see that stream's events.
    */
-  declined?(): void
+  onDeclined?(): void
 }
 
 /**
@@ -99,5 +99,5 @@ export interface UpstreamSearch {
   /** The request's pinning state, for connection-based authentication. */
   readonly pinning?: PinnedRequest | undefined
   /** Set if the request is traced. `attempt` is the parent of the upstream's spans. */
-  trace?: { readonly attempt: SpanContext } | undefined
+  trace?: { readonly attemptContext: SpanContext } | undefined
 }

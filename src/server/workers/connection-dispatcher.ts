@@ -189,12 +189,12 @@ export class ConnectionDispatcher {
   }
 
   private pickWorker(port: SharedPort): WorkerState | undefined {
-    let leastLoaded: WorkerState | undefined
+    let leastLoadedWorker: WorkerState | undefined
     for (const worker of this.workers.values()) {
       if (worker.pendingHandoff !== undefined || worker.isDraining) continue
-      if (leastLoaded === undefined || worker.counts[port] < leastLoaded.counts[port])
-        leastLoaded = worker
+      if (leastLoadedWorker === undefined || worker.counts[port] < leastLoadedWorker.counts[port])
+        leastLoadedWorker = worker
     }
-    return leastLoaded
+    return leastLoadedWorker
   }
 }

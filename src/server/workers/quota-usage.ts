@@ -15,10 +15,11 @@ export class QuotaUsage {
   /** Records a worker's current usage. Returns the ids of the updated tenants. */
   update(workerId: string, changedUsage: readonly ProcessUsage[]): string[] {
     for (const usage of changedUsage) {
-      const byWorker = this.usageByTenant.get(usage.tenantId) ?? new Map<string, ProcessUsage>()
-      if (usage.connections + usage.requests > 0) byWorker.set(workerId, usage)
-      else byWorker.delete(workerId)
-      if (byWorker.size > 0) this.usageByTenant.set(usage.tenantId, byWorker)
+      const usageByWorker =
+        this.usageByTenant.get(usage.tenantId) ?? new Map<string, ProcessUsage>()
+      if (usage.connections + usage.requests > 0) usageByWorker.set(workerId, usage)
+      else usageByWorker.delete(workerId)
+      if (usageByWorker.size > 0) this.usageByTenant.set(usage.tenantId, usageByWorker)
       else this.usageByTenant.delete(usage.tenantId)
     }
     return changedUsage.map(({ tenantId }) => tenantId)

@@ -72,20 +72,20 @@ export class WorkerGroup {
   /** Splits `count` tunnels among the workers in proportion to their non-draining tunnels. */
   *apportion(count: number): Generator<readonly [Worker, number]> {
     const { stayingTunnels: totalTunnels } = this.load
-    let remaining = count
+    let remainingCount = count
     for (const worker of this.workers.values()) {
       const proportionalCount = Math.ceil(
         (count * worker.load.stayingTunnels) / Math.max(1, totalTunnels),
       )
-      const portion = Math.min(remaining, proportionalCount)
+      const portion = Math.min(remainingCount, proportionalCount)
       if (portion > 0) yield [worker, portion]
-      remaining -= portion
+      remainingCount -= portion
     }
   }
 
-  notify<Name extends keyof WorkerMethods>(call: Name, body: Body<Name>, exceptId = ''): void {
+  notify<Name extends keyof WorkerMethods>(method: Name, body: Body<Name>, exceptId = ''): void {
     for (const { id, process } of this.workers.values()) {
-      if (id !== exceptId) process.channel.notify(call, body as never)
+      if (id !== exceptId) process.channel.notify(method, body as never)
     }
   }
 
@@ -94,12 +94,12 @@ export class WorkerGroup {
    * are skipped. Any other failure rejects the promise.
    */
   async request<Name extends keyof WorkerMethods>(
-    call: Name,
+    method: Name,
     body: Body<Name>,
     timeoutMs?: number,
   ): Promise<Result<Name>[]> {
     const requestOne = async ({ process }: Worker): Promise<Result<Name>> =>
-      (await process.channel.request(call, body as never, timeoutMs)) as Result<Name>
+      (await process.channel.request(method, body as never, timeoutMs)) as Result<Name>
     return collectResults<Result<Name>>(Array.from(this.workers.values(), requestOne))
   }
 

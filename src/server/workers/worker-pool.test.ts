@@ -66,7 +66,7 @@ test('WorkerPool: keeps the existing workers if a worker cannot start with new s
   })`)
   await pool.start(NODE)
   await expect(pool.startCanary({ isBad: true })).rejects.toThrow('the process ended before')
-  await pool.replaceOutdated()
+  await pool.replaceOutdatedWorkers()
   expect(Array.from(pool.workers.all(), ({ version }) => version)).toEqual([0, 0])
   expect(logger.messages).toEqual(['worker started', 'worker started'])
 })

@@ -70,14 +70,14 @@ export class WorkerPool {
   private readonly options: WorkerPoolOptions
   private readonly dispatcher = new ConnectionDispatcher()
   private readonly supervisor: WorkerSupervisor
-  private readonly peers = new PeerSnapshot()
+  private readonly peerSnapshot = new PeerSnapshot()
   private readonly quotaUsage = new QuotaUsage()
-  private readonly gossipStreams: Server
+  private readonly gossipServer: Server
   private readonly rollingRestart: RollingRestart
   private readonly exitCallbacks: ((id: string) => void)[] = []
   private readonly retireCallbacks: (() => Promise<void>)[] = []
   private node: WorkerPoolDeps | undefined
-  private keys: MergedKeys | undefined
+  private mergedKeys: MergedKeys | undefined
   private socketDir = ''
   private version = 0
   isShuttingDown = false
@@ -85,7 +85,7 @@ export class WorkerPool {
   constructor(options: WorkerPoolOptions) {
     this.options = options
     this.supervisor = new WorkerSupervisor(options.logger)
-    this.gossipStreams = createServer((socket) => this.node?.onSyncStream(socket))
+    this.gossipServer = createServer((socket) => this.node?.onSyncStream(socket))
     this.rollingRestart = new RollingRestart(this, options.logger)
   }
 
@@ -106,15 +106,15 @@ export class WorkerPool {
   /** Starts all workers. Resolves when they are ready, and rejects if any fails to start. */
   async start(node: WorkerPoolDeps): Promise<void> {
     this.node = node
-    this.keys = new MergedKeys(node.announcer)
+    this.mergedKeys = new MergedKeys(node.announcer)
     this.socketDir = await createSocketDir()
-    await once(this.gossipStreams.listen(this.gossipPath), 'listening')
+    await once(this.gossipServer.listen(this.gossipPath), 'listening')
     await Promise.all(Array.from({ length: this.options.count }, async () => this.launch()))
   }
 
   /** Forwards a gossip event about another node to the workers. */
-  peerChanged(event: PeerEvent): void {
-    this.peers.apply(event)
+  onPeerChanged(event: PeerEvent): void {
+    this.peerSnapshot.apply(event)
     this.workers.notify('tableChanged', [event])
   }
 
@@ -130,7 +130,8 @@ export class WorkerPool {
 
   /**
    * Starts one worker with the new settings as a canary. The caller then replaces the remaining
-   * workers with `replaceOutdated`. If the canary fails to start, rejects and changes nothing.
+   * workers with `replaceOutdatedWorkers`. If the canary fails to start, rejects and changes
+   * nothing.
    */
   async startCanary(settings: object): Promise<void> {
     // The pool has not been started yet.
@@ -140,7 +141,7 @@ export class WorkerPool {
   }
 
   /** Performs a rolling restart of the workers that were started before the latest canary. */
-  async replaceOutdated(): Promise<void> {
+  async replaceOutdatedWorkers(): Promise<void> {
     await this.rollingRestart.run(() => this.version)
   }
 
@@ -168,7 +169,7 @@ export class WorkerPool {
     const processes = Array.from(this.workers.all(), ({ process }) => process)
     await Promise.all(processes.map(async (process) => process.waitForExit(EXIT_TIMEOUT_MS)))
     this.dispatcher.close()
-    this.gossipStreams.close()
+    this.gossipServer.close()
     await rm(this.socketDir, { recursive: true, force: true })
   }
 
@@ -206,7 +207,7 @@ export class WorkerPool {
       isRetiring: false,
       load: NO_LOAD,
     }
-    void process.ended.then((exit) => this.handleExit(worker, exit, isReplacement))
+    void process.exited.then((exit) => this.handleExit(worker, exit, isReplacement))
     const { nodeId, ticketSecret, records } = node
     try {
       const options = { nodeId, ticketSecret, count: this.count, path, gossipPath: this.gossipPath }
@@ -265,14 +266,14 @@ export class WorkerPool {
       if (worker !== undefined) action(worker)
     }
     return {
-      taken: (connection) =>
-        withWorker(({ receiver }) => this.dispatcher.confirmHandoff(receiver, connection)),
-      moved: (connection) =>
-        withWorker(({ receiver }) => this.dispatcher.markAsTunnel(receiver, connection)),
-      ended: (connections) =>
-        withWorker(({ receiver }) => this.dispatcher.recordClosed(receiver, connections)),
+      taken: (connectionId) =>
+        withWorker(({ receiver }) => this.dispatcher.confirmHandoff(receiver, connectionId)),
+      moved: (connectionId) =>
+        withWorker(({ receiver }) => this.dispatcher.markAsTunnel(receiver, connectionId)),
+      ended: (connectionIds) =>
+        withWorker(({ receiver }) => this.dispatcher.recordClosed(receiver, connectionIds)),
       keysChanged: (changes) => {
-        this.keys?.applyChanges(id, changes)
+        this.mergedKeys?.applyChanges(id, changes)
         const tableChanges = changes.map((change) => toTableChange(id, change))
         this.workers.notify('tableChanged', tableChanges, id)
       },
@@ -310,7 +311,7 @@ export class WorkerPool {
     const wasReady = this.workers.remove(id)
     if (wasReady) {
       this.dispatcher.remove(receiver)
-      this.keys?.remove(id)
+      this.mergedKeys?.remove(id)
       this.broadcastUsage(id, this.quotaUsage.remove(id))
       this.workers.notify('tableChanged', [{ type: 'expired', id }])
       for (const callback of this.exitCallbacks) callback(id)
@@ -328,9 +329,9 @@ export class WorkerPool {
 
   /** Yields the changes that initialize a new worker's routing table. */
   private *initialTableChanges(): Generator<TableChange> {
-    yield* this.peers.events()
+    yield* this.peerSnapshot.events()
     for (const { id, path } of this.workers.all()) yield { type: 'worker', id, path }
-    yield* this.keys?.tableChanges() ?? []
+    yield* this.mergedKeys?.tableChanges() ?? []
   }
 }
 

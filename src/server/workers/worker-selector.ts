@@ -27,7 +27,7 @@ export class WorkerSelector {
   selectWorker({ routeKey, pinning, listenerId }: RelayPreamble): ClusterNode | undefined {
     const { registry } = this.deps
     const table = this.deps.table()
-    const siblings = table.candidates(routeKey).filter(({ isWorker }) => isWorker)
+    const siblings = table.getCandidates(routeKey).filter(({ isWorker }) => isWorker)
     if (siblings.length === 0) return undefined
     const upstreams = registry.getUpstreams(routeKey)
     if (listenerId !== undefined) {
@@ -43,12 +43,12 @@ export class WorkerSelector {
     }
     if (
       upstreams.some(
-        (upstream) => upstream.canOpen && !registry.isEjected(routeKey, upstream.listenerId),
+        (upstream) => upstream.canOpenStream && !registry.isEjected(routeKey, upstream.listenerId),
       )
     ) {
       return undefined
     }
-    const selectedWorker = table.choose(routeKey, performance.now())
+    const selectedWorker = table.chooseNode(routeKey, performance.now())
     return selectedWorker?.isWorker === true ? selectedWorker : siblings[0]
   }
 
@@ -58,7 +58,7 @@ export class WorkerSelector {
    */
   hasHealthyUpstream(routeKey: RouteKey): boolean {
     const search = { triedNodes: NO_NODES, healthyOnly: true }
-    return this.deps.table().choose(routeKey, performance.now(), search)?.isWorker === true
+    return this.deps.table().chooseNode(routeKey, performance.now(), search)?.isWorker === true
   }
 
   /** Records that none of the worker's upstreams could reach their service. */

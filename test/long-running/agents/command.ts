@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { chromium } from 'playwright-core'
 import { PikoProcess } from '../../../src/cli/test-cluster/piko-process.ts'
 import { listen } from '../../../src/sdk/index.ts'
-import { AGENT } from '../../../src/server/features/agents/agent-record.ts'
+import { AGENT_RECORD } from '../../../src/server/features/agents/agent-record.ts'
 import {
   LAST_SEEN,
   encodeListener,
@@ -99,7 +99,7 @@ function stock(folder: string, count: number): void {
     }
     const version = { key, counter: nowMs, nodeId: 'n1' }
     return [
-      { kind: AGENT.name, value: agent, ...version },
+      { kind: AGENT_RECORD.name, value: agent, ...version },
       { kind: LAST_SEEN.name, value: lastSeen, ...version },
     ]
   })

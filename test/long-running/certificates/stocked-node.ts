@@ -5,7 +5,7 @@ import { type AddressInfo, createServer } from 'node:net'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { connect, createSecureContext, type SecureContext } from 'node:tls'
-import { CERTIFICATE } from '../../../src/server/features/acme/records.ts'
+import { CERTIFICATE_RECORD } from '../../../src/server/features/acme/records.ts'
 import { readCertificate, type TestAuthority } from '../../support/certificates.ts'
 import { PIKO } from '../soak/fleet.ts'
 
@@ -97,7 +97,7 @@ export class StockedNode {
       const name = nameOf(index)
       const { cert, key } = readCertificate(this.authority.issue({ names: [`DNS:${name}`] }))
       const value = { chain: cert + this.authority.pem, key, directory, ...times }
-      return { kind: CERTIFICATE.name, key: name, counter: nowMs, nodeId: 'n1', value }
+      return { kind: CERTIFICATE_RECORD.name, key: name, counter: nowMs, nodeId: 'n1', value }
     })
     mkdirSync(this.folder, { mode: 0o700 })
     const content = JSON.stringify({ format: 1, savedAtMs: nowMs, records })

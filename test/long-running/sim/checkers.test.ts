@@ -47,8 +47,8 @@ function plant<T extends object>(
 test("checkers: detect a replica of a node's state whose version decreases", () => {
   plant(NodeState.prototype, 'apply', (state, apply, delta: StateDelta) => {
     const changed = apply(delta)
-    const isOld = delta.from > 0 && delta.to < state.version
-    if (isOld) Object.assign(state, { lastVersion: delta.to })
+    const isOld = delta.fromVersion > 0 && delta.toVersion < state.version
+    if (isOld) Object.assign(state, { lastVersion: delta.toVersion })
     return changed
   })
   expect(isCaughtBy('copies follow their owners', 20)).toBe(true)

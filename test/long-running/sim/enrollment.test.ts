@@ -62,7 +62,7 @@ test('a node without quorum rejects enrollments immediately, and still does afte
   expect(alone.node.roster.get('stolen').state).toBe('removed')
   const backup = alone.node.records.restore([], true)
   expect(await run.finish(backup.catch(({ code }) => code))).toBe('minority')
-  expect(await run.finish(alone.node.records.lease('order', 'me', 1_000))).toBe(true)
+  expect(await run.finish(alone.node.records.acquireLease('order', 'me', 1_000))).toBe(true)
   await heal()
   expect(faultsOf(alone)).toEqual([])
 })

@@ -55,18 +55,18 @@ export function watchRareStates(sometimes: Sometimes): (world: World) => Checker
 function watchPacket(bytes: Uint8Array, reached: (state: RareState) => void): void {
   const message = decodeMessage(bytes)
   if (message === undefined) return
-  const { kind, digestEntries, nodeDeltas, complete, syncAdvised } = message
+  const { kind, digestEntries, nodeDeltas, complete, shouldSync } = message
   if (kind === 'ask' && !complete) reached('a digest did not fit into its packet')
-  if (syncAdvised) reached('a stream was advised because a packet could not hold a snapshot')
+  if (shouldSync) reached('a stream was advised because a packet could not hold a snapshot')
   if (kind === 'answer' && digestEntries.some(({ liveness: standing }) => standing === 'dead')) {
     reached('a tombstone contradicted a digest')
   }
-  if (kind === 'answer' && message.echo !== 0 && bytes.length < 60) {
+  if (kind === 'answer' && message.echoedProof !== 0 && bytes.length < 60) {
     reached('an unproven address got a shortened answer')
   }
   for (const { digestEntry: mention, delta } of nodeDeltas) {
-    if (delta.to < mention.version) reached('a node delta was split across packets')
-    if (delta.from === 0 && delta.gcWatermark > 0) reached('a snapshot was sent in packets')
+    if (delta.toVersion < mention.version) reached('a node delta was split across packets')
+    if (delta.fromVersion === 0 && delta.gcWatermark > 0) reached('a snapshot was sent in packets')
   }
 }
 
@@ -104,7 +104,11 @@ function watchEvent(
   if (type === 'left') reached('a node left and its notice arrived')
   if (type === 'reachable') reached('an unreachable node was reachable again')
   if (type === 'reborn') {
-    reached(self.life > 0 ? 'a process took its next life' : 'a process took its next generation')
+    reached(
+      self.refutationCount > 0
+        ? 'a process took its next life'
+        : 'a process took its next generation',
+    )
   }
   if (type !== 'expired') return
   if (cause === 'tick') reached('a dead node was forgotten')

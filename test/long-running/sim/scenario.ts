@@ -113,7 +113,7 @@ function expectPlace(world: World, words: readonly string[], sentence: string): 
 function expectRoute(world: World, words: readonly string[], sentence: string): void {
   const [observer = '', endpoint = '', expected] = words
   const { table, nowMs } = world.process(observer)
-  const chosen = table.choose(asRouteKey(endpoint), nowMs)?.id
+  const chosen = table.chooseNode(asRouteKey(endpoint), nowMs)?.id
   if (chosen !== expected) world.fail(sentence, `it goes to ${chosen ?? 'no node'}`)
 }
 

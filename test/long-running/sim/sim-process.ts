@@ -88,7 +88,7 @@ export class SimProcess implements Receiver {
     this.address = config.address
     this.startedAt = queue.nowMs
     this.awakeSince = queue.nowMs
-    this.table = new ClusterTable(id, { random, inFlight: () => 0 })
+    this.table = new ClusterTable(id, { random, getInFlightCount: () => 0 })
     this.gossiper = new Gossiper(
       {
         id,

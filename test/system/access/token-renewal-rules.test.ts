@@ -3,11 +3,14 @@ import { FakeListener } from '../../support/fake-listener.ts'
 import { RENEWAL_BYTES_MAX } from '../../../src/protocol/token-renewal.ts'
 import { TokenRenewal } from '../../../src/sdk/tunnels/token-renewal.ts'
 import { RecordingLogger } from '../../support/recording-logger.ts'
-import { MuxConnection, MuxShared } from '../../../src/mux/mux-connection.ts'
-import { ShortMessage } from '../../../src/mux/short-message.ts'
+import { MuxConnection, MuxSharedState } from '../../../src/mux/mux-connection.ts'
+import { ShortMessageReader } from '../../../src/mux/short-message.ts'
 import { CoarseTimer } from '../../../src/net/loop/coarse-timer.ts'
 import { DEFAULT_SESSION_CONFIG } from '../../../src/yamux/config.ts'
-import { renewInMs, computeTokenSchedule } from '../../../src/server/tunnels/token-expiry.ts'
+import {
+  getRenewalDelayMs,
+  computeTokenSchedule,
+} from '../../../src/server/tunnels/token-expiry.ts'
 import { TunnelToken } from '../../../src/server/tunnels/tunnel-token.ts'
 
 // An hour of keep-alive would take a second.
@@ -35,18 +38,25 @@ class Pair {
         if (!(expiresAtMs > Date.now())) return { status: 401, error: 'invalid token' }
         return { grant: undefined, ...computeTokenSchedule(expiresAtMs) }
       },
-      renewed: note('renewed'),
-      renewalRefused: (reason) => this.events.push(reason),
-      expiring: note('expiring'),
-      expired: note('expired'),
+      onTokenRenewed: note('renewed'),
+      onRenewalRefused: (reason) => this.events.push(reason),
+      onExpiring: note('expiring'),
+      onExpired: note('expired'),
       onProtocolViolation: note('violated'),
     })
-    const handler = { accepted: (stream) => token.accepted(stream), peerGoAway() {}, closed() {} }
+    const handler = {
+      onStreamAccepted: (stream) => token.accepted(stream),
+      peerGoAway() {},
+      closed() {},
+    }
     const config = { ...DEFAULT_SESSION_CONFIG, role: 'server', acceptStreams: true } as const
-    void new MuxConnection(this.listener.nodeEnd, handler, { runtime: new MuxShared(), config })
+    void new MuxConnection(this.listener.nodeEnd, handler, {
+      runtime: new MuxSharedState(),
+      config,
+    })
   }
 
-  renewWith(token: () => string, firstMs = renewInMs(this.term)) {
+  renewWith(token: () => string, firstMs = getRenewalDelayMs(this.term)) {
     const options = { token, connectTimeoutMs: 1_000, logger: this.logger, endpointId: 'shop' }
     const renewal = new TokenRenewal(this.listener.conn, options)
     renewal.schedule(firstMs)
@@ -57,7 +67,7 @@ class Pair {
   send(text: string, ends = true): (string | undefined)[] {
     const answers: (string | undefined)[] = []
     const stream = this.listener.conn.open({}) ?? expect.fail('no stream')
-    stream.attach(new ShortMessage(stream, 100, (answer) => answers.push(answer)))
+    stream.attach(new ShortMessageReader(stream, 100, (answer) => answers.push(answer)))
     stream.write(Buffer.from(text))
     if (ends) stream.end()
     return answers

@@ -2,8 +2,8 @@ import { once } from 'node:events'
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { AGENT, CANDIDATE } from '../../../src/server/features/agents/agent-record.ts'
-import { ENROLL } from '../../../src/server/features/agents/enrollment/registrar.ts'
+import { AGENT_RECORD, CANDIDATE_RECORD } from '../../../src/server/features/agents/agent-record.ts'
+import { ENROLL_CALL } from '../../../src/server/features/agents/enrollment/registrar.ts'
 import {
   enrollAt,
   makeJoinKey,
@@ -78,7 +78,9 @@ test('replacing two replicas of a network agent one by one under load fails no r
     await eventually(async () => {
       const { nodes: ids } = await nodes[1 - i].api.get('getEndpoint', { params: { id: 'acme' } })
       expect(ids).toContain(`n${i + 1}`)
-      expect(nodes[1 - i].server.parts.table.node(`n${i + 1}`).endpoints.has('orders')).toBe(true)
+      expect(nodes[1 - i].server.components.table.node(`n${i + 1}`).endpoints.has('orders')).toBe(
+        true,
+      )
     })
     return replica
   }
@@ -213,7 +215,7 @@ test('an invalid agent change is rejected with a reason, and a change is not inh
   expect(await change({ labels: {} })).toMatch('was removed')
 
   // A minority may hold the change while the others clear the agent.
-  const { records } = node.server.parts
+  const { records } = node.server.components
   const left = records.all().filter(({ kind }) => kind === 'agent-change')
   await api.get('clearAgent', PUMP)
   await records.restore(left, true)
@@ -277,7 +279,7 @@ test('an agent that the cluster has forgotten reserves no name or endpoint until
   }
   expect(await askOnce(node, 'acme-0', '', rival)).toMatch('another key pair waits')
   expect(events).toMatchObject([{ type: 'agent.waiting', subject: 'acme-0', cause: 'forgotten' }])
-  expect(node.server.parts.records.list(AGENT)).toEqual([])
+  expect(node.server.components.records.list(AGENT_RECORD)).toEqual([])
   const query = { key_fingerprint: '0'.repeat(32) }
   expect(await api.call('approveAgent', { params, query })).toMatchObject({ status: 409 })
   expect((await api.call('approveAgent', { params })).body.error).toMatch('nothing proves')
@@ -324,19 +326,19 @@ test('a corrupt enrollment receipt is treated as missing', async () => {
 
 test('the pending agent list holds 1,000 entries, at most 100 per client IP, and its entries expire', async () => {
   const node = await startEnrollingNode()
-  const { calls, records } = node.server.parts
+  const { calls, records } = node.server.components
   const apply = async (name, address) => {
     const receipt = { ...RECEIPT, listen: [name] }
-    return (await calls.call('n1', ENROLL, { name, publicKey: name, address, receipt })).status
+    return (await calls.call('n1', ENROLL_CALL, { name, publicKey: name, address, receipt })).status
   }
   expect(await apply('a', 'one')).toBe(403)
-  const { value, expiresAtMs } = records.get(CANDIDATE, 'a')
+  const { value, expiresAtMs } = records.get(CANDIDATE_RECORD, 'a')
   expect(expiresAtMs).toBeLessThanOrEqual(Date.now() + 900_000)
   const fill = async (count, address) => {
     const agent = { ...value.agent, waiting: { ...value.agent.waiting, address } }
     const entry = { value: { agent }, expiresAtMs }
     await records.putAll(
-      CANDIDATE,
+      CANDIDATE_RECORD,
       Array.from({ length: count }, (_, i) => [`${address}-${i}`, entry]),
     )
   }
@@ -346,10 +348,15 @@ test('the pending agent list holds 1,000 entries, at most 100 per client IP, and
   expect([await apply('c', 'three'), await apply('d', 'three')]).toEqual([403, 429])
 
   // An agent that keeps asking keeps its place, and one that does not frees it.
-  await records.put(CANDIDATE, 'a', value, Date.now() + 60_000)
-  await records.put(CANDIDATE, 'c', records.get(CANDIDATE, 'c').value, Date.now() + 100)
+  await records.put(CANDIDATE_RECORD, 'a', value, Date.now() + 60_000)
+  await records.put(
+    CANDIDATE_RECORD,
+    'c',
+    records.get(CANDIDATE_RECORD, 'c').value,
+    Date.now() + 100,
+  )
   expect(await apply('a', 'one')).toBe(403)
-  expect(records.get(CANDIDATE, 'a').expiresAtMs).toBeGreaterThanOrEqual(expiresAtMs)
+  expect(records.get(CANDIDATE_RECORD, 'a').expiresAtMs).toBeGreaterThanOrEqual(expiresAtMs)
   await eventually(async () => expect(await apply('d', 'three')).toBe(403))
   expect(await node.api.call('getAgent', { params: { name: 'c' } })).toMatchObject({ status: 404 })
 })

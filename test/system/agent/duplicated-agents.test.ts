@@ -41,7 +41,7 @@ test('every node flags cloned agents as duplicated without false positives, and 
   const [here, there] = nodes
   // Each node also hears the events of the other.
   const reported = []
-  here.server.parts.events.subscribe(({ type, subject }) => {
+  here.server.components.events.subscribe(({ type, subject }) => {
     if (type === 'agent.duplicated') reported.push(subject)
   })
   const joinKey = await makeJoinKey(here, { uses: 4 })

@@ -4,7 +4,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { AGENT } from '../../../src/server/features/agents/agent-record.ts'
+import { AGENT_RECORD } from '../../../src/server/features/agents/agent-record.ts'
 import { ENROLLMENT_LEDGER } from '../../../src/server/features/agents/enrollment/enrollment-ledger.ts'
 import { ApiClient } from '../../support/api-client.ts'
 import { metricOf, startBalancer } from '../../support/cluster.ts'
@@ -133,16 +133,16 @@ test.each(['n1', 'n2'])(
     const [{ id }] = (await node.api.get('listJoinKeys')).join_keys
     const origin = { joinKeyId: id, enrolledAtMs: 1 }
     const agent = { publicKey: 'key', state: 'approved', labels: {}, listen: ['pump-1'], ...origin }
-    const { records } = node.server.parts
+    const { records } = node.server.components
     const entries = [{ key: 'pump-1', agent, address: '' }]
     await records.put(ENROLLMENT_LEDGER, 'last', { nodeId, entries })
 
     expect(await outcomeOf(enrollAt(node.url, 'pump-2', joinKey))).toBe(USED_UP)
-    expect(records.get(AGENT, 'pump-1')?.value).toEqual(agent)
+    expect(records.get(AGENT_RECORD, 'pump-1')?.value).toEqual(agent)
     // The ledger still has the entry, and must not bring the agent back.
     await node.api.get('clearAgent', PUMP)
     expect(await outcomeOf(enrollAt(node.url, 'pump-2', joinKey))).toBe(USED_UP)
-    expect(records.get(AGENT, 'pump-1')).toBeUndefined()
+    expect(records.get(AGENT_RECORD, 'pump-1')).toBeUndefined()
   },
 )
 

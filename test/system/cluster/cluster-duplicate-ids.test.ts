@@ -71,7 +71,7 @@ test('a node whose id is already in use fails to start after the join timeout', 
   const [owner, other] = await ownerAndOther()
   const flags = ['--cluster.node-id', owner.id, '--cluster.join-timeout', '1s', ...joining(other)]
   await expect(beginServer(flags).started).rejects.toThrow(
-    `already in use by the node at ${formatHostPort(owner.addresses.gossip)}; ` +
+    `belongs to the node at ${formatHostPort(owner.addresses.gossip)}; ` +
       'give each node a unique ID',
   )
   expect(await answered(other)).toBe(24)

@@ -1,7 +1,7 @@
 import { get } from 'node:http'
 import { expect, test } from 'vitest'
 import { loadValue } from '../../../src/config/read/load-config.ts'
-import { HostNames } from '../../../src/net/http/host-names.ts'
+import { HostAllowList } from '../../../src/net/http/host-names.ts'
 import { serverConfig } from '../../../src/server/settings.ts'
 import { formatHostPort } from '../../../src/std/host-port.ts'
 import { bodyOf, responseTo } from '../../support/http-client.ts'
@@ -84,7 +84,7 @@ test('the config file rejects malformed tenant domains, and the same domain spel
 test.each(SPELLINGS)(
   'a host allowlist for subdomains of %s accepts the host %s',
   (domain, host) => {
-    const names = new HostNames([`.${domain.replace(/^\*?\./, '')}`])
+    const names = new HostAllowList([`.${domain.replace(/^\*?\./, '')}`])
     expect([names.includes(host), names.includes('shop.other.example')]).toEqual([true, false])
   },
 )

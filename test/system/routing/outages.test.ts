@@ -67,7 +67,7 @@ async function untilInFlight(node: RunningServer, count: number): Promise<void> 
 /** The events of tunnels from now on. */
 function eventsOf(node: RunningServer): string[] {
   const events: string[] = []
-  node.server.parts.events.subscribe(({ type, data }) => {
+  node.server.components.events.subscribe(({ type, data }) => {
     if (type.startsWith('tunnel.')) events.push(`${type} ${(data.reason as string) ?? ''}`.trim())
   })
   return events
@@ -355,7 +355,8 @@ describe('an unresponsive (silent) tunnel', () => {
       const kept = [post]
       if (edge !== owner) {
         kept.push(await send(edge, 'PUT', { body: 'x'.repeat(100_000) }))
-        const relayed = () => [...owner.server.parts.relays.incoming].map(({ conn }) => conn)
+        const relayed = () =>
+          [...owner.server.components.relays.incomingSessions].map(({ conn }) => conn)
         await expect.poll(() => relayed().some((conn) => conn.receivedBytes > 100_000)).toBe(true)
       }
       await untilInFlight(owner, kept.length + 1)

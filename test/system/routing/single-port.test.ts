@@ -144,7 +144,7 @@ test('on the shared port, an upstream port ban applies to listeners but not to c
     wire.send(`GET ${path} HTTP/1.1\r\nHost: ${HOST}\r\n${fields}\r\n`)
     return wire
   }
-  node.server.parts.limits.ban('upstream', '192.0.2.1')
+  node.server.components.limits.ban('upstream', '192.0.2.1')
   await request('/piko/v1/upstream/a', WITH_TOKEN)
   await eventually(async () => {
     const metrics = await send(node.addresses.admin, { path: '/metrics' })

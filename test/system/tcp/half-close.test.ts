@@ -116,7 +116,7 @@ test('an ended WebSocket stream waits for the delivery timeout before dropping a
   const stream = new WebSocketStream(transport, { halfCloses: true })
   const closed = new Promise((resolve) => (stream.onClosed = resolve))
   stream.attach({ data() {}, end() {}, drain() {}, reset() {} })
-  stream.emptyMessage()
+  stream.onEmptyMessage()
   stream.write(Buffer.from('last bytes'))
   stream.end()
   await vi.advanceTimersByTimeAsync(DELIVERY_TIMEOUT_MS - 1)

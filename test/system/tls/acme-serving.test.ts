@@ -5,8 +5,8 @@ import { connect } from 'node:tls'
 import { expect, onTestFinished, test } from 'vitest'
 import { loadConfig } from '../../../src/config/read/load-config.ts'
 import {
-  CERTIFICATE,
-  CHALLENGE,
+  CERTIFICATE_RECORD,
+  CHALLENGE_RECORD,
   getChallengeRecordKey,
 } from '../../../src/server/features/acme/records.ts'
 import { serverConfig } from '../../../src/server/settings.ts'
@@ -35,13 +35,19 @@ async function startNode(flags = []) {
   const directory = `https://127.0.0.1:${silent.address().port}/dir`
   const own = ['--proxy.tls.acme', `--state-dir=${stateFolder()}`, `--acme.directory=${directory}`]
   const node = await startServer([...own, '--acme.email=ops@example.com', ...flags])
-  const { records } = node.server.parts
+  const { records } = node.server.components
   return {
     ...node,
     records,
     store: async (name, notAfterMs = Date.now() + HOUR_MS) => {
       const { cert: chain, key } = readCertificate(authority.issue({ names: [`DNS:${name}`] }))
-      await records.put(CERTIFICATE, name, { chain, key, directory, notBeforeMs: 0, notAfterMs })
+      await records.put(CERTIFICATE_RECORD, name, {
+        chain,
+        key,
+        directory,
+        notBeforeMs: 0,
+        notAfterMs,
+      })
       return new X509Certificate(chain).serialNumber
     },
   }
@@ -156,7 +162,7 @@ test.each([
     const key = getChallengeRecordKey('tls-alpn-01', NAME)
     const asAuthority = { servername: NAME, ALPNProtocols: ['acme-tls/1'] }
     for (const keyAuthorization of ['first.key', 'second.key']) {
-      await records.put(CHALLENGE, key, { name: NAME, keyAuthorization })
+      await records.put(CHALLENGE_RECORD, key, { name: NAME, keyAuthorization })
       const socket = await shake(addresses.proxy, asAuthority, header)
       expect(socket.alpnProtocol).toBe('acme-tls/1')
       const digest = createHash('sha256').update(keyAuthorization).digest()
@@ -169,7 +175,7 @@ test.each([
     const ordinary = { servername: NAME, ALPNProtocols: ['acme-tls/1', 'h2'] }
     const meanwhile = await shake(addresses.proxy, ordinary, header)
     expect(meanwhile.getPeerX509Certificate().serialNumber).toBe(serial)
-    await records.delete(CHALLENGE, key)
+    await records.delete(CHALLENGE_RECORD, key)
     await expect(shake(addresses.proxy, asAuthority, header)).rejects.toThrow('alert')
   },
 )
@@ -188,7 +194,7 @@ test('client_cas is enforced with ACME certificates', async () => {
 test('the redirect port answers HTTP-01 challenges for the matching host, and redirects everything else to HTTPS', async () => {
   const url = '--proxy.public-url=https://*.example.com:8443'
   const { addresses, records } = await startNode([REDIRECT, url])
-  await records.put(CHALLENGE, getChallengeRecordKey('http-01', 't'), {
+  await records.put(CHALLENGE_RECORD, getChallengeRecordKey('http-01', 't'), {
     name: NAME,
     keyAuthorization: 't.k',
   })
@@ -210,7 +216,7 @@ test('the redirect port answers HTTP-01 challenges for the matching host, and re
 test('the proxy port answers HTTP-01 challenges over TLS, using a placeholder certificate until it has a real one', async () => {
   const { addresses, records, store } = await startNode()
   const key = getChallengeRecordKey('http-01', 't')
-  await records.put(CHALLENGE, key, { name: NAME, keyAuthorization: 't.k' })
+  await records.put(CHALLENGE_RECORD, key, { name: NAME, keyAuthorization: 't.k' })
   const ask = async (host, token) => {
     const tls = { servername: NAME, rejectUnauthorized: false }
     const path = `/.well-known/acme-challenge/${token}`
@@ -223,9 +229,9 @@ test('the proxy port answers HTTP-01 challenges over TLS, using a placeholder ce
     502,
   ])
   await expect(serialAt(addresses.proxy, 'a.example.com')).rejects.toThrow('handshake failure')
-  await records.delete(CHALLENGE, key)
+  await records.delete(CHALLENGE_RECORD, key)
   await expect(serialAt(addresses.proxy, NAME)).rejects.toThrow('handshake failure')
-  await records.put(CHALLENGE, key, { name: NAME, keyAuthorization: 't.k' })
+  await records.put(CHALLENGE_RECORD, key, { name: NAME, keyAuthorization: 't.k' })
   expect(await store(NAME)).toBe(await serialAt(addresses.proxy, NAME))
 })
 

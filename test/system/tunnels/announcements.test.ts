@@ -10,7 +10,7 @@ import { AGENT_HEADER } from '../../../src/protocol/piko-headers.ts'
 import { GOSSIPED_FEATURES, NODE_FEATURES_VALUE } from '../../../src/protocol/node-announcement.ts'
 import { listen } from '../../../src/sdk/index.ts'
 import { ListenerTunnel } from '../../../src/sdk/tunnels/listener-tunnel.ts'
-import { MuxShared } from '../../../src/mux/mux-connection.ts'
+import { MuxSharedState } from '../../../src/mux/mux-connection.ts'
 import { acceptWebSocket } from '../../../src/websocket/accept.ts'
 import type { Transport } from '../../../src/mux/transport.ts'
 import { adminPage, metricOf, startCluster } from '../../support/cluster.ts'
@@ -143,10 +143,15 @@ test("a node logs an agent's announcement, and replies with its own features", a
         url,
         endpointId: ENDPOINT,
         connectTimeoutMs: 5_000,
-        runtime: new MuxShared(),
+        runtime: new MuxSharedState(),
         announcement: { 'x-piko-agent': `id="${ID}"` },
       },
-      { accepted() {}, connected: () => resolve(tunnel), disconnected() {}, refused: reject },
+      {
+        accepted() {},
+        onConnected: () => resolve(tunnel),
+        onDisconnected() {},
+        onRejected: reject,
+      },
     )
     onTestFinished(() => tunnel.destroy())
     tunnel.start()

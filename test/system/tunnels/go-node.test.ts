@@ -3,7 +3,7 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
 import { UNKNOWN_CLIENT_HEADER } from '../../../src/first-bytes/proxy-header.ts'
-import { MuxConnection, MuxShared } from '../../../src/mux/mux-connection.ts'
+import { MuxConnection, MuxSharedState } from '../../../src/mux/mux-connection.ts'
 import { acceptWebSocket } from '../../../src/websocket/accept.ts'
 import { DEFAULT_SESSION_CONFIG } from '../../../src/yamux/config.ts'
 import { YamuxError } from '../../../src/yamux/errors.ts'
@@ -24,8 +24,10 @@ async function deployedNode(named = false) {
   const tunnel = new Promise<MuxConnection>((resolve) => {
     server.on('upgrade', (request, socket, head) => {
       acceptWebSocket(request, { socket, head, headers }, (transport) => {
-        const owner = { accepted() {}, peerGoAway() {}, closed() {} }
-        resolve(new MuxConnection(transport, owner, { runtime: new MuxShared(), config: CONFIG }))
+        const owner = { onStreamAccepted() {}, peerGoAway() {}, closed() {} }
+        resolve(
+          new MuxConnection(transport, owner, { runtime: new MuxSharedState(), config: CONFIG }),
+        )
       })
     })
   })

@@ -29,7 +29,7 @@ export class AccessRules {
   private rules: readonly AccessRule[] = []
   /** The rules without a wildcard, by lowercase endpoint id. */
   private readonly byEndpointId = new Map<string, IndexedRule[]>()
-  private patterns: IndexedRule[] = []
+  private patternRules: IndexedRule[] = []
   private readonly watchers: (() => void)[] = []
 
   constructor(fileRules: readonly AccessRule[]) {
@@ -76,25 +76,25 @@ export class AccessRules {
     if (this.rules.length === 0) return this.rules
     const { tenantId, endpointId } = splitRouteKey(routeKey)
     const id = endpointId.toLowerCase()
-    const rules = [...(this.byEndpointId.get(id) ?? []), ...this.patterns]
+    const rules = [...(this.byEndpointId.get(id) ?? []), ...this.patternRules]
       .filter(({ tenant }) => (tenantId === '' ? tenant === undefined : tenant?.test(tenantId)))
       .filter(({ endpoint }) => endpoint.test(id))
       .toSorted((a, b) => a.position - b.position)
       .map(({ rule }) => rule)
-    const last = rules.findIndex((rule) => !hasPath(rule))
-    return [...new Set(last < 0 ? rules : rules.slice(0, last + 1))]
+    const catchAllIndex = rules.findIndex((rule) => !hasPath(rule))
+    return [...new Set(catchAllIndex < 0 ? rules : rules.slice(0, catchAllIndex + 1))]
   }
 
   private rebuildIndex(): void {
     this.rules = [...this.fileRules, ...this.runtimeRules]
     this.byEndpointId.clear()
-    this.patterns = []
+    this.patternRules = []
     for (const [position, rule] of this.rules.entries()) {
       for (const scope of getRuleScopes(rule)) {
         const id = scope.endpoint.toLowerCase()
         const tenant = scope.tenant === '' ? undefined : compileEndpointPattern(scope.tenant)
         const entry = { rule, position, endpoint: compileEndpointPattern(id), tenant }
-        if (id.includes('*')) this.patterns.push(entry)
+        if (id.includes('*')) this.patternRules.push(entry)
         else this.byEndpointId.set(id, [...(this.byEndpointId.get(id) ?? []), entry])
       }
     }

@@ -10,14 +10,14 @@ async function replyOf({
   request = {},
   caller,
   isAddressUnverified = false,
-  revoked = new RevokedTokens(),
+  revoked: revokedTokens = new RevokedTokens(),
 }) {
   const basic = {
     identify: () => caller && { method: 'basic', caller },
     challenge: () => requestError(401, 'password required'),
   }
   const received = { method: 'GET', body: 'none', headers: [], ...request }
-  return new RuleEvaluator({ methods: new Map([['basic', basic]]), revoked }).evaluate(
+  return new RuleEvaluator({ methods: new Map([['basic', basic]]), revokedTokens }).evaluate(
     createAccessCheck(received, { clientIp: '10.0.0.1', isAddressUnverified }),
     { allow: ['basic'], claims: [], networks: [], ...rule },
   )
@@ -58,7 +58,7 @@ test('RuleEvaluator: an unverified client IP matches no CIDR range but passes ru
 
 test('RuleEvaluator: a revoked caller is challenged for credentials again', async () => {
   const revoked = new RevokedTokens()
-  revoked.set('sub:ann', { issuedUntilMs: 1, expiresAtMs: Infinity })
+  revoked.set('sub:ann', { issuedCutoffMs: 1, expiresAtMs: Infinity })
   expect(await statusOf({ revoked, caller: { subject: 'ann' } })).toBe(401)
   expect(await statusOf({ revoked, caller: { subject: 'bob' } })).toBe(200)
 })

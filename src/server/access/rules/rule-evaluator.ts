@@ -7,7 +7,7 @@ import { type LocalReply, requestError } from '../../../net/http/local-reply.ts'
 import { CidrSet } from '../../../net/limits/cidr-set.ts'
 import type { EdgeRequest } from '../../edge/edge-request.ts'
 import type { AccessCheck } from '../access-check.ts'
-import type { AccessMethod, Proof } from '../access-method.ts'
+import type { AccessMethod, AuthResult } from '../access-method.ts'
 import type { Verdict } from '../access-request.ts'
 import type { Caller } from '../caller.ts'
 import { hasBearer, lacksKeys, type ProxyTokenAuth } from '../proxy-token-auth.ts'
@@ -18,12 +18,12 @@ import type { AccessRule, AccessMethodName } from './settings.ts'
 export interface RuleEvaluatorOptions {
   readonly methods: ReadonlyMap<string, AccessMethod>
   readonly token: ProxyTokenAuth
-  readonly revoked: Pick<RevokedTokens, 'has'>
+  readonly revokedTokens: Pick<RevokedTokens, 'has'>
   readonly mayServeHttp: (routeKey: RouteKey) => boolean
 }
 
 /** The reason one of a rule's access methods rejected a request. */
-interface Refusal {
+interface RuleRejection {
   readonly reply: LocalReply
   /** The rejected caller, for the access log. */
   readonly caller?: Caller | undefined
@@ -45,7 +45,7 @@ const REAUTHENTICATION_REQUIRED = requestError(
  */
 export class RuleEvaluator {
   private readonly options: RuleEvaluatorOptions
-  private readonly networks = new WeakMap<AccessRule, CidrSet>()
+  private readonly cidrsByRule = new WeakMap<AccessRule, CidrSet>()
 
   constructor(options: RuleEvaluatorOptions) {
     this.options = options
@@ -53,7 +53,7 @@ export class RuleEvaluator {
 
   /** Evaluates the rule. On success, adds the accepted credentials to `check.proofs`. */
   evaluate(check: AccessCheck, rule: AccessRule): Verdict | Promise<Verdict> {
-    if (!this.isInNetworks(check, rule)) return ADDRESS_NOT_ALLOWED
+    if (!this.isInAllowedCidrs(check, rule)) return ADDRESS_NOT_ALLOWED
     if (rule.allow.includes('public')) return this.options.token.rejectInvalidToken(check)
     if (rule.preflight && isPreflight(check.request)) return undefined
     if (rule.allow.length === 0 || check.request.protocol === 'TLS') return ACCESS_DENIED
@@ -65,48 +65,50 @@ export class RuleEvaluator {
    * Evaluates a rule that allows `token` for a TCP port connection. An open connection is already
    * attached to its listener, so the listener's protocol is not checked again.
    */
-  private checkTcpPort({ port, original, routeKey }: AccessCheck, rule: AccessRule): Verdict {
+  private checkTcpPort({ port, originalCheck, routeKey }: AccessCheck, rule: AccessRule): Verdict {
     const currentPort = port?.()
     if (currentPort === undefined || !authorizesClients(currentPort)) return ACCESS_DENIED
     const isAlreadyAdmitted =
-      original?.ruleSelection.rules.some(({ allow }) => allow.includes('token')) === true
+      originalCheck?.ruleSelection.rules.some(({ allow }) => allow.includes('token')) === true
     return checkTokenExemption(rule, !isAlreadyAdmitted && this.options.mayServeHttp(routeKey))
   }
 
-  private isInNetworks(
+  private isInAllowedCidrs(
     { clientAddress, isAddressUnverified }: AccessCheck,
     rule: AccessRule,
   ): boolean {
     if (rule.networks.length === 0) return true
-    let networks = this.networks.get(rule)
-    if (networks === undefined) this.networks.set(rule, (networks = new CidrSet(rule.networks)))
-    return !isAddressUnverified && networks.includes(clientAddress)
+    let allowedCidrs = this.cidrsByRule.get(rule)
+    if (allowedCidrs === undefined)
+      this.cidrsByRule.set(rule, (allowedCidrs = new CidrSet(rule.networks)))
+    return !isAddressUnverified && allowedCidrs.includes(clientAddress)
   }
 
   private tryMethodsFrom(
     index: number,
     check: AccessCheck,
     rule: AccessRule,
-    firstRefusal: Refusal | undefined,
+    firstRejection: RuleRejection | undefined,
   ): Verdict | Promise<Verdict> {
     const methodName = rule.allow[index]
     if (methodName === undefined) {
-      check.caller = firstRefusal?.caller
-      return firstRefusal?.reply ?? this.challenge(check, rule)
+      check.caller = firstRejection?.caller
+      return firstRejection?.reply ?? this.challenge(check, rule)
     }
-    const next = (refusal: Refusal | undefined): Verdict | Promise<Verdict> =>
-      this.tryMethodsFrom(index + 1, check, rule, firstRefusal ?? refusal)
+    const tryNextMethod = (refusal: RuleRejection | undefined): Verdict | Promise<Verdict> =>
+      this.tryMethodsFrom(index + 1, check, rule, firstRejection ?? refusal)
     return whenResolved(this.identify(methodName, check, rule), (result) => {
-      if (result === undefined || 'status' in result) return next(result && { reply: result })
+      if (result === undefined || 'status' in result)
+        return tryNextMethod(result && { reply: result })
       const { caller } = result
-      if (caller !== undefined && this.options.revoked.has(caller, check.tenantId)) {
+      if (caller !== undefined && this.options.revokedTokens.has(caller, check.tenantId)) {
         // Only an open connection gets the revocation error. A new request gets an authentication
         // challenge, so that the browser logs in again.
-        return next(check.original && { reply: DENIALS['revoked-token'], caller })
+        return tryNextMethod(check.originalCheck && { reply: DENIALS['revoked-token'], caller })
       }
       const refusal = this.checkClaims(result, check, rule)
-      if (refusal !== undefined) return next(refusal)
-      check.proofs = [...check.proofs, result]
+      if (refusal !== undefined) return tryNextMethod(refusal)
+      check.authResults = [...check.authResults, result]
       check.caller ??= caller
       return undefined
     })
@@ -122,10 +124,12 @@ export class RuleEvaluator {
     rule: AccessRule,
   ): ReturnType<AccessMethod['identify']> {
     if (methodName === 'token')
-      return lacksKeys(check) ? methodNotConfigured(methodName) : this.options.token.getProof(check)
-    if (check.original !== undefined) {
-      return check.original.proofs.find(
-        (proof) => proof.method === methodName && proof.satisfies?.(rule) !== false,
+      return lacksKeys(check)
+        ? methodNotConfigured(methodName)
+        : this.options.token.getAuthResult(check)
+    if (check.originalCheck !== undefined) {
+      return check.originalCheck.authResults.find(
+        (authResult) => authResult.method === methodName && authResult.satisfies?.(rule) !== false,
       )
     }
     const method = this.options.methods.get(methodName)
@@ -133,19 +137,20 @@ export class RuleEvaluator {
   }
 
   private checkClaims(
-    { method: methodName, caller }: Proof,
+    { method: methodName, caller }: AuthResult,
     check: AccessCheck,
     rule: AccessRule,
-  ): Refusal | undefined {
+  ): RuleRejection | undefined {
     const unmetCondition = findUnmetCondition(rule.claims, caller)
     if (unmetCondition === undefined) return undefined
     const isUnverified = unmetCondition.name === 'email' && caller?.email === undefined
-    const claim = `the claim ${unmetCondition.name}${caller?.issuer ? ` of ${caller.issuer}` : ''}`
+    const issuerSuffix = caller?.issuer ? ` of ${caller.issuer}` : ''
+    const claimLabel = `the claim ${unmetCondition.name}${issuerSuffix}`
     const detail = isUnverified
-      ? `${claim} is missing or unverified (see email_verified and trust_email)`
-      : `${claim} does not match any of the values that the rule requires`
+      ? `${claimLabel} is missing or unverified (see email_verified and trust_email)`
+      : `${claimLabel} does not match any of the values that the rule requires`
     const customReply =
-      caller && this.options.methods.get(methodName)?.denial?.(check, caller, rule)
+      caller && this.options.methods.get(methodName)?.buildDenialReply?.(check, caller, rule)
     return { reply: { ...(customReply ?? CLAIMS_NOT_MET), detail }, caller }
   }
 
@@ -153,14 +158,16 @@ export class RuleEvaluator {
     const { methods, token } = this.options
     const tokenDenial = rule.allow.includes('token') ? token.authorize(check) : undefined
     if (tokenDenial !== undefined && hasBearer(check)) return tokenDenial
-    if (check.original !== undefined) return REAUTHENTICATION_REQUIRED
+    if (check.originalCheck !== undefined) return REAUTHENTICATION_REQUIRED
     const replies = rule.allow.flatMap(
       (methodName) => methods.get(methodName)?.challenge(check, rule) ?? [],
     )
-    const join = (all: readonly LocalReply[]): LocalReply =>
-      joinChallenges(tokenDenial === undefined ? all : [...all, tokenDenial])
-    if (replies.length === 0) return join([])
-    return Promise.all(replies.map(async (reply) => reply)).then(join)
+    const combineReplies = (resolvedReplies: readonly LocalReply[]): LocalReply =>
+      joinChallenges(
+        tokenDenial === undefined ? resolvedReplies : [...resolvedReplies, tokenDenial],
+      )
+    if (replies.length === 0) return combineReplies([])
+    return Promise.all(replies.map(async (reply) => reply)).then(combineReplies)
   }
 }
 
@@ -178,10 +185,10 @@ function methodNotConfigured(methodName: AccessMethodName): LocalReply {
  */
 function isPreflight({ method, body, isTcp, headers }: EdgeRequest): boolean {
   if (method !== 'OPTIONS' || isTcp) return false
-  const has = (name: string): boolean => headerValue(headers, name) !== undefined
+  const hasHeader = (name: string): boolean => headerValue(headers, name) !== undefined
   const isEmpty = body === 'none' || headerValue(headers, 'content-length') === '0'
-  const isPlain = isEmpty && !has('upgrade') && !has('x-http-method-override')
-  return isPlain && has('origin') && has('access-control-request-method')
+  const isPlain = isEmpty && !hasHeader('upgrade') && !hasHeader('x-http-method-override')
+  return isPlain && hasHeader('origin') && hasHeader('access-control-request-method')
 }
 
 const CHALLENGE_HEADER = /^www-authenticate$/i
@@ -193,17 +200,20 @@ const CHALLENGE_HEADER = /^www-authenticate$/i
  */
 export function joinChallenges(replies: readonly LocalReply[]): LocalReply {
   const [first = requestError(401, 'missing authorization'), second] = replies
-  const non401 = replies.find(({ status }) => status !== 401)
-  if (non401 !== undefined || second === undefined) return non401 ?? first
+  const non401Reply = replies.find(({ status }) => status !== 401)
+  if (non401Reply !== undefined || second === undefined) return non401Reply ?? first
   const challenges = new Set(replies.flatMap((reply) => getChallenges(reply)))
   // Order matters: clients read only the first challenge per scheme, and some only the very first.
-  const bearers = [...challenges].filter((challenge) => challenge.startsWith('Bearer '))
-  if (bearers.length > 0) challenges.delete('Bearer')
+  const bearerChallenges = [...challenges].filter((challenge) => challenge.startsWith('Bearer '))
+  if (bearerChallenges.length > 0) challenges.delete('Bearer')
   const otherHeaders = Object.entries(first.headers ?? {}).filter(
     ([name]) => !CHALLENGE_HEADER.test(name),
   )
-  const all = [...new Set([...bearers, ...challenges])]
-  return { ...first, headers: { ...Object.fromEntries(otherHeaders), 'WWW-Authenticate': all } }
+  const allChallenges = [...new Set([...bearerChallenges, ...challenges])]
+  return {
+    ...first,
+    headers: { ...Object.fromEntries(otherHeaders), 'WWW-Authenticate': allChallenges },
+  }
 }
 
 /** Returns a reply's challenges. A Piko 401 without WWW-Authenticate implies `Bearer`. */

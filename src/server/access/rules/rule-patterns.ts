@@ -24,8 +24,8 @@ export function endpointPatternError(pattern: string): string | undefined {
   }
   const variable = pattern.includes('${') ? findUnexpandedVariable(pattern) : undefined
   if (variable !== undefined) {
-    const remedy = 'write the id, or start with --config.expand-env'
-    return `endpoint has ${variable}, which was not replaced: ${remedy}`
+    const fixHint = 'write the id, or start with --config.expand-env'
+    return `endpoint has ${variable}, which was not replaced: ${fixHint}`
   }
   const shortestMatch = pattern.replaceAll('*', '')
   return shortestMatch === '' ? undefined : endpointIdError(shortestMatch, '')

@@ -2,7 +2,7 @@ import type { RouteKey } from '../../../cluster/route-key.ts'
 import { bucketDebtMs, chargeBucket } from '../../../std/token-bucket.ts'
 import { type AccessRule, parseRate } from './settings.ts'
 
-export interface RuleRatesOptions {
+export interface RuleRateLimiterOptions {
   /** The number of processes that serve clients. Each gets an equal fraction of the rate. */
   readonly processCount: number
   readonly isServed: (routeKey: RouteKey) => boolean
@@ -20,8 +20,8 @@ const SWEEP_INTERVAL_MS = 1_000
  * New endpoints also use the shared bucket when the table is full, because a bucket is never
  * evicted before it has refilled.
  */
-export class RuleRates {
-  private readonly options: RuleRatesOptions
+export class RuleRateLimiter {
+  private readonly options: RuleRateLimiterOptions
   /**
    * The token buckets. Keys are derived from the rule's content, so a config reload does not refill
    * them.
@@ -29,7 +29,7 @@ export class RuleRates {
   private readonly buckets = new Map<string, number>()
   private lastSweepMs = Number.NEGATIVE_INFINITY
 
-  constructor(options: RuleRatesOptions) {
+  constructor(options: RuleRateLimiterOptions) {
     this.options = options
   }
 

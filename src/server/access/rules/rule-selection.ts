@@ -14,7 +14,7 @@ export interface RuleSelection {
   readonly rules: readonly AccessRule[]
   /** True if no rule is certain to match, so `proxy.auth` also applies. */
   readonly fallsBackToProxyAuth: boolean
-  readonly why: keyof typeof SELECTION_REASONS
+  readonly reason: keyof typeof SELECTION_REASONS
 }
 
 export const SELECTION_REASONS = {
@@ -35,33 +35,33 @@ export function selectRules(
   rules: readonly AccessRule[],
   { target, isTcp, headers }: Pick<EdgeRequest, 'target' | 'isTcp' | 'headers'>,
 ): RuleSelection {
-  const [first] = rules
-  if (first === undefined) return { rules, fallsBackToProxyAuth: true, why: 'no-match' }
+  const [firstRule] = rules
+  if (firstRule === undefined) return { rules, fallsBackToProxyAuth: true, reason: 'no-match' }
   const httpOnlyRule = isTcp ? rules.find((rule) => isHttpOnly(rule)) : undefined
   if (httpOnlyRule !== undefined)
-    return { rules: [httpOnlyRule], fallsBackToProxyAuth: false, why: 'http-only' }
-  if (!hasPath(first)) return { rules, fallsBackToProxyAuth: false, why: 'first-match' }
+    return { rules: [httpOnlyRule], fallsBackToProxyAuth: false, reason: 'http-only' }
+  if (!hasPath(firstRule)) return { rules, fallsBackToProxyAuth: false, reason: 'first-match' }
   // h2c is safe because the edge never forwards that upgrade.
   const isOtherProtocol = headerListItems(headers, 'upgrade').some(
     (protocol) => protocol !== 'websocket' && protocol !== 'h2c',
   )
   const path = isOtherProtocol ? ANY_PATH : parseRequestPath(target)
   const ambiguity = isOtherProtocol ? 'other-protocol' : 'odd-path'
-  const selected: AccessRule[] = []
+  const selectedRules: AccessRule[] = []
   for (const rule of rules) {
     const match = matchPathPrefix(path, splitPath(rule.path))
-    if (match !== 'no') selected.push(rule)
+    if (match !== 'no') selectedRules.push(rule)
     if (match !== 'yes') continue
     return {
-      rules: selected,
+      rules: selectedRules,
       fallsBackToProxyAuth: false,
-      why: selected.length > 1 ? ambiguity : 'first-match',
+      reason: selectedRules.length > 1 ? ambiguity : 'first-match',
     }
   }
   return {
-    rules: selected,
+    rules: selectedRules,
     fallsBackToProxyAuth: true,
-    why: selected.length > 0 ? ambiguity : 'no-match',
+    reason: selectedRules.length > 0 ? ambiguity : 'no-match',
   }
 }
 

@@ -8,9 +8,9 @@ import { matchPathPrefix, splitPath } from '../../../http/request-path.ts'
 export function* findShadowedAccessRules(rules: readonly AccessRule[]): Generator<Diagnostic> {
   const coverageChecks = rules.map((rule) => buildCoverageCheck(rule))
   for (const [i, rule] of rules.entries()) {
-    const first = coverageChecks.findIndex((isCovered) => isCovered(rule))
-    if (first < 0 || first >= i) continue
-    const shadowingRule = formatRuleName(rules[first] as AccessRule, first)
+    const shadowingIndex = coverageChecks.findIndex((isCovered) => isCovered(rule))
+    if (shadowingIndex < 0 || shadowingIndex >= i) continue
+    const shadowingRule = formatRuleName(rules[shadowingIndex] as AccessRule, shadowingIndex)
     yield {
       at: 'access',
       text: `${formatRuleName(rule, i)} never applies: it is shadowed by ${shadowingRule}`,
@@ -84,7 +84,7 @@ function* findUncoveredTenants(
   for (const rule of catchAllRules) {
     if (rule.tenant !== '' || !isStricterThanProxyAuth(rule, hasKeys)) continue
     const patterns = tenantRules
-      .filter((cover) => buildCoverageCheck({ ...cover, tenant: '' })(rule))
+      .filter((coveringRule) => buildCoverageCheck({ ...coveringRule, tenant: '' })(rule))
       .map(({ tenant }) => compileEndpointPattern(tenant))
     const uncoveredIds = tenantIds.filter((id) => !patterns.some((pattern) => pattern.test(id)))
     if (uncoveredIds.length === 0) continue
@@ -108,8 +108,9 @@ function isStricterThanProxyAuth(
 }
 
 function formatNames(names: readonly string[]): string {
-  const more = names.length > LISTED_NAMES_MAX ? ` and ${names.length - LISTED_NAMES_MAX} more` : ''
-  return names.slice(0, LISTED_NAMES_MAX).join(', ') + more
+  const moreSuffix =
+    names.length > LISTED_NAMES_MAX ? ` and ${names.length - LISTED_NAMES_MAX} more` : ''
+  return names.slice(0, LISTED_NAMES_MAX).join(', ') + moreSuffix
 }
 
 /**
@@ -136,13 +137,13 @@ function formatRuleName({ tenant, endpoint, path }: AccessRule, index: number): 
  * Returns a predicate that tests whether `wider` matches every request that a given rule matches. A
  * wildcard in that rule is covered only by a wildcard in `wider`.
  */
-export function buildCoverageCheck(wider: AccessRule): (rule: AccessRule) => boolean {
-  const scopes = getRuleScopes(wider).map(({ endpoint, tenant }) => ({
+export function buildCoverageCheck(widerRule: AccessRule): (rule: AccessRule) => boolean {
+  const scopes = getRuleScopes(widerRule).map(({ endpoint, tenant }) => ({
     endpoint: compileEndpointPattern(endpoint.toLowerCase()),
     tenant: compileEndpointPattern(tenant),
     hasTenant: tenant !== '',
   }))
-  const prefix = splitPath(wider.path)
+  const prefix = splitPath(widerRule.path)
   return (rule) =>
     scopes.some(
       ({ endpoint, tenant, hasTenant }) =>

@@ -46,13 +46,13 @@ const SCOPE_PATTERN = /^[\x21\x23-\x5b\x5d-\x7e]+$/
  * `parseClaimConditions` reads.
  */
 export function claimList(ifEmpty: IfEmpty, help: string): List<string> {
-  const of = text({
+  const itemField = text({
     ifEmpty: 'refused',
     help: 'A claim name and an accepted value.',
     allowed: 'name: value',
     check: validateClaimPair,
   })
-  return list({ ifEmpty, of, isPairs: true, hasLists: true, help })
+  return list({ ifEmpty, of: itemField, isPairs: true, hasLists: true, help })
 }
 
 const ruleFields = {
@@ -83,10 +83,10 @@ const ruleFields = {
     of: choice<AccessMethodName>(ACCESS_METHOD_NAMES, { help: 'An access method.' }),
     help:
       'Allowed access methods. Any one of them grants access, and an empty list denies ' +
-        'everyone. public: everyone. token: a token that proxy.auth accepts. login: a browser ' +
-        'logged in through proxy.login. oauth: an access token from the proxy.login provider. ' +
-        'basic: a password from users_file. forward: anyone that the auth server at ' +
-        'forward_url accepts.',
+      'everyone. public: everyone. token: a token that proxy.auth accepts. login: a browser ' +
+      'logged in through proxy.login. oauth: an access token from the proxy.login provider. ' +
+      'basic: a password from users_file. forward: anyone that the auth server at ' +
+      'forward_url accepts.',
   }),
   claims: claimList(
     'refused',
@@ -106,7 +106,7 @@ const ruleFields = {
     allowed: 'a number of requests per second, minute or hour: 100/s, 600/m, 1000/h',
     help:
       'Rate limit for the requests that this rule allows. It applies per node and per ' +
-        'endpoint, and all callers share it. Excess requests get a 429.',
+      'endpoint, and all callers share it. Excess requests get a 429.',
     check: (rate) => (rate === '' || RATE_PATTERN.test(rate) ? undefined : 'rate is not a rate'),
   }),
   preflight: flag({
@@ -155,10 +155,10 @@ const KEYS_PRINTED_BY_V0_3 =
 export const accessRuleSection = section(ruleFields, {
   printedKeys: KEYS_PRINTED_BY_V0_3.split(' '),
   check: (rule) => validateRule(rule),
-  *advise({ endpoint }) {
+  *getWarning({ endpoint }) {
     if (!/[\s;|]/.test(endpoint)) return
-    const remedy = 'to match several endpoints, write a separate rule for each'
-    yield { at: 'endpoint', text: `endpoint "${endpoint}" is treated as a single id; ${remedy}` }
+    const fixHint = 'to match several endpoints, write a separate rule for each'
+    yield { at: 'endpoint', text: `endpoint "${endpoint}" is treated as a single id; ${fixHint}` }
   },
   *checkFiles({ usersFile }) {
     if (usersFile === '') return
@@ -180,13 +180,13 @@ export type AccessRule = RuleValues & {
   readonly invalid?: {
     readonly name: string
     readonly reason: string
-    readonly closes: readonly RuleScope[]
+    readonly deniedScopes: readonly RuleScope[]
   }
 }
 
 /** Returns the endpoint patterns that a rule applies to. */
 export function getRuleScopes(rule: AccessRule): readonly RuleScope[] {
-  return rule.invalid?.closes ?? [rule]
+  return rule.invalid?.deniedScopes ?? [rule]
 }
 
 /** The `proxy.access` setting. */
@@ -241,11 +241,13 @@ function* validateRule(rule: AccessRule): Generator<Diagnostic> {
     ['oauth', 'audiences', audiences.length > 0],
     ['oauth', 'scopes', scopes.length > 0],
   ] as const
-  for (const [methodName, at, isSet] of methodSettings) {
+  for (const [methodName, settingName, isSet] of methodSettings) {
     const isAllowed = allow.includes(methodName)
-    if (isSet && !isAllowed) yield { at, text: `${at} is for ${methodName}, which is not in allow` }
-    const isRequired = at === 'users_file' || at === 'forward_url'
-    if (!isSet && isAllowed && isRequired) yield { at: 'allow', text: `${methodName} needs ${at}` }
+    if (isSet && !isAllowed)
+      yield { at: settingName, text: `${settingName} is for ${methodName}, which is not in allow` }
+    const isRequired = settingName === 'users_file' || settingName === 'forward_url'
+    if (!isSet && isAllowed && isRequired)
+      yield { at: 'allow', text: `${methodName} needs ${settingName}` }
   }
   if (forwardHeaders.length > FORWARD_HEADERS_MAX) {
     yield {

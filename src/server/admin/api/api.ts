@@ -25,7 +25,7 @@ import { validateValue } from './validate-value.ts'
 
 export interface ApiOptions {
   readonly operations: readonly BoundOperation[]
-  readonly rules: CallerRules
+  readonly callerRules: CallerRules
   readonly logger: Logger
 }
 
@@ -82,7 +82,7 @@ export class Api {
       (newAuditFields) => (auditFields = newAuditFields),
     )
     if (match.operation.scope === 'write')
-      this.audit(match, authenticatedRequest, { result, about: auditFields })
+      this.audit(match, authenticatedRequest, { result, auditFields: auditFields })
     return result instanceof ApiError ? requestError(result.status, result.error) : result
   }
 
@@ -91,7 +91,7 @@ export class Api {
     { request, url, identity: { grant } }: AuthenticatedRequest,
     setAuditFields: (auditFields: AuditFields) => void,
   ): Promise<Reply | ApiError> {
-    const denial = authorizeCaller(request, operation.scope, this.options.rules)
+    const denial = authorizeCaller(request, operation.scope, this.options.callerRules)
     if (denial !== undefined) return denial
     const params = readParameters(operation.params ?? {}, pathParams, 'the path')
     if (params instanceof ApiError) return params
@@ -100,10 +100,10 @@ export class Api {
     const body = await readValidatedBody(operation, request)
     if (body instanceof ApiError) return body
     setAuditFields({ ...toTargetLogFields(query), ...operation.auditFields?.(body) })
-    const mayWrite =
+    const canWrite =
       (grant === undefined || grant.admin === 'write') &&
-      authorizeCaller(request, 'write', this.options.rules) === undefined
-    const apiRequest: ApiRequest = { params, query, body, mayWrite, signal: request.signal }
+      authorizeCaller(request, 'write', this.options.callerRules) === undefined
+    const apiRequest: ApiRequest = { params, query, body, canWrite, signal: request.signal }
     try {
       if (operation.isStream) return openEventStream(operation, apiRequest, request)
       const result = await operation.respond(apiRequest)
@@ -121,7 +121,7 @@ export class Api {
   private audit(
     { operation, pathParams }: RouteMatch,
     { request, identity }: AuthenticatedRequest,
-    { result, about: auditFields }: { readonly result: unknown; readonly about: AuditFields },
+    { result, auditFields }: { readonly result: unknown; readonly auditFields: AuditFields },
   ): void {
     const isRejected = result instanceof ApiError
     this.options.logger.info('admin action', {
@@ -201,8 +201,11 @@ function routeErrorReply(requestLine: string, methods: readonly string[]): Reply
   const hint = `GET ${API_PREFIX}/openapi.json lists all operations`
   if (methods.length === 0)
     return requestError(404, `no operation ${requestLine.slice(0, 200)}; ${hint}`)
-  const allow = methods.join(', ')
-  return { ...requestError(405, `this path has ${allow} only; ${hint}`), headers: { Allow: allow } }
+  const allowHeader = methods.join(', ')
+  return {
+    ...requestError(405, `this path has ${allowHeader} only; ${hint}`),
+    headers: { Allow: allowHeader },
+  }
 }
 
 interface CallerRules {
@@ -252,7 +255,7 @@ function toCallerLogFields({ grant, tenantId }: Identity): Readonly<Record<strin
   }
 }
 
-type Values = Readonly<Record<string, unknown>>
+type ParameterValues = Readonly<Record<string, unknown>>
 
 /**
  * Parses and validates path or query parameters against their schemas, applying defaults. Lists are
@@ -262,7 +265,7 @@ export function readParameters(
   schemas: PropertySchemas,
   rawParams: Iterable<readonly [name: string, text: string]>,
   location: string,
-): Values | ApiError {
+): ParameterValues | ApiError {
   const values: Record<string, unknown> = {}
   for (const [name, { json }] of Object.entries(schemas)) {
     if (json.default !== undefined) values[name] = json.default

@@ -36,13 +36,13 @@ export class EventStream<Data> {
   /** The id of the last event that the client received on a previous connection. */
   readonly lastEventId: string | undefined
   private readonly body: Writable
-  private readonly heartbeat: NodeJS.Timeout
+  private readonly heartbeatTimer: NodeJS.Timeout
   private isOpen = true
 
   constructor(body: Writable, lastEventId: string | undefined) {
     this.body = body
     this.lastEventId = lastEventId
-    this.heartbeat = setInterval(() => this.write(':\n\n'), HEARTBEAT_INTERVAL_MS)
+    this.heartbeatTimer = setInterval(() => this.write(':\n\n'), HEARTBEAT_INTERVAL_MS)
     body.once('close', () => this.stop())
     // Send an SSE comment line right away, because some clients and proxies wait for the first body
     // bytes.
@@ -96,6 +96,6 @@ export class EventStream<Data> {
 
   private stop(): void {
     this.isOpen = false
-    clearInterval(this.heartbeat)
+    clearInterval(this.heartbeatTimer)
   }
 }

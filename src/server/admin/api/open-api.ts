@@ -8,12 +8,12 @@ const SCOPE_DESCRIPTIONS: Readonly<Record<Scope, string>> = {
   read: 'Requires a token with read access if `admin.auth` is configured.',
   local:
     'Requires a token with read access. If `admin.auth` is not configured, the client must ' +
-      'instead be on the same machine as the node, and `admin.bind_addr` must be a loopback ' +
-      'address.',
+    'instead be on the same machine as the node, and `admin.bind_addr` must be a loopback ' +
+    'address.',
   write:
     'Requires a token with the claim `piko.admin: write`. Calls are recorded in the audit ' +
-      'log. If `admin.auth` is not configured, the client must instead be on the same machine ' +
-      'as the node, and `admin.bind_addr` must be a loopback address.',
+    'log. If `admin.auth` is not configured, the client must instead be on the same machine ' +
+    'as the node, and `admin.bind_addr` must be a loopback address.',
 }
 
 const errorSchema = object('Error', 'Describes why a request was rejected.', {
@@ -22,7 +22,7 @@ const errorSchema = object('Error', 'Describes why a request was rejected.', {
 
 /** Builds the OpenAPI 3.1 document for the operations. */
 export function buildOpenApiDocument(operations: readonly DescribedOperation[]): Json {
-  const components = new Components()
+  const components = new SchemaComponents()
   const paths: Record<string, Record<string, Json>> = {}
   for (const operation of operations) {
     const path = (paths[operation.path] ??= {})
@@ -55,7 +55,7 @@ export function buildOpenApiDocument(operations: readonly DescribedOperation[]):
   }
 }
 
-function buildOperation(operation: DescribedOperation, components: Components): Json {
+function buildOperation(operation: DescribedOperation, components: SchemaComponents): Json {
   const { id, scope, summary, description, params = {}, query = {}, body, response } = operation
   const type = operation.isStream ? 'text/event-stream' : 'application/json'
   const responseDescription = operation.isStream
@@ -105,7 +105,7 @@ function buildParameters(schemas: PropertySchemas, location: 'path' | 'query'): 
  * Collects schemas that have a title as reusable OpenAPI components. The components allow
  * additional properties, because later versions may add properties to a response.
  */
-class Components {
+class SchemaComponents {
   readonly schemas: Record<string, Json> = {}
 
   /** Returns the schema with every titled subschema replaced by a `$ref`. */

@@ -3,7 +3,13 @@ import type { ClusterTable } from '../../../cluster/cluster-table.ts'
 import { NodeCallError } from '../../rpc/node-calls.ts'
 import { type RecordErrorCode, RecordError } from '../../records/record-set.ts'
 import type { EventStream } from './event-stream.ts'
-import type { Input, Inputs, PropertySchemas, InferProperties, Schema } from './schema.ts'
+import type {
+  InputSchema,
+  InputSchemas,
+  PropertySchemas,
+  InferProperties,
+  Schema,
+} from './schema.ts'
 
 /**
  * The permission that an operation requires.
@@ -25,7 +31,7 @@ export interface ApiRequest<
   readonly query: InferProperties<Query>
   readonly body: Body
   /** Whether the caller may also use operations with the `write` scope. */
-  readonly mayWrite: boolean
+  readonly canWrite: boolean
   /** Aborted when the client disconnects. */
   readonly signal: AbortSignal
 }
@@ -59,9 +65,9 @@ export interface OperationMetadata<
   readonly summary: string
   readonly description?: string
   readonly params?: Params
-  readonly query?: Query & Inputs
+  readonly query?: Query & InputSchemas
   /** Schema of the required JSON request body. */
-  readonly body?: Input<Body>
+  readonly body?: InputSchema<Body>
   /**
    * Returns the body properties to write to the audit log. The whole body is never logged, because
    * it may contain secrets.

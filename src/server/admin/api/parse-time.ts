@@ -14,11 +14,12 @@ export const TIME_FORMAT_HINT = 'a time with its zone (RFC 3339), as in 2027-01-
  */
 export function parseTime(text: string): number | undefined {
   const [, date, ...parts] = TIME.exec(text) ?? []
-  const dayMs = Date.parse(`${date}T00:00:00Z`)
-  if (Number.isNaN(dayMs) || !new Date(dayMs).toISOString().startsWith(`${date}T`)) return undefined
+  const midnightMs = Date.parse(`${date}T00:00:00Z`)
+  if (Number.isNaN(midnightMs) || !new Date(midnightMs).toISOString().startsWith(`${date}T`))
+    return undefined
   const [hours = 0, minutes = 0, seconds = 0, fraction = 0, sign, zoneHours = 0, zoneMinutes = 0] =
     parts
   const offsetMinutes = (sign === '-' ? -1 : 1) * (60 * Number(zoneHours) + Number(zoneMinutes))
   const wholeSeconds = 60 * (60 * Number(hours) + Number(minutes) - offsetMinutes) + Number(seconds)
-  return dayMs + 1_000 * wholeSeconds + Math.round(1_000 * Number(fraction))
+  return midnightMs + 1_000 * wholeSeconds + Math.round(1_000 * Number(fraction))
 }

@@ -5,7 +5,7 @@ import { flag, integer, list, mayBeEmpty, object, optional, text } from './schem
 
 /** Response properties and parameters shared by the operations of several features. */
 
-export const missingNode = object(
+export const missingNodeSchema = object(
   'MissingNode',
   'A node whose data is missing from the response.',
   {
@@ -23,7 +23,7 @@ export const WRITE_RESULT_PROPERTIES = {
     list(
       'Nodes that have not applied the change yet. They will fetch it later. Omitted if all ' +
         'nodes have applied it.',
-      missingNode,
+      missingNodeSchema,
     ),
   ),
   warnings: optional(
@@ -34,13 +34,13 @@ export const WRITE_RESULT_PROPERTIES = {
   ),
 }
 
-export const pageLimit = integer('Maximum number of items to return.', {
+export const pageLimitSchema = integer('Maximum number of items to return.', {
   minimum: 1,
   maximum: 1_000,
   default: 100,
 })
 
-export const pageCursor = optional(
+export const pageCursorSchema = optional(
   mayBeEmpty(
     text('Pagination cursor: the `next` value from the previous response.', { maxLength: 1_024 }),
   ),

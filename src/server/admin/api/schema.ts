@@ -21,7 +21,7 @@ export interface JsonSchema {
   readonly additionalProperties?: boolean | JsonSchema
 }
 
-declare const VALUE: unique symbol
+declare const VALUE_TYPE: unique symbol
 
 /**
  * A JSON Schema tagged with its TypeScript type, which keeps the code and the OpenAPI document in
@@ -30,7 +30,7 @@ declare const VALUE: unique symbol
 export interface Schema<out Value = unknown> {
   readonly json: JsonSchema
   readonly isOptional?: boolean
-  readonly [VALUE]?: Value
+  readonly [VALUE_TYPE]?: Value
 }
 
 /**
@@ -38,14 +38,14 @@ export interface Schema<out Value = unknown> {
  * Numbers, booleans, enums and timestamps are never empty. Strings, lists and maps must be wrapped
  * in `nonEmpty` or `mayBeEmpty`.
  */
-export interface Input<out Value = unknown> extends Schema<Value> {
+export interface InputSchema<out Value = unknown> extends Schema<Value> {
   readonly isInput: true
 }
 
-export type Inputs = Readonly<Record<string, Input>>
+export type InputSchemas = Readonly<Record<string, InputSchema>>
 
 /** Schema of an optional property. */
-export interface Optional<out Value> extends Schema<Value> {
+export interface OptionalSchema<out Value> extends Schema<Value> {
   readonly isOptional: true
 }
 
@@ -54,7 +54,7 @@ export type InferValue<Type extends Schema> = Type extends Schema<infer Value> ?
 export type PropertySchemas = Readonly<Record<string, Schema>>
 
 type OptionalKeys<Schemas extends PropertySchemas> = {
-  [Name in keyof Schemas]: Schemas[Name] extends Optional<unknown> ? Name : never
+  [Name in keyof Schemas]: Schemas[Name] extends OptionalSchema<unknown> ? Name : never
 }[keyof Schemas]
 
 /** The TypeScript type of an object with the given property schemas. */
@@ -72,7 +72,7 @@ export function text(
 }
 
 /** Schema for an RFC 3339 timestamp. */
-export function time(description: string): Input<string> {
+export function time(description: string): InputSchema<string> {
   return { isInput: true, json: { type: 'string', format: 'date-time', description } }
 }
 
@@ -87,15 +87,15 @@ export function formatTimestamp(timeMs: number): string {
   return new Date(Math.max(-DATE_MAX_MS, Math.min(timeMs, DATE_MAX_MS))).toISOString()
 }
 
-export function integer(description: string, bounds: Bounds = {}): Input<number> {
+export function integer(description: string, bounds: Bounds = {}): InputSchema<number> {
   return { isInput: true, json: { type: 'integer', description, ...bounds } }
 }
 
-export function number(description: string, bounds: Bounds = {}): Input<number> {
+export function number(description: string, bounds: Bounds = {}): InputSchema<number> {
   return { isInput: true, json: { type: 'number', description, ...bounds } }
 }
 
-export function flag(description: string): Input<boolean> {
+export function flag(description: string): InputSchema<boolean> {
   return { isInput: true, json: { type: 'boolean', description } }
 }
 
@@ -104,7 +104,7 @@ export function stringEnum<const Values extends readonly string[]>(
   description: string,
   values: Values,
   defaultValue?: Values[number],
-): Input<Values[number]> {
+): InputSchema<Values[number]> {
   const defaults = defaultValue === undefined ? {} : { default: defaultValue }
   return { isInput: true, json: { type: 'string', description, enum: values, ...defaults } }
 }
@@ -126,10 +126,12 @@ export function object<Schemas extends PropertySchemas>(
   title: string,
   description: string,
   properties: Schemas,
-): Schemas extends Inputs ? Input<InferProperties<Schemas>> : Schema<InferProperties<Schemas>> {
+): Schemas extends InputSchemas
+  ? InputSchema<InferProperties<Schemas>>
+  : Schema<InferProperties<Schemas>> {
   const json = { ...(title !== '' && { title }), ...buildObjectSchema(properties), description }
   const isInput = Object.values(properties).every((property) => 'isInput' in property)
-  return { json, ...(isInput && { isInput }) } as Input<InferProperties<Schemas>> as never
+  return { json, ...(isInput && { isInput }) } as InputSchema<InferProperties<Schemas>> as never
 }
 
 /** Builds an untitled object schema, as used for parameters. */
@@ -153,7 +155,7 @@ export function optional<Type extends Schema>(schema: Type): Type & { readonly i
  * send an empty value by mistake when a variable is unset. Use this for any input that restricts
  * access or limits the scope of a write.
  */
-export function nonEmpty<Value>({ json }: Schema<Value>): Input<Value> {
+export function nonEmpty<Value>({ json }: Schema<Value>): InputSchema<Value> {
   return { isInput: true, json: requireNonEmpty(json) }
 }
 
@@ -161,7 +163,7 @@ export function nonEmpty<Value>({ json }: Schema<Value>): Input<Value> {
  * Wraps a schema to allow empty values. Use this only if an empty value cannot widen access, or if
  * the operation itself rejects empty values.
  */
-export function mayBeEmpty<Value>({ json }: Schema<Value>): Input<Value> {
+export function mayBeEmpty<Value>({ json }: Schema<Value>): InputSchema<Value> {
   return { isInput: true, json }
 }
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { orFile, path } from '../../../config/schema/file-fields.ts'
+import { withFileVariant, path } from '../../../config/schema/file-fields.ts'
 import { bytes, duration, flag } from '../../../config/schema/number-fields.ts'
 import { list, section } from '../../../config/schema/section.ts'
 import { choice, text } from '../../../config/schema/text-fields.ts'
@@ -30,7 +30,7 @@ test('settingsToSchemas: each setting keeps its YAML name, type and help text', 
 
 test('settingsToSchemas: omits file paths, nested sections and excluded settings', () => {
   const settings = section({
-    ...orFile('key', text({ help })),
+    ...withFileVariant('key', text({ help })),
     rootCas: path({ help }),
     inner: section({ name: text({ help }) }),
     adminScope: text({ help }),

@@ -7,13 +7,13 @@ import {
   type Shape,
 } from '../../../config/schema/section.ts'
 import {
-  type Input,
+  type InputSchema,
   mayBeEmpty,
   nonEmpty,
   flag,
   integer,
   list,
-  type Optional,
+  type OptionalSchema,
   optional,
   type Schema,
   text,
@@ -25,7 +25,7 @@ type SettingsSchemas<Settings, Excluded> = {
     Key in keyof Settings as Settings[Key] extends { readonly node: 'field' | 'list' }
       ? Exclude<YamlName<Key>, Excluded>
       : never
-  ]: Optional<ConfigOf<Settings[Key]>> & Input<ConfigOf<Settings[Key]>>
+  ]: OptionalSchema<ConfigOf<Settings[Key]>> & InputSchema<ConfigOf<Settings[Key]>>
 }
 
 /**
@@ -49,11 +49,11 @@ export function settingsToSchemas<
   for (const { name, setting } of getChildren(section)) {
     if (setting.node === 'section' || setting.node === 'items') continue
     const field = setting.node === 'list' ? setting.of : setting
-    if (field.file === true || excluded.some((other) => other === name)) continue
+    if (field.file === true || excluded.some((excludedName) => excludedName === name)) continue
     const { help, required = false, ifEmpty = 'harmless' } = setting.options
     const schema = field === setting ? valueSchema(field, help) : list(help, valueSchema(field, ''))
-    const input = ifEmpty === 'harmless' ? mayBeEmpty(schema) : nonEmpty(schema)
-    schemas[name] = required ? input : optional(input)
+    const inputSchema = ifEmpty === 'harmless' ? mayBeEmpty(schema) : nonEmpty(schema)
+    schemas[name] = required ? inputSchema : optional(inputSchema)
   }
   return schemas as SettingsSchemas<Settings, Excluded>
 }

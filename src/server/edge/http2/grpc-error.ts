@@ -13,7 +13,7 @@ const GRPC_STATUSES: ReadonlyMap<number, number> = new Map([
   [503, 14],
   [504, 4],
 ])
-const UNKNOWN = 2
+const GRPC_STATUS_UNKNOWN = 2
 
 /**
  * Builds the headers of a gRPC "Trailers-Only" error response: a single head with status 200 that
@@ -25,7 +25,7 @@ export function buildGrpcErrorHeaders(reply: LocalReply): RawHeaders {
 
 /** Builds the trailers that report an error after the response has started. */
 export function buildGrpcStatusTrailers({ status, error }: LocalReply): RawHeaders {
-  const grpcStatus = String(GRPC_STATUSES.get(status) ?? UNKNOWN)
+  const grpcStatus = String(GRPC_STATUSES.get(status) ?? GRPC_STATUS_UNKNOWN)
   return ['grpc-status', grpcStatus, 'grpc-message', percentEncode(error)]
 }
 

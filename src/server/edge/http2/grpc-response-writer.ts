@@ -17,7 +17,7 @@ export class GrpcResponseWriter extends Http2ResponseWriter {
    * Buffers partial gRPC messages. Created when the head is sent, and only if the service responded
    * with gRPC.
    */
-  private messages: GrpcMessageBuffer | undefined
+  private messageBuffer: GrpcMessageBuffer | undefined
   /**
    * Bytes promised by Content-Length that have not been sent yet. Trailers can be sent only when
    * this is 0.
@@ -29,20 +29,20 @@ export class GrpcResponseWriter extends Http2ResponseWriter {
     super.head(head)
     if (framing === undefined || head.status !== 200 || !isGrpc(head.headers)) return
     if (framing.kind === 'length') this.remainingBytes = framing.bytes
-    this.messages = new GrpcMessageBuffer((bytes) => {
+    this.messageBuffer = new GrpcMessageBuffer((bytes) => {
       this.remainingBytes -= bytes.length
       this.isWritable = super.data(bytes)
     })
   }
 
   override data(bytes: Uint8Array): boolean {
-    if (this.messages === undefined) return super.data(bytes)
-    this.messages.push(bytes)
+    if (this.messageBuffer === undefined) return super.data(bytes)
+    this.messageBuffer.push(bytes)
     return this.isWritable
   }
 
   override end(trailers: Readonly<RawHeaders>): void {
-    this.messages?.flush()
+    this.messageBuffer?.flush()
     super.end(trailers)
   }
 
@@ -56,7 +56,7 @@ export class GrpcResponseWriter extends Http2ResponseWriter {
   }
 
   override abort(reason?: LocalReply): void {
-    const canSendTrailers = this.messages !== undefined && this.remainingBytes <= 0
+    const canSendTrailers = this.messageBuffer !== undefined && this.remainingBytes <= 0
     if (!canSendTrailers || reason === undefined || reason.resetCode !== undefined)
       super.abort(reason)
     else super.end(buildGrpcStatusTrailers(reason))

@@ -82,15 +82,15 @@ function connected(limits: Partial<Http2Limits> = {}, opening = [PREFACE, frames
         request: (request) => {
           requests.push(request)
           request.begin({
-            clientDone: () => void heard.push('done'),
+            onClientDone: () => void heard.push('done'),
             reply: ({ error }) => void heard.push(`ended: ${error}`),
           })
         },
-        refused: (_socket, { detail }) => void heard.push(`refused: ${detail}`),
-        headTimedOut: () => heard.push('late'),
-        flooded: () => void heard.push('flooded'),
-        stalled: () => void heard.push('stalled'),
-        bufferLimitExceeded: () => void heard.push('held too much'),
+        onRejected: (_socket, { detail }) => void heard.push(`refused: ${detail}`),
+        onHeadTimeout: () => heard.push('late'),
+        onFlood: () => void heard.push('flooded'),
+        onStalled: () => void heard.push('stalled'),
+        onBufferLimitExceeded: () => void heard.push('held too much'),
       },
     },
   )
@@ -361,7 +361,7 @@ test('Http2Connection: a malformed request gets a 400 that names the invalid hea
 test('Http2Connection: the upload window grows up to its limit on a high-latency link', async () => {
   const { send, sent, pass, last } = connected({ windowBytesMax: 2 * MIB })
   await pass(100)
-  await send(frames.settingsAck(), post(1))
+  await send(frames.writeSettingsAck(), post(1))
   last().body.read({ data: () => {}, end: () => {} })
   let creditBytes = 256 * KIB
   let mostBytes = 0

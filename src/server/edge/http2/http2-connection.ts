@@ -3,8 +3,8 @@ import { headerValue, type RawHeaders } from '../../../http/headers.ts'
 import { isGrpc } from '../../../http/grpc.ts'
 import type { CloseCause } from '../../../http2/close-cause.ts'
 import { ErrorCode, NO_BYTES } from '../../../http2/frame/frame.ts'
-import type { Malformed, RequestHead } from '../../../http2/message.ts'
-import { ServerConnection, type ServerHost } from '../../../http2/server-connection.ts'
+import type { MalformedMessage, RequestHead } from '../../../http2/message.ts'
+import { ServerConnection, type ServerConnectionOwner } from '../../../http2/server-connection.ts'
 import type { Stream } from '../../../http2/stream/stream.ts'
 import { THROTTLE_CACHE_MS } from '../../../mux/buffer-budget.ts'
 import type { ClientRequest } from '../../../net/edge/client-request.ts'
@@ -29,15 +29,15 @@ export interface Http2ConnectionHandler {
    * Called when a client's protocol error closes the connection, or closes a stream before its
    * request was dispatched.
    */
-  refused(socket: Socket, cause: Pick<CloseCause, 'kind' | 'detail'>): void
+  onRejected(socket: Socket, cause: Pick<CloseCause, 'kind' | 'detail'>): void
   /** Called when a head, or the first SETTINGS frame, does not arrive within `headTimeoutMs`. */
-  headTimedOut(socket: Socket): unknown
+  onHeadTimeout(socket: Socket): unknown
   /** Called when the client sends far more frames or stream resets than a normal client would. */
-  flooded(socket: Socket): void
+  onFlood(socket: Socket): void
   /** Called when a client has not read any of its response for `writeTimeoutMs`. */
-  stalled(): void
+  onStalled(): void
   /** Called when an upload is reset or paused because too much data is buffered. */
-  bufferLimitExceeded(socket: Socket): void
+  onBufferLimitExceeded(socket: Socket): void
 }
 
 export interface Http2ConnectionOptions {
@@ -80,12 +80,14 @@ const STALLED_CAUSE: CloseCause = {
  * Requests stay queued until the whole read is processed, so a request that is reset in the same
  * read never reaches a tunnel.
  */
-export class Http2Connection implements ServerHost, RequestConnection, Flushable, Tickable {
+export class Http2Connection
+  implements ServerConnectionOwner, RequestConnection, Flushable, Tickable
+{
   readonly socket: Socket
   private readonly flusher: BatchFlusher
   private readonly handler: Http2ConnectionHandler
   private readonly output: SocketOutput
-  private readonly core: ServerConnection
+  private readonly protocol: ServerConnection
   private readonly quota: LoopQuota
   /**
    * The buffer budget key for uploads. They are accounted separately from responses, because a
@@ -127,18 +129,18 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
     this.flusher = flusher
     this.handler = handler
     this.output = new SocketOutput(socket, {
-      congested: (isCongested) => this.core.setCongested(isCongested),
+      onCongestionChange: (isCongested) => this.protocol.setCongested(isCongested),
     })
     const config = buildConnectionConfig(() => this.limits, clients.isProxy(address))
-    this.core = new ServerConnection(config, this, this.idleSinceMs)
+    this.protocol = new ServerConnection(config, this, this.idleSinceMs)
     this.pendingHead = { id: 0, sinceMs: this.idleSinceMs }
     socket.setKeepAlive(true, TCP_KEEP_ALIVE_IDLE_MS)
     socket.on('data', (bytes: Buffer) => this.onData(bytes)).resume()
-    socket.once('close', () => this.core.onTransportClosed())
+    socket.once('close', () => this.protocol.onTransportClosed())
   }
 
   get requestCount(): number {
-    return this.core.streamCount
+    return this.protocol.streamCount
   }
 
   /** Applies changed timeouts. */
@@ -152,12 +154,12 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
    */
   startDraining(): void {
     this.isDraining = true
-    if (this.hasReceivedRequest) this.core.goAway(performance.now())
+    if (this.hasReceivedRequest) this.protocol.goAway(performance.now())
   }
 
   /** Stops accepting requests, and closes once the in-flight ones have completed. */
   close(): void {
-    this.core.stopAccepting()
+    this.protocol.stopAccepting()
   }
 
   destroy(): void {
@@ -165,25 +167,25 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
   }
 
   tick(nowMs: number): void {
-    const { core } = this
+    const { protocol } = this
     const { idleTimeoutMs, writeTimeoutMs } = this.limits
     if (writeTimeoutMs > 0 && this.output.stalledMs(nowMs) >= writeTimeoutMs)
       return this.closeStalled()
-    if (core.isClosed) return
-    core.tick(nowMs)
+    if (protocol.isClosed) return
+    protocol.tick(nowMs)
     if (this.hasHeadTimedOut(nowMs)) {
-      this.handler.headTimedOut(this.socket)
-      core.fail({
+      this.handler.onHeadTimeout(this.socket)
+      protocol.fail({
         kind: 'local',
         code: ErrorCode.none,
         detail: 'timed out waiting for request headers',
       })
     } else if (
-      core.streamCount === 0 &&
+      protocol.streamCount === 0 &&
       idleTimeoutMs > 0 &&
       nowMs - this.idleSinceMs >= idleTimeoutMs
     ) {
-      core.goAway(nowMs)
+      protocol.goAway(nowMs)
     }
   }
 
@@ -215,30 +217,34 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
     this.markRequestReceived()
   }
 
-  headTooLarge(stream: Stream): void {
+  onHeadTooLarge(stream: Stream): void {
     const response = violationResponse('head-too-large')
-    this.handler.refused(this.socket, { kind: 'head-too-large', detail: response.error })
+    this.handler.onRejected(this.socket, { kind: 'head-too-large', detail: response.error })
     // The method is unknown, and a response to HEAD must have no body.
     stream.respond({ status: response.status, headers: withDate([]) }, true)
     this.markRequestReceived()
   }
 
-  malformed(stream: Stream, { rule, text }: Malformed, headerList: Readonly<RawHeaders>): void {
-    this.handler.refused(this.socket, { kind: 'malformed', detail: rule })
-    const refusal = badRequest(text)
+  onMalformed(
+    stream: Stream,
+    { rule, text }: MalformedMessage,
+    headerList: Readonly<RawHeaders>,
+  ): void {
+    this.handler.onRejected(this.socket, { kind: 'malformed', detail: rule })
+    const rejection = badRequest(text)
     if (isGrpc(headerList))
-      return stream.respond({ status: 200, headers: buildGrpcErrorHeaders(refusal) }, true)
-    const { headers, body } = renderReply(refusal)
+      return stream.respond({ status: 200, headers: buildGrpcErrorHeaders(rejection) }, true)
+    const { headers, body } = renderReply(rejection)
     const isHead = headerValue(headerList, ':method') === 'HEAD'
-    stream.respond({ status: refusal.status, headers: withDate(headers) }, isHead)
+    stream.respond({ status: rejection.status, headers: withDate(headers) }, isHead)
     if (!isHead) stream.end([], body)
   }
 
-  closed(cause: CloseCause | undefined): void {
+  onClosed(cause: CloseCause | undefined): void {
     const { socket, handler } = this
     this.output.flush()
-    if (cause?.kind === 'flood') handler.flooded(socket)
-    else if (cause !== undefined && isClientError(cause)) handler.refused(socket, cause)
+    if (cause?.kind === 'flood') handler.onFlood(socket)
+    else if (cause !== undefined && isClientError(cause)) handler.onRejected(socket, cause)
     if (cause?.kind === 'flood' || cause?.kind === 'stalled') socket.destroy()
     else if (!socket.destroyed) closeGracefully(socket)
   }
@@ -250,18 +256,18 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
     this.scheduleFlush()
   }
 
-  ended(cause: CloseCause | undefined, wasDispatched: boolean): void {
+  onRequestEnded(cause: CloseCause | undefined, wasDispatched: boolean): void {
     const { handler, socket, requestsPerIteration } = this
-    if (this.core.streamCount === 0) this.idleSinceMs = performance.now()
+    if (this.protocol.streamCount === 0) this.idleSinceMs = performance.now()
     if (cause === undefined) {
       this.requestsPerIteration = Math.min(requestsPerIteration + 1, REQUESTS_PER_ITERATION_MAX)
       return
     }
     this.requestsPerIteration = Math.max(requestsPerIteration - 1, 1)
     if (cause.isConnectionLevel === true) return
-    if (cause.kind === 'stalled') handler.stalled()
-    else if (cause.kind === 'held-too-much') handler.bufferLimitExceeded(socket)
-    else if (!wasDispatched && isClientError(cause)) handler.refused(socket, cause)
+    if (cause.kind === 'stalled') handler.onStalled()
+    else if (cause.kind === 'held-too-much') handler.onBufferLimitExceeded(socket)
+    else if (!wasDispatched && isClientError(cause)) handler.onRejected(socket, cause)
   }
 
   private onData(bytes: Buffer): void {
@@ -277,16 +283,20 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
    */
   private processBacklog(mayDispatch: boolean): void {
     const { quota, socket } = this
-    const hadUnread = this.unreadBytes.length > 0
+    const hadUnreadBytes = this.unreadBytes.length > 0
     if (!this.isThrottled && !this.throttleIfNeeded()) {
       const sinceMs = performance.now()
-      if (hadUnread)
-        this.unreadBytes = this.core.receive(this.unreadBytes, sinceMs, FRAMES_PER_ITERATION_MAX)
+      if (hadUnreadBytes)
+        this.unreadBytes = this.protocol.receive(
+          this.unreadBytes,
+          sinceMs,
+          FRAMES_PER_ITERATION_MAX,
+        )
       if (mayDispatch) this.dispatchQueued(sinceMs + quota.quotaMs)
       quota.charge(sinceMs)
     }
     if (this.unreadBytes.length > 0) socket.pause()
-    else if (hadUnread && socket.isPaused()) socket.resume()
+    else if (hadUnreadBytes && socket.isPaused()) socket.resume()
   }
 
   /**
@@ -296,7 +306,7 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
   private throttleIfNeeded(): boolean {
     if (this.quota.isExhausted) this.quota.wait(this.unthrottle)
     else if (this.isOverUploadBudget) {
-      this.handler.bufferLimitExceeded(this.socket)
+      this.handler.onBufferLimitExceeded(this.socket)
       setTimeout(this.unthrottle, THROTTLE_CACHE_MS).unref()
     } else return false
     this.isThrottled = true
@@ -308,7 +318,7 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
    * consumed it.
    */
   private get isOverUploadBudget(): boolean {
-    if (this.isExempt || this.core.bufferedBytes === 0 || this.queuedRequests.length > 0)
+    if (this.isExempt || this.protocol.bufferedBytes === 0 || this.queuedRequests.length > 0)
       return false
     return this.limits.budget.isThrottled(this.uploadBudgetKey)
   }
@@ -344,7 +354,7 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
 
   private hasHeadTimedOut(nowMs: number): boolean {
     const { headTimeoutMs } = this.limits
-    const id = this.core.peerSettings === undefined ? 0 : this.core.incompleteHeadId
+    const id = this.protocol.peerSettings === undefined ? 0 : this.protocol.incompleteHeadId
     if (id !== this.pendingHead?.id)
       this.pendingHead = id === undefined ? id : { id, sinceMs: nowMs }
     return (
@@ -359,8 +369,8 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
    * reset.
    */
   private closeStalled(): void {
-    this.handler.stalled()
-    this.core.fail(STALLED_CAUSE)
+    this.handler.onStalled()
+    this.protocol.fail(STALLED_CAUSE)
     this.destroy()
   }
 

@@ -38,7 +38,7 @@ export interface RequestConnection {
    */
   flushLater(flushable: Flushable): void
   /** Called when a request's stream has closed. */
-  ended(cause: CloseCause | undefined, wasDispatched: boolean): void
+  onRequestEnded(cause: CloseCause | undefined, wasDispatched: boolean): void
 }
 
 interface ReceivedRequest {
@@ -69,7 +69,7 @@ export class Http2Request implements ClientRequest, Flushable {
   private readonly connection: RequestConnection
   private readonly stream: Stream
   private readonly headersMax: number
-  private inFlight: InFlightHandler | undefined
+  private inFlightHandler: InFlightHandler | undefined
   private resetReply: LocalReply | undefined
   readonly head: ReceivedHead
   readonly body: Http2RequestBody
@@ -79,8 +79,8 @@ export class Http2Request implements ClientRequest, Flushable {
   /** Whether the request's stream has closed. */
   isClosed = false
 
-  constructor(connection: RequestConnection, stream: Stream, received: ReceivedRequest) {
-    const { head, hasBody, headersMax } = received
+  constructor(connection: RequestConnection, stream: Stream, receivedRequest: ReceivedRequest) {
+    const { head, hasBody, headersMax } = receivedRequest
     this.connection = connection
     this.stream = stream
     this.headersMax = headersMax
@@ -105,13 +105,13 @@ export class Http2Request implements ClientRequest, Flushable {
   }
 
   get expectation(): Expectation {
-    const expected = headerValue(this.head.headers, 'expect')
-    if (expected === undefined) return 'none'
-    return expected.toLowerCase() === '100-continue' ? 'continue' : 'unknown'
+    const expectHeader = headerValue(this.head.headers, 'expect')
+    if (expectHeader === undefined) return 'none'
+    return expectHeader.toLowerCase() === '100-continue' ? 'continue' : 'unknown'
   }
 
-  begin(inFlight: InFlightHandler): void {
-    this.inFlight = inFlight
+  begin(inFlightHandler: InFlightHandler): void {
+    this.inFlightHandler = inFlightHandler
     // The stream may already have closed, in which case the close must be reported again.
     if (this.isClosed) this.connection.flushLater(this)
   }
@@ -126,9 +126,9 @@ export class Http2Request implements ClientRequest, Flushable {
    * by the exchange itself may have closed the stream.
    */
   flushWrites(): void {
-    if (this.resetReply !== undefined) this.inFlight?.reply(this.resetReply)
+    if (this.resetReply !== undefined) this.inFlightHandler?.reply(this.resetReply)
     const { cause } = this.stream
-    this.inFlight?.clientDone(cause && toForwardedResetCode(cause))
+    this.inFlightHandler?.onClientDone(cause && toForwardedResetCode(cause))
     this.response.closed()
   }
 
@@ -148,7 +148,7 @@ export class Http2Request implements ClientRequest, Flushable {
     if (this.isClosed) return
     this.isClosed = true
     this.body.discard()
-    this.connection.ended(cause, this.wasDispatched)
+    this.connection.onRequestEnded(cause, this.wasDispatched)
     if (!this.wasDispatched) return
     const resetReply = cause && RESET_REPLIES[cause.kind]
     if (resetReply !== undefined) this.resetReply = { ...resetReply, detail: cause?.detail }
@@ -160,14 +160,14 @@ export class Http2Request implements ClientRequest, Flushable {
  * Converts an HTTP/2 request head to its HTTP/1.1 form (RFC 9113 §8.3). ServerConnection has
  * already validated the syntax.
  */
-function readHttp2Head(received: RequestHead, hasBody: boolean): ReceivedHead {
-  const { method, path: target = '', authority, protocol: upgrade } = received
-  const host = headerValue(received.headers, 'host')
+function readHttp2Head(requestHead: RequestHead, hasBody: boolean): ReceivedHead {
+  const { method, path: target = '', authority, protocol: upgrade } = requestHead
+  const host = headerValue(requestHead.headers, 'host')
   const headers = withJoinedCookies(
     host === undefined && authority !== undefined ? ['host', authority] : [],
-    received.headers,
+    requestHead.headers,
   )
-  const error = validateHead(received, host)
+  const error = validateHead(requestHead, host)
   const head = { protocol: 'HTTP/2.0', method, target, headers, hasBody, error } as const
   return upgrade === undefined || error !== undefined ? head : toWebSocketHandshake(head, upgrade)
 }
@@ -195,11 +195,11 @@ function validateWebSocketHead({ headers }: ReceivedHead, upgrade: string): stri
 /**
  * Copies the headers, joining split Cookie headers into one as HTTP/1.1 requires (RFC 9113 §8.2.3).
  */
-function withJoinedCookies(headers: RawHeaders, received: Readonly<RawHeaders>): RawHeaders {
+function withJoinedCookies(headers: RawHeaders, receivedHeaders: Readonly<RawHeaders>): RawHeaders {
   let cookie: string | undefined
-  for (let i = 0; i < received.length; i += 2) {
-    const name = received[i] as string
-    const value = received[i + 1] as string
+  for (let i = 0; i < receivedHeaders.length; i += 2) {
+    const name = receivedHeaders[i] as string
+    const value = receivedHeaders[i + 1] as string
     if (name !== 'cookie') headers.push(name, value)
     else if (cookie === undefined) cookie = value
     else cookie += `; ${value}`
@@ -218,7 +218,7 @@ function validateHead(head: RequestHead, host: string | undefined): string | und
 }
 
 /** Chunks smaller than this fraction of their read buffer are copied. */
-const VIEW_FRACTION_MIN = 1 / 8
+const ZERO_COPY_FRACTION_MIN = 1 / 8
 
 /** A request body on an HTTP/2 stream. Flow control credit is returned as the body is read. */
 class Http2RequestBody implements RequestBody {
@@ -306,5 +306,7 @@ class Http2RequestBody implements RequestBody {
  * of it in memory.
  */
 function copyIfSmall(bytes: Uint8Array): Uint8Array {
-  return bytes.length < VIEW_FRACTION_MIN * bytes.buffer.byteLength ? new Uint8Array(bytes) : bytes
+  return bytes.length < ZERO_COPY_FRACTION_MIN * bytes.buffer.byteLength
+    ? new Uint8Array(bytes)
+    : bytes
 }

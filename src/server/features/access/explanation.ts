@@ -24,7 +24,7 @@ export interface Explanation {
   readonly hostPath: string | undefined
   /** All access rules that match the endpoint, regardless of the request. */
   readonly rules: readonly AccessRule[]
-  readonly applied: readonly AccessRule[]
+  readonly appliedRules: readonly AccessRule[]
   readonly why: string
   /** A human-readable description of who is allowed. */
   readonly admits: string
@@ -65,23 +65,25 @@ export function explain(node: NodeServices, query: ExplainQuery): Explanation | 
     explicitId ?? (pathMatch?.endpoint ?? hostTarget)?.endpointId ?? endpointFromHost(host)
   if (endpointId === undefined) return 'the url names no endpoint; give the endpoint, too'
   const tenantId =
-    hostTarget?.tenantId || query.tenant || authentication.proxy.findTenantByHost(host)
+    hostTarget?.tenantId || query.tenant || authentication.proxyGate.findTenantByHost(host)
   const getRules = (id: string): readonly AccessRule[] =>
     accessRules.get(tenants.toRouteKey(tenantId, id))
   const rules = getRules(endpointId)
-  const choice = selectRules(rules, { target, isTcp: tcpId !== undefined, headers: [] })
-  const portDefault = authentication.proxy.isAuthDisabled
+  const ruleSelection = selectRules(rules, { target, isTcp: tcpId !== undefined, headers: [] })
+  const defaultDescription = authentication.proxyGate.isAuthDisabled
     ? CALLER_DESCRIPTIONS.public
     : CALLER_DESCRIPTIONS.token
   const acceptsShareLinks = node.config.proxy.links && tcpId === undefined
-  const parts = [
-    ...choice.rules.map((rule) => describeAllowed(rule)),
-    ...(choice.fallsBackToProxyAuth ? [portDefault] : []),
+  const ruleDescriptions = [
+    ...ruleSelection.rules.map((rule) => describeAllowed(rule)),
+    ...(ruleSelection.fallsBackToProxyAuth ? [defaultDescription] : []),
   ].map((part) =>
     acceptsShareLinks ? part.replace(CALLER_DESCRIPTIONS.token, '$& or a link') : part,
   )
-  const isClosed = choice.why === 'http-only' || parts.includes('nobody')
-  const restrictions = [...new Set(parts)].filter((part) => part !== CALLER_DESCRIPTIONS.public)
+  const isClosed = ruleSelection.reason === 'http-only' || ruleDescriptions.includes('nobody')
+  const restrictions = [...new Set(ruleDescriptions)].filter(
+    (part) => part !== CALLER_DESCRIPTIONS.public,
+  )
   const admits = isClosed
     ? 'nobody'
     : restrictions.join('; of those only ') || CALLER_DESCRIPTIONS.public
@@ -95,9 +97,18 @@ export function explain(node: NodeServices, query: ExplainQuery): Explanation | 
     ? '; login sessions and share links are rejected, because the public endpoint ' +
       `${publicNeighborId} shares this host`
     : ''
-  const why = SELECTION_REASONS[choice.why] + note
+  const why = SELECTION_REASONS[ruleSelection.reason] + note
   const hostPath = pathMatch && (pathMatch.mount.prefix || '/')
-  return { endpointId, tenantId, target, hostPath, rules, applied: choice.rules, why, admits }
+  return {
+    endpointId,
+    tenantId,
+    target,
+    hostPath,
+    rules,
+    appliedRules: ruleSelection.rules,
+    why,
+    admits,
+  }
 }
 
 /** Returns a human-readable description of who is allowed by a rule. */

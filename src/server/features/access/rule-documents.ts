@@ -81,17 +81,17 @@ export const ruleSchema = object(
 
 export type RuleDocument = InferValue<typeof ruleSchema>
 
-export function toRuleDocument(rule: AccessRule, number: number, name?: string): RuleDocument {
+export function toRuleDocument(rule: AccessRule, ruleNumber: number, name?: string): RuleDocument {
   const settings = toRuleSettings({
     ...rule,
     forwardUrl: rule.forwardUrl && maskUrl(rule.forwardUrl),
   })
-  const invalid = rule.invalid && { invalid: rule.invalid.reason }
+  const invalidField = rule.invalid && { invalid: rule.invalid.reason }
   return {
-    number,
+    number: ruleNumber,
     ...(name !== undefined && { name }),
     admits: describeAllowed(rule),
-    ...invalid,
+    ...invalidField,
     ...settings,
   }
 }

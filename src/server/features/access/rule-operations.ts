@@ -23,26 +23,31 @@ export interface RuleContext {
   readonly ruleRecords: RuleRecords
 }
 
-const explanation = object('AccessExplanation', 'The access rules that apply to a request.', {
+const explanationSchema = object('AccessExplanation', 'The access rules that apply to a request.', {
   endpoint_id: text('The endpoint that the request is for.'),
   tenant_id: text("The endpoint's tenant; empty if it has none."),
   path: text('The request path as the service receives it.'),
-  host_path: optional(text('The path prefix of the `proxy.hosts` rule that selected the endpoint, if any.')),
+  host_path: optional(
+    text('The path prefix of the `proxy.hosts` rule that selected the endpoint, if any.'),
+  ),
   admits: text('A human-readable description of who is allowed.'),
   applied: list('The numbers of the rules that the request must satisfy.', integer('')),
   why: text('A human-readable explanation of why these rules apply.'),
-  rules: list('All access rules that match the endpoint, including those that do not apply to this request.', ruleSchema),
+  rules: list(
+    'All access rules that match the endpoint, including those that do not apply to this request.',
+    ruleSchema,
+  ),
 })
 
-export type ExplanationDocument = InferValue<typeof explanation>
+export type ExplanationDocument = InferValue<typeof explanationSchema>
 
-const ruleList = object('AccessRules', 'The list of access rules.', {
+const ruleListSchema = object('AccessRules', 'The list of access rules.', {
   rules: list('The rules, in evaluation order.', ruleSchema),
 })
 
-export type RulesDocument = InferValue<typeof ruleList>
+export type RulesDocument = InferValue<typeof ruleListSchema>
 
-const writeResult = object('AccessRuleWritten', 'The result of changing an access rule.', {
+const writeResultSchema = object('AccessRuleWritten', 'The result of changing an access rule.', {
   name: text('The rule name.'),
   ...WRITE_RESULT_PROPERTIES,
 })
@@ -64,10 +69,13 @@ const listAccessRules = operation({
   query: {
     invalid: optional(flag('Return only stored rules that fail validation on this node.')),
   },
-  response: ruleList,
+  response: ruleListSchema,
   respond: (context: RuleContext, { query }) => {
     const { all } = context.node.accessRules
-    const rules = query.invalid === true ? all.filter(({ invalid }) => invalid !== undefined) : all
+    const rules =
+      query.invalid === true
+        ? all.filter(({ invalid: invalidField }) => invalidField !== undefined)
+        : all
     return { rules: toRuleDocuments(context, rules) }
   },
 })
@@ -88,7 +96,7 @@ const putAccessRule = operation({
     RULE_SETTINGS,
   ),
   auditFields: ({ endpoint, allow }) => ({ 'endpoint-id': endpoint, allow: allow.join(',') }),
-  response: writeResult,
+  response: writeResultSchema,
   respond: async ({ node, ruleRecords }: RuleContext, { params: { name }, body }) => {
     const rule = parseRule(body)
     if (typeof rule === 'string') return new ApiError(400, rule)
@@ -98,9 +106,11 @@ const putAccessRule = operation({
       return new ApiError(400, `${missingMethod} needs ${requirement} in the configuration`)
     }
     const earlierRules = node.accessRules.all.filter(
-      (other) => (ruleRecords.getName(other) ?? '') < name,
+      (otherRule) => (ruleRecords.getName(otherRule) ?? '') < name,
     )
-    const shadowingIndex = earlierRules.findIndex((other) => buildCoverageCheck(other)(rule))
+    const shadowingIndex = earlierRules.findIndex((otherRule) =>
+      buildCoverageCheck(otherRule)(rule),
+    )
     if (shadowingIndex >= 0)
       return new ApiError(409, `it would never apply: rule ${shadowingIndex + 1} overrides it`)
     const { endpoint, tenant = '', ...settings } = body
@@ -114,9 +124,10 @@ const deleteAccessRule = operation({
   path: '/access/rules/{name}',
   scope: 'write',
   summary: 'Deletes an access rule that was created through the API.',
-  description: 'Requests that matched the rule then fall through to later rules, or to `proxy.auth`.',
+  description:
+    'Requests that matched the rule then fall through to later rules, or to `proxy.auth`.',
   params,
-  response: writeResult,
+  response: writeResultSchema,
   respond: async ({ node: { records } }: RuleContext, { params: { name } }) => {
     if (records.get(ACCESS_RULE, name) !== undefined) {
       return { name, ...(await records.delete(ACCESS_RULE, name)) }
@@ -143,7 +154,7 @@ const explainAccess = operation({
       mayBeEmpty(text('The tenant, as in the `x-piko-tenant-id` header.', { maxLength: 64 })),
     ),
   },
-  response: explanation,
+  response: explanationSchema,
   respond: (context: RuleContext, { query }) => {
     const result = explain(context.node, query)
     if (typeof result === 'string') return new ApiError(400, result)
@@ -153,7 +164,9 @@ const explainAccess = operation({
       path: result.target,
       ...(result.hostPath !== undefined && { host_path: result.hostPath }),
       admits: result.admits,
-      applied: toRuleDocuments(context, result.applied).map(({ number }) => number),
+      applied: toRuleDocuments(context, result.appliedRules).map(
+        ({ number: ruleNumber }) => ruleNumber,
+      ),
       why: result.why,
       rules: toRuleDocuments(context, result.rules),
     }
@@ -166,9 +179,9 @@ function toRuleDocuments(
   { node, ruleRecords }: RuleContext,
   rules: readonly AccessRule[],
 ): RuleDocument[] {
-  const numbers = new Map(node.accessRules.all.map((rule, i) => [rule, i + 1]))
+  const numbersByRule = new Map(node.accessRules.all.map((rule, i) => [rule, i + 1]))
   return rules.map((rule) =>
-    toRuleDocument(rule, numbers.get(rule) ?? 0, ruleRecords.getName(rule)),
+    toRuleDocument(rule, numbersByRule.get(rule) ?? 0, ruleRecords.getName(rule)),
   )
 }
 

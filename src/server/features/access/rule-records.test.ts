@@ -13,7 +13,7 @@ async function stored({ endpoint = 'wiki', tenant = '', ...settings }) {
   const shop = { endpointId: 'shop', tenantId: '' }
   const hosts = { find: (host) => (host === 'buy.example.org' ? shop : undefined) }
   const authentication = {
-    proxy: { findTenantByHost: (host) => (host.endsWith('.acme.io') ? 'acme' : '') },
+    proxyGate: { findTenantByHost: (host) => (host.endsWith('.acme.io') ? 'acme' : '') },
   }
   const { handler } = new RuleRecords({ accessRules, logger, hosts, authentication })
   const value = { endpoint, tenant, settings: { allow: ['public'], ...settings } }

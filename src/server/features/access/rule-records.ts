@@ -38,9 +38,9 @@ export class RuleRecords {
    * Activates the current rules. Calls are coalesced into one microtask, so loading many records at
    * startup causes only one update, which still takes effect before the next request.
    */
-  private readonly apply = oncePerMicrotask(() => {
-    const sorted = [...this.rules].toSorted(([a], [b]) => (a < b ? -1 : 1))
-    this.node.accessRules.setRuntimeRules(sorted.map(([, rule]) => rule))
+  private readonly applyRules = oncePerMicrotask(() => {
+    const sortedRules = [...this.rules].toSorted(([a], [b]) => (a < b ? -1 : 1))
+    this.node.accessRules.setRuntimeRules(sortedRules.map(([, rule]) => rule))
   })
 
   constructor(node: RuleServices) {
@@ -62,7 +62,7 @@ export class RuleRecords {
       this.rules.set(name, rule)
       this.names.set(rule, name)
     }
-    this.apply()
+    this.applyRules()
   }
 
   /**
@@ -82,7 +82,11 @@ export class RuleRecords {
       endpoint,
       tenant,
       path: typeof path === 'string' && validatePathPrefix(path) === undefined ? path : '',
-      invalid: { name, reason: rule, closes: this.guessIntendedTargets({ endpoint, tenant }) },
+      invalid: {
+        name,
+        reason: rule,
+        deniedScopes: this.guessIntendedTargets({ endpoint, tenant }),
+      },
     }
   }
 
@@ -90,30 +94,34 @@ export class RuleRecords {
    * Guesses which endpoints an invalid rule was meant to protect. The result contains the literal
    * `endpoint` and `tenant` values, plus any names found by parsing those values as lists or URLs.
    */
-  private guessIntendedTargets(literal: RuleScope): RuleScope[] {
-    const tenantNames = splitList(literal.tenant)
-    const tenants = new Set([literal.tenant, ...(tenantNames.length === 0 ? [''] : tenantNames)])
-    const intended = splitList(literal.endpoint).flatMap((part) => {
+  private guessIntendedTargets(literalScope: RuleScope): RuleScope[] {
+    const tenantNames = splitList(literalScope.tenant)
+    const tenants = new Set([
+      literalScope.tenant,
+      ...(tenantNames.length === 0 ? [''] : tenantNames),
+    ])
+    const intendedEndpoints = splitList(literalScope.endpoint).flatMap((part) => {
       const host = URL_WITH_HOST.exec(part)?.[1]
       if (host === undefined) return Array.from(tenants, (tenant) => ({ endpoint: part, tenant }))
       const target = this.node.hosts.find(host)
       const endpoint = target?.endpointId ?? endpointFromHost(host) ?? host.replace(/:\d*$/, '')
-      const hostTenantId = target?.tenantId || this.node.authentication.proxy.findTenantByHost(host)
+      const hostTenantId =
+        target?.tenantId || this.node.authentication.proxyGate.findTenantByHost(host)
       return Array.from(hostTenantId === '' ? tenants : [...tenants, hostTenantId], (tenant) => ({
         endpoint,
         tenant,
       }))
     })
-    return [literal, ...intended]
+    return [literalScope, ...intendedEndpoints]
   }
 }
 
 /** Splits a list written as `a, b`, `[a, b]`, `{a,b}` or with one item per line. */
 function splitList(list: string): string[] {
-  const parts = list
+  const ruleDescriptions = list
     .split(/[,\p{Cc}]/u)
     .map((part) => part.replaceAll(/^[\s"'[{]+|[\s"'\]}]+$/g, ''))
-  return [...new Set(parts)].filter((part) => part !== '')
+  return [...new Set(ruleDescriptions)].filter((part) => part !== '')
 }
 
 /**

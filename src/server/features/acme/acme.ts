@@ -1,8 +1,8 @@
 import { describeError } from '../../../std/errors.ts'
-import { handler } from '../../rpc/call.ts'
+import { createCallHandler } from '../../rpc/call.ts'
 import type { ListedCertificate } from '../../certificates/certificate-list.ts'
 import { defineFeature, type NodeServices, type PrimaryServices } from '../feature.ts'
-import { DIRECTORY, HAS_CHALLENGE } from './calls.ts'
+import { DIRECTORY_CALL, HAS_CHALLENGE_CALL } from './calls.ts'
 import { CERTIFICATE_STATES, type CertificatesDocument } from './certificate-documents.ts'
 import { OPERATIONS } from './certificate-operations.ts'
 import { CertificateNotices } from './certificate-notices.ts'
@@ -10,13 +10,13 @@ import { DelegatedZones } from './name-server/delegated-zones.ts'
 import type { CertificateManager } from './ordering/certificate-manager.ts'
 import type { CertificateAdmin } from './ordering/certificate-admin.ts'
 import {
-  ACCOUNT,
+  ACCOUNT_RECORD,
   getAccountId,
-  CERTIFICATE,
-  CHALLENGE,
-  PROGRESS,
-  REQUEST,
-  REVOCATION,
+  CERTIFICATE_RECORD,
+  CHALLENGE_RECORD,
+  PROGRESS_RECORD,
+  REQUEST_RECORD,
+  REVOCATION_RECORD,
 } from './records.ts'
 import { createCertificateServing } from './serving.ts'
 import { usesAcme } from './settings.ts'
@@ -35,25 +35,32 @@ export const acme = defineFeature({
     const { records } = node
     const manager = primary && new LazyCertificateManager(node, primary)
     const zones = primary && new DelegatedZones(node, primary)
-    const { parts, challengeHandler } = createCertificateServing(records)
+    const { parts: featureParts, challengeHandler } = createCertificateServing(records)
     const notices = new CertificateNotices(node, primary)
     return {
-      ...parts,
+      ...featureParts,
       certificates: {
-        certificateFor: parts.certificateFor,
+        certificateFor: featureParts.certificateFor,
         listCertificates: () => manager?.listCertificates() ?? [],
-        findUncertifiedHosts: (listener) => notices.findUncertifiedHosts(listener),
+        findHostsWithoutCertificate: (listener) => notices.findHostsWithoutCertificate(listener),
       },
       tunnelOpened: (_tenantId, _endpointId, tunnel) => notices.onTunnelOpened(tunnel),
       list: () => ({ certificates: [], ...manager?.list(), ...zones?.listDelegations() }),
       getAdminActions: () => manager?.adminActions,
       handlers: [
-        handler(DIRECTORY, () => manager?.directory ?? ''),
-        handler(HAS_CHALLENGE, ({ key, keyAuthorization }) => {
-          return records.get(CHALLENGE, key)?.value.keyAuthorization === keyAuthorization
+        createCallHandler(DIRECTORY_CALL, () => manager?.directory ?? ''),
+        createCallHandler(HAS_CHALLENGE_CALL, ({ key, keyAuthorization }) => {
+          return records.get(CHALLENGE_RECORD, key)?.value.keyAuthorization === keyAuthorization
         }),
       ],
-      recordKinds: [CERTIFICATE, CHALLENGE, ACCOUNT, PROGRESS, REQUEST, REVOCATION],
+      recordKinds: [
+        CERTIFICATE_RECORD,
+        CHALLENGE_RECORD,
+        ACCOUNT_RECORD,
+        PROGRESS_RECORD,
+        REQUEST_RECORD,
+        REVOCATION_RECORD,
+      ],
       recordHandlers: [challengeHandler, ...(zones ? [zones.challengeHandler] : [])],
       load: async () => {
         await zones?.load()
@@ -67,7 +74,7 @@ export const acme = defineFeature({
       },
       close: () => zones?.close(),
       beginShutdown: () => manager?.stop(),
-      flush: async () => manager?.stopped,
+      flush: async () => manager?.stopPromise,
     }
   },
 })
@@ -79,7 +86,7 @@ export const acme = defineFeature({
  */
 class LazyCertificateManager {
   /** Set by `stop`. Resolves once the ordering lease has been released. */
-  stopped: Promise<void> | undefined
+  stopPromise: Promise<void> | undefined
   private readonly node: NodeServices
   private readonly primary: PrimaryServices
   private manager: CertificateManager | undefined
@@ -103,8 +110,8 @@ class LazyCertificateManager {
 
   /** The CA's directory URL, or undefined if no port has `tls.acme`. */
   get directory(): string | undefined {
-    const { effective } = this.primary.configuration
-    return usesAcme(effective) ? effective.acme.directory : undefined
+    const { effective: effectiveConfig } = this.primary.configuration
+    return usesAcme(effectiveConfig) ? effectiveConfig.acme.directory : undefined
   }
 
   get adminActions(): CertificateAdmin | undefined {
@@ -114,7 +121,7 @@ class LazyCertificateManager {
   list(): CertificatesDocument {
     const { directory, manager } = this
     if (directory === undefined) return { certificates: [] }
-    const account = this.node.records.get(ACCOUNT, getAccountId(directory))?.value
+    const account = this.node.records.get(ACCOUNT_RECORD, getAccountId(directory))?.value
     return {
       directory,
       account_url: account?.url,
@@ -135,13 +142,13 @@ class LazyCertificateManager {
   }
 
   start(): void {
-    this.isRunning = this.stopped === undefined
+    this.isRunning = this.stopPromise === undefined
     if (this.isRunning) void this.manager?.run()
   }
 
   stop(): void {
     this.isRunning = false
-    this.stopped = this.manager?.stop() ?? Promise.resolve()
+    this.stopPromise = this.manager?.stop() ?? Promise.resolve()
   }
 
   private countByState(): { labels: { state: string }; value: number }[] {

@@ -1,11 +1,11 @@
 import { shapeValidator } from '../../../std/shape.ts'
-import { defineCall, noBody } from '../../rpc/call.ts'
+import { defineCall, parseNoBody } from '../../rpc/call.ts'
 
 /**
  * RPC that checks whether an ACME challenge response has been replicated to every process of a
  * node.
  */
-export const HAS_CHALLENGE = defineCall<
+export const HAS_CHALLENGE_CALL = defineCall<
   { readonly key: string; readonly keyAuthorization: string },
   boolean
 >({
@@ -15,8 +15,8 @@ export const HAS_CHALLENGE = defineCall<
 })
 
 /** RPC that returns a node's `acme.directory`, or '' if none of its ports has `tls.acme`. */
-export const DIRECTORY = defineCall<null, string>({
+export const DIRECTORY_CALL = defineCall<null, string>({
   name: 'acme.directory',
-  parse: noBody,
+  parse: parseNoBody,
   merge: 'primary',
 })

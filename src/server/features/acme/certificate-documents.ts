@@ -14,7 +14,7 @@ export const CERTIFICATE_STATES = ['valid', 'pending', 'deferred', 'failing', 'i
 
 export type CertificateState = (typeof CERTIFICATE_STATES)[number]
 
-const certificate = object('Certificate', 'A host name that gets an automatic certificate.', {
+const certificateSchema = object('Certificate', 'A host name that gets an automatic certificate.', {
   name: text('The host name, or a wildcard such as `*.piko.example.com`.'),
   state: stringEnum(
     '`valid`: the name has a certificate. `pending`: a certificate is being ordered. ' +
@@ -40,20 +40,24 @@ const certificate = object('Certificate', 'A host name that gets an automatic ce
     ),
   ),
   next_attempt: optional(
-    time('When the certificate will next be ordered or renewed. Omitted if the host name no ' +
-      'longer needs a certificate.'),
+    time(
+      'When the certificate will next be ordered or renewed. Omitted if the host name no ' +
+        'longer needs a certificate.',
+    ),
   ),
   explanation_url: optional(
     text('The URL of a page on which the CA explains its suggested renewal time.'),
   ),
   failures: integer('The number of consecutive failed attempts.'),
   last_error: optional(
-    text('The error from the last attempt to order the certificate, or the reason why Piko is ' +
-      'not ordering it.'),
+    text(
+      'The error from the last attempt to order the certificate, or the reason why Piko is ' +
+        'not ordering it.',
+    ),
   ),
 })
 
-const delegation = object(
+const delegationSchema = object(
   'Delegation',
   'An NS record that delegates dns-01 challenges to the Piko nodes.',
   {
@@ -62,17 +66,17 @@ const delegation = object(
   },
 )
 
-export const certificateList = object('Certificates', 'The automatic certificates.', {
+export const certificateListSchema = object('Certificates', 'The automatic certificates.', {
   directory: optional(text("The CA's directory URL. Omitted if no port has `tls.acme`.")),
   account_url: optional(text("The URL of the cluster's ACME account, once it is registered.")),
-  certificates: list('The certificates, sorted by host name.', certificate),
+  certificates: list('The certificates, sorted by host name.', certificateSchema),
   delegations: optional(
-    list('The required NS records. Omitted if `acme.dns.bind_addr` is not set.', delegation),
+    list('The required NS records. Omitted if `acme.dns.bind_addr` is not set.', delegationSchema),
   ),
 })
 
-export type CertificateDocument = InferValue<typeof certificate>
-export type CertificatesDocument = InferValue<typeof certificateList>
+export type CertificateDocument = InferValue<typeof certificateSchema>
+export type CertificatesDocument = InferValue<typeof certificateListSchema>
 
 /** The revocation reasons that a certificate owner may give, with their codes (RFC 5280 §5.3.1). */
 export const REVOCATION_REASONS = {
@@ -84,7 +88,7 @@ export const REVOCATION_REASONS = {
 
 export type RevocationReason = keyof typeof REVOCATION_REASONS
 
-export const certificateRequested = object(
+export const orderRequestedSchema = object(
   'CertificateRequested',
   'Confirms that a certificate order has been requested.',
   {
@@ -93,7 +97,7 @@ export const certificateRequested = object(
   },
 )
 
-export const certificateRevoked = object(
+export const revokedSchema = object(
   'CertificateRevoked',
   'Confirms that the CA has revoked the certificate.',
   {
@@ -107,10 +111,10 @@ export const certificateRevoked = object(
   },
 )
 
-export const acmeAccount = object('AcmeAccount', "The cluster's new ACME account.", {
+export const acmeAccountSchema = object('AcmeAccount', "The cluster's new ACME account.", {
   account_url: text('The account URL, as used in the `accounturi` parameter of a CAA record.'),
 })
 
-export type RequestedDocument = InferValue<typeof certificateRequested>
-export type RevokedDocument = InferValue<typeof certificateRevoked>
-export type AccountDocument = InferValue<typeof acmeAccount>
+export type OrderRequestedDocument = InferValue<typeof orderRequestedSchema>
+export type RevokedDocument = InferValue<typeof revokedSchema>
+export type AccountDocument = InferValue<typeof acmeAccountSchema>

@@ -1,6 +1,6 @@
 import { memoizeByCost } from '../../../net/loop/memoize-by-cost.ts'
 import { formatTimestamp } from '../../admin/api/schema.ts'
-import type { CertifiedListener, UncertifiedHost } from '../../certificates/port-tls.ts'
+import type { ListenerWithHosts, HostWithoutCertificate } from '../../certificates/port-tls.ts'
 import type { ServerConfig } from '../../settings.ts'
 import { splitRouteKey } from '../../tenants/route-key.ts'
 import { isTcpOnly } from '../../tunnels/tcp-endpoint-advertiser.ts'
@@ -13,7 +13,7 @@ import {
   WantedNames,
   type NameSources,
 } from './ordering/wanted-names.ts'
-import { CERTIFICATE, PROGRESS } from './records.ts'
+import { CERTIFICATE_RECORD, PROGRESS_RECORD } from './records.ts'
 
 const CHECK_INTERVAL_MS = 1_000
 /** The maximum number of tunnels that are asked to reconnect in one check interval. */
@@ -50,19 +50,19 @@ export class CertificateNotices {
     this.workerConfig = config
   }
 
-  findUncertifiedHosts(listener: CertifiedListener): UncertifiedHost[] {
-    const { asked, unasked } = this.findUncoveredNames(listener)
+  findHostsWithoutCertificate(listener: ListenerWithHosts): HostWithoutCertificate[] {
+    const { asked: requestedNames, unasked: unrequestedNames } = this.findUncoveredNames(listener)
     return [
-      ...asked.flatMap((host) => this.findRefusal(host, listener) ?? []),
-      ...unasked.map((host) => ({ host, notice: undefined, isFinal: true })),
+      ...requestedNames.flatMap((host) => this.findSkipReason(host, listener) ?? []),
+      ...unrequestedNames.map((host) => ({ host, notice: undefined, isFinal: true })),
     ]
   }
 
   /** Called when a tunnel connects. Returns a function to call when the tunnel closes. */
   onTunnelOpened(tunnel: Tunnel): () => void {
-    const supportsNotices = tunnel.isMakeBeforeBreak && tunnel.agent.features.has('notices')
+    const supportsNotices = tunnel.isMakeBeforeBreak && tunnel.announcement.features.has('notices')
     const names = (supportsNotices ? this.findUncoveredNames(tunnel).asked : []).filter(
-      (name) => this.isNewName(name) && this.findRefusal(name, tunnel) === undefined,
+      (name) => this.isNewName(name) && this.findSkipReason(name, tunnel) === undefined,
     )
     if (names.length > 0) {
       this.pendingTunnels.set(tunnel, names)
@@ -83,20 +83,20 @@ export class CertificateNotices {
    * Returns the listener's host names that no certificate covers. A TCP-only listener does not
    * request certificates for the names derived from its endpoint ID.
    */
-  private findUncoveredNames({ routeKey, hosts, agent }: CertifiedListener) {
-    if (!this.config.proxy.tls.acme || agent.features.has('serves-tls')) {
+  private findUncoveredNames({ routeKey, hosts, announcement }: ListenerWithHosts) {
+    if (!this.config.proxy.tls.acme || announcement.features.has('serves-tls')) {
       return { asked: [], unasked: [] }
     }
     const wantedNames = this.getWantedNames()
     const isUncovered = (name: string) =>
       isPublicName(name) &&
       !wantedNames.isCovered('proxy', name) &&
-      !this.node.records.get(CERTIFICATE, name)
+      !this.node.records.get(CERTIFICATE_RECORD, name)
     const explicitNames = [...hosts, ...wantedNames.getConfiguredHosts(routeKey)].filter(
       isUncovered,
     )
     const derivedNames = wantedNames.getEndpointNames(routeKey).filter(isUncovered)
-    if (!isTcpOnly(agent))
+    if (!isTcpOnly(announcement))
       return { asked: [...new Set([...derivedNames, ...explicitNames])], unasked: [] }
     return {
       asked: explicitNames,
@@ -104,7 +104,10 @@ export class CertificateNotices {
     }
   }
 
-  private findRefusal(host: string, { routeKey }: CertifiedListener): UncertifiedHost | undefined {
+  private findSkipReason(
+    host: string,
+    { routeKey }: ListenerWithHosts,
+  ): HostWithoutCertificate | undefined {
     const ineligibleReason = this.getWantedNames().getIneligibleReason(host)
     if (ineligibleReason !== undefined) {
       return { host, notice: `${host} gets no certificate: ${ineligibleReason}`, isFinal: true }
@@ -124,19 +127,19 @@ export class CertificateNotices {
    */
   private isNewName(name: string): boolean {
     const { records } = this.node
-    if (records.get(CERTIFICATE, name) !== undefined) return false
-    return records.get(PROGRESS, name)?.value.directory !== this.config.acme.directory
+    if (records.get(CERTIFICATE_RECORD, name) !== undefined) return false
+    return records.get(PROGRESS_RECORD, name)?.value.directory !== this.config.acme.directory
   }
 
   private checkPendingTunnels(): void {
-    let redials = 0
+    let redialCount = 0
     for (const [tunnel, names] of this.pendingTunnels) {
-      const isRefused = names.some((name) => this.findRefusal(name, tunnel) !== undefined)
+      const isRefused = names.some((name) => this.findSkipReason(name, tunnel) !== undefined)
       if (isRefused || !names.some((name) => this.isNewName(name)))
         this.pendingTunnels.delete(tunnel)
       if (!isRefused || !tunnel.isActive) continue
       this.node.upstream.tunnels.redial({ reason: 'has-notice', tunnel })
-      if (++redials >= REDIALS_MAX) break
+      if (++redialCount >= REDIALS_MAX) break
     }
     if (this.pendingTunnels.size > 0) this.timer?.refresh()
     else this.timer = undefined

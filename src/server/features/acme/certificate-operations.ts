@@ -1,11 +1,11 @@
 import { ApiError, operation } from '../../admin/api/operation.ts'
 import { object, optional, text, stringEnum } from '../../admin/api/schema.ts'
 import {
-  acmeAccount,
+  acmeAccountSchema,
   type CertificatesDocument,
-  certificateList,
-  certificateRequested,
-  certificateRevoked,
+  certificateListSchema,
+  orderRequestedSchema,
+  revokedSchema,
   REVOCATION_REASONS,
   type RevocationReason,
 } from './certificate-documents.ts'
@@ -17,7 +17,7 @@ interface CertificateContext {
   getAdminActions(): CertificateAdmin | undefined
 }
 
-const NO_ACME = new ApiError(409, 'no port of this node has tls.acme')
+const ACME_DISABLED_ERROR = new ApiError(409, 'no port of this node has tls.acme')
 
 const params = {
   name: text('The host name or wildcard, as shown in the certificate list.', { maxLength: 253 }),
@@ -29,7 +29,7 @@ const listCertificates = operation({
   path: '/certificates',
   scope: 'read',
   summary: 'Lists the automatic certificates and the state of their orders.',
-  response: certificateList,
+  response: certificateListSchema,
   respond: (context: CertificateContext) => context.list(),
 })
 
@@ -43,9 +43,9 @@ const renewCertificate = operation({
     'Skips any backoff after a failure, and may exceed `acme.weekly_budget`. `warnings` ' +
     'lists the CA rate limits that the order may hit.',
   params,
-  response: certificateRequested,
+  response: orderRequestedSchema,
   respond: async (context: CertificateContext, { params: { name } }) =>
-    context.getAdminActions()?.renew(normalizeName(name)) ?? NO_ACME,
+    context.getAdminActions()?.renew(normalizeName(name)) ?? ACME_DISABLED_ERROR,
 })
 
 const revokeCertificate = operation({
@@ -65,9 +65,10 @@ const revokeCertificate = operation({
     ),
   }),
   auditFields: ({ reason = 'unspecified' }) => ({ 'revocation-reason': reason }),
-  response: certificateRevoked,
+  response: revokedSchema,
   respond: async (context: CertificateContext, { params: { name }, body }) =>
-    context.getAdminActions()?.revoke(normalizeName(name), body.reason ?? 'unspecified') ?? NO_ACME,
+    context.getAdminActions()?.revoke(normalizeName(name), body.reason ?? 'unspecified') ??
+    ACME_DISABLED_ERROR,
 })
 
 const replaceAcmeAccount = operation({
@@ -78,9 +79,9 @@ const replaceAcmeAccount = operation({
   summary: 'Registers a new ACME account to replace the current one.',
   description:
     'Existing certificates stay in use. Failed certificate orders are retried immediately.',
-  response: acmeAccount,
+  response: acmeAccountSchema,
   respond: async (context: CertificateContext) =>
-    context.getAdminActions()?.replaceAccount() ?? NO_ACME,
+    context.getAdminActions()?.replaceAccount() ?? ACME_DISABLED_ERROR,
 })
 
 function normalizeName(name: string): string {

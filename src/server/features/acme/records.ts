@@ -10,7 +10,7 @@ export const NAMES_MAX = 10_000
  * A certificate, keyed by the single lowercase name that it covers: `shop.example.com` or
  * `*.example.com`. `chain` and `key` are PEM. The record expires with the certificate.
  */
-export const CERTIFICATE = defineRecordKind({
+export const CERTIFICATE_RECORD = defineRecordKind({
   name: 'acme-certificate',
   parse: shapeValidator({
     chain: 'text',
@@ -38,7 +38,7 @@ export const CERTIFICATE = defineRecordKind({
  * until the order starts or the host name gets a new certificate. Ordering jobs never write this
  * record, so a running job cannot overwrite the request.
  */
-export const REQUEST = defineRecordKind({
+export const REQUEST_RECORD = defineRecordKind({
   name: 'acme-request',
   parse: shapeValidator({ id: 'text', certificate: 'text' }),
   budget: NAMES_MAX,
@@ -49,7 +49,7 @@ export const REQUEST = defineRecordKind({
  * `getCertificateRecordKey`. It is a separate record so that the revocation survives restoring the
  * certificate from a backup.
  */
-export const REVOCATION = defineRecordKind({
+export const REVOCATION_RECORD = defineRecordKind({
   name: 'acme-revocation',
   parse: shapeValidator({ revokedMs: 'integer' }),
   budget: NAMES_MAX,
@@ -67,7 +67,7 @@ export function getCertificateRecordKey(
  * The response to an ACME challenge that the CA is about to validate, keyed by
  * `getChallengeRecordKey`.
  */
-export const CHALLENGE = defineRecordKind({
+export const CHALLENGE_RECORD = defineRecordKind({
   name: 'acme-challenge',
   parse: shapeValidator({ name: 'text', keyAuthorization: 'text' }),
   budget: 1_000,
@@ -82,7 +82,7 @@ export function getChallengeRecordKey(type: ChallengeType, subject: string): str
 }
 
 /** The private key of the cluster's ACME account, keyed by the hash of the CA's directory URL. */
-export const ACCOUNT = defineRecordKind({
+export const ACCOUNT_RECORD = defineRecordKind({
   name: 'acme-account',
   parse: shapeValidator({
     key: 'text',
@@ -107,7 +107,7 @@ export function getAccountId(directory: string): string {
  * The persisted state of a certificate order, keyed by host name. Any node can resume the order
  * from this record.
  */
-export const PROGRESS = defineRecordKind({
+export const PROGRESS_RECORD = defineRecordKind({
   name: 'acme-progress',
   parse: shapeValidator({
     directory: 'text',
@@ -169,6 +169,6 @@ export const PROGRESS = defineRecordKind({
 
 type RecordValue<Kind> = Kind extends RecordKind<infer Value> ? Value : never
 
-export type StoredCertificate = RecordValue<typeof CERTIFICATE>
-export type StoredAccount = RecordValue<typeof ACCOUNT>
-export type OrderProgress = RecordValue<typeof PROGRESS>
+export type StoredCertificate = RecordValue<typeof CERTIFICATE_RECORD>
+export type StoredAccount = RecordValue<typeof ACCOUNT_RECORD>
+export type OrderProgress = RecordValue<typeof PROGRESS_RECORD>

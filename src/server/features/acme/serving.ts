@@ -1,9 +1,9 @@
 import type { CertificatePair, CertificateSource } from '../../../net/tls/server-tls.ts'
 import { recordHandler } from '../../records/record-kind.ts'
 import type { RecordStore } from '../../records/record-store.ts'
-import type { FeatureParts } from '../feature.ts'
+import type { FeatureComponents } from '../feature.ts'
 import { createAlpnCertificate, createSelfSigned } from './protocol/x509.ts'
-import { CERTIFICATE, CHALLENGE, getChallengeRecordKey } from './records.ts'
+import { CERTIFICATE_RECORD, CHALLENGE_RECORD, getChallengeRecordKey } from './records.ts'
 
 const ALPN_PREFIX = getChallengeRecordKey('tls-alpn-01', '')
 const HTTP_PREFIX = getChallengeRecordKey('http-01', '')
@@ -17,51 +17,56 @@ const HTTP_PREFIX = getChallengeRecordKey('http-01', '')
  * bound the cache.
  */
 export function createCertificateServing(records: Pick<RecordStore, 'get'>) {
-  const pendingAlpn = new Set<string>()
-  const pendingHttp = new Map<string, { readonly name: string }>()
+  const pendingAlpnChallenges = new Set<string>()
+  const pendingHttpChallenges = new Map<string, { readonly name: string }>()
   const pairCache = new WeakMap<object, CertificatePair>()
 
   const getCachedPair = (value: object, create: () => CertificatePair): CertificatePair => {
-    const pair = pairCache.get(value) ?? create()
-    pairCache.set(value, pair)
-    return pair
+    const certificatePair = pairCache.get(value) ?? create()
+    pairCache.set(value, certificatePair)
+    return certificatePair
   }
   const findValidCertificate = (name: string) => {
-    const value = records.get(CERTIFICATE, name)?.value
+    const value = records.get(CERTIFICATE_RECORD, name)?.value
     return value !== undefined && value.notAfterMs > Date.now() ? value : undefined
   }
   // A CA that follows an http-01 redirect to HTTPS needs the TLS handshake to succeed, but does not
   // verify the certificate.
   const getPlaceholderCertificate = (name: string) => {
-    const value = [...pendingHttp.values()].find((challenge) => challenge.name === name)
+    const value = [...pendingHttpChallenges.values()].find((challenge) => challenge.name === name)
     return value && getCachedPair(value, () => createSelfSigned(name))
   }
 
-  const parts: Pick<FeatureParts, 'challenges'> & { certificateFor: CertificateSource } = {
+  const featureParts: Pick<FeatureComponents, 'challenges'> & {
+    certificateFor: CertificateSource
+  } = {
     certificateFor: (name) => {
       const value = findValidCertificate(name) ?? findValidCertificate(name.replace(/^[^.]+/, '*'))
       if (value === undefined) return getPlaceholderCertificate(name)
       return getCachedPair(value, () => ({ cert: value.chain, key: value.key }))
     },
     challenges: {
-      isPending: () => pendingAlpn.size > 0,
+      isPending: () => pendingAlpnChallenges.size > 0,
       getCertificate: (name) => {
-        const value = records.get(CHALLENGE, getChallengeRecordKey('tls-alpn-01', name))?.value
+        const value = records.get(
+          CHALLENGE_RECORD,
+          getChallengeRecordKey('tls-alpn-01', name),
+        )?.value
         return (
           value && getCachedPair(value, () => createAlpnCertificate(name, value.keyAuthorization))
         )
       },
       getKeyAuthorization: (name, token) => {
-        const value = records.get(CHALLENGE, getChallengeRecordKey('http-01', token))?.value
+        const value = records.get(CHALLENGE_RECORD, getChallengeRecordKey('http-01', token))?.value
         return value?.name === name ? value.keyAuthorization : undefined
       },
     },
   }
-  const challengeHandler = recordHandler(CHALLENGE, (key, record) => {
-    if (record === undefined) pendingAlpn.delete(key)
-    else if (key.startsWith(ALPN_PREFIX)) pendingAlpn.add(key)
-    if (record === undefined) pendingHttp.delete(key)
-    else if (key.startsWith(HTTP_PREFIX)) pendingHttp.set(key, record.value)
+  const challengeHandler = recordHandler(CHALLENGE_RECORD, (key, record) => {
+    if (record === undefined) pendingAlpnChallenges.delete(key)
+    else if (key.startsWith(ALPN_PREFIX)) pendingAlpnChallenges.add(key)
+    if (record === undefined) pendingHttpChallenges.delete(key)
+    else if (key.startsWith(HTTP_PREFIX)) pendingHttpChallenges.set(key, record.value)
   })
-  return { parts, challengeHandler }
+  return { parts: featureParts, challengeHandler }
 }

@@ -1,5 +1,5 @@
 import { accessSync, constants, statSync } from 'node:fs'
-import { orFile, path } from '../../../config/schema/file-fields.ts'
+import { withFileVariant, path } from '../../../config/schema/file-fields.ts'
 import { duration, integer } from '../../../config/schema/number-fields.ts'
 import { list, section, type ConfigOf, type Diagnostic } from '../../../config/schema/section.ts'
 import { address, choice, secret, text, url } from '../../../config/schema/text-fields.ts'
@@ -30,7 +30,7 @@ const rfc2136Section = section(
     keyAlgorithm: choice(['hmac-sha256', 'hmac-sha384', 'hmac-sha512'], {
       help: 'Algorithm of the TSIG key.',
     }),
-    ...orFile(
+    ...withFileVariant(
       'keySecret',
       secret({
         ifEmpty: 'harmless',
@@ -81,8 +81,8 @@ const dnsSection = section(
       of: text({ ifEmpty: 'harmless', check: validateDomain, help: 'A domain.' }),
       help:
         'Domains whose dns-01 challenges the built-in name server answers. Requires ' +
-          'bind_addr. If proxy.public_url has a wildcard, the default is the domain after the ' +
-          '"*.". Domains that are not listed get a separate certificate for each host name.',
+        'bind_addr. If proxy.public_url has a wildcard, the default is the domain after the ' +
+        '"*.". Domains that are not listed get a separate certificate for each host name.',
     }),
     nameServer: text({
       ifEmpty: 'harmless',
@@ -90,8 +90,8 @@ const dnsSection = section(
       check: (name) => (name === '' ? undefined : validateDomain(name)),
       help:
         'Host name of the built-in name server, as used in your NS records. It must not be a ' +
-          'CNAME. Requires bind_addr. If proxy.public_url has a wildcard, the default is the ' +
-          'domain after the "*.". Otherwise it is the first entry of "domains".',
+        'CNAME. Requires bind_addr. If proxy.public_url has a wildcard, the default is the ' +
+        'domain after the "*.". Otherwise it is the first entry of "domains".',
     }),
     hook: path({
       ifEmpty: 'harmless',
@@ -104,7 +104,7 @@ const dnsSection = section(
         name === '' || DNS_NAME.test(name) ? undefined : '"target" must be a valid DNS name',
       help:
         'DNS name at which the TXT records are created when "hook" or "rfc2136" is used. Set ' +
-          'this if your _acme-challenge names are CNAMEs that point to another name.',
+        'this if your _acme-challenge names are CNAMEs that point to another name.',
     }),
     delayMs: duration({
       default: '30s',
@@ -142,7 +142,7 @@ function* validateHook(hook: string): Generator<Diagnostic> {
 const externalAccountSection = section(
   {
     keyId: text({ ifEmpty: 'harmless', help: 'The key ID provided by the CA.' }),
-    ...orFile(
+    ...withFileVariant(
       'hmacKey',
       secret({
         ifEmpty: 'harmless',
@@ -192,9 +192,9 @@ export const acmeSection = section(
       of: choice(CHALLENGE_TYPES, { help: 'A challenge type.' }),
       help:
         'ACME challenge types to try, in order. If one fails, Piko tries the next. The ' +
-          'default order is dns-01 (if acme.dns is set), tls-alpn-01, http-01 (if ' +
-          'proxy.redirect_addr is set). If acme.dns.bind_addr is set, dns-01 comes last in the ' +
-          'default order.',
+        'default order is dns-01 (if acme.dns is set), tls-alpn-01, http-01 (if ' +
+        'proxy.redirect_addr is set). If acme.dns.bind_addr is set, dns-01 comes last in the ' +
+        'default order.',
     }),
     dns: dnsSection,
     profile: text({
@@ -215,14 +215,14 @@ export const acmeSection = section(
       max: 100_000,
       help:
         'Maximum number of certificates for new host names that Piko orders per domain in 7 ' +
-          'days. Once the limit is reached, orders for new endpoints are postponed. Renewals ' +
-          "do not count. Let's Encrypt's own limit is 50.",
+        'days. Once the limit is reached, orders for new endpoints are postponed. Renewals ' +
+        "do not count. Let's Encrypt's own limit is 50.",
     }),
   },
   {
     help:
       'Automatic certificates (ACME) for the ports that have tls.acme enabled. These ' +
-        'settings must be the same on all nodes.',
+      'settings must be the same on all nodes.',
     checkFiles: ({ rootCas }) => checkCaFile(rootCas, 'root_cas'),
     *check({ directory, challenges, dns }) {
       if (directory === '') yield { at: 'directory', text: '"directory" is required' }
@@ -266,9 +266,12 @@ export function getDelegation({ acme, proxy }: NodeSettings): Delegation | undef
   const host = URL.canParse(proxy.publicUrl) ? normalizeHost(new URL(proxy.publicUrl).hostname) : ''
   const defaultDomains = host.startsWith('*.') && DOMAIN.test(host.slice(2)) ? [host.slice(2)] : []
   const domains = acme.dns.domains.length > 0 ? acme.dns.domains.map(normalizeHost) : defaultDomains
-  const [first] = [...defaultDomains, ...domains]
-  if (first === undefined) return undefined
-  return { domains: [...new Set(domains)], nameServer: normalizeHost(acme.dns.nameServer) || first }
+  const [firstDomain] = [...defaultDomains, ...domains]
+  if (firstDomain === undefined) return undefined
+  return {
+    domains: [...new Set(domains)],
+    nameServer: normalizeHost(acme.dns.nameServer) || firstDomain,
+  }
 }
 
 /** Whether the node can publish the dns-01 TXT record for a host name or wildcard. */

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { AGENT, agentKey, splitAgentKey } from './agent-record.ts'
+import { AGENT_RECORD, agentKey, splitAgentKey } from './agent-record.ts'
 
 test.each(['', 'acme'])('agentKey: builds the key for an agent in the tenant "%s"', (tenantId) => {
   const agent = { tenantId, name: 'pump-17' }
@@ -15,8 +15,8 @@ test('the agent record validator rejects an unknown state, and patterns or label
     joinKeyId: 'id',
     enrolledAtMs: 1,
   }
-  expect(AGENT.parse(agent)).toBe(agent)
+  expect(AGENT_RECORD.parse(agent)).toBe(agent)
   for (const wrong of [{ state: 'paused' }, { listen: [1] }, { labels: { fleet: null } }]) {
-    expect(AGENT.parse({ ...agent, ...wrong })).toBeUndefined()
+    expect(AGENT_RECORD.parse({ ...agent, ...wrong })).toBeUndefined()
   }
 })

@@ -26,14 +26,14 @@ export type AgentState = (typeof AGENT_STATES)[number]
 export const VERSION_STEPS = { approve: 1, reenroll: 1, remove: 30, clear: 1_000 } as const
 
 /** The reasons why an agent may be waiting for approval. */
-export const WAITING_CAUSES = ['new', 'reimaged', 'forgotten'] as const
+export const PENDING_CAUSES = ['new', 'reimaged', 'forgotten'] as const
 
 /**
  * The details shown to an operator for an agent awaiting approval. They are stored here because a
  * pending agent has no tunnel to report them.
  */
 export interface PendingApproval {
-  readonly cause: (typeof WAITING_CAUSES)[number]
+  readonly cause: (typeof PENDING_CAUSES)[number]
   readonly address: string
   readonly platform: string
   /**
@@ -102,7 +102,7 @@ const parsePendingApproval = shapeValidator({
  * The records of enrolled agents, keyed by `agentKey`. Watched by enrollment and by the agent
  * directory.
  */
-export const AGENT = defineRecordKind<AgentRecord>({
+export const AGENT_RECORD = defineRecordKind<AgentRecord>({
   name: 'agent',
   parse: (value) => {
     const agent = parseShape(value)
@@ -136,7 +136,7 @@ export const AGENT_CHANGE = defineRecordKind<AgentChange>({
     const isValid = change && areStrings([...change.listen, ...Object.values(change.labels)])
     return isValid === true ? (change as AgentChange) : undefined
   },
-  budget: AGENT.budget,
+  budget: AGENT_RECORD.budget,
   getTenantId,
 })
 
@@ -144,7 +144,7 @@ export const AGENT_CHANGE = defineRecordKind<AgentChange>({
  * An enrollment request that is awaiting approval. Its `agent` record takes effect only if an
  * operator approves it.
  */
-export interface Candidate {
+export interface EnrollmentCandidate {
   readonly agent: AgentRecord
   /** The public key of the enrolled agent that currently has the requested name. */
   readonly replaces?: string | undefined
@@ -159,9 +159,10 @@ const parseCandidate = shapeValidator({ agent: 'object', replaces: 'text?', pres
  * from agents whose record the cluster has lost. Anyone can claim that their record was lost, so an
  * entry expires and does not reserve a name, an endpoint or a join key use.
  */
-export const CANDIDATE = defineRecordKind<Candidate>({
+export const CANDIDATE_RECORD = defineRecordKind<EnrollmentCandidate>({
   name: 'agent-candidate',
-  parse: (value) => (AGENT.parse(parseCandidate(value)?.agent) ? (value as Candidate) : undefined),
+  parse: (value) =>
+    AGENT_RECORD.parse(parseCandidate(value)?.agent) ? (value as EnrollmentCandidate) : undefined,
   budget: 1_000,
   getTenantId,
 })
@@ -170,7 +171,7 @@ type RecordReader = Pick<RecordStore, 'get'>
 
 /** Returns the enrolled agent for an `agentKey`, with its current labels and endpoint patterns. */
 export function getAgentRecord(records: RecordReader, key: string): AgentRecord | undefined {
-  const agent = records.get(AGENT, key)?.value
+  const agent = records.get(AGENT_RECORD, key)?.value
   const change = records.get(AGENT_CHANGE, key)?.value
   // Ignore a change left over from an earlier agent with the same name.
   if (agent === undefined || change?.enrolledAtMs !== agent.enrolledAtMs) return agent
@@ -181,10 +182,10 @@ export function getAgentRecord(records: RecordReader, key: string): AgentRecord 
  * Returns the pending enrollment request for an agent name. Returns undefined if an agent with that
  * name has been enrolled, removed or deleted since the request.
  */
-export function getCandidate(records: RecordReader, key: string): Candidate | undefined {
-  const candidate = records.get(CANDIDATE, key)?.value
+export function getCandidate(records: RecordReader, key: string): EnrollmentCandidate | undefined {
+  const candidate = records.get(CANDIDATE_RECORD, key)?.value
   if (candidate === undefined) return undefined
-  const agent = records.get(AGENT, key)?.value
+  const agent = records.get(AGENT_RECORD, key)?.value
   const isCurrent = candidate.replaces === agent?.publicKey && agent?.state !== 'removed'
   return isCurrent ? candidate : undefined
 }

@@ -15,7 +15,10 @@ import {
 const record = dictionary('A record and its version. Treat it as opaque.', { json: {} })
 
 const exportedSchema = object('ExportedRecords', 'A page of replicated records.', {
-  records: list('The records on this page, up to about 1 MiB. A page may be empty even if more pages follow.', record),
+  records: list(
+    'The records on this page, up to about 1 MiB. A page may be empty even if more pages follow.',
+    record,
+  ),
   withheld: optional(
     integer(
       'The number of records omitted because they contain private ' +
@@ -54,10 +57,10 @@ export type ExportedDocument = InferValue<typeof exportedSchema>
 export type ImportedDocument = InferValue<typeof importedSchema>
 
 interface BackupService {
-  exportPage(after?: string, sealKey?: string): Promise<ExportedDocument | ApiError>
+  exportPage(afterCursor?: string, encryptionKey?: string): Promise<ExportedDocument | ApiError>
   importBatch(
     rawRecords: readonly unknown[],
-    overwrites: boolean,
+    shouldOverwrite: boolean,
   ): Promise<ImportedDocument | ApiError>
 }
 

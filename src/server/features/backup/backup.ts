@@ -9,7 +9,7 @@ import {
   type ExportedDocument,
   type ImportedDocument,
 } from './backup-operations.ts'
-import { RecordOrder } from './record-order.ts'
+import { SortedRecordIds } from './record-order.ts'
 
 const STARTING_MESSAGE = 'the node is starting and may lack records; ask again when it is ready'
 const PAGE_BYTES = 1024 * 1024
@@ -33,7 +33,11 @@ class Backup {
    * ID of every record that has a value.
    */
   private index:
-    | { readonly order: RecordOrder; readonly filled: Promise<void>; readonly end: NodeJS.Timeout }
+    | {
+        readonly order: SortedRecordIds
+        readonly indexReady: Promise<void>
+        readonly end: NodeJS.Timeout
+      }
     | undefined
 
   constructor(node: NodeServices) {
@@ -51,26 +55,26 @@ class Backup {
    * Returns one page of records. The cursor is the last ID of the previous page, so concurrent
    * writes never cause other records to be skipped, and any node can serve the next page.
    */
-  async exportPage(after = '', sealKey?: string): Promise<ExportedDocument | ApiError> {
+  async exportPage(afterCursor = '', encryptionKey?: string): Promise<ExportedDocument | ApiError> {
     if (!this.hasJoined) return new ApiError(503, STARTING_MESSAGE)
     const records: SharedRecord[] = []
     let [byteLength, count] = [0, 0]
-    for (const id of (await this.getSortedIds()).after(after)) {
+    for (const id of (await this.getSortedIds()).iterateAfter(afterCursor)) {
       const record = this.node.records.getActive(id)
       if (record !== undefined) {
         records.push(record)
         byteLength += Buffer.byteLength(JSON.stringify(record))
       }
       if (byteLength >= PAGE_BYTES || ++count === IDS_PER_BATCH_MAX) {
-        return { ...this.buildPage(records, sealKey), next: formatRecordId(id) }
+        return { ...this.buildPage(records, encryptionKey), next: formatRecordId(id) }
       }
     }
-    return this.buildPage(records, sealKey)
+    return this.buildPage(records, encryptionKey)
   }
 
   async importBatch(
     rawRecords: readonly unknown[],
-    overwrites: boolean,
+    shouldOverwrite: boolean,
   ): Promise<ImportedDocument | ApiError> {
     if (!this.hasJoined) return new ApiError(503, STARTING_MESSAGE)
     const { records: store } = this.node
@@ -78,10 +82,14 @@ class Backup {
     // backup file must not be able to exhaust the range.
     const records = this.parseRecords(rawRecords, Date.now())
     if (records instanceof ApiError) return records
-    const { records: restored, skipped, ...written } = await store.restore(records, overwrites)
+    const {
+      records: restoredRecords,
+      skipped,
+      ...writeResult
+    } = await store.restore(records, shouldOverwrite)
     const knownKinds = new Set(store.getStats().kinds.map(({ kind }) => kind))
     return {
-      restored: restored.length,
+      restored: restoredRecords.length,
       unchanged: skipped.unchanged,
       changed_since: skipped.changed,
       deleted_since: skipped.deleted,
@@ -89,25 +97,25 @@ class Backup {
       unknown_kinds: [...new Set(records.map(({ kind }) => kind))].filter(
         (kind) => !knownKinds.has(kind),
       ),
-      ...written,
+      ...writeResult,
     }
   }
 
-  private async getSortedIds(): Promise<RecordOrder> {
+  private async getSortedIds(): Promise<SortedRecordIds> {
     if (this.index === undefined) {
-      const order = new RecordOrder()
+      const order = new SortedRecordIds()
       const end = setTimeout(() => (this.index = undefined), INDEX_TTL_MS).unref()
-      this.index = { order, filled: buildIndex(order, this.node.records.all()), end }
+      this.index = { order, indexReady: buildIndex(order, this.node.records.all()), end }
     }
-    const { order, filled, end } = this.index
+    const { order, indexReady, end } = this.index
     end.refresh()
-    await filled
+    await indexReady
     return order
   }
 
   private buildPage(
     pageRecords: readonly SharedRecord[],
-    sealKey: string | undefined,
+    encryptionKey: string | undefined,
   ): ExportedDocument {
     const { records: store } = this.node
     const privateRecords = pageRecords.filter((record) => store.hasPrivateKeys(record))
@@ -116,8 +124,8 @@ class Backup {
       (record) => ({ ...record }),
     )
     if (privateRecords.length === 0) return { records }
-    if (sealKey === undefined) return { records, withheld: privateRecords.length }
-    return { records, sealed: encryptRecords(privateRecords, sealKey) }
+    if (encryptionKey === undefined) return { records, withheld: privateRecords.length }
+    return { records, sealed: encryptRecords(privateRecords, encryptionKey) }
   }
 
   private parseRecords(
@@ -137,14 +145,14 @@ class Backup {
   }
 }
 
-async function buildIndex(order: RecordOrder, records: readonly SharedRecord[]): Promise<void> {
+async function buildIndex(order: SortedRecordIds, records: readonly SharedRecord[]): Promise<void> {
   for (let offset = 0; offset < records.length; offset += IDS_PER_BATCH_MAX) {
     await nextTurn()
     addToIndex(order, records.slice(offset, offset + IDS_PER_BATCH_MAX))
   }
 }
 
-function addToIndex(order: RecordOrder, records: readonly SharedRecord[]): void {
+function addToIndex(order: SortedRecordIds, records: readonly SharedRecord[]): void {
   for (const record of records) if (record.value !== undefined) order.add(record)
 }
 

@@ -9,7 +9,7 @@ const CHUNK_MAX = 512
  *
  *     chunks   [ a  c  d ] [ f  g ] [ k  m  p ]      each is sorted and non-empty
  */
-export class RecordOrder {
+export class SortedRecordIds {
   private readonly chunks: RecordId[][] = []
 
   /** Inserts an ID. Does nothing if it is already present. */
@@ -24,11 +24,14 @@ export class RecordOrder {
   }
 
   /** Yields the IDs that sort after `cursor`. Do not add IDs while iterating. */
-  *after(cursor: string): Generator<RecordId> {
+  *iterateAfter(cursor: string): Generator<RecordId> {
     const [kind = ''] = cursor.split('\n', 1)
-    const [first, position] = this.findPositionAfter({ kind, key: cursor.slice(kind.length + 1) })
-    yield* this.chunks[first]?.slice(position) ?? []
-    for (let chunkIndex = first + 1; chunkIndex < this.chunks.length; chunkIndex++)
+    const [firstChunkIndex, position] = this.findPositionAfter({
+      kind,
+      key: cursor.slice(kind.length + 1),
+    })
+    yield* this.chunks[firstChunkIndex]?.slice(position) ?? []
+    for (let chunkIndex = firstChunkIndex + 1; chunkIndex < this.chunks.length; chunkIndex++)
       yield* this.chunks[chunkIndex] as RecordId[]
   }
 

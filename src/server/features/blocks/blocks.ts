@@ -33,24 +33,30 @@ const BLOCK = defineRecordKind({
 
 const BLOCK_MAX_MS = 366 * DAY_MS
 
-const block = object('Block', 'A temporary block that stops all nodes from serving an endpoint.', {
-  endpoint_id: text('The endpoint ID.'),
-  tenant_id: text("The endpoint's tenant; empty if it has none."),
-  since: time('When the block started.'),
-  until: time('When the block expires.'),
-  reason: optional(text('The reason given by the operator.')),
-})
+const blockSchema = object(
+  'Block',
+  'A temporary block that stops all nodes from serving an endpoint.',
+  {
+    endpoint_id: text('The endpoint ID.'),
+    tenant_id: text("The endpoint's tenant; empty if it has none."),
+    since: time('When the block started.'),
+    until: time('When the block expires.'),
+    reason: optional(text('The reason given by the operator.')),
+  },
+)
 
-const blockResult = object('Blocked', 'The result of blocking an endpoint.', {
+const blockResultSchema = object('Blocked', 'The result of blocking an endpoint.', {
   until: time('When the block expires.'),
   ...WRITE_RESULT_PROPERTIES,
 })
 
-const blockList = object('Blocks', 'The blocked endpoints.', { blocks: list('The blocks.', block) })
+const blockListSchema = object('Blocks', 'The blocked endpoints.', {
+  blocks: list('The blocks.', blockSchema),
+})
 
-export type BlockDocument = InferValue<typeof block>
-export type BlockedDocument = InferValue<typeof blockResult>
-export type BlocksDocument = InferValue<typeof blockList>
+export type BlockDocument = InferValue<typeof blockSchema>
+export type BlockedDocument = InferValue<typeof blockResultSchema>
+export type BlocksDocument = InferValue<typeof blockListSchema>
 
 type BlockServices = Pick<NodeServices, 'records' | 'tenants'>
 
@@ -60,7 +66,7 @@ const listBlocks = operation({
   path: '/blocks',
   scope: 'read',
   summary: 'Lists the blocked endpoints.',
-  response: blockList,
+  response: blockListSchema,
   respond: ({ records }: BlockServices) => ({
     blocks: records.list(BLOCK).map(({ key, value: { sinceMs, reason }, expiresAtMs = 0 }) => {
       const { endpointId, tenantId } = splitRouteKey(asRouteKey(key))
@@ -78,8 +84,8 @@ const blockEndpoint = operation({
   summary: 'Temporarily takes an endpoint out of service.',
   description:
     "Within 2 s, all nodes close the endpoint's tunnels and start responding to its clients " +
-      "with 403. The endpoint's agents are rejected, but keep retrying. The endpoint does not " +
-      'have to exist yet.',
+    "with 403. The endpoint's agents are rejected, but keep retrying. The endpoint does not " +
+    'have to exist yet.',
   ...ENDPOINT_PARAMETERS,
   body: object('BlockRequest', 'The duration of the block and the reason for it.', {
     for: optional(
@@ -91,7 +97,7 @@ const blockEndpoint = operation({
     duration,
     ...(reason !== undefined && { 'block-reason': reason }),
   }),
-  response: blockResult,
+  response: blockResultSchema,
   respond: async (
     { records, tenants }: BlockServices,
     { params: { id }, query: { tenant }, body },

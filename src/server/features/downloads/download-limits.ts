@@ -37,7 +37,7 @@ export class DownloadLimits {
   private readonly options: DownloadLimitsOptions
   private readonly activeDownloads = new Set<Download>()
   /** The token bucket that all downloads share. */
-  private bucket: number | undefined
+  private bucketFullAtMs: number | undefined
 
   constructor(options: DownloadLimitsOptions) {
     this.options = options
@@ -82,10 +82,10 @@ export class DownloadLimits {
       const yieldedAtMs = performance.now()
       timer = setTimeout(() => download.abort(), remainingMs)
       yield chunk
-      const allowedMs = (1_000 * chunk.length) / BYTES_PER_SECOND_MIN
+      const chunkAllowanceMs = (1_000 * chunk.length) / BYTES_PER_SECOND_MIN
       remainingMs = Math.min(
         LAG_MS_MAX,
-        remainingMs + allowedMs - (performance.now() - yieldedAtMs),
+        remainingMs + chunkAllowanceMs - (performance.now() - yieldedAtMs),
       )
     }
   }
@@ -93,9 +93,9 @@ export class DownloadLimits {
   private async waitForTokens(byteCount: number): Promise<void> {
     const { bytesPerSecond, processCount } = this.options
     const nowMs = performance.now()
-    const waitMs = bucketDebtMs(this.bucket, nowMs) - BURST_MS
+    const waitMs = bucketDebtMs(this.bucketFullAtMs, nowMs) - BURST_MS
     const costMs = (1_000 * byteCount * processCount) / bytesPerSecond()
-    this.bucket = chargeBucket(this.bucket, costMs, nowMs)
+    this.bucketFullAtMs = chargeBucket(this.bucketFullAtMs, costMs, nowMs)
     if (waitMs > 0) await new Promise((resolve) => setTimeout(resolve, waitMs))
   }
 }

@@ -9,15 +9,18 @@ import { defineFeature, type NodeServices } from '../feature.ts'
 import { DownloadLimits } from './download-limits.ts'
 import { formatChecksums, renderInstallScript } from './install-script.ts'
 import { type ProgramFile, ProgramFiles } from './program-files.ts'
-import { CHECKSUMS, getDownloadUrl } from './settings.ts'
+import { CHECKSUMS_FILE, getDownloadUrl } from './settings.ts'
 
-const HEADERS = { 'cache-control': 'no-store', 'x-content-type-options': 'nosniff' } as const
-const TEXT_HEADERS = { ...HEADERS, 'content-type': 'text/plain; charset=utf-8' } as const
+const COMMON_HEADERS = { 'cache-control': 'no-store', 'x-content-type-options': 'nosniff' } as const
+const TEXT_HEADERS = { ...COMMON_HEADERS, 'content-type': 'text/plain; charset=utf-8' } as const
 
-const RETRY_AFTER = { 'retry-after': '5' } as const
+const RETRY_AFTER_HEADER = { 'retry-after': '5' } as const
 const LIMIT_REPLIES = {
-  client: { ...requestError(429, 'too many downloads from this address'), headers: RETRY_AFTER },
-  node: { ...requestError(503, 'too many downloads'), headers: RETRY_AFTER },
+  client: {
+    ...requestError(429, 'too many downloads from this address'),
+    headers: RETRY_AFTER_HEADER,
+  },
+  node: { ...requestError(503, 'too many downloads'), headers: RETRY_AFTER_HEADER },
 } as const
 
 /** Serves the Piko binaries and the install script, without authentication. */
@@ -53,13 +56,13 @@ class Downloads implements DownloadRoute {
     if (path === INSTALL_SCRIPT_PATH) {
       return localReply(200, TEXT_HEADERS, renderInstallScript(url, formatChecksums(files)))
     }
-    if (path === DOWNLOAD_PATH + CHECKSUMS)
+    if (path === DOWNLOAD_PATH + CHECKSUMS_FILE)
       return localReply(200, TEXT_HEADERS, formatChecksums(files))
     const file = files.find(({ name }) => path === DOWNLOAD_PATH + name)
     const expectedSha256 = new URLSearchParams(query).get('sha256')
     if (file === undefined || (expectedSha256 !== null && expectedSha256 !== file.sha256)) {
-      const notFound = requestError(404, `this node has no such file: see ${CHECKSUMS}`)
-      return { ...notFound, headers: HEADERS }
+      const notFoundReply = requestError(404, `this node has no such file: see ${CHECKSUMS_FILE}`)
+      return { ...notFoundReply, headers: COMMON_HEADERS }
     }
     return this.send(file, request, client.clientIp)
   }
@@ -79,7 +82,7 @@ class Downloads implements DownloadRoute {
     const chunks = this.limits.throttle(() => file.read(), download)
     return {
       status: 200,
-      headers: { ...HEADERS, 'content-type': 'application/octet-stream' },
+      headers: { ...COMMON_HEADERS, 'content-type': 'application/octet-stream' },
       byteCount: file.byteCount,
       stream: Readable.from(chunks, { highWaterMark: 1 }),
     }

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { isSea } from 'node:sea'
 import { bundleText } from '../../../build-info.ts'
 import { VERSION } from '../../../std/version.ts'
-import { CHECKSUMS, parseChecksums } from './settings.ts'
+import { CHECKSUMS_FILE, parseChecksums } from './settings.ts'
 
 /** A build of Piko that a node offers for download. */
 export interface ProgramFile {
@@ -77,7 +77,7 @@ async function listRunningExecutable(): Promise<ProgramFile[]> {
  */
 async function listReleaseFiles(dir: string): Promise<ProgramFile[]> {
   if (dir === '') return []
-  const checksums = await readFile(join(dir, CHECKSUMS), 'utf8').catch(() => '')
+  const checksums = await readFile(join(dir, CHECKSUMS_FILE), 'utf8').catch(() => '')
   const files = parseChecksums(checksums).map(async (file) =>
     statProgramFile(join(dir, file.name), file),
   )

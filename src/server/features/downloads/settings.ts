@@ -12,16 +12,16 @@ export const downloadsSection = section(
       reload: true,
       help:
         'Whether the node serves the Piko binaries and the install script ' +
-          '(/piko/v1/install.sh). They are served over HTTPS at upstream.public_url, without ' +
-          'authentication.',
+        '(/piko/v1/install.sh). They are served over HTTPS at upstream.public_url, without ' +
+        'authentication.',
     }),
     dir: path({
       ifEmpty: 'harmless',
       reload: true,
       help:
         'Directory with the standalone executables for machines that do not have Node.js. It ' +
-          'must contain checksums.txt and the executables that `make release` built for this ' +
-          'version.',
+        'must contain checksums.txt and the executables that `make release` built for this ' +
+        'version.',
     }),
     maxRate: bytes({
       default: '8MiB',
@@ -58,14 +58,15 @@ export function* validateDownloads(settings: DownloadSettings): Iterable<Diagnos
 }
 
 /** A release's checksum file, in `sha256sum` format. */
-export const CHECKSUMS = 'checksums.txt'
+export const CHECKSUMS_FILE = 'checksums.txt'
 
-const EXECUTABLE = /^([\da-f]{64}) [ *](piko_([\w.-]+)_[a-z]+_(?:x64|arm64)\.(?:tar\.gz|zip))\r?$/gm
+const CHECKSUM_LINE_PATTERN =
+  /^([\da-f]{64}) [ *](piko_([\w.-]+)_[a-z]+_(?:x64|arm64)\.(?:tar\.gz|zip))\r?$/gm
 
 /** Parses a checksum file and returns the executables that belong to this version. */
 export function parseChecksums(checksums: string): { name: string; sha256: string }[] {
-  return [...checksums.matchAll(EXECUTABLE)].flatMap(([, sha256 = '', name = '', version]) =>
-    version === VERSION ? [{ name, sha256 }] : [],
+  return [...checksums.matchAll(CHECKSUM_LINE_PATTERN)].flatMap(
+    ([, sha256 = '', name = '', version]) => (version === VERSION ? [{ name, sha256 }] : []),
   )
 }
 
@@ -75,9 +76,9 @@ export function parseChecksums(checksums: string): { name: string; sha256: strin
  */
 export function* getDownloadWarnings({ enabled, dir }: DownloadsConfig): Iterable<Diagnostic> {
   if (!enabled || dir === '') return
-  let reason = `${CHECKSUMS} lists no files for version ${VERSION}`
+  let reason = `${CHECKSUMS_FILE} lists no files for version ${VERSION}`
   try {
-    if (parseChecksums(readFileSync(join(dir, CHECKSUMS), 'utf8')).length > 0) return
+    if (parseChecksums(readFileSync(join(dir, CHECKSUMS_FILE), 'utf8')).length > 0) return
   } catch (error) {
     reason = toError(error).message
   }

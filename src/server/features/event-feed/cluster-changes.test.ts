@@ -12,7 +12,7 @@ class World {
   nowMs = 0
   readonly changes = new ClusterChanges({
     settleMs: 10_000,
-    rank: () => this.rank,
+    getRank: () => this.rank,
     emit: ({ name, type, last }) => {
       this.said.push(`${type} ${name}`)
       return `${last}>${type}`

@@ -21,7 +21,7 @@ export interface LastEvent extends Subject {
  * The state transition table. Given a subject's current state and its last event type, returns the
  * event to emit next, if any.
  */
-const NEXT_EVENT: Readonly<
+const NEXT_EVENT_BY_STATE: Readonly<
   Record<SubjectState, (last: EventType | undefined) => EventType | undefined>
 > = {
   up: (last) => {
@@ -69,7 +69,7 @@ export interface ClusterChangesOptions {
    * events without a failover delay. Returns undefined while this node is partitioned, which
    * restarts the delay.
    */
-  readonly rank: () => number | undefined
+  readonly getRank: () => number | undefined
   /**
    * Whether this node has yet to sync the last events from some peer. That peer may already have
    * emitted events for its endpoints.
@@ -136,8 +136,8 @@ export class ClusterChanges {
   ): void {
     for (const missedEvent of missedEvents) {
       // Keep an event that a peer has broadcast in the meantime, because it is newer.
-      const last = this.subjects.get(toSubjectKey(missedEvent))?.lastEvent
-      if (last === undefined || staleIds?.has(last.id) === true)
+      const lastEvent = this.subjects.get(toSubjectKey(missedEvent))?.lastEvent
+      if (lastEvent === undefined || staleIds?.has(lastEvent.id) === true)
         this.recordPeerEvent(missedEvent, nowMs)
     }
   }
@@ -166,14 +166,14 @@ export class ClusterChanges {
 
   tick(nowMs: number): void {
     if (this.pendingSubjects.size === 0) return
-    const rank = this.options.rank()
+    const rank = this.options.getRank()
     for (const record of this.pendingSubjects) this.emitIfDue(record, nowMs, rank)
   }
 
   private getOrCreateRecord({ kind, name }: Subject): SubjectRecord {
     const key = toSubjectKey({ kind, name })
-    const existing = this.subjects.get(key)
-    if (existing !== undefined) return existing
+    const existingRecord = this.subjects.get(key)
+    if (existingRecord !== undefined) return existingRecord
     const record = { kind, name, state: undefined, sinceMs: 0, lastEvent: undefined }
     this.subjects.set(key, record)
     return record
@@ -189,7 +189,7 @@ export class ClusterChanges {
     this.offlineEndpoints.delete(record)
     if (!this.pendingSubjects.has(record)) record.sinceMs = nowMs
     this.pendingSubjects.add(record)
-    this.emitIfDue(record, nowMs, this.options.rank())
+    this.emitIfDue(record, nowMs, this.options.getRank())
   }
 
   private emitIfDue(record: SubjectRecord, nowMs: number, rank: number | undefined): void {
@@ -212,9 +212,9 @@ export class ClusterChanges {
   private trackOffline(record: SubjectRecord): void {
     if (record.state !== 'offline') return void this.offlineEndpoints.delete(record)
     this.offlineEndpoints.add(record)
-    const [oldest] = this.offlineEndpoints
-    if (this.offlineEndpoints.size > OFFLINE_ENDPOINTS_MAX && oldest !== undefined)
-      this.drop(oldest)
+    const [oldestRecord] = this.offlineEndpoints
+    if (this.offlineEndpoints.size > OFFLINE_ENDPOINTS_MAX && oldestRecord !== undefined)
+      this.drop(oldestRecord)
   }
 
   private drop(record: SubjectRecord): void {
@@ -225,7 +225,7 @@ export class ClusterChanges {
 }
 
 function getDueEventType({ state, lastEvent }: SubjectRecord): EventType | undefined {
-  return state === undefined ? undefined : NEXT_EVENT[state](lastEvent?.type)
+  return state === undefined ? undefined : NEXT_EVENT_BY_STATE[state](lastEvent?.type)
 }
 
 function toSubjectKey({ kind, name }: Subject): string {

@@ -27,7 +27,7 @@ class World {
     }
     const learned = fetchLastEvents({
       calls: calls.from('new'),
-      peers: () => Object.keys(this.others).filter((id) => this.others[id] !== 'old'),
+      getPeerIds: () => Object.keys(this.others).filter((id) => this.others[id] !== 'old'),
       hasLivePeers: () => Object.keys(this.others).length > 0,
       isOldest: () => this.isOldest,
     })

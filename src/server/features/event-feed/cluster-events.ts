@@ -21,7 +21,7 @@ export interface ClusterEventsOptions {
   readonly table: ClusterTable
   readonly bus: EventBus
   readonly calls: Calls
-  readonly order: NodeOrder
+  readonly nodeOrder: NodeOrder
   readonly isIsolated: () => boolean
   /** Whether this node has yet to sync the last events from some peer. */
   readonly hasUnsyncedPeer: () => boolean
@@ -48,10 +48,10 @@ export class ClusterEvents implements ClusterTableWatcher {
 
   constructor(options: ClusterEventsOptions) {
     this.options = options
-    const { table, bus, order, isIsolated, settleMs } = options
+    const { table, bus, nodeOrder, isIsolated, settleMs } = options
     this.changes = new ClusterChanges({
       settleMs,
-      rank: () => (isIsolated() ? undefined : order.rank),
+      getRank: () => (isIsolated() ? undefined : nodeOrder.rank),
       hasUnsyncedPeer: options.hasUnsyncedPeer,
       emit: ({ kind, name, type, last }) => {
         const id = last === '' ? {} : { id: deriveEventId(type, kind, name, last) }
@@ -61,8 +61,8 @@ export class ClusterEvents implements ClusterTableWatcher {
     this.timer = setInterval(() => this.changes.tick(performance.now()), CHECK_INTERVAL_MS).unref()
     table.watch(this)
     bus.subscribe((event) => {
-      const report = event.nodeId === bus.nodeId ? undefined : toLastEvent(event)
-      if (report !== undefined) this.changes.recordPeerEvent(report, performance.now())
+      const peerEvent = event.nodeId === bus.nodeId ? undefined : toLastEvent(event)
+      if (peerEvent !== undefined) this.changes.recordPeerEvent(peerEvent, performance.now())
     })
   }
 
@@ -71,12 +71,12 @@ export class ClusterEvents implements ClusterTableWatcher {
    * Uses the events saved on disk if the peers have none.
    */
   async start(savedEvents: readonly LastEvent[]): Promise<void> {
-    const { table, order, calls } = this.options
+    const { table, nodeOrder, calls } = this.options
     const lastEvents = await fetchLastEvents({
       calls,
-      peers: () => order.peers(),
+      getPeerIds: () => nodeOrder.peers(),
       hasLivePeers: () => table.activeNodeCount > 1,
-      isOldest: () => order.rank === 0,
+      isOldest: () => nodeOrder.rank === 0,
     })
     const isFirstNode = lastEvents?.length === 0
     if (isFirstNode) this.savedIds = new Set(savedEvents.map(({ id }) => id))
@@ -168,7 +168,7 @@ const FETCH_TIMEOUT_MS = 10_000
 interface FetchLastEventsOptions {
   readonly calls: Calls
   /** Returns the IDs of the live peers that accept RPCs, oldest first. */
-  readonly peers: () => readonly string[]
+  readonly getPeerIds: () => readonly string[]
   /** Whether any other node is alive. */
   readonly hasLivePeers: () => boolean
   /** Whether this node is the oldest. */
@@ -187,16 +187,16 @@ interface FetchLastEventsOptions {
 export async function fetchLastEvents(
   options: FetchLastEventsOptions,
 ): Promise<readonly LastEvent[] | undefined> {
-  const { calls, peers, hasLivePeers, isOldest } = options
+  const { calls, getPeerIds, hasLivePeers, isOldest } = options
   for (const deadlineMs = performance.now() + FETCH_TIMEOUT_MS; performance.now() < deadlineMs;) {
     if (!hasLivePeers()) return []
     let areAllStarting = true
-    for (const nodeId of peers()) {
+    for (const nodeId of getPeerIds()) {
       const lastEvents = await readList(calls, nodeId, LAST_EVENTS_CALL).catch(() => null)
       if (lastEvents !== undefined && lastEvents !== null) return lastEvents as readonly LastEvent[]
       areAllStarting &&= lastEvents === undefined
     }
-    if (areAllStarting && peers().length > 0 && isOldest()) return []
+    if (areAllStarting && getPeerIds().length > 0 && isOldest()) return []
     await new Promise<void>((resolve) => void setTimeout(resolve, RETRY_INTERVAL_MS).unref())
   }
   return undefined

@@ -1,8 +1,8 @@
 import { randomUUID } from 'node:crypto'
 import { SYSTEM_TIMERS } from '../../../net/loop/timers.ts'
 import { shapeValidator } from '../../../std/shape.ts'
-import { CertificateWatch } from '../../certificates/certificate-watch.ts'
-import { waitForLastEvents } from '../../events/last-events.ts'
+import { CertificateMonitor } from '../../certificates/certificate-watch.ts'
+import { waitForEventFlush } from '../../events/last-events.ts'
 import { definePrimaryFeature, type NodeServices } from '../feature.ts'
 import { SavedState } from '../saved-state.ts'
 import type { LastEvent } from './cluster-changes.ts'
@@ -25,55 +25,55 @@ const SYNC_CHECK_INTERVAL_MS = 500
 export const eventFeed = definePrimaryFeature({
   operations: EVENT_OPERATIONS,
   build: ({ config, events: bus, table, calls, logger }, primary) => {
-    const { order, isIsolated } = primary
+    const { nodeOrder, isIsolated } = primary
     const log = new EventLog(randomUUID().slice(0, 8))
     const onPeerDiscovered = async (nodeId: string): Promise<void> => {
-      await cluster.syncFromPeer(nodeId)
+      await clusterEvents.syncFromPeer(nodeId)
       savedEvents.state.markChanged()
     }
-    const sharing = new EventSharing({
+    const eventSharing = new EventSharing({
       calls,
-      order,
+      nodeOrder,
       timers: SYSTEM_TIMERS,
       bus,
       log,
       beforeRead: onPeerDiscovered,
     })
-    const { peerLists } = sharing
-    const cluster = new ClusterEvents({
+    const { peerLists } = eventSharing
+    const clusterEvents = new ClusterEvents({
       table,
       bus,
       calls,
-      order,
+      nodeOrder,
       isIsolated,
       hasUnsyncedPeer: () => peerLists.isBehind,
       settleMs: config.events.settleMs,
     })
-    const certificates = new CertificateWatch(bus, primary.certificates, (id) => log.has(id))
+    const certificateWatch = new CertificateMonitor(bus, primary.certificates, (id) => log.has(id))
     const savedEvents = new SavedOnlineEvents({ config, events: bus, logger }, () =>
-      cluster.getOnlineEvents(),
+      clusterEvents.getOnlineEvents(),
     )
     let timer: NodeJS.Timeout | undefined
     return {
       view: new EventView(bus, log),
-      handlers: [...peerLists.handlers, cluster.handler],
+      handlers: [...peerLists.handlers, clusterEvents.handler],
       load: async () => savedEvents.load(),
       start: async () => {
         timer = setInterval(() => void peerLists.tick(), SYNC_CHECK_INTERVAL_MS).unref()
-        await cluster.start(savedEvents.loadedEvents)
+        await clusterEvents.start(savedEvents.loadedEvents)
         savedEvents.state.markChanged()
-        sharing.start()
-        certificates.start()
+        eventSharing.start()
+        certificateWatch.start()
         void peerLists.tick()
       },
       flush: async () => {
-        await waitForLastEvents(() => !peerLists.updates.isBusy)
+        await waitForEventFlush(() => !peerLists.updates.isBusy)
         await savedEvents.state.close()
       },
       close: () => {
         clearInterval(timer)
-        cluster.close()
-        certificates.stop()
+        clusterEvents.close()
+        certificateWatch.stop()
       },
     }
   },
@@ -99,7 +99,7 @@ class SavedOnlineEvents {
       stateDir: config.stateDir,
       name: 'online-endpoints.json',
       logger: logger.child('events'),
-      content: () => ({
+      getContent: () => ({
         online: (getOnlineEvents() ?? this.loadedEvents).map(({ name, id }) => ({ name, id })),
       }),
     })
@@ -109,8 +109,8 @@ class SavedOnlineEvents {
   }
 
   async load(): Promise<void> {
-    const { online } = await this.state.load()
-    this.loadedEvents = (Array.isArray(online) ? online : [])
+    const { online: onlineEvents } = await this.state.load()
+    this.loadedEvents = (Array.isArray(onlineEvents) ? onlineEvents : [])
       .flatMap((entry) => parseSavedEvent(entry) ?? [])
       .map(({ name, id }) => ({ kind: 'endpoint', name, type: 'endpoint.online', id }))
   }

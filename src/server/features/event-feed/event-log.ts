@@ -71,9 +71,9 @@ export class EventLog {
     const [id, logId] = position.split('.')
     const events = this.all()
     const index = events.findIndex((event) => event.id === id)
-    const last = events[index]
-    if (last === undefined || logId === this.logId) return events.slice(index + 1)
-    const sinceMs = last.timeMs - OVERLAP_MS
+    const lastEvent = events[index]
+    if (lastEvent === undefined || logId === this.logId) return events.slice(index + 1)
+    const sinceMs = lastEvent.timeMs - OVERLAP_MS
     return events.filter(({ timeMs }, i) => i > index || (i < index && timeMs >= sinceMs))
   }
 }

@@ -14,11 +14,11 @@ import {
   stringEnum,
 } from '../../admin/api/schema.ts'
 
-const TYPES = Object.keys(EVENT_TYPES) as EventType[]
+const EVENT_TYPE_NAMES = Object.keys(EVENT_TYPES) as EventType[]
 
 const event = object('Event', 'A change in the cluster.', {
   id: text('The event ID. It is the same on every node and in webhooks.'),
-  type: stringEnum('The event type.', TYPES),
+  type: stringEnum('The event type.', EVENT_TYPE_NAMES),
   timestamp: time('When the event was emitted.'),
   subject: text('The subject of the event: a node ID, an endpoint ID, a port, a limit or a token.'),
   tenant_id: text("The endpoint's tenant; empty if it has none."),
@@ -26,7 +26,7 @@ const event = object('Event', 'A change in the cluster.', {
   data: dictionary('Additional details, which depend on the event type.', { json: {} }),
 })
 
-const filter = {
+const filterParameters = {
   types: optional(
     mayBeEmpty(
       list(
@@ -49,7 +49,7 @@ export interface EventSearch {
 }
 
 /** The starting point of an event stream. */
-export interface EventStart {
+export interface EventStreamStart {
   /** The number of past events to send first. */
   readonly last: number
   /**
@@ -66,7 +66,7 @@ export interface EventFeedContext {
     /** Streams matching events to the client until the stream closes. */
     follow(
       search: EventSearch,
-      start: EventStart,
+      start: EventStreamStart,
       stream: EventStream<EventDocument>,
     ): Promise<void>
   }
@@ -86,7 +86,7 @@ const followEvents = eventOperation({
     'seconds may be repeated with the same `id`. A keep-alive comment is sent every 15 s. A ' +
     'client that reads too slowly receives a `slow` event and is disconnected.',
   query: {
-    ...filter,
+    ...filterParameters,
     last: integer('The number of past events to send first, unless `Last-Event-ID` is set.', {
       minimum: 0,
       maximum: EVENTS_MAX,
@@ -108,7 +108,7 @@ const listEvents = operation({
   summary: "Lists the cluster's most recent events.",
   description: 'Each node keeps the last 5,000 events since it started.',
   query: {
-    ...filter,
+    ...filterParameters,
     limit: integer('The maximum number of events to return.', {
       minimum: 1,
       maximum: EVENTS_MAX,

@@ -16,7 +16,7 @@ function twoNodes() {
       bus,
       log,
       calls: calls.from(id),
-      order: { peers: () => [`n${2 - index}`], startedMs: () => 0, mayReturn: () => true },
+      nodeOrder: { peers: () => [`n${2 - index}`], getStartedMs: () => 0, mayRejoin: () => true },
       timers: SYSTEM_TIMERS,
     })
     calls.handle(id, ...sharing.peerLists.handlers)

@@ -39,7 +39,7 @@ export class EventSharing {
     this.peerLists = new PeerLists({
       ...options,
       updates: { name: 'events', onMessage },
-      digest: { name: 'event-log-digest', ids: () => log.all().map(({ id }) => id) },
+      digest: { name: 'event-log-digest', getIds: () => log.all().map(({ id }) => id) },
       lists: [
         { name: 'event-log', items: () => log.all(), merge: (items) => this.addMissed(items) },
       ],

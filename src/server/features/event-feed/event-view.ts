@@ -1,4 +1,4 @@
-import type { EventSearch, EventStart } from './event-operations.ts'
+import type { EventSearch, EventStreamStart } from './event-operations.ts'
 import type { EventStream } from '../../admin/api/event-stream.ts'
 import type { EventBus } from '../../events/event-bus.ts'
 import { matchesFilter } from '../../events/event-filter.ts'
@@ -23,7 +23,7 @@ export class EventView {
   /** Streams past events with backpressure, then live events, until the stream closes. */
   async follow(
     search: EventSearch,
-    start: EventStart,
+    start: EventStreamStart,
     stream: EventStream<EventDocument>,
   ): Promise<void> {
     const send = (event: PikoEvent): void => {
@@ -43,7 +43,7 @@ export class EventView {
     stream.onClose(this.bus.subscribe(send))
   }
 
-  private getBacklog(search: EventSearch, { after, last }: EventStart): readonly PikoEvent[] {
+  private getBacklog(search: EventSearch, { after, last }: EventStreamStart): readonly PikoEvent[] {
     if (after !== undefined) return this.log.getEventsAfter(after)
     const events = this.log.all().filter((event) => matches(event, search))
     return events.slice(Math.max(0, events.length - last))

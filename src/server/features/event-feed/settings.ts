@@ -11,6 +11,9 @@ export const eventsSection = section(
         'that reconnect within this time cause no event.',
     }),
   },
-  { help: 'Settings for cluster events, which are available through the API, `piko status events` ' +
-    'and webhooks.' },
+  {
+    help:
+      'Settings for cluster events, which are available through the API, `piko status events` ' +
+      'and webhooks.',
+  },
 )

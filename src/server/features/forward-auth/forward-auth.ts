@@ -6,7 +6,7 @@ import { type LocalReply, requestError } from '../../../net/http/local-reply.ts'
 import { clientNetwork } from '../../../std/client-network.ts'
 import { FairSemaphore } from '../../../std/fair-semaphore.ts'
 import { getHeaderKind } from '../../edge/identity-headers.ts'
-import type { AccessMethod, Proof } from '../../access/access-method.ts'
+import type { AccessMethod, AuthResult } from '../../access/access-method.ts'
 import type { Verdict, AccessRequest } from '../../access/access-request.ts'
 import type { AccessRule } from '../../access/rules/settings.ts'
 import {
@@ -32,14 +32,14 @@ class ForwardAuth implements AccessMethod {
   private readonly node: NodeServices
   private readonly client: ForwardClient
   /** In-flight requests by auth server URL. Idle entries are removed. */
-  private readonly inFlight = new Map<string, FairSemaphore>()
+  private readonly limitersByUrl = new Map<string, FairSemaphore>()
 
   constructor(node: NodeServices, client: ForwardClient) {
     this.node = node
     this.client = client
   }
 
-  async identify(accessRequest: AccessRequest, rule: AccessRule): Promise<Proof | Verdict> {
+  async identify(accessRequest: AccessRequest, rule: AccessRule): Promise<AuthResult | Verdict> {
     const { forwardUrl } = rule
     const url = new URL(forwardUrl)
     const failureReply = (reason: string): LocalReply => ({
@@ -48,10 +48,10 @@ class ForwardAuth implements AccessMethod {
       detail: `${url.host}: ${reason}`,
     })
     const client = clientNetwork(accessRequest.clientAddress)
-    const limiter = this.inFlight.get(forwardUrl) ?? new FairSemaphore(IN_FLIGHT_MAX)
+    const limiter = this.limitersByUrl.get(forwardUrl) ?? new FairSemaphore(IN_FLIGHT_MAX)
     if (!limiter.tryAcquire(client))
       return failureReply('too many requests are waiting for the auth server')
-    this.inFlight.set(forwardUrl, limiter)
+    this.limitersByUrl.set(forwardUrl, limiter)
     try {
       const response = await this.client.send(
         url,
@@ -63,7 +63,7 @@ class ForwardAuth implements AccessMethod {
       return toDenial(response) ?? failureReply(`status ${status}`)
     } finally {
       limiter.release(client)
-      if (limiter.isUnused) this.inFlight.delete(forwardUrl)
+      if (limiter.isUnused) this.limitersByUrl.delete(forwardUrl)
     }
   }
 
@@ -166,9 +166,9 @@ function toProof(
   headers: Readonly<RawHeaders>,
   { request }: AccessRequest,
   rule: AccessRule,
-): Proof {
-  const names = rule.forwardHeaders
-  const passedHeaders = names.flatMap((name) => {
+): AuthResult {
+  const headerNames = rule.forwardHeaders
+  const passedHeaders = headerNames.flatMap((name) => {
     const value = headerValues(headers, name.toLowerCase()).join(
       isHeader(name, 'cookie') ? '; ' : ', ',
     )
@@ -180,7 +180,7 @@ function toProof(
   return {
     method: 'forward',
     caller: parseForwardAuthCaller(headers),
-    headers: withoutNamedHeaders(request.headers, names),
+    headers: withoutNamedHeaders(request.headers, headerNames),
     serviceHeaders: passedHeaders.length === 0 ? undefined : passedHeaders,
     responseHeaders: cookies.length === 0 ? undefined : [...cookies, 'Cache-Control', 'private'],
   }

@@ -24,9 +24,9 @@ export interface ForwardResponse {
 }
 
 /** A pool of keep-alive connections, and the TLS settings that they were all opened with. */
-interface Pool {
+interface ConnectionPool {
   readonly tls: ClientTls | undefined
-  readonly connections: Agent
+  readonly httpAgent: Agent
 }
 
 /** The HTTP client for forward auth servers, with keep-alive connection pooling. */
@@ -62,7 +62,7 @@ export class ForwardClient {
     const { dialer, headBytesMax } = this
     const signal = AbortSignal.timeout(TIMEOUT_MS)
     try {
-      const { tls, connections } = url.protocol === 'https:' ? this.getHttpsPool() : this.httpPool
+      const { tls, httpAgent } = url.protocol === 'https:' ? this.getHttpsPool() : this.httpPool
       const request = { url, headers, tls, dialer, signal, headBytesMax, isOnBehalfOfClient: true }
       // Retry once on a new connection, since the server may have just closed the keep-alive
       // connection.
@@ -70,7 +70,7 @@ export class ForwardClient {
         if (errorCode(error) !== 'ECONNRESET') throw error
         return sendRequest(request)
       }
-      const response = await sendRequest({ ...request, connections }).catch(retryOnReset)
+      const response = await sendRequest({ ...request, connections: httpAgent }).catch(retryOnReset)
       const body = await readBytes(response, BODY_BYTES_MAX)
       return { status: response.statusCode ?? 0, headers: response.rawHeaders, body }
     } catch (error) {
@@ -83,13 +83,13 @@ export class ForwardClient {
    * Otherwise a busy keep-alive connection could stay in use after its CA is no longer trusted.
    * Connections in the old pool close after their in-flight requests.
    */
-  private getHttpsPool(): Pool {
+  private getHttpsPool(): ConnectionPool {
     this.files ??= new ClientTlsFiles(this.settings, SETTINGS_PATH, this.logger)
     const tls = this.files.current
     if (tls === this.httpsPool.tls) return this.httpsPool
-    const { connections } = this.httpsPool
-    connections.maxFreeSockets = 0
-    for (const socket of Object.values(connections.freeSockets).flat()) socket?.destroy()
+    const { httpAgent } = this.httpsPool
+    httpAgent.maxFreeSockets = 0
+    for (const socket of Object.values(httpAgent.freeSockets).flat()) socket?.destroy()
     this.httpsPool = createPool(tls)
     return this.httpsPool
   }
@@ -103,6 +103,6 @@ export class ForwardClient {
   }
 }
 
-function createPool(tls: ClientTls | undefined): Pool {
-  return { tls, connections: createKeepAliveAgent(IDLE_CONNECTIONS_MAX) }
+function createPool(tls: ClientTls | undefined): ConnectionPool {
+  return { tls, httpAgent: createKeepAliveAgent(IDLE_CONNECTIONS_MAX) }
 }

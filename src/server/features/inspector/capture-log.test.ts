@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import type { CapturedRequestDocument } from './capture-operations.ts'
-import { CaptureLog, joinParts, REQUEST_BYTES_MAX, REQUESTS_MAX } from './capture-log.ts'
+import { CaptureLog, mergePages, REQUEST_BYTES_MAX, REQUESTS_MAX } from './capture-log.ts'
 
 function request(path: string, more: Partial<CapturedRequestDocument> = {}) {
   return { path, request_headers: {}, ...more } as CapturedRequestDocument
@@ -55,10 +55,10 @@ test('CaptureLog: an oversized request is stored with its request line but witho
   expect(log.readPage(0).requests).toMatchObject([{ path: '/a', status: 431, request_headers: {} }])
 })
 
-test('joinParts: defers entries that exceed the page size limit to the next page', () => {
+test('mergePages: defers entries that exceed the page size limit to the next page', () => {
   const logs = Array.from({ length: 20 }, () => new CaptureLog())
   for (const log of logs) log.add(request('x'.repeat(60_000)))
-  const parts = joinParts(logs.map((log) => log.readPage(0)))
+  const parts = mergePages(logs.map((log) => log.readPage(0)))
   expect(parts.filter(({ requests }) => requests.length > 0)).toHaveLength(17)
   expect(parts[19]).toMatchObject({ last: 0, hasMore: true })
 })

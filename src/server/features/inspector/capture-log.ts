@@ -15,7 +15,7 @@ const NODE_PAGE_BYTES = 1024 * 1024
 const TRUNCATED_PATH_MAX = 1_000
 
 /** One process's part of a page of captured requests. */
-export interface CapturePart {
+export interface CapturePage {
   /** The ID of the process's capture log. Changes when the process restarts. */
   readonly logId: string
   readonly requests: readonly CapturedRequestDocument[]
@@ -51,14 +51,14 @@ export class CaptureLog {
   }
 
   /** Returns a page of the requests after the given sequence number. */
-  readPage(after: number): CapturePart {
-    const { id: logId, requests, lastSequenceNumber: newest } = this
+  readPage(after: number): CapturePage {
+    const { id: logId, requests, lastSequenceNumber: newestSequenceNumber } = this
     const pageRequests: CapturedRequestDocument[] = []
     let byteLength = 0
     let last = after
     for (
-      let sequenceNumber = Math.max(after, newest - requests.size) + 1;
-      sequenceNumber <= newest;
+      let sequenceNumber = Math.max(after, newestSequenceNumber - requests.size) + 1;
+      sequenceNumber <= newestSequenceNumber;
       sequenceNumber++
     ) {
       const json = requests.get(sequenceNumber) as Buffer
@@ -73,9 +73,9 @@ export class CaptureLog {
       byteLength,
       after,
       last,
-      hasMore: last < newest,
+      hasMore: last < newestSequenceNumber,
       total: requests.size,
-      dropped: newest - requests.size,
+      dropped: newestSequenceNumber - requests.size,
     }
   }
 }
@@ -84,12 +84,12 @@ export class CaptureLog {
  * Merges the captured requests from all processes of a node into one page. Parts that exceed the
  * page size limit are deferred to the next page.
  */
-export function joinParts(parts: readonly CapturePart[]): CapturePart[] {
+export function mergePages(pages: readonly CapturePage[]): CapturePage[] {
   let byteLength = 0
-  return parts.map((part) => {
-    byteLength += part.byteLength
-    if (byteLength <= NODE_PAGE_BYTES) return part
-    return { ...part, requests: [], last: part.after, hasMore: true }
+  return pages.map((page) => {
+    byteLength += page.byteLength
+    if (byteLength <= NODE_PAGE_BYTES) return page
+    return { ...page, requests: [], last: page.after, hasMore: true }
   })
 }
 
@@ -98,6 +98,6 @@ function encode(request: CapturedRequestDocument): Buffer {
   if (json.length <= REQUEST_BYTES_MAX) return json
   const { request_body: _, response_body: __, ...rest } = request
   const path = request.path.slice(0, TRUNCATED_PATH_MAX)
-  const truncated = { ...rest, path, request_headers: {}, response_headers: {} }
-  return Buffer.from(JSON.stringify(truncated))
+  const truncatedRequest = { ...rest, path, request_headers: {}, response_headers: {} }
+  return Buffer.from(JSON.stringify(truncatedRequest))
 }

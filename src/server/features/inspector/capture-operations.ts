@@ -1,6 +1,6 @@
 import { parseDuration } from '../../../std/duration.ts'
 import {
-  missingNode,
+  missingNodeSchema,
   WRITE_RESULT_PROPERTIES,
   type EndpointName,
   ENDPOINT_PARAMETERS,
@@ -29,10 +29,10 @@ const captureProperties = {
   kept_until: time('When the capture and its requests will be deleted.'),
 }
 
-const capture = object('Capture', "A capture of an endpoint's requests.", captureProperties)
+const captureSchema = object('Capture', "A capture of an endpoint's requests.", captureProperties)
 
-const captures = object('Captures', 'All captures, including finished ones.', {
-  captures: list('The captures.', capture),
+const capturesSchema = object('Captures', 'All captures, including finished ones.', {
+  captures: list('The captures.', captureSchema),
 })
 
 const body = object('CapturedBody', 'The start of a body, after decoding its `Content-Encoding`.', {
@@ -43,37 +43,44 @@ const body = object('CapturedBody', 'The start of a body, after decoding its `Co
   truncated: flag('Whether the body was truncated.'),
 })
 
-const capturedRequest = object('CapturedRequest', 'A captured request.', {
+const capturedRequestSchema = object('CapturedRequest', 'A captured request.', {
   ...requestProperties,
   request_body: optional(body),
   response_body: optional(body),
 })
 
-const capturedRequests = object('CapturedRequests', 'A capture and one page of its requests.', {
-  ...captureProperties,
-  bodies: flag(
-    'Whether the responding node records request and response bodies (`admin.inspector.bodies`).',
-  ),
-  requests: list('The requests after the cursor, oldest first.', capturedRequest),
-  total: integer('The number of requests stored for this capture, across all nodes.'),
-  dropped: integer('The number of older requests that were dropped to make room for newer ones.'),
-  next: optional(text('The `cursor` for the next page. Omitted on the last page.')),
-  latest: text('The `cursor` to pass when polling for newer requests.'),
-  missing_nodes: list('Nodes that did not respond. Their requests are missing.', missingNode),
-})
+const capturedRequestsSchema = object(
+  'CapturedRequests',
+  'A capture and one page of its requests.',
+  {
+    ...captureProperties,
+    bodies: flag(
+      'Whether the responding node records request and response bodies (`admin.inspector.bodies`).',
+    ),
+    requests: list('The requests after the cursor, oldest first.', capturedRequestSchema),
+    total: integer('The number of requests stored for this capture, across all nodes.'),
+    dropped: integer('The number of older requests that were dropped to make room for newer ones.'),
+    next: optional(text('The `cursor` for the next page. Omitted on the last page.')),
+    latest: text('The `cursor` to pass when polling for newer requests.'),
+    missing_nodes: list(
+      'Nodes that did not respond. Their requests are missing.',
+      missingNodeSchema,
+    ),
+  },
+)
 
-const deleteResult = object(
+const deleteResultSchema = object(
   'DeletedCapture',
   'The result of deleting a capture and its requests.',
   WRITE_RESULT_PROPERTIES,
 )
 
-export type CaptureDocument = InferValue<typeof capture>
-export type CapturesDocument = InferValue<typeof captures>
+export type CaptureDocument = InferValue<typeof captureSchema>
+export type CapturesDocument = InferValue<typeof capturesSchema>
 export type CapturedBodyDocument = InferValue<typeof body>
-export type CapturedRequestDocument = InferValue<typeof capturedRequest>
-export type CapturedRequestsDocument = InferValue<typeof capturedRequests>
-export type DeletedCaptureDocument = InferValue<typeof deleteResult>
+export type CapturedRequestDocument = InferValue<typeof capturedRequestSchema>
+export type CapturedRequestsDocument = InferValue<typeof capturedRequestsSchema>
+export type DeletedCaptureDocument = InferValue<typeof deleteResultSchema>
 
 /**
  * Manages captures. `stop`, `delete` and `read` return undefined if the endpoint has no capture.
@@ -94,7 +101,7 @@ const listCaptures = operation({
   path: '/captures',
   scope: 'local',
   summary: 'Lists the request captures.',
-  response: captures,
+  response: capturesSchema,
   respond: (store: CaptureStore) => store.list(),
 })
 
@@ -106,15 +113,15 @@ const startCapture = operation({
   summary: "Starts recording all of an endpoint's requests for a limited time.",
   description:
     "Within 2 s, all nodes start recording the endpoint's traffic. A request is recorded " +
-      'when it completes, and a connection when it opens. Credentials in headers are redacted. ' +
-      'If `admin.inspector.bodies` is set, the first 4 KiB of each body are recorded too. If ' +
-      'the endpoint has a finished capture, the new capture replaces it.',
+    'when it completes, and a connection when it opens. Credentials in headers are redacted. ' +
+    'If `admin.inspector.bodies` is set, the first 4 KiB of each body are recorded too. If ' +
+    'the endpoint has a finished capture, the new capture replaces it.',
   ...ENDPOINT_PARAMETERS,
   body: object('CaptureRequest', 'The duration of the capture.', {
     for: optional(nonEmpty(text('How long to record, at most `5m`. Defaults to `1m`.'))),
   }),
   auditFields: ({ for: duration = '1m' }) => ({ duration }),
-  response: capture,
+  response: captureSchema,
   respond: async (
     store: CaptureStore,
     { params: { id }, query: { tenant }, body: requestBody },
@@ -134,7 +141,7 @@ const stopCapture = operation({
   scope: 'write',
   summary: 'Stops a capture early and keeps its requests.',
   ...ENDPOINT_PARAMETERS,
-  response: capture,
+  response: captureSchema,
   respond: async (store: CaptureStore, { params: { id }, query: { tenant } }) =>
     (await store.stop({ id, tenant })) ?? createNoCaptureError(id),
 })
@@ -146,7 +153,7 @@ const deleteCapture = operation({
   scope: 'write',
   summary: 'Deletes a capture and its requests, even if it is still running.',
   ...ENDPOINT_PARAMETERS,
-  response: deleteResult,
+  response: deleteResultSchema,
   respond: async (store: CaptureStore, { params: { id }, query: { tenant } }) =>
     (await store.delete({ id, tenant })) ?? createNoCaptureError(id),
 })
@@ -165,7 +172,7 @@ const readCapture = operation({
     ...ENDPOINT_PARAMETERS.query,
     cursor: optional(mayBeEmpty(text('The `next` or `latest` value from an earlier response.'))),
   },
-  response: capturedRequests,
+  response: capturedRequestsSchema,
   respond: async (store: CaptureStore, { params: { id }, query: { tenant, cursor } }) =>
     (await store.read({ id, tenant }, cursor)) ?? createNoCaptureError(id),
 })

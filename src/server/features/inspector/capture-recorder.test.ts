@@ -38,8 +38,12 @@ function outcomeOf(endpointId = 'shop', tenantId?: string): Outcome {
   }
 }
 
-function recorderOf({ bodies = false } = {}) {
-  const recorder = new CaptureRecorder({ nodeId: 'n1', bodies, tenants: new TenantDirectory([]) })
+function recorderOf({ bodies: capturesBodies = false } = {}) {
+  const recorder = new CaptureRecorder({
+    nodeId: 'n1',
+    capturesBodies,
+    tenants: new TenantDirectory([]),
+  })
   const recorded = (routeKey = SHOP, id = 'a') =>
     recorder.getLog(routeKey, id)?.readPage(0).requests
   return { recorder, recorded }

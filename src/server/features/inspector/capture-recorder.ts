@@ -8,7 +8,7 @@ import type { TenantDirectory } from '../../tenants/tenant-directory.ts'
 import { TIMER_MAX_MS } from '../../../std/duration.ts'
 import { CaptureLog } from './capture-log.ts'
 import type { CapturedBodyDocument } from './capture-operations.ts'
-import { RequestDocuments } from './request-documents.ts'
+import { RequestDocumentBuilder } from './request-documents.ts'
 
 /** A capture's ID and schedule, as replicated to all nodes. Times are Unix time in ms. */
 export interface CaptureSchedule {
@@ -22,13 +22,13 @@ export interface CaptureSchedule {
 interface Recording {
   schedule: CaptureSchedule
   readonly log: CaptureLog
-  expiry: NodeJS.Timeout
+  expiryTimer: NodeJS.Timeout
 }
 
 export interface CaptureRecorderOptions {
   readonly nodeId: string
   /** Whether bodies are recorded. */
-  readonly bodies: boolean
+  readonly capturesBodies: boolean
   readonly tenants: Pick<TenantDirectory, 'toRouteKey'>
 }
 
@@ -39,7 +39,7 @@ export interface CaptureRecorderOptions {
  */
 export class CaptureRecorder implements RequestWatcher {
   private readonly options: CaptureRecorderOptions
-  private readonly documents: RequestDocuments
+  private readonly documentBuilder: RequestDocumentBuilder
   private readonly recordings = new Map<RouteKey, Recording>()
   /** The body excerpts of in-flight requests. */
   private readonly bodies = new WeakMap<EdgeRequest, CapturedBodies>()
@@ -47,22 +47,23 @@ export class CaptureRecorder implements RequestWatcher {
 
   constructor(options: CaptureRecorderOptions) {
     this.options = options
-    this.documents = new RequestDocuments(options.nodeId, ['*'])
+    this.documentBuilder = new RequestDocumentBuilder(options.nodeId, ['*'])
   }
 
   /** Starts a capture, or updates the end time of an existing one. */
   set(routeKey: RouteKey, schedule: CaptureSchedule): void {
-    const existing = this.recordings.get(routeKey)
-    clearTimeout(existing?.expiry)
+    const existingRecording = this.recordings.get(routeKey)
+    clearTimeout(existingRecording?.expiryTimer)
     const ttlMs = Math.min(schedule.keptUntilMs - Date.now(), TIMER_MAX_MS)
     const expiryTimer = setTimeout(() => this.delete(routeKey), ttlMs).unref()
-    const log = existing?.schedule.id === schedule.id ? existing.log : new CaptureLog()
-    this.recordings.set(routeKey, { schedule, log, expiry: expiryTimer })
+    const log =
+      existingRecording?.schedule.id === schedule.id ? existingRecording.log : new CaptureLog()
+    this.recordings.set(routeKey, { schedule, log, expiryTimer: expiryTimer })
     this.isActive = true
   }
 
   delete(routeKey: RouteKey): void {
-    clearTimeout(this.recordings.get(routeKey)?.expiry)
+    clearTimeout(this.recordings.get(routeKey)?.expiryTimer)
     this.recordings.delete(routeKey)
     this.isActive = this.recordings.size > 0
   }
@@ -77,7 +78,7 @@ export class CaptureRecorder implements RequestWatcher {
   }
 
   bodyObserver(request: EdgeRequest): BodyObserver | undefined {
-    if (!this.options.bodies) return undefined
+    if (!this.options.capturesBodies) return undefined
     if (this.findRecording(this.getRouteKey(request), Date.now()) === undefined) return undefined
     const bodies = new CapturedBodies()
     this.bodies.set(request, bodies)
@@ -100,7 +101,7 @@ export class CaptureRecorder implements RequestWatcher {
     if (recording === undefined) return
     const bodies = this.bodies.get(request)
     recording.log.add({
-      ...this.documents.build(outcome, durationMs),
+      ...this.documentBuilder.build(outcome, durationMs),
       request_body: bodies?.request.toDocument(request.headers),
       response_body: bodies?.response.toDocument(responseHeaders),
     })
@@ -190,19 +191,19 @@ export class BodyExcerpt {
    */
   toDocument(headers: Readonly<RawHeaders>): CapturedBodyDocument | undefined {
     if (this.keptBytes === 0) return undefined
-    const raw = Buffer.concat(this.chunks)
-    const coding = headerValue(headers, 'content-encoding')?.trim().toLowerCase() ?? ''
-    const decoded = decode(raw, coding)
-    const excerpt = decoded.subarray(0, BODY_BYTES_MAX)
+    const rawBody = Buffer.concat(this.chunks)
+    const contentEncoding = headerValue(headers, 'content-encoding')?.trim().toLowerCase() ?? ''
+    const decodedBody = decode(rawBody, contentEncoding)
+    const excerpt = decodedBody.subarray(0, BODY_BYTES_MAX)
     return {
       ...(decodeText(excerpt) ?? { base64: Buffer.from(excerpt).toString('base64') }),
-      truncated: this.isTruncated || excerpt.length < decoded.length,
+      truncated: this.isTruncated || excerpt.length < decodedBody.length,
     }
   }
 }
 
-function decode(bytes: Uint8Array, coding: string): Uint8Array {
-  const decoder = Object.hasOwn(DECODERS, coding) ? DECODERS[coding] : undefined
+function decode(bytes: Uint8Array, contentEncoding: string): Uint8Array {
+  const decoder = Object.hasOwn(DECODERS, contentEncoding) ? DECODERS[contentEncoding] : undefined
   try {
     return decoder?.(bytes) ?? bytes
   } catch {

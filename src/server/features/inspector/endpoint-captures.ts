@@ -3,7 +3,7 @@ import { asRouteKey } from '../../../cluster/route-key.ts'
 import { shapeValidator, tryParseJson } from '../../../std/shape.ts'
 import { type EndpointName, validateEndpoint } from '../../admin/api/property-schemas.ts'
 import { formatTimestamp } from '../../admin/api/schema.ts'
-import { defineCall, handler } from '../../rpc/call.ts'
+import { defineCall, createCallHandler } from '../../rpc/call.ts'
 import { defineRecordKind, recordHandler, type LiveRecord } from '../../records/record-kind.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
 import {
@@ -17,7 +17,7 @@ import {
 import { ApiError } from '../../admin/api/operation.ts'
 import { gather, reachableIds } from '../../rpc/gather.ts'
 import { splitRouteKey } from '../../tenants/route-key.ts'
-import { type CapturePart, joinParts } from './capture-log.ts'
+import { type CapturePage, mergePages } from './capture-log.ts'
 import { CaptureRecorder } from './capture-recorder.ts'
 
 /** The record of an endpoint's capture, keyed by route key. Times are Unix time in ms. */
@@ -43,7 +43,7 @@ const READ_CALL = defineCall({
   // Require the cluster secret, because requests may contain private data and untrusted peers may
   // reach the gossip port.
   needsSecret: true,
-  merge: (results: readonly CapturePart[][]) => joinParts(results.flat()),
+  merge: (results: readonly CapturePage[][]) => mergePages(results.flat()),
 })
 
 /** How long requests are kept after their capture ends. */
@@ -62,7 +62,7 @@ const CAPTURES_MAX = 4
  */
 class EndpointCaptures implements CaptureStore {
   readonly handlers = [
-    handler(READ_CALL, ({ routeKey, captureId, after }) => {
+    createCallHandler(READ_CALL, ({ routeKey, captureId, after }) => {
       const log = this.watcher.getLog(asRouteKey(routeKey), captureId)
       return log === undefined ? [] : [log.readPage(Number(after[log.id] ?? 0))]
     }),
@@ -83,7 +83,7 @@ class EndpointCaptures implements CaptureStore {
     this.node = node
     this.watcher = new CaptureRecorder({
       nodeId,
-      bodies: config.admin.inspector.bodies,
+      capturesBodies: config.admin.inspector.bodies,
       tenants,
     })
   }
@@ -129,23 +129,28 @@ class EndpointCaptures implements CaptureStore {
     const { table, calls, config } = this.node
     const after = parseCursor(cursor)
     const query = { routeKey: existing.key, captureId: existing.value.id, after }
-    const { results, missing } = await gather(calls, reachableIds(table), READ_CALL, query)
-    const parts = results.flat()
-    const latest = encodeCursor({
+    const { results, missing: missingNodes } = await gather(
+      calls,
+      reachableIds(table),
+      READ_CALL,
+      query,
+    )
+    const pages = results.flat()
+    const latestCursor = encodeCursor({
       ...after,
-      ...Object.fromEntries(parts.map(({ logId, last }) => [logId, last])),
+      ...Object.fromEntries(pages.map(({ logId, last }) => [logId, last])),
     })
     return {
       ...toCaptureDocument(existing),
       bodies: config.admin.inspector.bodies,
-      requests: parts
+      requests: pages
         .flatMap(({ requests }) => requests)
         .sort((a, b) => a.time.localeCompare(b.time)),
-      total: parts.reduce((sum, { total }) => sum + total, 0),
-      dropped: parts.reduce((sum, { dropped }) => sum + dropped, 0),
-      ...(parts.some(({ hasMore }) => hasMore) && { next: latest }),
-      latest,
-      missing_nodes: missing,
+      total: pages.reduce((sum, { total }) => sum + total, 0),
+      dropped: pages.reduce((sum, { dropped }) => sum + dropped, 0),
+      ...(pages.some(({ hasMore }) => hasMore) && { next: latestCursor }),
+      latest: latestCursor,
+      missing_nodes: missingNodes,
     }
   }
 

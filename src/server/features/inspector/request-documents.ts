@@ -1,16 +1,16 @@
-import { HeaderSelection, withoutQuery } from '../../../log/field-selection.ts'
+import { HeaderLogFilter, withoutQuery } from '../../../log/field-selection.ts'
 import type { RequestDocument } from './request-operations.ts'
 import type { Outcome } from '../../routing/client-exchange.ts'
 
 /** Formats requests for the admin API, without query strings or credentials. */
-export class RequestDocuments {
+export class RequestDocumentBuilder {
   private readonly nodeId: string
-  private readonly headerSelection: HeaderSelection
+  private readonly headerSelection: HeaderLogFilter
 
   /** `shownHeaders` lists the names of the headers to include; `*` includes all. */
   constructor(nodeId: string, shownHeaders: readonly string[]) {
     this.nodeId = nodeId
-    this.headerSelection = new HeaderSelection({ allowList: shownHeaders, blockList: [] })
+    this.headerSelection = new HeaderLogFilter({ allowList: shownHeaders, blockList: [] })
   }
 
   build(outcome: Outcome, durationMs: number): RequestDocument {

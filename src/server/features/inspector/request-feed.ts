@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto'
 import { shapeValidator } from '../../../std/shape.ts'
 import type { EventStream } from '../../admin/api/event-stream.ts'
-import { defineCall, handler } from '../../rpc/call.ts'
+import { defineCall, createCallHandler } from '../../rpc/call.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
 import {
   type RequestFilter,
@@ -44,7 +44,7 @@ interface RequestQuery {
 /** Streams the completed requests of all nodes by polling each node for new ones. */
 class RequestFeed implements RequestStreamer {
   readonly handlers = [
-    handler(REQUESTS_CALL, ({ viewerId, filter }) =>
+    createCallHandler(REQUESTS_CALL, ({ viewerId, filter }) =>
       this.watcher.take(viewerId, filter, performance.now()),
     ),
   ]
@@ -65,8 +65,8 @@ class RequestFeed implements RequestStreamer {
       isPolling = true
       const batch = await this.fetchBatch(query)
       isPolling = false
-      const { requests, skipped, missing_nodes: missing } = batch
-      if (requests.length + skipped + missing.length > 0) events.send({ data: batch })
+      const { requests, skipped, missing_nodes: missingNodes } = batch
+      if (requests.length + skipped + missingNodes.length > 0) events.send({ data: batch })
     }
     void poll()
     const timer = setInterval(() => void poll(), POLL_INTERVAL_MS)
@@ -75,13 +75,18 @@ class RequestFeed implements RequestStreamer {
 
   private async fetchBatch(query: RequestQuery): Promise<RequestsDocument> {
     const { table, calls } = this.node
-    const { results, missing } = await gather(calls, reachableIds(table), REQUESTS_CALL, query)
-    const { requests: merged, skipped } = mergeBatches(results)
-    const requests = merged.toSorted((a, b) => (a.time < b.time ? -1 : 1))
+    const { results, missing: missingNodes } = await gather(
+      calls,
+      reachableIds(table),
+      REQUESTS_CALL,
+      query,
+    )
+    const { requests: mergedRequests, skipped } = mergeBatches(results)
+    const requests = mergedRequests.toSorted((a, b) => (a.time < b.time ? -1 : 1))
     return {
       requests: requests.slice(0, STREAMED_PER_SECOND_MAX),
       skipped: skipped + Math.max(0, requests.length - STREAMED_PER_SECOND_MAX),
-      missing_nodes: missing,
+      missing_nodes: missingNodes,
     }
   }
 }
@@ -91,9 +96,9 @@ export const requestFeed = defineFeature({
   build: (node) => new RequestFeed(node),
 })
 
-function mergeBatches(parts: readonly RequestBatch[]): RequestBatch {
+function mergeBatches(batches: readonly RequestBatch[]): RequestBatch {
   return {
-    requests: parts.flatMap(({ requests }) => requests),
-    skipped: parts.reduce((sum, { skipped }) => sum + skipped, 0),
+    requests: batches.flatMap(({ requests }) => requests),
+    skipped: batches.reduce((sum, { skipped }) => sum + skipped, 0),
   }
 }

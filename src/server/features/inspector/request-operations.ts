@@ -1,5 +1,5 @@
 import type { EventStream } from '../../admin/api/event-stream.ts'
-import { missingNode } from '../../admin/api/property-schemas.ts'
+import { missingNodeSchema } from '../../admin/api/property-schemas.ts'
 import { eventOperation } from '../../admin/api/operation.ts'
 import {
   integer,
@@ -35,7 +35,11 @@ export const requestProperties = {
   request_bytes: integer('The size of the request body, in bytes.'),
   response_bytes: integer('The size of the response body, in bytes.'),
   attempts: integer('The number of upstreams that were tried.'),
-  upstream: optional(text("The last upstream that the request was sent to, given as a node ID or an agent's address.")),
+  upstream: optional(
+    text(
+      "The last upstream that the request was sent to, given as a node ID or an agent's address.",
+    ),
+  ),
   cause: optional(text('Why the client did not receive a complete response from the service.')),
   reason: optional(text('A detailed description of the failure named in `cause`.')),
   request_id: optional(text('The request ID, as it appears in logs.')),
@@ -46,7 +50,7 @@ export const requestProperties = {
 
 const request = object('Request', 'A completed request.', requestProperties)
 
-const requests = object(
+const requestsSchema = object(
   'Requests',
   'The requests completed since the previous event, oldest first.',
   {
@@ -54,12 +58,15 @@ const requests = object(
     skipped: integer(
       'The number of matching requests omitted because of the limit of 50 per second.',
     ),
-    missing_nodes: list('Nodes that did not respond. Their requests are missing.', missingNode),
+    missing_nodes: list(
+      'Nodes that did not respond. Their requests are missing.',
+      missingNodeSchema,
+    ),
   },
 )
 
 export type RequestDocument = InferValue<typeof request>
-export type RequestsDocument = InferValue<typeof requests>
+export type RequestsDocument = InferValue<typeof requestsSchema>
 
 /** Selects the requests to show. */
 export interface RequestFilter {
@@ -95,7 +102,7 @@ const watchRequests = eventOperation({
       ),
     ),
   },
-  event: requests,
+  event: requestsSchema,
   stream: (feed: RequestStreamer, { query }, events) => {
     feed.watch(query, events)
     return undefined

@@ -3,7 +3,7 @@ import type { RequestDocument, RequestFilter } from './request-operations.ts'
 import type { RequestUsage, RequestWatcher } from '../../proxy/request-telemetry.ts'
 import type { Outcome } from '../../routing/client-exchange.ts'
 import { WindowCounter } from '../../../std/window-counter.ts'
-import { RequestDocuments } from './request-documents.ts'
+import { RequestDocumentBuilder } from './request-documents.ts'
 
 /**
  * The maximum number of requests per second that are streamed to one viewer (an admin API client).
@@ -52,11 +52,11 @@ interface Viewer {
  */
 export class RequestTap implements RequestWatcher {
   private readonly viewers = new BoundedMap<string, Viewer>(VIEWERS_MAX)
-  private readonly documents: RequestDocuments
+  private readonly documentBuilder: RequestDocumentBuilder
   isActive = false
 
   constructor(nodeId: string) {
-    this.documents = new RequestDocuments(nodeId, SHOWN_HEADERS)
+    this.documentBuilder = new RequestDocumentBuilder(nodeId, SHOWN_HEADERS)
   }
 
   /**
@@ -85,12 +85,12 @@ export class RequestTap implements RequestWatcher {
   finished(outcome: Outcome, { durationMs }: RequestUsage, nowMs: number): void {
     this.evictIdleViewers(nowMs)
     // Round down to whole seconds, so that the rate limit windows of all viewers are aligned.
-    const secondMs = Math.floor(nowMs / 1_000) * 1_000
+    const secondStartMs = Math.floor(nowMs / 1_000) * 1_000
     let document: RequestDocument | undefined
     for (const viewer of this.viewers.values()) {
       if (!matches(viewer.filter, outcome)) continue
-      if (viewer.rateCounter.add(secondMs) > STREAMED_PER_SECOND_MAX) viewer.skipped += 1
-      else viewer.requests.push((document ??= this.documents.build(outcome, durationMs)))
+      if (viewer.rateCounter.add(secondStartMs) > STREAMED_PER_SECOND_MAX) viewer.skipped += 1
+      else viewer.requests.push((document ??= this.documentBuilder.build(outcome, durationMs)))
     }
   }
 

@@ -1,4 +1,4 @@
-import { missingNode } from '../../admin/api/property-schemas.ts'
+import { missingNodeSchema } from '../../admin/api/property-schemas.ts'
 import {
   flag,
   integer,
@@ -13,20 +13,22 @@ import {
 
 const port = stringEnum('The port.', ['proxy', 'upstream', 'admin'])
 
-const quota = (description: string) =>
+const quotaSchema = (description: string) =>
   object('', description, {
     used: integer('The current usage.'),
     limit: optional(integer('The limit. Omitted if unlimited.')),
   })
 
-const nodeLimits = object('NodeLimits', "A node's rejection counts and quota usage.", {
+const nodeLimitsSchema = object('NodeLimits', "A node's rejection counts and quota usage.", {
   node_id: text('The node ID.'),
   ports: optional(
     list(
       'Who can access each port. Omitted by 0.2.0 nodes.',
       object('', '', {
         port: stringEnum('The port.', ['proxy', 'upstream', 'admin', 'gossip']),
-        access: text('Who can access the port, in human-readable form, such as `every host with a token`.'),
+        access: text(
+          'Who can access the port, in human-readable form, such as `every host with a token`.',
+        ),
         open: flag('Whether the port is open to any client that can reach this machine.'),
       }),
     ),
@@ -59,9 +61,9 @@ const nodeLimits = object('NodeLimits', "A node's rejection counts and quota usa
     'How much of its quotas each tenant is using on this node.',
     object('', '', {
       id: text('The tenant ID.'),
-      endpoints: quota('Endpoints.'),
-      connections: quota('Tunnels.'),
-      requests: quota('Requests in flight.'),
+      endpoints: quotaSchema('Endpoints.'),
+      connections: quotaSchema('Tunnels.'),
+      requests: quotaSchema('Requests in flight.'),
     }),
   ),
   certificates: list(
@@ -87,24 +89,24 @@ const nodeLimits = object('NodeLimits', "A node's rejection counts and quota usa
   ),
 })
 
-export const limitList = object(
+export const limitListSchema = object(
   'Limits',
   'The rejections, bans, quotas and certificates of all nodes.',
   {
-    nodes: list('The nodes.', nodeLimits),
-    missing_nodes: list('Nodes that did not respond.', missingNode),
+    nodes: list('The nodes.', nodeLimitsSchema),
+    missing_nodes: list('Nodes that did not respond.', missingNodeSchema),
   },
 )
 
-export const unbanResult = object('Unbanned', 'The result of lifting a ban.', {
+export const unbanResultSchema = object('Unbanned', 'The result of lifting a ban.', {
   address: text('The unbanned address.'),
   nodes: list('The nodes that had banned the address.', text('')),
   missing_nodes: list(
     'Nodes that did not respond. Any ban on those nodes stays in effect.',
-    missingNode,
+    missingNodeSchema,
   ),
 })
 
-export type NodeLimitsDocument = InferValue<typeof nodeLimits>
-export type LimitsDocument = InferValue<typeof limitList>
-export type UnbannedDocument = InferValue<typeof unbanResult>
+export type NodeLimitsDocument = InferValue<typeof nodeLimitsSchema>
+export type LimitsDocument = InferValue<typeof limitListSchema>
+export type UnbannedDocument = InferValue<typeof unbanResultSchema>

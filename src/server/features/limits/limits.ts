@@ -1,10 +1,10 @@
 import { operation } from '../../admin/api/operation.ts'
 import { text, formatTimestamp } from '../../admin/api/schema.ts'
-import { defineCall, noBody, textBody, handler } from '../../rpc/call.ts'
+import { defineCall, parseNoBody, parseTextBody, createCallHandler } from '../../rpc/call.ts'
 import { gather, reachableIds } from '../../rpc/gather.ts'
 import { getFirstWarningMs } from '../../certificates/certificate-list.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
-import { limitList, unbanResult, type NodeLimitsDocument } from './limit-documents.ts'
+import { limitListSchema, unbanResultSchema, type NodeLimitsDocument } from './limit-documents.ts'
 
 type Port = NodeLimitsDocument['bans'][number]['port']
 
@@ -35,7 +35,7 @@ function buildLimitReport({
       connections: toQuotaDocument(connections),
       requests: toQuotaDocument(requests),
     })),
-    certificates: tls.files().map(({ port, validity }) => ({
+    certificates: tls.listFiles().map(({ port, validity }) => ({
       port,
       expires_at: formatTimestamp(validity.expiresMs),
       renew_by: formatTimestamp(getFirstWarningMs(validity)),
@@ -51,14 +51,14 @@ function toQuotaDocument({ used, limit }: { readonly used: number; readonly limi
 
 /** Merges the reports of a node's processes into one. */
 function mergeLimits(documents: readonly NodeLimitsDocument[]): NodeLimitsDocument {
-  const [first, ...otherDocuments] = documents as readonly [
+  const [firstDocument, ...otherDocuments] = documents as readonly [
     NodeLimitsDocument,
     ...NodeLimitsDocument[],
   ]
   return {
-    ...first,
+    ...firstDocument,
     exceeded: sumByKey(
-      documents.flatMap(({ exceeded }) => exceeded),
+      documents.flatMap(({ exceeded: exceededLimits }) => exceededLimits),
       ({ limit }) => limit,
     ),
     refusals: sumByKey(
@@ -70,13 +70,16 @@ function mergeLimits(documents: readonly NodeLimitsDocument[]): NodeLimitsDocume
         documents.flatMap(({ bans }) => bans).map((ban) => [`${ban.port} ${ban.address}`, ban]),
       ).values(),
     ],
-    tenants: first.tenants.map((tenant) => {
-      const parts = otherDocuments.flatMap(({ tenants }) =>
+    tenants: firstDocument.tenants.map((tenant) => {
+      const otherTenantUsages = otherDocuments.flatMap(({ tenants }) =>
         tenants.filter(({ id }) => id === tenant.id),
       )
       const sumQuota = (quota: 'endpoints' | 'connections' | 'requests') => ({
         ...tenant[quota],
-        used: parts.reduce((sum, part) => sum + part[quota].used, tenant[quota].used),
+        used: otherTenantUsages.reduce(
+          (sum, tenantUsage) => sum + tenantUsage[quota].used,
+          tenant[quota].used,
+        ),
       })
       const [endpoints, connections, requests] = [
         sumQuota('endpoints'),
@@ -93,15 +96,15 @@ function sumByKey<Item extends { readonly total: number }>(
   items: readonly Item[],
   getKey: (item: Item) => string,
 ): Item[] {
-  const byKey = new Map<string, Item>()
+  const itemsByKey = new Map<string, Item>()
   for (const item of items) {
-    const total = item.total + (byKey.get(getKey(item))?.total ?? 0)
-    byKey.set(getKey(item), { ...item, total })
+    const total = item.total + (itemsByKey.get(getKey(item))?.total ?? 0)
+    itemsByKey.set(getKey(item), { ...item, total })
   }
-  return [...byKey.values()]
+  return [...itemsByKey.values()]
 }
 
-const LIMITS_CALL = defineCall({ name: 'limits', parse: noBody, merge: mergeLimits })
+const LIMITS_CALL = defineCall({ name: 'limits', parse: parseNoBody, merge: mergeLimits })
 
 /**
  * RPC that lifts all bans on an address. The result contains the node's ID if the address was
@@ -109,7 +112,7 @@ const LIMITS_CALL = defineCall({ name: 'limits', parse: noBody, merge: mergeLimi
  */
 const UNBAN_CALL = defineCall<string, readonly string[]>({
   name: 'unban',
-  parse: textBody,
+  parse: parseTextBody,
   needsSecret: true,
   merge: (results) => results.flat().slice(0, 1),
 })
@@ -124,10 +127,15 @@ const getLimits = operation({
   summary:
     "Returns each node's exceeded limits, auth rejections, bans, tenant quotas, certificates " +
     'and key sets.',
-  response: limitList,
+  response: limitListSchema,
   respond: async ({ table, calls }: LimitServices) => {
-    const { results, missing } = await gather(calls, reachableIds(table), LIMITS_CALL, null)
-    return { nodes: results, missing_nodes: missing }
+    const { results, missing: missingNodes } = await gather(
+      calls,
+      reachableIds(table),
+      LIMITS_CALL,
+      null,
+    )
+    return { nodes: results, missing_nodes: missingNodes }
   },
 })
 
@@ -138,10 +146,15 @@ const liftBan = operation({
   scope: 'write',
   summary: 'Lifts all bans on an address, on every node and port.',
   params: { address: text('The address that was banned.') },
-  response: unbanResult,
+  response: unbanResultSchema,
   respond: async ({ table, calls }: LimitServices, { params: { address } }) => {
-    const { results, missing } = await gather(calls, reachableIds(table), UNBAN_CALL, address)
-    return { address, nodes: results.flat(), missing_nodes: missing }
+    const { results, missing: missingNodes } = await gather(
+      calls,
+      reachableIds(table),
+      UNBAN_CALL,
+      address,
+    )
+    return { address, nodes: results.flat(), missing_nodes: missingNodes }
   },
 })
 
@@ -152,8 +165,11 @@ export const limits = defineFeature({
     table: node.table,
     calls: node.calls,
     handlers: [
-      handler(LIMITS_CALL, () => ({ ...buildLimitReport(node), ports: primary?.portAccess() })),
-      handler(UNBAN_CALL, (address) => (node.limits.unban(address) ? [node.nodeId] : [])),
+      createCallHandler(LIMITS_CALL, () => ({
+        ...buildLimitReport(node),
+        ports: primary?.portAccess(),
+      })),
+      createCallHandler(UNBAN_CALL, (address) => (node.limits.unban(address) ? [node.nodeId] : [])),
     ],
   }),
 })

@@ -8,18 +8,18 @@ import { findUnmetCondition } from '../../access/rules/claim-conditions.ts'
 import type { AdminLoginConfig } from '../../access/login-settings.ts'
 import {
   CALLBACK_PATH,
-  HAND_OFF_PATH,
+  TICKET_PATH,
   LOGIN_PATH,
   LOGOUT_PATH,
   LoginFlow,
   getSiteId,
 } from './login-flow.ts'
-import type { SharedOptions, Site } from './login-flow.ts'
+import type { SharedLoginOptions, Site } from './login-flow.ts'
 import { canChangeState, isCrossOrigin, CROSS_ORIGIN_DENIED } from '../../access/cross-origin.ts'
 import type { Session } from './sessions.ts'
 import { ClaimRequirements } from './user.ts'
 
-const MISSING_CLAIMS = {
+const MISSING_CLAIMS_REPLIES = {
   read: requestError(403, 'you lack the claims of admin.login.read'),
   write: requestError(403, 'you lack the claims of admin.login.write'),
 } as const
@@ -29,12 +29,12 @@ const MISSING_CLAIMS = {
  */
 export class DashboardLogin implements AdminLogin {
   private readonly config: AdminLoginConfig
-  private readonly sharedOptions: SharedOptions
+  private readonly sharedOptions: SharedLoginOptions
   private readonly site: Site
   private readonly requirements: ClaimRequirements
   private readonly flow: LoginFlow
 
-  constructor(config: AdminLoginConfig, leewayMs: number, sharedOptions: SharedOptions) {
+  constructor(config: AdminLoginConfig, leewayMs: number, sharedOptions: SharedLoginOptions) {
     const url = new URL(config.url).href.replace(/\/+$/, '')
     this.config = config
     this.sharedOptions = sharedOptions
@@ -63,8 +63,8 @@ export class DashboardLogin implements AdminLogin {
       case LOGIN_PATH:
         return flow.startLogin(site, `${PAGES_PATH}#${searchParams.get('page') ?? ''}`, rawHeaders)
       case CALLBACK_PATH:
-        return flow.callback({ query: searchParams, clientAddress: peerAddress(socket) })
-      case HAND_OFF_PATH:
+        return flow.handleCallback({ query: searchParams, clientAddress: peerAddress(socket) })
+      case TICKET_PATH:
         return flow.handOff(site, searchParams, rawHeaders)
       case LOGOUT_PATH:
         return flow.logout(site, rawHeaders)
@@ -80,15 +80,15 @@ export class DashboardLogin implements AdminLogin {
     const { origin } = new URL(this.site.url)
     if (canChangeState(method, rawHeaders) && isCrossOrigin(rawHeaders, origin))
       return CROSS_ORIGIN_DENIED
-    const admin = this.getAdminScope(session)
-    if (admin !== 'write' && admin !== scope) return MISSING_CLAIMS[scope]
+    const adminScope = this.getAdminScope(session)
+    if (adminScope !== 'write' && adminScope !== scope) return MISSING_CLAIMS_REPLIES[scope]
     const { sessions } = this.flow
     const cookie = sessions.renewIfDue(session, getSiteId(this.site), Date.now())
     return {
-      hasEnded: () =>
+      hasExpired: () =>
         Date.now() >= sessions.getConnectionExpiryMs(session, Date.now()) ||
         this.sharedOptions.isRevoked(session, this.site),
-      identity: { grant: toGrant(session, admin), tenantId: '', tokenHeader: undefined },
+      identity: { grant: toGrant(session, adminScope), tenantId: '', tokenHeader: undefined },
       responseHeaders: { 'cache-control': 'no-store', ...(cookie && { 'set-cookie': cookie }) },
     }
   }
@@ -120,7 +120,7 @@ export class DashboardLogin implements AdminLogin {
 }
 
 /** Converts a session to a grant, so that it can stand in for a token in the audit log. */
-function toGrant({ subject }: Session, admin: AdminScope): Grant {
+function toGrant({ subject }: Session, adminScope: AdminScope): Grant {
   const noPermissions = { listen: [], connect: [], hosts: [], tenantId: undefined }
-  return { ...noPermissions, admin, subject, expiresAtMs: 0, keyFingerprint: '' }
+  return { ...noPermissions, admin: adminScope, subject, expiresAtMs: 0, keyFingerprint: '' }
 }

@@ -4,7 +4,7 @@ import { withoutQuery } from '../../../log/field-selection.ts'
 import { browserPage, isPageNavigation } from '../../../net/http/browser-page.ts'
 import { requestError, type LocalReply } from '../../../net/http/local-reply.ts'
 import { normalizeHost } from '../../../std/host-name.ts'
-import type { AccessMethod, HostRequest, Proof } from '../../access/access-method.ts'
+import type { AccessMethod, HostRequest, AuthResult } from '../../access/access-method.ts'
 import type { Verdict, AccessRequest } from '../../access/access-request.ts'
 import type { Caller } from '../../access/caller.ts'
 import type { RequestFilter } from '../../access/request-filter.ts'
@@ -20,20 +20,20 @@ import {
 } from '../../access/cookies.ts'
 import {
   CALLBACK_PATH,
-  HAND_OFF_PATH,
+  TICKET_PATH,
   LOGIN_PATH,
   LOGOUT_PATH,
   LoginFlow,
   getSiteId,
 } from './login-flow.ts'
-import type { SharedOptions, Site } from './login-flow.ts'
+import type { SharedLoginOptions, Site } from './login-flow.ts'
 import { canChangeState, isCrossOrigin, CROSS_ORIGIN_DENIED } from '../../access/cross-origin.ts'
 import { toWorkerSafeRedirect } from '../../access/service-workers.ts'
 import type { Session } from './sessions.ts'
 import { ClaimRequirements } from './user.ts'
 
-const NOT_A_CALLBACK = requestError(404, 'this host serves logins only')
-const UNKNOWN_HOST = requestError(
+const NOT_A_CALLBACK_REPLY = requestError(404, 'this host serves logins only')
+const UNKNOWN_HOST_REPLY = requestError(
   401,
   'login needs a host of the endpoint from proxy.public_url, proxy.hosts or a tenant',
 )
@@ -66,7 +66,7 @@ export class EndpointLogin implements AccessMethod {
     },
   }
 
-  constructor(node: LoginServices, callbackUrl: string, sharedOptions: SharedOptions) {
+  constructor(node: LoginServices, callbackUrl: string, sharedOptions: SharedLoginOptions) {
     const config = node.config.proxy.login
     const getRequirements = ({ key }: Site): ClaimRequirements =>
       this.getRequirements(key as RouteKey)
@@ -87,18 +87,21 @@ export class EndpointLogin implements AccessMethod {
    * Handles all requests to the OIDC callback host. These are never proxied, because an upstream
    * service could install a service worker there and read the authorization codes.
    */
-  readonly ownHost = ({ request, clientAddress }: HostRequest): Verdict | Promise<LocalReply> => {
+  readonly handleCallbackHost = ({
+    request,
+    clientAddress,
+  }: HostRequest): Verdict | Promise<LocalReply> => {
     const { host, target, method } = request
     const { callbackHost } = this
     if (!isHeader(host.slice(0, callbackHost.length), callbackHost)) return undefined
     if (normalizeHost(host) !== callbackHost) return undefined
     const isCallback = method === 'GET' && withoutQuery(target) === CALLBACK_PATH
     return isCallback
-      ? this.flow.callback({ query: parseQuery(target), clientAddress })
-      : NOT_A_CALLBACK
+      ? this.flow.handleCallback({ query: parseQuery(target), clientAddress })
+      : NOT_A_CALLBACK_REPLY
   }
 
-  identify(accessRequest: AccessRequest, rule: AccessRule): Proof | Verdict {
+  identify(accessRequest: AccessRequest, rule: AccessRule): AuthResult | Verdict {
     const { method, headers } = accessRequest.request
     const site = this.getSite(accessRequest)
     if (site === undefined) return undefined
@@ -119,7 +122,7 @@ export class EndpointLogin implements AccessMethod {
     const remainingHeaders = withoutPikoCookies(headers)
     const expiresAtMs = (usedAtMs: number): number =>
       sessions.getConnectionExpiryMs(session, usedAtMs)
-    const satisfies = (otherRule: AccessRule): boolean =>
+    const satisfiesRule = (otherRule: AccessRule): boolean =>
       !this.isOutdated(session, otherRule, accessRequest.routeKey)
     return {
       method: this.name,
@@ -127,13 +130,13 @@ export class EndpointLogin implements AccessMethod {
       headers: remainingHeaders,
       responseHeaders,
       expiresAtMs,
-      satisfies,
+      satisfies: satisfiesRule,
     }
   }
 
   challenge(accessRequest: AccessRequest): LocalReply | Promise<LocalReply> {
     const site = this.getSite(accessRequest)
-    if (site === undefined || !isSecureUrl(new URL(site.url))) return UNKNOWN_HOST
+    if (site === undefined || !isSecureUrl(new URL(site.url))) return UNKNOWN_HOST_REPLY
     return this.flow.challenge(site, {
       ...accessRequest.request,
       target: getSiteTarget(accessRequest),
@@ -145,14 +148,14 @@ export class EndpointLogin implements AccessMethod {
     const target = getSiteTarget(accessRequest)
     if (!target.startsWith('/_piko/')) return undefined
     const path = withoutQuery(target)
-    if (path !== LOGIN_PATH && path !== HAND_OFF_PATH && path !== LOGOUT_PATH) return undefined
+    if (path !== LOGIN_PATH && path !== TICKET_PATH && path !== LOGOUT_PATH) return undefined
     const site = this.getSite(accessRequest)
-    if (site === undefined) return UNKNOWN_HOST
+    if (site === undefined) return UNKNOWN_HOST_REPLY
     if (path === LOGOUT_PATH) return this.flow.logout(site, headers)
     const query = parseQuery(target)
-    if (path === HAND_OFF_PATH)
+    if (path === TICKET_PATH)
       return toWorkerSafeRedirect(this.flow.handOff(site, query, headers), headers)
-    if (!isSecureUrl(new URL(site.url))) return UNKNOWN_HOST
+    if (!isSecureUrl(new URL(site.url))) return UNKNOWN_HOST_REPLY
     // Convert the decoded query parameter back to the raw bytes that a request target holds.
     const returnTarget = Buffer.from(query.get('return') ?? '/').toString('latin1')
     return this.flow
@@ -160,7 +163,7 @@ export class EndpointLogin implements AccessMethod {
       .then((reply) => toWorkerSafeRedirect(reply, headers))
   }
 
-  denial({ request, mount }: AccessRequest, caller: Caller): LocalReply | undefined {
+  buildDenialReply({ request, mount }: AccessRequest, caller: Caller): LocalReply | undefined {
     if (!isPageNavigation(request.method, request.headers)) return undefined
     const user = caller.email ?? caller.name ?? caller.subject
     const text = `You are signed in as ${user}, but this account does not have access.`

@@ -12,18 +12,18 @@ import {
 import { localReply, type LocalReply, requestError } from '../../../net/http/local-reply.ts'
 import type { LoginConfig } from '../../access/login-settings.ts'
 import { Cookie } from '../../access/cookies.ts'
-import type { Logouts } from './logouts.ts'
+import type { LoggedOutSessions } from './logouts.ts'
 import { isCrossOrigin } from '../../access/cross-origin.ts'
 import { type ProviderFailure, createPublicFailure } from './provider-failure.ts'
-import { type Callback, type LoginChallenge, OidcProvider } from './provider.ts'
-import { Seal } from './seal.ts'
+import { type OidcCallback, type LoginChallenge, OidcProvider } from './provider.ts'
+import { LoginCipher } from './seal.ts'
 import { isWorkerScriptRequest, placeholderWorkerReply } from '../../access/service-workers.ts'
 import { Sessions, type Session } from './sessions.ts'
 import type { ClaimRequirements } from './user.ts'
 
 export const LOGIN_PATH = '/_piko/login'
 export const CALLBACK_PATH = '/_piko/callback'
-export const HAND_OFF_PATH = '/_piko/signed-in'
+export const TICKET_PATH = '/_piko/signed-in'
 export const LOGOUT_PATH = '/_piko/logout'
 
 /** The site that a browser logs in to: an endpoint or the dashboard. */
@@ -43,17 +43,17 @@ export interface Site {
 }
 
 /** The options shared by the proxy and admin logins. */
-export interface SharedOptions {
+export interface SharedLoginOptions {
   /** The current cluster secret, followed by any others that are still accepted. */
   readonly secrets: readonly string[]
   readonly isRevoked: (session: Session, site: Site) => boolean
-  readonly logouts: Logouts
+  readonly logouts: LoggedOutSessions
   readonly logger: Logger
   /** The login counter, labelled by port and outcome. */
-  readonly logins: Family<Counter>
+  readonly loginCounters: Family<Counter>
 }
 
-export interface LoginFlowOptions extends SharedOptions {
+export interface LoginFlowOptions extends SharedLoginOptions {
   readonly port: 'proxy' | 'admin'
   readonly config: LoginConfig
   /** The base URL to which CALLBACK_PATH is appended. */
@@ -72,16 +72,16 @@ interface ReturnState {
 }
 
 type LoginAttempt = ReturnState & LoginChallenge & { readonly site: Site }
-type HandOff = ReturnState & { readonly session: Omit<Session, 'renewedAtMs'> }
+type LoginTicket = ReturnState & { readonly session: Omit<Session, 'renewedAtMs'> }
 
 const ATTEMPT_TTL_MS = 15 * 60_000
-const HAND_OFF_TTL_MS = 60_000
+const TICKET_TTL_MS = 60_000
 
 /**
  * The maximum length of the return path. It is carried in the OAuth `state` parameter, whose length
  * providers limit.
  */
-const PATH_MAX = 1_200
+const RETURN_PATH_LENGTH_MAX = 1_200
 /** The size limit for a cookie's name, value and attributes (RFC 6265 §6.1). */
 const COOKIE_BYTES_MAX = 4_096
 
@@ -101,8 +101,8 @@ export class LoginFlow {
   readonly sessions: Sessions
   private readonly options: LoginFlowOptions
   private readonly provider: OidcProvider
-  private readonly stateSeal: Seal<LoginAttempt>
-  private readonly handOffSeal: Seal<HandOff>
+  private readonly stateCipher: LoginCipher<LoginAttempt>
+  private readonly ticketCipher: LoginCipher<LoginTicket>
   /** The nonce cookie, shared by all login attempts and tabs of a browser. */
   private readonly nonceCookie: Cookie
 
@@ -118,8 +118,8 @@ export class LoginFlow {
       leewayMs,
       logger,
     })
-    this.stateSeal = new Seal(secrets, ['state', port, config.issuer, config.clientId])
-    this.handOffSeal = new Seal(secrets, ['hand-off', port, config.issuer, config.clientId])
+    this.stateCipher = new LoginCipher(secrets, ['state', port, config.issuer, config.clientId])
+    this.ticketCipher = new LoginCipher(secrets, ['hand-off', port, config.issuer, config.clientId])
     this.nonceCookie = new Cookie(`${port}-nonce`)
   }
 
@@ -139,7 +139,7 @@ export class LoginFlow {
     const returnTo = sanitizeReturnPath(method === 'GET' ? target : formPath)
     const href = `${loginUrl}?return=${encodeURIComponent(returnTo)}`
     if (isNavigation(headers)) {
-      const page = browserPage({ ...FORM_NOT_SENT, link: { href, text: 'Sign in' } })
+      const page = browserPage({ ...FORM_NOT_SENT_PAGE, link: { href, text: 'Sign in' } })
       return {
         ...page,
         error: LOGIN_REQUIRED.error,
@@ -148,15 +148,15 @@ export class LoginFlow {
     }
     // Add a Refresh header in case a service worker displays this response as a page. Browsers
     // ignore the header otherwise.
-    const refresh = method === 'GET' && { Refresh: `0; url=${href}` }
+    const refreshHeader = method === 'GET' && { Refresh: `0; url=${href}` }
     const json = { error: LOGIN_REQUIRED.error, login_url: loginUrl }
-    return { ...LOGIN_REQUIRED, json, headers: { 'Cache-Control': 'no-store', ...refresh } }
+    return { ...LOGIN_REQUIRED, json, headers: { 'Cache-Control': 'no-store', ...refreshHeader } }
   }
 
   /** Starts a login: redirects the browser to the provider, to return to `target` afterwards. */
   async startLogin(site: Site, target: string, headers: Readonly<RawHeaders>): Promise<LocalReply> {
     const existingNonce = this.nonceCookie.read(headers) ?? ''
-    const nonceCookie = /^[\w-]{43}$/.test(existingNonce) ? existingNonce : randomToken()
+    const nonce = /^[\w-]{43}$/.test(existingNonce) ? existingNonce : randomToken()
     // After a logout or a revocation, force reauthentication so that the provider does not silently
     // sign the same user in again.
     const previousSession = this.sessions.find(headers, getSiteId(site), Date.now(), site.prefix)
@@ -164,15 +164,15 @@ export class LoginFlow {
       previousSession === undefined
         ? this.sessions.signedOutCookie.forPathPrefix(site.prefix).read(headers) !== undefined
         : this.options.isRevoked(previousSession, site)
-    const returnState = { site, path: sanitizeReturnPath(target), browser: hashNonce(nonceCookie) }
+    const returnState = { site, path: sanitizeReturnPath(target), browser: hashNonce(nonce) }
     return this.redirectToProvider(returnState, forceLogin, [
-      this.nonceCookie.set(nonceCookie, ATTEMPT_TTL_MS + HAND_OFF_TTL_MS),
+      this.nonceCookie.set(nonce, ATTEMPT_TTL_MS + TICKET_TTL_MS),
     ])
   }
 
-  async callback(callback: Callback): Promise<LocalReply> {
-    const attempt = this.stateSeal.decrypt(callback.query.get('state') ?? '', '')
-    if (attempt === undefined) return browserPage(NO_ATTEMPT)
+  async handleCallback(callback: OidcCallback): Promise<LocalReply> {
+    const attempt = this.stateCipher.decrypt(callback.query.get('state') ?? '', '')
+    if (attempt === undefined) return browserPage(NO_ATTEMPT_PAGE)
     const { site, path, browser, freshSinceMs } = attempt
     if (Date.now() > attempt.untilMs) return this.expiredPage(site.url + path)
     const requirements = this.options.getRequirements(site)
@@ -191,26 +191,31 @@ export class LoginFlow {
       const reason = 'the claims required by the access rules do not fit in a cookie'
       return this.failurePage(createPublicFailure('refused', reason), site.url + path)
     }
-    const handOff = { session, path, browser, untilMs: nowMs + HAND_OFF_TTL_MS }
-    const ticket = this.handOffSeal.encrypt(handOff, getSiteId(site))
-    return redirect(`${site.url}${HAND_OFF_PATH}?ticket=${ticket}`)
+    const ticketPayload = { session, path, browser, untilMs: nowMs + TICKET_TTL_MS }
+    const ticket = this.ticketCipher.encrypt(ticketPayload, getSiteId(site))
+    return redirect(`${site.url}${TICKET_PATH}?ticket=${ticket}`)
   }
 
   handOff(site: Site, query: URLSearchParams, headers: Readonly<RawHeaders>): LocalReply {
     const { sessions, options } = this
-    const handOff = this.handOffSeal.decrypt(query.get('ticket') ?? '', getSiteId(site))
-    if (handOff === undefined) return browserPage(NO_ATTEMPT)
-    const returnTo = site.url + handOff.path
+    const ticketPayload = this.ticketCipher.decrypt(query.get('ticket') ?? '', getSiteId(site))
+    if (ticketPayload === undefined) return browserPage(NO_ATTEMPT_PAGE)
+    const returnTo = site.url + ticketPayload.path
     const nowMs = Date.now()
-    if (nowMs > handOff.untilMs) return this.expiredPage(returnTo)
-    const nonceCookie = this.nonceCookie.read(headers)
-    if (nonceCookie === undefined) return browserPage({ ...NO_COOKIE, link: retryLink(returnTo) })
+    if (nowMs > ticketPayload.untilMs) return this.expiredPage(returnTo)
+    const nonce = this.nonceCookie.read(headers)
+    if (nonce === undefined) return browserPage({ ...NO_COOKIE_PAGE, link: retryLink(returnTo) })
     // The nonce differs if two tabs started a login at once and the other tab overwrote the nonce
     // cookie. Redirect to the page, which restarts the login if necessary.
-    if (hashNonce(nonceCookie) !== handOff.browser) return redirect(returnTo)
+    if (hashNonce(nonce) !== ticketPayload.browser) return redirect(returnTo)
     this.countLogin('done')
-    options.logger.info('logged in', { subject: handOff.session.subject, url: site.url })
-    const cookie = sessions.buildSetCookie(handOff.session, getSiteId(site), nowMs, site.prefix)
+    options.logger.info('logged in', { subject: ticketPayload.session.subject, url: site.url })
+    const cookie = sessions.buildSetCookie(
+      ticketPayload.session,
+      getSiteId(site),
+      nowMs,
+      site.prefix,
+    )
     return redirect(returnTo, [cookie, sessions.signedOutCookie.forPathPrefix(site.prefix).clear()])
   }
 
@@ -220,18 +225,18 @@ export class LoginFlow {
   logout(site: Site, headers: Readonly<RawHeaders>): LocalReply {
     if (isCrossOrigin(headers, new URL(site.url).origin)) {
       const link = { href: site.url + LOGOUT_PATH, text: 'Sign out' }
-      return browserPage({ status: 403, title: 'Sign out?', text: CROSS_SITE_LOGOUT, link })
+      return browserPage({ status: 403, title: 'Sign out?', text: CROSS_SITE_LOGOUT_MESSAGE, link })
     }
     const link = { href: `${site.url}/`, text: 'Sign in again' }
-    const page = browserPage({ status: 200, title: 'Signed out', text: SIGNED_OUT, link })
+    const page = browserPage({ status: 200, title: 'Signed out', text: SIGNED_OUT_MESSAGE, link })
     const session = this.sessions.find(headers, getSiteId(site), Date.now(), site.prefix)
     if (session !== undefined) this.options.logouts.add(session)
-    const signedOut = this.sessions.signedOutCookie.forPathPrefix(site.prefix)
+    const signedOutCookie = this.sessions.signedOutCookie.forPathPrefix(site.prefix)
     const cookies = [
       this.sessions.cookie.forPathPrefix(site.prefix).clear(),
       this.nonceCookie.clear(),
     ]
-    return withCookies(page, [...cookies, signedOut.set('1', this.options.config.lifetimeMs)])
+    return withCookies(page, [...cookies, signedOutCookie.set('1', this.options.config.lifetimeMs)])
   }
 
   private async redirectToProvider(
@@ -241,7 +246,7 @@ export class LoginFlow {
   ): Promise<LocalReply> {
     const nowMs = Date.now()
     const challenge = { verifier: randomToken(), freshSinceMs: forceLogin ? nowMs : undefined }
-    const state = this.stateSeal.encrypt(
+    const state = this.stateCipher.encrypt(
       { ...returnState, ...challenge, untilMs: nowMs + ATTEMPT_TTL_MS },
       '',
     )
@@ -251,7 +256,7 @@ export class LoginFlow {
   }
 
   private countLogin(outcome: 'done' | 'expired' | ProviderFailure['failure']): void {
-    this.options.logins.with(this.options.port, outcome).inc()
+    this.options.loginCounters.withLabels(this.options.port, outcome).inc()
   }
 
   private expiredPage(returnTo: string): LocalReply {
@@ -264,7 +269,7 @@ export class LoginFlow {
     this.countLogin(failure)
     return {
       ...browserPage({
-        ...FAILURES[failure],
+        ...FAILURE_PAGES[failure],
         ...(note !== undefined && { note }),
         link: retryLink(returnTo),
       }),
@@ -275,29 +280,30 @@ export class LoginFlow {
 
 const LOGIN_REQUIRED = requestError(401, 'login required')
 
-const FORM_NOT_SENT: BrowserPage = {
+const FORM_NOT_SENT_PAGE: BrowserPage = {
   status: 401,
   title: 'Sign-in required',
   text: 'You are not signed in, so the form was not sent. Sign in, then send it again.',
 }
 
-const SIGNED_OUT =
+const SIGNED_OUT_MESSAGE =
   'You are signed out of this site. Other sites and your provider are not affected.'
-const CROSS_SITE_LOGOUT = 'Another site sent you to this sign-out page. You have not been signed out yet.'
+const CROSS_SITE_LOGOUT_MESSAGE =
+  'Another site sent you to this sign-out page. You have not been signed out yet.'
 
-const NO_ATTEMPT: BrowserPage = {
+const NO_ATTEMPT_PAGE: BrowserPage = {
   status: 400,
   title: 'Invalid sign-in',
   text: 'This sign-in link is invalid or has expired. Open the site again to start over.',
 }
 
-const NO_COOKIE: BrowserPage = {
+const NO_COOKIE_PAGE: BrowserPage = {
   status: 400,
   title: 'Sign-in requires cookies',
   text: 'This browser did not start the sign-in, or it blocks cookies from this site.',
 }
 
-const FAILURES = {
+const FAILURE_PAGES = {
   unavailable: {
     status: 503,
     title: 'Sign-in not available',
@@ -328,7 +334,9 @@ export function sanitizeReturnPath(target: string): string {
     char > '\xff' ? '' : `%${char.charCodeAt(0).toString(16).padStart(2, '0')}`,
   )
   const candidates = [escapedTarget, escapedTarget.replace(/\?.*/, '')]
-  return candidates.find((path) => path.startsWith('/') && path.length <= PATH_MAX) ?? '/'
+  return (
+    candidates.find((path) => path.startsWith('/') && path.length <= RETURN_PATH_LENGTH_MAX) ?? '/'
+  )
 }
 
 function withCookies(reply: LocalReply, cookies: readonly string[]): LocalReply {

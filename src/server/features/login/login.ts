@@ -2,15 +2,15 @@ import type { RouteKey } from '../../../cluster/route-key.ts'
 import { clusterSecrets } from '../../membership/key-ring.ts'
 import { getCallbackOrigin, hasLogin } from '../../access/login-settings.ts'
 import { splitRouteKey } from '../../tenants/route-key.ts'
-import { defineFeature, type FeatureParts, type NodeServices } from '../feature.ts'
+import { defineFeature, type FeatureComponents, type NodeServices } from '../feature.ts'
 import { DashboardLogin } from './dashboard-login.ts'
 import { EndpointLogin } from './endpoint-login.ts'
-import type { SharedOptions } from './login-flow.ts'
-import { Logouts } from './logouts.ts'
+import type { SharedLoginOptions } from './login-flow.ts'
+import { LoggedOutSessions } from './logouts.ts'
 
 /** Browser login through an OIDC provider, for endpoints and for the dashboard. */
 export const login = defineFeature({
-  build: (node, primary): FeatureParts => {
+  build: (node, primary): FeatureComponents => {
     const { proxy, admin } = node.config
     const callbackUrl = hasLogin(proxy.login) ? getCallbackOrigin(proxy) : undefined
     if (callbackUrl === undefined && !hasLogin(admin.login)) return {}
@@ -22,20 +22,20 @@ export const login = defineFeature({
     const handlers = [sharedOptions.logouts.handler]
     if (callbackUrl === undefined) return { adminLogin, handlers }
     const method = new EndpointLogin(node, callbackUrl, sharedOptions)
-    const { ownHost: internalHost, filter } = method
+    const { handleCallbackHost: internalHost, filter } = method
     return { adminLogin, handlers, accessMethod: method, internalHost, filterFor: () => filter }
   },
 })
 
-function buildSharedOptions(node: NodeServices): SharedOptions {
+function buildSharedOptions(node: NodeServices): SharedLoginOptions {
   const { config, logger, metrics, authentication } = node
   const help = 'Browser logins through the OIDC provider, by port and outcome.'
   return {
     secrets: clusterSecrets(config.cluster),
-    logouts: new Logouts(node),
+    logouts: new LoggedOutSessions(node),
     logger: logger.child('auth'),
-    logins: metrics.counterFamily('piko_logins_total', help, ['port', 'outcome']),
+    loginCounters: metrics.counterFamily('piko_logins_total', help, ['port', 'outcome']),
     isRevoked: (session, { key }) =>
-      authentication.revoked.has(session, splitRouteKey(key as RouteKey).tenantId),
+      authentication.revokedTokens.has(session, splitRouteKey(key as RouteKey).tenantId),
   }
 }

@@ -1,5 +1,5 @@
 import { BoundedMap } from '../../../std/bounded-map.ts'
-import { defineCall, handler, textBody } from '../../rpc/call.ts'
+import { defineCall, createCallHandler, parseTextBody } from '../../rpc/call.ts'
 import { gather, reachableIds } from '../../rpc/gather.ts'
 import type { NodeServices } from '../feature.ts'
 import { type Session, getSessionId } from './sessions.ts'
@@ -7,7 +7,7 @@ import { type Session, getSessionId } from './sessions.ts'
 /** RPC that notifies every process of a node that the session with this ID has logged out. */
 const LOGGED_OUT_CALL = defineCall<string, null>({
   name: 'logged-out',
-  parse: textBody,
+  parse: parseTextBody,
   needsSecret: true,
   merge: () => null,
 })
@@ -20,10 +20,10 @@ const LOGOUTS_MAX = 50_000
  * any node, so all reachable nodes are notified. Logouts are kept in memory only, because any user
  * could otherwise fill the records by logging out repeatedly.
  */
-export class Logouts {
+export class LoggedOutSessions {
   private readonly node: Pick<NodeServices, 'calls' | 'table'>
   private readonly ids = new BoundedMap<string, null>(LOGOUTS_MAX)
-  readonly handler = handler(LOGGED_OUT_CALL, (id) => this.remember(id))
+  readonly handler = createCallHandler(LOGGED_OUT_CALL, (id) => this.recordLogout(id))
 
   constructor(node: Pick<NodeServices, 'calls' | 'table'>) {
     this.node = node
@@ -36,11 +36,11 @@ export class Logouts {
   add(session: Session): void {
     const { calls, table } = this.node
     const id = getSessionId(session)
-    this.remember(id)
+    this.recordLogout(id)
     void gather(calls, reachableIds(table), LOGGED_OUT_CALL, id)
   }
 
-  private remember(id: string): null {
+  private recordLogout(id: string): null {
     this.ids.set(id, null)
     return null
   }

@@ -22,8 +22,8 @@ export interface ProviderFailure {
   readonly note?: string
 }
 
-const REASON_MAX = 500
-const VALUE_MAX = 150
+const REASON_LENGTH_MAX = 500
+const VALUE_LENGTH_MAX = 150
 
 /** The `openid-client` error codes for a response that was parsed but failed validation. */
 const VALIDATION_ERROR_CODES = new Set([
@@ -45,7 +45,7 @@ export function toProviderFailure(error: unknown): ProviderFailure {
     return createPublicFailure('refused', describeMismatch(cause.cause) ?? cause.message)
   }
   const status = cause instanceof Response ? ` (status ${cause.status})` : ''
-  const reason = (describeError(error) + status).slice(0, REASON_MAX)
+  const reason = (describeError(error) + status).slice(0, REASON_LENGTH_MAX)
   if (errorCode(error) !== ISSUER_MISMATCH) return { failure: 'unavailable', reason }
   return {
     failure: 'refused',
@@ -59,7 +59,7 @@ export function createPublicFailure(
   failure: ProviderFailure['failure'],
   text: string,
 ): ProviderFailure {
-  const reason = text.slice(0, REASON_MAX)
+  const reason = text.slice(0, REASON_LENGTH_MAX)
   return { failure, reason, note: reason }
 }
 
@@ -69,26 +69,31 @@ export function createPublicFailure(
 function describeMismatch(details: unknown): string | undefined {
   if (!isObject(details)) return undefined
   const { claim, claims, attribute, body, header, parameters, expected, now, tolerance } = details
-  const mismatch = (label: string, actual: unknown): string =>
+  const formatMismatch = (label: string, actual: unknown): string =>
     `${label}: expected ${formatValue(expected)}, found ${formatValue(actual)}`
   if (typeof claim === 'string' && isObject(claims)) {
     const label = `${claim} of the ID token`
-    if (typeof now !== 'number') return mismatch(label, claims[claim])
-    const leewayS = Number(tolerance)
-    const bound =
-      claim === 'exp' ? `after ${formatTime(now - leewayS)}` : `by ${formatTime(now + leewayS)}`
+    if (typeof now !== 'number') return formatMismatch(label, claims[claim])
+    const leewaySeconds = Number(tolerance)
+    const expectedBound =
+      claim === 'exp'
+        ? `after ${formatTime(now - leewaySeconds)}`
+        : `by ${formatTime(now + leewaySeconds)}`
     const remedy = 'synchronize the clocks, or raise auth.leeway'
-    return `${label}: expected ${bound}, found ${formatTime(Number(claims[claim]))}; ${remedy}`
+    return (
+      `${label}: expected ${expectedBound}, found ` +
+      `${formatTime(Number(claims[claim]))}; ${remedy}`
+    )
   }
   if (expected === undefined) return undefined
-  if (attribute === 'sub' && isObject(body)) return mismatch('sub of userinfo', body['sub'])
-  if (isObject(header)) return mismatch('alg of the token', header['alg'])
+  if (attribute === 'sub' && isObject(body)) return formatMismatch('sub of userinfo', body['sub'])
+  if (isObject(header)) return formatMismatch('alg of the token', header['alg'])
   if (!(parameters instanceof URLSearchParams)) return undefined
-  return mismatch('iss of the callback', parameters.get('iss'))
+  return formatMismatch('iss of the callback', parameters.get('iss'))
 }
 
 function formatValue(value: unknown): string {
-  return value === undefined ? 'none' : JSON.stringify(value).slice(0, VALUE_MAX)
+  return value === undefined ? 'none' : JSON.stringify(value).slice(0, VALUE_LENGTH_MAX)
 }
 
 function formatTime(seconds: number): string {

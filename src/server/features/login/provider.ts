@@ -53,7 +53,7 @@ export interface ProviderOptions {
 }
 
 /** The callback request with which a browser returns from the provider. */
-export interface Callback {
+export interface OidcCallback {
   readonly query: URLSearchParams
   readonly clientAddress: string
 }
@@ -76,7 +76,7 @@ const LEEWAY_MIN_MS = 30_000
 const ROUNDING_MS = 1_000
 const WARNING_INTERVAL_MS = 10_000
 
-interface Client {
+interface OidcClient {
   readonly library: typeof OpenId
   readonly configuration: OpenId.Configuration
   readonly metadata: IssuerMetadata
@@ -93,7 +93,7 @@ export class OidcProvider {
   private readonly logger: Logger
   private readonly tls: ClientTlsFiles
   private readonly warningFilter = new RepeatFilter(WARNING_INTERVAL_MS)
-  private discovery: Promise<Client> | undefined
+  private discovery: Promise<OidcClient> | undefined
   private discoveryExpiresAtMs = 0
   private readonly codeExchanges = new FairSemaphore(CODE_EXCHANGES_MAX)
 
@@ -112,7 +112,7 @@ export class OidcProvider {
     { verifier, freshSinceMs }: LoginChallenge,
   ): Promise<URL | ProviderFailure> {
     try {
-      const { library, configuration } = await this.client()
+      const { library, configuration } = await this.getClient()
       return library.buildAuthorizationUrl(configuration, {
         redirect_uri: this.redirectUri,
         scope: [...new Set(['openid', ...this.config.scopes])].join(' '),
@@ -134,7 +134,7 @@ export class OidcProvider {
    * returns true for the ID token.
    */
   async redeemCode(
-    { query, clientAddress }: Callback,
+    { query, clientAddress }: OidcCallback,
     { verifier, freshSinceMs }: LoginChallenge,
     needsUserinfo: (claims: Claims) => boolean,
   ): Promise<LoginResult | ProviderFailure> {
@@ -143,7 +143,7 @@ export class OidcProvider {
       return this.logFailure({ failure: 'unavailable', reason: 'too many concurrent logins' })
     }
     try {
-      const client = await this.client()
+      const client = await this.getClient()
       const { library, configuration, metadata } = client
       const url = new URL(`${this.redirectUri}?${query.toString()}`)
       const tokens = await library.authorizationCodeGrant(configuration, url, {
@@ -155,7 +155,7 @@ export class OidcProvider {
       const idToken = tokens.claims() as OpenId.IDToken
       const authenticatedAtMs = getAuthenticationTime(idToken, metadata)
       if (freshSinceMs !== undefined) {
-        if (authenticatedAtMs === undefined) this.warn('login not checked', NO_AUTH_TIME)
+        if (authenticatedAtMs === undefined) this.warn('login not checked', NO_AUTH_TIME_MESSAGE)
         else if (authenticatedAtMs + ROUNDING_MS < freshSinceMs)
           return this.logFailure(staleLoginFailure(authenticatedAtMs, freshSinceMs))
       }
@@ -177,7 +177,7 @@ export class OidcProvider {
    * claims are then used, which can only reduce access.
    */
   private async fetchUserinfo(
-    { library, configuration, metadata }: Client,
+    { library, configuration, metadata }: OidcClient,
     token: string,
     subject: string,
   ): Promise<Claims> {
@@ -199,16 +199,16 @@ export class OidcProvider {
    * Warns about distributed claims (OIDC Core §5.6.2), which are not fetched. Entra sends `groups`
    * this way for users in more than 200 groups.
    */
-  private warnAboutDistributedClaims({ _claim_names: names, sub }: Claims): void {
-    if (!isObject(names)) return
-    const claims = Object.keys(names).join(', ').slice(0, 100)
+  private warnAboutDistributedClaims({ _claim_names: claimNames, sub }: Claims): void {
+    if (!isObject(claimNames)) return
+    const claimList = Object.keys(claimNames).join(', ').slice(0, 100)
     const reason =
-      `the provider sent ${claims} as distributed claims, which Piko does not fetch; this ` +
+      `the provider sent ${claimList} as distributed claims, which Piko does not fetch; this ` +
       'happens when a user has too many groups'
     this.warn('login lacks claims', reason, { subject: String(sub) })
   }
 
-  private async client(): Promise<Client> {
+  private async getClient(): Promise<OidcClient> {
     if (this.discovery === undefined || performance.now() > this.discoveryExpiresAtMs) {
       this.discoveryExpiresAtMs = Number.POSITIVE_INFINITY
       this.discovery = this.discover().finally(() => {
@@ -218,12 +218,13 @@ export class OidcProvider {
     return this.discovery
   }
 
-  private async discover(): Promise<Client> {
+  private async discover(): Promise<OidcClient> {
     const library = await import('openid-client')
     const { issuer, clientId } = this.config
-    const access = { tls: this.tls.current, bytesMax: RESPONSE_BYTES_MAX }
-    const read = async (url: URL): Promise<string> => readDocument(url, TIMEOUT_S * 1_000, access)
-    const metadata = await readMetadata(issuer, read, true)
+    const fetchOptions = { tls: this.tls.current, bytesMax: RESPONSE_BYTES_MAX }
+    const fetchDocument = async (url: URL): Promise<string> =>
+      readDocument(url, TIMEOUT_S * 1_000, fetchOptions)
+    const metadata = await readMetadata(issuer, fetchDocument, true)
     const tolerance = { [library.clockTolerance]: this.leewayMs / 1_000 }
     const configuration = await createClientConfiguration(library, issuer, metadata, [
       clientId,
@@ -244,10 +245,10 @@ export class OidcProvider {
    */
   private readonly authenticate: OpenId.ClientAuth = (server, _client, body, headers) => {
     const { clientId, clientSecret } = this.config
-    const methods = server.token_endpoint_auth_methods_supported
-    if (clientSecret.isSet && methods?.includes('client_secret_basic') !== false) {
-      const pair = [clientId, clientSecret.reveal()].map(encodeURIComponent).join(':')
-      return headers.set('authorization', `Basic ${btoa(pair)}`)
+    const authMethods = server.token_endpoint_auth_methods_supported
+    if (clientSecret.isSet && authMethods?.includes('client_secret_basic') !== false) {
+      const basicCredentials = [clientId, clientSecret.reveal()].map(encodeURIComponent).join(':')
+      return headers.set('authorization', `Basic ${btoa(basicCredentials)}`)
     }
     body.set('client_id', clientId)
     if (clientSecret.isSet) body.set('client_secret', clientSecret.reveal())
@@ -311,7 +312,7 @@ export async function createClientConfiguration(
   return library.discovery(new URL(issuer), ...client, discoveryOptions)
 }
 
-const NO_AUTH_TIME =
+const NO_AUTH_TIME_MESSAGE =
   'the provider does not send auth_time, so it may not have reauthenticated the user'
 
 /**
@@ -331,11 +332,11 @@ function getAuthenticationTime(
 }
 
 function staleLoginFailure(authenticatedAtMs: number, sinceMs: number): ProviderFailure {
-  const actual = authenticatedAtMs > 0 ? new Date(authenticatedAtMs).toISOString() : 'none'
-  const expected = `after ${new Date(sinceMs).toISOString()}`
+  const actualTime = authenticatedAtMs > 0 ? new Date(authenticatedAtMs).toISOString() : 'none'
+  const expectedTime = `after ${new Date(sinceMs).toISOString()}`
   return createPublicFailure(
     'stale',
-    `auth_time of the ID token: expected ${expected}, found ${actual}`,
+    `auth_time of the ID token: expected ${expectedTime}, found ${actualTime}`,
   )
 }
 

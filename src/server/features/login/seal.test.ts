@@ -1,24 +1,24 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { Seal } from './seal.ts'
+import { LoginCipher } from './seal.ts'
 
-const seal = new Seal(['secret'], ['session', 'proxy'])
+const seal = new LoginCipher(['secret'], ['session', 'proxy'])
 
-test('Seal: a value decrypts only with the same site ID and purpose', () => {
+test('LoginCipher: a value decrypts only with the same site ID and purpose', () => {
   const text = seal.encrypt({ subject: 'alice' }, 'here')
-  expect(new Seal(['secret'], ['session', 'proxy']).decrypt(text, 'here')).toEqual({
+  expect(new LoginCipher(['secret'], ['session', 'proxy']).decrypt(text, 'here')).toEqual({
     subject: 'alice',
   })
   expect(Buffer.from(text, 'base64url').toString()).not.toContain('alice')
   expect(seal.decrypt(text, 'there')).toBeUndefined()
   for (const purpose of [['state', 'proxy'], ['session', 'admin'], ['sessionproxy']]) {
-    expect(new Seal(['secret'], purpose).decrypt(text, 'here')).toBeUndefined()
+    expect(new LoginCipher(['secret'], purpose).decrypt(text, 'here')).toBeUndefined()
   }
 })
 
-test('Seal: during secret rotation, values sealed with the old or the new secret both decrypt', () => {
+test('LoginCipher: during secret rotation, values sealed with the old or the new secret both decrypt', () => {
   const [old, learning, writing, done] = [['a'], ['a', 'b'], ['b', 'a'], ['b']].map(
-    (secrets) => new Seal(secrets, []),
+    (secrets) => new LoginCipher(secrets, []),
   )
   expect(writing.decrypt(old.encrypt(1, ''), '')).toBe(1)
   expect(learning.decrypt(writing.encrypt(1, ''), '')).toBe(1)
@@ -26,7 +26,7 @@ test('Seal: during secret rotation, values sealed with the old or the new secret
   expect(done.decrypt(old.encrypt(1, ''), '')).toBeUndefined()
 })
 
-test('Seal: refuses to decrypt any string that it did not encrypt', () => {
+test('LoginCipher: refuses to decrypt any string that it did not encrypt', () => {
   const text = seal.encrypt('value', '')
   fc.assert(
     fc.property(fc.nat(text.length), fc.nat(text.length), fc.string(), (at, count, put) => {

@@ -19,7 +19,7 @@ const NONCE = Buffer.alloc(12)
  * one key (NIST SP 800-38D §8.3). Each value therefore gets its own key, derived from a random
  * salt.
  */
-export class Seal<Value> {
+export class LoginCipher<Value> {
   private readonly keys: readonly Buffer[]
 
   /** Encrypts with the first of `secrets`, and decrypts with any of them. */

@@ -2,7 +2,7 @@ import type { RawHeaders } from '../../../http/headers.ts'
 import { BoundedMap } from '../../../std/bounded-map.ts'
 import type { LoginConfig } from '../../access/login-settings.ts'
 import { Cookie } from '../../access/cookies.ts'
-import { Seal } from './seal.ts'
+import { LoginCipher } from './seal.ts'
 import type { User } from './user.ts'
 
 /** A login session as stored in the browser's cookie. Times are Unix time in ms. */
@@ -52,13 +52,13 @@ export class Sessions {
    */
   readonly signedOutCookie: Cookie
   private readonly config: LoginConfig
-  private readonly seal: Seal<Session>
+  private readonly cipher: LoginCipher<Session>
   /**
    * Decrypts cookies sealed with `cluster.previous_secrets`. Those sessions are renewed
    * immediately.
    */
-  private readonly previousSeal: Seal<Session>
-  private readonly sealedWithPreviousSecret = new WeakSet<Session>()
+  private readonly previousCipher: LoginCipher<Session>
+  private readonly encryptedWithOldSecret = new WeakSet<Session>()
   private readonly cache = new BoundedMap<string, CachedSession>(CACHE_SIZE_MAX)
   /** The time of each session's latest renewal seen by this process, by session ID. */
   private readonly renewals = new BoundedMap<string, number>(CACHE_SIZE_MAX)
@@ -75,8 +75,8 @@ export class Sessions {
     this.cookie = new Cookie(`${port}-session`)
     this.signedOutCookie = new Cookie(`${port}-signed-out`)
     const purpose = ['session', port, config.issuer, config.clientId]
-    this.seal = new Seal(secrets.slice(0, 1), purpose)
-    this.previousSeal = new Seal(secrets.slice(1), purpose)
+    this.cipher = new LoginCipher(secrets.slice(0, 1), purpose)
+    this.previousCipher = new LoginCipher(secrets.slice(1), purpose)
   }
 
   get cachedCount(): number {
@@ -121,7 +121,7 @@ export class Sessions {
     const renewedSession = { ...session, renewedAtMs: nowMs }
     const cookie = this.cookie.forPathPrefix(prefix)
     return cookie.set(
-      this.seal.encrypt(renewedSession, siteId),
+      this.cipher.encrypt(renewedSession, siteId),
       this.getExpiryMs(renewedSession) - nowMs,
     )
   }
@@ -130,7 +130,7 @@ export class Sessions {
   renewIfDue(session: Session, siteId: string, nowMs: number, prefix = ''): string | undefined {
     const renewAfterMs = Math.min(this.config.idleTimeoutMs * RENEWAL_FRACTION, RENEWAL_INTERVAL_MS)
     const isRecent =
-      nowMs - session.renewedAtMs < renewAfterMs && !this.sealedWithPreviousSecret.has(session)
+      nowMs - session.renewedAtMs < renewAfterMs && !this.encryptedWithOldSecret.has(session)
     if (isRecent) return undefined
     this.recordRenewal(session, nowMs)
     return this.buildSetCookie(session, siteId, nowMs, prefix)
@@ -152,16 +152,17 @@ export class Sessions {
 
   private decrypt(text: string, siteId: string): Session | undefined {
     const { cache } = this
-    const cached = cache.get(text.slice(-CACHE_KEY_LENGTH))
-    if (cached?.text === text && cached.siteId === siteId) return cached.session
-    const current = this.seal.decrypt(text, siteId)
-    const session = current ?? this.previousSeal.decrypt(text, siteId)
+    const cachedSession = cache.get(text.slice(-CACHE_KEY_LENGTH))
+    if (cachedSession?.text === text && cachedSession.siteId === siteId)
+      return cachedSession.session
+    const currentKeySession = this.cipher.decrypt(text, siteId)
+    const session = currentKeySession ?? this.previousCipher.decrypt(text, siteId)
     if (session === undefined) return undefined
-    if (current === undefined) this.sealedWithPreviousSecret.add(session)
+    if (currentKeySession === undefined) this.encryptedWithOldSecret.add(session)
     this.recordRenewal(session, session.renewedAtMs)
     // Copy the string, because a slice would keep the whole request head in memory.
-    const copy = Buffer.from(text, 'latin1').toString('latin1')
-    cache.set(copy.slice(-CACHE_KEY_LENGTH), { text: copy, siteId, session })
+    const copiedText = Buffer.from(text, 'latin1').toString('latin1')
+    cache.set(copiedText.slice(-CACHE_KEY_LENGTH), { text: copiedText, siteId, session })
     return session
   }
 }

@@ -60,9 +60,9 @@ export class ClaimRequirements {
     const configuredClaims = [nameClaim, emailClaim && 'email', groupsClaim && 'groups'].filter(
       Boolean,
     )
-    const names = [...this.conditions.map(({ name }) => name), ...configuredClaims]
+    const claimNames = [...this.conditions.map(({ name }) => name), ...configuredClaims]
     const lacksProfile = !PROFILE_CLAIMS.some((name) => name in idToken)
-    return lacksProfile || names.some((name) => getCallerValues(caller, name).length === 0)
+    return lacksProfile || claimNames.some((name) => getCallerValues(caller, name).length === 0)
   }
 
   toUser({ idToken, userinfo }: ProvidedClaims): User {

@@ -54,7 +54,7 @@ export const addresses = definePrimaryFeature({
         ...(publicUrl !== '' && { url: publicUrl }),
         port: node[listeningPort].port,
         tls: hasTls(tls),
-        needs_token: !node.authentication[name].isAuthDisabled,
+        needs_token: !node.authentication[`${name}Gate`].isAuthDisabled,
       }
     },
   }),

@@ -19,7 +19,7 @@ const status = stringEnum(
   ['active', 'unreachable', 'left'],
 )
 
-const nodeReport = object('NodeReport', "A node's self-reported status.", {
+const nodeReportSchema = object('NodeReport', "A node's self-reported status.", {
   version: text('The Piko version that the node runs.'),
   commit: optional(text('The Git commit of the build, if known.')),
   node_version: text('The Node.js version.'),
@@ -59,11 +59,11 @@ const node = object('Node', 'A cluster node.', {
   gossip_addr: text('The address of the gossip port, which other nodes connect to.'),
   endpoints: integer('The number of endpoints with a tunnel to this node.'),
   tunnels: integer('The number of tunnels to this node, according to the responding node.'),
-  report: optional(nodeReport),
+  report: optional(nodeReportSchema),
   error: optional(text("The error that occurred when fetching the node's status report.")),
 })
 
-const clusterSummary = object('Cluster', 'Summary statistics for the cluster.', {
+const clusterSummarySchema = object('Cluster', 'Summary statistics for the cluster.', {
   node_id: text('The ID of the responding node.'),
   version: text('The Piko version of the responding node.'),
   nodes: object('', 'The number of nodes in each status.', {
@@ -85,9 +85,9 @@ const clusterSummary = object('Cluster', 'Summary statistics for the cluster.', 
   may_write: optional(flag('Whether the caller has write access. Absent before 0.4.0.')),
 })
 
-export type NodeReport = InferValue<typeof nodeReport>
+export type NodeReport = InferValue<typeof nodeReportSchema>
 export type NodeDocument = InferValue<typeof node>
-export type ClusterDocument = InferValue<typeof clusterSummary>
+export type ClusterDocument = InferValue<typeof clusterSummarySchema>
 
 /** Provides the cluster data for the admin API. */
 export interface ClusterInfoProvider {
@@ -104,10 +104,10 @@ const getCluster = operation({
   path: '/cluster',
   scope: 'read',
   summary: 'Returns summary statistics for the cluster.',
-  response: clusterSummary,
-  respond: async (cluster: ClusterInfoProvider, { mayWrite }) => ({
+  response: clusterSummarySchema,
+  respond: async (cluster: ClusterInfoProvider, { canWrite }) => ({
     ...(await cluster.summary()),
-    may_write: mayWrite,
+    may_write: canWrite,
   }),
 })
 
@@ -119,8 +119,8 @@ const listNodes = operation({
   summary: 'Lists all nodes with their self-reported status.',
   description:
     'If a node does not respond within two seconds, its entry has `error` instead of ' +
-      "`report`. The entry's other properties then show what the responding node knows about " +
-      'that node.',
+    "`report`. The entry's other properties then show what the responding node knows about " +
+    'that node.',
   response: object('Nodes', 'The nodes known to the responding node, starting with itself.', {
     nodes: list('The nodes.', node),
   }),

@@ -4,7 +4,7 @@ import { buildInfo } from '../../../build-info.ts'
 import { SYSTEM_TIMERS } from '../../../net/loop/timers.ts'
 import type { ClusterNode } from '../../../cluster/node.ts'
 import { VERSION } from '../../../std/version.ts'
-import { defineCall, noBody, handler } from '../../rpc/call.ts'
+import { defineCall, parseNoBody, createCallHandler } from '../../rpc/call.ts'
 import { gather, reachableIds } from '../../rpc/gather.ts'
 import { toApiStatus } from '../../membership/cluster-status.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
@@ -16,11 +16,11 @@ import {
   CLUSTER_OPERATIONS,
 } from './cluster-operations.ts'
 
-const REPORT_CALL = defineCall({ name: 'node-report', parse: noBody, merge: mergeReports })
+const REPORT_CALL = defineCall({ name: 'node-report', parse: parseNoBody, merge: mergeReports })
 
 /** Serves the cluster API by combining the local routing table with each node's own report. */
 class ClusterView implements ClusterInfoProvider {
-  readonly handlers = [handler(REPORT_CALL, () => this.report())]
+  readonly handlers = [createCallHandler(REPORT_CALL, () => this.report())]
   private readonly services: NodeServices
   private readonly processStats = new ProcessStats()
 
@@ -29,7 +29,7 @@ class ClusterView implements ClusterInfoProvider {
   }
 
   close(): void {
-    this.processStats.stop()
+    this.processStats.stopSampling()
   }
 
   async nodes(): Promise<NodeDocument[]> {
@@ -68,7 +68,7 @@ class ClusterView implements ClusterInfoProvider {
 
   private async buildNodeDocument(node: ClusterNode): Promise<NodeDocument> {
     const { table, calls } = this.services
-    const { results, missing } = await gather(
+    const { results, missing: missingNodes } = await gather(
       calls,
       reachableIds(table, node.id),
       REPORT_CALL,
@@ -83,7 +83,7 @@ class ClusterView implements ClusterInfoProvider {
       endpoints: node.endpoints.size,
       tunnels: table.countTunnels(node),
       report: results[0],
-      error: missing[0]?.error,
+      error: missingNodes[0]?.error,
     }
   }
 
@@ -115,19 +115,19 @@ export const cluster = defineFeature({
 })
 
 function mergeReports(reports: readonly NodeReport[]): NodeReport {
-  const total = (getValue: (report: NodeReport) => number): number => sum(reports, getValue)
+  const sumReports = (getValue: (report: NodeReport) => number): number => sum(reports, getValue)
   return {
     ...(reports[0] as NodeReport),
-    tunnels: total((report) => report.tunnels),
-    requests_in_flight: total((report) => report.requests_in_flight),
-    streams_in_flight: total((report) => report.streams_in_flight),
-    relayed_out: total((report) => report.relayed_out ?? 0),
-    relayed_in: total((report) => report.relayed_in ?? 0),
+    tunnels: sumReports((report) => report.tunnels),
+    requests_in_flight: sumReports((report) => report.requests_in_flight),
+    streams_in_flight: sumReports((report) => report.streams_in_flight),
+    relayed_out: sumReports((report) => report.relayed_out ?? 0),
+    relayed_in: sumReports((report) => report.relayed_in ?? 0),
     // Report the busiest process, since it saturates first.
     event_loop_busy: Math.max(...reports.map((report) => report.event_loop_busy)),
-    memory_bytes: total((report) => report.memory_bytes),
-    heap_bytes: total((report) => report.heap_bytes),
-    heap_limit_bytes: total((report) => report.heap_limit_bytes),
+    memory_bytes: sumReports((report) => report.memory_bytes),
+    heap_bytes: sumReports((report) => report.heap_bytes),
+    heap_limit_bytes: sumReports((report) => report.heap_limit_bytes),
   }
 }
 
@@ -153,7 +153,7 @@ const LOAD_WINDOW_MS = 5_000
 class ProcessStats {
   private previousSample = performance.eventLoopUtilization()
   private lastSample = this.previousSample
-  readonly stop = SYSTEM_TIMERS.every(LOAD_WINDOW_MS, () => {
+  readonly stopSampling = SYSTEM_TIMERS.every(LOAD_WINDOW_MS, () => {
     this.previousSample = this.lastSample
     this.lastSample = performance.eventLoopUtilization()
   })

@@ -11,7 +11,7 @@ import {
 } from '../../admin/api/schema.ts'
 import { type NodeServices, type PrimaryServices, definePrimaryFeature } from '../feature.ts'
 
-const setting = object('Setting', 'A setting and its effective value.', {
+const settingSchema = object('Setting', 'A setting and its effective value.', {
   name: text("The setting's name in the configuration file, such as `proxy.timeout`."),
   value: {
     json: { description: 'The value in configuration file syntax. Secrets are redacted as `***`.' },
@@ -26,11 +26,11 @@ const setting = object('Setting', 'A setting and its effective value.', {
 
 const config = object('Config', 'The configuration of the responding node.', {
   node_id: text('The node ID.'),
-  settings: list('All settings, in the order of the configuration reference.', setting),
+  settings: list('All settings, in the order of the configuration reference.', settingSchema),
   loaded_at: time('When the effective configuration was loaded.'),
 })
 
-export type SettingDocument = InferValue<typeof setting>
+export type SettingDocument = InferValue<typeof settingSchema>
 export type ConfigDocument = InferValue<typeof config>
 
 type ConfigServices = Pick<NodeServices, 'nodeId'> & Pick<PrimaryServices, 'configuration'>

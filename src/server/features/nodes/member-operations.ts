@@ -8,12 +8,12 @@ import { StateFile } from '../../records/state-file.ts'
 import { definePrimaryFeature, type NodeServices, type PrimaryServices } from '../feature.ts'
 import { MemberWatch } from './member-watch.ts'
 
-const member = object('Member', 'A voting member: a node that counts towards the quorum.', {
+const memberSchema = object('Member', 'A voting member: a node that counts towards the quorum.', {
   id: text('The node ID.'),
   present: flag('Whether the member is currently reachable from the responding node.'),
 })
 
-const membersDocument = object(
+const membersSchema = object(
   'Members',
   "The cluster's voting members. They use consensus to ensure that operations such as agent " +
     'enrollment take effect only once.',
@@ -28,12 +28,15 @@ const membersDocument = object(
       'Whether the responding node can reach a quorum. A quorum is required to enroll, ' +
         'approve and delete agents.',
     ),
-    members: list('The voting members, starting with the one that has been a member the longest. That ' +
-      'member breaks tied votes.', member),
+    members: list(
+      'The voting members, starting with the one that has been a member the longest. That ' +
+        'member breaks tied votes.',
+      memberSchema,
+    ),
   },
 )
 
-export type MembersDocument = InferValue<typeof membersDocument>
+export type MembersDocument = InferValue<typeof membersSchema>
 
 interface MemberServices {
   /** Undefined if the cluster uses a database. */
@@ -47,7 +50,7 @@ const listMembers = operation({
   path: '/members',
   scope: 'read',
   summary: 'Lists the voting members and reports whether the responding node has a quorum.',
-  response: membersDocument,
+  response: membersSchema,
   respond: async ({ consensus }: MemberServices): Promise<MembersDocument> => {
     if (consensus === undefined) return { decided_by: 'database', has_majority: true, members: [] }
     const { members, votes, hasQuorum } = await consensus.poll()
@@ -70,8 +73,8 @@ const forgetMembers = operation({
     'permanently gone.',
   description:
     'This works even without a quorum. If the removed nodes are still running behind a ' +
-      'network partition, the result is a split brain: both sides can enroll agents and may ' +
-      'assign the same name twice. A removed node becomes a member again when it reconnects.',
+    'network partition, the result is a split brain: both sides can enroll agents and may ' +
+    'assign the same name twice. A removed node becomes a member again when it reconnects.',
   response: object('ForgottenMembers', 'The new voter set, made up of the nodes that responded.', {
     forgotten: list('The members that were removed.', text('A node ID.')),
     members: list('The current members.', text('A node ID.')),
@@ -88,25 +91,25 @@ function build(node: NodeServices, primary: PrimaryServices) {
   const { consensus } = records
   if (consensus === undefined) return { consensus, hasJoined: () => true }
   const path = join(config.stateDir, 'members.json')
-  const watch = new MemberWatch({
+  const memberWatch = new MemberWatch({
     nodeId,
     consensus,
     calls,
-    order: primary.order,
+    nodeOrder: primary.nodeOrder,
     file: config.stateDir === '' ? undefined : new StateFile(path, { hasChecksum: true }),
-    isInDoubt: primary.mayMissNodes,
+    mayHaveUnknownNodes: primary.mayHaveUnknownNodes,
     timers: SYSTEM_TIMERS,
     logger: node.logger.child('records'),
   })
-  primary.problems.watch(() => watch.getProblems())
+  primary.problems.watch(() => memberWatch.getProblems())
   return {
     consensus,
-    hasJoined: () => watch.isRunning,
-    handlers: watch.handlers,
-    load: async () => watch.load(),
-    restore: async () => watch.restore(),
-    beginShutdown: async () => watch.leave(),
-    close: () => watch.close(),
+    hasJoined: () => memberWatch.isRunning,
+    handlers: memberWatch.handlers,
+    load: async () => memberWatch.load(),
+    restore: async () => memberWatch.restore(),
+    beginShutdown: async () => memberWatch.leave(),
+    close: () => memberWatch.close(),
   }
 }
 

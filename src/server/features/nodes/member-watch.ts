@@ -1,7 +1,7 @@
 import type { Logger } from '../../../log/logger.ts'
 import type { Timers } from '../../../net/loop/timers.ts'
 import { describeError } from '../../../std/errors.ts'
-import { type Calls, defineCall, handler, noBody } from '../../rpc/call.ts'
+import { type Calls, defineCall, createCallHandler, parseNoBody } from '../../rpc/call.ts'
 import type { NodeOrder } from '../../rpc/node-order.ts'
 import type { ProblemDetails } from '../../problems/problem-list.ts'
 import {
@@ -31,7 +31,7 @@ const RECONCILE_TIMEOUT_MS = 10_000
 /** Asks a node to reconcile the voter set (see `Consensus.reconcile`). */
 const RECONCILE_CALL = defineCall<null, void>({
   name: 'majority.review',
-  parse: noBody,
+  parse: parseNoBody,
   needsSecret: true,
   merge: 'primary',
 })
@@ -40,11 +40,11 @@ interface MemberWatchOptions {
   readonly nodeId: string
   readonly consensus: Consensus
   readonly calls: Calls
-  readonly order: NodeOrder
+  readonly nodeOrder: NodeOrder
   /** The file that persists the voter state. Undefined if there is no `state_dir`. */
   readonly file: VoterFile | undefined
   /** Whether the cluster may contain nodes that this node has not discovered. */
-  readonly isInDoubt: () => boolean
+  readonly mayHaveUnknownNodes: () => boolean
   readonly timers: Timers
   readonly logger: Logger
 }
@@ -56,7 +56,9 @@ interface MemberWatchOptions {
  * proposals.
  */
 export class MemberWatch {
-  readonly handlers = [handler(RECONCILE_CALL, async () => this.options.consensus.reconcile())]
+  readonly handlers = [
+    createCallHandler(RECONCILE_CALL, async () => this.options.consensus.reconcile()),
+  ]
   private readonly options: MemberWatchOptions
   private cancelTimer: (() => void) | undefined
   private isChecking = false
@@ -66,7 +68,7 @@ export class MemberWatch {
 
   constructor(options: MemberWatchOptions) {
     this.options = options
-    options.consensus.isInDoubt = options.isInDoubt
+    options.consensus.mayHaveUnknownNodes = options.mayHaveUnknownNodes
   }
 
   get isRunning(): boolean {
@@ -153,22 +155,22 @@ export class MemberWatch {
    * Never rejects.
    */
   private async checkVoters(): Promise<PollResult> {
-    const { nodeId, consensus, calls, order, timers, logger } = this.options
+    const { nodeId, consensus, calls, nodeOrder, timers, logger } = this.options
     const voters = consensus.getVoterIds().join()
     this.isChecking = true
     let poll = await consensus.poll()
     const servingIds = poll.votes.flatMap((vote) => (vote.phase === 'serving' ? vote.nodeId : []))
-    const leader = [order.firstWith('votes'), ...servingIds.sort()].find((id) =>
+    const leaderId = [nodeOrder.findOldestWithFeature('votes'), ...servingIds.sort()].find((id) =>
       servingIds.includes(id),
     )
-    if (leader !== undefined && needsReconcile(poll)) {
+    if (leaderId !== undefined && needsReconcile(poll)) {
       const reconciliation =
-        leader === nodeId
+        leaderId === nodeId
           ? consensus.reconcile()
-          : calls.call(leader, RECONCILE_CALL, null, RECONCILE_TIMEOUT_MS)
+          : calls.call(leaderId, RECONCILE_CALL, null, RECONCILE_TIMEOUT_MS)
       await reconciliation.catch((error: unknown) => {
         logger.debug('failed to reconcile the voter set', {
-          'node-id': leader,
+          'node-id': leaderId,
           reason: describeError(error),
         })
       })

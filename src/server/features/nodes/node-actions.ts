@@ -1,12 +1,12 @@
 import { upstreamsToShed } from '../../../cluster/rebalance.ts'
-import { noBody, defineCall, handler, type Call } from '../../rpc/call.ts'
+import { parseNoBody, defineCall, createCallHandler, type Call } from '../../rpc/call.ts'
 import { getAvailablePeers } from '../../tunnels/rebalancer.ts'
 import { type NodeServices, type PrimaryServices, definePrimaryFeature } from '../feature.ts'
 import { unknownNodeError } from './cluster-operations.ts'
 import { operation, type ApiError } from '../../admin/api/operation.ts'
 import { flag, integer, object, text, type InferValue } from '../../admin/api/schema.ts'
 
-const drain = object('Drain', 'The drain status of a node.', {
+const drainSchema = object('Drain', 'The drain status of a node.', {
   id: text('The node ID.'),
   draining: flag(
     'Whether the node is draining. A draining node fails its readiness check, accepts no new ' +
@@ -15,7 +15,7 @@ const drain = object('Drain', 'The drain status of a node.', {
   tunnels: integer('The number of tunnels still connected to the node.'),
 })
 
-const rebalance = object('Rebalance', 'The result of moving tunnels to less loaded nodes.', {
+const rebalanceSchema = object('Rebalance', 'The result of moving tunnels to less loaded nodes.', {
   id: text('The node ID.'),
   moving: integer(
     'The number of tunnels that were asked to reconnect to other nodes. It equals this ' +
@@ -23,12 +23,15 @@ const rebalance = object('Rebalance', 'The result of moving tunnels to less load
   ),
 })
 
-export type DrainDocument = InferValue<typeof drain>
-export type RebalanceDocument = InferValue<typeof rebalance>
+export type DrainDocument = InferValue<typeof drainSchema>
+export type RebalanceDocument = InferValue<typeof rebalanceSchema>
 
-const ACTION_CALL_OPTIONS = { parse: noBody, needsSecret: true, merge: 'primary' } as const
+const ACTION_CALL_OPTIONS = { parse: parseNoBody, needsSecret: true, merge: 'primary' } as const
 const DRAIN_CALL = defineCall<null, DrainDocument>({ name: 'drain-node', ...ACTION_CALL_OPTIONS })
-const UNDO_CALL = defineCall<null, DrainDocument>({ name: 'undo-drain', ...ACTION_CALL_OPTIONS })
+const UNDO_DRAIN_CALL = defineCall<null, DrainDocument>({
+  name: 'undo-drain',
+  ...ACTION_CALL_OPTIONS,
+})
 const REBALANCE_CALL = defineCall<null, RebalanceDocument>({
   name: 'rebalance-node',
   ...ACTION_CALL_OPTIONS,
@@ -49,9 +52,9 @@ const SHED_TO_AVERAGE = { threshold: Number.EPSILON, shedRate: 1, minConns: 0 }
  */
 class NodeActions {
   readonly handlers = [
-    handler(DRAIN_CALL, () => this.requireRunning().drain()),
-    handler(UNDO_CALL, () => this.requireRunning().cancelDrain()),
-    handler(REBALANCE_CALL, () => this.requireRunning().rebalance()),
+    createCallHandler(DRAIN_CALL, () => this.requireRunning().drain()),
+    createCallHandler(UNDO_DRAIN_CALL, () => this.requireRunning().cancelDrain()),
+    createCallHandler(REBALANCE_CALL, () => this.requireRunning().rebalance()),
   ]
   private readonly node: NodeServices
   private readonly primary: PrimaryServices
@@ -102,9 +105,9 @@ class NodeActions {
     const { nodeId, table } = this.node
     const { tunnels } = this.primary
     const peerTunnelCounts = getAvailablePeers(table).map(({ count }) => count)
-    const moving = upstreamsToShed(tunnels.activeCount, peerTunnelCounts, SHED_TO_AVERAGE)
-    tunnels.redial({ reason: 'node-has-too-many', count: moving })
-    return { id: nodeId, moving }
+    const tunnelsToMove = upstreamsToShed(tunnels.activeCount, peerTunnelCounts, SHED_TO_AVERAGE)
+    tunnels.redial({ reason: 'node-has-too-many', count: tunnelsToMove })
+    return { id: nodeId, moving: tunnelsToMove }
   }
 
   private getDrainStatus(): DrainDocument {
@@ -126,7 +129,7 @@ const drainNode = operation({
     'other nodes. Its tunnels reconnect to other nodes without failing any requests. The ' +
     'drain lasts until it is cancelled or the node restarts.',
   params,
-  response: drain,
+  response: drainSchema,
   respond: async (actions: NodeActions, { params: { id } }) => actions.forward(id, DRAIN_CALL),
 })
 
@@ -137,8 +140,8 @@ const undoDrain = operation({
   scope: 'write',
   summary: 'Returns a drained node to service.',
   params,
-  response: drain,
-  respond: async (actions: NodeActions, { params: { id } }) => actions.forward(id, UNDO_CALL),
+  response: drainSchema,
+  respond: async (actions: NodeActions, { params: { id } }) => actions.forward(id, UNDO_DRAIN_CALL),
 })
 
 const rebalanceNode = operation({
@@ -148,9 +151,9 @@ const rebalanceNode = operation({
   scope: 'write',
   summary:
     'Rebalances a node that has more tunnels than the cluster average. The excess tunnels ' +
-      'reconnect to other nodes.',
+    'reconnect to other nodes.',
   params,
-  response: rebalance,
+  response: rebalanceSchema,
   respond: async (actions: NodeActions, { params: { id } }) => actions.forward(id, REBALANCE_CALL),
 })
 

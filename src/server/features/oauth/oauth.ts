@@ -9,7 +9,7 @@ import { headerValue, withoutHeader } from '../../../http/headers.ts'
 import { type LocalReply, requestError } from '../../../net/http/local-reply.ts'
 import { ClientTlsFiles } from '../../../net/tls/client-tls-files.ts'
 import type { EdgeRequest } from '../../edge/edge-request.ts'
-import type { AccessMethod, Proof } from '../../access/access-method.ts'
+import type { AccessMethod, AuthResult } from '../../access/access-method.ts'
 import type { Verdict, AccessRequest } from '../../access/access-request.ts'
 import { type Caller, callerFromClaims } from '../../access/caller.ts'
 import type { AccessRule } from '../../access/rules/settings.ts'
@@ -26,13 +26,13 @@ import {
 } from './protected-resource.ts'
 
 /** A bearer token (RFC 6750 §2.1). The scheme is case-insensitive (RFC 9110 §11.1). */
-const BEARER = /^Bearer +(\S+)$/i
+const BEARER_PATTERN = /^Bearer +(\S+)$/i
 
-const NO_TOKEN = requestError(401, 'access token required')
-const NO_SCOPE = requestError(403, 'insufficient scope')
-const NO_CLAIMS = requestError(403, 'access denied to this caller')
-const NO_ORIGIN = 'the host is not a public host of the endpoint'
-const NO_KEYS = 'the keys of the login provider are unavailable'
+const NO_TOKEN_REPLY = requestError(401, 'access token required')
+const NO_SCOPE_REPLY = requestError(403, 'insufficient scope')
+const NO_CLAIMS_REPLY = requestError(403, 'access denied to this caller')
+const NO_ORIGIN_MESSAGE = 'the host is not a public host of the endpoint'
+const NO_KEYS_MESSAGE = 'the keys of the login provider are unavailable'
 
 /**
  * The `oauth` access method: accepts access tokens from `proxy.login.issuer`, and tells clients
@@ -54,17 +54,17 @@ class OAuthMethod implements AccessMethod {
     const { issuer, tls } = node.config.proxy.login
     this.issuer = issuer
     this.tls = new ClientTlsFiles(tls, 'proxy: login: tls', node.logger.child('auth'))
-    const prepare = (): void => {
+    const prepareVerifier = (): void => {
       if (node.accessRules.all.some(({ allow }) => allow.includes('oauth'))) this.getVerifier()
     }
-    node.accessRules.watch(prepare)
-    prepare()
+    node.accessRules.watch(prepareVerifier)
+    prepareVerifier()
   }
 
   identify(
     accessRequest: AccessRequest,
     rule: AccessRule,
-  ): Proof | Verdict | Promise<Proof | Verdict> {
+  ): AuthResult | Verdict | Promise<AuthResult | Verdict> {
     const token = getBearerToken(accessRequest.request)
     if (token === undefined) return undefined
     return whenResolved(
@@ -87,11 +87,11 @@ class OAuthMethod implements AccessMethod {
     if (needsToken && isPreflight(accessRequest.request)) return PREFLIGHT_REPLY
     const hasNoValidAudience =
       this.getOrigin(accessRequest) === undefined && rule.audiences.length === 0
-    const refusal = hasNoValidAudience ? requestError(401, NO_ORIGIN) : NO_TOKEN
+    const rejection = hasNoValidAudience ? requestError(401, NO_ORIGIN_MESSAGE) : NO_TOKEN_REPLY
     // If the request has a token at this point, it is revoked or from another issuer, so report
     // `invalid_token` (RFC 6750 §3.1).
     const error = getBearerToken(accessRequest.request) === undefined ? undefined : 'invalid_token'
-    return this.getResource(accessRequest, rule).challenge(refusal, error)
+    return this.getResource(accessRequest, rule).challenge(rejection, error)
   }
 
   /**
@@ -99,8 +99,8 @@ class OAuthMethod implements AccessMethod {
    * WWW-Authenticate header. It has no error code, because that would make clients request more
    * scopes.
    */
-  denial(accessRequest: AccessRequest, _caller: Caller, rule: AccessRule): LocalReply {
-    return this.getResource(accessRequest, rule).challenge(NO_CLAIMS)
+  buildDenialReply(accessRequest: AccessRequest, _caller: Caller, rule: AccessRule): LocalReply {
+    return this.getResource(accessRequest, rule).challenge(NO_CLAIMS_REPLY)
   }
 
   serveInternalPath(accessRequest: AccessRequest, rules: readonly AccessRule[]): Verdict {
@@ -119,7 +119,8 @@ class OAuthMethod implements AccessMethod {
     const origin = this.getOrigin(accessRequest)
     const resource = new ProtectedResource(origin, { method: 'GET', target }, rule, mount)
     return (
-      resource.metadata(this.getVerifier().issuer) ?? withCorsHeaders(requestError(404, NO_ORIGIN))
+      resource.buildMetadataReply(this.getVerifier().issuer) ??
+      withCorsHeaders(requestError(404, NO_ORIGIN_MESSAGE))
     )
   }
 
@@ -127,16 +128,21 @@ class OAuthMethod implements AccessMethod {
     token: AccessToken,
     accessRequest: AccessRequest,
     rule: AccessRule,
-  ): Proof | Verdict {
+  ): AuthResult | Verdict {
     const resource = this.getResource(accessRequest, rule)
     const isAudienceAccepted = (candidateResource: ProtectedResource): boolean =>
       candidateResource.accepts(token.audiences, (target) => this.findRule(accessRequest, target))
     if (!isAudienceAccepted(resource)) {
-      const { audiences: found, subject } = token
-      const failed = { claim: 'aud', found, expected: resource.getAudiences(), subject }
-      return this.refuse({ refused: 'invalid-token', failed }, resource)
+      const { audiences: tokenAudiences, subject } = token
+      const failedClaim = {
+        claim: 'aud',
+        found: tokenAudiences,
+        expected: resource.getAudiences(),
+        subject,
+      }
+      return this.refuse({ refused: 'invalid-token', failed: failedClaim }, resource)
     }
-    if (!hasScopes(token, rule)) return resource.challenge(NO_SCOPE, 'insufficient_scope')
+    if (!hasScopes(token, rule)) return resource.challenge(NO_SCOPE_REPLY, 'insufficient_scope')
     return {
       method: this.name,
       caller: token.caller,
@@ -151,10 +157,10 @@ class OAuthMethod implements AccessMethod {
   }
 
   private refuse(denied: Denied, resource: ProtectedResource): LocalReply {
-    const { refused } = this.node.authentication.proxy.refuse(denied)
-    const reply = DENIALS[refused]
+    const { refused: denialReason } = this.node.authentication.proxyGate.refuse(denied)
+    const reply = DENIALS[denialReason]
     if (reply.status === 401) return resource.challenge(reply, 'invalid_token')
-    return withCorsHeaders(refused === 'busy' ? reply : { ...reply, error: NO_KEYS })
+    return withCorsHeaders(denialReason === 'busy' ? reply : { ...reply, error: NO_KEYS_MESSAGE })
   }
 
   private getResource(accessRequest: AccessRequest, rule: AccessRule): ProtectedResource {
@@ -198,7 +204,7 @@ function hasScopes({ scopes }: AccessToken, rule: AccessRule): boolean {
 }
 
 function getBearerToken({ headers }: EdgeRequest): string | undefined {
-  return BEARER.exec(headerValue(headers, 'authorization') ?? '')?.[1]
+  return BEARER_PATTERN.exec(headerValue(headers, 'authorization') ?? '')?.[1]
 }
 
 function isPreflight({ method, headers }: EdgeRequest): boolean {
@@ -233,9 +239,9 @@ function readAccessToken(
 ): AccessToken | Denied {
   const identity = readTokenIdentity(claims, context)
   const { subject } = identity
-  const deny = (claim: string, found: unknown, expected: string): Denied => ({
+  const deny = (claim: string, actual: unknown, expected: string): Denied => ({
     refused: 'invalid-token',
-    failed: { claim, found, expected, subject },
+    failed: { claim, found: actual, expected, subject },
   })
   if (!isAccessToken(claims, header)) {
     return deny(
@@ -268,8 +274,9 @@ function isAccessToken(claims: Claims, { typ = 'jwt' }: Claims): boolean {
   const type = typeof typ === 'string' ? typ.toLowerCase().replace(/^application\//, '') : ''
   if (type === 'at+jwt') return true
   // Keycloak and Cognito put the token type in a claim.
-  const { typ: kind = 'Bearer', token_use: use = 'access' } = claims
-  const has = (claim: string): boolean => claim in claims
-  const isOtherTokenType = kind !== 'Bearer' || use !== 'access' || ['at_hash', 'c_hash'].some(has)
-  return type === 'jwt' && !isOtherTokenType && ['scope', 'scp'].some(has)
+  const { typ: kind = 'Bearer', token_use: tokenUse = 'access' } = claims
+  const hasClaim = (claim: string): boolean => claim in claims
+  const isOtherTokenType =
+    kind !== 'Bearer' || tokenUse !== 'access' || ['at_hash', 'c_hash'].some(hasClaim)
+  return type === 'jwt' && !isOtherTokenType && ['scope', 'scp'].some(hasClaim)
 }

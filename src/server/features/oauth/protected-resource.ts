@@ -17,14 +17,14 @@ const MESSAGE_PATH = /(?:\/sse)?\/messages?\/?$/
  * A CORS header that lets any origin read the OAuth metadata and error responses. They contain
  * nothing private.
  */
-const ANY_ORIGIN = { 'Access-Control-Allow-Origin': '*' }
+const ANY_ORIGIN_HEADER = { 'Access-Control-Allow-Origin': '*' }
 
 /**
  * The reply to a CORS preflight. It does not allow cookies. Authorization is listed explicitly
  * because `*` does not cover it.
  */
 export const PREFLIGHT_REPLY = localReply(204, {
-  ...ANY_ORIGIN,
+  ...ANY_ORIGIN_HEADER,
   'Access-Control-Allow-Methods': '*',
   'Access-Control-Allow-Headers': 'Authorization, *',
   'Access-Control-Max-Age': '600',
@@ -108,7 +108,7 @@ export class ProtectedResource {
   /**
    * Returns the protected resource metadata (RFC 9728 §3.2), or undefined if there is no origin.
    */
-  metadata(issuer: string): LocalReply | undefined {
+  buildMetadataReply(issuer: string): LocalReply | undefined {
     const { origin, path, query, rule } = this
     if (origin === undefined) return undefined
     const document = {
@@ -118,7 +118,7 @@ export class ProtectedResource {
       ...(rule.scopes.length > 0 && { scopes_supported: rule.scopes }),
     }
     const headers = {
-      ...ANY_ORIGIN,
+      ...ANY_ORIGIN_HEADER,
       'Content-Type': 'application/json',
       'Cache-Control': 'no-cache',
     }
@@ -132,7 +132,7 @@ export class ProtectedResource {
    * to describe the message URL (RFC 9728 §3.3). The MCP client then fetches the metadata of its
    * SSE stream instead, and renews its existing token.
    */
-  challenge(refusal: LocalReply, error?: 'invalid_token' | 'insufficient_scope'): LocalReply {
+  challenge(rejection: LocalReply, error?: 'invalid_token' | 'insufficient_scope'): LocalReply {
     const { origin, path, query, rule } = this
     const metadata = this.isMcpMessage()
       ? undefined
@@ -146,8 +146,8 @@ export class ProtectedResource {
       .join(', ')
     // A challenge needs at least one parameter.
     const challenge = `Bearer ${parameters || 'realm="piko"'}`
-    const headers = { ...refusal.headers, 'WWW-Authenticate': challenge }
-    return withCorsHeaders({ ...refusal, headers })
+    const headers = { ...rejection.headers, 'WWW-Authenticate': challenge }
+    return withCorsHeaders({ ...rejection, headers })
   }
 
   private isMcpMessage(): boolean {
@@ -171,7 +171,7 @@ export class ProtectedResource {
 
 export function withCorsHeaders(reply: LocalReply): LocalReply {
   const exposeHeaders = { 'Access-Control-Expose-Headers': 'WWW-Authenticate, Retry-After' }
-  return { ...reply, headers: { ...reply.headers, ...ANY_ORIGIN, ...exposeHeaders } }
+  return { ...reply, headers: { ...reply.headers, ...ANY_ORIGIN_HEADER, ...exposeHeaders } }
 }
 
 /**

@@ -22,7 +22,7 @@ export const QUEUE_MAX = 64
  * The result of a password check. `busy` means that the queue is full or the thread failed.
  * `limited` means that the client is rate-limited after too many wrong passwords.
  */
-export type Comparison = 'same' | 'different' | 'busy' | 'limited'
+export type PasswordCheckResult = 'same' | 'different' | 'busy' | 'limited'
 
 export interface PasswordCheck {
   /** The client's IP prefix, which identifies it for rate limiting. */
@@ -33,11 +33,11 @@ export interface PasswordCheck {
    * Called when the check is dequeued. Returns true if the password has been verified in the
    * meantime, so that hashing can be skipped.
    */
-  readonly isKnown: () => boolean
+  readonly isAlreadyVerified: () => boolean
 }
 
 interface QueuedCheck extends PasswordCheck {
-  readonly done: (comparison: Comparison) => void
+  readonly done: (comparison: PasswordCheckResult) => void
 }
 
 /**
@@ -56,7 +56,7 @@ export class BcryptThread {
     this.onError = onError
   }
 
-  async compare(request: PasswordCheck): Promise<Comparison> {
+  async compare(request: PasswordCheck): Promise<PasswordCheckResult> {
     const { client } = request
     if (this.guessLimiter.isExhausted(client, performance.now())) return 'limited'
     return new Promise((done) => {
@@ -79,13 +79,13 @@ export class BcryptThread {
   private dequeueNextCheck(nowMs: number): QueuedCheck | undefined {
     for (let check = this.queue.next(); check !== undefined; check = this.queue.next()) {
       if (this.guessLimiter.isExhausted(check.client, nowMs)) check.done('limited')
-      else if (check.isKnown()) check.done('same')
+      else if (check.isAlreadyVerified()) check.done('same')
       else return check
     }
     return undefined
   }
 
-  private finish(comparison: Comparison): void {
+  private finish(comparison: PasswordCheckResult): void {
     if (this.runningCheck !== undefined && comparison === 'different') {
       const nowMs = performance.now()
       this.guessLimiter.charge(this.runningCheck.client, nowMs - this.runningSinceMs, nowMs)

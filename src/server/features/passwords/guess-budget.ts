@@ -36,9 +36,9 @@ export class GuessBudget {
     const costMs = Math.min(checkMs, CHARGE_MAX_MS) * PAUSE_FACTOR
     this.buckets.delete(client)
     this.buckets.set(client, chargeBucket(bucket, costMs, nowMs))
-    for (const [oldest, fullAtMs] of this.buckets) {
+    for (const [oldestClient, fullAtMs] of this.buckets) {
       if (fullAtMs > nowMs && this.buckets.size <= CLIENTS_MAX) return
-      this.buckets.delete(oldest)
+      this.buckets.delete(oldestClient)
     }
   }
 }

@@ -9,44 +9,48 @@ import { type LocalReply, requestError } from '../../../net/http/local-reply.ts'
 import { BoundedMap } from '../../../std/bounded-map.ts'
 import { clientNetwork } from '../../../std/client-network.ts'
 import { describeError } from '../../../std/errors.ts'
-import type { AccessMethod, Proof } from '../../access/access-method.ts'
+import type { AccessMethod, AuthResult } from '../../access/access-method.ts'
 import type { Verdict, AccessRequest } from '../../access/access-request.ts'
 import type { AccessRules } from '../../access/rules/access-rules.ts'
 import type { AccessRule } from '../../access/rules/settings.ts'
 import { defineFeature } from '../feature.ts'
-import { BcryptThread, type Comparison } from './bcrypt-thread.ts'
+import { BcryptThread, type PasswordCheckResult } from './bcrypt-thread.ts'
 
 /**
  * The Basic auth challenge (RFC 7617 §2.1). The realm is fixed, since browsers do not show it and
  * cache a password per origin.
  */
-const CHALLENGE = { 'WWW-Authenticate': 'Basic realm="piko", charset="UTF-8"' } as const
+const CHALLENGE_HEADER = { 'WWW-Authenticate': 'Basic realm="piko", charset="UTF-8"' } as const
 
 /** The response to a wrong password. Like an invalid token, it counts towards an IP ban. */
-const WRONG_PASSWORD = {
+const WRONG_PASSWORD_REPLY = {
   ...DENIALS['invalid-token'],
   error: 'wrong user or password',
-  headers: CHALLENGE,
+  headers: CHALLENGE_HEADER,
 }
-const BUSY = { ...DENIALS.busy, error: 'too many passwords to verify' } as const
+const BUSY_REPLY = { ...DENIALS.busy, error: 'too many passwords to verify' } as const
 /**
  * The response to a rate-limited client. It counts towards an IP ban, because these rejections are
  * immediate and a flood of them could saturate the event loop.
  */
-const RATE_LIMITED = {
+const RATE_LIMITED_REPLY = {
   ...DENIALS['invalid-token'],
   status: 429,
   error: 'too many wrong passwords',
   headers: { 'Retry-After': '5' },
 }
-const REFUSALS = { different: WRONG_PASSWORD, busy: BUSY, limited: RATE_LIMITED } as const
-const NO_USERS = { ...DENIALS.unavailable, error: 'the users file cannot be read' } as const
+const REFUSAL_REPLIES = {
+  different: WRONG_PASSWORD_REPLY,
+  busy: BUSY_REPLY,
+  limited: RATE_LIMITED_REPLY,
+} as const
+const NO_USERS_REPLY = { ...DENIALS.unavailable, error: 'the users file cannot be read' } as const
 
 /**
  * Matches Basic credentials of a limited length. bcrypt uses only 72 bytes of a password, and
  * htpasswd allows 255 bytes each for the user name and the password.
  */
-const BASIC = /^basic +([a-z0-9+/]{1,1024}={0,2})$/i
+const BASIC_AUTH_PATTERN = /^basic +([a-z0-9+/]{1,1024}={0,2})$/i
 
 /**
  * The `basic` access method (RFC 7617): authenticates the users in a rule's `users_file`, and
@@ -58,14 +62,15 @@ class Passwords implements AccessMethod {
   private readonly thread: BcryptThread
   /** The user lists by file path. Undefined for a file that cannot be read. */
   private userLists = new Map<string, UserList | undefined>()
-  private readonly files = new FileWatch(() => this.read([...this.userLists.keys()]))
+  private readonly fileWatch = new FileWatch(() => this.loadUserLists([...this.userLists.keys()]))
 
   constructor(rules: AccessRules, logger: Logger) {
     this.logger = logger
     this.thread = new BcryptThread((error) =>
       logger.error('the bcrypt worker thread failed', { reason: describeError(error) }),
     )
-    const reloadFiles = (): void => this.read(rules.all.flatMap(({ usersFile }) => usersFile || []))
+    const reloadFiles = (): void =>
+      this.loadUserLists(rules.all.flatMap(({ usersFile }) => usersFile || []))
     rules.watch(reloadFiles)
     reloadFiles()
   }
@@ -73,28 +78,29 @@ class Passwords implements AccessMethod {
   identify(
     accessRequest: AccessRequest,
     rule: AccessRule,
-  ): Proof | Verdict | Promise<Proof | Verdict> {
+  ): AuthResult | Verdict | Promise<AuthResult | Verdict> {
     const { headers } = accessRequest.request
-    const [, encodedCredentials] = BASIC.exec(headerValue(headers, 'authorization') ?? '') ?? []
+    const [, encodedCredentials] =
+      BASIC_AUTH_PATTERN.exec(headerValue(headers, 'authorization') ?? '') ?? []
     if (encodedCredentials === undefined) return undefined
     const [, user, password = ''] =
       /^([^:]*):(.*)$/s.exec(Buffer.from(encodedCredentials, 'base64').toString()) ?? []
-    if (user === undefined) return WRONG_PASSWORD
+    if (user === undefined) return WRONG_PASSWORD_REPLY
     const users = this.userLists.get(rule.usersFile)
-    if (users === undefined) return NO_USERS
+    if (users === undefined) return NO_USERS_REPLY
     return whenResolved(users.check(user, password, accessRequest.clientAddress), (comparison) => {
-      if (comparison !== 'same') return REFUSALS[comparison]
+      if (comparison !== 'same') return REFUSAL_REPLIES[comparison]
       const remainingHeaders = withoutHeader(headers, 'authorization')
       return { method: this.name, caller: { subject: user }, headers: remainingHeaders }
     })
   }
 
   challenge(): LocalReply {
-    return { ...requestError(401, 'missing authorization'), headers: CHALLENGE }
+    return { ...requestError(401, 'missing authorization'), headers: CHALLENGE_HEADER }
   }
 
-  private read(paths: readonly string[]): void {
-    this.files.watch(paths)
+  private loadUserLists(paths: readonly string[]): void {
+    this.fileWatch.watch(paths)
     this.userLists = new Map(Array.from(new Set(paths), (path) => [path, this.loadUserList(path)]))
   }
 
@@ -151,14 +157,21 @@ export class UserList {
    * page load sends the same password many times at once. Only the latest check is shared;
    * otherwise an attacker could test guesses against a correct password that is still queued.
    */
-  private readonly checks = new Map<string, { key: string; outcome: Promise<Comparison> }>()
+  private readonly pendingChecks = new Map<
+    string,
+    { key: string; outcome: Promise<PasswordCheckResult> }
+  >()
 
   constructor(hashes: ReadonlyMap<string, string>, thread: Pick<BcryptThread, 'compare'>) {
     this.hashes = hashes
     this.thread = thread
   }
 
-  check(user: string, password: string, address: string): Comparison | Promise<Comparison> {
+  check(
+    user: string,
+    password: string,
+    address: string,
+  ): PasswordCheckResult | Promise<PasswordCheckResult> {
     const key = digest('sha256', `${this.salt}${user}:${password}`, 'base64')
     const client = clientNetwork(address)
     if (this.isCached(user, key, client)) return 'same'
@@ -167,17 +180,19 @@ export class UserList {
     const hash = this.hashes.get(user) ?? fallbackHash
     if (hash === undefined) return 'different'
     const checkKey = `${user}:${client}`
-    const latest = this.checks.get(checkKey)
-    if (latest?.key === key) return latest.outcome
-    const isKnown = (): boolean => this.acceptedPasswords.get(user)?.key === key
-    const outcome = this.thread.compare({ client, password, hash, isKnown }).then((comparison) => {
-      if (this.checks.get(checkKey)?.key === key) this.checks.delete(checkKey)
-      if (comparison !== 'same') return comparison
-      if (!this.hashes.has(user)) return 'different'
-      this.cachePassword(user, key, client)
-      return comparison
-    })
-    this.checks.set(checkKey, { key, outcome })
+    const latestCheck = this.pendingChecks.get(checkKey)
+    if (latestCheck?.key === key) return latestCheck.outcome
+    const isAlreadyVerified = (): boolean => this.acceptedPasswords.get(user)?.key === key
+    const outcome = this.thread
+      .compare({ client, password, hash, isAlreadyVerified })
+      .then((comparison) => {
+        if (this.pendingChecks.get(checkKey)?.key === key) this.pendingChecks.delete(checkKey)
+        if (comparison !== 'same') return comparison
+        if (!this.hashes.has(user)) return 'different'
+        this.cachePassword(user, key, client)
+        return comparison
+      })
+    this.pendingChecks.set(checkKey, { key, outcome })
     return outcome
   }
 
@@ -196,9 +211,11 @@ export class UserList {
   }
 
   private cachePassword(user: string, key: string, client: string): void {
-    const previous = this.acceptedPasswords.get(user)
+    const previousPassword = this.acceptedPasswords.get(user)
     const clients =
-      previous?.key === key ? previous.clients : new BoundedMap<string, string[]>(USER_CLIENTS_MAX)
+      previousPassword?.key === key
+        ? previousPassword.clients
+        : new BoundedMap<string, string[]>(USER_CLIENTS_MAX)
     this.acceptedPasswords.set(user, { key, clients: clients.set(client, []) })
   }
 }

@@ -26,7 +26,7 @@ import {
 } from '../../admin/api/schema.ts'
 import type { ProxyConfig } from '../../proxy/settings.ts'
 import {
-  PUBLIC_WITH_NETWORKS,
+  PUBLIC_WITH_CIDRS_MESSAGE,
   parsePortRange,
   TCP_PORTS_MAX,
 } from '../../proxy/tcp-port-settings.ts'
@@ -41,7 +41,7 @@ import { PORT } from './port-record.ts'
 export const COOLDOWN_MS = 3_600_000
 
 const DURATION_MAX_MS = 366 * DAY_MS
-const NETWORKS_MAX = 100
+const CIDRS_MAX = 100
 
 /**
  * The maximum number of allocation attempts, in case concurrent requests pick the same port number.
@@ -59,10 +59,12 @@ const ADDRESS_PROPERTIES = {
       "and is otherwise this node's address.",
   ),
   port: integer('The port number.'),
-  until: optional(time('When the port is closed automatically. Omitted if the port does not expire.')),
+  until: optional(
+    time('When the port is closed automatically. Omitted if the port does not expire.'),
+  ),
 }
 
-const portDocument = object('TcpPort', 'A TCP port that forwards to an endpoint.', {
+const portSchema = object('TcpPort', 'A TCP port that forwards to an endpoint.', {
   ...ADDRESS_PROPERTIES,
   endpoint_id: text('The endpoint ID.'),
   tenant_id: text("The endpoint's tenant; empty if it has none."),
@@ -80,7 +82,7 @@ const portDocument = object('TcpPort', 'A TCP port that forwards to an endpoint.
   ),
 })
 
-export type PortDocument = InferValue<typeof portDocument>
+export type PortDocument = InferValue<typeof portSchema>
 
 const listPorts = operation({
   id: 'listPorts',
@@ -92,7 +94,7 @@ const listPorts = operation({
     endpoint: optional(mayBeEmpty(text('Only ports of this endpoint.'))),
     tenant: optional(mayBeEmpty(text('Only ports of this tenant.'))),
   },
-  response: object('TcpPorts', 'The TCP ports.', { ports: list('The ports.', portDocument) }),
+  response: object('TcpPorts', 'The TCP ports.', { ports: list('The ports.', portSchema) }),
   respond: (context: PortContext, { query: { endpoint, tenant } }) => ({
     ports: context.node.proxy.tcpPorts
       .list()
@@ -110,8 +112,8 @@ const openPort = operation({
   summary: 'Opens a port from `proxy.tcp_port_range` for an endpoint, on all nodes.',
   description:
     'TCP clients cannot send a token. If the endpoint requires a token, set either ' +
-      '`networks` (a client IP allowlist) or `public`. Returns 409 if a port cannot be opened ' +
-      'for the endpoint.',
+    '`networks` (a client IP allowlist) or `public`. Returns 409 if a port cannot be opened ' +
+    'for the endpoint.',
   ...ENDPOINT_PARAMETERS,
   body: object('NewTcpPort', 'Who may use the port, and for how long.', {
     for: optional(
@@ -154,7 +156,7 @@ const openPort = operation({
     const port = { ...requestedPort, untilMs: durationMs && Math.ceil(nowMs + durationMs) }
     const allocation = await allocatePort(context, port, nowMs)
     if (allocation instanceof ApiError) return allocation
-    const { number, written: writeResult } = allocation
+    const { number, writeResult } = allocation
     const address = toPortAddress(context, port, number)
     const data = { port: number, networks, public: isPublic, until: address.until }
     events.emit({ type: 'port.opened', subject: id, tenantId: tenant, data })
@@ -199,12 +201,17 @@ export function diagnosePort(node: NodeServices, port: TcpPort): string | undefi
   if (table.listeners.get(routeKey)?.isNetwork === true) {
     return 'the endpoint is a network; make a network service of the target, and use that'
   }
-  const choice = selectRules(accessRules.get(routeKey), { target: '', isTcp: true, headers: [] })
-  const [rule] = choice.rules
-  if (choice.why === 'http-only') return 'the rules of the endpoint admit HTTP requests only'
+  const ruleSelection = selectRules(accessRules.get(routeKey), {
+    target: '',
+    isTcp: true,
+    headers: [],
+  })
+  const [rule] = ruleSelection.rules
+  if (ruleSelection.reason === 'http-only')
+    return 'the rules of the endpoint admit HTTP requests only'
   if (rule?.allow.length === 0) return 'the rule of the endpoint admits nobody'
   const allowsAnonymous =
-    rule?.allow.includes('public') ?? (authentication.proxy.isAuthDisabled && tenantId === '')
+    rule?.allow.includes('public') ?? (authentication.proxyGate.isAuthDisabled && tenantId === '')
   if (!authorizesClients(port) && node.config.proxy.tls.clientCas !== '') {
     return 'clients need a certificate, so the port needs networks or public'
   }
@@ -222,11 +229,11 @@ function validatePortRequest(
   if (durationMs !== undefined && (durationMs < 1 || durationMs > DURATION_MAX_MS)) {
     return 'for must be a duration from 1ms to a year: 1h'
   }
-  if (networks.length > NETWORKS_MAX) return `a port has at most ${NETWORKS_MAX} networks`
-  const invalidNetwork = networks.find((network) => !isIpOrCidr(network))
-  if (invalidNetwork !== undefined)
-    return `networks: ${JSON.stringify(invalidNetwork)} is not an address or a network`
-  return isPublic && networks.length > 0 ? PUBLIC_WITH_NETWORKS : undefined
+  if (networks.length > CIDRS_MAX) return `a port has at most ${CIDRS_MAX} networks`
+  const invalidCidr = networks.find((cidr) => !isIpOrCidr(cidr))
+  if (invalidCidr !== undefined)
+    return `networks: ${JSON.stringify(invalidCidr)} is not an address or a network`
+  return isPublic && networks.length > 0 ? PUBLIC_WITH_CIDRS_MESSAGE : undefined
 }
 
 /**
@@ -237,31 +244,36 @@ async function allocatePort(
   { node: { records, proxy }, settings }: PortContext,
   port: TcpPort,
   nowMs: number,
-): Promise<{ number: number; written: WriteResult } | ApiError> {
+): Promise<{ number: number; writeResult: WriteResult } | ApiError> {
   const range = parsePortRange(settings().tcpPortRange)
   if (range === undefined) return new ApiError(409, 'this node has no proxy.tcp_port_range')
   const getClosedAtMs = (number: number): number => {
-    const existing = records.get(PORT, String(number))?.value
-    return existing
-      ? (existing.untilMs ?? Infinity)
+    const existingPort = records.get(PORT, String(number))?.value
+    return existingPort
+      ? (existingPort.untilMs ?? Infinity)
       : (records.getDeletedAtMs(PORT, String(number)) ?? 0)
   }
   const hasCooledDown = (number: number): boolean => getClosedAtMs(number) + COOLDOWN_MS <= nowMs
-  const numbers = Array.from({ length: range.last - range.first + 1 }, (_, i) => range.first + i)
+  const portNumbers = Array.from(
+    { length: range.last - range.first + 1 },
+    (_, i) => range.first + i,
+  )
   for (let attempt = 0; attempt < ALLOCATION_ATTEMPTS_MAX; attempt++) {
     if (proxy.tcpPorts.list().filter(({ isFixed }) => !isFixed).length >= TCP_PORTS_MAX) {
       return new ApiError(409, `at most ${TCP_PORTS_MAX} ports of the range are open at once`)
     }
-    const freeNumbers = numbers.filter(hasCooledDown)
-    const oldestMs = Math.min(...freeNumbers.map(getClosedAtMs))
-    const leastRecentlyUsed = freeNumbers.filter((number) => getClosedAtMs(number) === oldestMs)
-    const number = leastRecentlyUsed[Math.floor(Math.random() * leastRecentlyUsed.length)]
+    const freePorts = portNumbers.filter(hasCooledDown)
+    const idleCutoffMs = Math.min(...freePorts.map(getClosedAtMs))
+    const leastRecentlyUsedPorts = freePorts.filter(
+      (number) => getClosedAtMs(number) === idleCutoffMs,
+    )
+    const number = leastRecentlyUsedPorts[Math.floor(Math.random() * leastRecentlyUsedPorts.length)]
     if (number === undefined) {
       return new ApiError(409, 'each port of proxy.tcp_port_range is open, or rests for an hour')
     }
     const { swap } = await records.readForSwap(PORT, String(number))
     const writeResult = hasCooledDown(number) ? await swap({ value: port }) : undefined
-    if (writeResult !== undefined) return { number, written: writeResult }
+    if (writeResult !== undefined) return { number, writeResult: writeResult }
   }
   return new ApiError(409, 'other requests are opening ports; try again')
 }

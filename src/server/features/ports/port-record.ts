@@ -21,9 +21,7 @@ export const PORT = defineRecordKind<TcpPort>({
   name: 'port',
   parse: (value) => {
     const port = parseShape(value)
-    const isValid = port?.networks.every(
-      (network) => typeof network === 'string' && isIpOrCidr(network),
-    )
+    const isValid = port?.networks.every((cidr) => typeof cidr === 'string' && isIpOrCidr(cidr))
     return isValid === true ? (port as TcpPort) : undefined
   },
   budget: 65_535,

@@ -4,7 +4,7 @@ import { EndpointHistory, type EndpointRecord } from './endpoint-history.ts'
 
 const SHOP = asRouteKey('shop')
 const MINUTE = 60_000
-const BOUNDS = { retentionMs: 60 * MINUTE, offlineMax: 3 }
+const BOUNDS = { retentionMs: 60 * MINUTE, offlineEndpointsMax: 3 }
 
 function seen(history: EndpointHistory, nowMs: number): string[] {
   return Array.from(history.records('all', nowMs), textOf)

@@ -3,7 +3,7 @@ import type { RouteKey } from '../../../cluster/route-key.ts'
 /** The retention time and the maximum number of offline endpoints in the history. */
 export interface HistoryLimits {
   readonly retentionMs: number
-  readonly offlineMax: number
+  readonly offlineEndpointsMax: number
 }
 
 /** An endpoint that has, or recently had, an upstream on some node. Times are Unix time in ms. */
@@ -71,11 +71,11 @@ export class EndpointHistory {
     const { routeKey } = record
     const onlineRecord = this.onlineEndpoints.get(routeKey)
     const offlineRecord = this.offlineEndpoints.get(routeKey)
-    const existing = onlineRecord ?? offlineRecord ?? record
-    const firstSeenMs = Math.min(record.firstSeenMs, existing.firstSeenMs)
+    const existingRecord = onlineRecord ?? offlineRecord ?? record
+    const firstSeenMs = Math.min(record.firstSeenMs, existingRecord.firstSeenMs)
     if (onlineRecord === undefined) {
       const goneSinceMs = offlineRecord?.goneSinceMs ?? record.goneSinceMs ?? nowMs
-      this.offlineEndpoints.set(routeKey, { ...existing, firstSeenMs, goneSinceMs })
+      this.offlineEndpoints.set(routeKey, { ...existingRecord, firstSeenMs, goneSinceMs })
       return
     }
     // If the endpoint is online at the peer too, keep the earlier start time.
@@ -88,13 +88,14 @@ export class EndpointHistory {
 
   private markOnline(routeKey: RouteKey, nowMs: number): void {
     if (this.onlineEndpoints.has(routeKey)) return
-    const existing = this.offlineEndpoints.get(routeKey)
+    const offlineRecord = this.offlineEndpoints.get(routeKey)
     this.offlineEndpoints.delete(routeKey)
-    const isReconnect = existing !== undefined && nowMs - existing.goneSinceMs < RECONNECT_GRACE_MS
+    const isReconnect =
+      offlineRecord !== undefined && nowMs - offlineRecord.goneSinceMs < RECONNECT_GRACE_MS
     this.onlineEndpoints.set(routeKey, {
       routeKey,
-      firstSeenMs: existing?.firstSeenMs ?? nowMs,
-      onlineSinceMs: isReconnect ? existing.onlineSinceMs : nowMs,
+      firstSeenMs: offlineRecord?.firstSeenMs ?? nowMs,
+      onlineSinceMs: isReconnect ? offlineRecord.onlineSinceMs : nowMs,
       goneSinceMs: undefined,
     })
   }
@@ -111,9 +112,10 @@ export class EndpointHistory {
    * limit.
    */
   private evictExpired(nowMs: number): void {
-    const { retentionMs, offlineMax } = this.limits
+    const { retentionMs, offlineEndpointsMax } = this.limits
     for (const [routeKey, { goneSinceMs }] of this.offlineEndpoints) {
-      if (this.offlineEndpoints.size <= offlineMax && nowMs - goneSinceMs <= retentionMs) return
+      if (this.offlineEndpoints.size <= offlineEndpointsMax && nowMs - goneSinceMs <= retentionMs)
+        return
       this.offlineEndpoints.delete(routeKey)
     }
   }

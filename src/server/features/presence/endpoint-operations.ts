@@ -1,9 +1,9 @@
 import { parseDuration } from '../../../std/duration.ts'
 import {
-  missingNode,
+  missingNodeSchema,
   type EndpointName,
-  pageLimit,
-  pageCursor,
+  pageLimitSchema,
+  pageCursorSchema,
 } from '../../admin/api/property-schemas.ts'
 import { ApiError, operation } from '../../admin/api/operation.ts'
 import {
@@ -17,7 +17,7 @@ import {
   type InferValue,
   stringEnum,
 } from '../../admin/api/schema.ts'
-import { network, tunnel } from './tunnel-operations.ts'
+import { networkSchema, tunnel } from './tunnel-operations.ts'
 
 const endpointProperties = {
   id: text('The endpoint ID, which clients use to address the endpoint.'),
@@ -35,39 +35,43 @@ const endpointProperties = {
       text(''),
     ),
   ),
-  network: optional(network),
+  network: optional(networkSchema),
   via: optional(
-    text('The ID of the agent network through which this endpoint is reached. Only set for ' +
-      'network services.'),
+    text(
+      'The ID of the agent network through which this endpoint is reached. Only set for ' +
+        'network services.',
+    ),
   ),
-  first_seen: time('When the endpoint first came online, as far back as the cluster keeps history.'),
+  first_seen: time(
+    'When the endpoint first came online, as far back as the cluster keeps history.',
+  ),
   online_since: time('When the endpoint last came online. Outages shorter than 10 s are ignored.'),
   gone_since: optional(time('When the endpoint lost its last tunnel.')),
 }
 
-const endpoint = object(
+const endpointSchema = object(
   'Endpoint',
   'An endpoint: a name by which requests are routed to upstreams.',
   endpointProperties,
 )
 
-const endpoints = object('Endpoints', "A page of the cluster's endpoints.", {
-  endpoints: list('The endpoints.', endpoint),
+const endpointsSchema = object('Endpoints', "A page of the cluster's endpoints.", {
+  endpoints: list('The endpoints.', endpointSchema),
   total: integer('The number of matching endpoints.'),
   next: optional(text('The `cursor` for the next page. Omitted on the last page.')),
 })
 
-const endpointDetail = object('EndpointDetail', 'An endpoint with its tunnels.', {
+const endpointDetailSchema = object('EndpointDetail', 'An endpoint with its tunnels.', {
   ...endpointProperties,
   connected: list("The endpoint's tunnels.", tunnel),
-  missing_nodes: list('Nodes that did not respond. Their tunnels are missing.', missingNode),
+  missing_nodes: list('Nodes that did not respond. Their tunnels are missing.', missingNodeSchema),
 })
 
-export type EndpointDocument = InferValue<typeof endpoint>
-export type EndpointsDocument = InferValue<typeof endpoints>
-export type EndpointDetailDocument = InferValue<typeof endpointDetail>
+export type EndpointDocument = InferValue<typeof endpointSchema>
+export type EndpointsDocument = InferValue<typeof endpointsSchema>
+export type EndpointDetailDocument = InferValue<typeof endpointDetailSchema>
 
-const STATES = ['online', 'gone', 'all'] as const
+const ENDPOINT_STATES = ['online', 'gone', 'all'] as const
 const SORT_ORDERS = ['name', 'tunnels', 'recent'] as const
 
 /** The filters and paging options of an endpoint search. */
@@ -75,7 +79,7 @@ export interface EndpointSearch {
   readonly q?: string | undefined
   readonly tenant?: string | undefined
   readonly node?: string | undefined
-  readonly state: (typeof STATES)[number]
+  readonly state: (typeof ENDPOINT_STATES)[number]
   readonly sort: (typeof SORT_ORDERS)[number]
   readonly limit: number
   readonly cursor?: string | undefined
@@ -101,16 +105,16 @@ const listEndpoints = operation({
     ),
     tenant: optional(mayBeEmpty(text('Only endpoints of this tenant.'))),
     node: optional(mayBeEmpty(text('Only endpoints with a tunnel to this node.'))),
-    state: stringEnum('Only endpoints in this state.', STATES, 'online'),
+    state: stringEnum('Only endpoints in this state.', ENDPOINT_STATES, 'online'),
     sort: stringEnum(
       'The sort order. `tunnels`: most tunnels first; `recent`: most recent state change first.',
       SORT_ORDERS,
       'name',
     ),
-    limit: pageLimit,
-    cursor: pageCursor,
+    limit: pageLimitSchema,
+    cursor: pageCursorSchema,
   },
-  response: endpoints,
+  response: endpointsSchema,
   respond: async (view: EndpointLookup, { query }) => view.search(query),
 })
 
@@ -131,7 +135,7 @@ const getEndpoint = operation({
     wait: optional(stringEnum('The endpoint state to wait for.', ['online'])),
     timeout: mayBeEmpty(text('How long to wait, at most 10m.', { default: '30s' })),
   },
-  response: endpointDetail,
+  response: endpointDetailSchema,
   respond: async (view: EndpointLookup, { params, query, signal }) => {
     const name = { ...params, tenant: query.tenant }
     if (query.wait !== undefined) {

@@ -43,15 +43,15 @@ class EndpointView implements EndpointLookup {
     const { config, table, calls, logger } = node
     const history = new EndpointHistory({
       retentionMs: config.admin.rememberGoneMs,
-      offlineMax: OFFLINE_ENDPOINTS_MAX,
+      offlineEndpointsMax: OFFLINE_ENDPOINTS_MAX,
     })
-    const sync = new HistorySync({ table, calls, history, logger: logger.child('admin') })
+    const historySync = new HistorySync({ table, calls, history, logger: logger.child('admin') })
     this.node = node
     this.primary = primary
     this.history = history
-    this.handlers = [sync.handler]
+    this.handlers = [historySync.handler]
     table.watch({
-      nodeChanged: (peer) => sync.onNodeChanged(peer),
+      nodeChanged: (peer) => historySync.onNodeChanged(peer),
       endpointChanged: (routeKey, isServed) => {
         history.update(routeKey, isServed, Date.now())
         if (isServed) for (const resolve of this.waiters.get(routeKey) ?? []) resolve()
@@ -99,19 +99,24 @@ class EndpointView implements EndpointLookup {
     const record = this.history.get(routeKey, Date.now())
     if (record === undefined) return undefined
     const nodeIds = this.getConnections(routeKey).nodes.map((node) => node.id)
-    const [[summary], { results, missing }] = await Promise.all([
+    const [[summary], { results, missing: missingNodes }] = await Promise.all([
       this.toDocuments([record]),
       gather(this.node.calls, nodeIds, ENDPOINT_CALL, routeKey),
     ])
     if (summary === undefined) return undefined
-    const connected = results.flat()
-    const allowlists = connected.map(({ network }) => network?.allow)
+    const connectedTunnels = results.flat()
+    const allowlists = connectedTunnels.map(({ network }) => network?.allow)
     const hasAllAllowlists =
       allowlists.length > 0 && allowlists.every((allow) => allow !== undefined)
     const networkDetails = hasAllAllowlists && {
       network: { allow: [...new Set(allowlists.flat())] },
     }
-    return { ...summary, ...networkDetails, connected, missing_nodes: missing }
+    return {
+      ...summary,
+      ...networkDetails,
+      connected: connectedTunnels,
+      missing_nodes: missingNodes,
+    }
   }
 
   async waitUntilOnline({ id, tenant }: EndpointName, signal: AbortSignal): Promise<boolean> {
@@ -164,10 +169,13 @@ class EndpointView implements EndpointLookup {
     )
   }
 
-  private toDocument({ routeKey, ...times }: EndpointRecord): Omit<EndpointDocument, 'labels'> {
+  private toDocument({
+    routeKey,
+    ...timestamps
+  }: EndpointRecord): Omit<EndpointDocument, 'labels'> {
     const { nodes, tunnels } = this.getConnections(routeKey)
     const { endpointId, tenantId } = splitRouteKey(routeKey)
-    const { firstSeenMs, onlineSinceMs, goneSinceMs } = times
+    const { firstSeenMs, onlineSinceMs, goneSinceMs } = timestamps
     const network = this.node.table.networkByService.get(routeKey)
     return {
       id: endpointId,

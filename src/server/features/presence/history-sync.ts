@@ -2,7 +2,7 @@ import type { ClusterTable } from '../../../cluster/cluster-table.ts'
 import type { ClusterNode } from '../../../cluster/node.ts'
 import type { Logger } from '../../../log/logger.ts'
 import { describeError } from '../../../std/errors.ts'
-import { defineCall, textBody, type Calls, handler } from '../../rpc/call.ts'
+import { defineCall, parseTextBody, type Calls, createCallHandler } from '../../rpc/call.ts'
 import { readPages } from '../../rpc/peer-pages.ts'
 import type { EndpointHistory, EndpointRecord } from './endpoint-history.ts'
 import { paginate } from '../../rpc/page.ts'
@@ -10,7 +10,7 @@ import { paginate } from '../../rpc/page.ts'
 /** RPC that fetches the history page after a cursor, or the first page for null. */
 const HISTORY_CALL = defineCall<string | null, HistoryPage>({
   name: 'endpoint-history',
-  parse: (cursor) => textBody(cursor) ?? null,
+  parse: (cursor) => parseTextBody(cursor) ?? null,
   merge: 'primary',
 })
 
@@ -34,7 +34,7 @@ export interface HistorySyncOptions {
 
 /** Syncs the endpoint history from peers when a node starts. */
 export class HistorySync {
-  readonly handler = handler(HISTORY_CALL, (cursor) => this.readPage(cursor))
+  readonly handler = createCallHandler(HISTORY_CALL, (cursor) => this.readPage(cursor))
   private readonly options: HistorySyncOptions
   private readonly syncedPeers = new Set<string>()
 

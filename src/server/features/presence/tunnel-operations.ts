@@ -1,4 +1,8 @@
-import { missingNode, pageLimit, pageCursor } from '../../admin/api/property-schemas.ts'
+import {
+  missingNodeSchema,
+  pageLimitSchema,
+  pageCursorSchema,
+} from '../../admin/api/property-schemas.ts'
 import { ApiError, operation } from '../../admin/api/operation.ts'
 import {
   flag,
@@ -14,12 +18,14 @@ import {
   type InferValue,
 } from '../../admin/api/schema.ts'
 
-const agent = object(
+const agentSchema = object(
   'Agent',
   'The details that an agent or SDK program reports about itself.',
   {
-    name: text("The agent's name, which defaults to its host name. Empty if the agent did not report " +
-      'a name.'),
+    name: text(
+      "The agent's name, which defaults to its host name. Empty if the agent did not report " +
+        'a name.',
+    ),
     version: text("The agent's version."),
     platform: text('The operating system and CPU architecture.'),
     listener_id: text(
@@ -29,7 +35,7 @@ const agent = object(
   },
 )
 
-export const network = object(
+export const networkSchema = object(
   'Network',
   'Present if the endpoint gives access to a network. The agents of such an endpoint forward ' +
     'connections to any host on their allowlist.',
@@ -54,8 +60,8 @@ export const tunnel = object('Tunnel', 'A connection from a listener to a node.'
     'The IP address and port that the agent connected from. The port is 0 if the agent ' +
       'connected through a trusted proxy.',
   ),
-  agent: optional(agent),
-  network: optional(network),
+  agent: optional(agentSchema),
+  network: optional(networkSchema),
   tcp_only: optional(flag('True if the service is not an HTTP server. Omitted otherwise.')),
   connected_at: time('When the tunnel connected.'),
   last_request_at: optional(
@@ -92,22 +98,22 @@ export const tunnel = object('Tunnel', 'A connection from a listener to a node.'
   ),
 })
 
-const tunnels = object('Tunnels', "A page of the cluster's tunnels, sorted by endpoint.", {
+const tunnelsSchema = object('Tunnels', "A page of the cluster's tunnels, sorted by endpoint.", {
   tunnels: list('The tunnels.', tunnel),
   total: integer('The number of matching tunnels on all nodes that responded.'),
   next: optional(text('The `cursor` for the next page. Omitted on the last page.')),
-  missing_nodes: list('Nodes that did not respond. Their tunnels are missing.', missingNode),
+  missing_nodes: list('Nodes that did not respond. Their tunnels are missing.', missingNodeSchema),
 })
 
-const disconnectResult = object('Disconnected', 'The agent has been asked to reconnect.', {
+const disconnectResultSchema = object('Disconnected', 'The agent has been asked to reconnect.', {
   id: text('The tunnel ID.'),
   in_flight: integer('The number of in-flight requests, which finish before the tunnel closes.'),
 })
 
-export type AgentDocument = InferValue<typeof agent>
+export type AgentDocument = InferValue<typeof agentSchema>
 export type TunnelDocument = InferValue<typeof tunnel>
-export type TunnelsDocument = InferValue<typeof tunnels>
-export type DisconnectedDocument = InferValue<typeof disconnectResult>
+export type TunnelsDocument = InferValue<typeof tunnelsSchema>
+export type DisconnectedDocument = InferValue<typeof disconnectResultSchema>
 
 /** The filters and paging options of a tunnel search. */
 export interface TunnelSearch {
@@ -148,10 +154,10 @@ const listTunnels = operation({
     endpoint: optional(mayBeEmpty(text('Only tunnels of this endpoint.'))),
     tenant: optional(mayBeEmpty(text('Only tunnels of this tenant.'))),
     node: optional(mayBeEmpty(text('Only tunnels to this node.'))),
-    limit: pageLimit,
-    cursor: pageCursor,
+    limit: pageLimitSchema,
+    cursor: pageCursorSchema,
   },
-  response: tunnels,
+  response: tunnelsSchema,
   respond: async (view: TunnelLookup, { query }) => view.search(query),
 })
 
@@ -180,7 +186,7 @@ const disconnectTunnel = operation({
     'finish normally. To keep an agent from reconnecting, revoke its token or block its ' +
     'endpoint.',
   params,
-  response: disconnectResult,
+  response: disconnectResultSchema,
   respond: async (view: TunnelLookup, { params: { id } }) =>
     (await view.disconnect(id)) ?? createUnknownTunnelError(id),
 })

@@ -3,7 +3,7 @@ import { asRouteKey } from '../../../cluster/route-key.ts'
 import { shapeValidator } from '../../../std/shape.ts'
 import { compareCodeUnits } from '../../../std/natural-order.ts'
 import { formatTimestamp } from '../../admin/api/schema.ts'
-import { defineCall, textBody, handler, type Call } from '../../rpc/call.ts'
+import { defineCall, parseTextBody, createCallHandler, type Call } from '../../rpc/call.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
 import {
   type DisconnectedDocument,
@@ -15,11 +15,11 @@ import {
 } from './tunnel-operations.ts'
 import { splitRouteKey } from '../../tenants/route-key.ts'
 import type { Tunnel } from '../../tunnels/tunnel.ts'
-import { askNetwork } from '../../upstreams/ask-network.ts'
+import { queryNetwork } from '../../upstreams/ask-network.ts'
 import { gather, reachableIds } from '../../rpc/gather.ts'
 import { paginate, type SortKey } from '../../rpc/page.ts'
 
-const SEARCH_CALL = defineCall<TunnelSearch, LocalSearch>({
+const SEARCH_CALL = defineCall<TunnelSearch, LocalSearchResult>({
   name: 'tunnels',
   parse: shapeValidator({
     endpoint: 'text?',
@@ -37,19 +37,19 @@ const SEARCH_CALL = defineCall<TunnelSearch, LocalSearch>({
 /** RPC that fetches a node's tunnels for a route key. */
 export const ENDPOINT_CALL = defineCall<string, readonly TunnelDocument[]>({
   name: 'endpoint-tunnels',
-  parse: textBody,
+  parse: parseTextBody,
   merge: (results) => results.flat(),
 })
 
 const GET_CALL = defineCall<string, TunnelDocument | undefined>({
   name: 'tunnel',
-  parse: textBody,
+  parse: parseTextBody,
   merge: (results) => results.find(Boolean),
 })
 
 const DISCONNECT_CALL = defineCall<string, DisconnectedDocument | undefined>({
   name: 'disconnect-tunnel',
-  parse: textBody,
+  parse: parseTextBody,
   needsSecret: true,
   merge: (results) => results.find(Boolean),
 })
@@ -64,7 +64,7 @@ const SEPARATOR = '.'
 const SORT_OPTIONS = { compareStrings: compareCodeUnits }
 
 /** The search results from one node. */
-interface LocalSearch {
+interface LocalSearchResult {
   readonly tunnels: readonly TunnelDocument[]
   readonly total: number
 }
@@ -75,10 +75,10 @@ interface LocalSearch {
  */
 class TunnelView implements TunnelLookup {
   readonly handlers = [
-    handler(SEARCH_CALL, (search) => this.searchLocal(search)),
-    handler(ENDPOINT_CALL, async (routeKey) => this.listLocalByEndpoint(routeKey)),
-    handler(GET_CALL, (id) => this.getLocal(id)),
-    handler(DISCONNECT_CALL, (id) => this.disconnectLocal(id)),
+    createCallHandler(SEARCH_CALL, (search) => this.searchLocal(search)),
+    createCallHandler(ENDPOINT_CALL, async (routeKey) => this.listLocalByEndpoint(routeKey)),
+    createCallHandler(GET_CALL, (id) => this.getLocal(id)),
+    createCallHandler(DISCONNECT_CALL, (id) => this.disconnectLocal(id)),
   ]
   private readonly node: NodeServices
 
@@ -106,15 +106,15 @@ class TunnelView implements TunnelLookup {
   }
 
   async get(id: string): Promise<TunnelDocument | undefined> {
-    return this.callOwner(id, GET_CALL)
+    return this.callOwningNode(id, GET_CALL)
   }
 
   async disconnect(id: string): Promise<DisconnectedDocument | undefined> {
-    return this.callOwner(id, DISCONNECT_CALL)
+    return this.callOwningNode(id, DISCONNECT_CALL)
   }
 
   /** Calls the node that has the tunnel. Returns undefined if that node is not reachable. */
-  private async callOwner<Result>(
+  private async callOwningNode<Result>(
     id: string,
     call: Call<string, Result>,
   ): Promise<Result | undefined> {
@@ -128,7 +128,7 @@ class TunnelView implements TunnelLookup {
    * Searches the local tunnels. Builds documents only for the requested page, since a node may have
    * thousands of tunnels.
    */
-  private searchLocal(search: TunnelSearch): LocalSearch {
+  private searchLocal(search: TunnelSearch): LocalSearchResult {
     const q = search.q?.toLowerCase()
     const matchingTunnels = Array.from(this.node.upstream.tunnels.all()).filter(
       (tunnel) =>
@@ -158,7 +158,7 @@ class TunnelView implements TunnelLookup {
         const document = this.toDocument(tunnel)
         if (tunnel.routeKey !== routeKey) return document
         // Query the agent every time, so that the allowlist is never stale.
-        const { allow } = (await askNetwork(tunnel, { wantsList: true, services: [] })) ?? {}
+        const { allow } = (await queryNetwork(tunnel, { wantsList: true, services: [] })) ?? {}
         return allow === undefined ? document : Object.assign(document, { network: { allow } })
       })
     return Promise.all(documents)
@@ -187,7 +187,7 @@ class TunnelView implements TunnelLookup {
   }
 
   private toDocument(tunnel: Tunnel): TunnelDocument {
-    const { agent, tokenExpiresAtMs } = tunnel
+    const { announcement, tokenExpiresAtMs } = tunnel
     const record = tunnel.stats()
     const { rttMs, lastRequestAtMs } = record
     return {
@@ -196,9 +196,9 @@ class TunnelView implements TunnelLookup {
       endpoint_id: getEndpointId(tunnel),
       tenant_id: tunnel.tenantId,
       remote_addr: tunnel.remoteAddress,
-      ...(agent !== DEFAULT_ANNOUNCEMENT && { agent: toAgentDocument(tunnel) }),
+      ...(announcement !== DEFAULT_ANNOUNCEMENT && { agent: toAgentDocument(tunnel) }),
       ...(tunnel.dialsTargets && { network: {} }),
-      ...(agent.features.has('tcp-only') && { tcp_only: true }),
+      ...(announcement.features.has('tcp-only') && { tcp_only: true }),
       connected_at: formatTimestamp(record.connectedAtMs),
       ...(lastRequestAtMs !== undefined && { last_request_at: formatTimestamp(lastRequestAtMs) }),
       ...(rttMs !== undefined && { rtt_ms: Math.round(rttMs * 10) / 10 }),
@@ -221,16 +221,16 @@ export const tunnelList = defineFeature({
   build: (node) => new TunnelView(node),
 })
 
-function toAgentDocument({ agent }: Tunnel): NonNullable<TunnelDocument['agent']> {
-  const { name, version, platform, listenerId, labels } = agent
+function toAgentDocument({ announcement }: Tunnel): NonNullable<TunnelDocument['agent']> {
+  const { name, version, platform, listenerId, labels } = announcement
   return { name, version, platform, listener_id: listenerId, labels: Object.fromEntries(labels) }
 }
 
 /** Returns the strings that a search matches against. */
 function getSearchableStrings(tunnel: Tunnel): string[] {
-  const { agent, remoteAddress } = tunnel
-  const labels = Array.from(agent.labels, ([name, value]) => `${name}=${value}`)
-  return [getEndpointId(tunnel), remoteAddress, agent.name, ...labels]
+  const { announcement, remoteAddress } = tunnel
+  const labels = Array.from(announcement.labels, ([name, value]) => `${name}=${value}`)
+  return [getEndpointId(tunnel), remoteAddress, announcement.name, ...labels]
 }
 
 function getEndpointId({ routeKey }: Tunnel): string {

@@ -1,17 +1,17 @@
 import { SYSTEM_TIMERS } from '../../../net/loop/timers.ts'
 import { errorCode, toError } from '../../../std/errors.ts'
 import { shapeValidator } from '../../../std/shape.ts'
-import { missingNode } from '../../admin/api/property-schemas.ts'
+import { missingNodeSchema } from '../../admin/api/property-schemas.ts'
 import { operation } from '../../admin/api/operation.ts'
 import { list, object, text, time, type InferValue } from '../../admin/api/schema.ts'
-import { type Calls, defineCall, handler, noBody } from '../../rpc/call.ts'
+import { type Calls, defineCall, createCallHandler, parseNoBody } from '../../rpc/call.ts'
 import { PROBLEM_CODES, toProblemReport } from '../../problems/problem-list.ts'
 import { definePrimaryFeature, type NodeServices } from '../feature.ts'
 
 /** How often the node checks for raised or cleared problems. */
 const CHECK_INTERVAL_MS = 1_000
 
-const problem = object('Problem', 'A current problem on a node.', {
+const problemSchema = object('Problem', 'A current problem on a node.', {
   node_id: text('The node ID.'),
   code: text('The kind of problem, such as `disk-unwritable`. Later releases may add codes.'),
   subject: text(
@@ -22,20 +22,23 @@ const problem = object('Problem', 'A current problem on a node.', {
   since: time('When the node detected the problem, by its own clock.'),
 })
 
-const problemList = object('Problems', "The cluster's current problems.", {
-  problems: list('The problems of all nodes, starting with those of the responding node.', problem),
+const problemListSchema = object('Problems', "The cluster's current problems.", {
+  problems: list(
+    'The problems of all nodes, starting with those of the responding node.',
+    problemSchema,
+  ),
   missing_nodes: list(
     'Nodes whose problems are unknown, because they did not respond or are older than 0.4.0.',
-    missingNode,
+    missingNodeSchema,
   ),
 })
 
-export type ProblemDocument = InferValue<typeof problem>
-export type ProblemsDocument = InferValue<typeof problemList>
+export type ProblemDocument = InferValue<typeof problemSchema>
+export type ProblemsDocument = InferValue<typeof problemListSchema>
 
 const PROBLEMS_CALL = defineCall<null, unknown>({
   name: 'problems',
-  parse: noBody,
+  parse: parseNoBody,
   merge: 'primary',
 })
 
@@ -46,14 +49,14 @@ const listProblems = operation({
   scope: 'read',
   summary: 'Lists the current problems of all nodes, and how to fix them.',
   description: 'The cluster is healthy only if `problems` and `missing_nodes` are both empty.',
-  response: problemList,
+  response: problemListSchema,
   respond: async ({ table, calls }: Pick<NodeServices, 'table' | 'calls'>) => {
     // Include unreachable nodes, so that they appear in `missing_nodes`.
     const nodes = Array.from(table.nodes()).filter(({ status }) => status !== 'left')
-    const parts = await Promise.all(nodes.map(async ({ id }) => fetchProblems(calls, id)))
+    const nodeResults = await Promise.all(nodes.map(async ({ id }) => fetchProblems(calls, id)))
     return {
-      problems: parts.flatMap((part) => part.problems),
-      missing_nodes: parts.flatMap((part) => part.missing_nodes),
+      problems: nodeResults.flatMap((nodeResult) => nodeResult.problems),
+      missing_nodes: nodeResults.flatMap((nodeResult) => nodeResult.missing_nodes),
     }
   },
 })
@@ -64,7 +67,7 @@ export const problems = definePrimaryFeature({
   build: ({ nodeId, table, calls, events, logger, metrics }, primary) => {
     const log = logger.child('problems')
     metrics.gauge('piko_problem', '1 while the node has a problem with this code, else 0.', () => {
-      const activeCodes = new Set<string>(primary.problems.current().map(({ code }) => code))
+      const activeCodes = new Set<string>(primary.problems.listActive().map(({ code }) => code))
       const codes = Object.keys(PROBLEM_CODES)
       return codes.map((code) => ({ labels: { code }, value: Number(activeCodes.has(code)) }))
     })
@@ -82,14 +85,16 @@ export const problems = definePrimaryFeature({
     // Report problems only while the node is serving. During startup and shutdown, missing peers
     // and stores are expected.
     let isServing = false
-    const stop = SYSTEM_TIMERS.every(CHECK_INTERVAL_MS, () => isServing && reportChanges())
+    const stopChecks = SYSTEM_TIMERS.every(CHECK_INTERVAL_MS, () => isServing && reportChanges())
     return {
       table,
       calls,
-      handlers: [handler(PROBLEMS_CALL, () => primary.problems.current().map(toProblemReport))],
+      handlers: [
+        createCallHandler(PROBLEMS_CALL, () => primary.problems.listActive().map(toProblemReport)),
+      ],
       start: async () => void (isServing = true),
-      beginShutdown: stop,
-      close: stop,
+      beginShutdown: stopChecks,
+      close: stopChecks,
     }
   },
 })

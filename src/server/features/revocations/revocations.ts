@@ -29,7 +29,7 @@ const REVOCATION = defineRecordKind({
   revokesAccess: true,
 })
 
-const revocation = object(
+const revocationSchema = object(
   'Revocation',
   'A revocation of one or more tokens, enforced by all nodes.',
   {
@@ -41,11 +41,11 @@ const revocation = object(
   },
 )
 
-const revocationList = object('Revocations', 'The revoked tokens.', {
-  revocations: list('The revocations.', revocation),
+const revocationListSchema = object('Revocations', 'The revoked tokens.', {
+  revocations: list('The revocations.', revocationSchema),
 })
 
-const revokeResult = object('Revoked', 'The tokens are revoked.', {
+const revokeResultSchema = object('Revoked', 'The tokens are revoked.', {
   id: text('The revocation ID, which is needed to undo the revocation.'),
   tunnels: integer('The number of tunnels closed.'),
   tcp_connections: integer('The number of client TCP connections closed.'),
@@ -54,7 +54,11 @@ const revokeResult = object('Revoked', 'The tokens are revoked.', {
   ...WRITE_RESULT_PROPERTIES,
 })
 
-const restoreResult = object('Restored', 'The tokens are valid again.', WRITE_RESULT_PROPERTIES)
+const restoreResultSchema = object(
+  'Restored',
+  'The tokens are valid again.',
+  WRITE_RESULT_PROPERTIES,
+)
 
 const request = object('RevokeRequest', 'The tokens to revoke. Set either `jti` or `sub`.', {
   jti: optional(nonEmpty(text('The ID of a single token (its `jti` claim).', { maxLength: 255 }))),
@@ -73,13 +77,15 @@ const request = object('RevokeRequest', 'The tokens to revoke. Set either `jti` 
     nonEmpty(text("Revoke only this tenant's tokens. Defaults to all tenants.", { maxLength: 64 })),
   ),
   expires_at: optional(
-    time('When the revocation is deleted. Set this to the latest expiry time of the tokens ' +
-      'being revoked.'),
+    time(
+      'When the revocation is deleted. Set this to the latest expiry time of the tokens ' +
+        'being revoked.',
+    ),
   ),
 })
 
-export type RevocationDocument = InferValue<typeof revocation>
-export type RevocationsDocument = InferValue<typeof revocationList>
+export type RevocationDocument = InferValue<typeof revocationSchema>
+export type RevocationsDocument = InferValue<typeof revocationListSchema>
 
 type RevocationContext = Pick<NodeServices, 'records' | 'tenants' | 'events' | 'authentication'> & {
   readonly connections: RevokedConnections
@@ -91,7 +97,7 @@ const listRevocations = operation({
   path: '/tokens/revocations',
   scope: 'read',
   summary: 'Lists the token revocations.',
-  response: revocationList,
+  response: revocationListSchema,
   respond: ({ records }: RevocationContext) => ({
     revocations: records.list(REVOCATION).map(({ key, value, expiresAtMs }) => ({
       id: key,
@@ -109,14 +115,14 @@ const revokeTokens = operation({
   summary: 'Revokes a token, or all tokens of a subject.',
   description:
     'Within 2 s, all nodes reject the tokens on every port. They also close every tunnel, ' +
-      'TCP connection, WebSocket and streaming response that was opened with a revoked token.',
+    'TCP connection, WebSocket and streaming response that was opened with a revoked token.',
   body: request,
   auditFields: ({ jti, sub, tenant }) => ({
     ...(jti !== undefined && { 'revoked-jti': jti }),
     ...(sub !== undefined && { 'revoked-sub': sub }),
     ...(tenant !== undefined && { 'revoked-tenant': tenant }),
   }),
-  response: revokeResult,
+  response: revokeResultSchema,
   respond: async (context: RevocationContext, { body }) => {
     const { records, tenants, events, authentication, connections } = context
     const { jti, sub, tenant: tenantId = '', expires_at: expiresAt } = body
@@ -137,7 +143,7 @@ const revokeTokens = operation({
     const recordExpiresAtMs = expiresAtMs && expiresAtMs + Math.ceil(authentication.leewayMs)
     const writeResult = await records.put(REVOCATION, id, { sinceMs: latestMs }, recordExpiresAtMs)
     events.emit({ type: 'token.revoked', subject: value, tenantId, data: { claim } })
-    const { ended: closedCounts, missing } = await connections.countClusterWide(
+    const { ended: closedCounts, missing: missingNodes } = await connections.countClusterWide(
       id,
       writeResult.missing_nodes ?? [],
     )
@@ -145,7 +151,7 @@ const revokeTokens = operation({
       id,
       ...closedCounts,
       ...writeResult,
-      ...(missing.length > 0 && { missing_nodes: missing }),
+      ...(missingNodes.length > 0 && { missing_nodes: missingNodes }),
     }
   },
 })
@@ -157,7 +163,7 @@ const restoreTokens = operation({
   scope: 'write',
   summary: 'Undoes a revocation.',
   params: { id: text('The revocation ID.') },
-  response: restoreResult,
+  response: restoreResultSchema,
   respond: async ({ records }: RevocationContext, { params: { id } }) =>
     records.get(REVOCATION, id) === undefined
       ? new ApiError(404, 'no such revocation; GET /api/v1/tokens/revocations lists all')
@@ -182,9 +188,9 @@ export const revocations = defineFeature({
       handlers: [connections.handler],
       recordHandlers: [
         recordHandler(REVOCATION, (id, record) => {
-          if (record === undefined) return authentication.revoked.delete(id)
+          if (record === undefined) return authentication.revokedTokens.delete(id)
           const { value, expiresAtMs = Number.POSITIVE_INFINITY } = record
-          authentication.revoked.set(id, { issuedUntilMs: value.sinceMs, expiresAtMs })
+          authentication.revokedTokens.set(id, { issuedCutoffMs: value.sinceMs, expiresAtMs })
           return connections.onRevoked(id)
         }),
       ],

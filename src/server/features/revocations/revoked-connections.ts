@@ -2,7 +2,7 @@ import type { Revocable } from '../../../auth/revoked-tokens.ts'
 import { oncePerMicrotask } from '../../../net/loop/once-per-microtask.ts'
 import { BoundedMap } from '../../../std/bounded-map.ts'
 import { toError } from '../../../std/errors.ts'
-import { defineCall, handler, textBody } from '../../rpc/call.ts'
+import { defineCall, createCallHandler, parseTextBody } from '../../rpc/call.ts'
 import { type MissingNode, reachableIds } from '../../rpc/gather.ts'
 import type { NodeServices } from '../feature.ts'
 
@@ -23,7 +23,7 @@ export interface ClosedCounts {
  */
 const CLOSED_COUNTS_CALL = defineCall<string, Partial<ClosedCounts>>({
   name: 'revocation-ended',
-  parse: textBody,
+  parse: parseTextBody,
   merge: sumCounts,
 })
 
@@ -47,7 +47,10 @@ const COUNTER_BY_KIND = {
  * revocation.
  */
 export class RevokedConnections {
-  readonly handler = handler(CLOSED_COUNTS_CALL, (id) => this.counts.get(id) ?? sumCounts([]))
+  readonly handler = createCallHandler(
+    CLOSED_COUNTS_CALL,
+    (id) => this.counts.get(id) ?? sumCounts([]),
+  )
   private readonly node: NodeServices
   private readonly counts = new BoundedMap<string, ClosedCounts>(COUNTS_MAX)
   /**
@@ -103,18 +106,18 @@ export class RevokedConnections {
   ): Promise<{ ended: ClosedCounts; missing: readonly MissingNode[] }> {
     const { calls, table } = this.node
     const nodeIds = reachableIds(table).filter(
-      (node) => !unsyncedNodes.some((unsynced) => unsynced.id === node),
+      (node) => !unsyncedNodes.some((unsyncedNode) => unsyncedNode.id === node),
     )
     const results: Partial<ClosedCounts>[] = []
-    const missing = [...unsyncedNodes]
+    const missingNodes = [...unsyncedNodes]
     const fetchCounts = async (node: string): Promise<void> => {
       const closedCounts = await calls.call(node, CLOSED_COUNTS_CALL, id)
       results.push(closedCounts)
       if (closedCounts.streams === undefined && id.includes('@'))
-        missing.push({ id: node, error: SUB_ONLY_WARNING })
+        missingNodes.push({ id: node, error: SUB_ONLY_WARNING })
     }
     const markMissing = (node: string, error: unknown): void =>
-      void missing.push({
+      void missingNodes.push({
         id: node,
         error: `it may keep open connections: ${toError(error).message}`,
       })
@@ -123,7 +126,7 @@ export class RevokedConnections {
         fetchCounts(node).catch((error: unknown) => markMissing(node, error)),
       ),
     )
-    return { ended: sumCounts(results), missing }
+    return { ended: sumCounts(results), missing: missingNodes }
   }
 
   /**
@@ -135,7 +138,7 @@ export class RevokedConnections {
     kind: keyof ClosedCounts,
     total: ClosedCounts,
   ): boolean {
-    const id = grant && this.node.authentication.revoked.findRevocationKey(grant, tenantId)
+    const id = grant && this.node.authentication.revokedTokens.findRevocationKey(grant, tenantId)
     if (id === undefined) return false
     const counts = this.counts.get(id) ?? sumCounts([])
     counts[kind] += 1
@@ -145,13 +148,13 @@ export class RevokedConnections {
   }
 }
 
-function sumCounts(parts: readonly Partial<ClosedCounts>[]): ClosedCounts {
-  const total = (kind: keyof ClosedCounts): number =>
-    parts.reduce((subtotal, part) => subtotal + (part[kind] ?? 0), 0)
+function sumCounts(partialCounts: readonly Partial<ClosedCounts>[]): ClosedCounts {
+  const sumKind = (kind: keyof ClosedCounts): number =>
+    partialCounts.reduce((subtotal, counts) => subtotal + (counts[kind] ?? 0), 0)
   return {
-    tunnels: total('tunnels'),
-    tcp_connections: total('tcp_connections'),
-    websockets: total('websockets'),
-    streams: total('streams'),
+    tunnels: sumKind('tunnels'),
+    tcp_connections: sumKind('tcp_connections'),
+    websockets: sumKind('websockets'),
+    streams: sumKind('streams'),
   }
 }

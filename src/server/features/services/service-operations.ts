@@ -8,8 +8,8 @@ import {
   ENDPOINT_PARAMETERS,
   validateEndpoint,
   type EndpointName,
-  pageCursor,
-  pageLimit,
+  pageCursorSchema,
+  pageLimitSchema,
   WRITE_RESULT_PROPERTIES,
 } from '../../admin/api/property-schemas.ts'
 import { ApiError, checkPeersSupport, operation } from '../../admin/api/operation.ts'
@@ -47,7 +47,7 @@ import type { ServiceUpstreams } from './service-upstreams.ts'
  * The maximum number of services per network. Each adds a gossip key on every node that has a
  * tunnel for the network.
  */
-const PER_NETWORK_MAX = 1_000
+const SERVICES_PER_NETWORK_MAX = 1_000
 
 /** The maximum number of compare-and-set attempts when creating a service. */
 const CREATE_ATTEMPTS_MAX = 3
@@ -58,9 +58,14 @@ export interface ServiceContext {
   readonly states: ServiceStates
 }
 
-const SETTINGS = {
-  via: nonEmpty(text('The endpoint ID of the agent network that contains the target. It must belong to the ' +
-    'same tenant as the service.', { maxLength: 255 })),
+const SETTING_PROPERTIES = {
+  via: nonEmpty(
+    text(
+      'The endpoint ID of the agent network that contains the target. It must belong to the ' +
+        'same tenant as the service.',
+      { maxLength: 255 },
+    ),
+  ),
   target: nonEmpty(text('The host and port that the agent connects to.', { maxLength: 300 })),
   protocol: stringEnum("The target's protocol. A `tcp` service does not accept HTTP requests.", [
     'http',
@@ -100,26 +105,32 @@ const SETTINGS = {
   insecure_skip_verify: optional(flag('For `https`: accept any certificate.')),
 }
 
-type ServiceSettings = InferProperties<typeof SETTINGS>
+type ServiceSettings = InferProperties<typeof SETTING_PROPERTIES>
 
-const service = object('Service', "An endpoint that forwards to a target in an agent's network.", {
-  id: text('The endpoint ID.'),
-  tenant_id: text("The endpoint's tenant; empty if it has none."),
-  ...SETTINGS,
-  state: stringEnum("Whether any of the network's agents can reach the target.", [
-    'online',
-    'offline',
-  ]),
-  cause: optional(
-    text('Why the service is offline. If the service is online but one of its agents is ' +
-      "failing, that agent's error. Omitted if nothing is failing."),
-  ),
-  since: time('When the service was created or last changed.'),
-})
+const serviceSchema = object(
+  'Service',
+  "An endpoint that forwards to a target in an agent's network.",
+  {
+    id: text('The endpoint ID.'),
+    tenant_id: text("The endpoint's tenant; empty if it has none."),
+    ...SETTING_PROPERTIES,
+    state: stringEnum("Whether any of the network's agents can reach the target.", [
+      'online',
+      'offline',
+    ]),
+    cause: optional(
+      text(
+        'Why the service is offline. If the service is online but one of its agents is ' +
+          "failing, that agent's error. Omitted if nothing is failing.",
+      ),
+    ),
+    since: time('When the service was created or last changed.'),
+  },
+)
 
-export type ServiceDocument = InferValue<typeof service>
+export type ServiceDocument = InferValue<typeof serviceSchema>
 
-const writeResult = object('ServiceWritten', 'The result of changing a network service.', {
+const writeResultSchema = object('ServiceWritten', 'The result of changing a network service.', {
   id: text('The ID of the network service.'),
   ...WRITE_RESULT_PROPERTIES,
 })
@@ -130,16 +141,17 @@ const listServices = operation({
   path: '/services',
   scope: 'read',
   summary: 'Lists the network services, sorted by name.',
-  description: 'If recent traffic does not show whether a target is reachable, the agents probe it.',
+  description:
+    'If recent traffic does not show whether a target is reachable, the agents probe it.',
   query: {
     id: optional(nonEmpty(text('Only services with this name.'))),
     via: optional(mayBeEmpty(text('Only services in this network.'))),
     tenant: optional(mayBeEmpty(text('Only services of this tenant.'))),
-    limit: pageLimit,
-    cursor: pageCursor,
+    limit: pageLimitSchema,
+    cursor: pageCursorSchema,
   },
   response: object('Services', 'A page of network services.', {
-    services: list('The network services.', service),
+    services: list('The network services.', serviceSchema),
     next: optional(text('The `cursor` for the next page. Omitted on the last page.')),
   }),
   respond: async (context: ServiceContext, { query: { id, via, tenant, ...page } }) => {
@@ -165,15 +177,15 @@ const createService = operation({
   summary: "Creates an endpoint on all nodes that forwards to a host in an agent's network.",
   description:
     'The agent does not have to be connected, but its allowlist must permit the target. ' +
-      'Returns 409 if the name is already used by another network service or by a connected ' +
-      'listener. Once the service exists, listeners cannot register under its name.',
+    'Returns 409 if the name is already used by another network service or by a connected ' +
+    'listener. Once the service exists, listeners cannot register under its name.',
   query: ENDPOINT_PARAMETERS.query,
   body: object('NewService', 'A network service.', {
     id: nonEmpty(ENDPOINT_PARAMETERS.params.id),
-    ...SETTINGS,
+    ...SETTING_PROPERTIES,
   }),
   auditFields: ({ id, via, target }) => ({ 'endpoint-id': id, via, target }),
-  response: writeResult,
+  response: writeResultSchema,
   respond: async (context: ServiceContext, { query: { tenant }, body: { id, ...settings } }) => {
     const { records, tenants } = context.node
     const routeKey = tenants.toRouteKey(tenant, id)
@@ -182,9 +194,9 @@ const createService = operation({
     const value = validateService(context, { id, tenant }, settings)
     if (value instanceof ApiError) return value
     for (let attempt = 0; attempt < CREATE_ATTEMPTS_MAX; attempt++) {
-      const current = await records.readForSwap(SERVICE, routeKey)
-      if (current.value !== undefined) return existsError
-      const result = await current.swap({ value })
+      const currentRecord = await records.readForSwap(SERVICE, routeKey)
+      if (currentRecord.value !== undefined) return existsError
+      const result = await currentRecord.swap({ value })
       if (result !== undefined) return { id, ...result }
     }
     return new ApiError(409, `another request is writing the service ${JSON.stringify(id)}`)
@@ -202,10 +214,10 @@ const putService = operation({
   body: object(
     'ServiceSettings',
     'The target of a network service and how to connect to it.',
-    SETTINGS,
+    SETTING_PROPERTIES,
   ),
   auditFields: ({ via, target }) => ({ via, target }),
-  response: writeResult,
+  response: writeResultSchema,
   respond: async (context: ServiceContext, { params: { id }, query: { tenant }, body }) => {
     const { records, tenants } = context.node
     const value = validateService(context, { id, tenant }, body)
@@ -222,7 +234,7 @@ const deleteService = operation({
   summary: 'Deletes a network service.',
   description: "The service's open connections are closed.",
   ...ENDPOINT_PARAMETERS,
-  response: writeResult,
+  response: writeResultSchema,
   respond: async ({ node }: ServiceContext, { params: { id }, query: { tenant } }) => {
     const { records, tenants } = node
     const routeKey = tenants.toRouteKey(tenant, id)
@@ -258,9 +270,9 @@ function validateService(
   }
   if (
     table.networkByService.get(routeKey) !== network &&
-    upstreams.countServices(network) >= PER_NETWORK_MAX
+    upstreams.countServices(network) >= SERVICES_PER_NETWORK_MAX
   ) {
-    return new ApiError(409, `a network has at most ${PER_NETWORK_MAX} services`)
+    return new ApiError(409, `a network has at most ${SERVICES_PER_NETWORK_MAX} services`)
   }
   // An older node would ignore `host`, and would treat an https service as offline.
   const versionError = needsHttp(value)

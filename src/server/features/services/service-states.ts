@@ -1,9 +1,9 @@
 import { QUERY_SERVICES_MAX } from '../../../protocol/network-header.ts'
 import { sanitizeReason } from '../../../protocol/service-failure.ts'
 import { asRouteKey, type RouteKey } from '../../../cluster/route-key.ts'
-import { defineCall, handler, type CallHandler } from '../../rpc/call.ts'
+import { defineCall, createCallHandler, type CallHandler } from '../../rpc/call.ts'
 import { gather } from '../../rpc/gather.ts'
-import { askNetwork } from '../../upstreams/ask-network.ts'
+import { queryNetwork } from '../../upstreams/ask-network.ts'
 import type { LocalUpstream } from '../../upstreams/upstream.ts'
 import type { NodeServices } from '../feature.ts'
 import type { ServiceEntry, ServiceUpstreams } from './service-upstreams.ts'
@@ -22,7 +22,7 @@ const PROBE_CALL = defineCall<readonly RouteKey[], readonly ProbeResult[]>({
   merge: (results) => results.flat(),
 })
 
-const AGENT_TOO_OLD =
+const AGENT_TOO_OLD_MESSAGE =
   'the network agent is too old to support https or Host rewriting; upgrade the agent'
 
 /**
@@ -32,7 +32,9 @@ const AGENT_TOO_OLD =
  *     listServices ─▶ each node with a tunnel for the network ─▶ each of its agents ─▶ target
  */
 export class ServiceStates {
-  readonly handler: CallHandler = handler(PROBE_CALL, async (keys) => this.probeLocal(keys))
+  readonly handler: CallHandler = createCallHandler(PROBE_CALL, async (keys) =>
+    this.probeLocal(keys),
+  )
   private readonly node: Pick<NodeServices, 'calls' | 'table' | 'registry'>
   private readonly upstreams: ServiceUpstreams
 
@@ -69,17 +71,17 @@ export class ServiceStates {
   }
 
   private async probeLocal(routeKeys: readonly RouteKey[]): Promise<readonly ProbeResult[]> {
-    const byTunnel = new Map<LocalUpstream, ServiceEntry[]>()
+    const entriesByTunnel = new Map<LocalUpstream, ServiceEntry[]>()
     for (const entry of routeKeys.flatMap((key) => this.upstreams.getEntry(key) ?? [])) {
       for (const tunnel of this.node.registry.getUpstreams(entry.network)) {
         if (tunnel.dialsTargets !== true) continue
-        const entries = byTunnel.get(tunnel) ?? []
+        const entries = entriesByTunnel.get(tunnel) ?? []
         entries.push(entry)
-        byTunnel.set(tunnel, entries)
+        entriesByTunnel.set(tunnel, entries)
       }
     }
     const probes: Promise<readonly ProbeResult[]>[] = []
-    for (const [tunnel, entries] of byTunnel) {
+    for (const [tunnel, entries] of entriesByTunnel) {
       while (entries.length > 0)
         probes.push(probeThroughTunnel(tunnel, entries.splice(0, QUERY_SERVICES_MAX)))
     }
@@ -91,11 +93,14 @@ async function probeThroughTunnel(
   tunnel: LocalUpstream,
   entries: readonly ServiceEntry[],
 ): Promise<readonly ProbeResult[]> {
-  if (!tunnel.agent.features.has('network-services')) {
-    return entries.map(({ routeKey, needsHttp }) => [routeKey, needsHttp ? AGENT_TOO_OLD : ''])
+  if (!tunnel.announcement.features.has('network-services')) {
+    return entries.map(({ routeKey, needsHttp }) => [
+      routeKey,
+      needsHttp ? AGENT_TOO_OLD_MESSAGE : '',
+    ])
   }
   const services = entries.map(({ definition }) => definition)
-  const answer = await askNetwork(tunnel, { wantsList: false, services })
+  const answer = await queryNetwork(tunnel, { wantsList: false, services })
   return entries.flatMap(({ routeKey }, i): ProbeResult[] => {
     const cause = answer?.causes[i]
     return cause === undefined ? [] : [[routeKey, sanitizeReason(cause)]]

@@ -10,16 +10,16 @@ const [SITE, DB, WIKI] = ['site', 'db', 'wiki'].map((id) => toRouteKey('', id))
 
 function world() {
   const registry = new EndpointRegistry()
-  const table = new ClusterTable('n1', { random: Math.random, inFlight: () => 0 })
+  const table = new ClusterTable('n1', { random: Math.random, getInFlightCount: () => 0 })
   const services = new ServiceUpstreams({ registry, table })
   const set = (routeKey, via = 'site', target = '10.0.0.7:5432') =>
     services.set(routeKey, { via, target, protocol: 'tcp', sinceMs: 0 })
   const connect = (routeKey, digit = '1') => {
     const tunnel = {
-      canOpen: true,
+      canOpenStream: true,
       dialsTargets: true,
       streamCount: 0,
-      agent: DEFAULT_ANNOUNCEMENT,
+      announcement: DEFAULT_ANNOUNCEMENT,
       listenerId: digit.repeat(32),
       remoteAddress: `agent ${digit}`,
       open: (handler) => ({

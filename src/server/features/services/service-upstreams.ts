@@ -56,12 +56,12 @@ export interface ServiceEntry {
 export class ServiceUpstreams {
   private readonly node: Pick<NodeServices, 'registry' | 'table'>
   private readonly entries = new Map<RouteKey, ServiceEntry>()
-  private readonly byNetwork = new Map<RouteKey, Set<ServiceEntry>>()
+  private readonly entriesByNetwork = new Map<RouteKey, Set<ServiceEntry>>()
 
   constructor(node: Pick<NodeServices, 'registry' | 'table'>) {
     this.node = node
     node.registry.watch((network) => {
-      for (const entry of this.byNetwork.get(network) ?? []) this.syncUpstreams(entry)
+      for (const entry of this.entriesByNetwork.get(network) ?? []) this.syncUpstreams(entry)
     })
   }
 
@@ -70,7 +70,7 @@ export class ServiceUpstreams {
   }
 
   countServices(network: RouteKey): number {
-    return this.byNetwork.get(network)?.size ?? 0
+    return this.entriesByNetwork.get(network)?.size ?? 0
   }
 
   /**
@@ -78,20 +78,23 @@ export class ServiceUpstreams {
    * removed, so a changed service is never offline.
    */
   set(routeKey: RouteKey, service: Service | undefined): void {
-    const previous = this.entries.get(routeKey)
+    const previousEntry = this.entries.get(routeKey)
     this.entries.delete(routeKey)
     this.node.table.networkByService.delete(routeKey)
     if (service !== undefined) this.add(routeKey, service)
-    if (previous === undefined) return
-    const siblings = this.byNetwork.get(previous.network)
-    siblings?.delete(previous)
-    if (siblings?.size === 0) this.byNetwork.delete(previous.network)
-    previous.isStale = true
-    for (const [tunnel, unregister] of previous.upstreams) {
+    if (previousEntry === undefined) return
+    const siblings = this.entriesByNetwork.get(previousEntry.network)
+    siblings?.delete(previousEntry)
+    if (siblings?.size === 0) this.entriesByNetwork.delete(previousEntry.network)
+    previousEntry.isStale = true
+    for (const [tunnel, unregister] of previousEntry.upstreams) {
       unregister()
-      if (!supportsHttp(tunnel) || previous.headers === undefined) continue
-      const release = encodeNetworkHeader({ kind: 'release', key: previous.definition.key })
-      tunnel.open(NOOP_STREAM_HANDLER, 'message')?.write(release)
+      if (!supportsHttp(tunnel) || previousEntry.headers === undefined) continue
+      const releaseHeader = encodeNetworkHeader({
+        kind: 'release',
+        key: previousEntry.definition.key,
+      })
+      tunnel.open(NOOP_STREAM_HANDLER, 'message')?.write(releaseHeader)
     }
   }
 
@@ -106,7 +109,7 @@ export class ServiceUpstreams {
       upstreams: new Map(),
     }
     this.entries.set(routeKey, entry)
-    this.byNetwork.set(network, (this.byNetwork.get(network) ?? new Set()).add(entry))
+    this.entriesByNetwork.set(network, (this.entriesByNetwork.get(network) ?? new Set()).add(entry))
     this.node.table.networkByService.set(routeKey, network)
     this.syncUpstreams(entry)
   }
@@ -168,8 +171,8 @@ function encodeHeaders(definition: ServiceDefinition): NonNullable<ServiceEntry[
   }
 }
 
-function supportsHttp({ agent }: LocalUpstream): boolean {
-  return agent.features.has('network-services')
+function supportsHttp({ announcement }: LocalUpstream): boolean {
+  return announcement.features.has('network-services')
 }
 
 /** The length of a service definition's key: 22 base64url characters, or 132 bits. */
@@ -193,7 +196,7 @@ const TCP_FEATURES = new Set<AgentFeature>([...PLAIN_FEATURES, 'tcp-only'])
  */
 class ServiceUpstream implements LocalUpstream {
   readonly confirms = true
-  readonly agent: AgentAnnouncement
+  readonly announcement: AgentAnnouncement
   /**
    * A listener ID that is unique per service, so that ejecting an unreachable target does not eject
    * the agent's other services.
@@ -216,15 +219,15 @@ class ServiceUpstream implements LocalUpstream {
     this.listenerId = hash.digest('hex').slice(0, tunnel.listenerId.length)
     const httpFeatures = supportsHttp(tunnel) ? HTTP_FEATURES : PLAIN_FEATURES
     const features = protocol === 'tcp' ? TCP_FEATURES : httpFeatures
-    this.agent = { ...tunnel.agent, listenerId: this.listenerId, features }
+    this.announcement = { ...tunnel.announcement, listenerId: this.listenerId, features }
     this.remoteAddress = tunnel.remoteAddress
     this.tunnel = tunnel
     this.entry = entry
     this.registry = registry
   }
 
-  get canOpen(): boolean {
-    return !this.entry.isStale && this.tunnel.canOpen
+  get canOpenStream(): boolean {
+    return !this.entry.isStale && this.tunnel.canOpenStream
   }
 
   get streamCount(): number {
@@ -241,7 +244,7 @@ class ServiceUpstream implements LocalUpstream {
       end: () => handler.end(),
       drain: () => handler.drain(),
       reset: (error) => {
-        if (error.code === 'declined') this.declined()
+        if (error.code === 'declined') this.onDeclined()
         handler.reset(error)
       },
     } satisfies Required<StreamHandler>)
@@ -249,15 +252,15 @@ class ServiceUpstream implements LocalUpstream {
     return stream
   }
 
-  declined(): void {
+  onDeclined(): void {
     // The agent may have evicted the service definition from its cache, so resend it with the next
     // request.
     this.definitionExpiresAtMs = 0
-    if (!this.entry.isStale) this.registry.serviceUnreachable(this)
+    if (!this.entry.isStale) this.registry.onServiceUnreachable(this)
   }
 
-  watchClose(gone: () => void): () => void {
-    return this.tunnel.watchClose(gone)
+  watchClose(onClosed: () => void): () => void {
+    return this.tunnel.watchClose(onClosed)
   }
 
   private selectHeader(stream: Stream, kind: StreamKind | undefined): Uint8Array {

@@ -8,13 +8,16 @@ import { getProtocol, SERVICE, type Service, getNetworkId } from './service-reco
 import { ServiceStates } from './service-states.ts'
 import { ServiceUpstreams } from './service-upstreams.ts'
 
-const NO_HTTP = { status: 421, error: 'the service takes TCP only', kind: 'request' } as const
-const NAME_TAKEN = { status: 409, error: 'a service has the name', kind: 'request' } as const
+const NO_HTTP_REPLY = { status: 421, error: 'the service takes TCP only', kind: 'request' } as const
+const NAME_TAKEN_REPLY = { status: 409, error: 'a service has the name', kind: 'request' } as const
 
 /**
  * The rejection for an open connection whose service has changed. Never sent for a new connection.
  */
-const SERVICE_CHANGED = requestError(403, 'the service was deleted, or leads to another target now')
+const SERVICE_CHANGED_REPLY = requestError(
+  403,
+  'the service was deleted, or leads to another target now',
+)
 
 /**
  * Lets operators expose a target in an agent's network as an endpoint. The configuration is stored
@@ -49,20 +52,23 @@ export const services = defineFeature({
 
 function createServiceFilter(
   service: Service,
-  getCurrent: () => Service | undefined,
+  getCurrentService: () => Service | undefined,
 ): RequestFilter {
   const acceptsHttp = getProtocol(service) !== 'tcp'
   return {
     // Reject listeners that use the service's name, since they would receive some of its
     // connections.
-    listener: () => NAME_TAKEN,
+    listener: () => NAME_TAKEN_REPLY,
     request: ({ request }) => {
-      const latest = getCurrent()
-      if (latest?.target !== service.target || getNetworkId(latest) !== getNetworkId(service))
-        return SERVICE_CHANGED
+      const latestService = getCurrentService()
+      if (
+        latestService?.target !== service.target ||
+        getNetworkId(latestService) !== getNetworkId(service)
+      )
+        return SERVICE_CHANGED_REPLY
       // Reject HTTP requests to TCP services, to prevent cross-protocol attacks: any web page can
       // send a request, and servers such as Redis would run its lines as commands.
-      return request.isTcp || acceptsHttp ? undefined : NO_HTTP
+      return request.isTcp || acceptsHttp ? undefined : NO_HTTP_REPLY
     },
   }
 }

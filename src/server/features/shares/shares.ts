@@ -24,7 +24,7 @@ import { type NodeServices, defineFeature } from '../feature.ts'
 /**
  * An operator's override of a listener's load-balancing weight and priority, keyed by listener ID.
  */
-const SHARE = defineRecordKind({
+const WEIGHT_OVERRIDE = defineRecordKind({
   name: 'share',
   parse: shapeValidator({ sinceMs: 'integer', weight: 'integer?', priority: 'integer?' }),
   budget: 100_000,
@@ -36,7 +36,7 @@ const SHARE = defineRecordKind({
  */
 const OVERRIDE_TTL_MS = 365 * DAY_MS
 
-const weight = integer(
+const weightSchema = integer(
   "The load-balancing weight, relative to the endpoint's other listeners. A listener with " +
     'weight 0 gets no new requests.',
   {
@@ -45,7 +45,7 @@ const weight = integer(
   },
 )
 
-const priority = integer(
+const prioritySchema = integer(
   'The failover priority. Lower numbers are preferred; listeners with higher numbers are ' +
     'standbys.',
   {
@@ -54,15 +54,19 @@ const priority = integer(
   },
 )
 
-const share = object('Share', "An operator's override of a listener's weight or priority.", {
-  listener_id: text('The listener ID.'),
-  weight: optional(weight),
-  priority: optional(priority),
-  since: time('When the override was set.'),
-  until: time('When the override expires.'),
-})
+const overrideSchema = object(
+  'Share',
+  "An operator's override of a listener's weight or priority.",
+  {
+    listener_id: text('The listener ID.'),
+    weight: optional(weightSchema),
+    priority: optional(prioritySchema),
+    since: time('When the override was set.'),
+    until: time('When the override expires.'),
+  },
+)
 
-type ShareServices = Pick<NodeServices, 'records'>
+type OverrideServices = Pick<NodeServices, 'records'>
 
 const params = {
   id: text('The `listener_id` of a tunnel.', { pattern: '^[0-9a-f]{32}$' }),
@@ -75,12 +79,15 @@ const listShares = operation({
   scope: 'read',
   summary: 'Lists the weight and priority overrides of listeners.',
   response: object('Shares', 'The weight and priority overrides.', {
-    shares: list('The overrides.', share),
+    shares: list('The overrides.', overrideSchema),
   }),
-  respond: ({ records }: ShareServices) => ({
-    shares: records.list(SHARE).map(({ key, value, expiresAtMs = 0 }) => {
-      const times = { since: formatTimestamp(value.sinceMs), until: formatTimestamp(expiresAtMs) }
-      return Object.assign({ listener_id: key }, toListenerShare(value), times)
+  respond: ({ records }: OverrideServices) => ({
+    shares: records.list(WEIGHT_OVERRIDE).map(({ key, value, expiresAtMs = 0 }) => {
+      const timestamps = {
+        since: formatTimestamp(value.sinceMs),
+        until: formatTimestamp(expiresAtMs),
+      }
+      return Object.assign({ listener_id: key }, toListenerShare(value), timestamps)
     }),
   }),
 })
@@ -93,12 +100,12 @@ const setListenerShare = operation({
   summary: 'Sets the weight or the priority of a listener.',
   description:
     "Overrides the values in the agent's configuration. The override lasts until the agent " +
-      'restarts, or for one year at most. A listener with weight 0 gets no new requests but ' +
-      'keeps its sticky sessions.',
+    'restarts, or for one year at most. A listener with weight 0 gets no new requests but ' +
+    'keeps its sticky sessions.',
   params,
   body: object('ShareRequest', 'The override. At least one property is required.', {
-    weight: optional(weight),
-    priority: optional(priority),
+    weight: optional(weightSchema),
+    priority: optional(prioritySchema),
   }),
   auditFields: (body) => ({
     ...(body.weight !== undefined && { weight: String(body.weight) }),
@@ -108,13 +115,13 @@ const setListenerShare = operation({
     until: time('When the override expires.'),
     ...WRITE_RESULT_PROPERTIES,
   }),
-  respond: async ({ records }: ShareServices, { params: { id }, body }) => {
+  respond: async ({ records }: OverrideServices, { params: { id }, body }) => {
     if (body.weight === undefined && body.priority === undefined) {
       return new ApiError(400, 'the body has neither a weight nor a priority')
     }
     const sinceMs = Date.now()
     const writeResult = await records.put(
-      SHARE,
+      WEIGHT_OVERRIDE,
       id,
       { sinceMs, ...body },
       sinceMs + OVERRIDE_TTL_MS,
@@ -135,8 +142,8 @@ const clearListenerShare = operation({
     "The override is removed, and the listener's configured values apply again.",
     WRITE_RESULT_PROPERTIES,
   ),
-  respond: async ({ records }: ShareServices, { params: { id } }) => {
-    if (records.get(SHARE, id) !== undefined) return records.delete(SHARE, id)
+  respond: async ({ records }: OverrideServices, { params: { id } }) => {
+    if (records.get(WEIGHT_OVERRIDE, id) !== undefined) return records.delete(WEIGHT_OVERRIDE, id)
     const hint = 'GET /api/v1/shares lists all'
     return new ApiError(404, `no share was set for ${JSON.stringify(id)}; ${hint}`)
   },
@@ -151,7 +158,7 @@ export const shares = defineFeature({
   build: ({ records, listenerAdvertiser }) => ({
     records,
     recordHandlers: [
-      recordHandler(SHARE, (id, record) =>
+      recordHandler(WEIGHT_OVERRIDE, (id, record) =>
         listenerAdvertiser.setOverride(id, record && toListenerShare(record.value)),
       ),
     ],

@@ -2,7 +2,7 @@ import { tenantSection } from '../../../auth/settings.ts'
 import { WRITE_RESULT_PROPERTIES, unknownTenantError } from '../../admin/api/property-schemas.ts'
 import { type ApiError, operation } from '../../admin/api/operation.ts'
 import {
-  type Input,
+  type InputSchema,
   list,
   mayBeEmpty,
   nonEmpty,
@@ -24,33 +24,42 @@ const issuerSection = authSection.fields.issuers.of
  */
 const HTTP_URL = { pattern: '^https?://' }
 
-const limits = object(
+const limitsSchema = object(
   'TenantLimits',
   "The tenant's per-node quotas. 0 or omitted means unlimited.",
   settingsToSchemas(limitsSection),
 )
 
-const mapping = object('TenantMapping', 'A rule that grants permissions to tokens whose claims match.', {
-  ...settingsToSchemas(issuerSection.fields.mappings.of, ['admin', 'tenant']),
-  claims: nonEmpty(
-    list('The claims that a token must have, such as `sub: repo:{ns}/{name}:*`.', text('')),
-  ),
-})
+const mappingSchema = object(
+  'TenantMapping',
+  'A rule that grants permissions to tokens whose claims match.',
+  {
+    ...settingsToSchemas(issuerSection.fields.mappings.of, ['admin', 'tenant']),
+    claims: nonEmpty(
+      list('The claims that a token must have, such as `sub: repo:{ns}/{name}:*`.', text('')),
+    ),
+  },
+)
 
-const issuer = object('TenantIssuer', 'An issuer of workload tokens.', {
+const issuerSchema = object('TenantIssuer', 'An issuer of workload tokens.', {
   ...settingsToSchemas(issuerSection, ['token']),
   jwks_url: optional(
     mayBeEmpty(text("The issuer's JWKS URL, used instead of OIDC discovery.", HTTP_URL)),
   ),
-  mappings: nonEmpty(list("Rules that map a token's claims to permissions. The first matching rule applies.", mapping satisfies Input)),
+  mappings: nonEmpty(
+    list(
+      "Rules that map a token's claims to permissions. The first matching rule applies.",
+      mappingSchema satisfies InputSchema,
+    ),
+  ),
 })
 
-const jwks = object('', 'A JSON Web Key Set (JWKS).', {
+const jwksSchema = object('', 'A JSON Web Key Set (JWKS).', {
   ...settingsToSchemas(authSection.fields.jwks),
   endpoint: nonEmpty(text('The URL of the key set (https or http).', HTTP_URL)),
 })
 
-const auth = object(
+const authSchema = object(
   'TenantAuth',
   "How the tenant's tokens are verified: with static keys, a JWKS or issuers.",
   {
@@ -59,14 +68,20 @@ const auth = object(
     hmac_secret_key: optional(mayBeEmpty(text(authSection.fields.hmacSecretKey.options.help))),
     rsa_public_key: optional(mayBeEmpty(text(authSection.fields.rsaPublicKey.options.help))),
     ecdsa_public_key: optional(mayBeEmpty(text(authSection.fields.ecdsaPublicKey.options.help))),
-    jwks: optional(jwks),
-    issuers: optional(mayBeEmpty(list('Issuers of workload tokens.', issuer satisfies Input))),
+    jwks: optional(jwksSchema),
+    issuers: optional(
+      mayBeEmpty(list('Issuers of workload tokens.', issuerSchema satisfies InputSchema)),
+    ),
   },
 )
 
-const settings = { auth, ...settingsToSchemas(tenantSection, ['id']), limits: optional(limits) }
+const settings = {
+  auth: authSchema,
+  ...settingsToSchemas(tenantSection, ['id']),
+  limits: optional(limitsSchema),
+}
 
-const tenant = object('Tenant', 'A group of endpoints with its own keys and limits.', {
+const tenantSchema = object('Tenant', 'A group of endpoints with its own keys and limits.', {
   id: text('The tenant ID, which listeners and clients send in `x-piko-tenant-id`.'),
   source: stringEnum(
     'Where the tenant is defined: in the configuration (`file`) or through the API (`api`). ' +
@@ -80,18 +95,20 @@ const tenant = object('Tenant', 'A group of endpoints with its own keys and limi
   ),
   domains: list("The domains whose subdomains map to the tenant's endpoints.", text('')),
   hosts: list("The custom host names that the tenant's listeners may register.", text('')),
-  limits,
+  limits: limitsSchema,
 })
 
-const tenants = object('Tenants', 'The tenants.', { tenants: list('The tenants.', tenant) })
-const writeResult = object('TenantWritten', 'The result of changing a tenant.', {
+const tenantsSchema = object('Tenants', 'The tenants.', {
+  tenants: list('The tenants.', tenantSchema),
+})
+const writeResultSchema = object('TenantWritten', 'The result of changing a tenant.', {
   id: text('The tenant ID.'),
   ...WRITE_RESULT_PROPERTIES,
 })
 
-export type TenantDocument = InferValue<typeof tenant>
-export type TenantsDocument = InferValue<typeof tenants>
-export type TenantWrittenDocument = InferValue<typeof writeResult>
+export type TenantDocument = InferValue<typeof tenantSchema>
+export type TenantsDocument = InferValue<typeof tenantsSchema>
+export type TenantWrittenDocument = InferValue<typeof writeResultSchema>
 
 /** A tenant's settings as in `upstream.tenants`, without the ID. */
 export type TenantSettings = Readonly<Record<string, unknown>>
@@ -115,7 +132,7 @@ const listTenants = operation({
   path: '/tenants',
   scope: 'read',
   summary: 'Lists the tenants from the configuration and those created through the API.',
-  response: tenants,
+  response: tenantsSchema,
   respond: (store: TenantStore) => store.list(),
 })
 
@@ -126,7 +143,7 @@ const getTenant = operation({
   scope: 'read',
   summary: 'Returns one tenant.',
   params,
-  response: tenant,
+  response: tenantSchema,
   respond: (store: TenantStore, { params: { id } }) => store.get(id) ?? unknownTenantError(id),
 })
 
@@ -145,7 +162,7 @@ const createTenant = operation({
     ...settings,
   }),
   auditFields: ({ id }) => ({ 'target-id': id }),
-  response: writeResult,
+  response: writeResultSchema,
   respond: async (store: TenantStore, { body: { id, ...rest } }) => store.create(id, rest),
 })
 
@@ -157,15 +174,15 @@ const putTenant = operation({
   summary: 'Creates a tenant, or replaces all of its settings.',
   description:
     "Changing the tenant's keys does not close existing tunnels; to close them, revoke their " +
-      'tokens. Removing a host from `hosts` closes the tunnels that registered it. A tenant ' +
-      'defined in the configuration cannot be changed.',
+    'tokens. Removing a host from `hosts` closes the tunnels that registered it. A tenant ' +
+    'defined in the configuration cannot be changed.',
   params: {
     id: text('The tenant ID: up to 64 characters from `A-Z a-z 0-9 . _ -`.', {
       pattern: '^[A-Za-z0-9._-]{1,64}$',
     }),
   },
   body: object('TenantSettings', 'The settings of a tenant, as in `upstream.tenants`.', settings),
-  response: writeResult,
+  response: writeResultSchema,
   respond: async (store: TenantStore, { params: { id }, body }) => store.put(id, body),
 })
 
@@ -179,7 +196,7 @@ const deleteTenant = operation({
     "Also deletes the tenant's enrolled agents, join keys and network services. If the " +
     'status is 503, retry the request to complete the deletion.',
   params,
-  response: writeResult,
+  response: writeResultSchema,
   respond: async (store: TenantStore, { params: { id } }) => store.delete(id),
 })
 

@@ -70,7 +70,8 @@ class TenantRecords {
     this.deletedTenantIds.clear()
     for (const tunnel of invalidTunnels) tunnel.end()
     if (invalidTunnels.length === 0) return
-    const text = 'closed tunnels because their tenant was deleted or their hosts are no longer permitted'
+    const text =
+      'closed tunnels because their tenant was deleted or their hosts are no longer permitted'
     logger.child('upstream').info(text, { tunnels: invalidTunnels.length })
   })
 
@@ -113,8 +114,8 @@ class TenantRecords {
     // Delete the tenant record first, which revokes all access. If deleting its other records
     // fails, a retry completes the cleanup.
     const deleteResult = records.get(TENANT, id) && (await records.delete(TENANT, id))
-    const cleanup = await records.deleteTenantRecords(id)
-    const writeResult = deleteResult ?? cleanup
+    const cleanupResult = await records.deleteTenantRecords(id)
+    const writeResult = deleteResult ?? cleanupResult
     return writeResult === undefined ? unknownTenantError(id) : { id, ...writeResult }
   }
 

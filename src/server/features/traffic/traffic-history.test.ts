@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { STEPS, TrafficHistory } from './traffic-history.ts'
+import { STEP_COUNT, TrafficHistory } from './traffic-history.ts'
 
 test('TrafficHistory: each time bucket holds the counter increments from its interval', () => {
   const history = new TrafficHistory([100, 3])
@@ -15,9 +15,9 @@ test('TrafficHistory: each time bucket holds the counter increments from its int
 
 test('TrafficHistory: at capacity, the newest time bucket overwrites the oldest', () => {
   const history = new TrafficHistory([0])
-  for (let step = 1; step <= STEPS + 2; step++) history.sample([step], step)
+  for (let step = 1; step <= STEP_COUNT + 2; step++) history.sample([step], step)
   const steps = history.getStepsSince(0).map(({ step }) => step)
-  expect([steps[0], steps.length, steps.at(-1)]).toEqual([3, STEPS, STEPS + 2])
+  expect([steps[0], steps.length, steps.at(-1)]).toEqual([3, STEP_COUNT, STEP_COUNT + 2])
 })
 
 test('TrafficHistory: a counter that was reset counts from zero', () => {

@@ -2,7 +2,7 @@
  * The number of sampling intervals (steps) that are retained, and the length of each: 15 minutes in
  * total.
  */
-export const STEPS = 90
+export const STEP_COUNT = 90
 export const STEP_MS = 10_000
 
 /** The increase of each counter during one sampling interval. */
@@ -20,39 +20,39 @@ export interface TrafficStep {
  *     steps           [ 60 │ 0 ]    [ 10 │ 2 ]
  */
 export class TrafficHistory {
-  private readonly width: number
+  private readonly columnCount: number
   /** A ring buffer with one row of counts per step. */
   private readonly counts: Uint32Array
-  private readonly steps = new Float64Array(STEPS)
+  private readonly steps = new Float64Array(STEP_COUNT)
   private lastTotals: readonly number[]
   private nextRow = 0
 
   /** `totals` are the current counter values. */
   constructor(totals: readonly number[]) {
-    this.width = totals.length
-    this.counts = new Uint32Array(STEPS * totals.length)
+    this.columnCount = totals.length
+    this.counts = new Uint32Array(STEP_COUNT * totals.length)
     this.lastTotals = totals
   }
 
   sample(totals: readonly number[], step: number): void {
-    const offset = this.nextRow * this.width
-    for (let i = 0; i < this.width; i++) {
+    const offset = this.nextRow * this.columnCount
+    for (let i = 0; i < this.columnCount; i++) {
       const [total, lastTotal] = [totals[i] as number, this.lastTotals[i] as number]
       // A counter that has decreased was reset.
       this.counts[offset + i] = total >= lastTotal ? total - lastTotal : total
     }
     this.steps[this.nextRow] = step
     this.lastTotals = totals
-    this.nextRow = (this.nextRow + 1) % STEPS
+    this.nextRow = (this.nextRow + 1) % STEP_COUNT
   }
 
   /** Sums the counts of all steps from `firstStep` on. */
   totalSince(firstStep: number): number[] {
-    const total = Array.from({ length: this.width }, () => 0)
-    for (let row = 0; row < STEPS; row++) {
+    const total = Array.from({ length: this.columnCount }, () => 0)
+    for (let row = 0; row < STEP_COUNT; row++) {
       if ((this.steps[row] as number) < firstStep) continue
-      const offset = row * this.width
-      for (let i = 0; i < this.width; i++) {
+      const offset = row * this.columnCount
+      for (let i = 0; i < this.columnCount; i++) {
         total[i] = (total[i] as number) + (this.counts[offset + i] as number)
       }
     }
@@ -62,10 +62,12 @@ export class TrafficHistory {
   /** Returns the steps from `firstStep` on, oldest first, omitting those with no counts. */
   getStepsSince(firstStep: number): TrafficStep[] {
     const result: TrafficStep[] = []
-    for (let i = 0; i < STEPS; i++) {
-      const row = (this.nextRow + i) % STEPS
+    for (let i = 0; i < STEP_COUNT; i++) {
+      const row = (this.nextRow + i) % STEP_COUNT
       const step = this.steps[row] as number
-      const counts = Array.from(this.counts.subarray(row * this.width, (row + 1) * this.width))
+      const counts = Array.from(
+        this.counts.subarray(row * this.columnCount, (row + 1) * this.columnCount),
+      )
       if (step >= firstStep && counts.some((count) => count > 0)) result.push({ step, counts })
     }
     return result

@@ -1,4 +1,4 @@
-import { missingNode } from '../../admin/api/property-schemas.ts'
+import { missingNodeSchema } from '../../admin/api/property-schemas.ts'
 import { operation } from '../../admin/api/operation.ts'
 import {
   integer,
@@ -13,24 +13,24 @@ import {
   type InferValue,
 } from '../../admin/api/schema.ts'
 
-const statuses = dictionary(
+const statusesSchema = dictionary(
   'The number of complete responses from services, by status class such as `5xx`. Not ' +
     'counted by 0.2.0 nodes.',
   integer(''),
 )
 
-const point = object('TrafficPoint', 'The traffic in one 10-second interval.', {
+const pointSchema = object('TrafficPoint', 'The traffic in one 10-second interval.', {
   time: time('The start of the interval.'),
   requests: integer('The number of completed requests.'),
   errors: integer('The number of requests that did not get a complete response from a service.'),
-  statuses,
+  statuses: statusesSchema,
   p50_ms: optional(number('The median latency. Omitted if there were no requests.')),
   p99_ms: optional(number('The 99th percentile latency.')),
   retries: integer('The number of requests retried on another upstream. Not tracked per endpoint.'),
   limited: integer('The number of times that a limit was exceeded. Not tracked per endpoint.'),
 })
 
-const failingEndpoint = object('FailingEndpoint', 'An endpoint with failed requests.', {
+const failingEndpointSchema = object('FailingEndpoint', 'An endpoint with failed requests.', {
   endpoint_id: text('The endpoint ID.'),
   tenant_id: text("The endpoint's tenant; empty if it has none."),
   requests: integer(
@@ -38,43 +38,47 @@ const failingEndpoint = object('FailingEndpoint', 'An endpoint with failed reque
       'requests failed are not counted.',
   ),
   errors: dictionary('The number of errors, by reason.', integer('')),
-  statuses,
+  statuses: statusesSchema,
 })
 
-const traffic = object('Traffic', 'The traffic of the last 15 minutes, on all nodes.', {
-  points: list('One data point per 10-second interval, oldest first, with no gaps.', point),
+const trafficSchema = object('Traffic', 'The traffic of the last 15 minutes, on all nodes.', {
+  points: list('One data point per 10-second interval, oldest first, with no gaps.', pointSchema),
   errors: dictionary(
     'The number of errors in the last 15 minutes, by reason. The reasons are the same as in ' +
       'the metrics.',
     integer(''),
   ),
-  statuses,
+  statuses: statusesSchema,
   failing: list(
     'The 20 endpoints with the most errors and 5xx responses in the last minute. Empty when ' +
       'filtering by endpoint.',
-    failingEndpoint,
+    failingEndpointSchema,
   ),
-  missing_nodes: list('Nodes that did not respond. Their traffic is missing.', missingNode),
+  missing_nodes: list('Nodes that did not respond. Their traffic is missing.', missingNodeSchema),
 })
 
-const endpointTraffic = object('EndpointTraffic', "Each endpoint's traffic in the last minute.", {
-  endpoints: list(
-    'The 1,000 busiest endpoints. Only endpoints that have their own metrics ' +
-      '(`proxy.endpoint_metrics`) are included.',
-    object('EndpointMinute', "An endpoint's requests in the last minute.", {
-      endpoint_id: text('The endpoint ID.'),
-      tenant_id: text("The endpoint's tenant; empty if it has none."),
-      requests: integer('The number of completed requests.'),
-      errors: dictionary('The number of errors, by reason.', integer('')),
-      statuses,
-    }),
-  ),
-  missing_nodes: list('Nodes that did not respond. Their traffic is missing.', missingNode),
-})
+const endpointTrafficSchema = object(
+  'EndpointTraffic',
+  "Each endpoint's traffic in the last minute.",
+  {
+    endpoints: list(
+      'The 1,000 busiest endpoints. Only endpoints that have their own metrics ' +
+        '(`proxy.endpoint_metrics`) are included.',
+      object('EndpointMinute', "An endpoint's requests in the last minute.", {
+        endpoint_id: text('The endpoint ID.'),
+        tenant_id: text("The endpoint's tenant; empty if it has none."),
+        requests: integer('The number of completed requests.'),
+        errors: dictionary('The number of errors, by reason.', integer('')),
+        statuses: statusesSchema,
+      }),
+    ),
+    missing_nodes: list('Nodes that did not respond. Their traffic is missing.', missingNodeSchema),
+  },
+)
 
-export type EndpointTrafficDocument = InferValue<typeof endpointTraffic>
-export type TrafficPointDocument = InferValue<typeof point>
-export type TrafficDocument = InferValue<typeof traffic>
+export type EndpointTrafficDocument = InferValue<typeof endpointTrafficSchema>
+export type TrafficPointDocument = InferValue<typeof pointSchema>
+export type TrafficDocument = InferValue<typeof trafficSchema>
 
 export interface TrafficSearch {
   readonly endpoint?: string | undefined
@@ -84,7 +88,7 @@ export interface TrafficSearch {
 
 export interface TrafficReader {
   read(search: TrafficSearch): Promise<TrafficDocument>
-  byEndpoint(): Promise<EndpointTrafficDocument>
+  readByEndpoint(): Promise<EndpointTrafficDocument>
 }
 
 const getTraffic = operation({
@@ -95,15 +99,15 @@ const getTraffic = operation({
   summary: 'Returns the requests, errors, statuses and latency of the last 15 minutes.',
   description:
     'Each data point covers the requests that completed in a 10-second interval, and appears ' +
-      'one second after the interval ends. Filtering by endpoint returns data only while that ' +
-      'endpoint has its own metrics (`proxy.endpoint_metrics`). Such data is kept for at most ' +
-      '1,000 endpoints.',
+    'one second after the interval ends. Filtering by endpoint returns data only while that ' +
+    'endpoint has its own metrics (`proxy.endpoint_metrics`). Such data is kept for at most ' +
+    '1,000 endpoints.',
   query: {
     endpoint: optional(mayBeEmpty(text('Only the traffic of this endpoint.'))),
     tenant: mayBeEmpty(text("The endpoint's tenant.", { default: '' })),
     node: optional(mayBeEmpty(text('Only requests that clients sent to this node.'))),
   },
-  response: traffic,
+  response: trafficSchema,
   respond: async (view: TrafficReader, { query }) => view.read(query),
 })
 
@@ -113,8 +117,8 @@ const getEndpointTraffic = operation({
   path: '/traffic/endpoints',
   scope: 'read',
   summary: "Returns each endpoint's requests and errors in the last minute.",
-  response: endpointTraffic,
-  respond: async (view: TrafficReader) => view.byEndpoint(),
+  response: endpointTrafficSchema,
+  respond: async (view: TrafficReader) => view.readByEndpoint(),
 })
 
 export const TRAFFIC_OPERATIONS = [getTraffic, getEndpointTraffic] as const

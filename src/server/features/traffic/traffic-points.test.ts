@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { STEP_MS, STEPS } from './traffic-history.ts'
+import { STEP_MS, STEP_COUNT } from './traffic-history.ts'
 import { toColumns, sumErrors, buildPoints, quantile, toStepReport } from './traffic-points.ts'
 
 const latency = [8, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 2]
@@ -10,7 +10,7 @@ test('buildPoints: a data point sums the counts of all nodes for its time interv
   const one = toStepReport({ step: 200, counts: toColumns({ latency, errors, statuses }, [5, 6]) })
   const two = { ...one, errors: { invented_later: 1 }, statuses: undefined }
   const points = buildPoints([one, two], 201)
-  expect(points).toHaveLength(STEPS)
+  expect(points).toHaveLength(STEP_COUNT)
   expect(points.at(-2)).toEqual({
     time: new Date(200 * STEP_MS).toISOString(),
     requests: 20,

@@ -3,7 +3,7 @@ import { LATENCY_BUCKETS } from '../../../metrics/histogram.ts'
 import { ERROR_CAUSES } from '../../../net/http/local-reply.ts'
 import type { TrafficPointDocument } from './traffic-operations.ts'
 import { STATUS_CLASSES, type TrafficTotals } from '../../proxy/endpoint-metrics.ts'
-import { STEP_MS, STEPS, type TrafficStep } from './traffic-history.ts'
+import { STEP_MS, STEP_COUNT, type TrafficStep } from './traffic-history.ts'
 
 /**
  * One node's traffic counts for one sampling interval. Errors are keyed by name rather than by
@@ -36,9 +36,9 @@ const EXTRAS_OFFSET = STATUSES_OFFSET + STATUS_CLASSES.length
  */
 export function toColumns(
   { latency, errors, statuses }: TrafficTotals,
-  extras: readonly number[],
+  extraColumns: readonly number[],
 ): number[] {
-  return [...latency, ...errors, ...statuses, ...extras]
+  return [...latency, ...errors, ...statuses, ...extraColumns]
 }
 
 export function toEndpointErrors(routeKey: RouteKey, counts: readonly number[]): EndpointErrors {
@@ -71,15 +71,15 @@ export function buildPoints(
   reports: readonly StepReport[],
   lastStep: number,
 ): TrafficPointDocument[] {
-  const byStep = new Map<number, StepReport[]>()
+  const reportsByStep = new Map<number, StepReport[]>()
   for (const report of reports) {
-    const stepReports = byStep.get(report.step)
-    if (stepReports === undefined) byStep.set(report.step, [report])
+    const stepReports = reportsByStep.get(report.step)
+    if (stepReports === undefined) reportsByStep.set(report.step, [report])
     else stepReports.push(report)
   }
-  return Array.from({ length: STEPS }, (_, i) => {
-    const step = lastStep - STEPS + 1 + i
-    return buildPoint(step, byStep.get(step) ?? [])
+  return Array.from({ length: STEP_COUNT }, (_, i) => {
+    const step = lastStep - STEP_COUNT + 1 + i
+    return buildPoint(step, reportsByStep.get(step) ?? [])
   })
 }
 
@@ -95,9 +95,9 @@ export function sumStatuses(
   return sumByName(reports.map(({ statuses = {} }) => statuses))
 }
 
-function sumByName(tables: readonly Readonly<Record<string, number>>[]): Record<string, number> {
+function sumByName(countMaps: readonly Readonly<Record<string, number>>[]): Record<string, number> {
   const totals: Record<string, number> = {}
-  for (const [name, count] of tables.flatMap((counts) => Object.entries(counts))) {
+  for (const [name, count] of countMaps.flatMap((counts) => Object.entries(counts))) {
     totals[name] = (totals[name] ?? 0) + count
   }
   return totals
@@ -105,20 +105,20 @@ function sumByName(tables: readonly Readonly<Record<string, number>>[]): Record<
 
 /** Merges the reports of several processes into one per endpoint. */
 export function sumByEndpoint(reports: readonly EndpointErrors[]): EndpointErrors[] {
-  const byEndpoint = new Map<RouteKey, EndpointErrors>()
+  const errorsByEndpoint = new Map<RouteKey, EndpointErrors>()
   for (const report of reports) {
     const { routeKey } = report
-    const merged = byEndpoint.get(routeKey) ?? { routeKey, requests: 0, errors: {} }
-    const requests = merged.requests + report.requests
-    const reportsToMerge = [merged, report]
-    byEndpoint.set(routeKey, {
+    const mergedErrors = errorsByEndpoint.get(routeKey) ?? { routeKey, requests: 0, errors: {} }
+    const requests = mergedErrors.requests + report.requests
+    const reportsToMerge = [mergedErrors, report]
+    errorsByEndpoint.set(routeKey, {
       routeKey,
       requests,
       errors: sumErrors(reportsToMerge),
       statuses: sumStatuses(reportsToMerge),
     })
   }
-  return [...byEndpoint.values()]
+  return [...errorsByEndpoint.values()]
 }
 
 /**
@@ -166,8 +166,8 @@ export function quantile(
   for (const [i, bound] of bounds.entries()) {
     const count = counts[i] as number
     if (count > 0 && countBelow + count >= total * fraction) {
-      const lower = i === 0 ? 0 : (bounds[i - 1] as number)
-      return lower + ((total * fraction - countBelow) / count) * (bound - lower)
+      const lowerBound = i === 0 ? 0 : (bounds[i - 1] as number)
+      return lowerBound + ((total * fraction - countBelow) / count) * (bound - lowerBound)
     }
     countBelow += count
   }

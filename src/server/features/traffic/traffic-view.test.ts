@@ -8,7 +8,7 @@ import type { ErrorCause } from '../../../net/http/local-reply.ts'
 import type { EdgeRequest } from '../../edge/edge-request.ts'
 import { RequestTelemetry } from '../../proxy/request-telemetry.ts'
 import { toRouteKey } from '../../tenants/route-key.ts'
-import { STEP_MS, STEPS } from './traffic-history.ts'
+import { STEP_MS, STEP_COUNT } from './traffic-history.ts'
 import { TrafficView } from './traffic-view.ts'
 
 beforeEach(() => {
@@ -33,7 +33,7 @@ function startNode() {
   })
   const counts = { retries: 0, limited: 0 }
   const calls = new FakeCalls()
-  const table = new ClusterTable('n1', { random: Math.random, inFlight: () => 0 })
+  const table = new ClusterTable('n1', { random: Math.random, getInFlightCount: () => 0 })
   table.addNode('n2', '10.0.0.2:8003', 0)
   const view = new TrafficView({
     table,
@@ -89,7 +89,7 @@ test('TrafficView: a data point appears after its 10-second interval and is kept
   vi.advanceTimersByTime(STEP_MS + 900)
   expect(await requests()).toEqual({ errors: {}, counted: [] })
   vi.advanceTimersByTime(100)
-  const point = { i: STEPS - 1, time: new Date(100 * STEP_MS).toISOString() }
+  const point = { i: STEP_COUNT - 1, time: new Date(100 * STEP_MS).toISOString() }
   const errors = { timeout: 1 }
   expect(await requests()).toMatchObject({
     errors,
@@ -101,7 +101,7 @@ test('TrafficView: a data point appears after its 10-second interval and is kept
   })
   expect(await requests({ endpoint: 'shop', tenant: 'acme' })).toMatchObject({ counted: [] })
 
-  vi.advanceTimersByTime((STEPS - 1) * STEP_MS)
+  vi.advanceTimersByTime((STEP_COUNT - 1) * STEP_MS)
   expect(await requests()).toMatchObject({ errors, counted: [{ i: 0, requests: 2 }] })
   vi.advanceTimersByTime(STEP_MS)
   expect(await requests()).toEqual({ errors: {}, counted: [] })
@@ -142,12 +142,12 @@ test("TrafficView: lists each endpoint's last minute of traffic, busiest first",
   request(telemetry, 'wiki')
   for (const end of [200, 503, 'timeout'] as const) request(telemetry, 'shop', end)
   vi.advanceTimersByTime(STEP_MS + 1_000)
-  expect((await view.byEndpoint()).endpoints).toMatchObject([
+  expect((await view.readByEndpoint()).endpoints).toMatchObject([
     { endpoint_id: 'shop', requests: 3, errors: { timeout: 1 }, statuses: { '2xx': 1, '5xx': 1 } },
     { endpoint_id: 'wiki', requests: 1 },
   ])
   vi.advanceTimersByTime(60_000)
-  expect((await view.byEndpoint()).endpoints).toMatchObject([{ requests: 0 }, { requests: 0 }])
+  expect((await view.readByEndpoint()).endpoints).toMatchObject([{ requests: 0 }, { requests: 0 }])
 })
 
 test('TrafficView: lists a node that does not respond as missing', async () => {

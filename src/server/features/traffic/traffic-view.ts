@@ -1,5 +1,5 @@
 import { type RouteKey, asRouteKey } from '../../../cluster/route-key.ts'
-import { defineCall, textBody, noBody, handler } from '../../rpc/call.ts'
+import { defineCall, parseTextBody, parseNoBody, createCallHandler } from '../../rpc/call.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
 import {
   type EndpointTrafficDocument,
@@ -10,7 +10,7 @@ import {
 } from './traffic-operations.ts'
 import { toRouteKey, splitRouteKey } from '../../tenants/route-key.ts'
 import { gather, reachableIds } from '../../rpc/gather.ts'
-import { STEP_MS, STEPS, TrafficHistory } from './traffic-history.ts'
+import { STEP_MS, STEP_COUNT, TrafficHistory } from './traffic-history.ts'
 import {
   toColumns,
   toEndpointErrors,
@@ -27,19 +27,19 @@ import {
 /** RPC that fetches a node's traffic for one route key, or for all endpoints if the key is null. */
 const TRAFFIC_CALL = defineCall<string | null, readonly StepReport[]>({
   name: 'traffic',
-  parse: (routeKey) => textBody(routeKey) ?? null,
+  parse: (routeKey) => parseTextBody(routeKey) ?? null,
   merge: (results) => results.flat(),
 })
 
-const FAILING_CALL = defineCall<null, readonly EndpointErrors[]>({
+const FAILING_ENDPOINTS_CALL = defineCall<null, readonly EndpointErrors[]>({
   name: 'failing-endpoints',
-  parse: noBody,
+  parse: parseNoBody,
   merge: (results) => results.flat(),
 })
 
-const MINUTES_CALL = defineCall<null, readonly EndpointErrors[]>({
+const LAST_MINUTE_CALL = defineCall<null, readonly EndpointErrors[]>({
   name: 'endpoint-minutes',
-  parse: noBody,
+  parse: parseNoBody,
   merge: (results) => sumByEndpoint(results.flat()),
 })
 
@@ -47,8 +47,8 @@ const MINUTES_CALL = defineCall<null, readonly EndpointErrors[]>({
  * The time window for the failing endpoints list (6 sampling intervals, or one minute), and the
  * list's maximum length.
  */
-const FAILING_STEPS = 6
-const FAILING_MAX = 20
+const FAILING_WINDOW_STEPS = 6
+const FAILING_ENDPOINTS_MAX = 20
 
 /**
  * The maximum number of endpoints with a per-endpoint traffic history. Each history takes 10 KB.
@@ -71,13 +71,15 @@ type TrafficViewOptions = Pick<
 /** Provides recent traffic statistics by sampling the metric counters. */
 export class TrafficView implements TrafficReader {
   readonly handlers = [
-    handler(TRAFFIC_CALL, (routeKey) => this.getLocalReports(routeKey)),
-    handler(FAILING_CALL, () => findTopFailing(this.getLocalLastMinute(), FAILING_MAX)),
-    handler(MINUTES_CALL, () => this.getLocalLastMinute()),
+    createCallHandler(TRAFFIC_CALL, (routeKey) => this.getLocalReports(routeKey)),
+    createCallHandler(FAILING_ENDPOINTS_CALL, () =>
+      findTopFailing(this.getLocalLastMinute(), FAILING_ENDPOINTS_MAX),
+    ),
+    createCallHandler(LAST_MINUTE_CALL, () => this.getLocalLastMinute()),
   ]
   private readonly options: TrafficViewOptions
   private readonly nodeHistory: TrafficHistory
-  private readonly endpoints = new Map<RouteKey, TrafficHistory>()
+  private readonly endpointHistories = new Map<RouteKey, TrafficHistory>()
   private timer: NodeJS.Timeout | undefined
 
   constructor(options: TrafficViewOptions) {
@@ -90,53 +92,61 @@ export class TrafficView implements TrafficReader {
     clearTimeout(this.timer)
   }
 
-  async read({ endpoint, tenant, node: nodeHistory }: TrafficSearch): Promise<TrafficDocument> {
+  async read({ endpoint, tenant, node: nodeId }: TrafficSearch): Promise<TrafficDocument> {
     const { table, calls } = this.options
-    const nodeIds = reachableIds(table, nodeHistory)
+    const nodeIds = reachableIds(table, nodeId)
     const body = endpoint === undefined ? null : toRouteKey(tenant, endpoint)
-    const [{ results, missing }, failing] = await Promise.all([
+    const [{ results, missing: missingNodes }, failingEndpoints] = await Promise.all([
       gather(calls, nodeIds, TRAFFIC_CALL, body),
-      endpoint === undefined ? this.fetchFailing(nodeIds) : [],
+      endpoint === undefined ? this.fetchFailingEndpoints(nodeIds) : [],
     ])
     const lastStep = getLastStep(PUBLISH_DELAY_MS)
     const visibleReports = results
       .flat()
-      .filter(({ step }) => step > lastStep - STEPS && step <= lastStep)
+      .filter(({ step }) => step > lastStep - STEP_COUNT && step <= lastStep)
     return {
       points: buildPoints(visibleReports, lastStep),
       errors: sumErrors(visibleReports),
       statuses: sumStatuses(visibleReports),
-      failing,
-      missing_nodes: missing,
+      failing: failingEndpoints,
+      missing_nodes: missingNodes,
     }
   }
 
-  async byEndpoint(): Promise<EndpointTrafficDocument> {
+  async readByEndpoint(): Promise<EndpointTrafficDocument> {
     const { table, calls } = this.options
-    const { results, missing } = await gather(calls, reachableIds(table), MINUTES_CALL, null)
+    const { results, missing: missingNodes } = await gather(
+      calls,
+      reachableIds(table),
+      LAST_MINUTE_CALL,
+      null,
+    )
     const busiestEndpoints = sumByEndpoint(results.flat()).sort((a, b) => b.requests - a.requests)
     return {
       endpoints: busiestEndpoints.slice(0, ENDPOINTS_MAX).map(toEndpointDocument),
-      missing_nodes: missing,
+      missing_nodes: missingNodes,
     }
   }
 
   /** Fetches the failing endpoints from the given nodes. Older releases do not report any. */
-  private async fetchFailing(nodeIds: readonly string[]): Promise<TrafficDocument['failing']> {
-    const { results } = await gather(this.options.calls, nodeIds, FAILING_CALL, null)
-    return findTopFailing(results.flat(), FAILING_MAX).map(toEndpointDocument)
+  private async fetchFailingEndpoints(
+    nodeIds: readonly string[],
+  ): Promise<TrafficDocument['failing']> {
+    const { results } = await gather(this.options.calls, nodeIds, FAILING_ENDPOINTS_CALL, null)
+    return findTopFailing(results.flat(), FAILING_ENDPOINTS_MAX).map(toEndpointDocument)
   }
 
   private getLocalLastMinute(): readonly EndpointErrors[] {
-    const firstStep = getLastStep(0) - FAILING_STEPS + 1
-    return Array.from(this.endpoints, ([routeKey, history]) => {
+    const firstStep = getLastStep(0) - FAILING_WINDOW_STEPS + 1
+    return Array.from(this.endpointHistories, ([routeKey, history]) => {
       return toEndpointErrors(routeKey, history.totalSince(firstStep))
     })
   }
 
   private getLocalReports(routeKey: string | null): readonly StepReport[] {
-    const history = routeKey === null ? this.nodeHistory : this.endpoints.get(asRouteKey(routeKey))
-    return history?.getStepsSince(getLastStep(0) - STEPS).map(toStepReport) ?? []
+    const history =
+      routeKey === null ? this.nodeHistory : this.endpointHistories.get(asRouteKey(routeKey))
+    return history?.getStepsSince(getLastStep(0) - STEP_COUNT).map(toStepReport) ?? []
   }
 
   private scheduleSample(): void {
@@ -155,12 +165,13 @@ export class TrafficView implements TrafficReader {
       sampledKeys.add(routeKey)
       const columns = toColumns(totals, [])
       // Start from zero for an endpoint that first appeared during this interval.
-      const history = this.endpoints.get(routeKey) ?? new TrafficHistory(columns.map(() => 0))
+      const history =
+        this.endpointHistories.get(routeKey) ?? new TrafficHistory(columns.map(() => 0))
       history.sample(columns, step)
-      this.endpoints.set(routeKey, history)
+      this.endpointHistories.set(routeKey, history)
     }
-    for (const routeKey of this.endpoints.keys()) {
-      if (!sampledKeys.has(routeKey)) this.endpoints.delete(routeKey)
+    for (const routeKey of this.endpointHistories.keys()) {
+      if (!sampledKeys.has(routeKey)) this.endpointHistories.delete(routeKey)
     }
   }
 

@@ -11,9 +11,9 @@ import {
 export const HOUR_MS = 3_600_000
 
 /** When a usage bucket is trimmed, this many of the busiest endpoints keep their own row. */
-export const ENDPOINTS_KEPT = 1_000
+export const RETAINED_ENDPOINTS_MAX = 1_000
 /** The maximum number of endpoint rows in a usage bucket. Adding another row trims the bucket. */
-const ENDPOINTS_MAX = 2 * ENDPOINTS_KEPT
+const ENDPOINTS_MAX = 2 * RETAINED_ENDPOINTS_MAX
 
 /** The serialized form of a bucket: rows by tenant, and by endpoint within each tenant. */
 export interface BucketJson {
@@ -84,8 +84,8 @@ export class UsageBucket {
       this.tenants.set(tenantId, tenant)
     }
     if (endpointId === undefined) return tenant.other
-    const existing = tenant.endpoints.get(endpointId)
-    if (existing !== undefined) return existing
+    const existingUsage = tenant.endpoints.get(endpointId)
+    if (existingUsage !== undefined) return existingUsage
     if (!isServed) return tenant.other
     if (this.endpointCount >= ENDPOINTS_MAX) this.trim()
     const usage = createUsage()
@@ -98,7 +98,7 @@ export class UsageBucket {
    * Whether the bucket has room for rows of idle endpoints, which have a tunnel but no requests.
    */
   get hasRoom(): boolean {
-    return this.endpointCount < ENDPOINTS_KEPT
+    return this.endpointCount < RETAINED_ENDPOINTS_MAX
   }
 
   toJson(): BucketJson {
@@ -109,16 +109,20 @@ export class UsageBucket {
     return { sinceMs: this.sinceMs, tenants }
   }
 
-  /** Keeps the ENDPOINTS_KEPT busiest rows, and folds the rest into their tenant's `other` row. */
+  /**
+   * Keeps the RETAINED_ENDPOINTS_MAX busiest rows, and folds the rest into their tenant's `other`
+   * row.
+   */
   private trim(): void {
     const counts = Array.from(this.tenants.values()).flatMap(({ endpoints }) =>
       Array.from(endpoints.values(), ({ requests }) => requests),
     )
-    const threshold = counts.toSorted((a, b) => b - a)[ENDPOINTS_KEPT - 1] ?? 0
-    let ties = ENDPOINTS_KEPT - counts.filter((count) => count > threshold).length
+    const threshold = counts.toSorted((a, b) => b - a)[RETAINED_ENDPOINTS_MAX - 1] ?? 0
+    let tieSlotsLeft = RETAINED_ENDPOINTS_MAX - counts.filter((count) => count > threshold).length
     for (const { endpoints, other } of this.tenants.values()) {
       for (const [endpointId, usage] of endpoints) {
-        if (usage.requests > threshold || (usage.requests === threshold && ties-- > 0)) continue
+        if (usage.requests > threshold || (usage.requests === threshold && tieSlotsLeft-- > 0))
+          continue
         addUsage(other, usage)
         endpoints.delete(endpointId)
         this.endpointCount -= 1
@@ -133,8 +137,8 @@ export class UsageBucket {
  */
 export function computeWeight({ tenants }: BucketJson): number {
   let weight = 0
-  for (const [, other, endpoints] of tenants) {
-    for (const row of [other, ...endpoints.map(([, counts]) => counts)]) {
+  for (const [, overflowRow, endpoints] of tenants) {
+    for (const row of [overflowRow, ...endpoints.map(([, counts]) => counts)]) {
       for (const count of row) weight += count
     }
   }
@@ -145,8 +149,8 @@ export function computeWeight({ tenants }: BucketJson): number {
 export function* iterateRows({
   tenants,
 }: BucketJson): Generator<{ tenantId: string; endpointId: string | undefined; usage: Usage }> {
-  for (const [tenantId, other, endpoints] of tenants) {
-    yield { tenantId, endpointId: undefined, usage: parseUsageRow(other) }
+  for (const [tenantId, overflowRow, endpoints] of tenants) {
+    yield { tenantId, endpointId: undefined, usage: parseUsageRow(overflowRow) }
     for (const [endpointId, row] of endpoints)
       yield { tenantId, endpointId, usage: parseUsageRow(row) }
   }

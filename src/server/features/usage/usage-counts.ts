@@ -27,8 +27,8 @@ export function createUsage(): Usage {
   return { requests: 0, receivedBytes: 0, sentBytes: 0, connectionMs: 0, tunnelMs: 0 }
 }
 
-export function addUsage(to: Usage, from: Readonly<Usage>): void {
-  for (const column of COLUMNS) to[column] += from[column]
+export function addUsage(target: Usage, source: Readonly<Usage>): void {
+  for (const column of COLUMNS) target[column] += source[column]
 }
 
 export function toUsageRow(usage: Readonly<Usage>): UsageRow {

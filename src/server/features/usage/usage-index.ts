@@ -56,11 +56,11 @@ export function findNewestCopies(indexes: readonly UsageIndex[]): Map<string, Ne
   const newestCopies = new Map<string, NewestCopy>()
   for (const index of indexes) {
     for (const entry of index.sheets) {
-      const current = newestCopies.get(entry.id)
-      if (current === undefined || isNewer(entry, current.entry)) {
+      const currentNewest = newestCopies.get(entry.id)
+      if (currentNewest === undefined || isNewer(entry, currentNewest.entry)) {
         newestCopies.set(entry.id, { entry, holders: [index] })
-      } else if (!isNewer(current.entry, entry)) {
-        current.holders.push(index)
+      } else if (!isNewer(currentNewest.entry, entry)) {
+        currentNewest.holders.push(index)
       }
     }
   }
@@ -70,7 +70,7 @@ export function findNewestCopies(indexes: readonly UsageIndex[]): Map<string, Ne
 /**
  * A gap in a node's usage data. It lasts from `sinceMs` until the process exited or the hour ended.
  */
-interface Gap {
+interface UsageGap {
   readonly nodeId: string
   readonly sinceMs: number
 }
@@ -82,10 +82,10 @@ interface Gap {
  *   process has died or is unreachable, and the counts since that copy are missing.
  * - A bucket is known to have existed, but no index has a copy. Its whole hour is missing.
  */
-export function findGaps(indexes: readonly UsageIndex[]): Gap[] {
+export function findGaps(indexes: readonly UsageIndex[]): UsageGap[] {
   const newestCopies = findNewestCopies(indexes)
   const activeIds = new Set(indexes.flatMap((index) => index.counting ?? []))
-  const gaps = new Map<string, Gap>()
+  const gaps = new Map<string, UsageGap>()
   const add = (id: string, nodeId: string, sinceMs: number): void => {
     const key = `${parseHourMs(id)} ${nodeId}`
     if (sinceMs < (gaps.get(key)?.sinceMs ?? Infinity)) gaps.set(key, { nodeId, sinceMs })

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { setImmediate as nextTick } from 'node:timers/promises'
 import { describeError } from '../../../std/errors.ts'
 import { shapeValidator } from '../../../std/shape.ts'
-import { defineCall, noBody, type CallHandler, handler } from '../../rpc/call.ts'
+import { defineCall, parseNoBody, type CallHandler, createCallHandler } from '../../rpc/call.ts'
 import type { NodeServices } from '../feature.ts'
 import type { UsageMeter } from './usage-meter.ts'
 import { HOUR_MS, type BucketJson } from './usage-bucket.ts'
@@ -12,7 +12,7 @@ import {
   type UsageReplicatorOptions,
 } from './usage-replicator.ts'
 import { INDEX_CALL, type Period, type UsageIndex } from './usage-index.ts'
-import { parseHourMs, UsageStore, type SentBucket } from './usage-store.ts'
+import { parseHourMs, UsageStore, type BucketWithId } from './usage-store.ts'
 import { UsageSum, type UsageFilter, type UsageSumJson } from './usage-sum.ts'
 import type { UsageTable } from './usage-table.ts'
 
@@ -27,17 +27,17 @@ export const SUM_CALL = defineCall<SumRequest, UsageSumJson>({
  * RPC that stores buckets on a node. Sent by the node's own processes, and by a peer that is
  * shutting down.
  */
-const STORE_CALL = defineCall<readonly SentBucket[], void>({
+const STORE_CALL = defineCall<readonly BucketWithId[], void>({
   name: 'usage.keep',
-  parse: (body) => (Array.isArray(body) ? (body as SentBucket[]) : undefined),
+  parse: (body) => (Array.isArray(body) ? (body as BucketWithId[]) : undefined),
   needsSecret: true,
   merge: 'primary',
 })
 
 /** RPC that fetches the current hour's bucket from each process of the local node. */
-const CURRENT_HOUR_CALL = defineCall<null, readonly SentBucket[]>({
+const CURRENT_HOUR_CALL = defineCall<null, readonly BucketWithId[]>({
   name: 'usage.hour',
-  parse: noBody,
+  parse: parseNoBody,
   needsSecret: true,
   merge: (results) => results.flat(),
 })
@@ -65,7 +65,7 @@ export function createMeterReporter(
 ): { readonly handler: CallHandler; send(): Promise<void>; end(): Promise<void> } {
   const processId = randomBytes(8).toString('hex')
   let hasEnded = false
-  const toPayload = (bucket: BucketJson): SentBucket[] => [
+  const toPayload = (bucket: BucketJson): BucketWithId[] => [
     [UsageStore.makeId(bucket, processId), { ...bucket, nodeId }],
   ]
   const read = () => ({ ...meter.read(), openAtMs: hasEnded ? undefined : Date.now() })
@@ -79,7 +79,7 @@ export function createMeterReporter(
     hasEnded = true
     await send()
   }
-  return { handler: handler(CURRENT_HOUR_CALL, () => toPayload(read())), send, end }
+  return { handler: createCallHandler(CURRENT_HOUR_CALL, () => toPayload(read())), send, end }
 }
 
 interface UsageLedgerOptions extends UsageReplicatorOptions {
@@ -105,19 +105,19 @@ interface UsageLedgerOptions extends UsageReplicatorOptions {
  */
 export class UsageLedger {
   readonly handlers: readonly CallHandler[]
-  readonly copies: UsageReplicator
+  readonly replicator: UsageReplicator
   private readonly options: UsageLedgerOptions
   private readonly timers: NodeJS.Timeout[] = []
   private isClosing = false
 
   constructor(options: UsageLedgerOptions) {
     this.options = options
-    this.copies = new UsageReplicator(options)
+    this.replicator = new UsageReplicator(options)
     this.handlers = [
-      this.copies.handler,
-      handler(INDEX_CALL, async (period, { nodeId }) => this.buildIndex(period, nodeId)),
-      handler(SUM_CALL, async (request) => this.sum(request)),
-      handler(STORE_CALL, async (buckets, { nodeId }) => {
+      this.replicator.handler,
+      createCallHandler(INDEX_CALL, async (period, { nodeId }) => this.buildIndex(period, nodeId)),
+      createCallHandler(SUM_CALL, async (request) => this.sum(request)),
+      createCallHandler(STORE_CALL, async (buckets, { nodeId }) => {
         const isLocal = nodeId === options.nodeId
         if (this.isClosing && !isLocal) throw new Error('the node is leaving, too')
         await this.storeBuckets(buckets)
@@ -133,9 +133,9 @@ export class UsageLedger {
 
   /** Fetches under-replicated usage buckets from peers, and starts periodic replication. */
   async restore(): Promise<void> {
-    const tick = () => void this.copies.tick(performance.now(), Date.now())
+    const tick = () => void this.replicator.tick(performance.now(), Date.now())
     this.timers.push(setInterval(tick, CHECK_INTERVAL_MS).unref())
-    await Promise.all([this.save(), this.copies.restore(Date.now())])
+    await Promise.all([this.save(), this.replicator.restore(Date.now())])
   }
 
   /**
@@ -165,7 +165,7 @@ export class UsageLedger {
   }
 
   /** Collects each process's current bucket. During shutdown they are marked as final. */
-  private async collectCurrent(): Promise<readonly SentBucket[]> {
+  private async collectCurrent(): Promise<readonly BucketWithId[]> {
     const { nodeId, calls } = this.options
     const buckets = await calls.call(nodeId, CURRENT_HOUR_CALL, null)
     if (!this.isClosing) return buckets
@@ -181,7 +181,7 @@ export class UsageLedger {
     // those that some node has. A loss then shows up immediately, rather than after the next
     // replication round.
     const bucketRefs =
-      callerId === nodeId ? [...this.copies.knownBuckets.values()] : this.copies.lostBuckets
+      callerId === nodeId ? [...this.replicator.knownBuckets.values()] : this.replicator.lostBuckets
     return {
       nodeId,
       sheets: store.entries(fromMs, toMs),
@@ -195,17 +195,17 @@ export class UsageLedger {
   }
 
   private async sum({ ids, ...filter }: SumRequest): Promise<UsageSumJson> {
-    const sum = new UsageSum()
+    const usageSum = new UsageSum()
     for (const id of ids) {
       const bucket = this.options.store.get(String(id))
-      if (bucket !== undefined) sum.addBucket(bucket, filter)
+      if (bucket !== undefined) usageSum.addBucket(bucket, filter)
       // Summing two weeks of buckets takes a while, so yield to the event loop after each one.
       await nextTick()
     }
-    return sum.toJson(SUM_ENDPOINTS_MAX)
+    return usageSum.toJson(SUM_ENDPOINTS_MAX)
   }
 
-  private async storeBuckets(buckets: readonly SentBucket[]): Promise<void> {
+  private async storeBuckets(buckets: readonly BucketWithId[]): Promise<void> {
     const { store } = this.options
     for (const [id, bucket] of buckets) store.put(id, bucket)
     await Promise.all(buckets.map(async ([id]) => store.save(id)))

@@ -1,6 +1,6 @@
 import { beforeEach, expect, test, vi } from 'vitest'
 import { UsageMeter } from './usage-meter.ts'
-import { ENDPOINTS_KEPT, iterateRows, type BucketJson } from './usage-bucket.ts'
+import { RETAINED_ENDPOINTS_MAX, iterateRows, type BucketJson } from './usage-bucket.ts'
 import { addUsage, createUsage, type Usage } from './usage-counts.ts'
 
 const START = Date.parse('2026-07-01T12:59:00Z')
@@ -74,11 +74,11 @@ test('UsageMeter: above the endpoint limit, the busiest endpoints keep their own
   const use = { requestBytes: 1, responseBytes: 0, durationMs: 0 }
   const ask = (i: number) => meter.finished({ request: { endpointId: `e${i}` }, attempts: 1 }, use)
   for (let i = 0; i < 10; i++) ask(i)
-  for (let i = 0; i < 2 * ENDPOINTS_KEPT + 1; i++) ask(i)
+  for (let i = 0; i < 2 * RETAINED_ENDPOINTS_MAX + 1; i++) ask(i)
   const rows = [...iterateRows(meter.read())]
   const total = createUsage()
   for (const { usage } of rows) addUsage(total, usage)
   expect(total).toMatchObject({ requests: 2_011, receivedBytes: 2_011 })
-  expect(rows).toHaveLength(1 + ENDPOINTS_KEPT + 1)
+  expect(rows).toHaveLength(1 + RETAINED_ENDPOINTS_MAX + 1)
   expect(rows.filter(({ usage }) => usage.requests === 2)).toHaveLength(10)
 })

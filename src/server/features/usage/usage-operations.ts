@@ -1,4 +1,4 @@
-import { missingNode } from '../../admin/api/property-schemas.ts'
+import { missingNodeSchema } from '../../admin/api/property-schemas.ts'
 import { operation } from '../../admin/api/operation.ts'
 import {
   integer,
@@ -13,7 +13,7 @@ import {
 import { parseTime } from '../../admin/api/parse-time.ts'
 import type { UsageFilter } from './usage-sum.ts'
 
-const counts = {
+const countProperties = {
   requests: integer('The number of completed requests and connections.'),
   received_bytes: integer(
     'Bytes received from clients: request lines and headers, request bodies and connection data.',
@@ -23,39 +23,46 @@ const counts = {
   tunnel_seconds: integer('The total time that tunnels were connected.'),
 }
 
-const tenantUsage = object('TenantUsage', "A tenant's usage.", {
+const tenantUsageSchema = object('TenantUsage', "A tenant's usage.", {
   tenant_id: text('The tenant ID; empty for usage that belongs to no tenant.'),
-  ...counts,
+  ...countProperties,
 })
 
-const endpointUsage = object('EndpointUsage', "An endpoint's usage.", {
+const endpointUsageSchema = object('EndpointUsage', "An endpoint's usage.", {
   tenant_id: text("The endpoint's tenant; empty if it has none."),
   endpoint_id: text('The endpoint ID.'),
-  ...counts,
+  ...countProperties,
 })
 
-const gap = object('UsageGap', 'Usage data that is missing because no reachable node has a copy.', {
-  node_id: text('The node that recorded the missing data.'),
-  since: time('When the gap starts. After a crash, up to a minute of data is missing.'),
-})
+const gapSchema = object(
+  'UsageGap',
+  'Usage data that is missing because no reachable node has a copy.',
+  {
+    node_id: text('The node that recorded the missing data.'),
+    since: time('When the gap starts. After a crash, up to a minute of data is missing.'),
+  },
+)
 
-const usage = object('Usage', 'The usage across all nodes.', {
+const usageSchema = object('Usage', 'The usage across all nodes.', {
   from: time('The start of the first hour included.'),
   to: time('The end of the last hour included, which may be in the future.'),
   counted_since: time(
     'When the oldest retained usage data was recorded. Usage before this time is unknown.',
   ),
-  total: object('', 'The overall total.', counts),
-  tenants: list('The tenants, sorted by request count in descending order.', tenantUsage),
-  endpoints: list('The endpoints with the most requests.', endpointUsage),
-  gaps: list('Known gaps in the data, oldest first. Empty if no data is known to be missing.', gap),
+  total: object('', 'The overall total.', countProperties),
+  tenants: list('The tenants, sorted by request count in descending order.', tenantUsageSchema),
+  endpoints: list('The endpoints with the most requests.', endpointUsageSchema),
+  gaps: list(
+    'Known gaps in the data, oldest first. Empty if no data is known to be missing.',
+    gapSchema,
+  ),
   missing_nodes: list(
     'Nodes that did not respond. Their most recent usage is missing.',
-    missingNode,
+    missingNodeSchema,
   ),
 })
 
-export type UsageDocument = InferValue<typeof usage>
+export type UsageDocument = InferValue<typeof usageSchema>
 export type UsageCountsDocument = UsageDocument['total']
 
 export interface UsageSearch extends UsageFilter {
@@ -80,12 +87,16 @@ const getUsage = operation({
     'weeks.',
   description:
     "The counts match the proxy port's access logs. The period is extended to whole UTC " +
-      'hours: `from` is rounded down, and `to` is rounded up.',
+    'hours: `from` is rounded down, and `to` is rounded up.',
   query: {
     from: optional(time('The start of the period. Defaults to two weeks ago.')),
     to: optional(time('The end of the period. Defaults to now.')),
     tenant: optional(
-      mayBeEmpty(text('Only the usage of this tenant. An empty value selects usage that belongs to no tenant.')),
+      mayBeEmpty(
+        text(
+          'Only the usage of this tenant. An empty value selects usage that belongs to no tenant.',
+        ),
+      ),
     ),
     endpoint: optional(mayBeEmpty(text('Only endpoints with this name.'))),
     limit: integer('The maximum number of endpoints to return.', {
@@ -94,7 +105,7 @@ const getUsage = operation({
       default: 100,
     }),
   },
-  response: usage,
+  response: usageSchema,
   respond: async (reader: UsageReader, { query: { from, to, ...search } }) => {
     const [fromMs, toMs] = [from, to].map((timestamp) =>
       timestamp === undefined ? timestamp : parseTime(timestamp),

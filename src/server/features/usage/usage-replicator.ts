@@ -1,17 +1,17 @@
 import { describeError } from '../../../std/errors.ts'
 import { shapeValidator } from '../../../std/shape.ts'
-import { defineCall, handler } from '../../rpc/call.ts'
+import { defineCall, createCallHandler } from '../../rpc/call.ts'
 import { gather, reachableIds } from '../../rpc/gather.ts'
 import type { NodeServices } from '../feature.ts'
 import { HOUR_MS, parseBucket } from './usage-bucket.ts'
 import { INDEX_CALL, findNewestCopies, type BucketRef, type UsageIndex } from './usage-index.ts'
-import { parseHourMs, RETENTION_MS, type SentBucket, type UsageStore } from './usage-store.ts'
+import { parseHourMs, RETENTION_MS, type BucketWithId, type UsageStore } from './usage-store.ts'
 
 /**
  * RPC that fetches usage buckets by ID. The response contains as many buckets as fit in one batch,
  * in the requested order.
  */
-const COPY_CALL = defineCall<{ readonly ids: readonly unknown[] }, readonly SentBucket[]>({
+const COPY_CALL = defineCall<{ readonly ids: readonly unknown[] }, readonly BucketWithId[]>({
   name: 'usage.copy',
   parse: shapeValidator({ ids: 'list' }),
   merge: 'primary',
@@ -46,7 +46,7 @@ export interface UsageReplicatorOptions extends Pick<
  * in memory only; nodes share the IDs of lost buckets through their indexes.
  */
 export class UsageReplicator {
-  readonly handler = handler(COPY_CALL, ({ ids }) => {
+  readonly handler = createCallHandler(COPY_CALL, ({ ids }) => {
     const [batch = []] = this.options.store.batches(ids.map(String))
     return batch
   })
@@ -59,7 +59,7 @@ export class UsageReplicator {
    * The comma-separated IDs of the nodes that were reachable in the last replication round. Used to
    * detect membership changes.
    */
-  private nodeIds = ''
+  private lastNodeIds = ''
   private dueMs = 0
   private isBusy = false
 
@@ -72,9 +72,9 @@ export class UsageReplicator {
    * time. Never rejects.
    */
   async tick(nowMs: number, dateMs: number): Promise<void> {
-    const nodeIds = reachableIds(this.options.table).join()
-    if (this.isBusy || (nodeIds === this.nodeIds && nowMs < this.dueMs)) return
-    this.nodeIds = nodeIds
+    const lastNodeIds = reachableIds(this.options.table).join()
+    if (this.isBusy || (lastNodeIds === this.lastNodeIds && nowMs < this.dueMs)) return
+    this.lastNodeIds = lastNodeIds
     this.dueMs = nowMs + SAVE_INTERVAL_MS
     await this.runRound(dateMs, false)
   }
@@ -147,8 +147,8 @@ export class UsageReplicator {
 
   private async fetch(peerId: string, ids: readonly string[]): Promise<void> {
     const { calls, store } = this.options
-    for (let next = 0; next < ids.length;) {
-      const requestedIds = ids.slice(next, next + IDS_MAX)
+    for (let offset = 0; offset < ids.length;) {
+      const requestedIds = ids.slice(offset, offset + IDS_MAX)
       const batch = new Map(await calls.call(peerId, COPY_CALL, { ids: requestedIds }))
       for (const id of requestedIds) {
         const bucket = parseBucket(batch.get(id))
@@ -156,7 +156,7 @@ export class UsageReplicator {
       }
       // Continue after the last bucket received. An empty response means that the peer has none of
       // the requested buckets, so skip them all.
-      next += requestedIds.findLastIndex((id) => batch.has(id)) + 1 || requestedIds.length
+      offset += requestedIds.findLastIndex((id) => batch.has(id)) + 1 || requestedIds.length
     }
     for (const id of ids) await store.save(id)
   }

@@ -30,7 +30,7 @@ export interface BucketEntry extends Pick<BucketJson, 'nodeId' | 'openAtMs'> {
   readonly weight: number
 }
 
-export type SentBucket = readonly [id: string, bucket: BucketJson]
+export type BucketWithId = readonly [id: string, bucket: BucketJson]
 
 /**
  * Whether `copy` is a newer snapshot of a usage bucket than `other`. The higher total count
@@ -98,9 +98,9 @@ export class UsageStore {
    * (exclusive).
    */
   entries(fromMs: number, toMs: number): BucketEntry[] {
-    const [first, end] = [formatHour(fromMs), formatHour(toMs + HOUR_MS - 1)]
+    const [firstHour, endHour] = [formatHour(fromMs), formatHour(toMs + HOUR_MS - 1)]
     return Array.from(this.buckets.values())
-      .filter(({ id }) => id >= first && id.slice(0, HOUR_LENGTH) < end)
+      .filter(({ id }) => id >= firstHour && id.slice(0, HOUR_LENGTH) < endHour)
       .map(({ id, weight, nodeId, openAtMs }) => ({ id, weight, nodeId, openAtMs }))
   }
 
@@ -109,9 +109,9 @@ export class UsageStore {
    * newer than the remote copy.
    */
   findNewerBuckets(remoteEntries: readonly BucketEntry[], fromMs: number, toMs: number): string[] {
-    const otherEntries = new Map(remoteEntries.map((entry) => [entry.id, entry]))
+    const remoteEntriesById = new Map(remoteEntries.map((entry) => [entry.id, entry]))
     const newerEntries = this.entries(fromMs, toMs).filter((entry) =>
-      isNewer(entry, otherEntries.get(entry.id)),
+      isNewer(entry, remoteEntriesById.get(entry.id)),
     )
     return newerEntries.map(({ id }) => id)
   }
@@ -133,8 +133,8 @@ export class UsageStore {
   }
 
   /** Yields the buckets with these IDs in RPC-sized batches. Unknown IDs are skipped. */
-  *batches(ids: readonly string[]): Generator<SentBucket[]> {
-    let batch: SentBucket[] = []
+  *batches(ids: readonly string[]): Generator<BucketWithId[]> {
+    let batch: BucketWithId[] = []
     let bytes = 0
     for (const id of ids) {
       const bucket = this.get(id)
@@ -157,11 +157,11 @@ export class UsageStore {
     if (!BUCKET_ID.test(id)) throw new Error(`no bucket of usage has the id ${id}`)
     const { sinceMs, nodeId, openAtMs } = bucket
     const entry = { id, weight: computeWeight(bucket), nodeId, openAtMs }
-    const previous = this.buckets.get(id)
-    if (!isNewer(entry, previous)) return
+    const previousBucket = this.buckets.get(id)
+    if (!isNewer(entry, previousBucket)) return
     const json = Buffer.from(JSON.stringify(bucket))
     this.buckets.set(id, { ...entry, sinceMs, json })
-    this.bytes += json.length - (previous?.json.length ?? 0)
+    this.bytes += json.length - (previousBucket?.json.length ?? 0)
   }
 
   /**

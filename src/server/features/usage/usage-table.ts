@@ -71,27 +71,27 @@ export class UsageTable {
       formatHour(fromMs),
       formatHour(toMs + HOUR_MS - 1),
     ])
-    const [first] = await database.queryIfUp<{ readonly ms: string | null }>(
+    const [firstRow] = await database.queryIfUp<{ readonly ms: string | null }>(
       'SELECT min(since_ms) AS ms FROM piko_usage',
     )
     return {
       nodeId: DATABASE_ID,
       sheets: rows.map(toBucketEntry),
-      sinceMs: Number(first?.ms ?? Infinity),
+      sinceMs: Number(firstRow?.ms ?? Infinity),
     }
   }
 
   /** Adds the buckets with these IDs to `sum`. */
-  async addTo(sum: UsageSum, ids: readonly string[], filter: UsageFilter): Promise<void> {
-    for (let next = 0; next < ids.length; next += BUCKETS_MAX) {
+  async addTo(usageSum: UsageSum, ids: readonly string[], filter: UsageFilter): Promise<void> {
+    for (let offset = 0; offset < ids.length; offset += BUCKETS_MAX) {
       const rows = await this.database.queryIfUp<{ readonly id: string; readonly bucket: string }>(
         'SELECT id, bucket FROM piko_usage WHERE id = ANY($1)',
-        [ids.slice(next, next + BUCKETS_MAX)],
+        [ids.slice(offset, offset + BUCKETS_MAX)],
       )
       for (const row of rows) {
         const bucket = parseBucket(tryParseJson(row.bucket))
         if (bucket === undefined) throw new Error(`the row ${row.id} of piko_usage is damaged`)
-        sum.addBucket(bucket, filter)
+        usageSum.addBucket(bucket, filter)
       }
     }
   }

@@ -13,7 +13,7 @@ class FakeCluster {
   private readonly calls = new FakeCalls()
 
   start(nodeId: string, store = new UsageStore({ directory: '', logger: new RecordingLogger() })) {
-    const table = new ClusterTable(nodeId, { random: Math.random, inFlight: () => 0 })
+    const table = new ClusterTable(nodeId, { random: Math.random, getInFlightCount: () => 0 })
     for (const [id, other] of this.nodes) {
       table.addNode(id, '', 0)
       other.addNode(nodeId, '', 0)
@@ -57,8 +57,8 @@ class FakeCluster {
         this.nodes.delete(nodeId)
         for (const other of this.nodes.values()) other.markLeft(nodeId, 0)
       },
-      copy: async (nowMs = 0) => ledger.copies.tick(nowMs, Date.now()),
-      restore: async () => ledger.copies.restore(Date.now()),
+      copy: async (nowMs = 0) => ledger.replicator.tick(nowMs, Date.now()),
+      restore: async () => ledger.replicator.restore(Date.now()),
       /** It is killed, and the others have forgotten it. */
       kill: () => {
         this.nodes.delete(nodeId)

@@ -53,10 +53,10 @@ export class UsageView implements UsageReader {
     // period.
     const period = { fromMs: fromMs - HOUR_MS, toMs }
     const indexes = await this.fetchIndexes(period)
-    const sum = new UsageSum()
+    const usageSum = new UsageSum()
     const missing = await Promise.all(
       Array.from(assignBuckets(indexes.results, fromMs), async ([holder, ids]) =>
-        this.addTo(sum, holder, { ids, tenant, endpoint }),
+        this.addTo(usageSum, holder, { ids, tenant, endpoint }),
       ),
     )
     const sinceMs = Math.min(nowMs, ...indexes.results.map((index) => index.sinceMs))
@@ -64,12 +64,12 @@ export class UsageView implements UsageReader {
       from: formatTimestamp(fromMs),
       to: formatTimestamp(toMs),
       counted_since: formatTimestamp(sinceMs),
-      total: toCountsDocument(sum.total),
-      tenants: Array.from(sum.busiestTenants(), ([id, usage]) => ({
+      total: toCountsDocument(usageSum.total),
+      tenants: Array.from(usageSum.busiestTenants(), ([id, usage]) => ({
         tenant_id: id,
         ...toCountsDocument(usage),
       })),
-      endpoints: Array.from(sum.busiestEndpoints(limit), ([routeKey, usage]) => {
+      endpoints: Array.from(usageSum.busiestEndpoints(limit), ([routeKey, usage]) => {
         const { tenantId, endpointId } = splitRouteKey(routeKey)
         return { tenant_id: tenantId, endpoint_id: endpointId, ...toCountsDocument(usage) }
       }),
@@ -99,19 +99,19 @@ export class UsageView implements UsageReader {
    * entry if that source failed, or else an empty list.
    */
   private async addTo(
-    sum: UsageSum,
+    usageSum: UsageSum,
     holder: string,
     request: UsageFilter & { readonly ids: readonly string[] },
   ): Promise<readonly MissingNode[]> {
     if (holder === DATABASE_ID && this.database !== undefined) {
-      return this.database.addTo(sum, request.ids, request).then(
+      return this.database.addTo(usageSum, request.ids, request).then(
         () => [],
         (error: unknown) => [toMissingDatabase(error)],
       )
     }
-    const { results, missing } = await gather(this.calls, [holder], SUM_CALL, request)
-    for (const part of results) sum.addSum(part)
-    return missing
+    const { results, missing: missingNodes } = await gather(this.calls, [holder], SUM_CALL, request)
+    for (const partialSum of results) usageSum.addSum(partialSum)
+    return missingNodes
   }
 
   /** Lists the unreachable nodes, which may have counts that no other node has. */
@@ -127,13 +127,13 @@ export class UsageView implements UsageReader {
  * grouped by node.
  */
 function assignBuckets(indexes: readonly UsageIndex[], fromMs: number): Map<string, string[]> {
-  const ids = new Map<string, string[]>()
+  const idsByHolder = new Map<string, string[]>()
   for (const [id, { holders }] of findNewestCopies(indexes)) {
     if (parseHourMs(id) < fromMs) continue
     const [{ nodeId }] = holders
-    if (ids.get(nodeId)?.push(id) === undefined) ids.set(nodeId, [id])
+    if (idsByHolder.get(nodeId)?.push(id) === undefined) idsByHolder.set(nodeId, [id])
   }
-  return ids
+  return idsByHolder
 }
 
 function toMissingDatabase(error: unknown): MissingNode {

@@ -12,7 +12,7 @@ import { UsageTable } from './usage-table.ts'
  * that, if the worker dies before the first save, the primary already knows of the bucket and can
  * report a gap.
  */
-const FIRST_SEND_MS = 2_000
+const FIRST_SEND_DELAY_MS = 2_000
 
 /**
  * Meters the usage of tenants and endpoints per hour, and retains the counts for two weeks.
@@ -41,7 +41,7 @@ export const usage = defineFeature({
       new UsageLedger({ nodeId, table, calls, store, database, getGcWatermarkMs, logger })
     const meter = new UsageMeter()
     const reporter = createMeterReporter(node, meter)
-    if (primary === undefined) setTimeout(() => void reporter.send(), FIRST_SEND_MS).unref()
+    if (primary === undefined) setTimeout(() => void reporter.send(), FIRST_SEND_DELAY_MS).unref()
     const view = new UsageView(table, calls, database)
     return {
       read: async (search) => view.read(search),

@@ -1,4 +1,4 @@
-import { orFile } from '../../../config/schema/file-fields.ts'
+import { withFileVariant } from '../../../config/schema/file-fields.ts'
 import { items, list, section, type ConfigOf } from '../../../config/schema/section.ts'
 import { choice, secret, text, url } from '../../../config/schema/text-fields.ts'
 import { EVENT_PATTERNS } from '../../events/event-filter.ts'
@@ -7,15 +7,15 @@ import { validateSecrets } from './webhook-signature.ts'
 const webhookSection = section(
   {
     url: url({ ifEmpty: 'harmless', help: 'URL that receives each event as a POST request.' }),
-    ...orFile(
+    ...withFileVariant(
       'secret',
       secret({
         ifEmpty: 'harmless',
         followsFile: true,
         help:
           'Secret used to sign the requests, in the Standard Webhooks format: whsec_ ' +
-            'followed by 24 to 64 random bytes in base64. To rotate it, list both the new and ' +
-            'the old secret, separated by a space.',
+          'followed by 24 to 64 random bytes in base64. To rotate it, list both the new and ' +
+          'the old secret, separated by a space.',
       }),
     ),
     events: list({
@@ -53,8 +53,8 @@ export const webhookItems = items(webhookSection, {
   itemName: { noun: 'webhook', by: 'url' },
   help:
     'Webhooks that receive cluster events, for example when a node, endpoint or agent goes ' +
-      'online or offline, a certificate is about to expire, or a limit is exceeded. Must be ' +
-      'the same on all nodes. Each event is sent by only one node.',
+    'online or offline, a certificate is about to expire, or a limit is exceeded. Must be ' +
+    'the same on all nodes. Each event is sent by only one node.',
 })
 
 export type WebhookConfig = ConfigOf<typeof webhookSection>

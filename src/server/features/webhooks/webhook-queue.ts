@@ -72,7 +72,7 @@ export interface WebhookQueueCallbacks {
 interface QueuedEvent {
   readonly event: PikoEvent
   readonly subjectQueue: SubjectQueue
-  readonly receivedMs: number
+  readonly receivedAtMs: number
 }
 
 /**
@@ -83,7 +83,7 @@ interface SubjectQueue {
   readonly key: string
   readonly events: Map<string, QueuedEvent>
   /** The highest event serial number seen from each node. */
-  readonly serials: Map<string, number>
+  readonly highestSerialByNode: Map<string, number>
   /** True if events from the same node arrived out of order, so that the queue needs sorting. */
   needsSort: boolean
   readonly backoff: Backoff
@@ -122,7 +122,7 @@ export class WebhookQueue {
   private readonly inFlight = new Map<string, SubjectQueue>()
   private concurrencyLimit = REQUESTS_MAX
   private retriesLeft = RETRIES_PER_TICK_MAX
-  private isGone = false
+  private isTenantDeleted = false
 
   constructor(callbacks: WebhookQueueCallbacks, random: Random) {
     this.callbacks = callbacks
@@ -146,7 +146,7 @@ export class WebhookQueue {
 
   add(event: PikoEvent, nowMs: number): void {
     if (!this.isNew(event)) return
-    this.append({ event, subjectQueue: this.getOrCreateSubjectQueue(event), receivedMs: nowMs })
+    this.append({ event, subjectQueue: this.getOrCreateSubjectQueue(event), receivedAtMs: nowMs })
     this.trim()
     this.send(nowMs)
   }
@@ -158,7 +158,7 @@ export class WebhookQueue {
       .map((event) => ({
         event,
         subjectQueue: this.getOrCreateSubjectQueue(event),
-        receivedMs: nowMs,
+        receivedAtMs: nowMs,
       }))
     if (missedEvents.length === 0) return
     const mergedEvents = interleave(
@@ -168,7 +168,7 @@ export class WebhookQueue {
     )
     this.queuedEvents.clear()
     for (const { events: subjectEvents } of this.subjectQueues.values()) subjectEvents.clear()
-    for (const queuedEvents of mergedEvents) this.append(queuedEvents)
+    for (const queuedEvent of mergedEvents) this.append(queuedEvent)
     this.trim()
   }
 
@@ -199,7 +199,7 @@ export class WebhookQueue {
       this.callbacks.onSettled(event)
       this.markSettled(event.id)
     } else if (outcome.kind === 'gone') {
-      this.isGone = true
+      this.isTenantDeleted = true
     } else {
       const requestedDelayMs = Math.min(outcome.retryAfterMs, DELIVERY_TTL_MS)
       subjectQueue.retryAtMs = nowMs + Math.max(requestedDelayMs, subjectQueue.backoff.nextMs())
@@ -214,14 +214,14 @@ export class WebhookQueue {
 
   /** Resumes delivery to a receiver that had responded with 410 Gone. */
   enable(): void {
-    this.isGone = false
+    this.isTenantDeleted = false
   }
 
   tick(nowMs: number): void {
     const limitMs = this.isLeader ? DELIVERY_TTL_MS : FOLLOWER_TTL_MS
     this.retriesLeft = RETRIES_PER_TICK_MAX
-    for (const queuedEvents of this.queuedEvents.values()) {
-      if (nowMs - queuedEvents.receivedMs >= limitMs) this.drop(queuedEvents, 'expired')
+    for (const queuedEvent of this.queuedEvents.values()) {
+      if (nowMs - queuedEvent.receivedAtMs >= limitMs) this.drop(queuedEvent, 'expired')
     }
     this.send(nowMs)
   }
@@ -232,17 +232,18 @@ export class WebhookQueue {
 
   private send(nowMs: number): void {
     if (nowMs < this.leaderFromMs) return
-    if (this.isGone) return this.dropAll()
+    if (this.isTenantDeleted) return this.dropAll()
     if (nowMs < this.pausedUntilMs) return
     for (const subjectQueue of this.subjectQueues.values()) {
       if (this.inFlight.size >= this.concurrencyLimit) return
       if (subjectQueue.needsSort) sortSubjectQueue(subjectQueue)
-      const [first] = subjectQueue.events.values()
-      if (first === undefined || subjectQueue.isSending || nowMs < subjectQueue.retryAtMs) continue
+      const [firstEvent] = subjectQueue.events.values()
+      if (firstEvent === undefined || subjectQueue.isSending || nowMs < subjectQueue.retryAtMs)
+        continue
       if (subjectQueue.isRefused && this.retriesLeft-- <= 0) continue
       subjectQueue.isSending = true
-      this.inFlight.set(first.event.id, subjectQueue)
-      this.callbacks.send(first.event)
+      this.inFlight.set(firstEvent.event.id, subjectQueue)
+      this.callbacks.send(firstEvent.event)
     }
   }
 
@@ -250,20 +251,20 @@ export class WebhookQueue {
     return !this.queuedEvents.has(id) && !this.settledEventIds.has(id)
   }
 
-  private append(queuedEvents: QueuedEvent): void {
-    const { event, subjectQueue } = queuedEvents
-    if (getSerial(event) < (subjectQueue.serials.get(event.nodeId) ?? 0))
+  private append(queuedEvent: QueuedEvent): void {
+    const { event, subjectQueue } = queuedEvent
+    if (getSerial(event) < (subjectQueue.highestSerialByNode.get(event.nodeId) ?? 0))
       subjectQueue.needsSort = true
-    else subjectQueue.serials.set(event.nodeId, getSerial(event))
-    subjectQueue.events.set(event.id, queuedEvents)
-    this.queuedEvents.set(event.id, queuedEvents)
+    else subjectQueue.highestSerialByNode.set(event.nodeId, getSerial(event))
+    subjectQueue.events.set(event.id, queuedEvent)
+    this.queuedEvents.set(event.id, queuedEvent)
     this.callbacks.onQueueChanged?.()
   }
 
   private trim(): void {
-    for (const oldest of this.queuedEvents.values()) {
+    for (const oldestEvent of this.queuedEvents.values()) {
       if (this.queuedEvents.size <= QUEUE_MAX) return
-      this.drop(oldest, 'full')
+      this.drop(oldestEvent, 'full')
     }
   }
 
@@ -273,18 +274,18 @@ export class WebhookQueue {
   }
 
   private dropAll(): void {
-    for (const queuedEvents of this.queuedEvents.values()) this.drop(queuedEvents, 'gone')
+    for (const queuedEvent of this.queuedEvents.values()) this.drop(queuedEvent, 'gone')
   }
 
   private getOrCreateSubjectQueue({ tenantId, subject }: PikoEvent): SubjectQueue {
     const key = `${tenantId}/${subject}`
-    const existing = this.subjectQueues.get(key)
-    if (existing !== undefined) return existing
+    const existingQueue = this.subjectQueues.get(key)
+    if (existingQueue !== undefined) return existingQueue
     const backoff = new Backoff(EVENT_BACKOFF, this.random)
     const subjectQueue = {
       key,
       events: new Map(),
-      serials: new Map(),
+      highestSerialByNode: new Map(),
       needsSort: false,
       backoff,
       retryAtMs: 0,
@@ -295,17 +296,17 @@ export class WebhookQueue {
     return subjectQueue
   }
 
-  private drop(queuedEvents: QueuedEvent, reason: DropReason): void {
-    this.markSettled(queuedEvents.event.id)
+  private drop(queuedEvent: QueuedEvent, reason: DropReason): void {
+    this.markSettled(queuedEvent.event.id)
     if (!this.isLeader) return
-    this.callbacks.onDropped(queuedEvents.event, reason)
+    this.callbacks.onDropped(queuedEvent.event, reason)
     // No need to notify peers of an overflow, since their queues overflow in the same way.
-    if (reason !== 'full') this.callbacks.onSettled(queuedEvents.event)
+    if (reason !== 'full') this.callbacks.onSettled(queuedEvent.event)
   }
 
-  private remove(queuedEvents: QueuedEvent | undefined): void {
-    if (queuedEvents === undefined) return
-    const { event, subjectQueue } = queuedEvents
+  private remove(queuedEvent: QueuedEvent | undefined): void {
+    if (queuedEvent === undefined) return
+    const { event, subjectQueue } = queuedEvent
     this.queuedEvents.delete(event.id)
     this.callbacks.onQueueChanged?.()
     subjectQueue.events.delete(event.id)
@@ -317,8 +318,8 @@ export class WebhookQueue {
 }
 
 function sortSubjectQueue(subjectQueue: SubjectQueue): void {
-  const sorted = sortPerNode([...subjectQueue.events.values()], ({ event }) => event)
+  const sortedEvents = sortPerNode([...subjectQueue.events.values()], ({ event }) => event)
   subjectQueue.events.clear()
-  for (const queuedEvent of sorted) subjectQueue.events.set(queuedEvent.event.id, queuedEvent)
+  for (const queuedEvent of sortedEvents) subjectQueue.events.set(queuedEvent.event.id, queuedEvent)
   subjectQueue.needsSort = false
 }

@@ -27,7 +27,7 @@ export interface WebhookResponse {
 export class WebhookReceiver {
   private readonly url: URL
   private readonly dialer = new SocketDialer()
-  private readonly connections = createKeepAliveAgent()
+  private readonly httpAgent = createKeepAliveAgent()
 
   constructor(url: URL) {
     this.url = url
@@ -39,9 +39,9 @@ export class WebhookReceiver {
     extraHeaders: Readonly<Record<string, string>>,
   ): Promise<WebhookResponse> {
     const signal = AbortSignal.timeout(TIMEOUT_MS)
-    const { url, dialer, connections } = this
+    const { url, dialer, httpAgent } = this
     const headers = { 'content-type': 'application/json', ...extraHeaders }
-    const request = { url, dialer, connections, method: 'POST', headers, body, signal }
+    const request = { url, dialer, connections: httpAgent, method: 'POST', headers, body, signal }
     const response = await sendRequest(request).catch((cause: unknown) => {
       throw signal.aborted ? new Error('the request timed out', { cause }) : cause
     })
@@ -50,7 +50,7 @@ export class WebhookReceiver {
   }
 
   close(): void {
-    this.connections.destroy()
+    this.httpAgent.destroy()
   }
 }
 

@@ -1,6 +1,6 @@
 import { createHmac } from 'node:crypto'
 
-const PREFIX = 'whsec_'
+const SECRET_PREFIX = 'whsec_'
 
 /** The key lengths that Standard Webhooks allows. */
 const KEY_BYTES = { min: 24, max: 64 }
@@ -32,7 +32,7 @@ export function buildSignatureHeaders(
 ): Readonly<Record<string, string>> {
   const content = `${id}.${timestampSeconds}.${body}`
   const signatures = secrets.split(/\s+/).map((secret) => {
-    const key = Buffer.from(secret.slice(PREFIX.length), 'base64')
+    const key = Buffer.from(secret.slice(SECRET_PREFIX.length), 'base64')
     return `v1,${createHmac('sha256', key).update(content).digest('base64')}`
   })
   return {

@@ -16,7 +16,7 @@ import { classifyResponse, type WebhookReceiver, type WebhookResponse } from './
 import { buildSignatureHeaders } from './webhook-signature.ts'
 
 /** A webhook's system dependencies, which tests can replace. */
-export interface WebhookSystem {
+export interface WebhookDeps {
   readonly timers: Timers
   readonly random: Random
   readonly createReceiver: (url: URL) => Receiver
@@ -24,7 +24,7 @@ export interface WebhookSystem {
 
 type Receiver = Pick<WebhookReceiver, 'post' | 'close'>
 
-export interface WebhookOptions extends WebhookSystem {
+export interface WebhookOptions extends WebhookDeps {
   readonly config: WebhookConfig
   readonly logger: Logger
   /**
@@ -62,7 +62,7 @@ export class Webhook implements WebhookQueueCallbacks {
 
   send(event: PikoEvent): void {
     const body = JSON.stringify(toEventDocument(event))
-    const timestampSeconds = Math.floor(this.options.timers.dateMs() / 1_000)
+    const timestampSeconds = Math.floor(this.options.timers.wallClockMs() / 1_000)
     const message = { id: event.id, timestampSeconds, body }
     this.receiver.post(body, buildSignatureHeaders(message, this.config.secret.reveal())).then(
       (response) => this.onResponse(event, response),
@@ -92,7 +92,11 @@ export class Webhook implements WebhookQueueCallbacks {
 
   private onResponse(event: PikoEvent, response: WebhookResponse): void {
     const reason = `the receiver responded with status ${response.status}`
-    this.onDeliveryResult(event, classifyResponse(response, this.options.timers.dateMs()), reason)
+    this.onDeliveryResult(
+      event,
+      classifyResponse(response, this.options.timers.wallClockMs()),
+      reason,
+    )
   }
 
   private onDeliveryResult(event: PikoEvent, outcome: DeliveryOutcome, reason: string): void {
@@ -103,7 +107,10 @@ export class Webhook implements WebhookQueueCallbacks {
       if (this.isFailing) logger.info('webhook accepts events again', { webhook: this.host })
     } else if (outcome.kind === 'gone') {
       counters.failed.inc()
-      logger.error('webhook responded with 410 Gone; it is disabled until the configuration is reloaded', logFields)
+      logger.error(
+        'webhook responded with 410 Gone; it is disabled until the configuration is reloaded',
+        logFields,
+      )
     } else {
       counters.failed.inc()
       // Warn only once until the receiver recovers, since an hour of retries would flood the log.

@@ -7,13 +7,13 @@ import { matchesFilter } from '../../events/event-filter.ts'
 import { type PikoEvent, parseEvent } from '../../events/event.ts'
 import type { NodeOrder } from '../../rpc/node-order.ts'
 import { PeerLists } from '../../rpc/peer-lists.ts'
-import { waitForLastEvents } from '../../events/last-events.ts'
+import { waitForEventFlush } from '../../events/last-events.ts'
 import type { ServerConfig } from '../../settings.ts'
 import { definePrimaryFeature } from '../feature.ts'
 import { SavedState, type SavedStateOptions } from '../saved-state.ts'
 import type { WebhookConfig } from './settings.ts'
 import { WebhookReceiver } from './webhook-receiver.ts'
-import { Webhook, getWebhookKey, type WebhookSystem } from './webhook.ts'
+import { Webhook, getWebhookKey, type WebhookDeps } from './webhook.ts'
 
 const TICK_MS = 500
 
@@ -23,10 +23,10 @@ interface SettledMessage {
   readonly id: string
 }
 
-interface WebhooksOptions extends WebhookSystem, Pick<SavedStateOptions, 'stateDir' | 'openFile'> {
+interface WebhooksOptions extends WebhookDeps, Pick<SavedStateOptions, 'stateDir' | 'openFile'> {
   readonly calls: Calls
   readonly bus: EventBus
-  readonly order: NodeOrder
+  readonly nodeOrder: NodeOrder
   readonly metrics: Metrics
   readonly logger: Logger
 }
@@ -64,7 +64,7 @@ export class Webhooks {
           if (typeof webhook === 'string') this.onSettledByPeer([id], webhook)
         },
       },
-      digest: { name: 'webhook-digest', ids: () => this.getQueuedIds() },
+      digest: { name: 'webhook-digest', getIds: () => this.getQueuedIds() },
       keys: () => this.webhooks.keys(),
       lists: [
         {
@@ -84,7 +84,7 @@ export class Webhooks {
     this.savedState = new SavedState({
       ...options,
       name: 'webhooks.json',
-      content: () => this.buildSavedState(),
+      getContent: () => this.buildSavedState(),
     })
     bus.subscribe((event) => this.add(event))
     this.counters = createCounters(metrics)
@@ -103,8 +103,8 @@ export class Webhooks {
    */
   async flush(): Promise<void> {
     const isDone = () => [...this.webhooks.values()].every(({ queue }) => queue.size === 0)
-    const { order, timers } = this.options
-    if (order.peers().length === 0) await waitForLastEvents(isDone, timers)
+    const { nodeOrder, timers } = this.options
+    if (nodeOrder.peers().length === 0) await waitForEventFlush(isDone, timers)
     await this.savedState.close()
   }
 
@@ -150,20 +150,20 @@ export class Webhooks {
       onSettled: ({ id }) => this.peerLists.updates.send({ webhook: key, id }),
       onQueueChanged: () => this.savedState.markChanged(),
       counters: {
-        sent: this.counters.sent.with(host),
-        failed: this.counters.failed.with(host),
-        dropped: this.counters.dropped.with(host),
+        sent: this.counters.sent.withLabels(host),
+        failed: this.counters.failed.withLabels(host),
+        dropped: this.counters.dropped.withLabels(host),
       },
     })
   }
 
   /** Returns the contents of the state file: the queued events, by webhook key. */
   private buildSavedState(): object {
-    const lists = Array.from(
+    const queuedEventLists = Array.from(
       this.webhooks,
       ([key, { queue }]) => [key, [...queue.events()]] as const,
     )
-    return { waiting: Object.fromEntries(lists) }
+    return { waiting: Object.fromEntries(queuedEventLists) }
   }
 
   private getQueuedIds(): string[] {
@@ -201,7 +201,7 @@ export class Webhooks {
     if (this.webhooks.size === 0) return
     const nowMs = this.options.timers.nowMs()
     void this.peerLists.tick()
-    const isOldest = this.options.order.rank === 0
+    const isOldest = this.options.nodeOrder.rank === 0
     for (const { queue } of this.webhooks.values()) {
       queue.setLeader(isOldest, nowMs)
       queue.tick(nowMs)
@@ -210,11 +210,11 @@ export class Webhooks {
 }
 
 export const webhooks = definePrimaryFeature({
-  build: ({ config, events: bus, calls, metrics, logger }, { order }) => {
+  build: ({ config, events: bus, calls, metrics, logger }, { nodeOrder }) => {
     const manager = new Webhooks({
       bus,
       calls,
-      order,
+      nodeOrder,
       metrics,
       logger: logger.child('events'),
       stateDir: config.stateDir,

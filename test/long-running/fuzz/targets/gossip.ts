@@ -15,7 +15,7 @@ const count = fc.oneof(fc.nat(20), fc.constantFrom(0, 1, 2 ** 31, Number.MAX_SAF
 const mention = fc.record({
   id,
   generation: mostly(fc.nat(3), count),
-  life: fc.nat(2),
+  refutationCount: fc.nat(2),
   liveness: mostly(
     fc.constant('alive' as const),
     fc.constantFrom('dead' as const, 'left' as const),
@@ -48,9 +48,9 @@ const letters: fc.Arbitrary<Letter> = fc.record({
   nodeDeltas: fc.array(section, { maxLength: 4 }),
 })
 
-function write(letter: Letter, echo: number): Uint8Array {
+function write(letter: Letter, echoedProof: number): Uint8Array {
   const kind = MESSAGE_KINDS[letter.kind] as (typeof MESSAGE_KINDS)[number]
-  const writer = new MessageWriter({ kind, proof: 77, echo }, 60_000)
+  const writer = new MessageWriter({ kind, proof: 77, echoedProof }, 60_000)
   for (const one of letter.digestEntries) writer.digestEntry(one)
   for (const [owner, entries, from] of letter.nodeDeltas) {
     const state = new NodeState()
@@ -66,7 +66,7 @@ function write(letter: Letter, echo: number): Uint8Array {
     )
   }
   if (letter.complete) writer.markComplete()
-  if (letter.advised) writer.adviseSync()
+  if (letter.advised) writer.recommendSync()
   return writer.finish()
 }
 
@@ -80,7 +80,7 @@ export const gossipCodec = fuzzTarget('gossip-codec', framed, (bytes) => {
   const writer = new MessageWriter(message, 1_000_000)
   for (const one of message.digestEntries) writer.digestEntry(one)
   if (message.complete) writer.markComplete()
-  if (message.syncAdvised) writer.adviseSync()
+  if (message.shouldSync) writer.recommendSync()
   deepStrictEqual(decodeMessage(writer.finish()), { ...message, nodeDeltas: [] })
 })
 
@@ -142,7 +142,7 @@ class World {
   hear(from: string, bytes: Uint8Array, { isStream }: { isStream: boolean }): void {
     const { cluster } = this.gossiper
     const before = this.sentBytes
-    const echo = decodeMessage(bytes)?.echo
+    const echo = decodeMessage(bytes)?.echoedProof
     if (isStream) this.gossiper.receiveSync(bytes, this.nowMs)
     else this.gossiper.receivePacket(from, bytes, this.nowMs)
     if (!isStream && (echo === 0 || echo === 1)) {

@@ -3,7 +3,7 @@ import fc from 'fast-check'
 import {
   type DecodeResult,
   HeaderDecoder,
-  type ListLimits,
+  type HeaderListLimits,
 } from '../../../../src/http2/hpack/header-decoder.ts'
 import { HeaderEncoder } from '../../../../src/http2/hpack/header-encoder.ts'
 import { CODE_BITS, CODES, EOS } from '../../../../src/http2/hpack/huffman-code.ts'
@@ -110,7 +110,7 @@ class NaiveDecoder {
     this.#tableBytesMax = setting
   }
 
-  decode(block: Uint8Array, { listBytesMax, fieldsMax }: ListLimits): DecodeResult {
+  decode(block: Uint8Array, { listBytesMax, fieldsMax }: HeaderListLimits): DecodeResult {
     this.#bytes = [...block].toReversed()
     const list: Field[] = []
     try {

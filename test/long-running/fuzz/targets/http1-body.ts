@@ -163,7 +163,7 @@ function respond(
   const options = { ...request, decodeLatin1, headBytesMax: 2_048 }
   const reader = new ResponseReader(
     {
-      informational: (one) => seen.push(`1xx ${shown(one)}`),
+      onInformational: (one) => seen.push(`1xx ${shown(one)}`),
       head: (one, kind) => seen.push(`head ${shown(one)} ${JSON.stringify(kind)}`),
       data: (piece) => (text += latin1(piece)),
       end: (fields) => seen.push(`end ${JSON.stringify(fields)}`),

@@ -2,7 +2,10 @@ import { deepStrictEqual, ok } from 'node:assert/strict'
 import fc from 'fast-check'
 import { ClientConnection } from '../../../../src/http2/client-connection.ts'
 import { DEFAULT_CONNECTION_CONFIG } from '../../../../src/http2/config.ts'
-import { ServerConnection, type ServerHost } from '../../../../src/http2/server-connection.ts'
+import {
+  ServerConnection,
+  type ServerConnectionOwner,
+} from '../../../../src/http2/server-connection.ts'
 import type { Stream, StreamHandler } from '../../../../src/http2/stream/stream.ts'
 import { type Random, seededRandom } from '../../../../src/std/prng.ts'
 import { frames, type Http2Field, PREFACE } from '../../../support/http2-frames.ts'
@@ -45,7 +48,7 @@ function frameOf({ id, kind, end, value, fields }: Step): Buffer {
   if (kind === 11) return end ? frames.goAway(id, value % 2) : frames.ping()
   if (kind === 12) return rawFrame(end ? value % 12 : 0, value % 256, id, Buffer.alloc(value % 12))
   if (kind === 13) return frames.head(id, fields, { end: true })
-  if (kind === 14) return frames.settingsAck()
+  if (kind === 14) return frames.writeSettingsAck()
   return Buffer.concat([frames.head(id, [], { end, continues: true }), frames.continuation(id, [])])
 }
 
@@ -62,7 +65,7 @@ function conversation(steps: readonly Step[], isServer: boolean): Uint8Array {
 }
 
 /** An owner that calls random methods, also within callbacks. */
-class Program implements ServerHost {
+class Program implements ServerConnectionOwner {
   readonly connection: ServerConnection | ClientConnection
   /** The next step of each stream's message, and its unconsumed bytes. */
   private readonly uses = new Map<Stream, { step: 'head' | 'body' | 'over'; held: number }>()
@@ -111,13 +114,13 @@ class Program implements ServerHost {
     this.useAny()
   }
 
-  headTooLarge(stream: Stream): void {
+  onHeadTooLarge(stream: Stream): void {
     stream.respond({ status: 431, headers: [] }, true)
   }
 
-  malformed(): void {}
+  onMalformed(): void {}
 
-  closed(): void {
+  onClosed(): void {
     ok(!this.isOver, 'a connection ends once')
     this.isOver = true
   }

@@ -97,7 +97,7 @@ export const jwt = fuzzTarget('jwt', inputs, async (input) => {
   const token = tokenOf(input)
   const logger = new RecordingLogger()
   const verifier = new JwtVerifier({
-    keys: new StaticKeys([
+    keySource: new StaticKeys([
       createHmacKey(SECRET),
       parseRsaKey(RSA_PEM),
       parseEcdsaKey(pem(EC.publicKey)),

@@ -84,12 +84,12 @@ function decode(bytes: Uint8Array, sizes: readonly number[], role: WebSocketRole
       ok(piece.length > 0)
       decoded.payload.push(...piece)
     },
-    emptyMessage: () => decoded.events.push('empty message'),
-    emptyFragment: (isLast) => decoded.events.push(isLast ? 'empty end' : 'empty fragment'),
+    onEmptyMessage: () => decoded.events.push('empty message'),
+    onEmptyFragment: (isLast) => decoded.events.push(isLast ? 'empty end' : 'empty fragment'),
     ping: (content) => decoded.events.push(`ping ${content.join(' ')}`),
     pong: () => decoded.events.push('pong'),
     closed: (code, reason) => decoded.events.push(`close ${code} ${reason}`),
-    violated: (error) => decoded.events.push(`violation ${error.closeCode}`),
+    onViolation: (error) => decoded.events.push(`violation ${error.closeCode}`),
   })
   for (const piece of pieces(bytes, sizes)) decoder.push(piece)
   return decoded

@@ -5,7 +5,7 @@ import { DEFAULT_SESSION_CONFIG } from '../../../../src/yamux/config.ts'
 import type { SessionConfig } from '../../../../src/yamux/config.ts'
 import { Flag, HEADER_BYTES, writeHeader } from '../../../../src/yamux/frame.ts'
 import { Session } from '../../../../src/yamux/session.ts'
-import type { SessionHost, Stream, StreamHandler } from '../../../../src/yamux/session.ts'
+import type { SessionOwner, Stream, StreamHandler } from '../../../../src/yamux/session.ts'
 import { seededRandom } from '../../../../src/std/prng.ts'
 import type { Random } from '../../../../src/std/prng.ts'
 import { cuts, damaged, mostly, pieces } from '../damage.ts'
@@ -18,7 +18,7 @@ const CONFIG: Omit<SessionConfig, 'role'> = {
   acceptStreams: true,
   streamsMax: STREAMS_MAX,
   bufferedBytesMax: HELD_BYTES_MAX,
-  unackedMax: 2,
+  unackedStreamsMax: 2,
 }
 
 const roles = fc.constantFrom('client' as const, 'server' as const)
@@ -70,7 +70,7 @@ function frame(lead: number, id: number, content: Uint8Array | number): Uint8Arr
 }
 
 /** A host of a session that calls random methods. */
-class Program implements SessionHost {
+class Program implements SessionOwner {
   readonly session: Session
   readonly seen: string[] = []
   outBytes = 0
@@ -98,7 +98,7 @@ class Program implements SessionHost {
     this.session.tick(nowMs)
   }
 
-  control(lead: number, id: number): void {
+  appendControlFrame(lead: number, id: number): void {
     this.outBytes += HEADER_BYTES
     if (!this.isOver) this.seen.push(`${lead} ${id}`)
   }
@@ -107,7 +107,7 @@ class Program implements SessionHost {
     this.outBytes += HEADER_BYTES + payload.length
   }
 
-  accepted(stream: Stream): void {
+  onStreamAccepted(stream: Stream): void {
     ok(!this.isOver, 'no stream is accepted after the end')
     this.seen.push(`accepted ${stream.id}`)
     if (this.random() < 0.1 && !this.isStill) return stream.reset()

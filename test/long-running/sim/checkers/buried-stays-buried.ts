@@ -18,8 +18,8 @@ export function buriedStaysBuried(world: World): Checker {
       graves.set(process, buried)
       for (const event of events) {
         if (event.type === 'expired') {
-          const { generation, life } = event
-          buried.set(event.id, { generation, life, at: world.nowMs })
+          const { generation, refutationCount } = event
+          buried.set(event.id, { generation, life: refutationCount, at: world.nowMs })
         }
         const grave = event.type === 'joined' ? buried.get(event.id) : undefined
         if (event.type !== 'joined' || grave === undefined) continue

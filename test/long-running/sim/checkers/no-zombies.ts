@@ -71,9 +71,9 @@ function isRoutable(observer: SimProcess, ended: SimProcess): boolean {
 /** Whether the observer knows that the process ended, or knows a later process with its id. */
 function holdsGone(observer: SimProcess, ended: SimProcess): boolean {
   const { cluster } = observer.gossiper
-  const { id, generation, life } = ended.gossiper.cluster.self
+  const { id, generation, refutationCount } = ended.gossiper.cluster.self
   const peer = cluster.peer(id)
-  if (peer === undefined) return cluster.tombstones.covers(id, { generation, life })
+  if (peer === undefined) return cluster.tombstones.covers(id, { generation, refutationCount })
   return peer.generation > generation || peer.status !== 'reachable'
 }
 

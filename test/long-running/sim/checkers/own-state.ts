@@ -17,7 +17,7 @@ export function onlyProgramsChangeNodes(world: World): Checker {
     before({ process }) {
       const { self } = process.gossiper.cluster
       generation = self.generation
-      life = self.life
+      life = self.refutationCount
       before = describe(process)
     },
     after({ process, cause }) {
@@ -28,7 +28,8 @@ export function onlyProgramsChangeNodes(world: World): Checker {
       }
       const { self } = process.gossiper.cluster
       const isOlder =
-        self.generation < generation || (self.generation === generation && self.life < life)
+        self.generation < generation ||
+        (self.generation === generation && self.refutationCount < life)
       if (cause === 'tick' && isOlder) world.fail(name, `${process.id} became an older incarnation`)
     },
   }
@@ -37,5 +38,8 @@ export function onlyProgramsChangeNodes(world: World): Checker {
 function describe({ gossiper, connected }: SimProcess): string {
   const { self } = gossiper.cluster
   const keys = `${self.state.liveSize} keys, ${connected.size} endpoints`
-  return `${self.generation}.${self.life} v${self.state.version} ${keys} left=${self.hasLeft}`
+  return (
+    `${self.generation}.${self.refutationCount} v${self.state.version} ` +
+    `${keys} left=${self.hasLeft}`
+  )
 }

@@ -49,7 +49,7 @@ function isSame(node: ClusterNode, peer: Peer): boolean {
 function choiceProblem({ table, id, nowMs }: SimProcess): string | undefined {
   for (const node of table.nodes()) {
     const endpoint = node.endpoints.keys().next().value
-    const chosen = endpoint === undefined ? undefined : table.choose(endpoint, nowMs)
+    const chosen = endpoint === undefined ? undefined : table.chooseNode(endpoint, nowMs)
     if (chosen?.id === id) return 'routes to itself'
     if (chosen !== undefined && chosen.status !== 'reachable') {
       return `routes to ${chosen.id}, which is ${chosen.status}`

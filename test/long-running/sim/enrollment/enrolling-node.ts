@@ -1,7 +1,7 @@
 import { ApiError } from '../../../../src/server/admin/api/operation.ts'
-import { handler } from '../../../../src/server/rpc/call.ts'
+import { createCallHandler } from '../../../../src/server/rpc/call.ts'
 import {
-  AGENT,
+  AGENT_RECORD,
   AGENT_CHANGE,
   type AgentRecord,
 } from '../../../../src/server/features/agents/agent-record.ts'
@@ -9,10 +9,16 @@ import type { EnrollmentRequest } from '../../../../src/server/features/agents/e
 import { AGENT_OPERATIONS } from '../../../../src/server/features/agents/enrollment/agent-operations.ts'
 import {
   ENROLLMENT_LEDGER,
-  IS_ONLINE,
+  IS_ONLINE_CALL,
 } from '../../../../src/server/features/agents/enrollment/enrollment-ledger.ts'
-import { CLEARED, JOIN_KEY } from '../../../../src/server/features/agents/enrollment/join-key.ts'
-import { ENROLL, Registrar } from '../../../../src/server/features/agents/enrollment/registrar.ts'
+import {
+  AGENT_TOMBSTONE,
+  JOIN_KEY,
+} from '../../../../src/server/features/agents/enrollment/join-key.ts'
+import {
+  ENROLL_CALL,
+  Registrar,
+} from '../../../../src/server/features/agents/enrollment/registrar.ts'
 import { AgentIndex } from '../../../../src/server/features/agents/enrollment/agent-index.ts'
 import type { NodeServices, PrimaryServices } from '../../../../src/server/features/feature.ts'
 import { MemberWatch } from '../../../../src/server/features/nodes/member-watch.ts'
@@ -68,7 +74,15 @@ export class EnrollingNode extends SimNode {
 
   constructor(sim: RecordWorld, machine: Machine & { disk?: VotingDisk }, watch: AgentWatch) {
     super(sim, machine, UNWATCHED)
-    const { id: nodeId, records, calls, order, timers, logger, majority: consensus } = this
+    const {
+      id: nodeId,
+      records,
+      calls,
+      order: nodeOrder,
+      timers,
+      logger,
+      majority: consensus,
+    } = this
     const tenants = new TenantDirectory([])
     const config = { stateDir: machine.disk ? 'disk' : '', stateUrl: { isSet: false } }
     const table = {
@@ -81,18 +95,18 @@ export class EnrollingNode extends SimNode {
     this.services = services as unknown as NodeServices
     this.roster = new AgentIndex(tenants, true)
     records.registerKinds(AGENT_CHANGE, JOIN_KEY, ENROLLMENT_LEDGER)
-    records.handle(
-      recordHandler(CLEARED, (id) => watch.cleared(id)),
-      recordHandler(AGENT, (key, record) => {
+    records.registerHandlers(
+      recordHandler(AGENT_TOMBSTONE, (id) => watch.cleared(id)),
+      recordHandler(AGENT_RECORD, (key, record) => {
         this.roster.set(key, record?.value)
         watch.holds(this, key, record?.value)
       }),
     )
     const file = machine.disk?.votesFile(async () => timers.wait(20 * sim.random()))
-    const isInDoubt = () => this.mayMissNodes
-    const shared = { nodeId, calls, order, timers, logger }
-    this.members = new MemberWatch({ ...shared, consensus, file, isInDoubt })
-    const registrar = new Registrar(this.services, { order } as PrimaryServices, this.roster)
+    const mayHaveUnknownNodes = () => this.mayMissNodes
+    const shared = { nodeId, calls, nodeOrder, timers, logger }
+    this.members = new MemberWatch({ ...shared, consensus, file, mayHaveUnknownNodes })
+    const registrar = new Registrar(this.services, { nodeOrder } as PrimaryServices, this.roster)
     const memberParts = {
       handlers: this.members.handlers,
       load: async () => this.members.load(),
@@ -100,12 +114,14 @@ export class EnrollingNode extends SimNode {
       beginShutdown: async () => this.members.leave(),
     }
     // The simulation has no tunnels.
-    this.features.push(memberParts, registrar, { handlers: [handler(IS_ONLINE, () => false)] })
+    this.features.push(memberParts, registrar, {
+      handlers: [createCallHandler(IS_ONLINE_CALL, () => false)],
+    })
   }
 
   /** Resolves with `enrolled`, or with the status and the text of the refusal. Never rejects. */
   async enroll(applicant: EnrollmentRequest): Promise<string> {
-    const outcome = await this.calls.call(this.id, ENROLL, applicant).catch(() => OUT_OF_REACH)
+    const outcome = await this.calls.call(this.id, ENROLL_CALL, applicant).catch(() => OUT_OF_REACH)
     return 'error' in outcome ? `${outcome.status} ${outcome.error}` : 'enrolled'
   }
 

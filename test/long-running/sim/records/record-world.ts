@@ -118,9 +118,9 @@ export class RecordWorld {
       let cancel = after(intervalMs, fire)
       return () => cancel()
     }
-    const dateMs = () => this.dateMs + machine.skewMs
+    const wallClockMs = () => this.dateMs + machine.skewMs
     const wait = async (delayMs: number) => new Promise<void>((done) => void after(delayMs, done))
-    return { nowMs: () => world.nowMs, dateMs, after, every, wait }
+    return { nowMs: () => world.nowMs, wallClockMs, after, every, wait }
   }
 
   silence(from: readonly string[], to: readonly string[]): void {

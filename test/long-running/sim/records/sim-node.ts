@@ -1,15 +1,15 @@
 import { GOSSIPED_FEATURES } from '../../../../src/protocol/node-announcement.ts'
-import { LEAVING_KEY, PROXY_ADDRESS_KEY } from '../../../../src/cluster/node.ts'
+import { DRAINING_KEY, PROXY_ADDRESS_KEY } from '../../../../src/cluster/node.ts'
 import { SecretText } from '../../../../src/config/schema/secret-text.ts'
 import { RecordingLogger } from '../../../support/recording-logger.ts'
 import { Metrics } from '../../../../src/metrics/metrics.ts'
 import type { Calls, CallHandler } from '../../../../src/server/rpc/call.ts'
 import { NodeOrder } from '../../../../src/server/rpc/node-order.ts'
 import { EventBus } from '../../../../src/server/events/event-bus.ts'
-import { waitForLastEvents } from '../../../../src/server/events/last-events.ts'
+import { waitForEventFlush } from '../../../../src/server/events/last-events.ts'
 import { EventLog } from '../../../../src/server/features/event-feed/event-log.ts'
 import { EventSharing } from '../../../../src/server/features/event-feed/event-sharing.ts'
-import type { FeatureParts } from '../../../../src/server/features/feature.ts'
+import type { FeatureComponents } from '../../../../src/server/features/feature.ts'
 import { getWebhookKey } from '../../../../src/server/features/webhooks/webhook.ts'
 import { Webhooks } from '../../../../src/server/features/webhooks/webhooks.ts'
 import { ClusterJoin, JoinError } from '../../../../src/server/membership/cluster-join.ts'
@@ -74,7 +74,7 @@ export class SimNode {
   private onEnd: (nothing: undefined) => void = () => {}
   readonly ended = new Promise<undefined>((resolve) => (this.onEnd = resolve))
   /** Further features, which a subclass adds. */
-  protected readonly features: FeatureParts[] = []
+  protected readonly features: FeatureComponents[] = []
   protected readonly calls: Calls
   protected readonly order: NodeOrder
   private readonly sim: RecordWorld
@@ -110,22 +110,22 @@ export class SimNode {
       nodes,
       advertise: (key, value) => this.advertise(key, value),
       isShared: true,
-      joins: true,
+      joinsCluster: true,
       storage: disk?.storage(pause),
-      coordinator: () => order.firstWith('takes-records'),
+      coordinator: () => nodeOrder.findOldestWithFeature('takes-records'),
       timers: sim.skippingTimers(timers, () => this.isOver),
       logger,
     })
     const changed = (key: string, live: unknown) =>
       void (live ? this.enforced.add(key) : this.enforced.delete(key))
-    this.records.handle(...KINDS.map((kind) => recordHandler(kind, changed)))
+    this.records.registerHandlers(...KINDS.map((kind) => recordHandler(kind, changed)))
     const getStartMs = (nodeId: string) => this.process.gossiper.cluster.node(nodeId)?.generation
-    const order = new NodeOrder({ nodeId: id, nodes, getStartMs })
+    const nodeOrder = new NodeOrder({ nodeId: id, nodes, getStartMs })
     this.calls = calls
-    this.order = order
+    this.order = nodeOrder
     this.bus = new EventBus(id, timers)
     this.log = new EventLog(id)
-    const shared = { calls, order, timers, bus: this.bus }
+    const shared = { calls, nodeOrder, timers, bus: this.bus }
     this.sharing = new EventSharing({ ...shared, log: this.log })
     const post = async (body: string) => ({ status: await watch.posts(this, body) })
     this.webhooks = new Webhooks({
@@ -152,7 +152,7 @@ export class SimNode {
   }
 
   protected get mayMissNodes(): boolean {
-    return this.started?.join.mayMissNodes === true
+    return this.started?.join.mayHaveUnknownNodes === true
   }
 
   /** `join` has the addresses of all machines. A node whose disk is full ends. */
@@ -186,9 +186,9 @@ export class SimNode {
   /** The first steps of a stop. */
   async flush(): Promise<void> {
     this.state = 'stopping'
-    this.advertise(LEAVING_KEY, 'true')
+    this.advertise(DRAINING_KEY, 'true')
     for (const feature of this.features) await feature.beginShutdown?.()
-    const sent = waitForLastEvents(() => !this.sharing.peerLists.updates.isBusy, this.timers)
+    const sent = waitForEventFlush(() => !this.sharing.peerLists.updates.isBusy, this.timers)
     await Promise.all([sent, this.webhooks.flush()])
   }
 
@@ -245,8 +245,8 @@ export class SimNode {
         abortIfJoinFails: true,
       },
       needsRecords: this.records.needsPeers,
-      addresses: { bound: place, advertised: place },
-      contact: (found, nowMs) => gossiper.contact(found, nowMs),
+      addresses: { boundAddress: place, advertised: place },
+      contactPeers: (found, nowMs) => gossiper.contact(found, nowMs),
       syncFrom: async (address) => visits.syncFrom(address),
       getIdConflict: () => gossiper.idHolder && 'the id is taken',
       timers,

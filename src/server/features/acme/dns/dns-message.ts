@@ -1,4 +1,4 @@
-export const TYPE = {
+export const RECORD_TYPE = {
   ns: 2,
   cname: 5,
   soa: 6,
@@ -9,7 +9,7 @@ export const TYPE = {
   axfr: 252,
   any: 255,
 } as const
-export const CLASS = { internet: 1, none: 254, any: 255 } as const
+export const RECORD_CLASS = { internet: 1, none: 254, any: 255 } as const
 export const OPCODE = { query: 0, update: 5 } as const
 
 export const HEADER_BYTES = 12
@@ -51,7 +51,7 @@ export function writeMessage(message: {
 }): Buffer {
   const { id, opcode, name, updates } = message
   const header = writeUint16s(id, opcode << 11, 1, 0, updates.length, 0)
-  const question = [writeName(name), writeUint16s(TYPE.soa, CLASS.internet)]
+  const question = [writeName(name), writeUint16s(RECORD_TYPE.soa, RECORD_CLASS.internet)]
   return Buffer.concat([header, ...question, ...updates.map(writeRecord)])
 }
 
@@ -64,19 +64,21 @@ export function writeRecord(
 ): Buffer {
   const { name, type, ttl, data } = record
   const fields = writeUint16s(type, record.class, ttl >>> 16, ttl & 0xffff, data.length)
-  const owner = typeof name === 'number' ? writeUint16s(0xc000 | name) : writeName(name)
-  return Buffer.concat([owner, fields, data])
+  const ownerName = typeof name === 'number' ? writeUint16s(0xc000 | name) : writeName(name)
+  return Buffer.concat([ownerName, fields, data])
 }
 
 /** Serializes a name in canonical form (lowercase, uncompressed). Throws if the name is invalid. */
 export function writeName(name: string): Buffer {
   const labels = name === '.' ? [] : name.toLowerCase().replace(/\.$/, '').split('.')
-  const parts = labels.map((label) => Buffer.from(label))
+  const encodedLabels = labels.map((label) => Buffer.from(label))
   const bytes = Buffer.concat([
-    ...parts.flatMap((part) => [Buffer.of(part.length), part]),
+    ...encodedLabels.flatMap((label) => [Buffer.of(label.length), label]),
     Buffer.of(0),
   ])
-  const areLabelsValid = parts.every(({ length }) => length > 0 && length <= LABEL_BYTES_MAX)
+  const areLabelsValid = encodedLabels.every(
+    ({ length }) => length > 0 && length <= LABEL_BYTES_MAX,
+  )
   if (!areLabelsValid || bytes.length > NAME_BYTES_MAX)
     throw new Error(`${name} is not a valid DNS name`)
   return bytes

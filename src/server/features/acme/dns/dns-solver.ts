@@ -23,13 +23,16 @@ export function createDnsSolver(
   onCleanupError: (error: unknown) => void = () => {},
 ): ChallengeSolver {
   const queue = new SerialQueue()
-  const change = (action: TxtChange['action'], challenge: Challenge, signal?: AbortSignal) =>
-    queue.run(() => applyChange(config, { action, ...toTxtRecord(challenge, config) }, signal))
+  const changeTxtRecord = (
+    action: TxtChange['action'],
+    challenge: Challenge,
+    signal?: AbortSignal,
+  ) => queue.run(() => applyChange(config, { action, ...toTxtRecord(challenge, config) }, signal))
   return {
     type: 'dns-01',
-    present: (challenge, signal) => change('present', challenge, signal),
-    settle: (_challenges, signal) => delay(config.delayMs, undefined, { signal }),
-    cleanUp: (challenge) => change('cleanup', challenge).catch(onCleanupError),
+    present: (challenge, signal) => changeTxtRecord('present', challenge, signal),
+    waitForPropagation: (_challenges, signal) => delay(config.delayMs, undefined, { signal }),
+    cleanUp: (challenge) => changeTxtRecord('cleanup', challenge).catch(onCleanupError),
   }
 }
 
@@ -38,25 +41,33 @@ function toTxtRecord(
   { target }: AcmeDnsConfig,
 ): Omit<TxtChange, 'action'> {
   const value = computeTxtValue({ keyAuthorization })
-  const owner = target === '' ? `_acme-challenge.${name}` : target.toLowerCase().replace(/\.$/, '')
-  return { name: `${owner}.`, value }
+  const recordName =
+    target === '' ? `_acme-challenge.${name}` : target.toLowerCase().replace(/\.$/, '')
+  return { name: `${recordName}.`, value }
 }
 
 async function applyChange(
   config: AcmeDnsConfig,
-  txt: TxtChange,
+  txtChange: TxtChange,
   signal?: AbortSignal,
 ): Promise<void> {
   signal?.throwIfAborted()
   const controller = new AbortController()
   const abort = (): void => controller.abort(signal?.reason)
   const onTimeout = (): void =>
-    controller.abort(new Error(`updating the DNS record ${txt.name} timed out after 2 minutes`))
+    controller.abort(
+      new Error(`updating the DNS record ${txtChange.name} timed out after 2 minutes`),
+    )
   const timer = setTimeout(onTimeout, CHANGE_TIMEOUT_MS)
   signal?.addEventListener('abort', abort)
   try {
-    if (config.hook === '') await updateZone(config.rfc2136, txt, controller.signal)
-    else await runHook(config.hook, [txt.action, txt.name, txt.value], controller.signal)
+    if (config.hook === '') await updateZone(config.rfc2136, txtChange, controller.signal)
+    else
+      await runHook(
+        config.hook,
+        [txtChange.action, txtChange.name, txtChange.value],
+        controller.signal,
+      )
   } catch (error) {
     controller.signal.throwIfAborted()
     throw error

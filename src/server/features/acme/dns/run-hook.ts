@@ -40,8 +40,8 @@ export async function runHook(
     await once(child, 'exit', { signal })
     if (child.exitCode === 0) return
     if (!child.stderr.closed) {
-      const timeout = { signal: AbortSignal.timeout(OUTPUT_WAIT_MS) }
-      await once(child.stderr, 'close', timeout).catch(() => {})
+      const waitOptions = { signal: AbortSignal.timeout(OUTPUT_WAIT_MS) }
+      await once(child.stderr, 'close', waitOptions).catch(() => {})
     }
   } catch (cause) {
     kill(child)

@@ -1,7 +1,14 @@
 import { createHmac } from 'node:crypto'
 import { expect, test } from 'vitest'
 import { SecretText } from '../../../../config/schema/secret-text.ts'
-import { CLASS, readResponse, TYPE, writeUint16s, writeName, writeRecord } from './dns-message.ts'
+import {
+  RECORD_CLASS,
+  readResponse,
+  RECORD_TYPE,
+  writeUint16s,
+  writeName,
+  writeRecord,
+} from './dns-message.ts'
 import { verifySignature } from './tsig.ts'
 
 const KEY = { keyName: 'piko', keyAlgorithm: 'hmac-sha256', keySecret: new SecretText(btoa('key')) }
@@ -13,14 +20,20 @@ function signedResponse(secret, requestMac) {
   const algorithmAndTimes = [writeName(KEY.keyAlgorithm), writeUint16s(0, 0, 0, 300)]
   const variables = [
     writeName('piko'),
-    writeUint16s(CLASS.any, 0, 0),
+    writeUint16s(RECORD_CLASS.any, 0, 0),
     ...algorithmAndTimes,
     writeUint16s(0, 0),
   ]
   const covered = Buffer.concat([writeUint16s(32), requestMac, header(0), ...variables])
   const mac = createHmac('sha256', secret).update(covered).digest()
   const data = Buffer.concat([...algorithmAndTimes, writeUint16s(32), mac, writeUint16s(7, 0, 0)])
-  const record = writeRecord({ name: 'piko', type: TYPE.tsig, class: CLASS.any, ttl: 0, data })
+  const record = writeRecord({
+    name: 'piko',
+    type: RECORD_TYPE.tsig,
+    class: RECORD_CLASS.any,
+    ttl: 0,
+    data,
+  })
   return readResponse(Buffer.concat([header(1), record]))
 }
 

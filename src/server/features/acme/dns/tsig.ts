@@ -1,6 +1,13 @@
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import type { SecretText } from '../../../../config/schema/secret-text.ts'
-import { CLASS, readName, TYPE, writeUint16s, writeName, writeRecord } from './dns-message.ts'
+import {
+  RECORD_CLASS,
+  readName,
+  RECORD_TYPE,
+  writeUint16s,
+  writeName,
+  writeRecord,
+} from './dns-message.ts'
 import type { DnsResponse } from './dns-message.ts'
 
 /** A TSIG key shared between Piko and a name server (RFC 8945). */
@@ -30,14 +37,27 @@ export function signMessage(
   key: TsigKey,
   dateMs: number,
 ): { bytes: Buffer; mac: Buffer } {
-  const timers = Buffer.concat([Buffer.alloc(6), writeUint16s(FUDGE_SECONDS)])
-  timers.writeUIntBE(Math.floor(dateMs / 1_000), 0, 6)
-  const noError = writeUint16s(0, 0)
-  const mac = computeMac(key, [message], [timers, noError])
+  const timeFields = Buffer.concat([Buffer.alloc(6), writeUint16s(FUDGE_SECONDS)])
+  timeFields.writeUIntBE(Math.floor(dateMs / 1_000), 0, 6)
+  const errorFields = writeUint16s(0, 0)
+  const mac = computeMac(key, [message], [timeFields, errorFields])
   const id = message.subarray(0, 2)
   const algorithm = writeName(key.keyAlgorithm)
-  const data = Buffer.concat([algorithm, timers, writeUint16s(mac.length), mac, id, noError])
-  const record = writeRecord({ name: key.keyName, type: TYPE.tsig, class: CLASS.any, ttl: 0, data })
+  const data = Buffer.concat([
+    algorithm,
+    timeFields,
+    writeUint16s(mac.length),
+    mac,
+    id,
+    errorFields,
+  ])
+  const record = writeRecord({
+    name: key.keyName,
+    type: RECORD_TYPE.tsig,
+    class: RECORD_CLASS.any,
+    ttl: 0,
+    data,
+  })
   const bytes = Buffer.concat([message, record])
   bytes.writeUInt16BE(1, 10)
   return { bytes, mac }
@@ -55,23 +75,23 @@ export function verifySignature(
 ): string | undefined {
   const record = records.at(-1)
   const additionalCount = bytes.readUInt16BE(10)
-  if (record?.type !== TYPE.tsig || additionalCount === 0)
+  if (record?.type !== RECORD_TYPE.tsig || additionalCount === 0)
     return "the server's response is not signed"
   const { end } = readName(bytes, record.dataStart)
   const macEnd = end + 10 + bytes.readUInt16BE(end + 8)
   const error = bytes.readUInt16BE(macEnd + 2)
   if (error !== 0)
     return TSIG_ERRORS[error] ?? `the server rejected the TSIG signature with error ${error}`
-  const unsigned = Buffer.from(bytes.subarray(0, record.start))
-  unsigned.writeUInt16BE(bytes.readUInt16BE(macEnd), 0)
-  unsigned.writeUInt16BE(additionalCount - 1, 10)
-  const signedParts = [writeUint16s(requestMac.length), requestMac, unsigned]
-  const expected = computeMac(key, signedParts, [
+  const unsignedMessage = Buffer.from(bytes.subarray(0, record.start))
+  unsignedMessage.writeUInt16BE(bytes.readUInt16BE(macEnd), 0)
+  unsignedMessage.writeUInt16BE(additionalCount - 1, 10)
+  const signedParts = [writeUint16s(requestMac.length), requestMac, unsignedMessage]
+  const expectedMac = computeMac(key, signedParts, [
     bytes.subarray(end, end + 8),
     bytes.subarray(macEnd + 2),
   ])
   const mac = bytes.subarray(end + 10, macEnd)
-  if (mac.length !== expected.length || !timingSafeEqual(mac, expected)) {
+  if (mac.length !== expectedMac.length || !timingSafeEqual(mac, expectedMac)) {
     return "the server's response has an invalid signature"
   }
   const skewSeconds = Math.abs(dateMs / 1_000 - bytes.readUIntBE(end, 6))
@@ -82,13 +102,17 @@ export function verifySignature(
  * Computes the TSIG MAC (RFC 8945 §4.3). It covers the message, the TSIG record's name, class, TTL
  * and algorithm, and `rest`, which holds the timers and the error code.
  */
-function computeMac(key: TsigKey, message: readonly Buffer[], rest: readonly Buffer[]): Buffer {
+function computeMac(
+  key: TsigKey,
+  message: readonly Buffer[],
+  trailingFields: readonly Buffer[],
+): Buffer {
   const { keyName, keyAlgorithm, keySecret } = key
   const variables = [
     writeName(keyName),
-    writeUint16s(CLASS.any, 0, 0),
+    writeUint16s(RECORD_CLASS.any, 0, 0),
     writeName(keyAlgorithm),
-    ...rest,
+    ...trailingFields,
   ]
   return createHmac(keyAlgorithm.replace('hmac-', ''), Buffer.from(keySecret.reveal(), 'base64'))
     .update(Buffer.concat([...message, ...variables]))

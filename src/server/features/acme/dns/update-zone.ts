@@ -4,11 +4,11 @@ import { addAbortSignal } from 'node:stream'
 import { assert } from '../../../../std/assert.ts'
 import { formatHostPort, type HostPort } from '../../../../std/host-port.ts'
 import {
-  CLASS,
+  RECORD_CLASS,
   OPCODE,
   readName,
   readResponse,
-  TYPE,
+  RECORD_TYPE,
   writeUint16s,
   writeMessage,
 } from './dns-message.ts'
@@ -71,9 +71,9 @@ export async function updateZone(
     // RFC 2136: class IN adds a record to an RRset (§2.5.1), and class NONE deletes one (§2.5.4).
     const isAddition = change.action === 'present'
     const classAndTtl = isAddition
-      ? { class: CLASS.internet, ttl: TTL_SECONDS }
-      : { class: CLASS.none, ttl: 0 }
-    const updates = [{ name, type: TYPE.txt, data, ...classAndTtl }]
+      ? { class: RECORD_CLASS.internet, ttl: TTL_SECONDS }
+      : { class: RECORD_CLASS.none, ttl: 0 }
+    const updates = [{ name, type: RECORD_TYPE.txt, data, ...classAndTtl }]
     const { code } = await sendRequest({ opcode: OPCODE.update, name: zone, updates })
     if (code !== 0)
       throw new Error(`the server responded with ${RCODE_NAMES[code] ?? code} for the zone ${zone}`)
@@ -93,14 +93,14 @@ async function resolveNameAndZone(
 ): Promise<{ name: string; zone: string }> {
   let name = startName
   for (let hops = 0; hops <= CNAME_HOPS_MAX; hops++) {
-    const { alias } = await lookUp(name, sendRequest)
+    const { alias: cnameTarget } = await lookUp(name, sendRequest)
     if (
-      alias === undefined ||
-      alias === (await lookUp(`*.${getParentName(name)}`, sendRequest)).alias
+      cnameTarget === undefined ||
+      cnameTarget === (await lookUp(`*.${getParentName(name)}`, sendRequest)).alias
     ) {
       return { name, zone: await findZone(name, sendRequest) }
     }
-    name = alias
+    name = cnameTarget
   }
   throw new Error('the CNAME chain is too long')
 }
@@ -110,8 +110,8 @@ async function resolveNameAndZone(
  * this walks up to the nearest ancestor that is not a CNAME.
  */
 async function findZone(name: string, sendRequest: SendRequest): Promise<string> {
-  const { alias, zone, code } = await lookUp(name, sendRequest)
-  if (alias !== undefined && getParentName(name) !== '')
+  const { alias: cnameTarget, zone, code } = await lookUp(name, sendRequest)
+  if (cnameTarget !== undefined && getParentName(name) !== '')
     return findZone(getParentName(name), sendRequest)
   if (zone !== undefined && (code === 0 || code === NXDOMAIN)) return zone
   throw new Error(
@@ -124,8 +124,8 @@ async function lookUp(
   sendRequest: SendRequest,
 ): Promise<{ alias: string | undefined; zone: string | undefined; code: number }> {
   const { bytes, code, records } = await sendRequest({ opcode: OPCODE.query, name, updates: [] })
-  const cname = records.find((record) => record.type === TYPE.cname && record.name === name)
-  const zone = records.find(({ type }) => type === TYPE.soa)?.name
+  const cname = records.find((record) => record.type === RECORD_TYPE.cname && record.name === name)
+  const zone = records.find(({ type }) => type === RECORD_TYPE.soa)?.name
   return { alias: cname && readName(bytes, cname.dataStart).name, zone, code }
 }
 
@@ -143,9 +143,12 @@ async function exchange(
   const received = await send(target.server, bytes, signal)
   try {
     const response = readResponse(received)
-    const problem = verifySignature(response, target, { requestMac: mac, dateMs: Date.now() })
-    if (problem === undefined) return response
-    throw new Error(problem)
+    const signatureError = verifySignature(response, target, {
+      requestMac: mac,
+      dateMs: Date.now(),
+    })
+    if (signatureError === undefined) return response
+    throw new Error(signatureError)
   } catch (error) {
     throw error instanceof RangeError ? new Error("the server's response is malformed") : error
   }

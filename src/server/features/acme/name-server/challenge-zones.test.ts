@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest'
 import { dnsQuery, edns, delegated, ZONE } from '../../../../../test/support/dns-queries.ts'
-import { readResponse, TYPE } from '../dns/dns-message.ts'
+import { readResponse, RECORD_TYPE } from '../dns/dns-message.ts'
 import { ChallengeZones, MESSAGE_BYTES_MAX, TXT_VALUES_MAX } from './challenge-zones.ts'
 
 const CODES = ['ok', 'FORMERR', 'SERVFAIL', 'NXDOMAIN', 'NOTIMP', 'REFUSED']
-const TYPES = new Map(Object.entries(TYPE).map(([name, type]) => [type, name]))
+const TYPES = new Map(Object.entries(RECORD_TYPE).map(([name, type]) => [type, name]))
 
 /** The code, the flags, and the types of the records. */
 function ask(query, zones = delegated(new ChallengeZones()), transport = 'udp') {
@@ -37,7 +37,7 @@ test.each([
   ['the challenge of an endpoint', named('_acme-challenge.shop.piko.test'), 'REFUSED'],
   ['a label with a dot', dnsQuery({ labels: ['_acme-challenge.piko', 'test'] }), 'REFUSED'],
   ['the root', dnsQuery({ labels: [] }), 'REFUSED'],
-  ['a zone transfer', dnsQuery({ type: TYPE.ixfr }), 'REFUSED'],
+  ['a zone transfer', dnsQuery({ type: RECORD_TYPE.ixfr }), 'REFUSED'],
   ['an update', dnsQuery({ flags: 5 << 11 }), 'NOTIMP'],
   ['a response', dnsQuery({ flags: 0x8000 }), undefined],
   ['a truncated header', dnsQuery().subarray(0, 11), undefined],

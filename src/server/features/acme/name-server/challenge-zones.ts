@@ -1,7 +1,14 @@
 // Builds the name server's responses. Sans-I/O: it takes a query and returns a response.
 
 import { BoundedMap } from '../../../../std/bounded-map.ts'
-import { CLASS, HEADER_BYTES, OPCODE, readName, readResponse, TYPE } from '../dns/dns-message.ts'
+import {
+  RECORD_CLASS,
+  HEADER_BYTES,
+  OPCODE,
+  readName,
+  readResponse,
+  RECORD_TYPE,
+} from '../dns/dns-message.ts'
 import { writeUint16s, writeName, writeRecord, type DnsRecord } from '../dns/dns-message.ts'
 
 /** The maximum size of a query and of a UDP response. This size is never fragmented over IPv6. */
@@ -16,9 +23,9 @@ const QUERY_RECORDS_MAX = 3
  */
 export const TXT_VALUES_MAX = 64
 
-const PREFIX = '_acme-challenge.'
+const CHALLENGE_PREFIX = '_acme-challenge.'
 /** The placeholder mailbox in the SOA record. `piko doctor` uses it to recognize a Piko node. */
-const MAILBOX = 'nobody.invalid'
+const SOA_MAILBOX = 'nobody.invalid'
 /**
  * The numeric fields of the SOA record: the serial, the timers for secondary servers (unused, as
  * there are none), and the negative caching TTL, which equals TTL_SECONDS.
@@ -101,7 +108,9 @@ export class ChallengeZones {
    * queries get SERVFAIL.
    */
   private zones: { readonly names: ReadonlySet<string>; readonly server: Buffer } | undefined
-  private readonly values = new BoundedMap<string, { zone: string; text: string }>(TXT_VALUES_MAX)
+  private readonly txtValues = new BoundedMap<string, { zone: string; text: string }>(
+    TXT_VALUES_MAX,
+  )
 
   setDelegation({ domains, nameServer }: Delegation): void {
     this.zones = { names: new Set(domains.map(toZoneName)), server: writeName(nameServer) }
@@ -109,11 +118,11 @@ export class ChallengeZones {
 
   /** Adds a TXT record under a caller-chosen key. `text` must not exceed 255 bytes. */
   addTxtRecord(key: string, domain: string, text: string): void {
-    this.values.set(key, { zone: toZoneName(domain), text })
+    this.txtValues.set(key, { zone: toZoneName(domain), text })
   }
 
   removeTxtRecord(key: string): void {
-    this.values.delete(key)
+    this.txtValues.delete(key)
   }
 
   /**
@@ -131,47 +140,53 @@ export class ChallengeZones {
   }
 
   private resolve({ question, name, options }: Query): QueryResult {
-    const [option] = options
+    const [optRecord] = options
     // Validate the EDNS OPT record (RFC 6891 §6.1.1 to §6.1.3). Unknown options and flags are
     // ignored.
-    if (options.length > 1 || (option && option.name !== '.')) return { code: RCODE.malformed }
-    if (option && ((option.ttl >>> 16) & 0xff) !== 0) return { code: RCODE.badVersion }
-    if (question.length === 0 || (option && !hasWellFormedOptions(option.data))) {
+    if (options.length > 1 || (optRecord && optRecord.name !== '.'))
+      return { code: RCODE.malformed }
+    if (optRecord && ((optRecord.ttl >>> 16) & 0xff) !== 0) return { code: RCODE.badVersion }
+    if (question.length === 0 || (optRecord && !hasWellFormedOptions(optRecord.data))) {
       return { code: RCODE.malformed }
     }
     if (this.zones === undefined) return { code: RCODE.failure }
     const type = question.readUInt16BE(question.length - 4)
-    const isInternet = question.readUInt16BE(question.length - 2) === CLASS.internet
+    const isInternetClass = question.readUInt16BE(question.length - 2) === RECORD_CLASS.internet
     // Delegated domains contain no `_`, so only the last `_acme-challenge` label can start a zone.
-    const zone = name.slice(name.lastIndexOf(`.${PREFIX}`) + 1)
-    const isTransfer = type === TYPE.axfr || type === TYPE.ixfr
-    if (!this.zones.names.has(zone) || !isInternet || isTransfer) return { code: RCODE.refused }
+    const zone = name.slice(name.lastIndexOf(`.${CHALLENGE_PREFIX}`) + 1)
+    const isZoneTransfer = type === RECORD_TYPE.axfr || type === RECORD_TYPE.ixfr
+    if (!this.zones.names.has(zone) || !isInternetClass || isZoneTransfer)
+      return { code: RCODE.refused }
 
     // Find the zone name within the question name, for use as a compression pointer. The zone
     // name's wire format is one byte longer than its string form.
     const ownerOffset = HEADER_BYTES + question.length - 4 - (zone.length + 1)
     const buildRecord = (kind: number, ...data: readonly Buffer[]): Buffer => {
-      const recordFields = { type: kind, class: CLASS.internet, ttl: TTL_SECONDS }
+      const recordFields = { type: kind, class: RECORD_CLASS.internet, ttl: TTL_SECONDS }
       return writeRecord({ name: ownerOffset, ...recordFields, data: Buffer.concat(data) })
     }
-    const soa = buildRecord(TYPE.soa, this.zones.server, writeName(MAILBOX), SOA_NUMBERS)
+    const soa = buildRecord(RECORD_TYPE.soa, this.zones.server, writeName(SOA_MAILBOX), SOA_NUMBERS)
     if (name !== zone) return { code: RCODE.noSuchName, authority: soa }
-    if (type === TYPE.soa || type === TYPE.any) return { code: RCODE.ok, answers: [soa] }
-    if (type === TYPE.ns) return { code: RCODE.ok, answers: [buildRecord(type, this.zones.server)] }
-    const texts = type === TYPE.txt ? this.getTxtValues(zone) : []
-    const answers = texts.map((text) =>
+    if (type === RECORD_TYPE.soa || type === RECORD_TYPE.any)
+      return { code: RCODE.ok, answers: [soa] }
+    if (type === RECORD_TYPE.ns)
+      return { code: RCODE.ok, answers: [buildRecord(type, this.zones.server)] }
+    const txtValues = type === RECORD_TYPE.txt ? this.getTxtValues(zone) : []
+    const answers = txtValues.map((text) =>
       buildRecord(type, Buffer.of(text.length), Buffer.from(text)),
     )
     return answers.length > 0 ? { code: RCODE.ok, answers } : { code: RCODE.ok, authority: soa }
   }
 
   private getTxtValues(zone: string): string[] {
-    return [...this.values.values()].filter((value) => value.zone === zone).map(({ text }) => text)
+    return [...this.txtValues.values()]
+      .filter((value) => value.zone === zone)
+      .map(({ text }) => text)
   }
 }
 
 function toZoneName(domain: string): string {
-  return `${PREFIX}${domain}.`
+  return `${CHALLENGE_PREFIX}${domain}.`
 }
 
 /**
@@ -188,15 +203,17 @@ const MALFORMED_QUERY: Query = { question: Buffer.of(), name: '', options: [] }
 
 /** Parses a query. The section counts are checked first, to bound the parsing work. */
 function readQuery(bytes: Buffer): Query {
-  const [questions, additional] = [bytes.readUInt16BE(4), bytes.readUInt16BE(10)]
-  const count = bytes.readUInt16BE(6) + bytes.readUInt16BE(8) + additional
-  if (bytes.length > MESSAGE_BYTES_MAX || questions > 1 || count > QUERY_RECORDS_MAX) {
+  const [questionCount, additionalCount] = [bytes.readUInt16BE(4), bytes.readUInt16BE(10)]
+  const count = bytes.readUInt16BE(6) + bytes.readUInt16BE(8) + additionalCount
+  if (bytes.length > MESSAGE_BYTES_MAX || questionCount > 1 || count > QUERY_RECORDS_MAX) {
     return MALFORMED_QUERY
   }
   try {
     const { records } = readResponse(bytes)
-    const options = records.slice(count - additional).filter(({ type }) => type === TYPE.opt)
-    if (questions === 0) return { ...MALFORMED_QUERY, options }
+    const options = records
+      .slice(count - additionalCount)
+      .filter(({ type }) => type === RECORD_TYPE.opt)
+    if (questionCount === 0) return { ...MALFORMED_QUERY, options }
     const { name, end, isCompressed } = readName(bytes, HEADER_BYTES)
     // The question holds the first name in the message, so a compression pointer in it is invalid
     // (RFC 1035 §4.1.4).
@@ -219,33 +236,33 @@ function writeResponse(
   transport: Transport,
 ): Buffer {
   const { question, options } = query
-  const [option] = options
+  const [optRecord] = options
   const { code, answers = [], authority } = result
   const records = authority === undefined ? answers : [authority]
-  const additional = option === undefined ? [] : [writeOptRecord(option, code)]
+  const additionalRecords = optRecord === undefined ? [] : [writeOptRecord(optRecord, code)]
   const flags =
     (bytes.readUInt16BE(2) & (FLAG.opcode | FLAG.recursionDesired)) |
     FLAG.response |
     (records.length > 0 ? FLAG.authoritative : 0) |
     (code & 0x0f)
-  const write = (
+  const buildMessage = (
     extraFlags: number,
     counts: readonly number[],
     body: readonly Buffer[],
   ): Buffer => {
-    const sectionCounts = [Math.sign(question.length), ...counts, additional.length]
+    const sectionCounts = [Math.sign(question.length), ...counts, additionalRecords.length]
     const header = writeUint16s(bytes.readUInt16BE(0), flags | extraFlags, ...sectionCounts)
-    return Buffer.concat([header, question, ...body, ...additional])
+    return Buffer.concat([header, question, ...body, ...additionalRecords])
   }
-  const fullResponse = write(0, [answers.length, records.length - answers.length], records)
+  const fullResponse = buildMessage(0, [answers.length, records.length - answers.length], records)
   // RFC 6891 §6.2.3: the OPT class field is the client's UDP size limit. Values below 512 count as
   // 512.
-  const bytesMax = Math.min(MESSAGE_BYTES_MAX, Math.max(NON_EDNS_BYTES_MAX, option?.class ?? 0))
-  const fits =
+  const bytesMax = Math.min(MESSAGE_BYTES_MAX, Math.max(NON_EDNS_BYTES_MAX, optRecord?.class ?? 0))
+  const fitsInMessage =
     transport === 'tcp' ||
     records.length === 0 ||
     (transport === 'udp' && fullResponse.length <= bytesMax)
-  return fits ? fullResponse : write(FLAG.truncated, [0, 0], [])
+  return fitsInMessage ? fullResponse : buildMessage(FLAG.truncated, [0, 0], [])
 }
 
 /**
@@ -254,6 +271,6 @@ function writeResponse(
  */
 function writeOptRecord(queryOpt: DnsRecord, code: number): Buffer {
   const ttl = ((code >> 4) << 24) | (queryOpt.ttl & DNSSEC_OK)
-  const recordFields = { type: TYPE.opt, class: MESSAGE_BYTES_MAX, ttl }
+  const recordFields = { type: RECORD_TYPE.opt, class: MESSAGE_BYTES_MAX, ttl }
   return writeRecord({ name: '.', ...recordFields, data: Buffer.of() })
 }

@@ -4,7 +4,7 @@ import type { ServerConfig } from '../../../settings.ts'
 import type { NodeServices, PrimaryServices } from '../../feature.ts'
 import type { CertificatesDocument } from '../certificate-documents.ts'
 import { computeTxtValue } from '../protocol/challenge-solver.ts'
-import { CHALLENGE, getChallengeRecordKey } from '../records.ts'
+import { CHALLENGE_RECORD, getChallengeRecordKey } from '../records.ts'
 import { getDelegation } from '../settings.ts'
 import type { NameServer } from './name-server.ts'
 
@@ -15,7 +15,7 @@ const KEY_PREFIX = getChallengeRecordKey('dns-01', '')
  * configuration and the challenge records. Nodes without that setting never load the server's code.
  */
 export class DelegatedZones {
-  readonly challengeHandler = recordHandler(CHALLENGE, (key) => this.update(key))
+  readonly challengeHandler = recordHandler(CHALLENGE_RECORD, (key) => this.update(key))
   private readonly node: NodeServices
   private readonly primary: PrimaryServices
   private server: NameServer | undefined
@@ -43,7 +43,7 @@ export class DelegatedZones {
   start(): void {
     if (this.server === undefined) return
     this.isStarted = true
-    for (const { key } of this.node.records.list(CHALLENGE)) this.update(key)
+    for (const { key } of this.node.records.list(CHALLENGE_RECORD)) this.update(key)
     this.reload(this.primary.configuration.effective)
   }
 
@@ -67,7 +67,7 @@ export class DelegatedZones {
   private update(key: string): void {
     if (this.server === undefined || !key.startsWith(KEY_PREFIX)) return
     const { zones } = this.server
-    const value = this.node.records.get(CHALLENGE, key)?.value
+    const value = this.node.records.get(CHALLENGE_RECORD, key)?.value
     if (value === undefined) zones.removeTxtRecord(key)
     else zones.addTxtRecord(key, value.name, computeTxtValue(value))
   }

@@ -59,12 +59,12 @@ export class NameServer {
   /** Binds TCP and UDP to the same port. Rejects with a ListenError. */
   async listen(address: HostPort, attempt = 1): Promise<HostPort> {
     try {
-      const bound = await listen(this.server, address, PORT_NAME)
+      const boundAddress = await listen(this.server, address, PORT_NAME)
       const { address: host } = this.server.address() as AddressInfo
       // Bind IPv4 and IPv6 separately, since dual-stack behaviour depends on system settings.
       for (const bindHost of host === '::' ? ['0.0.0.0', host] : [host])
-        await this.bind(bindHost, bound)
-      return bound
+        await this.bind(bindHost, boundAddress)
+      return boundAddress
     } catch (error) {
       this.close()
       if (!(error instanceof ListenError) || errorCode(error.cause) !== 'EADDRINUSE') throw error
@@ -84,10 +84,10 @@ export class NameServer {
   private async bind(host: string, address: HostPort): Promise<void> {
     const socket = createSocket(isIPv6(host) ? { type: 'udp6', ipv6Only: true } : { type: 'udp4' })
     this.datagramSockets.push(socket)
-    socket.on('message', (bytes, from) => {
-      const response = this.limits.handleDatagram(bytes, from, performance.now())
+    socket.on('message', (bytes, remoteInfo) => {
+      const response = this.limits.handleDatagram(bytes, remoteInfo, performance.now())
       if (response === undefined || socket.getSendQueueCount() >= SEND_QUEUE_MAX) return
-      socket.send(response, from.port, from.address)
+      socket.send(response, remoteInfo.port, remoteInfo.address)
     })
     // A send error only loses the response to that client.
     socket.on('error', () => {})
@@ -100,15 +100,15 @@ export class NameServer {
     const address = peerAddress(socket)
     if (this.connections.size >= CONNECTIONS_MAX) this.evictConnection()
     this.connections.set(socket, clientNetwork(address))
-    const cancel = this.timers.after(CONNECTION_LIFETIME_MS, () => socket.destroy())
-    const read = this.limits.createStreamReader(address)
+    const cancelTimeout = this.timers.after(CONNECTION_LIFETIME_MS, () => socket.destroy())
+    const readQueries = this.limits.createStreamReader(address)
     socket.on('error', () => {})
     socket.once('close', () => {
-      cancel()
+      cancelTimeout()
       this.connections.delete(socket)
     })
     socket.on('data', (chunk: Buffer) => {
-      const { bytes, isLast } = read(chunk, performance.now())
+      const { bytes, isLast } = readQueries(chunk, performance.now())
       if (bytes.length > 0) socket.write(bytes)
       if (isLast) socket.pause().end()
     })
@@ -120,12 +120,12 @@ export class NameServer {
    */
   private evictConnection(): void {
     const counts = new Map<string, number>()
-    for (const client of this.connections.values()) {
-      counts.set(client, (counts.get(client) ?? 0) + 1)
+    for (const clientAddress of this.connections.values()) {
+      counts.set(clientAddress, (counts.get(clientAddress) ?? 0) + 1)
     }
     const highestCount = Math.max(...counts.values())
-    for (const [socket, client] of this.connections) {
-      if (counts.get(client) !== highestCount) continue
+    for (const [socket, clientAddress] of this.connections) {
+      if (counts.get(clientAddress) !== highestCount) continue
       this.onLimitExceeded('dns_connections', peerAddress(socket))
       this.connections.delete(socket)
       socket.destroy()

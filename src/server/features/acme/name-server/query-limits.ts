@@ -48,12 +48,12 @@ export class QueryLimits {
   /** Returns the response to a UDP query, or undefined if the query is dropped. */
   handleDatagram(
     bytes: Buffer,
-    from: { readonly address: string; readonly port: number },
+    remoteInfo: { readonly address: string; readonly port: number },
     nowMs: number,
   ): Buffer | undefined {
     const count = this.udpCounter.add(nowMs)
-    if (count > ANSWERS_PER_SECOND) this.onLimitExceeded(from.address)
-    if (count > QUERIES_PER_SECOND || IGNORED_SOURCE_PORTS.has(from.port)) return undefined
+    if (count > ANSWERS_PER_SECOND) this.onLimitExceeded(remoteInfo.address)
+    if (count > QUERIES_PER_SECOND || IGNORED_SOURCE_PORTS.has(remoteInfo.port)) return undefined
     return this.zones.respond(bytes, count > ANSWERS_PER_SECOND ? 'truncated' : 'udp')
   }
 
@@ -66,22 +66,22 @@ export class QueryLimits {
     let queryCount = 0
     return (chunk, nowMs) => {
       const output: Buffer[] = []
-      const reply = (isLast: boolean) => ({ bytes: Buffer.concat(output), isLast })
+      const buildReply = (isLast: boolean) => ({ bytes: Buffer.concat(output), isLast })
       for (buffered = Buffer.concat([buffered, chunk]); buffered.length >= 2;) {
         const end = 2 + buffered.readUInt16BE(0)
-        if (end > 2 + MESSAGE_BYTES_MAX) return reply(true)
+        if (end > 2 + MESSAGE_BYTES_MAX) return buildReply(true)
         if (buffered.length < end) break
         const isAllowed = this.tcpCounter.add(nowMs) <= QUERIES_PER_SECOND
         if (!isAllowed) this.onLimitExceeded(address)
         const response = isAllowed
           ? this.zones.respond(buffered.subarray(2, end), 'tcp')
           : undefined
-        if (response === undefined) return reply(true)
+        if (response === undefined) return buildReply(true)
         output.push(writeUint16s(response.length), response)
-        if (++queryCount === CONNECTION_QUERIES_MAX) return reply(true)
+        if (++queryCount === CONNECTION_QUERIES_MAX) return buildReply(true)
         buffered = buffered.subarray(end)
       }
-      return reply(false)
+      return buildReply(false)
     }
   }
 }

@@ -9,7 +9,7 @@ import type { NodeServices } from '../../feature.ts'
 import { AcmeClient } from '../protocol/acme-client.ts'
 import { AcmeError } from '../protocol/acme-error.ts'
 import { generatePrivateKey } from '../protocol/x509.ts'
-import { ACCOUNT, getAccountId, type StoredAccount } from '../records.ts'
+import { ACCOUNT_RECORD, getAccountId, type StoredAccount } from '../records.ts'
 
 /** The minimum time between two automatic replacements of an unusable account. */
 const REPLACE_INTERVAL_MIN_MS = DAY_MS
@@ -40,7 +40,7 @@ export class AccountManager {
   private readonly changeQueue = new SerialQueue()
   /** The cached client, and the account key, TLS settings and EAB key that it was created with. */
   private cachedClient:
-    | { readonly parts: readonly unknown[]; readonly client: AcmeClient }
+    | { readonly cacheKey: readonly unknown[]; readonly client: AcmeClient }
     | undefined
   /**
    * The private key for the next account registration. Retries reuse this key until it has been
@@ -83,10 +83,10 @@ export class AccountManager {
       return result
     } catch (error) {
       if (!(error instanceof AcmeError) || error.code !== 'account') throw error
-      const next = await this.changeQueue.run(async () =>
+      const nextAccount = await this.changeQueue.run(async () =>
         this.replaceUnusableAccount(key, error, signal),
       )
-      return task(await this.resolveAccount(next.key, signal))
+      return task(await this.resolveAccount(nextAccount.key, signal))
     }
   }
 
@@ -97,7 +97,7 @@ export class AccountManager {
   async replaceAccount(signal: AbortSignal): Promise<string> {
     return this.changeQueue.run(async () => {
       const account = await this.registerNewAccount(signal)
-      await this.node.records.put(ACCOUNT, this.recordKey, account)
+      await this.node.records.put(ACCOUNT_RECORD, this.recordKey, account)
       this.nextKey = undefined
       return account.url
     })
@@ -111,7 +111,7 @@ export class AccountManager {
   }
 
   private get storedAccount(): StoredAccount | undefined {
-    return this.node.records.get(ACCOUNT, this.recordKey)?.value
+    return this.node.records.get(ACCOUNT_RECORD, this.recordKey)?.value
   }
 
   /**
@@ -119,7 +119,12 @@ export class AccountManager {
    * local replica up to date.
    */
   private async fetchLatest(): Promise<StoredAccount | undefined> {
-    await this.node.records.compareAndSet(ACCOUNT, this.recordKey, () => undefined, 'best-effort')
+    await this.node.records.compareAndSet(
+      ACCOUNT_RECORD,
+      this.recordKey,
+      () => undefined,
+      'best-effort',
+    )
     return this.storedAccount
   }
 
@@ -136,7 +141,7 @@ export class AccountManager {
    */
   private async resolveAccount(key: string, signal: AbortSignal): Promise<Account> {
     const client = this.getClientForKey(key)
-    const url = await client.register(signal)
+    const url = await client.registerAccount(signal)
     const { storedAccount } = this
     if (storedAccount?.key === key && storedAccount.url !== url) {
       await this.compareAndSwap(key, { ...storedAccount, url })
@@ -152,9 +157,9 @@ export class AccountManager {
     cause: AcmeError,
     signal: AbortSignal,
   ): Promise<StoredAccount> {
-    const current = await this.fetchLatest()
-    if (current !== undefined && current.key !== unusableKey) return current
-    const allowedAtMs = (current?.replacedMs ?? -Infinity) + REPLACE_INTERVAL_MIN_MS
+    const currentAccount = await this.fetchLatest()
+    if (currentAccount !== undefined && currentAccount.key !== unusableKey) return currentAccount
+    const allowedAtMs = (currentAccount?.replacedMs ?? -Infinity) + REPLACE_INTERVAL_MIN_MS
     if (Date.now() < allowedAtMs) {
       const message =
         'the replacement ACME account is also unusable; it will be replaced after ' +
@@ -162,16 +167,22 @@ export class AccountManager {
       throw new AcmeError('account', message, { cause })
     }
     const newAccount = await this.registerNewAccount(signal)
-    const next = await this.compareAndSwap(current?.key, { ...newAccount, replacedMs: Date.now() })
-    this.logger.warn('acme account replaced', { url: next.url, reason: describeError(cause) })
-    return next
+    const nextAccount = await this.compareAndSwap(currentAccount?.key, {
+      ...newAccount,
+      replacedMs: Date.now(),
+    })
+    this.logger.warn('acme account replaced', {
+      url: nextAccount.url,
+      reason: describeError(cause),
+    })
+    return nextAccount
   }
 
   private async registerNewAccount(signal: AbortSignal): Promise<{ key: string; url: string }> {
     if (this.nextKey === this.storedAccount?.key) this.nextKey = undefined
     const key = (this.nextKey ??= generatePrivateKey())
     try {
-      return { key, url: await this.getClientForKey(key).register(signal) }
+      return { key, url: await this.getClientForKey(key).registerAccount(signal) }
     } catch (error) {
       if (error instanceof AcmeError && error.code === 'account') this.nextKey = undefined
       throw error
@@ -187,9 +198,9 @@ export class AccountManager {
     value: StoredAccount,
   ): Promise<StoredAccount> {
     await this.node.records.compareAndSet(
-      ACCOUNT,
+      ACCOUNT_RECORD,
       this.recordKey,
-      (current) => (current?.key === expectedKey ? { value } : undefined),
+      (currentAccount) => (currentAccount?.key === expectedKey ? { value } : undefined),
       'best-effort',
     )
     const { storedAccount } = this
@@ -204,11 +215,17 @@ export class AccountManager {
   private getClientForKey(accountKey: string): AcmeClient {
     const { directory, email, externalAccount } = this.node.config.acme
     const tls = this.tlsFiles.current
-    const parts = [accountKey, tls, externalAccount.hmacKey.reveal()]
-    if (this.cachedClient?.parts.every((part, index) => part === parts[index]) !== true) {
-      const binding = externalAccount.keyId === '' ? undefined : externalAccount
-      const options = { directory, tls, accountKey, email: email || undefined, binding }
-      this.cachedClient = { parts, client: new AcmeClient(options) }
+    const cacheKey = [accountKey, tls, externalAccount.hmacKey.reveal()]
+    if (this.cachedClient?.cacheKey.every((part, index) => part === cacheKey[index]) !== true) {
+      const accountBinding = externalAccount.keyId === '' ? undefined : externalAccount
+      const options = {
+        directory,
+        tls,
+        accountKey,
+        email: email || undefined,
+        binding: accountBinding,
+      }
+      this.cachedClient = { cacheKey, client: new AcmeClient(options) }
     }
     return this.cachedClient.client
   }

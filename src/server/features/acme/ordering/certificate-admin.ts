@@ -7,13 +7,18 @@ import { formatTimestamp } from '../../../admin/api/schema.ts'
 import type { NodeServices } from '../../feature.ts'
 import {
   type AccountDocument,
-  type RequestedDocument,
+  type OrderRequestedDocument,
   REVOCATION_REASONS,
   type RevocationReason,
   type RevokedDocument,
 } from '../certificate-documents.ts'
 import { AcmeError } from '../protocol/acme-error.ts'
-import { CERTIFICATE, REQUEST, REVOCATION, getCertificateRecordKey } from '../records.ts'
+import {
+  CERTIFICATE_RECORD,
+  REQUEST_RECORD,
+  REVOCATION_RECORD,
+  getCertificateRecordKey,
+} from '../records.ts'
 import type { OrderRunner } from './order-runner.ts'
 import type { OrderPlan, PlannedName } from './order-plan.ts'
 import { getRecentIssuanceTimes, isBackingOff } from './schedule.ts'
@@ -29,9 +34,9 @@ const WEEKLY_CERTIFICATES_MAX = 5
 const FAILED_VALIDATIONS_MAX = 5
 
 interface CertificateAdminDeps extends Pick<NodeServices, 'config' | 'records'> {
-  readonly orders: OrderRunner
+  readonly orderRunner: OrderRunner
   readonly logger: Logger
-  readonly plan: () => OrderPlan
+  readonly getPlan: () => OrderPlan
 }
 
 /**
@@ -46,8 +51,8 @@ export class CertificateAdmin {
     this.deps = deps
   }
 
-  async renew(name: string): Promise<RequestedDocument | ApiError> {
-    const plan = this.deps.plan()
+  async renew(name: string): Promise<OrderRequestedDocument | ApiError> {
+    const plan = this.deps.getPlan()
     const plannedName = plan.names.get(name)
     if (plannedName !== undefined) return { name, ...(await this.requestOrder(plannedName)) }
     const certificateEntry = plan.toDocuments().find((certificate) => certificate.name === name)
@@ -62,14 +67,14 @@ export class CertificateAdmin {
   }
 
   async revoke(name: string, reason: RevocationReason): Promise<RevokedDocument | ApiError> {
-    const { config, records, orders, plan, logger } = this.deps
-    const certificate = records.get(CERTIFICATE, name)?.value
-    if (certificate === undefined) return createNoCertificateError(name, plan())
+    const { config, records, orderRunner, getPlan, logger } = this.deps
+    const certificate = records.get(CERTIFICATE_RECORD, name)?.value
+    if (certificate === undefined) return createNoCertificateError(name, getPlan())
     const { chain, key, directory } = certificate
     if (directory !== config.acme.directory) {
       return new ApiError(409, `another authority has issued the certificate: ${directory}`)
     }
-    const client = await orders.accounts.getClient()
+    const client = await orderRunner.accountManager.getClient()
     const result = await callCa(async (signal) =>
       client.revoke(chain, key, REVOCATION_REASONS[reason], signal),
     )
@@ -77,31 +82,35 @@ export class CertificateAdmin {
     logger.warn('certificate revoked', { name, reason })
     const revocation = { revokedMs: Date.now() }
     await records.put(
-      REVOCATION,
+      REVOCATION_RECORD,
       getCertificateRecordKey(name, certificate),
       revocation,
       certificate.notAfterMs,
     )
-    const plannedName = plan().names.get(name)
+    const plannedName = getPlan().names.get(name)
     if (plannedName !== undefined)
       return { name, next: 'renewal', ...(await this.requestOrder(plannedName)) }
-    return { name, next: 'removal', ...(await records.delete(CERTIFICATE, name)) }
+    return { name, next: 'removal', ...(await records.delete(CERTIFICATE_RECORD, name)) }
   }
 
   async replaceAccount(): Promise<AccountDocument | ApiError> {
-    const { records, orders, plan, logger } = this.deps
-    const url = await callCa(async (signal) => orders.accounts.replaceAccount(signal))
+    const { records, orderRunner, getPlan, logger } = this.deps
+    const url = await callCa(async (signal) => orderRunner.accountManager.replaceAccount(signal))
     if (url instanceof ApiError) return url
     logger.warn('acme account replaced', { url, reason: 'requested by an operator' })
     await records.putAll(
-      REQUEST,
-      [...plan().names.values()].filter(isBackingOff).map(toRequestRecord),
+      REQUEST_RECORD,
+      [...getPlan().names.values()].filter(isBackingOff).map(toRequestRecord),
     )
     return { account_url: url }
   }
 
-  private async requestOrder(plannedName: PlannedName): Promise<Omit<RequestedDocument, 'name'>> {
-    const writeResult = await this.deps.records.putAll(REQUEST, [toRequestRecord(plannedName)])
+  private async requestOrder(
+    plannedName: PlannedName,
+  ): Promise<Omit<OrderRequestedDocument, 'name'>> {
+    const writeResult = await this.deps.records.putAll(REQUEST_RECORD, [
+      toRequestRecord(plannedName),
+    ])
     const warnings = [
       ...getRateLimitWarnings(plannedName, Date.now()),
       ...(writeResult.warnings ?? []),
@@ -121,8 +130,13 @@ function toRequestRecord({ name, certificate }: PlannedName) {
  */
 export function* getRateLimitWarnings(plannedName: PlannedName, nowMs: number): Generator<string> {
   const { name, certificate, isRenewal, progress, deferral } = plannedName
-  const { isLimited = false, retryMs = 0, error, failedValidations = 0 } = progress ?? {}
-  if (isLimited && retryMs > nowMs) {
+  const {
+    isLimited: isRateLimited = false,
+    retryMs = 0,
+    error,
+    failedValidations = 0,
+  } = progress ?? {}
+  if (isRateLimited && retryMs > nowMs) {
     yield `the CA is rate-limiting orders until ${formatTimestamp(retryMs)}: ${error}`
   }
   const issueCount = isRenewal ? getRecentIssuanceTimes(certificate, nowMs).length : 0

@@ -6,7 +6,7 @@ import { RepeatFilter } from '../../../../std/repeat-filter.ts'
 import { sha256 } from '../../../records/record.ts'
 import type { ServerConfig } from '../../../settings.ts'
 import type { NodeServices, PrimaryServices } from '../../feature.ts'
-import { DIRECTORY } from '../calls.ts'
+import { DIRECTORY_CALL } from '../calls.ts'
 import { NAMES_MAX } from '../records.ts'
 import { CertificateAdmin } from './certificate-admin.ts'
 import { OrderRunner } from './order-runner.ts'
@@ -91,9 +91,9 @@ export class CertificateManager {
     const { orderRunner, logger } = this
     this.adminActions = new CertificateAdmin({
       ...node,
-      orders: orderRunner,
+      orderRunner: orderRunner,
       logger,
-      plan: () => this.computePlan(),
+      getPlan: () => this.computePlan(),
     })
   }
 
@@ -180,7 +180,10 @@ export class CertificateManager {
    */
   private startJob({ plannedName, category }: Job, signal: AbortSignal): void {
     const { name } = plannedName
-    if ([...this.runningJobs.values()].filter((other) => other === category).length >= JOBS_MAX)
+    if (
+      [...this.runningJobs.values()].filter((otherCategory) => otherCategory === category).length >=
+      JOBS_MAX
+    )
       return
     this.runningJobs.set(name, category)
     const { orderRunner } = this
@@ -214,9 +217,9 @@ export class CertificateManager {
    */
   private async isSuperseded(): Promise<boolean> {
     const { calls, config } = this.node
-    const { order } = this.primary
-    for (const id of order.peers().slice(order.rank).toReversed()) {
-      const directory = await calls.call(id, DIRECTORY, null).catch(() => '')
+    const { nodeOrder } = this.primary
+    for (const id of nodeOrder.peers().slice(nodeOrder.rank).toReversed()) {
+      const directory = await calls.call(id, DIRECTORY_CALL, null).catch(() => '')
       if (directory === '') continue
       if (directory === config.acme.directory) return false
       this.warn('not ordering certificates, because a newer node uses a different acme.directory', {

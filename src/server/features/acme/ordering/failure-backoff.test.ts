@@ -17,7 +17,7 @@ function attempts(errors, { untilMs, fromMs = 0, certificate, begun = {} }) {
   for (let nowMs = fromMs; nowMs < untilMs; nowMs = progress.retryMs) {
     const error = errors[all.length % errors.length]
     const status = { certificate, isRenewal: certificate !== undefined, progress }
-    Object.assign(progress, toFailureUpdate(status, { error, nextType: 'next', nowMs }))
+    Object.assign(progress, toFailureUpdate(status, { error, nextChallengeType: 'next', nowMs }))
     all.push({ ...progress, nowMs, code: error.code })
   }
   return all

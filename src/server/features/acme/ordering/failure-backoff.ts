@@ -62,12 +62,12 @@ export const NO_ORDER = {
 type StatusWithProgress = NameStatus & { readonly progress: OrderProgress }
 
 /**
- * Returns the changes to the stored order state after a failed attempt. `nextType` is the next
- * challenge type to try.
+ * Returns the changes to the stored order state after a failed attempt. `nextChallengeType` is the
+ * next challenge type to try.
  */
 export function toFailureUpdate(
   status: StatusWithProgress,
-  { error, nextType, nowMs }: { error: unknown; nextType: string; nowMs: number },
+  { error, nextChallengeType, nowMs }: { error: unknown; nextChallengeType: string; nowMs: number },
 ): Partial<OrderProgress> & { failures: number; error: string; retryMs: number } {
   const { failures, failedValidations = 0 } = status.progress
   const acmeError = error instanceof AcmeError ? error : undefined
@@ -88,7 +88,7 @@ export function toFailureUpdate(
     retryMs: Math.ceil(nowMs + Math.max(backoffMs, caDelayMs)),
     isLimited: (isRateLimit && caDelayMs >= backoffMs) || undefined,
     ...(isValidation && { failedValidations: failedValidations + 1 }),
-    ...(isChallengeSpecific && { challenge: nextType }),
+    ...(isChallengeSpecific && { challenge: nextChallengeType }),
   }
 }
 
@@ -113,25 +113,27 @@ function toOrderUpdate(
   isOrderBroken: boolean,
   nowMs: number,
 ): Partial<OrderProgress> {
-  const { orderUrl, orderedMs = nowMs, orderFailures: previousFailures = 0 } = progress
+  const { orderUrl, orderedMs: orderedAtMs = nowMs, orderFailures: previousFailures = 0 } = progress
   if (orderUrl === undefined) return NO_ORDER
   const orderFailures = Math.max(previousFailures + 1, isOrderBroken ? ORDER_FAILURES_MAX : 0)
   // For a renewal, give up on the order after half of the certificate's remaining validity, which
   // leaves time for a new order.
-  const remainingMs = certificate && isRenewal ? certificate.notAfterMs - orderedMs : Infinity
-  const isOld = nowMs - orderedMs >= Math.min(FINALIZED_ORDER_TTL_MS, remainingMs / 2)
-  return isOld && previousFailures >= ORDER_FAILURES_MAX ? NO_ORDER : { orderedMs, orderFailures }
+  const remainingMs = certificate && isRenewal ? certificate.notAfterMs - orderedAtMs : Infinity
+  const isOrderStale = nowMs - orderedAtMs >= Math.min(FINALIZED_ORDER_TTL_MS, remainingMs / 2)
+  return isOrderStale && previousFailures >= ORDER_FAILURES_MAX
+    ? NO_ORDER
+    : { orderedMs: orderedAtMs, orderFailures }
 }
 
 /** Returns the changes to the stored order state after a failed ARI request (RFC 9773 §4.3.3). */
 export function toAriFailureUpdate(
-  { askFailures = 0 }: OrderProgress,
+  { askFailures: ariFailures = 0 }: OrderProgress,
   error: unknown,
   nowMs: number,
 ): Partial<OrderProgress> {
   const isTemporary =
     error instanceof AcmeError && (error.code === 'network' || (error.status ?? 0) >= 500)
-  if (!isTemporary || askFailures >= ARI_RETRY.count) return { askMs: nowMs + ARI_POLL_INTERVAL_MS }
-  const waitMs = Math.max(exponentialDelayMs(askFailures, ARI_RETRY), error.retryAfterMs)
-  return { askMs: nowMs + Math.min(waitMs, ARI_POLL_INTERVAL_MS), askFailures: askFailures + 1 }
+  if (!isTemporary || ariFailures >= ARI_RETRY.count) return { askMs: nowMs + ARI_POLL_INTERVAL_MS }
+  const waitMs = Math.max(exponentialDelayMs(ariFailures, ARI_RETRY), error.retryAfterMs)
+  return { askMs: nowMs + Math.min(waitMs, ARI_POLL_INTERVAL_MS), askFailures: ariFailures + 1 }
 }

@@ -2,10 +2,10 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { SYSTEM_TIMERS } from '../../../../net/loop/timers.ts'
 import { LEASE_TTL_MS, OrderLease } from './order-lease.ts'
 
-function leaseOf(lease) {
+function leaseOf(acquireLease) {
   vi.useFakeTimers()
   onTestFinished(() => void vi.useRealTimers())
-  return new OrderLease({ lease }, 'n1', SYSTEM_TIMERS)
+  return new OrderLease({ acquireLease }, 'n1', SYSTEM_TIMERS)
 }
 
 test('OrderLease: the lease is held while renewals succeed, and is given up before it expires if the backend is unreachable', async () => {

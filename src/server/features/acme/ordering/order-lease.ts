@@ -8,7 +8,7 @@ export const LEASE_TTL_MS = 10_000
 /** The minimum interval between lease renewals. More frequent calls return the cached result. */
 const RENEW_INTERVAL_MS = 2_000
 /** The holder steps down this long before the lease expires, in case its timer fires late. */
-const MARGIN_MS = 1_000
+const EXPIRY_MARGIN_MS = 1_000
 
 /**
  * The lease that lets one node order certificates for the cluster. A node holds the lease only
@@ -22,18 +22,18 @@ const MARGIN_MS = 1_000
  * the record backend is unreachable. A crashed node's lease simply expires.
  *
  * The lease provides no fencing. A request that is already in flight may take effect after the term
- * ends, as may the work of a process that stalls for longer than MARGIN_MS. Without a database,
- * each side of a network partition grants its own lease. A certificate may then be ordered twice,
- * which counts against the CA's rate limits, but both certificates are valid.
+ * ends, as may the work of a process that stalls for longer than EXPIRY_MARGIN_MS. Without a
+ * database, each side of a network partition grants its own lease. A certificate may then be
+ * ordered twice, which counts against the CA's rate limits, but both certificates are valid.
  */
 export class OrderLease {
-  private readonly records: Pick<RecordStore, 'lease'>
+  private readonly records: Pick<RecordStore, 'acquireLease'>
   private readonly nodeId: string
   private readonly timers: Timers
   private term: { readonly controller: AbortController; cancel: () => void } | undefined
   private lastRequestMs = -Infinity
 
-  constructor(records: Pick<RecordStore, 'lease'>, nodeId: string, timers: Timers) {
+  constructor(records: Pick<RecordStore, 'acquireLease'>, nodeId: string, timers: Timers) {
     this.records = records
     this.nodeId = nodeId
     this.timers = timers
@@ -53,12 +53,12 @@ export class OrderLease {
     const nowMs = timers.nowMs()
     if (nowMs < this.lastRequestMs + RENEW_INTERVAL_MS) return this.term?.controller.signal
     this.lastRequestMs = nowMs
-    if (!(await records.lease(LEASE_NAME, nodeId, LEASE_TTL_MS))) {
+    if (!(await records.acquireLease(LEASE_NAME, nodeId, LEASE_TTL_MS))) {
       this.endTerm()
       return undefined
     }
     this.term?.cancel()
-    const cancel = timers.after(nowMs + LEASE_TTL_MS - MARGIN_MS - timers.nowMs(), () =>
+    const cancel = timers.after(nowMs + LEASE_TTL_MS - EXPIRY_MARGIN_MS - timers.nowMs(), () =>
       this.endTerm(),
     )
     this.term = { controller: this.term?.controller ?? new AbortController(), cancel }
@@ -70,7 +70,7 @@ export class OrderLease {
     if (!this.isHeld) return
     this.endTerm()
     this.lastRequestMs = -Infinity
-    await this.records.lease(LEASE_NAME, this.nodeId, 0).catch(() => false)
+    await this.records.acquireLease(LEASE_NAME, this.nodeId, 0).catch(() => false)
   }
 
   private endTerm(): void {

@@ -7,7 +7,7 @@ import { DAY_MS } from '../../../../std/duration.ts'
 import { serverConfig } from '../../../settings.ts'
 import { toRouteKey } from '../../../tenants/route-key.ts'
 import { TenantDirectory } from '../../../tenants/tenant-directory.ts'
-import { CERTIFICATE, PROGRESS } from '../records.ts'
+import { CERTIFICATE_RECORD, PROGRESS_RECORD } from '../records.ts'
 import { canPublishTxt } from '../settings.ts'
 import { OrderPlan } from './order-plan.ts'
 import { getOrderDueMs, computeStatus, WEEK_MS } from './schedule.ts'
@@ -39,14 +39,14 @@ const lasting = (days) => ({ directory, notBeforeMs: NOW_MS, notAfterMs: NOW_MS 
 
 function planOf({ flags = [], yaml, online = [], keys = {}, tenants = [], files = [], ...more }) {
   const { certificates = {}, progresses = {}, allowsWildcards = false, elsewhere = {} } = more
-  const table = new ClusterTable('n1', { random: Math.random, inFlight: () => 0 })
+  const table = new ClusterTable('n1', { random: Math.random, getInFlightCount: () => 0 })
   for (const name of online) table.upsertKey('n1', endpointKey(keyOf(name)), '1', 0)
   for (const [key, value] of Object.entries(keys)) table.upsertKey('n1', key, value, 0)
   table.addNode('n2', '', 0)
   for (const [key, value] of Object.entries(elsewhere)) table.upsertKey('n2', key, value, 0)
   const held = new Map([
-    [CERTIFICATE, certificates],
-    [PROGRESS, progresses],
+    [CERTIFICATE_RECORD, certificates],
+    [PROGRESS_RECORD, progresses],
   ])
   const records = {
     get: (kind, key) => held.get(kind)?.[key] && { key, value: held.get(kind)[key] },

@@ -2,7 +2,7 @@ import { getTenantDomains } from '../../../../auth/settings.ts'
 import { formatTimestamp } from '../../../admin/api/schema.ts'
 import type { ListedCertificate, Validity } from '../../../certificates/certificate-list.ts'
 import type { CertificateDocument, CertificateState } from '../certificate-documents.ts'
-import { CERTIFICATE, PROGRESS } from '../records.ts'
+import { CERTIFICATE_RECORD, PROGRESS_RECORD } from '../records.ts'
 import { getOrderDueMs, type NameStatus } from './schedule.ts'
 import {
   isWildcard,
@@ -19,7 +19,8 @@ import { getRegisteredDomain, WeeklyBudget, type Deferral } from './weekly-budge
  */
 const FIRST_ORDER_FAILURES_MAX = 2
 
-const REMEDY = 'run piko status certificates to see the error for each host name, and fix its cause'
+const FIX_HINT =
+  'run piko status certificates to see the error for each host name, and fix its cause'
 
 export interface PlannedName extends PortName, NameStatus {
   /** Set if the host name's first order is deferred by the weekly certificate budget. */
@@ -37,17 +38,14 @@ export class OrderPlan {
   readonly names = new Map<string, PlannedName>()
   /** The wildcard hosts for which no certificate can be ordered. */
   readonly ineligibleWildcards: readonly string[]
-  private readonly ineligibleNames: WantedNames['ineligible']
+  private readonly ineligibleNames: WantedNames['ineligibleNames']
   private readonly sources: NameSources
   private readonly nowMs: number
 
   constructor(sources: NameSources, nowMs: number) {
     this.sources = sources
     this.nowMs = nowMs
-    const { names, ineligible: ineligibleNames } = new WantedNames(
-      sources,
-      nowMs,
-    ).addOnlineEndpoints()
+    const { names, ineligibleNames } = new WantedNames(sources, nowMs).addOnlineEndpoints()
     this.ineligibleNames = ineligibleNames
     this.ineligibleWildcards = [...ineligibleNames.keys()].filter(isWildcard)
     for (const [name, wantedName] of names)
@@ -67,19 +65,21 @@ export class OrderPlan {
    */
   toDocuments(): CertificateDocument[] {
     const unneededCertificates = this.sources.records
-      .list(CERTIFICATE)
+      .list(CERTIFICATE_RECORD)
       .filter(({ key }) => !this.names.has(key) && !this.ineligibleNames.has(key))
     return [
-      ...Array.from(this.names.values(), (planned) => {
-        const { name, source, progress, deferral, revokedMs } = planned
-        const nextMs = deferral ? deferral.retryAtMs : Math.max(this.nowMs, getOrderDueMs(planned))
+      ...Array.from(this.names.values(), (plannedName) => {
+        const { name, source, progress, deferral, revokedMs } = plannedName
+        const nextOrderAtMs = deferral
+          ? deferral.retryAtMs
+          : Math.max(this.nowMs, getOrderDueMs(plannedName))
         return {
           name,
-          state: getState(planned),
+          state: getState(plannedName),
           source,
-          ...formatValidity(getValidity(planned)),
+          ...formatValidity(getValidity(plannedName)),
           revoked: revokedMs === undefined ? undefined : formatTimestamp(revokedMs),
-          next_attempt: nextMs === undefined ? undefined : formatTimestamp(nextMs),
+          next_attempt: nextOrderAtMs === undefined ? undefined : formatTimestamp(nextOrderAtMs),
           explanation_url: progress?.explanationUrl,
           failures: progress?.failures ?? 0,
           last_error: deferral?.reason ?? progress?.error,
@@ -102,7 +102,7 @@ export class OrderPlan {
    * an invalid name.
    */
   listCertificates(): ListedCertificate[] {
-    const planned = Array.from(this.names.values(), (entry) => {
+    const plannedCertificates = Array.from(this.names.values(), (entry) => {
       const { progress, deferral, revokedMs } = entry
       const validity = revokedMs ? { expiresMs: revokedMs, isRevoked: true } : getValidity(entry)
       const failuresMax = validity === undefined ? FIRST_ORDER_FAILURES_MAX : 0
@@ -118,7 +118,7 @@ export class OrderPlan {
         ? toListedCertificate(entry, validity, { isOrderPending: false, error: entry.reason })
         : []
     })
-    return [...planned, ...ineligibleEntries]
+    return [...plannedCertificates, ...ineligibleEntries]
   }
 
   private getStatus(name: string): NameStatus {
@@ -126,13 +126,13 @@ export class OrderPlan {
   }
 
   private buildBudget(): WeeklyBudget {
-    const buildBudget = loadBudget(this.sources, this.nowMs)
+    const budget = loadBudget(this.sources, this.nowMs)
     for (const entry of this.names.values()) {
       const isFailing =
         entry.source === 'endpoint' && !entry.isRenewal && getState(entry) === 'failing'
-      if (isFailing) buildBudget.recordFailingOrder(entry.tenantId)
+      if (isFailing) budget.recordFailingOrder(entry.tenantId)
     }
-    return buildBudget
+    return budget
   }
 }
 
@@ -142,9 +142,9 @@ export class OrderPlan {
  */
 export function loadBudget(sources: NameSources, nowMs: number): WeeklyBudget {
   const { config, records, tenants } = sources
-  const progressRecords = records.list(PROGRESS)
+  const progressRecords = records.list(PROGRESS_RECORD)
   const budget = new WeeklyBudget({
-    perDomain: config.acme.weeklyBudget,
+    limitPerDomain: config.acme.weeklyBudget,
     isShared: createSharedDomainCheck(tenants.all(), config.proxy.publicUrl),
     nameCount: progressRecords.length,
     nowMs,
@@ -193,9 +193,9 @@ function formatValidity(
   validity: Validity | undefined,
 ): Pick<CertificateDocument, 'issued' | 'expires'> {
   if (validity === undefined) return {}
-  const { startsMs, expiresMs } = validity
+  const { startsMs: notBeforeMs, expiresMs } = validity
   return {
-    ...(startsMs !== undefined && { issued: formatTimestamp(startsMs) }),
+    ...(notBeforeMs !== undefined && { issued: formatTimestamp(notBeforeMs) }),
     expires: formatTimestamp(expiresMs),
   }
 }
@@ -203,14 +203,14 @@ function formatValidity(
 function toListedCertificate(
   { port, name, source, tenantId }: PortName,
   validity: Validity | undefined,
-  order: { readonly isOrderPending: boolean; readonly error: string | undefined },
+  orderStatus: { readonly isOrderPending: boolean; readonly error: string | undefined },
 ): ListedCertificate {
-  const automatic = {
+  const automaticInfo = {
     source: 'acme',
     name,
     tenantId,
     isConfigured: source === 'settings',
-    ...order,
+    ...orderStatus,
   }
-  return { port, automatic, validity, remedy: REMEDY }
+  return { port, automatic: automaticInfo, validity, fixHint: FIX_HINT }
 }

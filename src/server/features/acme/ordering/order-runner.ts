@@ -8,7 +8,12 @@ import { createDnsSolver } from '../dns/dns-solver.ts'
 import type { RenewalInfo } from '../protocol/acme-client.ts'
 import type { ChallengeSolver } from '../protocol/challenge-solver.ts'
 import { getRootNames, type IssuedCertificate } from '../protocol/issued-certificate.ts'
-import { CERTIFICATE, PROGRESS, type OrderProgress, type StoredCertificate } from '../records.ts'
+import {
+  CERTIFICATE_RECORD,
+  PROGRESS_RECORD,
+  type OrderProgress,
+  type StoredCertificate,
+} from '../records.ts'
 import type { ChallengeType } from '../settings.ts'
 import { AccountManager, type Account } from './account-manager.ts'
 import { RecordSolver } from './record-solver.ts'
@@ -42,7 +47,7 @@ interface OrderSettings {
  * The state of one order attempt for a host name. `signal` aborts when this node loses the ordering
  * lease.
  */
-interface Attempt extends WantedName, NameStatus {
+interface OrderAttempt extends WantedName, NameStatus {
   progress: OrderProgress
   readonly signal: AbortSignal
 }
@@ -63,7 +68,7 @@ interface Attempt extends WantedName, NameStatus {
  * methods reject only if the records cannot be read or written, or if the signal aborts.
  */
 export class OrderRunner {
-  readonly accounts: AccountManager
+  readonly accountManager: AccountManager
   private readonly node: OrderServices
   private readonly logger: Logger
   /** All orders share this solver, so that only one DNS record changes at a time. */
@@ -72,7 +77,7 @@ export class OrderRunner {
   constructor(node: OrderServices, logger: Logger) {
     this.node = node
     this.logger = logger
-    this.accounts = new AccountManager(node, logger)
+    this.accountManager = new AccountManager(node, logger)
     this.dnsSolver = createDnsSolver(node.config.acme.dns, (error) => {
       logger.warn('failed to remove the DNS challenge record', { reason: describeError(error) })
     })
@@ -88,25 +93,25 @@ export class OrderRunner {
     const attempt = await this.loadAttempt(wantedName, signal)
     if (getOrderDueMs(attempt) > Date.now() && !hasSettingsChangedSinceFailure(attempt, settings))
       return
-    const types = isWildcard(wantedName.name) ? (['dns-01'] as const) : challengeTypes
-    const savedIndex = types.findIndex((type) => type === attempt.progress.challenge)
+    const usableTypes = isWildcard(wantedName.name) ? (['dns-01'] as const) : challengeTypes
+    const savedIndex = usableTypes.findIndex((type) => type === attempt.progress.challenge)
     const typeIndex = savedIndex === -1 ? 0 : savedIndex
-    const challenge = types[typeIndex] as ChallengeType
+    const challengeType = usableTypes[typeIndex] as ChallengeType
     const { requestId } = attempt
     await this.saveProgress(attempt, {
-      challenge,
+      challenge: challengeType,
       settings,
       ...(requestId && { requestId, ...NO_ORDER }),
     })
     let issuedCertificate: IssuedCertificate
     try {
-      issuedCertificate = await this.obtainCertificate(attempt, challenge)
+      issuedCertificate = await this.obtainCertificate(attempt, challengeType)
     } catch (error) {
       signal.throwIfAborted()
       return this.recordFailure(
         attempt,
         error,
-        types[(typeIndex + 1) % types.length] as ChallengeType,
+        usableTypes[(typeIndex + 1) % usableTypes.length] as ChallengeType,
       )
     }
     return this.recordSuccess(attempt, issuedCertificate)
@@ -120,29 +125,32 @@ export class OrderRunner {
     const attempt = await this.loadAttempt(wantedName, signal)
     const { name, certificate, progress } = attempt
     if (certificate === undefined || (progress.askMs ?? 0) > Date.now()) return
-    let change: Partial<OrderProgress>
+    let progressUpdate: Partial<OrderProgress>
     try {
-      const client = await this.accounts.getClient()
-      change = toRenewalUpdate(await client.renewalInfo(certificate.chain, signal), certificate)
+      const client = await this.accountManager.getClient()
+      progressUpdate = toRenewalUpdate(
+        await client.fetchRenewalInfo(certificate.chain, signal),
+        certificate,
+      )
     } catch (error) {
       this.logger.debug('renewal information not available', { name, reason: describeError(error) })
-      change = toAriFailureUpdate(progress, error, Date.now())
+      progressUpdate = toAriFailureUpdate(progress, error, Date.now())
     }
-    await this.saveProgress(attempt, change)
+    await this.saveProgress(attempt, progressUpdate)
     // Ignore errors: if the account is unusable, the next order replaces it.
-    await this.accounts.backfillUrl(signal).catch(() => {})
+    await this.accountManager.backfillUrl(signal).catch(() => {})
   }
 
   /**
    * Reads the latest records for a name. The previous lease holder's last writes may not have
    * reached this node yet, so a no-op compare-and-set fetches them first.
    */
-  private async loadAttempt(wantedName: WantedName, signal: AbortSignal): Promise<Attempt> {
+  private async loadAttempt(wantedName: WantedName, signal: AbortSignal): Promise<OrderAttempt> {
     const { records, config } = this.node
     const { name, source, tenantId } = wantedName
     const { directory } = config.acme
-    await records.compareAndSet(PROGRESS, name, () => undefined, 'best-effort')
-    await records.compareAndSet(CERTIFICATE, name, () => undefined, 'best-effort')
+    await records.compareAndSet(PROGRESS_RECORD, name, () => undefined, 'best-effort')
+    await records.compareAndSet(CERTIFICATE_RECORD, name, () => undefined, 'best-effort')
     const status = readStatus(this.node, name)
     const currentCertificate = status.isRenewal ? status.certificate : undefined
     const progress = status.progress ?? {
@@ -156,23 +164,23 @@ export class OrderRunner {
   }
 
   private async obtainCertificate(
-    attempt: Attempt,
-    challenge: ChallengeType,
+    attempt: OrderAttempt,
+    challengeType: ChallengeType,
   ): Promise<IssuedCertificate> {
     const { name, isRenewal, signal } = attempt
     this.logger.info(isRenewal ? 'renewing certificate' : 'ordering certificate', {
       name,
-      challenge,
+      challenge: challengeType,
     })
-    const solver = this.getSolver(challenge)
-    return this.accounts.withAccount(signal, async (account) =>
+    const solver = this.getSolver(challengeType)
+    return this.accountManager.withAccount(signal, async (account) =>
       this.obtainWithAccount(account, attempt, solver),
     )
   }
 
   private async obtainWithAccount(
     { client, id }: Account,
-    attempt: Attempt,
+    attempt: OrderAttempt,
     solver: ChallengeSolver,
   ): Promise<IssuedCertificate> {
     const { name, certificate, isRenewal, progress, signal } = attempt
@@ -186,8 +194,12 @@ export class OrderRunner {
       resume: canResume ? { url, key } : undefined,
       onlyIfFinalized: orderFailures >= ORDER_FAILURES_MAX,
       onPlaced: async (placedOrder) => {
-        const order = { orderUrl: placedOrder.url, orderKey: placedOrder.key, orderAccount: id }
-        await this.saveProgress(attempt, { ...NO_ORDER, ...order, orderedMs: Date.now() })
+        const orderStatus = {
+          orderUrl: placedOrder.url,
+          orderKey: placedOrder.key,
+          orderAccount: id,
+        }
+        await this.saveProgress(attempt, { ...NO_ORDER, ...orderStatus, orderedMs: Date.now() })
       },
       signal,
     })
@@ -203,24 +215,34 @@ export class OrderRunner {
    * lost, since it is valid either way. `computeStatus` handles a crash between the two writes.
    */
   private async recordSuccess(
-    attempt: Attempt,
+    attempt: OrderAttempt,
     issuedCertificate: IssuedCertificate,
   ): Promise<void> {
     const { name, tenantId, isRenewal, progress } = attempt
     const { chain, key, notBeforeMs, notAfterMs } = issuedCertificate
     const { directory } = progress
-    const receivedMs = Date.now()
-    const earlierMs = isRenewal ? getRecentIssuanceTimes(attempt.certificate, receivedMs) : []
-    const certificate = { chain, key, directory, notBeforeMs, notAfterMs, receivedMs, earlierMs }
-    await this.node.records.put(CERTIFICATE, name, certificate, notAfterMs)
-    const expires = formatTimestamp(notAfterMs)
-    this.logger.info('certificate issued', { name, expires })
+    const receivedAtMs = Date.now()
+    const earlierIssuanceTimes = isRenewal
+      ? getRecentIssuanceTimes(attempt.certificate, receivedAtMs)
+      : []
+    const certificate = {
+      chain,
+      key,
+      directory,
+      notBeforeMs,
+      notAfterMs,
+      receivedMs: receivedAtMs,
+      earlierMs: earlierIssuanceTimes,
+    }
+    await this.node.records.put(CERTIFICATE_RECORD, name, certificate, notAfterMs)
+    const expiryTime = formatTimestamp(notAfterMs)
+    this.logger.info('certificate issued', { name, expires: expiryTime })
     const { preferredChain } = this.node.config.acme
     if (preferredChain !== '' && !getRootNames(chain).includes(preferredChain)) {
       this.logger.warn('the CA does not offer the chain named in acme.preferred_chain', { name })
     }
     const id = deriveEventId('certificate.issued', chain)
-    const data = { expires, renewal: isRenewal }
+    const data = { expires: expiryTime, renewal: isRenewal }
     this.node.events.emit({ type: 'certificate.issued', subject: name, tenantId, data, id })
     // The CA's rate limit counts a new host name from the issuance of its first certificate, so
     // restart the 7-day rate limit window now.
@@ -233,18 +255,27 @@ export class OrderRunner {
 
   /** Saves the error, the next retry time, and whether the order is kept or abandoned. */
   private async recordFailure(
-    attempt: Attempt,
+    attempt: OrderAttempt,
     error: unknown,
-    nextType: ChallengeType,
+    nextChallengeType: ChallengeType,
   ): Promise<void> {
     const { name, tenantId, certificate } = attempt
-    const change = toFailureUpdate(attempt, { error, nextType, nowMs: Date.now() })
-    const { failures, error: reason, retryMs } = change
-    await this.saveProgress(attempt, change)
-    const next = formatTimestamp(retryMs)
-    this.logger.warn('certificate not issued; retrying', { name, reason, 'next-attempt': next })
-    const expires = certificate && formatTimestamp(certificate.notAfterMs)
-    const data = { error: reason, failures, next_attempt: next, ...(expires && { expires }) }
+    const progressUpdate = toFailureUpdate(attempt, { error, nextChallengeType, nowMs: Date.now() })
+    const { failures, error: reason, retryMs } = progressUpdate
+    await this.saveProgress(attempt, progressUpdate)
+    const nextRetryTime = formatTimestamp(retryMs)
+    this.logger.warn('certificate not issued; retrying', {
+      name,
+      reason,
+      'next-attempt': nextRetryTime,
+    })
+    const expiryTime = certificate && formatTimestamp(certificate.notAfterMs)
+    const data = {
+      error: reason,
+      failures,
+      next_attempt: nextRetryTime,
+      ...(expiryTime && { expires: expiryTime }),
+    }
     this.node.events.emit({ type: 'certificate.failed', subject: name, tenantId, data })
   }
 
@@ -252,17 +283,20 @@ export class OrderRunner {
    * Saves the order state, unless the lease has been lost. The record is kept until the certificate
    * has expired, the 7-day rate limit window has ended, and a day has passed since the next retry.
    */
-  private async saveProgress(attempt: Attempt, change: Partial<OrderProgress>): Promise<void> {
+  private async saveProgress(
+    attempt: OrderAttempt,
+    progressUpdate: Partial<OrderProgress>,
+  ): Promise<void> {
     attempt.signal.throwIfAborted()
-    const progress = { ...attempt.progress, ...change }
-    const { replacesMs, admittedMs, retryMs = 0 } = progress
+    const progress = { ...attempt.progress, ...progressUpdate }
+    const { replacesMs: previousExpiresAtMs, admittedMs, retryMs = 0 } = progress
     const expiresAtMs = Math.max(
-      replacesMs,
+      previousExpiresAtMs,
       admittedMs + WEEK_MS,
       Math.max(retryMs, Date.now()) + DAY_MS,
     )
     attempt.progress = progress
-    await this.node.records.put(PROGRESS, attempt.name, progress, expiresAtMs)
+    await this.node.records.put(PROGRESS_RECORD, attempt.name, progress, expiresAtMs)
   }
 }
 
@@ -272,12 +306,18 @@ export class OrderRunner {
  */
 function toRenewalUpdate(
   renewalInfo: RenewalInfo | undefined,
-  { notBeforeMs, receivedMs = notBeforeMs }: StoredCertificate,
+  { notBeforeMs, receivedMs: receivedAtMs = notBeforeMs }: StoredCertificate,
 ): Partial<OrderProgress> {
-  const askMs = Math.ceil(Date.now() + (renewalInfo?.retryAfterMs ?? ARI_POLL_INTERVAL_MS))
-  if (renewalInfo === undefined) return { askMs, askFailures: undefined }
+  const nextAriPollMs = Math.ceil(Date.now() + (renewalInfo?.retryAfterMs ?? ARI_POLL_INTERVAL_MS))
+  if (renewalInfo === undefined) return { askMs: nextAriPollMs, askFailures: undefined }
   const { startMs, endMs, explanationUrl } = renewalInfo
-  const renewMs = Math.round(startMs + Math.random() * (endMs - startMs))
-  const urgentMs = endMs < receivedMs + DAY_MS ? endMs : undefined
-  return { askMs, askFailures: undefined, renewMs, urgentMs, explanationUrl }
+  const renewAtMs = Math.round(startMs + Math.random() * (endMs - startMs))
+  const urgentMs = endMs < receivedAtMs + DAY_MS ? endMs : undefined
+  return {
+    askMs: nextAriPollMs,
+    askFailures: undefined,
+    renewMs: renewAtMs,
+    urgentMs,
+    explanationUrl,
+  }
 }

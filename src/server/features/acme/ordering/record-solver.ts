@@ -2,9 +2,9 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { reachableIds } from '../../../rpc/gather.ts'
 import { describeError } from '../../../../std/errors.ts'
 import type { NodeServices } from '../../feature.ts'
-import { HAS_CHALLENGE } from '../calls.ts'
+import { HAS_CHALLENGE_CALL } from '../calls.ts'
 import type { Challenge, ChallengeSolver } from '../protocol/challenge-solver.ts'
-import { CHALLENGE, getChallengeRecordKey } from '../records.ts'
+import { CHALLENGE_RECORD, getChallengeRecordKey } from '../records.ts'
 import type { ChallengeType } from '../settings.ts'
 
 /** The TTL of a challenge record, in case cleanup never runs. Longer than any validation takes. */
@@ -41,9 +41,9 @@ export class RecordSolver implements ChallengeSolver {
     await this.write(challenge, Date.now() + CHALLENGE_TTL_MS)
     const deadlineMs = performance.now() + CONFIRM_TIMEOUT_MS
     for (;;) {
-      const [problem] = await this.findUnconfirmedNodes(challenge)
-      if (problem === undefined) return
-      if (performance.now() > deadlineMs) throw new Error(problem)
+      const [firstProblem] = await this.findUnconfirmedNodes(challenge)
+      if (firstProblem === undefined) return
+      if (performance.now() > deadlineMs) throw new Error(firstProblem)
       await pause(POLL_INTERVAL_MS, undefined, { signal, ref: false })
     }
   }
@@ -59,7 +59,7 @@ export class RecordSolver implements ChallengeSolver {
   private async write(challenge: Challenge, expiresAtMs: number): Promise<void> {
     const { name, keyAuthorization } = challenge
     await this.node.records.put(
-      CHALLENGE,
+      CHALLENGE_RECORD,
       this.getRecordKey(challenge),
       { name, keyAuthorization },
       expiresAtMs,
@@ -72,7 +72,7 @@ export class RecordSolver implements ChallengeSolver {
     const body = { key: this.getRecordKey(challenge), keyAuthorization: challenge.keyAuthorization }
     const problems = reachableIds(table).map(async (id) => {
       try {
-        return (await calls.call(id, HAS_CHALLENGE, body))
+        return (await calls.call(id, HAS_CHALLENGE_CALL, body))
           ? []
           : [`node ${id} has not received the challenge`]
       } catch (error) {

@@ -35,13 +35,13 @@ const VALIDATION_DELAYS_MS = [
  * The minimum age of a certificate before it is renewed. Capped at a third of the validity that
  * remained on receipt. The CA can override this minimum by suggesting an earlier renewal window.
  */
-const AGE_MIN_MS = 6 * HOUR_MS
+const RENEWAL_AGE_MIN_MS = 6 * HOUR_MS
 
 /**
  * The minimum certificate age before an early renewal requested by the CA, indexed by the number of
- * consecutive early renewals. Beyond the end of the list, AGE_MIN_MS applies. A revoked certificate
- * is replaced immediately, but a CA that always requests immediate renewal cannot cause a renewal
- * loop.
+ * consecutive early renewals. Beyond the end of the list, RENEWAL_AGE_MIN_MS applies. A revoked
+ * certificate is replaced immediately, but a CA that always requests immediate renewal cannot cause
+ * a renewal loop.
  */
 const EARLY_RENEWAL_AGES_MS = [0, 10 * MINUTE_MS, HOUR_MS]
 
@@ -98,12 +98,19 @@ export function resetProgressAfterIssuance(
   progress: OrderProgress,
   { notAfterMs }: Validity,
 ): OrderProgress {
-  const { directory, admittedMs, tenantId, challenge, urgentMs, urgentRenewals = 0 } = progress
+  const {
+    directory,
+    admittedMs,
+    tenantId,
+    challenge: challengeType,
+    urgentMs,
+    urgentRenewals = 0,
+  } = progress
   return {
     directory,
     admittedMs,
     tenantId,
-    challenge,
+    challenge: challengeType,
     replacesMs: notAfterMs,
     failures: 0,
     ...(urgentMs !== undefined && { urgentRenewals: urgentRenewals + 1 }),
@@ -124,17 +131,20 @@ export function getOrderDueMs(status: NameStatus<Validity>): number {
   const { notBeforeMs, notAfterMs } = certificate
   const lifetimeMs = notAfterMs - notBeforeMs
   const renewBeforeMs = lifetimeMs / (lifetimeMs < SHORT_LIFETIME_MS ? 2 : 3)
-  const suggestedMs = progress?.renewMs ?? notAfterMs - renewBeforeMs
+  const suggestedRenewalMs = progress?.renewMs ?? notAfterMs - renewBeforeMs
   const earliestMs = getEarliestRenewalMs(certificate, progress)
-  return Math.round(Math.max(earliestMs, Math.min(suggestedMs, getLatestRenewalMs(certificate))))
+  return Math.round(
+    Math.max(earliestMs, Math.min(suggestedRenewalMs, getLatestRenewalMs(certificate))),
+  )
 }
 
 function getEarliestRenewalMs(certificate: Validity, progress: OrderProgress | undefined): number {
-  const { notBeforeMs, notAfterMs, receivedMs = notBeforeMs } = certificate
+  const { notBeforeMs, notAfterMs, receivedMs: receivedAtMs = notBeforeMs } = certificate
   const { urgentMs = Infinity, urgentRenewals = 0 } = progress ?? {}
-  const defaultMs = receivedMs + Math.min(AGE_MIN_MS, (notAfterMs - receivedMs) / 3)
-  const soonestMs = receivedMs + (EARLY_RENEWAL_AGES_MS[urgentRenewals] ?? AGE_MIN_MS)
-  return Math.min(defaultMs, Math.max(urgentMs, soonestMs))
+  const defaultMs = receivedAtMs + Math.min(RENEWAL_AGE_MIN_MS, (notAfterMs - receivedAtMs) / 3)
+  const minRenewalAtMs =
+    receivedAtMs + (EARLY_RENEWAL_AGES_MS[urgentRenewals] ?? RENEWAL_AGE_MIN_MS)
+  return Math.min(defaultMs, Math.max(urgentMs, minRenewalAtMs))
 }
 
 /**
@@ -145,9 +155,11 @@ export function getRecentIssuanceTimes(
   certificate: StoredCertificate | undefined,
   nowMs: number,
 ): number[] {
-  const times = [certificate?.receivedMs, ...(certificate?.earlierMs ?? [])]
-  const recent = times.filter((ms): ms is number => typeof ms === 'number' && ms > nowMs - WEEK_MS)
-  return recent.slice(0, ISSUANCE_HISTORY_MAX)
+  const issuanceTimes = [certificate?.receivedMs, ...(certificate?.earlierMs ?? [])]
+  const recentTimes = issuanceTimes.filter(
+    (ms): ms is number => typeof ms === 'number' && ms > nowMs - WEEK_MS,
+  )
+  return recentTimes.slice(0, ISSUANCE_HISTORY_MAX)
 }
 
 /**

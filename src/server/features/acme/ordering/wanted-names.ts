@@ -11,7 +11,13 @@ import type { ServerConfig } from '../../../settings.ts'
 import { splitRouteKey } from '../../../tenants/route-key.ts'
 import type { TenantDirectory } from '../../../tenants/tenant-directory.ts'
 import type { NodeServices } from '../../feature.ts'
-import { CERTIFICATE, PROGRESS, REQUEST, REVOCATION, getCertificateRecordKey } from '../records.ts'
+import {
+  CERTIFICATE_RECORD,
+  PROGRESS_RECORD,
+  REQUEST_RECORD,
+  REVOCATION_RECORD,
+  getCertificateRecordKey,
+} from '../records.ts'
 import { canPublishTxt, type ChallengeType } from '../settings.ts'
 import { getLatestRenewalMs, computeStatus, type NameStatus } from './schedule.ts'
 
@@ -23,7 +29,7 @@ const NAME_CHARACTERS_MAX = 253
  * When to fall back from a failing wildcard certificate to per-host certificates: after this many
  * failures, or if the next retry is more than `waitMs` away.
  */
-const WILDCARD_FALLBACK_AFTER = { failures: 3, waitMs: 600_000 } as const
+const WILDCARD_FALLBACK_THRESHOLD = { failures: 3, waitMs: 600_000 } as const
 
 const WILDCARD_REQUIRES_DNS = 'a wildcard host needs acme.dns for its domain on the nodes'
 const INVALID_DNS_NAME =
@@ -87,7 +93,7 @@ export function getChallengeTypes(config: ServerConfig, name: string): readonly 
 export class WantedNames {
   readonly names = new Map<string, PortName>()
   /** Host names that are served, but for which no certificate can be ordered. */
-  readonly ineligible = new Map<string, PortName & { readonly reason: string }>()
+  readonly ineligibleNames = new Map<string, PortName & { readonly reason: string }>()
   private readonly sources: NameSources
   private readonly namesInFilesByPort: Readonly<Record<Port, ReadonlySet<string>>>
   /**
@@ -197,8 +203,8 @@ export class WantedNames {
    * ordered.
    */
   isCovered(port: Port, name: string): boolean {
-    const [files, wildcard] = [this.namesInFilesByPort[port], name.replace(/^[^.]+/, '*')]
-    if (files.has(name) || files.has(wildcard) || this.names.has(name)) return true
+    const [namesInFiles, wildcard] = [this.namesInFilesByPort[port], name.replace(/^[^.]+/, '*')]
+    if (namesInFiles.has(name) || namesInFiles.has(wildcard) || this.names.has(name)) return true
     return this.coveringWildcards.has(wildcard)
   }
 
@@ -214,8 +220,8 @@ export class WantedNames {
   /** Whether the name has a certificate, or had one that expired while its renewal was failing. */
   wasIssued(name: string): boolean {
     const { records } = this.sources
-    if (records.get(CERTIFICATE, name) !== undefined) return true
-    return (records.get(PROGRESS, name)?.value.replacesMs ?? 0) > 0
+    if (records.get(CERTIFICATE_RECORD, name) !== undefined) return true
+    return (records.get(PROGRESS_RECORD, name)?.value.replacesMs ?? 0) > 0
   }
 
   /**
@@ -238,12 +244,12 @@ export class WantedNames {
   }
 
   private add(port: Port, name: string, routeKey?: RouteKey): void {
-    if (this.isCovered(port, name) || !isPublicName(name) || this.ineligible.has(name)) return
+    if (this.isCovered(port, name) || !isPublicName(name) || this.ineligibleNames.has(name)) return
     const source = routeKey === undefined ? 'settings' : 'endpoint'
     const tenantId = routeKey === undefined ? '' : splitRouteKey(routeKey).tenantId
     const reason = this.getIneligibleReason(name)
     if (reason === undefined) this.names.set(name, { name, source, tenantId, port })
-    else this.ineligible.set(name, { name, source, tenantId, port, reason })
+    else this.ineligibleNames.set(name, { name, source, tenantId, port, reason })
   }
 }
 
@@ -251,14 +257,17 @@ export function readStatus(
   { config, records }: Pick<NameSources, 'config' | 'records'>,
   name: string,
 ): NameStatus {
-  const [certificate, progress] = [records.get(CERTIFICATE, name), records.get(PROGRESS, name)]
+  const [certificate, progress] = [
+    records.get(CERTIFICATE_RECORD, name),
+    records.get(PROGRESS_RECORD, name),
+  ]
   const key = getCertificateRecordKey(name, certificate?.value)
-  const request = records.get(REQUEST, name)?.value
+  const request = records.get(REQUEST_RECORD, name)?.value
   const isRequestPending = request?.certificate === key && request.id !== progress?.value.requestId
   return {
     ...computeStatus(config.acme.directory, certificate?.value, progress?.value),
     requestId: isRequestPending ? request.id : undefined,
-    revokedMs: records.get(REVOCATION, key)?.value.revokedMs,
+    revokedMs: records.get(REVOCATION_RECORD, key)?.value.revokedMs,
   }
 }
 
@@ -270,7 +279,8 @@ function shouldFallBackToPerHost({ certificate, progress }: NameStatus, nowMs: n
   if (certificate !== undefined && getLatestRenewalMs(certificate) > nowMs) return false
   const { failures = 0, retryMs = 0 } = progress ?? {}
   return (
-    failures >= WILDCARD_FALLBACK_AFTER.failures || retryMs > nowMs + WILDCARD_FALLBACK_AFTER.waitMs
+    failures >= WILDCARD_FALLBACK_THRESHOLD.failures ||
+    retryMs > nowMs + WILDCARD_FALLBACK_THRESHOLD.waitMs
   )
 }
 

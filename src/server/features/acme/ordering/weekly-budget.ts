@@ -15,7 +15,7 @@ const ENDPOINT_NAMES_MAX = NAMES_MAX * 0.9
  */
 export const FAILING_NAMES_MAX = 20
 
-const REMEDY = 'a wildcard certificate serves all endpoints: set acme.dns'
+const FIX_HINT = 'a wildcard certificate serves all endpoints: set acme.dns'
 
 /** Why the first certificate order for a host name is deferred. */
 export interface Deferral {
@@ -26,10 +26,10 @@ export interface Deferral {
 
 interface WeeklyBudgetOptions {
   /** The number of new names allowed per registered domain per week. */
-  readonly perDomain: number
+  readonly limitPerDomain: number
   /**
    * Whether several tenants share the domain. If so, each tenant may use at most half of
-   * `perDomain`.
+   * `limitPerDomain`.
    */
   readonly isShared: (domain: string) => boolean
   /** The number of names that have a PROGRESS record. */
@@ -91,16 +91,16 @@ export class WeeklyBudget {
    * the name against the limit.
    */
   findDeferral(name: string, tenantId: string): Deferral | undefined {
-    const { perDomain, isShared } = this.options
+    const { limitPerDomain, isShared } = this.options
     const domain = getRegisteredDomain(name)
     const checkLimit = (key: string, max: number, limitName: string): Deferral | undefined => {
       const usage = this.usage.get(key)
       if ((usage?.count ?? 0) < max) return undefined
-      const reason = `${limitName} of ${max} new names below ${domain} is used up; ${REMEDY}`
+      const reason = `${limitName} of ${max} new names below ${domain} is used up; ${FIX_HINT}`
       return { reason, retryAtMs: usage && usage.firstMs + WEEK_MS }
     }
     if (this.nameCount >= ENDPOINT_NAMES_MAX) {
-      return { reason: `the cluster has ${ENDPOINT_NAMES_MAX} names; ${REMEDY}` }
+      return { reason: `the cluster has ${ENDPOINT_NAMES_MAX} names; ${FIX_HINT}` }
     }
     if ((this.failingCounts.get(tenantId) ?? 0) >= FAILING_NAMES_MAX) {
       const tenantClause = tenantId === '' ? '' : ` of the tenant ${tenantId}`
@@ -108,9 +108,10 @@ export class WeeklyBudget {
         reason: `the orders for ${FAILING_NAMES_MAX} other new names${tenantClause} are failing`,
       }
     }
-    const tenantQuota = tenantId !== '' && isShared(domain) ? Math.ceil(perDomain / 2) : Infinity
+    const tenantQuota =
+      tenantId !== '' && isShared(domain) ? Math.ceil(limitPerDomain / 2) : Infinity
     return (
-      checkLimit(domain, perDomain, 'the weekly budget') ??
+      checkLimit(domain, limitPerDomain, 'the weekly budget') ??
       checkLimit(`${domain} ${tenantId}`, tenantQuota, `the weekly quota of the tenant ${tenantId}`)
     )
   }

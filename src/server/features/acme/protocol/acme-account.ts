@@ -64,7 +64,7 @@ export class AcmeAccount {
     this.jwk = createPublicKey(this.#key).export({ format: 'jwk' })
   }
 
-  async directory(signal: AbortSignal): Promise<Directory> {
+  async getDirectory(signal: AbortSignal): Promise<Directory> {
     if (
       this.cachedDirectory !== undefined &&
       performance.now() < this.cachedDirectory.expiresAtMs
@@ -81,7 +81,7 @@ export class AcmeAccount {
    * Returns the key authorization for a challenge: its token plus the account key's thumbprint (RFC
    * 8555 §8.1).
    */
-  async keyAuthorization(token: string): Promise<string> {
+  async getKeyAuthorization(token: string): Promise<string> {
     const { calculateJwkThumbprint } = await import('jose')
     return `${token}.${await calculateJwkThumbprint(this.jwk)}`
   }
@@ -130,7 +130,7 @@ export class AcmeAccount {
    * revoked.
    */
   async lookUp(signal: AbortSignal): Promise<string | undefined> {
-    const { newAccount: url } = await this.directory(signal)
+    const { newAccount: url } = await this.getDirectory(signal)
     let response: AcmeResponse
     try {
       response = await this.send({ url, jwk: this.jwk }, { onlyReturnExisting: true }, signal)
@@ -146,7 +146,7 @@ export class AcmeAccount {
 
   /** Returns the account URL, registering the key if the CA does not know it. */
   async getOrRegisterUrl(signal: AbortSignal): Promise<string> {
-    const registration = (this.registration ??= { url: this.register(signal), signal })
+    const registration = (this.registration ??= { url: this.registerAccount(signal), signal })
     try {
       return await registration.url
     } catch (error) {
@@ -172,24 +172,24 @@ export class AcmeAccount {
    * Registers the account. Looks it up first, because some CAs accept an external account binding
    * only once.
    */
-  private async register(signal: AbortSignal): Promise<string> {
+  private async registerAccount(signal: AbortSignal): Promise<string> {
     const existingUrl = await this.lookUp(signal)
     if (existingUrl !== undefined) return existingUrl
-    const { newAccount: url } = await this.directory(signal)
+    const { newAccount: url } = await this.getDirectory(signal)
     return getAccountUrl(
       await this.send({ url, jwk: this.jwk }, await this.buildNewAccountPayload(url), signal),
     )
   }
 
   private async buildNewAccountPayload(url: string): Promise<object> {
-    const { email = '', binding } = this.options
+    const { email = '', binding: accountBinding } = this.options
     const account = {
       termsOfServiceAgreed: true,
       ...(email !== '' && { contact: [`mailto:${email}`] }),
     }
-    if (binding === undefined) return account
-    const key = Buffer.from(binding.hmacKey.reveal(), 'base64url')
-    const header = { alg: 'HS256', kid: binding.keyId, url }
+    if (accountBinding === undefined) return account
+    const key = Buffer.from(accountBinding.hmacKey.reveal(), 'base64url')
+    const header = { alg: 'HS256', kid: accountBinding.keyId, url }
     return { ...account, externalAccountBinding: await signJws(header, this.jwk, key) }
   }
 
@@ -218,7 +218,7 @@ export class AcmeAccount {
   }
 
   private async fetchNonce(signal: AbortSignal): Promise<string> {
-    const { newNonce: url } = await this.directory(signal)
+    const { newNonce: url } = await this.getDirectory(signal)
     const response = await sendAcmeRequest({ method: 'HEAD', url, tls: this.options.tls, signal })
     return requireValid(requireSuccess(response).nonce, 'nonce')
   }

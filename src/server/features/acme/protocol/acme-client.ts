@@ -94,7 +94,7 @@ export class AcmeClient {
   }
 
   /** Returns the account URL, creating the account if the CA does not know the key yet. */
-  async register(signal: AbortSignal): Promise<string> {
+  async registerAccount(signal: AbortSignal): Promise<string> {
     return this.account.getOrRegisterUrl(signal)
   }
 
@@ -104,10 +104,11 @@ export class AcmeClient {
     solver: ChallengeSolver,
     options: OrderOptions = {},
   ): Promise<IssuedCertificate> {
-    const { resume, onPlaced, signal = new AbortController().signal } = options
+    const { resume: orderToResume, onPlaced, signal = new AbortController().signal } = options
     const job = { ...options, names, solver, signal }
     try {
-      const resumedCertificate = resume === undefined ? undefined : await this.resume(resume, job)
+      const resumedCertificate =
+        orderToResume === undefined ? undefined : await this.resumeOrder(orderToResume, job)
       if (resumedCertificate !== undefined) return resumedCertificate
       const { location, json } = await this.placeOrder(job)
       const url = requireValid(location, 'order URL')
@@ -125,22 +126,22 @@ export class AcmeClient {
    * Fetches the suggested renewal window for the chain's leaf certificate. Returns undefined if the
    * CA does not support ARI.
    */
-  async renewalInfo(
+  async fetchRenewalInfo(
     chain: string,
     signal: AbortSignal = new AbortController().signal,
   ): Promise<RenewalInfo | undefined> {
-    const { renewalInfo } = await this.account.directory(signal)
+    const { renewalInfo: renewalInfoUrl } = await this.account.getDirectory(signal)
     const id = getAriCertificateId(chain)
-    if (renewalInfo === undefined || id === undefined) return undefined
-    const response = await this.account.get(`${renewalInfo.replace(/\/$/, '')}/${id}`, signal)
+    if (renewalInfoUrl === undefined || id === undefined) return undefined
+    const response = await this.account.get(`${renewalInfoUrl.replace(/\/$/, '')}/${id}`, signal)
     const { json } = response
     const window = parseWindow(parseRenewal(json)?.suggestedWindow)
     const [startMs, endMs] = [Date.parse(window?.start ?? ''), Date.parse(window?.end ?? '')]
     requireValid(startMs < endMs || undefined, 'renewal window')
     const explanationUrl = isObject(json) ? parsePageUrl(json['explanationURL']) : undefined
     // The default polling interval and its bounds come from RFC 9773 §4.3.2 and §4.3.3.
-    const requestedMs = response.retryAfterMs || 6 * HOUR_MS
-    const retryAfterMs = Math.min(Math.max(requestedMs, 60_000), 24 * HOUR_MS)
+    const requestedDelayMs = response.retryAfterMs || 6 * HOUR_MS
+    const retryAfterMs = Math.min(Math.max(requestedDelayMs, 60_000), 24 * HOUR_MS)
     return { startMs, endMs, explanationUrl, retryAfterMs }
   }
 
@@ -155,7 +156,7 @@ export class AcmeClient {
    */
   async revoke(chain: string, key: string, reason: number, signal: AbortSignal): Promise<void> {
     const { account } = this
-    const url = requireValid((await account.directory(signal)).revokeCert, 'URL for revocations')
+    const url = requireValid((await account.getDirectory(signal)).revokeCert, 'URL for revocations')
     const certificate = new X509Certificate(chain).raw.toString('base64url')
     // RFC 5280 §5.3.1 recommends omitting the reason code instead of sending `unspecified`.
     const payload = { certificate, ...(reason !== 0 && { reason }) }
@@ -186,14 +187,22 @@ export class AcmeClient {
   /** Places a new order. Identifies the certificate being replaced if the CA supports that. */
   private async placeOrder(job: OrderJob): Promise<AcmeResponse> {
     const { names, replaces: chain, profile = '', signal } = job
-    const { newOrder, renewalInfo, meta } = await this.account.directory(signal)
+    const {
+      newOrder: newOrderUrl,
+      renewalInfo: renewalInfoUrl,
+      meta,
+    } = await this.account.getDirectory(signal)
     if (profile !== '') checkProfile(profile, meta?.['profiles'])
     const identifiers = names.map((value) => ({ type: 'dns', value }))
     const order = { identifiers, ...(profile !== '' && { profile }) }
-    const replaces = chain === undefined ? undefined : getAriCertificateId(chain)
-    if (replaces !== undefined && renewalInfo !== undefined) {
+    const replacesCertificateId = chain === undefined ? undefined : getAriCertificateId(chain)
+    if (replacesCertificateId !== undefined && renewalInfoUrl !== undefined) {
       try {
-        return await this.account.post(newOrder, { ...order, replaces }, signal)
+        return await this.account.post(
+          newOrderUrl,
+          { ...order, replaces: replacesCertificateId },
+          signal,
+        )
       } catch (error) {
         // Retry without `replaces`. The old certificate may already have been replaced, or may
         // belong to another account or CA. Only "already replaced" has a dedicated error type; some
@@ -201,14 +210,14 @@ export class AcmeClient {
         if (!isPermanent(error, 500)) throw error
       }
     }
-    return this.account.post(newOrder, order, signal)
+    return this.account.post(newOrderUrl, order, signal)
   }
 
   /**
    * Resumes an earlier order. Returns undefined if a new order is needed because the earlier one is
    * unknown or cannot continue, or because its certificate cannot be downloaded or used.
    */
-  private async resume(
+  private async resumeOrder(
     placedOrder: PlacedOrder,
     job: OrderJob,
   ): Promise<IssuedCertificate | undefined> {
@@ -274,7 +283,7 @@ export class AcmeClient {
    */
   private async download(url: string, key: string, job: OrderJob): Promise<IssuedCertificate> {
     const { names, preferredChain = '', signal } = job
-    const { text, alternates } = await this.account
+    const { text, alternates: alternateUrls } = await this.account
       .post(url, undefined, signal)
       .catch((cause: unknown) => {
         if (!isPermanent(cause)) throw cause
@@ -283,11 +292,12 @@ export class AcmeClient {
     const defaultCertificate = parseIssuedCertificate(text, { names, key })
     if (preferredChain === '' || getRootNames(defaultCertificate.chain).includes(preferredChain))
       return defaultCertificate
-    for (const link of alternates.slice(0, ALTERNATE_CHAINS_MAX)) {
+    for (const alternateUrl of alternateUrls.slice(0, ALTERNATE_CHAINS_MAX)) {
       try {
-        const response = await this.account.post(new URL(link, url).href, undefined, signal)
-        const alternate = parseIssuedCertificate(response.text, { names, key })
-        if (getRootNames(alternate.chain).includes(preferredChain)) return alternate
+        const response = await this.account.post(new URL(alternateUrl, url).href, undefined, signal)
+        const alternateCertificate = parseIssuedCertificate(response.text, { names, key })
+        if (getRootNames(alternateCertificate.chain).includes(preferredChain))
+          return alternateCertificate
       } catch {
         // Skip an alternate chain that cannot be downloaded or parsed. The default chain is still
         // usable.
@@ -320,9 +330,9 @@ function isResumable({ status, expires = '' }: Order, { onlyIfFinalized }: Order
 function checkProfile(profile: string, offeredProfiles: unknown): void {
   const names = isObject(offeredProfiles) ? Object.keys(offeredProfiles) : []
   if (names.includes(profile)) return
-  const available = sanitizeLine(names.join(', ')) || 'none'
+  const availableProfiles = sanitizeLine(names.join(', ')) || 'none'
   throw new AcmeError(
     'response',
-    `the CA does not offer the profile ${profile}; available profiles: ${available}`,
+    `the CA does not offer the profile ${profile}; available profiles: ${availableProfiles}`,
   )
 }

@@ -97,8 +97,8 @@ export function parseHttpsUrl(text: string): URL {
 /** Returns the URL if it is safe to show to operators as a link, or else undefined. */
 export function parsePageUrl(text: unknown): string | undefined {
   const url = typeof text === 'string' && URL.canParse(text) ? new URL(text) : undefined
-  const isPage = url?.protocol === 'https:' || url?.protocol === 'http:'
-  return isPage && url.href.length <= URL_LENGTH_MAX ? url.href : undefined
+  const isHttpUrl = url?.protocol === 'https:' || url?.protocol === 'http:'
+  return isHttpUrl && url.href.length <= URL_LENGTH_MAX ? url.href : undefined
 }
 
 function parseAlternateLinks(links: string): string[] {

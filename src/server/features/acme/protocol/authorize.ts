@@ -40,13 +40,13 @@ type Authorization = NonNullable<ReturnType<typeof parseAuthorization>>
 export async function authorize(
   account: AcmeAccount,
   urls: readonly string[],
-  job: AuthorizeOptions,
+  options: AuthorizeOptions,
 ): Promise<void> {
-  const { names, solver, signal } = job
+  const { names, solver, signal } = options
   requireValid(urls.length <= names.length || undefined, 'list of authorizations')
   const pendingAuthorizations: PendingAuthorization[] = []
   for (const url of urls)
-    pendingAuthorizations.push(...(await fetchPendingAuthorization(account, url, job)))
+    pendingAuthorizations.push(...(await fetchPendingAuthorization(account, url, options)))
   if (pendingAuthorizations.length === 0) return
   const publishedChallenges: Challenge[] = []
   try {
@@ -55,11 +55,11 @@ export async function authorize(
         publishedChallenges.push(challenge)
         await solver.present(challenge, signal)
       }
-      await solver.settle?.(publishedChallenges, signal)
+      await solver.waitForPropagation?.(publishedChallenges, signal)
     } catch (cause) {
       throw new AcmeError('solver', `cannot publish the ${solver.type} challenge`, { cause })
     }
-    await validate(account, pendingAuthorizations, job)
+    await validate(account, pendingAuthorizations, options)
   } finally {
     // Clean up sequentially, since two hook runs may edit the same DNS record. After an abort, keep
     // the challenge responses published, because another node may resume the order.
@@ -93,7 +93,7 @@ async function fetchPendingAuthorization(
     throw new AcmeError('solver', `the CA offers no ${solver.type} challenge for ${name}`)
   }
   const token = requireValid(/^[\w-]{1,256}$/.exec(offeredChallenge.token)?.[0], 'token')
-  const challenge = { name, token, keyAuthorization: await account.keyAuthorization(token) }
+  const challenge = { name, token, keyAuthorization: await account.getKeyAuthorization(token) }
   return [
     {
       url,
@@ -146,7 +146,9 @@ async function validate(
  * retrying for days. In that case polling stops after VALIDATION_RETRY_WAIT_MS, or immediately if
  * Retry-After points beyond that deadline.
  */
-function createPollCondition(type: string): (read: Authorization, retryAfterMs: number) => boolean {
+function createPollCondition(
+  type: string,
+): (authorization: Authorization, retryAfterMs: number) => boolean {
   let deadlineMs: number | undefined
   return (authorization, retryAfterMs) => {
     if (authorization.status !== 'pending') return false

@@ -30,7 +30,7 @@ export interface ChallengeSolver {
    * Waits until the published responses have propagated and are visible to the CA. Only needed if
    * `present` does not already wait for propagation.
    */
-  settle?(challenges: readonly Challenge[], signal: AbortSignal): Promise<void>
+  waitForPropagation?(challenges: readonly Challenge[], signal: AbortSignal): Promise<void>
   /**
    * Removes a challenge response. Called after every `present`, even a failed one, unless the order
    * was aborted: the CA may then still be validating, and another node may resume the order. Errors

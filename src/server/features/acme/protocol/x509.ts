@@ -34,7 +34,7 @@ export const TAG = {
   set: 0x31,
 } as const
 
-const CRITICAL = der(TAG.boolean, Buffer.of(0xff))
+const CRITICAL = encodeDer(TAG.boolean, Buffer.of(0xff))
 
 /** Generates a P-256 private key as PEM, for an account or a certificate. */
 export function generatePrivateKey(): string {
@@ -50,10 +50,13 @@ export function generatePrivateKey(): string {
  * characters and RFC 8555 §7.4 does not require one.
  */
 export function createCsr(names: readonly string[], key: string): Buffer {
-  const extensions = der(TAG.set, sequence(encodeSubjectAltNames(names)))
-  const attributes = der(0xa0, sequence(OID.extensionRequest, extensions))
-  const version = der(TAG.integer, Buffer.of(0))
-  return appendSignature(sequence(version, sequence(), encodePublicKeyInfo(key), attributes), key)
+  const extensions = encodeDer(TAG.set, encodeSequence(encodeSubjectAltNames(names)))
+  const attributes = encodeDer(0xa0, encodeSequence(OID.extensionRequest, extensions))
+  const version = encodeDer(TAG.integer, Buffer.of(0))
+  return appendSignature(
+    encodeSequence(version, encodeSequence(), encodePublicKeyInfo(key), attributes),
+    key,
+  )
 }
 
 /** Creates the self-signed certificate for a TLS-ALPN-01 challenge (RFC 8737 §3), as PEM. */
@@ -61,10 +64,10 @@ export function createAlpnCertificate(
   name: string,
   keyAuthorization: string,
 ): { cert: string; key: string } {
-  const digest = der(TAG.octetString, createHash('sha256').update(keyAuthorization).digest())
+  const digest = encodeDer(TAG.octetString, createHash('sha256').update(keyAuthorization).digest())
   return createSelfSigned(
     name,
-    sequence(OID.acmeIdentifier, CRITICAL, der(TAG.octetString, digest)),
+    encodeSequence(OID.acmeIdentifier, CRITICAL, encodeDer(TAG.octetString, digest)),
   )
 }
 
@@ -74,17 +77,17 @@ export function createSelfSigned(
   ...extensions: readonly Buffer[]
 ): { cert: string; key: string } {
   const key = generatePrivateKey()
-  const commonName = der(TAG.utf8String, Buffer.from('ACME challenge'))
-  const subject = sequence(der(TAG.set, sequence(OID.commonName, commonName)))
-  const content = sequence(
-    der(0xa0, der(TAG.integer, Buffer.of(2))),
-    der(TAG.integer, Buffer.of(1), randomBytes(15)),
-    sequence(OID.ecdsaWithSha256),
+  const commonName = encodeDer(TAG.utf8String, Buffer.from('ACME challenge'))
+  const subject = encodeSequence(encodeDer(TAG.set, encodeSequence(OID.commonName, commonName)))
+  const content = encodeSequence(
+    encodeDer(0xa0, encodeDer(TAG.integer, Buffer.of(2))),
+    encodeDer(TAG.integer, Buffer.of(1), randomBytes(15)),
+    encodeSequence(OID.ecdsaWithSha256),
     subject,
-    sequence(encodeTime(Date.now() - DAY_MS), encodeTime(Date.now() + 7 * DAY_MS)),
+    encodeSequence(encodeTime(Date.now() - DAY_MS), encodeTime(Date.now() + 7 * DAY_MS)),
     subject,
     encodePublicKeyInfo(key),
-    der(0xa3, sequence(encodeSubjectAltNames([name]), ...extensions)),
+    encodeDer(0xa3, encodeSequence(encodeSubjectAltNames([name]), ...extensions)),
   )
   return { cert: new X509Certificate(appendSignature(content, key)).toString(), key }
 }
@@ -109,8 +112,8 @@ export function getAriCertificateId(chain: string): string | undefined {
 }
 
 function encodeSubjectAltNames(names: readonly string[]): Buffer {
-  const list = sequence(...names.map((name) => der(0x82, Buffer.from(name))))
-  return sequence(OID.subjectAltName, der(TAG.octetString, list))
+  const generalNames = encodeSequence(...names.map((name) => encodeDer(0x82, Buffer.from(name))))
+  return encodeSequence(OID.subjectAltName, encodeDer(TAG.octetString, generalNames))
 }
 
 function encodePublicKeyInfo(key: string): Buffer {
@@ -119,29 +122,29 @@ function encodePublicKeyInfo(key: string): Buffer {
 
 function appendSignature(content: Buffer, key: string): Buffer {
   const signature = sign('sha256', content, createPrivateKey(key))
-  const bits = der(TAG.bitString, Buffer.of(0), signature)
-  return sequence(content, sequence(OID.ecdsaWithSha256), bits)
+  const signatureBits = encodeDer(TAG.bitString, Buffer.of(0), signature)
+  return encodeSequence(content, encodeSequence(OID.ecdsaWithSha256), signatureBits)
 }
 
 /** Encodes a time. Years up to 2049 use two digits (RFC 5280 §4.1.2.5). */
 function encodeTime(dateMs: number): Buffer {
   const text = `${new Date(dateMs).toISOString().slice(0, 19).replaceAll(/\D/g, '')}Z`
-  if (text >= '2050') return der(TAG.generalizedTime, Buffer.from(text))
-  return der(TAG.utcTime, Buffer.from(text.slice(2)))
+  if (text >= '2050') return encodeDer(TAG.generalizedTime, Buffer.from(text))
+  return encodeDer(TAG.utcTime, Buffer.from(text.slice(2)))
 }
 
 /**
  * Encodes one value in DER (X.690 §8.1): tag, length, content. The content must be below 64 KiB.
  */
-export function der(tag: number, ...parts: readonly Uint8Array[]): Buffer {
+export function encodeDer(tag: number, ...parts: readonly Uint8Array[]): Buffer {
   const content = Buffer.concat(parts)
   const { length } = content
   const longFormLength = length < 256 ? [0x81, length] : [0x82, length >> 8, length & 0xff]
   return Buffer.concat([Buffer.of(tag, ...(length < 128 ? [length] : longFormLength)), content])
 }
 
-export function sequence(...parts: readonly Uint8Array[]): Buffer {
-  return der(TAG.sequence, ...parts)
+export function encodeSequence(...parts: readonly Uint8Array[]): Buffer {
+  return encodeDer(TAG.sequence, ...parts)
 }
 
 interface DerValue {

@@ -1,7 +1,7 @@
 import { SYSTEM_TIMERS } from '../../../../net/loop/timers.ts'
 import { describeError } from '../../../../std/errors.ts'
 import { formatTimestamp } from '../../../admin/api/schema.ts'
-import { defineCall, handler } from '../../../rpc/call.ts'
+import { defineCall, createCallHandler } from '../../../rpc/call.ts'
 import { gather } from '../../../rpc/gather.ts'
 import { type Page, type SortKey, paginate } from '../../../rpc/page.ts'
 import { recordHandler } from '../../../records/record-kind.ts'
@@ -13,10 +13,10 @@ import {
   defineFeature,
 } from '../../feature.ts'
 import {
-  AGENT,
+  AGENT_RECORD,
   AGENT_CHANGE,
   getAgentRecord,
-  CANDIDATE,
+  CANDIDATE_RECORD,
   getCandidate,
   getKeyFingerprint,
   getSharedPatterns,
@@ -87,16 +87,18 @@ const PAGE_BYTES = 256 * 1024
  */
 class AgentDirectory implements AgentLookup {
   readonly handlers = [
-    handler(CHANGES_CALL, (cursors) => [
+    createCallHandler(CHANGES_CALL, (cursors) => [
       this.localAgents.read(cursors, PAGE_BYTES / this.node.processCount),
     ]),
-    handler(ROUND_TRIPS_CALL, (ids) => this.localAgents.getRoundTripTimes(ids)),
-    handler(MACHINES_CALL, (ids) => this.localAgents.getMachineSpans(ids, performance.now())),
+    createCallHandler(ROUND_TRIPS_CALL, (ids) => this.localAgents.getRoundTripTimes(ids)),
+    createCallHandler(MACHINES_CALL, (ids) =>
+      this.localAgents.getMachineSpans(ids, performance.now()),
+    ),
   ]
   readonly recordHandlers = [
-    recordHandler(AGENT, (key) => this.onRecordChanged(key)),
+    recordHandler(AGENT_RECORD, (key) => this.onRecordChanged(key)),
     recordHandler(AGENT_CHANGE, (key) => this.onRecordChanged(key)),
-    recordHandler(CANDIDATE, (key) => this.onRecordChanged(key)),
+    recordHandler(CANDIDATE_RECORD, (key) => this.onRecordChanged(key)),
     recordHandler(LAST_SEEN, (key) => this.onRecordChanged(key)),
   ]
   readonly endpointLabels: EndpointLabels
@@ -104,9 +106,9 @@ class AgentDirectory implements AgentLookup {
   private readonly primary: PrimaryServices | undefined
   private readonly localAgents = new LocalAgents()
   private readonly agents: AgentTable
-  private readonly feeds: FeedReader
-  private readonly saver: LastSeenSaver
-  private readonly duplicates: DuplicateDetector
+  private readonly feedReader: FeedReader
+  private readonly lastSeenSaver: LastSeenSaver
+  private readonly duplicateDetector: DuplicateDetector
   /** Whether the cluster has any enrolled agents. If not, there are no last-seen times to save. */
   private hasEnrolledAgents = false
   private isRunning = false
@@ -118,9 +120,9 @@ class AgentDirectory implements AgentLookup {
     this.node = node
     this.primary = primary
     this.agents = new AgentTable(node.config.admin.rememberGoneMs)
-    this.feeds = new FeedReader(node.table, node.calls, this.agents)
-    this.saver = new LastSeenSaver(this.agents, node.records)
-    this.duplicates = new DuplicateDetector(node, this.agents)
+    this.feedReader = new FeedReader(node.table, node.calls, this.agents)
+    this.lastSeenSaver = new LastSeenSaver(this.agents, node.records)
+    this.duplicateDetector = new DuplicateDetector(node, this.agents)
     const { table, tenants } = node
     const refresh = async (): Promise<void> => {
       if (performance.now() - this.lastReadMs > LABELS_AGE_MAX_MS)
@@ -160,14 +162,14 @@ class AgentDirectory implements AgentLookup {
     return {
       agents: await this.toDocuments(items),
       ...result,
-      missing_nodes: this.feeds.missingNodes,
+      missing_nodes: this.feedReader.missingNodes,
     }
   }
 
   async get(ids: readonly string[]): Promise<AgentDetailDocument | undefined> {
     await this.refreshFromFeeds()
     const [result] = await this.toDocuments(ids.flatMap((id) => this.agents.get(id) ?? []))
-    return result && { ...result, missing_nodes: this.feeds.missingNodes }
+    return result && { ...result, missing_nodes: this.feedReader.missingNodes }
   }
 
   private onRecordChanged(key: string): void {
@@ -178,8 +180,8 @@ class AgentDirectory implements AgentLookup {
     this.hasEnrolledAgents = true
     this.agents.updateFromRecords(splitAgentKey(key), record, savedLastSeen, candidate)
     if (savedLastSeen !== undefined && (record ?? candidate) === undefined)
-      this.saver.orphans.add(key)
-    else this.saver.orphans.delete(key)
+      this.lastSeenSaver.orphanedKeys.add(key)
+    else this.lastSeenSaver.orphanedKeys.delete(key)
   }
 
   private async run(): Promise<void> {
@@ -189,7 +191,10 @@ class AgentDirectory implements AgentLookup {
       if (!this.isRunning) return
       await this.refreshFromFeeds()
       await this.findDuplicates()
-      if (this.hasEnrolledAgents && this.primary?.order.firstWith('takes-records') === nodeId) {
+      if (
+        this.hasEnrolledAgents &&
+        this.primary?.nodeOrder.findOldestWithFeature('takes-records') === nodeId
+      ) {
         await this.save()
       }
     }
@@ -198,16 +203,19 @@ class AgentDirectory implements AgentLookup {
   private async findDuplicates(): Promise<void> {
     if (this.agents.suspectedClones.size === 0) return
     const { nodeId, table } = this.node
-    const missingIds = new Set(this.feeds.missingNodes.map(({ id }) => id))
+    const missingIds = new Set(this.feedReader.missingNodes.map(({ id }) => id))
     const nodeIds = Array.from(table.nodes())
       .filter(({ status, features }) => status === 'reachable' && features.has('copies'))
       .flatMap(({ id }) => (missingIds.has(id) ? [] : id))
-    await this.duplicates.check(nodeIds, this.primary?.order.firstWith('copies') === nodeId)
+    await this.duplicateDetector.check(
+      nodeIds,
+      this.primary?.nodeOrder.findOldestWithFeature('copies') === nodeId,
+    )
   }
 
   private async refreshFromFeeds(waitMs = READ_TIMEOUT_MS): Promise<void> {
     this.lastReadMs = performance.now()
-    await Promise.race([this.feeds.read(), SYSTEM_TIMERS.wait(waitMs)])
+    await Promise.race([this.feedReader.read(), SYSTEM_TIMERS.wait(waitMs)])
     this.agents.evictExpired(Date.now())
   }
 
@@ -216,10 +224,10 @@ class AgentDirectory implements AgentLookup {
    * in the next sync. Does nothing until the node has synced the cluster's records, to avoid
    * overwriting newer records.
    */
-  private async save(goneMs?: number): Promise<boolean> {
+  private async save(offlineDelayMs?: number): Promise<boolean> {
     if (this.primary?.isUnsynced() !== false) return false
     try {
-      const hasMore = await this.saver.save(Date.now(), goneMs)
+      const hasMore = await this.lastSeenSaver.save(Date.now(), offlineDelayMs)
       this.isSaveFailing = false
       return hasMore
     } catch (error) {
@@ -232,13 +240,13 @@ class AgentDirectory implements AgentLookup {
   }
 
   private async toDocuments(rows: readonly AgentRow[]): Promise<ListedAgentDocument[]> {
-    const missingIds = new Set(this.feeds.missingNodes.map(({ id }) => id))
+    const missingIds = new Set(this.feedReader.missingNodes.map(({ id }) => id))
     const nodeIds = getNodeIds(rows).filter((id) => !missingIds.has(id))
     const ids = rows.filter(({ presences }) => presences.length > 0).map(({ id }) => id)
     const { results } = await gather(this.node.calls, nodeIds, ROUND_TRIPS_CALL, ids)
     // Sort by descending RTT. The Map keeps the last entry per agent, which is then the lowest RTT.
-    const roundTrips = new Map(results.flat().sort(([, a], [, b]) => b - a))
-    return rows.map((row) => this.toDocument(row, roundTrips.get(row.id)))
+    const rttsById = new Map(results.flat().sort(([, a], [, b]) => b - a))
+    return rows.map((row) => this.toDocument(row, rttsById.get(row.id)))
   }
 
   private toDocument(row: AgentRow, rttMs: number | undefined): ListedAgentDocument {
@@ -246,7 +254,10 @@ class AgentDirectory implements AgentLookup {
     const { version = '', platform = '', address = '', listeners = [] } = row.lastSeen ?? {}
     const pendingApproval = record?.state === 'pending' ? record.waiting : undefined
     const labels = row.getLabels(listeners)
-    const seenMs = Math.max(lastKnown?.atMs ?? 0, ...presences.map(({ feed }) => feed.readAtMs))
+    const lastSeenAtMs = Math.max(
+      lastKnown?.atMs ?? 0,
+      ...presences.map(({ feed }) => feed.readAtMs),
+    )
     return {
       name: splitListedId(row.id).name,
       tenant_id: tenantId,
@@ -262,7 +273,7 @@ class AgentDirectory implements AgentLookup {
         contested: pendingApproval?.contested,
       },
       duplicated: row.isDuplicated,
-      last_seen: seenMs === 0 ? undefined : formatTimestamp(seenMs),
+      last_seen: lastSeenAtMs === 0 ? undefined : formatTimestamp(lastSeenAtMs),
       version,
       platform: pendingApproval?.platform ?? platform,
       address: pendingApproval?.address ?? address,
@@ -301,8 +312,8 @@ export async function findAgents(
   agents: AgentTable,
   search: AgentSearch,
 ): Promise<AgentSearchResult> {
-  const { q = '', tenant, state, sort, limit, cursor } = search
-  const words = [...new Set(q.toLowerCase().match(/\S+/g))]
+  const { q: searchQuery = '', tenant, state, sort, limit, cursor } = search
+  const searchTerms = [...new Set(searchQuery.toLowerCase().match(/\S+/g))]
   const getKey = (row: AgentRow): SortKey => [SORT_DIRECTIONS[sort] * getLastSeenRank(row), row.id]
   const counts = { online: 0, gone: 0, pending: 0, removed: 0 }
   let total = 0
@@ -311,7 +322,7 @@ export async function findAgents(
     const matchingRows = batch.filter(
       ({ tenantId, searchText }) =>
         (tenant === undefined || tenantId === tenant) &&
-        words.every((word) => searchText.includes(word)),
+        searchTerms.every((word) => searchText.includes(word)),
     )
     for (const row of matchingRows) counts[row.state] += 1
     const rowsInState =

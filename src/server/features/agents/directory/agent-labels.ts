@@ -47,16 +47,18 @@ export function createEndpointLabels(options: AgentLabelsOptions): EndpointLabel
   }
 
   return {
-    async findByLabel(part) {
-      const hasPart = (text: string): boolean => text.toLowerCase().includes(part)
+    async findByLabel(substring) {
+      const containsSubstring = (text: string): boolean => text.toLowerCase().includes(substring)
       const matches = new Set<RouteKey>()
       await refresh()
       for await (const batch of agents.scanBatches()) {
-        for (const row of batch.filter(({ labelText }) => labelText.includes(part))) {
-          const matchesAssignedLabel = formatLabels(row.record?.labels ?? {}).some(hasPart)
+        for (const row of batch.filter(({ labelText }) => labelText.includes(substring))) {
+          const matchesAssignedLabel = formatLabels(row.record?.labels ?? {}).some(
+            containsSubstring,
+          )
           for (const listener of matchesAssignedLabel
             ? row.listeners
-            : row.listeners.filter(hasPart)) {
+            : row.listeners.filter(containsSubstring)) {
             const routeKey = tenants.toRouteKey(row.tenantId, getListenerEndpoint(listener))
             if (!isReplaced(row, routeKey)) matches.add(routeKey)
           }

@@ -1,4 +1,8 @@
-import { missingNode, pageCursor, pageLimit } from '../../../admin/api/property-schemas.ts'
+import {
+  missingNodeSchema,
+  pageCursorSchema,
+  pageLimitSchema,
+} from '../../../admin/api/property-schemas.ts'
 import { ApiError, operation } from '../../../admin/api/operation.ts'
 import {
   flag,
@@ -14,11 +18,11 @@ import {
   type InferValue,
   stringEnum,
 } from '../../../admin/api/schema.ts'
-import { WAITING_CAUSES } from '../agent-record.ts'
+import { PENDING_CAUSES } from '../agent-record.ts'
 import { LISTED_STATES } from './agent-table.ts'
 import { toListedId } from './last-seen.ts'
 
-const enrollment = object(
+const enrollmentSchema = object(
   'Enrollment',
   "The agent's enrollment details. Omitted if the agent authenticates with a token instead " +
     'of enrolling.',
@@ -44,7 +48,7 @@ const enrollment = object(
         'Why the agent is awaiting approval. `reimaged`: the name is already enrolled, but ' +
           'with a different key pair. `forgotten`: the agent claims to be enrolled, but the ' +
           'cluster has no record of it (for example, after a restore from backup).',
-        WAITING_CAUSES,
+        PENDING_CAUSES,
       ),
     ),
     contested: optional(
@@ -66,12 +70,16 @@ const agentProperties = {
     "The agent's state. `pending` means awaiting approval; `gone` means offline.",
     LISTED_STATES,
   ),
-  enrollment: optional(enrollment),
-  duplicated: flag("Whether several machines are connected with this agent's key pair at the same time."),
+  enrollment: optional(enrollmentSchema),
+  duplicated: flag(
+    "Whether several machines are connected with this agent's key pair at the same time.",
+  ),
   last_seen: optional(time('When the agent last had a tunnel. Omitted if it has never connected.')),
   version: text("The agent's version. `version`, `platform` and `address` are empty if unknown."),
   platform: text('The operating system and CPU architecture.'),
-  address: text('The IP address from which the agent opened its newest tunnel, as seen by the node.'),
+  address: text(
+    'The IP address from which the agent opened its newest tunnel, as seen by the node.',
+  ),
   labels: dictionary(
     "The agent's own labels, merged with the labels from its join key. The join key's labels " +
       'take precedence.',
@@ -86,19 +94,19 @@ const agentProperties = {
   nodes: list('The nodes that the agent is connected to.', text('')),
 }
 
-const missingNodes = list(
+const missingNodesSchema = list(
   'Nodes that did not respond. Their data is missing or stale.',
-  missingNode,
+  missingNodeSchema,
 )
 
-const agent = object(
+const agentSchema = object(
   'ListedAgent',
   'An agent or a program that uses the SDK, online or offline.',
   agentProperties,
 )
 
-const agents = object('Agents', "A page of the cluster's agents.", {
-  agents: list('The agents.', agent),
+const agentPageSchema = object('Agents', "A page of the cluster's agents.", {
+  agents: list('The agents.', agentSchema),
   total: integer('The number of matching agents.'),
   counts: object(
     'AgentCounts',
@@ -111,17 +119,17 @@ const agents = object('Agents', "A page of the cluster's agents.", {
     },
   ),
   next: optional(text('The `cursor` for the next page. Omitted on the last page.')),
-  missing_nodes: missingNodes,
+  missing_nodes: missingNodesSchema,
 })
 
-const agentDetail = object('AgentDetail', 'The details of one agent.', {
+const agentDetailSchema = object('AgentDetail', 'The details of one agent.', {
   ...agentProperties,
-  missing_nodes: missingNodes,
+  missing_nodes: missingNodesSchema,
 })
 
-export type ListedAgentDocument = InferValue<typeof agent>
-export type AgentsDocument = InferValue<typeof agents>
-export type AgentDetailDocument = InferValue<typeof agentDetail>
+export type ListedAgentDocument = InferValue<typeof agentSchema>
+export type AgentsDocument = InferValue<typeof agentPageSchema>
+export type AgentDetailDocument = InferValue<typeof agentDetailSchema>
 
 const STATES = [...LISTED_STATES, 'all'] as const
 const SORT_ORDERS = ['name', 'recent', 'silent'] as const
@@ -151,8 +159,8 @@ const listAgents = operation({
     "Lists the cluster's agents, including those that are offline, awaiting approval or removed.",
   description:
     'An enrolled agent is listed until it is deleted. An agent that is not enrolled is ' +
-      'listed under the name that it reports. After it disconnects, it stays listed for the ' +
-      'duration set in `admin.remember_gone`.',
+    'listed under the name that it reports. After it disconnects, it stays listed for the ' +
+    'duration set in `admin.remember_gone`.',
   query: {
     q: optional(
       mayBeEmpty(
@@ -171,10 +179,10 @@ const listAgents = operation({
       SORT_ORDERS,
       'name',
     ),
-    limit: pageLimit,
-    cursor: pageCursor,
+    limit: pageLimitSchema,
+    cursor: pageCursorSchema,
   },
-  response: agents,
+  response: agentPageSchema,
   respond: async (directory: AgentLookup, { query }) => directory.search(query),
 })
 
@@ -188,14 +196,18 @@ const getAgent = operation({
   query: {
     tenant: mayBeEmpty(text("The agent's tenant.", { default: '' })),
     enrolled: optional(
-      flag('Which agent to return if two have this name: the enrolled one (`true`) or the one ' +
-        'that is not enrolled (`false`).'),
+      flag(
+        'Which agent to return if two have this name: the enrolled one (`true`) or the one ' +
+          'that is not enrolled (`false`).',
+      ),
     ),
   },
-  response: agentDetail,
+  response: agentDetailSchema,
   respond: async (directory: AgentLookup, { params: { name }, query: { tenant, enrolled } }) => {
-    const kinds = enrolled === undefined ? [true, false] : [enrolled]
-    const ids = kinds.map((isEnrolled) => toListedId({ name, tenantId: tenant, isEnrolled }))
+    const enrolledFlags = enrolled === undefined ? [true, false] : [enrolled]
+    const ids = enrolledFlags.map((isEnrolled) =>
+      toListedId({ name, tenantId: tenant, isEnrolled }),
+    )
     const hint = 'GET /api/v1/agents lists all'
     const agentDocument = await directory.get(ids)
     return agentDocument ?? new ApiError(404, `no agent ${JSON.stringify(name)}; ${hint}`)

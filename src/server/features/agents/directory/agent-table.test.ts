@@ -2,7 +2,7 @@ import { beforeEach, expect, test, vi } from 'vitest'
 import { FakeCalls } from '../../../../../test/support/fake-calls.ts'
 import { DEFAULT_ANNOUNCEMENT } from '../../../../protocol/agent-announcement.ts'
 import { ClusterTable } from '../../../../cluster/cluster-table.ts'
-import { handler } from '../../../rpc/call.ts'
+import { createCallHandler } from '../../../rpc/call.ts'
 import { splitAgentKey } from '../agent-record.ts'
 import { findAgents } from './agent-directory.ts'
 import { AgentTable } from './agent-table.ts'
@@ -28,8 +28,8 @@ function startNode(pageBytes = 100_000) {
   const agents = new AgentTable(HOUR_MS)
   const calls = new FakeCalls()
   const read = (cursors) => workers.map((own) => own.read(cursors, pageBytes))
-  calls.handle('n1', handler(CHANGES_CALL, read))
-  const cluster = new ClusterTable('n1', { random: Math.random, inFlight: () => 0 })
+  calls.handle('n1', createCallHandler(CHANGES_CALL, read))
+  const cluster = new ClusterTable('n1', { random: Math.random, getInFlightCount: () => 0 })
   const feeds = new FeedReader(cluster, calls.from('n1'), agents)
   const records = new Map()
   const saved = new Map()
@@ -71,7 +71,7 @@ function tunnel(name: string, { endpoint = name, labels = {}, isEnrolled = false
     routeKey: endpoint,
     tenantId: '',
     remoteAddress: '[2001:db8::7]:4000',
-    agent: {
+    announcement: {
       ...DEFAULT_ANNOUNCEMENT,
       name,
       version: '0.3.0',

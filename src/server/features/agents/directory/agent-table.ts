@@ -22,7 +22,7 @@ export interface AgentFeed {
 }
 
 /** The tunnels that an agent has open to one server process. */
-interface ProcessTunnels {
+interface AgentPresence {
   readonly feed: AgentFeed
   readonly tunnels: number
   readonly lastSeen: LastSeen
@@ -39,7 +39,7 @@ const OFFLINE_MAX = 20_000
 /** The number of rows scanned per event-loop iteration, which takes a few milliseconds. */
 const SCAN_BATCH_SIZE = 5_000
 
-const NO_PRESENCES: readonly ProcessTunnels[] = []
+const NO_PRESENCES: readonly AgentPresence[] = []
 
 /** Everything that a node knows about one agent. */
 export class AgentRow {
@@ -102,9 +102,10 @@ export class AgentRow {
    * has never connected.
    */
   get lastSeen(): LastSeen | undefined {
-    let merged: LastSeen | undefined
-    for (const { lastSeen } of this.presences) merged = mergeLastSeen(merged, lastSeen, Infinity)
-    return merged ?? this.lastKnown
+    let mergedLastSeen: LastSeen | undefined
+    for (const { lastSeen } of this.presences)
+      mergedLastSeen = mergeLastSeen(mergedLastSeen, lastSeen, Infinity)
+    return mergedLastSeen ?? this.lastKnown
   }
 
   /**
@@ -160,14 +161,14 @@ export class AgentTable {
    * DuplicateDetector checks each of them.
    */
   readonly suspectedClones = new Set<AgentRow>()
-  private readonly rememberMs: number
+  private readonly retentionMs: number
   private readonly rows = new Map<string, AgentRow>()
   /** The offline, non-enrolled agents, in the order in which they went offline. */
   private readonly offlineRows = new Set<AgentRow>()
 
-  /** `rememberMs` is how long a non-enrolled agent stays listed after going offline. */
-  constructor(rememberMs: number) {
-    this.rememberMs = rememberMs
+  /** `retentionMs` is how long a non-enrolled agent stays listed after going offline. */
+  constructor(retentionMs: number) {
+    this.retentionMs = retentionMs
   }
 
   get size(): number {
@@ -248,10 +249,10 @@ export class AgentTable {
     }
   }
 
-  /** Evicts non-enrolled agents that have been offline for longer than `rememberMs`. */
+  /** Evicts non-enrolled agents that have been offline for longer than `retentionMs`. */
   evictExpired(nowMs: number): void {
     for (const row of this.offlineRows) {
-      if (nowMs - (row.lastKnown?.atMs ?? 0) > this.rememberMs) this.drop(row)
+      if (nowMs - (row.lastKnown?.atMs ?? 0) > this.retentionMs) this.drop(row)
     }
   }
 

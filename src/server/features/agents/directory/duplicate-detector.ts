@@ -56,9 +56,9 @@ export class DuplicateDetector {
    * rejects.
    */
   async check(nodeIds: readonly string[], shouldReport: boolean): Promise<void> {
-    const suspects = [...this.agents.suspectedClones]
-    for (let offset = 0; offset < suspects.length; offset += BATCH_SIZE) {
-      const rows = suspects.slice(offset, offset + BATCH_SIZE)
+    const suspectedRows = [...this.agents.suspectedClones]
+    for (let offset = 0; offset < suspectedRows.length; offset += BATCH_SIZE) {
+      const rows = suspectedRows.slice(offset, offset + BATCH_SIZE)
       const ids = rows.map(({ id }) => id)
       const spans = (await gather(this.node.calls, nodeIds, MACHINES_CALL, ids)).results.flat()
       for (const row of rows) {
@@ -73,15 +73,15 @@ export class DuplicateDetector {
     }
   }
 
-  private report({ id }: AgentRow, [older, newer]: MachinePair): void {
+  private report({ id }: AgentRow, [olderSpan, newerSpan]: MachinePair): void {
     if (!this.reportFilter.isNew(id, performance.now())) return
     const { tenantId, name } = splitListedId(id)
-    const data = { address: newer.address, other_address: older.address }
+    const data = { address: newerSpan.address, other_address: olderSpan.address }
     this.node.events.emit({ type: 'agent.duplicated', subject: name, tenantId, data })
     this.node.logger.child('enrollment').warn('one identity runs on several machines', {
       agent: agentKey({ tenantId, name }),
-      'client-ip': newer.address,
-      'other-ip': older.address,
+      'client-ip': newerSpan.address,
+      'other-ip': olderSpan.address,
     })
   }
 }
@@ -94,15 +94,15 @@ function findOverlappingPair(
   overlapMs: number,
 ): MachinePair | undefined {
   const spansByAge = spans.toSorted((a, b) => b.openForMs - a.openForMs)
-  for (const [index, older] of spansByAge.entries()) {
-    const newer = spansByAge
+  for (const [index, olderSpan] of spansByAge.entries()) {
+    const newerSpan = spansByAge
       .slice(index + 1)
       .find(
         ({ machine, openForMs, quietForMs }) =>
-          areDifferentMachines(machine, older.machine) &&
-          openForMs - Math.max(quietForMs, older.quietForMs) >= overlapMs,
+          areDifferentMachines(machine, olderSpan.machine) &&
+          openForMs - Math.max(quietForMs, olderSpan.quietForMs) >= overlapMs,
       )
-    if (newer !== undefined) return [older, newer]
+    if (newerSpan !== undefined) return [olderSpan, newerSpan]
   }
   return undefined
 }

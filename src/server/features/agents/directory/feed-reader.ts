@@ -24,7 +24,7 @@ interface NodeFeeds {
   readonly nodeId: string
   readonly feeds: Map<string, AgentFeed & { serial: number }>
   /** The read in flight, if any. */
-  reading: Promise<void> | undefined
+  pendingRead: Promise<void> | undefined
   /** Why the node's change feeds could not be read, or undefined if they are up to date. */
   error: string | undefined
 }
@@ -61,7 +61,7 @@ export class FeedReader {
   async read(): Promise<void> {
     const ids = reachableIds(this.cluster)
     for (const [id, node] of this.nodes) {
-      if (ids.includes(id) || node.reading !== undefined) continue
+      if (ids.includes(id) || node.pendingRead !== undefined) continue
       for (const feed of node.feeds.values()) this.agents.closeFeed(feed)
       this.nodes.delete(id)
     }
@@ -72,14 +72,14 @@ export class FeedReader {
     const node = this.nodes.get(nodeId) ?? {
       nodeId,
       feeds: new Map(),
-      reading: undefined,
+      pendingRead: undefined,
       error: 'its agents are still being read',
     }
     this.nodes.set(nodeId, node)
-    node.reading ??= this.readPages(node)
+    node.pendingRead ??= this.readPages(node)
       .then(() => undefined, describeError)
       .then((error) => void Object.assign(node, { error, reading: undefined }))
-    return node.reading
+    return node.pendingRead
   }
 
   private async readPages(node: NodeFeeds): Promise<void> {

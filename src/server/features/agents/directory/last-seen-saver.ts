@@ -35,7 +35,7 @@ export class LastSeenSaver {
    * The keys of LAST_SEEN records whose agents have been deleted. The next save removes these
    * records.
    */
-  readonly orphans = new Set<string>()
+  readonly orphanedKeys = new Set<string>()
   private readonly agents: AgentTable
   private readonly records: Pick<RecordStore, 'putAll'>
 
@@ -60,7 +60,7 @@ export class LastSeenSaver {
       )
     }
     let dueRows: AgentRow[] = []
-    let dueCount = this.orphans.size
+    let dueCount = this.orphanedKeys.size
     for await (const rows of this.agents.scanBatches()) {
       const dueInBatch = rows.filter(isDue)
       dueCount += dueInBatch.length
@@ -68,11 +68,11 @@ export class LastSeenSaver {
         .sort((a, b) => a.savedAtMs - b.savedAtMs)
         .slice(0, BATCH_SIZE)
     }
-    const deletions = Array.from(this.orphans, (key): RecordChange => [key, {}])
+    const tombstones = Array.from(this.orphanedKeys, (key): RecordChange => [key, {}])
     // Deletions go in a separate batch. When the record kind is at its limit, a batch that contains
     // a new record is rejected as a whole, including the deletions that would have made room.
     const changes =
-      deletions.length > 0 ? deletions : dueRows.flatMap((row) => toRecordChange(row, nowMs))
+      tombstones.length > 0 ? tombstones : dueRows.flatMap((row) => toRecordChange(row, nowMs))
     const batch = takeUpToByteLimit(changes.slice(0, BATCH_SIZE), BATCH_BYTES)
     if (batch.length > 0) await this.records.putAll(LAST_SEEN, batch)
     return batch.length < dueCount

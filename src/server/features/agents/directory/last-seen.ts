@@ -88,19 +88,25 @@ export function mergeLastSeen(
   withinMs: number,
 ): LastSeen {
   if (current === undefined) return incoming
-  const [earlier, later] = current.atMs > incoming.atMs ? [incoming, current] : [current, incoming]
-  const hasNoExtraListeners = earlier.listeners.every((listener) =>
-    later.listeners.includes(listener),
+  const [earlierSeen, laterSeen] =
+    current.atMs > incoming.atMs ? [incoming, current] : [current, incoming]
+  const hasNoExtraListeners = earlierSeen.listeners.every((listener) =>
+    laterSeen.listeners.includes(listener),
   )
-  if (hasNoExtraListeners || later.atMs - earlier.atMs > withinMs) return later
-  return { ...later, listeners: normalizeListeners([...earlier.listeners, ...later.listeners]) }
+  if (hasNoExtraListeners || laterSeen.atMs - earlierSeen.atMs > withinMs) return laterSeen
+  return {
+    ...laterSeen,
+    listeners: normalizeListeners([...earlierSeen.listeners, ...laterSeen.listeners]),
+  }
 }
 
 /** Sorts and deduplicates listeners, and truncates the list to fit in a record. */
 export function normalizeListeners(listeners: Iterable<string>): string[] {
   let bytes = 0
-  const sorted = [...new Set(listeners)].sort().slice(0, LISTENERS_MAX)
-  return sorted.filter((listener) => (bytes += Buffer.byteLength(listener)) < LISTENERS_BYTES_MAX)
+  const sortedListeners = [...new Set(listeners)].sort().slice(0, LISTENERS_MAX)
+  return sortedListeners.filter(
+    (listener) => (bytes += Buffer.byteLength(listener)) < LISTENERS_BYTES_MAX,
+  )
 }
 
 export function encodeListener(endpointId: string, labels: Labels): string {

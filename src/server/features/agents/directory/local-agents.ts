@@ -133,7 +133,7 @@ export class LocalAgents {
         const quietForMs = nowMs - tunnel.lastReceivedMs
         const existing = spans.get(machine)
         if (existing !== undefined && existing.quietForMs <= quietForMs) continue
-        const openForMs = existing?.openForMs ?? nowMs - tunnel.openedMs
+        const openForMs = existing?.openForMs ?? nowMs - tunnel.openedAtMs
         spans.set(machine, { id, machine, address: getRemoteIp(tunnel), openForMs, quietForMs })
       }
       return [...spans.values()].slice(0, MACHINES_MAX)
@@ -154,8 +154,9 @@ export class LocalAgents {
     for (const [id, { serial, tunnels, lastClosed }] of this.entries) {
       if (serial <= afterSerial) continue
       const openTunnels = [...tunnels]
-      const newest = openTunnels.at(-1)
-      const current = newest && toLastSeen(newest, newest.stats().connectedAtMs, openTunnels)
+      const newestTunnel = openTunnels.at(-1)
+      const current =
+        newestTunnel && toLastSeen(newestTunnel, newestTunnel.stats().connectedAtMs, openTunnels)
       const machine = summarizeMachines(openTunnels.map(getTunnelMachine))
       yield {
         id,
@@ -189,22 +190,22 @@ export class LocalAgents {
  * listed by IP address.
  */
 function getListedId(tunnel: Tunnel): string {
-  const { grant, agent, tenantId } = tunnel
+  const { grant, announcement, tenantId } = tunnel
   const enrolledAgent = getEnrolledAgent(grant)
   if (enrolledAgent !== undefined) return toListedId({ ...enrolledAgent, isEnrolled: true })
-  return toListedId({ name: agent.name || getRemoteIp(tunnel), tenantId, isEnrolled: false })
+  return toListedId({ name: announcement.name || getRemoteIp(tunnel), tenantId, isEnrolled: false })
 }
 
 function toLastSeen(tunnel: Tunnel, atMs: number, tunnels: readonly Tunnel[]): LastSeen {
-  const { version, platform } = tunnel.agent
+  const { version, platform } = tunnel.announcement
   return {
     atMs: Math.round(atMs),
     version,
     platform,
     address: getRemoteIp(tunnel),
     listeners: normalizeListeners(
-      tunnels.map(({ routeKey, agent }) =>
-        encodeListener(splitRouteKey(routeKey).endpointId, Object.fromEntries(agent.labels)),
+      tunnels.map(({ routeKey, announcement }) =>
+        encodeListener(splitRouteKey(routeKey).endpointId, Object.fromEntries(announcement.labels)),
       ),
     ),
   }

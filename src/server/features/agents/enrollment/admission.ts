@@ -3,7 +3,7 @@ import { matchesEndpointPattern } from '../../../../auth/grant.ts'
 import type { LocalReply } from '../../../../net/http/local-reply.ts'
 import {
   agentKey,
-  type Candidate,
+  type EnrollmentCandidate,
   getKeyFingerprint,
   type PendingApproval,
 } from '../agent-record.ts'
@@ -35,18 +35,22 @@ export interface EnrollmentRequest {
  * The error response to a token request. The agent retries if Retry-After is set, and gives up
  * otherwise.
  */
-export type Refusal = Pick<LocalReply, 'status' | 'error' | 'headers'>
+export type EnrollmentRejection = Pick<LocalReply, 'status' | 'error' | 'headers'>
 
-export function createTemporaryRefusal(status: number, error: string, retryAfterS = 1): Refusal {
+export function createTemporaryRejection(
+  status: number,
+  error: string,
+  retryAfterS = 1,
+): EnrollmentRejection {
   return { status, error, headers: { 'Retry-After': String(retryAfterS) } }
 }
 
-export function forbidden(error: string): Refusal {
+export function forbidden(error: string): EnrollmentRejection {
   return { status: 403, error }
 }
 
 /** The record to write for an accepted enrollment request. */
-export interface Admission extends EnrolledAgent, Pick<Candidate, 'replaces'> {
+export interface Admission extends EnrolledAgent, Pick<EnrollmentCandidate, 'replaces'> {
   /** If true, the agent is not enrolled yet, and the record is stored as awaiting approval. */
   readonly isCandidate?: boolean
 }
@@ -56,8 +60,8 @@ interface AdmissionContext {
   /** The join key sent by the agent, or undefined if the key or its tenant does not exist. */
   readonly joinKey: JoinKey | undefined
   readonly countUses: (joinKeyId: string) => number
-  readonly getCandidate: (key: string) => Candidate | undefined
-  readonly findCandidateByPublicKey: (publicKey: string) => Candidate | undefined
+  readonly getCandidate: (key: string) => EnrollmentCandidate | undefined
+  readonly findCandidateByPublicKey: (publicKey: string) => EnrollmentCandidate | undefined
   readonly findConflict: (request: EnrolledAgent) => EndpointConflict | undefined
   /** Whether the enrolled agent with this public key has no tunnel on any node. */
   readonly isOffline: (publicKey: string) => boolean
@@ -76,53 +80,66 @@ interface AdmissionContext {
  *     valid      taken        re-imaged device, if the key permits: enrolled, or needs approval
  *     invalid    available    needs approval, if a receipt shows an earlier enrollment
  */
-export function admit(request: EnrollmentRequest, context: AdmissionContext): Admission | Refusal {
-  const { name, joinKeyHash, approved } = request
+export function admit(
+  request: EnrollmentRequest,
+  context: AdmissionContext,
+): Admission | EnrollmentRejection {
+  const { name, joinKeyHash, approved: approvedKey } = request
   const { agentIndex, joinKey, countUses, nowMs } = context
-  const refuseUnlessForgotten = (error: string) =>
-    admitForgotten(request, context) ?? forbidden(error)
-  if (approved !== undefined) return admitApproved(request, approved, context)
+  const rejectUnlessRecoverable = (error: string) =>
+    admitFromReceipt(request, context) ?? forbidden(error)
+  if (approvedKey !== undefined) return admitApproved(request, approvedKey, context)
   if (joinKeyHash === undefined && request.receipt === undefined) {
     // A request with no join key and no receipt is a probe from `piko doctor`. Report whether the
     // agent is awaiting approval, but do not create or renew an approval request.
     const candidate = context.findCandidateByPublicKey(request.publicKey)
-    if (candidate !== undefined) return createPendingRefusal(candidate.agent)
+    if (candidate !== undefined) return createPendingRejection(candidate.agent)
   }
   if (joinKeyHash === undefined)
-    return refuseUnlessForgotten('this key pair is not enrolled: give a join key')
-  if (joinKey === undefined) return refuseUnlessForgotten('unknown join key')
+    return rejectUnlessRecoverable('this key pair is not enrolled: give a join key')
+  if (joinKey === undefined) return rejectUnlessRecoverable('unknown join key')
   const { tenantId, names } = joinKey
-  if (joinKey.endsAtMs <= nowMs) return refuseUnlessForgotten('the join key has expired')
+  if (joinKey.endsAtMs <= nowMs) return rejectUnlessRecoverable('the join key has expired')
   if (!matchesEndpointPattern(names, name))
-    return refuseUnlessForgotten(`the join key is for ${names}, not for ${name}`)
+    return rejectUnlessRecoverable(`the join key is for ${names}, not for ${name}`)
   const key = agentKey({ tenantId, name })
   const agent = agentIndex.get(key)
   if (agent !== undefined) return admitReimaged(request, { key, agent }, joinKey, context)
   if (countUses(joinKeyId(joinKey.hash)) >= joinKey.uses)
-    return refuseUnlessForgotten('the join key is used up')
+    return rejectUnlessRecoverable('the join key is used up')
   return admitNew(request, joinKey, context)
 }
 
 function admitNew(request: EnrollmentRequest, joinKey: JoinKey, context: AdmissionContext) {
   const { name, publicKey } = request
-  const { tenantId, tenantIncarnation, labels, needsApproval, shared = [] } = joinKey
+  const {
+    tenantId,
+    tenantIncarnation,
+    labels,
+    needsApproval,
+    shared: sharedPatterns = [],
+  } = joinKey
   const key = agentKey({ tenantId, name })
-  const listen = [...new Set([...expandListenPatterns(joinKey, name), ...shared])]
-  const properties = { labels, listen, ...(shared.length > 0 && { shared }) }
-  const origin = { joinKeyId: joinKeyId(joinKey.hash), enrolledAtMs: context.nowMs }
+  const listenPatterns = [...new Set([...expandListenPatterns(joinKey, name), ...sharedPatterns])]
+  const properties = {
+    labels,
+    listen: listenPatterns,
+    ...(sharedPatterns.length > 0 && { shared: sharedPatterns }),
+  }
+  const enrollmentInfo = { joinKeyId: joinKeyId(joinKey.hash), enrolledAtMs: context.nowMs }
   const agent = {
     publicKey,
     state: 'approved',
     ...properties,
-    ...origin,
+    ...enrollmentInfo,
     tenantIncarnation,
   } as const
-  const overlap = checkOverlap(context.agentIndex, { key, agent })
-  if (overlap !== undefined) return overlap
+  const overlapRejection = checkOverlap(context.agentIndex, { key, agent })
+  if (overlapRejection !== undefined) return overlapRejection
   const conflict = context.findConflict({ key, agent })
   if (conflict === undefined && !needsApproval) return { key, agent }
   if (conflict?.isSettled === false && !needsApproval) {
-    return createTemporaryRefusal(409, `another identity serves ${conflict.pattern}`)
+    return createTemporaryRejection(409, `another identity serves ${conflict.pattern}`)
   }
   return { key, agent: { ...agent, ...toPendingState(request, 'new', conflict) } }
 }
@@ -133,26 +150,26 @@ function admitNew(request: EnrollmentRequest, joinKey: JoinKey, context: Admissi
  */
 function admitReimaged(
   request: EnrollmentRequest,
-  existing: EnrolledAgent,
+  existingAgent: EnrolledAgent,
   joinKey: JoinKey,
   context: AdmissionContext,
-): Admission | Refusal {
+): Admission | EnrollmentRejection {
   const { name, publicKey, receipt } = request
-  const reenroll = getReenrollPolicy(joinKey)
-  if (reenroll === 'never' || context.agentIndex.isRevoked(existing)) {
+  const reenrollPolicy = getReenrollPolicy(joinKey)
+  if (reenrollPolicy === 'never' || context.agentIndex.isRevoked(existingAgent)) {
     const hint = 'choose another name, or have an operator clear it'
     return { status: 409, error: `${name} is enrolled with another key pair; ${hint}` }
   }
-  const { key, agent } = existing
-  const replaces = agent.publicKey
-  if (!context.isOffline(replaces)) return createStillOnlineRefusal(name)
+  const { key, agent } = existingAgent
+  const replacedPublicKey = agent.publicKey
+  if (!context.isOffline(replacedPublicKey)) return createStillOnlineRejection(name)
   // Only the old device has an enrollment receipt. It needs approval, so that it cannot displace
   // its replacement.
-  if (reenroll === 'allow' && agent.state === 'approved' && receipt === undefined) {
-    return { key, agent: { ...agent, publicKey }, replaces }
+  if (reenrollPolicy === 'allow' && agent.state === 'approved' && receipt === undefined) {
+    return { key, agent: { ...agent, publicKey }, replaces: replacedPublicKey }
   }
   const candidate = { ...agent, publicKey, ...toPendingState(request, 'reimaged') }
-  return { key, agent: candidate, replaces, isCandidate: true }
+  return { key, agent: candidate, replaces: replacedPublicKey, isCandidate: true }
 }
 
 /**
@@ -160,21 +177,34 @@ function admitReimaged(
  * agent cannot be queued for approval. The reason is not disclosed, because the client is
  * unauthenticated.
  */
-function admitForgotten(request: EnrollmentRequest, context: AdmissionContext) {
+function admitFromReceipt(request: EnrollmentRequest, context: AdmissionContext) {
   const { name, publicKey, receipt } = request
   if (receipt === undefined || context.isCleared(publicKey)) return undefined
-  const { tenant_id: tenantId, join_key_id: id, listen, shared, labels } = receipt
+  const {
+    tenant_id: tenantId,
+    join_key_id: id,
+    listen: listenPatterns,
+    shared: sharedPatterns,
+    labels,
+  } = receipt
   const tenant = context.findTenant(tenantId)
   if (tenant === undefined)
-    return createTemporaryRefusal(403, 'the tenant of the agent is unknown', 5)
+    return createTemporaryRejection(403, 'the tenant of the agent is unknown', 5)
   const key = agentKey({ tenantId, name })
   if (context.agentIndex.get(key) !== undefined) return undefined
-  const origin = {
+  const enrollmentInfo = {
     joinKeyId: id,
     enrolledAtMs: context.nowMs,
     tenantIncarnation: tenant.incarnation,
   }
-  const agent = { publicKey, state: 'pending', labels, listen, shared, ...origin } as const
+  const agent = {
+    publicKey,
+    state: 'pending',
+    labels,
+    listen: listenPatterns,
+    shared: sharedPatterns,
+    ...enrollmentInfo,
+  } as const
   const pendingState = toPendingState(request, 'forgotten', context.findConflict({ key, agent }))
   return { key, agent: { ...agent, ...pendingState }, isCandidate: true }
 }
@@ -202,7 +232,7 @@ function admitApproved(
     return checkOverlap(context.agentIndex, { key, agent }) ?? { key, agent }
   return context.isOffline(existing.publicKey)
     ? { key, agent, replaces: existing.publicKey }
-    : createStillOnlineRefusal(name)
+    : createStillOnlineRejection(name)
 }
 
 function toPendingState(
@@ -210,21 +240,21 @@ function toPendingState(
   cause: PendingApproval['cause'],
   conflict?: EndpointConflict,
 ) {
-  const waiting = { cause, address, platform, contested: conflict?.pattern }
-  return { state: 'pending', waiting } as const
+  const pendingApproval = { cause, address, platform, contested: conflict?.pattern }
+  return { state: 'pending', waiting: pendingApproval } as const
 }
 
 export function checkOverlap(
   agentIndex: AgentIndex,
   enrolledAgent: EnrolledAgent,
-): Refusal | undefined {
+): EnrollmentRejection | undefined {
   const overlap = agentIndex.findOverlap(enrolledAgent)
   if (overlap === undefined) return undefined
   return { status: 409, error: `${overlap} overlaps the endpoints of another agent` }
 }
 
-function createStillOnlineRefusal(name: string): Refusal {
-  return createTemporaryRefusal(409, `${name} is online with another key pair`, 2)
+function createStillOnlineRejection(name: string): EnrollmentRejection {
+  return createTemporaryRejection(409, `${name} is online with another key pair`, 2)
 }
 
 const CAUSE_MESSAGES = {
@@ -237,17 +267,21 @@ const CAUSE_MESSAGES = {
  * Builds the error response for an agent that is awaiting approval. It includes the key
  * fingerprint, which an operator uses to identify the agent.
  */
-export function createPendingRefusal({ publicKey, waiting }: EnrolledAgent['agent']): Refusal {
-  const { cause = 'new', contested } = waiting ?? {}
-  const conflictClause = contested === undefined ? '' : `, and another identity served ${contested}`
-  const fingerprint = `its key fingerprint is ${getKeyFingerprint(publicKey)}`
-  return createTemporaryRefusal(
+export function createPendingRejection({
+  publicKey,
+  waiting,
+}: EnrolledAgent['agent']): EnrollmentRejection {
+  const { cause = 'new', contested: contestedPattern } = waiting ?? {}
+  const conflictClause =
+    contestedPattern === undefined ? '' : `, and another identity served ${contestedPattern}`
+  const fingerprintClause = `its key fingerprint is ${getKeyFingerprint(publicKey)}`
+  return createTemporaryRejection(
     403,
-    `${PENDING_APPROVAL_MESSAGE}: ${CAUSE_MESSAGES[cause]}${conflictClause}; ${fingerprint}`,
+    `${PENDING_APPROVAL_MESSAGE}: ${CAUSE_MESSAGES[cause]}${conflictClause}; ${fingerprintClause}`,
     2,
   )
 }
 
-export function isPendingRefusal({ error }: Refusal): boolean {
+export function isPendingRejection({ error }: EnrollmentRejection): boolean {
   return error.startsWith(PENDING_APPROVAL_MESSAGE)
 }

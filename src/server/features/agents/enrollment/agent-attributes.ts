@@ -21,11 +21,11 @@ export function validateAgentAttributes(
   attributes: AgentAttributes,
   tenantId: string,
 ): string | undefined {
-  const { listen = [], labels = {} } = attributes
-  if (listen.length > PATTERNS_MAX) {
+  const { listen: listenPatterns = [], labels = {} } = attributes
+  if (listenPatterns.length > PATTERNS_MAX) {
     return `listen must have 1 to ${PATTERNS_MAX} patterns, with the shared ones`
   }
-  for (const pattern of listen) {
+  for (const pattern of listenPatterns) {
     const longestExpansion = pattern.replaceAll('{name}', 'x'.repeat(63))
     const error =
       endpointIdError(longestExpansion, tenantId) ??

@@ -2,7 +2,7 @@ import type { RecordStore } from '../../../records/record-store.ts'
 import type { TenantDirectory } from '../../../tenants/tenant-directory.ts'
 import { type AgentRecord, getSharedPatterns, splitAgentKey } from '../agent-record.ts'
 import { EndpointClaims } from './endpoint-claims.ts'
-import { CLEARED } from './join-key.ts'
+import { AGENT_TOMBSTONE } from './join-key.ts'
 
 /** An agent record together with its `agentKey`. */
 export interface EnrolledAgent {
@@ -59,12 +59,12 @@ export class AgentIndex {
 
   /** Adds or replaces an agent, or deletes it if `agent` is undefined. */
   set(key: string, agent: AgentRecord | undefined): void {
-    const previous = this.agents.get(key)
-    if (previous !== undefined) {
+    const previousRecord = this.agents.get(key)
+    if (previousRecord !== undefined) {
       this.agents.delete(key)
-      const { publicKey } = previous
+      const { publicKey } = previousRecord
       if (this.keysByPublicKey.get(publicKey) === key) this.keysByPublicKey.delete(publicKey)
-      this.updateCounts({ key, agent: previous }, -1)
+      this.updateCounts({ key, agent: previousRecord }, -1)
     }
     if (agent === undefined) return
     this.agents.set(key, agent)
@@ -78,12 +78,12 @@ export class AgentIndex {
    */
   findOverlap(enrolledAgent: EnrolledAgent): string | undefined {
     const { key } = enrolledAgent
-    const previous = this.agents.get(key)
-    if (previous !== undefined) this.updateCounts({ key, agent: previous }, -1)
+    const previousRecord = this.agents.get(key)
+    if (previousRecord !== undefined) this.updateCounts({ key, agent: previousRecord }, -1)
     const overlap = this.getUnsharedPatterns(enrolledAgent).find((pattern) =>
       this.claims?.overlaps(this.toClaim(key, pattern)),
     )
-    if (previous !== undefined) this.updateCounts({ key, agent: previous }, 1)
+    if (previousRecord !== undefined) this.updateCounts({ key, agent: previousRecord }, 1)
     return overlap
   }
 
@@ -92,10 +92,10 @@ export class AgentIndex {
    * the same join key.
    */
   getUnsharedPatterns(enrolledAgent: EnrolledAgent): readonly string[] {
-    const { listen, shared = [] } = enrolledAgent.agent
-    return listen.filter(
+    const { listen: listenPatterns, shared: sharedPatterns = [] } = enrolledAgent.agent
+    return listenPatterns.filter(
       (pattern) =>
-        !shared.includes(pattern) ||
+        !sharedPatterns.includes(pattern) ||
         !this.sharedCounts.has(this.toSharedKey(enrolledAgent, pattern)),
     )
   }
@@ -107,7 +107,7 @@ export class AgentIndex {
    */
   createUseCounter(records: Pick<RecordStore, 'list'>): (joinKeyId: string) => number {
     const clearedCounts = new Map<string, number>()
-    for (const { key: id, value } of records.list(CLEARED)) {
+    for (const { key: id, value } of records.list(AGENT_TOMBSTONE)) {
       const key = id.slice(0, id.indexOf(' '))
       const agent = this.agents.get(key)
       // The CLEARED record is written before the AGENT record is deleted. Avoid counting the agent

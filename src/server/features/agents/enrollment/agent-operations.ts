@@ -15,21 +15,21 @@ import type { WriteResult } from '../../../records/record-backend.ts'
 import { RecordError, type RecordErrorCode } from '../../../records/record-set.ts'
 import type { NodeServices } from '../../feature.ts'
 import {
-  AGENT,
+  AGENT_RECORD,
   AGENT_CHANGE,
   agentKey,
   type AgentName,
   getAgentRecord,
   type AgentRecord,
-  CANDIDATE,
+  CANDIDATE_RECORD,
   getCandidate,
   getKeyFingerprint,
   splitAgentKey,
   VERSION_STEPS,
 } from '../agent-record.ts'
 import { checkOverlap } from './admission.ts'
-import { CLEARED, JOIN_KEY, expandListenPatterns } from './join-key.ts'
-import { ENROLL, ENROLL_TIMEOUT_MS, hasDurableStorage } from './registrar.ts'
+import { AGENT_TOMBSTONE, JOIN_KEY, expandListenPatterns } from './join-key.ts'
+import { ENROLL_CALL, ENROLL_TIMEOUT_MS, hasDurableStorage } from './registrar.ts'
 import { getEnrollmentId, type AgentIndex } from './agent-index.ts'
 import { validateAgentAttributes } from './agent-attributes.ts'
 
@@ -45,7 +45,7 @@ const AGENT_PARAMETERS = {
   query: { tenant: mayBeEmpty(text("The agent's tenant.", { default: '' })) },
 }
 
-const changeResult = object(
+const changeResultSchema = object(
   'ChangedAgent',
   'The result of changing an agent. The change takes effect on all nodes.',
   WRITE_RESULT_PROPERTIES,
@@ -70,7 +70,7 @@ const approveAgent = operation({
       ),
     ),
   },
-  response: changeResult,
+  response: changeResultSchema,
   respond: async ({ node }: EnrollmentContext, { params: { name }, query }) =>
     approve(node, agentKey({ tenantId: query.tenant, name }), query.key_fingerprint),
 })
@@ -99,16 +99,17 @@ const changeAgent = operation({
   summary: 'Changes the labels or the endpoints of an enrolled agent.',
   description:
     "If an endpoint is removed from `listen`, all nodes close the agent's tunnels for it " +
-      'within 2 s. Adding an endpoint that belongs to another agent fails with 409, unless the ' +
-      'join key marks that endpoint as shared.',
+    'within 2 s. Adding an endpoint that belongs to another agent fails with 409, unless the ' +
+    'join key marks that endpoint as shared.',
   ...AGENT_PARAMETERS,
   body: object(
     'AgentChange',
     'The properties to change. Omitted properties keep their values.',
     CHANGE_PROPERTIES,
   ),
-  auditFields: ({ listen }) => (listen === undefined ? {} : { listen: listen.join(' ') }),
-  response: changeResult,
+  auditFields: ({ listen: listenPatterns }) =>
+    listenPatterns === undefined ? {} : { listen: listenPatterns.join(' ') },
+  response: changeResultSchema,
   respond: async (
     context: EnrollmentContext,
     { params: { name }, query: { tenant: tenantId }, body },
@@ -125,7 +126,7 @@ const removeAgent = operation({
     "Within 2 s, all nodes close the agent's tunnels. The agent's name and key pair are " +
     'rejected until the agent is deleted.',
   ...AGENT_PARAMETERS,
-  response: changeResult,
+  response: changeResultSchema,
   respond: async ({ node }: EnrollmentContext, { params: { name }, query: { tenant: tenantId } }) =>
     remove(node, agentKey({ tenantId, name })),
 })
@@ -138,31 +139,31 @@ const clearAgent = operation({
   summary: 'Deletes an enrolled agent, so that its name and its key pair can enroll again.',
   description:
     "Closes the agent's tunnels. The join key's use count does not decrease. Deleting " +
-      "requires a quorum. Without one, the request only revokes the agent's access and returns " +
-      'a warning, or fails with 503 if the access was already revoked.',
+    "requires a quorum. Without one, the request only revokes the agent's access and returns " +
+    'a warning, or fails with 503 if the access was already revoked.',
   ...AGENT_PARAMETERS,
-  response: changeResult,
+  response: changeResultSchema,
   respond: async ({ node }: EnrollmentContext, { params: { name }, query: { tenant: tenantId } }) =>
     clearOrRemove(node, agentKey({ tenantId, name })),
 })
 
 export const AGENT_OPERATIONS = [approveAgent, changeAgent, removeAgent, clearAgent]
 
-async function approve(node: NodeServices, key: string, fingerprint: string | undefined) {
+async function approve(node: NodeServices, key: string, fingerprintClause: string | undefined) {
   const { records, config } = node
-  const { value: enrolledAgent, swap } = await records.readForSwap(AGENT, key)
+  const { value: enrolledAgent, swap } = await records.readForSwap(AGENT_RECORD, key)
   const candidate = getCandidate(records, key)?.agent
   const agent = candidate ?? enrolledAgent
   if (agent === undefined) return notEnrolledError(key)
   if (agent.state === 'removed') return removedError(key)
   // An agent whose record was lost has no valid join key. Require the fingerprint, so that a script
   // which approves all pending agents cannot let in an unauthenticated client.
-  if (agent.waiting?.cause === 'forgotten' && fingerprint === undefined) {
+  if (agent.waiting?.cause === 'forgotten' && fingerprintClause === undefined) {
     const hint = "approve it with the key fingerprint from the agent's log"
     return new ApiError(409, `nothing proves that ${key} was enrolled before; ${hint}`)
   }
   const actualFingerprint = getKeyFingerprint(agent.publicKey)
-  if ((fingerprint ?? actualFingerprint) !== actualFingerprint)
+  if ((fingerprintClause ?? actualFingerprint) !== actualFingerprint)
     return new ApiError(409, `${key} has the key fingerprint ${actualFingerprint}`)
   if (candidate !== undefined) return approveCandidate(node, key, candidate)
   if (agent.state === 'approved') return { durable: hasDurableStorage(config) }
@@ -178,7 +179,7 @@ async function approveCandidate(node: NodeServices, key: string, agent: AgentRec
   const { publicKey, waiting } = agent
   const { name } = splitAgentKey(key)
   const request = { name, publicKey, address: waiting?.address ?? '', approved: key }
-  const outcome = await node.calls.call(node.nodeId, ENROLL, request, ENROLL_TIMEOUT_MS)
+  const outcome = await node.calls.call(node.nodeId, ENROLL_CALL, request, ENROLL_TIMEOUT_MS)
   if ('error' in outcome) return new ApiError(outcome.status === 503 ? 503 : 409, outcome.error)
   if (outcome.key === key) return { durable: hasDurableStorage(node.config) }
   return new ApiError(409, `its key pair is enrolled as ${outcome.key}`)
@@ -205,11 +206,15 @@ async function applyChange(
   const agent = getAgentRecord(records, key)
   if (agent === undefined) return notEnrolledError(key)
   if (agent.state === 'removed') return removedError(key)
-  const [labels, listen] = [changes.labels ?? agent.labels, patterns ?? agent.listen]
-  const addedPatterns = listen.filter((pattern) => !agent.listen.includes(pattern))
-  const overlap = checkOverlap(agentIndex, { key, agent: { ...agent, listen: addedPatterns } })
-  if (overlap !== undefined) return new ApiError(overlap.status, overlap.error)
-  const value = { labels, listen, enrolledAtMs: agent.enrolledAtMs }
+  const [labels, listenPatterns] = [changes.labels ?? agent.labels, patterns ?? agent.listen]
+  const addedPatterns = listenPatterns.filter((pattern) => !agent.listen.includes(pattern))
+  const overlapRejection = checkOverlap(agentIndex, {
+    key,
+    agent: { ...agent, listen: addedPatterns },
+  })
+  if (overlapRejection !== undefined)
+    return new ApiError(overlapRejection.status, overlapRejection.error)
+  const value = { labels, listen: listenPatterns, enrolledAtMs: agent.enrolledAtMs }
   return (await swap({ value })) ?? conflictError(key)
 }
 
@@ -218,26 +223,26 @@ async function applyChange(
  * or a coordinator.
  */
 async function remove({ records }: NodeServices, key: string): Promise<WriteResult | ApiError> {
-  const put = async (agent: AgentRecord) =>
-    records.putAll(AGENT, [
+  const putAgent = async (agent: AgentRecord) =>
+    records.putAll(AGENT_RECORD, [
       [key, { value: { ...agent, state: 'removed' }, step: VERSION_STEPS.remove }],
     ])
-  const localAgent = records.get(AGENT, key)?.value
-  const writeResult = localAgent && (await put(localAgent))
+  const localAgent = records.get(AGENT_RECORD, key)?.value
+  const writeResult = localAgent && (await putAgent(localAgent))
   // Fetch the latest record, since this node may have missed an enrollment or re-enrollment.
-  await records.readForSwap(AGENT, key, 'best-effort').catch((error: unknown) => {
+  await records.readForSwap(AGENT_RECORD, key, 'best-effort').catch((error: unknown) => {
     if (writeResult === undefined) throw error
   })
-  const agent = records.get(AGENT, key)?.value
+  const agent = records.get(AGENT_RECORD, key)?.value
   if (agent !== undefined) {
-    return agent.state === 'removed' && writeResult !== undefined ? writeResult : put(agent)
+    return agent.state === 'removed' && writeResult !== undefined ? writeResult : putAgent(agent)
   }
   // The endpoint patterns in an unapproved request are unverified, so store the removed agent
   // without any.
   const unapprovedAgent = getCandidate(records, key)?.agent
   return (
     writeResult ??
-    (unapprovedAgent ? put({ ...unapprovedAgent, listen: [] }) : notEnrolledError(key))
+    (unapprovedAgent ? putAgent({ ...unapprovedAgent, listen: [] }) : notEnrolledError(key))
   )
 }
 
@@ -247,12 +252,11 @@ async function clearOrRemove(node: NodeServices, key: string): Promise<WriteResu
     return await clear(node, key)
   } catch (error) {
     const lacksQuorum = error instanceof RecordError && NO_QUORUM_CODES.has(error.code)
-    const state = node.records.get(AGENT, key)?.value.state ?? 'removed'
+    const state = node.records.get(AGENT_RECORD, key)?.value.state ?? 'removed'
     if (!lacksQuorum || state === 'removed') throw error
     const removeResult = await remove(node, key)
     if (removeResult instanceof ApiError) return removeResult
-    const warning =
-      `${key} was removed but not deleted, so its name is ` + 'still taken; clear it again later'
+    const warning = `${key} was removed, but its name is still taken; clear it again later`
     return { ...removeResult, warnings: [`${warning}: ${error.message}`] }
   }
 }
@@ -261,24 +265,26 @@ async function clearOrRemove(node: NodeServices, key: string): Promise<WriteResu
  * Deletes an agent. This frees its name and undoes any revocation, so both writes require a quorum.
  */
 async function clear({ records }: NodeServices, key: string): Promise<WriteResult | ApiError> {
-  const { value: agent, nowMs, swap } = await records.readForSwap(AGENT, key)
+  const { value: agent, nowMs, swap } = await records.readForSwap(AGENT_RECORD, key)
   if (agent === undefined) {
-    return records.get(CANDIDATE, key) ? records.delete(CANDIDATE, key) : notEnrolledError(key)
+    return records.get(CANDIDATE_RECORD, key)
+      ? records.delete(CANDIDATE_RECORD, key)
+      : notEnrolledError(key)
   }
   const { joinKeyId } = agent
   const joinKeyExpiresAtMs = Math.max(nowMs, records.get(JOIN_KEY, joinKeyId)?.value.endsAtMs ?? 0)
   // Write the CLEARED marker first, so that a crash between the two writes cannot decrease the join
   // key's use count. The marker expires one day after the join key.
-  const marker = { value: { joinKeyId }, expiresAtMs: joinKeyExpiresAtMs + DAY_MS }
+  const clearedMarker = { value: { joinKeyId }, expiresAtMs: joinKeyExpiresAtMs + DAY_MS }
   const markerResult = await records.compareAndSet(
-    CLEARED,
+    AGENT_TOMBSTONE,
     getEnrollmentId({ key, agent }),
-    () => marker,
+    () => clearedMarker,
   )
   const deleteResult = markerResult && (await swap({ step: VERSION_STEPS.clear }))
   if (deleteResult === undefined) return conflictError(key)
   // The leftover records have no effect, so failing to delete them does not fail the operation.
-  for (const kind of [AGENT_CHANGE, CANDIDATE]) {
+  for (const kind of [AGENT_CHANGE, CANDIDATE_RECORD]) {
     if (records.has(kind, key)) await records.delete(kind, key).catch(() => {})
   }
   return deleteResult

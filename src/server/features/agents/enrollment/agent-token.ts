@@ -10,7 +10,7 @@ import type { Signer, SigningKeys } from './signing-keys.ts'
  */
 const HEADER_PREFIX = '{"typ":"piko-agent+jwt",'
 const TOKEN_PREFIX = Buffer.from(HEADER_PREFIX).toString('base64url')
-const HEADER = /^\{"typ":"piko-agent\+jwt","alg":"HS256","kid":"(\w+)"\}$/
+const HEADER_PATTERN = /^\{"typ":"piko-agent\+jwt","alg":"HS256","kid":"(\w+)"\}$/
 
 interface AgentClaims extends Readonly<Record<string, unknown>> {
   readonly sub: string
@@ -39,15 +39,18 @@ export function signAgentToken(
   { nowMs, lifetimeMs, machine }: TokenOptions,
 ): string {
   const { tenantId, name } = splitAgentKey(key)
-  const tenant = tenantId !== '' && { tenant_id: tenantId }
+  const tenantClaim = tenantId !== '' && { tenant_id: tenantId }
   const claims: AgentClaims = {
     sub: name,
     iat: Math.floor(nowMs / 1_000),
     exp: Math.ceil((nowMs + lifetimeMs) / 1_000),
-    piko: { listen: agent.listen, ...tenant, public_key: agent.publicKey, machine },
+    piko: { listen: agent.listen, ...tenantClaim, public_key: agent.publicKey, machine },
   }
-  const parts = [`${HEADER_PREFIX}"alg":"HS256","kid":"${signer.id}"}`, JSON.stringify(claims)]
-  const signingInput = parts.map((part) => Buffer.from(part).toString('base64url')).join('.')
+  const jsonSegments = [
+    `${HEADER_PREFIX}"alg":"HS256","kid":"${signer.id}"}`,
+    JSON.stringify(claims),
+  ]
+  const signingInput = jsonSegments.map((part) => Buffer.from(part).toString('base64url')).join('.')
   return `${signingInput}.${signer.sign(signingInput)}`
 }
 
@@ -69,7 +72,7 @@ export function verifyAgentToken(
 ): Verdict | undefined {
   if (!token.startsWith(TOKEN_PREFIX)) return undefined
   const [header = '', payload = '', ...rest] = token.split('.')
-  const keyId = HEADER.exec(Buffer.from(header, 'base64url').toString())?.[1] ?? ''
+  const keyId = HEADER_PATTERN.exec(Buffer.from(header, 'base64url').toString())?.[1] ?? ''
   const isSigned = keys.verify(keyId, `${header}.${payload}`, rest.join('.'))
   if (isSigned !== true)
     return isSigned === undefined ? NOT_YET_REPLICATED : { refused: 'invalid-token' }

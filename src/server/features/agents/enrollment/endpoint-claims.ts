@@ -1,7 +1,7 @@
 /**
  * Up to this many new patterns are inserted individually. Beyond that, the whole list is re-sorted.
  */
-const INSERTS_MAX = 128
+const SORTED_INSERTS_MAX = 128
 
 /**
  * The endpoint patterns of all enrolled agents: IDs, or prefixes ending in `*`. Detects whether a
@@ -31,8 +31,8 @@ export class EndpointClaims {
   }
 
   delete(pattern: string): void {
-    const remaining = (this.counts.get(pattern) ?? 0) - 1
-    if (remaining > 0) return void this.counts.set(pattern, remaining)
+    const remainingCount = (this.counts.get(pattern) ?? 0) - 1
+    if (remainingCount > 0) return void this.counts.set(pattern, remainingCount)
     this.counts.delete(pattern)
     this.unsortedPatterns.delete(pattern)
   }
@@ -60,9 +60,10 @@ export class EndpointClaims {
   }
 
   private sort(): void {
-    if (this.unsortedPatterns.size > INSERTS_MAX) {
+    if (this.unsortedPatterns.size > SORTED_INSERTS_MAX) {
       const remainingPatterns = this.sortedPatterns.filter(
-        (existing) => this.counts.has(existing) && !this.unsortedPatterns.has(existing),
+        (existingPattern) =>
+          this.counts.has(existingPattern) && !this.unsortedPatterns.has(existingPattern),
       )
       this.sortedPatterns = [...remainingPatterns, ...this.unsortedPatterns].sort()
     } else {

@@ -1,22 +1,27 @@
 import { shapeValidator } from '../../../../std/shape.ts'
-import { defineCall, textBody } from '../../../rpc/call.ts'
+import { defineCall, parseTextBody } from '../../../rpc/call.ts'
 import { gather, reachableIds } from '../../../rpc/gather.ts'
 import { deriveEventId } from '../../../events/event-bus.ts'
 import { defineRecordKind } from '../../../records/record-kind.ts'
 import { RecordError } from '../../../records/record-set.ts'
 import type { NodeServices, PrimaryServices } from '../../feature.ts'
 import {
-  AGENT,
+  AGENT_RECORD,
   agentKey,
   type AgentRecord,
-  CANDIDATE,
+  CANDIDATE_RECORD,
   getCandidate,
   getKeyFingerprint,
   splitAgentKey,
   VERSION_STEPS,
 } from '../agent-record.ts'
-import { admit, type Admission, type EnrollmentRequest, type Refusal } from './admission.ts'
-import { CLEARED, findJoinKey, joinKeyId, getReenrollPolicy } from './join-key.ts'
+import {
+  admit,
+  type Admission,
+  type EnrollmentRequest,
+  type EnrollmentRejection,
+} from './admission.ts'
+import { AGENT_TOMBSTONE, findJoinKey, joinKeyId, getReenrollPolicy } from './join-key.ts'
 import { type EnrolledAgent, getEnrollmentId, type AgentIndex } from './agent-index.ts'
 import { ServedEndpoints } from './served-endpoints.ts'
 import { WaitingList } from './waiting-list.ts'
@@ -24,9 +29,9 @@ import { WaitingList } from './waiting-list.ts'
 /**
  * RPC that checks whether a node has a tunnel from the enrolled agent with the given public key.
  */
-export const IS_ONLINE = defineCall<string, boolean>({
+export const IS_ONLINE_CALL = defineCall<string, boolean>({
   name: 'agents.is-online',
-  parse: textBody,
+  parse: parseTextBody,
   merge: (results) => results.includes(true),
 })
 
@@ -56,7 +61,7 @@ export const ENROLLMENT_LEDGER = defineRecordKind<LedgerBatch>({
   name: 'enrollment-ledger',
   parse: (value) => {
     const isValid = parseBatch(value)?.entries.every((entry) =>
-      AGENT.parse(parseEntry(entry)?.agent),
+      AGENT_RECORD.parse(parseEntry(entry)?.agent),
     )
     return isValid === true ? (value as LedgerBatch) : undefined
   },
@@ -78,10 +83,10 @@ const ATTEMPTS_MAX = 5
  * The result of each processed enrollment request, in order: an error response, or undefined if the
  * agent is enrolled.
  */
-type Outcomes = readonly (Refusal | undefined)[]
+type EnrollmentOutcomes = readonly (EnrollmentRejection | undefined)[]
 
 /** The decision on one enrollment request. Undefined if the key pair is already enrolled. */
-type Decision = Admission | Refusal | undefined
+type EnrollmentDecision = Admission | EnrollmentRejection | undefined
 
 /**
  * Decides enrollments so that no name, endpoint or join key use is ever granted twice.
@@ -122,13 +127,13 @@ export class EnrollmentLedger {
    * Returns the cached "awaiting approval" response for a repeated request, or undefined if the
    * request must be processed again.
    */
-  getPendingRefusal(request: EnrollmentRequest): Refusal | undefined {
-    const { name, receipt, approved } = request
+  getPendingRefusal(request: EnrollmentRequest): EnrollmentRejection | undefined {
+    const { name, receipt, approved: approvedKey } = request
     const tenantIds = [this.getJoinKey(request)?.tenantId, receipt?.tenant_id]
     const keys = tenantIds.flatMap((id) =>
       id === undefined ? [] : agentKey({ tenantId: id, name }),
     )
-    return approved === undefined
+    return approvedKey === undefined
       ? this.waitingList.getPendingRefusal(request, keys, Date.now())
       : undefined
   }
@@ -139,7 +144,7 @@ export class EnrollmentLedger {
    * compare-and-set keeps conflicting with other nodes. A batch that is already in the ledger still
    * takes effect after a rejection.
    */
-  async enroll(requests: readonly EnrollmentRequest[]): Promise<Outcomes> {
+  async enroll(requests: readonly EnrollmentRequest[]): Promise<EnrollmentOutcomes> {
     const { records, nodeId } = this.node
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       const offlineKeys = await this.findOfflineKeys(requests)
@@ -164,16 +169,21 @@ export class EnrollmentLedger {
   ): Promise<ReadonlySet<string>> {
     const { calls, table } = this.node
     const offlineKeys = new Set<string>()
-    const check = async (request: EnrollmentRequest): Promise<void> => {
+    const checkIfOffline = async (request: EnrollmentRequest): Promise<void> => {
       const joinKey = this.getJoinKey(request)
       const mayReplace = joinKey !== undefined && getReenrollPolicy(joinKey) !== 'never'
       const requestedKey = mayReplace ? agentKey({ ...joinKey, name: request.name }) : ''
       const { publicKey } = this.agentIndex.get(request.approved ?? requestedKey) ?? {}
       if (publicKey === undefined) return
-      const { results, missing } = await gather(calls, reachableIds(table), IS_ONLINE, publicKey)
-      if (missing.length === 0 && !results.includes(true)) offlineKeys.add(publicKey)
+      const { results, missing: missingNodes } = await gather(
+        calls,
+        reachableIds(table),
+        IS_ONLINE_CALL,
+        publicKey,
+      )
+      if (missingNodes.length === 0 && !results.includes(true)) offlineKeys.add(publicKey)
     }
-    await Promise.all(requests.map(check))
+    await Promise.all(requests.map(checkIfOffline))
     return offlineKeys
   }
 
@@ -188,27 +198,28 @@ export class EnrollmentLedger {
   ) {
     const { agentIndex } = this
     const context = this.buildAdmissionContext(offlineKeys, nowMs)
-    const decisions: Decision[] = []
+    const decisions: EnrollmentDecision[] = []
     const entries: LedgerEntry[] = []
     const previousAgents = new Map<string, AgentRecord | undefined>()
     let byteLength = 0
     for (const request of requests) {
       if (byteLength >= BATCH_BYTES) break
-      const decision: Decision =
+      const decision: EnrollmentDecision =
         agentIndex.findByPublicKey(request.publicKey) === undefined
           ? admit(request, { ...context, joinKey: this.getJoinKey(request) })
           : undefined
       decisions.push(decision)
       if (decision === undefined || 'error' in decision || decision.isCandidate === true) continue
-      const { key, agent, replaces } = decision
+      const { key, agent, replaces: replacedPublicKey } = decision
       const { address, joinKeyHash } = request
       const presentedJoinKeyId =
-        replaces && (joinKeyHash ? joinKeyId(joinKeyHash) : context.getCandidate(key)?.presented)
+        replacedPublicKey &&
+        (joinKeyHash ? joinKeyId(joinKeyHash) : context.getCandidate(key)?.presented)
       entries.push({
         key,
         agent,
         address,
-        ...(replaces && { replaces, presented: presentedJoinKeyId }),
+        ...(replacedPublicKey && { replaces: replacedPublicKey, presented: presentedJoinKeyId }),
       })
       byteLength += Buffer.byteLength(JSON.stringify(entries.at(-1)))
       // Add the agent to the index temporarily, so that later requests in this batch see it. The
@@ -230,20 +241,22 @@ export class EnrollmentLedger {
       countUses: agentIndex.createUseCounter(records),
       getCandidate: (key: string) => getCandidate(records, key),
       findCandidateByPublicKey: (publicKey: string) => {
-        const match = records
-          .list(CANDIDATE)
+        const matchingCandidate = records
+          .list(CANDIDATE_RECORD)
           .find(({ value }) => value.agent.publicKey === publicKey)
-        return match && getCandidate(records, match.key)
+        return matchingCandidate && getCandidate(records, matchingCandidate.key)
       },
       findConflict: (request: EnrolledAgent) => servedEndpoints.findConflict(request, nowMs),
       isOffline: (publicKey: string) => offlineKeys.has(publicKey),
       isCleared: (publicKey: string) => {
-        clearedPublicKeys ??= new Set(records.list(CLEARED).map(({ key }) => key.split(' ')[2]))
+        clearedPublicKeys ??= new Set(
+          records.list(AGENT_TOMBSTONE).map(({ key }) => key.split(' ')[2]),
+        )
         return clearedPublicKeys.has(publicKey)
       },
       findTenant: (id: string) => {
-        const isKnown = id === '' ? config.upstream.tenants.length === 0 : tenants.get(id)
-        return isKnown ? { incarnation: tenants.getIncarnation(id) } : undefined
+        const isKnownTenant = id === '' ? config.upstream.tenants.length === 0 : tenants.get(id)
+        return isKnownTenant ? { incarnation: tenants.getIncarnation(id) } : undefined
       },
     }
   }
@@ -254,10 +267,10 @@ export class EnrollmentLedger {
    */
   private async toOutcomes(
     requests: readonly EnrollmentRequest[],
-    decisions: readonly Decision[],
+    decisions: readonly EnrollmentDecision[],
     nowMs: number,
-  ): Promise<Outcomes> {
-    const outcomes: (Refusal | undefined)[] = []
+  ): Promise<EnrollmentOutcomes> {
+    const outcomes: (EnrollmentRejection | undefined)[] = []
     for (const [i, decision] of decisions.entries()) {
       if (decision === undefined || 'error' in decision) outcomes.push(decision)
       else if (decision.isCandidate !== true) outcomes.push(undefined)
@@ -288,16 +301,16 @@ export class EnrollmentLedger {
     const {
       key,
       agent: { tenantIncarnation: incarnation },
-      replaces,
+      replaces: replacedPublicKey,
     } = entry
-    if (records.has(CLEARED, getEnrollmentId(entry))) return false
+    if (records.has(AGENT_TOMBSTONE, getEnrollmentId(entry))) return false
     if (
       incarnation !== undefined &&
       tenants.getIncarnation(splitAgentKey(key).tenantId) !== incarnation
     )
       return false
-    const current = this.agentIndex.get(key)
-    return current?.publicKey === replaces && current?.state !== 'removed'
+    const currentAgent = this.agentIndex.get(key)
+    return currentAgent?.publicKey === replacedPublicKey && currentAgent?.state !== 'removed'
   }
 
   /**
@@ -306,25 +319,32 @@ export class EnrollmentLedger {
    */
   private async applyEntries(entries: readonly LedgerEntry[]): Promise<void> {
     const { records } = this.node
-    const write = async (entry: LedgerEntry): Promise<void> => {
-      const { key, agent, replaces } = entry
+    const writeEntry = async (entry: LedgerEntry): Promise<void> => {
+      const { key, agent, replaces: replacedPublicKey } = entry
       const change = {
         value: agent,
-        step: replaces === undefined ? undefined : VERSION_STEPS.reenroll,
+        step: replacedPublicKey === undefined ? undefined : VERSION_STEPS.reenroll,
       }
-      const create = () => (this.isUnapplied(entry) ? change : undefined)
-      if ((await records.compareAndSet(AGENT, key, create)) === undefined) return
+      const createIfUnapplied = () => (this.isUnapplied(entry) ? change : undefined)
+      if ((await records.compareAndSet(AGENT_RECORD, key, createIfUnapplied)) === undefined) return
       this.emitEnrollmentEvent(entry)
-      if (records.get(CANDIDATE, key) !== undefined) await records.delete(CANDIDATE, key)
+      if (records.get(CANDIDATE_RECORD, key) !== undefined)
+        await records.delete(CANDIDATE_RECORD, key)
     }
-    await Promise.all(entries.filter((entry) => this.isUnapplied(entry)).map(write))
+    await Promise.all(entries.filter((entry) => this.isUnapplied(entry)).map(writeEntry))
   }
 
   private emitEnrollmentEvent(entry: LedgerEntry): void {
     const { events, logger } = this.node
-    const { key, agent, address, replaces, presented: id = agent.joinKeyId } = entry
+    const {
+      key,
+      agent,
+      address,
+      replaces: replacedPublicKey,
+      presented: id = agent.joinKeyId,
+    } = entry
     const { tenantId, name: subject } = splitAgentKey(key)
-    const type = replaces === undefined ? 'agent.enrolled' : 'agent.reenrolled'
+    const type = replacedPublicKey === undefined ? 'agent.enrolled' : 'agent.reenrolled'
     const data = {
       state: agent.state,
       join_key_id: id,
@@ -335,7 +355,7 @@ export class EnrollmentLedger {
     events.emit({ type, subject, tenantId, data, id: deriveEventId(type, getEnrollmentId(entry)) })
     const logFields = { agent: key, 'join-key-id': id, 'client-ip': address }
     const log = logger.child('enrollment')
-    if (replaces === undefined) log.info('agent enrolled', logFields)
+    if (replacedPublicKey === undefined) log.info('agent enrolled', logFields)
     else log.warn('agent enrolled again with a new key pair', logFields)
   }
 
@@ -347,7 +367,7 @@ export class EnrollmentLedger {
     const { records, table } = this.node
     if (this.primary.database !== undefined) return
     const isOlder = (id: string) => table.node(id)?.features.has('votes') === false
-    const olderNodeIds = this.primary.order.peers().filter(isOlder)
+    const olderNodeIds = this.primary.nodeOrder.peers().filter(isOlder)
     await Promise.all(olderNodeIds.map(async (id) => records.catchUp(id)))
   }
 }

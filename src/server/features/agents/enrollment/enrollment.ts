@@ -1,30 +1,30 @@
 import { matchesEndpointPattern } from '../../../../auth/grant.ts'
 import { oncePerMicrotask } from '../../../../net/loop/once-per-microtask.ts'
 import { describeError } from '../../../../std/errors.ts'
-import { handler } from '../../../rpc/call.ts'
+import { createCallHandler } from '../../../rpc/call.ts'
 import { recordHandler } from '../../../records/record-kind.ts'
 import type { ServerConfig } from '../../../settings.ts'
 import { splitRouteKey } from '../../../tenants/route-key.ts'
 import {
   defineFeature,
-  type FeatureParts,
+  type FeatureComponents,
   type NodeServices,
   type PrimaryServices,
 } from '../../feature.ts'
 import {
-  AGENT,
+  AGENT_RECORD,
   AGENT_CHANGE,
   agentKey,
   getAgentRecord,
   type AgentRecord,
-  CANDIDATE,
+  CANDIDATE_RECORD,
   getEnrolledAgent,
 } from '../agent-record.ts'
 import { AGENT_OPERATIONS } from './agent-operations.ts'
 import { verifyAgentToken } from './agent-token.ts'
 import { JOIN_KEY_OPERATIONS } from './join-key-operations.ts'
-import { CLEARED, JOIN_KEY } from './join-key.ts'
-import { ENROLLMENT_LEDGER, IS_ONLINE } from './enrollment-ledger.ts'
+import { AGENT_TOMBSTONE, JOIN_KEY } from './join-key.ts'
+import { ENROLLMENT_LEDGER, IS_ONLINE_CALL } from './enrollment-ledger.ts'
 import { Registrar } from './registrar.ts'
 import { AgentIndex } from './agent-index.ts'
 import { SIGNING_KEY, SigningKeys } from './signing-keys.ts'
@@ -42,18 +42,24 @@ const ROTATION_CHECK_INTERVAL_MS = 10_000
  *
  * Every process issues and verifies tokens locally. Only a new enrollment involves another node.
  */
-class Enrollment implements FeatureParts {
+class Enrollment implements FeatureComponents {
   readonly node: NodeServices
   readonly agentIndex: AgentIndex
   readonly handlers
   readonly enrollment
-  readonly recordKinds = [CANDIDATE, JOIN_KEY, CLEARED, ENROLLMENT_LEDGER, SIGNING_KEY]
+  readonly recordKinds = [
+    CANDIDATE_RECORD,
+    JOIN_KEY,
+    AGENT_TOMBSTONE,
+    ENROLLMENT_LEDGER,
+    SIGNING_KEY,
+  ]
   readonly recordHandlers = [
-    recordHandler(AGENT, (key) => this.onAgentChanged(key)),
+    recordHandler(AGENT_RECORD, (key) => this.onAgentChanged(key)),
     recordHandler(AGENT_CHANGE, (key) => this.onAgentChanged(key)),
   ]
   private readonly keys: SigningKeys
-  private readonly exchange: TokenExchange
+  private readonly tokenExchange: TokenExchange
   private readonly registrar: Registrar | undefined
   private timer: NodeJS.Timeout | undefined
 
@@ -79,16 +85,16 @@ class Enrollment implements FeatureParts {
     this.node = node
     this.agentIndex = agentIndex
     this.keys = keys
-    this.exchange = new TokenExchange(node, agentIndex, keys)
+    this.tokenExchange = new TokenExchange(node, agentIndex, keys)
     this.registrar = primary && new Registrar(node, primary, agentIndex)
     this.handlers = [
       ...(this.registrar?.handlers ?? []),
-      handler(IS_ONLINE, (publicKey) =>
+      createCallHandler(IS_ONLINE_CALL, (publicKey) =>
         [...node.upstream.tunnels.all()].some(({ grant }) => grant?.agentPublicKey === publicKey),
       ),
     ]
     this.enrollment = {
-      respond: this.exchange.respond.bind(this.exchange),
+      respond: this.tokenExchange.respond.bind(this.tokenExchange),
       verify: (token: string) => verifyAgentToken(token, { keys, agentIndex }, Date.now()),
     }
   }
@@ -98,7 +104,7 @@ class Enrollment implements FeatureParts {
   }
 
   reload({ upstream }: ServerConfig): void {
-    this.exchange.tokenLifetimeMs = upstream.enrollment.tokenLifetimeMs
+    this.tokenExchange.tokenLifetimeMs = upstream.enrollment.tokenLifetimeMs
   }
 
   close(): void {
@@ -108,7 +114,7 @@ class Enrollment implements FeatureParts {
 
   async rotate(): Promise<void> {
     const { earliestMs } = await this.node.records.getClusterTime()
-    await this.keys.rotate(earliestMs, this.exchange.tokenLifetimeMs)
+    await this.keys.rotate(earliestMs, this.tokenExchange.tokenLifetimeMs)
   }
 
   /**
@@ -130,13 +136,17 @@ class Enrollment implements FeatureParts {
   }
 
   private onAgentChanged(key: string): void {
-    const [previous, agent] = [this.agentIndex.get(key), getAgentRecord(this.node.records, key)]
+    const [previousRecord, agent] = [
+      this.agentIndex.get(key),
+      getAgentRecord(this.node.records, key),
+    ]
     this.agentIndex.set(key, agent)
-    if (previous?.state !== 'approved') return
-    const hasLostPatterns = previous.listen.some(
+    if (previousRecord?.state !== 'approved') return
+    const hasLostPatterns = previousRecord.listen.some(
       (pattern) => agent?.listen.includes(pattern) !== true,
     )
-    if (hasLostPatterns || previous.publicKey !== getApprovedKey(agent)) this.closeRevokedTunnels()
+    if (hasLostPatterns || previousRecord.publicKey !== getApprovedKey(agent))
+      this.closeRevokedTunnels()
   }
 }
 

@@ -19,7 +19,7 @@ import {
   stringEnum,
 } from '../../../admin/api/schema.ts'
 import type { NodeServices } from '../../feature.ts'
-import { AGENT } from '../agent-record.ts'
+import { AGENT_RECORD } from '../agent-record.ts'
 import { EndpointClaims } from './endpoint-claims.ts'
 import {
   JOIN_KEY,
@@ -31,7 +31,7 @@ import {
   REENROLL_POLICIES,
   getReenrollPolicy,
 } from './join-key.ts'
-import { hasDurableStorage, NEEDS_STORAGE } from './registrar.ts'
+import { hasDurableStorage, NEEDS_STORAGE_MESSAGE } from './registrar.ts'
 import type { AgentIndex } from './agent-index.ts'
 import { validateAgentAttributes } from './agent-attributes.ts'
 
@@ -48,7 +48,8 @@ const LISTEN_HELP =
   'The endpoints that each agent may listen on: IDs, or prefixes ending in `*`. `{name}` ' +
   'expands to the agent name.'
 const APPROVE_HELP = "Whether new agents need an operator's approval."
-const SHARED_HELP = 'The endpoints that several agents enrolled with this key may serve at the same time, as ' +
+const SHARED_HELP =
+  'The endpoints that several agents enrolled with this key may serve at the same time, as ' +
   'replicas.'
 const reenrollSchema = stringEnum(
   'Whether a reinstalled (re-imaged) device may take over the name of an offline agent. The ' +
@@ -75,13 +76,16 @@ const joinKeyProperties = {
   expires_at: time('When the key expires. Agents that are already enrolled are not affected.'),
 }
 
-const joinKey = object('JoinKey', 'A key that agents use to enroll.', joinKeyProperties)
+const joinKeySchema = object('JoinKey', 'A key that agents use to enroll.', joinKeyProperties)
 
-const joinKeyList = object('JoinKeys', 'The join keys.', {
-  join_keys: list('The keys, newest first. A key is deleted a week after it expires.', joinKey),
+const joinKeyListSchema = object('JoinKeys', 'The join keys.', {
+  join_keys: list(
+    'The keys, newest first. A key is deleted a week after it expires.',
+    joinKeySchema,
+  ),
 })
 
-const createdJoinKey = object('CreatedJoinKey', 'The new join key.', {
+const createdJoinKeySchema = object('CreatedJoinKey', 'The new join key.', {
   key: text('The secret to pass to `--connect.join-key`. It is shown only once.'),
   ...joinKeyProperties,
   ...WRITE_RESULT_PROPERTIES,
@@ -97,7 +101,7 @@ const request = object('JoinKeyRequest', 'The settings of the join key to create
   uses: optional(
     integer('The maximum number of agents that may enroll. Defaults to 1.', {
       minimum: 1,
-      maximum: AGENT.budget,
+      maximum: AGENT_RECORD.budget,
     }),
   ),
   expires_in: optional(
@@ -111,9 +115,9 @@ const request = object('JoinKeyRequest', 'The settings of the join key to create
   approve: optional(flag(APPROVE_HELP)),
 })
 
-type JoinKeyDocument = InferValue<typeof joinKey>
-export type JoinKeysDocument = InferValue<typeof joinKeyList>
-export type CreatedJoinKeyDocument = InferValue<typeof createdJoinKey>
+type JoinKeyDocument = InferValue<typeof joinKeySchema>
+export type JoinKeysDocument = InferValue<typeof joinKeyListSchema>
+export type CreatedJoinKeyDocument = InferValue<typeof createdJoinKeySchema>
 export type JoinKeyRequestDocument = InferValue<typeof request>
 
 interface JoinKeyContext {
@@ -129,7 +133,7 @@ const listJoinKeys = operation({
   path: '/join-keys',
   scope: 'read',
   summary: 'Lists the join keys, without their secrets.',
-  response: joinKeyList,
+  response: joinKeyListSchema,
   respond: ({ node: { records }, agentIndex }: JoinKeyContext) => {
     const countUses = agentIndex.createUseCounter(records)
     const keys = records
@@ -145,20 +149,40 @@ const createJoinKey = operation({
   path: '/join-keys',
   scope: 'write',
   summary: 'Creates a join key for enrolling agents.',
-  description: 'The node must have `state_dir` or `state_url` set, and authentication keys configured ' +
+  description:
+    'The node must have `state_dir` or `state_url` set, and authentication keys configured ' +
     'for the upstream port.',
   body: request,
   auditFields: ({ names, uses = 1, tenant = '' }) => ({ names, uses: String(uses), tenant }),
-  response: createdJoinKey,
+  response: createdJoinKeySchema,
   respond: async (context: JoinKeyContext, { body }) => {
-    const { names, listen = DEFAULT_LISTEN, uses = 1, tenant: tenantId = '', labels = {} } = body
+    const {
+      names,
+      listen: listenPatterns = DEFAULT_LISTEN,
+      uses = 1,
+      tenant: tenantId = '',
+      labels = {},
+    } = body
     const lifetimeMs = Math.ceil(parseDuration(body.expires_in ?? '24h') ?? 0)
     if (lifetimeMs <= 0 || lifetimeMs > LIFETIME_MAX_MS) {
       return new ApiError(400, 'expires_in must be a duration above 0 of at most 3660d: 7d')
     }
     const [key, createdAtMs] = [generateJoinKey(), Date.now()]
-    const { shared = [], reenroll = 'never', approve: needsApproval = false } = body
-    const settings = { names, listen, shared, reenroll, uses, tenantId, labels, needsApproval }
+    const {
+      shared: sharedPatterns = [],
+      reenroll: reenrollPolicy = 'never',
+      approve: needsApproval = false,
+    } = body
+    const settings = {
+      names,
+      listen: listenPatterns,
+      shared: sharedPatterns,
+      reenroll: reenrollPolicy,
+      uses,
+      tenantId,
+      labels,
+      needsApproval,
+    }
     const expiresAtMs = createdAtMs + lifetimeMs
     const tenantIncarnation = context.node.tenants.getIncarnation(tenantId)
     const value = {
@@ -170,7 +194,7 @@ const createJoinKey = operation({
     }
     const validationError = validateJoinKey(value)
     if (validationError !== undefined) return new ApiError(400, validationError)
-    const worksOnOlderNodes = shared.length === 0 && reenroll === 'never'
+    const worksOnOlderNodes = sharedPatterns.length === 0 && reenrollPolicy === 'never'
     const preconditionError =
       checkPreconditions(context.node, tenantId) ??
       (worksOnOlderNodes
@@ -209,16 +233,16 @@ const deleteJoinKey = operation({
 
 export const JOIN_KEY_OPERATIONS = [listJoinKeys, createJoinKey, deleteJoinKey]
 
-function toJoinKeyDocument(key: JoinKey, used: number): JoinKeyDocument {
-  const { names, listen, shared = [], uses, labels } = key
+function toJoinKeyDocument(key: JoinKey, usedCount: number): JoinKeyDocument {
+  const { names, listen: listenPatterns, shared: sharedPatterns = [], uses, labels } = key
   return {
     id: joinKeyId(key.hash),
     names,
-    listen,
-    shared,
+    listen: listenPatterns,
+    shared: sharedPatterns,
     reenroll: getReenrollPolicy(key),
     uses,
-    used,
+    used: usedCount,
     tenant_id: key.tenantId,
     labels,
     approve: key.needsApproval,
@@ -229,24 +253,24 @@ function toJoinKeyDocument(key: JoinKey, used: number): JoinKeyDocument {
 
 /** Returns a validation error for the requested join key, or undefined if it is valid. */
 function validateJoinKey(key: JoinKey): string | undefined {
-  const { names, listen, shared = [], uses, tenantId, labels } = key
+  const { names, listen: listenPatterns, shared: sharedPatterns = [], uses, tenantId, labels } = key
   const name = names.replace(/\*$/, 'x')
   if (!isAgentName(name)) {
     return `names must be a name, or its beginning and *; a name has ${AGENT_NAME_RULE}`
   }
   const validationError = validateAgentAttributes(
-    { listen: [...listen, ...shared], labels },
+    { listen: [...listenPatterns, ...sharedPatterns], labels },
     tenantId,
   )
   if (validationError !== undefined) return validationError
-  const fixedPattern = listen.find((pattern) => uses > 1 && !pattern.includes('{name}'))
+  const fixedPattern = listenPatterns.find((pattern) => uses > 1 && !pattern.includes('{name}'))
   if (fixedPattern !== undefined) {
     const hint = 'add {name}, or move it to shared'
     return `listen has ${JSON.stringify(fixedPattern)}: agents cannot share it; ${hint}`
   }
   const listenClaims = new EndpointClaims()
   for (const pattern of expandListenPatterns(key, name)) listenClaims.add(pattern)
-  const invalidSharedPattern = shared.find(
+  const invalidSharedPattern = sharedPatterns.find(
     (pattern) => pattern.includes('{name}') || listenClaims.overlaps(pattern),
   )
   if (invalidSharedPattern === undefined) return undefined
@@ -261,7 +285,7 @@ function checkPreconditions(
   { config, tenants }: NodeServices,
   tenantId: string,
 ): ApiError | undefined {
-  if (!hasDurableStorage(config)) return new ApiError(409, NEEDS_STORAGE)
+  if (!hasDurableStorage(config)) return new ApiError(409, NEEDS_STORAGE_MESSAGE)
   if (tenantId !== '') return tenants.get(tenantId) ? undefined : unknownTenantError(tenantId)
   if (config.upstream.tenants.length > 0) {
     return new ApiError(400, 'the upstream port requires a tenant: name one for the join key')

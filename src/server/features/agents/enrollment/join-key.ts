@@ -63,7 +63,7 @@ export const JOIN_KEY = defineRecordKind<JoinKey>({
  * A tombstone for an agent that an operator has deleted, keyed by enrollment ID. It still counts as
  * a use of the join key, and stops the ledger from recreating the AGENT record.
  */
-export const CLEARED = defineRecordKind({
+export const AGENT_TOMBSTONE = defineRecordKind({
   name: 'cleared-agent',
   parse: shapeValidator({ joinKeyId: 'text' }),
   budget: 200_000,
@@ -97,14 +97,16 @@ export function findJoinKey(records: RecordStore, hash: string): JoinKey | undef
  * Returns the join key's re-enrollment policy. Defaults to `never` for keys created by 0.3.0 and
  * for unknown values from a newer release.
  */
-export function getReenrollPolicy({ reenroll }: JoinKey): (typeof REENROLL_POLICIES)[number] {
-  return REENROLL_POLICIES.find((policy) => policy === reenroll) ?? 'never'
+export function getReenrollPolicy({
+  reenroll: reenrollPolicy,
+}: JoinKey): (typeof REENROLL_POLICIES)[number] {
+  return REENROLL_POLICIES.find((policy) => policy === reenrollPolicy) ?? 'never'
 }
 
 /** Returns a join key's `listen` patterns with `{name}` expanded. */
 export function expandListenPatterns(
-  { listen }: Pick<JoinKey, 'listen'>,
+  { listen: listenPatterns }: Pick<JoinKey, 'listen'>,
   name: string,
 ): readonly string[] {
-  return listen.map((pattern) => pattern.replaceAll('{name}', name))
+  return listenPatterns.map((pattern) => pattern.replaceAll('{name}', name))
 }

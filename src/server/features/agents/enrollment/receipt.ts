@@ -28,9 +28,14 @@ const BYTES_MAX = 6_144
  * Builds an agent's receipt. Returns undefined if its patterns and labels exceed the size limit.
  */
 export function buildReceipt({ key, agent }: EnrolledAgent): Receipt | undefined {
-  const { joinKeyId, listen, labels } = agent
-  const origin = { tenant_id: splitAgentKey(key).tenantId, join_key_id: joinKeyId }
-  const receipt = { ...origin, listen, shared: getSharedPatterns(agent), labels }
+  const { joinKeyId, listen: listenPatterns, labels } = agent
+  const enrollmentInfo = { tenant_id: splitAgentKey(key).tenantId, join_key_id: joinKeyId }
+  const receipt = {
+    ...enrollmentInfo,
+    listen: listenPatterns,
+    shared: getSharedPatterns(agent),
+    labels,
+  }
   return Buffer.byteLength(JSON.stringify(receipt)) <= BYTES_MAX ? receipt : undefined
 }
 
@@ -47,13 +52,30 @@ const parseShape = shapeValidator({
  * invalid.
  */
 export function parseReceipt(value: unknown): Receipt | undefined {
-  const parsed = parseShape(value)
-  if (!parsed || !areStrings([...parsed.listen, ...Object.values(parsed.labels)])) return undefined
-  const { tenant_id: tenantId, join_key_id: id, listen, labels } = parsed as Receipt
+  const parsedReceipt = parseShape(value)
+  if (
+    !parsedReceipt ||
+    !areStrings([...parsedReceipt.listen, ...Object.values(parsedReceipt.labels)])
+  )
+    return undefined
+  const {
+    tenant_id: tenantId,
+    join_key_id: id,
+    listen: listenPatterns,
+    labels,
+  } = parsedReceipt as Receipt
   const isValid =
     /^[\da-f]{16}$/.test(id) &&
-    Buffer.byteLength(JSON.stringify(parsed)) <= BYTES_MAX &&
-    validateAgentAttributes({ listen, labels }, tenantId) === undefined
-  const shared = listen.filter((pattern) => parsed.shared.includes(pattern))
-  return isValid ? { tenant_id: tenantId, join_key_id: id, listen, shared, labels } : undefined
+    Buffer.byteLength(JSON.stringify(parsedReceipt)) <= BYTES_MAX &&
+    validateAgentAttributes({ listen: listenPatterns, labels }, tenantId) === undefined
+  const sharedPatterns = listenPatterns.filter((pattern) => parsedReceipt.shared.includes(pattern))
+  return isValid
+    ? {
+        tenant_id: tenantId,
+        join_key_id: id,
+        listen: listenPatterns,
+        shared: sharedPatterns,
+        labels,
+      }
+    : undefined
 }

@@ -1,10 +1,14 @@
 import { describeError } from '../../../../std/errors.ts'
 import { shapeValidator } from '../../../../std/shape.ts'
-import { type CallHandler, defineCall, handler, noBody } from '../../../rpc/call.ts'
+import { type CallHandler, defineCall, createCallHandler, parseNoBody } from '../../../rpc/call.ts'
 import { RecordError } from '../../../records/record-set.ts'
 import type { ServerConfig } from '../../../settings.ts'
 import type { NodeServices, PrimaryServices } from '../../feature.ts'
-import { type EnrollmentRequest, createTemporaryRefusal, type Refusal } from './admission.ts'
+import {
+  type EnrollmentRequest,
+  createTemporaryRejection,
+  type EnrollmentRejection,
+} from './admission.ts'
 import { EnrollmentLedger } from './enrollment-ledger.ts'
 import type { EnrolledAgent, AgentIndex } from './agent-index.ts'
 
@@ -21,7 +25,7 @@ interface HopCount {
  * Returned when the registrar's clock is too skewed to check join key expiry. The forwarding node
  * then tries to process the enrollment itself.
  */
-interface ClockSkewRefusal extends Refusal {
+interface ClockSkewRefusal extends EnrollmentRejection {
   readonly hasWrongClock: true
 }
 
@@ -40,9 +44,9 @@ const parseEnrollmentRequest = shapeValidator({
  * RPC that asks the registrar to enroll an agent. Returns the existing enrollment for a known key
  * pair.
  */
-export const ENROLL = defineCall<
+export const ENROLL_CALL = defineCall<
   EnrollmentRequest & HopCount,
-  EnrolledAgent | Refusal | ClockSkewRefusal
+  EnrolledAgent | EnrollmentRejection | ClockSkewRefusal
 >({
   name: 'agents.enroll',
   parse: (body) => parseEnrollmentRequest(body) as (EnrollmentRequest & HopCount) | undefined,
@@ -54,9 +58,9 @@ export const ENROLL = defineCall<
  * 0.3.0 nodes report each issued token to the registrar. The RPC is accepted for compatibility and
  * ignored.
  */
-const TOKEN_ISSUED = defineCall<null, null>({
+const TOKEN_ISSUED_CALL = defineCall<null, null>({
   name: 'agents.sighted',
-  parse: noBody,
+  parse: parseNoBody,
   needsSecret: true,
   merge: 'primary',
 })
@@ -68,17 +72,17 @@ export const ENROLL_TIMEOUT_MS = 20_000
  */
 const QUEUE_MAX = 128
 
-const NO_QUORUM = createTemporaryRefusal(
+const NO_QUORUM_REFUSAL = createTemporaryRejection(
   503,
   'this node reaches no majority of its cluster, so it enrolls no new agent',
 )
 
-const CLOCK_SKEW: ClockSkewRefusal = {
-  ...createTemporaryRefusal(503, 'the clock of this node is wrong, so it enrolls no new agent'),
+const CLOCK_SKEW_REFUSAL: ClockSkewRefusal = {
+  ...createTemporaryRejection(503, 'the clock of this node is wrong, so it enrolls no new agent'),
   hasWrongClock: true,
 }
 
-export const NEEDS_STORAGE =
+export const NEEDS_STORAGE_MESSAGE =
   'enrollment needs state_dir or state_url: without them, a restart would lock all agents out'
 
 export function hasDurableStorage({ stateDir, stateUrl }: ServerConfig): boolean {
@@ -87,7 +91,7 @@ export function hasDurableStorage({ stateDir, stateUrl }: ServerConfig): boolean
 
 interface QueuedRequest {
   readonly request: EnrollmentRequest
-  readonly resolve: (outcome: EnrolledAgent | Refusal) => void
+  readonly resolve: (outcome: EnrolledAgent | EnrollmentRejection) => void
 }
 
 /**
@@ -113,21 +117,21 @@ export class Registrar {
     this.agentIndex = agentIndex
     this.ledger = new EnrollmentLedger(node, primary, agentIndex)
     this.handlers = [
-      handler(ENROLL, async ({ hops = 0, ...request }) => {
+      createCallHandler(ENROLL_CALL, async ({ hops = 0, ...request }) => {
         const refusal = this.ledger.getPendingRefusal(request)
         if (refusal !== undefined) return refusal
         if (this.isRegistrar) return this.enroll(request)
-        if (hops > 0) return unavailable('another node takes over the enrollments')
+        if (hops > 0) return createUnavailableRefusal('another node takes over the enrollments')
         const forwardedRequest = { ...request, hops: 1 }
         const outcome = await node.calls.call(
           this.nodeId,
-          ENROLL,
+          ENROLL_CALL,
           forwardedRequest,
           ENROLL_TIMEOUT_MS,
         )
         return 'hasWrongClock' in outcome ? this.enroll(request) : outcome
       }),
-      handler(TOKEN_ISSUED, () => null),
+      createCallHandler(TOKEN_ISSUED_CALL, () => null),
     ]
   }
 
@@ -137,11 +141,12 @@ export class Registrar {
   }
 
   private get nodeId(): string {
-    return this.primary.order.firstWith('enrolls-agents')
+    return this.primary.nodeOrder.findOldestWithFeature('enrolls-agents')
   }
 
-  private async enroll(request: EnrollmentRequest): Promise<EnrolledAgent | Refusal> {
-    if (this.queue.length >= QUEUE_MAX) return unavailable('too many agents enroll at once')
+  private async enroll(request: EnrollmentRequest): Promise<EnrolledAgent | EnrollmentRejection> {
+    if (this.queue.length >= QUEUE_MAX)
+      return createUnavailableRefusal('too many agents enroll at once')
     return new Promise((resolve) => {
       if (this.queue.push({ request, resolve }) === 1) void this.processQueue()
     })
@@ -157,7 +162,9 @@ export class Registrar {
       for (const refusal of await this.decide(queue.map(({ request }) => request))) {
         const { request, resolve } = queue.shift() as QueuedRequest
         resolve(
-          refusal ?? agentIndex.findByPublicKey(request.publicKey) ?? unavailable('try again'),
+          refusal ??
+            agentIndex.findByPublicKey(request.publicKey) ??
+            createUnavailableRefusal('try again'),
         )
       }
     }
@@ -165,22 +172,26 @@ export class Registrar {
 
   private async decide(requests: readonly EnrollmentRequest[]) {
     const { config, records } = this.node
-    if (!hasDurableStorage(config)) return requests.map(() => unavailable(NEEDS_STORAGE))
+    if (!hasDurableStorage(config))
+      return requests.map(() => createUnavailableRefusal(NEEDS_STORAGE_MESSAGE))
     // Do not enroll with a skewed clock. A clock that runs ahead would treat a valid join key as
     // expired, and the agent would give up.
-    if ((await records.getClusterTime()).status === 'far-off') return requests.map(() => CLOCK_SKEW)
+    if ((await records.getClusterTime()).status === 'far-off')
+      return requests.map(() => CLOCK_SKEW_REFUSAL)
     return this.ledger.enroll(requests).catch((error: unknown) => {
       const lacksQuorum = error instanceof RecordError && error.code === 'minority'
-      if (lacksQuorum) return requests.map(() => NO_QUORUM)
+      if (lacksQuorum) return requests.map(() => NO_QUORUM_REFUSAL)
       const logFields = { agents: requests.length, reason: describeError(error) }
       this.node.logger
         .child('enrollment')
         .warn('failed to process enrollments; agents will retry', logFields)
-      return requests.map(() => unavailable('the nodes cannot store an enrollment now'))
+      return requests.map(() =>
+        createUnavailableRefusal('the nodes cannot store an enrollment now'),
+      )
     })
   }
 }
 
-function unavailable(error: string): Refusal {
-  return createTemporaryRefusal(503, error)
+function createUnavailableRefusal(error: string): EnrollmentRejection {
+  return createTemporaryRejection(503, error)
 }

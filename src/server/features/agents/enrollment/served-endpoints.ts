@@ -6,7 +6,7 @@ import { EndpointClaims } from './endpoint-claims.ts'
 import { formatClaim, type EnrolledAgent, type AgentIndex } from './agent-index.ts'
 
 /** Gossip may still list an endpoint for this long after its last tunnel has closed. */
-const SETTLE_MS = 2_000
+const CONFLICT_GRACE_MS = 2_000
 const TRACKED_KEYS_MAX = 10_000
 
 /**
@@ -54,16 +54,16 @@ export class ServedEndpoints {
     if (pattern === undefined) return undefined
     const sinceMs = firstConflictMs.get(agent.publicKey) ?? nowMs
     firstConflictMs.set(agent.publicKey, sinceMs)
-    return { pattern, isSettled: nowMs - sinceMs >= SETTLE_MS }
+    return { pattern, isSettled: nowMs - sinceMs >= CONFLICT_GRACE_MS }
   }
 
   private onEndpointChanged(routeKey: RouteKey, isServed: boolean): void {
     if (this.servedRouteKeys.has(routeKey) === isServed) return
     const { tenantId, endpointId } = splitRouteKey(routeKey)
-    const change = isServed ? 'add' : 'delete'
-    this.servedRouteKeys[change](routeKey)
+    const setOperation = isServed ? 'add' : 'delete'
+    this.servedRouteKeys[setOperation](routeKey)
     // Escape a trailing `*` in an endpoint ID, which would otherwise act as a pattern and conflict
     // with every request that it matches.
-    this.claims[change](formatClaim(tenantId, endpointId.replace(/\*$/, '*\n')))
+    this.claims[setOperation](formatClaim(tenantId, endpointId.replace(/\*$/, '*\n')))
   }
 }

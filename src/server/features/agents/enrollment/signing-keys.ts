@@ -19,7 +19,7 @@ export const SIGNING_KEY = defineRecordKind({
  * The delay before a new key is used for signing. This lets the key replicate to all nodes before
  * they have to verify its tokens.
  */
-const PROPAGATION_MS = 600_000
+const PROPAGATION_DELAY_MS = 600_000
 
 /** Signs strings with one key, using HMAC-SHA-256 encoded as base64url. */
 export interface Signer {
@@ -49,7 +49,8 @@ export class SigningKeys {
    */
   getSigner(nowMs: number): Signer | undefined {
     const keys = this.listOldestFirst()
-    const key = keys.findLast(({ value }) => value.createdAtMs + PROPAGATION_MS <= nowMs) ?? keys[0]
+    const key =
+      keys.findLast(({ value }) => value.createdAtMs + PROPAGATION_DELAY_MS <= nowMs) ?? keys[0]
     return key && { id: key.key, sign: (text) => hmac(key.value.secret, text) }
   }
 
@@ -57,8 +58,14 @@ export class SigningKeys {
   verify(id: string, text: string, signature: string): boolean | undefined {
     const key = this.records.get(SIGNING_KEY, id)
     if (key === undefined) return undefined
-    const [expected, actual] = [Buffer.from(hmac(key.value.secret, text)), Buffer.from(signature)]
-    return expected.length === actual.length && timingSafeEqual(expected, actual)
+    const [expectedSignature, actualSignature] = [
+      Buffer.from(hmac(key.value.secret, text)),
+      Buffer.from(signature),
+    ]
+    return (
+      expectedSignature.length === actualSignature.length &&
+      timingSafeEqual(expectedSignature, actualSignature)
+    )
   }
 
   /**
@@ -76,7 +83,7 @@ export class SigningKeys {
     // Keep the newest key created before this cutoff, and delete the older ones. That key has been
     // signing for more than a token lifetime (plus a margin), so all tokens from older keys have
     // expired.
-    const cutoffMs = nowMs - 2 * PROPAGATION_MS - tokenLifetimeMs
+    const cutoffMs = nowMs - 2 * PROPAGATION_DELAY_MS - tokenLifetimeMs
     const obsoleteKeys = keys.filter(({ value }) => value.createdAtMs <= cutoffMs).slice(0, -1)
     for (const { key } of obsoleteKeys) await this.records.delete(SIGNING_KEY, key)
   }

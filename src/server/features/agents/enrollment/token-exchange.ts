@@ -19,22 +19,25 @@ import { splitAgentKey } from '../agent-record.ts'
 import { signAgentToken } from './agent-token.ts'
 import {
   forbidden,
-  isPendingRefusal,
-  createTemporaryRefusal,
-  type Refusal,
-  createPendingRefusal,
+  isPendingRejection,
+  createTemporaryRejection,
+  type EnrollmentRejection,
+  createPendingRejection,
 } from './admission.ts'
 import { joinKeyHash } from './join-key.ts'
 import { parseReceipt, buildReceipt } from './receipt.ts'
-import { ENROLL } from './registrar.ts'
+import { ENROLL_CALL } from './registrar.ts'
 import type { EnrolledAgent, AgentIndex } from './agent-index.ts'
 import type { Signer, SigningKeys } from './signing-keys.ts'
 
-const NO_KEYS = createTemporaryRefusal(503, 'this node knows no join keys', 5)
-const RATE_LIMITED = createTemporaryRefusal(429, 'too many failed enrollments from this address')
-const REMOVED = forbidden(AGENT_REMOVED_MESSAGE)
+const NO_KEYS_REFUSAL = createTemporaryRejection(503, 'this node knows no join keys', 5)
+const RATE_LIMITED_REFUSAL = createTemporaryRejection(
+  429,
+  'too many failed enrollments from this address',
+)
+const REMOVED_REFUSAL = forbidden(AGENT_REMOVED_MESSAGE)
 
-const RESULTS = ['issued', 'pending', 'refused', 'limited', 'unavailable'] as const
+const RESULT_LABELS = ['issued', 'pending', 'refused', 'limited', 'unavailable'] as const
 
 /** A rejected request is logged at most once per interval for each client IP and reason. */
 const LOG_INTERVAL_MS = 60_000
@@ -68,7 +71,7 @@ export class TokenExchange {
       'Agent requests to enroll or to renew a token.',
       ['result'],
     )
-    for (const result of RESULTS) this.requestCounter.with(result)
+    for (const result of RESULT_LABELS) this.requestCounter.withLabels(result)
   }
 
   /** Handles a request to the enrollment route. Never rejects. */
@@ -80,12 +83,16 @@ export class TokenExchange {
     return { ...outcome, kind: 'request' }
   }
 
-  private handleGet({ method }: LocalRequest): { readonly challenge: string } | Refusal {
+  private handleGet({
+    method,
+  }: LocalRequest): { readonly challenge: string } | EnrollmentRejection {
     if (method !== 'GET') {
       return { status: 405, error: 'method not allowed', headers: { Allow: 'GET, POST' } }
     }
     const signer = this.keys.getSigner(Date.now())
-    return signer === undefined ? NO_KEYS : { challenge: createChallenge(signer, Date.now()) }
+    return signer === undefined
+      ? NO_KEYS_REFUSAL
+      : { challenge: createChallenge(signer, Date.now()) }
   }
 
   private async handlePost(httpRequest: LocalRequest, address: string) {
@@ -95,40 +102,43 @@ export class TokenExchange {
     if (typeof request === 'string') return { status: 400, error: request }
     const identity = await this.identify(request, address)
     if ('error' in identity) return identity
-    if (this.agentIndex.isRevoked(identity)) return REMOVED
+    if (this.agentIndex.isRevoked(identity)) return REMOVED_REFUSAL
     return checkEnrolledAgent(identity, request.name) ?? this.issueToken(identity, request)
   }
 
   /** Verifies the challenge and the signature, and enrolls the key pair if it is new. */
-  private async identify(request: TokenRequest, address: string): Promise<EnrolledAgent | Refusal> {
+  private async identify(
+    request: TokenRequest,
+    address: string,
+  ): Promise<EnrolledAgent | EnrollmentRejection> {
     const { name, public_key: publicKey, join_key: joinKey } = request
     const { calls, nodeId, logger } = this.node
     const enrolledAgent = this.agentIndex.findByPublicKey(publicKey)
     // Enrolled agents are exempt from the rate limit, since they may be behind the same NAT as a
     // failing client.
     if (enrolledAgent === undefined && this.failureLimiter.isExceeded(address, performance.now()))
-      return RATE_LIMITED
+      return RATE_LIMITED_REFUSAL
     if (!isFreshChallenge(request.challenge, this.keys, Date.now())) {
-      return createTemporaryRefusal(403, 'the challenge is too old, or not of this cluster')
+      return createTemporaryRejection(403, 'the challenge is too old, or not of this cluster')
     }
     if (!hasValidSignature(request)) return forbidden('invalid signature')
     if (enrolledAgent !== undefined) return enrolledAgent
     const hash = joinKey === undefined ? undefined : joinKeyHash(joinKey)
     const claims = { platform: request.platform, receipt: parseReceipt(request.receipt) }
     const enrollmentRequest = { name, publicKey, joinKeyHash: hash, address, ...claims }
-    return calls.call(nodeId, ENROLL, enrollmentRequest).catch((error: unknown) => {
+    return calls.call(nodeId, ENROLL_CALL, enrollmentRequest).catch((error: unknown) => {
       logger
         .child('enrollment')
         .debug('the registrar is unreachable', { reason: describeError(error) })
-      return createTemporaryRefusal(503, 'the node that decides enrollments is out of reach')
+      return createTemporaryRejection(503, 'the node that decides enrollments is out of reach')
     })
   }
 
   private issueToken(enrolledAgent: EnrolledAgent, { machine = '' }: TokenRequest) {
     const [nowMs, lifetimeMs] = [Date.now(), this.tokenLifetimeMs]
     const signer = this.keys.getSigner(nowMs)
-    if (signer === undefined) return NO_KEYS
-    this.requestCounter.with('issued').inc()
+    if (signer === undefined) return NO_KEYS_REFUSAL
+    this.requestCounter.withLabels('issued').inc()
     const token = signAgentToken(enrolledAgent, signer, { nowMs, lifetimeMs, machine })
     return {
       token,
@@ -138,10 +148,10 @@ export class TokenExchange {
   }
 
   /** Counts a rejected request in the metric and the per-IP rate limiter, and logs it. */
-  private countRefusal(refusal: Refusal, address: string): void {
+  private countRefusal(refusal: EnrollmentRejection, address: string): void {
     const { status, error: reason } = refusal
     const result = toResultLabel(refusal)
-    this.requestCounter.with(result).inc()
+    this.requestCounter.withLabels(result).inc()
     if (result === 'refused') this.failureLimiter.add(address, performance.now())
     if (result === 'pending' || !this.logFilter.isNew(`${address} ${reason}`, performance.now()))
       return
@@ -154,15 +164,15 @@ export class TokenExchange {
 function checkEnrolledAgent(
   { key, agent }: EnrolledAgent,
   requestedName: string,
-): Refusal | undefined {
+): EnrollmentRejection | undefined {
   const { name } = splitAgentKey(key)
   if (name !== requestedName) return { status: 409, error: formatEnrolledAs(name) }
-  return agent.state === 'pending' ? createPendingRefusal(agent) : undefined
+  return agent.state === 'pending' ? createPendingRejection(agent) : undefined
 }
 
-function toResultLabel(refusal: Refusal): (typeof RESULTS)[number] {
-  if (isPendingRefusal(refusal)) return 'pending'
-  if (refusal === RATE_LIMITED) return 'limited'
+function toResultLabel(refusal: EnrollmentRejection): (typeof RESULT_LABELS)[number] {
+  if (isPendingRejection(refusal)) return 'pending'
+  if (refusal === RATE_LIMITED_REFUSAL) return 'limited'
   return refusal.status === 503 ? 'unavailable' : 'refused'
 }
 
@@ -185,8 +195,8 @@ type TokenRequest = NonNullable<ReturnType<typeof parseShape>>
  * character are 0 (RFC 4648 §3.5). Keys are compared as strings, so accepting other encodings would
  * let a revoked key re-enroll.
  */
-const PUBLIC_KEY = /^[\w-]{42}[AEIMQUYcgkosw048]$/
-const IDENTIFIER = /^[\w-]{0,64}$/
+const PUBLIC_KEY_PATTERN = /^[\w-]{42}[AEIMQUYcgkosw048]$/
+const IDENTIFIER_PATTERN = /^[\w-]{0,64}$/
 
 /** Returns the parsed request, or a validation error message. */
 function parseTokenRequest(body: string): TokenRequest | string {
@@ -196,8 +206,9 @@ function parseTokenRequest(body: string): TokenRequest | string {
   }
   const { name, public_key: publicKey, machine = '', platform = '' } = request
   if (!isAgentName(name)) return `name must have ${AGENT_NAME_RULE}`
-  if (!PUBLIC_KEY.test(publicKey)) return 'public_key must be 32 bytes in base64url, without ='
-  if (IDENTIFIER.test(machine) && IDENTIFIER.test(platform)) return request
+  if (!PUBLIC_KEY_PATTERN.test(publicKey))
+    return 'public_key must be 32 bytes in base64url, without ='
+  if (IDENTIFIER_PATTERN.test(machine) && IDENTIFIER_PATTERN.test(platform)) return request
   return 'machine and platform must have up to 64 letters, digits, - and _'
 }
 
@@ -214,7 +225,7 @@ function hasValidSignature(request: TokenRequest): boolean {
  */
 const CHALLENGE_TTL_MS = 120_000
 
-const CHALLENGE = /^(\w{1,32})\.(\d{1,15})\.([\w-]{43})$/
+const CHALLENGE_PATTERN = /^(\w{1,32})\.(\d{1,15})\.([\w-]{43})$/
 
 /**
  * Creates a stateless challenge of the form `<key id>.<time>.<signature>`, which any node can
@@ -225,7 +236,7 @@ export function createChallenge({ id, sign }: Signer, nowMs: number): string {
 }
 
 export function isFreshChallenge(challenge: string, keys: SigningKeys, nowMs: number): boolean {
-  const [, id = '', time = '', signature = ''] = CHALLENGE.exec(challenge) ?? []
+  const [, id = '', time = '', signature = ''] = CHALLENGE_PATTERN.exec(challenge) ?? []
   const isFresh = Math.abs(nowMs - Number(time)) <= CHALLENGE_TTL_MS
   return isFresh && keys.verify(id, toSigningInput(time), signature) === true
 }

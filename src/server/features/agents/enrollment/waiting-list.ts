@@ -2,8 +2,8 @@ import { clientNetwork } from '../../../../std/client-network.ts'
 import { deriveEventId } from '../../../events/event-bus.ts'
 import type { NodeServices } from '../../feature.ts'
 import {
-  CANDIDATE,
-  type Candidate,
+  CANDIDATE_RECORD,
+  type EnrollmentCandidate,
   getCandidate,
   getKeyFingerprint,
   splitAgentKey,
@@ -11,9 +11,9 @@ import {
 import {
   type Admission,
   type EnrollmentRequest,
-  type Refusal,
-  createTemporaryRefusal,
-  createPendingRefusal,
+  type EnrollmentRejection,
+  createTemporaryRejection,
+  createPendingRejection,
 } from './admission.ts'
 import { joinKeyId } from './join-key.ts'
 
@@ -24,9 +24,9 @@ const ENTRY_TTL_MS = 900_000
  */
 const DECISION_CACHE_MS = 300_000
 /** The maximum number of pending approval requests per IPv4 address or IPv6 /64. */
-const PER_ADDRESS_MAX = 100
+const ENTRIES_PER_ADDRESS_MAX = 100
 
-const LIST_FULL = createTemporaryRefusal(429, 'too many agents wait for approval', 10)
+const LIST_FULL_REFUSAL = createTemporaryRejection(429, 'too many agents wait for approval', 10)
 
 /**
  * Manages the agents that await an operator's approval (CANDIDATE records): re-imaged devices, and
@@ -47,15 +47,15 @@ export class WaitingList {
     request: EnrollmentRequest,
     keys: readonly string[],
     nowMs: number,
-  ): Refusal | undefined {
+  ): EnrollmentRejection | undefined {
     const { records } = this.node
     for (const key of keys) {
-      const existing = getCandidate(records, key)
-      if (existing?.agent.publicKey !== request.publicKey) continue
-      const writtenMs = (records.get(CANDIDATE, key)?.expiresAtMs ?? 0) - ENTRY_TTL_MS
-      const isSame = existing.presented === getPresentedKeyId(request)
-      if (isSame && nowMs - writtenMs < DECISION_CACHE_MS)
-        return createPendingRefusal(existing.agent)
+      const existingCandidate = getCandidate(records, key)
+      if (existingCandidate?.agent.publicKey !== request.publicKey) continue
+      const writtenAtMs = (records.get(CANDIDATE_RECORD, key)?.expiresAtMs ?? 0) - ENTRY_TTL_MS
+      const isSame = existingCandidate.presented === getPresentedKeyId(request)
+      if (isSame && nowMs - writtenAtMs < DECISION_CACHE_MS)
+        return createPendingRejection(existingCandidate.agent)
     }
     return undefined
   }
@@ -65,30 +65,38 @@ export class WaitingList {
    * to request a name keeps its entry, so the key pair cannot change between being displayed and
    * being approved.
    */
-  async add(request: EnrollmentRequest, admission: Admission, nowMs: number): Promise<Refusal> {
+  async add(
+    request: EnrollmentRequest,
+    admission: Admission,
+    nowMs: number,
+  ): Promise<EnrollmentRejection> {
     const { records } = this.node
-    const { key, agent, replaces } = admission
-    const existing = getCandidate(records, key)
-    if (existing !== undefined && existing.agent.publicKey !== agent.publicKey) {
-      return createTemporaryRefusal(409, `another key pair waits for the name ${request.name}`, 5)
+    const { key, agent, replaces: replacedPublicKey } = admission
+    const existingCandidate = getCandidate(records, key)
+    if (existingCandidate !== undefined && existingCandidate.agent.publicKey !== agent.publicKey) {
+      return createTemporaryRejection(409, `another key pair waits for the name ${request.name}`, 5)
     }
-    if (existing === undefined && !this.hasRoomFor(request.address)) return LIST_FULL
-    const candidate = { agent, replaces, presented: getPresentedKeyId(request) }
-    await records.put(CANDIDATE, key, candidate, nowMs + ENTRY_TTL_MS)
-    if (existing === undefined) this.report(key, candidate, nowMs)
-    return createPendingRefusal(agent)
+    if (existingCandidate === undefined && !this.hasRoomFor(request.address))
+      return LIST_FULL_REFUSAL
+    const candidate = { agent, replaces: replacedPublicKey, presented: getPresentedKeyId(request) }
+    await records.put(CANDIDATE_RECORD, key, candidate, nowMs + ENTRY_TTL_MS)
+    if (existingCandidate === undefined) this.reportPendingAgent(key, candidate, nowMs)
+    return createPendingRejection(agent)
   }
 
   private hasRoomFor(address: string): boolean {
-    const candidates = this.node.records.list(CANDIDATE)
+    const candidates = this.node.records.list(CANDIDATE_RECORD)
     const network = clientNetwork(address)
     const fromSameNetwork = candidates.filter(
       ({ value: { agent } }) => clientNetwork(agent.waiting?.address ?? '') === network,
     )
-    return candidates.length < CANDIDATE.budget && fromSameNetwork.length < PER_ADDRESS_MAX
+    return (
+      candidates.length < CANDIDATE_RECORD.budget &&
+      fromSameNetwork.length < ENTRIES_PER_ADDRESS_MAX
+    )
   }
 
-  private report(key: string, { agent }: Candidate, nowMs: number): void {
+  private reportPendingAgent(key: string, { agent }: EnrollmentCandidate, nowMs: number): void {
     const { events, logger } = this.node
     const { tenantId, name } = splitAgentKey(key)
     const { cause, address } = agent.waiting ?? {}
