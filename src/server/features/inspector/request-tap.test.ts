@@ -62,3 +62,11 @@ test('RequestTap: a viewer gets only the requests that match its filter, at most
   expect(tap.take('errors', {}, 1_000)).toMatchObject({ skipped: 70, requests: { length: 51 } })
   expect(tap.take('missing', {}, 1_000).requests).toHaveLength(1)
 })
+
+test('RequestTap: a viewer that keeps polling is never evicted', () => {
+  const tap = new RequestTap('n1')
+  tap.take('a', {}, 0)
+  tap.take('a', {}, 4_000)
+  tap.finished(outcome(), { durationMs: 1 }, 6_000)
+  expect(tap.take('a', {}, 8_000).requests).toHaveLength(1)
+})

@@ -78,7 +78,9 @@ export class RequestTap implements RequestWatcher {
       return emptyBatch
     }
     const { requests, skipped } = viewer
-    Object.assign(viewer, { askedMs: nowMs, requests: [], skipped: 0 })
+    viewer.lastPollMs = nowMs
+    viewer.requests = []
+    viewer.skipped = 0
     return { requests, skipped }
   }
 

@@ -11,10 +11,10 @@ const ID = toListedId({ name: 'pump-1', tenantId: 'acme', isEnrolled: true })
 function tunnelOf({ machine, address = '192.0.2.1', open = 100, quiet = 1, isActive = true }) {
   return {
     grant: { agentPublicKey: 'key', subject: 'pump-1', tenantId: 'acme', agentMachine: machine },
-    agent: { version: '', platform: '', labels: new Map() },
+    announcement: { version: '', platform: '', labels: new Map() },
     routeKey: 'pump-1',
     remoteAddress: `${address}:1`,
-    openedMs: performance.now() - open * 1_000,
+    openedAtMs: performance.now() - open * 1_000,
     lastReceivedMs: performance.now() - quiet * 1_000,
     isActive,
     stats: () => ({ connectedAtMs: 1 }),

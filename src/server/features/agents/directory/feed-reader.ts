@@ -78,7 +78,10 @@ export class FeedReader {
     this.nodes.set(nodeId, node)
     node.pendingRead ??= this.readPages(node)
       .then(() => undefined, describeError)
-      .then((error) => void Object.assign(node, { error, reading: undefined }))
+      .then((error) => {
+        node.error = error
+        node.pendingRead = undefined
+      })
     return node.pendingRead
   }
 

@@ -1,6 +1,6 @@
 import { PENDING_APPROVAL_MESSAGE } from '../../../../protocol/enrollment.ts'
 import { matchesEndpointPattern } from '../../../../auth/grant.ts'
-import type { LocalReply } from '../../../../net/http/local-reply.ts'
+import type { LocalReply, ReplyHeaders } from '../../../../net/http/local-reply.ts'
 import {
   agentKey,
   type EnrollmentCandidate,
@@ -35,14 +35,17 @@ export interface EnrollmentRequest {
  * The error response to a token request. The agent retries if Retry-After is set, and gives up
  * otherwise.
  */
-export type EnrollmentRejection = Pick<LocalReply, 'status' | 'error' | 'headers'>
+export interface EnrollmentRejection extends Pick<LocalReply, 'status' | 'error'> {
+  /** Response headers. The name is part of the `agents.enroll` RPC, so it must not change. */
+  readonly fields?: ReplyHeaders
+}
 
 export function createTemporaryRejection(
   status: number,
   error: string,
   retryAfterS = 1,
 ): EnrollmentRejection {
-  return { status, error, headers: { 'Retry-After': String(retryAfterS) } }
+  return { status, error, fields: { 'Retry-After': String(retryAfterS) } }
 }
 
 export function forbidden(error: string): EnrollmentRejection {

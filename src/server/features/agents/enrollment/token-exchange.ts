@@ -80,14 +80,15 @@ export class TokenExchange {
       request.method === 'POST' ? await this.handlePost(request, address) : this.handleGet(request)
     if (!('error' in outcome)) return jsonReply(outcome)
     this.countRefusal(outcome, address)
-    return { ...outcome, kind: 'request' }
+    const { status, error, fields: headers = {} }: EnrollmentRejection = outcome
+    return { status, error, headers, kind: 'request' }
   }
 
   private handleGet({
     method,
   }: LocalRequest): { readonly challenge: string } | EnrollmentRejection {
     if (method !== 'GET') {
-      return { status: 405, error: 'method not allowed', headers: { Allow: 'GET, POST' } }
+      return { status: 405, error: 'method not allowed', fields: { Allow: 'GET, POST' } }
     }
     const signer = this.keys.getSigner(Date.now())
     return signer === undefined
