@@ -112,8 +112,8 @@ function formatRow(
   const ratio = computeSpread(
     ours.map((value, round) => value / (baselineTimings[round] ?? Number.NaN)),
   )
-  const range = `${ratio.min.toFixed(2)}–${ratio.max.toFixed(2)}`
-  return `${text.padEnd(86)} ${ratio.median.toFixed(2)}× the other commit's (${range})`
+  const ratioRange = `${ratio.min.toFixed(2)}–${ratio.max.toFixed(2)}`
+  return `${text.padEnd(86)} ${ratio.median.toFixed(2)}× the other commit's (${ratioRange})`
 }
 
 function formatNumber(value: number): string {

@@ -185,12 +185,12 @@ function EnrollmentInstructions(props: {
   isNetwork: boolean
   onDone: () => void
 }) {
-  // oxlint-disable-next-line typescript/no-useless-default-assignment -- absent in 0.3.0
   const {
     id,
     key,
     names,
     uses: maxUses,
+    // oxlint-disable-next-line typescript/no-useless-default-assignment -- absent in 0.3.0
     shared: sharedEndpoints = [],
     expires_at: expiresAt,
   } = props.joinKey

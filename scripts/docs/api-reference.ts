@@ -89,7 +89,7 @@ function* listPropertyRows(schema: JsonSchema, prefix: string): Generator<string
   }
 }
 
-/** Recursively adds every titled schema in `schema` to `documents`. */
+/** Recursively adds every titled schema in `schema` to `schemas`. */
 function collectSchemas(schema: JsonSchema, schemas: Map<string, JsonSchema>): void {
   const { title, properties = {}, items, additionalProperties } = schema
   if (title !== undefined) schemas.set(title, schema)

@@ -210,7 +210,7 @@ export function denyIfLink(outcome: Identity | Denied): Identity | Denied {
   return denyMisusedLink(outcome.grant, 'no piko.link claim in a bearer token')
 }
 
-/** Calls `use` with the value: synchronously, or once it resolves if it is a promise. */
+/** Calls `transform` with the value: synchronously, or once it resolves if it is a promise. */
 export function whenResolved<Value, Result>(
   value: Value | Promise<Value>,
   transform: (value: Value) => Result,

@@ -12,8 +12,8 @@ export interface RebalanceConfig {
 
 /**
  * Returns how many upstreams the node should disconnect now so that they reconnect to less loaded
- * nodes. `local` is the node's upstream count, excluding upstreams that are already reconnecting.
- * `others` holds the counts of the other live nodes.
+ * nodes. `localCount` is the node's upstream count, excluding upstreams that are already
+ * reconnecting. `otherCounts` holds the counts of the other live nodes.
  *
  *     average        average × (1 + threshold)      local
  *        ├───────────────────┤─ ─ ─ ─ ─ shed ─ ─ ─ ─ ─┤      at most average × shedRate at once
@@ -32,7 +32,8 @@ export function upstreamsToShed(
 
 /**
  * Returns how many upstreams each worker process should shed to rebalance a node's workers.
- * `workers` and `others` hold the upstream counts of the local workers and of the other live nodes.
+ * `workerCounts` and `otherCounts` hold the upstream counts of the local workers and of the other
+ * live nodes.
  *
  * Behind a load balancer, most shed upstreams reconnect to other nodes. A worker therefore keeps
  * its fraction of the cluster average even if the other workers have no upstreams.
@@ -63,9 +64,9 @@ function computeExcess(
 }
 
 /**
- * Returns how many upstreams a node with `local` upstreams should shed to an underloaded node that
- * has `requester` upstreams, in a cluster of `nodeCount` nodes. Once every node has done so, the
- * underloaded node has at least as many as the least loaded of them. A least-connections load
+ * Returns how many upstreams a node with `localCount` upstreams should shed to an underloaded node
+ * that has `requester` upstreams, in a cluster of `nodeCount` nodes. Once every node has done so,
+ * the underloaded node has at least as many as the least loaded of them. A least-connections load
  * balancer then sends new connections to other nodes as well.
  */
 export function upstreamsToDonate(

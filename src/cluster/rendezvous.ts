@@ -4,8 +4,8 @@
  *
  *     score(key, target) = −weight / ln(u)      u in (0, 1): a hash of key and target
  *
- * The target with the highest score gets the key. Passing a random `u` instead of the hash gives
- * weighted random selection.
+ * The target with the highest score gets the key. Passing a random `unitValue` instead of the hash
+ * gives weighted random selection.
  */
 export function computeScore(unitValue: number, weight: number): number {
   return -weight / Math.log(unitValue)

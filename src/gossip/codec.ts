@@ -44,7 +44,7 @@ export type MessageKind = (typeof MESSAGE_KINDS)[number]
 export interface Message {
   readonly kind: MessageKind
   /**
-   * An address validation cookie. The receiver returns it as `echo` to prove that its source
+   * An address validation cookie. The receiver returns it as `echoedProof` to prove that its source
    * address is not spoofed.
    */
   readonly proof: number

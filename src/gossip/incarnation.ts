@@ -1,6 +1,6 @@
 /**
  * Identifies one incarnation of a node ID: a process (`generation`) and its refutation counter
- * (`life`).
+ * (`refutationCount`).
  *
  *     generation 1700000000000            generation 1700000360000
  *     ├─ life 0 ─┬─ life 1 ──── crash     ├─ life 0 ───────────────▶
@@ -8,7 +8,7 @@
  *                wrongly declared dead (network failure): same state, next life
  *
  * An incarnation that was declared dead stays dead. A live process that learns that it was declared
- * dead refutes this by incrementing `life`, and peers that still have its state keep it.
+ * dead refutes this by incrementing `refutationCount`, and peers that still have its state keep it.
  */
 export interface Incarnation {
   /**

@@ -216,7 +216,7 @@ export abstract class Connection<Host extends ConnectionOwner> {
     this.end(this.getPeerError() ?? cause)
   }
 
-  /** Handles HEADERS on an idle stream. `list` is undefined if the head exceeds a limit. */
+  /** Handles HEADERS on an idle stream. `headerList` is undefined if the head exceeds a limit. */
   protected abstract onStreamOpened(
     id: number,
     headerList: RawHeaders | undefined,

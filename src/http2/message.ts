@@ -111,7 +111,8 @@ export function toRequestHeaderList(head: RequestHead): RawHeaders {
 }
 
 /**
- * Appends headers to `list` in HTTP/2 form: lowercased, without connection-specific ones (§8.2).
+ * Appends headers to `headerList` in HTTP/2 form: lowercased, without connection-specific ones
+ * (§8.2).
  */
 export function appendHeaders(headerList: RawHeaders, headers: Readonly<RawHeaders>): RawHeaders {
   for (let i = 0; i < headers.length; i += 2) {
@@ -123,8 +124,8 @@ export function appendHeaders(headerList: RawHeaders, headers: Readonly<RawHeade
 }
 
 /**
- * Validates a header list and splits it into pseudo-header values (in the order of `names`) and
- * regular headers.
+ * Validates a header list and splits it into pseudo-header values (in the order of `pseudoNames`)
+ * and regular headers.
  *
  * §8.2.1 forbids leading and trailing whitespace in a value, but Go sends it. HTTP/1.1 does not
  * treat it as part of the value (RFC 9110 §5.5), so it is trimmed here to give the message the same

@@ -129,7 +129,10 @@ export class HeaderLogFilter {
     return false
   }
 
-  /** Writes, in order, the values of all headers with the same name as the one at index `first`. */
+  /**
+   * Writes, in order, the values of all headers with the same name as the one at index
+   * `firstIndex`.
+   */
   private writeValues(
     headers: Readonly<RawHeaders>,
     firstIndex: number,

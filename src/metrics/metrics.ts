@@ -163,8 +163,8 @@ export class Metrics {
   }
 
   /**
-   * Registers a gauge that is read at scrape time. `merge` selects how to combine values across
-   * processes.
+   * Registers a gauge that is read at scrape time. `aggregator` selects how to combine values
+   * across processes.
    */
   gauge(
     name: string,

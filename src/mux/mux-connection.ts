@@ -141,7 +141,7 @@ export class MuxConnection implements SessionOwner, TransportHandler, Tickable {
     this.session.close(code, error)
   }
 
-  /** Calls `idle` once when no streams are open, which may be immediately. */
+  /** Calls `onIdle` once when no streams are open, which may be immediately. */
   whenIdle(onIdle: () => void): void {
     this.onIdle = onIdle
     this.checkIdle()

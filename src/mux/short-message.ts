@@ -9,7 +9,7 @@ export class ShortMessageReader implements StreamHandler {
   private isDone = false
 
   /**
-   * `done` is called once with the message, or with undefined if the stream was reset or the
+   * `onDone` is called once with the message, or with undefined if the stream was reset or the
    * message exceeded `bytesMax`.
    */
   constructor(stream: Stream, bytesMax: number, onDone: (text: string | undefined) => void) {

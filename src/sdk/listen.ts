@@ -96,7 +96,7 @@ export async function forward(
   )
 }
 
-/** Opens a listener. `prepare` runs before the first connection can arrive. */
+/** Opens a listener. `setUp` runs before the first connection can arrive. */
 async function openListener(
   endpoint: string,
   options: ListenOptions,

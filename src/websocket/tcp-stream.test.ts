@@ -137,7 +137,7 @@ test('WebSocketStream: reset() closes with a dedicated close code and calls no h
   expect(heard).toEqual([])
 })
 
-test.each(['bytes', 'emptyMessage'] as const)(
+test.each(['bytes', 'onEmptyMessage'] as const)(
   "WebSocketStream: %s after the peer's FIN is a protocol violation",
   (call) => {
     const { heard, peer, sent } = streamOf()

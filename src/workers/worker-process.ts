@@ -46,7 +46,7 @@ export class WorkerProcess<Remote extends Api<Remote>, Local extends Api<Local>>
     child.stderr?.once('end', () => logBuffer.end())
     this.channel = new WorkerChannel(
       {
-        // Ignore send errors. Messages to an exiting process are lost, and `ended` reports the
+        // Ignore send errors. Messages to an exiting process are lost, and `exited` reports the
         // exit.
         send: (message, socket) =>
           child.send(message, detachFromServer(socket), { keepOpen: true }, () => {}),

@@ -13,8 +13,8 @@ export type DecodedPart = 'frame' | 'payload' | 'starved'
  *
  *                  12 bytes
  *        ┌──────┐ ─────────▶ ┌───────┐ data with length > 0  ┌─────────┐
- *     ──▶│header│            │ frame │ ─────────────────────▶│ payload │──┐ until remainingPayloadBytes
- *        └──────┘ ◀───────── └───────┘                       └─────────┘◀─┘ is 0
+ *     ──▶│header│            │ frame │ ─────────────────────▶│ payload │──┐ until the payload
+ *        └──────┘ ◀───────── └───────┘                       └─────────┘◀─┘ is complete
  *            ▲      any other                                     │
  *            └────────────────────────────────────────────────────┘
  *

@@ -16,7 +16,7 @@ class Outage extends World {
   }
 
   onUnresponsive = (): void => void this.told.push('silent')
-  resumed = (): void => void this.told.push('resumed')
+  onResumed = (): void => void this.told.push('resumed')
 
   /** Advances time by `durationMs`, with the peer sending something every second. */
   passHeard(durationMs: number): void {

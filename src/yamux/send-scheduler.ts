@@ -71,8 +71,8 @@ export class SendScheduler {
   }
 
   /**
-   * Calls `stalled` on every queued stream if the connection has made no progress within the stall
-   * timeout.
+   * Calls `onStalled` on every queued stream if the connection has made no progress within the
+   * stall timeout.
    */
   tick(nowMs: number): void {
     const { congested: isCongested, inFlightLimit } = this

@@ -41,7 +41,7 @@ const VARIATIONS = repetitions(12)
 /** One in a hundred plain requests or more changes a record: 0.99 ^ 3,000 is below 1e-13. */
 const TRIES_MAX = 3_000
 
-const storeOf = (node) => node.server.parts.records
+const storeOf = (node) => node.server.components.records
 
 /** Sends generated requests to a node, and notes the records that each 2xx has changed. */
 class Writer {

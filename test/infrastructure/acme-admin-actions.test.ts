@@ -32,7 +32,7 @@ const flagsOf = (pebble, folder = stateFolder()) => [
 ]
 const byDns = ({ hook }) => [`--acme.dns.hook=${hook}`, '--acme.dns.delay=0']
 const joining = ({ addresses }) => `--cluster.join=${formatHostPort(addresses.gossip)}`
-const recordsOf = (node) => node.server.parts.records
+const recordsOf = (node) => node.server.components.records
 const admin = async (node, ...words) => runPiko(['admin', 'certificate', ...words, atNode(node)])
 const refusing = (reply) => async (request, pass) =>
   request.resource === 'order-plz' ? reply : pass()

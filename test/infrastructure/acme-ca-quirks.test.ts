@@ -52,7 +52,7 @@ class Scene {
   }
 
   get records() {
-    return this.node.server.parts.records
+    return this.node.server.components.records
   }
 
   get account() {
@@ -64,7 +64,7 @@ class Scene {
   }
 
   get authority() {
-    return new AccountManager(this.node.server.parts, this.node.log)
+    return new AccountManager(this.node.server.components, this.node.log)
   }
 
   async list() {

@@ -54,7 +54,7 @@ export const FRAMINGS = {
   },
   /** The Go Piko: each header and each payload is a message. */
   go: (wire) => ({
-    control: (lead, id, value) => wire.sent.push(header(lead, id, value)),
+    appendControlFrame: (lead, id, value) => wire.sent.push(header(lead, id, value)),
     data: (lead, id, payload) => wire.sent.push(header(lead, id, payload.length), payload),
     flush() {},
   }),
@@ -165,7 +165,7 @@ export class CoreChain {
       this.wires.push(wire)
       this.writers.push(writer)
       const host = {
-        appendControlFrame: (...frame) => writer.control(...frame),
+        appendControlFrame: (...frame) => writer.appendControlFrame(...frame),
         data: (...frame) => writer.data(...frame),
         onStreamAccepted,
         peerGoAway() {},

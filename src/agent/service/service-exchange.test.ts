@@ -40,20 +40,20 @@ class DetachedSocket extends Duplex {
 class FakeSocket {
   written = ''
   needsDrain = false
-  reused: boolean
+  isReused: boolean
   receivedBytes = 0
   /** The client connection IDs that the socket was bound to. Undefined for an unknown client. */
-  readonly boundTo: (string | undefined)[] = []
+  readonly pinnedConnectionId: (string | undefined)[] = []
   isPaused = false
   isDestroyed = false
   readonly detached = new DetachedSocket()
 
-  constructor(reused: boolean) {
-    this.reused = reused
+  constructor(isReused: boolean) {
+    this.isReused = isReused
   }
 
-  bind(connectionId: string | undefined): void {
-    this.boundTo.push(connectionId)
+  pinTo(connectionId: string | undefined): void {
+    this.pinnedConnectionId.push(connectionId)
   }
 
   write(bytes: Uint8Array | string): void {
@@ -98,15 +98,15 @@ class FakePool {
     return this.opened(user, false)
   }
 
-  hasBound(connectionId: string): boolean {
+  hasPinned(connectionId: string): boolean {
     return this.bound.has(connectionId)
   }
 
-  takeBound(_handler: unknown, connectionId: string): PooledSocket | undefined {
+  takePinned(_handler: unknown, connectionId: string): PooledSocket | undefined {
     return this.bound.get(connectionId) as unknown as PooledSocket
   }
 
-  unbind(connectionId: string): void {
+  unpin(connectionId: string): void {
     this.unbound.push(connectionId)
   }
 
@@ -114,9 +114,9 @@ class FakePool {
     this.released.push(pooled as unknown as FakeSocket)
   }
 
-  private opened(user: PooledSocketHandler, reused: boolean): PooledSocket {
+  private opened(user: PooledSocketHandler, isReused: boolean): PooledSocket {
     this.user = user
-    const socket = new FakeSocket(reused)
+    const socket = new FakeSocket(isReused)
     this.sockets.push(socket)
     return socket as unknown as PooledSocket
   }
@@ -261,7 +261,7 @@ test('ServiceExchange: retries the request on a new socket if the pooled socket 
   const { receive, respond, pool, socket, stream, closed } = start()
   receive(GET)
   pool.user?.ended()
-  expect(pool.sockets.map(({ reused }) => reused)).toEqual([true, false])
+  expect(pool.sockets.map(({ isReused }) => reused)).toEqual([true, false])
   expect([socket(0).isDestroyed, socket(1).written]).toEqual([true, socket(0).written])
   respond(OK)
   expect(stream.calls.at(-1)).toBe('end')
@@ -394,7 +394,7 @@ test('ServiceExchange: tunnel backpressure pauses the service socket until the t
 test('ServiceExchange: an NTLM or Negotiate request without a client connection ID gets a new socket', () => {
   const { receive, socket } = start()
   receive(GET.replace('\r\n\r\n', '\r\nAuthorization: Negotiate abc\r\n\r\n'))
-  expect(socket()).toMatchObject({ reused: false, boundTo: [undefined] })
+  expect(socket()).toMatchObject({ isReused: false, pinnedConnectionId: [undefined] })
 })
 
 test('ServiceExchange: NTLM or Negotiate authentication pins the socket to the client connection', () => {
@@ -405,7 +405,7 @@ test('ServiceExchange: NTLM or Negotiate authentication pins the socket to the c
   receive(
     GET.replace('\r\n\r\n', `\r\nAuthorization: NTLM abc\r\nx-piko-connection-id: ${id}\r\n\r\n`),
   )
-  expect(socket).toMatchObject({ boundTo: [id] })
+  expect(socket).toMatchObject({ pinnedConnectionId: [id] })
   expect(socket.written).not.toContain(id)
 })
 

@@ -100,7 +100,8 @@ async function checkHealth(config: HealthConfig): Promise<string> {
 }
 
 /**
- * Checks the health of the program at `base`. Resolves with undefined if the connection is refused.
+ * Checks the health of the program at `baseUrl`. Resolves with undefined if the connection is
+ * refused.
  */
 async function checkUrl(
   baseUrl: string,

@@ -130,8 +130,8 @@ export class TestCluster {
   }
 
   /**
-   * Starts a node and resolves when it is ready. The returned `complete` promise resolves once the
-   * node has seen `peerCount` other nodes join.
+   * Starts a node and resolves when it is ready. The returned `peersJoined` promise resolves once
+   * the node has seen `peerCount` other nodes join.
    */
   private async startNode(
     peerCount: number,

@@ -67,7 +67,7 @@ const DEPTH_MAX = 10
 const BRACED_PATTERN = /^([A-Za-z_]\w*)(?::([-?+=]?)([\s\S]*))?$/
 const MALFORMED_ERROR = { refused: 'has a ${ with no valid variable name or no closing brace' }
 
-/** Expands one `${…}` reference. `inner` is the text between the braces. */
+/** Expands one `${…}` reference. `expression` is the text between the braces. */
 function expandBraced(expression: string, env: Environment, depth: number): Expansion {
   const [, name, operator = '', operand = ''] = BRACED_PATTERN.exec(expression) ?? []
   if (name === undefined) return MALFORMED_ERROR

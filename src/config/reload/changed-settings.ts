@@ -21,8 +21,8 @@ export function findChangedSettings(
 }
 
 /**
- * Returns the effective configuration after a reload: the startup configuration (`start`), with
- * reloadable settings taken from the latest one (`last`).
+ * Returns the effective configuration after a reload: the startup configuration (`startupConfig`),
+ * with reloadable settings taken from the latest one (`latestConfig`).
  */
 export function getEffectiveSettings<Root extends Section>(
   root: Root,

@@ -107,8 +107,8 @@ export class BodyDecoder {
   }
 
   /**
-   * Decodes the next piece of the body (data or a framing line) at index `at`. Returns the index
-   * after it.
+   * Decodes the next piece of the body (data or a framing line) at index `offset`. Returns the
+   * index after it.
    */
   private step(chunk: Uint8Array, offset: number): number {
     switch (this.state) {

@@ -122,8 +122,8 @@ export class ReceivedLines {
   /** Serializes `fields`, reusing received lines where possible and validating all others. */
   format(fields: Readonly<RawHeaders>): string {
     let lines = ''
-    // [start, end) is the run of received lines being reused. `next` is the index of the first
-    // received header after that run.
+    // [start, end) is the run of received lines being reused. `nextFieldIndex` is the index of the
+    // first received header after that run.
     let start = this.start
     let end = start
     let nextFieldIndex = 0
@@ -163,13 +163,13 @@ function lineBytes(fields: Readonly<RawHeaders>, index: number): number {
   )
 }
 
-/** Whether a line ends at `at`: at a CRLF or at the end of the section. */
+/** Whether a line ends at `offset`: at a CRLF or at the end of the section. */
 export function isLineEnd(text: string, offset: number): boolean {
   if (offset === text.length) return true
   return text.charCodeAt(offset) === CR && text.charCodeAt(offset + 1) === LF
 }
 
-/** Returns the violation for the forbidden character at index `at`. */
+/** Returns the violation for the forbidden character at index `offset`. */
 export function characterViolation(text: string, offset: number): HttpViolation {
   return new HttpViolation(text.charCodeAt(offset) === LF ? 'bare-line-feed' : 'control-character')
 }

@@ -62,7 +62,9 @@ export function encodeSettings(settings: readonly (readonly [number, number])[])
   return payload
 }
 
-/** Returns `before` updated with a SETTINGS frame's payload. Unknown settings are ignored. */
+/**
+ * Returns `previousSettings` updated with a SETTINGS frame's payload. Unknown settings are ignored.
+ */
 export function applySettings(
   previousSettings: PeerSettings,
   payload: Uint8Array,

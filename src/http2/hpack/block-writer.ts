@@ -62,7 +62,7 @@ export class BlockWriter {
   #writeHuffman(text: string): void {
     const bytes = this.#bytes
     let end = this.#at
-    // The low `pendingBits` bits of `pending` are unwritten. At most 7 remain after each symbol.
+    // The low `pendingBits` bits of `bitBuffer` are unwritten. At most 7 remain after each symbol.
     let bitBuffer = 0
     let pendingBits = 0
     for (let offset = 0; offset < text.length; offset++) {

@@ -32,7 +32,7 @@ export function decodedBytesMax(encodedBytes: number): number {
 }
 
 /**
- * Decodes a range of `coded`, and returns the length of the string, CONTAINS_EOS or BAD_PADDING.
+ * Decodes a range of `encoded`, and returns the length of the string, CONTAINS_EOS or BAD_PADDING.
  * Bytes beyond the end of `target` are counted and dropped.
  */
 export function decodeHuffman(

@@ -38,7 +38,7 @@ export interface Stream {
 
   /**
    * Half-closes the stream after all written data, with optional trailers. Passing the final bytes
-   * as `last` saves a frame compared with a separate `write`.
+   * as `lastChunk` saves a frame compared with a separate `write`.
    */
   end(trailers?: Readonly<RawHeaders>, lastChunk?: Uint8Array): void
 

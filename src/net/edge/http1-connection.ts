@@ -222,8 +222,8 @@ export class Http1Connection implements RequestHandler, WithDeadline {
   }
 
   /**
-   * Takes the socket back after the service declined an upgrade. `early` holds bytes already read
-   * from the socket, which are parsed first.
+   * Takes the socket back after the service declined an upgrade. `earlyData` holds bytes already
+   * read from the socket, which are parsed first.
    */
   reattach(earlyData: Buffer): void {
     if (this.state.kind !== 'detached') return

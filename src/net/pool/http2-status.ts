@@ -8,7 +8,8 @@ import { toHttp2RequestHead } from './http2-heads.ts'
 import { Http2Socket } from './http2-socket.ts'
 
 /**
- * Sends a GET over cleartext HTTP/2 (h2c) and resolves with its status. The caller closes `tcp`.
+ * Sends a GET over cleartext HTTP/2 (h2c) and resolves with its status. The caller closes
+ * `tcpSocket`.
  */
 export async function probeHttp2(
   tcpSocket: Socket,

@@ -170,7 +170,9 @@ export class SocketPool {
     return pooledSocket
   }
 
-  /** If `released` is still idle, hands its connection to the client's first queued socket. */
+  /**
+   * If `releasedSocket` is still idle, hands its connection to the client's first queued socket.
+   */
   private handOverToQueued(client: string, releasedSocket: PooledSocket): void {
     const pooledSocket = this.waitingSockets.peek(client)
     const idleIndex = this.idleSockets.lastIndexOf(releasedSocket)

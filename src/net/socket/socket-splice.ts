@@ -48,7 +48,7 @@ export class SocketSplice implements StreamHandler, TrackedConnection {
   /** The reason that the peer gave for resetting the stream, if any. */
   peerResetReason: string | undefined
 
-  /** `closed` is called once the socket has closed. */
+  /** `onClosed` is called once the socket has closed. */
   constructor(
     stream: SplicedStream,
     socket: Socket,

@@ -64,7 +64,7 @@ export interface ListenerTunnelHandler {
   onConnected(): void
   /** Called when a node reports the cluster size. */
   onClusterSizeReported?(): void
-  /** Called when a node accepts the handshake, before `connected`. */
+  /** Called when a node accepts the handshake, before `onConnected`. */
   onHandshakeAccepted?(nodeInfo: HandshakeInfo): void
   /**
    * Called when the tunnel is lost or cannot be opened. The next attempt follows after `retryMs`.

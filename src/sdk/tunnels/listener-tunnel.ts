@@ -346,7 +346,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
         onStreamAborted: (error) => this.onStreamReset(error),
         onUnresponsive: (cause) => {
           this.retiredSessions.addUnresponsive(conn)
-          this.onLinesLost(conn, cause)
+          this.onConnectionLost(conn, cause)
           this.disconnectLog.logUnresponsive(conn.session.streamCount)
         },
         onResumed: () => {
@@ -357,7 +357,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
           renewal?.stop()
           this.retiredSessions.delete(conn)
           if (conn.session.isUnresponsive) this.disconnectLog.logClosed(error)
-          else this.onLinesLost(conn, error)
+          else this.onConnectionLost(conn, error)
         },
       },
       {
@@ -460,7 +460,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     this.retry(new PikoError('draining', text), result)
   }
 
-  private onLinesLost(conn: MuxConnection, { code, message, cause }: YamuxError): void {
+  private onConnectionLost(conn: MuxConnection, { code, message, cause }: YamuxError): void {
     // After an unexpected disconnect, the next tunnel is an ordinary reconnect, not a planned
     // replacement.
     if (code !== 'peer-go-away') this.handshakeHeaders.isReplacement = false

@@ -35,7 +35,7 @@ export interface TunnelGroupOptions extends ListenerTunnelOptions {
 export interface TunnelGroupHandler extends ListenerTunnelHandler {
   /**
    * Called when one tunnel is lost, rejected or fails to open, even if others are open. Precedes
-   * `disconnected` and `refused`.
+   * `onDisconnected` and `onRejected`.
    */
   onTunnelDown?(reason: PikoError): void
   /** Called when a lost tunnel has reconnected. */
@@ -54,9 +54,9 @@ export interface TunnelGroupHandler extends ListenerTunnelHandler {
  * node to avoid. So when no tunnel is open, the primary dials immediately and the others about a
  * second later. A tunnel that reaches an already connected node redials.
  *
- * The handler gets `connected` when any tunnel opens while none was open, and `disconnected` when
- * none is left. A Go Piko server does not report a node ID, so the group opens only one tunnel to
- * it.
+ * The handler gets `onConnected` when any tunnel opens while none was open, and `onDisconnected`
+ * when none is left. A Go Piko server does not report a node ID, so the group opens only one tunnel
+ * to it.
  */
 export class TunnelGroup {
   private readonly options: TunnelGroupOptions

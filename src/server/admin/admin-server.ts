@@ -259,8 +259,8 @@ export class AdminServer {
 const ACCESS_CHECK_INTERVAL_MS = 1_000
 
 /**
- * Closes a streaming response once `hasEnded` returns true. Event and request streams can stay open
- * for days and must not outlive the client's access.
+ * Closes a streaming response once `hasExpired` returns true. Event and request streams can stay
+ * open for days and must not outlive the client's access.
  */
 function closeStreamWhen(hasExpired: () => boolean, reply: Reply): Reply {
   if (!('stream' in reply) || reply.stream.destroyed) return reply

@@ -112,8 +112,8 @@ export function* findShadowedRules({ affinity, routes }: BalancingConfig): Gener
 }
 
 /**
- * Whether `wider` matches every endpoint that `endpoint` matches. A wildcard in `endpoint` is
- * covered only by a wildcard in `wider`.
+ * Whether `widerPattern` matches every endpoint that `endpoint` matches. A wildcard in `endpoint`
+ * is covered only by a wildcard in `widerPattern`.
  */
 function isCovered(endpoint: string, widerPattern: string): boolean {
   return compileEndpointPattern(widerPattern).test(endpoint)

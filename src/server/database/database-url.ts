@@ -7,13 +7,11 @@ import {
   getUnknownParameterRule,
 } from './url-parameters.ts'
 
-const USER_INFO_PATTERN = String.raw`postgres(?:ql)?://(?:(?<user>[^/?#:]*)(?::(?<password>[^/?#]*))?@)?`
+const USER_INFO = String.raw`postgres(?:ql)?://(?:(?<user>[^/?#:]*)(?::(?<password>[^/?#]*))?@)?`
 /** The host may be empty, because the `host` query parameter can supply it. */
-const HOST_PATTERN = String.raw`(?:\[(?<address>[^\]]+)\]|(?<host>[^/?#:@,]*))(?::(?<port>\d{1,5}))?`
-const LOCATION_PATTERN = String.raw`(?<place>${HOST_PATTERN}(?:/(?<dbname>[^?#@]*))?)`
-const URL_PATTERN = new RegExp(
-  String.raw`^${USER_INFO_PATTERN}${LOCATION_PATTERN}(?:\?(?<query>[^#]*))?$`,
-)
+const HOST = String.raw`(?:\[(?<address>[^\]]+)\]|(?<host>[^/?#:@,]*))(?::(?<port>\d{1,5}))?`
+const LOCATION = String.raw`(?<place>${HOST}(?:/(?<dbname>[^?#@]*))?)`
+const URL_PATTERN = new RegExp(String.raw`^${USER_INFO}${LOCATION}(?:\?(?<query>[^#]*))?$`)
 
 const MALFORMED_URL_MESSAGE =
   'the URL is malformed; name one host, and percent-encode / ? # and % in the password'

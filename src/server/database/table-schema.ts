@@ -212,7 +212,8 @@ const MIGRATION = `
 
 const INSPECT_SCHEMA = `
   WITH ${LOCKS_IN_ORDER}
-  SELECT (SELECT max(format) FROM piko_format) AS format, ${allTablesExistSql(BASE_TABLES)} AS is_there,
+  SELECT (SELECT max(format) FROM piko_format) AS format,
+         ${allTablesExistSql(BASE_TABLES)} AS is_there,
          ARRAY[${INVARIANTS.map(({ condition }) => condition).join(', ')}] AS holds`
 
 interface InspectionRow {

@@ -99,8 +99,8 @@ export const TRIGGERS = {
   create:
     MERGE_FUNCTION +
     TRIGGER_DEFINITIONS.map(
-      ([name, event, table, condition]) => `
+      ([name, event, table, scope]) => `
       DROP TRIGGER IF EXISTS ${name} ON ${table};
-      CREATE TRIGGER ${name} ${event} ON ${table} FOR EACH ${condition} EXECUTE PROCEDURE piko_merge();`,
+      CREATE TRIGGER ${name} ${event} ON ${table} FOR EACH ${scope} EXECUTE PROCEDURE piko_merge();`,
     ).join(''),
 }

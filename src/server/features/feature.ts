@@ -84,7 +84,7 @@ export interface PortAccess {
 
 /** Looks up endpoint labels, such as `region=eu`. */
 export interface EndpointLabels {
-  /** Finds the endpoints with a label that contains `part`, which must be lowercase. */
+  /** Finds the endpoints with a label that contains `substring`, which must be lowercase. */
   findByLabel(substring: string): Promise<ReadonlySet<RouteKey>>
   getLabels(routeKeys: readonly RouteKey[]): Promise<ReadonlyMap<RouteKey, ReadonlySet<string>>>
 }

@@ -62,7 +62,10 @@ export class ExceededLimits {
   private readonly onLimitExceeded: LimitExceededCallback
   private readonly lastLoggedMs = new Map<Limit, number>()
 
-  /** `report` is rate limited together with the log: it is called whenever a warning is logged. */
+  /**
+   * `onLimitExceeded` is rate limited together with the log: it is called whenever a warning is
+   * logged.
+   */
   constructor(metrics: Metrics, logger: Logger, onLimitExceeded: LimitExceededCallback = () => {}) {
     this.logger = logger
     this.onLimitExceeded = onLimitExceeded

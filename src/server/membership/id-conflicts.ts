@@ -43,7 +43,7 @@ export class IdConflicts {
     if (outcome === 'yields') this.resolveDisplaced(new Error(this.describe(address)))
   }
 
-  /** Formats the conflict error. `holder` is the other node's address, or '' if unknown. */
+  /** Formats the conflict error. `holderAddress` is the other node's address, or '' if unknown. */
   describe(holderAddress: string): string {
     const otherNode = holderAddress === '' ? 'another node' : `the node at ${holderAddress}`
     return (

@@ -17,7 +17,7 @@ export function isWildcardAddress(host: string): boolean {
   return host === '' || host === '0.0.0.0' || host === '::'
 }
 
-/** Whether a socket bound to `bound` supports the IP family of `host`. */
+/** Whether a socket bound to `boundHost` supports the IP family of `host`. */
 export function supportsIpFamily(boundHost: string, host: string): boolean {
   return boundHost === '::' || isIP(boundHost) === 0 || isIP(boundHost) === isIP(host)
 }

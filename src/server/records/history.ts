@@ -143,9 +143,9 @@ export function getHistoryAsOf(history: History, nowMs: number): History {
 }
 
 /**
- * Whether `witness` stayed in sync while the second replica was offline, and therefore saw the
- * deletions that it missed. If `witness` was offline too, it qualifies only if it came back before
- * the second replica went offline, or went offline clearly later.
+ * Whether `reference` stayed in sync while the second replica was offline, and therefore saw the
+ * deletions that it missed. If `reference` was offline too, it qualifies only if it came back
+ * before the second replica went offline, or went offline clearly later.
  */
 export function isAuthoritativeFor(
   reference: History,
@@ -163,7 +163,7 @@ export function isAuthoritativeFor(
 
 /**
  * Whether a record may have been deleted while a replica was offline. Call this for a record that
- * the returning replica (`absent`) has and the up-to-date replica (`witness`) does not. Always
+ * the returning replica (`absent`) has and the up-to-date replica (`reference`) does not. Always
  * false for recent records and records with an expiry, whose tombstones would still exist.
  */
 export function mayBeDeleted(

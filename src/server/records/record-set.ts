@@ -378,7 +378,7 @@ export class RecordSet {
   }
 
   /**
-   * Returns whether a kind can grow by `grownBytes`, evicting its purgeable versions if necessary.
+   * Returns whether a kind can grow by `addedBytes`, evicting its purgeable versions if necessary.
    */
   private ensureCapacity(kind: string, addedBytes: number): boolean {
     const fitsByteLimit = () =>

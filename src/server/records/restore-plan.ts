@@ -23,9 +23,9 @@ interface RestoreTarget {
 /**
  * Decides which records from a backup to write, without changing any state. Records keep their
  * original versions, so any later change or deletion still wins, even one on a node that is
- * currently unreachable. With `overwrites`, a record that this node knows was changed or deleted
- * since the backup gets a new version, so the backup wins. Throws a RecordError if the records
- * exceed a limit.
+ * currently unreachable. With `shouldOverwrite`, a record that this node knows was changed or
+ * deleted since the backup gets a new version, so the backup wins. Throws a RecordError if the
+ * records exceed a limit.
  */
 export function planRestore(
   backup: readonly SharedRecord[],

@@ -120,7 +120,7 @@ export class Voter {
 
   /**
    * Handles a Paxos accept request: catches up on earlier commits, then persists the proposal.
-   * `previous` is the preceding ballot, if the proposer knows that it was committed.
+   * `previousBallot` is the preceding ballot, if the proposer knows that it was committed.
    */
   async accept(proposal: Proposal, previousBallot: Ballot | undefined): Promise<void> {
     await this.catchUp(proposal.stamp.nodeId, previousBallot)

@@ -106,8 +106,8 @@ export class RelaySessions {
   readonly calls: CallHandlers
   private readonly outgoingByPeer = new Map<string, OutgoingSession>()
   /**
-   * All outgoing sessions: those in `outgoing`, plus replaced ones that are still finishing their
-   * streams.
+   * All outgoing sessions: those in `outgoingByPeer`, plus replaced ones that are still finishing
+   * their streams.
    */
   private readonly allOutgoingSessions = new Set<OutgoingSession>()
   private readonly incomingSessions = new Set<IncomingSession>()

@@ -278,7 +278,7 @@ export class Attempts implements WithDeadline {
 
   /**
    * Call when the request's access is revoked. Returns true if an upstream already has the request
-   * and may finish it. If that upstream fails, the client gets `refusal` instead of a retry.
+   * and may finish it. If that upstream fails, the client gets `rejection` instead of a retry.
    */
   letUpstreamFinish(rejection: LocalReply): boolean {
     this.rejection = rejection

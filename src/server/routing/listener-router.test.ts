@@ -34,8 +34,8 @@ function world() {
   const relayed: string[] = []
   const unreachable: ServiceUnreachableCallback[] = []
   const relays = {
-    inFlight: () => 0,
-    upstream: (
+    getInFlightCount: () => 0,
+    createUpstream: (
       { id }: { readonly id: string },
       { listenerId = '' }: RelayPreamble,
       serviceUnreachable: ServiceUnreachableCallback,

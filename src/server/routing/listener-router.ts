@@ -17,8 +17,8 @@ export interface ListenerRouterOptions {
   /** Returns the number of in-flight requests and connections from this node to another. */
   readonly getInFlightCount: (nodeId: string) => number
   /**
-   * Returns a relay upstream for the request. `unreachable` is called if the listener cannot reach
-   * its service.
+   * Returns a relay upstream for the request. `onUnreachable` is called if the listener cannot
+   * reach its service.
    */
   readonly relay: (
     node: ClusterNode,

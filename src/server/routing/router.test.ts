@@ -55,7 +55,7 @@ function world() {
   const sessions = new Set<string>()
   const relays = {
     hasSessionTo: (id: string) => sessions.has(id),
-    upstream: (
+    createUpstream: (
       { id }: { readonly id: string },
       preamble: RelayPreamble,
       serviceUnreachable: ServiceUnreachableCallback,

@@ -36,8 +36,8 @@ export async function gather<Body, Result>(
 }
 
 /**
- * Returns the IDs of all reachable nodes, starting with the local node. If `only` is given, returns
- * just that ID, provided that it is reachable.
+ * Returns the IDs of all reachable nodes, starting with the local node. If `onlyNodeId` is given,
+ * returns just that ID, provided that it is reachable.
  */
 export function reachableIds(table: ClusterTable, onlyNodeId?: string): string[] {
   return Array.from(table.nodes())

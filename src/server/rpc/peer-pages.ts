@@ -22,7 +22,7 @@ export function defineListCall(name: string): ListCall {
 }
 
 /**
- * Creates the handler for a ListCall. `list` returns the list with the given name, if it exists.
+ * Creates the handler for a ListCall. `getList` returns the list with the given name, if it exists.
  */
 export function listHandler(
   call: ListCall,

@@ -10,7 +10,7 @@ function scene(processCount = 1) {
     processCount,
   })
   return (routeKey, ...features) => {
-    upstreams = features.map((feature) => ({ agent: { features: new Set([feature]) } }))
+    upstreams = features.map((feature) => ({ announcement: { features: new Set([feature]) } }))
     notices.update(routeKey)
     return told.has(`tcp:${routeKey}`)
   }

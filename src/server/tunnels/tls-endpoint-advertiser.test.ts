@@ -11,7 +11,7 @@ const SHOP = asRouteKey('shop')
 
 function upstream(feature: 'serves-tls' | 'notices'): LocalUpstream {
   return {
-    agent: { ...DEFAULT_ANNOUNCEMENT, features: new Set([feature]) },
+    announcement: { ...DEFAULT_ANNOUNCEMENT, features: new Set([feature]) },
   } as unknown as LocalUpstream
 }
 

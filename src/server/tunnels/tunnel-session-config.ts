@@ -5,7 +5,7 @@ import type { UpstreamLimits } from './settings.ts'
 
 /**
  * The yamux session settings for this project's listeners (`native`) and for other implementations
- * (`foreign`).
+ * (`thirdPartyPeer`).
  */
 export interface TunnelSessionConfig {
   readonly pikoPeer: SessionConfig

@@ -14,10 +14,10 @@ const LISTENER = { routeKey: SHOP, listenerId: 'a'.repeat(32) }
 
 /** A fake tunnel that records the set's calls. It never closes on its own. */
 class FakeTunnel {
-  readonly agent
+  readonly announcement
   readonly routeKey: RouteKey
   readonly isMakeBeforeBreak: boolean
-  readonly openedMs = performance.now()
+  readonly openedAtMs = performance.now()
   streamCount = 0
   isDraining = false
   /** The drain notices received, with their times. */
@@ -26,7 +26,7 @@ class FakeTunnel {
   ends = 0
 
   constructor({ routeKey = SHOP, listenerId = '', isMakeBeforeBreak = false } = {}) {
-    this.agent = { ...DEFAULT_ANNOUNCEMENT, listenerId }
+    this.announcement = { ...DEFAULT_ANNOUNCEMENT, listenerId }
     this.routeKey = routeKey
     this.isMakeBeforeBreak = isMakeBeforeBreak
   }

@@ -31,7 +31,7 @@ export interface TunnelTokenHandler {
   onRenewalRefused(reason: string): void
   /** Called at most once, when the listener must reconnect with a fresh token. */
   onExpiring(): void
-  /** Called when the token has expired. Always follows `expiring`, and is the last callback. */
+  /** Called when the token has expired. Always follows `onExpiring`, and is the last callback. */
   onExpired(): void
   /** Called when the listener violates the protocol by opening a stream that was not expected. */
   onProtocolViolation(): void
@@ -139,7 +139,7 @@ export class TunnelToken {
   }
 
   /**
-   * Stops accepting renewals. The `expiring` callback is still not called early, because it
+   * Stops accepting renewals. The `onExpiring` callback is still not called early, because it
    * releases the tunnel's tenant quota.
    */
   private endRenewals(): void {

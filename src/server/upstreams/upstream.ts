@@ -98,6 +98,6 @@ export interface UpstreamSearch {
   healthyOnly?: boolean
   /** The request's pinning state, for connection-based authentication. */
   readonly pinning?: PinnedRequest | undefined
-  /** Set if the request is traced. `attempt` is the parent of the upstream's spans. */
+  /** Set if the request is traced. `attemptContext` is the parent of the upstream's spans. */
   trace?: { readonly attemptContext: SpanContext } | undefined
 }

@@ -37,7 +37,7 @@ async function askOnce({ url }, name, joinKey, stateDir) {
 
 function eventsOf(node) {
   const events = []
-  node.server.parts.events.subscribe(({ type, subject, data }) => {
+  node.server.components.events.subscribe(({ type, subject, data }) => {
     if (type.startsWith('agent.')) events.push({ type, subject, ...data })
   })
   return events

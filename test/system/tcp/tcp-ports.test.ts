@@ -234,7 +234,7 @@ test("a TCP port's allowlist replaces a rule's token requirement, except for an 
 test('a draining node still accepts TCP port connections, and lets open ones finish', async () => {
   const piko = await start({}, ['--grace-period', '1m'])
   const [service, port] = [await serve(piko), await piko.open()]
-  piko.node.server.parts.traffic.startDraining()
+  piko.node.server.components.traffic.startDraining()
   const { client, served } = await greeted(service, piko.dial(port))
   const stopped = piko.node.stop()
   await piko.node.log.logged('node leaving', 1)
@@ -262,7 +262,7 @@ test('a connection that a dead agent never accepted is retried on its replica', 
   lost.child.kill('SIGSTOP')
   const client = piko.dial(await piko.open())
   client.send('first words')
-  await expect.poll(() => piko.node.server.parts.proxy.tcpPorts.connectionCount).toBe(1)
+  await expect.poll(() => piko.node.server.components.proxy.tcpPorts.connectionCount).toBe(1)
   const service = await serve(piko)
   await lost.stop('SIGKILL')
   expect(await (await service.connection()).until('words')).toBe('first words')

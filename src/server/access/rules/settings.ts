@@ -174,8 +174,8 @@ export type RuleScope = Pick<RuleValues, 'endpoint' | 'tenant'>
 
 export type AccessRule = RuleValues & {
   /**
-   * Set for a stored rule that this node considers invalid. All access to the endpoints in `closes`
-   * is denied.
+   * Set for a stored rule that this node considers invalid. All access to the endpoints in
+   * `deniedScopes` is denied.
    */
   readonly invalid?: {
     readonly name: string

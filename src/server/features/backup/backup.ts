@@ -29,8 +29,8 @@ class Backup {
    */
   private hasJoined = false
   /**
-   * The sorted index, which exists only during an export. Once `filled` resolves, it contains the
-   * ID of every record that has a value.
+   * The sorted index, which exists only during an export. Once `indexReady` resolves, it contains
+   * the ID of every record that has a value.
    */
   private index:
     | {

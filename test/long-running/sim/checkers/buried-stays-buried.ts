@@ -19,7 +19,7 @@ export function buriedStaysBuried(world: World): Checker {
       for (const event of events) {
         if (event.type === 'expired') {
           const { generation, refutationCount } = event
-          buried.set(event.id, { generation, life: refutationCount, at: world.nowMs })
+          buried.set(event.id, { generation, refutationCount, at: world.nowMs })
         }
         const grave = event.type === 'joined' ? buried.get(event.id) : undefined
         if (event.type !== 'joined' || grave === undefined) continue

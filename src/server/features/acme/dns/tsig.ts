@@ -100,7 +100,7 @@ export function verifySignature(
 
 /**
  * Computes the TSIG MAC (RFC 8945 §4.3). It covers the message, the TSIG record's name, class, TTL
- * and algorithm, and `rest`, which holds the timers and the error code.
+ * and algorithm, and `trailingFields`, which holds the timers and the error code.
  */
 function computeMac(
   key: TsigKey,
