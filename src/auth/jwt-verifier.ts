@@ -176,7 +176,7 @@ export class JwtVerifier {
         this.limiter.release()
       }
     } catch (error) {
-      this.options.logger.error('token not verified', { reason: describeError(error) })
+      this.options.logger.error('failed to verify token', { reason: describeError(error) })
       return { refused: 'unavailable' }
     } finally {
       this.pendingVerdicts.delete(hash)

@@ -73,7 +73,7 @@ const HEAD_BYTES_PER_FRAME = 512
 /** How many control frame replies a peer can trigger while the transport is congested. */
 const QUEUED_REPLIES_MAX = 10_000
 
-const WINDOW_OVERFLOW = 'a window beyond 2^31 - 1'
+const WINDOW_OVERFLOW = 'flow-control window exceeds 2^31 - 1'
 
 /**
  * A sans-I/O HTTP/2 connection: bytes and `nowMs` go in, bytes and events come out. This is the
@@ -144,7 +144,7 @@ export abstract class Connection<Host extends ConnectionOwner> {
    * enforce the header timeout.
    */
   get incompleteHeadId(): number | undefined {
-    return this.pendingBlock?.streamId ?? this.reader.incompleteHeadersId
+    return this.pendingBlock?.streamId ?? this.reader.incompleteHeadersStreamId
   }
 
   /**
@@ -196,7 +196,7 @@ export abstract class Connection<Host extends ConnectionOwner> {
 
   /** Closes the connection and all streams immediately, sending GOAWAY with this `ErrorCode`. */
   close(code: number): void {
-    this.fail({ kind: 'local', code, detail: 'closed by this side' })
+    this.fail({ kind: 'local', code, detail: 'closed locally' })
   }
 
   /** Closes the connection and all streams immediately with the given cause, sending GOAWAY. */
@@ -346,14 +346,17 @@ export abstract class Connection<Host extends ConnectionOwner> {
   /** Handles a CONTINUATION frame (RFC 9113 §6.10). */
   private onContinuation(pendingBlock: FieldBlock, frame: Frame): void {
     if (frame.type !== FrameType.continuation || frame.streamId !== pendingBlock.streamId) {
-      return this.failProtocol(ErrorCode.protocol, 'another frame within a field block')
+      return this.failProtocol(
+        ErrorCode.protocol,
+        'expected CONTINUATION to complete the header block',
+      )
     }
     pendingBlock.add(frame.payload)
     if (pendingBlock.isOverFragmented || pendingBlock.isAbusivelyLarge)
       return this.failFlood('continuation')
     if ((frame.flags & Flag.endHeaders) === 0) return
     if (pendingBlock.isTooLarge) {
-      const detail = 'a head far beyond the limit'
+      const detail = 'header block far exceeds the size limit'
       return this.fail({ kind: 'head-too-large', code: ErrorCode.enhanceYourCalm, detail })
     }
     this.pendingBlock = undefined
@@ -382,7 +385,7 @@ export abstract class Connection<Host extends ConnectionOwner> {
     const stream = this.resolveStream('headers', id)
     if (stream === undefined) return
     if (headerList === undefined) {
-      const detail = 'a head or trailers beyond the limit'
+      const detail = 'headers or trailers exceed the size limit'
       return this.handleStreamError(stream, {
         kind: 'head-too-large',
         code: ErrorCode.cancel,
@@ -406,7 +409,8 @@ export abstract class Connection<Host extends ConnectionOwner> {
     if (!this.checkFloodLimit('settings', 1 + Math.floor(payload.length / SETTING_BYTES / 16)))
       return
     if ((flags & Flag.ack) !== 0) {
-      if (payload.length > 0) return this.failProtocol(ErrorCode.frameSize, 'an ACK with settings')
+      if (payload.length > 0)
+        return this.failProtocol(ErrorCode.frameSize, 'SETTINGS ACK with a payload')
       if (this.settingsSentMs !== undefined) streams.rttMs = streams.nowMs - this.settingsSentMs
       this.settingsSentMs = undefined
       return
@@ -451,7 +455,7 @@ export abstract class Connection<Host extends ConnectionOwner> {
     if (!floodGuard.recordWindowUpdate() && !this.checkFloodLimit('noop')) return
     const creditBytes = readUint31(payload, 0)
     const code = creditBytes === 0 ? ErrorCode.protocol : ErrorCode.flowControl
-    const detail = creditBytes === 0 ? 'WINDOW_UPDATE without credit' : WINDOW_OVERFLOW
+    const detail = creditBytes === 0 ? 'WINDOW_UPDATE with an increment of 0' : WINDOW_OVERFLOW
     if (streamId === 0) {
       scheduler.windowBytes += creditBytes
       if (creditBytes === 0 || scheduler.windowBytes > UINT31_MAX)
@@ -507,7 +511,7 @@ export abstract class Connection<Host extends ConnectionOwner> {
   private getPeerError(): CloseCause | undefined {
     const { peerGoAwayCode: code = ErrorCode.none } = this
     if (code === ErrorCode.none) return undefined
-    return { kind: 'peer-go-away', code, detail: `the peer ended the connection (${code})` }
+    return { kind: 'peer-go-away', code, detail: `the peer closed the connection (${code})` }
   }
 
   private failFlood(detail: string): void {

@@ -41,7 +41,7 @@ export async function dialStream(
   })
   if (echoedTarget === requestedTarget) return new WebSocketStream(transport, { halfCloses })
   transport.destroy()
-  throw new PikoError('rejected', 'the node has ignored the target: upgrade it')
+  throw new PikoError('rejected', 'the node does not support the target option: upgrade the node')
 }
 
 /** Parses the `target` option. Throws a PikoError if it is malformed. */

@@ -33,7 +33,7 @@ export const YAMUX_ERRORS = {
   'session-lost': { scope: 'stream', text: 'the session of the stream ended' },
 
   protocol: { scope: 'session', text: 'the peer violated the protocol', goAway: 1 },
-  flood: { scope: 'session', text: 'the peer sent too many frames without content', goAway: 1 },
+  flood: { scope: 'session', text: 'the peer sent too many frames that carry no data', goAway: 1 },
   'keep-alive-timeout': { scope: 'session', text: 'the peer does not respond', goAway: 2 },
   'peer-go-away': { scope: 'session', text: 'the peer ended the session' },
   /** The transport's unsent bytes exceeded the limit. */

@@ -337,7 +337,7 @@ export class Session {
 
   private onDataFrame(stream: MuxStream, typeAndFlags: number, length: number): void {
     if (!stream.reserve(length)) {
-      this.failProtocol(`data beyond the window of stream ${stream.id}`)
+      this.failProtocol(`data exceeds the receive window of stream ${stream.id}`)
     } else if (length > 0) {
       this.receivingStream = stream
     } else if ((typeAndFlags & Flag.fin) !== 0) {
@@ -393,7 +393,7 @@ export class Session {
    */
   private onSyn(id: number): void {
     if (!this.streams.isPeerId(id)) {
-      this.failProtocol(`SYN with id ${id}, which has the parity of this side`)
+      this.failProtocol(`SYN with id ${id}, which is reserved for locally opened streams`)
     } else if (this.streams.get(id) !== undefined) {
       this.failProtocol(`a second SYN on stream ${id}`)
     } else if (!this.acceptsStreams || this.isRefusingStreams || this.streams.isFull) {

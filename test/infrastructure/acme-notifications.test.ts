@@ -163,8 +163,8 @@ test('certificates are only ordered for HTTP endpoints, and agents are notified 
   const odd = await startAgent(upstream, service, {
     endpointId: 'my_app',
   })
-  await odd.log.mentions('my_app.piko.test gets no certificate')
-  await odd.log.mentions('*.customer.test gets no certificate')
+  await odd.log.mentions('my_app.piko.test cannot get a certificate')
+  await odd.log.mentions('*.customer.test cannot get a certificate')
   expect(JSON.stringify([odd, ssh].map(({ log }) => log.everything()))).not.toContain('public-url')
   const states = {
     '*.customer.test': 'ineligible',
@@ -178,7 +178,7 @@ test('certificates are only ordered for HTTP endpoints, and agents are notified 
   // Both connect while one place is left.
   const late = await startAgentOf(upstream, service, { endpointIds: ['a', 'b'] })
   const { notice } = await late.log.entry('notice of a node', () => true)
-  expect(notice).toMatch(/^[ab].piko.test gets no certificate before .*weekly budget of 3/)
+  expect(notice).toMatch(/^[ab].piko.test cannot get a certificate before .*weekly budget of 3/)
   await eventually(async () => {
     expect(await statesOf(n1)).toMatchObject({ [notice.split(' ')[0]]: 'deferred' })
     expect(await headlineOf(n1)).toMatchObject([{ detail: expect.stringMatching(/weekly budget/) }])

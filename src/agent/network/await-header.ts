@@ -12,7 +12,7 @@ export function awaitHeader(
   onHeader: (header: NetworkHeader) => StreamHandler | undefined,
 ): void {
   let bufferedBytes: Uint8Array | undefined
-  const refuse = (): void => stream.reset('the stream names no target')
+  const refuse = (): void => stream.reset('the stream header has no valid target')
   stream.attach({
     data: (bytes) => {
       bufferedBytes = bufferedBytes === undefined ? bytes : Buffer.concat([bufferedBytes, bytes])

@@ -96,7 +96,7 @@ export class NetworkListener extends ConnectionListener {
     }
     const service = services.find(header.key, header.definition)
     if (service === undefined) {
-      stream.decline('the agent does not know the service')
+      stream.decline('the network service is unknown to the agent')
       return undefined
     }
     if (header.kind === 'request') return services.forwardRequest(stream, service, halfCloses)

@@ -141,7 +141,7 @@ export class NetworkServices {
 
   private async answerQuery(stream: Stream, text: string): Promise<void> {
     const query = parseNetworkQuery(text)
-    if (query === undefined) return stream.reset('the question is malformed')
+    if (query === undefined) return stream.reset('the status query is malformed')
     const causes = await Promise.all(
       query.services.map(async (definition) => {
         const service = this.find(definition.key, definition) as NetworkService

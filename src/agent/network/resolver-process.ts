@@ -122,7 +122,8 @@ export class ResolverProcess {
       if (this.child !== child) return
       if (!hasStarted) return this.onStartFailure(reason)
       this.logger.warn('DNS resolver process died', { reason })
-      for (const [, callback] of this.stop()) callback(new Error('the resolver of the agent died'))
+      for (const [, callback] of this.stop())
+        callback(new Error('the DNS resolver process of the agent exited'))
     }
     child.on('error', (error) => onExit(describeError(error)))
     child.once('exit', (code, signal) => onExit(signal ?? `exit code ${code}`))

@@ -465,7 +465,7 @@ test('the service gets no flow-control credit for bytes buffered in a full tunne
   const { id, socket } = service.requests[0] as Http2Request
   socket.write(frames.data(id, 'beyond'))
   await done
-  expect(exchange.reason).toContain('DATA beyond the window')
+  expect(exchange.reason).toContain('DATA exceeds the flow-control window')
 })
 
 // Which requests share a connection.

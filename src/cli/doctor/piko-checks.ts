@@ -161,7 +161,8 @@ async function probeListenerRoute(target: PikoTarget): Promise<IncomingMessage> 
 }
 
 function describeConnection({ socket }: IncomingMessage): string {
-  if (!(socket instanceof TLSSocket)) return 'the port speaks HTTP; the connection is not encrypted'
+  if (!(socket instanceof TLSSocket))
+    return 'the port uses plain HTTP; the connection is not encrypted'
   const { valid_from: validFrom, valid_to: validTo } = socket.getPeerCertificate()
   const remainingMs = Date.parse(validTo) - Date.now()
   const text = `${socket.getProtocol()}, certificate valid until ${validTo}`

@@ -89,7 +89,7 @@ const VIOLATIONS = {
     meaning: 'RFC 9110 §15.2 allows any number of 1xx responses, so Piko enforces its own limit.',
   },
   'no-switch': {
-    text: 'the service did not switch to the protocol of the request',
+    text: 'the service did not switch to the requested protocol',
     meaning:
       'RFC 8441 §5: an HTTP/2 client would interpret any 2xx response as a successful ' +
       'WebSocket upgrade.',

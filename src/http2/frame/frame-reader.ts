@@ -59,7 +59,7 @@ export class FrameReader {
   }
 
   /** The stream ID of a HEADERS frame whose payload is still incomplete. */
-  get incompleteHeadersId(): number | undefined {
+  get incompleteHeadersStreamId(): number | undefined {
     const isHeaders = this.headerOffset === HEADER_BYTES && this.header[3] === FrameType.headers
     return isHeaders ? readUint31(this.header, 5) : undefined
   }
@@ -87,7 +87,7 @@ export class FrameReader {
     if (this.headerOffset < HEADER_BYTES) return this.releaseChunk()
     const length = readUint32(header, 0) >>> 8
     if (length > PAYLOAD_BYTES_MAX) {
-      return new FrameViolation(ErrorCode.frameSize, `a frame of ${length} bytes`)
+      return new FrameViolation(ErrorCode.frameSize, `frame too large (${length} bytes)`)
     }
     const payload = this.takePayload(length)
     if (payload === undefined) return this.releaseChunk()

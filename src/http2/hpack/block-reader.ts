@@ -61,7 +61,7 @@ export class BlockReader {
     const isHuffman = this.isNextRepresentation(HUFFMAN_STRING)
     const length = this.integer(HUFFMAN_STRING)
     const start = this.#at
-    if (length > this.#block.length - start) this.fail('the block ends within a string')
+    if (length > this.#block.length - start) this.fail('the header block is truncated in a string')
     if (this.#error !== undefined) return undefined
     this.#at += length
     if (isHuffman) return this.#huffmanString(start, this.#at, bytesMax)
@@ -79,7 +79,7 @@ export class BlockReader {
 
   #byte(): number {
     if (!this.isAtEnd) return this.#block[this.#at++] as number
-    this.fail('the block ends within a field')
+    this.fail('the header block is truncated in a field')
     return 0
   }
 }

@@ -19,27 +19,27 @@ function decoding(tableBytes = 4096) {
 }
 
 const ERRORS = [
-  ['§2.3.3 an index out of range', 'be', 'no table has index 62'],
-  ['§2.3.3 a name index out of range', '7e 00', 'no table has index 62'],
-  ['§2.3.3 a never-indexed name out of range', '1f2f 00', 'no table has index 62'],
+  ['§2.3.3 an index out of range', 'be', 'invalid HPACK table index 62'],
+  ['§2.3.3 a name index out of range', '7e 00', 'invalid HPACK table index 62'],
+  ['§2.3.3 a never-indexed name out of range', '1f2f 00', 'invalid HPACK table index 62'],
   [
     '§4.2 a size update after a field',
     '82 20',
     'a table size update must precede all header fields',
   ],
-  ['§5.1 the largest integer as an index', 'ff 80ffffff0f', 'no table has index 4294967295'],
+  ['§5.1 the largest integer as an index', 'ff 80ffffff0f', 'invalid HPACK table index 4294967295'],
   ['§5.1 an integer beyond 32 bits', 'ff 81ffffff0f', 'an integer is too large'],
   ['§5.1 an integer with too many zeros', '0f 808080808000 00', 'an integer is too large'],
-  ['§5.1 a truncated integer', 'ff 80', 'the block ends within a field'],
-  ['§5.2 a missing name', '40', 'the block ends within a field'],
-  ['§5.2 a missing value', '41', 'the block ends within a field'],
-  ['§5.2 a truncated string', '01 02 61', 'the block ends within a string'],
-  ['§5.2 a string of 4 GB', '01 ff80ffffff0f', 'the block ends within a string'],
+  ['§5.1 a truncated integer', 'ff 80', 'the header block is truncated in a field'],
+  ['§5.2 a missing name', '40', 'the header block is truncated in a field'],
+  ['§5.2 a missing value', '41', 'the header block is truncated in a field'],
+  ['§5.2 a truncated string', '01 02 61', 'the header block is truncated in a string'],
+  ['§5.2 a string of 4 GB', '01 ff80ffffff0f', 'the header block is truncated in a string'],
   ['§5.2 a padding of 8 bits', '01 82 f8ff', 'a Huffman string has invalid padding'],
   ['§5.2 a padding with a zero', '01 81 1e', 'a Huffman string has invalid padding'],
   ['§5.2 EOS at the end', '01 84 ffffffff', 'a Huffman string contains EOS'],
   ['§5.2 EOS before a symbol', '01 85 fffffffc7f', 'a Huffman string contains EOS'],
-  ['§6.1 index 0', '80', 'no table has index 0'],
+  ['§6.1 index 0', '80', 'invalid HPACK table index 0'],
   ['§6.3 a size beyond the setting', '3fe21f', 'a table size of 4097 exceeds the limit of 4096'],
 ]
 

@@ -109,7 +109,7 @@ export class HeaderDecoder {
   /** Looks up an index in the static and dynamic tables (RFC 7541 §2.3.3). */
   #lookUp(reader: BlockReader, index: number): TableEntry | undefined {
     const entry = this.#table.at(index)
-    if (entry === undefined) reader.fail(`no table has index ${index}`)
+    if (entry === undefined) reader.fail(`invalid HPACK table index ${index}`)
     return entry
   }
 }

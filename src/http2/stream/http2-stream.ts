@@ -154,7 +154,7 @@ export class Http2Stream implements Stream, SenderHandler, BufferHolder {
     this.handler = undefined
     this.isDiscardingInput = true
     this.discardBuffered()
-    this.abort({ kind: 'local', code, detail: 'reset by this side' })
+    this.abort({ kind: 'local', code, detail: 'reset locally' })
   }
 
   consumed(byteCount: number): void {
@@ -196,7 +196,11 @@ export class Http2Stream implements Stream, SenderHandler, BufferHolder {
   onData({ payload, length, flags }: Frame): CloseCause | undefined {
     const isLast = (flags & Flag.endStream) !== 0
     if (!this.window.take(length)) {
-      return { kind: 'protocol', code: ErrorCode.flowControl, detail: 'DATA beyond the window' }
+      return {
+        kind: 'protocol',
+        code: ErrorCode.flowControl,
+        detail: 'DATA exceeds the flow-control window',
+      }
     }
     if (!this.hasHead) return malformedCause('DATA before the head')
     if (this.expectedBytes !== undefined) {

@@ -129,11 +129,16 @@ export class LocalRequest {
     response.attach({ drained: () => drained(), closed: () => {} })
     const reason = STATUS_CODES[status] ?? ''
     const isHead = this.method === 'HEAD'
-    const length = byteCount === undefined ? [] : ['content-length', String(byteCount)]
+    const contentLengthHeader = byteCount === undefined ? [] : ['content-length', String(byteCount)]
     const framing: BodyFraming =
       byteCount === undefined ? { kind: 'chunked' } : { kind: 'length', bytes: byteCount }
     response.head(
-      { status, reason, minorVersion: 1, headers: [...Object.entries(headers).flat(), ...length] },
+      {
+        status,
+        reason,
+        minorVersion: 1,
+        headers: [...Object.entries(headers).flat(), ...contentLengthHeader],
+      },
       isHead ? { kind: 'none' } : framing,
     )
     if (isHead) return response.end([])

@@ -142,7 +142,7 @@ export class ResponseRewriter {
   }
 
   private reject({ message }: HttpViolation): Uint8Array {
-    this.handler.onRejected(`response of the service refused: ${message}`)
+    this.handler.onRejected(`invalid response from the service: ${message}`)
     return EMPTY
   }
 }

@@ -38,7 +38,7 @@ export function requiresHttp1({ kind, code }: CloseCause): boolean {
 function describe({ kind, code, detail }: CloseCause): string {
   const name = CODE_NAMES[code] ?? `code ${code}`
   if (kind === 'peer-reset') return `the service reset the HTTP/2 stream (${name})`
-  if (kind === 'peer-go-away') return `the service ended the HTTP/2 connection (${name})`
+  if (kind === 'peer-go-away') return `the service closed the HTTP/2 connection (${name})`
   if (kind === 'malformed') return `malformed HTTP/2 response: ${detail}`
   if (kind === 'flood') return `too many HTTP/2 frames: ${detail}`
   return `HTTP/2: ${detail}`

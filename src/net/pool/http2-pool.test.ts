@@ -185,7 +185,7 @@ test("a request is queued until the service's concurrent stream limit allows a n
 test.each([
   ['speaks HTTP/1.1', Buffer.from('HTTP/1.1 400 Bad Request\r\n\r\n'), 'may not speak HTTP/2'],
   ['closes', Buffer.alloc(0), 'may not speak HTTP/2'],
-  ['sends GOAWAY', Buffer.concat([frames.settings(), frames.goAway(0, 0)]), 'ended the HTTP/2'],
+  ['sends GOAWAY', Buffer.concat([frames.settings(), frames.goAway(0, 0)]), 'closed the HTTP/2'],
 ])('requests count as unprocessed if the service %s immediately', async (_, bytes, message) => {
   const { obtained, socket } = await startMute()
   socket.end(bytes)

@@ -271,7 +271,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
 
   private rejectOutdatedNode(transport: WebSocketTransport, result: DialResult): void {
     transport.destroy()
-    const message = `the node lacks the feature ${this.options.requiredFeature}: upgrade it`
+    const message = `the node does not support the feature ${this.options.requiredFeature}: upgrade it`
     this.retry(new PikoError('unavailable', message), result)
   }
 

@@ -49,24 +49,24 @@ test.each([
   ['postgres://piko:s3#cret@db/piko', 'percent-encode'],
   ['postgres://piko@db:53?sslcret=@db/piko', 'parameter number 1 is refused'],
   ['postgres://db/piko?password=s3&sslcret', 'parameter number 2 is refused'],
-  ['postgres://piko:s3cret@db1:5432,db2:5432/piko', 'name one host'],
-  [`${BASE}?host=db1,db2`, 'the parameter host has several hosts'],
+  ['postgres://piko:s3cret@db1:5432,db2:5432/piko', 'specify one host'],
+  [`${BASE}?host=db1,db2`, 'the parameter host has multiple hosts'],
   ['postgres://piko:53?cret@db/piko', 'percent-encode'],
   [`${BASE}?application_name=a?sslmode=require`, 'application_name is not followed by &'],
   [`${BASE}?pgbouncer=true;sslmode=require`, 'pgbouncer is not followed by &'],
-  [`${BASE}?port=5432,5433`, 'port is not one number'],
-  [`${BASE}?sslmode=verify_full`, 'sslmode is none of'],
-  [`${BASE}?sslmode=`, 'sslmode is none of'],
-  [`${BASE}?sslmode=verify-ca`, 'needs a file as sslrootcert'],
-  [`${BASE}?sslmode=require&sslcrl=list.pem`, 'sslcrl needs a file as sslrootcert'],
+  [`${BASE}?port=5432,5433`, 'port must be a single number'],
+  [`${BASE}?sslmode=verify_full`, 'sslmode must be one of'],
+  [`${BASE}?sslmode=`, 'sslmode must be one of'],
+  [`${BASE}?sslmode=verify-ca`, 'requires sslrootcert to be a CA file'],
+  [`${BASE}?sslmode=require&sslcrl=list.pem`, 'sslcrl requires sslrootcert to be a CA file'],
   [`${BASE}?sslmode=verify-full&sslmode=disable`, 'sslmode is given twice'],
   [`${BASE}?sslMode=require`, 'sslMode is refused'],
-  [`${BASE}?ssl=no-verify`, 'ssl is none of'],
+  [`${BASE}?ssl=no-verify`, 'ssl must be one of'],
   [`${BASE}?sslnegotiation=direct`, 'needs sslmode=require'],
   [`${BASE}?sslmode=disable&channel_binding=require`, 'requires TLS'],
   [`${BASE}?require_auth=md5,!password`, 'require_auth is not a list'],
-  [`${BASE}?gssencmode=require`, 'gssencmode is none of'],
-  [`${BASE}?target_session_attrs=standby`, 'target_session_attrs is none of'],
+  [`${BASE}?gssencmode=require`, 'gssencmode must be one of'],
+  [`${BASE}?target_session_attrs=standby`, 'target_session_attrs must be one of'],
   [`${BASE}?schema=staging`, 'your tables are in the default schema'],
   [`${BASE}?currentSchema=staging`, 'currentSchema is refused'],
   [`${BASE}?search_path=staging`, 'search_path is refused'],
@@ -86,7 +86,7 @@ test('DatabaseUrl: uses environment variables as defaults and names them in erro
   const odd = { PGSERVICE: 's', PGSSLMODE: 'no-verify', PGTZ: 'UTC' }
   const url = `${BASE}?pgbouncer=true&connect_timeout=9&lock_timeout=3s`
   expect(new DatabaseUrl(url, odd)).toMatchObject({
-    errors: [/variable PGSSLMODE is none of/, /variable PGSERVICE is refused/].map((text) =>
+    errors: [/variable PGSSLMODE must be one of/, /variable PGSERVICE is refused/].map((text) =>
       expect.stringMatching(text),
     ),
     warnings: ['pgbouncer', 'connect_timeout', 'lock_timeout', 'PGTZ'].map((name) =>

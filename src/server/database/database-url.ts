@@ -14,7 +14,7 @@ const LOCATION = String.raw`(?<place>${HOST}(?:/(?<dbname>[^?#@]*))?)`
 const URL_PATTERN = new RegExp(String.raw`^${USER_INFO}${LOCATION}(?:\?(?<query>[^#]*))?$`)
 
 const MALFORMED_URL_MESSAGE =
-  'the URL is malformed; name one host, and percent-encode / ? # and % in the password'
+  'the URL is malformed; specify one host, and percent-encode / ? # and % in the password'
 
 const AUTH_METHODS = ['password', 'md5', 'gss', 'sspi', 'scram-sha-256', 'oauth', 'none']
 const TLS_REQUIRED_MODES: ReadonlySet<string | undefined> = new Set([
@@ -117,7 +117,7 @@ export class DatabaseUrl {
       this.warnings.push(`${label} is ignored: ${ignoredReason}`)
     else if (rejectedReason !== undefined)
       this.errors.push(`${label} is refused: ${rejectedReason}`)
-    else this.errors.push(`${label} is none of ${values?.join(', ')}`)
+    else this.errors.push(`${label} must be one of ${values?.join(', ')}`)
   }
 
   /**
@@ -133,7 +133,7 @@ export class DatabaseUrl {
       values.sslmode = 'require'
     }
     if (values.sslmode === 'verify-ca' && (values.sslrootcert ?? 'system') === 'system') {
-      errors.push('sslmode=verify-ca needs a file as sslrootcert')
+      errors.push('sslmode=verify-ca requires sslrootcert to be a CA file')
     }
     if (values.sslrootcert === 'system') {
       values.sslmode = 'verify-full'
@@ -143,7 +143,7 @@ export class DatabaseUrl {
       errors.push(`${this.getLabel('sslnegotiation')} needs sslmode=require or stricter`)
     }
     if (values.sslcrl !== undefined && values.sslrootcert === undefined) {
-      errors.push(`${this.getLabel('sslcrl')} needs a file as sslrootcert`)
+      errors.push(`${this.getLabel('sslcrl')} requires sslrootcert to be a CA file`)
     }
     // libpq never uses TLS on a Unix socket, regardless of `sslmode`.
     if (values.host?.startsWith('/') === true) values.sslmode = 'disable'
@@ -156,11 +156,13 @@ export class DatabaseUrl {
   private validateLocation(pathDatabase: string | undefined): void {
     const { values, errors } = this
     if (values.host?.includes(',') === true) {
-      errors.push(`${this.getLabel('host')} has several hosts; name one that leads to the primary`)
+      errors.push(
+        `${this.getLabel('host')} has multiple hosts; specify one that points to the primary`,
+      )
     }
     const { port = '5432', dbname } = values
     if (!/^\d+$/.test(port) || Number(port) < 1 || Number(port) > 65_535) {
-      errors.push(`${this.getLabel('port')} is not one number from 1 to 65535`)
+      errors.push(`${this.getLabel('port')} must be a single number from 1 to 65535`)
     }
     // 0.3.0 ignored `dbname`, so honouring it now would switch an existing cluster to different
     // tables.
@@ -180,7 +182,7 @@ export class DatabaseUrl {
     const methods = values.require_auth?.split(',') ?? []
     const negation = methods[0]?.startsWith('!') === true ? '!' : ''
     if (!methods.every((method) => AUTH_METHODS.some((name) => method === negation + name))) {
-      const expectedFormat = `a list of ${AUTH_METHODS.join(', ')}, all with or all without !`
+      const expectedFormat = `a list of ${AUTH_METHODS.join(', ')}, all or none negated with !`
       errors.push(`${this.getLabel('require_auth')} is not ${expectedFormat}`)
     }
   }

@@ -16,8 +16,8 @@ export interface ParameterRule {
 }
 
 const TLS_VERSIONS = ['TLSv1', 'TLSv1.1', 'TLSv1.2', 'TLSv1.3']
-const NO_KERBEROS_REASON = 'Piko has no Kerberos'
-const UNSUPPORTED_AUTH_REASON = 'Piko logs in with a password or a certificate'
+const NO_KERBEROS_REASON = 'Piko does not support Kerberos'
+const UNSUPPORTED_AUTH_REASON = 'Piko supports only password and certificate authentication'
 const MILLISECONDS_RULE = {
   pattern: /^\d+$/,
   ignored: 'the value must be an integer number of milliseconds',
@@ -79,13 +79,22 @@ export const PARAMETERS = {
       'them, and read "Upgrade Piko" before you move them',
   },
 
-  hostaddr: { variable: 'PGHOSTADDR', refused: 'name the server as the host of the URL' },
-  service: { variable: 'PGSERVICE', refused: "write the service's settings into the URL" },
+  hostaddr: { variable: 'PGHOSTADDR', refused: 'specify the server as the host in the URL' },
+  service: {
+    variable: 'PGSERVICE',
+    refused: 'connection service files are not supported; put the settings in the URL',
+  },
   passfile: { refused: 'set PGPASSFILE, or use state_url_file' },
-  sslcrldir: { variable: 'PGSSLCRLDIR', refused: 'give one file as sslcrl' },
-  sslkeylogfile: { refused: 'Piko writes no keys of TLS sessions' },
-  requirepeer: { variable: 'PGREQUIREPEER', refused: "Piko cannot check a socket's user" },
-  replication: { variable: 'PGREPLICATION', refused: 'Piko needs an ordinary connection' },
+  sslcrldir: { variable: 'PGSSLCRLDIR', refused: 'set sslcrl to a single CRL file instead' },
+  sslkeylogfile: { refused: 'Piko does not support TLS key logging' },
+  requirepeer: {
+    variable: 'PGREQUIREPEER',
+    refused: "Piko cannot verify the peer's user on a Unix socket",
+  },
+  replication: {
+    variable: 'PGREPLICATION',
+    refused: 'Piko does not support replication connections',
+  },
   krbsrvname: { variable: 'PGKRBSRVNAME', refused: NO_KERBEROS_REASON },
   gsslib: { variable: 'PGGSSLIB', refused: NO_KERBEROS_REASON },
   scram_client_key: { refused: UNSUPPORTED_AUTH_REASON },
@@ -147,6 +156,8 @@ const LOCATION_PATTERN = /session|schema|path|option|host|port$|sock(et)?$|^db|d
 /** Returns the rule for a parameter that is not in PARAMETERS. */
 export function getUnknownParameterRule(name: string): ParameterRule {
   return SECURITY_PATTERN.test(name) || LOCATION_PATTERN.test(name)
-    ? { refused: 'libpq does not know it, and it may concern security or the place of the tables' }
+    ? {
+        refused: 'it is not a libpq parameter, and it may affect security or which tables are used',
+      }
     : { ignored: 'it is not a libpq parameter' }
 }

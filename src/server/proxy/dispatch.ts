@@ -328,8 +328,9 @@ export class ProxyDispatcher {
   }
 
   /**
-   * Builds the options for Attempts, and tracks an admitted request as open until its client is
-   * done. The caller must create the exchange in the same event-loop iteration.
+   * Builds the options for Attempts, and tracks an admitted request as in flight until the response
+   * ends or the client disconnects. The caller must create the exchange in the same event-loop
+   * iteration.
    */
   private buildAttemptsOptions(
     { clientIp: clientAddress }: Client,

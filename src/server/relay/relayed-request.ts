@@ -169,7 +169,7 @@ export class RelayedRequest implements StreamHandler {
     const request = { kind, clientIp: preamble.clientAddress, proxyHeader, hasTarget }
     const openResult = openStream(upstreams.pick(), upstreams, request, response)
     if (openResult === undefined) {
-      span?.end('no upstream takes the request')
+      span?.end('no upstream is available for the request')
       return refuse(this.relayStream, RelayVerdict.refused)
     }
     if ('forbidden' in openResult) {

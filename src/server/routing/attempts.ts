@@ -140,7 +140,7 @@ export class Attempts implements WithDeadline {
   /** The upstream of the latest attempt. */
   private upstream: Upstream | undefined
   private attemptCount = 0
-  /** True as long as no failed attempt can have been processed by a service. */
+  /** True while every failed attempt is known to have failed before a service processed it. */
   private isUnprocessed = true
   /**
    * When to stop waiting for the endpoint to reconnect. Undefined until the request first has to

@@ -73,7 +73,7 @@ export class TunnelToken {
     }
     this.state = 'busy'
     this.receiveTimer = setTimeout(
-      () => this.refuse(stream, 'the token did not arrive'),
+      () => this.refuse(stream, 'timed out waiting for the token'),
       RECEIVE_TIMEOUT_MS,
     )
     stream.attach(

@@ -83,16 +83,16 @@ test('an invalid ID token is rejected, and the error shows the expected and actu
   const { provider, scene, startNode, callback } = await start()
   const node = await startNode()
   const cases = [
-    [{ nonce: 'other' }, /nonce of the ID token: expected "[\w-]{43}", found "other"/],
+    [{ nonce: 'other' }, /nonce claim of the ID token: expected "[\w-]{43}", found "other"/],
     [
       { iss: 'https://other' },
-      /iss of the ID token: expected "http.*realm", found "https:..other"/,
+      /iss claim of the ID token: expected "http.*realm", found "https:..other"/,
     ],
-    [{ aud: ['a', 'b'] }, /aud of the ID token: expected "piko", found \["a","b"\]/],
-    [{ exp: 1 }, /exp of the ID token: expected after 2\S+, found 1970-01-01T00:00:01/],
-    [{ nbf: 1e15 }, /nbf of the ID token: expected by 2\S+, found 1000000000000000;/],
+    [{ aud: ['a', 'b'] }, /aud claim of the ID token: expected "piko", found \["a","b"\]/],
+    [{ exp: 1 }, /exp claim of the ID token: expected after 2\S+, found 1970-01-01T00:00:01/],
+    [{ nbf: 1e15 }, /nbf claim of the ID token: expected by 2\S+, found 1000000000000000;/],
     [{ nonce: undefined }, /"nonce" .* missing/],
-    [{ sub: 'other' }, /sub of userinfo: expected "other", found "[\w-]{43}"/],
+    [{ sub: 'other' }, /sub claim in the userinfo response: expected "other", found "[\w-]{43}"/],
   ]
   for (const [claims, reason] of cases) {
     provider.habits = { path: '', idToken: () => claims }
@@ -144,7 +144,10 @@ test('after a logout, the IdP must reauthenticate the user, regardless of its cl
     const url = new URL((await visitor.ask(wiki)).next)
     for (const name of stripped) url.searchParams.delete(name)
     const { status, text } = await visitor.ask(await provider.logIn(url, 'alice'))
-    expect([status, /auth_time of the ID token: expected after/.test(text)]).toEqual([403, true])
+    expect([status, /auth_time claim of the ID token: expected after/.test(text)]).toEqual([
+      403,
+      true,
+    ])
   }
   Object.assign(provider, { ignoresPrompt: true, aheadS: 500, sessionAgeS: 400 })
   expect((await callback()).status).toBe(403)

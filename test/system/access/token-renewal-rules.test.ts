@@ -175,7 +175,7 @@ test('TunnelToken: a token whose verification finishes after expiry does not rev
 test.each([
   [RENEWAL_BYTES_MAX, true, 'renewed'],
   [RENEWAL_BYTES_MAX + 1, true, 'the token is incomplete or too long'],
-  [100, false, 'the token did not arrive'],
+  [100, false, 'timed out waiting for the token'],
 ])(
   'TunnelToken: a token of %i bytes (complete: %s) has the result "%s"',
   async (length, ends, event) => {

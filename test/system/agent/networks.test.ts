@@ -264,9 +264,11 @@ test('dials and network agents refuse to use a server that does not support targ
   older.on('connection', (socket) => socket.on('error', () => {}))
   await once(older, 'listening')
   const dialled = dial(ENDPOINT, { url: urlOf(older.address()), target: 'db.test:1' })
-  await expect(dialled).rejects.toThrow('the node has ignored the target')
+  await expect(dialled).rejects.toThrow('the node does not support the target option')
   const { agent, log } = await startNetworkAgent(older.address(), ['db.test:1'])
-  await log.entry('disconnected', ({ reason }) => String(reason).includes('lacks the feature'))
+  await log.entry('disconnected', ({ reason }) =>
+    String(reason).includes('does not support the feature'),
+  )
   expect(agent.isReady).toBe(false)
 })
 

@@ -137,7 +137,7 @@ describe('an unresponsive (silent) tunnel', () => {
 
   const LOST = 'tunnel.disconnected keep-alive-timeout'
 
-  test('a silent tunnel returns to rotation if only the node noticed the outage', async () => {
+  test('a tunnel returns to rotation after an outage that the node detected but the agent did not', async () => {
     const { notice, node, service, link, download, events } = await stalled()
     notice('node')
     expect(events).toEqual([LOST])

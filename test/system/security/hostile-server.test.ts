@@ -49,7 +49,7 @@ test.each(FLOODS)('an agent disconnects from a server that floods it with $name'
   const { address } = await floodingServer(flood)
   const { log } = await startAgent(address, { port: 1 })
   const { reason } = await log.entry('disconnected', () => true)
-  expect(reason).toContain('too many frames without content')
+  expect(reason).toContain('too many frames that carry no data')
 })
 
 test.each(FLOODS)(

@@ -86,7 +86,7 @@ export function explain(node: NodeServices, query: ExplainQuery): Explanation | 
   )
   const admits = isClosed
     ? 'nobody'
-    : restrictions.join('; of those only ') || CALLER_DESCRIPTIONS.public
+    : restrictions.join('; restricted to ') || CALLER_DESCRIPTIONS.public
   const isAuthDisabled = !isAuthEnabled(node.config.proxy.auth)
   const publicNeighborId = findPublicNeighbour(hostTarget?.paths ?? [], endpointId, {
     getRules,

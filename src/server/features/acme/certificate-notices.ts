@@ -110,14 +110,18 @@ export class CertificateNotices {
   ): HostWithoutCertificate | undefined {
     const ineligibleReason = this.getWantedNames().getIneligibleReason(host)
     if (ineligibleReason !== undefined) {
-      return { host, notice: `${host} gets no certificate: ${ineligibleReason}`, isFinal: true }
+      return {
+        host,
+        notice: `${host} cannot get a certificate: ${ineligibleReason}`,
+        isFinal: true,
+      }
     }
     if (!this.isNewName(host)) return undefined
     const deferral = this.getBudget().findDeferral(host, splitRouteKey(routeKey).tenantId)
     if (deferral === undefined) return undefined
     const { reason, retryAtMs } = deferral
     const retryClause = retryAtMs === undefined ? '' : ` before ${formatTimestamp(retryAtMs)}`
-    const notice = `${host} gets no certificate${retryClause}: ${reason}`
+    const notice = `${host} cannot get a certificate${retryClause}: ${reason}`
     return { host, notice, isFinal: retryAtMs === undefined }
   }
 

@@ -283,11 +283,11 @@ const LOGIN_REQUIRED = requestError(401, 'login required')
 const FORM_NOT_SENT_PAGE: BrowserPage = {
   status: 401,
   title: 'Sign-in required',
-  text: 'You are not signed in, so the form was not sent. Sign in, then send it again.',
+  text: 'You are not signed in, so the form was not submitted. Sign in, then submit it again.',
 }
 
 const SIGNED_OUT_MESSAGE =
-  'You are signed out of this site. Other sites and your provider are not affected.'
+  'You are signed out of this site. Other sites and your sign-in provider are not affected.'
 const CROSS_SITE_LOGOUT_MESSAGE =
   'Another site sent you to this sign-out page. You have not been signed out yet.'
 
@@ -309,7 +309,11 @@ const FAILURE_PAGES = {
     title: 'Sign-in not available',
     text: 'The sign-in provider is not responding correctly. Try again later.',
   },
-  denied: { status: 403, title: 'Sign-in denied', text: 'The provider did not sign you in.' },
+  denied: {
+    status: 403,
+    title: 'Sign-in denied',
+    text: 'The sign-in provider denied the request.',
+  },
   refused: { status: 502, title: 'Sign-in failed', text: 'The sign-in could not be completed.' },
   stale: {
     status: 403,

@@ -72,7 +72,7 @@ function describeMismatch(details: unknown): string | undefined {
   const formatMismatch = (label: string, actual: unknown): string =>
     `${label}: expected ${formatValue(expected)}, found ${formatValue(actual)}`
   if (typeof claim === 'string' && isObject(claims)) {
-    const label = `${claim} of the ID token`
+    const label = `${claim} claim of the ID token`
     if (typeof now !== 'number') return formatMismatch(label, claims[claim])
     const leewaySeconds = Number(tolerance)
     const expectedBound =
@@ -86,10 +86,11 @@ function describeMismatch(details: unknown): string | undefined {
     )
   }
   if (expected === undefined) return undefined
-  if (attribute === 'sub' && isObject(body)) return formatMismatch('sub of userinfo', body['sub'])
-  if (isObject(header)) return formatMismatch('alg of the token', header['alg'])
+  if (attribute === 'sub' && isObject(body))
+    return formatMismatch('sub claim in the userinfo response', body['sub'])
+  if (isObject(header)) return formatMismatch('alg header of the token', header['alg'])
   if (!(parameters instanceof URLSearchParams)) return undefined
-  return formatMismatch('iss of the callback', parameters.get('iss'))
+  return formatMismatch('iss parameter of the callback', parameters.get('iss'))
 }
 
 function formatValue(value: unknown): string {

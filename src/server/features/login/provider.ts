@@ -336,7 +336,7 @@ function staleLoginFailure(authenticatedAtMs: number, sinceMs: number): Provider
   const expectedTime = `after ${new Date(sinceMs).toISOString()}`
   return createPublicFailure(
     'stale',
-    `auth_time of the ID token: expected ${expectedTime}, found ${actualTime}`,
+    `auth_time claim of the ID token: expected ${expectedTime}, found ${actualTime}`,
   )
 }
 

@@ -119,7 +119,7 @@ export class UsageLedger {
       createCallHandler(SUM_CALL, async (request) => this.sum(request)),
       createCallHandler(STORE_CALL, async (buckets, { nodeId }) => {
         const isLocal = nodeId === options.nodeId
-        if (this.isClosing && !isLocal) throw new Error('the node is leaving, too')
+        if (this.isClosing && !isLocal) throw new Error('the receiving node is also shutting down')
         await this.storeBuckets(buckets)
       }),
     ]

@@ -26,7 +26,7 @@ test('UsageStore: keeps the newer of two copies of a usage bucket', () => {
   const [id, newer] = bucketOf(NOON, 5)
   for (const requests of [4, 5, 3]) store.put(id, bucketOf(NOON, requests)[1])
   expect(store.get(id)).toEqual(newer)
-  expect(() => store.put('../../etc/passwd', newer)).toThrow('has the id')
+  expect(() => store.put('../../etc/passwd', newer)).toThrow('invalid usage bucket ID')
 })
 
 test('UsageStore: a query for a period includes the hourly buckets that start within it', () => {

@@ -154,7 +154,7 @@ export class UsageStore {
    * Stores a bucket in memory if it is newer than the local copy. Throws if the ID is malformed.
    */
   put(id: string, bucket: BucketJson): void {
-    if (!BUCKET_ID.test(id)) throw new Error(`no bucket of usage has the id ${id}`)
+    if (!BUCKET_ID.test(id)) throw new Error(`invalid usage bucket ID ${id}`)
     const { sinceMs, nodeId, openAtMs } = bucket
     const entry = { id, weight: computeWeight(bucket), nodeId, openAtMs }
     const previousBucket = this.buckets.get(id)

@@ -174,7 +174,7 @@ export class WantedNames {
     return this
   }
 
-  /** Returns the host names that route to an endpoint by its ID. */
+  /** Returns the host names derived from the endpoint ID, such as `<endpoint>.<domain>`. */
   getEndpointNames(routeKey: RouteKey): string[] {
     const { tenants } = this.sources
     const { tenantId, endpointId } = splitRouteKey(routeKey)

@@ -15,7 +15,7 @@ const ENDPOINT_NAMES_MAX = NAMES_MAX * 0.9
  */
 export const FAILING_NAMES_MAX = 20
 
-const FIX_HINT = 'a wildcard certificate serves all endpoints: set acme.dns'
+const FIX_HINT = 'set acme.dns to cover all endpoints with one wildcard certificate'
 
 /** Why the first certificate order for a host name is deferred. */
 export interface Deferral {
@@ -100,7 +100,9 @@ export class WeeklyBudget {
       return { reason, retryAtMs: usage && usage.firstMs + WEEK_MS }
     }
     if (this.nameCount >= ENDPOINT_NAMES_MAX) {
-      return { reason: `the cluster has ${ENDPOINT_NAMES_MAX} names; ${FIX_HINT}` }
+      return {
+        reason: `the cluster has reached its limit of ${ENDPOINT_NAMES_MAX} names; ${FIX_HINT}`,
+      }
     }
     if ((this.failingCounts.get(tenantId) ?? 0) >= FAILING_NAMES_MAX) {
       const tenantClause = tenantId === '' ? '' : ` of the tenant ${tenantId}`

@@ -78,7 +78,7 @@ export class DuplicateDetector {
     const { tenantId, name } = splitListedId(id)
     const data = { address: newerSpan.address, other_address: olderSpan.address }
     this.node.events.emit({ type: 'agent.duplicated', subject: name, tenantId, data })
-    this.node.logger.child('enrollment').warn('one identity runs on several machines', {
+    this.node.logger.child('enrollment').warn('agent identity is in use on multiple machines', {
       agent: agentKey({ tenantId, name }),
       'client-ip': newerSpan.address,
       'other-ip': olderSpan.address,
