@@ -1,7 +1,7 @@
 import type { OutgoingHttpHeaders } from 'node:http'
 import { headerValues, type RawHeaders } from '../http/headers.ts'
 import { withoutHopByHop } from '../http/hop-by-hop.ts'
-import { HeaderLogFilter } from '../log/field-selection.ts'
+import { HeaderLogFilter } from '../log/header-log-filter.ts'
 import type { LocalRequest, Reply } from '../net/edge/local-request.ts'
 import { jsonReply, localReply, requestError } from '../net/http/local-reply.ts'
 import { isLocalRequest, isCrossOriginRequest } from '../net/http/request-origin.ts'

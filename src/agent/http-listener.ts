@@ -14,7 +14,7 @@ import {
 } from '../net/http/head-rewrite.ts'
 import { HandshakeQueue } from '../net/pool/handshake-queue.ts'
 import { HealthCheck } from '../net/pool/health-check.ts'
-import { Http1AlpnProbe } from '../net/pool/http1-offer.ts'
+import { Http1AlpnProbe } from '../net/pool/http1-alpn-probe.ts'
 import { probeHttp2 } from '../net/pool/http2-status.ts'
 import { SocketPool } from '../net/pool/socket-pool.ts'
 import type { SocketPoolOptions } from '../net/pool/socket-pool.ts'

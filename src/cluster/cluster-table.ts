@@ -7,7 +7,7 @@ import { ListenerTable } from './listener-table.ts'
 import { parseCount, parseNodeKey, type ClusterNode, type NodeStatus } from './node.ts'
 import { resetAttribute, createNodeRecord, setAttribute, type NodeRecord } from './node-record.ts'
 import { asRouteKey, type RouteKey } from './route-key.ts'
-import { FlaggedEndpoints } from './marked-endpoints.ts'
+import { FlaggedEndpoints } from './flagged-endpoints.ts'
 import { DisappearedEndpoints } from './disappeared-endpoints.ts'
 
 export interface ClusterTableConfig {

@@ -1,7 +1,7 @@
 import { assert } from '../std/assert.ts'
 import { BoundedSet } from '../std/bounded-map.ts'
 import { randomBelow, type Random } from '../std/prng.ts'
-import { AddressValidator } from './address-proof.ts'
+import { AddressValidator } from './address-validator.ts'
 import { AwakeClock } from './awake-clock.ts'
 import { ClusterState } from './cluster-state.ts'
 import { decodeMessage, type ItemCounters, type Message } from './codec.ts'

@@ -1,6 +1,6 @@
 import { type RawHeaders, headerValue } from '../http/headers.ts'
 import { formatElapsed } from '../std/duration.ts'
-import { HeaderLogFilter, type HeaderFilter, withoutQuery } from './field-selection.ts'
+import { HeaderLogFilter, type HeaderFilter, withoutQuery } from './header-log-filter.ts'
 import { JsonByteWriter } from './json-bytes.ts'
 import type { Logger, LogLevel } from './logger.ts'
 import { quoteIfNeeded } from './text-line.ts'

@@ -18,7 +18,7 @@ import type { Stream } from '../yamux/session.ts'
 import type { Connection } from './connection.ts'
 import { readTls } from './connect/connect-target.ts'
 import { PikoError } from './connect/piko-error.ts'
-import { RewritingStream } from './rewritten-stream.ts'
+import { RewritingStream } from './rewriting-stream.ts'
 
 /** A service behind a listener, and how to connect to it. */
 export interface ForwardedService {

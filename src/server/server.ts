@@ -11,7 +11,7 @@ import type { Metrics } from '../metrics/metrics.ts'
 import { formatHostPort, type HostPort } from '../std/host-port.ts'
 import { VERSION } from '../std/version.ts'
 import { waitForBalancers } from './node/balancer-wait.ts'
-import { PrimaryComponents } from './node/primary-parts.ts'
+import { PrimaryComponents } from './node/primary-components.ts'
 import { formatNodeSummary } from './node/node-summary.ts'
 import { AdvertisedAddresses } from './membership/advertised-addresses.ts'
 import { SYSTEM_NETWORK } from './membership/host-network.ts'
@@ -38,7 +38,7 @@ export interface ServerOptions {
 
 /**
  * A Piko node. Starts, reloads and shuts down the ports and components built in
- * node/primary-parts.ts.
+ * node/primary-components.ts.
  *
  *     proxy ──▶ router ──▶ registry ◀── upstream     to a listener connected to this node
  *                  └─────▶ relays ──▶ another node   chosen from the gossip-fed cluster table

@@ -248,13 +248,13 @@ export const GOSSIP_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'old-proofs-accepted',
-    file: 'src/gossip/address-proof.ts',
+    file: 'src/gossip/address-validator.ts',
     search: 'echoedProof === this.hash(address, epoch - 1)',
     replace:
       'echoedProof === this.hash(address, epoch - 1) || echoedProof ' +
       '=== this.hash(address, epoch - 2)',
     why: 'An old recorded packet is accepted when it is replayed.',
-    tests: ['src/gossip/address-proof.test.ts'],
+    tests: ['src/gossip/address-validator.test.ts'],
   },
   {
     name: 'unreachable-nodes-not-asked',

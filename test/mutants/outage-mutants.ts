@@ -88,7 +88,7 @@ export const OUTAGE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'silent-tunnels-without-bound',
-    file: 'src/server/tunnels/tunnel-host.ts',
+    file: 'src/server/tunnels/tunnel-context.ts',
     search: 'if (drainingLimits.checkLimits(clientIp) !== undefined) return false',
     replace: '',
     why: 'A listener keeps any number of tunnels by falling silent on each.',

@@ -3,12 +3,12 @@ import type { Mutant } from './mutant.ts'
 const TABLE = 'src/cluster/cluster-table.test.ts'
 const RELAY_SESSIONS = 'src/server/relay/relay-sessions.test.ts'
 const NODE_CALLS = 'src/server/rpc/node-calls.test.ts'
-const NODE_PARTS = 'src/server/node/primary-parts.test.ts'
+const NODE_PARTS = 'src/server/node/primary-components.test.ts'
 const LISTENER_ROUTER = 'src/server/routing/listener-router.test.ts'
 const REGISTRY = 'src/server/upstreams/registry.test.ts'
 const DISAPPEARED_CLIENTS = 'test/system/tcp/tcp-disappeared-clients.test.ts'
 const NETWORKS = 'test/system/agent/networks.test.ts'
-const PACED = 'src/server/upstreams/paced-upstream.test.ts'
+const PACED = 'src/server/upstreams/throttled-upstream.test.ts'
 
 /** Mutants in the routing table, relay sessions and tunnels. */
 export const ROUTING_MUTANTS: readonly Mutant[] = [
@@ -207,7 +207,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'relay-drop-not-wired',
-    file: 'src/server/node/process-parts.ts',
+    file: 'src/server/node/process-components.ts',
     search: 'onPeerGone: (id) => this.relays.markUnresponsive(id)',
     replace: 'onPeerGone: () => {}',
     why: 'Requests in flight to a node that died fail at a timeout only.',
@@ -263,7 +263,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'credit-granted-while-overdrawn',
-    file: 'src/server/upstreams/paced-upstream.ts',
+    file: 'src/server/upstreams/throttled-upstream.ts',
     search:
       'if (this.bandwidthLimiter.isInDebt) this.bandwidthLimiter.wait(() => this.returnCredit())',
     replace: 'if (this.bandwidthLimiter.isInDebt) this.returnCredit()',
@@ -304,7 +304,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'renewed-token-cannot-be-revoked',
-    file: 'src/server/tunnels/tunnel-host.ts',
+    file: 'src/server/tunnels/tunnel-context.ts',
     search: 'this.tunnel.grant = grant',
     replace: 'void grant',
     why: 'A revocation does not end a tunnel that has renewed its token.',

@@ -3,7 +3,7 @@ import { headerValue } from '../../http/headers.ts'
 import { isGrpc } from '../../http/grpc.ts'
 import { WindowGrowthBudget } from '../../net/pool/growth-budget.ts'
 import type { HandshakeQueue } from '../../net/pool/handshake-queue.ts'
-import type { Http1AlpnProbe } from '../../net/pool/http1-offer.ts'
+import type { Http1AlpnProbe } from '../../net/pool/http1-alpn-probe.ts'
 import {
   GROWTH_BYTES_MAX,
   type Http2AcquireCallback,

@@ -1,6 +1,6 @@
 import type { IncomingMessage } from 'node:http'
 import { headerCount, headerValue, headerValues, type RawHeaders } from '../../http/headers.ts'
-import type { HostAllowList } from './host-names.ts'
+import type { HostAllowList } from './host-allow-list.ts'
 import { isLoopback } from '../../std/host-port.ts'
 import { parseHostPattern } from './host-pattern.ts'
 

@@ -1,6 +1,6 @@
 import { list } from '../../config/schema/section.ts'
 import { text } from '../../config/schema/text-fields.ts'
-import { isHostPattern } from './host-names.ts'
+import { isHostPattern } from './host-allow-list.ts'
 import { isOriginPattern } from './origin-check.ts'
 
 /** A setting that lists the cross-site origins allowed to open WebSockets to a port. */

@@ -27,7 +27,7 @@ function tunnel(listenerId: string, affinity = 'none', weight = 100): LocalUpstr
   }
 }
 
-/** The node `me`, wired as in process-parts.ts. `told` lists the advertised listeners. */
+/** The node `me`, wired as in process-components.ts. `told` lists the advertised listeners. */
 function world() {
   const registry = new EndpointRegistry()
   const table = new ClusterTable('me', { random: () => 0, getInFlightCount: () => 0 })

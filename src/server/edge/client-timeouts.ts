@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net'
 import type { CoarseTimer, Tickable } from '../../net/loop/coarse-timer.ts'
-import { toBodyRateLimits, SlowBodyMonitor, type SlowBodyLimit } from './slow-bodies.ts'
+import { toBodyRateLimits, SlowBodyMonitor, type SlowBodyLimit } from './slow-body-monitor.ts'
 import { StalledReaderMonitor, type RespondingConnections } from './stalled-readers.ts'
 
 /** The `proxy.http` settings that limit how long a client may be inactive. */

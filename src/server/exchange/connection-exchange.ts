@@ -17,7 +17,7 @@ import type { Stream, StreamHandler } from '../../yamux/session.ts'
 import { Attempts, type AttemptsOptions, type Route } from '../routing/attempts.ts'
 import type { ClientExchange } from '../routing/client-exchange.ts'
 import type { Upstream } from '../upstreams/upstream.ts'
-import { CLIENT_KEEP_ALIVE_IDLE_MS, PendingClientSocket } from './waiting-socket.ts'
+import { CLIENT_KEEP_ALIVE_IDLE_MS, PendingClientSocket } from './pending-client-socket.ts'
 
 /** A TCP client's pending WebSocket upgrade. */
 interface PendingWebSocket {

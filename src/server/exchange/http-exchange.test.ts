@@ -9,7 +9,7 @@ import {
 } from '../../../test/support/fake-upstream.ts'
 import { type EdgeRequest, readEdgeRequest } from '../edge/edge-request.ts'
 import type { Http1Request } from '../../net/edge/http1-request.ts'
-import { type SlowBodyLimit, SlowBodyMonitor } from '../edge/slow-bodies.ts'
+import { type SlowBodyLimit, SlowBodyMonitor } from '../edge/slow-body-monitor.ts'
 import { HttpExchange } from './http-exchange.ts'
 
 const TIMEOUT_MS = 10_000

@@ -21,7 +21,7 @@ import type { Stream } from '../../yamux/session.ts'
 import { Attempts, type AttemptsOptions, type Route } from '../routing/attempts.ts'
 import type { ClientExchange } from '../routing/client-exchange.ts'
 import { malformedResponse, parseReportedFailure, TRUNCATED_RESPONSE } from '../routing/failure.ts'
-import { CLIENT_KEEP_ALIVE_IDLE_MS, PendingClientSocket } from './waiting-socket.ts'
+import { CLIENT_KEEP_ALIVE_IDLE_MS, PendingClientSocket } from './pending-client-socket.ts'
 
 export interface UpgradeExchangeOptions {
   /** The request body, framed as declared in the head. Empty if there is none. */

@@ -34,7 +34,7 @@ export const ENCRYPTION_OVERHEAD_BYTES = KEY_ID_BYTES + NONCE_BYTES + TAG_BYTES
  *
  * The counter also provides replay protection: a receiver accepts each datagram at most once.
  * Counters are kept only in memory, so a captured datagram can be replayed after a restart. The
- * gossip core limits the impact with expiring address proofs (`gossip/address-proof.ts`).
+ * gossip core limits the impact with expiring address proofs (`gossip/address-validator.ts`).
  *
  * A process also decrypts its own datagrams, because gossip uses them to detect addresses that loop
  * back to the local node.

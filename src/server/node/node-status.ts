@@ -12,7 +12,7 @@ import {
 import type { ServerConfig } from '../settings.ts'
 import { displayName } from '../tenants/route-key.ts'
 import type { EndpointRegistry } from '../upstreams/registry.ts'
-import type { CoreServices } from './foundation.ts'
+import type { CoreServices } from './core-services.ts'
 import {
   type PortSettings,
   openPortWarnings,

@@ -1,7 +1,7 @@
 import type { ServerConfig } from '../settings.ts'
 import { getAgentHost } from '../tunnels/agent-host.ts'
 import type { DrainOptions } from '../tunnels/tunnel-set.ts'
-import type { ProcessComponents } from './process-parts.ts'
+import type { ProcessComponents } from './process-components.ts'
 
 /** Options for draining a node or worker. */
 export interface ShutdownOptions {

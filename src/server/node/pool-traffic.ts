@@ -15,7 +15,7 @@ import {
   type Traffic,
   type TrafficLoad,
 } from './node-traffic.ts'
-import type { ProcessComponents } from './process-parts.ts'
+import type { ProcessComponents } from './process-components.ts'
 
 /**
  * Controls the traffic of a node that runs worker processes. `local` controls the primary process,

@@ -14,7 +14,7 @@ import { Router } from '../routing/router.ts'
 import { EndpointRegistry } from '../upstreams/registry.ts'
 import { WorkerSelector } from '../workers/worker-selector.ts'
 import { ExposureMonitor } from './exposure-monitor.ts'
-import { CoreServices } from './foundation.ts'
+import { CoreServices } from './core-services.ts'
 
 /**
  * The routing components: this process's upstreams, the table of other nodes, and the router that

@@ -1,5 +1,5 @@
 import type { RefusalCounts } from '../../auth/port-gate.ts'
-import { HostAllowList } from '../../net/http/host-names.ts'
+import { HostAllowList } from '../../net/http/host-allow-list.ts'
 import { OriginCheck } from '../../net/http/origin-check.ts'
 import type { ServerConfig } from '../settings.ts'
 

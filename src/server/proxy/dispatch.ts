@@ -29,7 +29,7 @@ import {
   type EdgeRequest,
   type EdgeSettings,
 } from '../edge/edge-request.ts'
-import type { SlowBodyMonitor } from '../edge/slow-bodies.ts'
+import type { SlowBodyMonitor } from '../edge/slow-body-monitor.ts'
 import { bodyPreventsUpgrade, UpgradeBody } from '../exchange/upgrade-body.ts'
 import { ConnectionExchange } from '../exchange/connection-exchange.ts'
 import { HttpExchange, type HttpExchangeOptions } from '../exchange/http-exchange.ts'

@@ -1,7 +1,7 @@
 import { get } from 'node:http'
 import { expect, test } from 'vitest'
 import { loadValue } from '../../../src/config/read/load-config.ts'
-import { HostAllowList } from '../../../src/net/http/host-names.ts'
+import { HostAllowList } from '../../../src/net/http/host-allow-list.ts'
 import { serverConfig } from '../../../src/server/settings.ts'
 import { formatHostPort } from '../../../src/std/host-port.ts'
 import { bodyOf, responseTo } from '../../support/http-client.ts'

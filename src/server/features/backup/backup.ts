@@ -9,7 +9,7 @@ import {
   type ExportedDocument,
   type ImportedDocument,
 } from './backup-operations.ts'
-import { SortedRecordIds } from './record-order.ts'
+import { SortedRecordIds } from './sorted-record-ids.ts'
 
 const STARTING_MESSAGE = 'the node is starting and may lack records; ask again when it is ready'
 const PAGE_BYTES = 1024 * 1024

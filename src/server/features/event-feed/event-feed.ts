@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto'
 import { SYSTEM_TIMERS } from '../../../net/loop/timers.ts'
 import { shapeValidator } from '../../../std/shape.ts'
-import { CertificateMonitor } from '../../certificates/certificate-watch.ts'
+import { CertificateMonitor } from '../../certificates/certificate-monitor.ts'
 import { waitForEventFlush } from '../../events/last-events.ts'
 import { definePrimaryFeature, type NodeServices } from '../feature.ts'
 import { SavedState } from '../saved-state.ts'

@@ -1,4 +1,4 @@
-import { HeaderLogFilter, withoutQuery } from '../../../log/field-selection.ts'
+import { HeaderLogFilter, withoutQuery } from '../../../log/header-log-filter.ts'
 import type { RequestDocument } from './request-operations.ts'
 import type { Outcome } from '../../routing/client-exchange.ts'
 

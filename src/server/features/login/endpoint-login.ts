@@ -1,6 +1,6 @@
 import type { RouteKey } from '../../../cluster/route-key.ts'
 import { isHeader } from '../../../http/headers.ts'
-import { withoutQuery } from '../../../log/field-selection.ts'
+import { withoutQuery } from '../../../log/header-log-filter.ts'
 import { browserPage, isPageNavigation } from '../../../net/http/browser-page.ts'
 import { requestError, type LocalReply } from '../../../net/http/local-reply.ts'
 import { normalizeHost } from '../../../std/host-name.ts'

@@ -6,7 +6,7 @@ import { defineFeature, type FeatureComponents, type NodeServices } from '../fea
 import { DashboardLogin } from './dashboard-login.ts'
 import { EndpointLogin } from './endpoint-login.ts'
 import type { SharedLoginOptions } from './login-flow.ts'
-import { LoggedOutSessions } from './logouts.ts'
+import { LoggedOutSessions } from './logged-out-sessions.ts'
 
 /** Browser login through an OIDC provider, for endpoints and for the dashboard. */
 export const login = defineFeature({

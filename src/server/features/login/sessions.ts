@@ -2,7 +2,7 @@ import type { RawHeaders } from '../../../http/headers.ts'
 import { BoundedMap } from '../../../std/bounded-map.ts'
 import type { LoginConfig } from '../../access/login-settings.ts'
 import { Cookie } from '../../access/cookies.ts'
-import { LoginCipher } from './seal.ts'
+import { LoginCipher } from './login-cipher.ts'
 import type { User } from './user.ts'
 
 /** A login session as stored in the browser's cookie. Times are Unix time in ms. */

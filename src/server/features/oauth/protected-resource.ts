@@ -1,4 +1,4 @@
-import { withoutQuery } from '../../../log/field-selection.ts'
+import { withoutQuery } from '../../../log/header-log-filter.ts'
 import { type LocalReply, localReply } from '../../../net/http/local-reply.ts'
 import type { EdgeRequest } from '../../edge/edge-request.ts'
 import { type Mount, RESOURCE_METADATA_PATH } from '../../hosts/host-paths.ts'

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { seededRandom } from '../std/prng.ts'
-import { AddressValidator } from './address-proof.ts'
+import { AddressValidator } from './address-validator.ts'
 
 const EPOCH_MS = 1_000
 

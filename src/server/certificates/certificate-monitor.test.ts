@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { EventBus } from '../events/event-bus.ts'
 import { CertificateList } from './certificate-list.ts'
-import { CertificateMonitor, EVENTS_PER_HOUR_MAX } from './certificate-watch.ts'
+import { CertificateMonitor, EVENTS_PER_HOUR_MAX } from './certificate-monitor.ts'
 
 const DAY_MS = 86_400_000
 

@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { LoginCipher } from './seal.ts'
+import { LoginCipher } from './login-cipher.ts'
 
 const seal = new LoginCipher(['secret'], ['session', 'proxy'])
 

@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { formatRecordId } from '../../records/record.ts'
-import { SortedRecordIds } from './record-order.ts'
+import { SortedRecordIds } from './sorted-record-ids.ts'
 
 const id = fc.record({
   kind: fc.constantFrom('agent', 'agent!', 'agent-sighting', 'block'),

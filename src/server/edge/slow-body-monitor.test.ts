@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { SlowBodyMonitor } from './slow-bodies.ts'
-import type { IncomingBody, SlowBodyLimit } from './slow-bodies.ts'
+import { SlowBodyMonitor } from './slow-body-monitor.ts'
+import type { IncomingBody, SlowBodyLimit } from './slow-body-monitor.ts'
 
 /** A fake body that the test feeds manually, and its outcome. */
 class Body implements IncomingBody {

@@ -5,9 +5,9 @@ import type { ServerConfig } from '../settings.ts'
 import { WorkerAnnouncer } from '../workers/worker-announcer.ts'
 import type { KeyChange } from '../workers/worker-messages.ts'
 import { Features } from './features.ts'
-import type { NodeProcesses } from './foundation.ts'
+import type { NodeProcesses } from './core-services.ts'
 import { NodeTraffic } from './node-traffic.ts'
-import { ProcessComponents } from './process-parts.ts'
+import { ProcessComponents } from './process-components.ts'
 
 /** The callbacks that a worker uses to communicate with the primary process. */
 export interface PrimaryCallbacks extends NodeProcesses {

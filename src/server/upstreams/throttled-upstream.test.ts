@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { YamuxError } from '../../yamux/errors.ts'
 import type { Stream, StreamHandler } from '../../yamux/stream.ts'
 import { BandwidthLimiter } from './bandwidth-limiter.ts'
-import { ThrottledUpstream } from './paced-upstream.ts'
+import { ThrottledUpstream } from './throttled-upstream.ts'
 
 beforeEach(() => void vi.useFakeTimers())
 afterEach(() => void vi.useRealTimers())

@@ -23,7 +23,7 @@ import { type NodeTunnels, Rebalancer } from '../tunnels/rebalancer.ts'
 import type { WorkerPool } from '../workers/worker-pool.ts'
 import { EffectiveConfig } from './effective-config.ts'
 import { Features } from './features.ts'
-import type { NodeProcesses } from './foundation.ts'
+import type { NodeProcesses } from './core-services.ts'
 import {
   buildNodeReport,
   getEndpointCounts,
@@ -33,7 +33,7 @@ import {
 import { findOpenNetworks } from './open-networks.ts'
 import { type Traffic, NodeTraffic } from './node-traffic.ts'
 import { PoolTunnels, PoolTraffic, PoolListeners } from './pool-traffic.ts'
-import { ProcessComponents } from './process-parts.ts'
+import { ProcessComponents } from './process-components.ts'
 import { createRedirectServer } from './redirect-port.ts'
 import { describePortAccess } from './node-summary.ts'
 

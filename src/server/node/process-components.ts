@@ -31,7 +31,7 @@ import { TcpEndpointAdvertiser } from '../tunnels/tcp-endpoint-advertiser.ts'
 import { TlsEndpointAdvertiser } from '../tunnels/tls-endpoint-advertiser.ts'
 import { UpstreamPort } from '../tunnels/upstream-port.ts'
 import type { Features } from './features.ts'
-import type { NodeProcesses } from './foundation.ts'
+import type { NodeProcesses } from './core-services.ts'
 import { createUpstreamsHandler } from './node-status.ts'
 import { createNetworksHandler } from './open-networks.ts'
 import { RoutingServices } from './routing.ts'
@@ -40,8 +40,8 @@ import { RoutingServices } from './routing.ts'
  * The components of a process that serves clients and listeners. They are built bottom-up in field
  * order, so each component's dependencies already exist when it is constructed.
  *
- *     Foundation ◀─ Routing ◀─ ProcessComponents ◀─┬─ PrimaryComponents    membership, admin port
- *                                             └─ WorkerComponents
+ *     CoreServices ◀─ RoutingServices ◀─ ProcessComponents ◀─┬─ PrimaryComponents
+ *                                                            └─ WorkerComponents
  */
 export abstract class ProcessComponents extends RoutingServices implements NodeServices {
   /** Advertises this process's endpoints and other gossip keys to the cluster. */

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { HeaderLogFilter } from './field-selection.ts'
+import { HeaderLogFilter } from './header-log-filter.ts'
 import { JsonByteWriter } from './json-bytes.ts'
 
 /** Returns what is logged for a header with this value. */

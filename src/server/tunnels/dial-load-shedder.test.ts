@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { DialLoadShedder, FIRST_DIALS_PER_SECOND } from './dial-shedding.ts'
+import { DialLoadShedder, FIRST_DIALS_PER_SECOND } from './dial-load-shedder.ts'
 
 /** A node after its first second, during which it was busy for `busyMs`. */
 function after(firstDials: number, busyMs: number): DialLoadShedder {

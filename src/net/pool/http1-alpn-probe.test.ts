@@ -6,7 +6,7 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { readCertificate, TestAuthority } from '../../../test/support/certificates.ts'
 import { eventually } from '../../../test/support/eventually.ts'
 import type { ClientTls } from '../tls/client-tls.ts'
-import { Http1AlpnProbe } from './http1-offer.ts'
+import { Http1AlpnProbe } from './http1-alpn-probe.ts'
 
 const authority = new TestAuthority()
 const certificate = readCertificate(authority.issue())
