@@ -261,7 +261,7 @@ test('ServiceExchange: retries the request on a new socket if the pooled socket 
   const { receive, respond, pool, socket, stream, closed } = start()
   receive(GET)
   pool.user?.ended()
-  expect(pool.sockets.map(({ isReused }) => reused)).toEqual([true, false])
+  expect(pool.sockets.map(({ isReused }) => isReused)).toEqual([true, false])
   expect([socket(0).isDestroyed, socket(1).written]).toEqual([true, socket(0).written])
   respond(OK)
   expect(stream.calls.at(-1)).toBe('end')

@@ -271,7 +271,8 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
 
   private rejectOutdatedNode(transport: WebSocketTransport, result: DialResult): void {
     transport.destroy()
-    const message = `the node does not support the feature ${this.options.requiredFeature}: upgrade it`
+    const { requiredFeature } = this.options
+    const message = `the node does not support the feature ${requiredFeature}: upgrade it`
     this.retry(new PikoError('unavailable', message), result)
   }
 

@@ -101,6 +101,7 @@ export const TRIGGERS = {
     TRIGGER_DEFINITIONS.map(
       ([name, event, table, scope]) => `
       DROP TRIGGER IF EXISTS ${name} ON ${table};
-      CREATE TRIGGER ${name} ${event} ON ${table} FOR EACH ${scope} EXECUTE PROCEDURE piko_merge();`,
+      CREATE TRIGGER ${name} ${event} ON ${table} FOR EACH ${scope}
+        EXECUTE PROCEDURE piko_merge();`,
     ).join(''),
 }

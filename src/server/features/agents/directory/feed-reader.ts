@@ -76,12 +76,11 @@ export class FeedReader {
       error: 'its agents are still being read',
     }
     this.nodes.set(nodeId, node)
-    node.pendingRead ??= this.readPages(node)
-      .then(() => undefined, describeError)
-      .then((error) => {
-        node.error = error
-        node.pendingRead = undefined
-      })
+    const read = async (): Promise<void> => {
+      node.error = await this.readPages(node).then(() => undefined, describeError)
+      node.pendingRead = undefined
+    }
+    node.pendingRead ??= read()
     return node.pendingRead
   }
 
