@@ -25,7 +25,7 @@ const USAGE = `Measures what idle tunnels cost a server: memory each, processor 
 /** How long to wait for the server to garbage-collect the memory used by the handshakes. */
 const SETTLE_MS = 5_000
 /** Limits concurrent connection attempts, to avoid overflowing the server's listen backlog. */
-const DIALS_MAX = 200
+const CONCURRENT_DIALS_MAX = 200
 
 async function main(argv: readonly string[]): Promise<void> {
   const { values } = parseArgs({
@@ -87,7 +87,7 @@ async function openTunnels(url: string, count: number): Promise<ListenerTunnel[]
       if (index % 100 === 0) process.stderr.write(`\r${index} tunnels`)
     }
   }
-  await Promise.all(Array.from({ length: DIALS_MAX }, dialler))
+  await Promise.all(Array.from({ length: CONCURRENT_DIALS_MAX }, dialler))
   process.stderr.write('\r\u001B[2K')
   return tunnels
 }

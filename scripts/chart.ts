@@ -9,7 +9,7 @@ const KUBERNETES_VERSION = '1.31.0'
  * Extra Helm flags per chart. The cluster Secret is not rendered, because users create it before
  * applying the manifests.
  */
-const VALUE_FLAGS: Readonly<Record<string, readonly string[]>> = {
+const HELM_VALUE_FLAGS: Readonly<Record<string, readonly string[]>> = {
   piko: ['--set', 'clusterSecret.existingSecret=piko-cluster'],
   'piko-agent': [],
 }
@@ -48,7 +48,7 @@ await runScript(() => {
   for (const { name } of CHARTS) {
     const lintOutput = captureOutput('helm', ['lint', '--strict', `deploy/helm/${name}`])
     process.stdout.write(`${lintOutput}\n`)
-    writeManifest(name, ...SECRET_INSTRUCTIONS, renderChart(name, VALUE_FLAGS[name] ?? []))
+    writeManifest(name, ...SECRET_INSTRUCTIONS, renderChart(name, HELM_VALUE_FLAGS[name] ?? []))
   }
   const { templates, values, note } = MONITORING
   const flags = [

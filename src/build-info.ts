@@ -20,7 +20,7 @@ declare const PIKO_TEXT: (() => string) | undefined
  * a source tree. Reading the bundle's file would not work: an upgrade replaces the file, the
  * container image rewrites its first line, and a standalone executable has no such file.
  */
-export function bundleText(): string | undefined {
+export function getBundleSource(): string | undefined {
   return typeof PIKO_TEXT === 'undefined' ? undefined : PIKO_TEXT()
 }
 

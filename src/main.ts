@@ -24,7 +24,7 @@ async function main(): Promise<number> {
     return (await import('./agent/network/resolver-process.ts')).runResolver()
   }
   const { run } = await import('./cli/run.ts')
-  const { wantsColor } = await import('./log/terminal.ts')
+  const { shouldUseColor } = await import('./log/terminal.ts')
   const { StandardStreams } = await import('./cli/standard-streams.ts')
   const { env, stdout, stderr } = process
   const streams = new StandardStreams({ stdout, stderr })
@@ -33,7 +33,7 @@ async function main(): Promise<number> {
     print: (text) => streams.print(text),
     warn: (text) => streams.warn(text),
     outputClosed: streams.outputClosed,
-    colors: { print: wantsColor(stdout, env), warn: wantsColor(stderr, env) },
+    colors: { print: shouldUseColor(stdout, env), warn: shouldUseColor(stderr, env) },
     columns: stdout.columns,
     setTitle: (title) => {
       process.title = title

@@ -197,7 +197,7 @@ describe('empty values in the server config file', () => {
   })
 
   test.each(['allow: []', 'allow: ', 'allow: ["${UNSET}"]', 'audiences: [], users_file: ""'])(
-    'an access rule with %s allows nobody',
+    'an access rule with %s denies all clients',
     (settings) => {
       expect(read(serverConfig, { yaml: rule(settings) }).config.proxy.access[0].allow).toEqual([])
     },

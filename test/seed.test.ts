@@ -7,7 +7,7 @@ import { readSeed } from './support/seed.ts'
 const atImport = Math.random()
 
 // The other tests run this file again, and make these two fail.
-test.each(['first', 'second'])('seed: the %s test draws random numbers of its own', (name) => {
+test.each(['first', 'second'])('seed: the %s test gets its own random number sequence', (name) => {
   const drawn = [atImport, Math.random(), ...fc.sample(fc.double(), 3)]
   expect(drawn[1]).not.toBe(atImport)
   if (process.env['PIKO_SHOW_DRAWN'] !== undefined) throw new Error(`${name}: ${drawn.join(' ')}`)

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { SERVER_NAMES } from '../src/cli/install/service-plan.ts'
+import { SERVER_SERVICE_NAMES } from '../src/cli/install/service-plan.ts'
 import { generateUnitFile } from '../src/cli/install/unit-file.ts'
 
 /** The files for service managers: none of them ends Piko, or gives up on it. */
@@ -28,7 +28,7 @@ test.each([
 test.each([
   {
     file: 'piko-server.service',
-    ...SERVER_NAMES,
+    ...SERVER_SERVICE_NAMES,
     commandLine: 'server --config.path /etc/piko/server.yaml --state-dir ${STATE_DIRECTORY}',
     accessDirectives: ['StateDirectory=piko'],
   },

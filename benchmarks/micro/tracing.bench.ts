@@ -17,7 +17,7 @@ const REQUEST = {
   target: '/items/17',
   host: 'my-endpoint.piko.example.com',
   endpointId: 'my-endpoint',
-  isNamedByHost: true,
+  isRoutedByHost: true,
   isTcp: false,
   body: 'none',
   headers: ['Host', 'my-endpoint.piko.example.com', 'Accept', '*/*'],
@@ -50,7 +50,7 @@ const atNode: Benchmark = {
       sampler: { sample: () => ({ parent: undefined }) },
       spans: otlpSpans,
     })
-    const upstream = Object.assign(fakeUpstream(), { readsTrace: true })
+    const upstream = Object.assign(fakeUpstream(), { supportsTracing: true })
     const route = routeTo(HEAD)
     const fromAgent = formatServiceCall({
       parentId: 'a'.repeat(16),

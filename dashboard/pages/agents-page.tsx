@@ -86,7 +86,7 @@ export function AgentsPage(): JSX.Element {
           {value.total > 0 ? (
             <AgentTable result={value} batch={batch} onChange={refresh} />
           ) : (
-            <NoAgents isSearch={searchQuery !== '' || state !== 'all'} />
+            <NoAgents isFiltered={searchQuery !== '' || state !== 'all'} />
           )}
         </>
       )}
@@ -177,8 +177,8 @@ function buildSelectableNameColumn(
   }
 }
 
-function NoAgents({ isSearch }: { readonly isSearch: boolean }): JSX.Element {
-  return isSearch ? (
+function NoAgents({ isFiltered }: { readonly isFiltered: boolean }): JSX.Element {
+  return isFiltered ? (
     <EmptyState title="No matching agents.">
       <p>Each word must appear in a name, state, version, platform, address, label or endpoint.</p>
     </EmptyState>

@@ -11,8 +11,8 @@ import type { LoggedRequest } from './request-log.ts'
 const REQUESTS_MAX = 5_000
 
 /** The polling intervals while the capture is running and after it has finished. */
-const RUNNING_POLL_MS = 1_000
-const FINISHED_POLL_MS = 5_000
+const RUNNING_POLL_INTERVAL_MS = 1_000
+const FINISHED_POLL_INTERVAL_MS = 5_000
 
 /**
  * How long a new capture may take to propagate to the other nodes. 404 responses are ignored during
@@ -89,18 +89,18 @@ export class CaptureReader {
   private async poll(): Promise<void> {
     const generation = ++this.generation
     const isStale = (): boolean => generation !== this.generation
-    let delayMs = FINISHED_POLL_MS
+    let delayMs = FINISHED_POLL_INTERVAL_MS
     try {
       const path = `${this.path()}&cursor=${this.cursor}`
       const page = await this.api.call<CapturedRequestsDocument>('GET', path)
       if (isStale()) return
       this.handlePage(page)
-      if (page.running) delayMs = RUNNING_POLL_MS
+      if (page.running) delayMs = RUNNING_POLL_INTERVAL_MS
       if (page.next !== undefined) delayMs = 0
     } catch (error) {
       if (isStale()) return
       this.handleFailure(error as ApiFailure)
-      if (this.isPropagating) delayMs = RUNNING_POLL_MS
+      if (this.isPropagating) delayMs = RUNNING_POLL_INTERVAL_MS
     }
     this.timer = window.setTimeout(this.pollIfVisible, delayMs)
   }

@@ -4,7 +4,7 @@ import type { NodeDocument } from '../../src/server/features/nodes/cluster-opera
  * Returns a message for each case in which another node sees a peer's status differently than the
  * node serving the dashboard. Brief disagreement is normal right after a node joins or leaves.
  */
-export function findDisagreements(nodes: readonly NodeDocument[]): string[] {
+export function findNodeStatusMismatches(nodes: readonly NodeDocument[]): string[] {
   const status = new Map(nodes.map((node) => [node.id, node.status]))
   return nodes.flatMap(({ id, report }) =>
     Object.entries(report?.sees ?? {}).flatMap(([peerId, peerStatus]) => {

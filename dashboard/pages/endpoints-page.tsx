@@ -76,7 +76,7 @@ export function EndpointsPage(): JSX.Element {
         <EndpointTable
           result={result}
           traffic={traffic}
-          isSearch={searchQuery !== '' || node !== ''}
+          isFiltered={searchQuery !== '' || node !== ''}
         />
       )}
     </>
@@ -86,12 +86,12 @@ export function EndpointsPage(): JSX.Element {
 interface EndpointTableProps {
   readonly result: EndpointsDocument
   readonly traffic: EndpointTrafficDocument | undefined
-  readonly isSearch: boolean
+  readonly isFiltered: boolean
 }
 
-function EndpointTable({ result, traffic, isSearch }: EndpointTableProps): JSX.Element {
+function EndpointTable({ result, traffic, isFiltered }: EndpointTableProps): JSX.Element {
   const { endpoints, total } = result
-  if (total === 0) return <NoEndpoints isSearch={isSearch} />
+  if (total === 0) return <NoEndpoints isFiltered={isFiltered} />
   const hasTenants = endpoints.some(({ tenant_id: tenant }) => tenant !== '')
   const trafficByEndpoint = new Map(
     traffic?.endpoints.map((endpointTraffic) => [
@@ -117,8 +117,8 @@ function EndpointTable({ result, traffic, isSearch }: EndpointTableProps): JSX.E
   )
 }
 
-function NoEndpoints({ isSearch }: { readonly isSearch: boolean }): JSX.Element {
-  if (isSearch) {
+function NoEndpoints({ isFiltered }: { readonly isFiltered: boolean }): JSX.Element {
+  if (isFiltered) {
     return (
       <EmptyState title="No matching endpoints.">
         <p>Endpoints without an agent are listed under “Gone” for a day.</p>

@@ -10,7 +10,11 @@ const EXAMPLE_ENDPOINT = { id: 'my-endpoint' }
 /**
  * The getting-started guide for a cluster with no endpoints, with the commands for a first request.
  */
-export function FirstStart({ children }: { readonly children: ComponentChildren }): JSX.Element {
+export function GettingStarted({
+  children,
+}: {
+  readonly children: ComponentChildren
+}): JSX.Element {
   const { value: addresses, failure } = useDocument<AddressesDocument>('/addresses', 60_000)
   return (
     <div class="first-start">

@@ -40,9 +40,9 @@ export interface HealthInputs {
 const ERROR_RATE_THRESHOLD = 0.01
 
 /** The number of 10-second data points that count as recent: the last minute. */
-const RECENT_POINTS = 6
+const RECENT_DATA_POINTS = 6
 
-export const EXPIRES_SOON_MS = 14 * 86_400_000
+export const EXPIRY_WARNING_THRESHOLD_MS = 14 * 86_400_000
 
 /** Error causes that are the client's fault and don't count as cluster failures. */
 const CLIENT_SIDE_CAUSES: ReadonlySet<string> = new Set(['client_closed', 'client_timeout'])
@@ -174,7 +174,7 @@ function findErrorRateProblems(traffic: TrafficDocument): Problem[] {
 
 /** Returns the error rate over the last minute, or 0 if it is below the threshold. */
 export function getRecentErrorRate(traffic: TrafficDocument): number {
-  const recentPoints = traffic.points.slice(-RECENT_POINTS)
+  const recentPoints = traffic.points.slice(-RECENT_DATA_POINTS)
   const requests = recentPoints.reduce((sum, point) => sum + point.requests, 0)
   const errors = recentPoints.reduce((sum, point) => sum + point.errors, 0)
   // The per-point error counts include client-side errors. Cap their sum at the total number of
@@ -196,7 +196,7 @@ function findCertificateProblems(limits: LimitsDocument, nowMs: number): Problem
   )
   return legacyCertificates.flatMap(({ port, expires_at: expiresAt, nodes }): Problem[] => {
     const expiresMs = Date.parse(expiresAt)
-    if (expiresMs - nowMs > EXPIRES_SOON_MS) return []
+    if (expiresMs - nowMs > EXPIRY_WARNING_THRESHOLD_MS) return []
     const subject = `The ${port} port certificate on ${nodes.join(', ')}`
     const day = new Date(expiresMs).toLocaleDateString()
     return expiresMs <= nowMs

@@ -15,7 +15,7 @@ import { formatBytes, pluralize, formatCount, formatPercent } from '../parts/qua
 import { ErrorNotice, StatusIndicator, type Tone } from '../parts/state.tsx'
 import { Age } from '../parts/time.tsx'
 import { buildHref } from '../router.ts'
-import { findDisagreements } from './disagreements.ts'
+import { findNodeStatusMismatches } from './disagreements.ts'
 
 /** Shows a card for each node with its statistics and admin actions. */
 export function NodesPage(): JSX.Element {
@@ -31,7 +31,7 @@ export function NodesPage(): JSX.Element {
     <>
       <h1>Nodes</h1>
       <ErrorNotice failure={failure} />
-      {findDisagreements(nodes).map((text) => (
+      {findNodeStatusMismatches(nodes).map((text) => (
         <p key={text} class="notice">
           {text}
         </p>

@@ -13,7 +13,7 @@ import { ErrorNotice, MissingNodes, toSentence, StatusIndicator } from '../parts
 import { Age } from '../parts/time.tsx'
 import { sumValues, TrafficCharts } from '../parts/traffic-charts.tsx'
 import { buildHref } from '../router.ts'
-import { FirstStart } from './first-start.tsx'
+import { GettingStarted } from './first-start.tsx'
 import { findFailingEndpoints, assessHealth, type Problem } from './health.ts'
 
 /** The overview page: a cluster health summary and the last 15 minutes of traffic. */
@@ -24,9 +24,9 @@ export function OverviewPage(): JSX.Element {
   if (cluster === undefined) return <h1>Overview</h1>
   if (endpoints?.total === 0) {
     return (
-      <FirstStart>
+      <GettingStarted>
         <HealthSummary cluster={cluster} traffic={undefined} isFirstStart />
-      </FirstStart>
+      </GettingStarted>
     )
   }
   return (

@@ -14,7 +14,7 @@ import { ErrorNotice, MissingNodes, StatusIndicator } from '../parts/state.tsx'
 import { Age, TimeUntil } from '../parts/time.tsx'
 import { buildHref } from '../router.ts'
 import { AutomaticCertificates } from './automatic-certificates.tsx'
-import { EXPIRES_SOON_MS } from './health.ts'
+import { EXPIRY_WARNING_THRESHOLD_MS } from './health.ts'
 import {
   listBans,
   listCertificates,
@@ -92,7 +92,9 @@ function Certificates({ limits }: LimitsProps): JSX.Element {
   const getExpiryTone = (expiresAt: string, renewBy: string | undefined) => {
     if (Date.parse(expiresAt) <= nowMs.value) return 'bad'
     const warnAtMs =
-      renewBy === undefined ? Date.parse(expiresAt) - EXPIRES_SOON_MS : Date.parse(renewBy)
+      renewBy === undefined
+        ? Date.parse(expiresAt) - EXPIRY_WARNING_THRESHOLD_MS
+        : Date.parse(renewBy)
     return warnAtMs <= nowMs.value ? 'warning' : 'good'
   }
   return (

@@ -2,7 +2,7 @@ import { useSignal } from '@preact/signals'
 import { useRef } from 'preact/hooks'
 import type { JSX } from 'preact'
 
-const FEEDBACK_MS = 2_000
+const COPY_FEEDBACK_DURATION_MS = 2_000
 
 /**
  * Shows a shell command with a copy button. If the clipboard is unavailable, the button selects the
@@ -20,7 +20,7 @@ export function Command({ text }: { readonly text: string }): JSX.Element {
       if (code.current !== null) getSelection()?.selectAllChildren(code.current)
       feedback.value = 'Selected'
     }
-    setTimeout(() => (feedback.value = ''), FEEDBACK_MS)
+    setTimeout(() => (feedback.value = ''), COPY_FEEDBACK_DURATION_MS)
   }
   return (
     <div class="command">

@@ -13,7 +13,7 @@ import { startSampleFleet } from './sample-fleet.ts'
 // Requires Chromium and the Inter font (apt-get install chromium fonts-inter).
 
 /** How long to generate traffic before taking screenshots, so that the charts have data. */
-const TRAFFIC_MS = 240_000
+const TRAFFIC_DURATION_MS = 240_000
 
 const VIEWPORT = { width: 1_280, height: 800 }
 
@@ -44,7 +44,7 @@ async function main(): Promise<void> {
     const ports = await demo.start()
     demo.startTraffic(ports)
     const { adminPort } = await startSampleFleet(directory)
-    await setTimeout(TRAFFIC_MS)
+    await setTimeout(TRAFFIC_DURATION_MS)
     const fontConfigPath = join(directory, 'fonts.conf')
     writeFileSync(fontConfigPath, FONT_CONFIG)
     const browser = await chromium.launch({

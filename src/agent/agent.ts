@@ -76,7 +76,7 @@ export class Agent implements Reloadable<AgentConfig> {
   private config: AgentConfig
   private readonly logger: Logger
   private readonly runtime = new MuxSharedState(YoungGenerationGc.enable())
-  private readonly nodeWait = new NodeWaitList()
+  private readonly nodeWaitList = new NodeWaitList()
   private readonly dialQueue = new DialQueue()
   readonly metrics = new Metrics().withProcessMetrics()
   private readonly requestMetrics = new RequestMetrics(this.metrics, 'piko_agent', ['endpoint'])
@@ -238,10 +238,10 @@ export class Agent implements Reloadable<AgentConfig> {
     const features: AgentFeature[] = []
     if (config.protocol === 'tls') features.push('serves-tls')
     if (config.protocol === 'tcp' && !config.servesHttp) features.push('tcp-only')
-    const readsProxyHeader = config.proxyProtocol === 'v2'
-    if (readsProxyHeader) features.push('proxy-header')
+    const acceptsProxyProtocol = config.proxyProtocol === 'v2'
+    if (acceptsProxyProtocol) features.push('proxy-header')
     const options = this.connectionOptions(config, handler, features)
-    return new TcpListener(options, { address, readsProxyHeader })
+    return new TcpListener(options, { address, acceptsProxyProtocol })
   }
 
   private connectionOptions(
@@ -318,12 +318,12 @@ export class Agent implements Reloadable<AgentConfig> {
       tls: () => this.tls.current,
       proxyUrl: proxyUrl === '' ? undefined : new URL(proxyUrl),
       runtime: this.runtime,
-      nodeWait: this.nodeWait,
+      nodeWaitList: this.nodeWaitList,
       dialQueue: this.dialQueue,
       logger: this.logger.child('listener'),
       token: this.enrolledAgent?.enrollment ?? (() => this.config.connect.token.reveal()),
       hasTokenFile: this.config.connect.tokenFile !== '',
-      getAdvice: (reason: PikoError) => this.getHintLogField(reason, endpointId),
+      getHintFields: (reason: PikoError) => this.getHintLogField(reason, endpointId),
       windowBytesMax: maxWindowSize,
       outageTimeoutMs,
       announcement: buildAnnouncementHeaders({

@@ -176,14 +176,14 @@ export class HttpListener implements TunnelGroupHandler {
 
   // Tunnel events.
 
-  accepted(stream: Stream, halfCloses: boolean): void {
+  accepted(stream: Stream, supportsHalfClose: boolean): void {
     const startedMs = performance.now()
     const bodyCopy = this.options.history && new BodyCopy()
     this.options.counters.recordStarted()
     const exchange = new ServiceExchange(stream, {
       pool: this.pool,
       http2: this.http2,
-      halfCloses,
+      supportsHalfClose,
       basePath: this.options.service.basePath,
       timeoutMs: this.options.timeoutMs,
       headBytesMax: HEAD_BYTES_MAX,
@@ -233,7 +233,7 @@ export class HttpListener implements TunnelGroupHandler {
     this.exchanges.remove(exchange)
     const { trace, status } = exchange.response
     trace?.ended({ status, error: exchange.reason })
-    if (exchange.isCloseNotification) this.options.counters.cancelStarted()
+    if (exchange.isCloseNotification) this.options.counters.undoRecordStarted()
     else this.recordMetricsAndLog(exchange, durationMs)
     if (this.exchanges.size === 0) this.onIdle?.()
   }

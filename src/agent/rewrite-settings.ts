@@ -3,8 +3,8 @@ import { secret, text } from '../config/schema/text-fields.ts'
 import { type HeadRewriteSettings, isHostHeader } from '../net/http/head-rewrite.ts'
 import {
   type HeaderChanges,
-  headerNameError,
-  headerValueError,
+  getHeaderNameError,
+  getHeaderValueError,
   readHeaderFile,
 } from '../net/http/header-rules.ts'
 
@@ -44,7 +44,7 @@ function headersSection(messageKind: string) {
         ifEmpty: 'harmless',
         help: 'A header name.',
         allowed: 'a header name',
-        check: headerNameError,
+        check: getHeaderNameError,
       }),
       help: `Names of headers to remove from ${messageKind}.`,
     }),
@@ -104,11 +104,11 @@ function validateHeaderLine(
   if (!line.includes(':')) return 'invalid header: missing colon after the header name'
   const [name, value] = splitHeaderLine(line)
   const error = validateValue(value)
-  return headerNameError(name) ?? (error === undefined ? undefined : `header ${name}: ${error}`)
+  return getHeaderNameError(name) ?? (error === undefined ? undefined : `header ${name}: ${error}`)
 }
 
 function validateHeaderValue(value: string): string | undefined {
-  const error = headerValueError(value)
+  const error = getHeaderValueError(value)
   return error === undefined ? undefined : `the value ${error}`
 }
 

@@ -10,7 +10,7 @@ import { ServiceHealth } from './service/service-health.ts'
 export interface TcpService {
   readonly address: HostPort
   /** Whether the service expects a PROXY protocol header. The tunnel announces this to the node. */
-  readonly readsProxyHeader: boolean
+  readonly acceptsProxyProtocol: boolean
 }
 
 /** Registers one endpoint and forwards its connections to a TCP service. */
@@ -32,17 +32,17 @@ export class TcpListener extends ConnectionListener {
 
   accepted(
     stream: Stream,
-    halfCloses: boolean,
+    supportsHalfClose: boolean,
     _peerAddress: string,
     features: Features<NodeFeature>,
   ): void {
-    const { address, readsProxyHeader } = this.target
+    const { address, acceptsProxyProtocol } = this.target
     // Older nodes do not send the PROXY protocol header, so the agent sends a placeholder.
-    const lacksHeader = readsProxyHeader && !features.has('proxy-headers')
+    const lacksHeader = acceptsProxyProtocol && !features.has('proxy-headers')
     this.proxyStream(stream, {
       service: address,
       dialer: this.dialer,
-      halfCloses,
+      supportsHalfClose,
       preface: lacksHeader ? UNKNOWN_CLIENT_HEADER : undefined,
       connected: () => this.service.markUp(),
       onUnreachable: () => this.service.markDown(),

@@ -12,7 +12,8 @@ test.each([
   ['read', [YES, YES, WRITE, WRITE]],
   ['write', [YES, YES, YES, YES]],
 ] as const)(
-  'AdminGate: a token whose piko.admin claim is %s gets the expected permissions',
+  'AdminGate: writing requires the write scope, and reading requires a scope or an ' +
+    'admin-only key (piko.admin: %s)',
   (admin, wanted) => {
     const uses: readonly [AdminScope, boolean][] = [
       ['read', false],

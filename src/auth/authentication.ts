@@ -4,7 +4,7 @@ import type { Family } from '../metrics/family.ts'
 import type { Metrics } from '../metrics/metrics.ts'
 import { AdminGate } from './admin-gate.ts'
 import { type AuthConfig, hasLocalKeys, isAuthEnabled, type TenantConfig } from './settings.ts'
-import { getInitialUrl, type IssuerLocation } from './issuer-keys.ts'
+import { getJwksOrMetadataUrl, type IssuerLocation } from './issuer-keys.ts'
 import { getIssuerVariants } from './issuer-metadata.ts'
 import type { IssuerConfig } from './issuer-settings.ts'
 import {
@@ -343,6 +343,6 @@ function useSameKeySet({ jwks }: AuthConfig, other: AuthConfig | IssuerConfig): 
   if ('jwks' in other)
     return other.jwks.endpoint !== '' && new URL(other.jwks.endpoint).href === href
   return other.jwksUrl === ''
-    ? getInitialUrl(other).origin === origin
-    : getInitialUrl(other).href === href
+    ? getJwksOrMetadataUrl(other).origin === origin
+    : getJwksOrMetadataUrl(other).href === href
 }

@@ -19,7 +19,7 @@ export type Permissions = Pick<Grant, 'listen' | 'connect' | 'hosts' | 'admin' |
  * Maximum number of ways in which a token's claims may match one mapping. Array claims can match
  * several times; further matches are ignored.
  */
-const MATCHES_MAX = 100
+const CLAIM_MATCHES_MAX = 100
 
 /**
  * Matches a single lowercase DNS label. Placeholder values in host templates must match it, or they
@@ -81,7 +81,7 @@ export class ClaimMapping {
         .flatMap((boundValues) =>
           candidates.flatMap((text) => matchTemplate(template, text, boundValues) ?? []),
         )
-        .slice(0, MATCHES_MAX)
+        .slice(0, CLAIM_MATCHES_MAX)
     }
     return matches
   }

@@ -26,7 +26,7 @@ export type RefusalReason =
  * The property that marks a response as rejecting an invalid token. Unlike object identity, the
  * marker is preserved when the response is copied to add headers.
  */
-const BAD_TOKEN = 'isBadToken'
+const BAD_TOKEN_MARKER = 'isBadToken'
 
 /**
  * The response for each reason. Status codes and error strings are part of the public contract
@@ -36,7 +36,7 @@ export const DENIALS = {
   'missing-authorization': unauthorized('missing authorization'),
   'invalid-authorization': unauthorized('invalid authorization'),
   'unsupported-auth-type': unauthorized('unsupported auth type'),
-  'invalid-token': { ...unauthorized('invalid token'), [BAD_TOKEN]: true },
+  'invalid-token': { ...unauthorized('invalid token'), [BAD_TOKEN_MARKER]: true },
   'expired-token': unauthorized('expired token'),
   // The token's `nbf` is slightly in the future. Listeners retry a 401 that has Retry-After.
   'early-token': { ...unauthorized('invalid token'), headers: { 'Retry-After': '1' } },
@@ -53,7 +53,7 @@ export const DENIALS = {
   'unknown-key': unavailable('unknown key', 1),
   'no-tenants-yet': unavailable('unknown tenant: this node has no tenants yet', 1),
   busy: unavailable('too many tokens to verify', 1),
-} as const satisfies Record<RefusalReason, LocalReply & { [BAD_TOKEN]?: true }>
+} as const satisfies Record<RefusalReason, LocalReply & { [BAD_TOKEN_MARKER]?: true }>
 
 function unauthorized(error: string) {
   return { status: 401, error, kind: 'request' } as const
@@ -97,7 +97,7 @@ export function denyWrongTenant({ tenantId: found, subject }: Grant, expected: s
  * Builds the denial for a share link token used in the wrong place, or for an ordinary token used
  * as a share link.
  */
-export function denyMisusedLink({ link: found, subject }: Grant, expected: string): Denied {
+export function denyMisusedShareLink({ link: found, subject }: Grant, expected: string): Denied {
   return { refused: 'invalid-token', failed: { claim: 'piko.link', found, expected, subject } }
 }
 
@@ -110,5 +110,5 @@ export function denyEndpoint(grant: Grant, scope: Scope, expected: string): Deni
 
 /** Whether the response is the 401 for an invalid token, which well-behaved clients rarely get. */
 export function isBadTokenResponse(response: object | undefined): boolean {
-  return response !== undefined && BAD_TOKEN in response
+  return response !== undefined && BAD_TOKEN_MARKER in response
 }

@@ -2,7 +2,7 @@ import { isObject } from '../std/shape.ts'
 import type { CallerSettings } from './caller-settings.ts'
 import { getAliases, type Claims } from './claims.ts'
 import { readHosts } from './host-grant.ts'
-import { isLink, readLink } from './link-claim.ts'
+import { isShareLink, readLink } from './link-claim.ts'
 
 /** How a token may use an endpoint: listen on it, or send requests to it. */
 export type Scope = 'listen' | 'connect'
@@ -25,8 +25,8 @@ export interface Grant {
    */
   readonly admin: AdminScope | undefined
   /**
-   * For a share link token, the host that it gives access to. Only `ProxyGate.authenticateLink`
-   * accepts these tokens.
+   * For a share link token, the host that it gives access to. Only
+   * `ProxyGate.authenticateShareLink` accepts these tokens.
    */
   readonly link?: string
   /**
@@ -84,7 +84,7 @@ export interface GrantContext {
  * absent `endpoints` allows no endpoints. Other values of `admin` are ignored, as in the Go Piko.
  */
 export function readGrant(claims: Claims, context: GrantContext): Grant | undefined {
-  if (isLink(claims)) return readLinkGrant(claims, context)
+  if (isShareLink(claims)) return readShareLinkGrant(claims, context)
   const { piko: pikoClaim = {} } = claims
   if (!isObject(pikoClaim)) return undefined
   const { endpoints, listen, connect, hosts, targets, admin, tenant_id: tenantId } = pikoClaim
@@ -108,7 +108,7 @@ export function readGrant(claims: Claims, context: GrantContext): Grant | undefi
   }
 }
 
-function readLinkGrant(claims: Claims, context: GrantContext): Grant | undefined {
+function readShareLinkGrant(claims: Claims, context: GrantContext): Grant | undefined {
   const linkClaim = readLink(claims)
   if (linkClaim === undefined) return undefined
   const { host, endpointId, tenantId } = linkClaim

@@ -18,7 +18,7 @@ export interface IssuerLocation {
 }
 
 /** Returns the first URL to fetch: the key set if configured, otherwise the issuer's metadata. */
-export function getInitialUrl({ issuer, jwksUrl = '' }: IssuerLocation): URL {
+export function getJwksOrMetadataUrl({ issuer, jwksUrl = '' }: IssuerLocation): URL {
   return jwksUrl === '' ? getMetadataUrls(issuer)[0] : new URL(jwksUrl)
 }
 
@@ -37,7 +37,7 @@ export async function readIssuerKeys(
   timeoutMs: number,
 ): Promise<FetchedKeySet> {
   const { issuer, jwksUrl = '', rootCas = '', token } = location
-  const initialUrl = getInitialUrl(location)
+  const initialUrl = getJwksOrMetadataUrl(location)
   const tls = rootCas === '' ? location.tls?.current : loadRootCas(rootCas)
   const getFetchOptions = ({ origin }: URL): FetchOptions => ({
     tls,

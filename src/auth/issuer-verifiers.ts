@@ -113,14 +113,14 @@ export function getAcceptedIssuers(configuredIssuer: string, { metadata }: KeySo
 }
 
 function denyUnknownIssuer(found: string, expected: readonly string[]): Verdict {
-  return { refused: 'invalid-token', failed: { claim: UNKNOWN_ISSUER, found, expected } }
+  return { refused: 'invalid-token', failed: { claim: UNVERIFIED_ISSUER_CLAIM, found, expected } }
 }
 
 /**
  * The claim name reported for a token that was not verified because its issuer has no configured
  * keys.
  */
-export const UNKNOWN_ISSUER = 'iss (unverified)'
+export const UNVERIFIED_ISSUER_CLAIM = 'iss (unverified)'
 
 /** Returns a GrantReader that applies the issuer's first matching mapping. */
 export function createMappedGrantReader(settings: IssuerConfig): GrantReader {

@@ -46,7 +46,7 @@ test("a token's signature is verified once for a burst of requests, and later re
   expect(how).toEqual(['signature', 'cache'])
 })
 
-test('a cached token still expires on time', async () => {
+test('a cached token is rejected once it expires', async () => {
   const { outcome, clock } = start()
   const token = await signToken(signer, { exp: NOW_S + 60 })
   expect(await outcome(token)).toBe('in')

@@ -7,7 +7,7 @@ import { FairQueue } from '../std/fair-queue.ts'
 import type { Claims } from './claims.ts'
 import { type Grant, type GrantContext, readGrant } from './grant.ts'
 import type { KeySource, RefreshOutcome } from './key-source.ts'
-import { isLink, LINK_FORMAT_HINT } from './link-claim.ts'
+import { isShareLink, SHARE_LINK_FORMAT_HINT } from './link-claim.ts'
 import { hashToken, TokenCache } from './token-cache.ts'
 import type { VerificationKey } from './verification-key.ts'
 
@@ -52,7 +52,7 @@ export interface JwtVerifierOptions {
 
 const INVALID_TOKEN: Denied = { refused: 'invalid-token' }
 const BUSY_DENIAL: Denied = { refused: 'busy' }
-const THIRD_PARTY_LINK_DENIAL: Denied = {
+const THIRD_PARTY_SHARE_LINK_DENIAL: Denied = {
   refused: 'invalid-token',
   failed: {
     claim: 'piko.link',
@@ -197,7 +197,7 @@ export class JwtVerifier {
     if (outcome === 'failed') return { refused: 'unavailable' }
     if (outcome === 'busy') return BUSY_DENIAL
     if (keySource.findCandidates(kid, alg).length > 0) return undefined
-    return denyKey({ kid, alg }, keySource.keys, outcome === 'paused')
+    return denyUnknownKey({ kid, alg }, keySource.keys, outcome === 'paused')
   }
 
   private async refreshKeys(address: string): Promise<RefreshOutcome | 'busy'> {
@@ -249,7 +249,7 @@ export class JwtVerifier {
       })
       // Reject share links from third-party issuers: older releases ignore the `piko` claim in
       // these tokens and would accept them as bearer tokens.
-      if (read !== undefined && isLink(payload)) return THIRD_PARTY_LINK_DENIAL
+      if (read !== undefined && isShareLink(payload)) return THIRD_PARTY_SHARE_LINK_DENIAL
       const context = { requireEndpoints, keyFingerprint, leewayMs }
       const verdict = read?.(payload, context, protectedHeader) ?? readGrant(payload, context)
       return verdict ?? denyClaim('piko', payload, this.options, nowMs)
@@ -376,8 +376,8 @@ function denyClaim(
       typeof issuer === 'string' ? issuer : issuer().join(' or '),
     )
   }
-  if (claim === 'piko' && isLink(claims))
-    return buildDenial('invalid-token', value, LINK_FORMAT_HINT)
+  if (claim === 'piko' && isShareLink(claims))
+    return buildDenial('invalid-token', value, SHARE_LINK_FORMAT_HINT)
   if (claim === 'piko')
     return buildDenial('invalid-token', value, 'an object with arrays of strings')
   if (typeof value !== 'number') return buildDenial('invalid-token', value, 'a number of seconds')
@@ -394,7 +394,7 @@ function denyClaim(
  * Builds the denial for a token that matches no key. `mayBeNewKey` means that the key refresh was
  * rate limited, so the key may have been published since the last load.
  */
-function denyKey(
+function denyUnknownKey(
   { kid, alg }: { readonly kid: string | undefined; readonly alg: string },
   keys: readonly VerificationKey[],
   mayBeNewKey: boolean,

@@ -45,7 +45,7 @@ test.each([
   expect(warnings()).toEqual(['upstream'])
 })
 
-test('a key used only by the admin port does not count as shared with other ports, even if another admin key does', () => {
+test('a key used only by the admin port is not marked as shared, even if other ports use a different admin key', () => {
   const admin = new StaticKeys([createHmacKey(SECRET), parseEcdsaKey(ec.verifier)])
   const { sharing } = sharingOf(admin, sharer(new StaticKeys([createHmacKey(SECRET)])))
   expect(admin.keys.map(({ fingerprint }) => sharing.isShared(fingerprint))).toEqual([true, false])

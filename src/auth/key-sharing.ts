@@ -36,7 +36,7 @@ export class KeySharing {
   private readonly logger: Logger
   /** Fingerprints of the current and past keys of the other ports and tenants, newest last. */
   private readonly fingerprints = new Set<string>()
-  private isAllShared = false
+  private areAllKeysShared = false
   /** The sum of all key source versions at the last comparison. Versions only increase. */
   private version = -1
   private lastWarnedNames = ''
@@ -49,7 +49,7 @@ export class KeySharing {
 
   add(sharers: readonly KeySharer[]): void {
     for (const sharer of sharers) {
-      this.isAllShared ||= sharer.isSameKeySet
+      this.areAllKeysShared ||= sharer.isSameKeySet
       if (sharer.isFixed === true) continue
       this.sharers.set(sharer.name, [...(this.sharers.get(sharer.name) ?? []), sharer])
     }
@@ -68,7 +68,7 @@ export class KeySharing {
   /** Whether a token with this key may have been issued for another port or a tenant. */
   isShared(fingerprint: string): boolean {
     this.update()
-    return this.isAllShared || this.fingerprints.has(fingerprint)
+    return this.areAllKeysShared || this.fingerprints.has(fingerprint)
   }
 
   /**

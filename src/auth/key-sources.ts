@@ -4,7 +4,7 @@ import { FileWatch } from '../config/reload/file-watch.ts'
 import { readValueFile } from '../config/schema/secret-file.ts'
 import type { Logger } from '../log/logger.ts'
 import { describeError } from '../std/errors.ts'
-import { getInitialUrl, type IssuerLocation } from './issuer-keys.ts'
+import { getJwksOrMetadataUrl, type IssuerLocation } from './issuer-keys.ts'
 import { JwksKeys, type JwksOptions, type KeySetStatus } from './jwks-keys.ts'
 import { type KeySource, findMatchingKeys, type RefreshOutcome } from './key-source.ts'
 import type { AuthConfig } from './settings.ts'
@@ -60,7 +60,7 @@ export class KeySources {
 
   /** Returns the key source for a third-party issuer. */
   addIssuer(issuer: IssuerLocation, timings: KeySetTimings): KeySource {
-    return this.retain(this.addKeySet({ url: getInitialUrl(issuer), issuer }, timings))
+    return this.retain(this.addKeySet({ url: getJwksOrMetadataUrl(issuer), issuer }, timings))
   }
 
   private retain(source: KeySource): KeySource {

@@ -1,30 +1,30 @@
-import { endpointIdError } from '../net/endpoint-id.ts'
+import { validateEndpointId } from '../net/endpoint-id.ts'
 import { normalizeHost, isHostOrWildcard } from '../std/host-name.ts'
 import { isObject } from '../std/shape.ts'
 import type { Claims } from './claims.ts'
 
 /** The query parameter that carries a share link's token. */
-export const LINK_PARAMETER = 'piko-link'
+export const SHARE_LINK_PARAMETER = 'piko-link'
 
 /**
  * Maximum length of a share link token. It is stored in a cookie, and browsers limit cookies to
  * 4,096 bytes including the name (RFC 6265 §6.1).
  */
-export const LINK_CHARACTERS_MAX = 4_000
+export const SHARE_LINK_CHARACTERS_MAX = 4_000
 
 /** The expected shape of a share link's claims, as reported when a token is rejected. */
-export const LINK_FORMAT_HINT =
+export const SHARE_LINK_FORMAT_HINT =
   'a host string in piko.link, one endpoint string in piko.connect, and an exp claim'
 
 /** The single host and endpoint that a share link gives access to. */
-export interface LinkClaim {
+export interface ShareLinkClaim {
   readonly host: string
   readonly endpointId: string
   readonly tenantId: string | undefined
 }
 
 /** Whether the claims are marked as a share link, even if they are malformed. */
-export function isLink({ piko: pikoClaim }: Claims): boolean {
+export function isShareLink({ piko: pikoClaim }: Claims): boolean {
   return isObject(pikoClaim) && pikoClaim['link'] !== undefined
 }
 
@@ -38,13 +38,13 @@ export function isLink({ piko: pikoClaim }: Claims): boolean {
  * support reject the token on every port. Otherwise they would ignore `link` and accept it as a
  * bearer token.
  */
-export function readLink({ piko: pikoClaim, exp }: Claims): LinkClaim | undefined {
+export function readLink({ piko: pikoClaim, exp }: Claims): ShareLinkClaim | undefined {
   if (!isObject(pikoClaim) || typeof exp !== 'number' || !Number.isFinite(exp)) return undefined
   const { link, connect, tenant_id: tenantId = '', ...extraClaims } = pikoClaim
   if (typeof link !== 'string' || typeof connect !== 'string') return undefined
   if (typeof tenantId !== 'string' || Object.keys(extraClaims).length > 0) return undefined
   const host = normalizeHost(link)
   if (!isHostOrWildcard(host) || `${host}${connect}`.includes('*')) return undefined
-  if (endpointIdError(connect, '') !== undefined) return undefined
+  if (validateEndpointId(connect, '') !== undefined) return undefined
   return { host, endpointId: connect, tenantId: tenantId || undefined }
 }

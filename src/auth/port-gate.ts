@@ -5,7 +5,7 @@ import { RepeatFilter } from '../std/repeat-filter.ts'
 import type { Credentials, TokenHeader } from './credentials.ts'
 import type { Grant } from './grant.ts'
 import type { TokenVerifier, Verdict } from './jwt-verifier.ts'
-import { type Denied, type FailedClaim, denyWrongTenant, denyMisusedLink } from './denial.ts'
+import { type Denied, type FailedClaim, denyWrongTenant, denyMisusedShareLink } from './denial.ts'
 import type { RevokedTokens } from './revoked-tokens.ts'
 
 /** The identity of an admitted request or listener. */
@@ -63,7 +63,7 @@ const LOGGED_VALUE_LENGTH_MAX = 200
  */
 export class PortGate {
   /** Verifies tokens that nodes issue to enrolled agents. Returns undefined for any other token. */
-  verifyEnrolled: ((token: string) => Verdict | undefined) | undefined
+  verifyEnrolledAgentToken: ((token: string) => Verdict | undefined) | undefined
   private readonly options: PortGateOptions
   private readonly loggedClaims = new RepeatFilter(CLAIM_LOG_INTERVAL_MS)
 
@@ -84,9 +84,10 @@ export class PortGate {
   admit(credentials: Credentials): Identity | Denied | Promise<Identity | Denied> {
     const { verifier, tenants, requiresTenant = false } = this.options
     const { token, tokenHeader, tenantId, address } = credentials
-    const enrolledVerdict = typeof token === 'string' ? this.verifyEnrolled?.(token) : undefined
+    const enrolledVerdict =
+      typeof token === 'string' ? this.verifyEnrolledAgentToken?.(token) : undefined
     if (enrolledVerdict !== undefined)
-      return this.refuse(this.admitEnrolled(enrolledVerdict, credentials))
+      return this.refuse(this.admitEnrolledAgent(enrolledVerdict, credentials))
     const isTenantless = tenantId === '' && !requiresTenant
     if (verifier === undefined && (isTenantless || tenants === undefined)) return ANONYMOUS_IDENTITY
     const selectedVerifier = isTenantless ? verifier : tenants?.get(tenantId)
@@ -97,7 +98,7 @@ export class PortGate {
       if (!isTenantless && tenants?.get(tenantId) !== selectedVerifier)
         return this.admit(credentials)
       return this.refuse(
-        this.denyIfRevoked(denyIfLink(toIdentity(verdict, { tokenHeader, tenantId }))),
+        this.denyIfRevoked(denyIfShareLink(toIdentity(verdict, { tokenHeader, tenantId }))),
       )
     })
   }
@@ -131,7 +132,7 @@ export class PortGate {
    * Admits an enrolled agent. Its token already contains the tenant, so the listener need not send
    * one.
    */
-  private admitEnrolled(
+  private admitEnrolledAgent(
     verdict: Verdict,
     { tokenHeader, tenantId: requestedTenantId }: Credentials,
   ): Identity | Denied {
@@ -205,9 +206,9 @@ function toIdentity(
  * Rejects share link tokens. They appear in URLs and chat messages, so they must not work as bearer
  * tokens.
  */
-export function denyIfLink(outcome: Identity | Denied): Identity | Denied {
+export function denyIfShareLink(outcome: Identity | Denied): Identity | Denied {
   if ('refused' in outcome || outcome.grant?.link === undefined) return outcome
-  return denyMisusedLink(outcome.grant, 'no piko.link claim in a bearer token')
+  return denyMisusedShareLink(outcome.grant, 'no piko.link claim in a bearer token')
 }
 
 /** Calls `transform` with the value: synchronously, or once it resolves if it is a promise. */

@@ -1,16 +1,16 @@
 import type { Credentials } from './credentials.ts'
-import { UNKNOWN_ISSUER } from './issuer-verifiers.ts'
+import { UNVERIFIED_ISSUER_CLAIM } from './issuer-verifiers.ts'
 import type { TokenVerifier, Verdict } from './jwt-verifier.ts'
 import {
   type Identity,
   ANONYMOUS_IDENTITY,
   PortGate,
   type PortGateOptions,
-  denyIfLink,
+  denyIfShareLink,
   whenResolved,
 } from './port-gate.ts'
 import { normalizeHost } from '../std/host-name.ts'
-import { type Denied, denyWrongTenant, denyMisusedLink, type RefusalReason } from './denial.ts'
+import { type Denied, denyWrongTenant, denyMisusedShareLink, type RefusalReason } from './denial.ts'
 
 export interface ProxyGateOptions extends PortGateOptions {
   /** Maps domains to tenant ids: `acme.example.com` → `acme`. */
@@ -25,7 +25,7 @@ const FALLBACK_REASONS: ReadonlySet<RefusalReason> = new Set([
   'unavailable',
 ])
 
-const KEY_CLAIMS: ReadonlySet<string> = new Set(['kid', 'alg', UNKNOWN_ISSUER])
+const KEY_SELECTION_CLAIMS: ReadonlySet<string> = new Set(['kid', 'alg', UNVERIFIED_ISSUER_CLAIM])
 
 /** The credentials of a request that specifies a tenant. */
 interface TenantCredentials {
@@ -67,7 +67,7 @@ export class ProxyGate {
     host: string,
   ): Identity | Denied | Promise<Identity | Denied> {
     return whenResolved(this.verifyCredentials(credentials, host), (outcome) =>
-      this.gate.denyIfRevoked(denyIfLink(outcome)),
+      this.gate.denyIfRevoked(denyIfShareLink(outcome)),
     )
   }
 
@@ -75,12 +75,16 @@ export class ProxyGate {
    * Authenticates a request with a share link token, which must be for this host and the host's
    * tenant. Otherwise behaves like `authenticate`.
    */
-  authenticateLink(credentials: Credentials, host: string): ReturnType<ProxyGate['authenticate']> {
+  authenticateShareLink(
+    credentials: Credentials,
+    host: string,
+  ): ReturnType<ProxyGate['authenticate']> {
     return whenResolved(this.verifyCredentials(credentials, host), (outcome): Identity | Denied => {
       if ('refused' in outcome) return outcome
       const { grant, tenantId } = outcome
       if (grant === undefined) return { refused: 'invalid-token' }
-      if (grant.link !== normalizeHost(host)) return denyMisusedLink(grant, normalizeHost(host))
+      if (grant.link !== normalizeHost(host))
+        return denyMisusedShareLink(grant, normalizeHost(host))
       // The link's tenant must be the host's tenant, or two tenants' pages would share an origin.
       const hostTenantId = credentials.tenantId || this.findTenantByHost(host)
       return tenantId === hostTenantId
@@ -90,7 +94,7 @@ export class ProxyGate {
   }
 
   /** Returns when a share link expires, as Unix time in ms, or 0 if its signing key was removed. */
-  getLinkExpiryMs({ grant, tenantId }: Identity): number {
+  getShareLinkExpiryMs({ grant, tenantId }: Identity): number {
     const { verifier, tenants } = this.options
     if (grant === undefined) return 0
     const hasKey = [verifier, tenants?.get(tenantId)].some((each) => each?.hasKey(grant))
@@ -107,8 +111,9 @@ export class ProxyGate {
    * link may have expired.
    */
   recheck(outcome: Identity | Denied): Identity | Denied {
-    const isLink = 'grant' in outcome && outcome.grant?.link !== undefined
-    if (isLink && this.getLinkExpiryMs(outcome) <= Date.now()) return { refused: 'expired-token' }
+    const isShareLink = 'grant' in outcome && outcome.grant?.link !== undefined
+    if (isShareLink && this.getShareLinkExpiryMs(outcome) <= Date.now())
+      return { refused: 'expired-token' }
     return this.gate.denyIfRevoked(outcome)
   }
 
@@ -174,7 +179,8 @@ export class ProxyGate {
 /** Whether the denial only means that the token was not signed with these keys. */
 function isKeyMismatch({ refused, failed: failedClaim }: Denied): boolean {
   return (
-    refused === 'invalid-token' && (failedClaim === undefined || KEY_CLAIMS.has(failedClaim.claim))
+    refused === 'invalid-token' &&
+    (failedClaim === undefined || KEY_SELECTION_CLAIMS.has(failedClaim.claim))
   )
 }
 

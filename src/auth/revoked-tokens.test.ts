@@ -6,7 +6,7 @@ const NOW = 1_000_000
 
 function revoked(revocation: Revocation, scope = {}): RevokedTokens {
   const tokens = new RevokedTokens()
-  const forEver = { issuedCutoffMs: NOW, expiresAtMs: Number.POSITIVE_INFINITY }
+  const forEver = { issuedAtCutoffMs: NOW, expiresAtMs: Number.POSITIVE_INFINITY }
   tokens.set(revocationKey(revocation), { ...forEver, ...scope })
   return tokens
 }

@@ -24,7 +24,7 @@ export interface Revocation {
 
 interface RevocationPeriod {
   /** The subject's tokens issued after this time (Unix time in ms) remain valid. */
-  readonly issuedCutoffMs: number
+  readonly issuedAtCutoffMs: number
   readonly expiresAtMs: number
 }
 
@@ -76,7 +76,7 @@ export class RevokedTokens {
     if (value === undefined) return undefined
     const caseVariants = this.periods.get(normalizeKey(revocationKey({ claim, value, tenantId })))
     for (const [key, period] of caseVariants ?? []) {
-      if (period.expiresAtMs > nowMs && issuedAtMs <= period.issuedCutoffMs) return key
+      if (period.expiresAtMs > nowMs && issuedAtMs <= period.issuedAtCutoffMs) return key
     }
     return undefined
   }

@@ -28,7 +28,7 @@ test.each([
   },
 )
 
-test('TenantVerifiers: a tenant from the configuration file wins a conflict over its domain', () => {
+test('TenantVerifiers: a tenant from the configuration file takes precedence when another tenant claims its domain', () => {
   const tenants = new TenantVerifiers(FACTORY, [tenantOf('globex', 'shop.example.com')])
   tenants.set('acme', tenantOf('acme', 'shop.example.com'))
   expect(tenants.domains.get('shop.example.com')).toBe('globex')

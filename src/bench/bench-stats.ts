@@ -40,7 +40,7 @@ export class BenchStats {
 
 /** Ratio between consecutive bucket bounds. This also bounds the relative error of a quantile. */
 const BUCKET_GROWTH = 1.01
-const LOG_GROWTH = Math.log(BUCKET_GROWTH)
+const LN_BUCKET_GROWTH = Math.log(BUCKET_GROWTH)
 
 /**
  * A latency histogram with exponential buckets, each 1% wider than the last. Memory use depends on
@@ -60,7 +60,7 @@ export class LatencyHistogram {
 
   add(durationMs: number): void {
     const durationUs = Math.max(1, durationMs * 1_000)
-    const bucket = Math.floor(Math.log(durationUs) / LOG_GROWTH)
+    const bucket = Math.floor(Math.log(durationUs) / LN_BUCKET_GROWTH)
     while (this.counts.length <= bucket) this.counts.push(0)
     this.counts[bucket] = (this.counts[bucket] as number) + 1
     this.sampleCount += 1

@@ -21,7 +21,7 @@ export class BenchUpstream implements ListenerTunnelHandler {
   private resolveReady: () => void = () => {}
   private rejectReady: (reason: Error) => void = () => {}
   /** The reason for the most recent disconnect or rejection. */
-  lastReason: Error | undefined
+  lastFailureReason: Error | undefined
   /** Resolves on the first successful connection. Rejects if the server rejects the listener. */
   readonly ready = new Promise<void>((resolve, reject) => {
     this.resolveReady = resolve
@@ -54,12 +54,12 @@ export class BenchUpstream implements ListenerTunnelHandler {
   }
 
   onDisconnected(reason: Error): void {
-    this.lastReason = reason
+    this.lastFailureReason = reason
     this.logger.debug('upstream disconnected', { reason: describeError(reason) })
   }
 
   onRejected(reason: Error): void {
-    this.lastReason = reason
+    this.lastFailureReason = reason
     this.rejectReady(reason)
   }
 }

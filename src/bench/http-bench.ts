@@ -96,7 +96,9 @@ export class HttpBench {
     for (const upstream of this.upstreams) upstream.start()
     const allConnected = Promise.all(this.upstreams.map(async ({ ready }) => ready))
     await withTimeout(allConnected, timeoutMs).catch((timeoutError: unknown) => {
-      const cause = this.upstreams.find(({ lastReason }) => lastReason)?.lastReason ?? timeoutError
+      const cause =
+        this.upstreams.find(({ lastFailureReason }) => lastFailureReason)?.lastFailureReason ??
+        timeoutError
       throw new BenchError('upstreams', 'the upstreams cannot connect to the server', { cause })
     })
     // In a cluster, it takes a moment for gossip to propagate every endpoint to every node.

@@ -18,7 +18,8 @@ test.each([
     undefined,
   ],
 ])(
-  'computeHeapLimitMib: returns the expected heap limit in a container with %s',
+  "computeHeapLimitMib: lowers the heap limit only if Node's default is too large for " +
+    'the container: %s',
   (_name, constrained, heapLimit, flags, wanted) => {
     expect(
       computeHeapLimitMib({

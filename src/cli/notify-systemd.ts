@@ -15,7 +15,7 @@ const SEND_TIMEOUT_MS = 10_000
  * How many times each status is sent. Before version 246, systemd drops a message if its sender
  * exits before the message is read.
  */
-const SEND_COUNT = 5
+const SENDS_PER_STATUS = 5
 
 /**
  * Notifies systemd that the program has started, and then keeps its readiness status up to date. An
@@ -29,7 +29,7 @@ export async function notifySystemd(isReady: () => boolean, logger: Logger): Pro
       const status = isReady() ? READY_STATUS : 'not connected'
       sendCount = status === lastStatus ? sendCount + 1 : 0
       lastStatus = status
-      if (sendCount >= SEND_COUNT) continue
+      if (sendCount >= SENDS_PER_STATUS) continue
       const args = ['--ready', `--status=${status}`]
       await promisify(execFile)('systemd-notify', args, { timeout: SEND_TIMEOUT_MS })
     }

@@ -78,7 +78,8 @@ test.each([
 ])('a secret that resolves to an empty value is rejected: %j', expectRefusal)
 
 test.each([hmac('${KEY:}'), hmac('${KEY:-${EMPTY:}}'), hmac('""'), 'proxy:\n  timeout: $UNSET\n'])(
-  'an empty setting is allowed if it is explicit or harmless: %j',
+  'an empty value is accepted if written as "" or as an empty variable default, or if ' +
+    'the setting is a timeout: %j',
   async (yaml) => {
     expect(await check(yaml)).toMatchObject({ code: 0, stderr: '' })
   },
@@ -120,14 +121,17 @@ test.each([
   [hmac(`${LONG}\u00a0`), 'ends with whitespace', `${LONG}\u00a0`],
   [auth(`hmac_secret_key_file: ${file('blank', `\ufeff${LONG} \r\n`)}`), 'whitespace', `${LONG} `],
   [auth(`hmac_secret_key_file: ${file('lines', `\n${LONG}\nb\n`)}`), 'whitespace', `\n${LONG}\nb`],
-])('a shared secret is used byte for byte, with a warning: %j', async (yaml, said, bytes) => {
-  const { code, stderr } = await check(yaml)
-  expect(stderr).toContain(said)
-  expect(stderr).not.toContain('hunter2')
-  expect(code).toBe(0)
-  const sources = { file: file('piko.yaml', yaml), env: ENV, expandEnv: true }
-  expect(loadConfig(serverConfig, sources).proxy.auth.hmacSecretKey.reveal()).toBe(bytes)
-})
+])(
+  'a shared secret with stray whitespace, quotes or a BOM is used unchanged, with a warning: %j',
+  async (yaml, said, bytes) => {
+    const { code, stderr } = await check(yaml)
+    expect(stderr).toContain(said)
+    expect(stderr).not.toContain('hunter2')
+    expect(code).toBe(0)
+    const sources = { file: file('piko.yaml', yaml), env: ENV, expandEnv: true }
+    expect(loadConfig(serverConfig, sources).proxy.auth.hmacSecretKey.reveal()).toBe(bytes)
+  },
+)
 
 test.each([
   '\ufeffa.b.c\r\n',
@@ -212,7 +216,7 @@ test.each([
   },
 )
 
-test('config check reads from a pipe and detects the program', async () => {
+test('config check reads a configuration from a pipe and detects which program it is for', async () => {
   const pipe = join(folder, 'pipe')
   execFileSync('mkfifo', [pipe])
   spawn('cp', [file('piped.yaml', listener()), pipe])

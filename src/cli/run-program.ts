@@ -70,7 +70,7 @@ interface ProgramConfig {
 export async function runProgram<Root extends Section, Config extends ProgramConfig>(
   options: ProgramOptions<Root, Config>,
 ): Promise<number> {
-  const signals = { stopSignal: waitForStopSignal(), onHangUp: bufferHangUps() }
+  const signals = { stopSignal: waitForStopSignal(), onSighup: bufferSighups() }
   // Wait one full event-loop iteration, so that signals received during module loading are
   // delivered. Re-executing the process to change the heap limit would lose them.
   const earlySignal = await Promise.race([
@@ -103,7 +103,7 @@ export async function runProgram<Root extends Section, Config extends ProgramCon
  * Stops SIGHUP from terminating the process. Returns a function that registers a listener and
  * replays any SIGHUP received before then.
  */
-function bufferHangUps(): (listener: () => void) => void {
+function bufferSighups(): (listener: () => void) => void {
   let wasReceived = false
   process.on('SIGHUP', () => (wasReceived = true))
   return (listener) => {
@@ -142,7 +142,7 @@ async function lockStateDir(
  */
 interface StartupState {
   readonly stopSignal: Promise<StopSignal>
-  readonly onHangUp: (listener: () => void) => void
+  readonly onSighup: (listener: () => void) => void
   readonly lock: StateDirLock | undefined
 }
 
@@ -150,13 +150,13 @@ async function serve<Root extends Section, Config extends { readonly log: LogCon
   program: Program<Config>,
   log: ProcessLog,
   options: ProgramOptions<Root, Config>,
-  { stopSignal, onHangUp, lock }: StartupState,
+  { stopSignal, onSighup, lock }: StartupState,
 ): Promise<number> {
   const reloader = watchConfig(program, log, options)
   const started = program.start()
   const earlySignal = await Promise.race([stopSignal, started.then(() => undefined)])
   if (earlySignal !== undefined) return exitDuringStartup(earlySignal, log.logger)
-  onHangUp(() => void reloader.reload({ signal: 'SIGHUP' }))
+  onSighup(() => void reloader.reload({ signal: 'SIGHUP' }))
   if (options.context.env['NOTIFY_SOCKET'] !== undefined) {
     const { notifySystemd } = await import('./notify-systemd.ts')
     void notifySystemd(() => program.isReady ?? true, log.logger)

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { wantsColor } from '../log/terminal.ts'
+import { shouldUseColor } from '../log/terminal.ts'
 import { colorizeDiagnostics } from './run.ts'
 
 const terminal = { isTTY: true }
@@ -15,7 +15,7 @@ test.each([
   [terminal, { FORCE_COLOR: '0' }, false],
   [{}, { FORCE_COLOR: '1', NO_COLOR: '1' }, true],
 ])('color detection for the stream %j with the environment %j: %j', (stream, env, wanted) => {
-  expect(wantsColor(stream, env)).toBe(wanted)
+  expect(shouldUseColor(stream, env)).toBe(wanted)
 })
 
 test('colorizeDiagnostics colors the error location and the suggestion', () => {

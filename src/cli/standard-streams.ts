@@ -19,7 +19,7 @@ export class StandardStreams {
   private readonly stderr: Writable
   private stdoutFlushed = Promise.resolve()
   private stderrFlushed = Promise.resolve()
-  private printError: Error | undefined
+  private stdoutError: Error | undefined
 
   constructor({ stdout, stderr }: { readonly stdout: Writable; readonly stderr: Writable }) {
     this.stdout = stdout
@@ -34,7 +34,7 @@ export class StandardStreams {
   print(text: string): void {
     this.stdoutFlushed = new Promise((resolve) => {
       this.stdout.write(text, (error) => {
-        this.printError ??= error ?? undefined
+        this.stdoutError ??= error ?? undefined
         resolve()
       })
     })
@@ -52,9 +52,9 @@ export class StandardStreams {
    */
   async finish(code: number): Promise<number> {
     await this.stdoutFlushed
-    const { printError } = this
-    const isLost = printError !== undefined && !READER_CLOSED_CODES.has(errorCode(printError))
-    if (isLost) this.warn(`piko: failed to write output: ${describeError(printError)}\n`)
+    const { stdoutError } = this
+    const isLost = stdoutError !== undefined && !READER_CLOSED_CODES.has(errorCode(stdoutError))
+    if (isLost) this.warn(`piko: failed to write output: ${describeError(stdoutError)}\n`)
     await this.stderrFlushed
     return isLost && code === ExitCode.ok ? ExitCode.failure : code
   }

@@ -14,7 +14,7 @@ const ACQUIRE_TIMEOUT_MS = 5_000
 /** How often the lock owner scans the state directory for other processes' sockets. */
 const WATCH_INTERVAL_MS = 1_000
 /** How many scan intervals to wait before assuming that a lock owner on another host is dead. */
-const REMOTE_OWNER_INTERVALS = 3
+const REMOTE_OWNER_TIMEOUT_INTERVALS = 3
 const RETRY_MS = 200
 /**
  * Probe timeout. An owner that takes longer to reply is busy or frozen, but still holds the lock.
@@ -23,7 +23,7 @@ const PROBE_TIMEOUT_MS = 1_000
 /**
  * The size of `sun_path` on macOS, minus the terminating NUL. Node silently truncates longer paths.
  */
-const SOCKET_PATH_MAX = 103
+const SOCKET_PATH_BYTES_MAX = 103
 
 /**
  * `owner.<program>.<pid>.<host>.<boot>.<random>`. The owner's identity is in the file name because
@@ -89,12 +89,12 @@ export class StateDirLock {
   /** The error from the last failed attempt to listen. */
   private listenError: unknown
   private state: 'claiming' | 'running' | 'stopping' | 'released' = 'claiming'
-  private resolveLost: (error: Error) => void = () => {}
+  private resolveLockLost: (error: Error) => void = () => {}
 
   constructor(options: StateDirLockOptions) {
     this.options = options
     this.directory = resolve(options.directory)
-    this.lost = new Promise((settle) => (this.resolveLost = settle))
+    this.lost = new Promise((settle) => (this.resolveLockLost = settle))
   }
 
   /**
@@ -166,7 +166,7 @@ export class StateDirLock {
     }
     if (contender !== undefined || lockSocket === undefined) return contender
     if (remoteSocket !== undefined)
-      await wait(REMOTE_OWNER_INTERVALS * (this.options.watchMs ?? WATCH_INTERVAL_MS))
+      await wait(REMOTE_OWNER_TIMEOUT_INTERVALS * (this.options.watchMs ?? WATCH_INTERVAL_MS))
     // Check that our socket still exists both before and after the removal. The first check avoids
     // removing a live owner's socket; the second detects a process doing the same thing
     // concurrently.
@@ -190,7 +190,7 @@ export class StateDirLock {
       else {
         const owner = await this.tryAcquire()
         if (owner !== undefined && owner !== UNKNOWN_OWNER)
-          return this.resolveLost(this.inUseError(owner))
+          return this.resolveLockLost(this.inUseError(owner))
       }
     }
   }
@@ -309,7 +309,7 @@ function openSocketAddress(directory: string, name: string): SocketAddress {
     return { path: `\\\\.\\pipe\\piko-state-${id}`, free: () => {} }
   }
   const path = join(directory, name)
-  if (Buffer.byteLength(path) <= SOCKET_PATH_MAX) return { path, free: () => {} }
+  if (Buffer.byteLength(path) <= SOCKET_PATH_BYTES_MAX) return { path, free: () => {} }
   if (process.platform === 'linux') {
     const descriptor = openSync(directory, 'r')
     return { path: `/proc/self/fd/${descriptor}/${name}`, free: () => closeSync(descriptor) }

@@ -115,7 +115,7 @@ test('ClusterTable: marks the endpoints of a departed node as recently disappear
   expect(table.node('n2')?.endpoints.size).toBe(0)
 })
 
-test('ClusterTable: marks an endpoint as TLS passthrough while any node advertises it as such', () => {
+test('ClusterTable: marks an endpoint as TLS passthrough while at least one node advertises TLS passthrough for it', () => {
   const table = newTable()
   const shop = asRouteKey('shop')
   for (const id of ['n2', 'n3', 'n4']) {

@@ -11,21 +11,21 @@ import { FlaggedEndpoints } from './flagged-endpoints.ts'
 import { DisappearedEndpoints } from './disappeared-endpoints.ts'
 
 export interface ClusterTableConfig {
-  readonly disappearedTtlMs: number
+  readonly disappearedEndpointTtlMs: number
   readonly disappearedEndpointsMax: number
   /**
    * How long a node is ejected after its relay session fails. Doubles with each consecutive
    * failure.
    */
-  readonly ejectMs: number
-  readonly ejectMaxMs: number
+  readonly baseEjectionTimeMs: number
+  readonly ejectionTimeMaxMs: number
 }
 
-export const DEFAULT_CLUSTER_TABLE: ClusterTableConfig = {
-  disappearedTtlMs: 2_000,
+export const DEFAULT_CLUSTER_TABLE_CONFIG: ClusterTableConfig = {
+  disappearedEndpointTtlMs: 2_000,
   disappearedEndpointsMax: 4_096,
-  ejectMs: 1_000,
-  ejectMaxMs: 30_000,
+  baseEjectionTimeMs: 1_000,
+  ejectionTimeMaxMs: 30_000,
 }
 
 /** Dependencies that the caller injects into the table. */
@@ -109,14 +109,14 @@ export class ClusterTable {
   constructor(
     localId: string,
     { random, getInFlightCount }: ClusterTableDependencies,
-    config = DEFAULT_CLUSTER_TABLE,
+    config = DEFAULT_CLUSTER_TABLE_CONFIG,
   ) {
     this.random = random
     this.getInFlightCount = getInFlightCount
     this.ejections = new OutlierEjection(config)
     this.serviceEjections = new OutlierEjection(config)
     const limits = {
-      ttlMs: config.disappearedTtlMs,
+      ttlMs: config.disappearedEndpointTtlMs,
       endpointsMax: config.disappearedEndpointsMax,
     }
     this.disappearedEndpoints = new DisappearedEndpoints(limits, (routeKey) => {

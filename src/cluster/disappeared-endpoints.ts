@@ -1,7 +1,7 @@
 import { assert } from '../std/assert.ts'
 import type { RouteKey } from './route-key.ts'
 
-export interface DisappearedLimits {
+export interface DisappearedEndpointLimits {
   /** How long an endpoint is tracked after its last upstream disconnects. */
   readonly ttlMs: number
   readonly endpointsMax: number
@@ -13,13 +13,13 @@ export interface DisappearedLimits {
  * other endpoints without upstreams do not wait.
  */
 export class DisappearedEndpoints {
-  private readonly limits: DisappearedLimits
+  private readonly limits: DisappearedEndpointLimits
   private readonly onEvict: (routeKey: RouteKey) => void
   /** When each endpoint lost its last upstream, oldest first. */
   private readonly disconnectedAtMs = new Map<RouteKey, number>()
 
   /** `onEvict` is called when an entry expires, or is evicted to stay within `endpointsMax`. */
-  constructor(limits: DisappearedLimits, onEvict: (routeKey: RouteKey) => void = () => {}) {
+  constructor(limits: DisappearedEndpointLimits, onEvict: (routeKey: RouteKey) => void = () => {}) {
     assert(limits.endpointsMax > 0, 'endpointsMax must be positive')
     this.limits = limits
     this.onEvict = onEvict

@@ -50,8 +50,8 @@ export function computeTrafficFractions(targets: readonly ListenerTarget[]): rea
 }
 
 /** The rank of a zero-weight listener, which is selected only if no other listener is usable. */
-const LAST_RANK = Number.MAX_SAFE_INTEGER
+const LAST_RESORT_RANK = Number.MAX_SAFE_INTEGER
 
 function getRank({ weight, priority }: ListenerTarget): number {
-  return weight === 0 ? LAST_RANK : priority
+  return weight === 0 ? LAST_RESORT_RANK : priority
 }

@@ -61,7 +61,7 @@ test('ListenerTable: treats a node that does not advertise individual listeners 
   expect(table.listeners.get(SHOP)?.isUniform).toBe(false)
 })
 
-test('ListenerTable: keeps the affinity mode of a disconnected endpoint until it is evicted', () => {
+test("ListenerTable: keeps a disconnected endpoint's affinity mode until its upstreams reconnect without affinity", () => {
   const { table, tell, count } = world()
   tell('n1', A, 'weight=100&affinity=mcp')
   count('n1', 1)

@@ -25,8 +25,8 @@ export interface NodeRecord extends ClusterNode {
   readonly rawFeatures: Record<FeaturesKind, string>
   isLeaving: boolean
   records: string
-  laterRecords: string
-  seeksUpstreams: boolean
+  extendedRecordsDigest: string
+  wantsUpstreams: boolean
   readonly endpoints: Map<RouteKey, number>
 }
 
@@ -45,8 +45,8 @@ export function createNodeRecord(id: string, gossipAddress: string, isWorker = f
     rawFeatures: { features: '', 'later-features': '' },
     isLeaving: false,
     records: '',
-    laterRecords: '',
-    seeksUpstreams: false,
+    extendedRecordsDigest: '',
+    wantsUpstreams: false,
     endpoints: new Map(),
   }
 }
@@ -60,8 +60,8 @@ export function setAttribute(node: NodeRecord, kind: NodeKey['kind'], value: str
   else if (kind === 'features' || kind === 'later-features') setFeatures(node, kind, value)
   else if (kind === 'leaving') node.isLeaving = value === 'true'
   else if (kind === 'records') node.records = value
-  else if (kind === 'later-records') node.laterRecords = value
-  else if (kind === 'seeks-upstreams') node.seeksUpstreams = value === 'true'
+  else if (kind === 'later-records') node.extendedRecordsDigest = value
+  else if (kind === 'seeks-upstreams') node.wantsUpstreams = value === 'true'
 }
 
 /** Resets a node attribute after its gossip key was deleted. */

@@ -104,9 +104,9 @@ export interface ClusterNode {
   /** A digest of the node's replicated records, or '' if it does not replicate records. */
   readonly records: string
   /** A digest of the node's records of kinds added in later releases, or '' if it has none. */
-  readonly laterRecords: string
+  readonly extendedRecordsDigest: string
   /** Whether this node is underloaded and is asking its peers to shed upstream connections. */
-  readonly seeksUpstreams: boolean
+  readonly wantsUpstreams: boolean
   /** Maps each route key to the node's upstream count, which is always at least 1. */
   readonly endpoints: ReadonlyMap<RouteKey, number>
 }

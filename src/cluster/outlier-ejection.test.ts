@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { OutlierEjection } from './outlier-ejection.ts'
 
-const TIMES = { ejectMs: 1_000, ejectMaxMs: 30_000 }
+const TIMES = { baseEjectionTimeMs: 1_000, ejectionTimeMaxMs: 30_000 }
 
 /** Returns the node's remaining ejection time at `nowMs`, to the second. */
 function lasts(ejections: OutlierEjection<string>, nowMs: number): number {

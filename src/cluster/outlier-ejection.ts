@@ -2,12 +2,12 @@ import { exponentialDelayMs } from '../std/backoff.ts'
 
 export interface EjectionConfig {
   /** The ejection duration after the first failure. */
-  readonly ejectMs: number
-  readonly ejectMaxMs: number
+  readonly baseEjectionTimeMs: number
+  readonly ejectionTimeMaxMs: number
 }
 
 /** How long after an ejection ends the consecutive failure count is reset. */
-const RESET_AFTER_MS = 30_000
+const FAILURE_COUNT_RESET_MS = 30_000
 
 /**
  * Outlier ejection with exponential backoff. A target that fails is temporarily ejected from load
@@ -28,14 +28,17 @@ export class OutlierEjection<Key> {
 
   recordFailure(key: Key, nowMs: number): void {
     for (const [otherKey, { until }] of this.records) {
-      if (until + RESET_AFTER_MS <= nowMs) this.records.delete(otherKey)
+      if (until + FAILURE_COUNT_RESET_MS <= nowMs) this.records.delete(otherKey)
     }
     const { failures, until } = this.records.get(key) ?? { failures: 0, until: nowMs }
     // An ejected target can still be used as a last resort. Failures during an ejection do not
     // extend it.
     if (nowMs < until) return
-    const { ejectMs, ejectMaxMs } = this.config
-    const durationMs = exponentialDelayMs(failures, { minMs: ejectMs, maxMs: ejectMaxMs })
+    const { baseEjectionTimeMs, ejectionTimeMaxMs } = this.config
+    const durationMs = exponentialDelayMs(failures, {
+      minMs: baseEjectionTimeMs,
+      maxMs: ejectionTimeMaxMs,
+    })
     this.records.set(key, { until: nowMs + durationMs, failures: failures + 1 })
   }
 

@@ -649,7 +649,7 @@ test('the error excerpt for a long line shows only the part around the error', (
   )
 })
 
-test('an error far to the right of a secret on the same line is shown with the start of that line, and the secret is masked', () => {
+test('the excerpt for an error at the end of a long line shows the start of the line with its secret masked', () => {
   const yaml = `tenants: [{id: a, token: ${'hunter2'.repeat(30)}, nme: b}]`
   expect(messageAbout(yaml)).toBe(
     [

@@ -4,12 +4,17 @@ import { normalizeHost, isHostOrWildcard } from '../std/host-name.ts'
  * The result of parsing a ClientHello:
  *
  * - undefined: more bytes are needed
- * - hello: `serverName` is the SNI host name exactly as sent; `isAcme` is set if the client offers
+ * - hello: `serverName` is the SNI host name exactly as sent; `isAcmeChallenge` is set if the
+ * client offers
  *   only the TLS-ALPN-01 protocol
  * - invalid: not TLS, or a malformed or ambiguous ClientHello
  */
 export type ClientHello =
-  | { readonly kind: 'hello'; readonly serverName: string | undefined; readonly isAcme?: true }
+  | {
+      readonly kind: 'hello'
+      readonly serverName: string | undefined
+      readonly isAcmeChallenge?: true
+    }
   | { readonly kind: 'invalid' }
   | undefined
 
@@ -123,11 +128,11 @@ function parseHello(body: Uint8Array): ClientHello {
   // Old clients send no extensions at all.
   const extensions = hello.isAtEnd ? new Cursor(body.subarray(body.length)) : hello.readVector(2)
   let serverNames: Cursor | undefined
-  let isAcme = false
+  let isAcmeChallenge = false
   while (!extensions.isAtEnd) {
     const type = extensions.readUint(2)
     const content = extensions.readVector(2)
-    if (type === ALPN_EXTENSION) isAcme = offersOnlyAcme(content)
+    if (type === ALPN_EXTENSION) isAcmeChallenge = offersOnlyAcme(content)
     if (type !== SERVER_NAME_EXTENSION) continue
     // Duplicate SNI extensions are ambiguous: parsers disagree on which one applies.
     if (serverNames !== undefined) return INVALID
@@ -137,7 +142,7 @@ function parseHello(body: Uint8Array): ClientHello {
   if (serverNames === undefined) return { kind: 'hello', serverName: undefined }
   const serverName = parseServerName(serverNames)
   if (serverName === undefined) return INVALID
-  return { kind: 'hello', serverName, ...(isAcme && { isAcme }) }
+  return { kind: 'hello', serverName, ...(isAcmeChallenge && { isAcmeChallenge }) }
 }
 
 /** Whether the ALPN protocol list (RFC 7301 §3.1) contains only `acme-tls/1`. */

@@ -55,7 +55,7 @@ export class Forward implements Reloadable<ForwardConfig> {
       address,
       plan: buildDialPlan(port, () => this.config.connect, this.tls),
       readRequest: protocol === 'socks' ? readProxyRequest : undefined,
-      getAdvice: (reason) =>
+      getHintFields: (reason) =>
         toHintField(reason, { token: this.config.connect.token.reveal(), tenantId, endpointId }),
       logger: this.logger.child('forward'),
     })

@@ -10,7 +10,7 @@ export type ProxyReply = (status: number, reason?: string) => Buffer
 
 /**
  * The result of parsing a proxy client's first bytes. `isGreeted` is true once the client has sent
- * a valid SOCKS5 greeting, which the caller must answer with SOCKS_GREETING.
+ * a valid SOCKS5 greeting, which the caller must answer with SOCKS_NO_AUTH_REPLY.
  */
 export type ProxyHandshake = { readonly isGreeted?: boolean } & (
   | { readonly kind: 'more' }
@@ -33,7 +33,7 @@ const AddressType = { ipv4: 1, name: 3, ipv6: 4 } as const
 const SocksReply = { failure: 1, notAllowed: 2, unreachable: 4, command: 7, type: 8 } as const
 
 /** The method selection reply that picks "no authentication required" (RFC 1928 §3). */
-export const SOCKS_GREETING = Buffer.of(SOCKS_5, NO_AUTHENTICATION)
+export const SOCKS_NO_AUTH_REPLY = Buffer.of(SOCKS_5, NO_AUTHENTICATION)
 
 const SOCKS_REPLIES: Readonly<Record<number, number>> = {
   200: 0,

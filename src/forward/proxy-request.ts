@@ -4,7 +4,7 @@ import type { ProxyRequest } from '../sdk/forwarded-port.ts'
 import { closeGracefully } from '../net/socket/close-gracefully.ts'
 import { readFirstBytes } from '../net/socket/first-bytes.ts'
 import { describeError } from '../std/errors.ts'
-import { type ProxyHandshake, readProxyHandshake, SOCKS_GREETING } from './proxy-handshake.ts'
+import { type ProxyHandshake, readProxyHandshake, SOCKS_NO_AUTH_REPLY } from './proxy-handshake.ts'
 
 /** Timeout for the client to send its proxy request. */
 const HANDSHAKE_TIMEOUT_MS = 10_000
@@ -43,7 +43,7 @@ async function readHandshake(socket: Socket): Promise<ProxyHandshake> {
     const hadGreeting = handshake.isGreeted === true
     bytes = Buffer.concat([bytes, chunk])
     handshake = readProxyHandshake(bytes)
-    if (handshake.isGreeted === true && !hadGreeting) socket.write(SOCKS_GREETING)
+    if (handshake.isGreeted === true && !hadGreeting) socket.write(SOCKS_NO_AUTH_REPLY)
     return handshake.kind !== 'more'
   }
   return new Promise((resolve) => {

@@ -1,4 +1,4 @@
-import { parseTarget, TARGET_FORMS } from '../protocol/target.ts'
+import { parseTarget, TARGET_FORMAT_HINT } from '../protocol/target.ts'
 import { items, section } from '../config/schema/section.ts'
 import type { ConfigOf } from '../config/schema/section.ts'
 import { choice, text, url } from '../config/schema/text-fields.ts'
@@ -13,7 +13,7 @@ import { LOCAL_ADDRESS_FORMS, parseLocalAddress, validateProxyAddress } from './
 const targetField = text({
   ifEmpty: 'harmless',
   basic: true,
-  allowed: TARGET_FORMS,
+  allowed: TARGET_FORMAT_HINT,
   help: 'Host and port to connect to, if the endpoint is an agent’s network.',
   check: (target) => (target === '' || parseTarget(target) ? undefined : 'invalid target'),
 })

@@ -2,12 +2,13 @@
  * A gap of more than this many gossip intervals between two clock readings counts as a process
  * stall.
  */
-const STALL_INTERVALS = 10
+const STALL_THRESHOLD_INTERVALS = 10
 
 /**
  * A clock that advances only while this process is running. A node receives nothing while its event
  * loop is stalled or its machine is suspended, so missing heartbeats during that time say nothing
- * about its peers. A gap longer than `stallMs` counts as one interval, and a backward jump as zero.
+ * about its peers. A gap longer than `stallThresholdMs` counts as one interval, and a backward jump
+ * as zero.
  *
  *     caller 0──100──200───────────(stalled)──────────9000──9100
  *     awake  0──100──200─────────────────────────────▶ 300───400
@@ -17,7 +18,7 @@ const STALL_INTERVALS = 10
  * suspects itself before it suspects its peers.
  */
 export class AwakeClock {
-  private readonly stallMs: number
+  private readonly stallThresholdMs: number
   private readonly intervalMs: number
   private lastNowMs: number
   private awakeMs = 0
@@ -25,7 +26,7 @@ export class AwakeClock {
   constructor(nowMs: number, intervalMs: number) {
     this.lastNowMs = nowMs
     this.intervalMs = intervalMs
-    this.stallMs = STALL_INTERVALS * intervalMs
+    this.stallThresholdMs = STALL_THRESHOLD_INTERVALS * intervalMs
   }
 
   /** Milliseconds that the process has been running, excluding stalls. */
@@ -40,7 +41,7 @@ export class AwakeClock {
   observe(nowMs: number): boolean {
     const gapMs = nowMs - this.lastNowMs
     this.lastNowMs = nowMs
-    const isDiscontinuous = gapMs < 0 || gapMs > this.stallMs
+    const isDiscontinuous = gapMs < 0 || gapMs > this.stallThresholdMs
     if (gapMs > 0) this.awakeMs += isDiscontinuous ? this.intervalMs : gapMs
     return isDiscontinuous
   }

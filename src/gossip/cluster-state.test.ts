@@ -1,14 +1,14 @@
 import { expect, test } from 'vitest'
 import { seededRandom } from '../std/prng.ts'
 import { ClusterState } from './cluster-state.ts'
-import { DEFAULT_GOSSIP, type GossipConfig } from './config.ts'
+import { DEFAULT_GOSSIP_CONFIG, type GossipConfig } from './config.ts'
 import type { DigestEntry } from './digest.ts'
 import { ADDRESS_KEY } from './entry.ts'
 import type { MembershipEvent } from './events.ts'
 import { LocalNode } from './local-node.ts'
 
 const CONFIG: GossipConfig = {
-  ...DEFAULT_GOSSIP,
+  ...DEFAULT_GOSSIP_CONFIG,
   address: '10.0.0.1:8003',
   generation: 1,
   join: [],
@@ -16,7 +16,7 @@ const CONFIG: GossipConfig = {
 const BEAT_MS = 100
 const LAST_BEAT = 20
 const HEARD_MS = LAST_BEAT * BEAT_MS
-const SILENT_MS = HEARD_MS + 1.5 * DEFAULT_GOSSIP.unreachableAfterMinMs
+const SILENT_MS = HEARD_MS + 1.5 * DEFAULT_GOSSIP_CONFIG.unreachableAfterMinMs
 
 function digestEntry(id: string, heartbeat: number): DigestEntry {
   return { id, generation: 1, refutationCount: 0, liveness: 'alive', version: 1, heartbeat }
@@ -86,7 +86,7 @@ test('ClusterState: heartbeats buffered while the local process was stalled do n
   expect(types()).toEqual(['joined', 'unreachable', 'reachable'])
 })
 
-test('ClusterState: a restarted peer replaces its previous process', () => {
+test("ClusterState: a restarted peer's new generation replaces its previous generation", () => {
   const { cluster, types } = knownPeer()
   cluster.applyDigestEntry({ ...digestEntry('n2', 1), generation: 2 }, HEARD_MS)
   expect(cluster.peer('n2')).toBeUndefined()

@@ -25,7 +25,7 @@ export interface GossipConfig {
   /** The maximum number of packets per response. Remaining changes wait for the next exchange. */
   readonly packetsPerAnswerMax: number
   /** The version lag at which this node switches from UDP gossip to a full state sync over TCP. */
-  readonly syncVersionsMin: number
+  readonly syncVersionLagMin: number
   readonly syncTimeoutMs: number
   readonly syncBytesMax: number
 
@@ -45,13 +45,13 @@ export interface GossipConfig {
   readonly rejoinIntervalMs: number
 }
 
-export const DEFAULT_GOSSIP = {
+export const DEFAULT_GOSSIP_CONFIG = {
   intervalMs: 100,
   exchangesPerInterval: 2,
   packetBytesMax: 1_400,
   packetOverheadBytes: 0,
   packetsPerAnswerMax: 4,
-  syncVersionsMin: 2_000,
+  syncVersionLagMin: 2_000,
   syncTimeoutMs: 3_000,
   syncBytesMax: 16 * 1_024 * 1_024,
   unreachableAfterMinMs: 4_000,

@@ -2,13 +2,13 @@ import { expect, test } from 'vitest'
 import { seededRandom } from '../std/prng.ts'
 import { ClusterState } from './cluster-state.ts'
 import { decodeMessage } from './codec.ts'
-import { DEFAULT_GOSSIP, type GossipConfig } from './config.ts'
+import { DEFAULT_GOSSIP_CONFIG, type GossipConfig } from './config.ts'
 import { ADDRESS_KEY } from './entry.ts'
 import { Exchange } from './exchange.ts'
 import { LocalNode } from './local-node.ts'
 
 const CONFIG: GossipConfig = {
-  ...DEFAULT_GOSSIP,
+  ...DEFAULT_GOSSIP_CONFIG,
   address: '10.0.0.1:8003',
   generation: 1,
   join: [],

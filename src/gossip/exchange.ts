@@ -16,7 +16,7 @@ type Proofs = Pick<Message, 'proof' | 'echoedProof'>
  * How long a node's death is broadcast to all peers. After that, the notice is sent only to peers
  * that still report the node as alive.
  */
-const DEATH_NOTICE_MS = 15_000
+const DEATH_NOTICE_TTL_MS = 15_000
 
 /**
  * Builds the three messages of a Scuttlebutt anti-entropy exchange (van Renesse et al., 2008).
@@ -161,7 +161,7 @@ export class Exchange {
       }
     }
     for (const tombstone of this.cluster.tombstones.values()) {
-      const isRecent = nowMs - tombstone.since < DEATH_NOTICE_MS
+      const isRecent = nowMs - tombstone.since < DEATH_NOTICE_TTL_MS
       if (isRecent && !remoteDigest.has(tombstone.id))
         batch.digestEntry(buildDeathNotice(tombstone))
     }

@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest'
 import { AwakeClock } from './awake-clock.ts'
-import { DEFAULT_GOSSIP, type GossipConfig } from './config.ts'
+import { DEFAULT_GOSSIP_CONFIG, type GossipConfig } from './config.ts'
 import { FailureDetector, LocalHealth } from './failure-detector.ts'
 
 const config: GossipConfig = {
-  ...DEFAULT_GOSSIP,
+  ...DEFAULT_GOSSIP_CONFIG,
   address: '10.0.0.1:8003',
   generation: 1,
   join: [],

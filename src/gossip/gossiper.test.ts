@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { seededRandom } from '../std/prng.ts'
 import { decodeMessage, MessageWriter } from './codec.ts'
-import { DEFAULT_GOSSIP, type GossipConfig } from './config.ts'
+import { DEFAULT_GOSSIP_CONFIG, type GossipConfig } from './config.ts'
 import type { MembershipEvent } from './events.ts'
 import { Gossiper } from './gossiper.ts'
 
@@ -34,7 +34,7 @@ class Cluster {
       resolve: (joinAddress: string) => this.resolved.push(joinAddress),
       event: (event: MembershipEvent) => events.push(event),
     }
-    const full = { ...DEFAULT_GOSSIP, address, generation: 1_000, join: [], ...config }
+    const full = { ...DEFAULT_GOSSIP_CONFIG, address, generation: 1_000, join: [], ...config }
     const random = seededRandom(id.length + id.charCodeAt(1))
     const gossiper = new Gossiper({ id, config: full, random, host: host }, this.nowMs)
     this.nodes.set(address, gossiper)
@@ -96,7 +96,7 @@ test("Gossiper: two nodes learn each other's keys after one contact", () => {
   expect(cluster.events.get('n2')?.at(-1)).toEqual(deleted)
 })
 
-test('Gossiper: detects a join address that loops back to itself and contacts it over streams', () => {
+test('Gossiper: switches from UDP to TCP for a join address that routes back to the local node', () => {
   const cluster = new Cluster()
   const node = cluster.add('n1')
   const virtual = '10.0.0.99:8003'
@@ -120,7 +120,7 @@ test('Gossiper: a packet from another process with the same node ID is not mista
   expect(cluster.events.get('n1')).toEqual([])
 })
 
-test('Gossiper: a large state is transferred over a stream', () => {
+test('Gossiper: a large state is transferred over TCP instead of UDP', () => {
   const cluster = new Cluster()
   const first = cluster.add('n1')
   for (let i = 0; i < 5_000; i++) first.upsertLocal(`endpoint:e${i}`, '1')
@@ -188,7 +188,7 @@ test('Gossiper: an unvalidated address receives no more bytes than it sent and c
   const stranger = new Gossiper(
     {
       id: 'x',
-      config: { ...DEFAULT_GOSSIP, address: '192.0.2.1:9', generation: 1, join: [] },
+      config: { ...DEFAULT_GOSSIP_CONFIG, address: '192.0.2.1:9', generation: 1, join: [] },
       random: seededRandom(9),
       host: {
         send: (_to, bytes) => {
@@ -339,7 +339,9 @@ test('Gossiper: getExpiryTime returns the time at which an unreachable peer is r
   cluster.cut.add(addressOf('n2'))
   while (first.cluster.peer('n2')?.status === 'reachable') cluster.run(10)
   const forgottenAt = first.getExpiryTime('n2') ?? 0
-  expect(Math.abs(forgottenAt - cluster.nowMs - DEFAULT_GOSSIP.removeAfterMs)).toBeLessThan(200)
+  expect(Math.abs(forgottenAt - cluster.nowMs - DEFAULT_GOSSIP_CONFIG.removeAfterMs)).toBeLessThan(
+    200,
+  )
   cluster.run(forgottenAt - cluster.nowMs - 200)
   expect(first.cluster.peer('n2')?.status).toBe('unreachable')
   cluster.run(1_000)

@@ -39,7 +39,7 @@ export interface GossiperOptions {
 
 /** The number of peers that a leaving node notifies immediately, before its process exits. */
 const LEAVE_FANOUT = 5
-const CONTACTS_MAX = 64
+const CONTACTED_ADDRESSES_MAX = 64
 const LOOPED_ADDRESSES_MAX = 256
 /** Tolerance for timers that fire slightly early and for floating-point rounding. */
 const TIMER_SLACK_MS = 1
@@ -195,7 +195,7 @@ export class Gossiper {
     const start = randomBelow(this.random, Math.max(1, newAddresses.length))
     const selectedAddresses = [...newAddresses.slice(start), ...newAddresses.slice(0, start)].slice(
       0,
-      CONTACTS_MAX,
+      CONTACTED_ADDRESSES_MAX,
     )
     this.pendingJoinAddresses = selectedAddresses
     for (const address of selectedAddresses) this.contactJoinAddress(address)
@@ -401,7 +401,7 @@ export class Gossiper {
     const { self } = this.cluster
     if (nowMs < this.syncDeadlineMs || self.hasLeft || !self.isClaimed) return
     const versionLag = this.cluster.versionsBehind(message.digestEntries, nowMs)
-    if (versionLag < this.config.syncVersionsMin && !message.shouldSync) return
+    if (versionLag < this.config.syncVersionLagMin && !message.shouldSync) return
     this.syncDeadlineMs = nowMs + this.config.syncTimeoutMs
     this.counts.syncs += 1
     this.host.requestSync(fromAddress, this.exchange.buildSyncRequest())

@@ -17,7 +17,7 @@ function answerOf(digestEntries: readonly DigestEntry[], address?: string): Mess
   return { ...head, shouldSync: false, digestEntries, nodeDeltas }
 }
 
-test('IdClaim: a node ID can be claimed immediately if a cluster member does not know it', () => {
+test("IdClaim: a node ID can be claimed immediately if it is absent from a cluster member's digest", () => {
   const claim = new IdClaim('n', CONFIG)
   expect(claim.canClaim(0)).toBe(false)
   claim.handleMessage(answerOf([digestEntry('peer', 1)]), 0)

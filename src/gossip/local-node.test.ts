@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest'
 import { seededRandom } from '../std/prng.ts'
-import { DEFAULT_GOSSIP, ENTRIES_PER_NODE_MAX, type GossipConfig } from './config.ts'
+import { DEFAULT_GOSSIP_CONFIG, ENTRIES_PER_NODE_MAX, type GossipConfig } from './config.ts'
 import type { DigestEntry } from './digest.ts'
 import { LocalNode } from './local-node.ts'
 
 const config: GossipConfig = {
-  ...DEFAULT_GOSSIP,
+  ...DEFAULT_GOSSIP_CONFIG,
   address: '10.0.0.1:8003',
   generation: 100,
   join: [],
@@ -29,7 +29,7 @@ function seen(changes: Partial<DigestEntry>): DigestEntry {
   }
 }
 
-test('LocalNode: refutes a report of its own death by incrementing its `life` counter, and keeps its state', () => {
+test('LocalNode: refutes a report of its own death by incrementing refutationCount, and keeps its state', () => {
   const node = newNode()
   const { state } = node
   node.observeDigestEntry(seen({ liveness: 'dead', version: 0 }))

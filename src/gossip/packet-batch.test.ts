@@ -44,7 +44,7 @@ test.each([
   ['an empty batch', 0],
   ['a batch with a digest entry', 1],
 ])(
-  'PacketBatch: %s suggests a stream sync when a snapshot does not fit',
+  'PacketBatch: %s recommends a full sync over TCP when a snapshot does not fit',
   (_what, digestEntries) => {
     const state = bigState()
     state.collectTombstones(state.version)

@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest'
-import { DEFAULT_GOSSIP } from './config.ts'
+import { DEFAULT_GOSSIP_CONFIG } from './config.ts'
 import type { GossipConfig } from './config.ts'
 import type { DigestEntry } from './digest.ts'
 import { Peer } from './peer.ts'
 
 const CONFIG: GossipConfig = {
-  ...DEFAULT_GOSSIP,
+  ...DEFAULT_GOSSIP_CONFIG,
   address: '10.0.0.1:8003',
   generation: 1,
   join: [],
@@ -41,7 +41,7 @@ test('Peer: an unreachable peer needs ten heartbeats, not one, to become reachab
 })
 
 test('Peer: the timeout multiplier extends the heartbeat timeout', () => {
-  const atMs = 2_000 + 1.5 * DEFAULT_GOSSIP.unreachableAfterMinMs
+  const atMs = 2_000 + 1.5 * DEFAULT_GOSSIP_CONFIG.unreachableAfterMinMs
   expect(steadyPeer().markUnreachableIfOverdue(atMs, 1)).toBe(true)
   expect(steadyPeer().markUnreachableIfOverdue(atMs, 3)).toBe(false)
 })

@@ -31,7 +31,7 @@ test('withoutHopByHop: drops headers listed in any Connection header', () => {
   expect(withoutHopByHop([...fields, 'X-Three', 'c'])).toEqual(['X-Three', 'c'])
 })
 
-test('withoutHopByHop: keeps headers exempted by `keep` even if Connection lists them', () => {
+test('withoutHopByHop: keeps headers exempted by `shouldKeep` even if Connection lists them', () => {
   const fields = [
     'X-Forwarded-For',
     '1.2.3.4',
@@ -46,7 +46,7 @@ test('withoutHopByHop: keeps headers exempted by `keep` even if Connection lists
   ])
 })
 
-test('withoutHopByHop: drops standard hop-by-hop headers even if `keep` exempts them', () => {
+test('withoutHopByHop: drops standard hop-by-hop headers even if `shouldKeep` exempts them', () => {
   expect(withoutHopByHop(['Upgrade', 'x', 'HTTP2-Settings', 'x'], () => true)).toEqual([])
 })
 

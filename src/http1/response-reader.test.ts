@@ -69,7 +69,7 @@ test('ResponseReader: accepts 64 interim responses and rejects the 65th', () => 
   expect(read(interim.repeat(65) + FINAL).code).toBe('too-many-informational')
 })
 
-test('ResponseReader: a response to HEAD ends with its head', () => {
+test('ResponseReader: a response to a HEAD request is complete after its headers', () => {
   const { events, rest } = read(FINAL, { requestMethod: 'HEAD' })
   expect([events, rest]).toEqual([['200 none', 'end'], 'abc'])
 })

@@ -39,7 +39,7 @@ export interface ResponseReaderOptions {
    */
   readonly mayUpgrade?: boolean | 'as-body'
   /** The Connection option that signals trailers after a Content-Length body. */
-  readonly trailersOption?: string | undefined
+  readonly trailersConnectionOption?: string | undefined
   readonly decodeLatin1: DecodeLatin1
   readonly headBytesMax: number
 }
@@ -170,9 +170,9 @@ export class ResponseReader {
   }
 
   private withTrailers({ headers }: ResponseHead, framing: BodyFraming): BodyFraming {
-    const { trailersOption } = this.options
-    if (trailersOption === undefined || framing.kind !== 'length') return framing
-    const hasTrailers = parseConnectionOptions(headers).names.has(trailersOption)
+    const { trailersConnectionOption } = this.options
+    if (trailersConnectionOption === undefined || framing.kind !== 'length') return framing
+    const hasTrailers = parseConnectionOptions(headers).names.has(trailersConnectionOption)
     return hasTrailers ? { ...framing, hasTrailers } : framing
   }
 

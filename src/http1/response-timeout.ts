@@ -6,8 +6,8 @@ export const AGENT_TIMEOUT_MS = 120_000
  * The margin by which a node's timeout exceeds the agent's, so that the agent's more specific error
  * arrives first.
  */
-const NODE_MARGIN_MS = 10_000
-export const NODE_TIMEOUT_MS = AGENT_TIMEOUT_MS + NODE_MARGIN_MS
+const NODE_TIMEOUT_MARGIN_MS = 10_000
+export const NODE_TIMEOUT_MS = AGENT_TIMEOUT_MS + NODE_TIMEOUT_MARGIN_MS
 
 /** Upper bound for a client-requested timeout. */
 const GRPC_TIMEOUT_MAX_MS = 3_600_000
@@ -39,7 +39,7 @@ export function agentTimeoutMs(configuredMs: number, headers: Readonly<RawHeader
  */
 export function nodeTimeoutMs(configuredMs: number, headers: Readonly<RawHeaders>): number {
   if (configuredMs !== NODE_TIMEOUT_MS) return configuredMs
-  return Math.max(configuredMs, parseGrpcTimeoutMs(headers) + NODE_MARGIN_MS)
+  return Math.max(configuredMs, parseGrpcTimeoutMs(headers) + NODE_TIMEOUT_MARGIN_MS)
 }
 
 /**

@@ -53,7 +53,7 @@ test('leading and trailing whitespace is trimmed from response header values', (
   expect(client.heard()[0]).toMatch(/^1 .*200 link <a>$/)
 })
 
-test('an oversized response head closes only its own stream', () => {
+test('oversized response headers close the stream but not the connection', () => {
   const client = new ScriptedClient({ headBytesMax: 100 }).open()
   client.send(head(1, '200', true, ['a', 'b'.repeat(100)]))
   expect(client.heard()).toEqual(['1 closed head-too-large 8'])

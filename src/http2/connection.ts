@@ -23,7 +23,7 @@ import {
   type PeerSettings,
   Setting,
   SETTING_BYTES,
-  TABLE_BYTES,
+  HPACK_TABLE_BYTES,
 } from './frame/settings.ts'
 import { HeaderDecoder } from './hpack/header-decoder.ts'
 import type { Http2Stream } from './stream/http2-stream.ts'
@@ -62,7 +62,7 @@ const HEADER_BLOCK_LIMIT_BYTES_MIN = 256 * 1024
  * of both HPACK tables.
  */
 const HPACK_EXPANSION_FACTOR = 2
-const HPACK_EXPANSION_FREE_BYTES = 2 * TABLE_BYTES
+const HPACK_EXPANSION_FREE_BYTES = 2 * HPACK_TABLE_BYTES
 
 /** The size of a gRPC message prefix. Smaller DATA frames count towards a flood limit. */
 const TINY_DATA_BYTES = 5
@@ -89,15 +89,15 @@ export abstract class Connection<Host extends ConnectionOwner> {
   protected readonly host: Host
   protected readonly streams: StreamSet
   /** The highest peer-initiated stream ID that was accepted, which is reported in GOAWAY. */
-  protected lastAcceptedId = 0
+  protected lastAcceptedStreamId = 0
   /** The error code of the peer's most recent GOAWAY. */
   protected peerGoAwayCode: number | undefined
   /** Whether the connection closes once its last stream ends. */
   protected isDraining = false
   private readonly reader: FrameReader
-  private readonly decoder = new HeaderDecoder(TABLE_BYTES)
+  private readonly decoder = new HeaderDecoder(HPACK_TABLE_BYTES)
   private pendingBlock: FieldBlock | undefined
-  private hasSettings = false
+  private hasPeerSettings = false
   /** When our SETTINGS were sent. Undefined once they are acknowledged. */
   private settingsSentMs: number | undefined
   private pendingCreditBytes = 0
@@ -136,7 +136,7 @@ export abstract class Connection<Host extends ConnectionOwner> {
 
   /** Undefined until the peer's first SETTINGS. */
   get peerSettings(): PeerSettings | undefined {
-    return this.hasSettings ? this.streams.peerSettings : undefined
+    return this.hasPeerSettings ? this.streams.peerSettings : undefined
   }
 
   /**
@@ -186,7 +186,7 @@ export abstract class Connection<Host extends ConnectionOwner> {
    */
   setCongested(isCongested: boolean): void {
     const { scheduler, writer } = this.streams
-    if (scheduler.isCongested) scheduler.lastProgressMs = this.streams.clockMs()
+    if (scheduler.isCongested) scheduler.lastProgressAtMs = this.streams.clockMs()
     else this.controlBytesAtCongestion = writer.controlBytes
     scheduler.isCongested = isCongested
     if (isCongested) return
@@ -202,7 +202,7 @@ export abstract class Connection<Host extends ConnectionOwner> {
   /** Closes the connection and all streams immediately with the given cause, sending GOAWAY. */
   fail(cause: CloseCause): void {
     if (this.hasClosed) return
-    this.streams.writer.goAway(this.lastAcceptedId, cause.code)
+    this.streams.writer.goAway(this.lastAcceptedStreamId, cause.code)
     this.end(cause)
   }
 
@@ -262,7 +262,7 @@ export abstract class Connection<Host extends ConnectionOwner> {
   }
 
   protected sendLastGoAway(): void {
-    this.streams.writer.goAway(this.lastAcceptedId, ErrorCode.none)
+    this.streams.writer.goAway(this.lastAcceptedStreamId, ErrorCode.none)
   }
 
   /** Sends RST_STREAM for a stream ID that has no stream object. */
@@ -283,7 +283,7 @@ export abstract class Connection<Host extends ConnectionOwner> {
 
   private onFrame(frame: Frame): void {
     const { type } = frame
-    if (!this.hasSettings && (type !== FrameType.settings || (frame.flags & Flag.ack) !== 0)) {
+    if (!this.hasPeerSettings && (type !== FrameType.settings || (frame.flags & Flag.ack) !== 0)) {
       return this.failProtocol(ErrorCode.protocol, 'the first frame is not SETTINGS')
     }
     if (this.pendingBlock !== undefined) return this.onContinuation(this.pendingBlock, frame)
@@ -420,7 +420,7 @@ export abstract class Connection<Host extends ConnectionOwner> {
     if (!streams.configure(settings))
       return this.failProtocol(ErrorCode.flowControl, WINDOW_OVERFLOW)
     if (!this.checkReplyLimit()) return
-    this.hasSettings = true
+    this.hasPeerSettings = true
     streams.writer.writeSettingsAck()
     this.host.peerSettingsChanged?.()
     streams.scheduler.run()

@@ -42,7 +42,7 @@ const CLIENT_TRIGGERED_KINDS: ReadonlySet<FloodKind> = new Set([
 
 /** Each DATA frame sent permits two WINDOW_UPDATEs: one for the stream, one for the connection. */
 const WINDOW_UPDATES_PER_FRAME = 2
-const EXPECTED_UPDATES_MAX = 100_000
+const EXPECTED_WINDOW_UPDATES_MAX = 100_000
 
 /** Rate-limits frames that are cheap to send, to detect floods. */
 export class FloodGuard {
@@ -66,7 +66,7 @@ export class FloodGuard {
   /** Records that a DATA frame was sent, which the peer may answer with WINDOW_UPDATEs. */
   recordDataSent(): void {
     this.expectedWindowUpdates = Math.min(
-      EXPECTED_UPDATES_MAX,
+      EXPECTED_WINDOW_UPDATES_MAX,
       this.expectedWindowUpdates + WINDOW_UPDATES_PER_FRAME,
     )
   }

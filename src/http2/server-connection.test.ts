@@ -219,7 +219,7 @@ test('streams above the concurrency limit are refused until an open stream close
   expect(server.clear().send(get(5)).heard()).toEqual(['5 GET'])
 })
 
-test('a stream that finishes before the upload sends its whole response, and then cancels the upload', () => {
+test('if the response ends during the upload, the server sends the whole response and then RST_STREAM with NO_ERROR', () => {
   const server = new ScriptedServer().send(frames.settings([[4, 1]]), post(1)).clear()
   const stream = server.stream(1)
   stream.respond(OK, false)

@@ -37,7 +37,7 @@ const QUEUED_CONTROL_BYTES_MAX = 1024 * 1024
 /** The payload of the PING sent between the two GOAWAY frames of a graceful shutdown. */
 const SHUTDOWN_PING_PAYLOAD = 0x62_79_65
 
-const MISSING_BODY = new MalformedMessage('less DATA than content-length')
+const MISSING_BODY_ERROR = new MalformedMessage('less DATA than content-length')
 
 type ShutdownState =
   | { readonly step: 'running' }
@@ -124,7 +124,7 @@ export class ServerConnection extends Connection<ServerConnectionOwner> {
     if (length instanceof MalformedMessage)
       return this.rejectMalformed(id, length, headerList, isLast)
     if (isLast && (length ?? 0) > 0)
-      return this.rejectMalformed(id, MISSING_BODY, headerList, isLast)
+      return this.rejectMalformed(id, MISSING_BODY_ERROR, headerList, isLast)
     // DATA on a CONNECT stream is not content, so Content-Length does not apply (§8.5).
     const stream = this.acceptStream(
       id,
@@ -141,7 +141,7 @@ export class ServerConnection extends Connection<ServerConnectionOwner> {
   }
 
   private acceptStream(id: number, method: string, expectedBytes: number | undefined): Http2Stream {
-    this.lastAcceptedId = id
+    this.lastAcceptedStreamId = id
     return this.streams.add(id, method, expectedBytes)
   }
 

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { FdWriter } from './fd-writer.ts'
 
-test('lines arrive complete and in order, and close waits for them', async () => {
+test('lines are written whole and in order, and close() waits until they are flushed', async () => {
   const path = join(mkdtempSync(join(tmpdir(), 'piko-log-')), 'log')
   const fd = openSync(path, 'w')
   const writer = new FdWriter(fd)

@@ -89,12 +89,12 @@ export class HeaderLogFilter {
    * by case-insensitive name.
    */
   write(headers: Readonly<RawHeaders>, json: JsonByteWriter): void {
-    this.decideAll(headers)
+    this.classifyAllHeaders(headers)
     json.appendRaw(BRACE_OPEN)
     let isFirst = true
     for (let index = 0; index < this.decisions.length; index += 1) {
       const format = this.decisions[index]?.format
-      if (format === undefined || this.appearsEarlier(index, format)) continue
+      if (format === undefined || this.hasEarlierOccurrence(index, format)) continue
       if (!isFirst) json.appendRaw(COMMA)
       isFirst = false
       json.appendRaw(format.keyPrefix)
@@ -112,7 +112,7 @@ export class HeaderLogFilter {
     return JSON.parse(Buffer.from(this.json.bytes).toString()) as Record<string, string[]>
   }
 
-  private decideAll(headers: Readonly<RawHeaders>): void {
+  private classifyAllHeaders(headers: Readonly<RawHeaders>): void {
     const { decisions } = this
     const count = headers.length / 2
     if (decisions.length > count) decisions.length = count
@@ -123,7 +123,7 @@ export class HeaderLogFilter {
     }
   }
 
-  private appearsEarlier(end: number, format: HeaderFormat): boolean {
+  private hasEarlierOccurrence(end: number, format: HeaderFormat): boolean {
     for (let index = 0; index < end; index += 1)
       if (this.decisions[index]?.format === format) return true
     return false

@@ -1,7 +1,7 @@
 import { escapeControls } from '../std/terminal-text.ts'
 
 /** The initial capacity, enough for an ordinary access log line. */
-const BYTES_MIN = 4_096
+const INITIAL_CAPACITY_BYTES = 4_096
 
 const RETAINED_BYTES_MAX = 65_536
 
@@ -20,7 +20,7 @@ const NEEDS_NO_ESCAPE = Uint8Array.from({ length: 128 }, (_, code) =>
  * strings would cost more than proxying the request.
  */
 export class JsonByteWriter {
-  private buffer = Buffer.allocUnsafeSlow(BYTES_MIN)
+  private buffer = Buffer.allocUnsafeSlow(INITIAL_CAPACITY_BYTES)
   private length = 0
 
   /** The bytes written so far. Only valid until the next method call. */
@@ -35,7 +35,8 @@ export class JsonByteWriter {
   /** Resets the buffer. Releases it if an unusually long line made it grow. */
   clear(): void {
     this.length = 0
-    if (this.buffer.length > RETAINED_BYTES_MAX) this.buffer = Buffer.allocUnsafeSlow(BYTES_MIN)
+    if (this.buffer.length > RETAINED_BYTES_MAX)
+      this.buffer = Buffer.allocUnsafeSlow(INITIAL_CAPACITY_BYTES)
   }
 
   /** Appends pre-encoded JSON. */

@@ -4,7 +4,7 @@ import { FdWriter } from './fd-writer.ts'
 import { JsonByteWriter } from './json-bytes.ts'
 import { type LogFields, type Logger, type LogLevel, LOG_LEVELS } from './logger.ts'
 import type { LogConfig } from './settings.ts'
-import { wantsColor } from './terminal.ts'
+import { shouldUseColor } from './terminal.ts'
 import { TextLogFormatter } from './text-line.ts'
 
 /** Receives log output one line at a time. Byte arrays are only valid until the call returns. */
@@ -89,7 +89,7 @@ function openStandardError(): LogDestination {
   const writer = new FdWriter(STDERR)
   return {
     isTerminal: stderr.isTTY,
-    hasColors: wantsColor(stderr, env),
+    hasColors: shouldUseColor(stderr, env),
     write: (line) => writer.write(line),
     get lostLines() {
       return writer.lostLines

@@ -1,5 +1,5 @@
 /** Whether to color output to a stream. Honors NO_COLOR (https://no-color.org) and FORCE_COLOR. */
-export function wantsColor(
+export function shouldUseColor(
   { isTTY = false }: { readonly isTTY?: boolean | undefined },
   { FORCE_COLOR, NO_COLOR, TERM }: Readonly<Record<string, string | undefined>>,
 ): boolean {

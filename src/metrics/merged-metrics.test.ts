@@ -16,7 +16,7 @@ async function textOf(main: Metrics): Promise<string[]> {
   return (await main.exposition()).text.split('\n').filter((line) => /^[a-z]/.test(line))
 }
 
-test('MergedMetrics: counters are summed, and identical values are reported once', async () => {
+test('MergedMetrics: counters are summed across processes, but gauges common to all processes are not', async () => {
   const others = new Map<string, MetricValues>([
     ['w1', await processOf(2, 0.05).values()],
     ['w2', await processOf(3, 0.5).values()],
@@ -46,7 +46,7 @@ test("MergedMetrics: a process's counts are kept after it exits", async () => {
   expect(lines).toContain('open 1')
 })
 
-test('MergedMetrics: a process that does not respond keeps its previous values', async () => {
+test('MergedMetrics: the last known values are used for a process that does not respond', async () => {
   const others = new Map([['w1', await processOf(2, 0.05).values()]])
   const main = processOf(1, 0.05).withProcesses(new MergedMetrics(async () => new Map(others)))
   const before = await textOf(main)

@@ -31,7 +31,7 @@ export interface Exposition {
 
 /** The outcome of the last configuration reload. */
 export interface ReloadState {
-  readonly isLastSuccessful: boolean
+  readonly lastReloadSucceeded: boolean
   /** When the configuration was last loaded successfully, as Unix time in ms. */
   readonly lastSuccessMs: number
 }
@@ -105,7 +105,7 @@ export class Metrics {
     this.gauge(
       'piko_config_last_reload_successful',
       'Whether the last configuration reload succeeded (1) or failed (0).',
-      () => Number(reloadState.isLastSuccessful),
+      () => Number(reloadState.lastReloadSucceeded),
     )
     this.gauge(
       'piko_config_last_reload_success_timestamp_seconds',
@@ -176,7 +176,7 @@ export class Metrics {
       const reading = read()
       return typeof reading === 'number' ? [{ labels: {}, value: reading }] : reading
     }
-    this.register({ name, help, type: 'gauge', aggregator: aggregator }, readSamples)
+    this.register({ name, help, type: 'gauge', aggregator }, readSamples)
   }
 
   /** Renders all metrics in the format requested by the scraper's `Accept` header. */

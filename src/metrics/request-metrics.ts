@@ -122,7 +122,7 @@ export class RequestCounters {
    * Decrements the in-flight gauge without counting a request. Used when an exchange turns out not
    * to be an HTTP request.
    */
-  cancelStarted(): void {
+  undoRecordStarted(): void {
     this.inFlight.value -= 1
   }
 

@@ -16,7 +16,7 @@ function budgeted() {
     const release = budget.reserve({
       client,
       bufferedBytes,
-      lastProgressMs: performance.now(),
+      lastProgressAtMs: performance.now(),
       evict,
     })
     vi.advanceTimersByTime(THROTTLE_CACHE_MS)

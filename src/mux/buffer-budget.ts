@@ -10,10 +10,10 @@ import {
 
 /**
  * Throttling thresholds, as fractions of the memory budget. Once total usage exceeds
- * PRESSURE_FRACTION, any client that uses more than CLIENT_FRACTION is throttled.
+ * THROTTLE_THRESHOLD_FRACTION, any client that uses more than CLIENT_QUOTA_FRACTION is throttled.
  */
-const PRESSURE_FRACTION = 1 / 2
-const CLIENT_FRACTION = 1 / 4
+const THROTTLE_THRESHOLD_FRACTION = 1 / 2
+const CLIENT_QUOTA_FRACTION = 1 / 4
 
 /** How long the set of throttled clients is cached, since computing it visits every stream. */
 export const THROTTLE_CACHE_MS = 100
@@ -62,13 +62,13 @@ export class BufferBudget implements ReceiveBudget, BufferHolderSet {
    * releases them, which must be called once.
    */
   reserve(holder: BufferHolder): () => void {
-    const { bufferedBytes, lastProgressMs } = holder
+    const { bufferedBytes, lastProgressAtMs } = holder
     const holderSet = { bufferedBytes, holders: () => [holder] }
     this.register(holderSet)
-    this.adjustBufferedBytes(bufferedBytes, lastProgressMs)
+    this.adjustBufferedBytes(bufferedBytes, lastProgressAtMs)
     return () => {
       this.unregister(holderSet)
-      this.adjustBufferedBytes(-bufferedBytes, lastProgressMs)
+      this.adjustBufferedBytes(-bufferedBytes, lastProgressAtMs)
     }
   }
 
@@ -82,13 +82,13 @@ export class BufferBudget implements ReceiveBudget, BufferHolderSet {
 
   /** Returns true if the client has buffered more than its share and must be throttled. */
   isThrottled(client: string): boolean {
-    if (this.usedBytes <= this.bytesMax * PRESSURE_FRACTION) return false
+    if (this.usedBytes <= this.bytesMax * THROTTLE_THRESHOLD_FRACTION) return false
     const nowMs = performance.now()
     if (nowMs - this.scannedAtMs >= THROTTLE_CACHE_MS) {
       this.scannedAtMs = nowMs
       this.throttledClients = new Set()
       for (const [name, { bufferedBytes }] of groupByClient(this.holders())) {
-        if (bufferedBytes > this.bytesMax * CLIENT_FRACTION) this.throttledClients.add(name)
+        if (bufferedBytes > this.bytesMax * CLIENT_QUOTA_FRACTION) this.throttledClients.add(name)
       }
     }
     return this.throttledClients.has(clientNetwork(client))

@@ -102,7 +102,7 @@ test('FrameBatch: reuses a slab only after its bytes were sent', () => {
 })
 
 test.each([0, 65_536])(
-  'FrameBatch: batches copied payloads of %i bytes into messages below the smallest size limit',
+  'FrameBatch: batches copied payloads of %i bytes into messages of 256 to 512 KiB',
   (size) => {
     const sink = new Sink(true)
     const batch = new FrameBatch(sink, new SlabPool())

@@ -58,7 +58,7 @@ export interface MuxConnectionHandler {
 }
 
 /** Send buffer high-water mark. Above it, streams queue their data until the socket drains. */
-const CONGESTED_BYTES = 1024 * 1024
+const SEND_HIGH_WATER_MARK_BYTES = 1024 * 1024
 
 /**
  * Hard limit on the send buffer. Above it, the peer is considered stalled or flooding, and the
@@ -66,7 +66,7 @@ const CONGESTED_BYTES = 1024 * 1024
  */
 const BUFFERED_BYTES_MAX = 16 * 1024 * 1024
 
-const CONTROL_BUFFER_RETAINED_MAX = 384
+const RETAINED_CONTROL_BUFFER_LENGTH_MAX = 384
 
 /**
  * One tunnel: a yamux session over a transport. Frames are batched and sent at the end of the
@@ -164,7 +164,8 @@ export class MuxConnection implements SessionOwner, TransportHandler, Tickable {
     // The data frame type is 0, so the header's first word is just the flags.
     this.batch.data(flags, streamId, payload)
     this.scheduleFlush()
-    if (this.batch.byteLength + this.transport.bufferedBytes > CONGESTED_BYTES) this.markCongested()
+    if (this.batch.byteLength + this.transport.bufferedBytes > SEND_HIGH_WATER_MARK_BYTES)
+      this.markCongested()
   }
 
   clockMs(): number {
@@ -286,7 +287,7 @@ export class MuxConnection implements SessionOwner, TransportHandler, Tickable {
       )
     }
     // Free the array only if it has grown large, to avoid reallocating it for every request.
-    if (this.controlFramesEnd > CONTROL_BUFFER_RETAINED_MAX) controlFrames.length = 0
+    if (this.controlFramesEnd > RETAINED_CONTROL_BUFFER_LENGTH_MAX) controlFrames.length = 0
     this.controlFramesEnd = 0
     if (this.isFlushDelayed) this.runtime.delayedFlush.delete(this)
     this.isFlushDelayed = false

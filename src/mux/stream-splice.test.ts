@@ -298,7 +298,7 @@ class Path {
   connect(): void {
     const [client, local] = this.network.pair()
     const [dialled, accepted] = this.network.pair()
-    const options = { halfCloses: true }
+    const options = { supportsHalfClose: true }
     const none = new Uint8Array(0)
     const forwarded = new WebSocketStream(new WebSocketTransport(dialled, none, 'client'), options)
     const edge = new WebSocketStream(new WebSocketTransport(accepted, none, 'server'), options)
@@ -334,7 +334,7 @@ class Path {
         ] as const)
       : ([new TcpTransport(near), new TcpTransport(far)] as const)
     const handler = { peerGoAway: () => {}, closed: () => {} }
-    const config = { ...DEFAULT_SESSION_CONFIG, peerReadsEnded: true }
+    const config = { ...DEFAULT_SESSION_CONFIG, peerSupportsGracefulClose: true }
     this.openers.push(
       new MuxConnection(
         transports[0],
@@ -383,7 +383,7 @@ class Path {
     void new TcpConnection(stream, {
       service: { host: 'service', port: 1 },
       dialer,
-      halfCloses: true,
+      supportsHalfClose: true,
       timeoutMs: 0,
       onClosed: () => {},
     })

@@ -2,7 +2,7 @@ import { withFileVariant } from '../config/schema/file-fields.ts'
 import { duration } from '../config/schema/number-fields.ts'
 import type { Diagnostic } from '../config/schema/section.ts'
 import { bearerToken, text, url } from '../config/schema/text-fields.ts'
-import { endpointIdError } from './endpoint-id.ts'
+import { validateEndpointId } from './endpoint-id.ts'
 import { clientTlsSection } from './tls/settings.ts'
 
 /**
@@ -44,7 +44,7 @@ export function endpointIdField(help: string) {
     help,
     allowed:
       'up to 255 bytes, with no control characters (such as a CR from a Windows line ending)',
-    check: (id) => endpointIdError(id, ''),
+    check: (id) => validateEndpointId(id, ''),
   })
 }
 
@@ -58,7 +58,7 @@ export function* validateEndpointIdLengths(
   tenantId: string,
 ): Generator<Diagnostic> {
   for (const [index, { endpointId }] of items.entries()) {
-    const error = endpointIdError(endpointId, tenantId)
+    const error = validateEndpointId(endpointId, tenantId)
     if (error !== undefined) yield { at: settingPath, text: `${settingPath}[${index}]: ${error}` }
   }
 }

@@ -11,7 +11,7 @@ const CONTROL_CHARACTERS = /\p{Cc}/u
 export const ROUTE_KEY_BYTES_MAX = 255
 
 /** Validates an endpoint ID. Returns an error message, or undefined if the ID is valid. */
-export function endpointIdError(id: string, tenantId: string): string | undefined {
+export function validateEndpointId(id: string, tenantId: string): string | undefined {
   if (id === '') return 'endpoint id is empty'
   if (CONTROL_CHARACTERS.test(id)) return 'endpoint id has control characters'
   // A route key consists of the tenant ID, a separator and the endpoint ID.

@@ -4,8 +4,8 @@ import { NO_AFFINITY } from './affinity-mode.ts'
 import {
   AGENT_HEADER_CHARACTERS_MAX,
   DEFAULT_ANNOUNCEMENT,
-  parseAgent,
-  serializeAgent,
+  parseAgentAnnouncement,
+  serializeAgentAnnouncement,
 } from './agent-announcement.ts'
 import type { AgentAnnouncement } from './agent-announcement.ts'
 
@@ -46,17 +46,17 @@ const agents: fc.Arbitrary<AgentAnnouncement> = fc.record({
   priority: fc.integer({ min: 1, max: 100 }),
 })
 
-test('serializeAgent: round-trips through parseAgent', () => {
-  expect(serializeAgent(AGENT)).toEqual({ 'x-piko-agent': FIELD })
-  expect(parseAgent(FIELD)).toEqual(AGENT)
+test('serializeAgentAnnouncement: round-trips through parseAgentAnnouncement', () => {
+  expect(serializeAgentAnnouncement(AGENT)).toEqual({ 'x-piko-agent': FIELD })
+  expect(parseAgentAnnouncement(FIELD)).toEqual(AGENT)
 })
 
-test('serializeAgent: preserves the agent ID and features for any agent name', () => {
+test('serializeAgentAnnouncement: preserves the agent ID and features for any agent name', () => {
   fc.assert(
     fc.property(agents, (agent) => {
-      const field = serializeAgent(agent)['x-piko-agent'] as string
+      const field = serializeAgentAnnouncement(agent)['x-piko-agent'] as string
       expect(field.length).toBeLessThanOrEqual(AGENT_HEADER_CHARACTERS_MAX)
-      expect(parseAgent(field)).toMatchObject({
+      expect(parseAgentAnnouncement(field)).toMatchObject({
         listenerId: agent.listenerId,
         features: agent.features,
       })
@@ -70,34 +70,37 @@ test.each([
   [16, '東'],
   [16, '"'],
 ])(
-  'serializeAgent: round-trips %i labels of 64 × %s, and a 0.2.0 node can still parse the ' +
+  'an announcement round-trips %i labels of 64 × %s, and a 0.2.0 node can still parse the ' +
     'non-label fields',
   (count, sign) => {
     const names = Array.from({ length: count }, (_, i) => `label-${i}`.padEnd(32, '.'))
     const agent = { ...AGENT, labels: new Map(names.map((name) => [name, sign.repeat(64)])) }
-    const { 'x-piko-agent': field = '', 'x-piko-labels': labels } = serializeAgent(agent)
-    expect(parseAgent(field, labels)).toEqual(agent)
-    expect(parseAgent(field)).toEqual({ ...AGENT, labels: new Map() })
+    const { 'x-piko-agent': field = '', 'x-piko-labels': labels } =
+      serializeAgentAnnouncement(agent)
+    expect(parseAgentAnnouncement(field, labels)).toEqual(agent)
+    expect(parseAgentAnnouncement(field)).toEqual({ ...AGENT, labels: new Map() })
   },
 )
 
-test('parseAgent: never throws on arbitrary input', () => {
+test('parseAgentAnnouncement: never throws on arbitrary input', () => {
   fc.assert(
     fc.property(fc.string(), (text) => {
-      expect(parseAgent(text)).toBeTypeOf('object')
+      expect(parseAgentAnnouncement(text)).toBeTypeOf('object')
     }),
     { numRuns: 1_000 },
   )
 })
 
-test('parseAgent: an empty header is valid and announces nothing', () => {
-  expect(parseAgent('')).toEqual(DEFAULT_ANNOUNCEMENT)
+test('parseAgentAnnouncement: an empty header is valid and announces nothing', () => {
+  expect(parseAgentAnnouncement('')).toEqual(DEFAULT_ANNOUNCEMENT)
 })
 
-test('parseAgent: accepts unknown fields and features from newer versions', () => {
-  expect(parseAgent(`${FIELD}, colour=blue;shade=3, list=(1 2)`)).toEqual(AGENT)
+test('parseAgentAnnouncement: accepts unknown fields and features from newer versions', () => {
+  expect(parseAgentAnnouncement(`${FIELD}, colour=blue;shade=3, list=(1 2)`)).toEqual(AGENT)
   const later = FIELD.replace('(moves-first)', '(moves-first flies)')
-  expect(parseAgent(later)).toMatchObject({ features: new Set(['moves-first', 'flies']) })
+  expect(parseAgentAnnouncement(later)).toMatchObject({
+    features: new Set(['moves-first', 'flies']),
+  })
 })
 
 test.each([
@@ -115,13 +118,15 @@ test.each([
   ['labels is malformed', 'labels;region=eu'],
   ['labels is malformed', `labels;region="${'x'.repeat(65)}"`],
   ['labels is malformed', `labels${Array.from({ length: 17 }, (_, i) => `;l${i}="x"`).join('')}`],
-])('parseAgent: %s', (error, field) => {
-  expect(parseAgent(field)).toEqual({ error })
+])('parseAgentAnnouncement: %s', (error, field) => {
+  expect(parseAgentAnnouncement(field)).toEqual({ error })
 })
 
-test('parseAgent: accepts 1024 characters and rejects 1025', () => {
+test('parseAgentAnnouncement: accepts 1024 characters and rejects 1025', () => {
   const padding = (length: number): string => `${FIELD}, pad="${'x'.repeat(length)}"`
   const room = AGENT_HEADER_CHARACTERS_MAX - padding(0).length
-  expect(parseAgent(padding(room))).toEqual(AGENT)
-  expect(parseAgent(padding(room + 1))).toEqual({ error: 'longer than 1024 characters' })
+  expect(parseAgentAnnouncement(padding(room))).toEqual(AGENT)
+  expect(parseAgentAnnouncement(padding(room + 1))).toEqual({
+    error: 'longer than 1024 characters',
+  })
 })

@@ -7,7 +7,7 @@ import {
   DEFAULT_BALANCING,
   isPriority,
   isWeight,
-  type ListenerBalancing,
+  type ListenerBalancingOptions,
 } from './listener-balancing.ts'
 import { Token, parseDictionary, serializeDictionary } from './structured-dictionary.ts'
 import type { BareItem, DictionaryMember } from './structured-dictionary.ts'
@@ -35,7 +35,7 @@ const LISTENER_ID = /^[0-9a-f]{32}$/
 const CONTROL_CHARACTERS = /\p{Cc}/gu
 
 /** The metadata that an agent or SDK program sends when it opens a tunnel for a listener. */
-export interface AgentAnnouncement extends ListenerBalancing {
+export interface AgentAnnouncement extends ListenerBalancingOptions {
   /**
    * Identifies the listener across its tunnels and reconnects: 32 hexadecimal digits. Empty if the
    * agent did not announce it.
@@ -75,7 +75,9 @@ export const DEFAULT_ANNOUNCEMENT: AgentAnnouncement = {
  * Serializes an announcement as handshake headers. If `x-piko-agent` would be too long, the labels
  * move to `x-piko-labels`, which 0.2.0 nodes ignore. If it is still too long, the name is omitted.
  */
-export function serializeAgent(announcement: AgentAnnouncement): Readonly<Record<string, string>> {
+export function serializeAgentAnnouncement(
+  announcement: AgentAnnouncement,
+): Readonly<Record<string, string>> {
   const fullHeader = formatAgentHeader(announcement)
   if (fitsInHeader(fullHeader)) return { [AGENT_HEADER]: fullHeader }
   const withoutLabels = { ...announcement, labels: NO_LABELS }
@@ -124,7 +126,7 @@ function fitsInHeader(text: string): boolean {
  * Parses the announcement headers. Returns an error if they are invalid, in which case they are
  * ignored entirely. Unknown dictionary members are skipped.
  */
-export function parseAgent(
+export function parseAgentAnnouncement(
   header: string,
   labelsHeader = '',
 ): AgentAnnouncement | { readonly error: string } {

@@ -20,10 +20,10 @@ export const HAS_TRAILERS_OPTION = 'x-piko-trailers'
  */
 const ACCEPTS_TRAILERS_OPTION = 'x-piko-takes-trailers'
 
-const BOTH_OPTIONS = `${ACCEPTS_TRAILERS_OPTION}, ${HAS_TRAILERS_OPTION}`
-const ACCEPTS_LINE = `Connection: ${ACCEPTS_TRAILERS_OPTION}\r\n`
-const BOTH_OPTIONS_LINE = `Connection: ${BOTH_OPTIONS}\r\n`
-const OPTIONS_LINE = new RegExp(`^(?:${ACCEPTS_LINE}|${BOTH_OPTIONS_LINE})`, 'm')
+const BOTH_TRAILER_OPTIONS = `${ACCEPTS_TRAILERS_OPTION}, ${HAS_TRAILERS_OPTION}`
+const ACCEPTS_TRAILERS_LINE = `Connection: ${ACCEPTS_TRAILERS_OPTION}\r\n`
+const BOTH_TRAILER_OPTIONS_LINE = `Connection: ${BOTH_TRAILER_OPTIONS}\r\n`
+const OPTIONS_LINE = new RegExp(`^(?:${ACCEPTS_TRAILERS_LINE}|${BOTH_TRAILER_OPTIONS_LINE})`, 'm')
 
 /**
  * Adds the late-trailer Connection options to an HTTP/2 client's request head. The upstream must
@@ -32,7 +32,9 @@ const OPTIONS_LINE = new RegExp(`^(?:${ACCEPTS_LINE}|${BOTH_OPTIONS_LINE})`, 'm'
 export function withLateTrailers(head: string, hasTrailers: boolean): string {
   const lineEnd = head.indexOf('\r\n') + 2
   return (
-    head.slice(0, lineEnd) + (hasTrailers ? BOTH_OPTIONS_LINE : ACCEPTS_LINE) + head.slice(lineEnd)
+    head.slice(0, lineEnd) +
+    (hasTrailers ? BOTH_TRAILER_OPTIONS_LINE : ACCEPTS_TRAILERS_LINE) +
+    head.slice(lineEnd)
   )
 }
 
@@ -42,11 +44,11 @@ export function takeLateTrailers(headers: string[]): 'none' | 'takes' | 'has-and
     const value = headers[i + 1]
     if (
       headers[i] !== 'Connection' ||
-      (value !== ACCEPTS_TRAILERS_OPTION && value !== BOTH_OPTIONS)
+      (value !== ACCEPTS_TRAILERS_OPTION && value !== BOTH_TRAILER_OPTIONS)
     )
       continue
     headers.splice(i, 2)
-    return value === BOTH_OPTIONS ? 'has-and-takes' : 'takes'
+    return value === BOTH_TRAILER_OPTIONS ? 'has-and-takes' : 'takes'
   }
   return 'none'
 }
@@ -59,6 +61,6 @@ export function takeLateTrailers(headers: string[]): 'none' | 'takes' | 'has-and
 export function withoutLateTrailers(head: string): { head: string; bodyBytes: number } {
   const [line] = OPTIONS_LINE.exec(head) ?? []
   const length =
-    line === BOTH_OPTIONS_LINE ? /^content-length: (\d+)\r$/im.exec(head)?.[1] : undefined
+    line === BOTH_TRAILER_OPTIONS_LINE ? /^content-length: (\d+)\r$/im.exec(head)?.[1] : undefined
   return { head: head.replace(OPTIONS_LINE, ''), bodyBytes: Number(length ?? Infinity) }
 }

@@ -1,5 +1,5 @@
 /** A listener's load-balancing weight and failover priority within its endpoint. */
-export interface ListenerBalancing {
+export interface ListenerBalancingOptions {
   /**
    * Relative weight, 0 to 100. A listener with weight 0 gets requests only if no other listener is
    * reachable.
@@ -15,7 +15,7 @@ export interface ListenerBalancing {
 export const WEIGHT_MAX = 100
 export const PRIORITY_MAX = 100
 
-export const DEFAULT_BALANCING: ListenerBalancing = { weight: WEIGHT_MAX, priority: 1 }
+export const DEFAULT_BALANCING: ListenerBalancingOptions = { weight: WEIGHT_MAX, priority: 1 }
 
 export function isWeight(value: unknown): value is number {
   return isIntegerInRange(value, 0, WEIGHT_MAX)

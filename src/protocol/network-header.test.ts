@@ -4,7 +4,7 @@ import {
   toAsciiJson,
   decodeNetworkHeader,
   encodeNetworkHeader,
-  parseNetworkAnswer,
+  parseNetworkQueryResponse,
   parseNetworkQuery,
   QUERY_SERVICES_MAX,
   ROOT_CAS_CHARACTERS_MAX,
@@ -16,7 +16,7 @@ const decode = (bytes) =>
   decodeNetworkHeader(bytes, (all, start, end) => String.fromCharCode(...all.subarray(start, end)))
 const lineOf = (change) => `=request k ${toAsciiJson({ ...DEFINITION, ...change })}\n`
 
-test('network header: round-trips any name and the largest CA bundle once the line is complete', () => {
+test('network header: round-trips any name and a maximum-size CA bundle, and is decoded only when complete', () => {
   const rootCas = `${'A'.repeat(63)}\n`.repeat(ROOT_CAS_CHARACTERS_MAX / 64)
   fc.assert(
     fc.property(fc.string({ unit: 'binary', maxLength: 255 }), (id) => {
@@ -52,6 +52,6 @@ test('network query: limits the number of services', () => {
 test.each(['', '{}', '{"causes":[1]}', '{"causes":[],"allow":[{}]}'])(
   'network answer: rejects %j',
   (text) => {
-    expect(parseNetworkAnswer(text)).toBeUndefined()
+    expect(parseNetworkQueryResponse(text)).toBeUndefined()
   },
 )

@@ -29,7 +29,7 @@ export interface NetworkQuery {
   readonly services: readonly ServiceDefinition[]
 }
 
-export interface NetworkAnswer {
+export interface NetworkQueryResponse {
   /** The allowlist. Omitted if the agent withholds it or it was not requested. */
   readonly allow?: readonly string[] | undefined
   /** For each service in the query, why its target is unreachable, or '' if it is reachable. */
@@ -44,7 +44,7 @@ export interface NetworkAnswer {
  *     =request <key>\n                    the same, if the agent has cached the definition
  *     =connection <key> <definition>\n    the bytes of a TCP connection follow
  *     =release <key>\n                    the service was removed: close its pooled connections
- *     =question\n                         a NetworkQuery and FIN follow, then a NetworkAnswer
+ *     =question\n                         a NetworkQuery and FIN follow, then the response
  *
  * Definitions, queries and answers are ASCII-only JSON. A definition may contain certificates, so
  * the node sends it only once per DEFINITION_RENEW_MS. The agent declines a stream with an unknown
@@ -68,9 +68,9 @@ export const ROOT_CAS_CHARACTERS_MAX = 16_384
 const LINE_BYTES_MAX = 2 * ROOT_CAS_CHARACTERS_MAX
 export const QUERY_SERVICES_MAX = 50
 export const QUERY_BYTES_MAX = (QUERY_SERVICES_MAX + 1) * LINE_BYTES_MAX
-export const ANSWER_BYTES_MAX = 128 * 1024
+export const QUERY_RESPONSE_BYTES_MAX = 128 * 1024
 /** The agent answers a query within this time, even if a target has not responded yet. */
-export const ANSWER_TIMEOUT_MS = 700
+export const QUERY_RESPONSE_TIMEOUT_MS = 700
 
 const EQUALS_SIGN = 0x3d
 const LINE_FEED = 10
@@ -160,7 +160,7 @@ export function parseNetworkQuery(text: string): NetworkQuery | undefined {
 }
 
 /** Returns undefined if the answer is malformed. */
-export function parseNetworkAnswer(text: string): NetworkAnswer | undefined {
+export function parseNetworkQueryResponse(text: string): NetworkQueryResponse | undefined {
   const answer = tryParseJson(text)
   if (!isObject(answer)) return undefined
   const { allow, causes } = answer

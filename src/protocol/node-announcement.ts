@@ -20,7 +20,7 @@ export function parseNodeFeatures(header: unknown): Features<NodeFeature> {
  * How many feature names fit in the first gossip value (256 bytes at most). The rest go under a
  * second key.
  */
-const FIRST_VALUE_NAME_COUNT = LOCAL_NODE_FEATURES.indexOf('votes') + 1
+const FIRST_GOSSIP_VALUE_FEATURE_COUNT = LOCAL_NODE_FEATURES.indexOf('votes') + 1
 
 /**
  * The gossip entries that announce this node's features (cluster/node.ts), in publishing order.
@@ -28,6 +28,6 @@ const FIRST_VALUE_NAME_COUNT = LOCAL_NODE_FEATURES.indexOf('votes') + 1
  * mistakes this node for an older one.
  */
 export const GOSSIPED_FEATURES: readonly (readonly [key: string, value: string])[] = [
-  ['later_features', LOCAL_NODE_FEATURES.slice(FIRST_VALUE_NAME_COUNT).join(' ')],
-  ['features', LOCAL_NODE_FEATURES.slice(0, FIRST_VALUE_NAME_COUNT).join(' ')],
+  ['later_features', LOCAL_NODE_FEATURES.slice(FIRST_GOSSIP_VALUE_FEATURE_COUNT).join(' ')],
+  ['features', LOCAL_NODE_FEATURES.slice(0, FIRST_GOSSIP_VALUE_FEATURE_COUNT).join(' ')],
 ]

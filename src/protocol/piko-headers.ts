@@ -144,4 +144,4 @@ export const FAILURE_HEADER = 'x-piko-failure'
  * The percent-encoded ID of the node that should respond. Any other node responds 421 (RFC 9110
  * §15.5.20). Nodes before 0.4.0 ignore the header.
  */
-export const FOR_NODE_HEADER = 'x-piko-for-node'
+export const TARGET_NODE_HEADER = 'x-piko-for-node'

@@ -3,7 +3,7 @@ import { isHostOrWildcard } from '../std/host-name.ts'
 import { parseIp, formatIp } from '../std/ip-address.ts'
 
 /** Accepted target formats, for help and error messages. */
-export const TARGET_FORMS = 'host:port, such as 10.0.0.7:5432, [fd00::7]:5432 or db.corp:5432'
+export const TARGET_FORMAT_HINT = 'host:port, such as 10.0.0.7:5432, [fd00::7]:5432 or db.corp:5432'
 
 /**
  * Matches host names that end in a number, which resolvers treat as IP addresses: `0x7f.1`,
@@ -13,7 +13,8 @@ const ENDS_IN_NUMBER = /(?:^|\.)(?:\d+|0x[0-9a-f]*)$/
 
 /**
  * Parses a target, which is a host and port in an agent's network. The result is the canonical form
- * that is checked, logged and dialled. Returns undefined if `text` matches none of TARGET_FORMS.
+ * that is checked, logged and dialled. Returns undefined if `text` matches none of
+ * TARGET_FORMAT_HINT.
  *
  *     DB.corp.:5432 ─▶ db.corp:5432        [::ffff:10.0.0.7]:22 ─▶ 10.0.0.7:22
  */

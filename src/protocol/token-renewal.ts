@@ -11,7 +11,7 @@
  * between the two machines. A listener opens one renewal stream at a time, with a pause between
  * them.
  */
-export type RenewalAnswer =
+export type RenewalResponse =
   /** `renewInMs` is infinite if the token never needs renewal. */
   { readonly renewInMs: number } | { readonly error: string }
 
@@ -19,7 +19,7 @@ export type RenewalAnswer =
 export const RENEWAL_BYTES_MAX = 16_384
 
 /** Minimum time between the end of one renewal stream and the start of the next. */
-export const RENEWAL_PAUSE_MS = 100
+export const RENEWAL_INTERVAL_MIN_MS = 100
 
 /** Parses RENEW_IN_HEADER. Returns infinity if it is missing or malformed. */
 export function parseRenewIn(header: unknown): number {
@@ -27,12 +27,12 @@ export function parseRenewIn(header: unknown): number {
   return isValid ? Number(header) : Number.POSITIVE_INFINITY
 }
 
-export function serializeRenewalAnswer(answer: RenewalAnswer): string {
+export function serializeRenewalResponse(answer: RenewalResponse): string {
   if ('error' in answer) return JSON.stringify({ error: answer.error })
   return JSON.stringify(Number.isFinite(answer.renewInMs) ? { renew_in_ms: answer.renewInMs } : {})
 }
 
-export function parseRenewalAnswer(text: string): RenewalAnswer {
+export function parseRenewalResponse(text: string): RenewalResponse {
   try {
     const { error, renew_in_ms: renewInMs } = JSON.parse(text) as Record<string, unknown>
     return typeof error === 'string' ? { error } : { renewInMs: parseRenewIn(String(renewInMs)) }

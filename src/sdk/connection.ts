@@ -10,7 +10,7 @@ export interface ConnectionOptions extends StreamDuplexOptions {
   /** The IP address of the tunnel's remote end. */
   readonly tunnelPeer: string | undefined
   /** Whether the node waits for `confirm` before it forwards a TCP client's bytes. */
-  readonly awaitsConfirmation: boolean
+  readonly needsConfirmation: boolean
 }
 
 /**
@@ -38,7 +38,7 @@ export class Connection extends StreamDuplex {
     this.remoteAddress = options.tunnelPeer
     // A TCP client's bytes arrive only after `confirm`, so earlier bytes must be an HTTP request
     // head written by the node.
-    if (options.awaitsConfirmation) this.addressReader = new ClientAddressReader()
+    if (options.needsConfirmation) this.addressReader = new ClientAddressReader()
     setImmediate(() => {
       if (stream.receivedBytes === 0) this.addressReader = undefined
       stream.confirm()

@@ -1,5 +1,5 @@
 import { HALF_CLOSE_HEADER, TARGET_HEADER } from '../protocol/piko-headers.ts'
-import { parseTarget, TARGET_FORMS } from '../protocol/target.ts'
+import { parseTarget, TARGET_FORMAT_HINT } from '../protocol/target.ts'
 import { formatHostPort, type HostPort } from '../std/host-port.ts'
 import { WebSocketStream } from '../websocket/tcp-stream.ts'
 import { connect } from './connect/connect.ts'
@@ -25,7 +25,7 @@ export async function dialStream(
   { url, endpointId, target, ...connectOptions }: DialStreamOptions,
   signal: AbortSignal,
 ): Promise<WebSocketStream> {
-  let halfCloses = false
+  let supportsHalfClose = false
   let echoedTarget: unknown
   const requestedTarget = target && formatHostPort(target)
   const transport = await connect(buildDialUrl(url, endpointId), connectOptions, {
@@ -35,11 +35,11 @@ export async function dialStream(
       ...(requestedTarget !== undefined && { [TARGET_HEADER]: requestedTarget }),
     },
     onUpgrade: (headers) => {
-      halfCloses = headers[HALF_CLOSE_HEADER] === 'true'
+      supportsHalfClose = headers[HALF_CLOSE_HEADER] === 'true'
       echoedTarget = headers[TARGET_HEADER]
     },
   })
-  if (echoedTarget === requestedTarget) return new WebSocketStream(transport, { halfCloses })
+  if (echoedTarget === requestedTarget) return new WebSocketStream(transport, { supportsHalfClose })
   transport.destroy()
   throw new PikoError('rejected', 'the node does not support the target option: upgrade the node')
 }
@@ -48,6 +48,7 @@ export async function dialStream(
 export function parseTargetOption(option: string | undefined): HostPort | undefined {
   if (option === undefined) return undefined
   const target = parseTarget(option)
-  if (target === undefined) throw new PikoError('invalid-option', `target: must be ${TARGET_FORMS}`)
+  if (target === undefined)
+    throw new PikoError('invalid-option', `target: must be ${TARGET_FORMAT_HINT}`)
   return target
 }

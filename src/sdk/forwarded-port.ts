@@ -32,7 +32,7 @@ export interface ForwardedPortOptions {
    */
   readonly readRequest?: ((socket: Socket) => Promise<ProxyRequest | undefined>) | undefined
   /** Returns log fields that tell the operator how to fix a rejected dial. */
-  readonly getAdvice?: (reason: PikoError) => Readonly<Record<string, string>>
+  readonly getHintFields?: (reason: PikoError) => Readonly<Record<string, string>>
   readonly logger: ClientLogger | undefined
 }
 
@@ -118,7 +118,7 @@ export class ForwardedPort {
       ...logFields,
       reason: describeError(error),
       code: errorCode(error),
-      ...(error instanceof PikoError && this.options.getAdvice?.(error)),
+      ...(error instanceof PikoError && this.options.getHintFields?.(error)),
     })
   }
 }

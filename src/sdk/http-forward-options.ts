@@ -1,8 +1,8 @@
 import { HeadRewriter, isHostHeader, formatServiceHost } from '../net/http/head-rewrite.ts'
 import {
   type HeaderChanges,
-  headerNameError,
-  headerValueError,
+  getHeaderNameError,
+  getHeaderValueError,
   readHeaderFile,
 } from '../net/http/header-rules.ts'
 import { HealthCheck, isHealthPath } from '../net/pool/health-check.ts'
@@ -85,11 +85,11 @@ function parseHeaderOptions(option: string, headers: HeaderOptions = {}): Header
   const set = Object.entries(headers.set ?? {})
   const setFromFile = Object.entries(headers.setFromFile ?? {})
   for (const name of [...[...set, ...setFromFile].map(([key]) => key), ...remove]) {
-    const error = headerNameError(typeof name === 'string' ? name : '')
+    const error = getHeaderNameError(typeof name === 'string' ? name : '')
     if (error !== undefined) throwInvalidOption(option, error)
   }
   for (const [name, value] of set) {
-    const error = typeof value === 'string' ? headerValueError(value) : 'is not a string'
+    const error = typeof value === 'string' ? getHeaderValueError(value) : 'is not a string'
     if (error !== undefined) throwInvalidOption(option, `the value of ${name} ${error}`)
   }
   for (const [, path] of setFromFile) {

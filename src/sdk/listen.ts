@@ -6,7 +6,7 @@ import {
   isWeight,
   PRIORITY_MAX,
   WEIGHT_MAX,
-  type ListenerBalancing,
+  type ListenerBalancingOptions,
 } from '../protocol/listener-balancing.ts'
 import {
   isLabel,
@@ -232,7 +232,7 @@ function readAffinity(affinity: ListenOptions['affinity'] = 'none'): AffinityMod
   throw new PikoError('invalid-option', `affinity: ${affinity} is not one of ${AFFINITY_MODES}`)
 }
 
-function readBalancing(options: ListenOptions): ListenerBalancing {
+function readBalancing(options: ListenOptions): ListenerBalancingOptions {
   const { weight = DEFAULT_BALANCING.weight, priority = DEFAULT_BALANCING.priority } = options
   if (!isWeight(weight)) {
     throw new PikoError('invalid-option', `weight: must be an integer from 0 to ${WEIGHT_MAX}`)

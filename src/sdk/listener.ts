@@ -235,9 +235,10 @@ export class Listener
   }
 
   private readonly tunnelHandler: TunnelGroupHandler = {
-    accepted: (stream, halfCloses, tunnelPeer) => {
-      if (this.serviceForwarder !== undefined) this.serviceForwarder.accept(stream, halfCloses)
-      else this.acceptStream(stream, { awaitsConfirmation: halfCloses, tunnelPeer })
+    accepted: (stream, supportsHalfClose, tunnelPeer) => {
+      if (this.serviceForwarder !== undefined)
+        this.serviceForwarder.accept(stream, supportsHalfClose)
+      else this.acceptStream(stream, { needsConfirmation: supportsHalfClose, tunnelPeer })
     },
     onConnected: () => {
       if (this.options.ready !== 'cluster') this.notifyOpened(undefined)
@@ -258,7 +259,7 @@ export class Listener
 
   private acceptStream(
     stream: Stream,
-    origin: { awaitsConfirmation: boolean; tunnelPeer: string },
+    origin: { needsConfirmation: boolean; tunnelPeer: string },
   ): void {
     this.acceptedCount += 1
     const { endpoint } = this

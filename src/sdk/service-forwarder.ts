@@ -48,7 +48,7 @@ export class ServiceForwarder {
   }
 
   /** Forwards a stream. If the service is unreachable, the node retries on another listener. */
-  accept(stream: Stream, halfCloses: boolean): void {
+  accept(stream: Stream, supportsHalfClose: boolean): void {
     const { rewrite, check } = this.service
     if (check?.failure !== undefined) return stream.decline(check.failure)
     const onRejected = (reason: string): void => {
@@ -61,7 +61,7 @@ export class ServiceForwarder {
     const connection: TcpConnection = new TcpConnection(serviceStream, {
       service: this.service.address,
       dialer: this.service.dialer,
-      halfCloses,
+      supportsHalfClose,
       timeoutMs: DIAL_TIMEOUT_MS,
       onClosed: (closedConnection, failure) => {
         this.connections.delete(closedConnection)

@@ -225,7 +225,7 @@ export class Worker {
       tunnels: count,
       stayingTunnels: activeCount,
       hasStuckListener: placement.hasStuckListener,
-      movedHereAgoMs: performance.now() - placement.lastReplacementMs,
+      movedHereAgoMs: performance.now() - placement.lastReplacementAtMs,
     })
   }
 

@@ -35,13 +35,13 @@ export class ByteQueue {
       this.length > 0 && bytesMax > 0,
       'shift() requires a non-empty queue and a positive size',
     )
-    const smallBytes = this.measureSmallChunks(bytesMax)
+    const smallChunkBytes = this.measureSmallChunks(bytesMax)
     const first = this.shiftView(bytesMax)
-    if (smallBytes <= first.length) return first
-    const mergedChunk = new Uint8Array(smallBytes)
+    if (smallChunkBytes <= first.length) return first
+    const mergedChunk = new Uint8Array(smallChunkBytes)
     mergedChunk.set(first)
-    for (let at = first.length; at < smallBytes;) {
-      const nextChunk = this.shiftView(smallBytes - at)
+    for (let at = first.length; at < smallChunkBytes;) {
+      const nextChunk = this.shiftView(smallChunkBytes - at)
       mergedChunk.set(nextChunk, at)
       at += nextChunk.length
     }

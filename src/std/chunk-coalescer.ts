@@ -17,19 +17,19 @@ const VIEW_WASTE_BYTES = 256
  *         └▶ a later small chunk ─▶ buffered ─▶ `flush`, at the latest when `isFull`
  */
 export class ChunkCoalescer {
-  private readonly smallBytes: number
-  private readonly passThroughMax: number
+  private readonly smallChunkBytes: number
+  private readonly passThroughChunksMax: number
   private passThroughCount = 0
   private buffer = NO_BYTES
   private length = 0
 
   /**
-   * The first `passThroughMax` chunks below `smallBytes` are passed through. Later small chunks are
-   * coalesced.
+   * The first `passThroughChunksMax` chunks below `smallChunkBytes` are passed through. Later small
+   * chunks are coalesced.
    */
-  constructor(smallBytes: number, passThroughMax: number) {
-    this.smallBytes = smallBytes
-    this.passThroughMax = passThroughMax
+  constructor(smallChunkBytes: number, passThroughChunksMax: number) {
+    this.smallChunkBytes = smallChunkBytes
+    this.passThroughChunksMax = passThroughChunksMax
   }
 
   /** The bytes waiting for `flush`. */
@@ -38,7 +38,7 @@ export class ChunkCoalescer {
   }
 
   get isFull(): boolean {
-    return this.length + this.smallBytes > COALESCED_BYTES_MAX
+    return this.length + this.smallChunkBytes > COALESCED_BYTES_MAX
   }
 
   /**
@@ -50,7 +50,10 @@ export class ChunkCoalescer {
       this.passThroughCount = 0
       return chunk
     }
-    if (chunk.length >= this.smallBytes || ++this.passThroughCount <= this.passThroughMax) {
+    if (
+      chunk.length >= this.smallChunkBytes ||
+      ++this.passThroughCount <= this.passThroughChunksMax
+    ) {
       const isWasteful =
         chunk.buffer.byteLength > VIEW_WASTE_FACTOR * chunk.length + VIEW_WASTE_BYTES
       return isWasteful ? new Uint8Array(chunk) : chunk

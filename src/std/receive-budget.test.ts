@@ -5,7 +5,7 @@ test('selectEvictions: evicts from the client that buffers the most, not simply 
   const holder = (client, bufferedBytes) => ({
     client,
     bufferedBytes,
-    lastProgressMs: 0,
+    lastProgressAtMs: 0,
     evict() {},
   })
   const holders = [

@@ -19,7 +19,7 @@ export interface BufferHolder {
   /** The client IP to which the bytes are attributed, or '' if unknown. */
   readonly client: string
   /** When the reader last consumed data, or started to fall behind. */
-  readonly lastProgressMs: number
+  readonly lastProgressAtMs: number
   /**
    * Aborts the request to free its buffer. `limit` says which limit was exceeded: per-connection
    * (`own`) or shared (`budget`).
@@ -82,8 +82,8 @@ export function selectEvictions(
   bytesMax: number,
   nowMs: number,
 ): BufferHolder[] {
-  const evictionScore = ({ bufferedBytes, lastProgressMs }: BufferHolder): number =>
-    bufferedBytes * Math.max(1, nowMs - lastProgressMs)
+  const evictionScore = ({ bufferedBytes, lastProgressAtMs }: BufferHolder): number =>
+    bufferedBytes * Math.max(1, nowMs - lastProgressAtMs)
   /** `clientBytes` is what the client would still buffer just before this holder is evicted. */
   const candidates: { holder: BufferHolder; clientBytes: number }[] = []
   for (const clientBuffers of groupByClient(holderSet.holders()).values()) {

@@ -52,7 +52,7 @@ test.each([
 test('tracing: the batch size is capped at the queue size', () => {
   expect(resolveQueueLimits({ OTEL_BSP_MAX_QUEUE_SIZE: '100' })).toMatchObject({
     spansMax: 100,
-    batchMax: 100,
+    spansPerBatchMax: 100,
   })
   expect(resolveQueueLimits({ OTEL_BSP_MAX_QUEUE_SIZE: '-1' }).spansMax).toBeGreaterThan(100)
 })

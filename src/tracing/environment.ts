@@ -15,7 +15,7 @@ export interface Collector {
 /** Span queue limits, corresponding to OpenTelemetry's batch span processor settings. */
 export interface QueueLimits {
   readonly spansMax: number
-  readonly batchMax: number
+  readonly spansPerBatchMax: number
   readonly delayMs: number
   /** Timeout for exporting one batch, including retries. */
   readonly timeoutMs: number
@@ -114,7 +114,10 @@ export function resolveQueueLimits(env: Environment = process.env): QueueLimits 
   const spansMax = parsePositiveInt(env['OTEL_BSP_MAX_QUEUE_SIZE']) ?? 16_384
   return {
     spansMax,
-    batchMax: Math.min(spansMax, parsePositiveInt(env['OTEL_BSP_MAX_EXPORT_BATCH_SIZE']) ?? 2_048),
+    spansPerBatchMax: Math.min(
+      spansMax,
+      parsePositiveInt(env['OTEL_BSP_MAX_EXPORT_BATCH_SIZE']) ?? 2_048,
+    ),
     delayMs: parsePositiveInt(env['OTEL_BSP_SCHEDULE_DELAY']) ?? 5_000,
     timeoutMs: Math.min(
       parsePositiveInt(readExporterVariable(env, 'TIMEOUT')) ?? 10_000,

@@ -33,7 +33,7 @@ test('OtlpExporter: the timeout includes connecting to the collector', async () 
   const error = await new Promise((resolve) => {
     const spans = new OtlpExporter({
       collector: { url, headers: {}, isCompressed: false },
-      limits: { spansMax: 1, batchMax: 1, delayMs: 1, timeoutMs: 50 },
+      limits: { spansMax: 1, spansPerBatchMax: 1, delayMs: 1, timeoutMs: 50 },
       resource: {},
       agentResource: {},
       version: '1',

@@ -64,8 +64,8 @@ export class OtlpExporter {
     const spans = isFromAgent ? this.agentSpans : this.localSpans
     spans.add(span)
     this.spanCount += 1
-    const { batchMax, delayMs } = this.options.limits
-    if (this.spanCount >= batchMax) return this.flush()
+    const { spansPerBatchMax, delayMs } = this.options.limits
+    if (this.spanCount >= spansPerBatchMax) return this.flush()
     this.flushTimer ??= setTimeout(() => this.flush(), delayMs).unref()
   }
 

@@ -2,10 +2,10 @@ const INITIAL_BYTES = 16_384
 const RETAINED_BYTES_MAX = 4_194_304
 
 /** The smallest value that needs more than one byte, both in UTF-8 and as a varint. */
-const MULTI_BYTE_MIN = 0x80
+const MULTI_BYTE_VALUE_MIN = 0x80
 
 /** Maps the character code of a hex digit to its value. */
-const HEX_DIGIT_VALUES = Uint8Array.from({ length: MULTI_BYTE_MIN }, (_, code) =>
+const HEX_DIGIT_VALUES = Uint8Array.from({ length: MULTI_BYTE_VALUE_MIN }, (_, code) =>
   Math.max(0, '0123456789abcdef'.indexOf(String.fromCharCode(code))),
 )
 
@@ -95,7 +95,7 @@ export class ProtobufWriter {
     // For short strings, a loop is faster than calling `Buffer.write`.
     for (let i = 0; i < value.length; i++) {
       const code = value.charCodeAt(i)
-      if (code >= MULTI_BYTE_MIN) return this.writeUtf8(start + 1, value)
+      if (code >= MULTI_BYTE_VALUE_MIN) return this.writeUtf8(start + 1, value)
       buffer[offset++] = code
     }
     this.offset = offset
@@ -146,9 +146,9 @@ export class ProtobufWriter {
    */
   private writeVarint(value: number): void {
     let remainingValue = value
-    while (remainingValue >= MULTI_BYTE_MIN) {
-      this.buffer[this.offset++] = (remainingValue & 0x7f) | MULTI_BYTE_MIN
-      remainingValue = Math.floor(remainingValue / MULTI_BYTE_MIN)
+    while (remainingValue >= MULTI_BYTE_VALUE_MIN) {
+      this.buffer[this.offset++] = (remainingValue & 0x7f) | MULTI_BYTE_VALUE_MIN
+      remainingValue = Math.floor(remainingValue / MULTI_BYTE_VALUE_MIN)
     }
     this.buffer[this.offset++] = remainingValue
   }
@@ -171,8 +171,8 @@ function varintBytes(value: number): number {
   let count = 1
   for (
     let remainingValue = value;
-    remainingValue >= MULTI_BYTE_MIN;
-    remainingValue /= MULTI_BYTE_MIN
+    remainingValue >= MULTI_BYTE_VALUE_MIN;
+    remainingValue /= MULTI_BYTE_VALUE_MIN
   )
     count += 1
   return count

@@ -1,5 +1,5 @@
 import { withFileVariant } from '../config/schema/file-fields.ts'
-import { impliedNumber } from '../config/schema/number-fields.ts'
+import { optionalNumber } from '../config/schema/number-fields.ts'
 import { type ConfigOf, section } from '../config/schema/section.ts'
 import { secret, url } from '../config/schema/text-fields.ts'
 import { cidrList } from '../net/limits/settings.ts'
@@ -28,7 +28,7 @@ const commonFields = {
           : undefined,
     }),
   ),
-  sampleRate: impliedNumber({
+  sampleRate: optionalNumber({
     implied: DEFAULT_SAMPLE_RATE,
     min: 0,
     max: 1,

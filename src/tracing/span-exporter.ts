@@ -23,7 +23,7 @@ export interface SpanExporterOptions {
 /** Minimum interval between repeats of the same warning. */
 const WARNING_INTERVAL_MS = 60_000
 /** Maximum length of a collector message in the log. */
-const LOGGED_MESSAGE_MAX = 300
+const LOGGED_MESSAGE_LENGTH_MAX = 300
 /** How long to wait for the final spans to be exported at shutdown. */
 const FLUSH_TIMEOUT_MS = 2_000
 
@@ -121,7 +121,7 @@ export class SpanExporter {
       return this.warn('failed to export spans to the collector', describeError(outcome), spanCount)
     }
     const rejectedCount = Math.min(spanCount, outcome.rejectedSpans)
-    const reason = outcome.message.slice(0, LOGGED_MESSAGE_MAX)
+    const reason = outcome.message.slice(0, LOGGED_MESSAGE_LENGTH_MAX)
     this.exportedCounter.inc(spanCount - rejectedCount)
     if (rejectedCount > 0) {
       this.droppedCounters.withLabels('rejected').inc(rejectedCount)

@@ -33,7 +33,7 @@ export interface UpgradedSocket {
  * A tunnel's CPU time quota per event-loop iteration. It is higher than a client's quota, because a
  * tunnel serves many clients.
  */
-const TUNNEL_QUOTA_MS = 5
+const TUNNEL_CPU_QUOTA_MS = 5
 
 /** The parts of an upgrade request that the handshake reads. */
 export type HandshakeRequest = Pick<IncomingMessage, 'method' | 'httpVersion' | 'headers'>
@@ -61,7 +61,7 @@ export function acceptWebSocket(
     'HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n' +
       `Sec-WebSocket-Accept: ${computeAcceptValue(key)}\r\n${formatHeaderLines(headers)}\r\n`,
   )
-  const effectiveQuota = quota ?? new LoopQuota(TUNNEL_QUOTA_MS)
+  const effectiveQuota = quota ?? new LoopQuota(TUNNEL_CPU_QUOTA_MS)
   onOpen(new WebSocketTransport(socket, head, 'server', { messageBytesMax, quota: effectiveQuota }))
 }
 

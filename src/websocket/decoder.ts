@@ -80,7 +80,7 @@ export class WebSocketDecoder {
   private controlPayload: Uint8Array = EMPTY
 
   /** Whether a fragmented message is in progress, and its size so far. */
-  private inMessage = false
+  private isInFragmentedMessage = false
   private messageBytes = 0
 
   /** `messageBytesMax` must be below 4 GiB. */
@@ -154,7 +154,7 @@ export class WebSocketDecoder {
     this.opcode = firstByte & 0x0f
     if ((this.opcode & CONTROL_BIT) === 0) {
       if (this.opcode === Opcode.binary) this.messageBytes = 0
-      this.inMessage = (firstByte & FINAL_BIT) === 0
+      this.isInFragmentedMessage = (firstByte & FINAL_BIT) === 0
     }
     const length = secondByte & ~MASK_BIT
     if (length === LENGTH_16) this.state = 'length-16'
@@ -178,18 +178,18 @@ export class WebSocketDecoder {
     const isFinal = (firstByte & FINAL_BIT) !== 0
     switch (firstByte & 0x0f) {
       case Opcode.continuation:
-        return this.inMessage
+        return this.isInFragmentedMessage
           ? undefined
           : createViolationError('protocol', 'continuation frame without a preceding message')
       case Opcode.binary:
-        return this.inMessage
+        return this.isInFragmentedMessage
           ? createViolationError(
               'protocol',
               'a new message started before the previous message ended',
             )
           : undefined
       case Opcode.text:
-        return this.inMessage
+        return this.isInFragmentedMessage
           ? createViolationError(
               'protocol',
               'a new message started before the previous message ended',
@@ -261,8 +261,8 @@ export class WebSocketDecoder {
 
   private endEmptyFrame(): void {
     this.state = 'lead'
-    if (!this.inMessage && this.messageBytes === 0) this.handler.onEmptyMessage()
-    else this.handler.onEmptyFragment(!this.inMessage)
+    if (!this.isInFragmentedMessage && this.messageBytes === 0) this.handler.onEmptyMessage()
+    else this.handler.onEmptyFragment(!this.isInFragmentedMessage)
   }
 
   private readPayload(): boolean {

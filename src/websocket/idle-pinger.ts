@@ -17,7 +17,7 @@ const UNANSWERED_PINGS_MAX = 400
 export class IdlePinger {
   private readonly ping: () => void
   private timer: NodeJS.Timeout
-  private lastSentMs = performance.now()
+  private lastSentAtMs = performance.now()
   private unansweredPings = 0
 
   constructor(ping: () => void) {
@@ -26,7 +26,7 @@ export class IdlePinger {
   }
 
   recordSend(): void {
-    this.lastSentMs = performance.now()
+    this.lastSentAtMs = performance.now()
   }
 
   recordPong(): void {
@@ -42,7 +42,7 @@ export class IdlePinger {
   }
 
   private check(): void {
-    const remainingMs = this.lastSentMs + IDLE_MS - performance.now()
+    const remainingMs = this.lastSentAtMs + IDLE_MS - performance.now()
     this.timer = this.schedule(remainingMs >= 1 ? remainingMs : IDLE_MS)
     if (remainingMs >= 1 || this.unansweredPings >= UNANSWERED_PINGS_MAX) return
     this.unansweredPings += 1

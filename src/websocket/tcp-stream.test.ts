@@ -44,9 +44,9 @@ class FakeTransport implements MessageTransport {
 
 const ENDED = 'both directions ended'
 
-function streamOf({ halfCloses = true } = {}) {
+function streamOf({ supportsHalfClose = true } = {}) {
   const transport = new FakeTransport()
-  const stream = new WebSocketStream(transport, { halfCloses })
+  const stream = new WebSocketStream(transport, { supportsHalfClose })
   const heard: string[] = []
   const handler: StreamHandler = {
     data: (bytes) => heard.push(Buffer.from(bytes).toString()),
@@ -101,7 +101,7 @@ test.each([RESET_CODE, CloseCode.normal, CloseCode.goingAway, CloseCode.abnormal
 test.each([CloseCode.normal, CloseCode.abnormal])(
   'WebSocketStream: without half-close, a Close %i ends the stream cleanly',
   (code) => {
-    const { heard, peer } = streamOf({ halfCloses: false })
+    const { heard, peer } = streamOf({ supportsHalfClose: false })
     peer.bytes(bytesOf('theirs'))
     peer.transportClosed(closed(code))
     expect(heard).toEqual(['theirs', 'end', ENDED])
@@ -109,7 +109,7 @@ test.each([CloseCode.normal, CloseCode.abnormal])(
 )
 
 test('WebSocketStream: without half-close, end() closes the connection, and empty messages are ignored', () => {
-  const { stream, heard, peer, sent } = streamOf({ halfCloses: false })
+  const { stream, heard, peer, sent } = streamOf({ supportsHalfClose: false })
   peer.onEmptyMessage?.()
   stream.end()
   expect(sent).toEqual(['close 1000'])
@@ -118,7 +118,7 @@ test('WebSocketStream: without half-close, end() closes the connection, and empt
 })
 
 test('WebSocketStream: without half-close, nothing is sent after the peer’s Close', () => {
-  const { stream, heard, peer, sent } = streamOf({ halfCloses: false })
+  const { stream, heard, peer, sent } = streamOf({ supportsHalfClose: false })
   peer.transportClosed(undefined)
   expect(stream.isClosed).toBe(true)
   expect(stream.write(bytesOf('a little'))).toBe(true)

@@ -23,7 +23,7 @@ const MESSAGE_BYTES = 256 * 1024
 
 export interface WebSocketStreamOptions {
   /** Whether both ends support half-close. */
-  readonly halfCloses: boolean
+  readonly supportsHalfClose: boolean
   /** Called if the peer floods us with empty or control frames. An open stream is then reset. */
   readonly flooded?: () => void
 }
@@ -47,7 +47,7 @@ export class WebSocketStream implements Stream, TransportHandler {
    */
   onClosed: ((cause: Error | undefined) => void) | undefined
   private readonly transport: MessageTransport
-  private readonly halfCloses: boolean
+  private readonly supportsHalfClose: boolean
   private readonly onFloodDetected: (() => void) | undefined
   private handler: StreamHandler | undefined
   private receivedByteCount = 0
@@ -63,10 +63,10 @@ export class WebSocketStream implements Stream, TransportHandler {
   /** No data is delivered until the first `attach`. */
   constructor(
     transport: MessageTransport,
-    { halfCloses, flooded: onFloodDetected }: WebSocketStreamOptions,
+    { supportsHalfClose, flooded: onFloodDetected }: WebSocketStreamOptions,
   ) {
     this.transport = transport
-    this.halfCloses = halfCloses
+    this.supportsHalfClose = supportsHalfClose
     this.onFloodDetected = onFloodDetected
   }
 
@@ -121,8 +121,8 @@ export class WebSocketStream implements Stream, TransportHandler {
   end(): void {
     if (this.isClosed || this.localEnded) return
     this.localEnded = true
-    if (this.halfCloses) this.transport.send([allocWithHeadroom(0)], 0)
-    if (this.remoteEnded || !this.halfCloses) this.transport.closeAfterDelivery()
+    if (this.supportsHalfClose) this.transport.send([allocWithHeadroom(0)], 0)
+    if (this.remoteEnded || !this.supportsHalfClose) this.transport.closeAfterDelivery()
   }
 
   /**
@@ -172,7 +172,7 @@ export class WebSocketStream implements Stream, TransportHandler {
   }
 
   onEmptyMessage(): void {
-    if (!this.halfCloses || this.isClosed) return
+    if (!this.supportsHalfClose || this.isClosed) return
     if (this.remoteEnded) return this.failDataAfterEnd()
     this.onPeerFinished()
     if (this.localEnded) this.transport.closeAfterDelivery()
@@ -202,7 +202,7 @@ export class WebSocketStream implements Stream, TransportHandler {
    * without a Close frame, which counts as a clean end.
    */
   private isCleanEnd(cause: Error | undefined): boolean {
-    if (this.halfCloses) return false
+    if (this.supportsHalfClose) return false
     return cause === undefined || (cause instanceof WebSocketError && cause.code === 'no-close')
   }
 

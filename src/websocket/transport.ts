@@ -16,7 +16,7 @@ import { IdlePinger } from './idle-pinger.ts'
 export const MESSAGE_BYTES_MAX = 1024 * 1024
 
 /** The maximum number of queued pongs. Above it, the oldest are dropped (RFC 6455 §5.5.3). */
-const PONGS_MAX = 16
+const QUEUED_PONGS_MAX = 16
 
 /** A closing connection is destroyed after this long without progress. */
 export const LINGER_MS = 2_000
@@ -179,7 +179,7 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
 
   ping(payload: Uint8Array): void {
     if (!this.checkFloodLimit('ping', 'pings and pongs')) return
-    if (this.pendingPongs.push(payload) > PONGS_MAX) this.pendingPongs.shift()
+    if (this.pendingPongs.push(payload) > QUEUED_PONGS_MAX) this.pendingPongs.shift()
   }
 
   pong(): void {

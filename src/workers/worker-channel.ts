@@ -140,14 +140,14 @@ export class WorkerChannel<Remote extends Api<Remote>, Local extends Api<Local>>
   private async handleCall({ call, body, id }: Request, socket?: Socket): Promise<void> {
     const method = (this.methods as unknown as Readonly<Record<string, AnyMethod>>)[call]
     if (id === undefined) return void method?.call(this.methods, body, socket)
-    const response = await runToResponse(id, async () => method?.call(this.methods, body))
+    const response = await runAndBuildResponse(id, async () => method?.call(this.methods, body))
     if (!this.isClosed) this.port.send(response)
   }
 }
 
 type AnyMethod = (body: unknown, socket?: Socket) => unknown
 
-async function runToResponse(id: number, run: () => Promise<unknown>): Promise<Response> {
+async function runAndBuildResponse(id: number, run: () => Promise<unknown>): Promise<Response> {
   try {
     return { id, result: await run() }
   } catch (error) {

@@ -8,10 +8,10 @@ import {
 } from '../config/schema/field.ts'
 import { BUFFER_FRACTION, getContainerMemory } from './container-memory.ts'
 
-const COUNT_MAX = 256
+const WORKER_COUNT_MAX = 256
 
 /** Memory used by one process under load (docs/manage/sizing.md). */
-const PROCESS_BYTES = 130_000_000
+const PROCESS_MEMORY_BYTES = 130_000_000
 
 /** The internal value that represents `auto`. */
 const AUTO = 0
@@ -22,16 +22,16 @@ export function workerCountField(
 ): Field<number> {
   const kind: FieldKind<number> = {
     type: 'integer',
-    allowed: `an integer from 1 to ${COUNT_MAX}, or auto`,
+    allowed: `an integer from 1 to ${WORKER_COUNT_MAX}, or auto`,
     empty: 1,
     json: {
-      anyOf: [{ type: 'integer', minimum: 1, maximum: COUNT_MAX }, { const: 'auto' }],
+      anyOf: [{ type: 'integer', minimum: 1, maximum: WORKER_COUNT_MAX }, { const: 'auto' }],
     },
     parse(text, name) {
       if (text === 'auto') return { value: AUTO }
       const value = /^\d+$/.test(text) ? Number(text) : Number.NaN
-      if (value >= 1 && value <= COUNT_MAX) return { value }
-      return { refused: `${name} must be an integer from 1 to ${COUNT_MAX}, or auto` }
+      if (value >= 1 && value <= WORKER_COUNT_MAX) return { value }
+      return { refused: `${name} must be an integer from 1 to ${WORKER_COUNT_MAX}, or auto` }
     },
     format: (value) => (value === AUTO ? 'auto' : value),
   }
@@ -50,12 +50,12 @@ export function resolveWorkerCount(setting: number): number {
  * primary process.
  */
 export function maxWorkersForMemory(memoryBytes: number): number {
-  return Math.max(1, Math.floor((memoryBytes * (1 - BUFFER_FRACTION)) / PROCESS_BYTES) - 1)
+  return Math.max(1, Math.floor((memoryBytes * (1 - BUFFER_FRACTION)) / PROCESS_MEMORY_BYTES) - 1)
 }
 
 /** Caps `cores` at `quota`, the cgroup CPU limit in cores, which is undefined if unlimited. */
 export function usableCores(cores: number, quota: number | undefined): number {
-  return Math.max(1, Math.min(cores, Math.ceil(quota ?? cores), COUNT_MAX))
+  return Math.max(1, Math.min(cores, Math.ceil(quota ?? cores), WORKER_COUNT_MAX))
 }
 
 /** Reads the CPU limit, in cores, from the cgroup v2 or v1 files mounted in a container. */

@@ -14,13 +14,13 @@ export interface SessionConfig {
    * Whether the peer opens and resets streams on behalf of clients, as a node does. If true,
    * cancelled and refused streams do not count towards the flood limits.
    */
-  readonly peerOpensForClients?: boolean
+  readonly peerOpensStreamsForClients?: boolean
   /** Maximum size that a stream's receive window can grow to. At least INITIAL_WINDOW_BYTES. */
   readonly windowBytesMax: number
   /**
    * The in-flight byte limit until the network link has been measured. Infinity disables the limit.
    */
-  readonly initialFlightBytes: number
+  readonly initialInFlightBytes: number
   /** Maximum number of open streams, whichever side opened them. */
   readonly streamsMax: number
   /**
@@ -71,21 +71,21 @@ export interface SessionConfig {
    * Idle timeout for a stream after `finish`. It gives a peer that does not support graceful close
    * (ResetReason.ended) time to deliver the bytes it has received.
    */
-  readonly finishTimeoutMs: number
+  readonly gracefulCloseTimeoutMs: number
   /**
    * Whether the peer supports ResetReason.ended, which distinguishes a graceful close from an
    * abort.
    */
-  readonly peerReadsEnded?: boolean
+  readonly peerSupportsGracefulClose?: boolean
   /**
    * Whether the peer keeps reading after it sends FIN, which is the default. The Go Piko closes
    * both directions at once.
    */
-  readonly peerHalfCloses?: boolean
+  readonly peerSupportsHalfClose?: boolean
   /** Whether the peer reads the reason string in a reset (reset-text.ts). */
-  readonly peerReadsReasons?: boolean
+  readonly peerSupportsResetText?: boolean
   /** Whether the peer reads HTTP/2 error codes in a reset (RESET_CODE_BASE). */
-  readonly peerReadsResetCodes?: boolean
+  readonly peerSupportsResetCodes?: boolean
   /** Streams with unsent bytes are reset if the connection makes no progress for this long. */
   readonly writeStallTimeoutMs: number
 }
@@ -93,7 +93,7 @@ export interface SessionConfig {
 /** Defaults for all session settings except `role` and `acceptStreams`. */
 export const DEFAULT_SESSION_CONFIG: Omit<SessionConfig, 'role' | 'acceptStreams'> = {
   windowBytesMax: 16 * 1024 * 1024,
-  initialFlightBytes: INITIAL_IN_FLIGHT_BYTES,
+  initialInFlightBytes: INITIAL_IN_FLIGHT_BYTES,
   streamsMax: 10_000,
   streamIdMax: 0x7f_ff_ff_ff,
   bufferedBytesMax: 256 * 1024 * 1024,
@@ -104,7 +104,7 @@ export const DEFAULT_SESSION_CONFIG: Omit<SessionConfig, 'role' | 'acceptStreams
   outageTimeoutMs: 0,
   openTimeoutMs: 75_000,
   halfCloseTimeoutMs: 300_000,
-  finishTimeoutMs: 10_000,
+  gracefulCloseTimeoutMs: 10_000,
   writeStallTimeoutMs: 60_000,
 }
 

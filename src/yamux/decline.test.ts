@@ -130,7 +130,7 @@ test("a reset's reason string is truncated and stripped of control characters", 
 })
 
 test('a reason string is sent only to a peer that supports it', () => {
-  for (const peerReadsReasons of [true, false]) {
+  for (const peerSupportsResetText of [true, false]) {
     const sent: string[] = []
     const host: SessionOwner = {
       appendControlFrame: (typeAndFlags, _id, value) => void sent.push(`${typeAndFlags} ${value}`),
@@ -142,19 +142,21 @@ test('a reason string is sent only to a peer that supports it', () => {
       peerGoAway: () => {},
       closed: () => {},
     }
-    const role = { role: 'server', acceptStreams: true, peerReadsReasons } as const
+    const role = { role: 'server', acceptStreams: true, peerSupportsResetText } as const
     const session = new Session({ ...DEFAULT_SESSION_CONFIG, ...role }, host, 0)
     const syn = new Uint8Array(HEADER_BYTES)
     writeHeader(syn, 0, TypeAndFlags.syn, 1, 0)
     session.receive(syn, 0)
-    expect(sent).toEqual([peerReadsReasons ? `${Flag.rst} \u0001why` : `${TypeAndFlags.rst} 1`])
+    expect(sent).toEqual([
+      peerSupportsResetText ? `${Flag.rst} \u0001why` : `${TypeAndFlags.rst} 1`,
+    ])
   }
 })
 
 test.each([
-  [{ peerReadsResetCodes: true }, 11],
-  [{ peerReadsResetCodes: true, peerReadsReasons: true }, 11],
-  [{ peerReadsReasons: true }, undefined],
+  [{ peerSupportsResetCodes: true }, 11],
+  [{ peerSupportsResetCodes: true, peerSupportsResetText: true }, 11],
+  [{ peerSupportsResetText: true }, undefined],
 ])('a reset code is sent only to a peer that supports it: %j', (peer, resetCode) => {
   const quiet = { data() {}, end() {}, drain() {}, reset() {} }
   const sent: number[] = []

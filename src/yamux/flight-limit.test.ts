@@ -26,17 +26,20 @@ describe.each(GRID)('InFlightLimit: at $kbits kbit/s and $rttMs ms', (shape) => 
     ['one transfer', 1, false],
     ['eight transfers', 8, false],
     ['eighty transfers to a Go-like peer', 80, true],
-  ])('with %s, the link is saturated and a small request is still fast', (_, count, goLike) => {
-    const link = new SimulatedLink({ ...shape, goLike })
-    for (let i = 0; i < count; i++) link.node.pour()
-    // Each new stream may send its first bytes at once.
-    link.run(durationOf(shape) / 2 + (count * 2_048 * 8) / shape.kbits)
-    const { toAgent, requestMs } = link.measure(durationOf(shape))
-    expect(link.errors).toEqual([])
-    expect(toAgent).toBeGreaterThan(0.9)
-    expect(requestMs).toBeLessThan(fairRequestMs(shape))
-    expect(mostPerSecond(link.node.pingsMs)).toBeLessThanOrEqual(100)
-  })
+  ])(
+    'with %s, the link is saturated and a small request still has low latency',
+    (_, count, goLike) => {
+      const link = new SimulatedLink({ ...shape, goLike })
+      for (let i = 0; i < count; i++) link.node.pour()
+      // Each new stream may send its first bytes at once.
+      link.run(durationOf(shape) / 2 + (count * 2_048 * 8) / shape.kbits)
+      const { toAgent, requestMs } = link.measure(durationOf(shape))
+      expect(link.errors).toEqual([])
+      expect(toAgent).toBeGreaterThan(0.9)
+      expect(requestMs).toBeLessThan(fairRequestMs(shape))
+      expect(mostPerSecond(link.node.pingsMs)).toBeLessThanOrEqual(100)
+    },
+  )
 
   test('simultaneous transfers in both directions do not delay a small request', () => {
     const link = new SimulatedLink(shape)
@@ -222,7 +225,7 @@ test("Session: the receiver keeps the session alive while the sender's pings que
   const link = new SimulatedLink({
     kbits: 32,
     rttMs: 600,
-    config: { initialFlightBytes: Infinity },
+    config: { initialInFlightBytes: Infinity },
   })
   link.node.pour()
   link.run(120_000)

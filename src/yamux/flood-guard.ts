@@ -9,7 +9,7 @@ export const FLOOD_LIMITS = {
    * are counted separately.
    */
   ping: 1_000,
-  /** SYNs that this side refuses with RST. Not counted if `peerOpensForClients` is set. */
+  /** SYNs that this side refuses with RST. Not counted if `peerOpensStreamsForClients` is set. */
   refusal: 10_000,
   /** Streams that the peer opened and then reset, each of which caused work on this side. */
   cancellation: 10_000,

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { FAST_KEEP_ALIVE } from './config.ts'
 import { KeepAlive } from './keep-alive.ts'
 import type { KeepAliveAction } from './keep-alive.ts'
-import { DECAY_MS, SIGNALS_PER_SECOND, OverloadDetector } from './overload-detector.ts'
+import { DECAY_MS, OVERLOAD_SIGNALS_PER_SECOND, OverloadDetector } from './overload-detector.ts'
 
 /** Ticks each second up to `untilMs`, and returns all results except `quiet`. */
 function run(
@@ -66,7 +66,9 @@ function firstEndMs(count: number): number {
 }
 
 test('KeepAlive: the timeout grows by 20 s when many sessions are unresponsive at once', () => {
-  expect([SIGNALS_PER_SECOND - 1, SIGNALS_PER_SECOND].map(firstEndMs)).toEqual([8_000, 28_000])
+  expect([OVERLOAD_SIGNALS_PER_SECOND - 1, OVERLOAD_SIGNALS_PER_SECOND].map(firstEndMs)).toEqual([
+    8_000, 28_000,
+  ])
 })
 
 test('KeepAlive: the ping interval triples during overload and returns to normal afterwards', () => {
@@ -84,8 +86,8 @@ test('KeepAlive: the ping interval triples during overload and returns to normal
 
 test('OverloadDetector: the overload level counts signals per second and decays linearly', () => {
   const strain = new OverloadDetector()
-  for (let i = 1; i < SIGNALS_PER_SECOND; i++) strain.recordSignal(0)
-  for (let i = 1; i < SIGNALS_PER_SECOND; i++) strain.recordSignal(1_000)
+  for (let i = 1; i < OVERLOAD_SIGNALS_PER_SECOND; i++) strain.recordSignal(0)
+  for (let i = 1; i < OVERLOAD_SIGNALS_PER_SECOND; i++) strain.recordSignal(1_000)
   expect(strain.level(1_000)).toBe(0)
   strain.recordSignal(1_000)
   expect([0, 0.5, 1, 2].map((part) => strain.level(1_000 + part * DECAY_MS))).toEqual([
@@ -95,6 +97,7 @@ test('OverloadDetector: the overload level counts signals per second and decays 
 
 test('KeepAlive: late timer ticks on many sessions signal overload', () => {
   const strain = new OverloadDetector()
-  for (let i = 0; i < SIGNALS_PER_SECOND; i++) new KeepAlive(5_000, 3_000, 0, strain).tick(1_500)
+  for (let i = 0; i < OVERLOAD_SIGNALS_PER_SECOND; i++)
+    new KeepAlive(5_000, 3_000, 0, strain).tick(1_500)
   expect(strain.level(1_500)).toBe(1)
 })

@@ -41,7 +41,7 @@ export class KeepAlive {
   /** When the last byte arrived from the peer. Initially the session's start time. */
   lastReceivedMs: number
   private lastTickMs: number
-  private lastSentMs: number
+  private lastSentAtMs: number
   private hasNewPayload = false
   private isAwaitingPong = false
   private isDead = false
@@ -59,7 +59,7 @@ export class KeepAlive {
     this.timeoutMs = timeoutMs
     this.lastReceivedMs = nowMs
     this.lastTickMs = nowMs
-    this.lastSentMs = nowMs
+    this.lastSentAtMs = nowMs
   }
 
   onReceived(nowMs: number): void {
@@ -74,12 +74,12 @@ export class KeepAlive {
 
   /** Records that this side sent something at `atMs`. */
   onSent(atMs: number): void {
-    this.lastSentMs = Math.max(this.lastSentMs, atMs)
+    this.lastSentAtMs = Math.max(this.lastSentAtMs, atMs)
   }
 
   tick(nowMs: number): KeepAliveAction {
     const isReceiverPingDue =
-      this.hasNewPayload && nowMs - this.lastSentMs >= RECEIVER_PING_INTERVAL_MS
+      this.hasNewPayload && nowMs - this.lastSentAtMs >= RECEIVER_PING_INTERVAL_MS
     this.hasNewPayload = false
     const elapsedMs = Math.min(nowMs - this.lastTickMs, TICK_MS_MAX)
     this.lastTickMs = nowMs

@@ -68,7 +68,7 @@ const LATE_CONTROL_FRAMES = 4
 export class MuxStream implements Stream, StreamOpener, SenderStream, BufferHolder {
   readonly id: number
   client = ''
-  lastProgressMs = 0
+  lastProgressAtMs = 0
   private readonly host: StreamOwner
   private readonly sender: StreamSender
   private readonly receiveWindow: ReceiveWindow
@@ -106,12 +106,12 @@ export class MuxStream implements Stream, StreamOpener, SenderStream, BufferHold
     return this.state === 'peerEnded' || this.state === 'closed'
   }
 
-  get peerReadsReasons(): boolean {
-    return this.host.config.peerReadsReasons === true
+  get peerSupportsResetText(): boolean {
+    return this.host.config.peerSupportsResetText === true
   }
 
-  get peerReadsResetCodes(): boolean {
-    return this.host.config.peerReadsResetCodes === true
+  get peerSupportsResetCodes(): boolean {
+    return this.host.config.peerSupportsResetCodes === true
   }
 
   get receivedBytes(): number {
@@ -159,12 +159,12 @@ export class MuxStream implements Stream, StreamOpener, SenderStream, BufferHold
     this.handler = undefined
     this.renewHalfCloseTimeout()
     this.sender.end()
-    this.completeFinish()
+    this.completeGracefulClose()
   }
 
   reset(text?: string, resetCode?: number): void {
     if (this.isClosed) return
-    const hasCode = resetCode !== undefined && this.peerReadsResetCodes
+    const hasCode = resetCode !== undefined && this.peerSupportsResetCodes
     this.sendRst(hasCode ? RESET_CODE_BASE + resetCode : ResetReason.none, text)
     this.close('aborted')
   }
@@ -187,7 +187,7 @@ export class MuxStream implements Stream, StreamOpener, SenderStream, BufferHold
     if (credit > 0 && this.state !== 'peerEnded') {
       this.host.writer.appendControlFrame(TypeAndFlags.windowUpdate, this.id, credit)
     }
-    if (byteCount > 0 && this.bufferedBytes > 0) this.lastProgressMs = this.host.nowMs
+    if (byteCount > 0 && this.bufferedBytes > 0) this.lastProgressAtMs = this.host.nowMs
     if (this.receiveWindow.bufferedBytes === this.coalescer?.pendingBytes) this.flushCoalesced()
   }
 
@@ -215,7 +215,7 @@ export class MuxStream implements Stream, StreamOpener, SenderStream, BufferHold
   deliver(bytes: Uint8Array): void {
     if (this.isClosed || this.peerEnded || this.isFinishing) return
     const isBehind = this.receiveWindow.bufferedBytes > 0
-    if (!isBehind) this.lastProgressMs = this.host.nowMs
+    if (!isBehind) this.lastProgressAtMs = this.host.nowMs
     this.receiveWindow.deliver(bytes.length)
     this.receivedByteCount += bytes.length
     this.renewHalfCloseTimeout()
@@ -251,7 +251,7 @@ export class MuxStream implements Stream, StreamOpener, SenderStream, BufferHold
     if (nextState === 'closed') this.close('peerFin')
     else this.transition('peerFin')
     this.handler?.end()
-    if (this.host.config.peerHalfCloses !== false || this.isClosed) return true
+    if (this.host.config.peerSupportsHalfClose !== false || this.isClosed) return true
     // The peer cannot half-close, so nothing will read what this side writes from now on.
     const { handler } = this
     this.finish()
@@ -347,7 +347,7 @@ export class MuxStream implements Stream, StreamOpener, SenderStream, BufferHold
     } else {
       this.transition('finSent')
       this.renewHalfCloseTimeout()
-      this.completeFinish()
+      this.completeGracefulClose()
     }
   }
 
@@ -380,7 +380,7 @@ export class MuxStream implements Stream, StreamOpener, SenderStream, BufferHold
   private sendRst(reason: number = ResetReason.none, text = ''): void {
     const { writer } = this.host
     if (this.state === 'idle') return
-    if (text === '' || !this.peerReadsReasons)
+    if (text === '' || !this.peerSupportsResetText)
       writer.appendControlFrame(TypeAndFlags.rst, this.id, reason)
     else writer.data(Flag.rst, this.id, encodeReset(reason, text))
   }
@@ -395,10 +395,10 @@ export class MuxStream implements Stream, StreamOpener, SenderStream, BufferHold
    * Completes a graceful close after FIN was sent. Sends RST with ResetReason.ended if the peer
    * supports it. Otherwise waits for the peer to deliver the bytes it has received.
    */
-  private completeFinish(): void {
+  private completeGracefulClose(): void {
     const hasSentFin = this.state === 'localEnded' || this.state === 'openingEnded'
     if (!this.isFinishing || !hasSentFin) return
-    if (this.host.config.peerReadsEnded !== true) return this.markFinished()
+    if (this.host.config.peerSupportsGracefulClose !== true) return this.markFinished()
     this.sendRst(ResetReason.ended)
     this.close('aborted')
   }
@@ -429,8 +429,8 @@ export class MuxStream implements Stream, StreamOpener, SenderStream, BufferHold
    */
   private renewHalfCloseTimeout(): void {
     if (this.state !== 'localEnded' && !this.isFinishing) return
-    const { finishTimeoutMs, halfCloseTimeoutMs } = this.host.config
-    const timeoutMs = this.isFinishing ? finishTimeoutMs : halfCloseTimeoutMs
+    const { gracefulCloseTimeoutMs, halfCloseTimeoutMs } = this.host.config
+    const timeoutMs = this.isFinishing ? gracefulCloseTimeoutMs : halfCloseTimeoutMs
     this.deadlineMs = this.host.nowMs + timeoutMs
   }
 

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { Recorder, windowful, World } from '../../test/support/yamux-world.ts'
 import { FAST_KEEP_ALIVE } from './config.ts'
 import { YamuxError } from './errors.ts'
-import { SIGNALS_PER_SECOND, OverloadDetector } from './overload-detector.ts'
+import { OVERLOAD_SIGNALS_PER_SECOND, OverloadDetector } from './overload-detector.ts'
 
 const NOTICED_MS = 8_000
 const KEPT_MS = 120_000
@@ -83,7 +83,7 @@ test.each([
       world.session.closeWhenUnresponsive()
     },
   ],
-])('an unresponsive peer closes the session immediately if %s', (_, config, prepare) => {
+])('a session with an unresponsive peer closes immediately if %s', (_, config, prepare) => {
   const world = new Outage(config)
   prepare(world)
   world.pass(NOTICED_MS)
@@ -141,7 +141,7 @@ test.each([
 
 test("unresponsive sessions do not signal overload, which would slow down other sessions' keep-alive", () => {
   const overload = new OverloadDetector()
-  const worlds = Array.from({ length: SIGNALS_PER_SECOND }, () => new Outage({ overload }))
+  const worlds = Array.from({ length: OVERLOAD_SIGNALS_PER_SECOND }, () => new Outage({ overload }))
   for (const world of worlds) world.openAcked()
   for (let second = 0; second < 90; second++) for (const world of worlds) world.pass(1_000)
   expect(worlds.every(({ session }) => session.isUnresponsive && !session.isClosed)).toBe(true)

@@ -2,7 +2,7 @@
  * Number of overload signals (see `recordSignal`) per second at which the process counts as
  * overloaded.
  */
-export const SIGNALS_PER_SECOND = 50
+export const OVERLOAD_SIGNALS_PER_SECOND = 50
 
 /** Overload decays over this time, so that the sessions do not all ping at once when it ends. */
 export const DECAY_MS = 30_000
@@ -17,7 +17,7 @@ export const DECAY_MS = 30_000
  *            0 ┴───┘          ╰──────
  */
 export class OverloadDetector {
-  private lastOverloadMs = Number.NEGATIVE_INFINITY
+  private lastOverloadAtMs = Number.NEGATIVE_INFINITY
   private windowStartMs = Number.NEGATIVE_INFINITY
   private signalCount = 0
 
@@ -28,16 +28,16 @@ export class OverloadDetector {
       this.signalCount = 0
     }
     this.signalCount += 1
-    if (this.signalCount >= SIGNALS_PER_SECOND) this.markOverloaded(nowMs)
+    if (this.signalCount >= OVERLOAD_SIGNALS_PER_SECOND) this.markOverloaded(nowMs)
   }
 
   /** Sets the overload level to its maximum, regardless of the signal count. */
   markOverloaded(nowMs: number): void {
-    this.lastOverloadMs = nowMs
+    this.lastOverloadAtMs = nowMs
   }
 
   /** Returns the overload level, from 0 (none) to 1 (full). */
   level(nowMs: number): number {
-    return Math.min(1, Math.max(0, 1 - (nowMs - this.lastOverloadMs) / DECAY_MS))
+    return Math.min(1, Math.max(0, 1 - (nowMs - this.lastOverloadAtMs) / DECAY_MS))
   }
 }

@@ -11,7 +11,7 @@ const CLOCK_REQUEST_BIT = 0x80_00_00_00
  * Maximum number of unanswered pings to track. Later pings reuse the last value, so a peer that
  * never answers cannot exhaust memory.
  */
-const UNANSWERED_MAX = 32
+const TRACKED_PINGS_MAX = 32
 
 /** The measurements from an answered ping. */
 export interface RoundTrip<Note> {
@@ -44,7 +44,7 @@ export class PingTracker<Note> {
   private readonly startMs: number
   private readonly unansweredPings: { value: number; sentMs: number; metadata: Note }[] = []
   private value = CLOCK_REQUEST_BIT
-  private lastPongMs = -Infinity
+  private lastPongAtMs = -Infinity
 
   constructor(writer: FrameWriter, nowMs: number) {
     this.writer = writer
@@ -57,12 +57,12 @@ export class PingTracker<Note> {
   }
 
   get isFull(): boolean {
-    return this.unansweredPings.length >= UNANSWERED_MAX
+    return this.unansweredPings.length >= TRACKED_PINGS_MAX
   }
 
   /** When the current wait for a pong began, or Infinity if no ping is outstanding. */
   get awaitedSinceMs(): number {
-    return Math.max(this.unansweredPings[0]?.sentMs ?? Infinity, this.lastPongMs)
+    return Math.max(this.unansweredPings[0]?.sentMs ?? Infinity, this.lastPongAtMs)
   }
 
   send(metadata: Note, nowMs: number): void {
@@ -102,7 +102,7 @@ export class PingTracker<Note> {
     this.minRttMs = Math.min(this.minRttMs, rttMs)
     this.smoothedRttMs = previousRttMs + (rttMs - previousRttMs) / 8
     this.rttMs = rttMs
-    this.lastPongMs = nowMs
+    this.lastPongAtMs = nowMs
     this.peerReportsClock = peerClockMs !== 0
     const delayMs = this.peerReportsClock ? peerClockMs - ping.sentMs : rttMs
     return { metadata: ping.metadata, rttMs, delayMs }

@@ -1,9 +1,9 @@
 /** Maximum length of a reset's reason string. Longer strings are truncated. */
-export const RESET_TEXT_MAX = 255
+export const RESET_TEXT_LENGTH_MAX = 255
 
 /** Encodes the payload of an RST data frame: the ResetReason byte, then a Latin-1 reason string. */
 export function encodeReset(reason: number, text: string): Uint8Array {
-  const bytes = new Uint8Array(1 + Math.min(text.length, RESET_TEXT_MAX))
+  const bytes = new Uint8Array(1 + Math.min(text.length, RESET_TEXT_LENGTH_MAX))
   bytes[0] = reason
   for (let i = 1; i < bytes.length; i++) bytes[i] = text.charCodeAt(i - 1)
   return bytes
@@ -23,7 +23,7 @@ export class ResetTextReader<Target> {
   push(payload: Uint8Array): void {
     for (const byte of payload) {
       if (this.reason === undefined) this.reason = byte
-      else if (this.text.length < RESET_TEXT_MAX) this.text += toPrintable(byte)
+      else if (this.text.length < RESET_TEXT_LENGTH_MAX) this.text += toPrintable(byte)
     }
   }
 }

@@ -26,7 +26,7 @@ export class SendScheduler {
   private congested = false
   private isRunning = false
   /** When the congested transport last accepted bytes. */
-  private lastProgressMs = 0
+  private lastProgressAtMs = 0
 
   constructor(inFlightLimit: InFlightLimit, stallTimeoutMs: number) {
     this.inFlightLimit = inFlightLimit
@@ -66,7 +66,7 @@ export class SendScheduler {
    */
   setCongested(isCongested: boolean, nowMs: number): void {
     this.congested = isCongested
-    this.lastProgressMs = nowMs
+    this.lastProgressAtMs = nowMs
     if (!isCongested) this.run()
   }
 
@@ -76,7 +76,7 @@ export class SendScheduler {
    */
   tick(nowMs: number): void {
     const { congested: isCongested, inFlightLimit } = this
-    const sinceMs = isCongested ? this.lastProgressMs : inFlightLimit.pings.awaitedSinceMs
+    const sinceMs = isCongested ? this.lastProgressAtMs : inFlightLimit.pings.awaitedSinceMs
     if (!this.isFull || nowMs - sinceMs < this.stallTimeoutMs) return
     for (const sender of this.queue) sender.onStalled()
   }

@@ -23,7 +23,7 @@ test('Session: above the buffered byte limit, evicts a stream of the client with
   const world = new World({
     bufferedBytesMax: 1_000,
     bufferLimitName: 'x',
-    peerReadsReasons: true,
+    peerSupportsResetText: true,
   })
   const [[first, firstEvents], [second, secondEvents]] = [world.openAcked(), world.openAcked()]
   first.client = 'a'
@@ -99,7 +99,7 @@ test('Session: accepts a stream that races with `retire`, but none after `goAway
 })
 
 test('Session: refused streams that the peer opens on behalf of its clients do not count as a flood, nor does their data', () => {
-  const world = new World({ peerOpensForClients: true, streamsMax: 0 })
+  const world = new World({ peerOpensStreamsForClients: true, streamsMax: 0 })
   for (let i = 0; i <= FLOOD_LIMITS.noop; i++) world.peer(`Data|SYN ${2 * i + 1} x`)
   expect(world.session.isClosed).toBe(false)
 })

@@ -147,14 +147,14 @@ class Side implements SessionOwner {
     this.peerName = role === 'client' ? 'server' : 'client'
     this.random = random
     this.capacityBytes = 1_000 + randomBelow(random, 400_000)
-    const initialFlightBytes = random() < 0.3 ? Infinity : 16_384
+    const initialInFlightBytes = random() < 0.3 ? Infinity : 16_384
     const limits = {
       unackedStreamsMax: 1 + randomBelow(random, 4),
       streamsMax: 12,
       acceptStreams: true,
     }
     this.session = new Session(
-      { ...DEFAULT_SESSION_CONFIG, ...limits, initialFlightBytes, role },
+      { ...DEFAULT_SESSION_CONFIG, ...limits, initialInFlightBytes, role },
       this,
       0,
     )

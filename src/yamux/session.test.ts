@@ -312,8 +312,8 @@ describe('closing a stream with finish()', () => {
     return { world, stream, events }
   }
 
-  test('finish() sends the pending bytes, then FIN, then RST if the peer supports `ended`', () => {
-    const { world, stream, events } = finishing({ peerReadsEnded: true })
+  test('if the peer supports `ended`, finish() sends the pending bytes, then FIN, then RST', () => {
+    const { world, stream, events } = finishing({ peerSupportsGracefulClose: true })
     expect(world.takeSent()).toEqual([
       'Data 2 last words',
       'WindowUpdate|FIN 2 0',
@@ -325,7 +325,7 @@ describe('closing a stream with finish()', () => {
   })
 
   test('finish() waits for flow-control credit to send pending bytes, and rejects further writes', () => {
-    const { world, stream, events } = finishing({ peerReadsEnded: true })
+    const { world, stream, events } = finishing({ peerSupportsGracefulClose: true })
     const [other] = world.openAcked()
     other.write(windowful)
     other.write(bytesOf('behind'))
@@ -370,7 +370,7 @@ describe('closing a stream with finish()', () => {
   })
 
   test('finish() resets the stream if the peer grants no flow-control credit', () => {
-    const world = new World({ keepAliveIntervalMs: Infinity, peerReadsEnded: true })
+    const world = new World({ keepAliveIntervalMs: Infinity, peerSupportsGracefulClose: true })
     const [stream] = world.openAcked()
     stream.write(windowful)
     stream.write(bytesOf('stuck'))
@@ -380,7 +380,7 @@ describe('closing a stream with finish()', () => {
   })
 
   test('finish() closes the stream if the peer has already sent FIN', () => {
-    const world = new World({ peerReadsEnded: true })
+    const world = new World({ peerSupportsGracefulClose: true })
     const [stream] = world.openAcked()
     world.peer('WindowUpdate|FIN 2 0')
     stream.finish()
@@ -389,7 +389,7 @@ describe('closing a stream with finish()', () => {
   })
 
   test('a FIN from a peer that cannot half-close ends both directions', () => {
-    const world = new World({ peerHalfCloses: false })
+    const world = new World({ peerSupportsHalfClose: false })
     const [stream, events] = world.openAcked()
     world.peer('Data 2 x', 'WindowUpdate|FIN 2 0')
     expect(events).toEqual(['data x', 'end', 'ended'])
@@ -404,7 +404,7 @@ describe('closing a stream with finish()', () => {
   test.each([false, true])(
     'bytes for a peer that has fully closed do not count as in flight (already finished: %s)',
     (isFinished) => {
-      const world = new World({ peerHalfCloses: false })
+      const world = new World({ peerSupportsHalfClose: false })
       const [stream] = world.openAcked()
       stream.write(new Uint8Array(INITIAL_WINDOW_BYTES + 1))
       if (isFinished) stream.finish()

@@ -326,7 +326,7 @@ export class Session {
       if (this.streams.isPeerId(streamId) && !this.checkStreamFloodLimit('cancellation')) return
       const hasAck = (typeAndFlags & Flag.ack) !== 0
       // In a data frame, the length is the payload size, and the payload holds the reason.
-      if (isData && length > 0) this.pendingReset = new ResetTextReader({ stream, hasAck: hasAck })
+      if (isData && length > 0) this.pendingReset = new ResetTextReader({ stream, hasAck })
       else this.onRst(stream, hasAck, isData ? ResetReason.none : length)
     } else {
       stream.onPeerFrame()
@@ -398,7 +398,8 @@ export class Session {
       this.failProtocol(`a second SYN on stream ${id}`)
     } else if (!this.acceptsStreams || this.isRefusingStreams || this.streams.isFull) {
       const { config, lateFrames, nowMs } = this.streams
-      if (config.peerOpensForClients === true) lateFrames.addAllowance(INITIAL_WINDOW_BYTES, nowMs)
+      if (config.peerOpensStreamsForClients === true)
+        lateFrames.addAllowance(INITIAL_WINDOW_BYTES, nowMs)
       if (this.checkStreamFloodLimit('refusal'))
         this.host.appendControlFrame(TypeAndFlags.rst, id, 0)
     } else {
@@ -459,7 +460,7 @@ export class Session {
    * behalf of clients. Returns false if the session is closed.
    */
   private checkStreamFloodLimit(kind: 'cancellation' | 'refusal'): boolean {
-    return this.streams.config.peerOpensForClients === true
+    return this.streams.config.peerOpensStreamsForClients === true
       ? !this.hasClosed
       : this.checkFloodLimit(kind)
   }

@@ -49,10 +49,10 @@ export class StreamSender implements Sender {
   private isWaitingForSlot = false
   /**
    * Bytes that this stream may still send ahead of queued streams. Refilled to SPARSE_FLOW_BYTES
-   * once the session has delivered `renewalBytes` in total.
+   * once the session has delivered `sparseQuotaRenewsAtBytes` in total.
    */
   private sparseBytes = 0
-  private renewalBytes = 0
+  private sparseQuotaRenewsAtBytes = 0
 
   constructor(stream: SenderStream, scheduler: SendScheduler) {
     this.stream = stream
@@ -73,7 +73,7 @@ export class StreamSender implements Sender {
 
   /** Like `write`, for a buffer that the caller reuses after this returns. */
   writeBorrowed(bytes: Uint8Array): boolean {
-    assert(this.phase === 'open', 'writeLent must not be called after end')
+    assert(this.phase === 'open', 'writeBorrowed must not be called after end')
     if (this.canSendDirectly(bytes.length)) this.sendData(bytes)
     else this.enqueue(new Uint8Array(bytes))
     return this.checkBackpressure()
@@ -109,7 +109,7 @@ export class StreamSender implements Sender {
     const { inFlightLimit } = this.scheduler
     this.flushQueue(inFlightLimit.frameBytes)
     this.sparseBytes = 0
-    this.renewalBytes = inFlightLimit.sentBytes
+    this.sparseQuotaRenewsAtBytes = inFlightLimit.sentBytes
     if (this.queue.byteLength > 0) this.joinScheduler()
     else this.settle()
   }
@@ -143,9 +143,9 @@ export class StreamSender implements Sender {
 
   private mayBypassQueue(): boolean {
     const { inFlightLimit, isCongested } = this.scheduler
-    if (inFlightLimit.deliveredBytes >= this.renewalBytes) {
+    if (inFlightLimit.deliveredBytes >= this.sparseQuotaRenewsAtBytes) {
       this.sparseBytes = SPARSE_FLOW_BYTES
-      this.renewalBytes = inFlightLimit.sentBytes + 1
+      this.sparseQuotaRenewsAtBytes = inFlightLimit.sentBytes + 1
     }
     return this.sparseBytes > 0 && !isCongested
   }

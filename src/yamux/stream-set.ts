@@ -35,7 +35,7 @@ export class StreamSet implements StreamOwner, InFlightLimitOwner, BufferHolderS
     this.writer = writer
     this.nowMs = nowMs
     this.ackBacklog = new AckBacklog(config.unackedStreamsMax)
-    this.inFlightLimit = new InFlightLimit(this, config.initialFlightBytes)
+    this.inFlightLimit = new InFlightLimit(this, config.initialInFlightBytes)
     this.scheduler = new SendScheduler(this.inFlightLimit, config.writeStallTimeoutMs)
     this.nextId = config.role === 'client' ? 1 : 2
     config.budget?.register?.(this)

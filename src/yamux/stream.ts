@@ -66,9 +66,9 @@ export interface Stream {
   consumed(byteCount: number): void
 
   /** Whether the peer supports the `reason` of a reset. */
-  readonly peerReadsReasons?: boolean
+  readonly peerSupportsResetText?: boolean
   /** Whether the peer supports the `resetCode` of a reset. */
-  readonly peerReadsResetCodes?: boolean
+  readonly peerSupportsResetCodes?: boolean
   /** Whether both directions ended, or the stream was reset. */
   readonly isClosed: boolean
   /** Whether the peer's FIN arrived. */

@@ -58,7 +58,7 @@ async function startNode(): Promise<RunningServer> {
   return node
 }
 
-test('a cross-origin page can neither open a TCP connection to a service nor register a listener', async () => {
+test('a cross-origin page can neither open a TCP connection to a service nor register as an upstream', async () => {
   const node = await startNode()
   const page = await openPage()
   await page.goto(`http://evil.example:${await startSite()}/`)
@@ -88,7 +88,7 @@ test('a DNS rebinding page cannot read status or metrics from the admin port', a
   expect(await statusFor('/status/cluster/nodes')).toBe(200)
 })
 
-test('a same-origin page can open both the TCP route and the listener route', async () => {
+test('a same-origin page can open both the TCP route and the upstream route', async () => {
   const node = await startNode()
   const page = await openPage()
   await page.goto(`http://localhost:${node.addresses.proxy.port}/`)

@@ -257,7 +257,7 @@ test('labels can be edited for one agent or in bulk, and unedited labels are kep
   expect(dashboard.faults).toEqual([])
 })
 
-test('a pending agent shows the key fingerprint that it logs, and approval applies only to that key', async () => {
+test('the page shows the same key fingerprint that a pending agent logs, and approval applies only to that key', async () => {
   const node = await startEnrollingNode()
   const key = await makeJoinKey(node, { uses: 2, approve: true })
   const ask = async () => enrollAt(node.url, 'pump-1', key)().catch(({ message }) => message)

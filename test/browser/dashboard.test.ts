@@ -86,7 +86,7 @@ test('the card of a killed node shows it as unreachable without a page reload', 
   expect(await card.getAttribute('data-status')).toBe('unreachable')
 })
 
-test('draining a node from the dashboard under load fails no request', async () => {
+test('no request fails when a node under load is drained from the dashboard', async () => {
   const nodes = (await startCluster(2, { flags: SECRET })) as [ClusterMember, ClusterMember]
   const [first, second] = nodes
   const service = await HttpService.start((_request, response) => void response.end('whole'))
@@ -153,7 +153,7 @@ function shell(command: string): RunningProgram {
   return new RunningProgram([], {}, ['sh', '-c', `exec ${command}`])
 }
 
-test("the overview reports a service's 500s as failures, and the Security page lists open ports first", async () => {
+test("the overview reports a service's 500s as failures, and the Security page lists unauthenticated ports first", async () => {
   const node = await startServer(['--upstream.bind-addr=:0'])
   const service = await HttpService.start(
     (_request, response) => void response.writeHead(500).end(),

@@ -180,7 +180,7 @@ describe('client handshake', () => {
   })
 
   // Load balancers without a node respond so: they keep the connection for further requests.
-  test('closes the connection after an error response that keeps it alive', async () => {
+  test('closes the connection after an error response, even if the server keeps the connection alive', async () => {
     const url = await rawServer(() => jsonAnswer('503 Service Unavailable', '{}'))
     const error = await dialFailure(url)
     expect(error).toMatchObject({ code: 'status', status: 503 })

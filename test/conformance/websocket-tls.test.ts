@@ -96,7 +96,7 @@ const CASES: readonly (readonly [string, ServerOptions, ClientTlsOptions, string
 
 describe('dialWebSocket over TLS', () => {
   test.each(CASES)(
-    'connects or explains the failure with %s',
+    'with %s, the TLS dial succeeds or fails with the expected explanation',
     async (_name, server, client, expected) => {
       expect(await dial(await serve(server), client)).toBe(expected)
     },

@@ -412,7 +412,7 @@ describe.each(SUBJECTS)('WebSocket implementation $kind in the $role role', (sub
     expect(probe.calls).toEqual(['started', 'closed'])
   })
 
-  test('random bytes from a peer only close that connection', async () => {
+  test("random bytes from a peer have no effect beyond closing that peer's connection", async () => {
     await fc.assert(
       fc.asyncProperty(fc.uint8Array({ minLength: 1, maxLength: 200 }), async (garbage) => {
         const pair = await openPair(subject)

@@ -124,7 +124,7 @@ test(
 )
 
 test(
-  'demo: 503s from one service do not fail GETs to another service',
+  'demo: 503s from one service do not cause GETs to another service to fail',
   { timeout: 120_000 },
   async () => {
     await startDemo()

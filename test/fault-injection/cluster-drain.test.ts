@@ -211,7 +211,7 @@ test('the shutdown delay is capped at half of the grace period', async () => {
   ])
 })
 
-test('a node that has had no connections for the length of the shutdown delay shuts down immediately', async () => {
+test('a node skips the shutdown delay if it has already been without connections for that long', async () => {
   const flags = ['--grace-period', '1h', '--shutdown.delay', '10m']
   const [n1] = (await startCluster(2, { flags })) as [ClusterMember, ClusterMember]
   const now = performance.now.bind(performance)

@@ -67,7 +67,7 @@ test.each(['length', 'chunked'])(
   },
 )
 
-test('a relayed request is never relayed again', async () => {
+test('a request is relayed over at most one hop', async () => {
   const [n1, n2, n3] = await threeNodes(SELDOM)
   const service = await namedService('service')
   const leaving = await startAgent(n2.addresses.upstream, service)
@@ -221,7 +221,7 @@ test.each<[string, 0 | 2, 0, 0 | 1]>([
   },
 )
 
-test('the only upstream is still tried once per request, even after repeated failures', async () => {
+test("an endpoint's only upstream is still tried once per request, even after repeated failures", async () => {
   // Requests that were held would outlast the test.
   const [n1, n2] = await threeNodes(['--proxy.hold', '1m'])
   const { port } = await deadService()

@@ -103,9 +103,9 @@ test("with two tunnels, no request fails after one tunnel's node is killed", asy
 
 test('a tunnel that connects on its first attempt notifies the tunnels that are waiting for a node', async () => {
   const [node] = (await startCluster(2)) as [ClusterMember, ClusterMember]
-  const nodeWait = new NodeWaitList()
+  const nodeWaitList = new NodeWaitList()
   const told = new Promise<number>((resolve) => {
-    nodeWait.waitForNewNode({ siblingCount: 1, nodeJoined: resolve, nodesReachable() {} })
+    nodeWaitList.waitForNewNode({ siblingCount: 1, onNodeJoined: resolve, onNodesReachable() {} })
   })
   const tunnel = new ListenerTunnel(
     {
@@ -113,7 +113,7 @@ test('a tunnel that connects on its first attempt notifies the tunnels that are 
       endpointId: ENDPOINT,
       connectTimeoutMs: 10_000,
       runtime: new MuxSharedState(),
-      nodeWait,
+      nodeWaitList,
     },
     { accepted() {}, onConnected() {}, onDisconnected() {}, onRejected() {} },
   )

@@ -57,7 +57,7 @@ describe.each([
   const storage = async () =>
     hasDatabase ? `--state-url=${(await startPostgres()).url}` : `--state-dir=${stateFolder()}`
 
-  test('a revocation is enforced by the other nodes when the node that wrote it is killed immediately', async () => {
+  test('the other nodes enforce a revocation even if its node is killed right after the write', async () => {
     const flags = [...FLAGS, ...(hasDatabase ? [await storage()] : [])]
     const stays = await startNodeProcess('stays', flags)
     expect(await admits(stays, 'valid')).toBe(true)

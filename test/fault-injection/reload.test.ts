@@ -83,7 +83,7 @@ test('a node reloads its config file on SIGHUP without failing a request', async
   expect(stderr).not.toContain('/never')
 })
 
-test('an invalid config file keeps the old config active, and settings that need a restart are logged', async () => {
+test('reloading an invalid config file leaves the old config active, and settings that need a restart are logged', async () => {
   const file = join(folderOfTest(), 'server.yaml')
   writeFileSync(file, serverYaml('timeout: 1m'))
   const { program, proxyPort, isReloaded } = await startServer(file)

@@ -176,7 +176,7 @@ describe.each(releases().filter(({ version }) => version !== '0.1.0'))(
   (release) => {
     skipTestsIf(whyNoPreviousRelease())
 
-    test('a directory survives upgrades and downgrades, including records with fractional timestamps', async () => {
+    test('a state directory survives upgrades and downgrades, including records with fractional timestamps', async () => {
       const build = await Build.of(release.commit)
       onTestFinished(() => build.remove())
       const flags = [SECRET, `--state-dir=${stateFolder()}`]

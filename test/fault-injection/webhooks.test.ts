@@ -102,7 +102,7 @@ test('a rolling restart of all nodes produces no endpoint or tunnel events', asy
   expect(new Set(receiver.events.map(({ id }) => id)).size).toBe(types.length)
 })
 
-test('a receiver that was down later gets every event in order, and no event id is reused', async () => {
+test('a receiver gets every event in order after it recovers from an outage, and no event id is reused', async () => {
   const receiver = await TestReceiver.start()
   const yaml = receiver.yaml(['endpoint.*', 'tunnel.*'], 'events: { settle: 500ms }')
   const nodes = await startCluster(2, { yaml })

@@ -119,7 +119,7 @@ test('a config change resets the failure backoff but not a CA rate limit, which 
   await shows(third, { state: 'valid' })
 })
 
-test('revoke revokes and replaces a certificate, even after the ACME account was replaced', async () => {
+test('the revoke action revokes and replaces a certificate, even after the ACME account was replaced', async () => {
   const pebble = await Pebble.start()
   const node = await startMember('n1', [...flagsOf(pebble), ...byDns(pebble)])
   await shows(node, { state: 'valid' })
@@ -156,7 +156,7 @@ test('revoke revokes and replaces a certificate, even after the ACME account was
   })
 })
 
-test('renew orders a name deferred by the weekly budget, and revoke deletes an unused certificate', async () => {
+test('renew orders a certificate that the weekly budget had deferred, and revoke deletes an unused certificate', async () => {
   const pebble = await Pebble.start()
   const own = [`--proxy.bind-addr=127.0.0.1:${pebble.tlsPort}`, '--acme.weekly-budget=0']
   const node = await startMember('n1', [...flagsOf(pebble), ...own])

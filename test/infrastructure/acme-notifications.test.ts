@@ -140,7 +140,7 @@ test('a renewal that fails close to expiry is reported by an alert, an event, do
   expect(await alertFires(n2)).toBe(true)
 })
 
-test('certificates are only ordered for HTTP endpoints, and agents are notified when a name gets none', async () => {
+test('certificates are only ordered for HTTP endpoints, and agents are notified when a hostname gets no certificate', async () => {
   const pebble = await Pebble.start()
   const flags = ['--proxy.public-url=https://*.piko.test', '--acme.weekly-budget=3']
   const hosts = "proxy: {hosts: [{host: '*.customer.test', endpoint: my_app}]}"

@@ -149,7 +149,7 @@ test('a database user without migration privileges gets a warning, and works bef
   await expect((await load(url, 'b')).put(BLOCK, 'x', {})).rejects.toThrow('another cluster')
 })
 
-test('the migration removes duplicate rows that restores left in 0.3.0 tables, and prevents new ones', async () => {
+test('the migration removes duplicate rows from restored 0.3.0 tables, and prevents new duplicates', async () => {
   const postgres = await startPostgres()
   // Twice, and before the keys: every row and the head are there twice.
   const rows = OLD_TABLES.match(/^INSERT.*$/gm).join('\n')

@@ -22,7 +22,7 @@ skipTestsIf(whyNoPreviousRelease())
 
 const PUMP = { params: { name: 'pump-1' } }
 
-test('a 0.3.0 node in the cluster blocks agent changes, and a removal made on it wins over later changes', async () => {
+test('agent updates are rejected while a 0.3.0 node is in the cluster, and a removal on that node overrides later updates', async () => {
   const build = await Build.of(releases().find(({ version }) => version === '0.3.0').commit)
   onTestFinished(() => build.remove())
   const node = await startEnrollingNode()

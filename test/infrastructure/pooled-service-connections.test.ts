@@ -88,7 +88,7 @@ describe.each(['nginx', 'haproxy'] as const)('shared HTTP/2 connection to %s', (
   skipTestsIf(whyNot(program))
 
   test.each(Object.keys(STRANGERS))(
-    'an in-flight request survives another client sending %s',
+    'an in-flight request still completes when another client sends %s',
     async (name) => {
       const { proxy, held, session } = await start(SERVERS[program])
       // A POST, because the agent would send a GET again.

@@ -93,7 +93,7 @@ export const ACME_MUTANTS: readonly Mutant[] = [
   {
     name: 'late-renewal-advice-obeyed',
     file: 'src/server/features/acme/ordering/schedule.ts',
-    search: 'Math.min(suggestedRenewalMs, getLatestRenewalMs(certificate))',
+    search: 'Math.min(suggestedRenewalMs, getRenewalDeadlineMs(certificate))',
     replace: 'suggestedRenewalMs',
     why: 'A certificate expires because the authority advised a late renewal.',
     tests: ['src/server/features/acme/ordering/order-plan.test.ts'],
@@ -165,7 +165,7 @@ export const ACME_MUTANTS: readonly Mutant[] = [
   {
     name: 'requested-order-keeps-its-key',
     file: 'src/server/features/acme/ordering/order-runner.ts',
-    search: '{ requestId, ...NO_ORDER }',
+    search: '{ requestId, ...CLEARED_ORDER_FIELDS }',
     replace: '{ requestId }',
     why: 'An operator who asks for a new key gets that of an older order.',
     tests: ['test/infrastructure/acme-admin-actions.test.ts'],

@@ -205,7 +205,7 @@ export const ENROLLMENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'cleared-agent-waits',
     file: 'src/server/features/agents/enrollment/admission.ts',
-    search: ' || context.isCleared(publicKey)',
+    search: ' || context.wasRecentlyDeleted(publicKey)',
     replace: '',
     why: 'A device that was cleared looks like one that a restore has lost.',
     tests: ['test/system/agent/agent-lifecycle.test.ts'],

@@ -13,8 +13,8 @@ export const FEATURE_MUTANTS: readonly Mutant[] = [
   {
     name: 'one-caller-takes-all-look-ups',
     file: 'src/agent/network/name-resolver.ts',
-    search: 'usage.threadCount >= LOOKUPS_MAX - this.runningLookups.size',
-    replace: 'this.runningLookups.size >= LOOKUPS_MAX',
+    search: 'usage.threadCount >= CONCURRENT_LOOKUPS_MAX - this.runningLookups.size',
+    replace: 'this.runningLookups.size >= CONCURRENT_LOOKUPS_MAX',
     why: 'The hanging names of one caller delay the good names of all others.',
     tests: ['src/agent/network/name-resolver.test.ts'],
   },

@@ -72,7 +72,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
   {
     name: 'losses-taken-for-a-queue',
     file: 'src/yamux/link-delays.ts',
-    search: 'if (latestArrival !== undefined) this.updatePace(latestArrival, arrival)',
+    search: 'if (latestArrival !== undefined) this.updateRateAndJitter(latestArrival, arrival)',
     replace: '',
     why: 'A download gets a third of a link that loses packets.',
     tests: ['src/yamux/flight-limit.test.ts'],

@@ -52,7 +52,7 @@ export const RECORD_MUTANTS: readonly Mutant[] = [
   {
     name: 'older-digests-not-pulled',
     file: 'src/server/records/record-replicator.ts',
-    search: 'isNewer || count % MISMATCH_TICKS === 0',
+    search: 'isNewer || count % DIGEST_MISMATCH_TICKS === 0',
     replace: 'isNewer',
     why: 'After a partition, the side with the newest write never learns of the others.',
     tests: [SIM],

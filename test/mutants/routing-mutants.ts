@@ -15,8 +15,8 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'relayed-stream-names-its-target',
     file: 'src/server/upstreams/open-stream.ts',
-    search: '(upstream.dialsTargets === true) !== hasTarget',
-    replace: 'upstream.dialsTargets !== true && hasTarget',
+    search: '(upstream.canDialTargets === true) !== hasTarget',
+    replace: 'upstream.canDialTargets !== true && hasTarget',
     why: 'The first bytes of a client name its target, whatever its token permits.',
     tests: [NETWORKS],
   },
@@ -63,7 +63,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'target-fails-its-network',
     file: 'src/server/tunnels/tunnel.ts',
-    search: 'if (!this.dialsTargets) this.handler.onServiceUnreachable()',
+    search: 'if (!this.canDialTargets) this.handler.onServiceUnreachable()',
     replace: 'this.handler.onServiceUnreachable()',
     why: 'One host that is down makes the agent of a whole site look broken.',
     tests: [NETWORKS],
@@ -281,8 +281,8 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'redial-without-growth',
     file: 'src/sdk/tunnels/redial-backoff.ts',
-    search: 'this.searchDials += 1',
-    replace: 'this.searchDials = 0',
+    search: 'this.searchDialCount += 1',
+    replace: 'this.searchDialCount = 0',
     why: 'Tunnels that find no other node dial ten times per second without end.',
     tests: ['src/sdk/tunnels/redial-backoff.test.ts'],
   },
@@ -297,7 +297,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'found-node-kept-to-itself',
     file: 'src/sdk/tunnels/listener-tunnel.ts',
-    search: 'this.nodeWait.reportClusterSize(this.clusterNodeCount)\n    if (this.isDuplicate(',
+    search: 'this.nodeWaitList.reportClusterSize(this.clusterNodeCount)\n    if (this.isDuplicate(',
     replace: 'if (this.isDuplicate(',
     why: 'Behind a balancer by least connections second tunnels come back after 18 s.',
     tests: ['test/fault-injection/cluster-tunnels.test.ts'],
@@ -385,7 +385,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'drained-listener-chosen',
     file: 'src/cluster/listener-choice.ts',
-    search: 'weight === 0 ? LAST_RANK : priority',
+    search: 'weight === 0 ? LAST_RESORT_RANK : priority',
     replace: 'priority',
     why: 'An agent that is drained by hand gets new requests.',
     tests: ['src/cluster/listener-choice.test.ts'],

@@ -90,7 +90,7 @@ export const ZONE_MUTANTS: readonly Mutant[] = [
   {
     name: 'valid-wildcard-given-up',
     file: `${ACME}/ordering/wanted-names.ts`,
-    search: 'getLatestRenewalMs(certificate) > nowMs',
+    search: 'getRenewalDeadlineMs(certificate) > nowMs',
     replace: 'false',
     why: 'A few failed renewals publish the names of all endpoints, and spend the budget.',
     tests: OF_PLAN,

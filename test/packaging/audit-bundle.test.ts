@@ -92,7 +92,7 @@ test('a second, nested version of a package is audited too', async () => {
   expect(code).toBe(1)
 })
 
-test('without its comment markers, the bundle is JavaScript that a parser can read', () => {
+test('the bundle parses as JavaScript once its comment markers are removed', () => {
   const script = ['-e', 's|^()=>{//|()=>{|', '-e', 's|^//||', BUNDLE]
   const uncommented = execFileSync('sed', script, { encoding: 'utf8', maxBuffer: 2 ** 26 })
   const parsed = (text: string) => transformSync(text, { legalComments: 'none' }).code

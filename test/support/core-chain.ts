@@ -108,12 +108,12 @@ export class CoreChain {
 
   /** `serve` gets the service's end of each request. */
   constructor({ framing, delayTurns }, serve) {
-    const tunnel = { ...DEFAULT_SESSION_CONFIG, initialFlightBytes: Infinity }
+    const tunnel = { ...DEFAULT_SESSION_CONFIG, initialInFlightBytes: Infinity }
     const toService = this.http2((stream) => serve(ofHttp2(stream)), false)
     const toAgent = this.yamux(FRAMINGS[framing], delayTurns, [
       [{ ...tunnel, role: 'server', acceptStreams: false, bufferedBytesMax: HELD_BYTES_MAX }],
       [
-        { ...tunnel, role: 'client', acceptStreams: true, peerOpensForClients: true },
+        { ...tunnel, role: 'client', acceptStreams: true, peerOpensStreamsForClients: true },
         (stream) => splice(ofYamux(stream), ofHttp2(toService.open(POST, true, undefined))),
       ],
     ])

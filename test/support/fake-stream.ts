@@ -11,7 +11,7 @@ export class FakeStream implements Stream {
   readonly calls: string[] = []
   consumedBytes = 0
   takes = true
-  peerReadsResetCodes = false
+  peerSupportsResetCodes = false
   /** Of its reset. */
   resetCode: number | undefined
 

@@ -100,15 +100,15 @@ export interface FakeUpstream extends Upstream {
 }
 
 /**
- * With `confirms`, its streams report when the service was reached. With `halfCloses`, each
+ * With `confirms`, its streams report when the service was reached. With `supportsHalfClose`, each
  * direction of a stream ends by itself.
  */
-export function fakeUpstream({ confirms = false, halfCloses = true } = {}): FakeUpstream {
+export function fakeUpstream({ confirms = false, supportsHalfClose = true } = {}): FakeUpstream {
   const streams: FakeStream[] = []
   return {
     canOpenStream: true,
     confirms,
-    halfCloses,
+    supportsHalfClose,
     streams,
     get stream() {
       const last = streams.at(-1)

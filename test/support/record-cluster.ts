@@ -54,7 +54,7 @@ export class FakeCluster {
         this.gossip()
       },
       isShared: true,
-      joinsCluster: true,
+      isJoinConfigured: true,
       coordinator: () => [...this.members.keys()][0] as string,
       storage: folder === undefined ? undefined : new RecordFiles(folder, logger),
       timers: {

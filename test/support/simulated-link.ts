@@ -15,7 +15,7 @@ const IGNORED = { data() {}, end() {}, drain() {}, reset() {} }
 
 /** A peer like the Go Piko: no limit of bytes in flight, a fixed window, no clock in its pongs. */
 const GO_LIKE = {
-  initialFlightBytes: Infinity,
+  initialInFlightBytes: Infinity,
   windowBytesMax: INITIAL_WINDOW_BYTES,
   keepAliveIntervalMs: 3_600_000,
 }

@@ -76,7 +76,7 @@ export class World implements SessionOwner {
 
   constructor(config: Partial<SessionConfig> = {}) {
     // The limit of bytes in flight has tests of its own, on a simulated link.
-    const role = { role: 'server', acceptStreams: true, initialFlightBytes: Infinity } as const
+    const role = { role: 'server', acceptStreams: true, initialInFlightBytes: Infinity } as const
     this.session = new Session({ ...DEFAULT_SESSION_CONFIG, ...role, ...config }, this, 0)
   }
 

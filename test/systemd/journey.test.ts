@@ -126,7 +126,7 @@ describe('a node set up by piko init, with agents from the one-line installer', 
     )
   })
 
-  test('the service can read only its own config files, not the signing key or the rest of the home directory', async () => {
+  test('the systemd service can read only its own config files, not the signing key or the rest of the home directory', async () => {
     const asService = `nsenter -m -t ${mainPid('piko-server')} -S $(id -u piko-server) \\
       -G $(id -g piko-server) find /root -maxdepth 2 -type f -readable -printf '%P\\n' | sort`
     expect((await server.must(asService)).split('\n')).toEqual([

@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { NameResolver, SWEEP_INTERVAL_MS } from './name-resolver.ts'
-import { LOOKUPS_MAX } from './resolver-process.ts'
+import { CONCURRENT_LOOKUPS_MAX } from './resolver-process.ts'
 
 /** Creates a resolver whose lookups are completed manually by the test. */
 function start() {
@@ -41,9 +41,9 @@ test('NameResolver: concurrent queries for a name share one lookup, which contin
 test('NameResolver: a caller may use half of the free lookup threads, and its remaining queries are queued', () => {
   const { running, answered, ask, askMany, finish } = start()
   askMany(200, 'a')
-  expect(running.size).toBe(LOOKUPS_MAX / 2)
+  expect(running.size).toBe(CONCURRENT_LOOKUPS_MAX / 2)
   askMany(200, 'b')
-  expect(running.size).toBe(LOOKUPS_MAX * 0.75)
+  expect(running.size).toBe(CONCURRENT_LOOKUPS_MAX * 0.75)
   // This name is already queued for caller `a`.
   ask('a199', 'c')
   finish('a199')
@@ -56,15 +56,15 @@ test('NameResolver: when all lookup threads are busy, the next free thread goes 
   const { running, ask, askMany, finish } = start()
   for (const caller of 'abcdefg') askMany(100, caller)
   ask('good', 'h')
-  expect([running.size, running.has('good')]).toEqual([LOOKUPS_MAX, false])
+  expect([running.size, running.has('good')]).toEqual([CONCURRENT_LOOKUPS_MAX, false])
   finish('a0')
-  expect([running.size, running.has('good')]).toEqual([LOOKUPS_MAX, true])
+  expect([running.size, running.has('good')]).toEqual([CONCURRENT_LOOKUPS_MAX, true])
 })
 
 test('NameResolver: a caller cannot exceed its thread quota by cancelling and resubmitting queries', () => {
   const { running, ask } = start()
   for (let i = 0; i < 200; i++) ask(`a${i}`, 'a')()
-  expect(running.size).toBe(LOOKUPS_MAX / 2)
+  expect(running.size).toBe(CONCURRENT_LOOKUPS_MAX / 2)
 })
 
 test('NameResolver: cancels abandoned lookups once no other lookup is running', () => {
@@ -79,8 +79,8 @@ test('NameResolver: cancels abandoned lookups once no other lookup is running', 
 
 test('NameResolver: starts queued queries when the abandoned lookups ahead of them are cancelled', () => {
   const { running, askMany } = start()
-  const cancels = askMany(LOOKUPS_MAX / 2 + 1, 'a')
+  const cancels = askMany(CONCURRENT_LOOKUPS_MAX / 2 + 1, 'a')
   for (const cancel of cancels.slice(0, -1)) cancel()
   vi.advanceTimersByTime(SWEEP_INTERVAL_MS)
-  expect([...running.keys()]).toEqual([`a${LOOKUPS_MAX / 2}`])
+  expect([...running.keys()]).toEqual([`a${CONCURRENT_LOOKUPS_MAX / 2}`])
 })

@@ -1,4 +1,4 @@
-import { type Addresses, LOOKUPS_MAX, type ResolverProcess } from './resolver-process.ts'
+import { type Addresses, CONCURRENT_LOOKUPS_MAX, type ResolverProcess } from './resolver-process.ts'
 
 /** How often the resolver tries to cancel abandoned lookups. */
 export const SWEEP_INTERVAL_MS = 1_000
@@ -76,7 +76,7 @@ export class NameResolver {
   private dispatch(caller: string, usage: CallerUsage): void {
     for (const query of usage.queuedQueries) {
       if (this.runningLookups.get(query.name)?.add(query) === undefined) {
-        if (usage.threadCount >= LOOKUPS_MAX - this.runningLookups.size) break
+        if (usage.threadCount >= CONCURRENT_LOOKUPS_MAX - this.runningLookups.size) break
         this.startLookup(query, usage)
         this.usageByCaller.delete(caller)
         this.usageByCaller.set(caller, usage)

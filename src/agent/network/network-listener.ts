@@ -69,8 +69,8 @@ export class NetworkListener extends ConnectionListener {
     super.close()
   }
 
-  accepted(stream: Stream, halfCloses: boolean): void {
-    awaitHeader(stream, (header) => this.dispatchStream(stream, header, halfCloses))
+  accepted(stream: Stream, supportsHalfClose: boolean): void {
+    awaitHeader(stream, (header) => this.dispatchStream(stream, header, supportsHalfClose))
   }
 
   /**
@@ -84,10 +84,10 @@ export class NetworkListener extends ConnectionListener {
   private dispatchStream(
     stream: Stream,
     header: NetworkHeader,
-    halfCloses: boolean,
+    supportsHalfClose: boolean,
   ): StreamHandler | undefined {
     const { services } = this
-    if (header.kind === 'target') return this.connect(stream, header, halfCloses)
+    if (header.kind === 'target') return this.connect(stream, header, supportsHalfClose)
     if (header.kind === 'question') return services.handleQuery(stream)
     if (header.kind === 'release') {
       services.release(header.key)
@@ -99,21 +99,22 @@ export class NetworkListener extends ConnectionListener {
       stream.decline('the network service is unknown to the agent')
       return undefined
     }
-    if (header.kind === 'request') return services.forwardRequest(stream, service, halfCloses)
-    return this.connect(stream, service, halfCloses, service)
+    if (header.kind === 'request')
+      return services.forwardRequest(stream, service, supportsHalfClose)
+    return this.connect(stream, service, supportsHalfClose, service)
   }
 
   private connect(
     stream: Stream,
     request: TargetHeader,
-    halfCloses: boolean,
+    supportsHalfClose: boolean,
     service?: NetworkService,
   ): StreamHandler {
     const logFields = toLogFields(request)
     return this.proxyStream(stream, {
       service: request.target,
       dialer: this.createDialer(request.caller),
-      halfCloses,
+      supportsHalfClose,
       logFields,
       connected: ({ remoteAddress }) => {
         // Only plain-text services are marked healthy here: a TCP connect does not verify a TLS

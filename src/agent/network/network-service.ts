@@ -1,5 +1,5 @@
 import { Socket } from 'node:net'
-import { ANSWER_TIMEOUT_MS, type ServiceDefinition } from '../../protocol/network-header.ts'
+import { QUERY_RESPONSE_TIMEOUT_MS, type ServiceDefinition } from '../../protocol/network-header.ts'
 import { parseTarget } from '../../protocol/target.ts'
 import { HeadRewriter, formatServiceHost } from '../../net/http/head-rewrite.ts'
 import type { BatchFlusher } from '../../net/loop/batch-flusher.ts'
@@ -44,7 +44,7 @@ const POOL_OPTIONS = {
  * TCP targets have the longest TTL, because servers such as MySQL and sshd penalize hosts that
  * connect without logging in.
  */
-const STATE_TTL_MS = { failed: 2_000, http: 10_000, tcp: 60_000 }
+const HEALTH_STATE_TTL_MS = { failed: 2_000, http: 10_000, tcp: 60_000 }
 
 const NO_CHANGES = { set: [], setFromFile: [], remove: [] }
 
@@ -59,7 +59,7 @@ export class NetworkService {
   private readonly options: NetworkServiceOptions
   private readonly tlsOptions: ClientTlsOptions | undefined
   private tls: ClientTls | undefined
-  private readonly stateTtlMs: number
+  private readonly healthStateTtlMs: number
   private socketPool: SocketPool | undefined
   /** Why the target is unreachable. Empty if it is reachable, undefined if unknown. */
   private cause: string | undefined
@@ -72,7 +72,7 @@ export class NetworkService {
     this.target = parseTarget(definition.target) as HostPort
     this.caller = `service ${definition.id}`
     this.failureReasons = new FailureReasons(this.target, false)
-    this.stateTtlMs = protocol === 'tcp' ? STATE_TTL_MS.tcp : STATE_TTL_MS.http
+    this.healthStateTtlMs = protocol === 'tcp' ? HEALTH_STATE_TTL_MS.tcp : HEALTH_STATE_TTL_MS.http
     const tls = {
       ...(serverName !== undefined && { serverName }),
       ...(rootCas !== undefined && { rootCas }),
@@ -133,11 +133,11 @@ export class NetworkService {
    * the cached state has expired.
    */
   async getFailureCause(): Promise<string> {
-    const stateTtlMs = this.cause === '' ? this.stateTtlMs : STATE_TTL_MS.failed
-    if (this.cause === undefined || performance.now() - this.checkedAtMs >= stateTtlMs) {
+    const healthStateTtlMs = this.cause === '' ? this.healthStateTtlMs : HEALTH_STATE_TTL_MS.failed
+    if (this.cause === undefined || performance.now() - this.checkedAtMs >= healthStateTtlMs) {
       const { done } = (this.pendingCheck ??= this.startCheck())
       await new Promise<void>((resolve) => {
-        const timer = setTimeout(resolve, ANSWER_TIMEOUT_MS)
+        const timer = setTimeout(resolve, QUERY_RESPONSE_TIMEOUT_MS)
         void done.then(() => resolve(clearTimeout(timer)))
       })
     }

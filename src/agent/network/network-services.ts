@@ -1,5 +1,5 @@
 import {
-  ANSWER_BYTES_MAX,
+  QUERY_RESPONSE_BYTES_MAX,
   toAsciiJson,
   DEFINITION_TTL_MS,
   parseNetworkQuery,
@@ -31,7 +31,7 @@ export interface NetworkServicesOptions {
  * Maximum number of cached service definitions. This is four times a network's service limit,
  * because editing a service leaves its old definition in the cache.
  */
-const DEFINITIONS_MAX = 4_000
+const SERVICE_DEFINITIONS_MAX = 4_000
 
 /** Network requests are not traced, because nodes send no spans for them. */
 const NO_TRACER = { begin: () => undefined }
@@ -84,7 +84,7 @@ export class NetworkServices {
   forwardRequest(
     stream: Stream,
     service: NetworkService,
-    halfCloses: boolean,
+    supportsHalfClose: boolean,
   ): StreamHandler | undefined {
     const pool = service.getPool()
     if (typeof pool === 'string') {
@@ -94,7 +94,7 @@ export class NetworkServices {
     const exchange = new ServiceExchange(stream, {
       pool,
       http2: undefined,
-      halfCloses,
+      supportsHalfClose,
       basePath: '',
       // No timeout here: the node enforces `proxy.timeout` on the response.
       timeoutMs: 0,
@@ -151,7 +151,7 @@ export class NetworkServices {
     const { allow, withholdAllow } = this.options.gate.settings
     const fullAnswer =
       query.wantsList && !withholdAllow ? toAsciiJson({ allow, causes }) : undefined
-    const fitsSizeLimit = fullAnswer !== undefined && fullAnswer.length <= ANSWER_BYTES_MAX
+    const fitsSizeLimit = fullAnswer !== undefined && fullAnswer.length <= QUERY_RESPONSE_BYTES_MAX
     stream.write(Buffer.from(fitsSizeLimit ? fullAnswer : toAsciiJson({ causes })))
     stream.end()
   }
@@ -159,7 +159,7 @@ export class NetworkServices {
   private add(definition: ServiceDefinition): NetworkService {
     const cutoffMs = performance.now() - DEFINITION_TTL_MS
     for (const [key, service] of this.services) {
-      const isFull = this.services.size >= DEFINITIONS_MAX
+      const isFull = this.services.size >= SERVICE_DEFINITIONS_MAX
       if (isFull || service.lastUsedMs < cutoffMs) this.remove(key, service)
     }
     const service = new NetworkService(definition, this.options.getServiceOptions(definition))

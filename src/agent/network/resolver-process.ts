@@ -9,7 +9,7 @@ import { describeError, toError } from '../../std/errors.ts'
 export type Addresses = readonly LookupAddress[]
 
 /** Maximum number of concurrent lookups per resolver process. */
-export const LOOKUPS_MAX = 64
+export const CONCURRENT_LOOKUPS_MAX = 64
 
 /** How long to wait before retrying after the resolver process fails to start. */
 const START_RETRY_MS = 60_000
@@ -105,7 +105,7 @@ export class ResolverProcess {
           NODE_OPTIONS: '',
           PIKO_WORKER: 'resolver',
           // libuv uses at most half of its threads for DNS lookups.
-          UV_THREADPOOL_SIZE: String(2 * LOOKUPS_MAX),
+          UV_THREADPOOL_SIZE: String(2 * CONCURRENT_LOOKUPS_MAX),
         },
         stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
         windowsHide: true,

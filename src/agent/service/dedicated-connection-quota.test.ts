@@ -4,7 +4,7 @@ import {
   DedicatedConnectionQuota,
 } from './dedicated-connection-quota.ts'
 
-test('DedicatedConnectionQuota: one client cannot use up the connections of other IPs or of clients behind the same proxy', () => {
+test('DedicatedConnectionQuota: a client at its quota does not block other IPs or other clients behind the same proxy', () => {
   const own = new DedicatedConnectionQuota()
   let isWanted = true
   const takeAll = (address, forwardedFor) => {

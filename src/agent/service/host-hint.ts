@@ -3,7 +3,7 @@ import { type RawHeaders, headerValue } from '../../http/headers.ts'
 /** Statuses that services use to reject an unknown Host header. */
 const REJECTION_STATUSES: ReadonlySet<number> = new Set([400, 403, 421])
 /** Number of responses to examine after startup. Later responses never trigger the hint. */
-const RESPONSES_MAX = 10
+const INSPECTED_RESPONSES_MAX = 10
 
 export const HOST_HINT =
   'the service is rejecting requests, possibly because of their Host header: try ' +
@@ -15,7 +15,7 @@ export const HOST_HINT =
  */
 export class HostHint {
   private readonly serviceHost: string
-  private remainingResponses = RESPONSES_MAX
+  private remainingResponses = INSPECTED_RESPONSES_MAX
 
   constructor(serviceHost: string) {
     this.serviceHost = serviceHost.toLowerCase()

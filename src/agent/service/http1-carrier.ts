@@ -8,7 +8,7 @@ import type { SocketPool } from '../../net/pool/socket-pool.ts'
 import type { ServiceCarrier, ServiceCarrierHandler } from './service-carrier.ts'
 import {
   formatServiceHead,
-  isSentInChunks,
+  usesChunkedEncoding,
   getSender,
   type ServiceRequest,
 } from './service-request.ts'
@@ -45,7 +45,7 @@ export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
     this.handler = handler
     this.request = request
     this.options = options
-    this.isChunked = isSentInChunks(request)
+    this.isChunked = usesChunkedEncoding(request)
     this.socket = this.acquireSocket()
     this.reader = this.createResponseReader()
     this.sendHead()
@@ -138,10 +138,10 @@ export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
    * gets a new socket that is never reused.
    */
   private acquireSocket(): PooledSocket {
-    const { upgrade, connectionId, hasBoundAuth } = this.request
+    const { upgrade, connectionId, usesConnectionBoundAuth } = this.request
     const { pool } = this.options
     if (upgrade !== undefined) return pool.dialDetachable(this)
-    if (connectionId === undefined && hasBoundAuth) return pool.dial(this)
+    if (connectionId === undefined && usesConnectionBoundAuth) return pool.dial(this)
     const pinnedSocket =
       connectionId === undefined ? undefined : pool.takePinned(this, connectionId)
     return pinnedSocket ?? pool.acquire(this, this.handler.isReplayable)
@@ -159,7 +159,7 @@ export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
 
   private sendHead(): void {
     const { socket, request } = this
-    if (request.hasBoundAuth) this.socket.pinTo(this.request.connectionId)
+    if (request.usesConnectionBoundAuth) this.socket.pinTo(this.request.connectionId)
     socket.resume()
     socket.write(formatServiceHead(request))
   }
@@ -175,9 +175,9 @@ export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
  * as NTLM) need exclusive use of a connection.
  */
 export function needsHttp1(
-  { head, upgrade, hasBoundAuth, connectionId }: ServiceRequest,
+  { head, upgrade, usesConnectionBoundAuth, connectionId }: ServiceRequest,
   pool: Pick<SocketPool, 'hasPinned'>,
 ): boolean {
-  if (upgrade !== undefined || hasBoundAuth || head.method === 'CONNECT') return true
+  if (upgrade !== undefined || usesConnectionBoundAuth || head.method === 'CONNECT') return true
   return connectionId !== undefined && pool.hasPinned(connectionId)
 }

@@ -61,7 +61,7 @@ async function start(
     const exchange = new ServiceExchange(stream, {
       pool,
       http2,
-      halfCloses: true,
+      supportsHalfClose: true,
       basePath: '',
       timeoutMs: 10_000,
       headBytesMax: 65_536,
@@ -207,7 +207,7 @@ test('REFUSED_STREAM is forwarded to the node only if no earlier attempt could h
   await request(GET).done
   for (const resetCode of [undefined, NGHTTP2_REFUSED_STREAM]) {
     const { stream, done } = request(GET)
-    stream.peerReadsResetCodes = true
+    stream.peerSupportsResetCodes = true
     await done
     expect(stream.resetCode).toBe(resetCode)
   }
@@ -501,7 +501,8 @@ test.each([
   ['announced trailers in a gRPC call', post(GRPC + CHUNKED + ANNOUNCED), false],
   ['a large gRPC head', post(GRPC + CHUNKED + field(4_097)), false],
 ])(
-  'the choice between a shared and a dedicated HTTP/2 connection is correct for a request with %s',
+  'only small, complete requests and plain gRPC calls share an HTTP/2 connection: a ' +
+    'request with %s',
   async (_, text, shares) => {
     const { connectionOf } = await start(SILENT)
     const connections = [await connectionOf(GET), await connectionOf(text), await connectionOf(GET)]
@@ -543,7 +544,8 @@ test.each([
   [100, 0],
   [6_000, 1],
 ])(
-  'after a response of %d small chunks, the next request uses connection %d',
+  'a flood of small chunks retires the connection: after %d chunks, the next request ' +
+    'uses connection number %d',
   async (count, next) => {
     vi.spyOn(performance, 'now').mockReturnValue(0)
     onTestFinished(() => void vi.restoreAllMocks())
@@ -624,7 +626,7 @@ test.each([
   [constants.NGHTTP2_PROTOCOL_ERROR, 100],
   [constants.NGHTTP2_ENHANCE_YOUR_CALM, 1],
 ])(
-  'a connection is replaced after the service resets streams with code %i, %i times',
+  'a connection is replaced once the count of RST_STREAM frames with error code %i reaches %i',
   async (code, n) => {
     const { request, service } = await start(({ id }) => [frames.reset(id, code)])
     await Promise.all(Array.from({ length: n - 1 }, async () => request(GET).done))

@@ -32,7 +32,7 @@ const SINGLE_BYTE_DELAY_MS = 100
  * flow-control window can hold tens of thousands of such chunks, which causes head-of-line blocking
  * for other responses on the connection.
  */
-const SMALL_CHUNK_FLOOD = { chunkBytes: 64, chunks: 2_000 } as const
+const SMALL_CHUNK_FLOOD_THRESHOLDS = { chunkBytes: 64, chunks: 2_000 } as const
 
 /**
  * Sends one request on a stream of an HTTP/2 connection. The tunnel carries HTTP/1.1, so this class
@@ -198,7 +198,7 @@ export class Http2Carrier implements ServiceCarrier {
 
   private onData(bytes: Uint8Array): void {
     const { response } = this.handler
-    if (bytes.length < SMALL_CHUNK_FLOOD.chunkBytes && response.byteCount > 0)
+    if (bytes.length < SMALL_CHUNK_FLOOD_THRESHOLDS.chunkBytes && response.byteCount > 0)
       this.countSmallChunk()
     this.remainingBytes -= bytes.length
     this.uncreditedBytes += bytes.length
@@ -208,7 +208,7 @@ export class Http2Carrier implements ServiceCarrier {
 
   private countSmallChunk(): void {
     this.smallChunkCounter ??= new WindowCounter()
-    if (this.smallChunkCounter.add(performance.now()) === SMALL_CHUNK_FLOOD.chunks)
+    if (this.smallChunkCounter.add(performance.now()) === SMALL_CHUNK_FLOOD_THRESHOLDS.chunks)
       this.connection.retire()
   }
 

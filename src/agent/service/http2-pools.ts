@@ -144,22 +144,23 @@ export class Http2Pools {
   }
 
   /** Returns true if the request could get a dedicated connection now. */
-  hasDedicatedFor(request: ServiceRequest): boolean {
+  hasDedicatedConnectionFor(request: ServiceRequest): boolean {
     if (!this.dedicatedQuota.permits(getSender(request))) return false
     return (
       this.dedicatedPool.size + this.queuedCount < DEDICATED_CONNECTIONS_MAX.all ||
-      this.hasIdleDedicatedFor(request)
+      this.hasIdleDedicatedConnectionFor(request)
     )
   }
 
-  private hasIdleDedicatedFor(request: ServiceRequest): boolean {
+  private hasIdleDedicatedConnectionFor(request: ServiceRequest): boolean {
     return this.dedicatedPool.findAvailable(requiredWindowBytes(request)) !== undefined
   }
 
   private acquireHttp2(connectionRequest: ConnectionRequest, callback: Http2AcquireCallback): void {
     const { request, isShareable } = connectionRequest
     if (isShareable) this.sharedPool.acquire(callback, requiredWindowBytes(request))
-    else if (this.hasDedicatedFor(request)) this.acquireDedicated(connectionRequest, callback)
+    else if (this.hasDedicatedConnectionFor(request))
+      this.acquireDedicated(connectionRequest, callback)
     else this.overflowPool.acquire(callback, requiredWindowBytes(request))
   }
 
@@ -171,7 +172,7 @@ export class Http2Pools {
     const bytes = requiredWindowBytes(request)
     const sender = getSender(request)
     this.dedicatedQuota.add(sender, isActive)
-    if (handshakeQueue === undefined || this.hasIdleDedicatedFor(request))
+    if (handshakeQueue === undefined || this.hasIdleDedicatedConnectionFor(request))
       return dedicatedPool.acquire(callback, bytes)
     this.queuedCount += 1
     handshakeQueue.add(sender.address, (releaseSlot) => {

@@ -144,7 +144,7 @@ function start(options: Partial<ServiceExchangeOptions> = {}) {
   const exchange = new ServiceExchange(stream, {
     pool,
     http2: undefined,
-    halfCloses: true,
+    supportsHalfClose: true,
     basePath: '/base',
     timeoutMs: 10_000,
     headBytesMax: 4_096,
@@ -257,7 +257,7 @@ test('ServiceExchange: extra bytes after the response are discarded, and the soc
   expect(socket().isDestroyed).toBe(true)
 })
 
-test('ServiceExchange: retries the request on a new socket if the pooled socket was closed', () => {
+test('ServiceExchange: retries the request on a new socket if the service closed the pooled socket', () => {
   const { receive, respond, pool, socket, stream, closed } = start()
   receive(GET)
   pool.user?.ended()

@@ -53,9 +53,11 @@ export interface ServiceExchangeOptions extends Http1CarrierOptions, ReadOptions
   /** The service's HTTP/1.1 connection pool. */
   readonly pool: Http1CarrierOptions['pool'] & Pick<SocketPool, 'hasPinned'>
   /** The service's HTTP/2 connection pools, if it may support HTTP/2. */
-  readonly http2: Pick<Http2Pools, 'prefersHttp1' | 'hasDedicatedFor' | 'acquire'> | undefined
+  readonly http2:
+    | Pick<Http2Pools, 'prefersHttp1' | 'hasDedicatedConnectionFor' | 'acquire'>
+    | undefined
   /** Whether clients can half-close an upgraded connection. */
-  readonly halfCloses: boolean
+  readonly supportsHalfClose: boolean
   /** Response timeout, restarted whenever the service accepts request bytes. 0 means no limit. */
   readonly timeoutMs: number
   readonly failureReasons: FailureReasons
@@ -91,7 +93,7 @@ interface ForwardingState {
   retryBuffer: RetryBuffer | undefined
   isRetry: boolean
   /** Whether the service may have processed the first attempt of a retried request. */
-  mayBeProcessed: boolean
+  mayHaveBeenProcessed: boolean
 }
 
 type State =
@@ -230,7 +232,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
       trailers: undefined,
       retryBuffer: undefined,
       isRetry: false,
-      mayBeProcessed: false,
+      mayHaveBeenProcessed: false,
     }
     this.setState(state)
     this.renewDeadline()
@@ -248,7 +250,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
     const { http2, pool } = this.options
     if (http2 === undefined || needsHttp1(request, pool)) return this.useHttp1(state)
     // Nodes that support reset codes also mark requests from HTTP/2 clients.
-    const isHttp2Needed = needsHttp2(request, this.stream.peerReadsResetCodes === true)
+    const isHttp2Needed = needsHttp2(request, this.stream.peerSupportsResetCodes === true)
     if (http2.prefersHttp1(request, isHttp2Needed)) return this.useHttp1(state)
     const acquire = (isShareable: boolean): void => {
       if (this.state !== state) return
@@ -267,7 +269,10 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
     // Wait one event-loop iteration, because the body usually follows in the next frame of the same
     // read. If it is still incomplete and no dedicated connection is available, use the shared pool
     // rather than the overflow pool.
-    else setImmediate(() => acquire(hasCompleteBody(state) || !http2.hasDedicatedFor(request)))
+    else
+      setImmediate(() =>
+        acquire(hasCompleteBody(state) || !http2.hasDedicatedConnectionFor(request)),
+      )
   }
 
   private useHttp2(
@@ -360,7 +365,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
     assert(state.kind === 'forwarding', 'an upgrade must only be reported in the forwarding state')
     this.deadlineMs = Number.POSITIVE_INFINITY
     if (rest.length > 0) stream.write(rest)
-    const splice = new SocketSplice(stream, service, () => this.finish(), options.halfCloses)
+    const splice = new SocketSplice(stream, service, () => this.finish(), options.supportsHalfClose)
     options.connections.add(splice)
     this.setState({ kind: 'spliced', splice })
     this.returnCredit()
@@ -375,7 +380,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
     const { state } = this
     if (state.kind !== 'forwarding' || state.retryBuffer?.bytes === undefined) return false
     state.isRetry = true
-    state.mayBeProcessed = !isUnprocessed
+    state.mayHaveBeenProcessed = !isUnprocessed
     state.carrier = undefined
     this.findCarrier(state)
     return true
@@ -384,8 +389,8 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
   lost(error: Error | undefined, resetCode?: number): void {
     if (error instanceof ForbiddenDialError) return this.rejectForbidden(error.message)
     const { state } = this
-    const mayBeProcessed = state.kind === 'forwarding' && state.mayBeProcessed
-    const isCodeMisleading = mayBeProcessed && resetCode === ErrorCode.refusedStream
+    const mayHaveBeenProcessed = state.kind === 'forwarding' && state.mayHaveBeenProcessed
+    const isCodeMisleading = mayHaveBeenProcessed && resetCode === ErrorCode.refusedStream
     const failure = this.options.failureReasons.lost(error, this.carrier?.isEstablished)
     this.fail(failure, isCodeMisleading ? undefined : resetCode)
   }
@@ -421,8 +426,8 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
       this.reason = failure.reason
       return this.abort(failure.reason, resetCode)
     }
-    const reply = buildFailureResponse(failure, stream.peerReadsReasons === true)
-    if (resetCode !== undefined && stream.peerReadsResetCodes === true) {
+    const reply = buildFailureResponse(failure, stream.peerSupportsResetText === true)
+    if (resetCode !== undefined && stream.peerSupportsResetCodes === true) {
       this.recordLocalReply(reply)
       return this.abort(failure.reason, resetCode)
     }

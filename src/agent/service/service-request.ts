@@ -30,7 +30,7 @@ export interface ServiceRequest {
   /** The ID of the client's connection, if the node sent one. */
   readonly connectionId: string | undefined
   /** Whether the request carries connection-bound credentials, such as NTLM. */
-  readonly hasBoundAuth: boolean
+  readonly usesConnectionBoundAuth: boolean
   readonly isIdempotent: boolean
   /** The request's trace, or undefined if the request is not sampled. */
   readonly trace: ServiceTrace | undefined
@@ -88,7 +88,7 @@ export function readServiceRequest(
     headers: trace?.injectHeaders(headers) ?? headers,
     upgrade,
     connectionId,
-    hasBoundAuth: hasConnectionBoundAuth(head.headers),
+    usesConnectionBoundAuth: hasConnectionBoundAuth(head.headers),
     isIdempotent: isIdempotent(head.method),
     trace,
   }
@@ -146,7 +146,7 @@ export function getSender({ head: { headers } }: ServiceRequest): Sender {
  * Returns true if the request body is sent with chunked encoding. HTTP/1.1 allows a Content-Length
  * or trailers, but not both, so the length is kept unless the client announces trailers.
  */
-export function isSentInChunks({ framing, headers }: ServiceRequest): boolean {
+export function usesChunkedEncoding({ framing, headers }: ServiceRequest): boolean {
   if (framing.kind !== 'length') return framing.kind === 'chunked'
   return framing.hasTrailers === true && headerValue(headers, 'trailer') !== undefined
 }
@@ -157,7 +157,7 @@ export function isSentInChunks({ framing, headers }: ServiceRequest): boolean {
 export function formatServiceHead(request: ServiceRequest): string {
   const { target, headers, upgrade } = request
   const { method, lines } = request.head
-  const isChunked = isSentInChunks(request)
+  const isChunked = usesChunkedEncoding(request)
   const sentHeaders = isChunked ? withoutHeader(headers, 'content-length') : [...headers]
   if (isChunked) sentHeaders.push('Transfer-Encoding', 'chunked')
   if (upgrade !== undefined) sentHeaders.push('Connection', 'Upgrade', 'Upgrade', upgrade)

@@ -1,4 +1,4 @@
-import { LINK_PARAMETER } from '../../auth/link-claim.ts'
+import { SHARE_LINK_PARAMETER } from '../../auth/link-claim.ts'
 import { section } from '../../config/schema/section.ts'
 import { text } from '../../config/schema/text-fields.ts'
 import type { RuleDocument } from '../../server/features/access/rule-documents.ts'
@@ -101,7 +101,7 @@ const explainCommand = defineCommand({
   }),
   async run({ config, flags, positionals: [urlArgument = ''], context }) {
     // Strip the share link token: it is a secret, and rules ignore the query anyway.
-    const url = urlArgument.replace(new RegExp(`[?&]${LINK_PARAMETER}=.*`), '')
+    const url = urlArgument.replace(new RegExp(`[?&]${SHARE_LINK_PARAMETER}=.*`), '')
     const query = { url, ...flags }
     const apiCall = {
       operation: `explain ${url}`,

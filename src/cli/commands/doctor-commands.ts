@@ -5,7 +5,7 @@ import {
   agentNetworkConfig,
   agentTcpConfig,
 } from '../../agent/settings.ts'
-import { parseTarget, TARGET_FORMS } from '../../protocol/target.ts'
+import { parseTarget, TARGET_FORMAT_HINT } from '../../protocol/target.ts'
 import { parseServiceAddress, SERVICE_ADDRESS_FORMS } from '../../agent/service/service-address.ts'
 import type { Field } from '../../config/schema/field.ts'
 import { type ConfigOf, section } from '../../config/schema/section.ts'
@@ -22,7 +22,7 @@ import {
 } from '../doctor/check.ts'
 import { queryCluster } from '../doctor/cluster-answers.ts'
 import { runClusterChecks } from '../doctor/cluster-checks.ts'
-import { checkPublicNames } from '../doctor/name-checks.ts'
+import { checkPublicHostnames } from '../doctor/name-checks.ts'
 import { checkPiko, checkTcpConnect } from '../doctor/piko-checks.ts'
 import { checkTarget, type Network } from '../doctor/target-check.ts'
 import { ExitCode } from '../exit-code.ts'
@@ -46,7 +46,7 @@ export const doctorConfig = section(
     target: text({
       ifEmpty: 'deliberate',
       basic: true,
-      allowed: TARGET_FORMS,
+      allowed: TARGET_FORMAT_HINT,
       help: "Host and port to check in the agent's network.",
       check: (value) => (value === '' || parseTarget(value) ? undefined : 'invalid target'),
     }),
@@ -144,7 +144,7 @@ const serverDoctorCommand = defineCommand({
   root: serverDoctorConfig,
   async run({ config, context }) {
     const { checks, answers: responses } = await queryCluster(config)
-    const dnsChecks = responses.length === 0 ? [] : await checkPublicNames(config)
+    const dnsChecks = responses.length === 0 ? [] : await checkPublicHostnames(config)
     return printReport(
       [...checks, ...runClusterChecks(responses), ...dnsChecks],
       config.output,

@@ -149,7 +149,7 @@ const approveAgentCommand = defineAdminCommand({
   }),
 })
 
-const changeAgentCommand = defineAdminCommand({
+const updateAgentCommand = defineAdminCommand({
   word: 'agent change',
   arguments: '<name>',
   summary: 'Change the labels or endpoints of an enrolled agent',
@@ -205,7 +205,7 @@ export const COMMANDS: readonly Command[] = [
   listJoinKeysCommand,
   deleteJoinKeyCommand,
   approveAgentCommand,
-  changeAgentCommand,
+  updateAgentCommand,
   defineAgentCommand(
     'remove',
     'Remove an enrolled agent and deny it access',

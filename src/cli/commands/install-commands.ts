@@ -22,7 +22,7 @@ import type { ProgramFiles, Service, ServiceNames } from '../install/service-pla
 import {
   getAgentServiceNames,
   planInstall,
-  SERVER_NAMES,
+  SERVER_SERVICE_NAMES,
   UNIT_DIR,
   planUninstall,
 } from '../install/service-plan.ts'
@@ -197,7 +197,7 @@ const uninstallServerCommand = definePlainCommand({
   description: UNINSTALL_DESCRIPTION,
   examples: ['piko uninstall server'],
   flags: section({ dryRun: dryRunFlag }),
-  run: async ({ flags, context }) => uninstall(SERVER_NAMES, flags.dryRun, context),
+  run: async ({ flags, context }) => uninstall(SERVER_SERVICE_NAMES, flags.dryRun, context),
 })
 
 const uninstallAgentCommand = definePlainCommand({

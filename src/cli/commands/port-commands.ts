@@ -31,7 +31,7 @@ const listCommand = defineListCommand({
   ],
 })
 
-const openCommand = defineAdminCommand({
+const openPortCommand = defineAdminCommand({
   word: 'port open',
   arguments: '<endpoint>',
   summary: 'Open a TCP port for an endpoint, for clients such as ssh',
@@ -81,4 +81,4 @@ const close = defineAdminCommand({
   }),
 })
 
-export const COMMANDS: readonly Command[] = [listCommand, openCommand, close]
+export const COMMANDS: readonly Command[] = [listCommand, openPortCommand, close]

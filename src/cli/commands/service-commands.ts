@@ -1,4 +1,4 @@
-import { TARGET_FORMS } from '../../protocol/target.ts'
+import { TARGET_FORMAT_HINT } from '../../protocol/target.ts'
 import { path } from '../../config/schema/file-fields.ts'
 import { flag } from '../../config/schema/number-fields.ts'
 import { section } from '../../config/schema/section.ts'
@@ -52,7 +52,10 @@ const createCommand = defineAdminCommand({
   ],
   flags: section({
     via: text({ help: 'Endpoint of the network agent.', required: true }),
-    target: text({ help: `Address that the agent connects to: ${TARGET_FORMS}.`, required: true }),
+    target: text({
+      help: `Address that the agent connects to: ${TARGET_FORMAT_HINT}.`,
+      required: true,
+    }),
     protocol: choice(['http', 'https', 'tcp'], {
       help: 'Protocol of the target. With tcp, the endpoint accepts no HTTP requests.',
       default: 'http',

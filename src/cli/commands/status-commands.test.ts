@@ -34,7 +34,7 @@ async function piko(line: string, url?: string) {
   return { code, stdout, stderr }
 }
 
-test('status: the token is read from a flag or a file, and a rejection shows its reason', async () => {
+test('status: reads the token from a flag or a file, and prints the reason if the server rejects the token', async () => {
   const server = createServer((request, response) => {
     const isIn = request.headers.authorization === 'Bearer s3cret'
     response.writeHead(isIn ? 200 : 401).end(isIn ? '{}' : '{"error":"invalid token"}')
@@ -304,7 +304,7 @@ test('"proxy endpoints" prints an empty map for a node without upstreams', async
 test.each([
   ['status proxy endpoints', 'proxy endpoints'],
   ['status upstream endpoints --verbose', 'upstream endpoints'],
-])('%s suggests an alternative if the node only reports counts', async (line, what) => {
+])('%s suggests an alternative if the node reports only upstream counts', async (line, what) => {
   const { url } = await adminPort({ '/status/upstream/endpoints?verbose': { shop: 2 } })
   expect(await piko(line, url)).toEqual({
     code: 1,

@@ -6,7 +6,7 @@ import { type Command, defineCommand } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
 import { waitForStopSignal } from '../stop-signal.ts'
 import { TestCluster } from '../test-cluster/test-cluster.ts'
-import type { BalancedAddresses } from '../test-cluster/test-cluster.ts'
+import type { AddressesByPort } from '../test-cluster/test-cluster.ts'
 import { testClusterConfig } from '../test-cluster/settings.ts'
 
 const testClusterCommand = defineCommand({
@@ -69,7 +69,7 @@ function getOwnCommand(): readonly [string, ...string[]] {
   return [process.execPath, ...process.execArgv, process.argv[1] as string]
 }
 
-function formatSummary(nodeCount: number, addresses: BalancedAddresses): string {
+function formatSummary(nodeCount: number, addresses: AddressesByPort): string {
   const rows = Object.entries(addresses).map(([name, address]) => {
     return `  ${name.padEnd(10)}http://${formatHostPort(address)}`
   })

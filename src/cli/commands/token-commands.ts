@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto'
-import { LINK_CHARACTERS_MAX, LINK_PARAMETER, readLink } from '../../auth/link-claim.ts'
+import { SHARE_LINK_CHARACTERS_MAX, SHARE_LINK_PARAMETER, readLink } from '../../auth/link-claim.ts'
 import { withFileVariant } from '../../config/schema/file-fields.ts'
 import { duration } from '../../config/schema/number-fields.ts'
 import { readValueFile } from '../../config/schema/secret-file.ts'
@@ -87,8 +87,10 @@ const tokenCreateCommand = definePlainCommand({
     const claims = buildClaims(flags, Date.now())
     if (flags.link === '') context.print(`${await signToken(claims, key)}\n`)
     else {
-      const url = parseLinkUrl(flags.link)
-      context.print(`${withToken(url, await signToken(toLinkClaims(claims, flags, url), key))}\n`)
+      const url = parseShareLinkUrl(flags.link)
+      context.print(
+        `${withToken(url, await signToken(toShareLinkClaims(claims, flags, url), key))}\n`,
+      )
     }
     return ExitCode.ok
   },
@@ -116,17 +118,18 @@ function buildClaims(flags: ConfigOf<typeof tokenFlags>, nowMs: number) {
   }
 }
 
-function parseLinkUrl(input: string): URL {
+function parseShareLinkUrl(input: string): URL {
   const url = URL.canParse(input) ? new URL(input) : undefined
   const isLocal = url?.protocol === 'http:' && url.hostname.endsWith('.localhost')
   if (url === undefined || !(url.protocol === 'https:' || isLocal)) {
     throw new UsageError('--link must be an https URL, such as https://shop.piko.example.com/')
   }
-  if (url.searchParams.has(LINK_PARAMETER)) throw new UsageError('--link is already a share link')
+  if (url.searchParams.has(SHARE_LINK_PARAMETER))
+    throw new UsageError('--link is already a share link')
   return url
 }
 
-function toLinkClaims(
+function toShareLinkClaims(
   claims: ReturnType<typeof buildClaims>,
   flags: ConfigOf<typeof tokenFlags>,
   url: URL,
@@ -143,10 +146,12 @@ function toLinkClaims(
 }
 
 function withToken(url: URL, token: string): string {
-  if (token.length > LINK_CHARACTERS_MAX) {
-    throw new UsageError(`a link's token must be at most ${LINK_CHARACTERS_MAX} characters long`)
+  if (token.length > SHARE_LINK_CHARACTERS_MAX) {
+    throw new UsageError(
+      `a link's token must be at most ${SHARE_LINK_CHARACTERS_MAX} characters long`,
+    )
   }
-  url.search += `${url.search === '' ? '' : '&'}${LINK_PARAMETER}=${token}`
+  url.search += `${url.search === '' ? '' : '&'}${SHARE_LINK_PARAMETER}=${token}`
   return url.href
 }
 
@@ -199,7 +204,9 @@ const TOKEN_PATTERN = /^[\w-]+\.[\w-]+\.[\w-]*$/
 function readTokenArgument(argument: string): string {
   const content = readValueFile(argument)
   const input = normalizeToken('text' in content ? content.text : argument)
-  const linkToken = URL.canParse(input) ? new URL(input).searchParams.get(LINK_PARAMETER) : null
+  const linkToken = URL.canParse(input)
+    ? new URL(input).searchParams.get(SHARE_LINK_PARAMETER)
+    : null
   if (linkToken !== null) return linkToken
   if ('text' in content || TOKEN_PATTERN.test(input)) return input
   throw new UsageError('the argument is neither a token nor the path of a file containing one')

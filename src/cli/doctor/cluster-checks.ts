@@ -3,7 +3,7 @@ import type { ProblemCode } from '../../server/problems/problem-list.ts'
 import { formatDuration } from '../../std/duration.ts'
 import type { Check } from './check.ts'
 import type { ReportWithClockOffset, NodeResponse } from './cluster-answers.ts'
-import { EXPIRES_SOON_MS, SKEW_MAX_MS } from './piko-checks.ts'
+import { EXPIRY_WARNING_THRESHOLD_MS, SKEW_MAX_MS } from './piko-checks.ts'
 
 /** A check result without the check's name. */
 type Finding = Omit<Check, 'check'>
@@ -41,7 +41,7 @@ const CHECKS: readonly {
   {
     check: 'nodes',
     ok: 'all nodes see each other',
-    find: (_, responses) => findUnseenNodes(responses),
+    find: (_, responses) => findMembershipMismatches(responses),
   },
   {
     check: 'versions',
@@ -52,12 +52,12 @@ const CHECKS: readonly {
   {
     check: 'secret',
     ok: 'the cluster secret is set, or the gossip port is not exposed',
-    find: (reports) => findOpenPorts(reports, (port) => port === 'gossip'),
+    find: (reports) => findUnprotectedPorts(reports, (port) => port === 'gossip'),
   },
   {
     check: 'ports',
     ok: 'every exposed port requires authentication',
-    find: (reports) => findOpenPorts(reports, (port) => port !== 'gossip'),
+    find: (reports) => findUnprotectedPorts(reports, (port) => port !== 'gossip'),
   },
   {
     check: 'rules',
@@ -132,7 +132,7 @@ function findNodesWithoutProblemList(
 }
 
 /** Finds nodes that some other node does not see as active. Nodes that have left are ignored. */
-function findUnseenNodes(responses: readonly NodeResponse[]): Finding[] {
+function findMembershipMismatches(responses: readonly NodeResponse[]): Finding[] {
   const allIds = new Set(responses.flatMap(({ id, nodeStatuses }) => [id, ...nodeStatuses.keys()]))
   return [...allIds].flatMap((id): Finding[] => {
     if (responses.some(({ nodeStatuses }) => nodeStatuses.get(id) === 'left')) return []
@@ -191,7 +191,7 @@ function findClockSkew(reports: readonly Report[]): Finding[] {
  * Returns the warnings that nodes report about unprotected ports. Each warning already includes the
  * fix.
  */
-function findOpenPorts(
+function findUnprotectedPorts(
   reports: readonly Report[],
   shouldInclude: (port: string) => boolean,
 ): readonly Finding[] {
@@ -261,7 +261,7 @@ function findExpiringCertificates(reports: readonly Report[], nowMs: number): re
   return mergeFindings(legacyReports, ({ certificates }) =>
     certificates
       .map((certificate) => ({ ...certificate, leftMs: Date.parse(certificate.expires) - nowMs }))
-      .filter(({ leftMs: remainingMs }) => remainingMs < EXPIRES_SOON_MS)
+      .filter(({ leftMs: remainingMs }) => remainingMs < EXPIRY_WARNING_THRESHOLD_MS)
       .map(({ port, file, expires, leftMs: remainingMs }) => ({
         status: remainingMs <= 0 ? 'error' : 'warning',
         detail:

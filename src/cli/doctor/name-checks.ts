@@ -14,7 +14,7 @@ export type ResolveHost = (name: string) => Promise<readonly string[]>
 
 /** A sample label substituted for `*` when resolving a wildcard. */
 const SAMPLE_LABEL = 'piko-doctor'
-const FINDINGS_MAX = 5
+const SHOWN_FINDINGS_MAX = 5
 
 /** Address ranges that are not reachable from the Internet (RFC 6890). */
 const PRIVATE_RANGES = new CidrSet([
@@ -30,7 +30,7 @@ const PRIVATE_RANGES = new CidrSet([
 ])
 
 /** Checks the DNS records and automatic certificates of a cluster's public host names. */
-export async function checkPublicNames(config: AdminConfig): Promise<Check[]> {
+export async function checkPublicHostnames(config: AdminConfig): Promise<Check[]> {
   // Ignore errors: older nodes lack these routes, and other checks report an unreachable node.
   const get = async (path: string): Promise<unknown> =>
     callApi(config, { operation: `get ${path}`, method: 'GET', path }).catch(() => undefined)
@@ -132,8 +132,8 @@ export function checkAcmeCertificates({ directory, certificates }: CertificatesD
     return [{ check: 'acme', status: 'ok', detail: `valid certificates: ${certificates.length}` }]
   }
   const sortedFindings = findings.toSorted((a, b) => a.status.localeCompare(b.status))
-  const detail = `${findings.length - FINDINGS_MAX} more; see piko status certificates`
+  const detail = `${findings.length - SHOWN_FINDINGS_MAX} more; see piko status certificates`
   const overflowChecks: Check[] =
-    sortedFindings.length > FINDINGS_MAX ? [{ check: 'acme', status: 'warning', detail }] : []
-  return [...sortedFindings.slice(0, FINDINGS_MAX), ...overflowChecks]
+    sortedFindings.length > SHOWN_FINDINGS_MAX ? [{ check: 'acme', status: 'warning', detail }] : []
+  return [...sortedFindings.slice(0, SHOWN_FINDINGS_MAX), ...overflowChecks]
 }

@@ -30,7 +30,7 @@ import { checkTunnel, type PikoTarget } from './tunnel-check.ts'
  */
 export const SKEW_MAX_MS = 30_000
 /** A certificate that expires within this time fails the check, since renewal must have failed. */
-export const EXPIRES_SOON_MS = 3 * DAY_MS
+export const EXPIRY_WARNING_THRESHOLD_MS = 3 * DAY_MS
 
 interface EnrollmentCheckOptions extends EnrollmentTarget {
   /** The endpoints of all the agent's listeners. */
@@ -65,13 +65,13 @@ export async function checkPiko(
     rejection = await readDialError(response as IncomingMessage)
     return checkPort(rejection, target)
   })
-  if (enrollment !== undefined) return checkEnrolled(checkList, target, enrollment)
+  if (enrollment !== undefined) return runEnrolledAgentChecks(checkList, target, enrollment)
   await checkList.run('token', () => checkToken(rejection as DialError, target))
   await checkList.run('tunnel', async () => checkTunnel(target))
 }
 
 /** Runs the remaining checks for an agent that obtains its token by enrolling. */
-async function checkEnrolled(
+async function runEnrolledAgentChecks(
   checkList: CheckList,
   target: PikoTarget,
   enrollment: EnrollmentCheckOptions,
@@ -168,7 +168,7 @@ function describeConnection({ socket }: IncomingMessage): string {
   const text = `${socket.getProtocol()}, certificate valid until ${validTo}`
   // Scale the threshold for short-lived certificates: a six-day one is renewed with two days left.
   const lifetimeMs = Date.parse(validTo) - Date.parse(validFrom)
-  if (remainingMs > Math.min(EXPIRES_SOON_MS, lifetimeMs / 6)) return text
+  if (remainingMs > Math.min(EXPIRY_WARNING_THRESHOLD_MS, lifetimeMs / 6)) return text
   throw new CheckError(`${text}; it expires soon`, "renew the port's certificate")
 }
 

@@ -19,7 +19,7 @@ import { checkAgentArguments } from '../commands/agent-commands.ts'
 import { checkArguments, UsageError } from '../usage.ts'
 import type { Machine } from './machine.ts'
 import type { Service, ServiceNames } from './service-plan.ts'
-import { getAgentServiceNames, defaultStateDir, SERVER_NAMES } from './service-plan.ts'
+import { getAgentServiceNames, defaultStateDir, SERVER_SERVICE_NAMES } from './service-plan.ts'
 
 /**
  * An invocation of `piko install`. `installFlags` are the flags of the install command itself,
@@ -71,9 +71,9 @@ export function readServerService(invocation: InstallInvocation): Service {
   )
   checkArguments({ words: ['install', 'server'], arguments: '' }, commandLine.positionals)
   const extraFlags =
-    peekSettings(serverConfig, invocation).stateDir === '' ? [stateFlag(SERVER_NAMES)] : []
+    peekSettings(serverConfig, invocation).stateDir === '' ? [stateFlag(SERVER_SERVICE_NAMES)] : []
   return buildService(
-    { names: SERVER_NAMES, words: ['server'], root: serverConfig, extraFlags },
+    { names: SERVER_SERVICE_NAMES, words: ['server'], root: serverConfig, extraFlags },
     invocation,
   )
 }

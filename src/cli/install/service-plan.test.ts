@@ -4,7 +4,12 @@ import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { run } from '../run.ts'
 import type { Machine } from './machine.ts'
-import { getAgentServiceNames, planInstall, SERVER_NAMES, type Service } from './service-plan.ts'
+import {
+  getAgentServiceNames,
+  planInstall,
+  SERVER_SERVICE_NAMES,
+  type Service,
+} from './service-plan.ts'
 import { planUninstall } from './service-plan.ts'
 import { formatSteps } from './systemd.ts'
 import { INSTALL_MARKER } from './unit-file.ts'
@@ -35,7 +40,7 @@ function planOf(dir: string, files = {}, changes: Partial<Service> = {}, node = 
   const names = ['server.yaml', 'public.pem', 'signing.pem', 'admin.pem', 'admin.token']
   const ofInit = Object.fromEntries(names.map((name) => [`${dir}/${name}`, 0o600]))
   const service: Service = {
-    names: SERVER_NAMES,
+    names: SERVER_SERVICE_NAMES,
     argv: ['server'],
     privateFiles: new Map(),
     variables: new Map(),
@@ -140,9 +145,9 @@ describe('systemd install plan for a server node', () => {
   })
 
   test('uninstall removes only the systemd units that "piko install" wrote, and keeps the state directory', () => {
-    const { steps } = planUninstall(SERVER_NAMES, machineOf({ [UNIT]: INSTALL_MARKER }))
+    const { steps } = planUninstall(SERVER_SERVICE_NAMES, machineOf({ [UNIT]: INSTALL_MARKER }))
     expect(formatSteps(steps)).toContain(`rm -rf ${UNIT} /etc/piko-server.d\n`)
-    expect(() => planUninstall(SERVER_NAMES, machineOf({ [UNIT]: '' }))).toThrow(
+    expect(() => planUninstall(SERVER_SERVICE_NAMES, machineOf({ [UNIT]: '' }))).toThrow(
       'was not installed by piko install',
     )
   })

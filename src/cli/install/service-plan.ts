@@ -27,19 +27,19 @@ export interface ServiceNames {
   /** The directory for private copies of secrets and of files named by flags. */
   readonly privateDir: string
   /** The directory under /var/lib that systemd creates if the settings have no state_dir. */
-  readonly stateName: string
+  readonly stateDirName: string
 }
 
-export const SERVER_NAMES: ServiceNames = {
+export const SERVER_SERVICE_NAMES: ServiceNames = {
   program: 'server',
   description: 'Piko node',
   unit: 'piko-server.service',
   user: 'piko-server',
   privateDir: '/etc/piko-server.d',
-  stateName: 'piko',
+  stateDirName: 'piko',
 }
 
-const USER_LENGTH_MAX = 31
+const USER_NAME_LENGTH_MAX = 31
 
 export function getAgentServiceNames(name: string): ServiceNames {
   if (!/^\w[\w.-]{0,63}$/.test(name)) {
@@ -49,7 +49,7 @@ export function getAgentServiceNames(name: string): ServiceNames {
     )
   }
   const id = `piko-agent-${name}`
-  const isValidUserName = id.length <= USER_LENGTH_MAX && !id.includes('.')
+  const isValidUserName = id.length <= USER_NAME_LENGTH_MAX && !id.includes('.')
   const hash = createHash('sha256').update(name).digest('hex').slice(0, 12)
   return {
     program: 'agent',
@@ -57,12 +57,12 @@ export function getAgentServiceNames(name: string): ServiceNames {
     unit: `piko-agent@${name}.service`,
     user: isValidUserName ? id : `piko-agent-${hash}`,
     privateDir: `/etc/${id}.d`,
-    stateName: id,
+    stateDirName: id,
   }
 }
 
-export function defaultStateDir({ stateName }: ServiceNames): string {
-  return `/var/lib/${stateName}`
+export function defaultStateDir({ stateDirName }: ServiceNames): string {
+  return `/var/lib/${stateDirName}`
 }
 
 /** A program and the settings to run it with. `argv` contains no secrets. */
@@ -114,7 +114,7 @@ export function planInstall(
   const fileAccess = planFileAccess({ ...service, user, ownsStateDir }, machine)
   const { steps, directives, notes, changesOwners, isConfigFileMounted } = fileAccess
   const accessDirectives = [
-    ...(hasDefaultState ? [`StateDirectory=${names.stateName}`] : []),
+    ...(hasDefaultState ? [`StateDirectory=${names.stateDirName}`] : []),
     ...(variables.size > 0 ? [`EnvironmentFile=${join(names.privateDir, 'environment')}`] : []),
     ...directives,
   ]

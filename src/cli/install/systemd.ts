@@ -11,7 +11,7 @@ import type { Step } from './machine.ts'
  */
 const CONNECT_TIMEOUT_MS = 20_000
 const POLL_MS = 200
-const LOG_LINES = 20
+const LOG_TAIL_LINES = 20
 
 /** Throws unless systemd is running and this process is root. */
 export function checkSystemd(): void {
@@ -91,7 +91,7 @@ export function readUnitLog(unit: string, sinceMs: number): string {
   spawnSync('journalctl', ['--sync'])
   const sinceFlag = `--since=@${(sinceMs / 1_000).toFixed(3)}`
   const lines = runCommand(['journalctl', `--unit=${unit}`, sinceFlag, '--output=cat', '--quiet'])
-  return lines.trimEnd().split('\n').slice(-LOG_LINES).join('\n')
+  return lines.trimEnd().split('\n').slice(-LOG_TAIL_LINES).join('\n')
 }
 
 function runCommand([file = '', ...args]: readonly string[]): string {

@@ -24,7 +24,7 @@ export interface UnitOptions {
 }
 
 /** Extra time after the grace period for the program to save its state and exit. */
-const STOP_MARGIN_S = 10
+const STOP_TIMEOUT_MARGIN_S = 10
 
 const PROGRAM_DIRECTIVES: Readonly<Record<UnitOptions['program'], string>> = {
   server: `# Allow binding privileged ports: 443, 80, and 53 for acme.dns.bind_addr.
@@ -57,7 +57,7 @@ Restart=always
 RestartSec=1s
 TimeoutStartSec=5min
 # grace_period plus 10 seconds.
-TimeoutStopSec=${Math.ceil(gracePeriodMs / 1_000) + STOP_MARGIN_S}s
+TimeoutStopSec=${Math.ceil(gracePeriodMs / 1_000) + STOP_TIMEOUT_MARGIN_S}s
 KillMode=mixed
 LimitNOFILE=65536
 

@@ -12,7 +12,7 @@ import type { TestClusterConfig } from './settings.ts'
 const PORTS = ['proxy', 'upstream', 'admin'] as const
 type PortName = (typeof PORTS)[number]
 
-export type BalancedAddresses = Readonly<Record<PortName, HostPort>>
+export type AddressesByPort = Readonly<Record<PortName, HostPort>>
 
 /** Nodes only listen on loopback. */
 const HOST = '127.0.0.1'
@@ -25,7 +25,7 @@ export class TestClusterError extends CodedError<'ended'> {
 interface ClusterNode {
   readonly process: PikoProcess
   /** The node's port addresses. Only set while the node is ready. */
-  addresses: BalancedAddresses | undefined
+  addresses: AddressesByPort | undefined
   /** The gossip address that other nodes join. Set once the node is ready. */
   gossipAddress: string | undefined
   /** Whether the node is being stopped on purpose. */
@@ -76,7 +76,7 @@ export class TestCluster {
    * Resolves once all nodes know each other. Rejects with a ListenError if a port is in use, or
    * with the error of a node that exited.
    */
-  async start(): Promise<BalancedAddresses> {
+  async start(): Promise<AddressesByPort> {
     // Listen before starting any nodes, since a port in use is the most common error.
     const addresses = await this.listen()
     const count = this.config.nodes
@@ -121,12 +121,12 @@ export class TestCluster {
     return this.nodes.flatMap(({ addresses }) => (addresses === undefined ? [] : [addresses[name]]))
   }
 
-  private async listen(): Promise<BalancedAddresses> {
+  private async listen(): Promise<AddressesByPort> {
     const boundAddresses: Partial<Record<PortName, HostPort>> = {}
     for (const [name, balancer] of this.balancers) {
       boundAddresses[name] = await balancer.listen(this.config[name].bindAddr, name)
     }
-    return boundAddresses as BalancedAddresses
+    return boundAddresses as AddressesByPort
   }
 
   /**
@@ -219,7 +219,7 @@ export class TestCluster {
   }
 }
 
-function parseAddresses({ fields }: LogLine): BalancedAddresses {
+function parseAddresses({ fields }: LogLine): AddressesByPort {
   const getAddress = (name: PortName) => ({ host: HOST, port: Number(fields[`${name}-port`]) })
   return {
     proxy: getAddress('proxy'),
@@ -228,6 +228,6 @@ function parseAddresses({ fields }: LogLine): BalancedAddresses {
   }
 }
 
-function formatAddresses(addresses: BalancedAddresses): string {
+function formatAddresses(addresses: AddressesByPort): string {
   return PORTS.map((name) => `${name} :${addresses[name].port}`).join(', ')
 }

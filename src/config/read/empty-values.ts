@@ -20,10 +20,10 @@ export class EmptyValueChecker {
   }
 
   /** Returns the effective `ifEmpty` policy for the setting at this path. */
-  getPolicy({ options }: Setting, { isPrinted = false }: SettingPath): IfEmpty {
+  getPolicy({ options }: Setting, { isConfigCheckOutput = false }: SettingPath): IfEmpty {
     const { ifEmpty = 'harmless' } = options
     if (this.isLenient) return 'harmless'
-    return isPrinted && ifEmpty === 'refused' ? 'deliberate' : ifEmpty
+    return isConfigCheckOutput && ifEmpty === 'refused' ? 'deliberate' : ifEmpty
   }
 
   /**

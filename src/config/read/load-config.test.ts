@@ -107,7 +107,7 @@ test('scalars are parsed by their field type, regardless of their YAML type', ()
   expect(config.proxy.token.reveal()).toBe('12')
 })
 
-test('a key without a value keeps its default', () => {
+test('a YAML key without a value leaves the setting at its default', () => {
   const { proxy, cluster } = load('proxy:\n  timeout:\n  count: ~\ncluster:\ntenants: null\n')
   expect(proxy).toMatchObject({ timeoutMs: 30_000, count: 0 })
   expect(cluster.join).toEqual([])

@@ -140,12 +140,12 @@ export class Resolver {
     matchedEntries: ReadonlyMap<ChildSetting, YamlEntry>,
   ): SectionOrigins {
     const names = new Set(Array.from(matchedEntries.values(), ({ name }) => name))
-    const isPrinted = printedKeys?.every((name) => names.has(name)) ?? false
+    const isConfigCheckOutput = printedKeys?.every((name) => names.has(name)) ?? false
     return {
       getSettingPath: (child) => {
         const entry = matchedEntries.get(child)
         const path = [...settingPath.path, child.name]
-        return { path, key: entry?.key ?? settingPath.key, node: entry?.value, isPrinted }
+        return { path, key: entry?.key ?? settingPath.key, node: entry?.value, isConfigCheckOutput }
       },
       getFlag: ({ name }) => this.getFlags([...settingPath.path, name]).at(-1)?.rawName,
     }

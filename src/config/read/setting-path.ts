@@ -17,7 +17,7 @@ export interface SettingPath {
    * Whether the enclosing section looks like the output of `piko config check`, because it contains
    * all of the section's `printedKeys`.
    */
-  readonly isPrinted?: boolean
+  readonly isConfigCheckOutput?: boolean
 }
 
 /** Returns the setting's name as used in messages, e.g. `bind addr`. */

@@ -258,7 +258,7 @@ export class ValueReader {
       return field.initial
     }
     const isEmptyValue =
-      field.options.ifEmpty === 'refused' && text === '' && !settingPath.isPrinted
+      field.options.ifEmpty === 'refused' && text === '' && !settingPath.isConfigCheckOutput
     const parsed = isEmptyValue
       ? { refused: `${getDisplayName(settingPath)} has an empty member` }
       : field.parse(text, getDisplayName(settingPath))

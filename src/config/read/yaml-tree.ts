@@ -169,7 +169,7 @@ export class YamlTree {
       const text =
         anchorEntry === undefined ? describeMissingAnchor(name) : `alias *${name} contains itself`
       this.problems.push({ text, range, quotesSource: true, isAboutValue: name.startsWith('.') })
-    } else if (this.withinLimit(anchorEntry.count)) return anchorEntry.built
+    } else if (this.checkAliasExpansionLimit(anchorEntry.count)) return anchorEntry.built
     return { kind: 'null', ...range }
   }
 
@@ -184,7 +184,7 @@ export class YamlTree {
     })
   }
 
-  private withinLimit(valueCount: number): boolean {
+  private checkAliasExpansionLimit(valueCount: number): boolean {
     if (this.aliasedCount >= ALIAS_EXPANSION_MAX) return false
     this.valueCount += valueCount
     this.aliasedCount += valueCount

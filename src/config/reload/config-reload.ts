@@ -73,7 +73,7 @@ export class ConfigReload<Root extends Section> {
   /** Runs reloads one at a time. */
   private readonly reloadQueue = new SerialQueue()
   /** Whether the most recent reload succeeded. */
-  isLastSuccessful = true
+  lastReloadSucceeded = true
   /** When the active configuration was loaded, as Unix time in ms. */
   lastSuccessMs = Date.now()
 
@@ -110,7 +110,7 @@ export class ConfigReload<Root extends Section> {
       const changedSinceStart = findChangedSettings(this.source.root, this.initialConfig, config)
       await this.target.reload(config, valueSources)
       this.currentConfig = config
-      this.isLastSuccessful = true
+      this.lastReloadSucceeded = true
       this.lastSuccessMs = Date.now()
       const settings = toSettingNames(changedSinceLast.filter(({ reload }) => reload === true))
       const workerSettings = toSettingNames(
@@ -135,7 +135,7 @@ export class ConfigReload<Root extends Section> {
   }
 
   private handleFailure(error: unknown, cause: Readonly<Record<string, unknown>>): void {
-    this.isLastSuccessful = false
+    this.lastReloadSucceeded = false
     const isConfigError = error instanceof ConfigError
     for (const problem of isConfigError ? error.problems : []) {
       this.logger.error('configuration problem', toLogFields(problem))

@@ -28,7 +28,7 @@ test.each([
   expect(parseByteSize(text)).toBe(bytes)
 })
 
-test('a formatted size parses back exactly', () => {
+test('a byte size round-trips through formatting and parsing', () => {
   const sizes = fc.oneof(
     fc.maxSafeNat(),
     fc.nat(8_000_000).map((mib) => mib * 1_048_576),

@@ -56,7 +56,7 @@ test("a setting's value is read from its referenced file, without trailing line 
   expect(JSON.stringify(settled)).not.toContain('hunter2')
 })
 
-test('a file-based secret follows changes to the file, and keeps its last value while the file is missing', () => {
+test('a file-based secret is reloaded when the file changes, and keeps its last value while the file is missing', () => {
   const key = write('rotated', 'one\n')
   const { hmacSecretKey } = load(`auth:\n  hmac_secret_key_file: ${key}\n`).auth
   write('rotated', 'two\n')
@@ -100,7 +100,7 @@ test.each([
     2 |   - auth: { name_file: / }
       |                        ^`,
   ],
-])('%j is rejected with its source location', (yaml, message) => {
+])('%j is rejected, and the error includes the source location', (yaml, message) => {
   expect(messageAbout(yaml)).toBe(message)
 })
 

@@ -29,7 +29,7 @@ type BytesOptions = FieldOptions<number> & {
  * The longest allowed duration. Node's timers are limited to 31 bits of milliseconds, slightly more
  * than this, and longer ones fire immediately.
  */
-const TIMER_MAX = '596h'
+const TIMER_DURATION_MAX = '596h'
 const NS_PER_MS = 1e6
 
 /** Defines an integer setting. */
@@ -75,7 +75,7 @@ export function number(options: NumberOptions): Field<number> {
  */
 export function duration(options: DurationOptions): Field<number> {
   const min = parseDuration(options.min ?? '0') ?? 0
-  const max = parseDuration(options.max ?? TIMER_MAX) ?? 0
+  const max = parseDuration(options.max ?? TIMER_DURATION_MAX) ?? 0
   const kind: FieldKind<number> = {
     type: 'duration',
     allowed: `a duration${describeRange(options)}, such as 100ms, 30s or 1m30s`,
@@ -142,7 +142,7 @@ export function flag(options: FieldOptions<boolean> & { readonly default?: boole
 }
 
 /** Defines a boolean that is undefined when not set. The help shows `implied` as its default. */
-export function impliedFlag({
+export function optionalFlag({
   implied,
   ...options
 }: FieldOptions<boolean | undefined> & { readonly implied: boolean }): Field<boolean | undefined> {
@@ -156,7 +156,7 @@ export function impliedFlag({
 }
 
 /** Defines a number that is undefined when not set. The help shows `implied` as its default. */
-export function impliedNumber({
+export function optionalNumber({
   implied,
   ...options
 }: Omit<NumberOptions, 'default' | 'check'> & { readonly implied: number }): Field<

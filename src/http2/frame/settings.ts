@@ -25,7 +25,7 @@ export const SETTING_BYTES = 6
 export const DEFAULT_WINDOW_BYTES = 65_535
 
 /** The HPACK table size in both directions. This is the protocol default and also our maximum. */
-export const TABLE_BYTES = 4_096
+export const HPACK_TABLE_BYTES = 4_096
 
 const FRAME_SIZE_MAX = 0xff_ff_ff
 
@@ -44,8 +44,8 @@ export interface PeerSettings {
 }
 
 export const DEFAULT_SETTINGS: PeerSettings = {
-  tableBytes: TABLE_BYTES,
-  lowestTableBytes: TABLE_BYTES,
+  tableBytes: HPACK_TABLE_BYTES,
+  lowestTableBytes: HPACK_TABLE_BYTES,
   streamsMax: Number.POSITIVE_INFINITY,
   windowBytes: DEFAULT_WINDOW_BYTES,
   headBytesMax: Number.POSITIVE_INFINITY,
@@ -75,7 +75,7 @@ export function applySettings(
     const value = readUint32(payload, offset + 2)
     switch (readUint16(payload, offset)) {
       case Setting.headerTableSize:
-        newSettings.tableBytes = Math.min(value, TABLE_BYTES)
+        newSettings.tableBytes = Math.min(value, HPACK_TABLE_BYTES)
         newSettings.lowestTableBytes = Math.min(value, newSettings.lowestTableBytes)
         break
       case Setting.enablePush:

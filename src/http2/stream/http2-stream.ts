@@ -67,7 +67,7 @@ export class Http2Stream implements Stream, SenderHandler, BufferHolder {
   client = ''
   /** Bytes received but not yet consumed. */
   bufferedBytes = 0
-  lastProgressMs = 0
+  lastProgressAtMs = 0
   private readonly host: StreamOwner
   private readonly method: string
   private readonly window: ReceiveWindow
@@ -165,7 +165,7 @@ export class Http2Stream implements Stream, SenderHandler, BufferHolder {
       'cannot consume more bytes than were delivered',
     )
     this.bufferedBytes -= byteCount
-    this.lastProgressMs = this.host.nowMs
+    this.lastProgressAtMs = this.host.nowMs
     this.host.adjustBufferedBytes(-byteCount)
     this.replenishWindow(byteCount)
     if (this.bufferedBytes === coalescer.pendingBytes) this.deliver(coalescer.flush())
@@ -296,7 +296,7 @@ export class Http2Stream implements Stream, SenderHandler, BufferHolder {
     const { coalescer } = this
     const isConsumerLagging = this.bufferedBytes > 0
     this.bufferedBytes += payload.length
-    if (!isConsumerLagging) this.lastProgressMs = this.host.nowMs
+    if (!isConsumerLagging) this.lastProgressAtMs = this.host.nowMs
     this.host.adjustBufferedBytes(payload.length)
     if (this.isClosed) return
     const chunk = coalescer.add(payload, isConsumerLagging)

@@ -16,7 +16,7 @@ export class SendScheduler {
   /** Whether the transport is applying backpressure. */
   isCongested = false
   /** When a DATA frame was last sent, or the congested transport last accepted bytes. */
-  lastProgressMs = Number.NEGATIVE_INFINITY
+  lastProgressAtMs = Number.NEGATIVE_INFINITY
   private readonly queue = new Set<Sender>()
   private isRunning = false
 

@@ -43,7 +43,7 @@ export class StreamSender implements Sender {
   private trailers: RawHeaders | undefined
   private needsDrain = false
   /** When data was first queued or last sent. */
-  private lastProgressMs = 0
+  private lastProgressAtMs = 0
 
   constructor(host: SenderOwner, stream: SenderHandler, windowBytes: number) {
     this.host = host
@@ -95,8 +95,8 @@ export class StreamSender implements Sender {
   stalledMs(nowMs: number): number {
     if (this.queuedBytes === 0) return 0
     const connectionProgressMs =
-      this.windowBytes > 0 ? this.host.scheduler.lastProgressMs : this.lastProgressMs
-    return nowMs - Math.max(this.lastProgressMs, connectionProgressMs)
+      this.windowBytes > 0 ? this.host.scheduler.lastProgressAtMs : this.lastProgressAtMs
+    return nowMs - Math.max(this.lastProgressAtMs, connectionProgressMs)
   }
 
   /** Discards all queued data. */
@@ -111,8 +111,8 @@ export class StreamSender implements Sender {
     const { trailers, sendableBytes } = this
     const bytes = this.queue.shift(sendableBytes)
     const isEmpty = this.queuedBytes === 0
-    this.lastProgressMs = this.host.clockMs()
-    this.host.scheduler.lastProgressMs = this.lastProgressMs
+    this.lastProgressAtMs = this.host.clockMs()
+    this.host.scheduler.lastProgressAtMs = this.lastProgressAtMs
     this.send(bytes, isEmpty && trailers?.length === 0)
     if (!isEmpty) {
       this.schedule()
@@ -134,7 +134,7 @@ export class StreamSender implements Sender {
   }
 
   private enqueue(bytes: Uint8Array): void {
-    if (this.queuedBytes === 0) this.lastProgressMs = this.host.clockMs()
+    if (this.queuedBytes === 0) this.lastProgressAtMs = this.host.clockMs()
     this.queue.push(bytes)
     this.schedule()
     this.host.scheduler.run()

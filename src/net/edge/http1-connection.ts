@@ -140,7 +140,7 @@ export class Http1Connection implements RequestHandler, WithDeadline {
   }
 
   /** Whether the connection closes after the current response. */
-  get closesAfterResponse(): boolean {
+  get shouldCloseAfterResponse(): boolean {
     return (
       this.isLastRequest ||
       (this.isHalfClosed && this.pipelinedBytes + this.reader.unreadBytes === 0)
@@ -199,7 +199,7 @@ export class Http1Connection implements RequestHandler, WithDeadline {
    */
   onResponded(request: Http1Request): void {
     if (this.state.kind !== 'inFlight' || this.state.request !== request) return
-    if (this.closesAfterResponse) return this.close()
+    if (this.shouldCloseAfterResponse) return this.close()
     if (!request.body.isComplete) return
     if (this.pipelinedBytes > 0 && this.quota.isExhausted)
       this.quota.wait(() => this.onResponded(request))
@@ -255,7 +255,7 @@ export class Http1Connection implements RequestHandler, WithDeadline {
     const { request } = this.state
     request.body.end(trailers)
     // The response finished before the request body did.
-    if (request.isResponded) setImmediate(() => this.onResponded(request))
+    if (request.isResponseSent) setImmediate(() => this.onResponded(request))
   }
 
   private addSocketListeners(): void {
@@ -313,7 +313,7 @@ export class Http1Connection implements RequestHandler, WithDeadline {
     this.isLastRequest = true
     if (reply === undefined) socket.destroy()
     else if (!isInBody) this.replyAndClose(reply)
-    else if (state.request.isResponded) this.close()
+    else if (state.request.isResponseSent) this.close()
     else state.request.onMalformed(reply)
   }
 
@@ -344,7 +344,7 @@ export class Http1Connection implements RequestHandler, WithDeadline {
     reader.stop()
     this.isLastRequest = true
     // The client already has its response and abandoned the rest of the body.
-    if (state.request.isResponded) this.close()
+    if (state.request.isResponseSent) this.close()
     else state.request.onMalformed(ERROR_REPLIES.cutBody)
   }
 

@@ -33,7 +33,7 @@ export class Http1Request implements ClientRequest {
   readonly body: Http1RequestBody
   readonly response: Http1ResponseWriter
   /** Whether the whole response was sent. */
-  isResponded = false
+  isResponseSent = false
   /**
    * Whether the service declined the upgrade, so the detached socket carries a regular HTTP
    * response.
@@ -94,7 +94,7 @@ export class Http1Request implements ClientRequest {
   }
 
   onResponded(): void {
-    this.isResponded = true
+    this.isResponseSent = true
     this.inFlightHandler?.onClientDone()
     this.connection.onResponded(this)
   }

@@ -5,7 +5,7 @@ import { CHUNK_TAIL, formatChunkSize, formatLastChunk } from '../../http1/body/c
 import { isHeader, type RawHeaders } from '../../http/headers.ts'
 import type { ResponseHead } from '../../http1/head/head-parser.ts'
 import { formatResponseHead } from '../../http1/head/head-writer.ts'
-import { closesConnection, renderReply, type LocalReply } from '../http/local-reply.ts'
+import { shouldCloseConnection, renderReply, type LocalReply } from '../http/local-reply.ts'
 import type { Flushable, BatchFlusher } from '../loop/batch-flusher.ts'
 import { abortSocket } from '../socket/abort-socket.ts'
 import type {
@@ -45,7 +45,7 @@ export interface WritableConnection {
   readonly socket: Socket
   readonly port: { readonly flusher: BatchFlusher; readonly idleTimeoutMs: () => number }
   /** Whether the connection closes after this response. */
-  readonly closesAfterResponse: boolean
+  readonly shouldCloseAfterResponse: boolean
   /** Makes the in-flight request the last one on this connection. */
   disableKeepAlive(): void
 }
@@ -71,13 +71,13 @@ export class Http1ResponseWriter implements ResponseWriter, Flushable {
   /** How many bytes of the next status line were already sent to probe a half-closed client. */
   private probedBytes = 0
   /** Whether the client is waiting for 100 Continue before it sends its body. */
-  private awaitsContinue: boolean
+  private isAwaitingContinue: boolean
   headersSent = false
 
   constructor(connection: WritableConnection, request: RespondableRequest) {
     this.connection = connection
     this.request = request
-    this.awaitsContinue = request.expectation === 'continue'
+    this.isAwaitingContinue = request.expectation === 'continue'
   }
 
   attach(handler: ResponseWriterHandler): void {
@@ -88,7 +88,7 @@ export class Http1ResponseWriter implements ResponseWriter, Flushable {
    * Sends a 1xx response, except to HTTP/1.0 clients, which do not support them (RFC 9110 §15.2).
    */
   informational(head: ResponseHead): void {
-    if (head.status === 100) this.awaitsContinue = false
+    if (head.status === 100) this.isAwaitingContinue = false
     if (this.isHttp10) return
     this.addHead(formatResponseHead({ ...head, minorVersion: 1 }))
     this.scheduleFlush()
@@ -98,7 +98,7 @@ export class Http1ResponseWriter implements ResponseWriter, Flushable {
     this.framingKind = this.chooseFraming(framing)
     // Disable keep-alive if the body is close-delimited, or if no 100 Continue was sent: the client
     // may then send either the body or its next request (RFC 9110 §10.1.1).
-    if (this.awaitsContinue || this.framingKind === 'close') this.connection.disableKeepAlive()
+    if (this.isAwaitingContinue || this.framingKind === 'close') this.connection.disableKeepAlive()
     this.writeHead(`${VERSION} ${status} ${reason}\r\n`, headers)
     this.scheduleFlush()
   }
@@ -126,13 +126,13 @@ export class Http1ResponseWriter implements ResponseWriter, Flushable {
       text += `${name}: ${headers[i + 1]}\r\n`
     }
     if (!hasDate) text += `Date: ${new Date().toUTCString()}\r\n`
-    if (!hasConnection) text += this.connectionLines()
+    if (!hasConnection) text += this.formatConnectionHeaders()
     if (this.framingKind === 'chunked') text += 'Transfer-Encoding: chunked\r\n'
     this.addHead(`${text}\r\n`)
   }
 
-  private connectionLines(): string {
-    if (this.connection.closesAfterResponse) return 'Connection: close\r\n'
+  private formatConnectionHeaders(): string {
+    if (this.connection.shouldCloseAfterResponse) return 'Connection: close\r\n'
     const idleMs = this.connection.port.idleTimeoutMs()
     const keepAliveLine = 'Connection: keep-alive\r\n'
     return idleMs === 0
@@ -170,7 +170,7 @@ export class Http1ResponseWriter implements ResponseWriter, Flushable {
   sendReply(reply: LocalReply): SentResponse {
     const { headers, body } = renderReply(reply)
     const { status } = reply
-    if (this.awaitsContinue || closesConnection(reply)) this.connection.disableKeepAlive()
+    if (this.isAwaitingContinue || shouldCloseConnection(reply)) this.connection.disableKeepAlive()
     this.writeHead(`${VERSION} ${status} ${STATUS_CODES[status] ?? ''}\r\n`, headers)
     if (this.request.head.method !== 'HEAD') this.add(body)
     this.isEnding = true

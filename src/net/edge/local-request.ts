@@ -20,7 +20,7 @@ export type Reply = LocalReply | StreamedReply
 /**
  * Converts a request head to the shape that node:http uses, for requests that Piko handles itself.
  */
-export function toNodeHead({ head, socket }: ClientRequest) {
+export function toNodeJsRequestHead({ head, socket }: ClientRequest) {
   const { method, headers: rawHeaders } = head
   const headers = Object.create(null) as IncomingHttpHeaders
   for (let i = 0; i < rawHeaders.length; i += 2) {
@@ -50,7 +50,7 @@ export class LocalRequest {
 
   /** `bodyTimeoutMs` is the timeout for receiving the body. */
   constructor(request: ClientRequest, url: string, bodyTimeoutMs: number) {
-    const head = toNodeHead(request)
+    const head = toNodeJsRequestHead(request)
     this.request = request
     this.method = head.method
     this.url = url
@@ -128,7 +128,7 @@ export class LocalRequest {
     let drained = (): void => {}
     response.attach({ drained: () => drained(), closed: () => {} })
     const reason = STATUS_CODES[status] ?? ''
-    const isHead = this.method === 'HEAD'
+    const isHeadRequest = this.method === 'HEAD'
     const contentLengthHeader = byteCount === undefined ? [] : ['content-length', String(byteCount)]
     const framing: BodyFraming =
       byteCount === undefined ? { kind: 'chunked' } : { kind: 'length', bytes: byteCount }
@@ -139,9 +139,9 @@ export class LocalRequest {
         minorVersion: 1,
         headers: [...Object.entries(headers).flat(), ...contentLengthHeader],
       },
-      isHead ? { kind: 'none' } : framing,
+      isHeadRequest ? { kind: 'none' } : framing,
     )
-    if (isHead) return response.end([])
+    if (isHeadRequest) return response.end([])
     // Detects stream errors even while the loop below is blocked by backpressure.
     finished(stream, (error) => {
       if (error) response.abort()

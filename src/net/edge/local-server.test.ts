@@ -79,7 +79,7 @@ test('LocalServer: a streamed response respects backpressure, and is destroyed w
   await vi.waitFor(() => expect(stream.destroyed).toBe(true))
 })
 
-test('LocalServer: a stream that fails midway does not look like a complete response', async () => {
+test('LocalServer: a streamed response that fails midway is aborted, not completed', async () => {
   const stream = new PassThrough()
   const { wire } = await connected(() => ({ status: 200, headers: {}, stream }))
   wire.send(get())

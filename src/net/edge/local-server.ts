@@ -12,7 +12,7 @@ import type { Http1Connection } from './http1-connection.ts'
 import { Http1Connections } from './http1-connections.ts'
 import type { Http1Request } from './http1-request.ts'
 import { LocalRequest, type Reply } from './local-request.ts'
-import { createSocketServer, type PortSecurity } from './socket-server.ts'
+import { createSocketServer, type PortTlsConfig } from './socket-server.ts'
 import { violationResponse } from './violation-response.ts'
 
 const HEAD_BYTES_MAX = 16 * 1024
@@ -29,7 +29,7 @@ export interface LocalServerOptions {
    */
   readonly timeoutMs: number
   /** Enables TLS on the port. */
-  readonly security?: PortSecurity | undefined
+  readonly security?: PortTlsConfig | undefined
   readonly guard?: ConnectionGuard
   readonly handler: LocalHandler
 }

@@ -1,7 +1,7 @@
 import { createServer, type Server, type Socket } from 'node:net'
 import { createServer as createTlsServer, TLSSocket, type Server as TlsServer } from 'node:tls'
 import { serializeReply, badRequest } from '../http/local-reply.ts'
-import { addFirstStep, readFirstBytes } from '../socket/first-bytes.ts'
+import { prependConnectionStep, readFirstBytes } from '../socket/first-bytes.ts'
 import { inheritPeer } from '../socket/peer-address.ts'
 import { getUnderlyingSocket } from '../socket/underlying-socket.ts'
 import { type AlpnChallenges, alpnChallengeStep } from '../tls/alpn-challenges.ts'
@@ -15,7 +15,7 @@ const PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n')
 const PREFACE_TIMEOUT_MS = 2_000
 
 /** A port's TLS configuration, and its callback for failed handshakes. */
-export interface PortSecurity {
+export interface PortTlsConfig {
   readonly tls: ServerTls
   readonly challenges?: AlpnChallenges
   readonly onHandshakeFailed: (failure: HandshakeFailure) => void
@@ -23,7 +23,7 @@ export interface PortSecurity {
 
 export interface SocketServerOptions {
   /** Enables TLS on the port. */
-  readonly security: PortSecurity | undefined
+  readonly security: PortTlsConfig | undefined
   /** The TLS handshake timeout; 0 sets no limit. */
   readonly handshakeTimeoutMs: number
   readonly acceptHttp1: (socket: Socket) => void
@@ -54,7 +54,7 @@ export function createSocketServer(options: SocketServerOptions): Server {
     else acceptHttp1(socket)
   })
   configureTls(server, security)
-  if (security.challenges) addFirstStep(server, alpnChallengeStep(security.challenges))
+  if (security.challenges) prependConnectionStep(server, alpnChallengeStep(security.challenges))
   return server
 }
 
@@ -62,7 +62,7 @@ export function createSocketServer(options: SocketServerOptions): Server {
  * Keeps a TLS server's certificate up to date, handles failed handshakes, and allows half-open
  * connections after the handshake.
  */
-function configureTls(server: TlsServer, { tls, onHandshakeFailed }: PortSecurity): void {
+function configureTls(server: TlsServer, { tls, onHandshakeFailed }: PortTlsConfig): void {
   server.prependListener('secureConnection', (socket) => {
     inheritPeer(socket)
     socket.allowHalfOpen = true

@@ -30,7 +30,7 @@ const VALUE_BYTES_MAX = 16 * 1024
 const FILE_CACHE_TTL_MS = 1_000
 
 /** Validates a rule's header name. An invalid name is not echoed, since it could be a secret. */
-export function headerNameError(name: string): string | undefined {
+export function getHeaderNameError(name: string): string | undefined {
   if (!isToken(name)) return 'invalid header name'
   if (normalizeName(name) === 'host')
     return 'the Host header cannot be changed by a header rule: use the host header setting'
@@ -40,7 +40,7 @@ export function headerNameError(name: string): string | undefined {
 }
 
 /** Validates a header value. The error message never includes the value. */
-export function headerValueError(value: string): string | undefined {
+export function getHeaderValueError(value: string): string | undefined {
   if (value.length > VALUE_BYTES_MAX) return 'is longer than 16 KiB'
   return /^[\t -~]*$/.test(value) ? undefined : 'must be a single line of printable ASCII'
 }
@@ -52,7 +52,7 @@ export function readHeaderFile(path: string): { value: string } | { error: strin
     if (!stats.isFile()) return { error: `${path} is not a file` }
     if (stats.size > VALUE_BYTES_MAX) return { error: `${path} is longer than 16 KiB` }
     const value = readFileSync(path, 'utf8').trim()
-    const error = value === '' ? 'is empty' : headerValueError(value)
+    const error = value === '' ? 'is empty' : getHeaderValueError(value)
     return error === undefined ? { value } : { error: `${path} ${error}` }
   } catch (error) {
     return { error: `${path} cannot be read: ${describeError(error)}` }
@@ -67,7 +67,7 @@ export class HeaderRules {
   /** The last valid value read from each file, by path. */
   private readonly fileValues = new Map<string, string>()
   private lastErrors = ''
-  private lastReadMs = 0
+  private lastReadAtMs = 0
 
   /** `onFileError` is called when files become invalid. Their last valid values stay in use. */
   constructor(changes: HeaderChanges, onFileError: (error: string) => void) {
@@ -96,7 +96,7 @@ export class HeaderRules {
     const updatedHeaders = this.strip(headers)
     // Surrounding whitespace is not part of a value, and would make an HTTP/2 message malformed.
     for (const [name, value] of set) updatedHeaders.push(name, value.trim())
-    if (performance.now() - this.lastReadMs >= FILE_CACHE_TTL_MS) this.readFiles()
+    if (performance.now() - this.lastReadAtMs >= FILE_CACHE_TTL_MS) this.readFiles()
     for (const [name, path] of setFromFile) {
       const value = this.fileValues.get(path)
       if (value !== undefined) updatedHeaders.push(name, value)
@@ -105,7 +105,7 @@ export class HeaderRules {
   }
 
   private readFiles(): void {
-    this.lastReadMs = performance.now()
+    this.lastReadAtMs = performance.now()
     const errors: string[] = []
     for (const [, path] of this.changes.setFromFile) {
       const result = readHeaderFile(path)

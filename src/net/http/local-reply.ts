@@ -126,7 +126,7 @@ export function badRequest(error: string): LocalReply {
  * Whether to close the connection after this response. If the request was malformed or its body may
  * still arrive, the start of the next request cannot be found.
  */
-export function closesConnection({ status }: LocalReply): boolean {
+export function shouldCloseConnection({ status }: LocalReply): boolean {
   switch (status) {
     case 400:
     case 408:

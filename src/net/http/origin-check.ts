@@ -12,7 +12,7 @@ interface Origin {
 }
 
 /** The parts of a request that identify the page that sent it. */
-type PageRequest = Pick<IncomingMessage, 'rawHeaders' | 'socket'>
+type OriginCheckRequest = Pick<IncomingMessage, 'rawHeaders' | 'socket'>
 
 export interface OriginCheckOptions {
   /** The allowed cross-site origins. `*` allows all. */
@@ -53,7 +53,7 @@ export class OriginCheck {
   }
 
   /** Returns the reason for rejecting a handshake, or undefined if it is allowed. */
-  validate(request: PageRequest): string | undefined {
+  validate(request: OriginCheckRequest): string | undefined {
     const origins = headerValues(request.rawHeaders, 'origin')
     if (origins.length === 0 || this.allowedOrigins.has('*')) return undefined
     const reason = origins.length > 1 ? 'more than one origin' : this.check(request, origins[0])
@@ -61,7 +61,7 @@ export class OriginCheck {
     return reason
   }
 
-  private check(request: PageRequest, text = ''): string | undefined {
+  private check(request: OriginCheckRequest, text = ''): string | undefined {
     const origin = parseOrigin(text)
     if (origin !== undefined && this.allowedOrigins.has(formatOrigin(origin))) return undefined
     const isSameOrigin =
@@ -78,7 +78,7 @@ export class OriginCheck {
    * Detects DNS rebinding: a local browser connected over loopback, without a proxy, using a host
    * name that does not belong to this machine.
    */
-  private isDnsRebinding({ socket, rawHeaders }: PageRequest, host: string): boolean {
+  private isDnsRebinding({ socket, rawHeaders }: OriginCheckRequest, host: string): boolean {
     if (!isLoopback(socket.localAddress ?? '') || this.options.allowedHosts.includes(host))
       return false
     return !isForwarded(rawHeaders)
@@ -134,7 +134,7 @@ function normalizeOrigins(allowed: readonly string[]): ReadonlySet<string> {
  * Returns the normalized Host header. The default port is taken from the page's scheme, because a
  * proxy may have terminated TLS.
  */
-function getRequestHost({ rawHeaders }: PageRequest, scheme: string): string {
+function getRequestHost({ rawHeaders }: OriginCheckRequest, scheme: string): string {
   return withoutDefaultPort((headerValue(rawHeaders, 'host') ?? '').toLowerCase(), scheme)
 }
 

@@ -49,7 +49,7 @@ export function isEnrollmentPath(path: string): boolean {
  * Tags an error response with a header that identifies the proxy port. That port cannot use
  * `wrongPortResponse`, because any path may belong to a service.
  */
-export function tagProxyPort(reply: LocalReply): LocalReply {
+export function withProxyPortHeader(reply: LocalReply): LocalReply {
   return { ...reply, headers: { ...reply.headers, [PORT_HEADER]: 'proxy' } }
 }
 

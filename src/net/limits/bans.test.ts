@@ -13,7 +13,7 @@ test('BanList: a ban expires, and the IP then stays on probation for the same du
   expect(list.isOnProbation('a', 20_000)).toBe(false)
 })
 
-test('BanList: a repeated ban lasts twice as long, up to eight times the first', () => {
+test('BanList: the ban duration doubles with each repeat, up to eight times the initial duration', () => {
   const list = new BanList(FIRST_MS)
   let nowMs = 0
   const lengths = Array.from({ length: 6 }, () => {

@@ -17,11 +17,11 @@ const BAD_TOKENS_MAX_ON_PROBATION = 25
 
 export interface BanManagerOptions {
   /** The duration of a first ban; 0 disables bans. */
-  readonly banMs: number
+  readonly banDurationMs: number
   /** Addresses that are never banned. */
   readonly exemptCidrs: CidrSet
   /** Maximum number of connections kept in the tarpit. Additional ones are closed. */
-  readonly tarpitMax: number
+  readonly tarpitConnectionsMax: number
   /** Called for each new ban. */
   readonly onBan?: ((address: string) => void) | undefined
 }
@@ -32,7 +32,7 @@ export interface BanManagerOptions {
  */
 export class BanManager {
   private readonly options: BanManagerOptions
-  private banMs: number
+  private banDurationMs: number
   private readonly banList: BanList
   private readonly malformedHeads = new StrikeCounter()
   private readonly badTokens = new StrikeCounter()
@@ -40,16 +40,19 @@ export class BanManager {
 
   constructor(options: BanManagerOptions) {
     this.options = options
-    this.banMs = options.banMs
-    this.banList = new BanList(options.banMs)
-    this.tarpit = new Tarpit(options.tarpitMax)
+    this.banDurationMs = options.banDurationMs
+    this.banList = new BanList(options.banDurationMs)
+    this.tarpit = new Tarpit(options.tarpitConnectionsMax)
   }
 
   /** Applies new limits. Existing bans keep their duration. */
-  configure({ banMs, tarpitMax }: Pick<BanManagerOptions, 'banMs' | 'tarpitMax'>): void {
-    this.banMs = banMs
-    this.banList.firstBanMs = banMs
-    this.tarpit.socketsMax = tarpitMax
+  configure({
+    banDurationMs,
+    tarpitConnectionsMax,
+  }: Pick<BanManagerOptions, 'banDurationMs' | 'tarpitConnectionsMax'>): void {
+    this.banDurationMs = banDurationMs
+    this.banList.firstBanDurationMs = banDurationMs
+    this.tarpit.socketsMax = tarpitConnectionsMax
   }
 
   /** Bans an IP. Its new connections are tarpitted; existing ones are unaffected. */
@@ -129,7 +132,7 @@ export class BanManager {
   }
 
   private canBan(address: string): boolean {
-    return this.banMs > 0 && address !== '' && !this.options.exemptCidrs.includes(address)
+    return this.banDurationMs > 0 && address !== '' && !this.options.exemptCidrs.includes(address)
   }
 }
 
@@ -137,7 +140,7 @@ export class BanManager {
 const TRACKED_IPS_MAX = 10_000
 
 /** The longest ban, as a multiple of the first one. */
-const DURATION_FACTOR_MAX = 8
+const BAN_DURATION_FACTOR_MAX = 8
 
 export interface BannedAddress {
   readonly address: string
@@ -156,12 +159,12 @@ interface Ban {
  */
 export class BanList {
   /** The duration of a first ban. */
-  firstBanMs: number
+  firstBanDurationMs: number
   /** Keyed by IP, oldest ban first. */
   private readonly bans = new BoundedMap<string, Ban>(TRACKED_IPS_MAX)
 
-  constructor(firstBanMs: number) {
-    this.firstBanMs = firstBanMs
+  constructor(firstBanDurationMs: number) {
+    this.firstBanDurationMs = firstBanDurationMs
   }
 
   /**
@@ -173,8 +176,8 @@ export class BanList {
     const previousBan = this.findRecentBan(address, nowMs)
     const durationMs =
       previousBan === undefined
-        ? this.firstBanMs
-        : Math.min(2 * previousBan.durationMs, DURATION_FACTOR_MAX * this.firstBanMs)
+        ? this.firstBanDurationMs
+        : Math.min(2 * previousBan.durationMs, BAN_DURATION_FACTOR_MAX * this.firstBanDurationMs)
     this.bans.delete(address)
     this.bans.set(address, { expiresAtMs: nowMs + durationMs, durationMs })
   }

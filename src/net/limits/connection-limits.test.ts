@@ -15,14 +15,18 @@ interface Limits {
   readonly max: number
   readonly maxPerAddress: number
   readonly exemptCidrs?: readonly string[]
-  readonly banMs?: number
+  readonly banDurationMs?: number
 }
 
 async function guarded(given: Limits) {
   const exceeded: ConnectionLimit[] = []
   const server = createServer()
   const exemptCidrs = new CidrSet(given.exemptCidrs ?? [])
-  const bans = new BanManager({ banMs: given.banMs ?? 0, exemptCidrs, tarpitMax: 1 })
+  const bans = new BanManager({
+    banDurationMs: given.banDurationMs ?? 0,
+    exemptCidrs,
+    tarpitConnectionsMax: 1,
+  })
   const limits = new ConnectionLimits({
     ...given,
     exemptCidrs,
@@ -89,8 +93,8 @@ test('connections from exempt IPs do not count toward the limits', async () => {
 })
 
 test('a connection from a banned IP is tarpitted until the ban expires', async () => {
-  const banMs = 50
-  const { server, exceeded, bans } = await guarded({ max: 0, maxPerAddress: 0, banMs })
+  const banDurationMs = 50
+  const { server, exceeded, bans } = await guarded({ max: 0, maxPerAddress: 0, banDurationMs })
   const bannedMs = performance.now()
   bans.ban('127.0.0.1')
   expect(await (await come(server)).heard).toBe('')
@@ -102,11 +106,11 @@ test('a connection from a banned IP is tarpitted until the ban expires', async (
       return heard
     })
     .toBe('welcome')
-  expect(performance.now() - bannedMs).toBeGreaterThanOrEqual(banMs)
+  expect(performance.now() - bannedMs).toBeGreaterThanOrEqual(banDurationMs)
 })
 
 test('connections from banned IPs are closed immediately when the tarpit is full', async () => {
-  const { server, bans } = await guarded({ max: 0, maxPerAddress: 0, banMs: 60_000 })
+  const { server, bans } = await guarded({ max: 0, maxPerAddress: 0, banDurationMs: 60_000 })
   bans.ban('127.0.0.1')
   const held = await come(server)
   expect(await (await come(server)).heard).toBe('')
@@ -116,7 +120,7 @@ test('connections from banned IPs are closed immediately when the tarpit is full
 })
 
 test('closing the port closes tarpitted connections', async () => {
-  const { server, bans } = await guarded({ max: 0, maxPerAddress: 0, banMs: 60_000 })
+  const { server, bans } = await guarded({ max: 0, maxPerAddress: 0, banDurationMs: 60_000 })
   bans.ban('127.0.0.1')
   const client = connect((server.address() as AddressInfo).port, '127.0.0.1')
   onTestFinished(() => void client.destroy())
@@ -127,7 +131,11 @@ test('closing the port closes tarpitted connections', async () => {
 })
 
 test('an IP that sends too many malformed requests is banned', async () => {
-  const { bans, exceeded, server } = await guarded({ max: 0, maxPerAddress: 0, banMs: 60_000 })
+  const { bans, exceeded, server } = await guarded({
+    max: 0,
+    maxPerAddress: 0,
+    banDurationMs: 60_000,
+  })
   const floods = Array.from({ length: 21 }, () => bans.recordMalformedHead('127.0.0.1'))
   expect(floods.lastIndexOf(false)).toBe(19)
   expect(floods[20]).toBe(true)
@@ -136,7 +144,7 @@ test('an IP that sends too many malformed requests is banned', async () => {
 })
 
 test('an IP on probation after a ban is banned again after fewer malformed requests', async () => {
-  const { bans } = await guarded({ max: 0, maxPerAddress: 0, banMs: 60_000 })
+  const { bans } = await guarded({ max: 0, maxPerAddress: 0, banDurationMs: 60_000 })
   bans.ban('127.0.0.1')
   const floods = Array.from({ length: 6 }, () => bans.recordMalformedHead('127.0.0.1'))
   expect(floods).toEqual([false, false, false, false, false, true])
@@ -164,7 +172,12 @@ test('existing "connection" event handlers receive only the connections that are
 
 test('exempt addresses are never banned', async () => {
   const exemptCidrs = ['127.0.0.0/8']
-  const { server, bans } = await guarded({ max: 0, maxPerAddress: 0, banMs: 60_000, exemptCidrs })
+  const { server, bans } = await guarded({
+    max: 0,
+    maxPerAddress: 0,
+    banDurationMs: 60_000,
+    exemptCidrs,
+  })
   bans.ban('127.0.0.1')
   const { socket, heard } = await come(server)
   socket.end('welcome')

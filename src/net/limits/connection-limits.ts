@@ -149,7 +149,8 @@ export class ConnectionLimits {
     this.firstByteWaiter = firstByteWaiter
     server.removeAllListeners('connection')
     server.on('connection', (socket: Socket) => {
-      if (this.options.reserve?.isReserved(socket) === true) return this.closeForReserve(socket)
+      if (this.options.reserve?.isReserved(socket) === true)
+        return this.closeToFreeReservedFd(socket)
       this.trackSocket(socket)
       socket.once(TRANSFERRED_EVENT, () => this.trackTransferred(socket))
       if (!this.isWithinLimits(socket, rejectionResponse)) return
@@ -176,7 +177,7 @@ export class ConnectionLimits {
    * the server to speak first. Calls `next` if this process should serve the connection.
    */
   acceptRawTcp(socket: Socket, { handOver, resolveClient }: RawTcpPort, next: () => void): void {
-    if (this.options.reserve?.isReserved(socket) === true) return this.closeForReserve(socket)
+    if (this.options.reserve?.isReserved(socket) === true) return this.closeToFreeReservedFd(socket)
     socket.on('error', destroySocket)
     if (!this.admit(socket, '')) return
     if (handOver !== undefined) return transferSocket(socket, handOver)
@@ -232,7 +233,7 @@ export class ConnectionLimits {
   }
 
   /** Closes a connection that was given one of the reserved file descriptors. */
-  private closeForReserve(socket: Socket): void {
+  private closeToFreeReservedFd(socket: Socket): void {
     this.options.onExceeded('open_files', peerAddress(socket))
     socket.on('error', destroySocket)
     socket.destroy()

@@ -11,7 +11,7 @@ afterEach(() => {
 
 const member = () => ({ ticks: 0, tick: vi.fn<(nowMs: number) => void>() })
 
-test('CoarseTimer: each registered item is ticked once per second', () => {
+test('CoarseTimer: fires once per second for each registered item', () => {
   const timer = new CoarseTimer()
   const members = Array.from({ length: 50 }, member)
   for (const each of members) timer.add(each)
@@ -30,7 +30,7 @@ test('CoarseTimer: ticks for different items are staggered across the second', (
   }
 })
 
-test('CoarseTimer: a removed item is not ticked, and removing it twice is a no-op', () => {
+test('CoarseTimer: does not fire for a removed item, and removing it twice is a no-op', () => {
   const timer = new CoarseTimer()
   const [stays, leaves] = [member(), member()]
   timer.add(stays)

@@ -44,7 +44,7 @@ test('LoopQuota: a slow read uses up the quota of later event-loop iterations, a
   expect(await turns(4)).toEqual(['longer', '', '', 'x end'])
 })
 
-test("LoopQuota: a deferred chunk stays readable after the socket's data listeners are removed", async () => {
+test('LoopQuota: a deferred chunk stays readable after the socket\'s "data" event handlers are removed', async () => {
   const { sockets, turns, seen } = reading(1)
   const [socket] = sockets
   socket.push('long')

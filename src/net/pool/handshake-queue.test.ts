@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { HandshakeQueue, HANDSHAKES_MAX, SLOT_TIMEOUT_MS } from './handshake-queue.ts'
+import { HandshakeQueue, CONCURRENT_HANDSHAKES_MAX, SLOT_TIMEOUT_MS } from './handshake-queue.ts'
 
 const nextTurn = async () => new Promise((resolve) => setImmediate(resolve))
 
@@ -15,8 +15,8 @@ function fullQueue() {
       started.push(client)
       running.push(over)
     })
-  for (let i = 0; i < HANDSHAKES_MAX; i++) add('first')
-  expect(started.splice(0).length).toBe(HANDSHAKES_MAX)
+  for (let i = 0; i < CONCURRENT_HANDSHAKES_MAX; i++) add('first')
+  expect(started.splice(0).length).toBe(CONCURRENT_HANDSHAKES_MAX)
   const finish = async (count: number) => {
     for (let i = 0; i < count; i++) {
       running.shift()?.()
@@ -46,12 +46,12 @@ test('HandshakeQueue: free slots go alternately to the client with the shortest 
 
 test('HandshakeQueue: a hung handshake releases its slot exactly once', async () => {
   const { add, started, finish } = fullQueue()
-  for (let i = 0; i < 3 * HANDSHAKES_MAX; i++) add('a')
+  for (let i = 0; i < 3 * CONCURRENT_HANDSHAKES_MAX; i++) add('a')
   vi.advanceTimersByTime(SLOT_TIMEOUT_MS)
   await nextTurn()
-  expect(started.length).toBe(HANDSHAKES_MAX)
-  await finish(HANDSHAKES_MAX)
-  expect(started.length).toBe(HANDSHAKES_MAX)
+  expect(started.length).toBe(CONCURRENT_HANDSHAKES_MAX)
+  await finish(CONCURRENT_HANDSHAKES_MAX)
+  expect(started.length).toBe(CONCURRENT_HANDSHAKES_MAX)
 })
 
 test('HandshakeQueue: cancelling several dials together does not start any of them', async () => {

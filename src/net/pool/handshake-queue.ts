@@ -7,7 +7,7 @@ export type StartDial = (release: () => void) => void
  * Maximum concurrent TLS handshakes. It is low because they may all be processed in one event-loop
  * iteration.
  */
-export const HANDSHAKES_MAX = 2
+export const CONCURRENT_HANDSHAKES_MAX = 2
 
 /**
  * How long a dial may occupy a handshake slot. With this timeout, a distant or unresponsive service
@@ -32,7 +32,7 @@ export class HandshakeQueue {
   private readonly dialQueue = new FairQueue<StartDial>(Number.POSITIVE_INFINITY)
   private prefersShortestQueue = false
   /** The number of free handshake slots. Always 0 while dials are queued. */
-  private freeSlots = HANDSHAKES_MAX
+  private freeSlots = CONCURRENT_HANDSHAKES_MAX
 
   /** Whether a new dial would have to wait. */
   get isFull(): boolean {

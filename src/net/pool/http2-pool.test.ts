@@ -160,7 +160,8 @@ test.each([
   ['no SETTINGS', []],
   ['SETTINGS that allow no stream', [frames.settings([[MAX_STREAMS, 0]])]],
 ])(
-  'with %s before the timeout, the waiting requests fail and the next request dials again',
+  'if the service sends %s before the timeout, the waiting requests fail and the next ' +
+    'request dials again',
   async (_, sent) => {
     const { pool, obtained, server, socket } = await startMute()
     for (const frame of sent) {

@@ -4,7 +4,7 @@ import { createServer } from 'node:tls'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { readCertificate, TestAuthority } from '../../../test/support/certificates.ts'
 import { BatchFlusher } from '../loop/batch-flusher.ts'
-import { HandshakeQueue, HANDSHAKES_MAX } from './handshake-queue.ts'
+import { HandshakeQueue, CONCURRENT_HANDSHAKES_MAX } from './handshake-queue.ts'
 import { SocketPool } from './socket-pool.ts'
 
 const nextTurn = async () => new Promise((resolve) => setImmediate(resolve))
@@ -53,8 +53,9 @@ async function start(reuse = 'all') {
   await echoed
   await nextTurn()
   const places: (() => void)[] = []
-  for (let i = 0; i < HANDSHAKES_MAX; i++) handshakes.add('', (over) => places.push(over))
-  expect(places.length).toBe(HANDSHAKES_MAX)
+  for (let i = 0; i < CONCURRENT_HANDSHAKES_MAX; i++)
+    handshakes.add('', (over) => places.push(over))
+  expect(places.length).toBe(CONCURRENT_HANDSHAKES_MAX)
   return { pool, ask, used, tls, freePlace: () => places.pop()?.() }
 }
 
@@ -81,7 +82,7 @@ test.each([true, false])(
   },
 )
 
-test('SocketPool: a client with queued requests leaves idle connections to other clients', async () => {
+test('SocketPool: a client with queued requests does not take idle connections, so other clients can use them', async () => {
   const { pool, ask, used } = await start()
   ask('noisy')
   pool.release(used)

@@ -289,7 +289,8 @@ test.each([
   ['none', true, false],
   ['none', false, false],
 ] as const)(
-  'SocketPool: with reuse %s and replayable %s, uses an idle socket: %s',
+  'SocketPool: the reuse policy decides whether a request gets an idle socket (policy: ' +
+    '%s, replayable: %s, reused: %s)',
   async (reuse, safe, used) => {
     const from = pool({ reuse })
     const idle = await dialled(from)

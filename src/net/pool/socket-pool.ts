@@ -231,7 +231,7 @@ export class SocketPool {
   adopt(socket: Socket): void {
     const pooledSocket: PooledSocket = new PooledSocket(undefined, this.options.flusher, this.quota)
     pooledSocket.onIdleClose = () => this.recordIdleClose(pooledSocket)
-    this.limitAge(pooledSocket)
+    this.setMaxAge(pooledSocket)
     pooledSocket.connect(socket)
     this.release(pooledSocket)
   }
@@ -240,7 +240,7 @@ export class SocketPool {
    * Sets the socket's maximum age, with jitter so that sockets opened together do not expire
    * together.
    */
-  private limitAge(pooledSocket: PooledSocket): void {
+  private setMaxAge(pooledSocket: PooledSocket): void {
     const { ageMaxMs } = this.options
     const ageMs = ageMaxMs * (1 - AGE_JITTER * Math.random())
     pooledSocket.retireAtMs = ageMaxMs === 0 ? Number.POSITIVE_INFINITY : performance.now() + ageMs
@@ -248,7 +248,7 @@ export class SocketPool {
 
   private connect(pooledSocket: PooledSocket, onread: OnReadOpts | undefined): void {
     const { tls, keepAliveMs } = this.options
-    this.limitAge(pooledSocket)
+    this.setMaxAge(pooledSocket)
     const options = {
       allowHalfOpen: true,
       noDelay: true,

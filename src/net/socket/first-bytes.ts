@@ -6,7 +6,7 @@ import type { Server, Socket } from 'node:net'
 export type ConnectionStep = (socket: Socket, next: () => void) => void
 
 /** Inserts a step before a server's current `connection` listeners. */
-export function addFirstStep(server: Server, step: ConnectionStep): void {
+export function prependConnectionStep(server: Server, step: ConnectionStep): void {
   const listeners = server.rawListeners('connection')
   server.removeAllListeners('connection')
   server.on('connection', (socket: Socket) =>

@@ -5,7 +5,7 @@ import { eventually } from '../../../test/support/eventually.ts'
 import { joinSockets } from './join-sockets.ts'
 import { boundPort, listen } from './listen.ts'
 
-test('joinSockets: when one side disconnects, the other is closed even though it keeps sending', async () => {
+test('joinSockets: when one socket disconnects, the other socket is closed even if its peer keeps sending', async () => {
   const service = createServer({ allowHalfOpen: true })
   const joining = createServer({ allowHalfOpen: true }, (client) => {
     joinSockets(

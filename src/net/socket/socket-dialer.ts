@@ -74,7 +74,7 @@ const ADDRESSES_MAX = 32
 const DEPRIORITIZE_MS = 60_000
 const DEPRIORITIZED_ADDRESSES_MAX = 1_024
 
-const SYSTEM_CALLS: DialerDeps = {
+const DEFAULT_DIALER_DEPS: DialerDeps = {
   lookup: (host, callback) => lookupName(host, { all: true }, callback),
   connect: connectTcp,
 }
@@ -99,7 +99,7 @@ export class SocketDialer {
     DEPRIORITIZED_ADDRESSES_MAX,
   )
 
-  constructor(host: DialerDeps = SYSTEM_CALLS) {
+  constructor(host: DialerDeps = DEFAULT_DIALER_DEPS) {
     this.host = host
   }
 

@@ -22,7 +22,7 @@ export class SocketOutput {
   private chunkBytes = 0
   private isCongested = false
   /** When data was first queued, or when the socket last accepted a batch. */
-  private lastProgressMs = 0
+  private lastProgressAtMs = 0
 
   constructor(socket: Socket, handler: SocketOutputHandler) {
     this.socket = socket
@@ -41,7 +41,7 @@ export class SocketOutput {
     this.chunks = []
     this.chunkBytes = 0
     if (!socket.writable) return
-    if (socket.writableLength === 0) this.lastProgressMs = performance.now()
+    if (socket.writableLength === 0) this.lastProgressAtMs = performance.now()
     const coalescedChunks = coalesceSmallChunks(chunks)
     const lastChunk = coalescedChunks.pop() as Uint8Array
     socket.cork()
@@ -55,11 +55,11 @@ export class SocketOutput {
 
   /** How long the socket has had pending data without making progress. */
   stalledMs(nowMs: number): number {
-    return this.socket.writableLength === 0 ? 0 : nowMs - this.lastProgressMs
+    return this.socket.writableLength === 0 ? 0 : nowMs - this.lastProgressAtMs
   }
 
   private readonly onWritten = (error?: Error | null): void => {
-    this.lastProgressMs = performance.now()
+    this.lastProgressAtMs = performance.now()
     if (error || !this.isCongested) return
     this.isCongested = this.socket.writableLength >= UNSENT_BYTES_MAX
     this.handler.onCongestionChange(this.isCongested)

@@ -68,7 +68,7 @@ class FakeStream implements Stream {
 }
 
 /** Splices a fake stream with a real socket, and returns the socket's peer too. */
-async function spliced(closed?: () => void, halfCloses?: boolean) {
+async function spliced(closed?: () => void, supportsHalfClose?: boolean) {
   const server = createServer({ allowHalfOpen: true })
   server.listen(0, '127.0.0.1')
   await once(server, 'listening')
@@ -82,7 +82,12 @@ async function spliced(closed?: () => void, halfCloses?: boolean) {
     socket.destroy()
   })
   const stream = new FakeStream()
-  return { stream, socket, peer, splice: new SocketSplice(stream, socket, closed, halfCloses) }
+  return {
+    stream,
+    socket,
+    peer,
+    splice: new SocketSplice(stream, socket, closed, supportsHalfClose),
+  }
 }
 
 test('data and FINs are forwarded independently in each direction', async () => {
@@ -120,7 +125,7 @@ test('the window is replenished once the socket has accepted the data', async ()
   await stream.until(() => stream.consumedBytes === 1_000 + large)
 })
 
-test('a socket failure resets the stream and calls `closed`', async () => {
+test('a socket error resets the stream and invokes the close callback once', async () => {
   let closed = 0
   const { stream, peer } = await spliced(() => {
     closed += 1

@@ -44,7 +44,7 @@ export class SocketSplice implements StreamHandler, TrackedConnection {
   /** Bytes written to the socket that have not yet been reported to the stream as consumed. */
   private unconsumedBytes = 0
   private isFinished = false
-  private readonly halfCloses: boolean
+  private readonly supportsHalfClose: boolean
   /** The reason that the peer gave for resetting the stream, if any. */
   peerResetReason: string | undefined
 
@@ -54,9 +54,9 @@ export class SocketSplice implements StreamHandler, TrackedConnection {
     socket: Socket,
     onClosed: () => void = () => {},
     /** Whether the stream's peer supports half-close. */
-    halfCloses = true,
+    supportsHalfClose = true,
   ) {
-    this.halfCloses = halfCloses
+    this.supportsHalfClose = supportsHalfClose
     this.stream = stream
     this.socket = socket
     stream.attach(this)
@@ -94,7 +94,7 @@ export class SocketSplice implements StreamHandler, TrackedConnection {
    * Handles the socket's FIN. Call it manually if the FIN arrived before the splice was created.
    */
   onSocketEnded(): void {
-    if (this.halfCloses) this.stream.end()
+    if (this.supportsHalfClose) this.stream.end()
     else this.finish()
   }
 
@@ -110,7 +110,7 @@ export class SocketSplice implements StreamHandler, TrackedConnection {
   }
 
   end(): void {
-    if (this.halfCloses) this.socket.end()
+    if (this.supportsHalfClose) this.socket.end()
     else this.finish()
   }
 

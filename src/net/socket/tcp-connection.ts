@@ -25,7 +25,7 @@ export interface TcpConnectionOptions {
   readonly service: SocketAddress
   readonly dialer: ServiceDialer
   /** Whether the clients on the other end of the stream support half-close. */
-  readonly halfCloses: boolean
+  readonly supportsHalfClose: boolean
   /** The connect timeout; 0 leaves it to the operating system. */
   readonly timeoutMs: number
   /** Bytes to send to the service before the client's data. */
@@ -150,7 +150,7 @@ export class TcpConnection implements StreamHandler, TrackedConnection {
       this.stream,
       socket,
       () => this.close(failure ?? toNodeAbortFailure(splice.peerResetReason)),
-      this.options.halfCloses,
+      this.options.supportsHalfClose,
     )
     this.splice = splice
     for (const bytes of this.earlyData.splice(0)) splice.data(bytes)

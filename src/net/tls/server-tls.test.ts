@@ -57,7 +57,7 @@ describe.each(['TLSv1.2', 'TLSv1.3'])('%s', (maxVersion) => {
     },
   )
 
-  test('session tickets: a ticket does not admit a client that the port would reject', async () => {
+  test('session tickets: resuming a session does not bypass client certificate verification', async () => {
     const [open, one, other] = [await listen({ clientCas: '' }), await listen(), await listen()]
     const refused = { ...anonymous, ...readCertificate(stranger.issue()) }
     for (const { session } of [

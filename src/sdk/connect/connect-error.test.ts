@@ -12,7 +12,7 @@ function finalStatuses(origin: { isFromNode: boolean; error?: string }): number[
   })
 }
 
-test('toConnectError: only specific HTTP statuses from a Piko node are non-retryable', () => {
+test('toConnectError: only 400, 401, 403, 404 and 409 responses from a Piko node are non-retryable', () => {
   expect(finalStatuses({ isFromNode: true })).toEqual([400, 401, 403, 404, 409])
 })
 

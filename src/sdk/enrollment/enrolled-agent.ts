@@ -27,7 +27,7 @@ export interface EnrolledAgentOptions extends Omit<ConnectTarget, 'token' | 'ten
 }
 
 /** A token is cached for this fraction of its lifetime. Nodes request a new one after 40%. */
-const CACHE_FRACTION = 1 / 3
+const TOKEN_CACHE_LIFETIME_FRACTION = 1 / 3
 /** How long a failure is cached and shared between the process's listeners. */
 const FAILURE_CACHE_MS = 1_000
 
@@ -83,7 +83,10 @@ export class EnrolledAgent {
   }
 
   private async getFreshToken(): Promise<string> {
-    if (this.cachedToken !== undefined && this.cachedToken.elapsedFraction() < CACHE_FRACTION)
+    if (
+      this.cachedToken !== undefined &&
+      this.cachedToken.elapsedFraction() < TOKEN_CACHE_LIFETIME_FRACTION
+    )
       return this.cachedToken.token
     return (this.pendingFetch ??= this.fetchToken())
   }

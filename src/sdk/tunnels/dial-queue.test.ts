@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { DIALS_MAX, DialQueue, SLOT_TIMEOUT_MS, type QueuedDial } from './dial-queue.ts'
+import { CONCURRENT_DIALS_MAX, DialQueue, SLOT_TIMEOUT_MS, type QueuedDial } from './dial-queue.ts'
 
 beforeEach(() => void vi.useFakeTimers())
 afterEach(() => void vi.useRealTimers())
@@ -15,8 +15,8 @@ class FullQueue {
   private readonly ends: ((hasReachedNode: boolean) => void)[] = []
 
   constructor() {
-    for (let i = 0; i < DIALS_MAX; i++) this.add('early', true)
-    assert.equal(this.dialled.splice(0).length, DIALS_MAX)
+    for (let i = 0; i < CONCURRENT_DIALS_MAX; i++) this.add('early', true)
+    assert.equal(this.dialled.splice(0).length, CONCURRENT_DIALS_MAX)
   }
 
   add(name: string, isFirst: boolean, origin = ORIGIN): QueuedDial {
@@ -44,31 +44,31 @@ test('DialQueue: a dial over the concurrency limit waits until a running dial fi
   expect(full.dialled).toEqual(['a'])
 })
 
-test("DialQueue: a listener's first tunnel has priority over additional tunnels, even if it became the first while queued", async () => {
+test("DialQueue: a listener's first tunnel dials before additional tunnels, even if it was originally queued as an additional tunnel", async () => {
   const full = new FullQueue()
   full.add('further', false)
   const bereft = full.add('bereft', false)
   full.add('first', true)
   full.queue.add(ORIGIN, bereft, true)
-  await full.end(DIALS_MAX)
+  await full.end(CONCURRENT_DIALS_MAX)
   expect(full.dialled).toEqual(['first', 'bereft', 'further'])
 })
 
 test('DialQueue: a tunnel removed from the queue does not dial', async () => {
   const full = new FullQueue()
   full.queue.delete(ORIGIN, full.add('closed', true))
-  await full.end(DIALS_MAX)
+  await full.end(CONCURRENT_DIALS_MAX)
   expect(full.dialled).toEqual([])
 })
 
 test('DialQueue: a hung dial releases its slot exactly once', async () => {
   const full = new FullQueue()
-  for (let i = 0; i <= DIALS_MAX; i++) full.add('late', true)
+  for (let i = 0; i <= CONCURRENT_DIALS_MAX; i++) full.add('late', true)
   await vi.advanceTimersByTimeAsync(SLOT_TIMEOUT_MS - 1)
   expect(full.dialled).toHaveLength(0)
   await vi.advanceTimersByTimeAsync(1)
-  await full.end(DIALS_MAX)
-  expect(full.dialled).toHaveLength(DIALS_MAX)
+  await full.end(CONCURRENT_DIALS_MAX)
+  expect(full.dialled).toHaveLength(CONCURRENT_DIALS_MAX)
 })
 
 test('DialQueue: dials to one server do not delay dials to another', () => {
@@ -79,8 +79,8 @@ test('DialQueue: dials to one server do not delay dials to another', () => {
 
 test("DialQueue: pausing the queue delays a listener's additional tunnels but not its first tunnel", async () => {
   const full = new FullQueue()
-  full.queue.pauseAdditional(ORIGIN, 1_000)
-  await full.end(DIALS_MAX)
+  full.queue.pauseAdditionalDials(ORIGIN, 1_000)
+  await full.end(CONCURRENT_DIALS_MAX)
   full.add('further', false)
   full.add('first', true)
   await full.end(1)
@@ -92,7 +92,7 @@ test("DialQueue: pausing the queue delays a listener's additional tunnels but no
 
 test('DialQueue: a long queue signals overload', () => {
   const full = new FullQueue()
-  for (let i = 1; i < DIALS_MAX; i++) full.add('waits', true)
+  for (let i = 1; i < CONCURRENT_DIALS_MAX; i++) full.add('waits', true)
   expect(full.queue.overload.level(performance.now())).toBe(0)
   full.add('waits', false)
   expect(full.queue.overload.level(performance.now())).toBe(1)
@@ -100,12 +100,12 @@ test('DialQueue: a long queue signals overload', () => {
 
 test('DialQueue: dials that fail to reach any node keep their slots until a dial reaches a node', async () => {
   const full = new FullQueue()
-  for (let i = 0; i < DIALS_MAX * 3; i++) full.add('waits', true)
-  await full.end(DIALS_MAX, false)
+  for (let i = 0; i < CONCURRENT_DIALS_MAX * 3; i++) full.add('waits', true)
+  await full.end(CONCURRENT_DIALS_MAX, false)
   expect(full.dialled).toHaveLength(0)
   await vi.advanceTimersByTimeAsync(SLOT_TIMEOUT_MS)
-  await full.end(DIALS_MAX - 1, false)
-  expect(full.dialled).toHaveLength(DIALS_MAX)
+  await full.end(CONCURRENT_DIALS_MAX - 1, false)
+  expect(full.dialled).toHaveLength(CONCURRENT_DIALS_MAX)
   await full.end(1)
-  expect(full.dialled).toHaveLength(DIALS_MAX * 2)
+  expect(full.dialled).toHaveLength(CONCURRENT_DIALS_MAX * 2)
 })

@@ -4,7 +4,7 @@ import { OverloadDetector } from '../../yamux/overload-detector.ts'
  * Maximum number of concurrent dials per server. Additional dials would only queue at the server
  * and time out.
  */
-export const DIALS_MAX = 64
+export const CONCURRENT_DIALS_MAX = 64
 
 /**
  * How long a dial may occupy a concurrency slot. The limit prevents one hung node from blocking all
@@ -45,7 +45,7 @@ interface ServerQueue {
  * "first tunnel" is one that it dials while it has no open tunnel. These dials have priority.
  *
  *     first tunnels ───────┐
- *                          ├──▶ DIALS_MAX in flight per server
+ *                          ├──▶ CONCURRENT_DIALS_MAX in flight per server
  *     additional tunnels ──┘    only if no first tunnel is queued and no node has asked for a pause
  */
 export class DialQueue {
@@ -79,7 +79,7 @@ export class DialQueue {
    * Pauses dials for listeners that already have a tunnel, because a node is busy. Does not extend
    * a pause in progress.
    */
-  pauseAdditional(origin: string, pauseMs: number): void {
+  pauseAdditionalDials(origin: string, pauseMs: number): void {
     const queue = this.getQueue(origin)
     queue.pauseTimer ??= setTimeout(() => {
       queue.pauseTimer = undefined
@@ -102,7 +102,7 @@ export class DialQueue {
   }
 
   private dispatch(origin: string, queue: ServerQueue): void {
-    while (queue.inFlightCount < DIALS_MAX) {
+    while (queue.inFlightCount < CONCURRENT_DIALS_MAX) {
       const candidates =
         queue.first.size > 0 || queue.pauseTimer !== undefined ? queue.first : queue.additional
       const [tunnel] = candidates
@@ -110,7 +110,7 @@ export class DialQueue {
       candidates.delete(tunnel)
       this.startDial(origin, queue, tunnel)
     }
-    if (queue.first.size + queue.additional.size >= DIALS_MAX)
+    if (queue.first.size + queue.additional.size >= CONCURRENT_DIALS_MAX)
       this.overload.markOverloaded(performance.now())
     if (queue.inFlightCount === 0 && queue.pauseTimer === undefined) this.queues.delete(origin)
   }

@@ -1,8 +1,11 @@
 import { randomBytes } from 'node:crypto'
 import { hostname } from 'node:os'
 import { NO_AFFINITY, type AffinityMode } from '../../protocol/affinity-mode.ts'
-import { serializeAgent } from '../../protocol/agent-announcement.ts'
-import { DEFAULT_BALANCING, type ListenerBalancing } from '../../protocol/listener-balancing.ts'
+import { serializeAgentAnnouncement } from '../../protocol/agent-announcement.ts'
+import {
+  DEFAULT_BALANCING,
+  type ListenerBalancingOptions,
+} from '../../protocol/listener-balancing.ts'
 import type { AgentFeature } from '../../protocol/features.ts'
 import { VERSION } from '../../std/version.ts'
 
@@ -26,7 +29,7 @@ export interface AnnouncementOptions {
   /** The session affinity mode. Default: none. */
   readonly affinity?: AffinityMode | undefined
   /** Weight and priority. Default: DEFAULT_BALANCING. */
-  readonly balancing?: ListenerBalancing | undefined
+  readonly balancing?: ListenerBalancingOptions | undefined
   /** The listener's response timeout. */
   readonly timeoutMs?: number | undefined
   /**
@@ -51,7 +54,7 @@ export function buildAnnouncementHeaders(
   const { features = [], name = hostname(), labels = new Map(), affinity = NO_AFFINITY } = options
   const { listenerId = newListenerId(), balancing = DEFAULT_BALANCING } = options
   const outageFeatures = options.outageTimeoutMs === 0 ? [] : (['outlasts-outages'] as const)
-  return serializeAgent({
+  return serializeAgentAnnouncement({
     listenerId,
     name,
     version: VERSION,

@@ -31,7 +31,7 @@ export interface ListenerTunnelOptions extends ConnectTarget {
    */
   readonly wantsNodes?: () => number
   /** Coordinates the tunnels that are waiting to redial. Shared by all tunnels in the process. */
-  readonly nodeWait?: NodeWaitList
+  readonly nodeWaitList?: NodeWaitList
   /** Limits concurrent dials. Shared by all tunnels in the process. */
   readonly dialQueue?: DialQueue
   /** Returns an extra reconnect delay, so that other tunnels reconnect first. */
@@ -39,7 +39,7 @@ export interface ListenerTunnelOptions extends ConnectTarget {
   /** Whether the token comes from a file, which may be updated after startup. */
   readonly hasTokenFile?: boolean
   /** Returns log fields that tell the operator how to fix a rejection. */
-  readonly getAdvice?: (reason: PikoError) => Readonly<Record<string, string>>
+  readonly getHintFields?: (reason: PikoError) => Readonly<Record<string, string>>
   /** Custom domains for the endpoint, as returned by parseHostPattern. */
   readonly hosts?: readonly string[] | undefined
   /** A feature that the node must support. Otherwise the tunnel is closed and dialled again. */
@@ -52,12 +52,12 @@ export interface ListenerTunnelOptions extends ConnectTarget {
 export interface ListenerTunnelHandler {
   /**
    * Called when a request or connection arrives. Attach a handler to the stream, or reset it,
-   * before returning. `halfCloses` is true if the client can half-close, which the Go Piko does not
-   * support. `peerAddress` is the tunnel's remote address, and `features` are the node's.
+   * before returning. `supportsHalfClose` is true if the client can half-close, which the Go Piko
+   * does not support. `peerAddress` is the tunnel's remote address, and `features` are the node's.
    */
   accepted(
     stream: Stream,
-    halfCloses: boolean,
+    supportsHalfClose: boolean,
     peerAddress: string,
     features: Features<NodeFeature>,
   ): void

@@ -71,7 +71,7 @@ const SESSION_CONFIG = {
   ...FAST_KEEP_ALIVE.listener,
   role: 'client',
   acceptStreams: true,
-  peerOpensForClients: true,
+  peerOpensStreamsForClients: true,
 } as const
 
 const LIMIT_LOG_INTERVAL_MS = 10_000
@@ -98,7 +98,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
   private readonly handler: ListenerTunnelHandler
   private readonly url: URL
   private readonly redialBackoff: RedialBackoff
-  private readonly nodeWait: NodeWaitList
+  private readonly nodeWaitList: NodeWaitList
   private readonly dialQueue: DialQueue
   private readonly retiredSessions = new RetiredSessions()
   private state: TunnelState = { kind: 'closed' }
@@ -116,7 +116,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     this.url = buildListenerUrl(options.url, options.endpointId)
     this.handshakeHeaders = new HandshakeHeaders(options)
     this.redialBackoff = new RedialBackoff(options.backoff)
-    this.nodeWait = options.nodeWait ?? new NodeWaitList()
+    this.nodeWaitList = options.nodeWaitList ?? new NodeWaitList()
     this.dialQueue = options.dialQueue ?? new DialQueue()
     this.disconnectLog = new DisconnectLog(options.logger, this.logFields)
   }
@@ -176,13 +176,13 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     return Math.max(1, this.siblingNodes.length)
   }
 
-  nodeJoined(nodeCount: number, withinMs: number): void {
+  onNodeJoined(nodeCount: number, withinMs: number): void {
     this.clusterNodeCount = nodeCount
     this.handler.onClusterSizeReported?.()
     this.dialEarly(withinMs, false)
   }
 
-  nodesReachable(withinMs: number): void {
+  onNodesReachable(withinMs: number): void {
     this.dialEarly(withinMs, true)
   }
 
@@ -204,7 +204,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
 
   /** Connects, and reconnects until `drain`, `destroy` or a permanent rejection. */
   start(): void {
-    this.nodeWait.remove(this)
+    this.nodeWaitList.remove(this)
     if (this.state.kind !== 'queued')
       this.state = { kind: 'queued', timer: this.createProcessRefTimer() }
     this.dialQueue.add(this.url.origin, this, this.siblingNodes.length === 0)
@@ -245,7 +245,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     if (this.state.kind === 'queued') this.dialQueue.delete(this.url.origin, this)
     if (this.state.kind === 'connecting') this.state.abortController.abort()
     if ('timer' in this.state) clearTimeout(this.state.timer)
-    this.nodeWait.remove(this)
+    this.nodeWaitList.remove(this)
     this.state = { kind: 'closed' }
   }
 
@@ -299,7 +299,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     result.isFromNode = parseHandshakeInfo(headers).node !== undefined
     result.retryAfterMs = this.redialBackoff.retryAfterDelayMs(headers['retry-after'])
     if (result.retryAfterMs > 0)
-      this.dialQueue.pauseAdditional(this.url.origin, result.retryAfterMs)
+      this.dialQueue.pauseAdditionalDials(this.url.origin, result.retryAfterMs)
     this.onOtherNodesHeader(headers[OTHER_NODES_HEADER], result)
   }
 
@@ -309,7 +309,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     if (typeof otherNodes !== 'string' || !Number.isSafeInteger(count)) return
     result.needsOtherNode = true
     this.clusterNodeCount = count + 1
-    this.nodeWait.reportClusterSize(this.clusterNodeCount)
+    this.nodeWaitList.reportClusterSize(this.clusterNodeCount)
     this.handler.onClusterSizeReported?.()
   }
 
@@ -322,17 +322,17 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
 
   private onOpen(transport: WebSocketTransport, result: DialResult): void {
     // A node ID means that the server is not the Go Piko, so it supports half-close.
-    const halfCloses = result.nodeInfo.node !== undefined
+    const supportsHalfClose = result.nodeInfo.node !== undefined
     const { features, renewInMs } = result.nodeInfo
     // Do not wait out an outage on an older node without `outlasts-outages`, because that node
     // closes unresponsive tunnels itself.
-    const survivesOutages = !halfCloses || features.has('outlasts-outages')
+    const survivesOutages = !supportsHalfClose || features.has('outlasts-outages')
     const nodeConfig = {
       outageTimeoutMs: survivesOutages
         ? (this.options.outageTimeoutMs ?? OUTAGE_TIMEOUT_MS.default)
         : 0,
-      peerReadsReasons: features.has('failure-reasons'),
-      peerReadsResetCodes: features.has('reset-codes'),
+      peerSupportsResetText: features.has('failure-reasons'),
+      peerSupportsResetCodes: features.has('reset-codes'),
     }
     const { runtime, windowBytesMax = SESSION_CONFIG.windowBytesMax } = this.options
     const { peerAddress } = transport
@@ -342,7 +342,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
       transport,
       {
         onStreamAccepted: (stream) =>
-          this.handler.accepted(stream, halfCloses, peerAddress, features),
+          this.handler.accepted(stream, supportsHalfClose, peerAddress, features),
         peerGoAway: () => this.onGoAway(conn, renewal?.lastError),
         onStreamAborted: (error) => this.onStreamReset(error),
         onUnresponsive: (cause) => {
@@ -376,7 +376,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     this.hasConnected = true
     // Report the cluster size on success too, because behind a least-connections load balancer
     // there may never be a rejected dial to report it.
-    this.nodeWait.reportClusterSize(this.clusterNodeCount)
+    this.nodeWaitList.reportClusterSize(this.clusterNodeCount)
     if (this.isDuplicate(result.nodeInfo)) return this.continueNodeSearch(conn, result)
     this.retireOldSessions()
     this.redialBackoff.resetSearch()
@@ -421,7 +421,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     this.options.logger?.error('refused by the server; giving up', {
       ...this.logFields,
       reason: describeError(reason),
-      ...this.options.getAdvice?.(reason),
+      ...this.options.getHintFields?.(reason),
     })
     this.handler.onRejected(reason)
   }
@@ -495,7 +495,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
       reason,
       retryMs,
       isExpected,
-      advice: this.options.getAdvice?.(reason),
+      advice: this.options.getHintFields?.(reason),
     })
     this.handler.onDisconnected(reason, retryMs)
   }
@@ -513,11 +513,11 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
 
   private retryDelayMs(result: DialResult): number {
     if (!result.needsOtherNode) {
-      this.nodeWait.waitAfterFailure(this)
+      this.nodeWaitList.waitAfterFailure(this)
       return this.redialBackoff.nextFailureDelayMs()
     }
     if (this.clusterNodeCount > this.siblingCount) return this.redialBackoff.nextSearchDelayMs()
-    return this.nodeWait.waitForNewNode(this)
+    return this.nodeWaitList.waitForNewNode(this)
   }
 
   private get logFields(): Record<string, string> {

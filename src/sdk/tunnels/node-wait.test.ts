@@ -10,8 +10,8 @@ function waiter(siblingCount = 1): NodeWaiter & { readonly told: number[] } {
   return {
     siblingCount,
     told,
-    nodeJoined: (nodeCount) => void told.push(nodeCount),
-    nodesReachable: () => void told.push(0),
+    onNodeJoined: (nodeCount) => void told.push(nodeCount),
+    onNodesReachable: () => void told.push(0),
   }
 }
 

@@ -5,9 +5,9 @@ export interface NodeWaiter {
   /** The number of nodes that the listener's other tunnels are connected to. */
   readonly siblingCount: number
   /** Called when the cluster has more nodes than `siblingCount`. Dial within `withinMs`. */
-  nodeJoined(nodeCount: number, withinMs: number): void
+  onNodeJoined(nodeCount: number, withinMs: number): void
   /** Called when nodes are reachable again. Dial within `withinMs`. */
-  nodesReachable(withinMs: number): void
+  onNodesReachable(withinMs: number): void
 }
 
 /**
@@ -19,9 +19,9 @@ const DIALS_PER_SECOND = 5
 
 /**
  * To avoid a thundering herd, tunnels that are woken together spread their dials over WAKE_BASE_MS
- * plus SPACING_MS per tunnel.
+ * plus WAKE_PER_TUNNEL_MS per tunnel.
  */
-const SPACING_MS = 5
+const WAKE_PER_TUNNEL_MS = 5
 const WAKE_BASE_MS = 200
 
 /**
@@ -72,16 +72,16 @@ export class NodeWaitList {
     this.failedWaiters.clear()
     for (const waiter of failedWaiters) {
       this.earlyWokenWaiters.add(waiter)
-      waiter.nodesReachable(getWakeWindowMs(failedWaiters.length))
+      waiter.onNodesReachable(getWakeWindowMs(failedWaiters.length))
     }
     const waiters = [...this.waiters].filter(({ siblingCount }) => siblingCount < nodeCount)
     for (const waiter of waiters) {
       this.waiters.delete(waiter)
-      waiter.nodeJoined(nodeCount, getWakeWindowMs(waiters.length))
+      waiter.onNodeJoined(nodeCount, getWakeWindowMs(waiters.length))
     }
   }
 }
 
 function getWakeWindowMs(waiterCount: number): number {
-  return WAKE_BASE_MS + waiterCount * SPACING_MS
+  return WAKE_BASE_MS + waiterCount * WAKE_PER_TUNNEL_MS
 }

@@ -71,7 +71,7 @@ test('RedialBackoff: a long search for another node backs off to two dials every
 })
 
 test.each([1, 5, 30])(
-  'RedialBackoff: %d listeners on each of two nodes all reach the other node in time',
+  'RedialBackoff: %d listeners on each of two nodes all connect to the other node within 5 s',
   (count) => {
     const slow = Array.from({ length: 300 }, (_, seed) => ({ seed, ms: swapMs(count, seed) }))
     expect(slow.filter(({ ms }) => ms > 5_000)).toEqual([])

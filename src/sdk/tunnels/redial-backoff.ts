@@ -15,20 +15,20 @@ const SEARCH_BACKOFF = { minMs: 200, maxMs: 4_000, factor: 1.3 } as const
 
 /**
  * The search for a different node runs in rounds of DIALS_PER_ROUND dials. From dial
- * STUCK_FROM_DIAL to dial STUCK_UNTIL_DIAL of each round, the listener keeps duplicate tunnels open
- * to make a least-connections load balancer pick another node. Every round repeats this, since the
- * cluster may have changed.
+ * KEEP_DUPLICATES_FROM_DIAL to dial KEEP_DUPLICATES_UNTIL_DIAL of each round, the listener keeps
+ * duplicate tunnels open to make a least-connections load balancer pick another node. Every round
+ * repeats this, since the cluster may have changed.
  */
-const STUCK_FROM_DIAL = 2
-const STUCK_UNTIL_DIAL = 15
+const KEEP_DUPLICATES_FROM_DIAL = 2
+const KEEP_DUPLICATES_UNTIL_DIAL = 15
 const DIALS_PER_ROUND = 20
 
 /**
  * Number of dials after which the listener assumes that the URL points to a single node. It then
- * keeps no duplicate tunnels and dials only every SLOW_SEARCH_MS.
+ * keeps no duplicate tunnels and dials only every SLOW_SEARCH_INTERVAL_MS.
  */
 const SEARCH_DIALS_MAX = 3 * DIALS_PER_ROUND
-const SLOW_SEARCH_MS = 60_000
+const SLOW_SEARCH_INTERVAL_MS = 60_000
 
 /** Computes the delays before a tunnel's next dial. */
 export class RedialBackoff {
@@ -36,7 +36,7 @@ export class RedialBackoff {
   private readonly minMs: number
   private readonly maxMs: number
   private readonly random: Random
-  private searchDials = 0
+  private searchDialCount = 0
 
   constructor(options: BackoffOptions = RECONNECT_BACKOFF, random: Random = Math.random) {
     this.failureBackoff = new Backoff(options, random)
@@ -69,11 +69,11 @@ export class RedialBackoff {
    */
   nextSearchDelayMs(): number {
     const delayMs =
-      this.searchDials < SEARCH_DIALS_MAX
-        ? exponentialDelayMs(this.searchDials, SEARCH_BACKOFF)
-        : SLOW_SEARCH_MS
-    this.searchDials += 1
-    const isSecondOfPair = this.searchDials % 2 === 1
+      this.searchDialCount < SEARCH_DIALS_MAX
+        ? exponentialDelayMs(this.searchDialCount, SEARCH_BACKOFF)
+        : SLOW_SEARCH_INTERVAL_MS
+    this.searchDialCount += 1
+    const isSecondOfPair = this.searchDialCount % 2 === 1
     if (isSecondOfPair) return 0
     // Add jitter, since a round-robin balancer could otherwise keep two listeners on the same
     // nodes.
@@ -86,14 +86,16 @@ export class RedialBackoff {
    * open.
    */
   get isStuck(): boolean {
-    if (this.searchDials >= SEARCH_DIALS_MAX) return false
-    const remainingDials = this.searchDials % DIALS_PER_ROUND
-    return remainingDials >= STUCK_FROM_DIAL && remainingDials < STUCK_UNTIL_DIAL
+    if (this.searchDialCount >= SEARCH_DIALS_MAX) return false
+    const remainingDials = this.searchDialCount % DIALS_PER_ROUND
+    return (
+      remainingDials >= KEEP_DUPLICATES_FROM_DIAL && remainingDials < KEEP_DUPLICATES_UNTIL_DIAL
+    )
   }
 
   /** Resets the backoff for finding a different node. Called when a node accepts the tunnel. */
   resetSearch(): void {
-    this.searchDials = 0
+    this.searchDialCount = 0
   }
 
   /** Resets the failure backoff. Called once a tunnel has stayed open for a while. */

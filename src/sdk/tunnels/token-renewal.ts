@@ -1,7 +1,7 @@
 import {
-  parseRenewalAnswer,
+  parseRenewalResponse,
   RENEWAL_BYTES_MAX,
-  RENEWAL_PAUSE_MS,
+  RENEWAL_INTERVAL_MIN_MS,
 } from '../../protocol/token-renewal.ts'
 import type { MuxConnection } from '../../mux/mux-connection.ts'
 import { ShortMessageReader } from '../../mux/short-message.ts'
@@ -18,11 +18,11 @@ const WAIT_MAX_MS = 3_600_000
 /** Retry delay after the token function fails, or when the tunnel cannot open a stream. */
 const RETRY_MS = 1_000
 /** While the token function keeps failing, the retry delay is this fraction of the elapsed time. */
-const RETRY_FRACTION = 1 / 8
+const RETRY_DELAY_FRACTION = 1 / 8
 const RETRY_MAX_MS = 30_000
 
 /** If the node asks for the next renewal within this time, the token is about to expire. */
-const NEAR_EXPIRY_MS = 2 * RENEWAL_PAUSE_MS
+const NEAR_EXPIRY_MS = 2 * RENEWAL_INTERVAL_MIN_MS
 
 const NOOP_HANDLER = { data() {}, end() {}, drain() {}, reset() {} }
 
@@ -57,7 +57,7 @@ export class TokenRenewal {
     this.timer =
       renewInMs > WAIT_MAX_MS
         ? setTimeout(() => this.send(''), WAIT_MAX_MS / 2)
-        : setTimeout(() => void this.renew(), Math.max(renewInMs, RENEWAL_PAUSE_MS))
+        : setTimeout(() => void this.renew(), Math.max(renewInMs, RENEWAL_INTERVAL_MIN_MS))
     this.timer.unref()
   }
 
@@ -86,21 +86,23 @@ export class TokenRenewal {
     if (this.failingSinceMs === undefined) this.warn(reason)
     this.lastError = reason
     this.failingSinceMs ??= performance.now()
-    const delayMs = (performance.now() - this.failingSinceMs) * RETRY_FRACTION
+    const delayMs = (performance.now() - this.failingSinceMs) * RETRY_DELAY_FRACTION
     this.schedule(Math.min(Math.max(RETRY_MS, delayMs), RETRY_MAX_MS))
   }
 
   private send(authorization: string): void {
     const stream = this.conn.open(NOOP_HANDLER)
     if (stream === undefined) return this.schedule(RETRY_MS)
-    stream.attach(new ShortMessageReader(stream, RENEWAL_BYTES_MAX, (text) => this.onAnswer(text)))
+    stream.attach(
+      new ShortMessageReader(stream, RENEWAL_BYTES_MAX, (text) => this.onRenewalResponse(text)),
+    )
     if (authorization !== '') stream.write(Buffer.from(authorization, 'latin1'))
     stream.end()
   }
 
-  private onAnswer(text: string | undefined): void {
+  private onRenewalResponse(text: string | undefined): void {
     if (text === undefined) return this.schedule(RETRY_MS)
-    const answer = parseRenewalAnswer(text)
+    const answer = parseRenewalResponse(text)
     if ('error' in answer) {
       this.lastError = answer.error
       return this.warn(answer.error)

@@ -1,11 +1,11 @@
 import { DENIALS } from '../../auth/denial.ts'
-import { LINK_PARAMETER } from '../../auth/link-claim.ts'
+import { SHARE_LINK_PARAMETER } from '../../auth/link-claim.ts'
 import { whenResolved } from '../../auth/port-gate.ts'
 import type { ProxyGate } from '../../auth/proxy-gate.ts'
 import type { RevokedTokens } from '../../auth/revoked-tokens.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import { isHeader } from '../../http/headers.ts'
-import { endpointIdError } from '../../net/endpoint-id.ts'
+import { validateEndpointId } from '../../net/endpoint-id.ts'
 import type { LocalReply } from '../../net/http/local-reply.ts'
 import { badRequest, ERROR_REPLIES, requestError } from '../../net/http/local-reply.ts'
 import { assert } from '../../std/assert.ts'
@@ -19,17 +19,17 @@ import type { TenantDirectory } from '../tenants/tenant-directory.ts'
 import type { BandwidthLimiter } from '../upstreams/bandwidth-limiter.ts'
 import { type AccessCheck, createAccessCheck } from './access-check.ts'
 import type { AccessMethod, InternalHostHandler } from './access-method.ts'
-import { firstReply, type Verdict } from './access-request.ts'
+import { runUntilReply, type Verdict } from './access-request.ts'
 import type { Client } from './client-address.ts'
 import type { EndpointPolicies } from './endpoint-policy.ts'
 import { ShareLinks, withoutLinkTokens } from './share-links.ts'
-import { lacksKeys, ProxyTokenAuth } from './proxy-token-auth.ts'
+import { hasNoVerificationKeys, ProxyTokenAuth } from './proxy-token-auth.ts'
 import { RuleEvaluator } from './rules/rule-evaluator.ts'
 import { selectRules } from './rules/rule-selection.ts'
 import type { RuleRateLimiter } from './rules/rule-rates.ts'
 import { buildServiceRequest } from './service-request.ts'
 import { authorizesClients, type PortLookup, checkPortAccess, type TcpPort } from './tcp-port.ts'
-import { SHARED_ORIGIN_DENIED, findPublicNeighbour } from './public-neighbour.ts'
+import { SHARED_ORIGIN_DENIED, findPublicSameOriginEndpoint } from './public-neighbour.ts'
 
 /** The result of access control: forward the request to its service, or send a local reply. */
 export type AccessDecision =
@@ -121,7 +121,7 @@ export class AccessControl {
     { when: 'once', run: ({ mount, request }) => mount && trailingSlashRedirect(mount, request) },
   ]
 
-  private readonly repeatedSteps = this.steps.filter(({ when }) => when === 'always')
+  private readonly reevaluationSteps = this.steps.filter(({ when }) => when === 'always')
 
   constructor(options: AccessControlOptions) {
     const { gate, methods, revokedTokens, mayServeHttp } = options
@@ -130,7 +130,7 @@ export class AccessControl {
     this.shareLinks = new ShareLinks(gate, options.areLinksEnabled)
     this.ruleEvaluator = new RuleEvaluator({
       methods,
-      revokedTokens: revokedTokens,
+      revokedTokens,
       mayServeHttp,
       token: this.token,
     })
@@ -142,7 +142,7 @@ export class AccessControl {
    */
   decide(request: EdgeRequest, client: Client): AccessDecision | Promise<AccessDecision> {
     const check = createAccessCheck(request, client)
-    const verdict = firstReply(this.steps, ({ run }) => run(check))
+    const verdict = runUntilReply(this.steps, ({ run }) => run(check))
     if (!(verdict instanceof Promise)) return this.toDecision(check, verdict)
     // Re-evaluate after an asynchronous check. Access may have been revoked in the meantime, and
     // the connection is not yet tracked in OpenConnections.
@@ -157,9 +157,9 @@ export class AccessControl {
    * undefined if the host does not map to a TLS passthrough endpoint. A listener can never take
    * over one of Piko's internal hosts.
    */
-  decideTls(request: EdgeRequest, client: Client): AccessDecision | undefined {
+  decideTlsPassthrough(request: EdgeRequest, client: Client): AccessDecision | undefined {
     const check = createAccessCheck(request, client)
-    const verdict = firstReply(this.steps, ({ run }) => run(check))
+    const verdict = runUntilReply(this.steps, ({ run }) => run(check))
     assert(!(verdict instanceof Promise), 'access control must be synchronous for TLS connections')
     return check.policy.isTlsPassthrough ? this.toDecision(check, verdict) : undefined
   }
@@ -168,7 +168,7 @@ export class AccessControl {
    * Runs access control for a connection to a TCP port. `lookUpPort` returns the port's current
    * configuration when the connection is re-evaluated.
    */
-  decidePort(
+  decideTcpPort(
     request: EdgeRequest,
     client: Client,
     port: TcpPort,
@@ -183,7 +183,7 @@ export class AccessControl {
     // way to learn that the port has expired.
     if (untilMs)
       check.authResults = [{ method: 'public', caller: undefined, expiresAtMs: () => untilMs }]
-    const verdict = firstReply(this.steps, ({ run }) => run(check))
+    const verdict = runUntilReply(this.steps, ({ run }) => run(check))
     assert(!(verdict instanceof Promise), 'access control must be synchronous for TCP connections')
     return this.toDecision(check, verdict)
   }
@@ -193,13 +193,13 @@ export class AccessControl {
    */
   reevaluate(originalCheck: AccessCheck): Verdict {
     const check = { ...originalCheck, authResults: [], caller: undefined, originalCheck }
-    const verdict = firstReply(this.repeatedSteps, ({ run }) => run(check))
+    const verdict = runUntilReply(this.reevaluationSteps, ({ run }) => run(check))
     assert(!(verdict instanceof Promise), 're-evaluating access must be synchronous')
     return verdict
   }
 
   private serveInternalHost(check: AccessCheck): Verdict | Promise<Verdict> {
-    return firstReply(this.options.internalHosts, (handler) => handler(check))
+    return runUntilReply(this.options.internalHosts, (handler) => handler(check))
   }
 
   /**
@@ -208,7 +208,7 @@ export class AccessControl {
    */
   private resolveHost(check: AccessCheck): Verdict {
     const { request } = check
-    let target = request.isNamedByHost ? this.options.hosts.find(request.host) : undefined
+    let target = request.isRoutedByHost ? this.options.hosts.find(request.host) : undefined
     if (target === undefined) return undefined
     if (target.paths !== undefined) {
       const pathMatch = request.isTcp
@@ -221,7 +221,11 @@ export class AccessControl {
       target = pathMatch.endpoint
       check.mount = pathMatch.mount
     }
-    check.request = { ...request, endpointId: target.endpointId, isNamedByHost: target.hasLabel }
+    check.request = {
+      ...request,
+      endpointId: target.endpointId,
+      isRoutedByHost: target.isIdFromHostLabel,
+    }
     check.tenantId = target.tenantId
     return undefined
   }
@@ -244,18 +248,18 @@ export class AccessControl {
   private findEndpoint(check: AccessCheck): Verdict {
     const { tenants, resolveHostLabel } = this.options
     const { request, tenantId } = check
-    const { endpointId: requestedId, isNamedByHost } = request
+    const { endpointId: requestedId, isRoutedByHost } = request
     if (requestedId === undefined)
       return this.token.authorize(check) ?? ERROR_REPLIES.missingEndpoint
     const namespace = tenants.getNamespace(tenantId)
-    const endpointId = isNamedByHost
+    const endpointId = isRoutedByHost
       ? resolveHostLabel(tenantPrefix(namespace), requestedId)
       : requestedId
     if (endpointId === undefined) return this.token.authorize(check) ?? ERROR_REPLIES.ambiguous
     if (endpointId !== requestedId) check.request = { ...request, endpointId }
     // An id taken from the path can be any string, including the route key of another tenant's
     // endpoint.
-    const error = endpointIdError(endpointId, namespace)
+    const error = validateEndpointId(endpointId, namespace)
     if (error !== undefined) return this.token.authorize(check) ?? badRequest(error)
     check.routeKey = toRouteKey(namespace, endpointId)
     if (tenantId !== '') check.incarnation ??= tenants.getIncarnation(tenantId)
@@ -287,7 +291,7 @@ export class AccessControl {
   private serveInternalPath(check: AccessCheck): Verdict | Promise<Verdict> {
     const { rules } = check.policy
     if (rules.length === 0) return undefined
-    return firstReply([...this.options.methods.values()], (method) =>
+    return runUntilReply([...this.options.methods.values()], (method) =>
       rules.some(({ allow }) => allow.includes(method.name))
         ? method.serveInternalPath?.(check, rules)
         : undefined,
@@ -305,7 +309,9 @@ export class AccessControl {
   }
 
   private enforceRules(check: AccessCheck): Verdict | Promise<Verdict> {
-    return firstReply(check.ruleSelection.rules, (rule) => this.ruleEvaluator.evaluate(check, rule))
+    return runUntilReply(check.ruleSelection.rules, (rule) =>
+      this.ruleEvaluator.evaluate(check, rule),
+    )
   }
 
   /**
@@ -318,9 +324,9 @@ export class AccessControl {
     if (!hosts.hasPathRules || authResults.every(({ expiresAtMs }) => expiresAtMs === undefined))
       return undefined
     const paths = hosts.findConfigured(request.host)?.paths ?? []
-    const publicNeighbor = findPublicNeighbour(paths, request.endpointId ?? '', {
+    const publicNeighbor = findPublicSameOriginEndpoint(paths, request.endpointId ?? '', {
       getRules: (id) => policies.get(tenants.toRouteKey(tenantId, id)).rules,
-      isAuthDisabled: lacksKeys(check),
+      isAuthDisabled: hasNoVerificationKeys(check),
     })
     return (
       publicNeighbor && {
@@ -372,9 +378,9 @@ function mayContainLinkToken({ target, headers }: EdgeRequest): boolean {
   for (let i = 0; i < headers.length; i += 2) {
     const name = headers[i] as string
     const canCarryToken = isHeader(name, 'cookie') || isHeader(name, 'referer')
-    if (canCarryToken && (headers[i + 1] as string).includes(LINK_PARAMETER)) return true
+    if (canCarryToken && (headers[i + 1] as string).includes(SHARE_LINK_PARAMETER)) return true
   }
-  return target.includes(LINK_PARAMETER)
+  return target.includes(SHARE_LINK_PARAMETER)
 }
 
 function admit(check: AccessCheck): undefined {

@@ -35,7 +35,7 @@ export type Verdict = LocalReply | undefined
  * `evaluate` returns a promise, so a request with cached credentials is decided in the same
  * event-loop iteration.
  */
-export function firstReply<Item>(
+export function runUntilReply<Item>(
   items: readonly Item[],
   evaluate: (item: Item) => Verdict | Promise<Verdict>,
   startIndex = 0,
@@ -43,7 +43,7 @@ export function firstReply<Item>(
   for (let i = startIndex; i < items.length; i++) {
     const verdict = evaluate(items[i] as Item)
     if (verdict instanceof Promise) {
-      return verdict.then((reply) => reply ?? firstReply(items, evaluate, i + 1))
+      return verdict.then((reply) => reply ?? runUntilReply(items, evaluate, i + 1))
     }
     if (verdict !== undefined) return verdict
   }

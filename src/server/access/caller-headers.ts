@@ -20,13 +20,14 @@ const FORWARD_AUTH_CONVENTIONS = [
   { prefix: 'x-authentik-', user: 'username', separator: '|', others: 'all' },
 ] as const
 
-const FORWARD_PREFIXES = FORWARD_AUTH_CONVENTIONS.flatMap(({ prefix, others: otherHeaders }) =>
-  otherHeaders === 'all' ? prefix : [],
+const FORWARD_AUTH_HEADER_PREFIXES = FORWARD_AUTH_CONVENTIONS.flatMap(
+  ({ prefix, others: otherHeaders }) => (otherHeaders === 'all' ? prefix : []),
 )
-const FORWARD_NAMES = FORWARD_AUTH_CONVENTIONS.flatMap(({ prefix, user, others: otherHeaders }) =>
-  [user, 'email', 'groups', ...(otherHeaders === 'all' ? [] : otherHeaders)].map(
-    (name) => prefix + name,
-  ),
+const FORWARD_AUTH_HEADER_NAMES = FORWARD_AUTH_CONVENTIONS.flatMap(
+  ({ prefix, user, others: otherHeaders }) =>
+    [user, 'email', 'groups', ...(otherHeaders === 'all' ? [] : otherHeaders)].map(
+      (name) => prefix + name,
+    ),
 )
 
 /** On an endpoint with access rules, only Piko may set these headers. */
@@ -72,8 +73,8 @@ export function parseForwardAuthCaller(headers: Readonly<RawHeaders>): Caller | 
  */
 export function isForwardAuthHeader(name: string): boolean {
   return (
-    matchesAnyName(name, FORWARD_NAMES) ||
-    FORWARD_PREFIXES.some((prefix) => hasHeaderPrefix(name, prefix))
+    matchesAnyName(name, FORWARD_AUTH_HEADER_NAMES) ||
+    FORWARD_AUTH_HEADER_PREFIXES.some((prefix) => hasHeaderPrefix(name, prefix))
   )
 }
 

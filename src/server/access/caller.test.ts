@@ -66,7 +66,7 @@ test.each([
   'a caller with claims %j and settings %j is revoked by %s: %s',
   (claims, settings, key, isRevoked) => {
     const revoked = new RevokedTokens()
-    revoked.set(key, { issuedCutoffMs: 1_000, expiresAtMs: Infinity })
+    revoked.set(key, { issuedAtCutoffMs: 1_000, expiresAtMs: Infinity })
     expect(revoked.findRevocationKey(caller(claims, settings), '')).toBe(
       isRevoked ? key : undefined,
     )

@@ -115,7 +115,7 @@ test('TrustedProxies: counts a PROXY protocol header as the first hop', () => {
   expect(found(['192.0.2.1'], { socket, hops: 2 })).toBe('192.0.2.1')
 })
 
-test('TrustedProxies: warns once per reason about an unverified client IP and mentions the setting', () => {
+test('TrustedProxies: logs one warning for each reason that a client IP cannot be verified, naming the relevant setting', () => {
   const log = new LogWatch()
   const proxies = new TrustedProxies('upstream', { trustedProxies: TRUSTED, trustedHops: 1 }, log)
   for (const line of ['192.0.2.1', '192.0.2.1, 10.0.0.1', '192.0.2.2, 10.0.0.3', 'a', 'b']) {

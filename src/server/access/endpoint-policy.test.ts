@@ -64,7 +64,7 @@ test('EndpointPolicies: caches the results of filter providers until a change oc
   expect(asked()).toEqual([SHOP, WIKI])
 })
 
-test('EndpointPolicies: filters apply to unknown endpoints, but their policies never evict cached policies', () => {
+test('EndpointPolicies: unknown endpoints get filters but never evict the cached policies of known endpoints', () => {
   const filter = {}
   const { policies } = policiesOf(() => filter)
   const ofShop = policies.get(SHOP)

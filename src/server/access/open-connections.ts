@@ -87,7 +87,7 @@ export class OpenConnections implements Tickable {
   private readonly connections = new SlotSet<OpenConnection>()
   private readonly closedCounters: Family<Counter>
   private readonly changedEndpoints = new Set<RouteKey>()
-  private isAllStale = false
+  private shouldReevaluateAll = false
 
   constructor(options: OpenConnectionsOptions) {
     this.options = options
@@ -116,7 +116,7 @@ export class OpenConnections implements Tickable {
   invalidate(routeKey?: RouteKey): void {
     if (routeKey !== undefined && this.changedEndpoints.size < CHANGED_ENDPOINTS_MAX) {
       this.changedEndpoints.add(routeKey)
-    } else this.isAllStale = true
+    } else this.shouldReevaluateAll = true
   }
 
   tick(): void {
@@ -127,15 +127,15 @@ export class OpenConnections implements Tickable {
    * Re-evaluates connections now instead of at the next tick. Returns the connections it closed.
    */
   reevaluate(): readonly OpenConnection[] {
-    const { changedEndpoints, isAllStale } = this
+    const { changedEndpoints, shouldReevaluateAll } = this
     const nowMs = Date.now()
     const connections = this.connections.toArray()
     for (const connection of connections) {
-      connection.isStale ||= isAllStale || changedEndpoints.has(connection.check.routeKey)
+      connection.isStale ||= shouldReevaluateAll || changedEndpoints.has(connection.check.routeKey)
       connection.dropExpiredAuthResults(nowMs)
     }
     changedEndpoints.clear()
-    this.isAllStale = false
+    this.shouldReevaluateAll = false
     const closedConnections: OpenConnection[] = []
     for (const connection of connections) {
       const reply = connection.isStale

@@ -2,11 +2,11 @@ import type { CallerSettings } from '../../auth/caller-settings.ts'
 import { type Credentials, findCredentials, hasTenantHeader } from '../../auth/credentials.ts'
 import { DENIALS, type Denied, denyEndpoint } from '../../auth/denial.ts'
 import { allowsEndpoint, type Grant } from '../../auth/grant.ts'
-import { UNKNOWN_ISSUER } from '../../auth/issuer-verifiers.ts'
+import { UNVERIFIED_ISSUER_CLAIM } from '../../auth/issuer-verifiers.ts'
 import { whenResolved } from '../../auth/port-gate.ts'
 import type { ProxyGate } from '../../auth/proxy-gate.ts'
 import type { LocalReply } from '../../net/http/local-reply.ts'
-import { tagProxyPort, wrongPortResponse } from '../../net/http/port-routes.ts'
+import { withProxyPortHeader, wrongPortResponse } from '../../net/http/port-routes.ts'
 import { unverifiedClaims } from '../../net/http/token-claims.ts'
 import { splitRouteKey } from '../tenants/route-key.ts'
 import type { AccessCheck, TokenResult } from './access-check.ts'
@@ -18,7 +18,13 @@ import { callerFromClaims } from './caller.ts'
  * If validation fails on one of these claims, the token is not a Piko token. It is meant for
  * another recipient, such as the upstream service.
  */
-const FOREIGN_CLAIMS: ReadonlySet<string> = new Set(['kid', 'alg', 'iss', 'aud', UNKNOWN_ISSUER])
+const THIRD_PARTY_TOKEN_CLAIMS: ReadonlySet<string> = new Set([
+  'kid',
+  'alg',
+  'iss',
+  'aud',
+  UNVERIFIED_ISSUER_CLAIM,
+])
 
 /**
  * Caller settings for statically configured keys. The operator or tenant signs these tokens, so the
@@ -90,7 +96,7 @@ export class ProxyTokenAuth {
     const denied = findDenial(check)
     const { shareLinkRejection, originalCheck } = check
     if (denied === undefined) return undefined
-    if (shareLinkRejection === undefined || hasBearer(check))
+    if (shareLinkRejection === undefined || hasBearerToken(check))
       return this.rejectRequest(check, denied)
     if (originalCheck === undefined) this.gate.refuse(shareLinkRejection.denied ?? denied)
     return shareLinkRejection.reply
@@ -153,7 +159,9 @@ export class ProxyTokenAuth {
   private rejectRequest({ request, originalCheck }: AccessCheck, denied: Denied): LocalReply {
     if (originalCheck === undefined) this.gate.refuse(denied)
     const reply = DENIALS[denied.refused]
-    return wrongPortResponse('proxy', request.target) === undefined ? reply : tagProxyPort(reply)
+    return wrongPortResponse('proxy', request.target) === undefined
+      ? reply
+      : withProxyPortHeader(reply)
   }
 }
 
@@ -163,12 +171,12 @@ export function getGrant({ token }: AccessCheck): Grant | undefined {
 }
 
 /** Whether the port has no keys with which to verify a token. */
-export function lacksKeys({ token }: AccessCheck): boolean {
+export function hasNoVerificationKeys({ token }: AccessCheck): boolean {
   return token === undefined || (!('refused' in token.outcome) && token.outcome.grant === undefined)
 }
 
 /** Whether the request has a bearer token, whether or not it is a Piko token. */
-export function hasBearer({ token }: AccessCheck): boolean {
+export function hasBearerToken({ token }: AccessCheck): boolean {
   return typeof token?.credentials.token === 'string'
 }
 
@@ -199,13 +207,13 @@ function findDenial({ token, request: { endpointId } }: AccessCheck): Denied | u
  */
 function mayBePikoToken({ credentials, outcome }: TokenResult): boolean {
   if (!('refused' in outcome)) return outcome.grant !== undefined
-  return typeof credentials.token === 'string' && !isForeignToken(outcome)
+  return typeof credentials.token === 'string' && !isThirdPartyToken(outcome)
 }
 
-function isForeignToken({ refused: denialReason, failed: failedClaim }: Denied): boolean {
+function isThirdPartyToken({ refused: denialReason, failed: failedClaim }: Denied): boolean {
   if (denialReason === 'unknown-key') return true
   return (
     denialReason === 'invalid-token' &&
-    (failedClaim === undefined || FOREIGN_CLAIMS.has(failedClaim.claim))
+    (failedClaim === undefined || THIRD_PARTY_TOKEN_CLAIMS.has(failedClaim.claim))
   )
 }

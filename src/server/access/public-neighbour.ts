@@ -12,7 +12,7 @@ export const SHARED_ORIGIN_DENIED = requestError(
   'sessions are refused beside a public endpoint of this host: see share_origin',
 )
 
-export interface NeighbourLookup {
+export interface SameOriginEndpointLookup {
   readonly getRules: (endpointId: string) => readonly AccessRule[]
   /** Whether `proxy.auth` allows unauthenticated requests. */
   readonly isAuthDisabled: boolean
@@ -23,14 +23,14 @@ export interface NeighbourLookup {
  * browser, all endpoints of a path-routed host are one origin, so scripts from any of them can use
  * the sessions of all.
  */
-export function findPublicNeighbour(
+export function findPublicSameOriginEndpoint(
   paths: readonly PathTarget[],
   endpointId: string,
-  { getRules, isAuthDisabled }: NeighbourLookup,
+  { getRules, isAuthDisabled }: SameOriginEndpointLookup,
 ): PathTarget | undefined {
   return paths.find((publicNeighbor) => {
     const id = publicNeighbor.endpointId
-    const isSame = publicNeighbor.hasLabel
+    const isSame = publicNeighbor.isIdFromHostLabel
       ? id.toLowerCase() === endpointId.toLowerCase()
       : id === endpointId
     if (isSame || publicNeighbor.sharesOrigin) return false
@@ -55,7 +55,7 @@ export function* validateSharedOrigins(
       rules.get(toRouteKey(hasNamespaces ? tenantId : '', id))
     for (const { endpointId } of paths) {
       if (!getRules(endpointId).some(({ allow }) => allow.includes('login'))) continue
-      const publicNeighbor = findPublicNeighbour(paths, endpointId, {
+      const publicNeighbor = findPublicSameOriginEndpoint(paths, endpointId, {
         getRules,
         isAuthDisabled,
       })?.endpointId

@@ -34,7 +34,7 @@ export function buildServiceRequest(check: AccessCheck): EdgeRequest {
     target: request.target,
     host: request.host,
     endpointId: request.endpointId,
-    isNamedByHost: request.isNamedByHost,
+    isRoutedByHost: request.isRoutedByHost,
     isTcp: request.isTcp,
     body: request.body,
     headers,

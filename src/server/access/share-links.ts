@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto'
 import { DENIALS, type Denied } from '../../auth/denial.ts'
-import { LINK_CHARACTERS_MAX, LINK_PARAMETER } from '../../auth/link-claim.ts'
+import { SHARE_LINK_CHARACTERS_MAX, SHARE_LINK_PARAMETER } from '../../auth/link-claim.ts'
 import { type Identity, whenResolved } from '../../auth/port-gate.ts'
 import type { ProxyGate } from '../../auth/proxy-gate.ts'
 import { headerValue, withoutHeader } from '../../http/headers.ts'
@@ -25,7 +25,7 @@ import {
  * Matches the share link query parameter, even if a buggy client put `&` in the path or escaped the
  * separator.
  */
-const LINK_PARAMETER_PATTERN = new RegExp(`([?&]|&amp;|%3[Ff])${LINK_PARAMETER}=([^&]*)(&?)`)
+const LINK_PARAMETER_PATTERN = new RegExp(`([?&]|&amp;|%3[Ff])${SHARE_LINK_PARAMETER}=([^&]*)(&?)`)
 
 /**
  * Matches only share link cookies. Other Piko cookies may belong to a Piko dashboard behind the
@@ -49,7 +49,7 @@ const LINKS_DISABLED = requestError(403, 'links are off: see proxy.links')
 const HTTPS_REQUIRED = requestError(403, 'a link needs HTTPS')
 const TOKEN_TOO_LONG = requestError(
   403,
-  `a link's token has at most ${LINK_CHARACTERS_MAX} characters`,
+  `a link's token has at most ${SHARE_LINK_CHARACTERS_MAX} characters`,
 )
 const CROSS_ORIGIN_DENIED = requestError(403, 'pages of other origins may not use this link')
 const METHOD_NOT_ALLOWED: LocalReply = {
@@ -114,11 +114,11 @@ export class ShareLinks {
     const { method, headers } = request
     if ((method !== 'GET' && method !== 'HEAD') || request.isTcp) return METHOD_NOT_ALLOWED
     if (!this.isEnabled) return LINKS_DISABLED
-    if (token.length > LINK_CHARACTERS_MAX) return TOKEN_TOO_LONG
+    if (token.length > SHARE_LINK_CHARACTERS_MAX) return TOKEN_TOO_LONG
     if (!acceptsSecureCookie(check)) return HTTPS_REQUIRED
     return whenResolved(this.verify(check, token, hostTenantId), (outcome) => {
       if ('refused' in outcome) return toDenialReply(this.gate.refuse(outcome), request)
-      const maxAgeMs = this.gate.getLinkExpiryMs(outcome) - Date.now() + COOKIE_GRACE_MS
+      const maxAgeMs = this.gate.getShareLinkExpiryMs(outcome) - Date.now() + COOKIE_GRACE_MS
       const redirect = localReply(303, {
         Location: toRedirectLocation(request.target),
         'Set-Cookie': getLinkCookie(request).set(token, maxAgeMs),
@@ -151,7 +151,7 @@ export class ShareLinks {
         return
       }
       const { tenantId } = outcome
-      const expiresAtMs = (): number => this.gate.getLinkExpiryMs(outcome)
+      const expiresAtMs = (): number => this.gate.getShareLinkExpiryMs(outcome)
       check.token = { credentials: { token, tokenHeader: undefined, tenantId, address }, outcome }
       check.tenantId = tenantId
       check.authResults = [{ method: 'token', caller: undefined, expiresAtMs }]
@@ -164,14 +164,14 @@ export class ShareLinks {
     hostTenantId: string,
   ): Identity | Denied | Promise<Identity | Denied> {
     const credentials = { token, tokenHeader: undefined, tenantId: hostTenantId, address }
-    return whenResolved(this.gate.authenticateLink(credentials, request.host), (outcome) => {
+    return whenResolved(this.gate.authenticateShareLink(credentials, request.host), (outcome) => {
       if ('refused' in outcome) return outcome
-      const { endpointId: requestedId = '', isNamedByHost } = request
+      const { endpointId: requestedId = '', isRoutedByHost } = request
       const grantedEndpoint = outcome.grant?.connect?.[0] ?? ''
       // Host labels are case-insensitive. The resolved endpoint id is compared exactly in a later
       // step.
       if (
-        isNamedByHost
+        isRoutedByHost
           ? grantedEndpoint.toLowerCase() === requestedId.toLowerCase()
           : grantedEndpoint === requestedId
       ) {

@@ -1,5 +1,5 @@
 import type { Server, Socket } from 'node:net'
-import { FOR_NODE_HEADER, TOKEN_HEADER } from '../../protocol/piko-headers.ts'
+import { TARGET_NODE_HEADER, TOKEN_HEADER } from '../../protocol/piko-headers.ts'
 import type { AdminGate } from '../../auth/admin-gate.ts'
 import { findCredentials } from '../../auth/credentials.ts'
 import { DENIALS } from '../../auth/denial.ts'
@@ -10,7 +10,7 @@ import { respondToProbe } from '../../metrics/metrics-server.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
 import type { LocalRequest, Reply } from '../../net/edge/local-request.ts'
 import { LocalServer, type ConnectionGuard } from '../../net/edge/local-server.ts'
-import type { PortSecurity } from '../../net/edge/socket-server.ts'
+import type { PortTlsConfig } from '../../net/edge/socket-server.ts'
 import { jsonReply, localReply, requestError, ERROR_REPLIES } from '../../net/http/local-reply.ts'
 import { wrongPortResponse } from '../../net/http/port-routes.ts'
 import { PAGES_PATH, REDIRECT_TO_UI, type StaticPages } from '../../net/http/static-pages.ts'
@@ -34,7 +34,7 @@ export interface AdminServerOptions {
   readonly metrics: Metrics
   readonly logger: Logger
   /** The port's TLS settings, or undefined if it serves plain HTTP. */
-  readonly security?: PortSecurity | undefined
+  readonly security?: PortTlsConfig | undefined
   /** Client TLS settings for forwarding to other nodes' admin ports. */
   readonly forwardTls: () => ClientTls
   readonly gate: AdminGate
@@ -285,7 +285,7 @@ function unknownHostResponse(host: string): Reply {
  * point to the wrong node: a loopback address, for example, points back to the sender.
  */
 function isForOtherNode({ rawHeaders }: LocalRequest, nodeId: string): boolean {
-  const targetNodeId = headerValue(rawHeaders, FOR_NODE_HEADER)
+  const targetNodeId = headerValue(rawHeaders, TARGET_NODE_HEADER)
   return targetNodeId !== undefined && targetNodeId !== encodeURIComponent(nodeId)
 }
 
@@ -330,7 +330,7 @@ async function forwardToNode(
       path,
       headers: {
         ...pickHeaders(FORWARDED_REQUEST_HEADERS, request.rawHeaders),
-        [FOR_NODE_HEADER]: encodeURIComponent(nodeId),
+        [TARGET_NODE_HEADER]: encodeURIComponent(nodeId),
       },
       signal: controller.signal,
     })

@@ -1,5 +1,5 @@
 import { formatAffinityMode } from '../../protocol/affinity-mode.ts'
-import type { ListenerBalancing } from '../../protocol/listener-balancing.ts'
+import type { ListenerBalancingOptions } from '../../protocol/listener-balancing.ts'
 import type { ClusterTable } from '../../cluster/cluster-table.ts'
 import { hasRoutingOptions, formatTraits, DEFAULT_TRAITS } from '../../cluster/listener-traits.ts'
 import type { ListenerTraits } from '../../cluster/listener-traits.ts'
@@ -29,7 +29,7 @@ export class ListenerAdvertiser {
   /** The gossip entries currently advertised for each endpoint's listeners, by gossip key. */
   private readonly advertisedEntries = new Map<RouteKey, ReadonlyMap<string, string>>()
   /** Weight and priority overrides set by operators, by listener id. */
-  private readonly overrides = new Map<string, Partial<ListenerBalancing>>()
+  private readonly overrides = new Map<string, Partial<ListenerBalancingOptions>>()
 
   constructor(options: ListenerAdvertiserOptions) {
     this.options = options
@@ -66,7 +66,7 @@ export class ListenerAdvertiser {
    * Overrides a listener's weight and priority. Undefined restores the values that the listener
    * requested.
    */
-  setOverride(listenerId: string, override: Partial<ListenerBalancing> | undefined): void {
+  setOverride(listenerId: string, override: Partial<ListenerBalancingOptions> | undefined): void {
     if (override === undefined) this.overrides.delete(listenerId)
     else this.overrides.set(listenerId, override)
     for (const [routeKey, upstreams] of this.options.registry.upstreams()) {
@@ -99,10 +99,10 @@ export class ListenerAdvertiser {
     )
   }
 
-  private getTraits({ announcement, listenerId, dialsTargets }: LocalUpstream): ListenerTraits {
+  private getTraits({ announcement, listenerId, canDialTargets }: LocalUpstream): ListenerTraits {
     const { affinity, weight, priority } = announcement
     const mode = affinity.kind === 'none' ? '' : formatAffinityMode(affinity)
-    const isNetwork = dialsTargets === true
+    const isNetwork = canDialTargets === true
     return {
       ...DEFAULT_TRAITS,
       affinity: mode,

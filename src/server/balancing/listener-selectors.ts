@@ -44,7 +44,7 @@ export class ListenerSelectors {
   ): ListenerSelector | undefined {
     const { listeners: listenerTable, tags } = this.options
     const listeners = listenerTable.get(routeKey)
-    const mode = affinityMode ?? this.getRequestedMode(listeners)
+    const mode = affinityMode ?? this.getRequestedAffinityMode(listeners)
     const isUniform = listeners?.isUniform !== false && routes.length === 0
     if (mode.kind === 'none' && isUniform && listeners?.isNetwork !== true) return undefined
     const key = getAffinityKey(mode, headers, clientIp)
@@ -62,7 +62,7 @@ export class ListenerSelectors {
     })
   }
 
-  private getRequestedMode(listeners: EndpointListeners | undefined): AffinityMode {
+  private getRequestedAffinityMode(listeners: EndpointListeners | undefined): AffinityMode {
     if (listeners === undefined) return NO_AFFINITY
     const cached = this.modes.get(listeners)
     if (cached !== undefined) return cached

@@ -60,7 +60,7 @@ test('CertificateList: a pending ACME order suppresses the certificate problem o
   ])
 })
 
-test('CertificateList: 10,000 names produce one problem and one time series', async () => {
+test('CertificateList: 10,000 expiring certificates are aggregated into one reported problem and one time series', async () => {
   const late = lasting(90 * DAY_MS, 5 * DAY_MS)
   const certificates = [
     { port: 'proxy', file: 'a.pem', validity: lasting(90 * DAY_MS, 50 * DAY_MS) },

@@ -17,7 +17,7 @@ const REFERENCE_LIFETIME_MS = 90 * DAY_MS
  */
 const ORDER_GRACE_MS = 300_000
 
-export type SecuredPort = 'proxy' | 'upstream' | 'admin'
+export type TlsPortName = 'proxy' | 'upstream' | 'admin'
 
 /** A certificate's validity period, as Unix times in ms. */
 export interface Validity {
@@ -30,7 +30,7 @@ export interface Validity {
 
 /** A certificate that is in use. Unused certificates are not listed. */
 export interface ListedCertificate {
-  readonly port: SecuredPort
+  readonly port: TlsPortName
   /** The certificate's file path, if it is configured in `tls.certs`. */
   readonly file?: string | undefined
   /**
@@ -178,7 +178,7 @@ export function getWarningThreshold(validity: Validity, nowMs: number): number |
 }
 
 /** Returns the time of the first expiry warning. */
-export function getFirstWarningMs(validity: Validity): number {
+export function getFirstWarningAtMs(validity: Validity): number {
   return Math.round(validity.expiresMs - WARNING_DAYS[0] * scaledDayMs(validity))
 }
 

@@ -20,7 +20,7 @@ export const EVENTS_PER_HOUR_MAX = 20
  * The capacity of the event deduplication set. An event must be remembered for as long as it could
  * recur, which is months.
  */
-const REPORTED_MAX = 50_000
+const REPORTED_KEYS_MAX = 50_000
 
 /** Emits events for certificates that expire soon, so that a failed renewal is noticed. */
 export class CertificateMonitor {
@@ -28,7 +28,7 @@ export class CertificateMonitor {
   private readonly certificateList: Pick<CertificateList, 'issues'>
   /** Whether any node has already emitted the event with this id. */
   private readonly isAlreadyEmitted: (id: string) => boolean
-  private readonly reportedKeys = new BoundedSet<string>(REPORTED_MAX)
+  private readonly reportedKeys = new BoundedSet<string>(REPORTED_KEYS_MAX)
   private rateWindow = { endsMs: 0, names: 0 }
   private timer: NodeJS.Timeout | undefined
 

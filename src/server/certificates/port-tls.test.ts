@@ -77,7 +77,7 @@ test('CertificateStore: reloads an additional certificate while the server is li
 })
 
 test.each(['TLSv1.2', 'TLSv1.3'] as const)(
-  'CertificateStore: mTLS clients can resume sessions under every name (%s)',
+  'CertificateStore: mTLS clients can resume sessions for every SNI name (%s)',
   async (maxVersion) => {
     const clientCas = authority.cert
     const other = new ServerTls({ ...authority.issue({ names: ['DNS:a.org'] }), clientCas })

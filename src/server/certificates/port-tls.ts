@@ -4,7 +4,7 @@ import type { Logger } from '../../log/logger.ts'
 import type { Counter } from '../../metrics/counter.ts'
 import type { Family } from '../../metrics/family.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
-import type { PortSecurity } from '../../net/edge/socket-server.ts'
+import type { PortTlsConfig } from '../../net/edge/socket-server.ts'
 import type { AlpnChallenges } from '../../net/tls/alpn-challenges.ts'
 import { ClientTlsFiles, type ClientTlsSettings } from '../../net/tls/client-tls-files.ts'
 import type { ClientTls } from '../../net/tls/client-tls.ts'
@@ -22,7 +22,7 @@ import { WindowCounter } from '../../std/window-counter.ts'
 import {
   daysLeft,
   type ListedCertificate,
-  type SecuredPort,
+  type TlsPortName,
   type Validity,
 } from './certificate-list.ts'
 
@@ -33,7 +33,7 @@ const PORTS = ['proxy', 'upstream', 'admin'] as const
 const FAILURES_LOGGED_PER_SECOND = 5
 
 interface PortCertificate {
-  readonly port: SecuredPort
+  readonly port: TlsPortName
   readonly tls: ServerTls
   /**
    * The certificate's file path, if it is configured in `tls.certs`. Such a certificate is served
@@ -82,7 +82,7 @@ export interface CertificateProvider {
 }
 
 /** The node settings that refer to certificates. */
-type PortTlsSettings = Readonly<Record<SecuredPort, { readonly tls: PortFiles }>> & {
+type PortTlsSettings = Readonly<Record<TlsPortName, { readonly tls: PortFiles }>> & {
   readonly admin: {
     readonly tls: { readonly client: ClientTlsSettings }
   }
@@ -102,7 +102,7 @@ export interface PortTlsOptions {
 export class PortTls {
   /** The pending ACME challenges, set by the ACME feature. Every TLS port answers them. */
   challenges: AcmeChallenges | undefined
-  private readonly ports = new Map<SecuredPort, ServerTls>()
+  private readonly ports = new Map<TlsPortName, ServerTls>()
   private certificates: PortCertificate[] = []
   private readonly providers: CertificateProvider[] = []
   private readonly clientTlsFiles: ClientTlsFiles
@@ -135,7 +135,7 @@ export class PortTls {
   }
 
   /** Returns a port's TLS configuration, or undefined if the port is plaintext. */
-  getSecurity(port: SecuredPort): PortSecurity | undefined {
+  getTlsConfig(port: TlsPortName): PortTlsConfig | undefined {
     const tls = this.ports.get(port)
     if (tls === undefined) return undefined
     return {
@@ -154,7 +154,7 @@ export class PortTls {
   }
 
   /** Lists the certificates loaded from files. `file` is set for entries in `certs`. */
-  listFiles(): { port: SecuredPort; file?: string; validity: Validity }[] {
+  listFiles(): { port: TlsPortName; file?: string; validity: Validity }[] {
     return this.certificates.flatMap(({ tls: { certificate: validity }, ...location }) =>
       validity === undefined ? [] : { ...location, validity },
     )
@@ -179,7 +179,7 @@ export class PortTls {
    * Returns the host names and wildcards that a port's certificate files cover. A file is excluded
    * during its last day, so that an automatic certificate is ready when it expires.
    */
-  namesInFiles(port: SecuredPort): ReadonlySet<string> {
+  namesInCertificateFiles(port: TlsPortName): ReadonlySet<string> {
     const unexpiredCertificates = this.certificates
       .flatMap((entry) => (entry.port === port && entry.tls.certificate) || [])
       .filter((certificate) => daysLeft(certificate, Date.now()) > 1)
@@ -216,7 +216,7 @@ export class PortTls {
   }
 
   /** Loads the certificates for the given ports atomically: if one fails, nothing changes. */
-  private loadPorts(config: PortTlsSettings, ports: readonly SecuredPort[]): void {
+  private loadPorts(config: PortTlsSettings, ports: readonly TlsPortName[]): void {
     const tlsPorts = ports.filter((port) => hasTls(config[port].tls))
     const loadedCertificates = tlsPorts.flatMap((port) => this.load(port, config[port].tls))
     const keptCertificates = this.certificates.filter(({ port }) => !ports.includes(port))
@@ -225,7 +225,7 @@ export class PortTls {
       if (file === undefined) this.ports.set(port, tls)
   }
 
-  private load(port: SecuredPort, files: PortFiles): PortCertificate[] {
+  private load(port: TlsPortName, files: PortFiles): PortCertificate[] {
     const { clientCas } = files
     const additionalCertificates = files.certs.map((pair) => ({
       port,

@@ -2,7 +2,7 @@
  * A SQL condition that is true during a restore. Every `pg_dump` script starts by clearing the
  * search path, which a node never does.
  */
-const IN_RESTORE = `current_setting('search_path') = ''`
+const IS_RESTORING_SQL = `current_setting('search_path') = ''`
 
 /**
  * Returns SQL that extracts the version counter from a serialized record. A cast to `json` would
@@ -77,9 +77,9 @@ const TRIGGER_DEFINITIONS: readonly (readonly [
   when: string,
 ])[] = [
   ...TABLES.map((table) => {
-    return ['piko_restore', 'BEFORE INSERT', table, `ROW WHEN (${IN_RESTORE})`] as const
+    return ['piko_restore', 'BEFORE INSERT', table, `ROW WHEN (${IS_RESTORING_SQL})`] as const
   }),
-  ['piko_restored', 'AFTER INSERT', 'piko_records', `STATEMENT WHEN (${IN_RESTORE})`],
+  ['piko_restored', 'AFTER INSERT', 'piko_records', `STATEMENT WHEN (${IS_RESTORING_SQL})`],
   ['piko_edit', 'BEFORE UPDATE', 'piko_records', `ROW WHEN (${IS_MANUAL_EDIT})`],
 ]
 

@@ -9,7 +9,7 @@ import type { Http1Connection, Http1Handler } from '../../net/edge/http1-connect
 import { Http1Connections } from '../../net/edge/http1-connections.ts'
 import type { Http2ConnectionHandler, Http2ConnectionOptions } from './http2/http2-connection.ts'
 import { Http2Connections } from './http2/http2-connections.ts'
-import type { Http2Limits, UploadMemory } from './http2/http2-limits.ts'
+import type { Http2Limits, UploadMemoryLimits } from './http2/http2-limits.ts'
 
 /** The settings in `proxy.http` and `proxy.http2` that limit connections. */
 export interface ConnectionSettings {
@@ -37,7 +37,7 @@ export interface ClientConnectionsHandler
 
 export interface ClientConnectionsOptions {
   readonly settings: ConnectionSettings
-  readonly uploadMemory: UploadMemory
+  readonly uploadMemory: UploadMemoryLimits
   readonly flusher: BatchFlusher
   readonly clients: Http2ConnectionOptions['clients']
   readonly isDraining: () => boolean
@@ -47,7 +47,7 @@ export interface ClientConnectionsOptions {
 /** The proxy port's open HTTP/1.1 and HTTP/2 connections. */
 export class ClientConnections implements Tickable {
   private settings: ConnectionSettings
-  private readonly uploadMemory: UploadMemory
+  private readonly uploadMemory: UploadMemoryLimits
   private readonly http1: Http1Connections
   private readonly http2: Http2Connections
 
@@ -84,7 +84,7 @@ export class ClientConnections implements Tickable {
       },
     })
     this.http2 = new Http2Connections(toHttp2Limits(settings, uploadMemory), {
-      flusher: flusher,
+      flusher,
       clients,
       handler,
     })
@@ -150,7 +150,7 @@ export class ClientConnections implements Tickable {
 
 function toHttp2Limits(
   { http, http2 }: ConnectionSettings,
-  uploadMemory: UploadMemory,
+  uploadMemory: UploadMemoryLimits,
 ): Http2Limits {
   return {
     ...uploadMemory,

@@ -30,7 +30,7 @@ test.each([
   ['is still sending', { readableEnded: false }],
   ['is being written to', { writableLength: 1 }],
   ['has disconnected', { writable: false }],
-])('HalfCloseMonitor: does not close a client that %s', (_name, differences) => {
+])('HalfCloseMonitor: does not disconnect a client that %s', (_name, differences) => {
   const { clients, events } = halfClosed(differences)
   clients.tick(0)
   clients.tick(TIMEOUT_MS)

@@ -39,7 +39,7 @@ export interface EdgeRequest {
   /**
    * True if `endpointId` came from the first label of the host, and is therefore case-insensitive.
    */
-  readonly isNamedByHost: boolean
+  readonly isRoutedByHost: boolean
   /** True if the target is Piko's TCP tunnelling route. */
   readonly isTcp: boolean
   readonly body: 'none' | 'length' | 'chunked'
@@ -115,14 +115,15 @@ export function readEdgeRequest(
   const tcpEndpointId = parseTcpEndpoint(originForm.target)
   if (tcpEndpointId === null) return { status: 400, error: 'invalid endpoint id' }
   const explicitEndpointId = tcpEndpointId ?? headerEndpointId
-  const isNamedByHost = explicitEndpointId === undefined && !isAgentHost(originForm.host, agentHost)
+  const isRoutedByHost =
+    explicitEndpointId === undefined && !isAgentHost(originForm.host, agentHost)
   return {
     protocol,
     method,
     target: originForm.target,
     host: originForm.host,
-    endpointId: isNamedByHost ? endpointFromHost(originForm.host) : explicitEndpointId,
-    isNamedByHost,
+    endpointId: isRoutedByHost ? endpointFromHost(originForm.host) : explicitEndpointId,
+    isRoutedByHost,
     isTcp: tcpEndpointId !== undefined,
     body: getBodyFraming(framingHeaders, hasBody),
     // Drop duplicate and malformed request ids, so that the service sees the id that is logged.
@@ -147,13 +148,13 @@ export function isAgentHost(host: string, agentHost: string | undefined): boolea
  * services.
  */
 export function isTunnelRequest(request: EdgeRequest, { agentHost }: EdgeSettings): boolean {
-  if (request.isNamedByHost) return false
+  if (request.isRoutedByHost) return false
   return isAgentHost(request.host, agentHost) && isListenerPath(request.target)
 }
 
 /** Whether the request downloads the Piko program. Only the node may answer it, never a service. */
 export function isDownload(request: EdgeRequest, { agentHost }: EdgeSettings): boolean {
-  if (request.isNamedByHost) return false
+  if (request.isRoutedByHost) return false
   return isAgentHost(request.host, agentHost) && isDownloadPath(request.target)
 }
 
@@ -202,7 +203,7 @@ export function toRejectedRequest(head: ReceivedHead): EdgeRequest {
     headers,
     host: headerValue(headers, 'host') ?? '',
     endpointId: undefined,
-    isNamedByHost: false,
+    isRoutedByHost: false,
     isTcp: false,
     body: 'none',
   }

@@ -13,7 +13,7 @@ const APPENDED = { ...CLIENT, forwardedPolicy: 'append' } as const
 const PROXY = { ...CLIENT, isProxy: true } as const
 
 function requestWith(headers: string[], body: EdgeRequest['body'] = 'none'): EdgeRequest {
-  const named = { host: 'a.b', endpointId: 'a', isNamedByHost: true, isTcp: false }
+  const named = { host: 'a.b', endpointId: 'a', isRoutedByHost: true, isTcp: false }
   return { protocol: 'HTTP/1.1', method: 'GET', target: '/', ...named, body, headers }
 }
 
@@ -91,7 +91,7 @@ test('buildForwardedHead: applies the configured policy to X-Forwarded-For from 
   expect(seen(PROXY)).toBe('X-Forwarded-For: 1.1.1.1, 2.2, 9.9.9.9')
 })
 
-test("buildForwardedHead: Connection never removes a trusted proxy's client identity headers", () => {
+test("buildForwardedHead: keeps a trusted proxy's client identity headers even if the Connection header lists them", () => {
   const said = [
     'Connection',
     'x-real-ip, x-forwarded-port',

@@ -53,7 +53,7 @@ export function buildForwardedHead(
   if (requestId?.isFromClient === false) headers.push('X-Request-Id', requestId.id)
   headers.push(LOOP_HEADER[0], LOOP_HEADER[1])
   if (request.body === 'chunked') headers.push('Transfer-Encoding', 'chunked')
-  else if (lacksLength(request)) headers.push('Content-Length', '0')
+  else if (needsZeroContentLength(request)) headers.push('Content-Length', '0')
   if (upgrade === undefined) headers.push('Connection', 'close')
   else headers.push('Connection', 'Upgrade', 'Upgrade', upgrade)
   return formatRequestHead({
@@ -69,7 +69,7 @@ export function buildForwardedHead(
  * Whether `Content-Length: 0` must be added. Methods that expect content send a length even when
  * the body is empty (RFC 9110 §8.6).
  */
-function lacksLength({ method, headers }: EdgeRequest): boolean {
+function needsZeroContentLength({ method, headers }: EdgeRequest): boolean {
   const expectsContent = method === 'POST' || method === 'PUT' || method === 'PATCH'
   return expectsContent && headerValue(headers, 'content-length') === undefined
 }

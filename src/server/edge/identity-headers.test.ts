@@ -34,7 +34,7 @@ test('getHeaderKind: a header name that only resembles a client identity header 
   }
 })
 
-test('getHeaderKind: Piko headers are private, except for the endpoint and token headers', () => {
+test('getHeaderKind: Piko headers are classified as private, except for the endpoint and token headers', () => {
   expect(getHeaderKind('X-Piko-Endpoint')).toBe('endpoint')
   expect(getHeaderKind('x-pico-endpoint')).toBe('endpoint')
   expect(getHeaderKind('X-Piko-Authorization')).toBe('token')

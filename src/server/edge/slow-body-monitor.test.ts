@@ -5,7 +5,7 @@ import type { IncomingBody, SlowBodyLimit } from './slow-body-monitor.ts'
 /** A fake body that the test feeds manually, and its outcome. */
 class Body implements IncomingBody {
   requestBytes = 0
-  awaitsClient = true
+  isWaitingForClient = true
   ended = 0
 
   abortSlowBody(): void {
@@ -62,7 +62,7 @@ test('SlowBodyMonitor: a changed limit also applies to in-flight bodies', () => 
 
 test('SlowBodyMonitor: time spent under upstream backpressure does not count toward the body timeout', () => {
   const { body, exceeded, run } = watched({ idleMs: 10_000, minRate: 100 })
-  body.awaitsClient = false
+  body.isWaitingForClient = false
   run(300)
   expect(exceeded).toEqual([])
 })

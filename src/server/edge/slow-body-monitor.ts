@@ -5,7 +5,7 @@ export interface IncomingBody {
   /** The number of body bytes received so far. */
   readonly requestBytes: number
   /** Whether the request is waiting for the client rather than for the upstream. */
-  readonly awaitsClient: boolean
+  readonly isWaitingForClient: boolean
   /** Aborts the request because its body arrived too slowly. */
   abortSlowBody(): void
 }
@@ -76,7 +76,7 @@ export class SlowBodyMonitor implements Tickable {
 
   tick(nowMs: number): void {
     for (const [body, progress] of this.progressByBody) {
-      if (!body.awaitsClient) {
+      if (!body.isWaitingForClient) {
         Object.assign(progress, initialProgress(body, nowMs))
         continue
       }

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import { SYSTEM_TIMERS, type Timers } from '../../net/loop/timers.ts'
-import { getSerial, type NewEvent, type PikoEvent } from './event.ts'
+import { getSequenceNumber, type NewEvent, type PikoEvent } from './event.ts'
 
 export type EventHandler = (event: PikoEvent) => void
 
@@ -36,7 +36,7 @@ export class EventBus {
 
   emit({ type, subject, tenantId = '', data = {}, id }: NewEvent): PikoEvent {
     const timeMs = this.timers.wallClockMs()
-    this.serial = Math.max(this.serial + 1, getSerial({ timeMs }))
+    this.serial = Math.max(this.serial + 1, getSequenceNumber({ timeMs }))
     const event: PikoEvent = {
       id: id ?? this.nextId(),
       type,

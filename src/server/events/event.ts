@@ -99,7 +99,10 @@ export interface EventDocument {
  * Returns a sequence number that orders one node's events, even within the same millisecond or
  * after the clock is set back.
  */
-export function getSerial({ serial, timeMs }: Pick<PikoEvent, 'serial' | 'timeMs'>): number {
+export function getSequenceNumber({
+  serial,
+  timeMs,
+}: Pick<PikoEvent, 'serial' | 'timeMs'>): number {
   return serial ?? timeMs * 1_000
 }
 

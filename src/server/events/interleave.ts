@@ -1,4 +1,4 @@
-import { getSerial, type PikoEvent } from './event.ts'
+import { getSequenceNumber, type PikoEvent } from './event.ts'
 
 /**
  * Merges the events that a node received with the events that it missed, by timestamp. The order
@@ -34,7 +34,9 @@ export function sortPerNode<Item>(
   getEvent: (item: Item) => PikoEvent,
 ): Item[] {
   const stacksByNode = new Map<string, Item[]>()
-  const sortedItems = items.toSorted((a, b) => getSerial(getEvent(a)) - getSerial(getEvent(b)))
+  const sortedItems = items.toSorted(
+    (a, b) => getSequenceNumber(getEvent(a)) - getSequenceNumber(getEvent(b)),
+  )
   for (const item of sortedItems.toReversed()) {
     const { nodeId } = getEvent(item)
     const nodeItems = stacksByNode.get(nodeId) ?? []

@@ -72,16 +72,16 @@ function asked(
     client.asSocket,
     {
       sharedState: port,
-      request: { ...request, isNamedByHost: false, isTcp: true, body: 'none' },
+      request: { ...request, isRoutedByHost: false, isTcp: true, body: 'none' },
       timeoutMs: TIMEOUT_MS,
       release: () => events.push('release'),
     },
     {
       earlyData: Buffer.from(early),
       webSocket: {
-        halfCloses: true,
-        accept: (bytes, halfCloses, opened) => {
-          events.push(`accept ${bytes.toString()}${halfCloses ? '' : 'without half-close'}`)
+        supportsHalfClose: true,
+        accept: (bytes, supportsHalfClose, opened) => {
+          events.push(`accept ${bytes.toString()}${supportsHalfClose ? '' : 'without half-close'}`)
           if (!isTenantDeleted) opened(transport)
         },
         onFlood: () => events.push('flooded'),
@@ -110,7 +110,7 @@ test('TCP: connects the client once an upstream accepts the stream', async () =>
   expect(client.keepAliveMs).toBeGreaterThan(0)
 })
 
-test('TCP: waits for the upstream to confirm its connection to the service, if it supports confirmation', () => {
+test('TCP: if the upstream supports connect confirmation, waits until the upstream has connected to the service', () => {
   const { upstream, events } = asked({}, fakeUpstream({ confirms: true }))
   upstream.stream.opened()
   expect(events).toEqual([])
@@ -161,7 +161,7 @@ test('TCP: a half-close leaves the other direction open', () => {
 })
 
 test('TCP: an upstream without half-close support closes both directions', () => {
-  const { upstream, transport, events } = asked({}, fakeUpstream({ halfCloses: false }))
+  const { upstream, transport, events } = asked({}, fakeUpstream({ supportsHalfClose: false }))
   upstream.stream.opened()
   expect(events).toEqual(['accept without half-close', 'connected'])
   upstream.stream.sendEnd()
@@ -230,7 +230,7 @@ test('TCP: a client that disconnects just as the service connects is logged as 4
   expect(port.outcomes).toMatchObject([{ status: 499, reason: 'client closed' }])
 })
 
-test('TCP: shutdown aborts the client, but the service still gets the data already sent', () => {
+test('TCP: shutdown aborts the client connection, but the service still gets the data already sent', () => {
   const { upstream, transport, exchange } = asked()
   upstream.stream.opened()
   exchange.abortAbandonedConnection()

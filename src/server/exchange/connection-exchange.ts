@@ -3,7 +3,7 @@ import type { ConnectionCounters, CountedConnection } from '../../metrics/connec
 import { spliceStreams } from '../../mux/stream-splice.ts'
 import type { InFlightHandler } from '../../net/edge/client-request.ts'
 import { type LocalReply, serializeReply } from '../../net/http/local-reply.ts'
-import { tagProxyPort } from '../../net/http/port-routes.ts'
+import { withProxyPortHeader } from '../../net/http/port-routes.ts'
 import { abortSocket } from '../../net/socket/abort-socket.ts'
 import type {
   TrackedConnection,
@@ -22,11 +22,11 @@ import { CLIENT_KEEP_ALIVE_IDLE_MS, PendingClientSocket } from './pending-client
 /** A TCP client's pending WebSocket upgrade. */
 interface PendingWebSocket {
   /** Whether the client supports half-close. */
-  readonly halfCloses: boolean
+  readonly supportsHalfClose: boolean
   /** Completes the handshake and calls `opened`, unless the client has disconnected. */
   accept(
     earlyData: Buffer,
-    halfCloses: boolean,
+    supportsHalfClose: boolean,
     onOpened: (transport: MessageTransport) => void,
   ): void
   /** Called when the client sends too many frames without data. Its connection is closed. */
@@ -170,7 +170,7 @@ export class ConnectionExchange
       2,
       TLS_ALERTS.get(status) ?? TLS_ALERT_INTERNAL_ERROR,
     )
-    this.socket.write(this.isRawSocket ? tlsAlert : serializeReply(tagProxyPort(reply)))
+    this.socket.write(this.isRawSocket ? tlsAlert : serializeReply(withProxyPortHeader(reply)))
     this.pendingSocket.close()
   }
 
@@ -217,18 +217,27 @@ export class ConnectionExchange
     const { stream, isDone } = this.attempts
     if (isDone || stream === undefined) return
     const earlyData = this.pendingSocket.stopWaiting()
-    const halfCloses = this.upstream?.halfCloses !== false && webSocket?.halfCloses !== false
+    const supportsHalfClose =
+      this.upstream?.supportsHalfClose !== false && webSocket?.supportsHalfClose !== false
     if (webSocket === undefined) {
       this.markConnected()
-      this.tunnelHandler = this.splice = new SocketSplice(stream, socket, undefined, halfCloses)
+      this.tunnelHandler = this.splice = new SocketSplice(
+        stream,
+        socket,
+        undefined,
+        supportsHalfClose,
+      )
       if (stream.write(earlyData)) socket.resume()
       else socket.pause()
       if (socket.readableEnded) this.splice.onSocketEnded()
       return
     }
-    webSocket.accept(earlyData, halfCloses, (transport) => {
+    webSocket.accept(earlyData, supportsHalfClose, (transport) => {
       this.markConnected()
-      this.clientStream = new WebSocketStream(transport, { halfCloses, flooded: webSocket.onFlood })
+      this.clientStream = new WebSocketStream(transport, {
+        supportsHalfClose,
+        flooded: webSocket.onFlood,
+      })
       this.tunnelHandler = spliceStreams(this.clientStream, stream).handlerB
     })
     // The client has just disconnected, and its socket has not reported it yet.

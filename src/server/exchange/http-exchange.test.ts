@@ -320,7 +320,7 @@ describe('timeouts', () => {
 })
 
 describe('client disconnects', () => {
-  test('HttpExchange: a disconnect before the response head resets the stream and logs 499', async () => {
+  test('HttpExchange: a client disconnect before the response head resets the stream and logs 499', async () => {
     const { port, client, upstream } = await exchanged(GET)
     client.destroy()
     await settled()
@@ -328,7 +328,7 @@ describe('client disconnects', () => {
     expect(port.outcomes).toMatchObject([{ status: 499, reason: 'client closed' }])
   })
 
-  test('HttpExchange: a disconnect after the response head resets the stream and keeps the status', async () => {
+  test("HttpExchange: a client disconnect after the response head resets the stream and logs the upstream's status code", async () => {
     const { port, client, upstream, send } = await exchanged(GET)
     await send(`${OK}Content-Length: 4\r\n\r\nbo`)
     client.destroy()

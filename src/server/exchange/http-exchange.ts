@@ -77,7 +77,7 @@ export class HttpExchange
     this.reader = new ResponseReader(this.response, {
       requestMethod: request.method,
       mayUpgrade: isUpgrade && 'as-body',
-      trailersOption: this.hasLateTrailers ? HAS_TRAILERS_OPTION : undefined,
+      trailersConnectionOption: this.hasLateTrailers ? HAS_TRAILERS_OPTION : undefined,
       headBytesMax: options.headBytesMax,
       decodeLatin1,
     })
@@ -104,7 +104,7 @@ export class HttpExchange
    * True while we wait for more of the request body. False once the response has started, since a
    * streaming call may then pause at will.
    */
-  get awaitsClient(): boolean {
+  get isWaitingForClient(): boolean {
     return this.attempts.isUnanswered && this.upload?.done === false && !this.body.isPaused
   }
 
@@ -131,7 +131,7 @@ export class HttpExchange
   // Called by Attempts.
 
   begin(stream: Stream, head: string, upstream: Upstream): void {
-    const useLateTrailers = this.hasLateTrailers && upstream.readsLateTrailers === true
+    const useLateTrailers = this.hasLateTrailers && upstream.supportsLateTrailers === true
     const hasTrailers = useLateTrailers && this.framing === 'length'
     const framing = hasTrailers ? 'length-and-trailers' : this.framing
     stream.write(encodeLatin1(useLateTrailers ? withLateTrailers(head, hasTrailers) : head))
@@ -157,7 +157,7 @@ export class HttpExchange
   }
 
   expired(): boolean {
-    if (!this.awaitsClient) return false
+    if (!this.isWaitingForClient) return false
     this.options.slowBodyMonitor.abortStalled(this)
     return true
   }
@@ -270,7 +270,7 @@ export class HttpExchange
     this.releaseBufferedTail = options.budget.reserve({
       bufferedBytes,
       client,
-      lastProgressMs: performance.now(),
+      lastProgressAtMs: performance.now(),
       evict,
     })
     if (isEvicted) this.releaseReservation()

@@ -50,7 +50,7 @@ function asked(
     client.asSocket,
     {
       sharedState: port,
-      request: { ...request, isNamedByHost: true, isTcp: false, body: 'none' },
+      request: { ...request, isRoutedByHost: true, isTcp: false, body: 'none' },
       timeoutMs: TIMEOUT_MS,
       release: () => {},
     },
@@ -162,7 +162,7 @@ test('UpgradeExchange: an upgraded connection has no deadline', async () => {
   expect(port.waitingRequests.size).toBe(0)
 })
 
-test('UpgradeExchange: sends the body after the head, and replays it to the next upstream', () => {
+test('UpgradeExchange: sends the request body after the head, and replays the body on a retry to another upstream', () => {
   const [first, second] = [fakeUpstream(), fakeUpstream()]
   asked({ body: 'body' }, first, second)
   expect(first.stream.written).toBe(`${HEAD}body`)
@@ -295,7 +295,7 @@ test('UpgradeExchange: logs 499 if the client closes before the 101', async () =
   }
 })
 
-test('UpgradeExchange: keeps the status if the client disconnects during the response', async () => {
+test("UpgradeExchange: logs the upstream's status code if the client disconnects during the response", async () => {
   const { port, client, upstream, send } = asked()
   await send('HTTP/1.1 200 OK\r\nContent-Length: 10\r\n\r\nhi')
   client.destroy(new Error('ECONNRESET'))

@@ -131,7 +131,7 @@ interface ExclusiveHooks {
   /** Provides the labels shown in the endpoint list. Primary process only. */
   readonly endpointLabels?: EndpointLabels | undefined
   /** Issues and verifies agent tokens on the upstream port. */
-  readonly enrollment?: EnrollmentRoute & { readonly verify: PortGate['verifyEnrolled'] }
+  readonly enrollment?: EnrollmentRoute & { readonly verify: PortGate['verifyEnrolledAgentToken'] }
 }
 
 /**
@@ -208,7 +208,10 @@ export interface Feature {
     node: NodeServices,
     primary: PrimaryServices | undefined,
   ) =>
-    | { readonly featureParts: FeatureComponents; readonly operations: readonly BoundOperation[] }
+    | {
+        readonly featureComponents: FeatureComponents
+        readonly operations: readonly BoundOperation[]
+      }
     | undefined
 }
 
@@ -231,7 +234,7 @@ export function defineFeature<Context>({
     build: (node, primary) => {
       const components = build(node, primary)
       return {
-        featureParts: components,
+        featureComponents: components,
         operations: operations.map(({ bind }) => bind(components)),
       }
     },

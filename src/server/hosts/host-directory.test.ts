@@ -24,8 +24,8 @@ test.each([
   ['orders.us.example.com:80', 'us-orders', true, ''],
   ['www.us.example.com', 'site', false, ''],
   ['Claimed.example.com:80', 'wiki', false, 'acme'],
-])('HostDirectory: maps %s to %s', (host, endpointId, hasLabel, tenantId) => {
-  expect(directory.find(host)).toEqual({ endpointId, hasLabel, tenantId })
+])('HostDirectory: maps %s to %s', (host, endpointId, isIdFromHostLabel, tenantId) => {
+  expect(directory.find(host)).toEqual({ endpointId, isIdFromHostLabel, tenantId })
 })
 
 test.each(['customer.com', 'a.b.eu.example.com', 'eu.example.com', '[::1]:80', ''])(

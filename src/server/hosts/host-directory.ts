@@ -7,7 +7,7 @@ import { type HostRule, LABEL_PLACEHOLDER, getPathPrefix } from './host-settings
 export interface HostTarget {
   readonly endpointId: string
   /** True if part of the id comes from a host label, and is therefore case-insensitive. */
-  readonly hasLabel: boolean
+  readonly isIdFromHostLabel: boolean
   /** The endpoint's tenant. Empty if the rule specifies none. */
   readonly tenantId: string
   /**
@@ -21,7 +21,7 @@ export interface HostTarget {
 export interface PathTarget extends HostTarget {
   /** The path prefix, without a trailing slash. Empty for the catch-all endpoint. */
   readonly prefix: string
-  readonly isStripped: boolean
+  readonly isPrefixStripped: boolean
   /**
    * The `share_origin` setting: allows this endpoint to be public, although its pages can then use
    * the sessions of the host's other endpoints.
@@ -77,7 +77,9 @@ export class HostDirectory {
     const rules = findByHost(this.rules, name)
     if (rules !== undefined) return buildHostTarget(rules, host)
     const routeKey = this.findClaimingEndpoint(name)
-    return routeKey === undefined ? undefined : { ...splitRouteKey(routeKey), hasLabel: false }
+    return routeKey === undefined
+      ? undefined
+      : { ...splitRouteKey(routeKey), isIdFromHostLabel: false }
   }
 }
 
@@ -85,21 +87,28 @@ function buildHostTarget(rules: readonly HostRule[], host: string): HostTarget {
   const lastRule = rules.at(-1) as HostRule
   if (rules.length === 1 && getPathPrefix(lastRule) === '') return toTarget(lastRule, host)
   const paths = rules.map((rule): PathTarget => {
-    const { endpointId, hasLabel, tenantId } = toTarget(rule, host)
-    const { stripPath: isStripped, shareOrigin: sharesOrigin } = rule
-    return { endpointId, hasLabel, tenantId, prefix: getPathPrefix(rule), isStripped, sharesOrigin }
+    const { endpointId, isIdFromHostLabel, tenantId } = toTarget(rule, host)
+    const { stripPath: isPrefixStripped, shareOrigin: sharesOrigin } = rule
+    return {
+      endpointId,
+      isIdFromHostLabel,
+      tenantId,
+      prefix: getPathPrefix(rule),
+      isPrefixStripped,
+      sharesOrigin,
+    }
   })
   return { ...toTarget(lastRule, host), paths }
 }
 
 function toTarget({ endpoint, tenant: tenantId }: HostRule, host: string): HostTarget {
   if (!endpoint.includes(LABEL_PLACEHOLDER))
-    return { endpointId: endpoint, hasLabel: false, tenantId }
+    return { endpointId: endpoint, isIdFromHostLabel: false, tenantId }
   // Keep the label's original case, because an endpoint with exactly that id takes precedence.
   const label = host.slice(0, host.indexOf('.'))
   return {
     endpointId: endpoint.replaceAll(LABEL_PLACEHOLDER, () => label),
-    hasLabel: true,
+    isIdFromHostLabel: true,
     tenantId,
   }
 }

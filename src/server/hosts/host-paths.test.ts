@@ -60,7 +60,7 @@ test.each([
   ['app://app.test/x', 'app://app.test/x'],
   ['mailto:a@app.test', 'mailto:a@app.test'],
 ])('withPrefixedLocation: %s becomes %s', (location, expected) => {
-  const mount = { prefix: '/api', isStripped: true, target: '/a/b' }
+  const mount = { prefix: '/api', isPrefixStripped: true, target: '/a/b' }
   const told = { hosts: ['app.test'], prefix: '/outer/api' }
   expect(withPrefixedLocation(['location', location], mount, told)).toEqual(['location', expected])
 })

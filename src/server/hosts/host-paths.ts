@@ -16,7 +16,7 @@ export interface Mount {
    */
   readonly prefix: string
   /** Whether the prefix is stripped before forwarding. */
-  readonly isStripped: boolean
+  readonly isPrefixStripped: boolean
   /** The request target that the service receives and that access rules match against. */
   readonly target: string
 }
@@ -48,7 +48,7 @@ export function matchHostPath(
   const resourceMatch = findLongestMatch(paths, target.slice(RESOURCE_METADATA_PATH.length))
   if (!('mount' in resourceMatch)) return resourceMatch
   const { endpoint, mount } = resourceMatch
-  const rest = mount.isStripped ? mount.target.replace(/^\/(?=\?|$)/, '') : mount.target
+  const rest = mount.isPrefixStripped ? mount.target.replace(/^\/(?=\?|$)/, '') : mount.target
   return { endpoint, mount: { ...mount, target: RESOURCE_METADATA_PATH + rest } }
 }
 
@@ -59,14 +59,14 @@ export function matchHostPath(
 function findLongestMatch(paths: readonly PathTarget[], target: string): PathMatch | LocalReply {
   const parsedPath = parseRequestPath(target)
   for (const endpoint of paths) {
-    const { prefix, isStripped } = endpoint
+    const { prefix, isPrefixStripped } = endpoint
     const match = matchPathPrefix(parsedPath, splitPath(prefix))
     if (match === 'no') continue
     if (match === 'maybe' || !target.startsWith(prefix)) return AMBIGUOUS_PATH
-    const rest = isStripped ? stripPrefix(prefix, target) : target
+    const rest = isPrefixStripped ? stripPrefix(prefix, target) : target
     // Many services parse `//a/b` as a URL with the host `a`.
-    if (isStripped && /^\/[/\\]/.test(rest)) return AMBIGUOUS_PATH
-    return { endpoint, mount: { prefix, isStripped, target: rest } }
+    if (isPrefixStripped && /^\/[/\\]/.test(rest)) return AMBIGUOUS_PATH
+    return { endpoint, mount: { prefix, isPrefixStripped, target: rest } }
   }
   return PATH_NOT_FOUND
 }
@@ -90,10 +90,10 @@ function hasPrefix(target: string, prefix: string): boolean {
  * prefix. The service cannot do this itself, since it receives `/` for both.
  */
 export function trailingSlashRedirect(
-  { prefix, isStripped }: Mount,
+  { prefix, isPrefixStripped }: Mount,
   { method, target, headers }: { method: string; target: string; headers: Readonly<RawHeaders> },
 ): LocalReply | undefined {
-  if (!isStripped || target.split('?', 1)[0] !== prefix) return undefined
+  if (!isPrefixStripped || target.split('?', 1)[0] !== prefix) return undefined
   if (!isPageNavigation(method, headers)) return undefined
   // Use a relative URL, because a proxy in front of Piko may add its own prefix.
   const location = `.${prefix.slice(prefix.lastIndexOf('/'))}/${target.slice(prefix.length)}`

@@ -3,7 +3,7 @@ import { items, section } from '../../config/schema/section.ts'
 import { hostPattern } from '../../net/http/host-settings.ts'
 import { flag } from '../../config/schema/number-fields.ts'
 import { text } from '../../config/schema/text-fields.ts'
-import { endpointIdError } from '../../net/endpoint-id.ts'
+import { validateEndpointId } from '../../net/endpoint-id.ts'
 
 /** The placeholder in `endpoint` for the label that the host's wildcard matched. */
 export const LABEL_PLACEHOLDER = '{1}'
@@ -63,7 +63,7 @@ const ruleSection = section(
           text: `endpoint contains ${LABEL_PLACEHOLDER}, but host has no wildcard (*)`,
         }
       }
-      const error = endpointIdError(endpoint, tenant)
+      const error = validateEndpointId(endpoint, tenant)
       if (error !== undefined) yield { at: 'endpoint', text: error }
     },
   },

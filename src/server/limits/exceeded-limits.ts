@@ -60,7 +60,7 @@ export class ExceededLimits {
   private readonly counters: Family<Counter>
   private readonly logger: Logger
   private readonly onLimitExceeded: LimitExceededCallback
-  private readonly lastLoggedMs = new Map<Limit, number>()
+  private readonly lastLoggedAtMs = new Map<Limit, number>()
 
   /**
    * `onLimitExceeded` is rate limited together with the log: it is called whenever a warning is
@@ -94,8 +94,8 @@ export class ExceededLimits {
     const counter = this.counters.withLabels(limit)
     counter.inc()
     const nowMs = performance.now()
-    if (nowMs - (this.lastLoggedMs.get(limit) ?? -Infinity) < LOG_INTERVAL_MS) return
-    this.lastLoggedMs.set(limit, nowMs)
+    if (nowMs - (this.lastLoggedAtMs.get(limit) ?? -Infinity) < LOG_INTERVAL_MS) return
+    this.lastLoggedAtMs.set(limit, nowMs)
     this.logger.warn('limit exceeded', {
       limit,
       total: counter.value,

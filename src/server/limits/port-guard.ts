@@ -83,7 +83,7 @@ export interface PortLimits {
  * The maximum number of tarpitted connections from banned addresses. They may also take up at most
  * 1/TARPIT_DIVISOR of the connection limit.
  */
-const TARPIT_MAX = 8_192
+const TARPIT_CONNECTIONS_MAX = 8_192
 const TARPIT_DIVISOR = 8
 
 const TOO_MANY_CONNECTIONS_REPLY = serializeReply({
@@ -220,6 +220,10 @@ function toConnectionLimits({ maxConnections: max, maxConnectionsPerAddress }: P
 }
 
 function toBanLimits({ maxConnections, floodBanMs }: PortLimits) {
-  const tarpitQuota = maxConnections === 0 ? TARPIT_MAX : maxConnections / TARPIT_DIVISOR
-  return { banMs: floodBanMs, tarpitMax: Math.min(TARPIT_MAX, tarpitQuota) }
+  const tarpitQuota =
+    maxConnections === 0 ? TARPIT_CONNECTIONS_MAX : maxConnections / TARPIT_DIVISOR
+  return {
+    banDurationMs: floodBanMs,
+    tarpitConnectionsMax: Math.min(TARPIT_CONNECTIONS_MAX, tarpitQuota),
+  }
 }

@@ -7,13 +7,13 @@ const MIB = 1_048_576
 
 /** The internal value that represents `auto`. */
 const AUTO = 0
-const AUTO_BYTES_MAX = 512 * MIB
+const AUTO_BUFFERED_BYTES_MAX = 512 * MIB
 
 export const limitsSection = section(
   {
     maxBufferedBytes: autoByDefault(
       bytes({
-        default: AUTO_BYTES_MAX,
+        default: AUTO_BUFFERED_BYTES_MAX,
         min: MIB,
         reload: 'workers',
         help:
@@ -34,7 +34,7 @@ export function resolveBufferedBytesMax(
   memoryBytes = getContainerMemory(),
 ): number {
   if (setting !== AUTO) return setting
-  return Math.min(AUTO_BYTES_MAX, Math.floor(memoryBytes * BUFFER_FRACTION))
+  return Math.min(AUTO_BUFFERED_BYTES_MAX, Math.floor(memoryBytes * BUFFER_FRACTION))
 }
 
 function autoByDefault(field: Field<number>): Field<number> {

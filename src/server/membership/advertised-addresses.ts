@@ -79,7 +79,7 @@ export class AdvertisedAddresses {
     // Skip the route lookup if the gossip port is bound to loopback, since it cannot reach other
     // machines anyway.
     const targets = isLoopback(bindAddr.host) ? [] : await resolveJoinTargets(options)
-    const hosts = rankHosts(await findRouteSources(targets, network), localIps)
+    const hosts = rankHosts(await findSourceAddresses(targets, network), localIps)
     const configuredHost = [advertiseAddr?.host ?? '', bindAddr.host].find(
       (host) => !isWildcardAddress(host),
     )
@@ -133,7 +133,7 @@ async function resolveJoinTargets({
 }
 
 /** Returns the source addresses that this machine would use to reach the targets. */
-async function findRouteSources(
+async function findSourceAddresses(
   targets: readonly string[],
   network: HostNetwork,
 ): Promise<string[]> {

@@ -5,21 +5,21 @@ import { formatHostPort, type HostPort } from '../../std/host-port.ts'
 import type { Timers } from '../../net/loop/timers.ts'
 import { resolveJoinAddress } from './host-network.ts'
 import { LocalAddresses, type GossipAddresses } from './local-addresses.ts'
-import { Readiness, type SyncResult, type StartVerdict } from './readiness.ts'
+import { Readiness, type SyncResult, type StartupDecision } from './readiness.ts'
 import type { ClusterConfig } from './settings.ts'
 
 /**
  * The delay before retrying a sync with a node that responded but whose state has not arrived yet.
  */
-const PENDING_RETRY_MS = 50
+const PENDING_SYNC_RETRY_DELAY_MS = 50
 /** The delay before retrying a sync with an unresponsive address. */
 const NO_RESPONSE_RETRY_MS = 1_000
 /** The delay before a node that is waiting to join first logs its progress. */
-const FIRST_LOG_MS = 1_000
+const FIRST_LOG_DELAY_MS = 1_000
 /** The interval between further progress logs while waiting to join. */
 const LOG_INTERVAL_MS = 10_000
 /** How often a starting node rechecks an ID conflict. */
-const ID_CHECK_MS = 200
+const ID_CONFLICT_CHECK_INTERVAL_MS = 200
 
 /** Thrown if no join address responded, or if another node holds this node's ID. */
 export class JoinError extends CodedError<'join'> {
@@ -59,9 +59,9 @@ export class ClusterJoin {
   private readonly syncingAddresses = new Set<string>()
   private state: 'idle' | 'waiting' | 'unsynced' | 'done' = 'idle'
   /** Settles the promise returned by `wait`. Set only while that promise is pending. */
-  private resolveJoinWait: ((outcome: StartVerdict['kind'] | JoinError) => void) | undefined
+  private resolveJoinWait: ((outcome: StartupDecision['kind'] | JoinError) => void) | undefined
   private cancelTimer: (() => void) | undefined
-  private nextLogMs = 0
+  private nextLogAtMs = 0
 
   constructor(options: ClusterJoinOptions) {
     const { config, addresses, needsRecords } = options
@@ -93,8 +93,8 @@ export class ClusterJoin {
    */
   async wait(): Promise<void> {
     this.state = 'waiting'
-    this.nextLogMs = this.options.timers.nowMs() + FIRST_LOG_MS
-    const outcome = await new Promise<StartVerdict['kind'] | JoinError>((resolve) => {
+    this.nextLogAtMs = this.options.timers.nowMs() + FIRST_LOG_DELAY_MS
+    const outcome = await new Promise<StartupDecision['kind'] | JoinError>((resolve) => {
       this.resolveJoinWait = resolve
       this.evaluate()
     })
@@ -162,7 +162,7 @@ export class ClusterJoin {
    */
   private evaluate(): void {
     const { timers, logger } = this.options
-    this.checkWait()
+    this.checkJoinOutcome()
     if (this.isUnsynced && this.readiness.decide(timers.nowMs()).kind !== 'unsynced') {
       this.state = 'done'
       logger.info('caught up with the cluster')
@@ -182,11 +182,14 @@ export class ClusterJoin {
       this.syncingAddresses.delete(address)
       this.evaluate()
     }
-    this.options.timers.after(result === 'silent' ? NO_RESPONSE_RETRY_MS : PENDING_RETRY_MS, retry)
+    this.options.timers.after(
+      result === 'silent' ? NO_RESPONSE_RETRY_MS : PENDING_SYNC_RETRY_DELAY_MS,
+      retry,
+    )
   }
 
   /** Settles `wait` if the outcome is known, and otherwise schedules the next check. */
-  private checkWait(): void {
+  private checkJoinOutcome(): void {
     if (this.resolveJoinWait === undefined) return
     this.cancelTimer?.()
     const { config, getIdConflict, timers } = this.options
@@ -197,7 +200,7 @@ export class ClusterJoin {
       const shouldAbort = config.abortIfJoinFails && nowMs >= this.readiness.deadlineMs
       return shouldAbort
         ? this.finish(new JoinError('join', conflict))
-        : this.checkAfter(ID_CHECK_MS)
+        : this.checkAfter(ID_CONFLICT_CHECK_INTERVAL_MS)
     }
     const verdict = this.readiness.decide(nowMs)
     if (verdict.kind === 'wait') return this.waitUntil(verdict.untilMs, nowMs)
@@ -206,28 +209,28 @@ export class ClusterJoin {
     this.finish(verdict.kind)
   }
 
-  private finish(outcome: StartVerdict['kind'] | JoinError): void {
+  private finish(outcome: StartupDecision['kind'] | JoinError): void {
     this.resolveJoinWait?.(outcome)
     this.resolveJoinWait = undefined
   }
 
   private waitUntil(untilMs: number, nowMs: number): void {
-    if (nowMs >= this.nextLogMs) {
+    if (nowMs >= this.nextLogAtMs) {
       this.options.logger.info('waiting for the nodes to join', {
         ...this.getProgressFields(nowMs),
         'gives-up-in': formatDuration(Math.round(this.readiness.deadlineMs - nowMs)),
       })
-      this.nextLogMs = nowMs + LOG_INTERVAL_MS
+      this.nextLogAtMs = nowMs + LOG_INTERVAL_MS
     }
     // Add 1 ms, because timers can fire up to a millisecond early.
-    this.checkAfter(Math.min(untilMs, this.nextLogMs) - nowMs + 1)
+    this.checkAfter(Math.min(untilMs, this.nextLogAtMs) - nowMs + 1)
   }
 
   private checkAfter(delayMs: number): void {
-    this.cancelTimer = this.options.timers.after(delayMs, () => this.checkWait())
+    this.cancelTimer = this.options.timers.after(delayMs, () => this.checkJoinOutcome())
   }
 
-  private logStart(verdict: StartVerdict['kind'], nowMs: number): void {
+  private logStart(verdict: StartupDecision['kind'], nowMs: number): void {
     const { logger } = this.options
     const { isAlone, hasFoundPeer } = this.readiness
     const logFields = this.getProgressFields(nowMs)

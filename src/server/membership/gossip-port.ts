@@ -66,7 +66,7 @@ const PENDING_STREAMS_MAX = 256
 const FIRST_BYTE_TIMEOUT_MS = 5_000
 
 /** The maximum number of tarpitted connections, so that they cannot use up the connection limit. */
-const TARPIT_MAX = 256
+const TARPIT_CONNECTIONS_MAX = 256
 
 /**
  * The estimated heap allocation per datagram, used to schedule GC. It is deliberately too high, to
@@ -111,7 +111,7 @@ export class GossipPort {
   private readonly limits: GossipPortLimits
   private readonly youngGc: YoungGenerationGc
   private readonly handOver: GossipPortOptions['handOver']
-  private readonly tarpit = new Tarpit(TARPIT_MAX)
+  private readonly tarpit = new Tarpit(TARPIT_CONNECTIONS_MAX)
   private pendingStreamCount = 0
   private syncCount = 0
   /**
@@ -264,7 +264,7 @@ export class GossipPort {
       socket.pause()
       if (chunk.length > 1) socket.unshift(chunk.subarray(1))
       const kind = Object.values(StreamKind).find((value) => value === chunk[0])
-      if (kind === undefined) this.refuseUnknown(socket, chunk)
+      if (kind === undefined) this.rejectUnknownProtocol(socket, chunk)
       else this.dispatchStream(kind, socket)
     })
   }
@@ -273,7 +273,7 @@ export class GossipPort {
    * Tarpits a connection that uses an unknown protocol. An HTTP client first gets a response
    * explaining that this is the gossip port.
    */
-  private refuseUnknown(socket: Socket, chunk: Buffer): void {
+  private rejectUnknownProtocol(socket: Socket, chunk: Buffer): void {
     if (HTTP_METHOD.test(chunk.toString('latin1', 0, HTTP_METHOD_BYTES))) {
       socket.write(serializeReply(GOSSIP_PORT_RESPONSE))
     }

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { ClusterTable } from '../../cluster/cluster-table.ts'
 import { PROXY_ADDRESS_KEY, RECORDS_DIGEST_KEY } from '../../cluster/node.ts'
 import { ClusterState } from '../../gossip/cluster-state.ts'
-import { DEFAULT_GOSSIP } from '../../gossip/config.ts'
+import { DEFAULT_GOSSIP_CONFIG } from '../../gossip/config.ts'
 import type { DigestEntry } from '../../gossip/digest.ts'
 import { ADDRESS_KEY } from '../../gossip/entry.ts'
 import { LocalNode } from '../../gossip/local-node.ts'
@@ -28,7 +28,7 @@ class Scene {
   readonly cluster: ClusterState
 
   constructor(keys: Record<string, string>) {
-    const config = { ...DEFAULT_GOSSIP, address: '10.0.0.1:8003', generation: 1, join: [] }
+    const config = { ...DEFAULT_GOSSIP_CONFIG, address: '10.0.0.1:8003', generation: 1, join: [] }
     this.cluster = new ClusterState(new LocalNode('n1', config, Math.random), config, () => {})
     this.gossip()
     this.table.addNode('n2', ADDRESS, 0)

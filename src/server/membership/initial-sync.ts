@@ -7,7 +7,7 @@ import type { SyncResult } from './readiness.ts'
 /** The polling interval while waiting for gossip to deliver a peer's state. */
 const CHECK_INTERVAL_MS = 10
 /** The maximum number of polls before the sync attempt times out. */
-const CHECKS_MAX = 200
+const SYNC_POLLS_MAX = 200
 
 interface InitialSyncOptions {
   readonly cluster: ClusterState
@@ -61,7 +61,7 @@ export class InitialSync {
     const node = (await this.awaitGossip(firstProbe)) ? table.node(id) : undefined
     if (node === undefined) return 'pending'
     const result =
-      node.proxyAddress === '' || this.mayHaveCopiedThisNode(generation) ? 'merged' : 'serving'
+      node.proxyAddress === '' || this.mayHaveSyncedFromThisNode(generation) ? 'merged' : 'serving'
     if (catchUp === undefined) return result
     // A 0.1.0 node does not replicate records, so syncing from it does not count as a complete
     // sync.
@@ -82,7 +82,7 @@ export class InitialSync {
    * Whether the peer may have copied its state from this node, in which case syncing from it proves
    * nothing. True if this node is already serving unsynced and the peer started later.
    */
-  private mayHaveCopiedThisNode(generation: number): boolean {
+  private mayHaveSyncedFromThisNode(generation: number): boolean {
     const { cluster, table } = this.options
     return table.localNode.proxyAddress !== '' && generation > cluster.self.generation
   }
@@ -93,7 +93,7 @@ export class InitialSync {
    */
   private async awaitGossip({ sender, nodes }: ProbeResponse): Promise<boolean> {
     const { cluster, sleep } = this.options
-    for (let i = 0; i < CHECKS_MAX; i++) {
+    for (let i = 0; i < SYNC_POLLS_MAX; i++) {
       const isKnown = cluster.peer(sender.id)?.generation === sender.generation
       if (isKnown && nodes.every((node) => cluster.isCaughtUpWith(node))) return true
       await sleep(CHECK_INTERVAL_MS)

@@ -32,7 +32,7 @@ export class IsolationDetector {
   /** The addresses that responded in the last round, which the next round probes again. */
   private responsiveAddresses = new Set<string>()
   private readonly lastResponses = new Map<string, ProbedNode>()
-  private nextRoundMs = 0
+  private nextRoundAtMs = 0
   private nextIndex = 0
   private isolatedUntilMs = Number.NEGATIVE_INFINITY
 
@@ -47,8 +47,8 @@ export class IsolationDetector {
 
   /** Returns the addresses to probe now. Call this while no datagrams are arriving. */
   getDueProbes(getAddresses: () => readonly string[], nowMs: number): string[] {
-    if (nowMs < this.nextRoundMs) return []
-    this.nextRoundMs = nowMs + PROBE_INTERVAL_MS
+    if (nowMs < this.nextRoundAtMs) return []
+    this.nextRoundAtMs = nowMs + PROBE_INTERVAL_MS
     const addresses = getAddresses()
     const start = this.nextIndex % Math.max(1, addresses.length)
     this.nextIndex = start + ADDRESSES_PER_ROUND

@@ -3,7 +3,7 @@ import { Socket } from 'node:net'
 import { GOSSIPED_FEATURES } from '../../protocol/node-announcement.ts'
 import { endpointKey, hostKey, DRAINING_KEY, RELAY_VERSION_KEY } from '../../cluster/node.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
-import { DEFAULT_GOSSIP } from '../../gossip/config.ts'
+import { DEFAULT_GOSSIP_CONFIG } from '../../gossip/config.ts'
 import type { MembershipEvent } from '../../gossip/events.ts'
 import { Gossiper, type GossipContext } from '../../gossip/gossiper.ts'
 import { parseProbeResponse, buildProbeRequest, type ProbeResponse } from '../../gossip/probe.ts'
@@ -297,7 +297,7 @@ export class Membership implements GossipContext {
       {
         id: nodeId,
         config: {
-          ...DEFAULT_GOSSIP,
+          ...DEFAULT_GOSSIP_CONFIG,
           address,
           generation: Date.now(),
           join: config.join,
@@ -339,7 +339,7 @@ export class Membership implements GossipContext {
         outcome.once('close', () => resolve('silent'))
         return runSync(outcome, {
           firstMessage: buildProbeRequest(),
-          bytesMax: DEFAULT_GOSSIP.syncBytesMax,
+          bytesMax: DEFAULT_GOSSIP_CONFIG.syncBytesMax,
           counters: this.syncs,
           receive: (message): undefined => {
             resolve(parseProbeResponse(message) ?? 'silent')
@@ -357,7 +357,7 @@ export class Membership implements GossipContext {
   private runSync(socket: Socket, firstMessage?: Uint8Array): void {
     runSync(socket, {
       firstMessage,
-      bytesMax: DEFAULT_GOSSIP.syncBytesMax,
+      bytesMax: DEFAULT_GOSSIP_CONFIG.syncBytesMax,
       counters: this.syncs,
       receive: (message) => this.runningComponents.gossiper.receiveSync(message, performance.now()),
     })

@@ -53,7 +53,7 @@ export interface ReadinessConfig {
   readonly needsRecords: boolean
 }
 
-export type StartVerdict =
+export type StartupDecision =
   | { readonly kind: 'wait'; readonly untilMs: number }
   | { readonly kind: 'synced' | 'cold' | 'unanswered' | 'unsynced' | 'fail' }
 
@@ -85,7 +85,7 @@ export class Readiness {
   /** The addresses of peers discovered through gossip. They are treated like join addresses. */
   private readonly peers = new Set<string>()
   /** When the first lookup of every join address had completed, successfully or not. */
-  private lookupsDoneMs: number | undefined
+  private lookupsDoneAtMs: number | undefined
 
   constructor(config: ReadinessConfig, nowMs: number) {
     this.config = config
@@ -160,7 +160,7 @@ export class Readiness {
     )
   }
 
-  decide(nowMs: number): StartVerdict {
+  decide(nowMs: number): StartupDecision {
     const { abortIfJoinFails, needsRecords } = this.config
     if ([...this.results.values()].includes('serving')) return { kind: 'synced' }
     const results = new Set(this.addresses().map((address) => this.getResult(address)))
@@ -174,7 +174,7 @@ export class Readiness {
       return isOverdue ? { kind: 'unsynced' } : waitVerdict
     }
     const responseDeadlineMs =
-      (this.lookupsDoneMs ?? this.startedMs + LOOKUP_TIMEOUT_MS) + RESPONSE_TIMEOUT_MS
+      (this.lookupsDoneAtMs ?? this.startedMs + LOOKUP_TIMEOUT_MS) + RESPONSE_TIMEOUT_MS
     const untilMs = Math.min(responseDeadlineMs, this.deadlineMs)
     return nowMs >= untilMs ? { kind: 'unanswered' } : { kind: 'wait', untilMs }
   }
@@ -210,7 +210,7 @@ export class Readiness {
 
   private checkLookupsDone(nowMs: number): void {
     const isComplete = [...this.lookups.values()].every(({ kind }) => kind !== 'pending')
-    if (isComplete) this.lookupsDoneMs ??= nowMs
+    if (isComplete) this.lookupsDoneAtMs ??= nowMs
   }
 
   private addresses(): string[] {

@@ -30,7 +30,7 @@ test('shutdown waits for the full load balancer delay while a connection is open
   expect(await waitedMs()).toBe(DELAY_MS)
 })
 
-test('shutdown skips the load balancer delay if the node has had no connections for that long', async () => {
+test('shutdown skips the load balancer delay if the node has had no connections for the length of the delay', async () => {
   expect(await waitedMs(DELAY_MS)).toBe(0)
   expect(await waitedMs(DELAY_MS - 1)).toBe(1)
 })

@@ -121,7 +121,7 @@ export class Features {
       ...builtFeatures.flatMap(({ operations }) => operations),
       getOpenApi.bind(node),
     ]
-    this.features = builtFeatures.map(({ featureParts }) => featureParts)
+    this.features = builtFeatures.map(({ featureComponents }) => featureComponents)
     for (const feature of this.features) {
       const {
         handlers = [],
@@ -149,7 +149,7 @@ export class Features {
     }
     node.upstream.downloads = getExclusiveHook(this.features, 'downloads')
     node.upstream.enrollment = getExclusiveHook(this.features, 'enrollment')
-    node.authentication.upstreamGate.verifyEnrolled = getExclusiveHook(
+    node.authentication.upstreamGate.verifyEnrolledAgentToken = getExclusiveHook(
       this.features,
       'enrollment',
     )?.verify

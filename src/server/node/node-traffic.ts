@@ -147,7 +147,7 @@ export class NodeTraffic implements Traffic {
   private toDrainOptions({
     hasOthers,
     withinMs,
-    isWorker: toWorkers = false,
+    isWorker: isWorkerShutdown = false,
   }: ShutdownOptions): DrainOptions {
     const { table } = this.components
     return {
@@ -155,9 +155,9 @@ export class NodeTraffic implements Traffic {
       isServedElsewhere: (routeKey) =>
         table
           .getCandidates(routeKey)
-          .some(({ isLeaving, isWorker }) => !isLeaving && (toWorkers || !isWorker)),
+          .some(({ isLeaving, isWorker }) => !isLeaving && (isWorkerShutdown || !isWorker)),
       withinMs,
-      toWorkers,
+      isWorkerShutdown,
     }
   }
 }

@@ -24,7 +24,7 @@ const TCP_CONNECTION_REQUEST = { target: '/', isTcp: true, headers: [] }
 export function createNetworksHandler(registry: EndpointRegistry): CallHandler {
   return createCallHandler(NETWORKS_CALL, () =>
     [...registry.upstreams()]
-      .filter(([, upstreams]) => upstreams.some(({ dialsTargets }) => dialsTargets === true))
+      .filter(([, upstreams]) => upstreams.some(({ canDialTargets }) => canDialTargets === true))
       .map(([routeKey]) => routeKey),
   )
 }

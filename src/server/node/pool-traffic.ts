@@ -6,7 +6,7 @@ import { resolveBufferedBytesMax } from '../limits/settings.ts'
 import type { Membership } from '../membership/membership.ts'
 import { serverConfig, type ServerConfig } from '../settings.ts'
 import type { SheddableUpstreams, NodeTunnels } from '../tunnels/rebalancer.ts'
-import type { NodeRedial } from '../tunnels/tunnel-set.ts'
+import type { NodeRedialRequest } from '../tunnels/tunnel-set.ts'
 import type { HandshakeObservations } from '../tunnels/upstream-demand.ts'
 import type { WorkerPool } from '../workers/worker-pool.ts'
 import {
@@ -155,7 +155,7 @@ export class PoolTunnels implements NodeTunnels {
     }))
   }
 
-  redial(request: NodeRedial): void {
+  redial(request: NodeRedialRequest): void {
     if (request.reason === 'node-drains') return this.pool.workers.notify('redial', request)
     for (const [{ process }, count] of this.pool.workers.apportion(request.count)) {
       process.channel.notify('redial', { ...request, count })
@@ -175,7 +175,7 @@ export class PoolListeners implements HandshakeObservations {
     return this.pool.workers.load.hasStuckListener
   }
 
-  get lastReplacementMs(): number {
+  get lastReplacementAtMs(): number {
     return performance.now() - this.pool.workers.load.movedHereAgoMs
   }
 }

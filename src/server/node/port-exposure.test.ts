@@ -60,7 +60,7 @@ test.each(['proxy', 'upstream', 'admin'])(
   },
 )
 
-test('exposureWarnings: a gossip port that would bypass authentication is closed unless cluster.insecure is set', () => {
+test('exposureWarnings: reports that a gossip port that would bypass authentication rejects peers unless cluster.insecure is set', () => {
   const key = `--proxy.auth.hmac-secret-key=${KEY}`
   expect(warningsOf(key)['gossip']).toBe(
     'the gossip port, :8003, is closed to other nodes: without cluster.secret, any host that ' +
@@ -141,7 +141,7 @@ test.each([
   ['[{endpoint: "*", allow: [public], networks: [10.0.0.0/8]}]', false],
   ['[{endpoint: www, allow: [public]}, {endpoint: "*", allow: []}]', false],
 ])(
-  'exposureWarnings: with access rules %s, reports the proxy port as open: %s',
+  'exposureWarnings: with access rules %s, reports the proxy port as unauthenticated: %s',
   (rules, isOpen) => {
     const folder = mkdtempSync(join(tmpdir(), 'piko-exposure-'))
     onTestFinished(() => rmSync(folder, { recursive: true }))

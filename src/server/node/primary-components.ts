@@ -185,7 +185,7 @@ export class PrimaryComponents extends ProcessComponents implements PrimaryServi
       guard: limits.forPort('admin').guard,
       getBalancerSettings: () => this.configuration.effective.proxy,
       logger: this.logger.child('admin'),
-      security: tls.getSecurity('admin'),
+      security: tls.getTlsConfig('admin'),
       forwardTls: () => tls.clientTls,
       gate: authentication.adminGate,
       login: this.features.adminLogin,

@@ -170,7 +170,7 @@ export abstract class ProcessComponents extends RoutingServices implements NodeS
   private buildUpstreamPort(): UpstreamPort {
     const { config, tenants } = this
     return new UpstreamPort({
-      security: this.tls.getSecurity('upstream'),
+      security: this.tls.getTlsConfig('upstream'),
       registry: this.registry,
       runtime: this.runtime,
       gate: this.authentication.upstreamGate,
@@ -233,7 +233,7 @@ export abstract class ProcessComponents extends RoutingServices implements NodeS
     const tags = new SessionTags(clusterSecrets(config.cluster))
     return new ProxyPort({
       config: config.proxy,
-      security: this.tls.getSecurity('proxy'),
+      security: this.tls.getTlsConfig('proxy'),
       upstreams: this.router,
       agentHost: () => this.agentHost,
       upstreamPort: this.upstream,
@@ -271,7 +271,7 @@ export abstract class ProcessComponents extends RoutingServices implements NodeS
       nodes: () => this.table.nodes(),
       advertise: (key, digest) => this.announcer.advertise(key, digest),
       isShared: cluster.secret.isSet,
-      joinsCluster: cluster.join.length > 0,
+      isJoinConfigured: cluster.join.length > 0,
       storage: stateDir === '' ? undefined : new RecordFiles(stateDir, logger),
       database: this.database,
       coordinator: () => this.coordinator(),

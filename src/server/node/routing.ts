@@ -1,4 +1,4 @@
-import { ClusterTable, DEFAULT_CLUSTER_TABLE } from '../../cluster/cluster-table.ts'
+import { ClusterTable, DEFAULT_CLUSTER_TABLE_CONFIG } from '../../cluster/cluster-table.ts'
 import { TcpTransport } from '../../mux/tcp-transport.ts'
 import { BalancingRules } from '../balancing/balancing-rules.ts'
 import { NodeCalls } from '../rpc/node-calls.ts'
@@ -33,7 +33,7 @@ export class RoutingServices extends CoreServices {
   readonly table: ClusterTable = new ClusterTable(
     this.nodeId,
     { random: Math.random, getInFlightCount: (id) => this.relays.getInFlightCount(id) },
-    { ...DEFAULT_CLUSTER_TABLE, disappearedTtlMs: this.config.proxy.holdMs },
+    { ...DEFAULT_CLUSTER_TABLE_CONFIG, disappearedEndpointTtlMs: this.config.proxy.holdMs },
   )
   readonly relays = this.buildRelays()
   readonly router = new Router({

@@ -79,7 +79,7 @@ test('ClientLimits: no limit applies to an exempt address', () => {
   expect(new Set(asked.map(outcomeOf))).toEqual(new Set(['goes on']))
 })
 
-test('ClientLimits: delays a client that fills the buffer budget until it reads its responses', async () => {
+test('ClientLimits: throttles a client whose unread responses fill the buffer budget, and resumes once the client reads them', async () => {
   const { ask, crowding, noted } = limited()
   crowding.add(CLIENT)
   const first = ask(CLIENT)

@@ -18,7 +18,7 @@ export const REQUEST_LIMIT_MIN = 4_096
  * Request heads up to this cost are never throttled. The cost is the head's size in bytes plus a
  * charge per header (see `estimateHeadCost`).
  */
-const FREE_HEAD_BYTES = 8 * 1024
+const UNTHROTTLED_HEAD_BYTES_MAX = 8 * 1024
 
 /**
  * The extra cost, in bytes, of each header, header list item, path segment or query parameter.
@@ -34,7 +34,7 @@ const SCANNED_BYTES_MIN = 2 * 1024
 
 /**
  * The per-client rate limit for oversized request heads: 2 MiB/s, with a burst of 1 MiB. Only the
- * cost above FREE_HEAD_BYTES counts.
+ * cost above UNTHROTTLED_HEAD_BYTES_MAX counts.
  */
 const EXCESS_BYTES_PER_MS = (2 * 1024 * 1024) / 1_000
 const BURST_MS = 500
@@ -110,7 +110,7 @@ export class ClientLimits {
       exceededLimits.record('requests_per_address', address)
       return { request, reply: TOO_MANY_REQUESTS_REPLY }
     }
-    const excessBytes = estimateHeadCost(request) - FREE_HEAD_BYTES
+    const excessBytes = estimateHeadCost(request) - UNTHROTTLED_HEAD_BYTES_MAX
     const waitMs = excessBytes <= 0 || isExempt(address) ? 0 : this.charge(client, excessBytes)
     if (waitMs > 0) exceededLimits.record('costly_heads', address)
     this.requestCounts.set(client, count + 1)

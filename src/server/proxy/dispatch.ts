@@ -1,14 +1,14 @@
 import type { Socket } from 'node:net'
 import { HALF_CLOSE_HEADER, TARGET_HEADER } from '../../protocol/piko-headers.ts'
 import { encodeTargetHeader, type TargetHeader } from '../../protocol/target-header.ts'
-import { parseTarget, TARGET_FORMS } from '../../protocol/target.ts'
+import { parseTarget, TARGET_FORMAT_HINT } from '../../protocol/target.ts'
 import { headerValue } from '../../http/headers.ts'
 import { getUpgradeProtocols } from '../../http/hop-by-hop.ts'
 import { nodeTimeoutMs } from '../../http1/response-timeout.ts'
 import type { ConnectionCounters } from '../../metrics/connection-metrics.ts'
 import type { ClientRequest } from '../../net/edge/client-request.ts'
 import { Http1Request } from '../../net/edge/http1-request.ts'
-import { toNodeHead } from '../../net/edge/local-request.ts'
+import { toNodeJsRequestHead } from '../../net/edge/local-request.ts'
 import { type LocalReply, badRequest, requestError } from '../../net/http/local-reply.ts'
 import type { OriginCheck } from '../../net/http/origin-check.ts'
 import { AllowList } from '../../net/limits/allow-list.ts'
@@ -158,7 +158,7 @@ export class ProxyDispatcher {
   handleTls(socket: Socket, request: EdgeRequest, fallbackReply: LocalReply | undefined): boolean {
     const client = this.options.routes.resolveClient(socket, request.headers)
     const decision =
-      this.options.accessControl.decideTls(request, client) ??
+      this.options.accessControl.decideTlsPassthrough(request, client) ??
       (fallbackReply && { request, reply: fallbackReply })
     if (decision === undefined) return false
     socket.allowHalfOpen = true
@@ -173,7 +173,11 @@ export class ProxyDispatcher {
     const peer = routes.resolveClient(socket, request.headers)
     // On a TCP port, only a PROXY protocol header can identify the client behind a proxy.
     const client = { ...peer, isAddressUnverified: peer.isProxy && !hasProxiedPeer(socket) }
-    this.proxyRawSocket(client, accessControl.decidePort(request, client, port, lookUpPort), 'tcp')
+    this.proxyRawSocket(
+      client,
+      accessControl.decideTcpPort(request, client, port, lookUpPort),
+      'tcp',
+    )
     socket.resume()
   }
 
@@ -267,7 +271,7 @@ export class ProxyDispatcher {
   private proxyTcp(clientRequest: Http1Request, client: Client, decision: AccessDecision): void {
     const { originCheck, guard, counters, connections, routes } = this.options
     const { socket } = client
-    const request = toNodeHead(clientRequest)
+    const request = toNodeJsRequestHead(clientRequest)
     const attemptsOptions = this.buildAttemptsOptions(
       client,
       decision,
@@ -279,11 +283,11 @@ export class ProxyDispatcher {
       counters,
       connections,
       webSocket: {
-        halfCloses: request.headers[HALF_CLOSE_HEADER] === 'true',
-        accept: (head, halfCloses, onOpened) => {
+        supportsHalfClose: request.headers[HALF_CLOSE_HEADER] === 'true',
+        accept: (head, supportsHalfClose, onOpened) => {
           const target = headerValue(decision.request.headers, TARGET_HEADER)
           const headers = {
-            ...(halfCloses && { [HALF_CLOSE_HEADER]: 'true' }),
+            ...(supportsHalfClose && { [HALF_CLOSE_HEADER]: 'true' }),
             ...(target !== undefined && { [TARGET_HEADER]: target }),
           }
           acceptWebSocket(
@@ -370,7 +374,7 @@ export class ProxyDispatcher {
  * logs.
  */
 function toPortRequest({ endpointId }: TcpPort): EdgeRequest {
-  const destination = { host: '', endpointId, isNamedByHost: false, target: '' }
+  const destination = { host: '', endpointId, isRoutedByHost: false, target: '' }
   return { ...destination, protocol: 'TCP', method: 'TCP', isTcp: true, body: 'none', headers: [] }
 }
 
@@ -411,7 +415,7 @@ function parseRequestedTarget(
   const rawValue = headerValue(headers, TARGET_HEADER)
   if (rawValue === undefined) return undefined
   const target = parseTarget(rawValue)
-  if (target === undefined) return badRequest(`invalid target: use ${TARGET_FORMS}`)
+  if (target === undefined) return badRequest(`invalid target: use ${TARGET_FORMAT_HINT}`)
   if (grant?.targets !== undefined && !new AllowList(grant.targets).matches(target)) {
     return requestError(403, `the token does not permit the target ${formatHostPort(target)}`)
   }

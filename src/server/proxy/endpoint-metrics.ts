@@ -16,7 +16,7 @@ const RANKING_INTERVAL_MS = 60_000
  * The maximum fraction of tracked endpoints that is replaced in one ranking. Each replacement
  * creates new time series.
  */
-const REPLACED_FRACTION = 0.1
+const REPLACED_ENDPOINTS_FRACTION_MAX = 0.1
 
 /**
  * Limits how many untracked endpoints have their requests counted between rankings, as a multiple
@@ -89,7 +89,7 @@ export class EndpointMetrics {
   private readonly overflowSeries: EndpointSeries
   /** Request counts since the last ranking, for endpoints that are not tracked individually. */
   private readonly candidates = new Map<RouteKey, number>()
-  private lastRankedMs = 0
+  private lastRankedAtMs = 0
 
   constructor(metrics: Metrics, slotsMax: number) {
     this.slotsMax = slotsMax
@@ -126,7 +126,7 @@ export class EndpointMetrics {
 
   private getSeries({ routeKey, hadUpstream }: EndpointRequest, nowMs: number): EndpointSeries {
     if (routeKey === undefined) return this.overflowSeries
-    if (nowMs - this.lastRankedMs >= RANKING_INTERVAL_MS) this.rankEndpoints(nowMs)
+    if (nowMs - this.lastRankedAtMs >= RANKING_INTERVAL_MS) this.rankEndpoints(nowMs)
     const series = this.slots.get(routeKey)
     if (series !== undefined) return series
     if (!hadUpstream || displayName(routeKey) === OTHER_LABEL) return this.overflowSeries
@@ -148,7 +148,7 @@ export class EndpointMetrics {
    * Re-ranks the endpoints, replacing the least busy tracked endpoints with busier untracked ones.
    */
   private rankEndpoints(nowMs: number): void {
-    this.lastRankedMs = nowMs
+    this.lastRankedAtMs = nowMs
     if (this.candidates.size > 0) this.replaceLeastActive()
     this.candidates.clear()
     // Halve the counts instead of resetting them, so that one quiet minute does not evict an
@@ -157,7 +157,7 @@ export class EndpointMetrics {
   }
 
   private replaceLeastActive(): void {
-    const count = Math.ceil(this.slotsMax * REPLACED_FRACTION)
+    const count = Math.ceil(this.slotsMax * REPLACED_ENDPOINTS_FRACTION_MAX)
     const busiestCandidates = [...this.candidates].toSorted(([, a], [, b]) => b - a).slice(0, count)
     const leastActiveSlots = [...this.slots].toSorted(
       ([, a], [, b]) => a.recentRequests - b.recentRequests,

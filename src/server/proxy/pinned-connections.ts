@@ -66,10 +66,12 @@ export class PinnedConnections {
     if (this.policy === 'off') return undefined
     const pinnedConnection =
       this.connectionsBySocket.size === 0 ? undefined : this.connectionsBySocket.get(socket)
-    const hasBoundAuth = hasConnectionBoundAuth(headers)
-    if (!hasBoundAuth && pinnedConnection?.getPin(routeKey) === undefined) return undefined
+    const usesConnectionBoundAuth = hasConnectionBoundAuth(headers)
+    if (!usesConnectionBoundAuth && pinnedConnection?.getPin(routeKey) === undefined)
+      return undefined
     const isShared = !mayPin || this.isShared(headers, client)
-    if (!hasBoundAuth) return isShared ? undefined : new PinnedRequest(routeKey, pinnedConnection)
+    if (!usesConnectionBoundAuth)
+      return isShared ? undefined : new PinnedRequest(routeKey, pinnedConnection)
     const isPinned =
       !isShared && (pinnedConnection === undefined || pinnedConnection.hasRoom(routeKey))
     return new PinnedRequest(

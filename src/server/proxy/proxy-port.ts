@@ -3,7 +3,7 @@ import type { Logger } from '../../log/logger.ts'
 import type { ConnectionCounters } from '../../metrics/connection-metrics.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
 import type { OriginCheck } from '../../net/http/origin-check.ts'
-import { createSocketServer, type PortSecurity } from '../../net/edge/socket-server.ts'
+import { createSocketServer, type PortTlsConfig } from '../../net/edge/socket-server.ts'
 import type { CoarseTimer } from '../../net/loop/coarse-timer.ts'
 import { InFlightSet } from '../../net/loop/in-flight-set.ts'
 import type { BatchFlusher } from '../../net/loop/batch-flusher.ts'
@@ -18,7 +18,7 @@ import type { ListenerSelectors } from '../balancing/listener-selectors.ts'
 import { ClientConnections } from '../edge/client-connections.ts'
 import { ClientTimeouts } from '../edge/client-timeouts.ts'
 import type { EdgeSettings } from '../edge/edge-request.ts'
-import type { UploadMemory } from '../edge/http2/http2-limits.ts'
+import type { UploadMemoryLimits } from '../edge/http2/http2-limits.ts'
 import type { ExceededLimits } from '../limits/exceeded-limits.ts'
 import type { PortGuard } from '../limits/port-guard.ts'
 import type { EndpointPolicies } from '../access/endpoint-policy.ts'
@@ -39,10 +39,10 @@ import type { ProxyConfig } from './settings.ts'
 import { TcpPorts } from './tcp-ports.ts'
 import { TlsPassthrough } from './tls-passthrough.ts'
 
-export interface ProxyPortOptions extends UploadMemory {
+export interface ProxyPortOptions extends UploadMemoryLimits {
   readonly config: ProxyConfig
   /** Set if the port terminates TLS. */
-  readonly security?: PortSecurity | undefined
+  readonly security?: PortTlsConfig | undefined
   readonly upstreams: UpstreamSource
   /** The host at which listeners register on this port. It can change on reload. */
   readonly agentHost: () => string | undefined
@@ -273,7 +273,7 @@ export class ProxyPort {
     return new ProxyDispatcher({
       sharedState: {
         upstreams,
-        retryBudget: retryBudget,
+        retryBudget,
         telemetry,
         tracer,
         waitingRequests: new InFlightSet(),
@@ -291,7 +291,7 @@ export class ProxyPort {
         onEvicted: (client) => exceededLimits.record('limits.max_buffered_bytes', client),
       },
       routes: this.routes,
-      refusedRequests: refusedRequests,
+      refusedRequests,
       getEdgeSettings: () => this.edgeSettings,
       onTunnelRequest: (request) =>
         this.options.upstreamPort.takeOver(

@@ -48,7 +48,7 @@ export interface RefusedRequestsOptions {
 export class RefusedRequests {
   private readonly options: RefusedRequestsOptions
   private readonly counters: Family<Counter>
-  private readonly lastLoggedMs = new Map<string, number>()
+  private readonly lastLoggedAtMs = new Map<string, number>()
 
   constructor(options: RefusedRequestsOptions) {
     this.options = options
@@ -130,8 +130,9 @@ export class RefusedRequests {
     const counter = this.counters.withLabels(reason)
     counter.inc()
     const nowMs = performance.now()
-    if (!shouldLog || nowMs - (this.lastLoggedMs.get(reason) ?? -Infinity) < LOG_INTERVAL_MS) return
-    this.lastLoggedMs.set(reason, nowMs)
+    if (!shouldLog || nowMs - (this.lastLoggedAtMs.get(reason) ?? -Infinity) < LOG_INTERVAL_MS)
+      return
+    this.lastLoggedAtMs.set(reason, nowMs)
     const { logger } = this.options
     logger.warn('request refused', { reason, 'client-ip': address, total: counter.value })
   }

@@ -79,7 +79,7 @@ export class RequestRoutes {
         : request
     const mayPin = upgrade === undefined && protocol !== 'HTTP/2.0'
     let responseHook = buildResponseHook(decision, selector)
-    if (mount?.isStripped === true) {
+    if (mount?.isPrefixStripped === true) {
       const [forwardedUrl, innerHook] = [
         buildForwardedUrl(forwardedRequest, client, mount),
         responseHook,

@@ -1,7 +1,7 @@
 import { flag } from '../../config/schema/number-fields.ts'
 import { type ConfigOf, type Diagnostic, items, section } from '../../config/schema/section.ts'
 import { address, text } from '../../config/schema/text-fields.ts'
-import { endpointIdError } from '../../net/endpoint-id.ts'
+import { validateEndpointId } from '../../net/endpoint-id.ts'
 import { cidrList } from '../../net/limits/settings.ts'
 
 /** The maximum number of ports in `proxy.tcp_port_range`. */
@@ -31,7 +31,7 @@ const portSection = section(
   },
   {
     *check({ endpoint, tenant, networks: allowlist, public: isPublic }) {
-      const error = endpointIdError(endpoint, tenant)
+      const error = validateEndpointId(endpoint, tenant)
       if (error !== undefined) yield { at: 'endpoint', text: error }
       if (isPublic && allowlist.length > 0) yield { at: 'public', text: PUBLIC_WITH_CIDRS_MESSAGE }
     },

@@ -1,7 +1,7 @@
 import type { Server, Socket } from 'node:net'
 import { type ClientHello, ClientHelloReader } from '../../first-bytes/client-hello.ts'
 import type { LocalReply } from '../../net/http/local-reply.ts'
-import { addFirstStep, readFirstBytes } from '../../net/socket/first-bytes.ts'
+import { prependConnectionStep, readFirstBytes } from '../../net/socket/first-bytes.ts'
 import { type EdgeRequest, endpointFromHost, isAgentHost } from '../edge/edge-request.ts'
 import type { EndpointPolicies } from '../access/endpoint-policy.ts'
 import type { ProxyDispatcher } from './dispatch.ts'
@@ -48,7 +48,7 @@ export class TlsPassthrough {
   }
 
   attach(server: Server): void {
-    addFirstStep(server, (socket, next) => this.accept(socket, next))
+    prependConnectionStep(server, (socket, next) => this.accept(socket, next))
   }
 
   /** Closes all connections immediately. */
@@ -99,9 +99,9 @@ export class TlsPassthrough {
  * Builds the synthetic request that represents a TLS connection in access control, metrics and
  * logs.
  */
-function toTlsRequest(host: string, isNamedByHost: boolean): EdgeRequest {
+function toTlsRequest(host: string, isRoutedByHost: boolean): EdgeRequest {
   const protocol = 'TLS'
-  const endpointId = isNamedByHost ? endpointFromHost(host) : undefined
-  const destination = { host, endpointId, isNamedByHost, target: '' }
+  const endpointId = isRoutedByHost ? endpointFromHost(host) : undefined
+  const destination = { host, endpointId, isRoutedByHost, target: '' }
   return { ...destination, protocol, method: protocol, isTcp: true, body: 'none', headers: [] }
 }

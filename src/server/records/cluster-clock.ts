@@ -18,7 +18,7 @@ const SAMPLE_TTL_MS = 30_000
  * The maximum number of peers whose clocks are sampled. The majority of this sample very likely
  * matches the majority of the cluster.
  */
-const PEERS_MAX = 6
+const SAMPLED_PEERS_MAX = 6
 
 const READ_CLOCK_CALL = defineCall<null, number>({
   name: 'clock',
@@ -131,7 +131,7 @@ export class ClusterClock {
       localSample.dateMs - (remoteTimes[remoteTimes.length >> 1] ?? localSample.dateMs)
     const allTimes = [localSample.dateMs, ...remoteTimes]
     const agreedMs = allTimes.find(
-      (timeMs) => 2 * filterWithin(allTimes, timeMs, SKEW_MAX_MS).length > allTimes.length,
+      (timeMs) => 2 * filterTimesNear(allTimes, timeMs, SKEW_MAX_MS).length > allTimes.length,
     )
     if (agreedMs === localSample.dateMs)
       return { ...toTimeRange([agreedMs]), offsetMs, status: 'agreed' }
@@ -140,7 +140,11 @@ export class ClusterClock {
       return { ...toTimeRange([agreedMs]), offsetMs, status: isSevere ? 'far-off' : 'disputed' }
     }
     const timesNearLastAgreed = this.lastAgreedSample
-      ? filterWithin(allTimes, extrapolate(this.lastAgreedSample, localSample.atMs), SEVERE_SKEW_MS)
+      ? filterTimesNear(
+          allTimes,
+          extrapolate(this.lastAgreedSample, localSample.atMs),
+          SEVERE_SKEW_MS,
+        )
       : []
     const isSevere =
       Math.abs(offsetMs) > SEVERE_SKEW_MS && !timesNearLastAgreed.includes(localSample.dateMs)
@@ -208,7 +212,7 @@ export class ClusterClock {
     const { nodeId } = this.options
     const ids = this.getCapablePeerIds().sort()
     const peerRing = [...ids.filter((id) => id > nodeId), ...ids.filter((id) => id < nodeId)]
-    return peerRing.slice(0, PEERS_MAX)
+    return peerRing.slice(0, SAMPLED_PEERS_MAX)
   }
 
   private getCapablePeerIds(): string[] {
@@ -222,7 +226,7 @@ function extrapolate({ dateMs, atMs }: ClockSample, nowMs: number): number {
   return Math.round(dateMs + nowMs - atMs)
 }
 
-function filterWithin(times: readonly number[], timeMs: number, distanceMs: number): number[] {
+function filterTimesNear(times: readonly number[], timeMs: number, distanceMs: number): number[] {
   return times.filter((other) => Math.abs(other - timeMs) <= distanceMs)
 }
 

@@ -4,7 +4,7 @@ import { SerialQueue } from '../../std/serial-queue.ts'
 import type { Timers } from '../../net/loop/timers.ts'
 import { DatabaseHealth, toDatabaseProblem, findFixHint } from '../database/database-health.ts'
 import type { ProblemDetails } from '../problems/problem-list.ts'
-import { isAuthoritativeFor, mayBeDeleted } from './history.ts'
+import { isAuthoritativeFor, mayHaveBeenDeleted } from './history.ts'
 import {
   type WriteResultWithRecords,
   type RecordBackend,
@@ -167,7 +167,7 @@ export class DatabaseBackend implements RecordBackend {
     const { health, options } = this
     // Track elapsed loop time rather than wall-clock time, which may jump.
     let nowMs = 0
-    let lastProbeMs = 0
+    let lastProbeAtMs = 0
     for (;;) {
       const [delayMs, startMs] = [this.isUp ? POLL_INTERVAL_MS : RETRY_MS, performance.now()]
       await options.timers.wait(delayMs)
@@ -176,10 +176,10 @@ export class DatabaseBackend implements RecordBackend {
       await this.sync()
       const isDue =
         hasWriteFailed ||
-        nowMs - lastProbeMs >= (health.hasRecentFailure ? RETRY_MS : PROBE_INTERVAL_MS)
+        nowMs - lastProbeAtMs >= (health.hasRecentFailure ? RETRY_MS : PROBE_INTERVAL_MS)
       const error = this.failure ?? (isDue ? await this.probe() : undefined)
       nowMs += Math.max(delayMs, performance.now() - startMs)
-      if (isDue) lastProbeMs = nowMs
+      if (isDue) lastProbeAtMs = nowMs
       if (error !== undefined) health.recordFailure(error, options.table.location, nowMs)
       else if (isDue) health.recordSuccess(nowMs)
     }
@@ -298,7 +298,7 @@ export class DatabaseBackend implements RecordBackend {
         hasRow === true ? [] : (replica.set.latest(kind, key) ?? []),
       )
       .filter((record) =>
-        mayBeDeleted(record, { absent: localHistory, reference: remoteHistory }, nowMs),
+        mayHaveBeenDeleted(record, { absent: localHistory, reference: remoteHistory }, nowMs),
       )
     replica.drop(deletedRecords)
     replica.history.recordSync(remoteHistory)

@@ -33,7 +33,7 @@ const EXPIRED_VOTER_MESSAGE =
  * The timeout for a compare-and-swap RPC. It is longer than the default, because the coordinator
  * waits for an fsync and for replication.
  */
-const SWAP_TIMEOUT_MS = 10_000
+const COMPARE_AND_SET_TIMEOUT_MS = 10_000
 /**
  * The maximum size of a batch of writes in one proposal, which keeps it within the RPC size limit.
  */
@@ -70,7 +70,7 @@ const READ_CALL = defineCall<
  * The RPC that asks the coordinator to compare-and-swap a record. `seen` is the expected version.
  * Returns null if the coordinator has a newer version.
  */
-const SWAP_CALL = defineCall<
+const COMPARE_AND_SET_CALL = defineCall<
   { readonly record: object; readonly seen?: object | undefined } & ConditionalRequest,
   WriteResult | NoQuorumResponse | null
 >({
@@ -133,7 +133,7 @@ export class EmbeddedBackend implements RecordBackend {
         const stamp = isExact ? this.committedBallot : undefined
         return { record: replica.set.latest(kind, key), nowMs: nowMs(), stamp }
       }),
-      createCallHandler(SWAP_CALL, async (body) => {
+      createCallHandler(COMPARE_AND_SET_CALL, async (body) => {
         const [record, seen] = [replica.parse(body.record), replica.parse(body.seen)]
         if (record === undefined) throw new Error('the record is malformed')
         if (coordinator() !== nodeId) throw new Error('another node coordinates')
@@ -152,7 +152,7 @@ export class EmbeddedBackend implements RecordBackend {
   async refresh({ kind, key }: RecordId, exclusion: ExclusivityMode): Promise<number> {
     const { replica, coordinator } = this.options
     const id = coordinator()
-    const timeoutMs = exclusion === 'exact' ? SWAP_TIMEOUT_MS : undefined
+    const timeoutMs = exclusion === 'exact' ? COMPARE_AND_SET_TIMEOUT_MS : undefined
     const response = await this.callCoordinator(id, READ_CALL, { kind, key, exclusion }, timeoutMs)
     if (response.stamp !== undefined) {
       await this.consensus.voter.catchUp(id, response.stamp).catch(rethrowAsUnconfirmed(id))
@@ -169,7 +169,12 @@ export class EmbeddedBackend implements RecordBackend {
   ): Promise<WriteResult | undefined> {
     const { replica, nodeId, coordinator } = this.options
     const body = { record, seen: expectedRecord, exclusion }
-    const result = await this.callCoordinator(coordinator(), SWAP_CALL, body, SWAP_TIMEOUT_MS)
+    const result = await this.callCoordinator(
+      coordinator(),
+      COMPARE_AND_SET_CALL,
+      body,
+      COMPARE_AND_SET_TIMEOUT_MS,
+    )
     if (result === null) return undefined
     const durable = await replica.merge([record], false)
     const missingNodes = (result.missing_nodes ?? []).filter(({ id }) => id !== nodeId)

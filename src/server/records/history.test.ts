@@ -139,7 +139,7 @@ test('History: a tombstone that arrives late is retained for a node that has sin
   expect(await run('ca')).toEqual(['', ''])
 })
 
-test('History: a cluster that was once fully stopped still keeps a node with a longer downtime from resurrecting a deleted record', async () => {
+test('History: after a full cluster shutdown, a node that stayed offline longer does not resurrect a deleted record', async () => {
   const { run, saved } = await machines()
   await run('abc', put('acme', 'gone'))
   passTime(40 * DAY_MS)

@@ -14,7 +14,7 @@ import {
  * A period longer than the tombstone TTL during which a replica did not sync with any peer or
  * database.
  */
-interface Absence {
+interface OfflinePeriod {
   readonly fromMs: number
   readonly toMs: number
 }
@@ -69,7 +69,7 @@ export interface History {
    * Set if the replica was out of sync for longer than the tombstone TTL and may still hold deleted
    * records.
    */
-  readonly absence?: Absence | undefined
+  readonly absence?: OfflinePeriod | undefined
   /** The local garbage collection watermark. Peers ignore this property. */
   readonly horizon?: GcWatermark | undefined
 }
@@ -166,7 +166,7 @@ export function isAuthoritativeFor(
  * the returning replica (`absent`) has and the up-to-date replica (`reference`) does not. Always
  * false for recent records and records with an expiry, whose tombstones would still exist.
  */
-export function mayBeDeleted(
+export function mayHaveBeenDeleted(
   record: SharedRecord,
   { absent, reference }: { readonly absent: History; readonly reference: History },
   nowMs: number,
@@ -207,12 +207,12 @@ export function mergeHistories(
       getReplacedVersions(localHistory, nowMs),
       getReplacedVersions(remote, nowMs),
     ),
-    absence: expireAbsence(mergeAbsences(localHistory, remote), nowMs),
+    absence: expireOfflinePeriod(mergeOfflinePeriods(localHistory, remote), nowMs),
     horizon: localHistory.horizon,
   }
 }
 
-function mergeAbsences(localHistory: History, remote: History): Absence | undefined {
+function mergeOfflinePeriods(localHistory: History, remote: History): OfflinePeriod | undefined {
   if (isAuthoritativeFor(remote, localHistory)) return remote.absence
   return (
     localHistory.absence ?? (isAuthoritativeFor(localHistory, remote) ? undefined : remote.absence)
@@ -224,7 +224,10 @@ function mergeAbsences(localHistory: History, remote: History): Absence | undefi
  * without contact to an up-to-date replica, and this replica then becomes authoritative. An offline
  * period caused only by a fast clock is discarded once the clock is corrected.
  */
-function expireAbsence(absence: Absence | undefined, nowMs: number): Absence | undefined {
+function expireOfflinePeriod(
+  absence: OfflinePeriod | undefined,
+  nowMs: number,
+): OfflinePeriod | undefined {
   if (absence === undefined || nowMs - absence.toMs > TOMBSTONE_TTL_MS) return undefined
   if (absence.toMs <= nowMs) return absence
   return nowMs - absence.fromMs > TOMBSTONE_TTL_MS ? { ...absence, toMs: nowMs } : undefined
@@ -237,7 +240,7 @@ const parseHistoryShape = shapeValidator({
   absence: 'object?',
   horizon: 'object?',
 })
-const parseAbsence = shapeValidator({ fromMs: 'integer', toMs: 'integer' })
+const parseOfflinePeriod = shapeValidator({ fromMs: 'integer', toMs: 'integer' })
 const parseWatermark = shapeValidator({
   certainMs: 'integer',
   lowestMs: 'integer',
@@ -257,7 +260,7 @@ export function parseHistory(value: unknown): History | undefined {
     isLone: (value as History).isLone === true ? true : undefined,
     agreedAtMs,
     replaced: parseReplacedVersions(replaced),
-    absence: parseAbsence(absence),
+    absence: parseOfflinePeriod(absence),
     horizon: parseWatermark(horizon),
   }
 }

@@ -33,7 +33,7 @@ async function written(savedAtMs = 1_000) {
 const edit = (path, change) => writeFileSync(path, change(readFileSync(path, 'utf8')))
 
 test.each([0, 250, 251, 500, 501])(
-  'RecordFiles: %i records survive a write and read',
+  'RecordFiles: %i records round-trip through a write and a read',
   async (length) => {
     const files = new RecordFiles(stateFolder(), new RecordingLogger())
     const records = Array.from({ length }, (_, index) => record(`😀${index}`))

@@ -13,7 +13,7 @@ import type { RecordParser, SharedRecord } from './record.ts'
 import { StateFile, OWNER_ONLY_MODES, syncParentDirectory } from './state-file.ts'
 
 /** The minimum size of the write-ahead log before it is compacted. */
-const LOG_BYTES_MIN = 1024 * 1024
+const COMPACTION_THRESHOLD_BYTES_MIN = 1024 * 1024
 /**
  * The size of the disk health check file. It is too large to be inlined in an inode, so writing it
  * requires a free block.
@@ -92,7 +92,7 @@ export class RecordFiles implements RecordStorage {
    */
   get needsSnapshot(): boolean {
     if (this.isTruncated || this.snapshotBytes === 0) return true
-    return this.logBytes > Math.max(LOG_BYTES_MIN, this.snapshotBytes)
+    return this.logBytes > Math.max(COMPACTION_THRESHOLD_BYTES_MIN, this.snapshotBytes)
   }
 
   /**

@@ -14,7 +14,7 @@ import {
   type History,
   getHistoryAsOf,
   isAuthoritativeFor,
-  mayBeDeleted,
+  mayHaveBeenDeleted,
   parseHistory,
 } from './history.ts'
 import { type RecordPage, EMPTY_DIGEST, TOMBSTONE_TTL_MS } from './record-set.ts'
@@ -26,15 +26,15 @@ import type { Replica } from './replica.ts'
  * version counter. The peer may still have older writes from a partition, or record kinds that the
  * counter does not cover.
  */
-const MISMATCH_TICKS = 8
+const DIGEST_MISMATCH_TICKS = 8
 /**
  * The timeout for RPCs that carry many records. A node that receives 1,000 tenants has to parse
  * each one.
  */
 const BATCH_TIMEOUT_MS = 10_000
 /** How long to wait for a 0.2.0 node to pull a write that could not be pushed to any peer. */
-const FETCH_WAIT_MS = 3_000
-const FETCH_CHECK_MS = 50
+const LEGACY_PULL_TIMEOUT_MS = 3_000
+const LEGACY_PULL_CHECK_INTERVAL_MS = 50
 
 interface PullQuery {
   readonly buckets: readonly unknown[]
@@ -168,11 +168,11 @@ export class RecordReplicator {
 
   /** Gossips the digests that have changed. The `records` key also carries the highest counter. */
   advertise(): void {
-    const { digest, newKindsDigest, highestCounter } = this.replica.set
+    const { digest, nonLegacyKindsDigest, highestCounter } = this.replica.set
     // Publish EXTENDED_RECORDS_DIGEST_KEY first, so that a peer that has received
     // RECORDS_DIGEST_KEY has both digests.
     const keys = {
-      [EXTENDED_RECORDS_DIGEST_KEY]: newKindsDigest,
+      [EXTENDED_RECORDS_DIGEST_KEY]: nonLegacyKindsDigest,
       [RECORDS_DIGEST_KEY]: `${digest} ${highestCounter}`,
     }
     for (const [key, value] of Object.entries(keys)) {
@@ -198,7 +198,7 @@ export class RecordReplicator {
       const count = (previousTicks.get(id) ?? 0) + 1
       this.mismatchTicks.set(id, count)
       const isNewer = Number(records.split(' ')[1]) > set.highestCounter
-      const isDue = isNewer || count % MISMATCH_TICKS === 0 || (!isInSync && count === 1)
+      const isDue = isNewer || count % DIGEST_MISMATCH_TICKS === 0 || (!isInSync && count === 1)
       if (isDue && !this.activePulls.has(id)) void this.tryPull(id)
     }
   }
@@ -233,7 +233,7 @@ export class RecordReplicator {
       const histories = { absent: history, reference: localHistory }
       records = records.filter(
         (incomingRecord) =>
-          !isMissing(incomingRecord) || !mayBeDeleted(incomingRecord, histories, nowMs),
+          !isMissing(incomingRecord) || !mayHaveBeenDeleted(incomingRecord, histories, nowMs),
       )
     }
     if (isAuthoritativeFor(history, localHistory)) {
@@ -241,7 +241,7 @@ export class RecordReplicator {
       const ids = new Set(records.map(formatRecordId))
       const histories = { absent: localHistory, reference: history }
       const candidates = [...replica.set.all()].filter((record) =>
-        mayBeDeleted(record, histories, nowMs),
+        mayHaveBeenDeleted(record, histories, nowMs),
       )
       replica.drop(candidates.filter((record) => !ids.has(formatRecordId(record))))
     }
@@ -288,7 +288,8 @@ export class RecordReplicator {
    * lost. This is best effort: it also resolves if no peer responds in time.
    */
   async handOver(): Promise<void> {
-    if (this.replica.set.digest === EMPTY_DIGEST && this.replica.set.newKindsDigest === '') return
+    if (this.replica.set.digest === EMPTY_DIGEST && this.replica.set.nonLegacyKindsDigest === '')
+      return
     const { results } = await gather(this.options.calls, this.pushTargets(), HAND_OVER_CALL, null)
     if (results.length === 0) await this.waitForLegacyPull()
   }
@@ -316,12 +317,16 @@ export class RecordReplicator {
       : 'it has not fetched the change yet'
   }
 
-  /** Waits up to FETCH_WAIT_MS for a legacy node to pull this node's records. */
+  /** Waits up to LEGACY_PULL_TIMEOUT_MS for a legacy node to pull this node's records. */
   private async waitForLegacyPull(): Promise<void> {
-    for (let waitedMs = 0; waitedMs < FETCH_WAIT_MS; waitedMs += FETCH_CHECK_MS) {
+    for (
+      let waitedMs = 0;
+      waitedMs < LEGACY_PULL_TIMEOUT_MS;
+      waitedMs += LEGACY_PULL_CHECK_INTERVAL_MS
+    ) {
       const legacyPeers = this.peers().filter(isLegacy)
       if (legacyPeers.length === 0 || legacyPeers.some((node) => this.hasSameDigest(node))) return
-      await this.options.timers.wait(FETCH_CHECK_MS)
+      await this.options.timers.wait(LEGACY_PULL_CHECK_INTERVAL_MS)
     }
   }
 
@@ -339,17 +344,20 @@ export class RecordReplicator {
    */
   private isInSyncWith(node: ClusterNode): boolean {
     const hasSameNewKindsDigest =
-      isLegacy(node) || node.laterRecords === this.replica.set.newKindsDigest
+      isLegacy(node) || node.extendedRecordsDigest === this.replica.set.nonLegacyKindsDigest
     return hasSameNewKindsDigest && this.hasSameDigest(node)
   }
 
   /**
-   * Whether the peer may have records that this node is missing. An empty `laterRecords` digest
-   * means that the peer has no records of the newer kinds, so there are none to pull.
+   * Whether the peer may have records that this node is missing. An empty `extendedRecordsDigest`
+   * digest means that the peer has no records of the newer kinds, so there are none to pull.
    */
   private differsFrom(node: ClusterNode): boolean {
     if (!this.hasSameDigest(node)) return true
-    return node.laterRecords !== '' && node.laterRecords !== this.replica.set.newKindsDigest
+    return (
+      node.extendedRecordsDigest !== '' &&
+      node.extendedRecordsDigest !== this.replica.set.nonLegacyKindsDigest
+    )
   }
 
   private async tryPull(nodeId: string): Promise<void> {

@@ -75,15 +75,15 @@ export class RecordSaver {
   /** The errors from the last write and the last probe, or undefined if they succeeded. */
   private writeError: string | undefined
   private probeError: string | undefined
-  private lastAttemptMs: number
+  private lastAttemptAtMs: number
   /** When the last probe finished. Undefined while a probe is running. */
-  private lastProbeMs: number | undefined
+  private lastProbeAtMs: number | undefined
 
   constructor(options: RecordSaverOptions) {
     this.options = options
     this.savedHistory = options.getHistory()
-    this.lastAttemptMs = options.nowMs()
-    this.lastProbeMs = this.lastAttemptMs
+    this.lastAttemptAtMs = options.nowMs()
+    this.lastProbeAtMs = this.lastAttemptAtMs
   }
 
   /** The `disk-unwritable` problem, set while writes or probes are failing. */
@@ -122,8 +122,8 @@ export class RecordSaver {
   tick(): void {
     const { storage, nowMs } = this.options
     const probeIntervalMs = this.probeError === undefined ? PROBE_INTERVAL_MS : RETRY_MS
-    if (Math.abs(nowMs() - (this.lastProbeMs ?? nowMs())) >= probeIntervalMs) void this.probe()
-    const sinceAttemptMs = Math.abs(nowMs() - this.lastAttemptMs)
+    if (Math.abs(nowMs() - (this.lastProbeAtMs ?? nowMs())) >= probeIntervalMs) void this.probe()
+    const sinceAttemptMs = Math.abs(nowMs() - this.lastAttemptAtMs)
     if (sinceAttemptMs < RETRY_MS && this.isFailing) return
     if (storage.needsSnapshot) void this.compact()
     else if (this.isFailing || sinceAttemptMs >= TIMESTAMP_INTERVAL_MS) void this.save([])
@@ -135,9 +135,9 @@ export class RecordSaver {
 
   private async probe(): Promise<void> {
     const { storage, nowMs } = this.options
-    this.lastProbeMs = undefined
+    this.lastProbeAtMs = undefined
     this.probeError = await captureError(this.storageQueue.run(async () => storage.probe()))
-    this.lastProbeMs = nowMs()
+    this.lastProbeAtMs = nowMs()
   }
 
   private async compact(): Promise<void> {
@@ -152,7 +152,7 @@ export class RecordSaver {
     const records = [...this.unsavedRecords.values()]
     let { isSnapshotDue } = this
     this.isSnapshotDue = false
-    this.lastAttemptMs = nowMs()
+    this.lastAttemptAtMs = nowMs()
     // Append to the log even if a snapshot follows, because a nearly full disk may have room for
     // the append but not for the snapshot. In that case write the old history: the new history
     // would mark the dropped records that are still on disk as up to date.

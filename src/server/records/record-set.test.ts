@@ -188,6 +188,6 @@ test('RecordSet: record kinds added after 0.2.0 do not affect the digests and di
   expect([mixed.digest, mixed.highestCounter]).toEqual([plain.digest, plain.highestCounter])
   expect(mixed.getDiffPage(plain.bucketDigests().slice(0, 64))).toEqual({ records: [] })
   expect(mixed.getDiffPage(plain.bucketDigests()).records).toEqual([later])
-  expect(plain.newKindsDigest).toBe('')
-  expect(mixed.newKindsDigest).not.toBe('')
+  expect(plain.nonLegacyKindsDigest).toBe('')
+  expect(mixed.nonLegacyKindsDigest).not.toBe('')
 })

@@ -116,7 +116,7 @@ export interface RecordPage {
  * the buckets whose digests differ.
  *
  *     legacy kinds ─▶ buckets 0 to 63   ─▶ one digest each ─▶ digest
- *     later kinds  ─▶ buckets 64 to 127 ─▶ one digest each ─▶ newKindsDigest
+ *     later kinds  ─▶ buckets 64 to 127 ─▶ one digest each ─▶ nonLegacyKindsDigest
  */
 export class RecordSet {
   private readonly kinds = new Map<string, KindIndex>()
@@ -130,10 +130,10 @@ export class RecordSet {
   private readonly digests = new BigUint64Array(BUCKET_COUNT)
   /**
    * The latest past phase transition of any record. `expire` has nothing to do between this time
-   * and `nextTransitionMs`.
+   * and `nextTransitionAtMs`.
    */
-  private lastTransitionMs = Number.NEGATIVE_INFINITY
-  private nextTransitionMs = Number.POSITIVE_INFINITY
+  private lastTransitionAtMs = Number.NEGATIVE_INFINITY
+  private nextTransitionAtMs = Number.POSITIVE_INFINITY
   /** The highest version counter seen so far. Covers only the record kinds in LEGACY_KINDS. */
   highestCounter = 0
   private readonly onVersionStored: VersionStoredCallback
@@ -201,7 +201,7 @@ export class RecordSet {
     // Retain the new version for at least as long as the previous version, or for 30 days if the
     // previous version had no expiry. Otherwise a node that missed this write could resurrect the
     // previous version. If a fast clock put the previous counter in the future, count the 30 days
-    // from that counter, as `mayBeDeleted` expects.
+    // from that counter, as `mayHaveBeenDeleted` expects.
     const tombstoneExpiryMs = Math.max(nowMs, previousEntry?.record.counter ?? 0) + TOMBSTONE_TTL_MS
     const previousKeptUntilMs =
       previousEntry === undefined ? 0 : (previousEntry.record.keptUntilMs ?? tombstoneExpiryMs)
@@ -263,9 +263,9 @@ export class RecordSet {
    * scans the set only when a transition is due, so it is cheap to call often.
    */
   expire(nowMs: number): SharedRecord[] {
-    if (this.lastTransitionMs <= nowMs && nowMs < this.nextTransitionMs) return []
-    this.lastTransitionMs = Number.NEGATIVE_INFINITY
-    this.nextTransitionMs = Number.POSITIVE_INFINITY
+    if (this.lastTransitionAtMs <= nowMs && nowMs < this.nextTransitionAtMs) return []
+    this.lastTransitionAtMs = Number.NEGATIVE_INFINITY
+    this.nextTransitionAtMs = Number.POSITIVE_INFINITY
     const changedEntries: RecordEntry[] = []
     for (const entry of this.entries()) {
       const phase = getPhase(entry.record, nowMs)
@@ -320,7 +320,7 @@ export class RecordSet {
   }
 
   /** The digest of the record kinds added after 0.2.0, or '' if the set has no such records. */
-  get newKindsDigest(): string {
+  get nonLegacyKindsDigest(): string {
     const digest = this.combineDigests(BUCKETS_PER_GROUP, BUCKET_COUNT)
     return digest === EMPTY_DIGEST ? '' : digest
   }
@@ -445,11 +445,14 @@ export class RecordSet {
       inactive: keptUntilMs,
       purgeable: undefined,
     }[phase]
-    this.lastTransitionMs = Math.max(
-      this.lastTransitionMs,
+    this.lastTransitionAtMs = Math.max(
+      this.lastTransitionAtMs,
       phaseStartMs ?? Number.NEGATIVE_INFINITY,
     )
-    this.nextTransitionMs = Math.min(this.nextTransitionMs, phaseEndMs ?? Number.POSITIVE_INFINITY)
+    this.nextTransitionAtMs = Math.min(
+      this.nextTransitionAtMs,
+      phaseEndMs ?? Number.POSITIVE_INFINITY,
+    )
   }
 
   private combineDigests(firstBucket: number, endBucket: number): string {

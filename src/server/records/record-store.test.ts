@@ -60,7 +60,7 @@ test('RecordStore: if all peers run an older release, a write waits until a peer
   expect(await written).toEqual([{ durable: false }, ['shop']])
 })
 
-test('RecordStore: a stopping node hands over the records that its peers have missed', async () => {
+test('RecordStore: a stopping node sends its peers the records that they are missing', async () => {
   const cluster = new FakeCluster()
   const [a, b] = [await cluster.start('a'), await cluster.start('b')]
   cluster.cut('b')
@@ -87,7 +87,7 @@ test('RecordStore: both sides of a partition converge when it heals', async () =
 
 test('RecordStore: a node with peers but no cluster secret rejects writes', async () => {
   const cluster = new FakeCluster()
-  const alone = await cluster.start('a', { isShared: false, joinsCluster: false })
+  const alone = await cluster.start('a', { isShared: false, isJoinConfigured: false })
   await alone.put(BLOCK, 'shop', {})
   cluster.add('b')
   await expect(alone.put(BLOCK, 'wiki', {})).rejects.toThrow('cluster.secret')

@@ -48,7 +48,7 @@ export interface RecordStoreOptions extends ReplicationOptions {
   /** Whether this node has a `cluster.secret`. Without one, records are not replicated. */
   readonly isShared: boolean
   /** Whether this node is configured to join other nodes. */
-  readonly joinsCluster: boolean
+  readonly isJoinConfigured: boolean
   readonly storage: RecordStorage | undefined
   /** If set, the database is the backend and `storage` holds only a local copy. */
   readonly database?: Database | undefined
@@ -288,7 +288,7 @@ export class RecordStore {
     replace: (value: Value | undefined, nowMs: number) => RecordUpdate<Value> | undefined,
     exclusion: ExclusivityMode = 'exact',
   ): Promise<WriteResult | undefined> {
-    const { value, nowMs, swap } = await this.readForSwap(kind, key, exclusion)
+    const { value, nowMs, swap } = await this.beginCompareAndSet(kind, key, exclusion)
     const change = replace(value, nowMs)
     return change && swap(change)
   }
@@ -297,7 +297,7 @@ export class RecordStore {
    * Splits `compareAndSet` in two, for callers that do work in between: reads the record and
    * returns a `swap` function that performs the conditional write.
    */
-  async readForSwap<Value extends object>(
+  async beginCompareAndSet<Value extends object>(
     kind: RecordKind<Value>,
     key: string,
     exclusion: ExclusivityMode = 'exact',
@@ -358,7 +358,7 @@ export class RecordStore {
     // With a fast clock, the restore would skip valid records as expired.
     if (this.clock.isSeverelySkewed) await this.clock.rejectIfSkewed()
     // Require a quorum, because overwriting can undo deletions.
-    if (shouldOverwrite) await this.readForSwap(LEASE, 'restore')
+    if (shouldOverwrite) await this.beginCompareAndSet(LEASE, 'restore')
     const { set, kinds } = this.replica
     const getLimit = (kind: string) => kinds.get(kind)?.kind.budget ?? Number.POSITIVE_INFINITY
     // Report the skip counts from the first attempt. On a retry, the records that were already
@@ -478,8 +478,8 @@ export class RecordStore {
 
   /** Rejects writes in a cluster without a secret, where they would never reach the other nodes. */
   private requireReplication(): void {
-    const { isShared, joinsCluster } = this.options
-    if (!isShared && (joinsCluster || this.replicator.peers().length > 0)) {
+    const { isShared, isJoinConfigured } = this.options
+    if (!isShared && (isJoinConfigured || this.replicator.peers().length > 0)) {
       throw new RecordError('needs-secret', NO_SECRET_MESSAGE)
     }
   }

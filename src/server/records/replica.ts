@@ -50,7 +50,7 @@ export class Replica {
   private readonly options: ReplicaOptions
   private readonly subscribers: RecordSubscriber[] = []
   /** The time of the last `expire` call, and the watermark of the last purge. */
-  private lastExpireMs = 0
+  private lastExpirySweepAtMs = 0
   private lastPurgeWatermarkMs = 0
 
   constructor(options: ReplicaOptions) {
@@ -209,9 +209,9 @@ export class Replica {
     const { set, history, nowMs } = this
     const changedRecords = set.expire(nowMs)
     this.notify(changedRecords)
-    if (nowMs < this.lastExpireMs)
+    if (nowMs < this.lastExpirySweepAtMs)
       for (const subscriber of this.subscribers) subscriber(changedRecords)
-    this.lastExpireMs = nowMs
+    this.lastExpirySweepAtMs = nowMs
     if (changedRecords.length > 0 && shouldRetainTombstones(history.value, nowMs)) {
       void this.merge(set.renewTombstones(changedRecords, nowMs), false)
     }

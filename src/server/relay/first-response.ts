@@ -27,7 +27,7 @@ interface FirstResponseOptions {
   /**
    * Whether this node has another upstream for the endpoint that the request could be retried on.
    */
-  readonly hasSibling: () => boolean
+  readonly hasOtherUpstream: () => boolean
   readonly connections: AbandonedConnectionReaper<TrackedConnection>
   /** The tracing span, if the request is sampled. */
   readonly span: RelaySpan | undefined
@@ -59,7 +59,7 @@ export class FirstResponseHandler implements StreamHandler {
   private readonly relayStream: Stream
   private readonly kind: TrafficKind
   private readonly method: string
-  private readonly hasSibling: () => boolean
+  private readonly hasOtherUpstream: () => boolean
   private readonly connections: AbandonedConnectionReaper<TrackedConnection>
   private readonly span: RelaySpan | undefined
   private connection: RelayedConnection | undefined
@@ -71,7 +71,7 @@ export class FirstResponseHandler implements StreamHandler {
     this.kind = options.kind
     this.method = options.initialBytes.toString('latin1', 0, options.initialBytes.indexOf(SPACE))
     this.connections = options.connections
-    this.hasSibling = options.hasSibling
+    this.hasOtherUpstream = options.hasOtherUpstream
     this.span = options.span
   }
 
@@ -145,7 +145,7 @@ export class FirstResponseHandler implements StreamHandler {
     if (code === 'refused') refuse(this.relayStream, refused)
     else if (code === 'forbidden') refuse(this.relayStream, forbidden, message)
     else if (code === 'declined')
-      refuse(this.relayStream, this.hasSibling() ? sibling : declined, message)
+      refuse(this.relayStream, this.hasOtherUpstream() ? sibling : declined, message)
     else this.relayStream.reset(undefined, resetCode)
   }
 

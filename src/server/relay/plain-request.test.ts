@@ -17,7 +17,8 @@ test.each([
   ['a length and trailers', SIZED, BODY, 'b: c\r\n\r\n'],
   ['a length of 0 and no trailers', `${POST}content-length: 0\r\n\r\n`, '', '\r\n'],
 ])(
-  'PlainRequestConverter: converts a request with %s to plain HTTP/1.1, however it is chunked',
+  'PlainRequestConverter: converts a request with %s to plain HTTP/1.1, however the ' +
+    'input is split',
   (_, head, body, trailers) => {
     const sent = withLateTrailers(head, trailers !== undefined) + body + (trailers ?? '')
     fc.assert(

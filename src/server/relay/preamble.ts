@@ -182,14 +182,14 @@ function decodeTrace(bytes: Uint8Array): SpanContext {
   return { traceId: ids.slice(0, 2 * TRACE_ID_BYTES), spanId: ids.slice(2 * TRACE_ID_BYTES) }
 }
 
-export type PreambleProgress =
+export type PreambleDecodeResult =
   | { readonly kind: 'more' }
   | { readonly kind: 'preamble'; readonly preamble: RelayPreamble; readonly byteLength: number }
   | { readonly kind: 'call'; readonly call: CallPreamble; readonly byteLength: number }
   | { readonly kind: 'violation' }
 
 /** Decodes the preamble at the start of `bytes`. The client's request follows it. */
-export function decodePreamble(bytes: Uint8Array): PreambleProgress {
+export function decodePreamble(bytes: Uint8Array): PreambleDecodeResult {
   const [version, endpointLength = 0, tenantLength = 0, address = 0, kindByte = 0] = bytes
   const isTraced = (kindByte & TRACED_FLAG) !== 0
   const isForListener = (kindByte & LISTENER_FLAG) !== 0

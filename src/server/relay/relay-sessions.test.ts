@@ -191,7 +191,7 @@ async function requestInFlight(): Promise<{
   return { owner, relay, stream: stream ?? expect.fail('no stream'), socket, ends, lost }
 }
 
-test('RelaySessions: a request addressed to a specific listener never reaches a different listener', async () => {
+test('RelaySessions: a request addressed to a specific agent listener never reaches a different listener', async () => {
   const registry = new EndpointRegistry()
   const { relay } = await twoNodes(registry)
   const [first, second, gone] = ['1', '2', '3'].map((digit) => digit.repeat(32))

@@ -47,8 +47,8 @@ const INBOUND_CONFIG = {
   ...SHARED_CONFIG,
   role: 'server',
   acceptStreams: true,
-  peerOpensForClients: true,
-  peerReadsResetCodes: true,
+  peerOpensStreamsForClients: true,
+  peerSupportsResetCodes: true,
 } as const
 
 /** The remote node of a relay session. */
@@ -279,8 +279,8 @@ export class RelaySessions {
       return existingSession
     const { runtime, budget, windowBytesMax, dial, onLimitExceeded, logger } = this.options
     const peerConfig = {
-      peerReadsEnded: peer.features.has('ends-in-order'),
-      peerReadsResetCodes: peer.features.has('reset-codes'),
+      peerSupportsGracefulClose: peer.features.has('ends-in-order'),
+      peerSupportsResetCodes: peer.features.has('reset-codes'),
       outageTimeoutMs: peer.features.has('outlasts-outages') ? this.outageTimeoutMs : 0,
     }
     const session = new OutgoingSession(

@@ -5,10 +5,10 @@ import type { Upstream } from '../upstreams/upstream.ts'
 import { encodePreamble, RelayVerdict, type RelayPreamble } from './preamble.ts'
 
 /**
- * Called when an upstream on the peer fails to connect to its service. `hasSibling` is true if the
- * peer has other upstreams to retry on.
+ * Called when an upstream on the peer fails to connect to its service. `hasOtherUpstream` is true
+ * if the peer has other upstreams to retry on.
  */
-export type ServiceUnreachableCallback = (hasSibling: boolean) => void
+export type ServiceUnreachableCallback = (hasOtherUpstream: boolean) => void
 
 /**
  * An upstream that relays a request to a peer that has a tunnel for the endpoint. A TCP connection
@@ -36,7 +36,7 @@ export class RelayUpstream implements Upstream {
     return this.conn.session.canOpenStream
   }
 
-  get readsLateTrailers(): boolean {
+  get supportsLateTrailers(): boolean {
     return this.preamble.hasLateTrailers === true
   }
 
@@ -113,9 +113,9 @@ class RelayedResponse implements StreamHandler {
     if (verdict === RelayVerdict.forbidden) {
       return this.handler.reset(new YamuxError('forbidden', reason))
     }
-    const hasSibling = verdict === RelayVerdict.sibling
-    const isDeclined = hasSibling || verdict === RelayVerdict.declined
-    if (isDeclined) this.onServiceUnreachable(hasSibling)
+    const hasOtherUpstream = verdict === RelayVerdict.sibling
+    const isDeclined = hasOtherUpstream || verdict === RelayVerdict.declined
+    if (isDeclined) this.onServiceUnreachable(hasOtherUpstream)
     this.handler.reset(
       isDeclined
         ? new YamuxError('declined', reason === '' ? undefined : reason)

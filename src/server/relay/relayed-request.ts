@@ -130,7 +130,9 @@ export class RelayedRequest implements StreamHandler {
         const isFailure = bytes[0] === RelayVerdict.declined && preamble.hasTarget !== true
         if (!isFailure) return handlerB.data(bytes)
         workers.workerSelector.recordServiceFailure(worker, preamble.routeKey)
-        const verdict = this.hasSibling(preamble) ? RelayVerdict.sibling : RelayVerdict.declined
+        const verdict = this.hasOtherUpstream(preamble)
+          ? RelayVerdict.sibling
+          : RelayVerdict.declined
         handlerB.data(Uint8Array.of(verdict, ...bytes.subarray(1)))
       },
       end: () => handlerB.end(),
@@ -144,7 +146,7 @@ export class RelayedRequest implements StreamHandler {
   /**
    * Whether this node has another upstream for the endpoint that the request could be retried on.
    */
-  private hasSibling({ routeKey, pinning, listenerId }: RelayPreamble): boolean {
+  private hasOtherUpstream({ routeKey, pinning, listenerId }: RelayPreamble): boolean {
     // A pinned connection is bound to one tunnel, and a sticky session to one listener.
     if (pinning?.step === 'pinned' || listenerId !== undefined) return false
     const { upstreams, workers } = this.dependencies
@@ -161,7 +163,7 @@ export class RelayedRequest implements StreamHandler {
     const response = new FirstResponseHandler(this.relayStream, {
       kind,
       initialBytes: this.buffered,
-      hasSibling: () => this.hasSibling(preamble),
+      hasOtherUpstream: () => this.hasOtherUpstream(preamble),
       connections: this.dependencies.connections,
       span,
     })
@@ -180,7 +182,8 @@ export class RelayedRequest implements StreamHandler {
     const parentSpan = kind === 'request' ? (span?.context ?? trace) : undefined
     response.splice(stream, this.injectAgentHeaders(upstream, stream, { pinning, parentSpan }), {
       upstream,
-      stripsLateTrailers: preamble.hasLateTrailers === true && upstream.readsLateTrailers !== true,
+      stripsLateTrailers:
+        preamble.hasLateTrailers === true && upstream.supportsLateTrailers !== true,
     })
   }
 
@@ -219,7 +222,7 @@ export class RelayedRequest implements StreamHandler {
     if (connectionId !== undefined) this.dependencies.pins.pin(upstream, connectionId)
     const sendsConnectionId =
       connectionId !== undefined && upstream.announcement.features.has('connection-id')
-    const sendsTraceparent = parentSpan !== undefined && upstream.readsTrace === true
+    const sendsTraceparent = parentSpan !== undefined && upstream.supportsTracing === true
     if (!sendsConnectionId && !sendsTraceparent) return buffered
     const lineEnd = buffered.indexOf('\r\n') + 2
     let line = buffered.toString('latin1', 0, lineEnd)

@@ -50,7 +50,7 @@ class RecordingExchange implements ClientExchange {
     }
     this.attempts = new Attempts(this, {
       sharedState: port,
-      request: { ...request, isNamedByHost: true, isTcp: false, body: 'none', headers: [] },
+      request: { ...request, isRoutedByHost: true, isTcp: false, body: 'none', headers: [] },
       timeoutMs,
       release: () => this.calls.push('release'),
     })
@@ -202,7 +202,7 @@ describe('holding requests until an endpoint has an upstream', () => {
     return { ...world, second }
   }
 
-  test('Attempts: holds a request for an endpoint that recently had an upstream', () => {
+  test('Attempts: holds a request to wait for a reconnect if its endpoint recently had an upstream', () => {
     const port = new FakePort(undefined)
     port.disappeared = true
     const exchange = new RecordingExchange(port)
@@ -214,7 +214,7 @@ describe('holding requests until an endpoint has an upstream', () => {
     expect(upstream.stream.written).toBe(HEAD)
   })
 
-  test('Attempts: holds a request whose upstream is lost until a replacement appears', () => {
+  test("Attempts: when a request's upstream disconnects, holds the request until a new upstream connects", () => {
     const { port, exchange, second } = lost()
     vi.advanceTimersByTime(HOLD_MS - 1)
     port.appear(second)

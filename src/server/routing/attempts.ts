@@ -102,7 +102,7 @@ export interface Route extends BalancedSearch {
 const ATTEMPTS_MAX = 4
 
 /** How often to check whether a waiting request's send queue is still making progress. */
-const QUEUE_CHECK_MS = 1_000
+const SEND_QUEUE_CHECK_INTERVAL_MS = 1_000
 
 /**
  * The states of a request:
@@ -326,7 +326,7 @@ export class Attempts implements WithDeadline {
       this.deadlineMs =
         queuedBytes === 0
           ? this.responseDeadlineMs
-          : Math.min(this.responseDeadlineMs, nowMs + QUEUE_CHECK_MS)
+          : Math.min(this.responseDeadlineMs, nowMs + SEND_QUEUE_CHECK_INTERVAL_MS)
       return
     }
     this.options.sharedState.waitingRequests.remove(this)
@@ -348,7 +348,7 @@ export class Attempts implements WithDeadline {
   private setDeadline(): void {
     const nowMs = performance.now()
     this.responseDeadlineMs = nowMs + this.options.timeoutMs
-    this.deadlineMs = Math.min(this.responseDeadlineMs, nowMs + QUEUE_CHECK_MS)
+    this.deadlineMs = Math.min(this.responseDeadlineMs, nowMs + SEND_QUEUE_CHECK_INTERVAL_MS)
   }
 
   private stopDeadline(): void {

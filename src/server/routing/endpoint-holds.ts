@@ -2,8 +2,8 @@ import { FairQueue } from '../../std/fair-queue.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import { clientNetwork } from '../../std/client-network.ts'
 
-const QUEUED_PER_ENDPOINT_MAX = 256
-const QUEUED_MAX = 4_096
+const ENDPOINT_QUEUE_LENGTH_MAX = 256
+const QUEUE_LENGTH_MAX = 4_096
 
 /**
  * Describes a request that waits for its endpoint to reconnect. `deadlineMs` is undefined the first
@@ -27,7 +27,7 @@ interface QueuedRequest {
 export class EndpointHolds {
   /** The waiting requests of each endpoint. Empty queues are removed. */
   private readonly queuesByEndpoint = new Map<RouteKey, FairQueue<QueuedRequest>>()
-  private readonly globalQueue = new FairQueue<QueuedRequest>(QUEUED_MAX)
+  private readonly globalQueue = new FairQueue<QueuedRequest>(QUEUE_LENGTH_MAX)
   private readonly holdMs: number
 
   /** `holdMs` is the maximum hold time. 0 disables holding. */
@@ -46,7 +46,7 @@ export class EndpointHolds {
     const { clientAddress = '', deadlineMs = nowMs + this.holdMs } = holdOptions
     if (deadlineMs <= nowMs) return undefined
     const client = clientNetwork(clientAddress)
-    const queue = this.queuesByEndpoint.get(routeKey) ?? new FairQueue(QUEUED_PER_ENDPOINT_MAX)
+    const queue = this.queuesByEndpoint.get(routeKey) ?? new FairQueue(ENDPOINT_QUEUE_LENGTH_MAX)
     const dequeue = (): void => {
       clearTimeout(timer)
       queue.remove(client, queuedRequest)

@@ -33,7 +33,7 @@ export interface BalancedSearch extends UpstreamSearch {
 }
 
 /** How long a listener is ejected after its node reports that its service is unreachable. */
-const EJECTION_TIMES = { ejectMs: 1_000, ejectMaxMs: 30_000 }
+const EJECTION_TIMES = { baseEjectionTimeMs: 1_000, ejectionTimeMaxMs: 30_000 }
 
 /**
  * The outcome of listener selection:
@@ -91,7 +91,7 @@ export class ListenerRouter {
   }
 
   /** Records that no listener can serve the request. */
-  recordLost(selector: ListenerSelector): void {
+  recordNoListenerAvailable(selector: ListenerSelector): void {
     this.recordOutcome(selector, 'lost')
   }
 
@@ -106,16 +106,16 @@ export class ListenerRouter {
       selector.isPreferred(target) && isEligible(target)
     const upstream =
       (listeners.isUniform && selector.keyHash === undefined
-        ? this.chooseWhere(request, (target) => this.isLocal(target) && isBest(target))
+        ? this.chooseEligibleUpstream(request, (target) => this.isLocal(target) && isBest(target))
         : undefined) ??
-      this.chooseWhere(request, isBest) ??
-      this.chooseWhere(request, isEligible) ??
-      (search.healthyOnly === true ? undefined : this.chooseWhere(request, MATCH_ALL))
+      this.chooseEligibleUpstream(request, isBest) ??
+      this.chooseEligibleUpstream(request, isEligible) ??
+      (search.healthyOnly === true ? undefined : this.chooseEligibleUpstream(request, MATCH_ALL))
     if (upstream !== undefined) this.recordOutcome(selector, decision)
     return upstream
   }
 
-  private chooseWhere(
+  private chooseEligibleUpstream(
     request: SelectionContext,
     isEligible: (target: ListenerTarget) => boolean,
   ): Upstream | undefined {

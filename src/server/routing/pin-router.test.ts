@@ -88,7 +88,7 @@ test('PinRouter: sends no connection id to an agent that uses one connection per
   expect(client.getPin(asRouteKey('e'))).toBeUndefined()
 })
 
-test('PinRouter: requests stay on the pinned tunnel, and the client connection closes with it', () => {
+test('PinRouter: requests stay on the pinned tunnel, and the client connection closes when that tunnel closes', () => {
   const { ask, serve, client, ends } = world()
   const tunnel = upstream('connection-id')
   const remove = serve(tunnel)

@@ -15,7 +15,7 @@ const REQUEST: EdgeRequest = {
   target: '/path?token=secret',
   host: 'a.b',
   endpointId: 'a',
-  isNamedByHost: true,
+  isRoutedByHost: true,
   isTcp: false,
   body: 'none',
   headers: [],
@@ -69,7 +69,7 @@ test("RequestTrace: propagates the client's trace id with the attempt as the par
   const { spanId } = trace.attemptContext
   const traceparent = `traceparent: 00-${traceId}-${spanId}-01`
   expect(trace.startAttempt(HEAD, fakeUpstream())).toContain(traceparent)
-  const reader = Object.assign(fakeUpstream(), { readsTrace: true })
+  const reader = Object.assign(fakeUpstream(), { supportsTracing: true })
   expect(trace.startAttempt(HEAD, reader)).toContain(`x-piko-trace: 00-${traceId}-${spanId}-01`)
   trace.ended({ ...OUTCOME, status: 502 })
   expect(spans.at(-1)).toMatchObject({ traceId, parentId: 'b'.repeat(16), error: 'status 502' })

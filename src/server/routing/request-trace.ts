@@ -119,7 +119,7 @@ export class RequestTrace {
     this.agentReportParser = undefined
     if (head === '') return head
     // An agent that supports tracing writes the `traceparent` for its service itself.
-    if (upstream.readsTrace === true)
+    if (upstream.supportsTracing === true)
       return withHeader(head, TRACE_HEADER, formatTraceparent(attemptContext))
     return withTraceparent(head, attemptContext, options.parent !== undefined)
   }

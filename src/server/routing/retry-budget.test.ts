@@ -2,22 +2,22 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { asRouteKey } from '../../cluster/route-key.ts'
 import { Metrics } from '../../metrics/metrics.ts'
-import { ENDPOINTS_MAX, RetryBudget, BALANCE_MAX } from './retry-budget.ts'
+import { ENDPOINTS_MAX, RetryBudget, RETRY_TOKENS_MAX } from './retry-budget.ts'
 
 const SHOP = asRouteKey('shop')
 
 /** A budget with only the given number of retries left. */
 function allowanceWith(saved: number): RetryBudget {
   const allowance = new RetryBudget(new Metrics())
-  for (let i = saved; i < BALANCE_MAX; i++) allowance.tryWithdraw(SHOP)
+  for (let i = saved; i < RETRY_TOKENS_MAX; i++) allowance.tryWithdraw(SHOP)
   return allowance
 }
 
 test('RetryBudget: accumulated retry tokens are capped at one burst', () => {
-  const allowance = allowanceWith(BALANCE_MAX)
+  const allowance = allowanceWith(RETRY_TOKENS_MAX)
   for (let i = 0; i < 100; i++) allowance.deposit(SHOP)
-  const granted = Array.from({ length: BALANCE_MAX + 5 }, () => allowance.tryWithdraw(SHOP))
-  expect(granted.filter(Boolean)).toHaveLength(BALANCE_MAX)
+  const granted = Array.from({ length: RETRY_TOKENS_MAX + 5 }, () => allowance.tryWithdraw(SHOP))
+  expect(granted.filter(Boolean)).toHaveLength(RETRY_TOKENS_MAX)
 })
 
 test('RetryBudget: during a long outage, retries are limited to a fraction of the requests', () => {

@@ -10,7 +10,7 @@ const RETRY_RATIO = 0.2
  * The maximum number of retries that an endpoint can accumulate. It is roughly the number of
  * requests in flight to a node when that node fails.
  */
-export const BALANCE_MAX = 1_000
+export const RETRY_TOKENS_MAX = 1_000
 
 /**
  * The maximum number of endpoints whose retry balance is tracked. Beyond that, the oldest entry is
@@ -28,7 +28,8 @@ export class RetryBudget {
   private readonly sentCounter: Counter
   private readonly deniedCounter: Counter
   /**
-   * Each endpoint's remaining retries. Endpoints at the full balance (BALANCE_MAX) have no entry.
+   * Each endpoint's remaining retries. Endpoints at the full balance (RETRY_TOKENS_MAX) have no
+   * entry.
    */
   private readonly balances = new BoundedMap<RouteKey, number>(ENDPOINTS_MAX)
 
@@ -52,7 +53,7 @@ export class RetryBudget {
   deposit(routeKey: RouteKey): void {
     const balance = this.balances.size === 0 ? undefined : this.balances.get(routeKey)
     if (balance === undefined) return
-    if (balance + RETRY_RATIO >= BALANCE_MAX) this.balances.delete(routeKey)
+    if (balance + RETRY_RATIO >= RETRY_TOKENS_MAX) this.balances.delete(routeKey)
     else this.balances.set(routeKey, balance + RETRY_RATIO)
   }
 
@@ -60,7 +61,7 @@ export class RetryBudget {
    * Withdraws one retry from the endpoint's retry budget. Returns false if the budget is exhausted.
    */
   tryWithdraw(routeKey: RouteKey): boolean {
-    const balance = this.balances.get(routeKey) ?? BALANCE_MAX
+    const balance = this.balances.get(routeKey) ?? RETRY_TOKENS_MAX
     if (balance < 1) {
       this.deniedCounter.inc()
       return false

@@ -92,7 +92,7 @@ test('Router: picks the local tunnel with the fewest in-flight requests', () => 
   expect([router.pick(search()), router.pick(search())]).toEqual([idle, idle])
 })
 
-test('Router: relays and counts the request if there is no local tunnel', async () => {
+test('Router: relays a request to another node if there is no local tunnel, and counts it as a remote request', async () => {
   const { router, join, relayed, relayUpstream, metrics } = world()
   join('n2', 1)
   expect(router.pick(search())).toBe(relayUpstream)

@@ -111,7 +111,7 @@ export class Router {
     if (!this.isServed(routeKey)) return ERROR_REPLIES.noUpstream
     if (pinning !== undefined) return ERROR_REPLIES.sharedLogin
     if (selector?.requiresSessionListener !== true) return ERROR_REPLIES.noUpstream
-    this.listenerRouter.recordLost(selector)
+    this.listenerRouter.recordNoListenerAvailable(selector)
     return SESSION_GONE
   }
 
@@ -162,8 +162,8 @@ export class Router {
   private relay(node: ClusterNode, search: UpstreamSearch, pinning?: RelayedPin): Upstream {
     const { routeKey, triedNodes } = search
     triedNodes.add(node.id)
-    return this.createRelayUpstream(node, search, { pinning }, (hasSibling) => {
-      if (hasSibling) triedNodes.delete(node.id)
+    return this.createRelayUpstream(node, search, { pinning }, (hasOtherUpstream) => {
+      if (hasOtherUpstream) triedNodes.delete(node.id)
       else this.table.recordServiceFailure(node.id, routeKey, performance.now())
     })
   }

@@ -18,7 +18,7 @@ export class CallMessageReader implements StreamHandler, BufferHolder, BufferHol
   stream: Stream | undefined
   readonly client = ''
   bufferedBytes = 0
-  lastProgressMs = 0
+  lastProgressAtMs = 0
   private chunks: Uint8Array[] = []
   private isFinished = false
 
@@ -32,10 +32,10 @@ export class CallMessageReader implements StreamHandler, BufferHolder, BufferHol
     this.stream?.consumed(bytes.length)
     if (this.isFinished) return
     this.bufferedBytes += bytes.length
-    this.lastProgressMs = performance.now()
+    this.lastProgressAtMs = performance.now()
     this.chunks.push(bytes)
     this.budget.register?.(this)
-    this.budget.adjustBufferedBytes(bytes.length, this.lastProgressMs)
+    this.budget.adjustBufferedBytes(bytes.length, this.lastProgressAtMs)
     if (this.bufferedBytes > CALL_BYTES_MAX) {
       this.finish({ kind: 'invalid', reason: `more than ${CALL_BYTES_MAX} bytes` })
     }
@@ -80,7 +80,7 @@ export class CallMessageReader implements StreamHandler, BufferHolder, BufferHol
     if (this.isFinished) return
     this.isFinished = true
     this.budget.unregister?.(this)
-    this.budget.adjustBufferedBytes(-this.bufferedBytes, this.lastProgressMs)
+    this.budget.adjustBufferedBytes(-this.bufferedBytes, this.lastProgressAtMs)
     this.chunks = []
     this.done(message)
   }

@@ -189,7 +189,7 @@ test('NodeCalls: an unanswered call times out and is cleaned up on both nodes', 
   await eventually(() => expect(callee.sessions.calls.inFlight).toBe(0))
 })
 
-test('NodeCalls: rejects state-changing calls from peers without a cluster secret', async () => {
+test('NodeCalls: without a cluster secret, rejects state-changing calls from peers', async () => {
   const { caller, callee } = await twoMembers({ isAuthenticated: false })
   const change = vi.fn()
   respond(callee, named('change', true), change)

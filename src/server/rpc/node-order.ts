@@ -68,11 +68,14 @@ export class NodeOrder {
 
   private isBefore(left: ClusterNode, right: ClusterNode): boolean {
     if (left.isLeaving !== right.isLeaving) return right.isLeaving
-    const [leftMs, rightMs] = [this.getStartOrInfinity(left), this.getStartOrInfinity(right)]
+    const [leftMs, rightMs] = [
+      this.getStartTimeOrInfinity(left),
+      this.getStartTimeOrInfinity(right),
+    ]
     return leftMs === rightMs ? left.id < right.id : leftMs < rightMs
   }
 
-  private getStartOrInfinity({ id }: ClusterNode): number {
+  private getStartTimeOrInfinity({ id }: ClusterNode): number {
     return this.dependencies.getStartMs(id) ?? Number.POSITIVE_INFINITY
   }
 }

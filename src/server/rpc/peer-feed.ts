@@ -14,10 +14,10 @@ interface PeerFeedOptions {
 }
 
 /** The maximum queue length per peer. Beyond it, the oldest messages are dropped. */
-const QUEUE_MAX = 10_000
+const QUEUE_LENGTH_MAX = 10_000
 
 /** The maximum number of messages per RPC, which keeps it well below the size limit. */
-const BATCH_MAX = 1_000
+const MESSAGES_PER_BATCH_MAX = 1_000
 
 /**
  * The RPC error codes that are retried: the request did not reach the peer, or the response was
@@ -62,7 +62,7 @@ export class PeerFeed<Message> {
     for (const nodeId of new Set([...this.queues.keys(), ...this.options.nodeOrder.peers()])) {
       const queue = this.queues.get(nodeId)
       if (queue === undefined) void this.drainQueue(nodeId, [message])
-      else if (queue.push(message) > QUEUE_MAX) queue.shift()
+      else if (queue.push(message) > QUEUE_LENGTH_MAX) queue.shift()
     }
   }
 
@@ -71,7 +71,7 @@ export class PeerFeed<Message> {
     const { calls, nodeOrder, timers = SYSTEM_TIMERS } = this.options
     this.queues.set(nodeId, queue)
     while (queue.length > 0) {
-      const batch = queue.splice(0, BATCH_MAX)
+      const batch = queue.splice(0, MESSAGES_PER_BATCH_MAX)
       try {
         await calls.call(nodeId, this.call, batch, TIMEOUT_MS)
       } catch (error) {

@@ -69,7 +69,7 @@ test("PeerLists: fetches a peer's list if its digest differs, and refetches only
   expect(await pass(40)).toEqual(['b@90', 'c@100'])
 })
 
-test('PeerLists: fetches the list of a peer on an older release, and neither it nor an unreachable peer blocks other peers', async () => {
+test('PeerLists: fetches the list of a peer on an older release, and an outdated or unreachable peer does not block fetches from other peers', async () => {
   const { calls, pass } = worldOf({ a: [], older: ['1'], lost: ['1'], d: ['1'] })
   expect(await pass(6)).toContain('older@0')
   calls.cutOff.add('lost')

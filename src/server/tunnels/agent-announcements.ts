@@ -1,7 +1,7 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import {
   DEFAULT_ANNOUNCEMENT,
-  parseAgent,
+  parseAgentAnnouncement,
   type AgentAnnouncement,
 } from '../../protocol/agent-announcement.ts'
 import {
@@ -45,7 +45,7 @@ export class AgentAnnouncements {
   ): AgentAnnouncement {
     const header = headers[AGENT_HEADER]
     if (typeof header !== 'string') return DEFAULT_ANNOUNCEMENT
-    const agent = parseAgent(header, String(headers[LABELS_HEADER] ?? ''))
+    const agent = parseAgentAnnouncement(header, String(headers[LABELS_HEADER] ?? ''))
     if (!('error' in agent)) return agent
     this.ignoredCounter.inc()
     this.logger.warn('x-piko-agent ignored', { ...logFields, reason: agent.error })

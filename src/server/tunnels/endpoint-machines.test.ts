@@ -5,7 +5,7 @@ import { EndpointMachines } from './endpoint-machines.ts'
 
 const ORDERS = asRouteKey('orders')
 
-test('EndpointMachines: when a second machine serves an endpoint, logs it once and warns the listener', () => {
+test('EndpointMachines: when a second machine serves an endpoint, logs one message and warns the agent', () => {
   const logger = new RecordingLogger()
   const machines = new EndpointMachines(logger)
   machines.opened(ORDERS, { name: 'vm1' }, {})

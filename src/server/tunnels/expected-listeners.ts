@@ -11,7 +11,7 @@ export interface ListenerRef {
 }
 
 /** How long a listener is expected to reconnect. It must exceed the time that a reconnect takes. */
-const EXPECTED_TTL_MS = 30_000
+const EXPECTED_RECONNECT_TTL_MS = 30_000
 
 /**
  * The listeners that another worker process of this node has asked to reconnect. They name this
@@ -29,7 +29,7 @@ export class ExpectedListeners {
     for (const listener of listeners) {
       const key = toKey(listener)
       this.expiryByListener.delete(key)
-      this.expiryByListener.set(key, nowMs + EXPECTED_TTL_MS)
+      this.expiryByListener.set(key, nowMs + EXPECTED_RECONNECT_TTL_MS)
     }
   }
 

@@ -233,7 +233,7 @@ test('Handshake: token renewals use a per-client verification queue, separate fr
   expect(world.lines[2]).toBe(world.lines[3])
 })
 
-test('Handshake: a listener that announces no features is registered without make-before-break support', async () => {
+test('Handshake: an agent listener that announces no features is registered without make-before-break support', async () => {
   const world = new World({ liveNodes: 2 })
   const registration = await world.register('/piko/v1/upstream/shop')
   expect(registration).toMatchObject({
@@ -251,7 +251,7 @@ test('Handshake: without tenant namespaces, the route key is the plain endpoint 
   expect(await world.register('/piko/v1/upstream/shop')).toMatchObject({ routeKey: 'shop' })
 })
 
-test('Handshake: a draining node redirects listeners to other nodes before it checks any limit', async () => {
+test('Handshake: a draining node redirects agents to other nodes before it checks any limit', async () => {
   const world = new World({ liveNodes: 2, maxTunnels: 1 })
   world.limits.opened('192.0.2.9')
   world.handshake.startDraining()

@@ -15,7 +15,7 @@ import { clientNetwork } from '../../std/client-network.ts'
 import type { EndpointPolicies } from '../access/endpoint-policy.ts'
 import type { Release, TenantQuotas } from '../tenants/quotas.ts'
 import type { TenantDirectory } from '../tenants/tenant-directory.ts'
-import { endpointIdError } from '../../net/endpoint-id.ts'
+import { validateEndpointId } from '../../net/endpoint-id.ts'
 import { toRouteKey } from '../tenants/route-key.ts'
 import { supportsMakeBeforeBreak, type AgentAnnouncements } from './agent-announcements.ts'
 import type { Placement } from './placement.ts'
@@ -45,7 +45,7 @@ export interface Registration extends AdmittedToken {
   /** Empty if there is no tenant. */
   readonly tenantId: string
   /** Whether the listener renews its token over the open tunnel. */
-  readonly renewsToken: boolean
+  readonly supportsTokenRenewal: boolean
   /** The client IP, as reported by trusted proxies. */
   readonly clientIp: string
   /** The client's source port, or 0 behind a proxy that reports only the IP. */
@@ -153,7 +153,7 @@ export class Handshake {
       if (grant !== undefined && !allowsEndpoint(grant, 'listen', endpointId)) {
         return DENIALS[gate.refuse(denyEndpoint(grant, 'listen', endpointId)).refused]
       }
-      const error = endpointIdError(endpointId, this.options.tenants.getNamespace(tenantId))
+      const error = validateEndpointId(endpointId, this.options.tenants.getNamespace(tenantId))
       if (error !== undefined) return { status: 400, error }
       if (hosts === undefined) return { status: 400, error: `invalid ${HOSTS_HEADER}` }
       return this.checkHostClaims(hosts, identity) ?? { endpointId, hosts, identity }
@@ -195,7 +195,8 @@ export class Handshake {
       routeKey,
       tenantId,
       ...token,
-      renewsToken: announcement.features.has('renews-token') && Number.isFinite(token.expiresAtMs),
+      supportsTokenRenewal:
+        announcement.features.has('renews-token') && Number.isFinite(token.expiresAtMs),
       clientIp,
       clientPort: withPeerPort(request.socket, clientIp).port,
       announcement,
@@ -269,7 +270,7 @@ function parseEndpointId(url: string): string | UpstreamError {
   }
   try {
     const endpointId = decodeURIComponent(segment)
-    const error = endpointIdError(endpointId, '')
+    const error = validateEndpointId(endpointId, '')
     return error === undefined ? endpointId : { status: 400, error }
   } catch {
     return { status: 400, error: 'endpoint id is not valid percent-encoding' }

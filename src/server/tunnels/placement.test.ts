@@ -42,7 +42,7 @@ test.each([
 )
 
 test.each(['n%2F1', 'n2, n%2F1', ' n%2F1 ,n2'])(
-  'Placement: redirects a listener whose x-piko-avoid header %j lists the local node',
+  'Placement: redirects a tunnel handshake whose x-piko-avoid header %j lists the local node',
   (nodes) => {
     const headers = { 'x-piko-avoid': nodes }
     const why = placement().findRedirectReason(headers, LISTENER, tunnels())
@@ -53,12 +53,12 @@ test.each(['n%2F1', 'n2, n%2F1', ' n%2F1 ,n2'])(
   },
 )
 
-test('Placement: accepts a listener whose x-piko-avoid header lists only other nodes', () => {
+test('Placement: accepts a tunnel handshake whose x-piko-avoid header lists only other nodes', () => {
   const headers = { 'x-piko-avoid': 'n2,n%2F11,n/1' }
   expect(placement().findRedirectReason(headers, LISTENER, tunnels())).toBeUndefined()
 })
 
-test("Placement: redirects a listener's second tunnel to another node if it is opened right after the first", () => {
+test("Placement: redirects an agent listener's second tunnel to another node if its first tunnel has just opened", () => {
   const opened = tunnels({ hasJustOpened: true })
   expect(placement(2).findRedirectReason({}, LISTENER, opened)).toBe(
     'the listener has a tunnel to this node',
@@ -67,13 +67,13 @@ test("Placement: redirects a listener's second tunnel to another node if it is o
   expect(placement(2).findRedirectReason({}, LISTENER, tunnels())).toBeUndefined()
 })
 
-test('Placement: accepts an additional tunnel from a listener that sends x-piko-holds', () => {
+test('Placement: accepts an additional tunnel from an agent listener that sends the x-piko-holds header', () => {
   const headers = { 'x-piko-holds': '3' }
   const opened = tunnels({ hasJustOpened: true })
   expect(placement().findRedirectReason(headers, LISTENER, opened)).toBeUndefined()
 })
 
-test("Placement: the node with the most tunnels redirects a listener's second tunnel even if it sends x-piko-holds", () => {
+test("Placement: the node with the most tunnels redirects an agent listener's second tunnel even if the handshake has an x-piko-holds header", () => {
   const why = (set: TunnelSet) =>
     placement(2, true).findRedirectReason({ 'x-piko-holds': '0' }, LISTENER, set)
   expect(why(tunnels())).toBeUndefined()
@@ -85,7 +85,7 @@ test('Placement: a refusal reports the number of other nodes, excluding draining
   expect(placement(3).redirectHeaders(true)).toEqual({ 'x-piko-other-nodes': '3' })
 })
 
-test('Placement: a dial with x-piko-holds: 3 marks a listener as unable to reach other nodes for a few seconds', () => {
+test('Placement: for a few seconds after a dial with x-piko-holds: 3, reports that an agent listener cannot reach other nodes', () => {
   vi.useFakeTimers()
   onTestFinished(() => void vi.useRealTimers())
   const node = placement()

@@ -41,8 +41,8 @@ export class Placement implements HandshakeObservations {
   private readonly getLiveNodeCount: () => number
   private readonly hasMostTunnels: () => boolean
   private mostTunnelsCache = { isTrue: false, untilMs: 0 }
-  private lastStuckMs = Number.NEGATIVE_INFINITY
-  lastReplacementMs = Number.NEGATIVE_INFINITY
+  private lastStuckAtMs = Number.NEGATIVE_INFINITY
+  lastReplacementAtMs = Number.NEGATIVE_INFINITY
 
   /** `hasMostTunnels` reports whether this node has more tunnels than every other node. */
   constructor(nodeId: string, getLiveNodeCount: () => number, hasMostTunnels: () => boolean) {
@@ -59,12 +59,12 @@ export class Placement implements HandshakeObservations {
   /** Records a handshake from a listener with a valid token. */
   recordDial(headers: IncomingHttpHeaders): void {
     if (Number(headers[TUNNEL_COUNT_HEADER]) >= STUCK_TUNNELS_MIN)
-      this.lastStuckMs = performance.now()
-    if (this.isReplacement(headers)) this.lastReplacementMs = performance.now()
+      this.lastStuckAtMs = performance.now()
+    if (this.isReplacement(headers)) this.lastReplacementAtMs = performance.now()
   }
 
   get hasStuckListener(): boolean {
-    return performance.now() - this.lastStuckMs < STUCK_TTL_MS
+    return performance.now() - this.lastStuckAtMs < STUCK_TTL_MS
   }
 
   /** The headers for every handshake response. */

@@ -26,7 +26,7 @@ class World {
   }
   /** Upstreams sent to a requesting node, and which endpoints it already served. */
   readonly lent: [number, boolean[]][] = []
-  readonly listeners = { hasStuckListener: false, lastReplacementMs: Number.NEGATIVE_INFINITY }
+  readonly listeners = { hasStuckListener: false, lastReplacementAtMs: Number.NEGATIVE_INFINITY }
   /** The gossip keys that this node advertised. */
   readonly advertised: string[] = []
   /** The number of upstreams shed in each round. */
@@ -56,7 +56,7 @@ class World {
   }
 }
 
-test('Rebalancer: an overloaded node sheds upstreams every second until it reaches the threshold', () => {
+test('Rebalancer: an overloaded node sheds upstreams every second until its upstream count falls to the threshold', () => {
   const world = new World(100)
   world.join('n2', 20, 20)
   vi.advanceTimersByTime(999)
@@ -132,7 +132,7 @@ test('Rebalancer: only the node with the fewest upstreams requests more, and tha
   expect([middle.lent.map(([count]) => count), least.lent]).toEqual([[6], []])
 })
 
-test('Rebalancer: requests upstreams from peers while a local listener cannot reach another node', () => {
+test('Rebalancer: requests upstreams from peers while a connected agent listener cannot reach another node', () => {
   const world = new World(29)
   world.join('n2', 30)
   world.listeners.hasStuckListener = true

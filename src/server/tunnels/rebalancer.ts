@@ -7,14 +7,14 @@ import {
   type RebalanceConfig,
 } from '../../cluster/rebalance.ts'
 import type { Logger } from '../../log/logger.ts'
-import type { RebalanceRequest, NodeRedial } from './tunnel-set.ts'
+import type { RebalanceRequest, NodeRedialRequest } from './tunnel-set.ts'
 import { UpstreamDemand, type HandshakeObservations } from './upstream-demand.ts'
 
 /** How often a node compares its load with its peers. */
 const INTERVAL_MS = 1_000
 
 /** The maximum number of upstreams to hand over per round to a peer that has requested more. */
-const DONATED_TUNNELS_MAX = 50
+const SHED_TUNNELS_PER_ROUND_MAX = 50
 
 export interface RebalancerOptions {
   readonly config: RebalanceConfig
@@ -73,7 +73,7 @@ export class Rebalancer {
         ? 0
         : Math.min(
             upstreamsToDonate(localCount, requestingPeer.count, peerCounts.length + 1),
-            DONATED_TUNNELS_MAX,
+            SHED_TUNNELS_PER_ROUND_MAX,
           )
     const count = Math.max(excessCount, donatedCount)
     if (count === 0) return this.balanceWorkers(peerCounts)
@@ -135,7 +135,7 @@ interface Peer {
  * tunnels.
  */
 function findRequestingPeer(peers: readonly Peer[]): Peer | undefined {
-  return peers.filter(({ node }) => node.seeksUpstreams).sort((a, b) => a.count - b.count)[0]
+  return peers.filter(({ node }) => node.wantsUpstreams).sort((a, b) => a.count - b.count)[0]
 }
 
 /** Returns the peers that can accept listeners: those that are reachable and not draining. */
@@ -159,5 +159,5 @@ export function hasMostTunnels(table: ClusterTable): boolean {
 /** A node's tunnels across all of its workers. */
 export interface NodeTunnels extends SheddableUpstreams {
   readonly count: number
-  redial(request: NodeRedial): void
+  redial(request: NodeRedialRequest): void
 }

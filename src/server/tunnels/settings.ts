@@ -2,7 +2,7 @@ import {
   bytes,
   duration,
   flag,
-  impliedFlag,
+  optionalFlag,
   integer,
   number,
 } from '../../config/schema/number-fields.ts'
@@ -174,7 +174,7 @@ export const upstreamSection = section(
     limits: limitsSection,
     auth: authSection,
     tenants: tenantItems,
-    tenantNamespaces: impliedFlag({
+    tenantNamespaces: optionalFlag({
       implied: true,
       help:
         'Whether each tenant has its own endpoint namespace. If disabled, all tenants share ' +

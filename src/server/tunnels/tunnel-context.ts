@@ -127,7 +127,7 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
     }
     this.releaseNodeSlot = limits.opened(clientIp)
     this.release = registration.release
-    this.token = new TunnelToken(registration, registration.renewsToken, this)
+    this.token = new TunnelToken(registration, registration.supportsTokenRenewal, this)
     this.tunnel = new Tunnel(transport, this, {
       runtime,
       requests: host.requests,
@@ -137,7 +137,7 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
       isMakeBeforeBreak,
       config: sessionConfig,
       outageTimeoutMs: host.options.outageTimeoutMs,
-      acceptsStreams: registration.renewsToken,
+      acceptsStreams: registration.supportsTokenRenewal,
       tokenExpiresAtMs: registration.expiresAtMs,
       tenantId,
       hosts: registration.hosts,

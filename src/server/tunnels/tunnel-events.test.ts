@@ -43,7 +43,7 @@ function recorded() {
   return { heard, events }
 }
 
-test('TunnelEvents: reports a listener with several tunnels to the node only once', () => {
+test('TunnelEvents: emits events once per agent listener, even if it has several tunnels to the node', () => {
   const { heard, events } = recorded()
   const ends = [1, 2, 3].map(() => events.opened(registration('a1')))
   for (const end of ends) end(LOST)
@@ -53,7 +53,7 @@ test('TunnelEvents: reports a listener with several tunnels to the node only onc
   ])
 })
 
-test('TunnelEvents: a listener that reconnects to another node emits no event on either node', () => {
+test('TunnelEvents: an agent listener that reconnects to another node emits no event on either node', () => {
   const { heard, events } = recorded()
   const end = events.opened(registration('a1'))
   events.opened(registration('a2', true))
@@ -62,7 +62,7 @@ test('TunnelEvents: a listener that reconnects to another node emits no event on
   expect(heard).toEqual([])
 })
 
-test('TunnelEvents: reports a disconnect if a listener that was asked to reconnect fails instead', () => {
+test('TunnelEvents: reports a disconnect if a tunnel times out or its token expires after the agent was asked to reconnect', () => {
   const { heard, events } = recorded()
   events.opened(registration('a1'))({ ...MOVED, code: 'keep-alive-timeout' })
   events.opened(registration('a1'))({ ...MOVED, hasExpired: true })

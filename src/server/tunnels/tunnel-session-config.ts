@@ -30,12 +30,12 @@ export function buildTunnelSessionConfig(
     bufferedBytesMax: limits.maxBufferedBytes,
     bufferLimitName: 'upstream.limits.max_buffered_bytes',
     budget,
-    peerHalfCloses: false,
+    peerSupportsHalfClose: false,
     rttIntervalMs: RTT_INTERVAL_MS,
   } as const
   const pikoConfig = {
     ...FAST_KEEP_ALIVE.server,
-    peerHalfCloses: true,
+    peerSupportsHalfClose: true,
     overload: new OverloadDetector(),
   }
   return { pikoPeer: { ...thirdPartyConfig, ...pikoConfig }, thirdPartyPeer: thirdPartyConfig }

@@ -143,7 +143,7 @@ test('TunnelSet: drain asks all listeners to reconnect within the first quarter 
   expect(noticed(tunnels)).toBe(1_000)
 })
 
-test('TunnelSet: drain notifies all listeners at once if there is no other node', () => {
+test('TunnelSet: drain notifies all agent listeners at once if there is no other node', () => {
   const world = new World()
   const tunnels = world.addMany(10)
   void world.stop(drainOptions({ hasOthers: false }))
@@ -180,7 +180,7 @@ test.each([
   },
 )
 
-test('TunnelSet: each drain notice checks whether its own endpoint is served elsewhere', () => {
+test('TunnelSet: drain checks separately for each tunnel whether another node serves its endpoint', () => {
   const world = new World()
   const tunnels = [world.add({ routeKey: SHOP }), world.add({ routeKey: WIKI })]
   const isServedElsewhere = (routeKey: RouteKey): boolean => routeKey === WIKI
@@ -241,7 +241,7 @@ test('TunnelSet: when a peer requests upstreams, listeners of endpoints that the
   expect(tunnels.map(({ notices }) => notices.length)).toEqual([0, 1, 1, 1, 1, 1])
 })
 
-test('TunnelSet: listeners with a single tunnel are asked to reconnect once when a node joins', () => {
+test('TunnelSet: when a node joins, each agent listener with a single tunnel gets exactly one reconnect request', () => {
   const world = new World()
   const sole = world.add({}, true)
   const gone = world.add({}, true)
@@ -323,7 +323,7 @@ test('TunnelSet: end() closes every tunnel and cancels pending drain notices', (
   expect(vi.getTimerCount()).toBe(0)
 })
 
-test('TunnelSet: a node drain notifies listeners one at a time, and cancelling the drain stops the remaining notices', () => {
+test('TunnelSet: a node drain notifies agent listeners one at a time, and cancelling the drain stops the remaining notices', () => {
   const world = new World()
   const tunnels = world.addMany(100)
   world.set.redial({ reason: 'node-drains' })
@@ -335,14 +335,14 @@ test('TunnelSet: a node drain notifies listeners one at a time, and cancelling t
   expect(noticed(tunnels)).toBe(asked)
 })
 
-test('TunnelSet: notifies the other workers of listeners that may reconnect to them', () => {
+test('TunnelSet: reports to the other workers which agent listeners may reconnect to those workers', () => {
   const world = new World()
   const asked = vi.fn<(listeners: unknown) => void>()
   world.set.watchRedials(asked)
   world.add(LISTENER)
   world.set.redial({ reason: 'stops-soon', ...drainOptions() })
   expect(asked).not.toHaveBeenCalled()
-  world.set.redial({ reason: 'stops-soon', ...drainOptions({ toWorkers: true }) })
+  world.set.redial({ reason: 'stops-soon', ...drainOptions({ isWorkerShutdown: true }) })
   world.set.redial({ reason: 'worker-has-too-many', count: 1 })
   expect(asked.mock.calls).toEqual([[[LISTENER]], [[LISTENER]]])
 })

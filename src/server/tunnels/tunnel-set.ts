@@ -9,7 +9,7 @@ import type { Tunnel } from './tunnel.ts'
  * handshake. A later one means that the listener lost its first tunnel and noticed before this node
  * did.
  */
-const JUST_OPENED_MS = 2_000
+const JUST_OPENED_WINDOW_MS = 2_000
 
 /** The interval between reconnect requests to listeners while draining: 200 per second. */
 const DRAIN_INTERVAL_MS = 5
@@ -51,7 +51,7 @@ export interface DrainOptions {
    * True if only this worker is stopping. The node's other workers are then told to expect its
    * listeners.
    */
-  readonly toWorkers?: boolean
+  readonly isWorkerShutdown?: boolean
 }
 
 /**
@@ -71,7 +71,7 @@ export type RebalanceRequest =
 /**
  * A reconnect request that applies to the whole node, and is therefore forwarded to its workers.
  */
-export type NodeRedial =
+export type NodeRedialRequest =
   | RebalanceRequest
   /**
    * An operator is draining the node. All listeners are asked to reconnect to other nodes, unless
@@ -84,7 +84,7 @@ export type NodeRedial =
  * quickly.
  */
 export type RedialReason =
-  | NodeRedial
+  | NodeRedialRequest
   /**
    * Another node has become reachable. Listeners that want a tunnel to a second node reconnect in
    * order to find it.
@@ -211,7 +211,7 @@ export class TunnelSet {
       case 'lost-its-place':
         return request.tunnel.drain(REBALANCE_DRAIN_OPTIONS)
       case 'stops-soon': {
-        if (request.toWorkers === true)
+        if (request.isWorkerShutdown === true)
           this.onRedialRequested(Array.from(this.tunnels, toListenerRef))
         const makeBeforeBreakTunnels = [...this.tunnels].filter(
           ({ isMakeBeforeBreak }) => isMakeBeforeBreak,
@@ -256,9 +256,9 @@ export class TunnelSet {
     return false
   }
 
-  /** Whether the listener has an active tunnel that was opened within JUST_OPENED_MS. */
+  /** Whether the listener has an active tunnel that was opened within JUST_OPENED_WINDOW_MS. */
   hasJustOpened(listener: ListenerRef): boolean {
-    return this.hasActiveTunnel(listener, performance.now() - JUST_OPENED_MS)
+    return this.hasActiveTunnel(listener, performance.now() - JUST_OPENED_WINDOW_MS)
   }
 
   /** Whether the listener has an active (not draining) tunnel that was opened after `sinceMs`. */

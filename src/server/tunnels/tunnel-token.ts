@@ -1,8 +1,8 @@
 import {
   RENEWAL_BYTES_MAX,
-  RENEWAL_PAUSE_MS,
-  serializeRenewalAnswer,
-  type RenewalAnswer,
+  RENEWAL_INTERVAL_MIN_MS,
+  serializeRenewalResponse,
+  type RenewalResponse,
 } from '../../protocol/token-renewal.ts'
 import type { Grant } from '../../auth/grant.ts'
 import { whenResolved } from '../../auth/port-gate.ts'
@@ -52,8 +52,8 @@ export class TunnelToken {
   private expiry: TokenExpiry
   private state: 'ready' | 'busy' | 'over'
   /** True if the token is about to expire and the listener has not yet been asked to reconnect. */
-  private isExpiryDue = false
-  private lastResponseMs = Number.NEGATIVE_INFINITY
+  private isExpiryNoticeDue = false
+  private lastResponseAtMs = Number.NEGATIVE_INFINITY
   private receiveTimer: NodeJS.Timeout | undefined
 
   constructor(schedule: TokenSchedule, isRenewable: boolean, handler: TunnelTokenHandler) {
@@ -64,9 +64,9 @@ export class TunnelToken {
 
   /** Handles a renewal stream that the listener has opened. */
   accepted(stream: Stream): void {
-    // Listeners must wait RENEWAL_PAUSE_MS between renewals. Enforce only half of that, since their
-    // timers may fire early.
-    const isEarly = performance.now() - this.lastResponseMs < RENEWAL_PAUSE_MS / 2
+    // Listeners must wait RENEWAL_INTERVAL_MIN_MS between renewals. Enforce only half of that,
+    // since their timers may fire early.
+    const isEarly = performance.now() - this.lastResponseAtMs < RENEWAL_INTERVAL_MIN_MS / 2
     if (this.state !== 'ready' || isEarly) {
       stream.reset()
       return this.handler.onProtocolViolation()
@@ -84,7 +84,7 @@ export class TunnelToken {
   /** Stops the token's timers. Call when the tunnel has closed. */
   stop(): void {
     this.state = 'over'
-    this.isExpiryDue = false
+    this.isExpiryNoticeDue = false
     this.expiry.stop()
     clearTimeout(this.receiveTimer)
   }
@@ -92,7 +92,7 @@ export class TunnelToken {
   private watch(schedule: TokenSchedule): TokenExpiry {
     return new TokenExpiry(schedule, {
       onExpiring: () => {
-        this.isExpiryDue = true
+        this.isExpiryNoticeDue = true
         if (this.state === 'over') this.endRenewals()
       },
       onExpired: () => {
@@ -117,7 +117,7 @@ export class TunnelToken {
     if (this.state !== 'busy') return stream.reset()
     if (token !== undefined) {
       this.expiry.stop()
-      this.isExpiryDue = false
+      this.isExpiryNoticeDue = false
       this.expiry = this.watch(token)
       this.handler.onTokenRenewed(token)
     }
@@ -132,9 +132,9 @@ export class TunnelToken {
     this.endRenewals()
   }
 
-  private sendRenewalResponse(stream: Stream, answer: RenewalAnswer): void {
-    this.lastResponseMs = performance.now()
-    stream.write(Buffer.from(serializeRenewalAnswer(answer)))
+  private sendRenewalResponse(stream: Stream, answer: RenewalResponse): void {
+    this.lastResponseAtMs = performance.now()
+    stream.write(Buffer.from(serializeRenewalResponse(answer)))
     stream.finish()
   }
 
@@ -144,8 +144,8 @@ export class TunnelToken {
    */
   private endRenewals(): void {
     this.state = 'over'
-    if (!this.isExpiryDue) return
-    this.isExpiryDue = false
+    if (!this.isExpiryNoticeDue) return
+    this.isExpiryNoticeDue = false
     this.handler.onExpiring()
   }
 }

@@ -108,7 +108,7 @@ test('Tunnel: counts requests and reports when it reaches its stream limit', () 
   expect(pair.listener.events).toEqual([])
 })
 
-test('Tunnel: reports a request that the listener could not deliver to its service', () => {
+test('Tunnel: reports a request that the agent could not deliver to its service', () => {
   const pair = new TunnelPair()
   pair.request()
   pair.listener.decline()
@@ -155,7 +155,7 @@ test('Tunnel: a make-before-break listener keeps getting requests until it has r
   expect(pair.ends).toEqual(['end'])
 })
 
-test('Tunnel: a draining tunnel closes as soon as it is idle if its listener has not reconnected within 15 s', () => {
+test('Tunnel: if the agent has not reconnected within 15 s, a draining tunnel closes as soon as it is idle', () => {
   const pair = new TunnelPair({ isMakeBeforeBreak: true })
   const request = pair.request()
   pair.drain()
@@ -169,7 +169,7 @@ test('Tunnel: a draining tunnel closes as soon as it is idle if its listener has
   expect(pair.events).toEqual(['closed: closed'])
 })
 
-test('Tunnel: is not force-closed during a drain if its listener supports make-before-break', () => {
+test('Tunnel: is not force-closed during a drain if its agent supports make-before-break', () => {
   const pair = new TunnelPair({ isMakeBeforeBreak: true })
   pair.request()
   pair.drain({ deregisterAfterMs: 3_000, forceCloseAfterMs: 5_000 })

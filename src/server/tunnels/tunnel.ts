@@ -180,9 +180,9 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
         ...(isMakeBeforeBreak ? config.pikoPeer : config.thirdPartyPeer),
         acceptStreams: options.acceptsStreams,
         outageTimeoutMs: survivesOutages ? options.outageTimeoutMs : 0,
-        peerReadsEnded: options.announcement.features.has('ends-in-order'),
-        peerReadsReasons: options.announcement.features.has('failure-reasons'),
-        peerReadsResetCodes: options.announcement.features.has('reset-codes'),
+        peerSupportsGracefulClose: options.announcement.features.has('ends-in-order'),
+        peerSupportsResetText: options.announcement.features.has('failure-reasons'),
+        peerSupportsResetCodes: options.announcement.features.has('reset-codes'),
       },
     })
   }
@@ -191,19 +191,19 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
     return this.announcement.features.has('confirms-connections')
   }
 
-  get readsTrace(): boolean {
+  get supportsTracing(): boolean {
     return this.announcement.features.has('returns-spans')
   }
 
-  get readsLateTrailers(): boolean {
+  get supportsLateTrailers(): boolean {
     return this.announcement.features.has('late-trailers')
   }
 
-  get readsProxyHeader(): boolean {
+  get acceptsProxyProtocol(): boolean {
     return this.announcement.features.has('proxy-header')
   }
 
-  get dialsTargets(): boolean {
+  get canDialTargets(): boolean {
     return this.announcement.features.has('dials-targets')
   }
 
@@ -211,7 +211,7 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
    * Whether the listener supports half-close. Every listener that supports make-before-break does,
    * so there is no separate feature flag.
    */
-  get halfCloses(): boolean {
+  get supportsHalfClose(): boolean {
     return this.isMakeBeforeBreak
   }
 
@@ -367,7 +367,7 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
     this.declinedCount += 1
     // For a network endpoint, one unreachable target is not a service failure: other targets may
     // still be reachable.
-    if (!this.dialsTargets) this.handler.onServiceUnreachable()
+    if (!this.canDialTargets) this.handler.onServiceUnreachable()
   }
 
   /**

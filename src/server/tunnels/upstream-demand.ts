@@ -18,7 +18,7 @@ export interface HandshakeObservations {
    */
   readonly hasStuckListener: boolean
   /** When a listener last connected here after another node asked it to reconnect. */
-  readonly lastReplacementMs: number
+  readonly lastReplacementAtMs: number
 }
 
 /**
@@ -52,13 +52,13 @@ export class UpstreamDemand {
    * whether this node has the fewest upstreams and some peer has more.
    */
   isActive(nowMs: number, canReceive: () => boolean): boolean {
-    const { hasStuckListener, lastReplacementMs } = this.listeners
+    const { hasStuckListener, lastReplacementAtMs } = this.listeners
     if (!hasStuckListener || nowMs < this.cooldownUntilMs || !canReceive()) {
       this.sinceMs = undefined
       return false
     }
     this.sinceMs ??= nowMs
-    if (nowMs - Math.max(this.sinceMs, lastReplacementMs) <= PROGRESS_TIMEOUT_MS) return true
+    if (nowMs - Math.max(this.sinceMs, lastReplacementAtMs) <= PROGRESS_TIMEOUT_MS) return true
     this.cooldownUntilMs = nowMs + COOLDOWN_MS
     return false
   }

@@ -181,7 +181,7 @@ class World {
   }
 }
 
-test('UpstreamPort: registers a listener as an upstream for the lifetime of its tunnel', async () => {
+test('UpstreamPort: registers an agent listener as an upstream for the lifetime of its tunnel', async () => {
   const world = await World.open()
   const listener = await world.listener()
   await eventually(() => expect(world.registry.upstreamCount).toBe(1))
@@ -204,7 +204,7 @@ test('UpstreamPort: registers a listener as an upstream for the lifetime of its 
   expect(world.logger.messages[0]).toBe('upstream connected')
 })
 
-test('UpstreamPort: unregisters a listener that sends GoAway', async () => {
+test('UpstreamPort: unregisters an agent listener that sends GoAway', async () => {
   const world = await World.open()
   const listener = await world.listener()
   await eventually(() => expect(world.registry.upstreamCount).toBe(1))
@@ -215,7 +215,7 @@ test('UpstreamPort: unregisters a listener that sends GoAway', async () => {
   expect(world.logger.messages).toEqual(['upstream connected', 'limit exceeded'])
 })
 
-test('UpstreamPort: emits events when a listener connects and disconnects', async () => {
+test('UpstreamPort: emits events when an agent listener connects and disconnects', async () => {
   const world = await World.open()
   const listener = await world.listener()
   listener.close(GoAwayCode.normal, new YamuxError('closed'))
@@ -241,7 +241,7 @@ test('UpstreamPort: the tunnel limit counts only open tunnels', async () => {
   await world.listener()
 })
 
-test('UpstreamPort: a draining node refuses new listeners and keeps its tunnels', async () => {
+test('UpstreamPort: a draining node refuses new tunnels and keeps its existing tunnels', async () => {
   const world = await World.open()
   await world.listener()
   world.port.startDraining()

@@ -11,7 +11,7 @@ import type { Http1Request } from '../../net/edge/http1-request.ts'
 import type { ClientRequest } from '../../net/edge/client-request.ts'
 import { LocalRequest, type Reply } from '../../net/edge/local-request.ts'
 import { LocalServer } from '../../net/edge/local-server.ts'
-import type { PortSecurity } from '../../net/edge/socket-server.ts'
+import type { PortTlsConfig } from '../../net/edge/socket-server.ts'
 import { type LocalReply, requestError } from '../../net/http/local-reply.ts'
 import type { OriginCheck } from '../../net/http/origin-check.ts'
 import { isDownloadPath, isEnrollmentPath } from '../../net/http/port-routes.ts'
@@ -53,7 +53,7 @@ import type { UpstreamError } from './upstream-errors.ts'
 
 export interface UpstreamPortOptions {
   /** Set if the port terminates TLS. */
-  readonly security?: PortSecurity | undefined
+  readonly security?: PortTlsConfig | undefined
   readonly registry: EndpointRegistry
   readonly runtime: MuxSharedState
   readonly gate: PortGate
@@ -387,7 +387,7 @@ export class UpstreamPort {
       ...buildNoticeHeader(announcement, warnings),
       ...this.publicUrls.buildHeader(registration, uncertifiedHosts),
       ...this.endpointMachines.buildHeader(routeKey, announcement),
-      ...(registration.renewsToken && {
+      ...(registration.supportsTokenRenewal && {
         [RENEW_IN_HEADER]: String(getRenewalDelayMs(registration)),
       }),
     }

@@ -1,11 +1,11 @@
 import {
-  ANSWER_BYTES_MAX,
-  ANSWER_TIMEOUT_MS,
+  QUERY_RESPONSE_BYTES_MAX,
+  QUERY_RESPONSE_TIMEOUT_MS,
   toAsciiJson,
   encodeNetworkHeader,
-  type NetworkAnswer,
+  type NetworkQueryResponse,
   type NetworkQuery,
-  parseNetworkAnswer,
+  parseNetworkQueryResponse,
 } from '../../protocol/network-header.ts'
 import { ShortMessageReader } from '../../mux/short-message.ts'
 import { NOOP_STREAM_HANDLER } from './connection-pin.ts'
@@ -15,7 +15,7 @@ import type { LocalUpstream } from './upstream.ts'
  * The timeout for the agent's answer. It must be shorter than the 2 s timeout of the node-to-node
  * RPC that waits for it.
  */
-const TIMEOUT_MS = ANSWER_TIMEOUT_MS + 800
+const TIMEOUT_MS = QUERY_RESPONSE_TIMEOUT_MS + 800
 
 /**
  * Sends a query to the agent of a network endpoint. Returns undefined if the agent is too old to
@@ -24,7 +24,7 @@ const TIMEOUT_MS = ANSWER_TIMEOUT_MS + 800
 export async function queryNetwork(
   tunnel: LocalUpstream,
   query: NetworkQuery,
-): Promise<NetworkAnswer | undefined> {
+): Promise<NetworkQueryResponse | undefined> {
   if (!tunnel.announcement.features.has('network-services')) return undefined
   const stream = tunnel.open(NOOP_STREAM_HANDLER, 'message')
   if (stream === undefined) return undefined
@@ -32,10 +32,10 @@ export async function queryNetwork(
     const done = (text?: string): void => {
       clearTimeout(timer)
       if (text === undefined) stream.reset()
-      resolve(parseNetworkAnswer(text ?? ''))
+      resolve(parseNetworkQueryResponse(text ?? ''))
     }
     const timer = setTimeout(done, TIMEOUT_MS)
-    stream.attach(new ShortMessageReader(stream, ANSWER_BYTES_MAX, done))
+    stream.attach(new ShortMessageReader(stream, QUERY_RESPONSE_BYTES_MAX, done))
     stream.write(encodeNetworkHeader({ kind: 'question' }))
     stream.write(Buffer.from(toAsciiJson(query)))
     stream.end()

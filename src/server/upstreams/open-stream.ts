@@ -5,7 +5,7 @@ import type { BandwidthLimiter } from './bandwidth-limiter.ts'
 import type { Upstream, UpstreamSearch } from './upstream.ts'
 
 /** The maximum number of upstreams to try before giving up on opening a stream. */
-const PICKS_MAX = 8
+const UPSTREAM_ATTEMPTS_MAX = 8
 
 /** The request or connection that a stream is opened for. */
 interface StreamRequest extends Pick<
@@ -42,11 +42,11 @@ export function openStream<Request extends StreamRequest, Target extends Upstrea
     rate: bandwidthLimiter,
     hasTarget = targetHeader !== undefined,
   } = request
-  for (let pickCount = 0; pickCount < PICKS_MAX; pickCount++) {
+  for (let pickCount = 0; pickCount < UPSTREAM_ATTEMPTS_MAX; pickCount++) {
     const upstream = pickCount === 0 ? firstUpstream : upstreams.pick(request)
     if (upstream === undefined) break
     // Check local tunnels only. For a relayed connection, the remote node makes this check.
-    if (upstream.nodeId === undefined && (upstream.dialsTargets === true) !== hasTarget) {
+    if (upstream.nodeId === undefined && (upstream.canDialTargets === true) !== hasTarget) {
       return { forbidden: describeTargetMismatch(hasTarget) }
     }
     const throttledUpstream =
@@ -54,7 +54,7 @@ export function openStream<Request extends StreamRequest, Target extends Upstrea
     const stream = throttledUpstream.open(handler, request.kind)
     if (stream === undefined) continue
     stream.client = request.clientIp
-    if (upstream.readsProxyHeader === true) stream.write(proxyHeader ?? UNKNOWN_CLIENT_HEADER)
+    if (upstream.acceptsProxyProtocol === true) stream.write(proxyHeader ?? UNKNOWN_CLIENT_HEADER)
     if (targetHeader !== undefined) stream.write(targetHeader)
     return { stream, upstream }
   }

@@ -41,7 +41,7 @@ test('EndpointRegistry: picks the upstream with the fewest in-flight requests', 
   expect(new Set(many.map(() => registry.pick(asRouteKey('many')))).size).toBe(1_000)
 })
 
-test('EndpointRegistry: skips an upstream that accepts no requests', () => {
+test('EndpointRegistry: skips an upstream that is not accepting requests', () => {
   const registry = new EndpointRegistry()
   const good = upstream()
   registry.add(asRouteKey('a'), upstream(false))

@@ -9,7 +9,7 @@ import type { LocalUpstream } from './upstream.ts'
 export type EndpointWatcher = (routeKey: RouteKey, upstreamCount: number) => void
 
 /** How long an upstream is ejected after it fails to reach its service. */
-const EJECTION_TIMES = { ejectMs: 1_000, ejectMaxMs: 30_000 }
+const EJECTION_TIMES = { baseEjectionTimeMs: 1_000, ejectionTimeMaxMs: 30_000 }
 
 /** The maximum number of upstreams that least-requests load balancing compares for one request. */
 const CANDIDATES_MAX = 8

@@ -14,21 +14,21 @@ export interface Upstream {
    */
   readonly confirms?: boolean | undefined
   /** Whether the agent reads the request's trace context and returns its own spans. */
-  readonly readsTrace?: boolean | undefined
+  readonly supportsTracing?: boolean | undefined
   /**
    * Whether the upstream supports trailers after a fixed-length body (protocol/late-trailers.ts).
    */
-  readonly readsLateTrailers?: boolean | undefined
+  readonly supportsLateTrailers?: boolean | undefined
   /** Whether each stream must start with a PROXY protocol header. */
-  readonly readsProxyHeader?: boolean | undefined
+  readonly acceptsProxyProtocol?: boolean | undefined
   /** Whether the upstream accepts only connections with a target (protocol/target.ts). */
-  readonly dialsTargets?: boolean | undefined
+  readonly canDialTargets?: boolean | undefined
   /** The node that requests are relayed to. Undefined for a local tunnel. */
   readonly nodeId?: string | undefined
   /** The tunnel's remote address and port. */
   readonly remoteAddress?: string
   /** Whether the upstream supports half-close. Defaults to true. */
-  readonly halfCloses?: boolean | undefined
+  readonly supportsHalfClose?: boolean | undefined
   /** Opens a stream for one request or connection. Returns undefined if no more are accepted. */
   open(handler: StreamHandler, kind?: StreamKind): Stream | undefined
 }

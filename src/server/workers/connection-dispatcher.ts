@@ -3,7 +3,7 @@ import type { SharedPort } from '../limits/node-limits.ts'
 import type { ConnectionHandoff } from './worker-messages.ts'
 
 /** Maximum number of connections queued for a worker, for example while all workers are down. */
-const QUEUED_MAX = 16_384
+const QUEUE_LENGTH_MAX = 16_384
 
 /** A worker that connections can be handed to. */
 export interface ConnectionReceiver {
@@ -56,7 +56,7 @@ export class ConnectionDispatcher {
     onClose: () => void,
     tcpPort?: string,
   ): void => {
-    if (this.isClosed || this.queue.size >= QUEUED_MAX) {
+    if (this.isClosed || this.queue.size >= QUEUE_LENGTH_MAX) {
       socket.destroy()
       return onClose()
     }

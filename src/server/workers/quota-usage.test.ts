@@ -43,7 +43,7 @@ test("QuotaUsage: another worker's usage counts until it is released or that wor
   expect(second.openTunnel('acme', 'd')).toBeTypeOf('function')
 })
 
-test('QuotaUsage: a new limit counts existing tunnels, whichever worker receives it first', () => {
+test('QuotaUsage: a new limit counts existing tunnels, whichever worker receives the limit first', () => {
   const { first, second, exchange } = twoWorkers([tenant('acme', 0)])
   first.openTunnel('acme', 'a')
   expect(exchange()).toBe(0)

@@ -6,7 +6,7 @@ import type { SharedRecord } from '../records/record.ts'
 import type { CallResponse, CallPreamble } from '../rpc/call-handlers.ts'
 import type { ProcessUsage } from '../tenants/quotas.ts'
 import type { ListenerRef } from '../tunnels/expected-listeners.ts'
-import type { NodeRedial } from '../tunnels/tunnel-set.ts'
+import type { NodeRedialRequest } from '../tunnels/tunnel-set.ts'
 
 /** A change to a gossip key that a worker advertises. An undefined value withdraws the key. */
 export interface KeyChange {
@@ -114,7 +114,7 @@ export interface WorkerMethods {
    */
   leave(body: null): void
   stay(body: null): void
-  redial(request: NodeRedial): void
+  redial(request: NodeRedialRequest): void
   moveListeners(options: WorkerShutdownOptions): void
   finishRequests(body: null): Promise<void>
   sendListenersAway(options: WorkerShutdownOptions): Promise<void>

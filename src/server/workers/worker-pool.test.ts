@@ -87,7 +87,7 @@ test('WorkerPool: kills an unresponsive worker when the grace period expires', a
   expect(await closed).toEqual([])
 })
 
-test('WorkerPool: dispatches a connection again if it did not reach its worker', async () => {
+test('WorkerPool: redispatches a connection that did not reach its worker', async () => {
   const { pool } = poolOf(`let hasLostOne = false
   process.on('message', ({ call, id, body }, socket) => {
     if (call === 'end') process.exit(0)

@@ -7,7 +7,7 @@
  *     go ◀──────────────────────────────┬─ the agent ─────────▶ agent
  *     plain ◀─ nginx, rotating, haproxy ◀┘
  *     go ◀──────────────────────────────── the other agent ───▶ otherAgent
- *     plain ◀───────────────────────────── a network's agent ─▶ fromNetworkConfig
+ *     plain ◀───────────────────────────── a network's agent ─▶ networkAgent
  *
  * `go` and `plain` are the Go service with and without TLS.
  */

@@ -1,6 +1,6 @@
 import { afterEach, expect, test, vi } from 'vitest'
 import { ClusterTable } from '../../../src/cluster/cluster-table.ts'
-import { DEFAULT_GOSSIP } from '../../../src/gossip/config.ts'
+import { DEFAULT_GOSSIP_CONFIG } from '../../../src/gossip/config.ts'
 import { Exchange } from '../../../src/gossip/exchange.ts'
 import { LocalNode } from '../../../src/gossip/local-node.ts'
 import { NodeState, type StateDelta } from '../../../src/gossip/node-state.ts'
@@ -88,7 +88,7 @@ test('checkers: detect a dead node that a peer reports as alive without a new he
 
 test('checkers: detect a gossip packet that is one byte over the size limit', () => {
   const checker = packetsKeepTheirBudget(new World({ seed: 1 }))
-  const { packetBytesMax } = DEFAULT_GOSSIP
+  const { packetBytesMax } = DEFAULT_GOSSIP_CONFIG
   checker.sent?.('10.0.0.1:1', '10.0.0.2:1', new Uint8Array(packetBytesMax))
   const sendLarger = () => {
     checker.sent?.('10.0.0.1:1', '10.0.0.2:1', new Uint8Array(packetBytesMax + 1))

@@ -108,7 +108,8 @@ test('node ids: a suspended node reclaims its id from its replacement when it re
 
 // With seeds 147 and 262 the older process hears that it has left before it hears of the younger.
 test.each([1, 147, 262])(
-  'node ids: when two clusters merge, the older process with a duplicate id stays (seed %i)',
+  'node ids: when two clusters merge, the older of two processes with the same id keeps ' +
+    'it (seed %i)',
   (seed) => {
     const world = new World({ seed, checkers: [] })
     world.start('n1', [])

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { AS_TOLD, outcomeOf } from './scenario.ts'
 
-test('cluster: all nodes route an endpoint to its owner until it disconnects', () => {
+test('cluster: all nodes route an endpoint to the node that has its upstream, until the upstream disconnects', () => {
   const outcome = outcomeOf(`
     start n1 n2 n3
     n1 has shop 2

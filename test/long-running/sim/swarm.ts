@@ -66,7 +66,7 @@ function drawConfig(random: Random): Partial<GossipConfig> {
     exchangesPerInterval: pick(random, [1, 2]),
     packetOverheadBytes: pick(random, [0, 40, 300]),
     packetsPerAnswerMax: pick(random, [1, 4]),
-    syncVersionsMin: pick(random, [10, 100, 2_000]),
+    syncVersionLagMin: pick(random, [10, 100, 2_000]),
     syncTimeoutMs: 1_000,
     unreachableAfterMinMs: 2_000,
     unreachableAfterMaxMs: 3_000,

@@ -1,4 +1,4 @@
-import { DEFAULT_GOSSIP, type GossipConfig } from '../../../src/gossip/config.ts'
+import { DEFAULT_GOSSIP_CONFIG, type GossipConfig } from '../../../src/gossip/config.ts'
 import { assert } from '../../../src/std/assert.ts'
 import { seededRandom, type Random } from '../../../src/std/prng.ts'
 import { Violation, type Checker, type CheckerFactory } from './checker.ts'
@@ -53,7 +53,7 @@ export class World {
       },
       streamed: (_from: string, _to: string, bytes: Uint8Array) => this.trace.message(bytes),
     }
-    const mtuBytes = options.mtuBytes ?? DEFAULT_GOSSIP.packetBytesMax
+    const mtuBytes = options.mtuBytes ?? DEFAULT_GOSSIP_CONFIG.packetBytesMax
     this.network = new Network(this.queue, this.random(), watch, mtuBytes)
     this.checkers = (options.checkers ?? []).map((make) => make(this))
   }
@@ -64,7 +64,7 @@ export class World {
 
   /** The configuration of all processes, without the address. */
   get config(): Omit<GossipConfig, 'address' | 'generation' | 'join'> {
-    return { ...DEFAULT_GOSSIP, ...this.options.config }
+    return { ...DEFAULT_GOSSIP_CONFIG, ...this.options.config }
   }
 
   /** A new random generator that depends on the seed. */

@@ -68,34 +68,37 @@ test.each([
     [{ path: '/open', allow: ['public'] }, { allow: ['token'] }],
   ],
   ['a public path with proxy.auth as the fallback', [{ path: '/open', allow: ['public'] }]],
-])('%s: no alternative spelling of a path matches the more permissive rule', async (_, rules) => {
-  const access = rules.map((rule) => ({ endpoint: 'app', ...rule }))
-  const { service, status } = await start({ auth, access })
-  const statuses = async (paths: readonly string[], headers = {}) =>
-    Object.fromEntries(await Promise.all(paths.map(async (p) => [p, await status(p, headers)])))
-  const all = (paths: readonly string[], is: number) =>
-    Object.fromEntries(paths.map((path) => [path, is]))
-  expect(await statuses(LIKE_ADMIN)).toEqual(all(LIKE_ADMIN, 401))
-  expect(await status('*', {}, 'OPTIONS')).toBe(401)
-  for (const upgrade of ['HTTP/2.0', 'TLS/1.2', 'websocket, other']) {
-    expect(await status('/open', { connection: 'upgrade', upgrade })).toBe(401)
-  }
-  expect(service.requests).toEqual([])
+])(
+  '%s: no alternative encoding or form of a path matches the more permissive rule',
+  async (_, rules) => {
+    const access = rules.map((rule) => ({ endpoint: 'app', ...rule }))
+    const { service, status } = await start({ auth, access })
+    const statuses = async (paths: readonly string[], headers = {}) =>
+      Object.fromEntries(await Promise.all(paths.map(async (p) => [p, await status(p, headers)])))
+    const all = (paths: readonly string[], is: number) =>
+      Object.fromEntries(paths.map((path) => [path, is]))
+    expect(await statuses(LIKE_ADMIN)).toEqual(all(LIKE_ADMIN, 401))
+    expect(await status('*', {}, 'OPTIONS')).toBe(401)
+    for (const upgrade of ['HTTP/2.0', 'TLS/1.2', 'websocket, other']) {
+      expect(await status('/open', { connection: 'upgrade', upgrade })).toBe(401)
+    }
+    expect(service.requests).toEqual([])
 
-  expect(await statuses(LIKE_ADMIN, await bearer())).toEqual(all(LIKE_ADMIN, 200))
-  const open = [
-    '/open',
-    '/open/',
-    '/open?/../admin',
-    '/open/a%2Fb',
-    '/open/a;b',
-    '/open/100%25.txt',
-  ]
-  expect(await statuses(open)).toEqual(all(open, 200))
-  const h2c = { connection: 'upgrade', upgrade: 'h2c', 'x-original-url': '/admin' }
-  expect(await status('/open', h2c)).toBe(200)
-  expect(service.requests.at(-1)?.rawHeaders.join('\n')).not.toMatch(/h2c|admin/)
-})
+    expect(await statuses(LIKE_ADMIN, await bearer())).toEqual(all(LIKE_ADMIN, 200))
+    const open = [
+      '/open',
+      '/open/',
+      '/open?/../admin',
+      '/open/a%2Fb',
+      '/open/a;b',
+      '/open/100%25.txt',
+    ]
+    expect(await statuses(open)).toEqual(all(open, 200))
+    const h2c = { connection: 'upgrade', upgrade: 'h2c', 'x-original-url': '/admin' }
+    expect(await status('/open', h2c)).toBe(200)
+    expect(service.requests.at(-1)?.rawHeaders.join('\n')).not.toMatch(/h2c|admin/)
+  },
+)
 
 const FORGED = {
   'X-Forwarded-User': 'root',

@@ -78,7 +78,7 @@ test('with a key used only by the admin port, reads need no claim, but writes ne
   expect(node.log.count(WARNING)).toBe(0)
 })
 
-test('with two admin keys, only the shared one requires the piko.admin claim', async () => {
+test('with two admin keys, only the key shared with another port requires the piko.admin claim', async () => {
   const rsa = `--admin.auth.rsa-public-key=${own.verifier}`
   const node = await startServer([HMAC('admin'), rsa, HMAC('upstream')])
   expect(await answerTo(node, 'own')).toBe('200')

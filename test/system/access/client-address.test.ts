@@ -216,7 +216,7 @@ test("failed enrollments and invalid tokens are rate-limited by the agent's IP b
   expect([await badToken(BOB), await enroll(BOB), await badToken(ANN)]).toEqual([429, 429, 401])
 })
 
-test('a client IP that cannot be verified matches no CIDR range, until trusted_hops is reloaded', async () => {
+test('a client IP that cannot be verified matches no CIDR range, until a reload sets trusted_hops', async () => {
   const access = [
     { endpoint: 'inside', allow: ['public'], networks: ['10.0.0.0/8'] },
     { endpoint: 'ann', allow: ['public'], networks: [ANN] },

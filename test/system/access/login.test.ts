@@ -232,7 +232,7 @@ test('login: a user with 200 groups can log in, and an unverified email matches 
   expect((await new Visitor(scene).logIn(scene.url('wiki'), 'alice')).status).toBe(200)
 })
 
-test('login: a rule that requires a new claim forces one new login, and then allows or denies', async () => {
+test('login: a rule that requires a new claim forces one new login before access is allowed or denied', async () => {
   const { scene, visitor: alice } = await start()
   const [bob, wiki] = [new Visitor(scene), scene.url('wiki')]
   scene.provider.users.alice.team = 'red'

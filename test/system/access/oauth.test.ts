@@ -334,7 +334,7 @@ test('resource metadata and auth challenges point to the authorization server, a
   expect(seen).toEqual([])
 })
 
-test('only access tokens whose audience is this URL are accepted, and the service gets identity headers instead', async () => {
+test('only access tokens whose audience is the resource URL are accepted, and the service gets identity headers instead of the token', async () => {
   const rule = { ...RULE, audiences: ['api://tools'] }
   const { node, seen, sign } = await startGuarded([{ ...RULE, path: '/admin' }, rule])
   const plain = { typ: 'JWT' }

@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
 import { WebSocket, WebSocketServer } from 'ws'
-import { LINK_CHARACTERS_MAX } from '../../../src/auth/link-claim.ts'
+import { SHARE_LINK_CHARACTERS_MAX } from '../../../src/auth/link-claim.ts'
 import { ApiClient } from '../../support/api-client.ts'
 import { send } from '../../support/http-client.ts'
 import { HttpService } from '../../support/http-service.ts'
@@ -69,7 +69,7 @@ test('share links: opening a link sets a session cookie, and the service sees ne
   expect(JSON.stringify(seen)).not.toContain(token)
 })
 
-test('share links: the redirect never leaves the host', async () => {
+test('share links: the redirect never points to another host', async () => {
   const { proxy } = await startScene()
   const token = await linkToken(key, HOST)
   const paths = ['//a.test/?', '/\\a.test?', '/\\/\\a.test?', '/.//a.test?', '/%2fa.test?', '/a&']
@@ -202,9 +202,9 @@ test('share links: the longest allowed token fits in a cookie, and a longer one 
       if (token.length >= length) return token
     }
   }
-  const { cookie } = await openLink(proxy, HOST, await tokenOf(LINK_CHARACTERS_MAX))
+  const { cookie } = await openLink(proxy, HOST, await tokenOf(SHARE_LINK_CHARACTERS_MAX))
   expect(cookie.length).toBeLessThan(4_096)
-  const longer = await tokenOf(LINK_CHARACTERS_MAX + 1)
+  const longer = await tokenOf(SHARE_LINK_CHARACTERS_MAX + 1)
   expect((await visit(proxy, HOST, `/?piko-link=${longer}`)).status).toBe(403)
 })
 
@@ -298,7 +298,7 @@ test('share links: token create prints a link, which token inspect and access ex
     `--connect a* --link https://${HOST}`,
     `--connect shop --listen shop --link https://${HOST}`,
     `--connect shop --expires-in 0 --link https://${HOST}`,
-    `--connect shop --sub ${'a'.repeat(LINK_CHARACTERS_MAX)} --link https://${HOST}`,
+    `--connect shop --sub ${'a'.repeat(SHARE_LINK_CHARACTERS_MAX)} --link https://${HOST}`,
     `--connect shop --link http://${HOST}`,
     `--connect shop --link ${HOST}`,
     `--connect shop --link ${link}`,
@@ -311,7 +311,7 @@ test('share links: token create prints a link, which token inspect and access ex
   }
 })
 
-test('share links: a link under a path opens only that endpoint, and is denied next to a public one without share_origin', async () => {
+test('share links: a link grants access to only one endpoint of a host, and is denied if the host has a public endpoint without share_origin', async () => {
   const other = 'other.piko.test'
   const hosts = [HOST, other].flatMap((host) => [
     { host, path: '/api', endpoint: 'api', strip_path: true },

@@ -161,7 +161,7 @@ test.each([
   },
 )
 
-test('TunnelToken: a token whose verification finishes after expiry does not revive the tunnel', async () => {
+test('TunnelToken: a renewal whose verification finishes after expiry does not reactivate the tunnel', async () => {
   const pair = new Pair(1_000)
   let verify
   pair.verified = new Promise((resolve) => (verify = resolve))

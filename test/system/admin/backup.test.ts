@@ -146,7 +146,7 @@ test('a paginated export returns each record exactly once, despite concurrent wr
   expect(keys).toEqual(['b', ...[...lasting, '101', '151', '999'].toSorted()])
 })
 
-test('restoring a backup closes the tunnels of removed agents, and an older backup warns that they may be back', async () => {
+test('restoring a backup closes the tunnels of removed agents, and importing an older backup warns that removed agents may have been restored', async () => {
   const node = await startEnrollingNode()
   const [joinKey, stateDir] = [await makeJoinKey(node), stateFolder()]
   const token = enrollAt(node.url, 'pump-1', joinKey, stateDir)
@@ -189,7 +189,7 @@ test('an import with a wrong passphrase or a corrupt file changes nothing', asyn
   expect(await recordsOf(node)).toEqual([])
 })
 
-test('an export requires a passphrase of at least 12 characters that is not a flag, and never overwrites a file', async () => {
+test('an export requires a passphrase of at least 12 characters, rejects --passphrase, and never overwrites a file', async () => {
   const node = await startServer()
   const file = newFile()
   const line = `admin export ${file}`
@@ -247,7 +247,7 @@ test.each([
   expect(await recordsOf(node)).toEqual([])
 })
 
-test('an import stops with an error at the record limit of a kind', async () => {
+test('an import stops with an error when a record kind reaches its limit', async () => {
   const node = await startServer()
   const value = { id: 'c', sinceMs: 1, untilMs: 2 }
   const records = Array.from({ length: 10_001 }, (_, at) => recordOf('capture', `${at}`, { value }))

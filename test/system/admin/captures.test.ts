@@ -160,7 +160,7 @@ test('a WebSocket is captured once, when it opens', async () => {
   expect((await captured(node, 2)).requests).toMatchObject([{ path: '/chat' }, { path: '/next' }])
 })
 
-test('a node that joins during a capture also records, and the capture continues after it leaves', async () => {
+test('a node that joins during a capture also records requests, and the capture continues after that node leaves', async () => {
   const [first, second] = await twoNodes()
   await capture([first, second])
   const join = `--cluster.join=${formatHostPort(first.addresses.gossip)}`

@@ -142,7 +142,8 @@ test.each([
   ['pump-api--admin', 'pump-api--*', {}],
   ['pumps', 'pumps', { shared: ['pumps'] }],
 ])(
-  'a new agent needs approval while an ordinary token is serving its endpoint %s',
+  'a new agent needs approval while a listener with an ordinary token is serving its ' +
+    'endpoint %s',
   async (endpointId, contested, terms) => {
     const node = await startEnrollingNode()
     const { api, url } = node
@@ -191,7 +192,7 @@ test("narrowing an agent's listen patterns closes only the tunnels that are no l
   expect(await outcomeOf(enrollAt(url, 'valve-7', valves))).toMatch('409: valve-7 overlaps')
 })
 
-test('an invalid agent change is rejected with a reason, and a change is not inherited by a new agent of the same name', async () => {
+test('an invalid agent update is rejected with a reason, and an update is not inherited by a new agent of the same name', async () => {
   const node = await startEnrollingNode()
   const { api, url } = node
   const joinKey = await makeJoinKey(node, { uses: 3 })

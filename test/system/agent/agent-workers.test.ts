@@ -10,7 +10,7 @@ import { eventually } from '../../support/eventually.ts'
 
 const REQUESTS = 40
 
-test('agent workers: requests are spread across processes, and metrics and the page cover all of them', async () => {
+test("agent workers: requests are spread across processes, and the metrics and the agent's page cover every process", async () => {
   const { service, release } = await startHeldService()
   const node = await startServer()
   const { proxy, upstream } = node.addresses

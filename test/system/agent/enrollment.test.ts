@@ -91,7 +91,7 @@ test("an enrolled agent's token only permits listening on that agent's endpoints
   expect(await metricOf(node, 'piko_enrollment_requests_total{result="issued"}')).toBe(1)
 })
 
-test("enrollment rejects names outside the join key's pattern, taken names, overlapping endpoints and spent keys", async () => {
+test("enrollment rejects names outside the join key's pattern, names in use, overlapping endpoints and keys with no uses left", async () => {
   const node = await startEnrollingNode()
   const joinKey = await makeJoinKey(node, { uses: 2, listen: ['{name}*'] })
   const stateDir = stateFolder()
@@ -209,7 +209,7 @@ test('agents can enroll through the proxy port when upstream.share_proxy_port is
   expect((await fetch(`${url}/piko/v1/enroll`)).headers.get('connection')).toBe('close')
 })
 
-test('an enrolling listener retries past a node of an older release that rejects its requests', async () => {
+test('an enrolling listener keeps retrying when a node of an older release rejects its requests', async () => {
   const node = await startEnrollingNode()
   const older = createServer((request, response) => {
     const [status, error] = request.url.endsWith('enroll')

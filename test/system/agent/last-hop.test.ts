@@ -170,7 +170,8 @@ test.each([
   [[404, 403, 403], 1],
   [[200, 403], 0],
 ])(
-  'first responses with the statuses %j make the agent log %i hints about the Host header',
+  "when a service's first responses have the statuses %j, the agent logs %i hints about " +
+    'the Host header',
   async (statuses, count) => {
     const { proxy, log } = await byAgent(await listening())
     for (const status of statuses) await send(proxy, { path: `/${status}` })

@@ -244,7 +244,7 @@ describe.each([
   })
 })
 
-test("a service's state and routing follow changes to its record, its access rules and its agent", async () => {
+test("a service's state and routing are updated when its record, its access rules or its agent changes", async () => {
   const node = await startServer()
   const { api, ask, put, stateOf, online } = clientOf(node)
   const [first, second] = await Promise.all([startWeb('first'), startWeb('second')])

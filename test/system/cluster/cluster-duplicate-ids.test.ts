@@ -46,7 +46,7 @@ async function ownerAndOther(): Promise<[owner: ClusterMember, other: ClusterMem
   return [owner, other]
 }
 
-test('a second node with a duplicate id waits while the first keeps serving, and both log both addresses', async () => {
+test('a second node with a duplicate id waits while the first keeps serving, and each logs the two conflicting addresses', async () => {
   const [owner, other] = await ownerAndOther()
   const double = beginServer(['--cluster.node-id', owner.id, ...joining(other)])
   await Promise.all([double.log.logged(WAITS), owner.log.logged(KEEPS)])
@@ -87,7 +87,7 @@ test("a replacement with a killed node's id starts at a new address once that no
   expect(fresh.log.fieldsOf(WAITS)).toHaveLength(1)
 })
 
-test('when two separate nodes with the same id meet, the newer one leaves the cluster', async () => {
+test('when two running nodes with the same id discover each other, the newer one leaves the cluster', async () => {
   const [owner, other] = await ownerAndOther()
   const apart = await startMember('n3')
   const double = await startMember(owner.id, joining(apart))

@@ -52,7 +52,7 @@ test('a request to any node reaches an upstream that is connected to only one no
   )
 })
 
-test('a relayed request is counted as a request on the entry node, and as a relayed request on the owner', async () => {
+test("a relayed request is counted as a request on the entry node, and as a relayed request on the upstream's node", async () => {
   const { owner, edge } = await withHttp(echo)
   await send(edge.addresses.proxy)
   const total = 'piko_proxy_requests_total{status="200",method="GET"}'

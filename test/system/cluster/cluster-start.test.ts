@@ -37,7 +37,7 @@ async function silentAddress(): Promise<HostPort & { close(): void }> {
   return { ...address, close: () => void server.close() }
 }
 
-test('nodes that start simultaneously reject a revoked token from their first request', async () => {
+test('nodes that start simultaneously reject a revoked token as soon as they serve requests', async () => {
   const old = await startMember('old', SHARED)
   await new ApiClient(old).get('revokeTokens', { body: { sub: 'lost' } })
   const fields = { authorization: `Bearer ${await signToken(key, { sub: 'lost' })}` }

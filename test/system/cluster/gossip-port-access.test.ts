@@ -71,14 +71,14 @@ const KEYED: readonly (readonly [string, readonly string[], string])[] = [
   ['tenants', [], `upstream: { tenants: [{ id: acme, auth: { hmac_secret_key: "${KEY}" } }] }`],
 ]
 
-test('without a cluster secret, auth keys on another port close the gossip port to relayed requests', async () => {
+test('without a cluster secret, the gossip port rejects relayed requests if another port has auth keys', async () => {
   for (const bind of [OPEN, ['--cluster.gossip.bind-addr', '[::]:0']]) {
     const world = await pikoWithRawService({ serverFlags: [...bind, ...KEYS] })
     expect(await firstForwarded(world)).toBe('X-Forwarded-For: 127.0.0.1')
   }
 })
 
-test('cluster.insecure keeps the gossip port open despite auth keys, so an untrusted peer can relay requests', async () => {
+test('with cluster.insecure, the gossip port accepts relayed requests from an untrusted peer even if auth keys are set', async () => {
   const serverFlags = [...OPEN, ...KEYS, '--cluster.insecure=true']
   const world = await pikoWithRawService({ serverFlags })
   expect(await firstForwarded(world)).toBe(`X-Forwarded-For: ${FORGED}`)
@@ -191,7 +191,7 @@ test.each([1, 2])(
   },
 )
 
-test('without a cluster secret, a stored access rule closes the gossip port at startup', async () => {
+test('without a cluster secret, a node that starts with a stored access rule rejects traffic on its gossip port', async () => {
   const flags = [...OPEN, `--state-dir=${stateFolder()}`]
   const first = await startServer(flags)
   await new ApiClient(first).get('putAccessRule', { params: { name: 'a' }, body: RULE })
@@ -213,7 +213,7 @@ async function startPair() {
   return { seed, joiner, flags }
 }
 
-test('without a cluster secret, a reload that adds an access rule cuts the node off from its peers until the rule is removed', async () => {
+test('without a cluster secret, a reload that adds an access rule disconnects the node from its peers until the rule is removed', async () => {
   const { seed, joiner } = await startPair()
   const service = await RawService.start()
   onTestFinished(async () => service.close())
@@ -231,7 +231,7 @@ test('without a cluster secret, a reload that adds an access rule cuts the node 
   await Promise.all([seed, joiner].map(async ({ log }) => log.logged('node reachable')))
 })
 
-test('a clustered node rejects new access rules while its new cluster.secret still needs a restart', async () => {
+test('a clustered node rejects new access rules until a restart applies its new cluster.secret', async () => {
   const { seed, joiner, flags } = await startPair()
   const reloading = reload(joiner, { ...WITH_RULE, cluster: { secret: KEY } }, flags)
   await expect(reloading).rejects.toThrow(/cluster\.join needs cluster\.secret.*restart/)

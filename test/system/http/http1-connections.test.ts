@@ -89,7 +89,7 @@ test.each([
   },
 )
 
-test('hundreds of pipelined requests cause no listener leak warning', async () => {
+test('hundreds of pipelined requests cause no MaxListenersExceededWarning', async () => {
   const warnings: Error[] = []
   const note = (warning: Error) => warnings.push(warning)
   process.on('warning', note)

@@ -110,7 +110,7 @@ test('an absolute-form target is converted to origin-form, and its host override
   }
 })
 
-test('hop-by-hop headers are stripped, but Connection cannot strip headers that Piko needs', async () => {
+test('hop-by-hop headers are stripped, but headers that Piko needs are kept even if the Connection header lists them', async () => {
   const { piko, service } = await pikoWithRawService()
   const named = ['X-Piko-Endpoint', 'X-Forwarded-For', 'Host', 'Content-Length', 'X-Own', 'close']
   const { seen } = await passage(

@@ -18,7 +18,7 @@ const TO = `Host: a.example\r\nx-piko-endpoint: ${ENDPOINT}\r\n`
 const ASK = `GET /chat HTTP/1.1\r\n${TO}Connection: keep-alive, Upgrade\r\nUpgrade: chat\r\n`
 const SWITCH = 'HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: chat\r\n\r\n'
 
-test('bytes sent after an upgrade that the service ignores are not forwarded, and the connection closes', async () => {
+test('when the service ignores an upgrade, bytes sent after the request are not forwarded, and the connection closes', async () => {
   const { piko, service } = await pikoWithRawService()
   const early = `GET /smuggled HTTP/1.1\r\n${TO}\r\n`
   const { client, peer } = await opened(piko, service, `${ASK}\r\n${early}`)
@@ -40,7 +40,7 @@ test('a service can half-close an upgraded connection and keep reading', async (
   expect(await peer.until('?')).toBe('still listening?')
 })
 
-test('a FIN before the 101 ends the upgrade, whether it comes before or after an error response', async () => {
+test('a client FIN ends an upgrade request that is still unanswered or got an error response', async () => {
   const { piko, service } = await pikoWithRawService()
   const waiting = await opened(piko, service, `${ASK}\r\n`)
   waiting.client.finish()

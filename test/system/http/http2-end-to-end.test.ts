@@ -148,7 +148,7 @@ describe.each([
     expect((await send(proxy, { method: 'POST' }, 'hi')).status).toBe(502)
   })
 
-  test("a service's RST_STREAM code reaches the client, unless it would be misleading", async () => {
+  test("a service's RST_STREAM code is forwarded, or mapped to 502 or INTERNAL_ERROR, depending on the code and the response state", async () => {
     let code = 0
     let head: readonly (readonly [string, string])[] | undefined
     const service = await Http2Peer.start(({ id }) => [
@@ -176,7 +176,7 @@ describe.each([
     expect(service.requests).toHaveLength(cases.length)
   })
 
-  test("a client's RST_STREAM code reaches the service, unless it would be misleading", async () => {
+  test("a client's RST_STREAM code reaches the service, except that REFUSED_STREAM and NO_ERROR become CANCEL", async () => {
     const service = await Http2Peer.start(({ id }) => [frames.head(id, [OK])])
     const session = await connectHttp2(await start(service))
     const codes = [CALM, INTERNAL, CANCEL, REFUSED, NO_ERROR]
@@ -232,7 +232,7 @@ async function relayedToSdk(service: RawService): Promise<HostPort> {
 }
 
 test.each([...WAYS, ['relayed to an SDK listener', relayedToSdk]])(
-  "%s: an HTTP/1.1 service gets Content-Length, and no trace of the tunnel's trailer framing",
+  "%s: an HTTP/1.1 service gets Content-Length, without the tunnel's trailer framing",
   async (_, start) => {
     const service = await RawService.start()
     onTestFinished(async () => service.close())

@@ -49,7 +49,7 @@ test('the Host header prefers an exact match of the endpoint id, then the lowerc
   expect((await byHost(node, 'sHOP')).body).toBe('shop')
 })
 
-test('a Host header that matches several endpoints only by case is rejected as ambiguous', async () => {
+test('a Host header that matches several endpoints case-insensitively, but none exactly, is rejected as ambiguous', async () => {
   const node = await startServer()
   for (const id of ['Shop', 'SHOP']) await register(node, id)
   expect(await byHost(node, 'shop')).toEqual(AMBIGUOUS)

@@ -165,7 +165,7 @@ async function startFailingAgent(node: RunningServer, { service, cause }: Failur
 }
 
 describe.each(FAILURES)('service failure: $name', (failure) => {
-  test("the node's response and the agent's log give the cause", async () => {
+  test("the node's response and the agent's log state the cause of the failure", async () => {
     const node = await startServer(nodeFlags(failure))
     const agent = await startFailingAgent(node, failure)
     await node.log.logged('upstream connected')
@@ -173,7 +173,7 @@ describe.each(FAILURES)('service failure: $name', (failure) => {
     expect(await loggedReason(agent.log)).toContain(failure.agent)
   })
 
-  test('a node that relays the request also gives the cause', async () => {
+  test('a node that relays the request also reports the cause of the failure', async () => {
     const [owner, edge] = (await startCluster(2, { flags: nodeFlags(failure) })) as [
       ClusterMember,
       ClusterMember,

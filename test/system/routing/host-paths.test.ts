@@ -89,7 +89,7 @@ const WAYS: Record<string, () => Promise<{ proxy: HostPort; upstream: HostPort }
 }
 
 test.each(Object.keys(WAYS))(
-  '%s: no alternative spelling of a path reaches a denied endpoint or path',
+  '%s: no alternative encoding or form of a path reaches a denied endpoint or path',
   async (way) => {
     const { proxy, upstream } = await WAYS[way]!()
     const reached = await serve(upstream)

@@ -105,8 +105,10 @@ function hasten() {
   const receive = vi.spyOn(Session.prototype, 'receive')
   onTestFinished(() => receive.mockRestore())
   const fits = {
-    node: ({ role, peerOpensForClients }) => role === 'server' && !peerOpensForClients,
-    listener: ({ role, peerOpensForClients }) => role === 'client' && peerOpensForClients,
+    node: ({ role, peerOpensStreamsForClients }) =>
+      role === 'server' && !peerOpensStreamsForClients,
+    listener: ({ role, peerOpensStreamsForClients }) =>
+      role === 'client' && peerOpensStreamsForClients,
   }
   return (...ends: (keyof typeof fits)[]): void => {
     const busy = [...new Set(receive.mock.contexts)].filter(({ streamCount }) => streamCount > 0)
@@ -150,7 +152,7 @@ describe('an unresponsive (silent) tunnel', () => {
     expect([events, node.log.count('upstream connected')]).toEqual([[LOST, 'tunnel.connected'], 1])
   })
 
-  test('a silent tunnel that was replaced emits no further event when it recovers or closes', async () => {
+  test('an unresponsive tunnel that was replaced emits no further event when it recovers or closes', async () => {
     const { notice, node, link, download, events } = await stalled()
     notice('node', 'listener')
     await node.log.logged('upstream connected', 2)
@@ -162,7 +164,7 @@ describe('an unresponsive (silent) tunnel', () => {
     expect(await tunnelsOf(node)).toMatchObject([{ moving: false }])
   })
 
-  test('both ends close a silent tunnel after the outage timeout, and log the keep-alive timeout as the reason', async () => {
+  test('both ends close an unresponsive tunnel after the outage timeout, and log the keep-alive timeout as the reason', async () => {
     const { notice, node, log, download, events } = await stalled({
       flags: ['--stream.outage-timeout', '1s'],
       options: { outageTimeoutMs: 1_000 },
@@ -183,7 +185,7 @@ describe('an unresponsive (silent) tunnel', () => {
     ['node', { flags: ['--stream.outage-timeout', '0'] }],
     ['listener', { options: { outageTimeoutMs: 0 } }],
   ])(
-    'the node closes a silent tunnel immediately if the outage timeout of the %s is 0',
+    'the node closes an unresponsive tunnel immediately if the outage timeout of the %s is 0',
     async (_, scene) => {
       const { notice, node } = await stalled(scene)
       notice('node')
@@ -245,7 +247,7 @@ describe('an unresponsive (silent) tunnel', () => {
     },
   )
 
-  test('a node keeps at most max_tunnels silent tunnels', async () => {
+  test('a node keeps at most max_tunnels unresponsive tunnels', async () => {
     const { notice, node, service, link } = await stalled(await ONE_PLACE[0][1]())
     notice('node', 'listener')
     await node.log.logged('upstream connected', 2)
@@ -258,7 +260,7 @@ describe('an unresponsive (silent) tunnel', () => {
     ])
   })
 
-  test('a tenant with a small quota keeps at most eight silent tunnels', async () => {
+  test('a tenant with a small quota keeps at most eight unresponsive tunnels', async () => {
     const scene = await ofTenant()
     const { notice, node, service, link } = await stalled({
       ...scene,
@@ -283,7 +285,7 @@ describe('an unresponsive (silent) tunnel', () => {
       'an operator',
       async (api, node) => api.get('disconnectTunnel', { params: (await tunnelsOf(node))[0] }),
     ],
-  ])('a silent tunnel is closed by %s', async (_, act) => {
+  ])('an unresponsive tunnel is closed by %s', async (_, act) => {
     const options = { token: await signToken(key, { jti: 'one' }) }
     const { notice, node, download } = await stalled({ flags: AUTH, options })
     notice('node')
@@ -292,7 +294,7 @@ describe('an unresponsive (silent) tunnel', () => {
     expect(await node.log.entry('upstream disconnected')).toMatchObject({ reason: 'closed' })
   })
 
-  test('a request stuck on a silent tunnel is not forwarded if its caller was revoked meanwhile', async () => {
+  test('a request waiting on an unresponsive tunnel is not forwarded if its caller was revoked meanwhile', async () => {
     const fields = `Authorization: Bearer ${await signToken(key, { jti: 'caller' })}\r\n`
     const flags = ['--proxy.auth.hmac-secret-key', key.verifier]
     const { notice, node, service, link, download } = await stalled({ flags, fields })
@@ -306,7 +308,7 @@ describe('an unresponsive (silent) tunnel', () => {
     expect([(await post.message()).status, service.accepted]).toEqual([401, 1])
   })
 
-  test('a silent tunnel is closed when its token expires', async () => {
+  test('an unresponsive tunnel is closed when its token expires', async () => {
     const options = { token: async () => signToken(key, { exp: secondsFromNow(3) }) }
     const { notice, node, download } = await stalled({ flags: AUTH, options })
     notice('node')
@@ -326,7 +328,7 @@ describe('an unresponsive (silent) tunnel', () => {
     await download.finish()
   })
 
-  test('a silent tunnel does not delay the shutdown of the node or the listener', async () => {
+  test('an unresponsive tunnel does not delay the shutdown of the node or the listener', async () => {
     const flags = ['--grace-period', '10m', '--stream.outage-timeout', '10m']
     const { notice, node, listener } = await stalled({ flags, options: { outageTimeoutMs: 6e5 } })
     notice('node', 'listener')
@@ -339,7 +341,8 @@ describe('an unresponsive (silent) tunnel', () => {
     ['the same node', 0],
     ['another node', 1],
   ])(
-    'a silent tunnel keeps only non-retryable requests, and the rest are retried (entry: %s)',
+    'an unresponsive tunnel keeps only non-retryable requests, and the rest are retried ' +
+      '(entry: %s)',
     async (_, entry) => {
       const notice = hasten()
       const [nodes, service] = [await startCluster(2), await startService()]

@@ -52,7 +52,7 @@ test('with share_proxy_port, an agent, a client and piko forward all use one hos
   expect(String((await send(address, { path: '/b' })).body)).toBe('/b')
 })
 
-test('a single node with a shared TLS port shuts down without waiting for tunnels as if they were clients', async () => {
+test('an idle tunnel on a shared TLS port does not delay the shutdown of a single node', async () => {
   const authority = new TestAuthority()
   const { cert, key } = authority.issue({ names: ['IP:127.0.0.1'] })
   const tls = [`--proxy.tls.cert=${cert}`, `--proxy.tls.key=${key}`]
@@ -172,7 +172,7 @@ test.each([
   expect(() => loadConfig(serverConfig, { argv, file: settingsFile(yaml) })).toThrow(text)
 })
 
-test('share_proxy_port is rejected together with upstream.tls.client_cas', () => {
+test('share_proxy_port cannot be combined with upstream.tls.client_cas', () => {
   const { cert, key } = new TestAuthority().issue({ names: [`DNS:${HOST}`] })
   const files = [`cert=${cert}`, `key=${key}`, `client-cas=${cert}`]
   const argv = [...shared(HOST), ...files.map((file) => `--upstream.tls.${file}`)]

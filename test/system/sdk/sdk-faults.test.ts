@@ -103,7 +103,7 @@ test("the error of an aborted dial has the signal's reason as its cause", async 
   await expect(dialled).rejects.toMatchObject({ code: 'aborted', cause: reason })
 })
 
-test('one signal can close many listeners without a listener leak warning', async () => {
+test('one AbortSignal can close many SDK listeners without a MaxListenersExceededWarning', async () => {
   const warnings = processWarnings()
   const { url } = await startNode()
   const program = new AbortController()

@@ -228,7 +228,7 @@ test('the admin port accepts local and internal hostnames, and those in admin.ho
   expect(await adminStatuses(node, 'corp.example.evil')).toEqual([403, 403, 403, 403])
 })
 
-test('the admin port skips the Host check with admin.hosts=*, with auth, and for open metrics', async () => {
+test('the admin port skips the Host check with admin.hosts=*, with auth, and for /metrics with admin.open_metrics', async () => {
   const open = await startServer(['--admin.hosts=*'])
   expect(await adminStatuses(open, 'evil.example')).toEqual([200, 200, 200, 404])
   const keys = await startServer([`--admin.auth.hmac-secret-key=${'k'.repeat(32)}`])

@@ -113,7 +113,7 @@ test('an ended WebSocket stream waits for the delivery timeout before dropping a
     server.close()
   })
   const transport = new WebSocketTransport(socket, new Uint8Array(0), 'client')
-  const stream = new WebSocketStream(transport, { halfCloses: true })
+  const stream = new WebSocketStream(transport, { supportsHalfClose: true })
   const closed = new Promise((resolve) => (stream.onClosed = resolve))
   stream.attach({ data() {}, end() {}, drain() {}, reset() {} })
   stream.onEmptyMessage()

@@ -102,7 +102,7 @@ describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
     expect(rests.join('')).toBe('')
   })
 
-  test("an idle connection outlasts the agent's timeout and the connect timeout", async () => {
+  test("an idle connection stays open past the agent's timeout and the connect timeout", async () => {
     const piko = await tcpPiko(placement, ['--timeout', '2s'])
     const { address } = await startForward(piko.edge.addresses.proxy, {
       flags: ['--connect.timeout', '2s'],

@@ -276,7 +276,7 @@ test('blocking an endpoint resets the connections on its TCP port', async () => 
   expect(await client.ending()).toBe('reset')
 })
 
-test('a TCP port cannot lead to a network, even if its agent connects later, but can lead to a network service', async () => {
+test('a TCP port can forward to a network service, but not to a network, even one whose agent connects later', async () => {
   const piko = await start()
   const port = await piko.open()
   const service = await RawService.start()
@@ -308,7 +308,7 @@ test("a TCP port counts against its tenant's quota, and is closed when the tenan
   expect(await piko.refusal()).toMatch(/rests/)
 })
 
-test('fixed TCP ports follow config reloads, and a port that is in use is a problem until it is free', async () => {
+test('static TCP ports are updated on config reload, and a port that is in use is reported as a problem until it is free', async () => {
   skipWithout('loopback range')
   const own = ownHost()
   const squatter = createServer().listen(19_000, own.host)

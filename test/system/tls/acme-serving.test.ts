@@ -125,7 +125,7 @@ test("without a TLS key file, nodes with the same cluster secret cannot resume e
   expect([await resumes(one), await resumes(other)]).toEqual([true, false])
 })
 
-test('certificate files take precedence over ACME certificates, which only ports with tls.acme use', async () => {
+test('certificate files take precedence over ACME certificates, and only ports with tls.acme serve ACME certificates', async () => {
   const { cert, key } = authority.issue({ names: ['DNS:*.example.com'] })
   const files = (port) => [`--${port}.tls.cert=${cert}`, `--${port}.tls.key=${key}`]
   const { addresses, store } = await startNode([...files('proxy'), ...files('upstream')])

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { TestAuthority } from '../../support/certificates.ts'
 import { startAgent, startServer } from '../../support/piko.ts'
 
-test('a client that rejects the server certificate is logged as such, not as a timeout', async () => {
+test("a client's rejection of the server certificate is logged as a rejection, not as a timeout", async () => {
   const { cert, key } = new TestAuthority().issue()
   const node = await startServer(['--upstream.tls.cert', cert, '--upstream.tls.key', key])
   const { upstream } = node.addresses

@@ -4,7 +4,7 @@ import type { IncomingHttpHeaders, Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { hostname } from 'node:os'
 import { expect, onTestFinished, test } from 'vitest'
-import { parseAgent } from '../../../src/protocol/agent-announcement.ts'
+import { parseAgentAnnouncement } from '../../../src/protocol/agent-announcement.ts'
 import type { AgentAnnouncement } from '../../../src/protocol/agent-announcement.ts'
 import { AGENT_HEADER } from '../../../src/protocol/piko-headers.ts'
 import { GOSSIPED_FEATURES, NODE_FEATURES_VALUE } from '../../../src/protocol/node-announcement.ts'
@@ -72,7 +72,7 @@ class HandshakeRecorder {
       })
     }
     return this.seen.map((headers) => {
-      const agent = parseAgent(String(headers[AGENT_HEADER]))
+      const agent = parseAgentAnnouncement(String(headers[AGENT_HEADER]))
       if ('error' in agent) throw new Error(agent.error)
       return agent
     })
@@ -100,7 +100,7 @@ test('an agent announces its hostname, or connect.name if that is set', async ()
   expect(agents.map(({ name }) => name)).toEqual([hostname(), 'Presse 7, Köln'])
 })
 
-test('an HTTP agent announces the connection-id feature, and a TCP agent connection-per-stream', async () => {
+test('an HTTP agent announces the connection-id feature, and a TCP agent announces connection-per-stream', async () => {
   const node = await HandshakeRecorder.start()
   await startAgent(node.at, { port: 1 })
   await startTcpAgent(node.at, { port: 1 })

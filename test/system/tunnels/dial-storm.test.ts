@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { createServer, type IncomingMessage } from 'node:http'
 import { expect, onTestFinished, test } from 'vitest'
 import { listen } from '../../../src/sdk/index.ts'
-import { DIALS_MAX } from '../../../src/sdk/tunnels/dial-queue.ts'
+import { CONCURRENT_DIALS_MAX } from '../../../src/sdk/tunnels/dial-queue.ts'
 import { acceptWebSocket } from '../../../src/websocket/accept.ts'
 
 /** How the listeners of one program dial. The campaign `storm` does it with 30,000 tunnels. */
@@ -29,7 +29,7 @@ function testSignal(): AbortSignal {
 const QUIET = { debug() {}, info() {}, warn() {}, error() {} }
 
 test("concurrent dials are limited, and every listener's first tunnel is dialled before any second one", async () => {
-  const count = DIALS_MAX * 2
+  const count = CONCURRENT_DIALS_MAX * 2
   const url = await startPort((request, head) => {
     const node = request.headers['x-piko-avoid'] === undefined ? 'n1' : 'n2'
     const headers = { 'x-piko-node': node, 'x-piko-cluster': '2' }
@@ -42,7 +42,7 @@ test("concurrent dials are limited, and every listener's first tunnel is dialled
     const token = () => String(order.push(i))
     return listen(`device-${i}`, { url, token, signal })
   })
-  expect(order).toHaveLength(DIALS_MAX)
+  expect(order).toHaveLength(CONCURRENT_DIALS_MAX)
   await Promise.all(started)
   await expect.poll(() => order.length).toBeGreaterThanOrEqual(count * 2)
   expect(new Set(order.slice(0, count)).size).toBe(count)

@@ -58,7 +58,7 @@ test('RuleEvaluator: an unverified client IP matches no CIDR range but passes ru
 
 test('RuleEvaluator: a revoked caller is challenged for credentials again', async () => {
   const revoked = new RevokedTokens()
-  revoked.set('sub:ann', { issuedCutoffMs: 1, expiresAtMs: Infinity })
+  revoked.set('sub:ann', { issuedAtCutoffMs: 1, expiresAtMs: Infinity })
   expect(await statusOf({ revoked, caller: { subject: 'ann' } })).toBe(401)
   expect(await statusOf({ revoked, caller: { subject: 'bob' } })).toBe(200)
 })

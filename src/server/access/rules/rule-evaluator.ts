@@ -10,7 +10,7 @@ import type { AccessCheck } from '../access-check.ts'
 import type { AccessMethod, AuthResult } from '../access-method.ts'
 import type { Verdict } from '../access-request.ts'
 import type { Caller } from '../caller.ts'
-import { hasBearer, lacksKeys, type ProxyTokenAuth } from '../proxy-token-auth.ts'
+import { hasBearerToken, hasNoVerificationKeys, type ProxyTokenAuth } from '../proxy-token-auth.ts'
 import { authorizesClients, checkTokenExemption } from '../tcp-port.ts'
 import { findUnmetCondition } from './claim-conditions.ts'
 import type { AccessRule, AccessMethodName } from './settings.ts'
@@ -124,7 +124,7 @@ export class RuleEvaluator {
     rule: AccessRule,
   ): ReturnType<AccessMethod['identify']> {
     if (methodName === 'token')
-      return lacksKeys(check)
+      return hasNoVerificationKeys(check)
         ? methodNotConfigured(methodName)
         : this.options.token.getAuthResult(check)
     if (check.originalCheck !== undefined) {
@@ -157,7 +157,7 @@ export class RuleEvaluator {
   private challenge(check: AccessCheck, rule: AccessRule): LocalReply | Promise<LocalReply> {
     const { methods, token } = this.options
     const tokenDenial = rule.allow.includes('token') ? token.authorize(check) : undefined
-    if (tokenDenial !== undefined && hasBearer(check)) return tokenDenial
+    if (tokenDenial !== undefined && hasBearerToken(check)) return tokenDenial
     if (check.originalCheck !== undefined) return REAUTHENTICATION_REQUIRED
     const replies = rule.allow.flatMap(
       (methodName) => methods.get(methodName)?.challenge(check, rule) ?? [],

@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest'
-import { endpointPatternError, tenantPatternError } from './rule-patterns.ts'
+import { validateEndpointPattern, validateTenantPattern } from './rule-patterns.ts'
 
 const LONGEST = 'a'.repeat(255)
 
 test.each(['*', 'wiki-*', 'my app', 'a.b', 'a/b', 'db:5432', 'café', '$A', `*${LONGEST}*`])(
-  'endpointPatternError: accepts %s, which can match an endpoint id',
-  (pattern) => expect(endpointPatternError(pattern)).toBeUndefined(),
+  'validateEndpointPattern: accepts %s, which can match an endpoint id',
+  (pattern) => expect(validateEndpointPattern(pattern)).toBeUndefined(),
 )
 
 test.each([
@@ -17,15 +17,15 @@ test.each([
   ['wiki\nwww', 'control characters'],
   ['${NAME}', 'was not replaced'],
   [`${LONGEST}a`, 'longer than 255 bytes'],
-])('endpointPatternError: rejects %j', (pattern, error) => {
-  expect(endpointPatternError(pattern)).toContain(error)
+])('validateEndpointPattern: rejects %j', (pattern, error) => {
+  expect(validateEndpointPattern(pattern)).toContain(error)
 })
 
-test('tenantPatternError: accepts only patterns that can match a tenant id', () => {
+test('validateTenantPattern: accepts only patterns that can match a tenant id', () => {
   for (const pattern of ['*', 'A.b_c-1', `${'a'.repeat(64)}*`]) {
-    expect(tenantPatternError(pattern)).toBeUndefined()
+    expect(validateTenantPattern(pattern)).toBeUndefined()
   }
   for (const pattern of ['a, b', 'a b', 'a/b', 'https://a', 'é', 'a'.repeat(65)]) {
-    expect(tenantPatternError(pattern)).toBeDefined()
+    expect(validateTenantPattern(pattern)).toBeDefined()
   }
 })

@@ -1,5 +1,5 @@
 import { findUnexpandedVariable } from '../../../config/read/expand-env.ts'
-import { endpointIdError } from '../../../net/endpoint-id.ts'
+import { validateEndpointId } from '../../../net/endpoint-id.ts'
 
 /** Matches a URL and captures its host. */
 export const URL_WITH_HOST = /^[a-z][a-z\d+.-]*:\/\/(?:[^/?#@]*@)?([^/?#]*)/i
@@ -14,7 +14,7 @@ const LIST_HINT = 'write one rule for each, or a pattern with *'
  * almost certainly means other endpoints, which the rule would leave unprotected. Use an asterisk
  * to match an id of that form.
  */
-export function endpointPatternError(pattern: string): string | undefined {
+export function validateEndpointPattern(pattern: string): string | undefined {
   if (pattern !== pattern.trim()) return 'endpoint begins or ends with a blank: delete it'
   if (URL_WITH_HOST.test(pattern)) {
     return 'endpoint is a URL: write the id of the endpoint, such as wiki, and put a path in path'
@@ -28,11 +28,11 @@ export function endpointPatternError(pattern: string): string | undefined {
     return `endpoint has ${variable}, which was not replaced: ${fixHint}`
   }
   const shortestMatch = pattern.replaceAll('*', '')
-  return shortestMatch === '' ? undefined : endpointIdError(shortestMatch, '')
+  return shortestMatch === '' ? undefined : validateEndpointId(shortestMatch, '')
 }
 
 /** Validates a rule's `tenant` pattern. Returns an error message, or undefined if it is valid. */
-export function tenantPatternError(pattern: string): string | undefined {
+export function validateTenantPattern(pattern: string): string | undefined {
   if (/^[\w.-]{0,64}$/.test(pattern.replaceAll('*', ''))) return undefined
   return pattern.includes(',')
     ? `tenant is no list: ${LIST_HINT}`

@@ -27,7 +27,7 @@ export class RuleRateLimiter {
    * them.
    */
   private readonly buckets = new Map<string, number>()
-  private lastSweepMs = Number.NEGATIVE_INFINITY
+  private lastSweepAtMs = Number.NEGATIVE_INFINITY
 
   constructor(options: RuleRateLimiterOptions) {
     this.options = options
@@ -61,8 +61,8 @@ export class RuleRateLimiter {
   }
 
   private sweep(nowMs: number): void {
-    if (nowMs - this.lastSweepMs < SWEEP_INTERVAL_MS) return
-    this.lastSweepMs = nowMs
+    if (nowMs - this.lastSweepAtMs < SWEEP_INTERVAL_MS) return
+    this.lastSweepAtMs = nowMs
     for (const [key, fullAtMs] of this.buckets) if (fullAtMs <= nowMs) this.buckets.delete(key)
   }
 }

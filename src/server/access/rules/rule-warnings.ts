@@ -48,7 +48,7 @@ export function* findPermissiveRules(
   rules: readonly AccessRule[],
   context: RuleContext,
 ): Generator<string> {
-  yield* findProxyOverlaps(rules, context)
+  yield* findTrustedProxyOverlaps(rules, context)
   yield* findUncoveredTenants(rules, context)
 }
 
@@ -56,7 +56,7 @@ export function* findPermissiveRules(
  * Warns if a rule's `networks` include a trusted proxy. A request that the proxy forwards without a
  * client IP is attributed to the proxy's own address.
  */
-function* findProxyOverlaps(
+function* findTrustedProxyOverlaps(
   rules: readonly AccessRule[],
   { trustedProxies }: RuleContext,
 ): Generator<string> {

@@ -9,7 +9,7 @@ import { choice, text, url } from '../../../config/schema/text-fields.ts'
 import { cidrList } from '../../../net/limits/settings.ts'
 import { parseClaimConditions, validateClaimPair } from './claim-conditions.ts'
 import { validatePathPrefix } from '../../../http/request-path.ts'
-import { endpointPatternError, tenantPatternError } from './rule-patterns.ts'
+import { validateEndpointPattern, validateTenantPattern } from './rule-patterns.ts'
 
 /** The access methods that a rule's `allow` setting can list. */
 export const ACCESS_METHOD_NAMES = [
@@ -60,13 +60,13 @@ const ruleFields = {
     required: true,
     ifEmpty: 'refused',
     allowed: 'the id of one endpoint, or a pattern such as wiki-*',
-    check: endpointPatternError,
+    check: validateEndpointPattern,
     help: 'Endpoints that the rule applies to (case-insensitive); * matches any characters.',
   }),
   tenant: text({
     ifEmpty: 'refused',
     allowed: 'the id of one tenant, or a pattern such as acme-*',
-    check: tenantPatternError,
+    check: validateTenantPattern,
     help:
       'Tenant that owns the endpoints; * matches any characters. A rule without a tenant ' +
       "never matches a tenant's endpoint.",

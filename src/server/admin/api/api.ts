@@ -82,7 +82,7 @@ export class Api {
       (newAuditFields) => (auditFields = newAuditFields),
     )
     if (match.operation.scope === 'write')
-      this.audit(match, authenticatedRequest, { result, auditFields: auditFields })
+      this.audit(match, authenticatedRequest, { result, auditFields })
     return result instanceof ApiError ? requestError(result.status, result.error) : result
   }
 

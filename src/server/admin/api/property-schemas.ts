@@ -1,4 +1,4 @@
-import { endpointIdError } from '../../../net/endpoint-id.ts'
+import { validateEndpointId } from '../../../net/endpoint-id.ts'
 import type { TenantDirectory } from '../../tenants/tenant-directory.ts'
 import { ApiError } from './operation.ts'
 import { flag, integer, list, mayBeEmpty, object, optional, text } from './schema.ts'
@@ -69,6 +69,6 @@ export function validateEndpoint(
   endpointId: string,
 ): ApiError | undefined {
   if (tenantId !== '' && tenants.get(tenantId) === undefined) return unknownTenantError(tenantId)
-  const error = endpointIdError(endpointId, tenants.getNamespace(tenantId))
+  const error = validateEndpointId(endpointId, tenants.getNamespace(tenantId))
   return error === undefined ? undefined : new ApiError(400, error)
 }

@@ -146,7 +146,7 @@ test('Http2Connection: sends trailers after a body with Content-Length', async (
   expect((await sent()).slice(1)).toEqual(['DATA 1 2', 'HEADERS 1 grpc-status 0 END'])
 })
 
-test('Http2Connection: END_STREAM waits for flow control together with the last data', async () => {
+test('Http2Connection: END_STREAM is not sent until flow control allows the last DATA frame', async () => {
   const { send, sent, last } = connected({}, [PREFACE, frames.settings([[4, 1]])])
   await send(get(1))
   const response = respond(last())
@@ -276,7 +276,7 @@ test('Http2Connection: the write timeout resets only the stream that is blocked 
   expect([heard, socket.destroyed]).toEqual([['stalled', 'ended: write timeout', 'done'], false])
 })
 
-test('Http2Connection: buffers little for a client that does not read, then closes it', async () => {
+test('Http2Connection: limits buffering for a client that does not read, then closes the connection', async () => {
   const windows = [frames.settings([[4, 2 ** 30]]), frames.windowUpdate(0, 2 ** 30)]
   const { socket, heard, send, pass, last } = connected({}, [PREFACE, ...windows])
   await send(get(1))
@@ -297,7 +297,7 @@ test('Http2Connection: destroys a closing connection whose final bytes are never
   expect(socket.destroyed).toBe(true)
 })
 
-test('Http2Connection: passes the reason to the request when the node resets its stream', async () => {
+test("Http2Connection: when the node resets a stream, the stream's request is notified of the reason", async () => {
   const { heard, send, socket } = connected()
   await send(post(1), post(3), post(5), post(7))
   await settled()

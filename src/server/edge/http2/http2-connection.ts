@@ -235,9 +235,9 @@ export class Http2Connection
     if (isGrpc(headerList))
       return stream.respond({ status: 200, headers: buildGrpcErrorHeaders(rejection) }, true)
     const { headers, body } = renderReply(rejection)
-    const isHead = headerValue(headerList, ':method') === 'HEAD'
-    stream.respond({ status: rejection.status, headers: withDate(headers) }, isHead)
-    if (!isHead) stream.end([], body)
+    const isHeadRequest = headerValue(headerList, ':method') === 'HEAD'
+    stream.respond({ status: rejection.status, headers: withDate(headers) }, isHeadRequest)
+    if (!isHeadRequest) stream.end([], body)
   }
 
   onClosed(cause: CloseCause | undefined): void {

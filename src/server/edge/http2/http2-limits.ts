@@ -2,7 +2,7 @@ import { type ConnectionConfig, DEFAULT_CONNECTION_CONFIG } from '../../../http2
 import type { BufferBudget } from '../../../mux/buffer-budget.ts'
 
 /** The memory limits for HTTP/2 uploads. Uploads and tunnel streams share one buffer budget. */
-export interface UploadMemory {
+export interface UploadMemoryLimits {
   readonly budget: BufferBudget
   readonly windowBytesMax: number
 }
@@ -11,7 +11,7 @@ export interface UploadMemory {
  * The `proxy.http2` settings, plus the general settings that also apply to HTTP/2. A timeout of 0
  * is disabled.
  */
-export interface Http2Limits extends UploadMemory {
+export interface Http2Limits extends UploadMemoryLimits {
   readonly maxConcurrentStreams: number
   /** The number of streams that a client may reset per second. */
   readonly maxResets: number

@@ -89,7 +89,7 @@ export class Http2Request implements ClientRequest, Flushable {
     const Writer = isGrpc(head.headers) ? GrpcResponseWriter : Http2ResponseWriter
     this.response = new Writer(stream, {
       flusher: connection,
-      isHead: head.method === 'HEAD',
+      isHeadRequest: head.method === 'HEAD',
       reset: (code) => this.reset(code),
     })
     stream.attach({

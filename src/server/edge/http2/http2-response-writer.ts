@@ -19,7 +19,7 @@ const BUFFERED_BYTES_MAX = 4_096
 export interface Http2ResponseWriterOptions {
   readonly flusher: { flushLater(flushable: Flushable): void }
   /** Whether the request method is HEAD. */
-  readonly isHead: boolean
+  readonly isHeadRequest: boolean
   /** Resets the stream with this `ErrorCode`. */
   readonly reset: (code: number) => void
 }
@@ -78,12 +78,12 @@ export class Http2ResponseWriter implements ResponseWriter, Flushable {
 
   sendReply(reply: LocalReply): SentResponse {
     const { status, resetCode = ErrorCode.internal } = reply
-    // Send a 502 instead of forwarding an TLS_ALERT_INTERNAL_ERROR reset. It carries the same
+    // Send a 502 instead of forwarding an INTERNAL_ERROR reset. It carries the same
     // information, and browsers can display it.
     if (resetCode !== ErrorCode.internal) return this.sendReset(status, resetCode)
     const { headers, body } = renderReply(reply)
     this.head({ status, headers })
-    if (!this.options.isHead) this.data(body)
+    if (!this.options.isHeadRequest) this.data(body)
     this.end([])
     return { status, headers, byteCount: body.length }
   }

@@ -2,7 +2,7 @@ import { endpointFromHost } from '../../edge/edge-request.ts'
 import type { AccessRule, AccessMethodName } from '../../access/rules/settings.ts'
 import { parseClaimConditions } from '../../access/rules/claim-conditions.ts'
 import { SELECTION_REASONS, selectRules } from '../../access/rules/rule-selection.ts'
-import { findPublicNeighbour } from '../../access/public-neighbour.ts'
+import { findPublicSameOriginEndpoint } from '../../access/public-neighbour.ts'
 import { matchHostPath } from '../../hosts/host-paths.ts'
 import { isAuthEnabled } from '../../../auth/settings.ts'
 import type { NodeServices } from '../feature.ts'
@@ -88,7 +88,7 @@ export function explain(node: NodeServices, query: ExplainQuery): Explanation | 
     ? 'nobody'
     : restrictions.join('; restricted to ') || CALLER_DESCRIPTIONS.public
   const isAuthDisabled = !isAuthEnabled(node.config.proxy.auth)
-  const publicNeighborId = findPublicNeighbour(hostTarget?.paths ?? [], endpointId, {
+  const publicNeighborId = findPublicSameOriginEndpoint(hostTarget?.paths ?? [], endpointId, {
     getRules,
     isAuthDisabled,
   })?.endpointId

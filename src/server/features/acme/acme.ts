@@ -15,7 +15,7 @@ import {
   CERTIFICATE_RECORD,
   CHALLENGE_RECORD,
   PROGRESS_RECORD,
-  REQUEST_RECORD,
+  ORDER_REQUEST_RECORD,
   REVOCATION_RECORD,
 } from './records.ts'
 import { createCertificateServing } from './serving.ts'
@@ -35,12 +35,12 @@ export const acme = defineFeature({
     const { records } = node
     const manager = primary && new LazyCertificateManager(node, primary)
     const zones = primary && new DelegatedZones(node, primary)
-    const { parts: featureParts, challengeHandler } = createCertificateServing(records)
+    const { parts: featureComponents, challengeHandler } = createCertificateServing(records)
     const notices = new CertificateNotices(node, primary)
     return {
-      ...featureParts,
+      ...featureComponents,
       certificates: {
-        certificateFor: featureParts.certificateFor,
+        certificateFor: featureComponents.certificateFor,
         listCertificates: () => manager?.listCertificates() ?? [],
         findHostsWithoutCertificate: (listener) => notices.findHostsWithoutCertificate(listener),
       },
@@ -58,7 +58,7 @@ export const acme = defineFeature({
         CHALLENGE_RECORD,
         ACCOUNT_RECORD,
         PROGRESS_RECORD,
-        REQUEST_RECORD,
+        ORDER_REQUEST_RECORD,
         REVOCATION_RECORD,
       ],
       recordHandlers: [challengeHandler, ...(zones ? [zones.challengeHandler] : [])],

@@ -38,7 +38,7 @@ export const CERTIFICATE_RECORD = defineRecordKind({
  * until the order starts or the host name gets a new certificate. Ordering jobs never write this
  * record, so a running job cannot overwrite the request.
  */
-export const REQUEST_RECORD = defineRecordKind({
+export const ORDER_REQUEST_RECORD = defineRecordKind({
   name: 'acme-request',
   parse: shapeValidator({ id: 'text', certificate: 'text' }),
   budget: NAMES_MAX,

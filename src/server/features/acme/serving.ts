@@ -37,7 +37,7 @@ export function createCertificateServing(records: Pick<RecordStore, 'get'>) {
     return value && getCachedPair(value, () => createSelfSigned(name))
   }
 
-  const featureParts: Pick<FeatureComponents, 'challenges'> & {
+  const featureComponents: Pick<FeatureComponents, 'challenges'> & {
     certificateFor: CertificateSource
   } = {
     certificateFor: (name) => {
@@ -68,5 +68,5 @@ export function createCertificateServing(records: Pick<RecordStore, 'get'>) {
     if (record === undefined) pendingHttpChallenges.delete(key)
     else if (key.startsWith(HTTP_PREFIX)) pendingHttpChallenges.set(key, record.value)
   })
-  return { parts: featureParts, challengeHandler }
+  return { parts: featureComponents, challengeHandler }
 }

@@ -226,7 +226,7 @@ export const acmeSection = section(
     checkFiles: ({ rootCas }) => checkCaFile(rootCas, 'root_cas'),
     *check({ directory, challenges, dns }) {
       if (directory === '') yield { at: 'directory', text: '"directory" is required' }
-      if (challenges.includes('dns-01') && !hasDns(dns)) {
+      if (challenges.includes('dns-01') && !hasDnsSolver(dns)) {
         yield {
           at: 'challenges',
           text: 'the dns-01 challenge requires dns.bind_addr, dns.hook or dns.rfc2136',
@@ -253,7 +253,7 @@ export function usesAcme({ proxy, upstream, admin }: PortSettings): boolean {
   return proxy.tls.acme || upstream.tls.acme || admin.tls.acme
 }
 
-function hasDns({ bindAddr, hook, rfc2136 }: AcmeDnsConfig): boolean {
+function hasDnsSolver({ bindAddr, hook, rfc2136 }: AcmeDnsConfig): boolean {
   return bindAddr !== undefined || hook !== '' || rfc2136.server !== undefined
 }
 
@@ -277,7 +277,7 @@ export function getDelegation({ acme, proxy }: NodeSettings): Delegation | undef
 /** Whether the node can publish the dns-01 TXT record for a host name or wildcard. */
 export function canPublishTxt(config: NodeSettings, name: string): boolean {
   const domains = getDelegation(config)?.domains
-  return domains?.includes(name.replace(/^\*\./, '')) ?? hasDns(config.acme.dns)
+  return domains?.includes(name.replace(/^\*\./, '')) ?? hasDnsSolver(config.acme.dns)
 }
 
 interface NodeSettings {

@@ -23,7 +23,7 @@ export type AgentState = (typeof AGENT_STATES)[number]
  * - Deletion (`clear`) wins over a removal. Otherwise a late removal of the old agent would
  *   overwrite a new agent with the same name.
  */
-export const VERSION_STEPS = { approve: 1, reenroll: 1, remove: 30, clear: 1_000 } as const
+export const VERSION_INCREMENTS = { approve: 1, reenroll: 1, remove: 30, clear: 1_000 } as const
 
 /** The reasons why an agent may be waiting for approval. */
 export const PENDING_CAUSES = ['new', 'reimaged', 'forgotten'] as const
@@ -129,7 +129,7 @@ const parseChange = shapeValidator({ labels: 'object', listen: 'list', enrolledA
  * Operator edits to agents, keyed by `agentKey`. They are stored separately from the AGENT record
  * so that an edit can never overwrite a concurrent removal on another node.
  */
-export const AGENT_CHANGE = defineRecordKind<AgentChange>({
+export const AGENT_CHANGE_RECORD = defineRecordKind<AgentChange>({
   name: 'agent-change',
   parse: (value) => {
     const change = parseChange(value)
@@ -172,7 +172,7 @@ type RecordReader = Pick<RecordStore, 'get'>
 /** Returns the enrolled agent for an `agentKey`, with its current labels and endpoint patterns. */
 export function getAgentRecord(records: RecordReader, key: string): AgentRecord | undefined {
   const agent = records.get(AGENT_RECORD, key)?.value
-  const change = records.get(AGENT_CHANGE, key)?.value
+  const change = records.get(AGENT_CHANGE_RECORD, key)?.value
   // Ignore a change left over from an earlier agent with the same name.
   if (agent === undefined || change?.enrolledAtMs !== agent.enrolledAtMs) return agent
   return { ...agent, labels: change.labels, listen: change.listen }

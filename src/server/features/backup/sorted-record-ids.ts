@@ -1,7 +1,7 @@
 import type { RecordId } from '../../records/record.ts'
 
 /** A chunk is split when it reaches this length, which keeps insertions cheap. */
-const CHUNK_MAX = 512
+const IDS_PER_CHUNK_MAX = 512
 
 /**
  * A sorted set of record IDs, ordered by `formatRecordId`. The order is the same on every node and
@@ -20,7 +20,8 @@ export class SortedRecordIds {
     if (chunk === undefined) return void chunks.push([id])
     if (position > 0 && !isBefore(chunk[position - 1] as RecordId, id)) return
     chunk.splice(position, 0, id)
-    if (chunk.length === CHUNK_MAX) chunks.splice(chunkIndex + 1, 0, chunk.splice(CHUNK_MAX / 2))
+    if (chunk.length === IDS_PER_CHUNK_MAX)
+      chunks.splice(chunkIndex + 1, 0, chunk.splice(IDS_PER_CHUNK_MAX / 2))
   }
 
   /** Yields the IDs that sort after `cursor`. Do not add IDs while iterating. */

@@ -31,7 +31,7 @@ const BLOCK = defineRecordKind({
   revokesAccess: true,
 })
 
-const BLOCK_MAX_MS = 366 * DAY_MS
+const BLOCK_DURATION_MS_MAX = 366 * DAY_MS
 
 const blockSchema = object(
   'Block',
@@ -103,7 +103,7 @@ const blockEndpoint = operation({
     { params: { id }, query: { tenant }, body },
   ) => {
     const durationMs = parseDuration(body.for ?? '1h')
-    if (durationMs === undefined || durationMs <= 0 || durationMs > BLOCK_MAX_MS) {
+    if (durationMs === undefined || durationMs <= 0 || durationMs > BLOCK_DURATION_MS_MAX) {
       return new ApiError(400, 'for must be a duration above 0 of at most a year: 1h')
     }
     const error = validateEndpoint(tenants, tenant, id)

@@ -3,7 +3,7 @@ import { bucketDebtMs, chargeBucket } from '../../../std/token-bucket.ts'
 
 /** The maximum number of concurrent downloads, per node and per client. */
 export const DOWNLOADS_MAX = 32
-export const CLIENT_DOWNLOADS_MAX = 4
+export const DOWNLOADS_PER_CLIENT_MAX = 4
 
 /**
  * The minimum download rate. A client that falls more than `LAG_MS_MAX` behind this rate is
@@ -53,7 +53,7 @@ export class DownloadLimits {
     const clientDownloads = [...activeDownloads].filter(
       ({ address }) => clientNetwork(address) === client,
     )
-    if (clientDownloads.length >= Math.ceil(CLIENT_DOWNLOADS_MAX / options.processCount))
+    if (clientDownloads.length >= Math.ceil(DOWNLOADS_PER_CLIENT_MAX / options.processCount))
       return 'client'
     if (activeDownloads.size >= Math.ceil(DOWNLOADS_MAX / options.processCount)) return 'node'
     if (download.signal.aborted) return undefined

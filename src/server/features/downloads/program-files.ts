@@ -3,7 +3,7 @@ import { createReadStream } from 'node:fs'
 import { readFile, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { isSea } from 'node:sea'
-import { bundleText } from '../../../build-info.ts'
+import { getBundleSource } from '../../../build-info.ts'
 import { VERSION } from '../../../std/version.ts'
 import { CHECKSUMS_FILE, parseChecksums } from './settings.ts'
 
@@ -32,7 +32,7 @@ const CHUNK_BYTES = 65_536
  *     piko_0.5.0_linux_x64          the running executable
  */
 export class ProgramFiles {
-  private runningFiles: Promise<ProgramFile[]> | undefined
+  private runningProgramFiles: Promise<ProgramFile[]> | undefined
   private pendingListing: Promise<ProgramFile[]> | undefined
 
   /**
@@ -40,14 +40,14 @@ export class ProgramFiles {
    * rejects.
    */
   async list(dir: string): Promise<readonly ProgramFile[]> {
-    this.runningFiles ??= listRunningFiles()
+    this.runningProgramFiles ??= listRunningProgramFiles()
     this.pendingListing ??= listReleaseFiles(dir).finally(() => (this.pendingListing = undefined))
-    return (await Promise.all([this.pendingListing, this.runningFiles])).flat()
+    return (await Promise.all([this.pendingListing, this.runningProgramFiles])).flat()
   }
 }
 
-async function listRunningFiles(): Promise<ProgramFile[]> {
-  const text = bundleText()
+async function listRunningProgramFiles(): Promise<ProgramFile[]> {
+  const text = getBundleSource()
   if (text === undefined) return []
   const bytes = Buffer.from(text)
   const bundle = {

@@ -110,7 +110,7 @@ test('ClusterChanges: reports a node joining, becoming unreachable, returning, d
   expect(world.newly()).toEqual(['node.unreachable n2', 'node.joined n2'])
 })
 
-test('ClusterChanges: a newer node reports a change only if the oldest node has not reported it', () => {
+test('ClusterChanges: a more recently started node reports a change only if the oldest node has not reported it', () => {
   const world = new World([])
   world.rank = 1
   world.is(SHOP, 'online')

@@ -21,7 +21,7 @@ import { ForwardClient, type ForwardResponse } from './forward-client.ts'
  * The concurrency limit per auth server, so that one hung server does not take down endpoints that
  * use another.
  */
-const IN_FLIGHT_MAX = 512
+const IN_FLIGHT_REQUESTS_MAX = 512
 
 /**
  * The `forward` access method: delegates the decision on each request to the server at the rule's
@@ -48,7 +48,7 @@ class ForwardAuth implements AccessMethod {
       detail: `${url.host}: ${reason}`,
     })
     const client = clientNetwork(accessRequest.clientAddress)
-    const limiter = this.limitersByUrl.get(forwardUrl) ?? new FairSemaphore(IN_FLIGHT_MAX)
+    const limiter = this.limitersByUrl.get(forwardUrl) ?? new FairSemaphore(IN_FLIGHT_REQUESTS_MAX)
     if (!limiter.tryAcquire(client))
       return failureReply('too many requests are waiting for the auth server')
     this.limitersByUrl.set(forwardUrl, limiter)

@@ -12,7 +12,7 @@ const PAGE_BYTES = 128 * 1024
 const NODE_PAGE_BYTES = 1024 * 1024
 
 /** The length to which the path of an oversized request is truncated. */
-const TRUNCATED_PATH_MAX = 1_000
+const TRUNCATED_PATH_LENGTH_MAX = 1_000
 
 /** One process's part of a page of captured requests. */
 export interface CapturePage {
@@ -97,7 +97,7 @@ function encode(request: CapturedRequestDocument): Buffer {
   const json = Buffer.from(JSON.stringify(request))
   if (json.length <= REQUEST_BYTES_MAX) return json
   const { request_body: _, response_body: __, ...rest } = request
-  const path = request.path.slice(0, TRUNCATED_PATH_MAX)
+  const path = request.path.slice(0, TRUNCATED_PATH_LENGTH_MAX)
   const truncatedRequest = { ...rest, path, request_headers: {}, response_headers: {} }
   return Buffer.from(JSON.stringify(truncatedRequest))
 }

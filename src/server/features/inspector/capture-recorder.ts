@@ -58,7 +58,7 @@ export class CaptureRecorder implements RequestWatcher {
     const expiryTimer = setTimeout(() => this.delete(routeKey), ttlMs).unref()
     const log =
       existingRecording?.schedule.id === schedule.id ? existingRecording.log : new CaptureLog()
-    this.recordings.set(routeKey, { schedule, log, expiryTimer: expiryTimer })
+    this.recordings.set(routeKey, { schedule, log, expiryTimer })
     this.isActive = true
   }
 

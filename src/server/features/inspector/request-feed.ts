@@ -10,7 +10,7 @@ import {
   REQUEST_OPERATIONS,
 } from './request-operations.ts'
 import { gather, reachableIds } from '../../rpc/gather.ts'
-import { STREAMED_PER_SECOND_MAX, RequestTap, type RequestBatch } from './request-tap.ts'
+import { STREAMED_REQUESTS_PER_SECOND_MAX, RequestTap, type RequestBatch } from './request-tap.ts'
 
 const parseQuery = shapeValidator({ viewerId: 'text', filter: 'object' })
 const parseFilter = shapeValidator({
@@ -84,8 +84,8 @@ class RequestFeed implements RequestStreamer {
     const { requests: mergedRequests, skipped } = mergeBatches(results)
     const requests = mergedRequests.toSorted((a, b) => (a.time < b.time ? -1 : 1))
     return {
-      requests: requests.slice(0, STREAMED_PER_SECOND_MAX),
-      skipped: skipped + Math.max(0, requests.length - STREAMED_PER_SECOND_MAX),
+      requests: requests.slice(0, STREAMED_REQUESTS_PER_SECOND_MAX),
+      skipped: skipped + Math.max(0, requests.length - STREAMED_REQUESTS_PER_SECOND_MAX),
       missing_nodes: missingNodes,
     }
   }

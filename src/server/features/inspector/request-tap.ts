@@ -8,7 +8,7 @@ import { RequestDocumentBuilder } from './request-documents.ts'
 /**
  * The maximum number of requests per second that are streamed to one viewer (an admin API client).
  */
-export const STREAMED_PER_SECOND_MAX = 50
+export const STREAMED_REQUESTS_PER_SECOND_MAX = 50
 
 /** A viewer that has not polled for this long is evicted. */
 const VIEWER_TIMEOUT_MS = 5_000
@@ -40,7 +40,7 @@ export interface RequestBatch {
 
 interface Viewer {
   readonly filter: RequestFilter
-  lastPollMs: number
+  lastPollAtMs: number
   requests: RequestDocument[]
   skipped: number
   readonly rateCounter: WindowCounter
@@ -70,7 +70,7 @@ export class RequestTap implements RequestWatcher {
       const emptyBatch = { requests: [], skipped: 0 }
       this.viewers.set(viewerId, {
         filter,
-        lastPollMs: nowMs,
+        lastPollAtMs: nowMs,
         rateCounter: new WindowCounter(),
         ...emptyBatch,
       })
@@ -78,7 +78,7 @@ export class RequestTap implements RequestWatcher {
       return emptyBatch
     }
     const { requests, skipped } = viewer
-    viewer.lastPollMs = nowMs
+    viewer.lastPollAtMs = nowMs
     viewer.requests = []
     viewer.skipped = 0
     return { requests, skipped }
@@ -91,14 +91,15 @@ export class RequestTap implements RequestWatcher {
     let document: RequestDocument | undefined
     for (const viewer of this.viewers.values()) {
       if (!matches(viewer.filter, outcome)) continue
-      if (viewer.rateCounter.add(secondStartMs) > STREAMED_PER_SECOND_MAX) viewer.skipped += 1
+      if (viewer.rateCounter.add(secondStartMs) > STREAMED_REQUESTS_PER_SECOND_MAX)
+        viewer.skipped += 1
       else viewer.requests.push((document ??= this.documentBuilder.build(outcome, durationMs)))
     }
   }
 
   private evictIdleViewers(nowMs: number): void {
-    for (const [id, { lastPollMs }] of this.viewers) {
-      if (nowMs - lastPollMs > VIEWER_TIMEOUT_MS) this.viewers.delete(id)
+    for (const [id, { lastPollAtMs }] of this.viewers) {
+      if (nowMs - lastPollAtMs > VIEWER_TIMEOUT_MS) this.viewers.delete(id)
     }
     this.isActive = this.viewers.size > 0
   }

@@ -2,7 +2,7 @@ import { operation } from '../../admin/api/operation.ts'
 import { text, formatTimestamp } from '../../admin/api/schema.ts'
 import { defineCall, parseNoBody, parseTextBody, createCallHandler } from '../../rpc/call.ts'
 import { gather, reachableIds } from '../../rpc/gather.ts'
-import { getFirstWarningMs } from '../../certificates/certificate-list.ts'
+import { getFirstWarningAtMs } from '../../certificates/certificate-list.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
 import { limitListSchema, unbanResultSchema, type NodeLimitsDocument } from './limit-documents.ts'
 
@@ -38,7 +38,7 @@ function buildLimitReport({
     certificates: tls.listFiles().map(({ port, validity }) => ({
       port,
       expires_at: formatTimestamp(validity.expiresMs),
-      renew_by: formatTimestamp(getFirstWarningMs(validity)),
+      renew_by: formatTimestamp(getFirstWarningAtMs(validity)),
     })),
     key_sets: authentication.keySets(),
   }

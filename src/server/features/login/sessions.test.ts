@@ -41,7 +41,7 @@ test('Sessions: a cached cookie is valid only for its own site and only if it ma
   expect(sessions.find([name, line.replace('=', '=A')], 'here', 0)).toBeUndefined()
 })
 
-test('Sessions: rejects sessions from another port, provider or client', () => {
+test('Sessions: rejects sessions from another port, identity provider or OIDC client ID', () => {
   const [, line] = sent(new Sessions('proxy', CONFIG, ['secret']).buildSetCookie(SESSION, '', 0))
   for (const [port, more] of [
     ['admin'],

@@ -22,7 +22,7 @@ const RETRY_MS = 2_000
  * How long quorum must be lost before a problem is raised. This allows for nodes that are started
  * together but become ready at different times.
  */
-const PROBLEM_AFTER_MS = 20_000
+const QUORUM_LOSS_GRACE_MS = 20_000
 /** The timeout and the number of attempts for a stopping node to leave the voter set. */
 const LEAVE_TIMEOUT_MS = 5_000
 const LEAVE_ATTEMPTS = 3
@@ -112,7 +112,7 @@ export class MemberWatch {
     const { consensus, timers, file } = this.options
     const { lastPoll } = consensus
     const quorumLostForMs = timers.nowMs() - (this.quorumLostAtMs ?? Number.POSITIVE_INFINITY)
-    if (lastPoll?.hasQuorum !== false || quorumLostForMs < PROBLEM_AFTER_MS) return []
+    if (lastPoll?.hasQuorum !== false || quorumLostForMs < QUORUM_LOSS_GRACE_MS) return []
     if (file === undefined || consensus.isStopping || !consensus.getPeers().every(supportsVoting))
       return []
     const text = `${describeNoQuorum(lastPoll)}, so it cannot enroll, approve or clear agents`

@@ -3,7 +3,7 @@ import { DENIALS, type Denied } from '../../../auth/denial.ts'
 import type { CallerSettings } from '../../../auth/caller-settings.ts'
 import { type Claims, getClaimValues } from '../../../auth/claims.ts'
 import { type Grant, type GrantContext, readTokenIdentity } from '../../../auth/grant.ts'
-import { type ProviderVerifier, UNKNOWN_ISSUER } from '../../../auth/issuer-verifiers.ts'
+import { type ProviderVerifier, UNVERIFIED_ISSUER_CLAIM } from '../../../auth/issuer-verifiers.ts'
 import { whenResolved } from '../../../auth/port-gate.ts'
 import { headerValue, withoutHeader } from '../../../http/headers.ts'
 import { type LocalReply, requestError } from '../../../net/http/local-reply.ts'
@@ -72,7 +72,7 @@ class OAuthMethod implements AccessMethod {
       (verdict) => {
         if (!('refused' in verdict)) return this.admit(verdict as AccessToken, accessRequest, rule)
         const mayBePortToken =
-          verdict.failed?.claim === UNKNOWN_ISSUER && rule.allow.includes('token')
+          verdict.failed?.claim === UNVERIFIED_ISSUER_CLAIM && rule.allow.includes('token')
         return mayBePortToken
           ? undefined
           : this.refuse(verdict, this.getResource(accessRequest, rule))

@@ -55,7 +55,7 @@ export class ProtectedResource {
     origin: string | undefined,
     { method, target }: Pick<EdgeRequest, 'method' | 'target'>,
     rule: AccessRule,
-    { prefix = '', isStripped = false }: Partial<Mount> = {},
+    { prefix = '', isPrefixStripped = false }: Partial<Mount> = {},
   ) {
     const escapedTarget = target.replaceAll(/[^!#-[\]-~]/g, percentEncode)
     const path = withoutQuery(escapedTarget)
@@ -65,7 +65,7 @@ export class ProtectedResource {
     this.query = getQueryString(escapedTarget)
     this.rule = rule
     const longerPath = rule.path.length > prefix.length ? rule.path : prefix
-    this.rulePath = isStripped ? prefix + rule.path : longerPath
+    this.rulePath = isPrefixStripped ? prefix + rule.path : longerPath
   }
 
   /**

@@ -16,7 +16,7 @@ const { parentPort } = require('node:worker_threads')
 parentPort.on('message', ([password, hash]) =>
   parentPort.postMessage(exports.compareSync(password, hash)))`
 
-export const QUEUE_MAX = 64
+export const QUEUE_LENGTH_MAX = 64
 
 /**
  * The result of a password check. `busy` means that the queue is full or the thread failed.
@@ -45,7 +45,7 @@ interface QueuedCheck extends PasswordCheck {
  * The thread starts on first use. Clients are served round-robin.
  */
 export class BcryptThread {
-  private readonly queue = new FairQueue<QueuedCheck>(QUEUE_MAX)
+  private readonly queue = new FairQueue<QueuedCheck>(QUEUE_LENGTH_MAX)
   private readonly guessLimiter = new GuessBudget()
   private readonly onError: (error: Error) => void
   private thread: Worker | undefined

@@ -9,7 +9,7 @@ export const BURST_MS = 1_000
  * Once the burst is used up, a client must wait this many times as long as each failed password
  * check took.
  */
-const PAUSE_FACTOR = 10
+const FAILURE_DELAY_FACTOR = 10
 /**
  * The maximum cost of one failed check, so that a user can mistype a password twice even with a
  * slow hash.
@@ -27,13 +27,13 @@ export class GuessBudget {
   private readonly buckets = new Map<string, number>()
 
   isExhausted(client: string, nowMs: number): boolean {
-    return bucketDebtMs(this.buckets.get(client), nowMs) > BURST_MS * PAUSE_FACTOR
+    return bucketDebtMs(this.buckets.get(client), nowMs) > BURST_MS * FAILURE_DELAY_FACTOR
   }
 
   /** Charges the client for a wrong password that took `checkMs` to check. */
   charge(client: string, checkMs: number, nowMs: number): void {
     const bucket = this.buckets.get(client)
-    const costMs = Math.min(checkMs, CHARGE_MAX_MS) * PAUSE_FACTOR
+    const costMs = Math.min(checkMs, CHARGE_MAX_MS) * FAILURE_DELAY_FACTOR
     this.buckets.delete(client)
     this.buckets.set(client, chargeBucket(bucket, costMs, nowMs))
     for (const [oldestClient, fullAtMs] of this.buckets) {

@@ -1,9 +1,9 @@
 import { expect, test, vi } from 'vitest'
 import { HTPASSWD } from '../../../../test/support/htpasswd.ts'
 import { parseUsers } from '../../../auth/users-file.ts'
-import { BcryptThread, QUEUE_MAX } from './bcrypt-thread.ts'
+import { BcryptThread, QUEUE_LENGTH_MAX } from './bcrypt-thread.ts'
 import { BURST_MS } from './guess-budget.ts'
-import { FAILED_ATTEMPTS_MAX, USER_CLIENTS_MAX, UserList } from './passwords.ts'
+import { FAILED_ATTEMPTS_MAX, CLIENTS_PER_USER_MAX, UserList } from './passwords.ts'
 
 const thread = new BcryptThread((error) => expect.fail(error.message))
 const hashes = parseUsers(`${HTPASSWD.bob}\n${HTPASSWD.ann}`).hashes ?? new Map()
@@ -34,9 +34,9 @@ test.each([
   async (_name, addressOf) => {
     const users = new UserList(hashes, thread)
     const guess = async (_: unknown, i: number) => users.check('bob', `guess ${i}`, addressOf(i))
-    const guesses = Promise.all(Array.from({ length: 2 * QUEUE_MAX }, guess))
+    const guesses = Promise.all(Array.from({ length: 2 * QUEUE_LENGTH_MAX }, guess))
     expect(await users.check('bob', 'secret', 'bob')).toBe('same')
-    expect((await guesses).filter((outcome) => outcome === 'busy')).toHaveLength(QUEUE_MAX)
+    expect((await guesses).filter((outcome) => outcome === 'busy')).toHaveLength(QUEUE_LENGTH_MAX)
   },
 )
 
@@ -63,7 +63,7 @@ test('a rate-limited client cannot distinguish a correct cached password from a 
 
 test('a client rejected by a full hashing queue cannot distinguish a correct cached password from a wrong password', async () => {
   const { users, guess } = await remembering()
-  const guesses = guess('bob', 'stranger', QUEUE_MAX + 1)
+  const guesses = guess('bob', 'stranger', QUEUE_LENGTH_MAX + 1)
   expect(await users.check('bob', 'secret', 'stranger')).toBe('busy')
   await guesses
 })
@@ -97,7 +97,7 @@ test('a logged-in user stays authenticated at a rate-limited IP until that IP se
 test("a user's cached password is accepted from additional clients without hashing, and the oldest client is eventually evicted", async () => {
   const { own, users } = await remembering()
   const posted = vi.spyOn(own.thread, 'postMessage')
-  for (let i = 1; i < USER_CLIENTS_MAX; i++) await users.check('bob', 'secret', `c${i}`)
+  for (let i = 1; i < CLIENTS_PER_USER_MAX; i++) await users.check('bob', 'secret', `c${i}`)
   expect(users.check('bob', 'secret', 'nat')).toBe('same')
   expect(await users.check('bob', 'secret', 'last')).toBe('same')
   await expect(users.check('bob', 'secret', 'nat')).resolves.toBe('same')

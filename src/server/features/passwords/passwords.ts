@@ -121,7 +121,7 @@ export const passwords = defineFeature({
 })
 
 /** The maximum number of authenticated clients cached per user. */
-export const USER_CLIENTS_MAX = 1_000
+export const CLIENTS_PER_USER_MAX = 1_000
 /**
  * How many distinct wrong passwords a client may send for a user before it is evicted from the
  * password cache.
@@ -215,7 +215,7 @@ export class UserList {
     const clients =
       previousPassword?.key === key
         ? previousPassword.clients
-        : new BoundedMap<string, string[]>(USER_CLIENTS_MAX)
+        : new BoundedMap<string, string[]>(CLIENTS_PER_USER_MAX)
     this.acceptedPasswords.set(user, { key, clients: clients.set(client, []) })
   }
 }

@@ -271,9 +271,9 @@ async function allocatePort(
     if (number === undefined) {
       return new ApiError(409, 'each port of proxy.tcp_port_range is open, or rests for an hour')
     }
-    const { swap } = await records.readForSwap(PORT, String(number))
+    const { swap } = await records.beginCompareAndSet(PORT, String(number))
     const writeResult = hasCooledDown(number) ? await swap({ value: port }) : undefined
-    if (writeResult !== undefined) return { number, writeResult: writeResult }
+    if (writeResult !== undefined) return { number, writeResult }
   }
   return new ApiError(409, 'other requests are opening ports; try again')
 }

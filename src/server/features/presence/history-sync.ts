@@ -15,7 +15,7 @@ const HISTORY_CALL = defineCall<string | null, HistoryPage>({
 })
 
 /** The page size. 5,000 records with the longest possible names stay below the RPC size limit. */
-const RECORDS_MAX = 5_000
+const RECORDS_PER_PAGE_MAX = 5_000
 
 /** How many peers to sync from. More than one, because the first peer may have just started too. */
 const SYNC_PEERS_MAX = 3
@@ -76,7 +76,7 @@ export class HistorySync {
     const records = this.options.history.records('all', Date.now())
     const { items, next } = paginate(records, {
       getKey: ({ routeKey }) => [0, routeKey],
-      limit: RECORDS_MAX,
+      limit: RECORDS_PER_PAGE_MAX,
       cursor: cursor ?? undefined,
     })
     return { records: items, next }

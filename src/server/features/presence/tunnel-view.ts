@@ -197,7 +197,7 @@ class TunnelView implements TunnelLookup {
       tenant_id: tunnel.tenantId,
       remote_addr: tunnel.remoteAddress,
       ...(announcement !== DEFAULT_ANNOUNCEMENT && { agent: toAgentDocument(tunnel) }),
-      ...(tunnel.dialsTargets && { network: {} }),
+      ...(tunnel.canDialTargets && { network: {} }),
       ...(announcement.features.has('tcp-only') && { tcp_only: true }),
       connected_at: formatTimestamp(record.connectedAtMs),
       ...(lastRequestAtMs !== undefined && { last_request_at: formatTimestamp(lastRequestAtMs) }),

@@ -190,7 +190,7 @@ export const revocations = defineFeature({
         recordHandler(REVOCATION, (id, record) => {
           if (record === undefined) return authentication.revokedTokens.delete(id)
           const { value, expiresAtMs = Number.POSITIVE_INFINITY } = record
-          authentication.revokedTokens.set(id, { issuedCutoffMs: value.sinceMs, expiresAtMs })
+          authentication.revokedTokens.set(id, { issuedAtCutoffMs: value.sinceMs, expiresAtMs })
           return connections.onRevoked(id)
         }),
       ],

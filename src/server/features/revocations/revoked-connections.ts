@@ -31,7 +31,7 @@ const CLOSED_COUNTS_CALL = defineCall<string, Partial<ClosedCounts>>({
  * The number of revocations for which closed-connection counts are kept. Counts are queried right
  * after a revocation, so only recent ones are needed.
  */
-const COUNTS_MAX = 1_000
+const TRACKED_REVOCATIONS_MAX = 1_000
 
 const SUB_ONLY_WARNING =
   'it runs an earlier release, which compares an address with the claim sub only'
@@ -52,7 +52,7 @@ export class RevokedConnections {
     (id) => this.counts.get(id) ?? sumCounts([]),
   )
   private readonly node: NodeServices
-  private readonly counts = new BoundedMap<string, ClosedCounts>(COUNTS_MAX)
+  private readonly counts = new BoundedMap<string, ClosedCounts>(TRACKED_REVOCATIONS_MAX)
   /**
    * The tunnels that have already been closed and counted. A closed tunnel stays in the tunnel list
    * until its connection has fully shut down.

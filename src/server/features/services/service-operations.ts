@@ -1,6 +1,6 @@
 import { X509Certificate } from 'node:crypto'
 import { ROOT_CAS_CHARACTERS_MAX } from '../../../protocol/network-header.ts'
-import { parseTarget, parseTargetName, TARGET_FORMS } from '../../../protocol/target.ts'
+import { parseTarget, parseTargetName, TARGET_FORMAT_HINT } from '../../../protocol/target.ts'
 import { asRouteKey } from '../../../cluster/route-key.ts'
 import { isHostHeader } from '../../../net/http/head-rewrite.ts'
 import { formatHostPort } from '../../../std/host-port.ts'
@@ -194,7 +194,7 @@ const createService = operation({
     const value = validateService(context, { id, tenant }, settings)
     if (value instanceof ApiError) return value
     for (let attempt = 0; attempt < CREATE_ATTEMPTS_MAX; attempt++) {
-      const currentRecord = await records.readForSwap(SERVICE, routeKey)
+      const currentRecord = await records.beginCompareAndSet(SERVICE, routeKey)
       if (currentRecord.value !== undefined) return existsError
       const result = await currentRecord.swap({ value })
       if (result !== undefined) return { id, ...result }
@@ -286,7 +286,7 @@ function parseService(settings: ServiceSettings): Service | string {
   const { via, protocol, host, server_name: name, root_cas: pem } = settings
   const skipVerify = settings.insecure_skip_verify === true
   const target = parseTarget(settings.target)
-  if (target === undefined) return `target must be ${TARGET_FORMS}`
+  if (target === undefined) return `target must be ${TARGET_FORMAT_HINT}`
   if (protocol !== 'https' && (name !== undefined || pem !== undefined || skipVerify)) {
     return 'server_name, root_cas and insecure_skip_verify are for the protocol https'
   }

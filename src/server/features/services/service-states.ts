@@ -74,7 +74,7 @@ export class ServiceStates {
     const entriesByTunnel = new Map<LocalUpstream, ServiceEntry[]>()
     for (const entry of routeKeys.flatMap((key) => this.upstreams.getEntry(key) ?? [])) {
       for (const tunnel of this.node.registry.getUpstreams(entry.network)) {
-        if (tunnel.dialsTargets !== true) continue
+        if (tunnel.canDialTargets !== true) continue
         const entries = entriesByTunnel.get(tunnel) ?? []
         entries.push(entry)
         entriesByTunnel.set(tunnel, entries)

@@ -17,7 +17,7 @@ function world() {
   const connect = (routeKey, digit = '1') => {
     const tunnel = {
       canOpenStream: true,
-      dialsTargets: true,
+      canDialTargets: true,
       streamCount: 0,
       announcement: DEFAULT_ANNOUNCEMENT,
       listenerId: digit.repeat(32),

@@ -123,7 +123,7 @@ export class ServiceUpstreams {
     const { registry } = this.node
     const { routeKey, network, upstreams } = entry
     const canServe = (tunnel: LocalUpstream): boolean =>
-      tunnel.dialsTargets === true && (!entry.needsHttp || supportsHttp(tunnel))
+      tunnel.canDialTargets === true && (!entry.needsHttp || supportsHttp(tunnel))
     const tunnels = new Set(registry.getUpstreams(network).filter(canServe))
     for (const tunnel of tunnels) {
       if (upstreams.has(tunnel)) continue
@@ -156,7 +156,7 @@ function toDefinition(routeKey: RouteKey, service: Service): ServiceDefinition {
     insecureSkipVerify,
   }
   const hash = createHash('sha256').update(JSON.stringify([routeKey, connectionSettings, sinceMs]))
-  const key = hash.digest('base64url').slice(0, KEY_CHARACTERS)
+  const key = hash.digest('base64url').slice(0, DEFINITION_KEY_LENGTH)
   return { key, id: splitRouteKey(routeKey).endpointId, ...connectionSettings }
 }
 
@@ -176,7 +176,7 @@ function supportsHttp({ announcement }: LocalUpstream): boolean {
 }
 
 /** The length of a service definition's key: 22 base64url characters, or 132 bits. */
-const KEY_CHARACTERS = 22
+const DEFINITION_KEY_LENGTH = 22
 
 /**
  * The agent features for an HTTP service. The agent pools connections to the target, and pins
@@ -187,8 +187,11 @@ const HTTP_FEATURES = new Set<AgentFeature>(['confirms-connections', 'connection
  * The agent features for plain forwarding: the agent opens one connection per stream and does not
  * inspect the bytes.
  */
-const PLAIN_FEATURES = new Set<AgentFeature>(['confirms-connections', 'connection-per-stream'])
-const TCP_FEATURES = new Set<AgentFeature>([...PLAIN_FEATURES, 'tcp-only'])
+const PLAIN_FORWARDING_FEATURES = new Set<AgentFeature>([
+  'confirms-connections',
+  'connection-per-stream',
+])
+const TCP_FEATURES = new Set<AgentFeature>([...PLAIN_FORWARDING_FEATURES, 'tcp-only'])
 
 /**
  * Adapts a network's tunnel to act as an upstream of one service. Each stream starts with a header
@@ -217,7 +220,7 @@ class ServiceUpstream implements LocalUpstream {
     const { id, protocol } = entry.definition
     const hash = createHash('sha256').update(tunnel.listenerId).update(id)
     this.listenerId = hash.digest('hex').slice(0, tunnel.listenerId.length)
-    const httpFeatures = supportsHttp(tunnel) ? HTTP_FEATURES : PLAIN_FEATURES
+    const httpFeatures = supportsHttp(tunnel) ? HTTP_FEATURES : PLAIN_FORWARDING_FEATURES
     const features = protocol === 'tcp' ? TCP_FEATURES : httpFeatures
     this.announcement = { ...tunnel.announcement, listenerId: this.listenerId, features }
     this.remoteAddress = tunnel.remoteAddress

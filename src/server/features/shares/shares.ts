@@ -1,7 +1,7 @@
 import {
   WEIGHT_MAX,
   PRIORITY_MAX,
-  type ListenerBalancing,
+  type ListenerBalancingOptions,
   isWeight,
   isPriority,
 } from '../../../protocol/listener-balancing.ts'
@@ -87,7 +87,7 @@ const listShares = operation({
         since: formatTimestamp(value.sinceMs),
         until: formatTimestamp(expiresAtMs),
       }
-      return Object.assign({ listener_id: key }, toListenerShare(value), timestamps)
+      return Object.assign({ listener_id: key }, toWeightAndPriority(value), timestamps)
     }),
   }),
 })
@@ -159,7 +159,7 @@ export const shares = defineFeature({
     records,
     recordHandlers: [
       recordHandler(WEIGHT_OVERRIDE, (id, record) =>
-        listenerAdvertiser.setOverride(id, record && toListenerShare(record.value)),
+        listenerAdvertiser.setOverride(id, record && toWeightAndPriority(record.value)),
       ),
     ],
   }),
@@ -169,10 +169,10 @@ export const shares = defineFeature({
  * Extracts the weight and priority from a record. Ignores out-of-range values, which a newer
  * release may have written.
  */
-function toListenerShare(value: {
+function toWeightAndPriority(value: {
   readonly weight?: unknown
   readonly priority?: unknown
-}): Partial<ListenerBalancing> {
+}): Partial<ListenerBalancingOptions> {
   return {
     ...(isWeight(value.weight) && { weight: value.weight }),
     ...(isPriority(value.priority) && { priority: value.priority }),

@@ -73,9 +73,9 @@ export class TrafficView implements TrafficReader {
   readonly handlers = [
     createCallHandler(TRAFFIC_CALL, (routeKey) => this.getLocalReports(routeKey)),
     createCallHandler(FAILING_ENDPOINTS_CALL, () =>
-      findTopFailing(this.getLocalLastMinute(), FAILING_ENDPOINTS_MAX),
+      findTopFailing(this.getLocalLastMinuteTraffic(), FAILING_ENDPOINTS_MAX),
     ),
-    createCallHandler(LAST_MINUTE_CALL, () => this.getLocalLastMinute()),
+    createCallHandler(LAST_MINUTE_CALL, () => this.getLocalLastMinuteTraffic()),
   ]
   private readonly options: TrafficViewOptions
   private readonly nodeHistory: TrafficHistory
@@ -136,7 +136,7 @@ export class TrafficView implements TrafficReader {
     return findTopFailing(results.flat(), FAILING_ENDPOINTS_MAX).map(toEndpointDocument)
   }
 
-  private getLocalLastMinute(): readonly EndpointErrors[] {
+  private getLocalLastMinuteTraffic(): readonly EndpointErrors[] {
     const firstStep = getLastStep(0) - FAILING_WINDOW_STEPS + 1
     return Array.from(this.endpointHistories, ([routeKey, history]) => {
       return toEndpointErrors(routeKey, history.totalSince(firstStep))

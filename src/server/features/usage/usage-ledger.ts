@@ -156,7 +156,7 @@ export class UsageLedger {
   private async save(): Promise<void> {
     const { store, database, getGcWatermarkMs, logger } = this.options
     try {
-      await this.storeBuckets(await this.collectCurrent())
+      await this.storeBuckets(await this.collectCurrentBuckets())
       await database?.save(store, Date.now(), getGcWatermarkMs())
     } catch (error) {
       logger.error('failed to save usage data', { reason: describeError(error) })
@@ -165,7 +165,7 @@ export class UsageLedger {
   }
 
   /** Collects each process's current bucket. During shutdown they are marked as final. */
-  private async collectCurrent(): Promise<readonly BucketWithId[]> {
+  private async collectCurrentBuckets(): Promise<readonly BucketWithId[]> {
     const { nodeId, calls } = this.options
     const buckets = await calls.call(nodeId, CURRENT_HOUR_CALL, null)
     if (!this.isClosing) return buckets
@@ -175,7 +175,7 @@ export class UsageLedger {
   /** Lists this node's buckets, after collecting the current ones from its processes. */
   private async buildIndex({ fromMs, toMs }: Period, callerId: string): Promise<UsageIndex> {
     const { nodeId, store } = this.options
-    const currentBuckets = await this.collectCurrent()
+    const currentBuckets = await this.collectCurrentBuckets()
     for (const [id, bucket] of currentBuckets) store.put(id, bucket)
     // For a query from this node, list every known bucket as possibly lost; `findGaps` filters out
     // those that some node has. A loss then shows up immediately, rather than after the next

@@ -17,7 +17,7 @@ const COPY_CALL = defineCall<{ readonly ids: readonly unknown[] }, readonly Buck
   merge: 'primary',
 })
 
-const IDS_MAX = 1_000
+const BUCKET_IDS_PER_CALL_MAX = 1_000
 
 /**
  * How often buckets are saved and replicated. A killed node loses the counts since the last save.
@@ -148,7 +148,7 @@ export class UsageReplicator {
   private async fetch(peerId: string, ids: readonly string[]): Promise<void> {
     const { calls, store } = this.options
     for (let offset = 0; offset < ids.length;) {
-      const requestedIds = ids.slice(offset, offset + IDS_MAX)
+      const requestedIds = ids.slice(offset, offset + BUCKET_IDS_PER_CALL_MAX)
       const batch = new Map(await calls.call(peerId, COPY_CALL, { ids: requestedIds }))
       for (const id of requestedIds) {
         const bucket = parseBucket(batch.get(id))

@@ -38,7 +38,7 @@ test('UsageStore: a query for a period includes the hourly buckets that start wi
   expect(hours(0, NOON + HOUR_MS + 1)).toEqual(['12', '13'])
 })
 
-test('UsageStore: reloads saved buckets after a restart, and skips only a corrupt file', async () => {
+test('UsageStore: reloads saved buckets after a restart, and skips a corrupt file without losing the other files', async () => {
   const { folder: directory, logger, store } = await storeInFolder()
   const [id, bucket] = bucketOf(NOON, 5)
   store.put(id, bucket)
@@ -80,7 +80,7 @@ test('UsageStore: retains two weeks of data, or less when over the memory limit'
   expect(await readdir(directory)).toEqual([`${ids[2]}.json`])
 })
 
-test('UsageStore: only logs a failure to write or remove a file', async () => {
+test('UsageStore: logs a failure to write or remove a file instead of throwing', async () => {
   const { folder, logger, store } = await storeInFolder()
   const [id, bucket] = bucketOf(NOON - RETENTION_MS - HOUR_MS, 1)
   // A folder in its place refuses both, also to root.

@@ -20,7 +20,7 @@ const BATCH_BYTES = 1_024 * 1_024
  * of `formatHour`.
  */
 const BUCKET_ID = /^\d{4}-\d\d-\d\dT\d\d\.[0-9a-f]{16}$/
-const HOUR_LENGTH = '2026-07-01T12'.length
+const ISO_HOUR_STRING_LENGTH = '2026-07-01T12'.length
 const FILE_EXTENSION = '.json'
 
 /** The metadata of one copy of a bucket, which is enough to tell which of two copies is newer. */
@@ -44,7 +44,7 @@ export function isNewer(copy: BucketEntry, other: BucketEntry | undefined): bool
 
 /** Returns the start of a bucket's hour, or NaN for a malformed ID. */
 export function parseHourMs(id: string): number {
-  return Date.parse(`${id.slice(0, HOUR_LENGTH)}:00:00Z`)
+  return Date.parse(`${id.slice(0, ISO_HOUR_STRING_LENGTH)}:00:00Z`)
 }
 
 interface StoredBucket extends BucketEntry {
@@ -100,7 +100,7 @@ export class UsageStore {
   entries(fromMs: number, toMs: number): BucketEntry[] {
     const [firstHour, endHour] = [formatHour(fromMs), formatHour(toMs + HOUR_MS - 1)]
     return Array.from(this.buckets.values())
-      .filter(({ id }) => id >= firstHour && id.slice(0, HOUR_LENGTH) < endHour)
+      .filter(({ id }) => id >= firstHour && id.slice(0, ISO_HOUR_STRING_LENGTH) < endHour)
       .map(({ id, weight, nodeId, openAtMs }) => ({ id, weight, nodeId, openAtMs }))
   }
 
@@ -240,5 +240,5 @@ async function readBucket(file: StateFile): Promise<BucketJson> {
  * names.
  */
 export function formatHour(timeMs: number): string {
-  return new Date(timeMs).toISOString().slice(0, HOUR_LENGTH)
+  return new Date(timeMs).toISOString().slice(0, ISO_HOUR_STRING_LENGTH)
 }

@@ -90,7 +90,7 @@ export class UsageView implements UsageReader {
     try {
       return { ...nodes, results: [...nodes.results, await this.database.index(period)] }
     } catch (error) {
-      return { ...nodes, missing: [...nodes.missing, toMissingDatabase(error)] }
+      return { ...nodes, missing: [...nodes.missing, databaseErrorToMissingNode(error)] }
     }
   }
 
@@ -106,7 +106,7 @@ export class UsageView implements UsageReader {
     if (holder === DATABASE_ID && this.database !== undefined) {
       return this.database.addTo(usageSum, request.ids, request).then(
         () => [],
-        (error: unknown) => [toMissingDatabase(error)],
+        (error: unknown) => [databaseErrorToMissingNode(error)],
       )
     }
     const { results, missing: missingNodes } = await gather(this.calls, [holder], SUM_CALL, request)
@@ -136,7 +136,7 @@ function assignBuckets(indexes: readonly UsageIndex[], fromMs: number): Map<stri
   return idsByHolder
 }
 
-function toMissingDatabase(error: unknown): MissingNode {
+function databaseErrorToMissingNode(error: unknown): MissingNode {
   return { id: DATABASE_ID, error: describeError(error) }
 }
 

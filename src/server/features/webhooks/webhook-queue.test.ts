@@ -228,7 +228,7 @@ test.each([
   expect(world.accepted.toSorted()).toEqual(['s1', 'w1'])
 })
 
-test('WebhookQueue: sends nothing to a receiver that responded 410 until it is re-enabled', () => {
+test('WebhookQueue: a 410 response stops deliveries until the receiver is re-enabled', () => {
   const world = new World(2)
   world.failure = { kind: 'gone' }
   world.refused = 'e1'

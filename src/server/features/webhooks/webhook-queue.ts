@@ -2,11 +2,11 @@ import { assert } from '../../../std/assert.ts'
 import { Backoff } from '../../../std/backoff.ts'
 import { BoundedSet } from '../../../std/bounded-map.ts'
 import type { Random } from '../../../std/prng.ts'
-import { getSerial, type PikoEvent } from '../../events/event.ts'
+import { getSequenceNumber, type PikoEvent } from '../../events/event.ts'
 import { sortPerNode, interleave } from '../../events/interleave.ts'
 
 /** The maximum number of queued events per receiver. Beyond it, the oldest are dropped. */
-const QUEUE_MAX = 10_000
+const QUEUE_LENGTH_MAX = 10_000
 
 /**
  * How long the leader keeps retrying an event. Measured on a monotonic clock from when the event
@@ -114,9 +114,9 @@ export class WebhookQueue {
    * The IDs of events that were delivered or dropped on any node. Used to ignore those events if a
    * peer sends them again.
    */
-  private readonly settledEventIds = new BoundedSet<string>(QUEUE_MAX)
+  private readonly settledEventIds = new BoundedSet<string>(QUEUE_LENGTH_MAX)
   private readonly receiverBackoff: Backoff
-  private leaderFromMs = Number.POSITIVE_INFINITY
+  private leadershipStartsAtMs = Number.POSITIVE_INFINITY
   private pausedUntilMs = 0
   /** Maps the ID of each in-flight event to its subject's queue. */
   private readonly inFlight = new Map<string, SubjectQueue>()
@@ -181,7 +181,7 @@ export class WebhookQueue {
   /** Sets whether this node is the leader. Call it whenever that may have changed. */
   setLeader(isLeader: boolean, nowMs: number): void {
     if (isLeader === this.isLeader) return
-    this.leaderFromMs = isLeader ? nowMs + TAKEOVER_DELAY_MS : Number.POSITIVE_INFINITY
+    this.leadershipStartsAtMs = isLeader ? nowMs + TAKEOVER_DELAY_MS : Number.POSITIVE_INFINITY
   }
 
   /** Handles the result of a delivery attempt. */
@@ -227,11 +227,11 @@ export class WebhookQueue {
   }
 
   private get isLeader(): boolean {
-    return this.leaderFromMs !== Number.POSITIVE_INFINITY
+    return this.leadershipStartsAtMs !== Number.POSITIVE_INFINITY
   }
 
   private send(nowMs: number): void {
-    if (nowMs < this.leaderFromMs) return
+    if (nowMs < this.leadershipStartsAtMs) return
     if (this.isTenantDeleted) return this.dropAll()
     if (nowMs < this.pausedUntilMs) return
     for (const subjectQueue of this.subjectQueues.values()) {
@@ -253,9 +253,9 @@ export class WebhookQueue {
 
   private append(queuedEvent: QueuedEvent): void {
     const { event, subjectQueue } = queuedEvent
-    if (getSerial(event) < (subjectQueue.highestSerialByNode.get(event.nodeId) ?? 0))
+    if (getSequenceNumber(event) < (subjectQueue.highestSerialByNode.get(event.nodeId) ?? 0))
       subjectQueue.needsSort = true
-    else subjectQueue.highestSerialByNode.set(event.nodeId, getSerial(event))
+    else subjectQueue.highestSerialByNode.set(event.nodeId, getSequenceNumber(event))
     subjectQueue.events.set(event.id, queuedEvent)
     this.queuedEvents.set(event.id, queuedEvent)
     this.callbacks.onQueueChanged?.()
@@ -263,7 +263,7 @@ export class WebhookQueue {
 
   private trim(): void {
     for (const oldestEvent of this.queuedEvents.values()) {
-      if (this.queuedEvents.size <= QUEUE_MAX) return
+      if (this.queuedEvents.size <= QUEUE_LENGTH_MAX) return
       this.drop(oldestEvent, 'full')
     }
   }

@@ -2,7 +2,7 @@ import { deepStrictEqual, ok } from 'node:assert/strict'
 import fc from 'fast-check'
 import { checksum } from '../../../../src/gossip/checksum.ts'
 import { decodeMessage, MESSAGE_KINDS, MessageWriter } from '../../../../src/gossip/codec.ts'
-import { DEFAULT_GOSSIP, NODES_MAX, TOMBSTONES_MAX } from '../../../../src/gossip/config.ts'
+import { DEFAULT_GOSSIP_CONFIG, NODES_MAX, TOMBSTONES_MAX } from '../../../../src/gossip/config.ts'
 import { ADDRESS_KEY } from '../../../../src/gossip/entry.ts'
 import { Gossiper } from '../../../../src/gossip/gossiper.ts'
 import { NodeState } from '../../../../src/gossip/node-state.ts'
@@ -119,7 +119,7 @@ class World {
     this.gossiper = new Gossiper(
       {
         id: 'self',
-        config: { ...DEFAULT_GOSSIP, address: '10.9.9.9:9', generation: 1, join: ['j'] },
+        config: { ...DEFAULT_GOSSIP_CONFIG, address: '10.9.9.9:9', generation: 1, join: ['j'] },
         random: seededRandom(seed),
         host: {
           send: (address, packet) => this.sent(address, packet),
@@ -157,7 +157,7 @@ class World {
 
   private sent(address: string, packet: Uint8Array): void {
     this.sentBytes += packet.length
-    ok(packet.length <= DEFAULT_GOSSIP.packetBytesMax)
+    ok(packet.length <= DEFAULT_GOSSIP_CONFIG.packetBytesMax)
     const message = decodeMessage(packet)
     ok(message !== undefined, 'sent packets can be decoded')
     this.proofs.set(address, message.proof)

@@ -2,7 +2,7 @@ import { ApiError } from '../../../../src/server/admin/api/operation.ts'
 import { createCallHandler } from '../../../../src/server/rpc/call.ts'
 import {
   AGENT_RECORD,
-  AGENT_CHANGE,
+  AGENT_CHANGE_RECORD,
   type AgentRecord,
 } from '../../../../src/server/features/agents/agent-record.ts'
 import type { EnrollmentRequest } from '../../../../src/server/features/agents/enrollment/admission.ts'
@@ -94,7 +94,7 @@ export class EnrollingNode extends SimNode {
     const services = { nodeId, records, calls, logger, tenants, config, table, events: this.bus }
     this.services = services as unknown as NodeServices
     this.roster = new AgentIndex(tenants, true)
-    records.registerKinds(AGENT_CHANGE, JOIN_KEY, ENROLLMENT_LEDGER)
+    records.registerKinds(AGENT_CHANGE_RECORD, JOIN_KEY, ENROLLMENT_LEDGER)
     records.registerHandlers(
       recordHandler(AGENT_TOMBSTONE, (id) => watch.cleared(id)),
       recordHandler(AGENT_RECORD, (key, record) => {

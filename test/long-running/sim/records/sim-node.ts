@@ -110,7 +110,7 @@ export class SimNode {
       nodes,
       advertise: (key, value) => this.advertise(key, value),
       isShared: true,
-      joinsCluster: true,
+      isJoinConfigured: true,
       storage: disk?.storage(pause),
       coordinator: () => nodeOrder.findOldestWithFeature('takes-records'),
       timers: sim.skippingTimers(timers, () => this.isOver),

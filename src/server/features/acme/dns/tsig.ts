@@ -35,10 +35,10 @@ const TSIG_ERRORS: Readonly<Record<number, string>> = {
 export function signMessage(
   message: Buffer,
   key: TsigKey,
-  dateMs: number,
+  wallClockMs: number,
 ): { bytes: Buffer; mac: Buffer } {
   const timeFields = Buffer.concat([Buffer.alloc(6), writeUint16s(FUDGE_SECONDS)])
-  timeFields.writeUIntBE(Math.floor(dateMs / 1_000), 0, 6)
+  timeFields.writeUIntBE(Math.floor(wallClockMs / 1_000), 0, 6)
   const errorFields = writeUint16s(0, 0)
   const mac = computeMac(key, [message], [timeFields, errorFields])
   const id = message.subarray(0, 2)
@@ -71,7 +71,7 @@ export function signMessage(
 export function verifySignature(
   { bytes, records }: DnsResponse,
   key: TsigKey,
-  { requestMac, dateMs }: { readonly requestMac: Buffer; readonly dateMs: number },
+  { requestMac, wallClockMs }: { readonly requestMac: Buffer; readonly wallClockMs: number },
 ): string | undefined {
   const record = records.at(-1)
   const additionalCount = bytes.readUInt16BE(10)
@@ -94,7 +94,7 @@ export function verifySignature(
   if (mac.length !== expectedMac.length || !timingSafeEqual(mac, expectedMac)) {
     return "the server's response has an invalid signature"
   }
-  const skewSeconds = Math.abs(dateMs / 1_000 - bytes.readUIntBE(end, 6))
+  const skewSeconds = Math.abs(wallClockMs / 1_000 - bytes.readUIntBE(end, 6))
   return skewSeconds > bytes.readUInt16BE(end + 6) ? TSIG_ERRORS[18] : undefined
 }
 

@@ -15,7 +15,7 @@ import {
 import { AcmeError } from '../protocol/acme-error.ts'
 import {
   CERTIFICATE_RECORD,
-  REQUEST_RECORD,
+  ORDER_REQUEST_RECORD,
   REVOCATION_RECORD,
   getCertificateRecordKey,
 } from '../records.ts'
@@ -99,7 +99,7 @@ export class CertificateAdmin {
     if (url instanceof ApiError) return url
     logger.warn('acme account replaced', { url, reason: 'requested by an operator' })
     await records.putAll(
-      REQUEST_RECORD,
+      ORDER_REQUEST_RECORD,
       [...getPlan().names.values()].filter(isBackingOff).map(toRequestRecord),
     )
     return { account_url: url }
@@ -108,7 +108,7 @@ export class CertificateAdmin {
   private async requestOrder(
     plannedName: PlannedName,
   ): Promise<Omit<OrderRequestedDocument, 'name'>> {
-    const writeResult = await this.deps.records.putAll(REQUEST_RECORD, [
+    const writeResult = await this.deps.records.putAll(ORDER_REQUEST_RECORD, [
       toRequestRecord(plannedName),
     ])
     const warnings = [

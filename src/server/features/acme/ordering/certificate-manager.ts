@@ -13,9 +13,9 @@ import { OrderRunner } from './order-runner.ts'
 import { OrderLease } from './order-lease.ts'
 import { OrderPlan, type PlannedName } from './order-plan.ts'
 import {
-  getOrderDueMs,
+  getOrderDueAtMs,
   hasSettingsChangedSinceFailure,
-  getLatestRenewalMs,
+  getRenewalDeadlineMs,
   isBackingOff,
 } from './schedule.ts'
 import { getChallengeTypes, createNameSources } from './wanted-names.ts'
@@ -27,7 +27,7 @@ const TICK_MS = 250
  */
 const PLAN_DELAY_FACTOR = 50
 /** The maximum number of concurrent jobs in each job category. */
-const JOBS_MAX = 4
+const JOBS_PER_CATEGORY_MAX = 4
 /**
  * The retry delay after an order's state could not be saved, or after this node found that a newer
  * node uses a different ACME directory.
@@ -79,7 +79,7 @@ export class CertificateManager {
   private readonly lastSettingsHashes = new BoundedMap<string, string>(NAMES_MAX)
   private readonly warningFilter = new RepeatFilter(WARNING_INTERVAL_MS, 1_000)
   private lastPlan: OrderPlan | undefined
-  private nextPlanMs = 0
+  private nextPlanAtMs = 0
   private isStopped = false
 
   constructor(node: NodeServices, primary: PrimaryServices) {
@@ -91,7 +91,7 @@ export class CertificateManager {
     const { orderRunner, logger } = this
     this.adminActions = new CertificateAdmin({
       ...node,
-      orderRunner: orderRunner,
+      orderRunner,
       logger,
       getPlan: () => this.computePlan(),
     })
@@ -125,7 +125,7 @@ export class CertificateManager {
     // proxy address is empty until that point.
     if (this.node.table.localNode.proxyAddress === '') return undefined
     if (this.runningJobs.size > 0) await this.lease.acquireOrRenew()
-    if (performance.now() < this.nextPlanMs) return undefined
+    if (performance.now() < this.nextPlanAtMs) return undefined
     const jobs = this.findDueJobs().filter((job) => this.isSafeToRun(job))
     if (jobs.length === 0) return this.runningJobs.size === 0 ? this.lease.release() : undefined
     if (!this.lease.isHeld && (await this.isSuperseded())) return undefined
@@ -141,7 +141,7 @@ export class CertificateManager {
    */
   private isSafeToRun({ plannedName: { isRenewal, certificate } }: Job): boolean {
     if (!this.primary.isUnsynced() && !this.primary.isIsolated()) return true
-    if (isRenewal && certificate && getLatestRenewalMs(certificate) <= Date.now()) return true
+    if (isRenewal && certificate && getRenewalDeadlineMs(certificate) <= Date.now()) return true
     this.warn('certificate orders are paused until the other nodes are reachable and synced', {})
     return false
   }
@@ -150,7 +150,7 @@ export class CertificateManager {
     const [previousPlan, startedMs] = [this.lastPlan, performance.now()]
     const plan = this.computePlan()
     this.lastPlan = plan
-    this.nextPlanMs = startedMs + PLAN_DELAY_FACTOR * (performance.now() - startedMs)
+    this.nextPlanAtMs = startedMs + PLAN_DELAY_FACTOR * (performance.now() - startedMs)
     this.warnAboutBlockedOrders(plan)
     const nowMs = Date.now()
     let settingsHash: string | undefined
@@ -182,7 +182,7 @@ export class CertificateManager {
     const { name } = plannedName
     if (
       [...this.runningJobs.values()].filter((otherCategory) => otherCategory === category).length >=
-      JOBS_MAX
+      JOBS_PER_CATEGORY_MAX
     )
       return
     this.runningJobs.set(name, category)
@@ -225,7 +225,7 @@ export class CertificateManager {
       this.warn('not ordering certificates, because a newer node uses a different acme.directory', {
         'node-id': id,
       })
-      this.nextPlanMs = performance.now() + BACKOFF_MS
+      this.nextPlanAtMs = performance.now() + BACKOFF_MS
       return true
     }
     return false
@@ -257,7 +257,7 @@ function findDueJobCategory(
   hasNewSettings: boolean,
 ): JobCategory | undefined {
   const { isRenewal, source, progress } = plannedName
-  if (hasNewSettings || getOrderDueMs(plannedName) <= nowMs)
+  if (hasNewSettings || getOrderDueAtMs(plannedName) <= nowMs)
     return isRenewal || source === 'settings' ? 'renewals' : 'new'
   const canPollAri = isRenewal && progress?.retryMs === undefined
   return canPollAri && (progress?.askMs ?? 0) <= nowMs ? 'renewal-info' : undefined

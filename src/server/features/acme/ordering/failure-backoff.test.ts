@@ -124,7 +124,7 @@ test('resetProgressAfterIssuance: counts consecutive urgent renewals and resets 
 test('getRetryDelayMs: keeps retrying frequently just after the certificate has expired', () => {
   const progress = { replacesMs: 1_000, failures: 40, failedValidations: 40 }
   const hoursAfter = (hours) =>
-    getRetryDelayMs({ progress }, { isValidation: true, nowMs: 1_000 + hours * 3_600_000 }) /
+    getRetryDelayMs({ progress }, { isValidationFailure: true, nowMs: 1_000 + hours * 3_600_000 }) /
     3_600_000
   expect([0, 8, 1_000].map(hoursAfter)).toEqual([1, 2, 24])
 })

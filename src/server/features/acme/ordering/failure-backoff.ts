@@ -6,7 +6,7 @@ import { DAY_MS } from '../../../../std/duration.ts'
 import { describeError } from '../../../../std/errors.ts'
 import { AcmeError, isPermanent, type AcmeErrorCode } from '../protocol/acme-error.ts'
 import type { OrderProgress } from '../records.ts'
-import { getRetryDelayMs, WEEK_MS, type NameStatus } from './schedule.ts'
+import { getRetryDelayMs, WEEK_MS, type HostCertificateStatus } from './schedule.ts'
 
 const HOUR_MS = 3_600_000
 const ERROR_CHARACTERS_MAX = 1_000
@@ -31,7 +31,7 @@ interface FailureClass {
    * Whether the failure counts against a CA rate limit, as a failed validation or an issued but
    * unusable certificate does.
    */
-  readonly isValidation?: true
+  readonly isValidationFailure?: true
   /** Whether the failure is specific to the challenge type, so that another type may succeed. */
   readonly isChallengeSpecific?: true
   /** Whether the failure is specific to the order, so that resuming the order would fail again. */
@@ -45,13 +45,13 @@ const FAILURE_CLASSES = {
   timeout: {},
   refused: {},
   solver: { isChallengeSpecific: true },
-  undecided: { isValidation: true, isChallengeSpecific: true },
-  validation: { isValidation: true, isChallengeSpecific: true, isOrderSpecific: true },
-  certificate: { isValidation: true, isOrderSpecific: true },
+  undecided: { isValidationFailure: true, isChallengeSpecific: true },
+  validation: { isValidationFailure: true, isChallengeSpecific: true, isOrderSpecific: true },
+  certificate: { isValidationFailure: true, isOrderSpecific: true },
 } as const satisfies Record<AcmeErrorCode, FailureClass>
 
 /** A partial OrderProgress that clears all fields of the current order. */
-export const NO_ORDER = {
+export const CLEARED_ORDER_FIELDS = {
   orderUrl: undefined,
   orderKey: undefined,
   orderAccount: undefined,
@@ -59,7 +59,7 @@ export const NO_ORDER = {
   orderFailures: undefined,
 } as const satisfies Partial<OrderProgress>
 
-type StatusWithProgress = NameStatus & { readonly progress: OrderProgress }
+type StatusWithProgress = HostCertificateStatus & { readonly progress: OrderProgress }
 
 /**
  * Returns the changes to the stored order state after a failed attempt. `nextChallengeType` is the
@@ -72,22 +72,22 @@ export function toFailureUpdate(
   const { failures, failedValidations = 0 } = status.progress
   const acmeError = error instanceof AcmeError ? error : undefined
   const {
-    isValidation = false,
+    isValidationFailure = false,
     isChallengeSpecific,
     isOrderSpecific = false,
   } = classifyFailure(acmeError)
-  const { isRateLimit = false, retryAfterMs = 0 } = acmeError ?? {}
-  const backoffMs = getRetryDelayMs(status, { isValidation, nowMs })
+  const { isRateLimitError = false, retryAfterMs = 0 } = acmeError ?? {}
+  const backoffMs = getRetryDelayMs(status, { isValidationFailure, nowMs })
   // Cap Retry-After at an hour for an outage, which may end early. For a rate limit, honour it for
   // up to a week.
-  const caDelayMs = Math.min(retryAfterMs, isRateLimit ? WEEK_MS : HOUR_MS)
+  const caDelayMs = Math.min(retryAfterMs, isRateLimitError ? WEEK_MS : HOUR_MS)
   return {
     ...toOrderUpdate(status, isOrderSpecific, nowMs),
     failures: failures + 1,
     error: describeError(error).slice(0, ERROR_CHARACTERS_MAX),
     retryMs: Math.ceil(nowMs + Math.max(backoffMs, caDelayMs)),
-    isLimited: (isRateLimit && caDelayMs >= backoffMs) || undefined,
-    ...(isValidation && { failedValidations: failedValidations + 1 }),
+    isLimited: (isRateLimitError && caDelayMs >= backoffMs) || undefined,
+    ...(isValidationFailure && { failedValidations: failedValidations + 1 }),
     ...(isChallengeSpecific && { challenge: nextChallengeType }),
   }
 }
@@ -114,14 +114,14 @@ function toOrderUpdate(
   nowMs: number,
 ): Partial<OrderProgress> {
   const { orderUrl, orderedMs: orderedAtMs = nowMs, orderFailures: previousFailures = 0 } = progress
-  if (orderUrl === undefined) return NO_ORDER
+  if (orderUrl === undefined) return CLEARED_ORDER_FIELDS
   const orderFailures = Math.max(previousFailures + 1, isOrderBroken ? ORDER_FAILURES_MAX : 0)
   // For a renewal, give up on the order after half of the certificate's remaining validity, which
   // leaves time for a new order.
   const remainingMs = certificate && isRenewal ? certificate.notAfterMs - orderedAtMs : Infinity
   const isOrderStale = nowMs - orderedAtMs >= Math.min(FINALIZED_ORDER_TTL_MS, remainingMs / 2)
   return isOrderStale && previousFailures >= ORDER_FAILURES_MAX
-    ? NO_ORDER
+    ? CLEARED_ORDER_FIELDS
     : { orderedMs: orderedAtMs, orderFailures }
 }
 

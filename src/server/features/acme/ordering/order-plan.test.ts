@@ -10,7 +10,7 @@ import { TenantDirectory } from '../../../tenants/tenant-directory.ts'
 import { CERTIFICATE_RECORD, PROGRESS_RECORD } from '../records.ts'
 import { canPublishTxt } from '../settings.ts'
 import { OrderPlan } from './order-plan.ts'
-import { getOrderDueMs, computeStatus, WEEK_MS } from './schedule.ts'
+import { getOrderDueAtMs, computeStatus, WEEK_MS } from './schedule.ts'
 import { FAILING_NAMES_MAX, getRegisteredDomain } from './weekly-budget.ts'
 
 const directory = 'https://localhost/dir'
@@ -54,7 +54,13 @@ function planOf({ flags = [], yaml, online = [], keys = {}, tenants = [], files 
   }
   const config = load([...FLAGS, ...flags], yaml)
   const allowsWildcard = (name) => allowsWildcards || canPublishTxt(config, name)
-  const sources = { config, table, records, allowsWildcard, namesInFiles: () => new Set(files) }
+  const sources = {
+    config,
+    table,
+    records,
+    allowsWildcard,
+    namesInCertificateFiles: () => new Set(files),
+  }
   return new OrderPlan({ ...sources, tenants: new TenantDirectory(tenants) }, NOW_MS)
 }
 
@@ -118,7 +124,8 @@ test.each([
   ['fails with 16 days left', { failures: 9 }, aged(74), []],
   ['fails with 15 days left', { failures: 9 }, aged(75), ['shop.piko.test']],
 ])(
-  'OrderPlan: falls back to per-hostname certificates only if needed when the wildcard %s',
+  'OrderPlan: decides whether to fall back to per-hostname certificates when the ' +
+    'wildcard order %s',
   (_, facts, certificate, single) => {
     const certificates = certificate && { '*.piko.test': certificate }
     const replacesMs = certificate?.notAfterMs ?? 0
@@ -191,7 +198,7 @@ test('OrderPlan: includes the login host even though it has no endpoint', () => 
   expect(names({ flags, allowsWildcards: true })).toEqual(['*.piko.test'])
 })
 
-test('OrderPlan: configured hostnames count first against the CA rate limit, and neither they nor renewals are deferred', () => {
+test('OrderPlan: configured hostnames get priority within the CA rate limit, and their orders and all renewals are never deferred', () => {
   const scene = {
     yaml: 'proxy: {hosts: [{host: www.piko.test, endpoint: a}]}',
     online: ['a', 'b', 'old'],
@@ -266,14 +273,14 @@ test.each([
     { replacesMs: 0, orderUrl: 'https://localhost/1' },
     60,
   ],
-])('getOrderDueMs: a certificate is renewed %s', (_, facts, days) => {
+])('getOrderDueAtMs: a certificate is renewed %s', (_, facts, days) => {
   const certificate = lasting(90)
   const saved = progress({ replacesMs: certificate.notAfterMs, ...facts })
-  expect(getOrderDueMs(computeStatus(directory, certificate, saved))).toBe(NOW_MS + days * DAY_MS)
+  expect(getOrderDueAtMs(computeStatus(directory, certificate, saved))).toBe(NOW_MS + days * DAY_MS)
 })
 
-test('getOrderDueMs: a certificate valid for less than 10 days is renewed at half its lifetime', () => {
-  expect(getOrderDueMs(computeStatus(directory, lasting(6), undefined))).toBe(NOW_MS + 3 * DAY_MS)
+test('getOrderDueAtMs: a certificate valid for less than 10 days is renewed at half its lifetime', () => {
+  expect(getOrderDueAtMs(computeStatus(directory, lasting(6), undefined))).toBe(NOW_MS + 3 * DAY_MS)
 })
 
 test.each([

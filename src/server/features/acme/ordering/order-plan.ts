@@ -3,7 +3,7 @@ import { formatTimestamp } from '../../../admin/api/schema.ts'
 import type { ListedCertificate, Validity } from '../../../certificates/certificate-list.ts'
 import type { CertificateDocument, CertificateState } from '../certificate-documents.ts'
 import { CERTIFICATE_RECORD, PROGRESS_RECORD } from '../records.ts'
-import { getOrderDueMs, type NameStatus } from './schedule.ts'
+import { getOrderDueAtMs, type HostCertificateStatus } from './schedule.ts'
 import {
   isWildcard,
   readStatus,
@@ -22,7 +22,7 @@ const FIRST_ORDER_FAILURES_MAX = 2
 const FIX_HINT =
   'run piko status certificates to see the error for each host name, and fix its cause'
 
-export interface PlannedName extends PortName, NameStatus {
+export interface PlannedName extends PortName, HostCertificateStatus {
   /** Set if the host name's first order is deferred by the weekly certificate budget. */
   readonly deferral?: Deferral | undefined
 }
@@ -72,7 +72,7 @@ export class OrderPlan {
         const { name, source, progress, deferral, revokedMs } = plannedName
         const nextOrderAtMs = deferral
           ? deferral.retryAtMs
-          : Math.max(this.nowMs, getOrderDueMs(plannedName))
+          : Math.max(this.nowMs, getOrderDueAtMs(plannedName))
         return {
           name,
           state: getState(plannedName),
@@ -121,7 +121,7 @@ export class OrderPlan {
     return [...plannedCertificates, ...ineligibleEntries]
   }
 
-  private getStatus(name: string): NameStatus {
+  private getStatus(name: string): HostCertificateStatus {
     return readStatus(this.sources, name)
   }
 
@@ -184,7 +184,7 @@ function getState({ isRenewal, progress, deferral, revokedMs }: PlannedName): Ce
  * Returns the certificate's validity period. After expiry the certificate record is gone, so the
  * expiry time is taken from the order state.
  */
-function getValidity({ certificate, progress }: NameStatus): Validity | undefined {
+function getValidity({ certificate, progress }: HostCertificateStatus): Validity | undefined {
   if (certificate) return { startsMs: certificate.notBeforeMs, expiresMs: certificate.notAfterMs }
   return progress && progress.replacesMs > 0 ? { expiresMs: progress.replacesMs } : undefined
 }

@@ -18,18 +18,18 @@ import type { ChallengeType } from '../settings.ts'
 import { AccountManager, type Account } from './account-manager.ts'
 import { RecordSolver } from './record-solver.ts'
 import {
-  getOrderDueMs,
+  getOrderDueAtMs,
   hasSettingsChangedSinceFailure,
   getRecentIssuanceTimes,
   resetProgressAfterIssuance,
   WEEK_MS,
-  type NameStatus,
+  type HostCertificateStatus,
 } from './schedule.ts'
 import {
   toAriFailureUpdate,
   toFailureUpdate,
   ARI_POLL_INTERVAL_MS,
-  NO_ORDER,
+  CLEARED_ORDER_FIELDS,
   ORDER_FAILURES_MAX,
 } from './failure-backoff.ts'
 import { isWildcard, readStatus, type WantedName } from './wanted-names.ts'
@@ -47,7 +47,7 @@ interface OrderSettings {
  * The state of one order attempt for a host name. `signal` aborts when this node loses the ordering
  * lease.
  */
-interface OrderAttempt extends WantedName, NameStatus {
+interface OrderAttempt extends WantedName, HostCertificateStatus {
   progress: OrderProgress
   readonly signal: AbortSignal
 }
@@ -91,7 +91,7 @@ export class OrderRunner {
   ): Promise<void> {
     const { challengeTypes, settings } = orderSettings
     const attempt = await this.loadAttempt(wantedName, signal)
-    if (getOrderDueMs(attempt) > Date.now() && !hasSettingsChangedSinceFailure(attempt, settings))
+    if (getOrderDueAtMs(attempt) > Date.now() && !hasSettingsChangedSinceFailure(attempt, settings))
       return
     const usableTypes = isWildcard(wantedName.name) ? (['dns-01'] as const) : challengeTypes
     const savedIndex = usableTypes.findIndex((type) => type === attempt.progress.challenge)
@@ -101,7 +101,7 @@ export class OrderRunner {
     await this.saveProgress(attempt, {
       challenge: challengeType,
       settings,
-      ...(requestId && { requestId, ...NO_ORDER }),
+      ...(requestId && { requestId, ...CLEARED_ORDER_FIELDS }),
     })
     let issuedCertificate: IssuedCertificate
     try {
@@ -199,7 +199,11 @@ export class OrderRunner {
           orderKey: placedOrder.key,
           orderAccount: id,
         }
-        await this.saveProgress(attempt, { ...NO_ORDER, ...orderStatus, orderedMs: Date.now() })
+        await this.saveProgress(attempt, {
+          ...CLEARED_ORDER_FIELDS,
+          ...orderStatus,
+          orderedMs: Date.now(),
+        })
       },
       signal,
     })

@@ -60,7 +60,7 @@ const ISSUANCE_HISTORY_MAX = 10
 type Validity = Pick<StoredCertificate, 'directory' | 'notBeforeMs' | 'notAfterMs' | 'receivedMs'>
 
 /** The certificate and order status of a host name, with respect to the currently configured CA. */
-export interface NameStatus<Certificate extends Validity = StoredCertificate> {
+export interface HostCertificateStatus<Certificate extends Validity = StoredCertificate> {
   /** The certificate in use. It may have been issued by a different CA. */
   readonly certificate: Certificate | undefined
   /** Whether the configured CA issued the certificate, which makes the next order a renewal. */
@@ -77,7 +77,7 @@ export function computeStatus<Certificate extends Validity>(
   directory: string,
   certificate: Certificate | undefined,
   savedProgress: OrderProgress | undefined,
-): NameStatus<Certificate> {
+): HostCertificateStatus<Certificate> {
   const isRenewal = certificate?.directory === directory
   if (savedProgress?.directory !== directory) return { certificate, isRenewal, progress: undefined }
   // If a node crashed right after storing the certificate, the saved state still describes the
@@ -122,7 +122,7 @@ export function resetProgressAfterIssuance(
  * by the CA, or else after two thirds of the certificate's lifetime. That time is clamped between
  * the earliest and the latest allowed renewal time.
  */
-export function getOrderDueMs(status: NameStatus<Validity>): number {
+export function getOrderDueAtMs(status: HostCertificateStatus<Validity>): number {
   const { certificate, isRenewal, progress, requestId, revokedMs } = status
   if (requestId !== undefined) return 0
   if (progress?.retryMs !== undefined) return progress.retryMs
@@ -132,13 +132,16 @@ export function getOrderDueMs(status: NameStatus<Validity>): number {
   const lifetimeMs = notAfterMs - notBeforeMs
   const renewBeforeMs = lifetimeMs / (lifetimeMs < SHORT_LIFETIME_MS ? 2 : 3)
   const suggestedRenewalMs = progress?.renewMs ?? notAfterMs - renewBeforeMs
-  const earliestMs = getEarliestRenewalMs(certificate, progress)
+  const earliestMs = getEarliestRenewalAtMs(certificate, progress)
   return Math.round(
-    Math.max(earliestMs, Math.min(suggestedRenewalMs, getLatestRenewalMs(certificate))),
+    Math.max(earliestMs, Math.min(suggestedRenewalMs, getRenewalDeadlineMs(certificate))),
   )
 }
 
-function getEarliestRenewalMs(certificate: Validity, progress: OrderProgress | undefined): number {
+function getEarliestRenewalAtMs(
+  certificate: Validity,
+  progress: OrderProgress | undefined,
+): number {
   const { notBeforeMs, notAfterMs, receivedMs: receivedAtMs = notBeforeMs } = certificate
   const { urgentMs = Infinity, urgentRenewals = 0 } = progress ?? {}
   const defaultMs = receivedAtMs + Math.min(RENEWAL_AGE_MIN_MS, (notAfterMs - receivedAtMs) / 3)
@@ -166,7 +169,7 @@ export function getRecentIssuanceTimes(
  * Whether the order is in Piko's retry backoff after a failure. False while it is waiting for a CA
  * rate limit to reset.
  */
-export function isBackingOff({ progress }: NameStatus<Validity>): boolean {
+export function isBackingOff({ progress }: HostCertificateStatus<Validity>): boolean {
   return progress !== undefined && progress.failures > 0 && progress.isLimited !== true
 }
 
@@ -175,14 +178,14 @@ export function isBackingOff({ progress }: NameStatus<Validity>): boolean {
  * settings may have fixed the cause.
  */
 export function hasSettingsChangedSinceFailure(
-  status: NameStatus<Validity>,
+  status: HostCertificateStatus<Validity>,
   settings: string,
 ): boolean {
   return isBackingOff(status) && status.progress?.settings !== settings
 }
 
 /** Returns the latest time to start a renewal, leaving a sixth of the lifetime for retries. */
-export function getLatestRenewalMs({ notBeforeMs, notAfterMs }: Validity): number {
+export function getRenewalDeadlineMs({ notBeforeMs, notAfterMs }: Validity): number {
   return notAfterMs - (notAfterMs - notBeforeMs) / 6
 }
 
@@ -195,10 +198,10 @@ export function getLatestRenewalMs({ notBeforeMs, notAfterMs }: Validity): numbe
  * - 1/4 of the time until or since the certificate's expiry (at least 1 h).
  */
 export function getRetryDelayMs(
-  { certificate, isRenewal, progress }: NameStatus<Validity>,
-  { isValidation, nowMs }: { readonly isValidation: boolean; readonly nowMs: number },
+  { certificate, isRenewal, progress }: HostCertificateStatus<Validity>,
+  { isValidationFailure, nowMs }: { readonly isValidationFailure: boolean; readonly nowMs: number },
 ): number {
-  const delayMs = isValidation
+  const delayMs = isValidationFailure
     ? (VALIDATION_DELAYS_MS[progress?.failedValidations ?? 0] ?? DAY_MS)
     : exponentialDelayMs(progress?.failures ?? 0, RETRY_BACKOFF)
   const currentCertificate = isRenewal ? certificate : undefined

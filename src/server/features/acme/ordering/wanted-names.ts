@@ -3,7 +3,7 @@ import type { ClusterTable } from '../../../../cluster/cluster-table.ts'
 import type { RouteKey } from '../../../../cluster/route-key.ts'
 import { isHostLabel } from '../../../../std/host-label.ts'
 import { normalizeHost } from '../../../../std/host-name.ts'
-import type { SecuredPort as Port } from '../../../certificates/certificate-list.ts'
+import type { TlsPortName as Port } from '../../../certificates/certificate-list.ts'
 import { LABEL_PLACEHOLDER, type HostRule } from '../../../hosts/host-settings.ts'
 import { getCallbackOrigin, hasLogin } from '../../../access/login-settings.ts'
 import type { RecordStore } from '../../../records/record-store.ts'
@@ -14,12 +14,12 @@ import type { NodeServices } from '../../feature.ts'
 import {
   CERTIFICATE_RECORD,
   PROGRESS_RECORD,
-  REQUEST_RECORD,
+  ORDER_REQUEST_RECORD,
   REVOCATION_RECORD,
   getCertificateRecordKey,
 } from '../records.ts'
 import { canPublishTxt, type ChallengeType } from '../settings.ts'
-import { getLatestRenewalMs, computeStatus, type NameStatus } from './schedule.ts'
+import { getRenewalDeadlineMs, computeStatus, type HostCertificateStatus } from './schedule.ts'
 
 /** Letters, digits and inner hyphens (RFC 1123 §2.1). CAs reject `_`. */
 const DNS_LABEL = /^(?!-)[a-z\d-]{1,63}(?<!-)$/i
@@ -58,7 +58,7 @@ export interface NameSources {
   readonly records: Pick<RecordStore, 'get' | 'list'>
   readonly tenants: Pick<TenantDirectory, 'all' | 'toRouteKey' | 'get'>
   /** Returns the names covered by a port's certificate files. */
-  readonly namesInFiles: (port: Port) => ReadonlySet<string>
+  readonly namesInCertificateFiles: (port: Port) => ReadonlySet<string>
   /** Whether dns-01 is available for a wildcard. No other challenge type can validate wildcards. */
   readonly allowsWildcard: (name: string) => boolean
 }
@@ -67,8 +67,8 @@ export function createNameSources(node: NodeServices, config: ServerConfig): Nam
   const { table, tenants, records, tls } = node
   const allowsWildcard = (name: string) =>
     canPublishTxt(config, name) && getChallengeTypes(config, name).includes('dns-01')
-  const namesInFiles = tls.namesInFiles.bind(tls)
-  return { config, table, tenants, records, namesInFiles, allowsWildcard }
+  const namesInCertificateFiles = tls.namesInCertificateFiles.bind(tls)
+  return { config, table, tenants, records, namesInCertificateFiles, allowsWildcard }
 }
 
 /**
@@ -122,12 +122,12 @@ export class WantedNames {
    * of online endpoints.
    */
   constructor(sources: NameSources, nowMs: number) {
-    const { config, tenants, namesInFiles, allowsWildcard } = sources
+    const { config, tenants, namesInCertificateFiles, allowsWildcard } = sources
     this.sources = sources
     this.namesInFilesByPort = {
-      proxy: namesInFiles('proxy'),
-      upstream: namesInFiles('upstream'),
-      admin: namesInFiles('admin'),
+      proxy: namesInCertificateFiles('proxy'),
+      upstream: namesInCertificateFiles('upstream'),
+      admin: namesInCertificateFiles('admin'),
     }
     this.publicHost = parseHostName(config.proxy.publicUrl)
     this.labelRules = config.proxy.hosts.filter(({ endpoint }) =>
@@ -203,8 +203,16 @@ export class WantedNames {
    * ordered.
    */
   isCovered(port: Port, name: string): boolean {
-    const [namesInFiles, wildcard] = [this.namesInFilesByPort[port], name.replace(/^[^.]+/, '*')]
-    if (namesInFiles.has(name) || namesInFiles.has(wildcard) || this.names.has(name)) return true
+    const [namesInCertificateFiles, wildcard] = [
+      this.namesInFilesByPort[port],
+      name.replace(/^[^.]+/, '*'),
+    ]
+    if (
+      namesInCertificateFiles.has(name) ||
+      namesInCertificateFiles.has(wildcard) ||
+      this.names.has(name)
+    )
+      return true
     return this.coveringWildcards.has(wildcard)
   }
 
@@ -256,13 +264,13 @@ export class WantedNames {
 export function readStatus(
   { config, records }: Pick<NameSources, 'config' | 'records'>,
   name: string,
-): NameStatus {
+): HostCertificateStatus {
   const [certificate, progress] = [
     records.get(CERTIFICATE_RECORD, name),
     records.get(PROGRESS_RECORD, name),
   ]
   const key = getCertificateRecordKey(name, certificate?.value)
-  const request = records.get(REQUEST_RECORD, name)?.value
+  const request = records.get(ORDER_REQUEST_RECORD, name)?.value
   const isRequestPending = request?.certificate === key && request.id !== progress?.value.requestId
   return {
     ...computeStatus(config.acme.directory, certificate?.value, progress?.value),
@@ -275,8 +283,11 @@ export function readStatus(
  * Whether to fall back from a wildcard certificate to per-host certificates. True if the wildcard's
  * orders keep failing and its certificate is missing or in the last sixth of its lifetime.
  */
-function shouldFallBackToPerHost({ certificate, progress }: NameStatus, nowMs: number): boolean {
-  if (certificate !== undefined && getLatestRenewalMs(certificate) > nowMs) return false
+function shouldFallBackToPerHost(
+  { certificate, progress }: HostCertificateStatus,
+  nowMs: number,
+): boolean {
+  if (certificate !== undefined && getRenewalDeadlineMs(certificate) > nowMs) return false
   const { failures = 0, retryMs = 0 } = progress ?? {}
   return (
     failures >= WILDCARD_FALLBACK_THRESHOLD.failures ||

@@ -66,7 +66,7 @@ export class AcmeError extends CodedError<AcmeErrorCode> {
     this.retryAfterMs = options.retryAfterMs ?? 0
   }
 
-  get isRateLimit(): boolean {
+  get isRateLimitError(): boolean {
     return this.status === 429 || this.type === 'rateLimited'
   }
 }
@@ -81,8 +81,8 @@ export function hasType(error: unknown, type: string): error is AcmeError {
  */
 export function isPermanent(error: unknown, statusMax = 499): boolean {
   if (!(error instanceof AcmeError) || error.status === undefined) return false
-  const { status, type, retryAfterMs, isRateLimit } = error
-  const isTemporary = isRateLimit || status === 408 || type === 'badNonce' || retryAfterMs > 0
+  const { status, type, retryAfterMs, isRateLimitError } = error
+  const isTemporary = isRateLimitError || status === 408 || type === 'badNonce' || retryAfterMs > 0
   return status >= 400 && status <= statusMax && !isTemporary
 }
 

@@ -14,7 +14,7 @@ import {
 } from '../../feature.ts'
 import {
   AGENT_RECORD,
-  AGENT_CHANGE,
+  AGENT_CHANGE_RECORD,
   getAgentRecord,
   CANDIDATE_RECORD,
   getCandidate,
@@ -30,19 +30,22 @@ import {
   type ListedAgentDocument,
   AGENT_LIST_OPERATIONS,
 } from './agent-operations.ts'
-import { type AgentRow, AgentTable, type ListedState } from './agent-table.ts'
+import { type AgentRow, AgentTable, type ListedAgentState } from './agent-table.ts'
 import { createEndpointLabels } from './agent-labels.ts'
 import { DuplicateDetector, MACHINES_CALL } from './duplicate-detector.ts'
 import { CHANGES_CALL, FeedReader } from './feed-reader.ts'
 import { LocalAgents } from './local-agents.ts'
 import { LastSeenSaver } from './last-seen-saver.ts'
-import { LAST_SEEN, getListenerEndpoint, splitListedId } from './last-seen.ts'
+import { LAST_SEEN, getListenerEndpoint, splitAgentDirectoryId } from './last-seen.ts'
 
 /**
  * RPC that fetches the round-trip times (RTTs) of the agents on one page of search results. RTTs
  * change too often to be included in the change feed.
  */
-const ROUND_TRIPS_CALL = defineCall<readonly unknown[], readonly (readonly [string, number])[]>({
+const ROUND_TRIP_TIMES_CALL = defineCall<
+  readonly unknown[],
+  readonly (readonly [string, number])[]
+>({
   name: 'agents.round-trips',
   parse: (ids) => (Array.isArray(ids) ? ids : undefined),
   merge: (results) => results.flat(),
@@ -90,14 +93,14 @@ class AgentDirectory implements AgentLookup {
     createCallHandler(CHANGES_CALL, (cursors) => [
       this.localAgents.read(cursors, PAGE_BYTES / this.node.processCount),
     ]),
-    createCallHandler(ROUND_TRIPS_CALL, (ids) => this.localAgents.getRoundTripTimes(ids)),
+    createCallHandler(ROUND_TRIP_TIMES_CALL, (ids) => this.localAgents.getRoundTripTimes(ids)),
     createCallHandler(MACHINES_CALL, (ids) =>
       this.localAgents.getMachineSpans(ids, performance.now()),
     ),
   ]
   readonly recordHandlers = [
     recordHandler(AGENT_RECORD, (key) => this.onRecordChanged(key)),
-    recordHandler(AGENT_CHANGE, (key) => this.onRecordChanged(key)),
+    recordHandler(AGENT_CHANGE_RECORD, (key) => this.onRecordChanged(key)),
     recordHandler(CANDIDATE_RECORD, (key) => this.onRecordChanged(key)),
     recordHandler(LAST_SEEN, (key) => this.onRecordChanged(key)),
   ]
@@ -114,7 +117,7 @@ class AgentDirectory implements AgentLookup {
   private isRunning = false
   /** Whether the last save failed. Used to log only the first of several consecutive failures. */
   private isSaveFailing = false
-  private lastReadMs = Number.NEGATIVE_INFINITY
+  private lastReadAtMs = Number.NEGATIVE_INFINITY
 
   constructor(node: NodeServices, primary: PrimaryServices | undefined) {
     this.node = node
@@ -125,7 +128,7 @@ class AgentDirectory implements AgentLookup {
     this.duplicateDetector = new DuplicateDetector(node, this.agents)
     const { table, tenants } = node
     const refresh = async (): Promise<void> => {
-      if (performance.now() - this.lastReadMs > LABELS_AGE_MAX_MS)
+      if (performance.now() - this.lastReadAtMs > LABELS_AGE_MAX_MS)
         await this.refreshFromFeeds(LABELS_WAIT_MS)
     }
     this.endpointLabels = createEndpointLabels({ agents: this.agents, table, tenants, refresh })
@@ -214,7 +217,7 @@ class AgentDirectory implements AgentLookup {
   }
 
   private async refreshFromFeeds(waitMs = READ_TIMEOUT_MS): Promise<void> {
-    this.lastReadMs = performance.now()
+    this.lastReadAtMs = performance.now()
     await Promise.race([this.feedReader.read(), SYSTEM_TIMERS.wait(waitMs)])
     this.agents.evictExpired(Date.now())
   }
@@ -243,7 +246,7 @@ class AgentDirectory implements AgentLookup {
     const missingIds = new Set(this.feedReader.missingNodes.map(({ id }) => id))
     const nodeIds = getNodeIds(rows).filter((id) => !missingIds.has(id))
     const ids = rows.filter(({ presences }) => presences.length > 0).map(({ id }) => id)
-    const { results } = await gather(this.node.calls, nodeIds, ROUND_TRIPS_CALL, ids)
+    const { results } = await gather(this.node.calls, nodeIds, ROUND_TRIP_TIMES_CALL, ids)
     // Sort by descending RTT. The Map keeps the last entry per agent, which is then the lowest RTT.
     const rttsById = new Map(results.flat().sort(([, a], [, b]) => b - a))
     return rows.map((row) => this.toDocument(row, rttsById.get(row.id)))
@@ -259,7 +262,7 @@ class AgentDirectory implements AgentLookup {
       ...presences.map(({ feed }) => feed.readAtMs),
     )
     return {
-      name: splitListedId(row.id).name,
+      name: splitAgentDirectoryId(row.id).name,
       tenant_id: tenantId,
       state: row.state,
       enrollment: record && {
@@ -302,7 +305,7 @@ function getNodeIds(rows: readonly AgentRow[]): string[] {
 
 interface AgentSearchResult extends Page<AgentRow> {
   readonly total: number
-  readonly counts: Readonly<Record<ListedState, number>>
+  readonly counts: Readonly<Record<ListedAgentState, number>>
 }
 
 /**

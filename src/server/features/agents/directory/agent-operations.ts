@@ -19,8 +19,8 @@ import {
   stringEnum,
 } from '../../../admin/api/schema.ts'
 import { PENDING_CAUSES } from '../agent-record.ts'
-import { LISTED_STATES } from './agent-table.ts'
-import { toListedId } from './last-seen.ts'
+import { LISTED_AGENT_STATES } from './agent-table.ts'
+import { toAgentDirectoryId } from './last-seen.ts'
 
 const enrollmentSchema = object(
   'Enrollment',
@@ -68,7 +68,7 @@ const agentProperties = {
   tenant_id: text("The agent's tenant; empty if it has none."),
   state: stringEnum(
     "The agent's state. `pending` means awaiting approval; `gone` means offline.",
-    LISTED_STATES,
+    LISTED_AGENT_STATES,
   ),
   enrollment: optional(enrollmentSchema),
   duplicated: flag(
@@ -131,7 +131,7 @@ export type ListedAgentDocument = InferValue<typeof agentSchema>
 export type AgentsDocument = InferValue<typeof agentPageSchema>
 export type AgentDetailDocument = InferValue<typeof agentDetailSchema>
 
-const STATES = [...LISTED_STATES, 'all'] as const
+const STATES = [...LISTED_AGENT_STATES, 'all'] as const
 const SORT_ORDERS = ['name', 'recent', 'silent'] as const
 
 /** The filters and paging options of an agent search. */
@@ -206,7 +206,7 @@ const getAgent = operation({
   respond: async (directory: AgentLookup, { params: { name }, query: { tenant, enrolled } }) => {
     const enrolledFlags = enrolled === undefined ? [true, false] : [enrolled]
     const ids = enrolledFlags.map((isEnrolled) =>
-      toListedId({ name, tenantId: tenant, isEnrolled }),
+      toAgentDirectoryId({ name, tenantId: tenant, isEnrolled }),
     )
     const hint = 'GET /api/v1/agents lists all'
     const agentDocument = await directory.get(ids)

@@ -9,7 +9,7 @@ import { AgentTable } from './agent-table.ts'
 import { CHANGES_CALL, FeedReader } from './feed-reader.ts'
 import { LocalAgents } from './local-agents.ts'
 import { LastSeenSaver } from './last-seen-saver.ts'
-import { getListenerEndpoint, splitListedId } from './last-seen.ts'
+import { getListenerEndpoint, splitAgentDirectoryId } from './last-seen.ts'
 
 const MINUTE_MS = 60_000
 const HOUR_MS = 60 * MINUTE_MS
@@ -60,7 +60,7 @@ function startNode(pageBytes = 100_000) {
       await feeds.read()
       agents.evictExpired(Date.now())
       const found = await findAgents(agents, { state: 'all', sort: 'name', limit: 100, ...search })
-      return { ...found, names: found.items.map(({ id }) => splitListedId(id).name) }
+      return { ...found, names: found.items.map(({ id }) => splitAgentDirectoryId(id).name) }
     },
   }
 }
@@ -224,7 +224,7 @@ test('AgentTable: the endpoint index returns the agents that currently serve an 
   const { workers, agents, find } = startNode()
   const owners = async (endpoint: string) => {
     await find()
-    return Array.from(agents.byEndpoint.get(endpoint), ({ id }) => splitListedId(id).name)
+    return Array.from(agents.byEndpoint.get(endpoint), ({ id }) => splitAgentDirectoryId(id).name)
   }
   const ends = ['a', 'b'].map((name) => workers[0].addTunnel(tunnel(name, { endpoint: 'shop' })))
   expect(await owners('shop')).toEqual(['a', 'b'])

@@ -7,8 +7,8 @@ import {
   formatLabels,
   getListenerLabels,
   getListenerEndpoint,
-  toListedId,
-  splitListedId,
+  toAgentDirectoryId,
+  splitAgentDirectoryId,
 } from './last-seen.ts'
 import { SEVERAL_MACHINES, summarizeMachines } from './machines.ts'
 
@@ -29,12 +29,12 @@ interface AgentPresence {
   readonly machine: string | undefined
 }
 
-export const LISTED_STATES = ['online', 'gone', 'pending', 'removed'] as const
+export const LISTED_AGENT_STATES = ['online', 'gone', 'pending', 'removed'] as const
 
-export type ListedState = (typeof LISTED_STATES)[number]
+export type ListedAgentState = (typeof LISTED_AGENT_STATES)[number]
 
 /** The maximum number of offline, non-enrolled agents kept in the table. */
-const OFFLINE_MAX = 20_000
+const OFFLINE_AGENTS_MAX = 20_000
 
 /** The number of rows scanned per event-loop iteration, which takes a few milliseconds. */
 const SCAN_BATCH_SIZE = 5_000
@@ -43,7 +43,7 @@ const NO_PRESENCES: readonly AgentPresence[] = []
 
 /** Everything that a node knows about one agent. */
 export class AgentRow {
-  /** The agent's unique ID in the agent list (see `toListedId`). */
+  /** The agent's unique ID in the agent list (see `toAgentDirectoryId`). */
   readonly id: string
   readonly tenantId: string
   readonly isEnrolled: boolean
@@ -68,7 +68,7 @@ export class AgentRow {
   labelText = ''
 
   constructor(id: string) {
-    const { tenantId, isEnrolled } = splitListedId(id)
+    const { tenantId, isEnrolled } = splitAgentDirectoryId(id)
     this.id = id
     this.tenantId = tenantId
     this.isEnrolled = isEnrolled
@@ -91,7 +91,7 @@ export class AgentRow {
     return !this.isEnrolled || this.record !== undefined
   }
 
-  get state(): ListedState {
+  get state(): ListedAgentState {
     const { state = 'approved' } = this.record ?? {}
     if (state !== 'approved') return state
     return this.presences.length > 0 ? 'online' : 'gone'
@@ -133,7 +133,7 @@ export class AgentRow {
   /** Recomputes `listeners`, `searchText` and `labelText`. */
   updateSearchText(): void {
     const { version = '', platform = '', address = '', listeners = [] } = this.lastSeen ?? {}
-    const { name } = splitListedId(this.id)
+    const { name } = splitAgentDirectoryId(this.id)
     const searchableValues = [name, this.tenantId, this.state, version, platform, address]
     if (this.isDuplicated) searchableValues.push('duplicated')
     this.listeners = listeners
@@ -202,7 +202,7 @@ export class AgentTable {
     savedLastSeen: LastSeen | undefined,
     candidate?: AgentRecord,
   ): void {
-    const row = this.getOrCreateRow(toListedId({ ...name, isEnrolled: true }))
+    const row = this.getOrCreateRow(toAgentDirectoryId({ ...name, isEnrolled: true }))
     // Skip the update if nothing has changed. At startup, the AGENT and LAST_SEEN records are both
     // loaded before the first change notification, so the second notification is redundant.
     const isSame = row.enrolledRecord === record && row.candidate === candidate
@@ -271,7 +271,7 @@ export class AgentTable {
     if (row.record !== undefined || row.presences.length > 0) return
     if (row.isEnrolled) return this.drop(row)
     this.offlineRows.add(row)
-    if (this.offlineRows.size > OFFLINE_MAX)
+    if (this.offlineRows.size > OFFLINE_AGENTS_MAX)
       this.drop(this.offlineRows.values().next().value as AgentRow)
   }
 

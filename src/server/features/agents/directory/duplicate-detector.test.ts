@@ -2,10 +2,10 @@ import { expect, test } from 'vitest'
 import { EventBus } from '../../../events/event-bus.ts'
 import { AgentTable } from './agent-table.ts'
 import { DuplicateDetector } from './duplicate-detector.ts'
-import { toListedId } from './last-seen.ts'
+import { toAgentDirectoryId } from './last-seen.ts'
 import { LocalAgents } from './local-agents.ts'
 
-const ID = toListedId({ name: 'pump-1', tenantId: 'acme', isEnrolled: true })
+const ID = toAgentDirectoryId({ name: 'pump-1', tenantId: 'acme', isEnrolled: true })
 
 /** A tunnel that opened `open` seconds ago, and had its last byte `quiet` seconds ago. */
 function tunnelOf({ machine, address = '192.0.2.1', open = 100, quiet = 1, isActive = true }) {

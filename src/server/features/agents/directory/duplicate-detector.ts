@@ -5,7 +5,7 @@ import { gather } from '../../../rpc/gather.ts'
 import type { NodeServices } from '../../feature.ts'
 import { agentKey } from '../agent-record.ts'
 import type { AgentRow, AgentTable } from './agent-table.ts'
-import { splitListedId } from './last-seen.ts'
+import { splitAgentDirectoryId } from './last-seen.ts'
 import { areDifferentMachines, type MachineSpan } from './machines.ts'
 
 /** RPC that asks each process of a node which machines the given agents are connected from. */
@@ -75,7 +75,7 @@ export class DuplicateDetector {
 
   private report({ id }: AgentRow, [olderSpan, newerSpan]: MachinePair): void {
     if (!this.reportFilter.isNew(id, performance.now())) return
-    const { tenantId, name } = splitListedId(id)
+    const { tenantId, name } = splitAgentDirectoryId(id)
     const data = { address: newerSpan.address, other_address: olderSpan.address }
     this.node.events.emit({ type: 'agent.duplicated', subject: name, tenantId, data })
     this.node.logger.child('enrollment').warn('agent identity is in use on multiple machines', {

@@ -2,7 +2,7 @@ import type { RecordUpdate } from '../../../records/record-kind.ts'
 import type { RecordStore } from '../../../records/record-store.ts'
 import { agentKey } from '../agent-record.ts'
 import type { AgentRow, AgentTable } from './agent-table.ts'
-import { LAST_SEEN, type LastSeen, takeUpToByteLimit, splitListedId } from './last-seen.ts'
+import { LAST_SEEN, type LastSeen, takeUpToByteLimit, splitAgentDirectoryId } from './last-seen.ts'
 
 /**
  * The maximum number of records and bytes per write. The byte limit is far below the RPC size
@@ -82,5 +82,5 @@ export class LastSeenSaver {
 function toRecordChange({ id, presences, lastSeen }: AgentRow, nowMs: number): RecordChange[] {
   if (lastSeen === undefined) return []
   const value = presences.length > 0 ? { ...lastSeen, atMs: nowMs } : lastSeen
-  return [[agentKey(splitListedId(id)), { value }]]
+  return [[agentKey(splitAgentDirectoryId(id)), { value }]]
 }

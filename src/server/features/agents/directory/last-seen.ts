@@ -69,11 +69,11 @@ interface AgentIdentity extends AgentName {
  * Returns an agent's unique ID in the agent list. IDs sort by agent name. The name and tenant ID
  * must not contain control characters.
  */
-export function toListedId({ name, tenantId, isEnrolled }: AgentIdentity): string {
+export function toAgentDirectoryId({ name, tenantId, isEnrolled }: AgentIdentity): string {
   return [name, tenantId, isEnrolled ? 'enrolled' : 'other'].join('\n')
 }
 
-export function splitListedId(id: string): AgentIdentity {
+export function splitAgentDirectoryId(id: string): AgentIdentity {
   const [name = '', tenantId = '', kind] = id.split('\n')
   return { name, tenantId, isEnrolled: kind === 'enrolled' }
 }

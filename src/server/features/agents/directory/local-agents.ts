@@ -8,7 +8,7 @@ import {
   MERGE_WINDOW_MS,
   takeUpToByteLimit,
   mergeLastSeen,
-  toListedId,
+  toAgentDirectoryId,
   normalizeListeners,
   encodeListener,
 } from './last-seen.ts'
@@ -16,7 +16,7 @@ import { getMachineId, type MachineSpan, summarizeMachines } from './machines.ts
 
 /** One feed entry: the current state of an agent on one process. Sent between nodes. */
 export interface AgentFeedEntry {
-  /** The agent's unique ID in the agent list (see `toListedId`). */
+  /** The agent's unique ID in the agent list (see `toAgentDirectoryId`). */
   readonly id: string
   readonly serial: number
   /** The number of open tunnels; 0 if the agent has disconnected from this process. */
@@ -48,7 +48,7 @@ interface LocalAgent {
  * The maximum number of disconnected agents kept in the change feed. They are kept so that readers
  * can see the disconnects.
  */
-const DISCONNECTED_MAX = 20_000
+const DISCONNECTED_AGENTS_MAX = 20_000
 
 /**
  * The maximum number of machines that a process reports per agent. Two are enough to detect a
@@ -79,7 +79,7 @@ export class LocalAgents {
 
   /** Registers a tunnel. Call the returned function when the tunnel closes. */
   addTunnel(tunnel: Tunnel): () => void {
-    const id = getListedId(tunnel)
+    const id = getAgentDirectoryId(tunnel)
     const existing = this.entries.get(id)
     if (existing?.tunnels.size === 0) this.disconnectedCount -= 1
     const entry = existing ?? { tunnels: new Set(), serial: 0, lastClosed: undefined }
@@ -97,7 +97,7 @@ export class LocalAgents {
         MERGE_WINDOW_MS,
       )
       this.markChanged(id, entry)
-      if (entry.tunnels.size === 0 && ++this.disconnectedCount > DISCONNECTED_MAX)
+      if (entry.tunnels.size === 0 && ++this.disconnectedCount > DISCONNECTED_AGENTS_MAX)
         this.restartFeed()
     }
   }
@@ -144,7 +144,7 @@ export class LocalAgents {
     for (const tunnel of this.tunnelsWithoutMachine) {
       if (tunnel.grant?.agentMachine === undefined) continue
       this.tunnelsWithoutMachine.delete(tunnel)
-      const id = getListedId(tunnel)
+      const id = getAgentDirectoryId(tunnel)
       const entry = this.entries.get(id)
       if (entry !== undefined) this.markChanged(id, entry)
     }
@@ -189,11 +189,15 @@ export class LocalAgents {
  * Returns the agent list ID of a tunnel's agent. Go Piko agents announce no name, so they are
  * listed by IP address.
  */
-function getListedId(tunnel: Tunnel): string {
+function getAgentDirectoryId(tunnel: Tunnel): string {
   const { grant, announcement, tenantId } = tunnel
   const enrolledAgent = getEnrolledAgent(grant)
-  if (enrolledAgent !== undefined) return toListedId({ ...enrolledAgent, isEnrolled: true })
-  return toListedId({ name: announcement.name || getRemoteIp(tunnel), tenantId, isEnrolled: false })
+  if (enrolledAgent !== undefined) return toAgentDirectoryId({ ...enrolledAgent, isEnrolled: true })
+  return toAgentDirectoryId({
+    name: announcement.name || getRemoteIp(tunnel),
+    tenantId,
+    isEnrolled: false,
+  })
 }
 
 function toLastSeen(tunnel: Tunnel, atMs: number, tunnels: readonly Tunnel[]): LastSeen {

@@ -1,6 +1,6 @@
 /** The time span during which one process has seen a machine active. Sent between nodes. */
 export interface MachineSpan {
-  /** The agent's unique ID in the agent list (see `toListedId`). */
+  /** The agent's unique ID in the agent list (see `toAgentDirectoryId`). */
   readonly id: string
   /** The machine ID (see `getMachineId`). */
   readonly machine: string

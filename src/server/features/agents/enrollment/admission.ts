@@ -62,14 +62,14 @@ interface AdmissionContext {
   readonly agentIndex: AgentIndex
   /** The join key sent by the agent, or undefined if the key or its tenant does not exist. */
   readonly joinKey: JoinKey | undefined
-  readonly countUses: (joinKeyId: string) => number
+  readonly countJoinKeyUses: (joinKeyId: string) => number
   readonly getCandidate: (key: string) => EnrollmentCandidate | undefined
   readonly findCandidateByPublicKey: (publicKey: string) => EnrollmentCandidate | undefined
   readonly findConflict: (request: EnrolledAgent) => EndpointConflict | undefined
   /** Whether the enrolled agent with this public key has no tunnel on any node. */
   readonly isOffline: (publicKey: string) => boolean
   /** Whether an operator has recently deleted the agent with this public key. */
-  readonly isCleared: (publicKey: string) => boolean
+  readonly wasRecentlyDeleted: (publicKey: string) => boolean
   /** Looks up a tenant ('' for none). Returns undefined if agents cannot enroll there. */
   readonly findTenant: (id: string) => { readonly incarnation: string | undefined } | undefined
   readonly nowMs: number
@@ -88,7 +88,7 @@ export function admit(
   context: AdmissionContext,
 ): Admission | EnrollmentRejection {
   const { name, joinKeyHash, approved: approvedKey } = request
-  const { agentIndex, joinKey, countUses, nowMs } = context
+  const { agentIndex, joinKey, countJoinKeyUses, nowMs } = context
   const rejectUnlessRecoverable = (error: string) =>
     admitFromReceipt(request, context) ?? forbidden(error)
   if (approvedKey !== undefined) return admitApproved(request, approvedKey, context)
@@ -96,7 +96,7 @@ export function admit(
     // A request with no join key and no receipt is a probe from `piko doctor`. Report whether the
     // agent is awaiting approval, but do not create or renew an approval request.
     const candidate = context.findCandidateByPublicKey(request.publicKey)
-    if (candidate !== undefined) return createPendingRejection(candidate.agent)
+    if (candidate !== undefined) return createAwaitingApprovalRejection(candidate.agent)
   }
   if (joinKeyHash === undefined)
     return rejectUnlessRecoverable('this key pair is not enrolled: give a join key')
@@ -108,7 +108,7 @@ export function admit(
   const key = agentKey({ tenantId, name })
   const agent = agentIndex.get(key)
   if (agent !== undefined) return admitReimaged(request, { key, agent }, joinKey, context)
-  if (countUses(joinKeyId(joinKey.hash)) >= joinKey.uses)
+  if (countJoinKeyUses(joinKeyId(joinKey.hash)) >= joinKey.uses)
     return rejectUnlessRecoverable('the join key is used up')
   return admitNew(request, joinKey, context)
 }
@@ -137,7 +137,7 @@ function admitNew(request: EnrollmentRequest, joinKey: JoinKey, context: Admissi
     ...enrollmentInfo,
     tenantIncarnation,
   } as const
-  const overlapRejection = checkOverlap(context.agentIndex, { key, agent })
+  const overlapRejection = checkEndpointOverlap(context.agentIndex, { key, agent })
   if (overlapRejection !== undefined) return overlapRejection
   const conflict = context.findConflict({ key, agent })
   if (conflict === undefined && !needsApproval) return { key, agent }
@@ -182,7 +182,7 @@ function admitReimaged(
  */
 function admitFromReceipt(request: EnrollmentRequest, context: AdmissionContext) {
   const { name, publicKey, receipt } = request
-  if (receipt === undefined || context.isCleared(publicKey)) return undefined
+  if (receipt === undefined || context.wasRecentlyDeleted(publicKey)) return undefined
   const {
     tenant_id: tenantId,
     join_key_id: id,
@@ -232,7 +232,7 @@ function admitApproved(
   }
   const agent = { ...properties, publicKey, state: 'approved' } as const
   if (existing === undefined)
-    return checkOverlap(context.agentIndex, { key, agent }) ?? { key, agent }
+    return checkEndpointOverlap(context.agentIndex, { key, agent }) ?? { key, agent }
   return context.isOffline(existing.publicKey)
     ? { key, agent, replaces: existing.publicKey }
     : createStillOnlineRejection(name)
@@ -247,11 +247,11 @@ function toPendingState(
   return { state: 'pending', waiting: pendingApproval } as const
 }
 
-export function checkOverlap(
+export function checkEndpointOverlap(
   agentIndex: AgentIndex,
   enrolledAgent: EnrolledAgent,
 ): EnrollmentRejection | undefined {
-  const overlap = agentIndex.findOverlap(enrolledAgent)
+  const overlap = agentIndex.findEndpointOverlap(enrolledAgent)
   if (overlap === undefined) return undefined
   return { status: 409, error: `${overlap} overlaps the endpoints of another agent` }
 }
@@ -270,7 +270,7 @@ const CAUSE_MESSAGES = {
  * Builds the error response for an agent that is awaiting approval. It includes the key
  * fingerprint, which an operator uses to identify the agent.
  */
-export function createPendingRejection({
+export function createAwaitingApprovalRejection({
   publicKey,
   waiting,
 }: EnrolledAgent['agent']): EnrollmentRejection {
@@ -285,6 +285,6 @@ export function createPendingRejection({
   )
 }
 
-export function isPendingRejection({ error }: EnrollmentRejection): boolean {
+export function isAwaitingApprovalRejection({ error }: EnrollmentRejection): boolean {
   return error.startsWith(PENDING_APPROVAL_MESSAGE)
 }

@@ -1,5 +1,5 @@
 import { isLabel, LABELS_MAX } from '../../../../protocol/agent-announcement.ts'
-import { endpointIdError } from '../../../../net/endpoint-id.ts'
+import { validateEndpointId } from '../../../../net/endpoint-id.ts'
 
 /**
  * The maximum number of endpoint patterns per agent, including shared ones. Limited because every
@@ -28,7 +28,7 @@ export function validateAgentAttributes(
   for (const pattern of listenPatterns) {
     const longestExpansion = pattern.replaceAll('{name}', 'x'.repeat(63))
     const error =
-      endpointIdError(longestExpansion, tenantId) ??
+      validateEndpointId(longestExpansion, tenantId) ??
       (/[{}]|\*./.test(longestExpansion)
         ? 'only {name}, and * at the end, have a meaning'
         : undefined)

@@ -76,7 +76,7 @@ export class AgentIndex {
    * Returns the first endpoint pattern of a new or changed agent that overlaps another agent's
    * pattern.
    */
-  findOverlap(enrolledAgent: EnrolledAgent): string | undefined {
+  findEndpointOverlap(enrolledAgent: EnrolledAgent): string | undefined {
     const { key } = enrolledAgent
     const previousRecord = this.agents.get(key)
     if (previousRecord !== undefined) this.updateCounts({ key, agent: previousRecord }, -1)

@@ -16,7 +16,7 @@ import { RecordError, type RecordErrorCode } from '../../../records/record-set.t
 import type { NodeServices } from '../../feature.ts'
 import {
   AGENT_RECORD,
-  AGENT_CHANGE,
+  AGENT_CHANGE_RECORD,
   agentKey,
   type AgentName,
   getAgentRecord,
@@ -25,9 +25,9 @@ import {
   getCandidate,
   getKeyFingerprint,
   splitAgentKey,
-  VERSION_STEPS,
+  VERSION_INCREMENTS,
 } from '../agent-record.ts'
-import { checkOverlap } from './admission.ts'
+import { checkEndpointOverlap } from './admission.ts'
 import { AGENT_TOMBSTONE, JOIN_KEY, expandListenPatterns } from './join-key.ts'
 import { ENROLL_CALL, ENROLL_TIMEOUT_MS, hasDurableStorage } from './registrar.ts'
 import { getEnrollmentId, type AgentIndex } from './agent-index.ts'
@@ -151,11 +151,11 @@ export const AGENT_OPERATIONS = [approveAgent, changeAgent, removeAgent, clearAg
 
 async function approve(node: NodeServices, key: string, fingerprintClause: string | undefined) {
   const { records, config } = node
-  const { value: enrolledAgent, swap } = await records.readForSwap(AGENT_RECORD, key)
+  const { value: enrolledAgent, swap } = await records.beginCompareAndSet(AGENT_RECORD, key)
   const candidate = getCandidate(records, key)?.agent
   const agent = candidate ?? enrolledAgent
   if (agent === undefined) return notEnrolledError(key)
-  if (agent.state === 'removed') return removedError(key)
+  if (agent.state === 'removed') return agentRemovedError(key)
   // An agent whose record was lost has no valid join key. Require the fingerprint, so that a script
   // which approves all pending agents cannot let in an unauthenticated client.
   if (agent.waiting?.cause === 'forgotten' && fingerprintClause === undefined) {
@@ -168,7 +168,7 @@ async function approve(node: NodeServices, key: string, fingerprintClause: strin
   if (candidate !== undefined) return approveCandidate(node, key, candidate)
   if (agent.state === 'approved') return { durable: hasDurableStorage(config) }
   const value = { ...agent, state: 'approved', waiting: undefined } as const
-  return (await swap({ value, step: VERSION_STEPS.approve })) ?? conflictError(key)
+  return (await swap({ value, step: VERSION_INCREMENTS.approve })) ?? conflictError(key)
 }
 
 /**
@@ -202,13 +202,13 @@ async function applyChange(
   if (validationError !== undefined) return new ApiError(400, validationError)
   const versionError = checkPeersSupport(node.table, 'changes-agents', 'changes of agents')
   if (versionError !== undefined) return versionError
-  const { swap } = await records.readForSwap(AGENT_CHANGE, key)
+  const { swap } = await records.beginCompareAndSet(AGENT_CHANGE_RECORD, key)
   const agent = getAgentRecord(records, key)
   if (agent === undefined) return notEnrolledError(key)
-  if (agent.state === 'removed') return removedError(key)
+  if (agent.state === 'removed') return agentRemovedError(key)
   const [labels, listenPatterns] = [changes.labels ?? agent.labels, patterns ?? agent.listen]
   const addedPatterns = listenPatterns.filter((pattern) => !agent.listen.includes(pattern))
-  const overlapRejection = checkOverlap(agentIndex, {
+  const overlapRejection = checkEndpointOverlap(agentIndex, {
     key,
     agent: { ...agent, listen: addedPatterns },
   })
@@ -225,12 +225,12 @@ async function applyChange(
 async function remove({ records }: NodeServices, key: string): Promise<WriteResult | ApiError> {
   const putAgent = async (agent: AgentRecord) =>
     records.putAll(AGENT_RECORD, [
-      [key, { value: { ...agent, state: 'removed' }, step: VERSION_STEPS.remove }],
+      [key, { value: { ...agent, state: 'removed' }, step: VERSION_INCREMENTS.remove }],
     ])
   const localAgent = records.get(AGENT_RECORD, key)?.value
   const writeResult = localAgent && (await putAgent(localAgent))
   // Fetch the latest record, since this node may have missed an enrollment or re-enrollment.
-  await records.readForSwap(AGENT_RECORD, key, 'best-effort').catch((error: unknown) => {
+  await records.beginCompareAndSet(AGENT_RECORD, key, 'best-effort').catch((error: unknown) => {
     if (writeResult === undefined) throw error
   })
   const agent = records.get(AGENT_RECORD, key)?.value
@@ -265,7 +265,7 @@ async function clearOrRemove(node: NodeServices, key: string): Promise<WriteResu
  * Deletes an agent. This frees its name and undoes any revocation, so both writes require a quorum.
  */
 async function clear({ records }: NodeServices, key: string): Promise<WriteResult | ApiError> {
-  const { value: agent, nowMs, swap } = await records.readForSwap(AGENT_RECORD, key)
+  const { value: agent, nowMs, swap } = await records.beginCompareAndSet(AGENT_RECORD, key)
   if (agent === undefined) {
     return records.get(CANDIDATE_RECORD, key)
       ? records.delete(CANDIDATE_RECORD, key)
@@ -281,16 +281,16 @@ async function clear({ records }: NodeServices, key: string): Promise<WriteResul
     getEnrollmentId({ key, agent }),
     () => clearedMarker,
   )
-  const deleteResult = markerResult && (await swap({ step: VERSION_STEPS.clear }))
+  const deleteResult = markerResult && (await swap({ step: VERSION_INCREMENTS.clear }))
   if (deleteResult === undefined) return conflictError(key)
   // The leftover records have no effect, so failing to delete them does not fail the operation.
-  for (const kind of [AGENT_CHANGE, CANDIDATE_RECORD]) {
+  for (const kind of [AGENT_CHANGE_RECORD, CANDIDATE_RECORD]) {
     if (records.has(kind, key)) await records.delete(kind, key).catch(() => {})
   }
   return deleteResult
 }
 
-function removedError(key: string): ApiError {
+function agentRemovedError(key: string): ApiError {
   return new ApiError(409, `${key} was removed; clear it, and let it enroll again`)
 }
 

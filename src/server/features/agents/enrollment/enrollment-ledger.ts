@@ -13,7 +13,7 @@ import {
   getCandidate,
   getKeyFingerprint,
   splitAgentKey,
-  VERSION_STEPS,
+  VERSION_INCREMENTS,
 } from '../agent-record.ts'
 import {
   admit,
@@ -127,14 +127,14 @@ export class EnrollmentLedger {
    * Returns the cached "awaiting approval" response for a repeated request, or undefined if the
    * request must be processed again.
    */
-  getPendingRefusal(request: EnrollmentRequest): EnrollmentRejection | undefined {
+  getAwaitingApprovalRejection(request: EnrollmentRequest): EnrollmentRejection | undefined {
     const { name, receipt, approved: approvedKey } = request
     const tenantIds = [this.getJoinKey(request)?.tenantId, receipt?.tenant_id]
     const keys = tenantIds.flatMap((id) =>
       id === undefined ? [] : agentKey({ tenantId: id, name }),
     )
     return approvedKey === undefined
-      ? this.waitingList.getPendingRefusal(request, keys, Date.now())
+      ? this.waitingList.getAwaitingApprovalRejection(request, keys, Date.now())
       : undefined
   }
 
@@ -148,7 +148,7 @@ export class EnrollmentLedger {
     const { records, nodeId } = this.node
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       const offlineKeys = await this.findOfflineKeys(requests)
-      const ledger = await records.readForSwap(ENROLLMENT_LEDGER, 'last')
+      const ledger = await records.beginCompareAndSet(ENROLLMENT_LEDGER, 'last')
       const { value: lastBatch, nowMs } = ledger
       if (lastBatch?.nodeId !== nodeId) await this.syncFromOlderNodes()
       await this.applyEntries(lastBatch?.entries ?? [])
@@ -238,7 +238,7 @@ export class EnrollmentLedger {
     return {
       agentIndex,
       nowMs,
-      countUses: agentIndex.createUseCounter(records),
+      countJoinKeyUses: agentIndex.createUseCounter(records),
       getCandidate: (key: string) => getCandidate(records, key),
       findCandidateByPublicKey: (publicKey: string) => {
         const matchingCandidate = records
@@ -248,7 +248,7 @@ export class EnrollmentLedger {
       },
       findConflict: (request: EnrolledAgent) => servedEndpoints.findConflict(request, nowMs),
       isOffline: (publicKey: string) => offlineKeys.has(publicKey),
-      isCleared: (publicKey: string) => {
+      wasRecentlyDeleted: (publicKey: string) => {
         clearedPublicKeys ??= new Set(
           records.list(AGENT_TOMBSTONE).map(({ key }) => key.split(' ')[2]),
         )
@@ -323,7 +323,7 @@ export class EnrollmentLedger {
       const { key, agent, replaces: replacedPublicKey } = entry
       const change = {
         value: agent,
-        step: replacedPublicKey === undefined ? undefined : VERSION_STEPS.reenroll,
+        step: replacedPublicKey === undefined ? undefined : VERSION_INCREMENTS.reenroll,
       }
       const createIfUnapplied = () => (this.isUnapplied(entry) ? change : undefined)
       if ((await records.compareAndSet(AGENT_RECORD, key, createIfUnapplied)) === undefined) return

@@ -13,7 +13,7 @@ import {
 } from '../../feature.ts'
 import {
   AGENT_RECORD,
-  AGENT_CHANGE,
+  AGENT_CHANGE_RECORD,
   agentKey,
   getAgentRecord,
   type AgentRecord,
@@ -56,7 +56,7 @@ class Enrollment implements FeatureComponents {
   ]
   readonly recordHandlers = [
     recordHandler(AGENT_RECORD, (key) => this.onAgentChanged(key)),
-    recordHandler(AGENT_CHANGE, (key) => this.onAgentChanged(key)),
+    recordHandler(AGENT_CHANGE_RECORD, (key) => this.onAgentChanged(key)),
   ]
   private readonly keys: SigningKeys
   private readonly tokenExchange: TokenExchange

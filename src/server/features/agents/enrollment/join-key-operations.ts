@@ -135,11 +135,13 @@ const listJoinKeys = operation({
   summary: 'Lists the join keys, without their secrets.',
   response: joinKeyListSchema,
   respond: ({ node: { records }, agentIndex }: JoinKeyContext) => {
-    const countUses = agentIndex.createUseCounter(records)
+    const countJoinKeyUses = agentIndex.createUseCounter(records)
     const keys = records
       .list(JOIN_KEY)
       .toSorted((a, b) => b.value.createdAtMs - a.value.createdAtMs)
-    return { join_keys: keys.map(({ key, value }) => toJoinKeyDocument(value, countUses(key))) }
+    return {
+      join_keys: keys.map(({ key, value }) => toJoinKeyDocument(value, countJoinKeyUses(key))),
+    }
   },
 })
 

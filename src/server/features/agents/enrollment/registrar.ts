@@ -25,7 +25,7 @@ interface HopCount {
  * Returned when the registrar's clock is too skewed to check join key expiry. The forwarding node
  * then tries to process the enrollment itself.
  */
-interface ClockSkewRefusal extends EnrollmentRejection {
+interface ClockSkewRejection extends EnrollmentRejection {
   readonly hasWrongClock: true
 }
 
@@ -46,7 +46,7 @@ const parseEnrollmentRequest = shapeValidator({
  */
 export const ENROLL_CALL = defineCall<
   EnrollmentRequest & HopCount,
-  EnrolledAgent | EnrollmentRejection | ClockSkewRefusal
+  EnrolledAgent | EnrollmentRejection | ClockSkewRejection
 >({
   name: 'agents.enroll',
   parse: (body) => parseEnrollmentRequest(body) as (EnrollmentRequest & HopCount) | undefined,
@@ -70,14 +70,14 @@ export const ENROLL_TIMEOUT_MS = 20_000
  * The maximum number of queued enrollment requests. Set to half of a node's RPC concurrency limit,
  * because each queued request may occupy an RPC slot and the record writes need slots too.
  */
-const QUEUE_MAX = 128
+const QUEUE_LENGTH_MAX = 128
 
-const NO_QUORUM_REFUSAL = createTemporaryRejection(
+const NO_QUORUM_REJECTION = createTemporaryRejection(
   503,
   'this node reaches no majority of its cluster, so it enrolls no new agent',
 )
 
-const CLOCK_SKEW_REFUSAL: ClockSkewRefusal = {
+const CLOCK_SKEW_REJECTION: ClockSkewRejection = {
   ...createTemporaryRejection(503, 'the clock of this node is wrong, so it enrolls no new agent'),
   hasWrongClock: true,
 }
@@ -118,7 +118,7 @@ export class Registrar {
     this.ledger = new EnrollmentLedger(node, primary, agentIndex)
     this.handlers = [
       createCallHandler(ENROLL_CALL, async ({ hops = 0, ...request }) => {
-        const refusal = this.ledger.getPendingRefusal(request)
+        const refusal = this.ledger.getAwaitingApprovalRejection(request)
         if (refusal !== undefined) return refusal
         if (this.isRegistrar) return this.enroll(request)
         if (hops > 0) return createUnavailableRefusal('another node takes over the enrollments')
@@ -145,7 +145,7 @@ export class Registrar {
   }
 
   private async enroll(request: EnrollmentRequest): Promise<EnrolledAgent | EnrollmentRejection> {
-    if (this.queue.length >= QUEUE_MAX)
+    if (this.queue.length >= QUEUE_LENGTH_MAX)
       return createUnavailableRefusal('too many agents enroll at once')
     return new Promise((resolve) => {
       if (this.queue.push({ request, resolve }) === 1) void this.processQueue()
@@ -177,10 +177,10 @@ export class Registrar {
     // Do not enroll with a skewed clock. A clock that runs ahead would treat a valid join key as
     // expired, and the agent would give up.
     if ((await records.getClusterTime()).status === 'far-off')
-      return requests.map(() => CLOCK_SKEW_REFUSAL)
+      return requests.map(() => CLOCK_SKEW_REJECTION)
     return this.ledger.enroll(requests).catch((error: unknown) => {
       const lacksQuorum = error instanceof RecordError && error.code === 'minority'
-      if (lacksQuorum) return requests.map(() => NO_QUORUM_REFUSAL)
+      if (lacksQuorum) return requests.map(() => NO_QUORUM_REJECTION)
       const logFields = { agents: requests.length, reason: describeError(error) }
       this.node.logger
         .child('enrollment')

@@ -32,7 +32,7 @@ export class ServedEndpoints {
   private readonly servedRouteKeys = new Set<RouteKey>()
   private readonly claims = new EndpointClaims()
   /** When a conflict was first seen for each public key. */
-  private readonly firstConflictMs = new BoundedMap<string, number>(TRACKED_KEYS_MAX)
+  private readonly firstConflictAtMs = new BoundedMap<string, number>(TRACKED_KEYS_MAX)
 
   constructor(table: Pick<ClusterTable, 'watch'>, agentIndex: AgentIndex) {
     this.agentIndex = agentIndex
@@ -46,14 +46,14 @@ export class ServedEndpoints {
    * a shared endpoint are not conflicts.
    */
   findConflict(enrollingAgent: EnrolledAgent, nowMs: number): EndpointConflict | undefined {
-    const { agentIndex, claims, firstConflictMs } = this
+    const { agentIndex, claims, firstConflictAtMs } = this
     const { key, agent } = enrollingAgent
     const pattern = agentIndex
       .getUnsharedPatterns(enrollingAgent)
       .find((candidate) => claims.overlaps(agentIndex.toClaim(key, candidate)))
     if (pattern === undefined) return undefined
-    const sinceMs = firstConflictMs.get(agent.publicKey) ?? nowMs
-    firstConflictMs.set(agent.publicKey, sinceMs)
+    const sinceMs = firstConflictAtMs.get(agent.publicKey) ?? nowMs
+    firstConflictAtMs.set(agent.publicKey, sinceMs)
     return { pattern, isSettled: nowMs - sinceMs >= CONFLICT_GRACE_MS }
   }
 

@@ -19,10 +19,10 @@ import { splitAgentKey } from '../agent-record.ts'
 import { signAgentToken } from './agent-token.ts'
 import {
   forbidden,
-  isPendingRejection,
+  isAwaitingApprovalRejection,
   createTemporaryRejection,
   type EnrollmentRejection,
-  createPendingRejection,
+  createAwaitingApprovalRejection,
 } from './admission.ts'
 import { joinKeyHash } from './join-key.ts'
 import { parseReceipt, buildReceipt } from './receipt.ts'
@@ -168,11 +168,11 @@ function checkEnrolledAgent(
 ): EnrollmentRejection | undefined {
   const { name } = splitAgentKey(key)
   if (name !== requestedName) return { status: 409, error: formatEnrolledAs(name) }
-  return agent.state === 'pending' ? createPendingRejection(agent) : undefined
+  return agent.state === 'pending' ? createAwaitingApprovalRejection(agent) : undefined
 }
 
 function toResultLabel(refusal: EnrollmentRejection): (typeof RESULT_LABELS)[number] {
-  if (isPendingRejection(refusal)) return 'pending'
+  if (isAwaitingApprovalRejection(refusal)) return 'pending'
   if (refusal === RATE_LIMITED_REFUSAL) return 'limited'
   return refusal.status === 503 ? 'unavailable' : 'refused'
 }

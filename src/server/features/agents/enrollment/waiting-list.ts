@@ -13,7 +13,7 @@ import {
   type EnrollmentRequest,
   type EnrollmentRejection,
   createTemporaryRejection,
-  createPendingRejection,
+  createAwaitingApprovalRejection,
 } from './admission.ts'
 import { joinKeyId } from './join-key.ts'
 
@@ -43,7 +43,7 @@ export class WaitingList {
    * Returns the "awaiting approval" response if the same request was recently added to the waiting
    * list, or else undefined.
    */
-  getPendingRefusal(
+  getAwaitingApprovalRejection(
     request: EnrollmentRequest,
     keys: readonly string[],
     nowMs: number,
@@ -55,7 +55,7 @@ export class WaitingList {
       const writtenAtMs = (records.get(CANDIDATE_RECORD, key)?.expiresAtMs ?? 0) - ENTRY_TTL_MS
       const isSame = existingCandidate.presented === getPresentedKeyId(request)
       if (isSame && nowMs - writtenAtMs < DECISION_CACHE_MS)
-        return createPendingRejection(existingCandidate.agent)
+        return createAwaitingApprovalRejection(existingCandidate.agent)
     }
     return undefined
   }
@@ -81,7 +81,7 @@ export class WaitingList {
     const candidate = { agent, replaces: replacedPublicKey, presented: getPresentedKeyId(request) }
     await records.put(CANDIDATE_RECORD, key, candidate, nowMs + ENTRY_TTL_MS)
     if (existingCandidate === undefined) this.reportPendingAgent(key, candidate, nowMs)
-    return createPendingRejection(agent)
+    return createAwaitingApprovalRejection(agent)
   }
 
   private hasRoomFor(address: string): boolean {
