@@ -29,9 +29,9 @@ load('./main.js');
  * Joins esbuild's ES module chunks into the source of a single CommonJS file.
  *
  * V8 parses a whole file before running any of it, which for the full program takes longer than
- * Node's own startup. It skips comments much faster. Each chunk is therefore stored as a comment
- * inside an empty function, and the loader reads that function's source when the chunk is first
- * imported:
+ * Node's own startup. V8 skips comments much faster than it parses code. Each chunk is therefore
+ * stored as a comment inside an empty function, and the loader reads that function's source when
+ * the chunk is first imported:
  *
  *     ["./main.js",[3,
  *     ()=>{//const{run}=require("./chunk-5KQ2.js");…;return{main}

@@ -18,8 +18,8 @@ const SYMLINKS = ['piko', 'pico'] as const
 const BCRYPT_PATH = 'node_modules/bcryptjs/umd/index.js'
 
 /**
- * An esbuild plugin that lazy-loads the `yaml` package on first use. Every command imports it
- * synchronously to read settings, but most commands run without a config file.
+ * An esbuild plugin that lazy-loads the `yaml` package on first use. Every command imports the
+ * package statically, but most commands run without a config file and never need it.
  */
 const LAZY_YAML: Plugin = {
   name: 'lazy-yaml',

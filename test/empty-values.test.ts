@@ -281,7 +281,7 @@ describe('empty values in the admin API', () => {
     )
   })
 
-  test('an empty query parameter is rejected exactly when its schema rules it out', () => {
+  test('an empty query parameter is rejected if and only if its schema forbids empty values', () => {
     for (const { id, query = {}, scope } of OPERATIONS) {
       for (const [name, member] of Object.entries(query)) {
         const { type, enum: words, format, pattern, minLength, minItems } = member.json

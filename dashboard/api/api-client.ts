@@ -34,15 +34,15 @@ export class ApiClient {
   /** The bearer token, or '' if there is none. */
   readonly token = signal(sessionStorage.getItem(TOKEN_STORAGE_KEY) ?? '')
   /**
-   * The result of the last write to a replicated record. Kept until the operator dismisses the
-   * warning about it.
+   * The result of the last write to a replicated record. The dashboard shows a warning if the write
+   * was not fully replicated or saved. Dismissing the warning clears this value.
    */
   readonly lastWrite = signal<WriteResult | undefined>(undefined)
   /** How far the node's clock is ahead of the browser's. */
   private clockSkewMs = 0
 
   /**
-   * Creates a client. `baseUrl` is the prefix of all API paths. It is relative, which lets a
+   * Creates a client. `baseUrl` is the prefix of all API paths. The URL is relative, which lets a
    * reverse proxy serve the dashboard under a path prefix.
    */
   constructor(baseUrl: string) {

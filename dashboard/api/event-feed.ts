@@ -85,8 +85,8 @@ export class EventFeed<Data> {
   private dispatchEvents(parser: EventParser, text: string): void {
     for (const { id, type, data } of parser.read(text)) {
       this.lastEventId = id ?? this.lastEventId
-      // Skip the `slow` event, which carries no feed data. The node sends it before it disconnects
-      // a slow consumer.
+      // Skip the `slow` event, which carries no feed data. The node sends this event before
+      // disconnecting a slow consumer.
       if (data !== '' && type !== 'slow') this.options.onData(JSON.parse(data) as Data)
     }
   }

@@ -175,8 +175,8 @@ function buildJoinKeyRequest(form: FormData): JoinKeyRequestDocument {
 }
 
 /**
- * An example allowlist entry. It uses a documentation address (RFC 5737), so the command exposes
- * nothing if it is run unchanged.
+ * An example allowlist entry. It uses a documentation address (RFC 5737), so the displayed setup
+ * command exposes nothing if an operator runs it unchanged.
  */
 const EXAMPLE_ALLOW_ENTRY = '192.0.2.7:5432'
 

@@ -25,7 +25,10 @@ export interface BatchReport {
   readonly skipped: number
 }
 
-/** Returns a unique key for an enrolled agent. Tenant ids cannot contain a slash. */
+/**
+ * Returns a unique key for an enrolled agent. The slash between tenant and name is unambiguous,
+ * because tenant ids cannot contain one.
+ */
 export function getAgentKey({ name, tenant_id: tenant }: ListedAgentDocument): string {
   return tenant === '' ? name : `${tenant}/${name}`
 }

@@ -77,8 +77,8 @@ interface ControlsProps extends ReaderProps {
 export function CaptureControls({ reader, capture, requests, name }: ControlsProps): JSX.Element {
   const { value: cluster } = useDocument<ClusterDocument>('/cluster', 2_000)
   const save = (): void => {
-    const file = `${name.replaceAll(/[^\w.-]+/g, '-')}.har`
-    saveFile(file, serializeHar(requests, cluster?.version ?? ''))
+    const fileName = `${name.replaceAll(/[^\w.-]+/g, '-')}.har`
+    saveFile(fileName, serializeHar(requests, cluster?.version ?? ''))
   }
   const stop = async (): Promise<string> => {
     await reader.stop()

@@ -51,7 +51,7 @@ export class CaptureReader {
       `/endpoints/${encodeURIComponent(id)}/capture${action}?tenant=${tenant}`
   }
 
-  /** Starts polling. Returns a function that stops it. */
+  /** Starts polling. Returns a function that stops polling. */
   startPolling(): () => void {
     document.addEventListener('visibilitychange', this.pollIfVisible)
     this.pollIfVisible()

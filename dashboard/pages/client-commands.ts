@@ -120,7 +120,8 @@ export class ClientCommands {
 
 /**
  * Builds the parts of a command line. If an operand starts with `-`, all operands go after `--` so
- * that they are not parsed as flags. This can happen because agents choose their own endpoint ids.
+ * that they are not parsed as flags. An endpoint id can start with `-`, because agents choose their
+ * own ids.
  */
 function buildCommandParts(command: string, operands: readonly string[], flags: readonly string[]) {
   const quotedOperands = operands.map(shellQuote).join(' ')
@@ -130,8 +131,8 @@ function buildCommandParts(command: string, operands: readonly string[], flags: 
 }
 
 /**
- * Picks a local port for a target such as `db:5432`. Uses the target's port, plus 10,000 if it is a
- * privileged port.
+ * Picks a local port for a target such as `db:5432`. Uses the target's port number, adding 10,000
+ * to privileged ports.
  */
 export function pickLocalPort(target: string): number {
   const port = Number(target.slice(target.lastIndexOf(':') + 1))

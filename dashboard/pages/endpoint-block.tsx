@@ -46,8 +46,9 @@ interface BlockProps {
 export function EndpointBlock({ endpoint, block }: BlockProps): JSX.Element {
   const { api } = useApp()
   const duration = useSignal<Duration>('1h')
-  const tenant = endpoint.tenantId === '' ? '' : `?tenant=${encodeURIComponent(endpoint.tenantId)}`
-  const path = `/endpoints/${encodeURIComponent(endpoint.id)}/block${tenant}`
+  const tenantQuery =
+    endpoint.tenantId === '' ? '' : `?tenant=${encodeURIComponent(endpoint.tenantId)}`
+  const path = `/endpoints/${encodeURIComponent(endpoint.id)}/block${tenantQuery}`
   const startBlock = async (): Promise<string> => {
     await api.call<BlockedDocument>('POST', path, { for: duration.value })
     block.refresh()

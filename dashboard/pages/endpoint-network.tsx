@@ -82,8 +82,8 @@ function ReplicaRow({ replica: { name, tunnels } }: { replica: Replica }): JSX.E
 }
 
 /**
- * A card that shows the union of the replicas' allowlists. If only some replicas allow an entry, it
- * is tagged with their names.
+ * A card that shows the union of the replicas' allowlists. If only some replicas allow an entry,
+ * the entry is tagged with the names of those replicas.
  */
 export function Allowlist({ tunnels }: { tunnels: readonly TunnelDocument[] }): JSX.Element {
   const replicas = groupByReplica(tunnels)

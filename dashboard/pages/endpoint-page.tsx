@@ -42,12 +42,12 @@ interface ViewProps {
 
 function EndpointView({ endpoint }: ViewProps): JSX.Element {
   const { id, tenantId } = endpoint
-  const tenant = tenantId === '' ? '' : `&tenant=${encodeURIComponent(tenantId)}`
-  const name = encodeURIComponent(id)
-  const detailPath = `/endpoints/${name}?${tenant.slice(1)}`
+  const tenantQuery = tenantId === '' ? '' : `&tenant=${encodeURIComponent(tenantId)}`
+  const encodedId = encodeURIComponent(id)
+  const detailPath = `/endpoints/${encodedId}?${tenantQuery.slice(1)}`
   const { value, failure, refresh } = useDocument<EndpointDetailDocument>(detailPath, 2_000)
   const { value: traffic } = useDocument<TrafficDocument>(
-    `/traffic?endpoint=${name}${tenant}`,
+    `/traffic?endpoint=${encodedId}${tenantQuery}`,
     5_000,
   )
   const { service, isLoaded } = useService(endpoint)
@@ -55,7 +55,8 @@ function EndpointView({ endpoint }: ViewProps): JSX.Element {
   const block = useBlock(endpoint)
   const isNotFound = failure?.status === 404
   const detail = isNotFound ? undefined : value
-  // An endpoint is a network if its agents say so or, while offline, if services route through it.
+  // An endpoint is a network if its agents report it as one. An offline endpoint counts as a
+  // network if network services route through it.
   const isNetwork =
     detail?.network !== undefined ||
     (detail?.state !== 'online' && services?.services[0] !== undefined)

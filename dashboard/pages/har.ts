@@ -61,8 +61,10 @@ function toHarEntry(request: CapturedRequestDocument): object {
 }
 
 function getContentType(headers: HeaderMap): string {
-  const type = Object.entries(headers).find(([name]) => name.toLowerCase() === 'content-type')
-  return type?.[1][0] ?? ''
+  const contentTypeHeader = Object.entries(headers).find(
+    ([name]) => name.toLowerCase() === 'content-type',
+  )
+  return contentTypeHeader?.[1][0] ?? ''
 }
 
 function toHarContent({ text, base64 = '', truncated }: CapturedBodyDocument): object {

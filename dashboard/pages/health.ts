@@ -151,8 +151,8 @@ function mergeReportedProblems({ problems }: ProblemsDocument): Problem[] {
 }
 
 /**
- * Warns about nodes whose problem list could not be fetched. There is no warning if unreachable
- * nodes account for all of them, because `findNodeProblems` reports those.
+ * Warns about nodes whose problem list could not be fetched. Warns only if more lists are missing
+ * than nodes are unreachable, because `findNodeProblems` already reports unreachable nodes.
  */
 function findMissingReports(
   { missing_nodes: missingNodes }: ProblemsDocument,

@@ -4,8 +4,8 @@ type Counts = Readonly<Record<string, number>>
 export interface Outcomes {
   readonly errors: Counts
   /**
-   * Response counts by status class. Not reported by version 0.2.0, which a load balancer may still
-   * route to.
+   * Response counts by status class. Missing if the response came from a version 0.2.0 node in a
+   * mixed-version cluster.
    */
   readonly statuses?: Counts
 }

@@ -53,8 +53,8 @@ const DURATION_UNITS = [
 ] as const
 
 /**
- * Formats a duration in the largest unit that fits. If that value is below 10, the next smaller
- * unit is appended: `1 h 20 min`.
+ * Formats a duration in the largest unit that fits. If the duration is less than 10 of that unit,
+ * the next smaller unit is appended: `1 h 20 min`.
  */
 export function formatDuration(ms: number): string {
   const index = DURATION_UNITS.findIndex(([, size]) => ms >= size)

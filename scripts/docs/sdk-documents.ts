@@ -69,8 +69,10 @@ function renderObjectType(
 function renderUnion(enumValues: readonly string[], indent: string): string {
   const quotedValues = enumValues.map((enumValue) => `'${enumValue}'`)
   const line = quotedValues.join(' | ')
-  const isShort = line.length < COLUMNS / 2
-  return isShort ? line : quotedValues.map((enumValue) => `\n${indent}  | ${enumValue}`).join('')
+  const fitsOnOneLine = line.length < COLUMNS / 2
+  return fitsOnOneLine
+    ? line
+    : quotedValues.map((enumValue) => `\n${indent}  | ${enumValue}`).join('')
 }
 
 function renderDocComment({ description = '' }: JsonSchema, indent: string): string {

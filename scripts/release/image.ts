@@ -122,8 +122,8 @@ function buildRootfs(root: string, arch: Architecture): void {
     `root:x:0:0:root:/:/none\npiko:x:${UID}:${UID}:piko:/:/none\n`,
   )
   writeFileSync(join(root, 'etc/group'), `root:x:0:\npiko:x:${UID}:\n`)
-  // Create the state directory. A new volume inherits its mode, so the node can write to it with
-  // any UID.
+  // Create the state directory. A new volume mounted here inherits the directory's permissions, so
+  // the node can write to the volume under any UID.
   mkdirSync(join(root, 'var/lib/piko'))
   chmodSync(join(root, 'var/lib/piko'), 0o1777)
 }

@@ -21,8 +21,9 @@ export function removeSignature(executable: Buffer): Buffer {
   if (signature === undefined) return file
   const dataOffset = signature.readUInt32LE(SIGNATURE.dataOffset)
   const linkEdit = commands.find(isLinkEdit)
-  const isLast = dataOffset + signature.readUInt32LE(SIGNATURE.dataBytes) === file.length
-  if (linkEdit === undefined || !isLast)
+  const isSignatureAtEndOfFile =
+    dataOffset + signature.readUInt32LE(SIGNATURE.dataBytes) === file.length
+  if (linkEdit === undefined || !isSignatureAtEndOfFile)
     throw new Error('the signature is not at the end of __LINKEDIT')
   const end = findUnpaddedEnd(commands, dataOffset)
   const fileBytes = BigInt(end) - linkEdit.readBigUInt64LE(SEGMENT.fileOffset)

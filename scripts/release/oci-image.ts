@@ -28,7 +28,7 @@ const MEDIA_TYPE_PREFIX = 'application/vnd.oci.image'
  * index.json has a single entry, because tools treat each entry as a separate image and refuse to
  * pick one. With several architectures, that entry is an index of their manifests.
  *
- * No container engine is needed to write it, and the output is reproducible.
+ * No container engine is needed to write the layout, and the output is reproducible.
  */
 export class OciLayout {
   private readonly directory: string
@@ -85,16 +85,16 @@ export class OciLayout {
       writeFileSync(join(this.directory, name), JSON.stringify(value))
     writeJson('oci-layout', { imageLayoutVersion: '1.0.0' })
     const mediaType = `${MEDIA_TYPE_PREFIX}.index.v1+json`
-    const index = (manifests: readonly BlobDescriptor[]) => ({
+    const buildImageIndex = (manifests: readonly BlobDescriptor[]) => ({
       schemaVersion: 2,
       mediaType,
       manifests,
     })
-    const manifestIndex = index(this.manifests)
+    const manifestIndex = buildImageIndex(this.manifests)
     writeJson(
       'index.json',
       this.manifests.length > 1
-        ? index([this.addJsonBlob(manifestIndex, mediaType)])
+        ? buildImageIndex([this.addJsonBlob(manifestIndex, mediaType)])
         : manifestIndex,
     )
     writeJson('manifest.json', this.dockerManifests)

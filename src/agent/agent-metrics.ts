@@ -56,8 +56,8 @@ export class AgentMetrics {
     for (const { endpointId, listener } of this.listeners()) {
       const value = read(listener)
       if (value === undefined) continue
-      const previous = values.get(endpointId)
-      values.set(endpointId, previous === undefined ? value : combine(value, previous))
+      const previousValue = values.get(endpointId)
+      values.set(endpointId, previousValue === undefined ? value : combine(value, previousValue))
     }
     return Array.from(values, ([endpoint, value]) => ({ labels: { endpoint }, value }))
   }

@@ -59,9 +59,9 @@ function formatConnectionStatus(
 
 function formatListenerLines(listener: SummaryListener, connectUrl: string): string[] {
   const { endpointId, addr } = listener.config
-  const state = listener.isConnected ? '' : '   (not connected yet)'
+  const statusSuffix = listener.isConnected ? '' : '   (not connected yet)'
   return [
-    `  ${endpointId} → ${formatServiceAddress(addr)}${state}`,
+    `  ${endpointId} → ${formatServiceAddress(addr)}${statusSuffix}`,
     `    ${formatAccessHint(listener, connectUrl)}`,
   ]
 }

@@ -25,7 +25,7 @@ export class AgentWorker {
   /** Resolves when the agent has shut down. */
   readonly ended: Promise<void>
   private resolveEnded: () => void = () => {}
-  private running: { readonly agent: Agent; readonly log: ProcessLog } | undefined
+  private runningWorker: { readonly agent: Agent; readonly log: ProcessLog } | undefined
 
   constructor(port: ChannelPort) {
     this.ended = new Promise((resolve) => {
@@ -36,13 +36,13 @@ export class AgentWorker {
         const config = deserializeSettings(settings as AgentConfig)
         const log = openLog(config.log)
         const agent = new Agent(config, log.logger, { workerIndex: index })
-        this.running = { agent, log }
+        this.runningWorker = { agent, log }
         await agent.start()
       },
       reload: (settings) => {
         const config = deserializeSettings(settings as AgentConfig)
         this.agent.reload(config)
-        this.running?.log.configure(config.log)
+        this.runningWorker?.log.configure(config.log)
       },
       metrics: async () => this.agent.metrics.values(),
       document: async () => this.agent.page?.document(),
@@ -50,7 +50,7 @@ export class AgentWorker {
         const { page } = this.agent
         return page?.repeat(requestId) ?? { status: 404, error: 'the agent has no page' }
       },
-      shutdown: () => void this.running?.agent.shutdown().then(this.resolveEnded),
+      shutdown: () => void this.runningWorker?.agent.shutdown().then(this.resolveEnded),
     })
   }
 
@@ -59,11 +59,11 @@ export class AgentWorker {
 
   /** Resolves once the log has been flushed. */
   async close(): Promise<void> {
-    await this.running?.log.close()
+    await this.runningWorker?.log.close()
   }
 
   private get agent(): Agent {
-    assert(this.running !== undefined, 'the worker must already be started')
-    return this.running.agent
+    assert(this.runningWorker !== undefined, 'the worker must already be started')
+    return this.runningWorker.agent
   }
 }

@@ -75,7 +75,7 @@ export interface AgentOptions {
 export class Agent implements Reloadable<AgentConfig> {
   private config: AgentConfig
   private readonly logger: Logger
-  private readonly runtime = new MuxSharedState(YoungGenerationGc.enable())
+  private readonly muxSharedState = new MuxSharedState(YoungGenerationGc.enable())
   private readonly nodeWaitList = new NodeWaitList()
   private readonly dialQueue = new DialQueue()
   readonly metrics = new Metrics().withProcessMetrics()
@@ -219,7 +219,8 @@ export class Agent implements Reloadable<AgentConfig> {
     if (config.protocol === 'network') {
       const options = this.connectionOptions(config, handler, ['dials-targets', 'network-services'])
       // Connect only to nodes that support the `targets` feature. An older node sends no target
-      // header, so the client's first bytes could choose the target.
+      // header, so the agent would parse the client's first bytes as that header, letting the
+      // client choose the target.
       const tunnel = { ...options.tunnel, requiredFeature: 'targets' } as const
       return new NetworkListener({ ...options, tunnel }, config, this.resolvers)
     }
@@ -317,7 +318,7 @@ export class Agent implements Reloadable<AgentConfig> {
       tunnels,
       tls: () => this.tls.current,
       proxyUrl: proxyUrl === '' ? undefined : new URL(proxyUrl),
-      runtime: this.runtime,
+      runtime: this.muxSharedState,
       nodeWaitList: this.nodeWaitList,
       dialQueue: this.dialQueue,
       logger: this.logger.child('listener'),

@@ -61,13 +61,13 @@ export abstract class ConnectionListener implements TunnelGroupHandler {
    */
   async drain(): Promise<void> {
     this.connections.start()
-    const drained = this.tunnels.drain()
+    const tunnelsDrained = this.tunnels.drain()
     if (this.exchangeCount > 0) {
       await new Promise<void>((resolve) => {
         this.onIdle = resolve
       })
     }
-    await drained
+    await tunnelsDrained
   }
 
   /** Closes the tunnels and aborts all open connections. */

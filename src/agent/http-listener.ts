@@ -32,7 +32,7 @@ import type { ServiceFailure } from '../protocol/service-failure.ts'
 import { getUpgradeProtocols } from '../http/hop-by-hop.ts'
 import type { Stream } from '../yamux/session.ts'
 import { BodyCopy, type RequestHistory } from './request-history.ts'
-import { HOST_HINT, HostHint } from './service/host-hint.ts'
+import { HOST_HINT, HostRejectionDetector } from './service/host-hint.ts'
 import { Http2Pools } from './service/http2-pools.ts'
 import type { ServiceAddress } from './service/service-address.ts'
 import { FailureReasons } from './service/service-failure.ts'
@@ -80,7 +80,7 @@ export class HttpListener implements TunnelGroupHandler {
   private readonly failureReasons: FailureReasons
   private readonly rewrite: HeadRewriter | undefined
   private readonly healthCheck: HealthCheck | undefined
-  private readonly hostHint: HostHint | undefined
+  private readonly hostRejectionDetector: HostRejectionDetector | undefined
   private readonly tracer: ServiceTracer
   private readonly http1Offer: Http1AlpnProbe | undefined
   private readonly http2: Http2Pools | undefined
@@ -128,7 +128,8 @@ export class HttpListener implements TunnelGroupHandler {
     const host = formatServiceHost(service, service.tls)
     const { logger } = tunnel
     this.rewrite = HeadRewriter.of(options.rewrite, { host, basePath: service.basePath, logger })
-    this.hostHint = options.rewrite.hostHeader === 'preserve' ? new HostHint(host) : undefined
+    this.hostRejectionDetector =
+      options.rewrite.hostHeader === 'preserve' ? new HostRejectionDetector(host) : undefined
     this.healthCheck = createHealthCheck(options, this.rewrite)
     this.service = new ServiceHealth({ ...connectionOptions, check: this.healthCheck })
     this.tunnels = new TunnelGroup(tunnel, this)
@@ -153,13 +154,13 @@ export class HttpListener implements TunnelGroupHandler {
    */
   async drain(): Promise<void> {
     this.upgradedConnections.start()
-    const drained = this.tunnels.drain()
+    const tunnelsDrained = this.tunnels.drain()
     if (this.exchanges.size > 0) {
       await new Promise<void>((resolve) => {
         this.onIdle = resolve
       })
     }
-    await drained
+    await tunnelsDrained
   }
 
   /** Closes the tunnels and aborts all in-flight requests. */
@@ -274,7 +275,11 @@ export class HttpListener implements TunnelGroupHandler {
   /** Handles a response that came from the service, rather than one the agent generated. */
   private onServiceResponse({ request, response: { status } }: ServiceExchange): void {
     this.service.markUp()
-    if (request === undefined || this.hostHint?.shouldWarn(status, request.headers) !== true) return
+    if (
+      request === undefined ||
+      this.hostRejectionDetector?.shouldWarn(status, request.headers) !== true
+    )
+      return
     const { endpointId, logger } = this.options.tunnel
     const host = headerValue(request.headers, 'host')
     logger?.warn(HOST_HINT, { 'endpoint-id': endpointId, status, host })

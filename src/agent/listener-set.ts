@@ -7,7 +7,7 @@ import type { ServiceHealth } from './service/service-health.ts'
 import type { SummaryListener } from './agent-summary.ts'
 import type { ListenerConfig, TcpListenerConfig } from './settings.ts'
 
-/** An agent's HTTP or TCP listener. */
+/** An agent's HTTP, TCP or network listener. */
 export interface AgentListener {
   /** Number of requests and connections in flight. */
   readonly exchangeCount: number
@@ -204,8 +204,8 @@ export class ListenerSet {
 }
 
 /**
- * Groups entries by key, preserving order. A reload may compare thousands of listeners while it
- * blocks the event loop, so a linear search would be too slow.
+ * Groups entries by key, preserving order. A reload may compare thousands of listeners, and a
+ * linear search for each one would block the event loop for too long.
  */
 function groupBy(
   entries: readonly ListenerEntry[],

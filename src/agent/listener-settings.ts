@@ -130,9 +130,9 @@ export const listenerFields = {
     required: true,
     help:
       'Timeout for the service to start its response, measured from the last request byte ' +
-      'that it accepted. On timeout, the client gets a 504. If this setting is left at its ' +
-      'default, a request’s grpc-timeout header can extend the timeout to at most 1h. For ' +
-      'tcp and tls listeners, this is the connect timeout (10s by default).',
+      'that it accepted. On timeout, the client gets a 504. If unset, a request’s ' +
+      'grpc-timeout header can extend the timeout up to 1h. tcp and tls listeners use this ' +
+      'setting as their connect timeout, with a separate default of 10s.',
   }),
   ...rewriteFields,
   health: section({
@@ -189,8 +189,8 @@ type ListenerDestination = { readonly [Key in 'protocol' | 'addr' | 'proxyProtoc
 
 /**
  * Checks that a network listener uses `allow` and every other listener uses `addr`. An empty
- * `allow` is valid. Otherwise, removing the last entry would fail the reload and leave that entry
- * active.
+ * `allow` is valid. If an empty list were rejected, removing the last entry would fail the reload
+ * and leave that entry active.
  */
 function* validateDestination(listener: ListenerDestination): Generator<Diagnostic> {
   const { protocol, addr, allow, hosts, proxyProtocol: proxyProtocolMode } = listener

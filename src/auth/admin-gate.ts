@@ -13,7 +13,8 @@ import type { KeySharing } from './key-sharing.ts'
  *     read           yes                        yes                    no
  *     write          yes                        yes                    yes
  *
- * The keys of `auth.issuers` count as shared.
+ * A key is "shared" if another port or a tenant also uses it to verify tokens. The keys of
+ * `auth.issuers` always count as shared.
  */
 export function checkAdminScope(
   { admin, isMapped }: Pick<Grant, 'admin' | 'isMapped'>,

@@ -53,7 +53,7 @@ export class Authentication {
   private readonly verifiedTokens: Family<Counter>
   private readonly verifiers = new Map<AuthConfig, TokenVerifier>()
   private readonly tenants: TenantVerifiers
-  private readonly sources = new Map<AuthConfig | IssuerConfig, KeySource>()
+  private readonly keySourcesByConfig = new Map<AuthConfig | IssuerConfig, KeySource>()
   /**
    * Detects admin keys that other ports or tenants also use. Undefined until all keys are loaded,
    * or if the admin port requires no token.
@@ -122,7 +122,7 @@ export class Authentication {
     this.logRequirements()
     const verifiers = Array.from(this.verifiers.values(), async (verifier) => verifier.start())
     await Promise.all([this.keySources.start(), ...verifiers])
-    const adminKeys = this.sources.get(this.options.admin)
+    const adminKeys = this.keySourcesByConfig.get(this.options.admin)
     if (adminKeys === undefined) return
     this.keySharing = new KeySharing(adminKeys, this.findAdminKeySharers(), this.options.logger)
   }
@@ -137,8 +137,8 @@ export class Authentication {
 
   /**
    * Creates a verifier for the access tokens that an OIDC provider issues to clients of the proxy
-   * port. The verifier does not check the audience; the calling code must. Its keys stay loaded
-   * until `close`.
+   * port. The verifier does not check the audience; the calling code must. The provider's keys stay
+   * loaded until `close` is called.
    */
   createProviderVerifier(location: IssuerLocation, readGrant: GrantReader): ProviderVerifier {
     const { jwks, leewayMs } = this.options.proxy
@@ -180,8 +180,9 @@ export class Authentication {
    */
   hmacKeyLengths(): { auth: string; bytes: number }[] {
     return this.getAuthSections().flatMap(([name, auth]) =>
-      (this.sources.get(auth)?.keys ?? []).flatMap(({ key: { symmetricKeySize: bytes } }) =>
-        bytes === undefined ? [] : [{ auth: name, bytes }],
+      (this.keySourcesByConfig.get(auth)?.keys ?? []).flatMap(
+        ({ key: { symmetricKeySize: bytes } }) =>
+          bytes === undefined ? [] : [{ auth: name, bytes }],
       ),
     )
   }
@@ -244,7 +245,7 @@ export class Authentication {
   private findKeySharers(name: string, auth: AuthConfig): KeySharer[] {
     const { admin } = this.options
     return [auth, ...auth.issuers].flatMap((keyConfig) => {
-      const source = this.sources.get(keyConfig)
+      const source = this.keySourcesByConfig.get(keyConfig)
       if (source === undefined || differInAudienceOrIssuer(admin, keyConfig)) return []
       const isFixed = keyConfig === auth && hasFixedKeys(auth)
       return [{ name, source, isSameKeySet: useSameKeySet(admin, keyConfig), isFixed }]
@@ -277,7 +278,7 @@ export class Authentication {
   private createLocalVerifier(auth: AuthConfig): JwtVerifier {
     const { audience, issuer, leewayMs, requireEndpoints } = auth
     const keySource = this.keySources.add(auth)
-    this.sources.set(auth, keySource)
+    this.keySourcesByConfig.set(auth, keySource)
     return this.createJwtVerifier({ keySource, audience, issuer, leewayMs, requireEndpoints })
   }
 
@@ -287,7 +288,7 @@ export class Authentication {
   ): JwtVerifier {
     const { audience } = keyConfig
     const keySource = this.keySources.addIssuer(keyConfig, jwks)
-    this.sources.set(keyConfig, keySource)
+    this.keySourcesByConfig.set(keyConfig, keySource)
     const issuer = (): string[] => getAcceptedIssuers(keyConfig.issuer, keySource)
     const readGrant = createMappedGrantReader(keyConfig)
     return this.createJwtVerifier({
@@ -313,9 +314,9 @@ export class Authentication {
 
   private closeVerifier(auth: AuthConfig): void {
     for (const keyConfig of [auth, ...auth.issuers]) {
-      const source = this.sources.get(keyConfig)
+      const source = this.keySourcesByConfig.get(keyConfig)
       if (source !== undefined) this.keySources.release(source)
-      this.sources.delete(keyConfig)
+      this.keySourcesByConfig.delete(keyConfig)
     }
     this.verifiers.delete(auth)
   }
@@ -326,10 +327,11 @@ export class Authentication {
  * other's tokens.
  */
 function differInAudienceOrIssuer(auth: AuthConfig, other: AuthConfig | IssuerConfig): boolean {
-  const differ = (a: string, b: string) => a !== '' && b !== '' && a !== b
+  const areSetAndDifferent = (a: string, b: string) => a !== '' && b !== '' && a !== b
   const issuers = 'jwks' in other ? [other.issuer] : getIssuerVariants(other.issuer)
   return (
-    differ(auth.audience, other.audience) || issuers.every((issuer) => differ(auth.issuer, issuer))
+    areSetAndDifferent(auth.audience, other.audience) ||
+    issuers.every((issuer) => areSetAndDifferent(auth.issuer, issuer))
   )
 }
 

@@ -36,6 +36,6 @@ export function* validateCallerSettings({
   trustEmail,
 }: CallerSettings): Generator<Diagnostic> {
   if (emailClaim === '' || emailClaim === 'email' || trustEmail) return
-  const cause = 'email_verified speaks of the claim email only'
+  const cause = 'email_verified applies only to the standard email claim'
   yield { at: 'email_claim', text: `email_claim ${emailClaim} needs trust_email: ${cause}` }
 }

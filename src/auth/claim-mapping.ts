@@ -22,8 +22,8 @@ export type Permissions = Pick<Grant, 'listen' | 'connect' | 'hosts' | 'admin' |
 const CLAIM_MATCHES_MAX = 100
 
 /**
- * Matches a single lowercase DNS label. Placeholder values in host templates must match it, or they
- * could expand to a deeper subdomain or to someone else's host.
+ * Matches a single lowercase DNS label. Placeholder values in host templates must match this
+ * pattern. Otherwise a template could expand to a deeper subdomain or to someone else's host.
  */
 const LABEL_PATTERN = /^[a-z\d-]+$/
 

@@ -3,7 +3,7 @@
  * a permission.
  *
  *     system:serviceaccount:{ns}:{name}      literals  'system:serviceaccount:'  ':'  ''
- *     {ns}--*                                literals  ''  '--', and a prefix
+ *     {ns}--*                                literals  ''  '--'  (isPrefix: true)
  */
 export interface ClaimTemplate {
   /** The strings before, between and after the placeholders. One element longer than `names`. */

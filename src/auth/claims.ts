@@ -9,8 +9,8 @@ const EMAIL_CLAIMS = ['email', 'preferred_username', 'upn', 'unique_name']
 /**
  * Returns the values of a claim as strings. The claim may be a single value or a list. Nested
  * claims are addressed with `/` or `.`, as in `realm_access/roles`. Claim names can themselves
- * contain these characters (`kubernetes.io/pod/name`), so the longest existing name wins at each
- * level.
+ * contain these characters (`kubernetes.io/pod/name`), so each nesting level uses the longest
+ * property name that matches.
  */
 export function getClaimValues(claims: Claims, name: string): string[] {
   const claim = findClaim(claims, name)
@@ -38,7 +38,7 @@ const ALIAS_LENGTH_MAX = 255
 
 /**
  * Lowercases an email address. Only ASCII is affected, because Unicode case mapping would turn the
- * Kelvin sign into `k`.
+ * Kelvin sign (U+212A) into `k`, making two different addresses equal.
  */
 export function lowercaseEmail(address: string): string {
   return address.replaceAll(/[A-Z]+/g, (letters) => letters.toLowerCase())

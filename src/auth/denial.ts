@@ -23,14 +23,14 @@ export type RefusalReason =
   | 'busy'
 
 /**
- * The property that marks a response as rejecting an invalid token. Unlike object identity, the
- * marker is preserved when the response is copied to add headers.
+ * The property that marks a response as rejecting an invalid token. Responses are copied when
+ * headers are added, so comparing them with `===` would not work.
  */
 const BAD_TOKEN_MARKER = 'isBadToken'
 
 /**
- * The response for each reason. Status codes and error strings are part of the public contract
- * (compatibility, §1.3).
+ * The HTTP error response for each rejection reason. Status codes and error strings are part of the
+ * public contract (compatibility, §1.3).
  */
 export const DENIALS = {
   'missing-authorization': unauthorized('missing authorization'),

@@ -79,9 +79,10 @@ export interface GrantContext {
  *       "tenant_id": "acme"
  *     }
  *
- * A token with `listen`, `connect` or `admin` is scoped: any scope it omits falls back to
- * `endpoints`, or to no endpoints if that is missing too. With `requireEndpoints`, an empty or
- * absent `endpoints` allows no endpoints. Other values of `admin` are ignored, as in the Go Piko.
+ * A token with `listen`, `connect` or `admin` gets only the endpoints that it lists. A missing
+ * `listen` or `connect` defaults to `endpoints`. If `endpoints` is missing too, that scope allows
+ * no endpoints. With `requireEndpoints`, an empty or absent `endpoints` allows no endpoints. Values
+ * of `admin` other than `read` and `write` are ignored, as in the Go Piko.
  */
 export function readGrant(claims: Claims, context: GrantContext): Grant | undefined {
   if (isShareLink(claims)) return readShareLinkGrant(claims, context)
@@ -148,7 +149,7 @@ export function allowsEndpoint(grant: Grant, scope: Scope, endpointId: string): 
 }
 
 /**
- * Whether the endpoint id equals the pattern, or starts with its prefix if the pattern ends in `*`.
+ * Whether the endpoint id matches the pattern: an exact id, or a prefix followed by `*`.
  */
 export function matchesEndpointPattern(pattern: string, endpointId: string): boolean {
   return pattern.endsWith('*')

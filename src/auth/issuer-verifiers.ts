@@ -56,10 +56,10 @@ export class IssuerVerifiers implements TokenVerifier {
   }
 
   verify(token: string, address: string): Verdict | Promise<Verdict> {
-    const found = peekIssuer(token)
-    const verifier = this.byIssuerVariant.get(found) ?? this.fallback
+    const claimedIssuer = peekIssuer(token)
+    const verifier = this.byIssuerVariant.get(claimedIssuer) ?? this.fallback
     if (verifier !== undefined) return verifier.verify(token, address)
-    return denyUnknownIssuer(found, [...this.byIssuer.keys()])
+    return denyUnknownIssuer(claimedIssuer, [...this.byIssuer.keys()])
   }
 }
 
@@ -80,8 +80,8 @@ export class ProviderVerifier {
   }
 
   /**
-   * The issuer exactly as given in the provider's metadata, because clients require an exact match.
-   * Falls back to the configured value until the metadata has loaded.
+   * The issuer exactly as given in the provider's metadata, because OAuth clients require an exact
+   * match. Falls back to the configured value until the metadata has loaded.
    */
   get issuer(): string {
     return this.keySource.metadata?.issuer ?? this.configuredIssuer

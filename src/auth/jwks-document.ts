@@ -72,9 +72,9 @@ export interface ParsedJwks {
 
 /**
  * Parses a key set (RFC 7517 §5). Keys that are not meant for signatures are skipped. A set with no
- * signature keys is valid and means that the issuer has withdrawn them. Throws if the set has
- * signature keys but none is usable. If `isPublic`, secret keys are unusable, because anyone who
- * can read the set could sign with them (RFC 7517 §9.2).
+ * signature keys is valid and means that the issuer has withdrawn all its keys. Throws if the set
+ * has signature keys but none is usable. If `isPublic`, secret keys are unusable, because anyone
+ * who can read the set could sign with them (RFC 7517 §9.2).
  */
 export function parseJwks(text: string, isPublic = false): ParsedJwks {
   const jwks = parseJwkList(text)

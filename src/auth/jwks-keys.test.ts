@@ -81,7 +81,7 @@ test('refreshes triggered by unknown key ids are rate limited', async () => {
   expect(server.asked).toBe(2)
 })
 
-test('when the JWKS server fails, cached keys are kept and tokens with an unknown key ID get "unavailable"', async () => {
+test('when the JWKS server fails, cached keys are kept and tokens with an unknown key ID get a retryable error', async () => {
   const server = await KeyServer.start()
   server.serve({ a: first })
   const { outcome, reasons } = await verifierAt(server)
@@ -91,7 +91,7 @@ test('when the JWKS server fails, cached keys are kept and tokens with an unknow
   expect(reasons()).toEqual(['the server responded with status 503'])
 })
 
-test('token verification returns "unavailable" until the key set has loaded once', async () => {
+test('token verification fails with a retryable error until the key set has loaded once', async () => {
   const server = await KeyServer.start()
   server.say('', 500)
   const { outcome } = await verifierAt(server)

@@ -114,7 +114,7 @@ test('an oversized token is rejected without being parsed', async () => {
   expect(how).toEqual([])
 })
 
-test('if the keys cannot be loaded, all tokens get "unavailable" and the reason is logged', async () => {
+test('if the keys cannot be loaded, all tokens get a retryable error and the reason is logged', async () => {
   const keySource: KeySource = {
     version: 0,
     keys: [],
@@ -155,7 +155,7 @@ test('tokens waiting for a key refresh do not block tokens with a known key', as
   expect(new Set(await Promise.all(waiting))).toEqual(new Set(['invalid-token', 'busy']))
 })
 
-test('a flood of tokens from one IP is rejected as busy without blocking other IPs', async () => {
+test('a flood of tokens from one IP is load-shed without blocking other IPs', async () => {
   const { outcome } = start()
   const flood = await Promise.all(
     Array.from({ length: 400 }, async (_, i) => signToken(other, { sub: `${i}` })),
@@ -265,7 +265,7 @@ test('clock skew leeway applies to both `nbf` and `exp`, including for cached to
 test.each([
   ['an IPv6 network', (i) => `2001:db8::${i.toString(16)}`],
   ['one IP whose proxy reports varying ports', (i) => `203.0.113.9:${1_024 + i}`],
-])('a flood from %s does not block other clients', async (_, addressOf) => {
+])('a flood of tokens from %s does not block other clients', async (_, addressOf) => {
   const { outcome } = start()
   const [forged, good] = await Promise.all([signToken(other, {}), signToken(signer, {})])
   const flood = Array.from({ length: 400 }, async (_each, i) => outcome(forged + i, addressOf(i)))

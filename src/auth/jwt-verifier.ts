@@ -95,8 +95,8 @@ const CANDIDATES_MAX = 8
 const REFRESH_WAITERS_MAX = 256
 
 /**
- * Verifies JSON Web Tokens (RFC 7519). The key determines the permitted algorithms, never the
- * token. A verified token is cached by its hash until it expires or the keys change.
+ * Verifies JSON Web Tokens (RFC 7519). The permitted algorithms come from the key, never from the
+ * token's header. A verified token is cached by its hash until it expires or the keys change.
  */
 export class JwtVerifier {
   private readonly options: JwtVerifierOptions
@@ -312,8 +312,8 @@ function errorToVerdict(error: unknown): Verdict | 'other-key' | undefined {
 const CONCURRENT_CHECKS_MAX = 8
 
 /**
- * Maximum number of tokens queued for a signature check. With most algorithms, this is a few tens
- * of milliseconds of work.
+ * Maximum number of tokens queued for a signature check. With most algorithms, a full queue takes a
+ * few tens of milliseconds to process.
  */
 const QUEUED_CHECKS_MAX = 256
 
@@ -385,9 +385,9 @@ function denyClaim(
   const found = formatTime(valueMs)
   if (claim === 'exp')
     return buildDenial('expired-token', found, `after ${formatTime(nowMs - leewayMs)}`)
-  const isSoon = valueMs - leewayMs - nowMs <= CLOCK_SKEW_MAX_MS
+  const becomesValidSoon = valueMs - leewayMs - nowMs <= CLOCK_SKEW_MAX_MS
   const expected = `not after ${formatTime(nowMs + leewayMs)}`
-  return buildDenial(isSoon ? 'early-token' : 'invalid-token', found, expected)
+  return buildDenial(becomesValidSoon ? 'early-token' : 'invalid-token', found, expected)
 }
 
 /**

@@ -45,13 +45,13 @@ test.each([
   expect(warnings()).toEqual(['upstream'])
 })
 
-test('a key used only by the admin port is not marked as shared, even if other ports use a different admin key', () => {
+test('of two admin keys, only the one that another port also uses is marked as shared', () => {
   const admin = new StaticKeys([createHmacKey(SECRET), parseEcdsaKey(ec.verifier)])
   const { sharing } = sharingOf(admin, sharer(new StaticKeys([createHmacKey(SECRET)])))
   expect(admin.keys.map(({ fingerprint }) => sharing.isShared(fingerprint))).toEqual([true, false])
 })
 
-test('an admin key counts as shared once another port uses it, and still does after key rotation', () => {
+test('an admin key counts as shared once another port uses it, and stays marked as shared after key rotation', () => {
   const own = createHmacKey(SECRET)
   const source = new StaticKeys([parseEcdsaKey(ec.verifier)])
   const { sharing, warnings } = sharingOf(

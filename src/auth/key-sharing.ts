@@ -37,7 +37,10 @@ export class KeySharing {
   /** Fingerprints of the current and past keys of the other ports and tenants, newest last. */
   private readonly fingerprints = new Set<string>()
   private areAllKeysShared = false
-  /** The sum of all key source versions at the last comparison. Versions only increase. */
+  /**
+   * The sum of all key source versions at the last comparison. Versions only increase, so any key
+   * change alters the sum.
+   */
   private version = -1
   private lastWarnedNames = ''
 

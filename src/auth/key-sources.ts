@@ -17,7 +17,7 @@ import {
   type VerificationKey,
 } from './verification-key.ts'
 
-/** Defaults used when the setting is zero, as in the Go Piko. */
+/** JWKS defaults, used when the corresponding setting is zero, as in the Go Piko. */
 const CACHE_TTL_MS = 3_600_000
 const TIMEOUT_MS = 10_000
 
@@ -66,8 +66,8 @@ export class KeySources {
   private retain(source: KeySource): KeySource {
     const refCount = this.refCounts.get(source) ?? 0
     this.refCounts.set(source, refCount + 1)
-    // `start` only rejects for a missing file, and tenants created at run time cannot refer to
-    // files.
+    // The promise can be ignored: `start` only rejects for a missing file, and tenants created at
+    // run time cannot refer to files.
     if (refCount === 0 && this.hasStarted) void source.start()
     return source
   }

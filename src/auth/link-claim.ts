@@ -35,8 +35,8 @@ export function isShareLink({ piko: pikoClaim }: Claims): boolean {
  *     "piko": { "link": "preview-42.example.com", "connect": "preview-42", "tenant_id": "acme" }
  *
  * `connect` is deliberately a string rather than a list. This makes releases without share link
- * support reject the token on every port. Otherwise they would ignore `link` and accept it as a
- * bearer token.
+ * support reject the token on every port. With a list, those releases would ignore `link` and
+ * accept the token as an ordinary bearer token.
  */
 export function readLink({ piko: pikoClaim, exp }: Claims): ShareLinkClaim | undefined {
   if (!isObject(pikoClaim) || typeof exp !== 'number' || !Number.isFinite(exp)) return undefined

@@ -130,7 +130,7 @@ export class PortGate {
 
   /**
    * Admits an enrolled agent. Its token already contains the tenant, so the listener need not send
-   * one.
+   * a tenant header.
    */
   private admitEnrolledAgent(
     verdict: Verdict,

@@ -156,8 +156,8 @@ export class ProxyGate {
   ): Identity | Denied {
     if ('refused' in verdict) return verdict
     const { tenantId = '' } = verdict
-    const isKnown = tenantId === '' || this.options.tenants?.has(tenantId) === true
-    return isKnown
+    const isKnownTenant = tenantId === '' || this.options.tenants?.has(tenantId) === true
+    return isKnownTenant
       ? { grant: verdict, tenantId, tokenHeader }
       : denyWrongTenant(verdict, 'a known tenant')
   }

@@ -37,17 +37,18 @@ export class RevokedTokens {
    * Revocations by normalized key, then by exact key. Several revocations of one email address may
    * differ only in case.
    */
-  private readonly periods = new Map<string, Map<string, RevocationPeriod>>()
+  private readonly revocationPeriods = new Map<string, Map<string, RevocationPeriod>>()
 
   set(key: string, period: RevocationPeriod): void {
-    const caseVariants = this.periods.get(normalizeKey(key)) ?? new Map<string, RevocationPeriod>()
-    this.periods.set(normalizeKey(key), caseVariants.set(key, period))
+    const caseVariants =
+      this.revocationPeriods.get(normalizeKey(key)) ?? new Map<string, RevocationPeriod>()
+    this.revocationPeriods.set(normalizeKey(key), caseVariants.set(key, period))
   }
 
   delete(key: string): void {
-    const caseVariants = this.periods.get(normalizeKey(key))
+    const caseVariants = this.revocationPeriods.get(normalizeKey(key))
     if (caseVariants?.delete(key) === true && caseVariants.size === 0)
-      this.periods.delete(normalizeKey(key))
+      this.revocationPeriods.delete(normalizeKey(key))
   }
 
   has(grant: Revocable, tenantId: string, nowMs = Date.now()): boolean {
@@ -56,7 +57,7 @@ export class RevokedTokens {
 
   /** Returns the key of a revocation that applies to the token, or undefined if there is none. */
   findRevocationKey(grant: Revocable, tenantId: string, nowMs = Date.now()): string | undefined {
-    if (this.periods.size === 0) return undefined
+    if (this.revocationPeriods.size === 0) return undefined
     const { tokenId, subject, name, email, aliases = [], issuedAtMs = 0 } = grant
     const tokenIdQuery = { nowMs, issuedAtMs: 0 }
     const findForTenant = (tenant: string): string | undefined => {
@@ -74,7 +75,9 @@ export class RevokedTokens {
     { nowMs, issuedAtMs }: { readonly nowMs: number; readonly issuedAtMs: number },
   ): string | undefined {
     if (value === undefined) return undefined
-    const caseVariants = this.periods.get(normalizeKey(revocationKey({ claim, value, tenantId })))
+    const caseVariants = this.revocationPeriods.get(
+      normalizeKey(revocationKey({ claim, value, tenantId })),
+    )
     for (const [key, period] of caseVariants ?? []) {
       if (period.expiresAtMs > nowMs && issuedAtMs <= period.issuedAtCutoffMs) return key
     }

@@ -46,8 +46,8 @@ export class TenantVerifiers {
   /** Adds or replaces a tenant. Passing undefined deletes the tenant. */
   set(id: string, tenant: TenantConfig | undefined): void {
     this.hasHadTenants = true
-    const previous = this.tenants.get(id)
-    if (previous !== undefined) this.remove(previous)
+    const previousTenant = this.tenants.get(id)
+    if (previousTenant !== undefined) this.remove(previousTenant)
     if (tenant !== undefined) this.add(tenant)
   }
 

@@ -12,8 +12,8 @@ export interface UsersFile {
 }
 
 /**
- * A bcrypt hash with a cost of 4 to 17, the range htpasswd supports. Each step doubles the
- * verification time.
+ * A bcrypt hash with a cost of 4 to 17, the range htpasswd supports. Each increment of the cost
+ * doubles the verification time.
  */
 const BCRYPT_PATTERN = /^\$2[aby]\$(?:0[4-9]|1[0-7])\$[./A-Za-z0-9]{53}$/
 

@@ -13,7 +13,10 @@ export interface VerificationKey {
   readonly key: KeyObject
   /** The key's `kid` in a key set. A key without an id matches any token. */
   readonly id: string | undefined
-  /** The algorithms allowed with this key. The token cannot influence them (RFC 8725 §3.1). */
+  /**
+   * The algorithms allowed with this key. A token's `alg` header cannot extend this list (RFC 8725
+   * §3.1).
+   */
   readonly algorithms: readonly string[]
   /** A hash of the key material, independent of its encoding. */
   readonly fingerprint: string
@@ -48,16 +51,16 @@ export const PUBLIC_KEY_AS_SECRET_ERROR = 'is a public key, with which anyone co
 /** Whether the string is a public key or certificate in PEM, base64, JWK or SSH format. */
 export function isPublicKey(text: string): boolean {
   const unquotedText = unquote(text)
-  const decoded = Buffer.from(unquotedText, 'base64')
-  const decodedText = decoded.toString('latin1')
+  const decodedBytes = Buffer.from(unquotedText, 'base64')
+  const decodedText = decodedBytes.toString('latin1')
   if (
     PUBLIC_KEY_PATTERNS.some((pattern) => pattern.test(unquotedText) || pattern.test(decodedText))
   )
     return true
   return [
-    () => createPublicKey({ key: decoded, format: 'der', type: 'spki' }),
-    () => new X509Certificate(decoded),
-  ].some((read) => decoded[0] === 0x30 && succeeds(read))
+    () => createPublicKey({ key: decodedBytes, format: 'der', type: 'spki' }),
+    () => new X509Certificate(decodedBytes),
+  ].some((read) => decodedBytes[0] === 0x30 && succeeds(read))
 }
 
 const PUBLIC_KEY_PATTERNS = [
@@ -112,7 +115,7 @@ export interface UnusableKey {
 }
 
 /**
- * Converts a JWK to a verification key. Returns undefined if it is not meant for verifying
+ * Converts a JWK to a verification key. Returns undefined if the JWK is not meant for verifying
  * signatures.
  */
 export function parseJwk(jwk: JsonWebKey): VerificationKey | UnusableKey | undefined {

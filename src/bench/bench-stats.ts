@@ -50,7 +50,7 @@ const LN_BUCKET_GROWTH = Math.log(BUCKET_GROWTH)
  *     ├──────┼──────┼──────  …  ──┼──────┼──────  …  ───────┤    1,800 buckets
  */
 export class LatencyHistogram {
-  private readonly counts: number[] = []
+  private readonly bucketCounts: number[] = []
   private sampleCount = 0
   maxMs = 0
 
@@ -61,18 +61,18 @@ export class LatencyHistogram {
   add(durationMs: number): void {
     const durationUs = Math.max(1, durationMs * 1_000)
     const bucket = Math.floor(Math.log(durationUs) / LN_BUCKET_GROWTH)
-    while (this.counts.length <= bucket) this.counts.push(0)
-    this.counts[bucket] = (this.counts[bucket] as number) + 1
+    while (this.bucketCounts.length <= bucket) this.bucketCounts.push(0)
+    this.bucketCounts[bucket] = (this.bucketCounts[bucket] as number) + 1
     this.sampleCount += 1
     this.maxMs = Math.max(this.maxMs, durationMs)
   }
 
   /** Returns the latency at the given quantile (0 to 1), or 0 if there are no samples. */
   quantileMs(quantile: number): number {
-    let remaining = Math.ceil(quantile * this.sampleCount)
-    for (const [bucket, count] of this.counts.entries()) {
-      remaining -= count
-      if (count > 0 && remaining <= 0)
+    let remainingSamples = Math.ceil(quantile * this.sampleCount)
+    for (const [bucket, count] of this.bucketCounts.entries()) {
+      remainingSamples -= count
+      if (count > 0 && remainingSamples <= 0)
         return Math.min(this.maxMs, BUCKET_GROWTH ** (bucket + 1) / 1_000)
     }
     return this.maxMs

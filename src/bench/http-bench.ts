@@ -29,8 +29,8 @@ export class BenchError extends CodedError<BenchErrorCode> {
 }
 
 /**
- * Client request timeout. It exceeds the server's timeouts, so the client sees the server's error
- * response instead of timing out first.
+ * Client request timeout. This value is longer than the server's timeouts, so the client sees the
+ * server's error response instead of timing out first.
  */
 const REQUEST_TIMEOUT_MS = 60_000
 const TCP_KEEP_ALIVE_MS = 30_000
@@ -131,10 +131,10 @@ export class HttpBench {
   }
 
   private async sendAll(requestCount: number, signal: AbortSignal): Promise<void> {
-    let remaining = requestCount
+    let remainingRequests = requestCount
     const nextEndpointId = (): string | undefined => {
-      if (remaining === 0 || signal.aborted) return undefined
-      remaining -= 1
+      if (remainingRequests === 0 || signal.aborted) return undefined
+      remainingRequests -= 1
       const index = randomBelow(Math.random, this.endpointIds.length)
       return this.endpointIds[index]
     }

@@ -31,8 +31,8 @@ export interface Command {
   /** The words that invoke the command, e.g. `['agent', 'http']`. */
   readonly words: readonly string[]
   /**
-   * Alternative names for the command. An alias is also listed in the help of the command group
-   * that it starts with.
+   * Alternative names for the command. Aliases also appear in group help: for example, `piko server
+   * status --help` lists the aliases that start with `server status`.
    */
   readonly aliases?: readonly (readonly string[])[]
   /** The positional arguments, e.g. `<endpoint> <addr>`. Optional ones are in brackets. */
@@ -91,9 +91,9 @@ export function definePlainCommand<Flags extends Section>(
     sections: [flags],
     async execute(argv, context) {
       hideSecrets(helpInfo.words, { argv, sections: [flags], context })
-      const loaded = loadArguments(flags, argv)
-      checkArguments(helpInfo, loaded.positionals)
-      return run({ flags: loaded.config, positionals: loaded.positionals, context })
+      const loadedCommand = loadArguments(flags, argv)
+      checkArguments(helpInfo, loadedCommand.positionals)
+      return run({ flags: loadedCommand.config, positionals: loadedCommand.positionals, context })
     },
   }
 }

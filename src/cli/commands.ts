@@ -55,6 +55,6 @@ export async function loadMatchingCommands(words: readonly string[]): Promise<re
 }
 
 async function loadCommands(modules: readonly CommandModule[]): Promise<readonly Command[]> {
-  const loaded = await Promise.all(modules.map(async ([, load]) => load()))
-  return loaded.flatMap(({ COMMANDS }) => COMMANDS)
+  const loadedModules = await Promise.all(modules.map(async ([, load]) => load()))
+  return loadedModules.flatMap(({ COMMANDS }) => COMMANDS)
 }

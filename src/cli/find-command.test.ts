@@ -31,7 +31,7 @@ test.each([
   ['agent start', start, 2],
   ['status cluster nodes', nodes, 3],
   ['server status cluster nodes', nodes, 4],
-])('%s resolves to a command', (line, found, wordCount) => {
+])('the command line "%s" resolves to a command', (line, found, wordCount) => {
   expect(find(line)).toEqual({ kind: 'command', command: found, wordCount })
 })
 

@@ -28,8 +28,8 @@ export function findCommand(commands: readonly Command[], words: readonly string
     0,
     ...candidates.map(({ spelling: path }) => commonPrefixLength(path, words)),
   )
-  const isExact = commands.some((command) => areWordsEqual(command.words, words))
-  if (!isExact && candidates.some(({ spelling: path }) => isProperPrefix(words, path))) {
+  const isExactMatch = commands.some((command) => areWordsEqual(command.words, words))
+  if (!isExactMatch && candidates.some(({ spelling: path }) => isProperPrefix(words, path))) {
     const aliasMatch = candidates.find(({ spelling: path }) => areWordsEqual(path, words))
     return { kind: 'group', command: aliasMatch?.command, wordCount: words.length }
   }

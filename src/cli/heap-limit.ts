@@ -17,9 +17,9 @@ export interface MemoryLimits {
 
 /**
  * Computes the heap limit in MiB for a container: half of its memory, leaving the rest for buffers,
- * code and stacks. Returns undefined if the current limit is suitable. Node also picks half, but
- * never less than 256 MiB, so in a smaller container the process would be OOM-killed before it
- * collects garbage.
+ * code and stacks. Returns undefined if the current limit is suitable. Node's default is also half,
+ * but at least 256 MiB. In a small container, that minimum would get the process OOM-killed before
+ * V8 collects garbage.
  */
 export function computeHeapLimitMib(limits: MemoryLimits): number | undefined {
   const { constrainedBytes, heapLimitBytes, flags } = limits

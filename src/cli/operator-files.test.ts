@@ -165,7 +165,8 @@ test.each([
   ['proxy.auth.ecdsa-public-key', [publicPem(), publicPem()], []],
   ['state-url', ['postgres://db/a', 'postgres://db/b'], []],
 ])(
-  'changing the file for %s counts as a configuration change, unless the node watches it',
+  'changing the file for %s counts as a configuration change, unless the node ' +
+    'rereads that file itself',
   (flag, contents, changed) => {
     const [before, after] = contents.map((content) =>
       loadConfig(serverConfig, { argv: [`--${flag}-file`, file('changing', content)] }),
@@ -265,7 +266,7 @@ const SAVED: readonly (readonly [string, (yaml: string) => string | Buffer])[] =
 ]
 
 test.each(SAVED)(
-  'server and agent files with %s parse to the same configuration',
+  'a config file saved with %s parses the same as the plain UTF-8 original',
   async (_name, saved) => {
     for (const yaml of [`# Zürich\n${hmac('$SET')}  timeout: 5s\n`, connect('name: "Zürich"')]) {
       const clean = await check(yaml)

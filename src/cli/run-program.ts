@@ -60,7 +60,10 @@ export interface ProgramOptions<Root extends Section, Config> {
   readonly context: CommandContext
 }
 
-/** The settings common to all programs, including the state directory that each must lock. */
+/**
+ * The settings common to the server, the agent and the forwarder, including the state directory to
+ * lock.
+ */
 interface ProgramConfig {
   readonly log: LogConfig
   readonly stateDir?: string
@@ -72,7 +75,8 @@ export async function runProgram<Root extends Section, Config extends ProgramCon
 ): Promise<number> {
   const signals = { stopSignal: waitForStopSignal(), onSighup: bufferSighups() }
   // Wait one full event-loop iteration, so that signals received during module loading are
-  // delivered. Re-executing the process to change the heap limit would lose them.
+  // delivered. The process may re-execute itself next to change the heap limit, which would discard
+  // pending signals.
   const earlySignal = await Promise.race([
     signals.stopSignal,
     nextTurn().then(async () => nextTurn()),
@@ -88,8 +92,8 @@ export async function runProgram<Root extends Section, Config extends ProgramCon
     lock = lockOrSignal
     const program = await options.create(config, log.logger)
     const exitCodePromise = serve(program, log, options, { ...signals, lock })
-    // Skip graceful shutdown if the lock is lost, since it would write to a directory that now
-    // belongs to another process.
+    // Skip graceful shutdown if the lock is lost, since shutdown would write to a state directory
+    // that now belongs to another process.
     const outcome = await Promise.race([exitCodePromise, ...(lock ? [lock.lost] : [])])
     if (outcome instanceof Error) throw outcome
     return outcome
@@ -153,8 +157,8 @@ async function serve<Root extends Section, Config extends { readonly log: LogCon
   { stopSignal, onSighup, lock }: StartupState,
 ): Promise<number> {
   const reloader = watchConfig(program, log, options)
-  const started = program.start()
-  const earlySignal = await Promise.race([stopSignal, started.then(() => undefined)])
+  const startupPromise = program.start()
+  const earlySignal = await Promise.race([stopSignal, startupPromise.then(() => undefined)])
   if (earlySignal !== undefined) return exitDuringStartup(earlySignal, log.logger)
   onSighup(() => void reloader.reload({ signal: 'SIGHUP' }))
   if (options.context.env['NOTIFY_SOCKET'] !== undefined) {

@@ -31,12 +31,13 @@ async function dispatch(rawArgv: readonly string[], context: CommandContext): Pr
   if (match.kind === 'unknown')
     throw unknownCommandError(await loadAllCommands(), words, match.matchedCount)
   const { command, wordCount } = match
-  const rest = argv.slice(wordCount)
-  const isInvocation = match.kind === 'command' || (rest.length > 0 && !hasHelpFlag(rest))
-  const wantsFullHelp = rest.includes('--help-all')
-  if (command === undefined || !(isInvocation || wantsFullHelp))
+  const commandArgs = argv.slice(wordCount)
+  const shouldRunCommand =
+    match.kind === 'command' || (commandArgs.length > 0 && !hasHelpFlag(commandArgs))
+  const wantsFullHelp = commandArgs.includes('--help-all')
+  if (command === undefined || !(shouldRunCommand || wantsFullHelp))
     return printGroupHelp(argv, words, context)
-  if (!hasHelpFlag(rest)) return command.execute(rest, withEscapedOutput(context))
+  if (!hasHelpFlag(commandArgs)) return command.execute(commandArgs, withEscapedOutput(context))
   const { formatCommandHelp, formatFullHelp } = await import('./help.ts')
   const formatHelp = wantsFullHelp ? formatFullHelp : formatCommandHelp
   context.print(styleHelp(formatHelp(command, getHelpWidth(context)), context))

@@ -53,9 +53,10 @@ export class StandardStreams {
   async finish(code: number): Promise<number> {
     await this.stdoutFlushed
     const { stdoutError } = this
-    const isLost = stdoutError !== undefined && !READER_CLOSED_CODES.has(errorCode(stdoutError))
-    if (isLost) this.warn(`piko: failed to write output: ${describeError(stdoutError)}\n`)
+    const isOutputLost =
+      stdoutError !== undefined && !READER_CLOSED_CODES.has(errorCode(stdoutError))
+    if (isOutputLost) this.warn(`piko: failed to write output: ${describeError(stdoutError)}\n`)
     await this.stderrFlushed
-    return isLost && code === ExitCode.ok ? ExitCode.failure : code
+    return isOutputLost && code === ExitCode.ok ? ExitCode.failure : code
   }
 }

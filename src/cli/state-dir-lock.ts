@@ -27,7 +27,7 @@ const SOCKET_PATH_BYTES_MAX = 103
 
 /**
  * `owner.<program>.<pid>.<host>.<boot>.<random>`. The owner's identity is in the file name because
- * a frozen owner cannot reply.
+ * a frozen owner cannot report its identity over the socket.
  */
 const SOCKET_NAME_PATTERN = /^owner\.([a-z]+)\.(\d+)\.([\w-]*)\.([0-9a-f]{8})\.[0-9a-f]{8}$/
 
@@ -73,8 +73,8 @@ interface LockSocket {
  * that is frozen for that long loses the lock, and finds out through `lost` when it resumes.
  *
  * Windows has no sockets in directories, so a named pipe derived from the directory's real path is
- * used instead, which only protects it on a single machine. If no socket can be created, as in an
- * agent's read-only directory, the process runs without the lock.
+ * used instead, which only excludes processes on the same machine. If no socket can be created, as
+ * in an agent's read-only directory, the process runs without the lock.
  */
 export class StateDirLock {
   /**
@@ -98,8 +98,8 @@ export class StateDirLock {
   }
 
   /**
-   * Acquires the lock. Waits up to 5 s for the current owner to exit, or for as long as the owner
-   * reports that it is shutting down, and then rejects.
+   * Acquires the lock. Rejects if another process still holds the lock after 5 s. The timeout does
+   * not apply while that process reports that it is shutting down.
    */
   async acquire(): Promise<void> {
     const { logger, acquireTimeoutMs = ACQUIRE_TIMEOUT_MS } = this.options
@@ -167,9 +167,8 @@ export class StateDirLock {
     if (contender !== undefined || lockSocket === undefined) return contender
     if (remoteSocket !== undefined)
       await wait(REMOTE_OWNER_TIMEOUT_INTERVALS * (this.options.watchMs ?? WATCH_INTERVAL_MS))
-    // Check that our socket still exists both before and after the removal. The first check avoids
-    // removing a live owner's socket; the second detects a process doing the same thing
-    // concurrently.
+    // Remove the other sockets only if ours still exists, because a live owner would have removed
+    // ours. Then check ours again, in case a competing process removed it at the same time.
     if ((await this.listSockets()).includes(lockSocket.name)) await this.remove(otherSockets)
     if ((await this.listSockets()).includes(lockSocket.name)) return undefined
     return remoteSocket === undefined

@@ -93,7 +93,7 @@ test('ClusterTable: recordServiceFailure ejects a node only for the endpoint tha
   )
 })
 
-test('ClusterTable: disappearedRecently is true for two seconds after the last upstream disconnects', () => {
+test('ClusterTable: an endpoint counts as recently disconnected for two seconds after losing its last upstream', () => {
   const table = newTable()
   serve(table, 'n2', 'shop')
   serve(table, 'n3', 'shop')
@@ -230,7 +230,7 @@ test('ClusterTable: routing candidates stay consistent with node state after any
   )
 })
 
-test('ClusterTable: resolves a host label by exact match, then lowercase, then a unique case variant', () => {
+test('ClusterTable: maps a hostname label to an endpoint by exact match, then lowercase, then a unique case-insensitive match', () => {
   const table = newTable()
   for (const id of ['Shop', 'shop', 'Wiki', 'LAB', 'Lab']) serve(table, 'n2', id)
   const found = ['Shop', 'SHOP', 'wiki', 'WIKI', 'lab', 'Lab', 'None'].map((label) =>

@@ -101,8 +101,8 @@ export class ClusterTable {
   /** Endpoints for which some node has only TCP (non-HTTP) upstreams. */
   readonly tcpEndpoints = new FlaggedEndpoints()
   /**
-   * Maps each network service to the network whose tunnels carry its traffic. A network service has
-   * no tunnels of its own.
+   * Maps each network service (an endpoint for one host and port in an agent's network) to that
+   * agent's endpoint. The service has no tunnels of its own and uses the agent's tunnels.
    */
   readonly networkByService = new Map<RouteKey, RouteKey>()
 
@@ -211,9 +211,9 @@ export class ClusterTable {
    * candidates are picked at random, weighted by upstream count, and the one with fewer in-flight
    * requests per upstream wins.
    *
-   * Nodes in `triedNodes` have already failed and are skipped. Leaving nodes are a last resort, as
-   * are ejected nodes unless `healthyOnly` excludes them. Other workers of the local node are
-   * preferred over remote nodes.
+   * Nodes in `triedNodes` have already failed and are skipped. Draining and ejected nodes are a
+   * last resort. With `healthyOnly`, ejected nodes are never selected. Other workers of the local
+   * node are preferred over remote nodes.
    */
   chooseNode(
     routeKey: RouteKey,
@@ -253,16 +253,19 @@ export class ClusterTable {
   resolveHostLabel(prefix: string, label: string, nowMs: number): string | undefined {
     const exactKey = asRouteKey(prefix + label)
     if (this.isKnownEndpoint(exactKey, nowMs)) return label
-    const lowercased = label.toLowerCase()
-    if (lowercased !== label && this.isKnownEndpoint(asRouteKey(prefix + lowercased), nowMs))
-      return lowercased
+    const lowercaseLabel = label.toLowerCase()
+    if (
+      lowercaseLabel !== label &&
+      this.isKnownEndpoint(asRouteKey(prefix + lowercaseLabel), nowMs)
+    )
+      return lowercaseLabel
     let match: RouteKey | undefined
     for (const key of this.endpointNames.findVariants(exactKey)) {
       if (!key.startsWith(prefix) || !this.isKnownEndpoint(key, nowMs)) continue
       if (match !== undefined) return undefined
       match = key
     }
-    return match === undefined ? lowercased : match.slice(prefix.length)
+    return match === undefined ? lowercaseLabel : match.slice(prefix.length)
   }
 
   /** Returns the endpoint whose listener claims the hostname. `name` must already be normalized. */
@@ -291,7 +294,7 @@ export class ClusterTable {
 
   /**
    * Whether the endpoint's last upstream disconnected recently. If so, requests should wait briefly
-   * for it to reconnect.
+   * for an upstream to reconnect.
    */
   disappearedRecently(routeKey: RouteKey, nowMs: number): boolean {
     return !this.isServed(routeKey) && this.disappearedEndpoints.has(routeKey, nowMs)

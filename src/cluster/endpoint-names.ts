@@ -10,17 +10,17 @@ export class EndpointNames {
   private readonly byLowerCase = new Map<string, Set<RouteKey>>()
 
   add(routeKey: RouteKey): void {
-    const lowercased = routeKey.toLowerCase()
-    if (lowercased === routeKey) return
-    const routeKeys = this.byLowerCase.get(lowercased) ?? new Set()
-    this.byLowerCase.set(lowercased, routeKeys.add(routeKey))
+    const lowercaseKey = routeKey.toLowerCase()
+    if (lowercaseKey === routeKey) return
+    const routeKeys = this.byLowerCase.get(lowercaseKey) ?? new Set()
+    this.byLowerCase.set(lowercaseKey, routeKeys.add(routeKey))
   }
 
   remove(routeKey: RouteKey): void {
-    const lowercased = routeKey.toLowerCase()
-    const routeKeys = this.byLowerCase.get(lowercased)
+    const lowercaseKey = routeKey.toLowerCase()
+    const routeKeys = this.byLowerCase.get(lowercaseKey)
     if (routeKeys?.delete(routeKey) === true && routeKeys.size === 0)
-      this.byLowerCase.delete(lowercased)
+      this.byLowerCase.delete(lowercaseKey)
   }
 
   /** Returns the indexed route keys that match `routeKey` case-insensitively. */

@@ -21,7 +21,7 @@ function world() {
   return { table, tell, count, targets }
 }
 
-test('ListenerTable: has no entry for endpoints that only advertise an upstream count', () => {
+test('ListenerTable: has no entry for an endpoint if nodes advertise only its upstream count', () => {
   const { table, count } = world()
   count('n1', 2)
   expect(table.listeners.get(SHOP)).toBe(undefined)

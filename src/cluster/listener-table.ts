@@ -181,8 +181,9 @@ export class ListenerTable {
   }
 
   /**
-   * Yields one aggregate target for each node that does not advertise individual listeners, either
-   * because it runs an older release or because it has not done so yet.
+   * Yields one aggregate target for each node that does not advertise individual listeners, such as
+   * a node that runs an older release or has not gossiped its listeners yet. An aggregate target
+   * stands for all of that node's upstreams.
    */
   private *buildAggregateTargets(
     routeKey: RouteKey,

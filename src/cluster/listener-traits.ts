@@ -9,8 +9,8 @@ export interface ListenerTraits {
   /** The requested session affinity mode (see protocol/affinity-mode.ts), or '' for none. */
   readonly affinity: string
   /**
-   * True if the listener gives access to an agent's network. If it cannot connect to a destination,
-   * the connection is retried on another listener.
+   * True if the listener gives access to an agent's network. If such a listener cannot connect to a
+   * destination, the connection is retried on another listener.
    */
   readonly isNetwork?: boolean
   /** The labels that routing rules match on. */
@@ -47,7 +47,8 @@ const LABEL_PREFIX = 'label.'
 
 /**
  * Serializes the traits as a gossip value, such as `weight=10&affinity=mcp&label.version=canary`.
- * Omits default values other than the weight, and labels that do not fit.
+ * The weight is always included. Other options are omitted if they have their default value, and
+ * labels are omitted if they exceed the size limit.
  */
 export function formatTraits(traits: ListenerTraits): string {
   const { weight, priority, affinity, labels } = traits

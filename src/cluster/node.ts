@@ -11,15 +11,21 @@ export const PROXY_ADDRESS_KEY = 'proxy_addr'
 export const ADMIN_ADDRESS_KEY = 'admin_addr'
 /** Gossip key set by nodes whose admin port uses TLS. */
 export const ADMIN_TLS_KEY = 'admin_tls'
-/** The highest relay preamble version that the node supports. Defaults to 1. */
+/**
+ * Gossip key for the highest version of the node-to-node relay preamble that the node supports.
+ * Defaults to 1.
+ */
 export const RELAY_VERSION_KEY = 'relay_version'
-/** The node's features, separated by spaces (see protocol/features.ts). */
+/** Gossip key for the node's features, separated by spaces (see protocol/features.ts). */
 export const FEATURES_KEY = 'features'
 /** Overflow key for features that do not fit under FEATURES_KEY. Ignored by 0.3.0 nodes. */
 export const EXTRA_FEATURES_KEY = 'later_features'
 /** Gossip key set by a draining node, which still serves its upstreams but accepts no new ones. */
 export const DRAINING_KEY = 'leaving'
-/** A digest of the node's replicated records, plus the version counter of the newest record. */
+/**
+ * Gossip key for a digest of the node's replicated records, plus the version counter of the newest
+ * record.
+ */
 export const RECORDS_DIGEST_KEY = 'records'
 /**
  * Gossip key for the digest of record kinds added in newer releases, which RECORDS_DIGEST_KEY does
@@ -82,8 +88,8 @@ export interface ListenerRef {
 export interface ClusterNode {
   readonly id: string
   /**
-   * True for another worker of the local node. Workers are preferred over remote nodes and are not
-   * visible to them.
+   * True for another worker of the local node. Routing prefers local workers over remote nodes.
+   * Remote nodes do not see individual workers.
    */
   readonly isWorker: boolean
   readonly gossipAddress: string
@@ -103,7 +109,10 @@ export interface ClusterNode {
   readonly isLeaving: boolean
   /** A digest of the node's replicated records, or '' if it does not replicate records. */
   readonly records: string
-  /** A digest of the node's records of kinds added in later releases, or '' if it has none. */
+  /**
+   * A digest of the newer record kinds that `records` does not cover, or '' if the node has no such
+   * records.
+   */
   readonly extendedRecordsDigest: string
   /** Whether this node is underloaded and is asking its peers to shed upstream connections. */
   readonly wantsUpstreams: boolean

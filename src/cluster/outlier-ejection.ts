@@ -6,7 +6,7 @@ export interface EjectionConfig {
   readonly ejectionTimeMaxMs: number
 }
 
-/** How long after an ejection ends the consecutive failure count is reset. */
+/** The consecutive failure count is reset this long after an ejection ends. */
 const FAILURE_COUNT_RESET_MS = 30_000
 
 /**
@@ -32,7 +32,7 @@ export class OutlierEjection<Key> {
     }
     const { failures, until } = this.records.get(key) ?? { failures: 0, until: nowMs }
     // An ejected target can still be used as a last resort. Failures during an ejection do not
-    // extend it.
+    // extend the ejection.
     if (nowMs < until) return
     const { baseEjectionTimeMs, ejectionTimeMaxMs } = this.config
     const durationMs = exponentialDelayMs(failures, {

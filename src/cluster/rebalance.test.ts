@@ -28,7 +28,7 @@ test('upstreamsToShed: a node never sheds below the cluster average', () => {
   )
 })
 
-test('upstreamsToDonate: the requesting node ends up with at least as many upstreams as the least loaded peer', () => {
+test('upstreamsToDonate: an underloaded node ends up with at least as many upstreams as the least loaded peer', () => {
   const counts = fc.array(fc.nat(10_000), { minLength: 1, maxLength: 50 })
   fc.assert(
     fc.property(counts, fc.nat(10_000), (others, seeker) => {

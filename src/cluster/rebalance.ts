@@ -35,8 +35,9 @@ export function upstreamsToShed(
  * `workerCounts` and `otherCounts` hold the upstream counts of the local workers and of the other
  * live nodes.
  *
- * Behind a load balancer, most shed upstreams reconnect to other nodes. A worker therefore keeps
- * its fraction of the cluster average even if the other workers have no upstreams.
+ * Behind a load balancer, most shed upstreams reconnect to other nodes. To avoid underloading this
+ * node, a worker never sheds below the cluster's per-node average divided by the worker count, even
+ * if the other workers have no upstreams.
  */
 export function upstreamsToHandOver(
   workerCounts: readonly number[],
@@ -65,9 +66,9 @@ function computeExcess(
 
 /**
  * Returns how many upstreams a node with `localCount` upstreams should shed to an underloaded node
- * that has `requester` upstreams, in a cluster of `nodeCount` nodes. Once every node has done so,
- * the underloaded node has at least as many as the least loaded of them. A least-connections load
- * balancer then sends new connections to other nodes as well.
+ * that has `requesterCount` upstreams, in a cluster of `nodeCount` nodes. Once every node has done
+ * so, the underloaded node has at least as many upstreams as its least loaded peer. A
+ * least-connections load balancer then stops sending every new connection to that one node.
  */
 export function upstreamsToDonate(
   localCount: number,

@@ -58,7 +58,7 @@ export class ClientHelloReader {
   private message = new Uint8Array(MESSAGE_BYTES_INITIAL)
   private messageBytes = 0
   /** Bytes remaining in the current record. */
-  private recordBytes = 0
+  private remainingRecordBytes = 0
   private totalBytes = 0
   private result: ClientHello
 
@@ -67,13 +67,13 @@ export class ClientHelloReader {
     const bytes = chunk.subarray(0, HELLO_RECORDS_BYTES_MAX - this.totalBytes)
     this.totalBytes += bytes.length
     for (let offset = 0; offset < bytes.length && this.result === undefined;) {
-      if (this.recordBytes === 0) {
+      if (this.remainingRecordBytes === 0) {
         this.readHeader(bytes[offset] as number)
         offset += 1
       } else {
-        const part = bytes.subarray(offset, offset + this.recordBytes)
+        const part = bytes.subarray(offset, offset + this.remainingRecordBytes)
         offset += part.length
-        this.recordBytes -= part.length
+        this.remainingRecordBytes -= part.length
         this.readMessage(part)
       }
     }
@@ -88,8 +88,9 @@ export class ClientHelloReader {
       this.result = INVALID
     } else if (header.length === RECORD_HEADER_BYTES) {
       const [, , , high = 0, low = 0] = header.splice(0)
-      this.recordBytes = high * 256 + low
-      const isInvalid = this.recordBytes === 0 || this.recordBytes > RECORD_BYTES_MAX
+      this.remainingRecordBytes = high * 256 + low
+      const isInvalid =
+        this.remainingRecordBytes === 0 || this.remainingRecordBytes > RECORD_BYTES_MAX
       if (isInvalid) this.result = INVALID
     }
   }
@@ -148,8 +149,10 @@ function parseHello(body: Uint8Array): ClientHello {
 /** Whether the ALPN protocol list (RFC 7301 §3.1) contains only `acme-tls/1`. */
 function offersOnlyAcme(extension: Cursor): boolean {
   const list = extension.readVector(2)
-  const first = list.readVector(1).rest()
-  return list.isAtEnd && !list.isTruncated && String.fromCharCode(...first) === ACME_PROTOCOL
+  const firstProtocol = list.readVector(1).rest()
+  return (
+    list.isAtEnd && !list.isTruncated && String.fromCharCode(...firstProtocol) === ACME_PROTOCOL
+  )
 }
 
 /**

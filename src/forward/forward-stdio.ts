@@ -50,7 +50,8 @@ export async function forwardStdio(
     connection.end()
   }
   const cause = await closed
-  // Without half-close support, the service's EOF closes both directions cleanly.
+  // Without half-close support, the service's EOF closes both directions without an error, so check
+  // explicitly for input that was never sent.
   const hasUnsentInput = input.readableLength + connection.writableLength > 0
   if (cause === undefined && connection.errored === null && !hasUnsentInput) return
   const text = `the connection to ${endpointId} closed before all input was delivered`
@@ -62,8 +63,9 @@ async function closeOutput(output: StdioStreams['output']): Promise<void> {
   await new Promise((resolve) => output.write('', resolve))
   // This shuts down the write side of a socket, even if standard input shares the socket.
   await new Promise<void>((resolve) => output.end(resolve))
-  // A pipe signals EOF only when its descriptor is closed, which Node never does. Open the null
-  // device afterwards, so that the next file opened does not get that descriptor.
+  // A pipe signals EOF only when its descriptor is closed, and Node never closes the descriptor of
+  // standard output. Open the null device afterwards, so that the next file opened does not get
+  // that descriptor.
   closeSync(output.fd)
   openSync(devNull, 'w')
 }

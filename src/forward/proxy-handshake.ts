@@ -80,7 +80,10 @@ function readSocksRequest(bytes: Buffer, start: number): ProxyHandshake {
   return { kind: 'request', target, byteLength: portOffset + 2, reply }
 }
 
-/** Builds a SOCKS5 reply (RFC 1928 §6). The agent's bound address is unknown, so it is zero. */
+/**
+ * Builds a SOCKS5 reply (RFC 1928 §6). The agent's bound address is unknown, so the reply contains
+ * 0.0.0.0:0.
+ */
 function socksReply(code: number): Buffer {
   return Buffer.of(SOCKS_5, code, 0, AddressType.ipv4, 0, 0, 0, 0, 0, 0)
 }

@@ -1,9 +1,10 @@
 import type { Random } from '../std/prng.ts'
 
 /**
- * Stateless cookies that validate a datagram's source address. Only a host that receives packets at
- * an address can echo the proof issued for it, so a spoofed source address cannot be used for an
- * amplification attack on a third host. Proofs expire, which prevents replay.
+ * Issues stateless cookies, called proofs, that validate a datagram's source address. Only a host
+ * that receives packets at an address can echo the proof issued for that address, so a spoofed
+ * source address cannot be used for an amplification attack on a third host. Proofs expire, which
+ * prevents replay.
  *
  * A proof is a keyed hash of the address and the epoch (SipHash-2-4, folded to 32 bits), so nothing
  * is stored per address. 0 means "no proof".
@@ -117,9 +118,9 @@ class SipHash {
     const { state } = this
     const low = word(state, wordIndex)
     const high = word(state, wordIndex + 1)
-    const isSwap = bits === 32
-    state[wordIndex] = isSwap ? high : (low << bits) | (high >>> (32 - bits))
-    state[wordIndex + 1] = isSwap ? low : (high << bits) | (low >>> (32 - bits))
+    const swapsHalves = bits === 32
+    state[wordIndex] = swapsHalves ? high : (low << bits) | (high >>> (32 - bits))
+    state[wordIndex + 1] = swapsHalves ? low : (high << bits) | (low >>> (32 - bits))
   }
 }
 

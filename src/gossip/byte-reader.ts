@@ -2,7 +2,7 @@ import { readUtf8 } from './utf8.ts'
 
 /**
  * Reads untrusted bytes without throwing. Reading past the end, an oversized number or invalid
- * UTF-8 sets `failed` and returns a zero value. The caller checks `failed` once per item.
+ * UTF-8 sets `failed` and returns 0 or an empty string. The caller checks `failed` once per item.
  */
 export class ByteReader {
   private readonly bytes: Uint8Array

@@ -50,12 +50,12 @@ export class ByteWriter {
    * Writes an unsigned integer up to 2^53 - 1 as LEB128 (7 bits per byte, least significant first).
    */
   varint(value: number): void {
-    let rest = value
-    while (rest >= 0x80) {
-      this.byte((rest % 0x80) | 0x80)
-      rest = Math.floor(rest / 0x80)
+    let remainingValue = value
+    while (remainingValue >= 0x80) {
+      this.byte((remainingValue % 0x80) | 0x80)
+      remainingValue = Math.floor(remainingValue / 0x80)
     }
-    this.byte(rest)
+    this.byte(remainingValue)
   }
 
   /** Writes a UTF-8 string prefixed with its byte length. */

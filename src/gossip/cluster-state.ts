@@ -13,7 +13,8 @@ import { Tombstones, type Tombstone } from './tombstones.ts'
  *
  *     unknown ──node delta with heartbeat──▶ peer ──dead, replaced──▶ tombstone ──1 h──▶ unknown
  *
- * A digest entry alone never adds a peer, and neither does an incarnation covered by a tombstone.
+ * A digest entry alone never adds a peer, and a tombstone prevents the dead incarnation from being
+ * added again.
  *
  * Versions, heartbeats, generations, incarnation numbers and tombstones only move forward, so the
  * state converges regardless of message order and duplication.

@@ -77,7 +77,7 @@ export class MessageWriter {
   private readonly counters: ItemCounters
   private flags = 0
 
-  /** `counters` is incremented for each item written. */
+  /** The writer counts each item that it writes in `counters`. */
   constructor(
     header: Pick<Message, 'kind' | 'proof' | 'echoedProof'>,
     bytesMax: number,
@@ -99,11 +99,11 @@ export class MessageWriter {
 
   /** Writes a digest entry. Returns false if it did not fit. */
   digestEntry(digestEntry: DigestEntry): boolean {
-    const mark = this.writer.length
+    const itemStart = this.writer.length
     this.writer.byte(buildDigestEntryTag(ITEM_TAGS.digestEntry, digestEntry))
     writeDigestEntry(this.writer, digestEntry)
     if (this.writer.overflowed) {
-      this.writer.rewind(mark)
+      this.writer.rewind(itemStart)
       return false
     }
     this.counters.digestEntries += 1

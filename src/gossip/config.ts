@@ -105,6 +105,6 @@ export function validateGossipConfig(config: GossipConfig): void {
  * hostnames are not allowed.
  */
 export function isGossipAddress(text: string): boolean {
-  const parsed = parseHostPort(text)
-  return parsed !== undefined && parsed.port > 0 && isIpAddress(parsed.host)
+  const hostPort = parseHostPort(text)
+  return hostPort !== undefined && hostPort.port > 0 && isIpAddress(hostPort.host)
 }

@@ -17,8 +17,8 @@ export interface NodeDelta {
 }
 
 /**
- * Marks a delta that was not truncated. It brings the receiver up to the sender's version, which
- * may be higher than the version of the last entry.
+ * Marks a delta that was not truncated. A complete delta brings the receiver up to the sender's
+ * version, which may be higher than the version of the last entry.
  */
 const COMPLETE_FLAG = 0x04
 const DELETED_FLAG = 0x01
@@ -36,9 +36,9 @@ export interface WrittenDelta {
  *     tag (with COMPLETE flag) · digest entry · from · GC watermark
  *     then per entry: tag · version increment · key · value
  *
- * A reader that missed tombstones which have since been garbage-collected needs a snapshot: all
- * changes from version 0 up to the GC watermark, in a single packet. If the snapshot does not fit,
- * nothing is written.
+ * A receiver whose version is below the GC watermark may have missed deletions whose tombstones no
+ * longer exist. That receiver needs a snapshot: all changes from version 0 up to the GC watermark,
+ * in a single packet. If the snapshot does not fit, nothing is written.
  */
 export function writeNodeDelta(
   writer: ByteWriter,
@@ -77,11 +77,11 @@ function writeEntries(
   let entryCount = 0
   if (writer.overflowed) return { reachedVersion: fromVersion, entryCount, isComplete: false }
   for (const entry of state.entriesAfter(fromVersion)) {
-    const mark = writer.length
+    const entryStart = writer.length
     writer.byte(ITEM_TAGS.entry | (entry.deleted ? DELETED_FLAG : 0))
     writeEntry(writer, entry, previousVersion)
     if (writer.overflowed) {
-      writer.rewind(mark)
+      writer.rewind(entryStart)
       return { reachedVersion: previousVersion, entryCount, isComplete: false }
     }
     previousVersion = entry.version

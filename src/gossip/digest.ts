@@ -5,7 +5,7 @@ import type { Incarnation } from './incarnation.ts'
 
 /**
  * A node's gossiped liveness. `dead` means that peers declared it failed, and `left` that it shut
- * down gracefully. Both are final for an incarnation.
+ * down gracefully. In both cases, the node can only become alive again as a new incarnation.
  */
 export type Liveness = 'alive' | 'dead' | 'left'
 

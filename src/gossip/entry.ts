@@ -24,9 +24,9 @@ export interface Entry {
 export const ADDRESS_KEY = '_address'
 
 /**
- * The reserved key for a process's initial generation (its start time). It is set, as the second
- * entry, only after the process has bumped its generation. In an ID conflict, the process that
- * started first keeps the ID.
+ * The reserved key for a process's initial generation (its start time). If two processes use the
+ * same node ID, the one that started first keeps the ID. The key is only written once the process
+ * has raised its generation above its start time, and is then the node's second entry.
  */
 export const STARTED_KEY = '_started'
 

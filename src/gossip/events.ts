@@ -3,7 +3,7 @@ import type { Incarnation } from './incarnation.ts'
 /**
  * Membership and key changes. Each event is emitted after the change has been applied.
  *
- *     joined ─┬─▶ upserted / deleted …          the node's keys, in the order it wrote them
+ *     joined ─┬─▶ upserted / deleted …          the node's keys, in write order
  *             ├─▶ unreachable ◀─▶ reachable     heartbeats stopped or resumed
  *             ├─▶ left                          the node announced its departure
  *             └─▶ expired                       removed with all its keys: dead, left long ago,

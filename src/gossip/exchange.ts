@@ -27,7 +27,7 @@ const DEATH_NOTICE_TTL_MS = 15_000
  *      ◀── answer: node deltas where B is ahead, ────    and digest entries where A is ahead
  *       ── push: node deltas where A is ahead ──────▶
  *
- * An answer lists only the nodes for which the two sides differ, which halves its size.
+ * An answer lists only the nodes for which the two sides differ, which halves the message size.
  */
 export class Exchange {
   /** Counts the items written to outgoing messages. */
@@ -43,9 +43,9 @@ export class Exchange {
   }
 
   /**
-   * Builds the digest message that starts an exchange. On first contact it is padded to the full
-   * packet size, because the peer limits its answer to the size of the request until it has
-   * validated our address.
+   * Builds the digest message that starts an exchange. Until a peer has validated our address, its
+   * response is no larger than our request. The first request to a peer is therefore padded to the
+   * full packet size.
    */
   buildRequest(proofs: Proofs, isFirstContact: boolean): Uint8Array {
     const payloadBytes = this.getPayloadBytesMax()
@@ -75,12 +75,12 @@ export class Exchange {
    */
   buildAnswer(proofs: Proofs, request: Message, nowMs: number, bytesMax: number): Uint8Array[] {
     const payloadBytes = this.getPayloadBytesMax()
-    const isBounded = bytesMax !== Infinity
+    const isAmplificationLimited = bytesMax !== Infinity
     const batch = new PacketBatch(
       { kind: 'answer', ...proofs },
       {
         bytesMax: Math.min(payloadBytes, bytesMax),
-        packetsMax: isBounded ? 1 : this.config.packetsPerAnswerMax,
+        packetsMax: isAmplificationLimited ? 1 : this.config.packetsPerAnswerMax,
       },
       this.sent,
     )
@@ -207,8 +207,8 @@ export class Exchange {
 function indexLatestById(digestEntries: readonly DigestEntry[]): ReadonlyMap<string, DigestEntry> {
   const latestById = new Map<string, DigestEntry>()
   for (const digestEntry of digestEntries) {
-    const existing = latestById.get(digestEntry.id)
-    if (existing === undefined || compareIncarnations(digestEntry, existing) > 0) {
+    const existingEntry = latestById.get(digestEntry.id)
+    if (existingEntry === undefined || compareIncarnations(digestEntry, existingEntry) > 0) {
       latestById.set(digestEntry.id, digestEntry)
     }
   }

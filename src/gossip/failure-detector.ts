@@ -13,8 +13,8 @@ const TIMEOUT_DEVIATIONS = 12
  *     └─┴──┴─┴─┴───┴─┴────────────────────────────▶
  *      mean gap ± deviation     timeout = clamp(mean + 12 deviations, min, max)
  *
- * The configured bounds take precedence: the timeout is never below the minimum and never above the
- * maximum, even at 50% packet loss.
+ * The timeout always stays within the configured minimum and maximum, however irregular the
+ * heartbeats are.
  */
 export class FailureDetector {
   private readonly config: GossipConfig

@@ -18,7 +18,9 @@ import { RejoinScheduler } from './rejoin-scheduler.ts'
 export interface GossipContext {
   /** Sends one datagram. Delivery is not guaranteed. */
   send(address: string, packet: Uint8Array): void
-  /** Opens a stream to `address`, sends `message`, and passes the response to `receiveSync`. */
+  /**
+   * Opens a TCP connection to `address`, sends `message`, and passes the response to `receiveSync`.
+   */
   requestSync(address: string, message: Uint8Array): void
   /** Resolves a join address and passes the resulting addresses to `contact`. */
   resolve(joinAddress: string): void
@@ -239,7 +241,7 @@ export class Gossiper {
     else this.dispatch(fromAddress, message, bytes.length)
   }
 
-  /** Processes a message received on a stream. Returns the reply, if any. */
+  /** Processes a message received over TCP. Returns the reply, if any. */
   receiveSync(bytes: Uint8Array, nowMs: number): Uint8Array | undefined {
     this.advanceClock(nowMs)
     const message = this.decode(bytes)
@@ -273,8 +275,8 @@ export class Gossiper {
       this.clock.nowMs,
     )
     // Ignore the contents of a packet from an unvalidated address, since it may be replayed or
-    // spoofed. To prevent amplification, the response is no larger than the request. It carries a
-    // cookie for the sender to echo.
+    // spoofed. To prevent amplification, the response is no larger than the request. The response
+    // carries a cookie for the sender to echo.
     if (message.kind === 'ask') {
       if (isValidated) this.applyMessage(message)
       this.sendAnswer(fromAddress, message, isValidated ? Infinity : bytes)
@@ -292,22 +294,23 @@ export class Gossiper {
 
   /**
    * Contacts a join address. One address may front several nodes, as a Kubernetes Service does.
-   * Datagrams from one source port keep reaching the same node, but each stream may reach a
-   * different one.
+   * UDP datagrams from one source port keep reaching the same node, but each TCP connection may
+   * reach a different one.
    */
   private contactJoinAddress(address: string): void {
-    const isLooped = this.loopedAddresses.has(address)
-    // A TCP sync returns the full digest, so it proves whether the peer knows this node's ID.
-    if (isLooped || !this.cluster.self.isClaimed) {
+    const isLoopedAddress = this.loopedAddresses.has(address)
+    // A TCP sync returns the full digest, which shows whether this node's ID is already in use.
+    if (isLoopedAddress || !this.cluster.self.isClaimed) {
       this.host.requestSync(address, this.exchange.buildSyncRequest())
     }
-    if (!isLooped) this.sendDigest(address)
+    if (!isLoopedAddress) this.sendDigest(address)
   }
 
   /**
    * Whether the message is this node's own digest request, looped back by the network. The first
    * digest entry identifies the sender. The address validation cookie confirms that this process
-   * sent the packet, and identifies the destination address.
+   * sent the packet. Cookies are per address, so the cookie also shows which join address looped
+   * back.
    */
   private isLoopedBack({ kind, digestEntries: [sender], proof }: Message): boolean {
     const { self } = this.cluster
@@ -432,8 +435,10 @@ export class Gossiper {
 
   private recordLeaveAck(fromAddress: string, { digestEntries }: Message): void {
     const { self } = this.cluster
-    const isAcked = digestEntries.some(({ id, liveness }) => id === self.id && liveness === 'left')
-    if (self.hasLeft && isAcked) this.leaveAckedBy.add(fromAddress)
+    const isLeaveAcked = digestEntries.some(
+      ({ id, liveness }) => id === self.id && liveness === 'left',
+    )
+    if (self.hasLeft && isLeaveAcked) this.leaveAckedBy.add(fromAddress)
   }
 
   private sendDigest(address: string): void {
@@ -476,8 +481,8 @@ export class Gossiper {
    * advertised as alive until their next heartbeat.
    */
   private advanceClock(nowMs: number): boolean {
-    const isDiscontinuous = this.clock.observe(nowMs)
-    if (isDiscontinuous) this.cluster.markStale(this.clock.nowMs)
-    return isDiscontinuous
+    const hasClockJumped = this.clock.observe(nowMs)
+    if (hasClockJumped) this.cluster.markStale(this.clock.nowMs)
+    return hasClockJumped
   }
 }

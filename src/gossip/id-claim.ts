@@ -1,7 +1,10 @@
 import type { Message } from './codec.ts'
 import { ADDRESS_KEY } from './entry.ts'
 
-/** How many intervals to wait for a cluster member if only other starting nodes have answered. */
+/**
+ * How many gossip intervals to wait before claiming the ID when the only responses come from nodes
+ * that are also starting.
+ */
 const STARTUP_WAIT_INTERVALS = 3
 
 export interface IdClaimConfig {
@@ -13,8 +16,8 @@ export interface IdClaimConfig {
 
 /**
  * Decides when a starting node may claim its ID. Until then the node does not advertise itself,
- * because peers would mistake it for a restart of the process that holds the ID and drop that
- * process's endpoints.
+ * because another process may hold the ID. Peers would assume that the holder had restarted, and
+ * would drop its endpoints.
  *
  *     a member knows of no live process with the ID       ──▶ claim immediately
  *     a member reports a live process at another address  ──▶ wait until no member does
@@ -56,9 +59,9 @@ export class IdClaim {
    */
   getHolder(nowMs: number): string | undefined {
     const { holder, config } = this
-    const isRecent =
+    const isReportRecent =
       holder !== undefined && nowMs - holder.reportedAtMs <= config.unreachableAfterMaxMs
-    return isRecent ? holder.address : undefined
+    return isReportRecent ? holder.address : undefined
   }
 
   canClaim(nowMs: number): boolean {

@@ -3,12 +3,13 @@
  * (`refutationCount`).
  *
  *     generation 1700000000000            generation 1700000360000
- *     ├─ life 0 ─┬─ life 1 ──── crash     ├─ life 0 ───────────────▶
+ *     ├─ count 0 ┬─ count 1 ─── crash     ├─ count 0 ──────────────▶
  *                │                        restart: a new process with empty state
- *                wrongly declared dead (network failure): same state, next life
+ *                wrongly declared dead (network failure): same state, refutationCount + 1
  *
- * An incarnation that was declared dead stays dead. A live process that learns that it was declared
- * dead refutes this by incrementing `refutationCount`, and peers that still have its state keep it.
+ * An incarnation that was declared dead stays dead. A process that was wrongly declared dead starts
+ * a new incarnation by incrementing `refutationCount`. Peers keep any replica of its state that
+ * they still have.
  */
 export interface Incarnation {
   /**
@@ -26,7 +27,7 @@ export function compareIncarnations(left: Incarnation, right: Incarnation): numb
 }
 
 /**
- * A terminated incarnation. `left` means that the process left gracefully, which covers all
+ * A terminated incarnation. `hasLeft` means that the process left gracefully, which terminates all
  * incarnations of its generation.
  */
 export interface TerminatedIncarnation extends Incarnation {
@@ -34,8 +35,8 @@ export interface TerminatedIncarnation extends Incarnation {
 }
 
 /**
- * Whether `incarnation` must be dead, given that `terminated` is. True if it is the same or an
- * older incarnation.
+ * Whether `incarnation` is known to be dead because the same or a newer incarnation has terminated,
+ * or because its process has left the cluster.
  */
 export function isTerminatedBy(
   incarnation: Incarnation,

@@ -51,10 +51,10 @@ interface KeyTombstone {
  * report about this node can only move it to a new incarnation, on the next tick.
  *
  *     a peer reports                                  response
- *     "dead" for the current life                     next life, same state
+ *     "dead" for the current incarnation              refutationCount + 1, same state
  *     "left" while running, a higher generation,      new generation, versions restart at 1
  *     or versions that this node never wrote
- *     a higher generation alive at another address    the same, or leave if the other process
+ *     a higher generation alive at another address    new generation, or leave if that process
  *                                                     started first
  */
 export class LocalNode implements Incarnation {
@@ -127,8 +127,8 @@ export class LocalNode implements Incarnation {
     )
     assert(utf8Length(key) <= KEY_BYTES_MAX, 'the key is too long')
     assert(utf8Length(value) <= VALUE_BYTES_MAX, 'the value is too long')
-    const isNew = this.nodeState.get(key) === undefined
-    if (isNew && this.nodeState.size >= ENTRIES_PER_NODE_MAX && !this.evictTombstones())
+    const isNewKey = this.nodeState.get(key) === undefined
+    if (isNewKey && this.nodeState.size >= ENTRIES_PER_NODE_MAX && !this.evictTombstones())
       return false
     this.nodeState.upsert(key, value)
     return true
@@ -150,8 +150,8 @@ export class LocalNode implements Incarnation {
 
   /**
    * Returns this node's digest entry. Until the node ID is claimed, the generation and version are
-   * 0. Every peer, including older releases, then responds with what it knows about the ID and does
-   * not store the entry.
+   * 0. Peers of every release treat those zeros as a query: they respond with what they know about
+   * the ID and do not store the entry.
    */
   digestEntry(): DigestEntry {
     const { id, generation, refutationCount, heartbeat } = this
@@ -187,8 +187,8 @@ export class LocalNode implements Incarnation {
     if (!this.isNewerLiveProcess(digestEntry) || delta.fromVersion !== 0) return
     const keys = new Map(delta.entries.map(({ key, value }) => [key, value]))
     const address = keys.get(ADDRESS_KEY)
-    const isComplete = delta.entries.length > 1 || delta.toVersion === digestEntry.version
-    if (address === undefined || !isComplete) return
+    const hasIdentityKeys = delta.entries.length > 1 || delta.toVersion === digestEntry.version
+    if (address === undefined || !hasIdentityKeys) return
     if (address !== this.address) {
       const startGeneration = Number(keys.get(STARTED_KEY) ?? digestEntry.generation)
       const isOlder =
@@ -260,12 +260,12 @@ export class LocalNode implements Incarnation {
   private getRefutingIncarnation(reportedEntry: DigestEntry): Incarnation | undefined {
     const { generation, refutationCount } = this
     if (reportedEntry.generation < generation) return undefined
-    const isForeign =
+    const isFromOtherProcess =
       reportedEntry.generation > generation ||
       reportedEntry.liveness === 'left' ||
       reportedEntry.refutationCount > refutationCount ||
       reportedEntry.version > this.nodeState.version
-    if (isForeign) {
+    if (isFromOtherProcess) {
       const step = 1 + randomBelow(this.random, GENERATION_STEP_MAX)
       return { generation: reportedEntry.generation + step, refutationCount: 0 }
     }

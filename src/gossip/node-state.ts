@@ -2,13 +2,13 @@ import { assert } from '../std/assert.ts'
 import { ENTRIES_PER_NODE_MAX } from './config.ts'
 import type { Entry } from './entry.ts'
 
-/** A node's changes in the version range `(from, to]`, oldest first. */
+/** A node's changes in the version range `(fromVersion, toVersion]`, oldest first. */
 export interface StateDelta {
   readonly fromVersion: number
   readonly toVersion: number
   /**
    * Tombstones up to this version have been garbage-collected. A receiver that is below this
-   * version can apply the delta only if it is a full snapshot (`from` is 0).
+   * version can apply the delta only if the delta is a full snapshot (`fromVersion` is 0).
    */
   readonly gcWatermark: number
   readonly entries: readonly Entry[]
@@ -22,8 +22,8 @@ export interface StateDelta {
  *               ✗      ✗                              ✗: superseded by a later entry
  *     keys   a → a·3    b → b̶·5    c → c·4
  *
- * Raising the GC watermark to 5 removes b's tombstone. A replica at version 2 can then no longer be
- * updated incrementally, because it would keep b, so it is replaced by a snapshot.
+ * Raising the GC watermark to 5 removes b's tombstone. A replica at version 2 would then never
+ * learn that b was deleted, so that replica must be replaced by a snapshot.
  *
  * Invariant: a replica at version v holds every key whose latest change is at or before v.
  */

@@ -35,7 +35,7 @@ test('Tombstones: the set of incarnations marked as gone does not depend on inse
   )
 })
 
-test("Tombstones: a dead node's tombstone covers incarnations up to its own, and a graceful leave covers the whole generation", () => {
+test('Tombstones: a death applies to that incarnation and older ones, and a graceful leave applies to the whole generation', () => {
   const tombstones = new Tombstones()
   const one = { address: '', since: 0, generation: 7 }
   tombstones.add({ ...one, id: 'died', refutationCount: 2, hasLeft: false })

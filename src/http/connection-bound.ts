@@ -14,7 +14,10 @@ const CONNECTION_BOUND_SCHEMES: readonly string[] = [
   'credssp',
 ]
 
-/** Matches one of SCHEMES in a challenge list. One header may carry several (RFC 9110 §11.6.1). */
+/**
+ * Matches a connection-bound scheme in a WWW-Authenticate header, which may list several challenges
+ * (RFC 9110 §11.6.1).
+ */
 const CHALLENGE_PATTERN = new RegExp(
   `(?:^|[,\\s])(?:${CONNECTION_BOUND_SCHEMES.join('|')})(?:$|[,\\s])`,
   'i',

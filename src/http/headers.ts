@@ -111,9 +111,9 @@ export function requestHeadBytes(
   target: string,
   headers: Readonly<RawHeaders>,
 ): number {
-  const lines = (headers.length / 2) * HEADER_LINE_OVERHEAD_BYTES
+  const lineOverheadBytes = (headers.length / 2) * HEADER_LINE_OVERHEAD_BYTES
   const requestLineBytes = method.length + target.length + REQUEST_LINE_OVERHEAD_BYTES
-  return requestLineBytes + headerTextBytes(headers) + lines + LINE_END_BYTES
+  return requestLineBytes + headerTextBytes(headers) + lineOverheadBytes + LINE_END_BYTES
 }
 
 /** Returns the total length of all header names and values. */

@@ -52,7 +52,7 @@ const KEEP_NONE = (): boolean => false
 
 /**
  * Strips hop-by-hop headers: those in HOP_BY_HOP_HEADERS, and any that the Connection header lists.
- * `keep` can exempt a listed header by its lowercase name.
+ * A header that Connection lists is kept if `shouldKeep` returns true for its lowercase name.
  */
 export function withoutHopByHop(
   headers: Readonly<RawHeaders>,

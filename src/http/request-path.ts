@@ -1,7 +1,8 @@
 /**
  * A request path, parsed for rule matching. Services normalize paths differently: they may resolve
  * `..`, merge `//`, truncate at `;`, decode twice, or treat `\` as `/`. Only the segments before
- * the first ambiguous one are trusted, and none are if the remainder could traverse to a parent:
+ * the first ambiguous one are trusted. If the rest of the path could contain `..`, no segment is
+ * trusted:
  *
  *     /api/v1/caf%C3%A9    api, v1, café
  *     /api/a%2Fb/c         api, followed by anything
@@ -40,8 +41,8 @@ const POSSIBLE_TRAVERSAL = /\.\s*\.|%[\da-fu%]|\p{C}/iu
 
 /** Parses the path of a request target, which must be in origin-form or `*`. */
 export function parseRequestPath(target: string): RequestPath {
-  const query = target.indexOf('?')
-  const path = query < 0 ? target : target.slice(0, query)
+  const queryIndex = target.indexOf('?')
+  const path = queryIndex < 0 ? target : target.slice(0, queryIndex)
   if (!path.startsWith('/')) return ANY_PATH
   const rawSegments = splitPath(path)
   if (PLAIN_PATH.test(path)) return { segments: rawSegments, isAmbiguous: false }
@@ -93,16 +94,16 @@ export function validatePathPrefix(prefix: string): string | undefined {
 }
 
 /**
- * Percent-decodes a segment. Invalid UTF-8 could be an overlong encoding of any character, so it
- * decodes to a control character, which makes the segment ambiguous.
+ * Percent-decodes a segment. Invalid UTF-8 could be an overlong encoding of any character, so a
+ * control character is returned instead, which marks the segment as ambiguous.
  */
 function decodeSegment(segment: string): string {
-  const escaped = segment.replaceAll(
+  const escapedSegment = segment.replaceAll(
     /[\x80-\xff]/g,
     (byte) => `%${byte.charCodeAt(0).toString(16)}`,
   )
   try {
-    return decodeURIComponent(escaped)
+    return decodeURIComponent(escapedSegment)
   } catch {
     return '\0'
   }

@@ -28,7 +28,7 @@ const NO_TRAILERS: RawHeaders = []
 /**
  * Parses the requests on a connection, one at a time:
  *
- *     push ──▶ head ──▶ body ──▶ done ──next()──▶ head …
+ *     push ──▶ head ──▶ body ──▶ done ──readNextRequest()──▶ head …
  *                └────────┴─ violation, stop() ─▶ stopped
  *
  * The reader stops permanently at the first violation. Bytes after a request are returned unparsed,
@@ -79,7 +79,7 @@ export class RequestReader {
     this.state = 'stopped'
   }
 
-  /** True after a complete request, until `next` is called. */
+  /** True after a complete request, until `readNextRequest` is called. */
   get isDone(): boolean {
     return this.state === 'done'
   }

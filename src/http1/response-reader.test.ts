@@ -223,17 +223,20 @@ describe('ResponseReader: malformed responses from legacy services', () => {
     ['HTTP/1.0 304 OK\r\nTransfer-Encoding: chunked\r\n\r\n', true],
     [`${OK}Transfer-Encoding: chunked\r\n\r\n0 \r\n\r\n`, false],
     [`${OK}A : b\r\n c\r\nContent-Length: 0\r\nContent-Length: 0\r\n\r\n`, false],
-  ])('bodyMayFollow is true if the end of the response is uncertain: %j', (text, mayFollow) => {
-    for (const size of [text.length, 1]) {
-      const reader = new ResponseReader(
-        { onInformational() {}, head() {}, data() {}, end() {} },
-        { requestMethod: 'GET', headBytesMax: 200, decodeLatin1 },
-      )
-      const bytes = bytesOf(text)
-      for (let at = 0; at < bytes.length; at += size) reader.push(bytes.subarray(at, at + size))
-      expect([reader.done, reader.bodyMayFollow]).toEqual([true, mayFollow])
-    }
-  })
+  ])(
+    'reports that more bytes may follow if the end of the response is ambiguous: %j',
+    (text, mayFollow) => {
+      for (const size of [text.length, 1]) {
+        const reader = new ResponseReader(
+          { onInformational() {}, head() {}, data() {}, end() {} },
+          { requestMethod: 'GET', headBytesMax: 200, decodeLatin1 },
+        )
+        const bytes = bytesOf(text)
+        for (let at = 0; at < bytes.length; at += size) reader.push(bytes.subarray(at, at + size))
+        expect([reader.done, reader.bodyMayFollow]).toEqual([true, mayFollow])
+      }
+    },
+  )
 
   test.each([
     ['folded lines', `${OK}A: b\r\n${' c\r\n'.repeat(250_000)}\r\n`, 200],

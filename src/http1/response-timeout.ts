@@ -24,8 +24,8 @@ const UNIT_MS: Readonly<Record<string, number>> = {
 }
 
 /**
- * Returns the agent's response timeout for a request. `configuredMs` is the `timeout` setting,
- * which `grpc-timeout` can extend only if it has its default value.
+ * Returns the agent's response timeout for a request. `configuredMs` is the `timeout` setting. A
+ * `grpc-timeout` header can extend the default timeout, but not a custom one.
  */
 export function agentTimeoutMs(configuredMs: number, headers: Readonly<RawHeaders>): number {
   return configuredMs === AGENT_TIMEOUT_MS
@@ -34,8 +34,8 @@ export function agentTimeoutMs(configuredMs: number, headers: Readonly<RawHeader
 }
 
 /**
- * Returns the node's response timeout for a request. `configuredMs` is the `proxy.timeout` setting,
- * which `grpc-timeout` can extend only if it has its default value.
+ * Returns the node's response timeout for a request. `configuredMs` is the `proxy.timeout` setting.
+ * A `grpc-timeout` header can extend the default timeout, but not a custom one.
  */
 export function nodeTimeoutMs(configuredMs: number, headers: Readonly<RawHeaders>): number {
   if (configuredMs !== NODE_TIMEOUT_MS) return configuredMs

@@ -24,8 +24,8 @@ export type CloseCauseKind =
   | 'lost'
 
 /**
- * Why a stream or connection ended abnormally. This is not an `Error`, because a peer could then
- * make us spend CPU on capturing stack traces.
+ * Why a stream or connection ended abnormally. This is not an `Error`, because capturing a stack
+ * trace for every reset would let a peer waste our CPU time.
  */
 export interface CloseCause {
   readonly kind: CloseCauseKind
@@ -58,6 +58,6 @@ export function toForwardedResetCode({
  * have no meaning (§7).
  */
 export function isForwardableErrorCode(code: number): boolean {
-  const isKnown = code > ErrorCode.none && code < ErrorCode.http11Required
-  return isKnown && code !== ErrorCode.refusedStream
+  const isKnownCode = code > ErrorCode.none && code < ErrorCode.http11Required
+  return isKnownCode && code !== ErrorCode.refusedStream
 }

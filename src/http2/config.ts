@@ -1,6 +1,9 @@
 import type { ReceiveBudget } from '../std/receive-budget.ts'
 
-/** Limits and timeouts for an HTTP/2 connection. It has no timers other than the two set here. */
+/**
+ * Limits and timeouts for an HTTP/2 connection. The only timeouts that the connection enforces
+ * itself are `writeStallTimeoutMs` and `goAwayGraceMs`.
+ */
 export interface ConnectionConfig {
   /**
    * Maximum concurrent streams. A server advertises this limit. A client uses the lower of this and
@@ -24,8 +27,8 @@ export interface ConnectionConfig {
   readonly bufferedBytesMax: number
   readonly budget?: ReceiveBudget | undefined
   /**
-   * Whether the connection multiplexes streams of unrelated clients, as it does to a proxy or
-   * service. Frames that a single client can trigger are then exempt from flood limits, because
+   * Whether the connection multiplexes streams of unrelated clients, as when the peer is a proxy or
+   * a service. Frames that a single client can trigger are then exempt from flood limits, because
    * exceeding a limit would close the connection for every client.
    */
   readonly isShared: boolean

@@ -50,9 +50,9 @@ export interface ConnectionOwner extends StreamSetOwner {
 const CONNECTION_WINDOW_BYTES = 2 ** 30
 
 /**
- * Oversized headers must still be decoded so that the request can be answered. A header block
- * larger than both this multiple of the size limit and HEADER_BLOCK_LIMIT_BYTES_MIN closes the
- * connection instead.
+ * Oversized headers must still be decoded so that the request can be answered. Above a hard limit,
+ * the connection is closed instead. The hard limit is the header size limit times this factor, and
+ * at least HEADER_BLOCK_LIMIT_BYTES_MIN.
  */
 const HEADER_BLOCK_LIMIT_FACTOR = 4
 const HEADER_BLOCK_LIMIT_BYTES_MIN = 256 * 1024
@@ -79,7 +79,7 @@ const WINDOW_OVERFLOW = 'flow-control window exceeds 2^31 - 1'
  * A sans-I/O HTTP/2 connection: bytes and `nowMs` go in, bytes and events come out. This is the
  * base class of `ServerConnection` and `ClientConnection`.
  *
- *     receive ──▶ FrameReader ──▶ FloodGuard, STATES ──▶ Http2Stream ──▶ StreamHandler
+ *     receive ──▶ FrameReader ──▶ FloodGuard, state ───▶ Http2Stream ──▶ StreamHandler
  *                                        │                    │
  *     tick ──────────────────────────────┴─▶ FrameWriter ◀────┘──▶ host.write
  *
@@ -314,11 +314,13 @@ export abstract class Connection<Host extends ConnectionOwner> {
 
   /** Handles DATA (§6.1). Discarded DATA still counts against the connection window. */
   private onData(frame: Frame): void {
-    const isEnd = (frame.flags & Flag.endStream) !== 0
-    const endsStream = isEnd && this.streams.get(frame.streamId) !== undefined
+    const hasEndStreamFlag = (frame.flags & Flag.endStream) !== 0
+    const endsStream = hasEndStreamFlag && this.streams.get(frame.streamId) !== undefined
     if (frame.payload.length < TINY_DATA_BYTES && !endsStream) {
-      // A client can make a proxy or service send one-byte DATA frames, but not empty frames.
-      const isEmptyFrame = frame.payload.length === 0 && this.streams.config.isShared && !isEnd
+      // Shared connections tolerate tiny DATA frames, which any one client can cause. A client
+      // cannot cause empty frames, so those still count against a flood limit.
+      const isEmptyFrame =
+        frame.payload.length === 0 && this.streams.config.isShared && !hasEndStreamFlag
       if (!this.checkFloodLimit(isEmptyFrame ? 'noop' : 'tinyData')) return
     }
     this.pendingCreditBytes += frame.length
@@ -440,11 +442,11 @@ export abstract class Connection<Host extends ConnectionOwner> {
    */
   private onGoAway({ payload }: Frame): void {
     if (!this.checkFloodLimit('settings')) return
-    const isFirst = this.peerGoAwayCode === undefined
+    const isFirstGoAway = this.peerGoAwayCode === undefined
     const code = readUint32(payload, 4)
     this.peerGoAwayCode = code
     this.isDraining = true
-    if (isFirst) this.host.peerGoAway?.(code)
+    if (isFirstGoAway) this.host.peerGoAway?.(code)
     this.onGoAwayLastId(readUint31(payload, 0), code)
     this.closeIfDrained()
   }

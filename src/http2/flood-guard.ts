@@ -6,8 +6,8 @@ export const FLOOD_LIMITS = {
   /** PING frames. Clients that estimate bandwidth send one per RTT. */
   ping: 10_000,
   /**
-   * SETTINGS frames, which may iterate over all streams. Each counts once, plus once per 16
-   * settings.
+   * SETTINGS frames, which may iterate over all streams. A frame counts as one event, plus one for
+   * every 16 settings in it.
    */
   settings: 1_000,
   /**
@@ -20,8 +20,9 @@ export const FLOOD_LIMITS = {
   /** PRIORITY, 1xx, unknown frame types, frames on closed streams, unsolicited WINDOW_UPDATEs. */
   noop: 30_000,
   /**
-   * Decoded header bytes in excess of a normal compression ratio (an HPACK bomb). The limit must be
-   * low enough that one client can still reach it when the event loop is busy.
+   * Decoded header bytes in excess of a normal compression ratio (an HPACK bomb). The limit is low
+   * because a busy event loop decodes fewer bytes per second, and an attack must still be detected
+   * then.
    */
   expansion: 4 * 1024 * 1024,
 } as const satisfies Record<string, number>
@@ -71,7 +72,10 @@ export class FloodGuard {
     )
   }
 
-  /** Records a WINDOW_UPDATE. Returns false if no DATA frame accounts for it. */
+  /**
+   * Records a WINDOW_UPDATE. Returns false if it is unsolicited: the peer has sent more updates
+   * than our DATA frames justify.
+   */
   recordWindowUpdate(): boolean {
     if (this.expectedWindowUpdates === 0) return false
     this.expectedWindowUpdates -= 1

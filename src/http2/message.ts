@@ -151,10 +151,10 @@ function splitHeaderList(
     } else {
       if (!isToken(name) || UPPER_CASE.test(name))
         return new MalformedMessage('invalid field name', name)
-      const trimmed = hasOuterWhitespace(value) ? trimWhitespace(value) : value
-      if (isConnectionSpecific(name, trimmed))
+      const trimmedValue = hasOuterWhitespace(value) ? trimWhitespace(value) : value
+      if (isConnectionSpecific(name, trimmedValue))
         return new MalformedMessage(`${name} is not allowed in HTTP/2`)
-      headers.push(name, trimmed)
+      headers.push(name, trimmedValue)
     }
   }
   return { pseudoValues, headers }

@@ -41,7 +41,7 @@ export class FdWriter {
   private bufferedBytes = 0
   private isWriteInFlight = false
   private flushTimer: NodeJS.Timeout | undefined
-  /** The stall timeout while `close` is waiting. Every successful write resets it. */
+  /** The stall timeout while `close` is waiting. Every successful write restarts the timer. */
   private stallTimer: NodeJS.Timeout | undefined
   private onIdle: (() => void) | undefined
 

@@ -192,6 +192,6 @@ function withoutSecrets(url: string): string {
 
 /** Strips the query, which may contain secrets, from a URL or request target. */
 export function withoutQuery(target: string): string {
-  const query = target.indexOf('?')
-  return query === -1 ? target : target.slice(0, query)
+  const queryIndex = target.indexOf('?')
+  return queryIndex === -1 ? target : target.slice(0, queryIndex)
 }

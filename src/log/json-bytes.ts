@@ -5,7 +5,7 @@ const INITIAL_CAPACITY_BYTES = 4_096
 
 const RETAINED_BYTES_MAX = 65_536
 
-const SHORT_BYTES = 64
+const LOOP_COPY_BYTES_MAX = 64
 
 const QUOTE = 0x22
 const DIGIT_0 = 0x30
@@ -45,7 +45,7 @@ export class JsonByteWriter {
     const { buffer } = this
     let offset = this.length
     // For short pieces a loop is faster than `set`.
-    if (payloadChunk.length > SHORT_BYTES) buffer.set(payloadChunk, offset)
+    if (payloadChunk.length > LOOP_COPY_BYTES_MAX) buffer.set(payloadChunk, offset)
     else for (let i = 0; i < payloadChunk.length; i++) buffer[offset++] = payloadChunk[i] as number
     this.length += payloadChunk.length
   }

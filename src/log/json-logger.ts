@@ -142,7 +142,7 @@ class ProcessLogger implements Logger {
   private readonly fields: LogFields
   /** The part of this logger's JSON lines between the timestamp and the message. */
   private readonly prefixText: string
-  private readonly prefix: Uint8Array
+  private readonly prefixBytes: Uint8Array
   /** The logger's subsystem and fields, preformatted for text lines. */
   private readonly textPrefixes: { readonly subsystem: string; readonly fields: string }
   private threshold = 0
@@ -155,7 +155,7 @@ class ProcessLogger implements Logger {
     this.subsystem = subsystem
     this.fields = fields
     this.prefixText = `${serializeFields(boundFields)},"msg":`
-    this.prefix = Buffer.from(this.prefixText)
+    this.prefixBytes = Buffer.from(this.prefixText)
     const { text } = sharedState
     this.textPrefixes = {
       subsystem: text.formatSubsystem(subsystem),
@@ -201,7 +201,7 @@ class ProcessLogger implements Logger {
       line.appendString(level)
       line.appendRaw(TIME_KEY)
       line.appendString(clock.text())
-      line.appendRaw(this.prefix)
+      line.appendRaw(this.prefixBytes)
       line.appendString(message)
       line.appendRaw(COMMA)
       line.appendRaw(fields)
@@ -310,12 +310,12 @@ function getLevelRank(level: LogLevel): number {
  * skipped.
  */
 export function serializeFields(fields: LogFields): string {
-  let serialized = ''
+  let serializedFields = ''
   for (const key of Object.keys(fields)) {
     const json = safeStringify(fields[key])
-    if (json !== undefined) serialized += `,${JSON.stringify(key)}:${json}`
+    if (json !== undefined) serializedFields += `,${JSON.stringify(key)}:${json}`
   }
-  return serialized
+  return serializedFields
 }
 
 function safeStringify(value: unknown): string | undefined {

@@ -24,7 +24,7 @@ export class TextLogFormatter {
   /** The padded, colored label of each level, e.g. `INFO `. */
   private readonly levelLabels: Readonly<Record<LogLevel, string>>
   /** Caches the colored prefix of each field: `node-id` → ` node-id=`. */
-  private readonly names = new Map<string, string>()
+  private readonly fieldPrefixes = new Map<string, string>()
 
   constructor(hasColors: boolean) {
     this.hasColors = hasColors
@@ -63,10 +63,10 @@ export class TextLogFormatter {
   }
 
   private formatFieldName(name: string): string {
-    const cached = this.names.get(name)
-    if (cached !== undefined) return cached
+    const cachedPrefix = this.fieldPrefixes.get(name)
+    if (cachedPrefix !== undefined) return cachedPrefix
     const text = ` ${this.colorize(DIM, `${quoteIfNeeded(name)}=`)}`
-    if (this.names.size < NAMES_MAX) this.names.set(name, text)
+    if (this.fieldPrefixes.size < NAMES_MAX) this.fieldPrefixes.set(name, text)
     return text
   }
 

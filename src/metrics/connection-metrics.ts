@@ -66,8 +66,8 @@ export class ConnectionMetrics {
   /** Returns the connection counters for these label values. */
   scope(...labels: readonly string[]): ConnectionCounters {
     const key = labels.join('\n')
-    const existing = this.scopes.get(key)
-    if (existing !== undefined) return existing
+    const existingCounters = this.scopes.get(key)
+    if (existingCounters !== undefined) return existingCounters
     const counters = this.createScope(labels)
     this.scopes.set(key, counters)
     return counters

@@ -32,8 +32,8 @@ const PER_PROCESS_METRICS: ReadonlySet<string> = new Set([
 ])
 
 /**
- * The event loop busy-time counter. Its rate must stay the utilization of a single process, so the
- * merged value increases by the busiest process's increase at each scrape.
+ * The event loop busy-time counter. Its rate is read as a utilization from 0 to 1, so it cannot be
+ * summed across processes. Each scrape adds only the increase of the busiest process.
  */
 const BUSY_SECONDS_METRIC = 'piko_event_loop_busy_seconds_total'
 
@@ -63,7 +63,7 @@ export class MergedMetrics {
 
   /**
    * Returns a registry with the metrics of all processes merged. If a metric exists in this process
-   * (`localValues`), the local aggregator decides how it is merged.
+   * (`localValues`), its local definition selects the merge function, such as sum or max.
    */
   async registry(localValues: MetricValues): Promise<Registry> {
     await this.update()

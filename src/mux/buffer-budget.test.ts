@@ -35,7 +35,7 @@ test('BufferBudget: evicts the longest-stalled stream of the client with the mos
   expect([evicted, budget.bufferedBytes]).toEqual([['1'], 801])
 })
 
-test('BufferBudget: once half of the budget is used, throttles a client that buffers more than a quarter of it', () => {
+test('BufferBudget: once half of the budget is used, throttles a client that buffers more than a quarter of the budget', () => {
   const { budget, keep } = budgeted()
   const crowding = () => ['a', 'b', 'c'].filter((client) => budget.isThrottled(client))
   keep('', 'a', 251)

@@ -29,9 +29,9 @@ const BATCH_BYTES_MAX = 256 * 1024
  *                                        by reference
  *
  * Small payloads are copied after their header. Large ones are passed by reference, unless the
- * transport modifies them in place. The headroom is for the transport's own framing. If the
- * operating system accepts all bytes at once, as it usually does, the slabs return to the pool.
- * Otherwise the pending write keeps them and they are not reused.
+ * transport modifies them in place. The headroom (`room` above) is reserved for the transport's own
+ * framing. If the operating system accepts all bytes at once, as it usually does, the slabs return
+ * to the pool. Otherwise the pending write keeps them and they are not reused.
  *
  * Consecutive small writes on one stream are coalesced into one frame. Nodes and agents up to 0.3.0
  * count frames and treat many small ones as a flood.

@@ -74,8 +74,8 @@ const RETAINED_CONTROL_BUFFER_LENGTH_MAX = 384
  * stream's source.
  *
  * Like TCP's delayed ACKs, a stream's ACK and final FIN are piggybacked on the next frame, or sent
- * after a few milliseconds. Frame order is preserved, so a reset never overtakes the ACK that
- * distinguishes it from a refusal.
+ * after a few milliseconds. Frame order is preserved, because the peer would interpret a reset that
+ * arrives before the ACK as a refused stream.
  */
 export class MuxConnection implements SessionOwner, TransportHandler, Tickable {
   readonly session: Session

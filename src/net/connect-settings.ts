@@ -49,7 +49,7 @@ export function endpointIdField(help: string) {
 }
 
 /**
- * Validates the endpoint IDs in a list setting, whose path is `at`. Yields an error for each ID
+ * Validates the endpoint IDs in the list setting at `settingPath`. Yields an error for each ID
  * that is too long when combined with the tenant ID.
  */
 export function* validateEndpointIdLengths(

@@ -73,7 +73,8 @@ export const DEFAULT_ANNOUNCEMENT: AgentAnnouncement = {
 
 /**
  * Serializes an announcement as handshake headers. If `x-piko-agent` would be too long, the labels
- * move to `x-piko-labels`, which 0.2.0 nodes ignore. If it is still too long, the name is omitted.
+ * move to `x-piko-labels`, which 0.2.0 nodes ignore. If `x-piko-agent` is still too long, the name
+ * is omitted.
  */
 export function serializeAgentAnnouncement(
   announcement: AgentAnnouncement,

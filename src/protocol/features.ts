@@ -49,14 +49,15 @@ export const AGENT_FEATURES = {
     'address is unspecified.',
   'reset-codes':
     'The agent can read the error code with which an HTTP/2 client reset its request. An RST ' +
-    'reason of 128 or more encodes it as 128 plus the HTTP/2 error code.',
+    'reason of 128 or more carries that code: subtract 128 to get it.',
   'late-trailers':
     'The agent accepts trailers after a body that has a Content-Length. It reads and removes ' +
     "the `x-piko-trailers` and `x-piko-takes-trailers` options in a request's Connection " +
     'header.',
   notices: 'Reads `x-piko-notice` in the handshake response and logs it as a warning.',
   'dials-targets':
-    'The agent serves a network. Every stream starts with a target header (target-header.ts) ' +
+    'The agent is a gateway to a private network. ' +
+    'Every stream starts with a target header (target-header.ts) ' +
     'and carries a TCP connection to that target. If the target is down, the agent declines ' +
     'the stream; other targets may still be reachable. If the target is not allowed, it ' +
     'resets the stream with reason 3 (forbidden).',
@@ -64,7 +65,7 @@ export const AGENT_FEATURES = {
     'Extends `dials-targets` with the stream headers in network-header.ts. The agent ' +
     'forwards each network service request to its target, and handles authenticated ' +
     'connections as in `connection-id`. It also answers status queries about its allowlist ' +
-    'and these targets.',
+    'and the reachability of those targets.',
 } as const satisfies Readonly<Record<string, string>>
 
 /** Features of nodes, announced to agents in `x-piko-features` and to other nodes by gossip. */
@@ -99,8 +100,8 @@ export const NODE_FEATURES = {
     'On relayed streams, the node treats a FIN followed by an RST with reason 2 (ended) as a ' +
     'clean close, like the `ends-in-order` agent feature.',
   'reset-codes':
-    'The node forwards HTTP/2 error codes. An RST reason of 128 or more encodes 128 plus the ' +
-    'error code. Code 7 (REFUSED_STREAM) means that no service has processed the request.',
+    'The node forwards HTTP/2 error codes. Subtract 128 from an RST reason of 128 or more to ' +
+    'get the code. Code 7 (REFUSED_STREAM) means that no service has processed the request.',
   'late-trailers':
     'The node accepts relayed requests with flag 0x80 set in the `kind` byte. The flag means ' +
     'that the request uses the `late-trailers` encoding. For listeners without that feature, ' +

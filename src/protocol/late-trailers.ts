@@ -5,8 +5,8 @@
  *
  *     Connection: x-piko-trailers ⏎ Content-Length: 2 ⏎ ⏎   hi   grpc-status: 0 ⏎ ⏎
  *
- * Both markers are Connection options, so every proxy strips them. Clients and services can neither
- * send nor see them.
+ * The two options below signal this encoding. They are sent in the Connection header, so every
+ * proxy strips them. Clients and services can neither send nor see them.
  */
 
 /**
@@ -38,7 +38,10 @@ export function withLateTrailers(head: string, hasTrailers: boolean): string {
   )
 }
 
-/** Removes the header that `withLateTrailers` added, and returns which markers it contained. */
+/**
+ * Removes the header that `withLateTrailers` added, and returns which Connection options it
+ * contained.
+ */
 export function takeLateTrailers(headers: string[]): 'none' | 'takes' | 'has-and-takes' {
   for (let i = 0; i < headers.length; i += 2) {
     const value = headers[i + 1]

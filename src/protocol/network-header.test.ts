@@ -50,7 +50,7 @@ test('network query: limits the number of services', () => {
 })
 
 test.each(['', '{}', '{"causes":[1]}', '{"causes":[],"allow":[{}]}'])(
-  'network answer: rejects %j',
+  'network query response: rejects %j',
   (text) => {
     expect(parseNetworkQueryResponse(text)).toBeUndefined()
   },

@@ -37,8 +37,9 @@ export interface NetworkQueryResponse {
 }
 
 /**
- * The header line at the start of each stream to a network. Listeners with `network-services`
- * accept these in addition to the target header (target-header.ts):
+ * The header line at the start of each stream to a network agent (`piko agent network`). Listeners
+ * with `network-services` accept the following lines in addition to the target header
+ * (target-header.ts):
  *
  *     =request <key> <definition>\n       one HTTP request follows; its connection is pooled
  *     =request <key>\n                    the same, if the agent has cached the definition
@@ -46,7 +47,7 @@ export interface NetworkQueryResponse {
  *     =release <key>\n                    the service was removed: close its pooled connections
  *     =question\n                         a NetworkQuery and FIN follow, then the response
  *
- * Definitions, queries and answers are ASCII-only JSON. A definition may contain certificates, so
+ * Definitions, queries and responses are ASCII-only JSON. A definition may contain certificates, so
  * the node sends it only once per DEFINITION_RENEW_MS. The agent declines a stream with an unknown
  * key.
  */
@@ -159,11 +160,11 @@ export function parseNetworkQuery(text: string): NetworkQuery | undefined {
   return services.every((item) => item !== undefined) ? { ...query, services } : undefined
 }
 
-/** Returns undefined if the answer is malformed. */
+/** Returns undefined if the response is malformed. */
 export function parseNetworkQueryResponse(text: string): NetworkQueryResponse | undefined {
-  const answer = tryParseJson(text)
-  if (!isObject(answer)) return undefined
-  const { allow, causes } = answer
+  const responseJson = tryParseJson(text)
+  if (!isObject(responseJson)) return undefined
+  const { allow, causes } = responseJson
   return isStringArray(causes) && (allow === undefined || isStringArray(allow))
     ? { allow, causes }
     : undefined

@@ -24,8 +24,8 @@ const FIRST_GOSSIP_VALUE_FEATURE_COUNT = LOCAL_NODE_FEATURES.indexOf('votes') + 
 
 /**
  * The gossip entries that announce this node's features (cluster/node.ts), in publishing order.
- * Gossip preserves that order, so a peer that has seen `features` has the full list and never
- * mistakes this node for an older one.
+ * The `features` key is published last, and gossip preserves the order. A peer that has seen that
+ * key therefore has the full list and never mistakes this node for an older one.
  */
 export const GOSSIPED_FEATURES: readonly (readonly [key: string, value: string])[] = [
   ['later_features', LOCAL_NODE_FEATURES.slice(FIRST_GOSSIP_VALUE_FEATURE_COUNT).join(' ')],

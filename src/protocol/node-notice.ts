@@ -10,9 +10,9 @@ const NEEDS_ENCODING = /[^ -$&-~]/gu
 export function serializeNotice(text: string): string {
   let header = ''
   for (const character of text.replaceAll(LONE_SURROGATES, '\ufffd')) {
-    const encoded = character.replace(NEEDS_ENCODING, encodeURIComponent)
-    if (header.length + encoded.length > HEADER_CHARACTERS_MAX) break
-    header += encoded
+    const encodedCharacter = character.replace(NEEDS_ENCODING, encodeURIComponent)
+    if (header.length + encodedCharacter.length > HEADER_CHARACTERS_MAX) break
+    header += encodedCharacter
   }
   return header
 }

@@ -31,8 +31,9 @@ export const TARGET_HEADER = 'x-piko-target'
 // Node → client, in a response from the proxy port.
 
 /**
- * Identifies the rejecting port to Piko's own clients. Set to `proxy` when the proxy port rejects a
- * TCP connection, or rejects the token of a request meant for another port.
+ * Tells Piko's own clients which port rejected them, so that they can detect a URL with the wrong
+ * port. Set to `proxy` when the proxy port rejects a TCP connection, or rejects the token of a
+ * request meant for another port.
  */
 export const PORT_HEADER = 'x-piko-port'
 
@@ -42,8 +43,8 @@ export const PORT_HEADER = 'x-piko-port'
  * Describes the listener: `id`, `name`, `version`, `platform`, `features`, `labels`, `affinity`,
  * `timeout` and more (agent-announcement.ts). A Structured Field Dictionary (RFC 9651) of at most
  * 1024 characters. A node ignores the whole header if it is malformed. Members must be strings,
- * tokens, integers, booleans or lists of those: any other type makes an older node ignore the
- * header, including the ID.
+ * tokens, integers, booleans or lists of those: any other type makes an older node ignore the whole
+ * header, and so lose the listener's ID.
  */
 export const AGENT_HEADER = 'x-piko-agent'
 /** Carries the `labels` member when it does not fit in AGENT_HEADER. */
@@ -120,8 +121,8 @@ export const RENEW_IN_HEADER = 'x-piko-renew-in'
  */
 export const CONNECTION_ID_HEADER = 'x-piko-connection-id'
 /**
- * Marks a request head as a notification that the client connection in CONNECTION_ID_HEADER has
- * closed.
+ * Notifies the listener that the client connection in CONNECTION_ID_HEADER has closed. A request
+ * with this header is only a notification.
  */
 export const CONNECTION_CLOSED_HEADER = 'x-piko-connection-over'
 /**

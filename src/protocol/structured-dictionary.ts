@@ -122,10 +122,10 @@ class DictionaryParser {
 
   private match(pattern: RegExp): string {
     pattern.lastIndex = this.position
-    const matched = pattern.exec(this.text)?.[0]
-    if (matched === undefined) throw new MalformedError()
-    this.position += matched.length
-    return matched
+    const matchedText = pattern.exec(this.text)?.[0]
+    if (matchedText === undefined) throw new MalformedError()
+    this.position += matchedText.length
+    return matchedText
   }
 
   private consume(character: string): boolean {
@@ -191,6 +191,6 @@ function formatItem(item: BareItem): string {
 }
 
 function encodeDisplayString(item: string): string {
-  const escaped = encodeURIComponent(item.replaceAll(/\p{Surrogate}/gu, '\u{FFFD}'))
-  return escaped.replaceAll(/%[0-9A-F]{2}/g, (octet) => octet.toLowerCase())
+  const escapedText = encodeURIComponent(item.replaceAll(/\p{Surrogate}/gu, '\u{FFFD}'))
+  return escapedText.replaceAll(/%[0-9A-F]{2}/g, (octet) => octet.toLowerCase())
 }

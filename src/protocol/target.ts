@@ -19,18 +19,19 @@ const ENDS_IN_NUMBER = /(?:^|\.)(?:\d+|0x[0-9a-f]*)$/
  *     DB.corp.:5432 ─▶ db.corp:5432        [::ffff:10.0.0.7]:22 ─▶ 10.0.0.7:22
  */
 export function parseTarget(text: string): HostPort | undefined {
-  const parsed = parseHostPort(text)
-  if (parsed === undefined || parsed.port === 0) return undefined
-  const address = parseIp(parsed.host)
-  const host = address === undefined ? parseTargetName(parsed.host) : formatIp(address)
-  return host === undefined ? undefined : { host, port: parsed.port }
+  const hostPort = parseHostPort(text)
+  if (hostPort === undefined || hostPort.port === 0) return undefined
+  const address = parseIp(hostPort.host)
+  const host = address === undefined ? parseTargetName(hostPort.host) : formatIp(address)
+  return host === undefined ? undefined : { host, port: hostPort.port }
 }
 
 /**
  * Normalizes a host name to lower case without a trailing dot. Returns undefined if it is invalid.
  */
 export function parseTargetName(text: string): string | undefined {
-  // Validate before lower-casing, which would turn the Kelvin sign into a `k`.
+  // Validate before lower-casing, which would turn the non-ASCII Kelvin sign (U+212A) into a valid
+  // `k`.
   if (!/^[\w.-]+$/.test(text)) return undefined
   const name = text.replace(/\.$/, '').toLowerCase()
   return isHostOrWildcard(name) && !ENDS_IN_NUMBER.test(name) ? name : undefined

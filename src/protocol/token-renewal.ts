@@ -15,7 +15,10 @@ export type RenewalResponse =
   /** `renewInMs` is infinite if the token never needs renewal. */
   { readonly renewInMs: number } | { readonly error: string }
 
-/** Maximum bytes in each direction of a renewal stream. Equal to the limit for a handshake head. */
+/**
+ * Maximum bytes in each direction of a renewal stream. Equal to the size limit for the tunnel
+ * handshake's headers.
+ */
 export const RENEWAL_BYTES_MAX = 16_384
 
 /** Minimum time between the end of one renewal stream and the start of the next. */

@@ -9,7 +9,9 @@ export interface ConnectionOptions extends StreamDuplexOptions {
   readonly id: string
   /** The IP address of the tunnel's remote end. */
   readonly tunnelPeer: string | undefined
-  /** Whether the node waits for `confirm` before it forwards a TCP client's bytes. */
+  /**
+   * Whether the node holds back a TCP client's bytes until the listener confirms the connection.
+   */
   readonly needsConfirmation: boolean
 }
 

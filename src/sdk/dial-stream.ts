@@ -12,7 +12,7 @@ export interface DialStreamOptions extends ConnectTarget {
   /** URL of the server's proxy port, such as `http://localhost:8000`. Its path is preserved. */
   readonly url: string
   readonly endpointId: string
-  /** The host and port to connect to, if the endpoint is a network. */
+  /** The host and port to connect to, if `piko agent network` serves the endpoint. */
   readonly target?: HostPort | undefined
 }
 

@@ -191,11 +191,11 @@ function isDecoded({ type, body, headers }: Response): boolean {
 function toRawHeaders(response: Response): string[] {
   const { headers } = response
   const rawHeaders: string[] = []
-  const isOmitted = isDecoded(response)
+  const isOmittedHeader = isDecoded(response)
     ? (name: string) => name === 'content-encoding' || name === 'content-length'
     : () => false
   for (const [name, value] of headers) {
-    if (name !== 'set-cookie' && !isOmitted(name)) rawHeaders.push(name, value)
+    if (name !== 'set-cookie' && !isOmittedHeader(name)) rawHeaders.push(name, value)
   }
   for (const cookie of headers.getSetCookie()) rawHeaders.push('set-cookie', cookie)
   return rawHeaders

@@ -65,7 +65,7 @@ export function withHttpOptions(
     { hostHeader, requestHeaders, responseHeaders },
     { host, basePath: '', logger },
   )
-  const check =
+  const healthCheck =
     health &&
     new HealthCheck({
       address,
@@ -75,7 +75,7 @@ export function withHttpOptions(
       logger,
       endpointId,
     })
-  return { ...service, rewrite, check }
+  return { ...service, rewrite, check: healthCheck }
 }
 
 function parseHeaderOptions(option: string, headers: HeaderOptions = {}): HeaderChanges {

@@ -45,7 +45,7 @@ const FEATURES = ['connection-per-stream', 'confirms-connections'] as const
 const BACKOFF_MAX_MS = DAY_MS
 
 /** The timer and send buffers shared by all tunnels in the process. */
-const MUX_SHARED = new MuxSharedState()
+const SHARED_MUX_STATE = new MuxSharedState()
 const DIAL_QUEUE = new DialQueue()
 
 /** Options for `forward`. */
@@ -104,7 +104,7 @@ async function openListener(
 ): Promise<Listener> {
   const { signal, startTimeoutMs, allowHalfOpen = false, onStatus, ready } = options
   const logger = wrapUserLogger(options.logger)
-  const tunnel = { ...buildTunnelOptions(endpoint, options), logger }
+  const tunnelOptions = { ...buildTunnelOptions(endpoint, options), logger }
   const timeoutMs =
     startTimeoutMs === undefined ? undefined : toTimerMs('startTimeoutMs', startTimeoutMs)
   if (signal?.aborted === true) throw createAbortError(signal)
@@ -118,11 +118,11 @@ async function openListener(
       else reject(rejection)
     }
     const onRetry = (reason: PikoError): void => {
-      if (lastError === undefined && logger === undefined) warnAboutRetries(tunnel, reason)
+      if (lastError === undefined && logger === undefined) warnAboutRetries(tunnelOptions, reason)
       lastError = reason
     }
     const listener = new Listener({
-      tunnel,
+      tunnel: tunnelOptions,
       logger,
       allowHalfOpen,
       onStatus,
@@ -170,7 +170,7 @@ function buildTunnelOptions(endpoint: string, options: ListenOptions): TunnelGro
     ...toConnectTarget(endpoint, options, DEFAULT_URL),
     tunnels: readTunnelCount(options),
     hosts: readHosts(options.hosts),
-    runtime: MUX_SHARED,
+    runtime: SHARED_MUX_STATE,
     dialQueue: DIAL_QUEUE,
     outageTimeoutMs,
     announcement: buildAnnouncementHeaders({

@@ -204,8 +204,9 @@ export class Listener
    * CAs that Node and the system do not trust. Each direction closes independently.
    *
    * If the service is unreachable, the reason is logged and the connection goes to another listener
-   * of the endpoint, if there is one. Connections that this listener accepted before the call are
-   * reset instead, so call this method right after `listen`, or use `forward`.
+   * of the endpoint, if there is one. Connections that this listener accepted before the call
+   * cannot fail over, and are reset in that case. So call this method right after `listen`, or use
+   * `forward`.
    *
    * Throws a PikoError if `address` is invalid.
    */
@@ -288,7 +289,7 @@ export class Listener
 
   /** Warns once about unhandled connections, which would otherwise look like a hang. */
   private startUnhandledTimer(): NodeJS.Timeout {
-    const check = (): void => {
+    const warnIfUnhandled = (): void => {
       if (this.queue.size === 0) this.unhandledTimer = undefined
       else {
         const text =
@@ -297,7 +298,7 @@ export class Listener
         warn(this.options.logger, text, { 'endpoint-id': this.endpoint, waiting: this.queue.size })
       }
     }
-    return setTimeout(check, UNHANDLED_WARNING_MS).unref()
+    return setTimeout(warnIfUnhandled, UNHANDLED_WARNING_MS).unref()
   }
 
   /** Emits the connections that were queued before a 'connection' handler was added. */

@@ -162,6 +162,6 @@ export class StreamDuplex extends Duplex {
 }
 
 function toPikoError(cause: YamuxError): PikoError {
-  const isLost = cause.code === 'session-lost'
-  return new PikoError(isLost ? 'connection-lost' : 'reset', undefined, { cause })
+  const isSessionLost = cause.code === 'session-lost'
+  return new PikoError(isSessionLost ? 'connection-lost' : 'reset', undefined, { cause })
 }

@@ -53,7 +53,7 @@ type PinoMethod = (fields: LogFields, message: string) => void
  * Rate-limits each process warning to once a minute, since many listeners often fail for the same
  * reason.
  */
-const PROCESS_WARNINGS = new RepeatFilter(60_000)
+const PROCESS_WARNING_REPEAT_FILTER = new RepeatFilter(60_000)
 
 /**
  * Logs a warning about a condition that would otherwise look like a hang. If there is no logger,
@@ -61,7 +61,10 @@ const PROCESS_WARNINGS = new RepeatFilter(60_000)
  */
 export function warn(logger: ClientLogger | undefined, message: string, fields: LogFields): void {
   if (logger !== undefined) return logger.warn(message, fields)
-  if (!PROCESS_WARNINGS.isNew(`${message} ${String(fields['url'])}`, performance.now())) return
+  if (
+    !PROCESS_WARNING_REPEAT_FILTER.isNew(`${message} ${String(fields['url'])}`, performance.now())
+  )
+    return
   const details = Object.entries(fields).map(([name, value]) => `${name}=${String(value)}`)
   process.emitWarning(`${message} (${details.join(', ')})`, 'PikoWarning')
 }

@@ -25,8 +25,8 @@ export class BoundedMap<Key, Value> extends Map<Key, Value> {
 
   override delete(key: Key): boolean {
     if (!super.delete(key)) return false
-    // Drop the iterator periodically. An unused iterator retains every hash table that V8 has
-    // replaced since it last advanced.
+    // Drop the iterator periodically. Until an iterator advances, it keeps the Map's old hash
+    // tables from being garbage-collected.
     this.deletedCount = (this.deletedCount + 1) % this.sizeMax
     if (this.deletedCount === 0) this.evictionIterator = undefined
     return true

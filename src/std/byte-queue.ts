@@ -36,11 +36,11 @@ export class ByteQueue {
       'shift() requires a non-empty queue and a positive size',
     )
     const smallChunkBytes = this.measureSmallChunks(bytesMax)
-    const first = this.shiftView(bytesMax)
-    if (smallChunkBytes <= first.length) return first
+    const firstChunk = this.shiftView(bytesMax)
+    if (smallChunkBytes <= firstChunk.length) return firstChunk
     const mergedChunk = new Uint8Array(smallChunkBytes)
-    mergedChunk.set(first)
-    for (let at = first.length; at < smallChunkBytes;) {
+    mergedChunk.set(firstChunk)
+    for (let at = firstChunk.length; at < smallChunkBytes;) {
       const nextChunk = this.shiftView(smallChunkBytes - at)
       mergedChunk.set(nextChunk, at)
       at += nextChunk.length
@@ -70,11 +70,11 @@ export class ByteQueue {
   private shiftView(bytesMax: number): Uint8Array {
     const chunk = this.chunks[this.headIndex] as Uint8Array
     const end = Math.min(chunk.length, this.offset + bytesMax)
-    const run = chunk.subarray(this.offset, end)
-    this.length -= run.length
+    const chunkView = chunk.subarray(this.offset, end)
+    this.length -= chunkView.length
     if (end === chunk.length) this.dropHead()
     else this.offset = end
-    return run
+    return chunkView
   }
 
   private dropHead(): void {

@@ -2,18 +2,18 @@ const NO_BYTES = new Uint8Array(0)
 const COALESCED_BYTES_MAX = 1_024
 
 /**
- * A chunk is a view into a read buffer and retains all of it. It is therefore copied if the buffer
- * exceeds VIEW_WASTE_FACTOR times the chunk's size plus VIEW_WASTE_BYTES.
+ * A chunk is a view that keeps its whole read buffer in memory. To free that buffer, the chunk is
+ * copied if the buffer exceeds VIEW_WASTE_FACTOR times the chunk's size plus VIEW_WASTE_BYTES.
  */
 const VIEW_WASTE_FACTOR = 4
 const VIEW_WASTE_BYTES = 256
 
 /**
- * Coalesces the small chunks of a byte stream, so that memory and CPU use stay proportional to its
- * size. Flow control counts only bytes, but each chunk also costs an object and retains its read
- * buffer.
+ * Coalesces the small chunks of a byte stream, so that memory and CPU use stay proportional to the
+ * number of bytes. Flow control counts only bytes, but each chunk also costs an object and retains
+ * its read buffer.
  *
- *     add ─▶ a large chunk, or one of the first small ones ─▶ returned; deliver `flush` first
+ *     add ─▶ a large chunk, or one of the first small ones ─▶ returned (call `flush` first)
  *         └▶ a later small chunk ─▶ buffered ─▶ `flush`, at the latest when `isFull`
  */
 export class ChunkCoalescer {
@@ -54,9 +54,9 @@ export class ChunkCoalescer {
       chunk.length >= this.smallChunkBytes ||
       ++this.passThroughCount <= this.passThroughChunksMax
     ) {
-      const isWasteful =
+      const retainsLargeBuffer =
         chunk.buffer.byteLength > VIEW_WASTE_FACTOR * chunk.length + VIEW_WASTE_BYTES
-      return isWasteful ? new Uint8Array(chunk) : chunk
+      return retainsLargeBuffer ? new Uint8Array(chunk) : chunk
     }
     if (this.length === 0) this.buffer = new Uint8Array(COALESCED_BYTES_MAX)
     this.buffer.set(chunk, this.length)

@@ -2,7 +2,8 @@ import { parseHostPort } from './host-port.ts'
 import { parseIp, formatIp } from './ip-address.ts'
 
 /**
- * Fast path for an IPv6 address whose /64 is already canonical. Parsing would add 10 % per request.
+ * Matches an IPv6 address whose /64 prefix is already in canonical form and needs no parsing.
+ * Parsing would add 10 % to the cost of a request.
  */
 const CANONICAL_IPV6_PREFIX = /^((?:[1-9a-f][\da-f]{0,3}:){4})[\da-f:]+$/
 

@@ -1,7 +1,7 @@
 /**
  * A non-blocking semaphore that divides its slots fairly among clients. A client can acquire a slot
- * only if it has fewer slots than are still free. The first client can thus take at most half, the
- * second half of the remainder, and so on.
+ * only while it holds fewer slots than remain free. So the first client can take at most half of
+ * the slots, the next client at most half of the rest, and so on.
  */
 export class FairSemaphore {
   private readonly slotsMax: number

@@ -18,8 +18,8 @@ export function findByHost<Value>(
 ): Value | undefined {
   const exactMatch = values.get(name)
   if (exactMatch !== undefined) return exactMatch
-  const dot = name.indexOf('.')
-  return dot > 0 ? values.get(`*${name.slice(dot)}`) : undefined
+  const dotIndex = name.indexOf('.')
+  return dotIndex > 0 ? values.get(`*${name.slice(dotIndex)}`) : undefined
 }
 
 /**

@@ -77,8 +77,8 @@ export class IdMap<T extends HasId> {
     for (let at = (emptyIndex + 1) & mask; slots[at] !== undefined; at = (at + 1) & mask) {
       const member = slots[at] as T
       const homeSlot = (member.id >>> 1) & mask
-      // An entry can shift into the gap only if its home slot is not between the gap and its
-      // current slot.
+      // Skip an entry whose home slot (where its lookup starts) lies after the gap. If it moved
+      // into the gap, lookups would miss it.
       if (((at - homeSlot) & mask) < ((at - emptyIndex) & mask)) continue
       slots[emptyIndex] = member
       slots[at] = undefined

@@ -22,8 +22,8 @@ export function formatIp(bytes: Uint8Array): string {
     { length: bytes.length / 2 },
     (_, at) => (bytes[2 * at] as number) * 256 + (bytes[2 * at + 1] as number),
   )
-  const isMapped = groups.slice(0, 6).join() === '0,0,0,0,0,65535'
-  if (groups.length === 2 || isMapped) return bytes.slice(-4).join('.')
+  const isIpv4Mapped = groups.slice(0, 6).join() === '0,0,0,0,0,65535'
+  if (groups.length === 2 || isIpv4Mapped) return bytes.slice(-4).join('.')
   const { at, length } = findLongestZeroRun(groups)
   const text = (part: readonly number[]): string =>
     part.map((group) => group.toString(16)).join(':')

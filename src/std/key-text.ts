@@ -12,8 +12,8 @@ export function isQuoted(text: string): boolean {
 
 /** Strips a byte order mark, whitespace and quotes from around a string. */
 export function unquote(text: string): string {
-  const trimmed = text.trim()
-  return (QUOTED_PATTERN.exec(trimmed)?.[1] ?? trimmed).trim()
+  const trimmedText = text.trim()
+  return (QUOTED_PATTERN.exec(trimmedText)?.[1] ?? trimmedText).trim()
 }
 
 /** Extracts a token, stripping any `Bearer` or `Authorization: Bearer` prefix copied with it. */
@@ -41,11 +41,12 @@ export function parsePemBlocks(text: string): PemBlock[] {
     const [head = '', body = '', end] = part.split('-----', 3)
     const label = head.replace(/\s/g, ' ')
     const base64 = body.replace(/\s/g, '')
-    const isComplete = end?.replace(/\s/g, ' ') === `END ${label}` && /^[\w+/]+={0,2}$/.test(base64)
+    const hasMatchingEndLine =
+      end?.replace(/\s/g, ' ') === `END ${label}` && /^[\w+/]+={0,2}$/.test(base64)
     const wrappedBase64 = base64.replace(/.{1,64}/g, '$&\n')
     return {
       label,
-      pem: isComplete
+      pem: hasMatchingEndLine
         ? `-----BEGIN ${label}-----\n${wrappedBase64}-----END ${label}-----\n`
         : undefined,
       isEncrypted: label.startsWith('ENCRYPTED') || body.includes(',ENCRYPTED'),

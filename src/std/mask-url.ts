@@ -8,21 +8,22 @@ export const MASK = '***'
  */
 export function maskUrl(url: string): string {
   const schemePrefix = /^(?:[a-z][a-z\d+.-]*:)?\/\//i.exec(url)?.[0] ?? ''
-  const rest = url.slice(schemePrefix.length)
-  const at = rest.lastIndexOf('@')
-  const name = /^[^:/?#[]*:/.exec(rest)?.[0]
-  const queryIndex = rest.search(/[?#]/)
+  const afterScheme = url.slice(schemePrefix.length)
+  const atSignIndex = afterScheme.lastIndexOf('@')
+  const usernamePrefix = /^[^:/?#[]*:/.exec(afterScheme)?.[0]
+  const queryIndex = afterScheme.search(/[?#]/)
   // In `host:3128/@scope`, the `@` belongs to the path.
   if (
-    name === undefined ||
-    at < name.length ||
-    /^\d+\/(?:[^@]*\/)?@/.test(rest.slice(name.length))
+    usernamePrefix === undefined ||
+    atSignIndex < usernamePrefix.length ||
+    /^\d+\/(?:[^@]*\/)?@/.test(afterScheme.slice(usernamePrefix.length))
   ) {
-    return schemePrefix + maskQueryAndFragment(rest).replace(/^[^/]*@/, `${MASK}@`)
+    return schemePrefix + maskQueryAndFragment(afterScheme).replace(/^[^/]*@/, `${MASK}@`)
   }
-  // The `@` may be part of the query, so everything after it may be secret too.
-  if (queryIndex !== -1 && queryIndex < at) return schemePrefix + name + MASK
-  return schemePrefix + name + MASK + maskQueryAndFragment(rest.slice(at))
+  // A `?` or `#` precedes the `@`, so the text after the `@` may be a query or fragment rather than
+  // the host. Mask that text too.
+  if (queryIndex !== -1 && queryIndex < atSignIndex) return schemePrefix + usernamePrefix + MASK
+  return schemePrefix + usernamePrefix + MASK + maskQueryAndFragment(afterScheme.slice(atSignIndex))
 }
 
 /** Masks every URL in a string. */

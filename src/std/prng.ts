@@ -15,7 +15,7 @@ export function seededRandom(seed: number): Random {
   }
 }
 
-/** Returns a random integer in [0, below). */
+/** Returns a random integer in [0, upperBound). */
 export function randomBelow(random: Random, upperBound: number): number {
   return Math.floor(random() * upperBound)
 }

@@ -84,7 +84,10 @@ export function selectEvictions(
 ): BufferHolder[] {
   const evictionScore = ({ bufferedBytes, lastProgressAtMs }: BufferHolder): number =>
     bufferedBytes * Math.max(1, nowMs - lastProgressAtMs)
-  /** `clientBytes` is what the client would still buffer just before this holder is evicted. */
+  /**
+   * The eviction candidates. `clientBytes` is the total that the holder's client still buffers once
+   * its higher-scoring holders are evicted.
+   */
   const candidates: { holder: BufferHolder; clientBytes: number }[] = []
   for (const clientBuffers of groupByClient(holderSet.holders()).values()) {
     let clientBytes = clientBuffers.bufferedBytes

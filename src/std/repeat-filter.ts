@@ -2,8 +2,8 @@ import { BoundedMap } from './bounded-map.ts'
 
 /**
  * Suppresses repeated log messages, letting each through at most once per `intervalMs`. It
- * remembers the last `messagesMax` distinct messages. With 1, only consecutive repeats are
- * suppressed.
+ * remembers the last `messagesMax` distinct messages. If `messagesMax` is 1, only consecutive
+ * repeats are suppressed.
  */
 export class RepeatFilter {
   private readonly intervalMs: number

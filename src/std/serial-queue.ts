@@ -27,9 +27,9 @@ export class CoalescedWrites<Result = void> {
   private pendingWrite: Promise<Result> | undefined
 
   /**
-   * Requests a write, and settles with the result of a write that starts after this call. If
-   * another write is already queued, it is used instead of `write`. Every `write` must therefore
-   * read the latest data when it starts.
+   * Requests a write, and settles with the result of a write that starts after this call. If a
+   * write is already queued, this call waits for that one and its own `write` callback never runs.
+   * Every `write` must therefore read the latest data when it starts.
    */
   async run(write: () => Promise<Result>): Promise<Result> {
     this.pendingWrite ??= this.queue.run(async () => {

@@ -1,8 +1,13 @@
-/** The target window size, as a multiple of the bandwidth-delay product at the reader's speed. */
+/**
+ * The target window size, as a multiple of the bandwidth-delay product (reader throughput × RTT).
+ */
 const WINDOW_ROUND_TRIPS = 4
 const GROWTH_FACTOR_MAX = 4
 
-/** A receive window, and its reader's throughput over the last window's worth of bytes. */
+/**
+ * Input for tuning a receive window: its size and bounds, the reader's recent throughput, and the
+ * RTT.
+ */
 export interface WindowSample {
   readonly sizeBytes: number
   readonly bytesMin: number

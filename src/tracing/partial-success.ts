@@ -14,7 +14,8 @@ const FIXED_BYTES_BY_WIRE_TYPE = new Map([
 ])
 
 /**
- * Parses an OTLP `ExportTraceServiceResponse`. Any other body counts as a full success.
+ * Parses an OTLP `ExportTraceServiceResponse`. A body that cannot be parsed means that no spans
+ * were rejected.
  *
  *     1: partial_success { 1: rejected_spans, 2: error_message }
  */

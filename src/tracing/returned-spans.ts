@@ -84,7 +84,8 @@ const LINE_PATTERN = new RegExp(IDS_PATTERN.source + DETAILS_PATTERN.source)
  *     <parent><agent><service> 1250 200 3000 127.0.0.1 <error>
  *     ids of 16 digits each    µs   status  port  host
  *
- * The node already knows the remaining details, so the agent's clock does not matter.
+ * The node already knows the remaining details. The line has a duration but no timestamp, so clock
+ * skew on the agent does not matter.
  */
 export function formatServiceCall(serviceCall: ServiceCall): Uint8Array {
   const { parentId, agentSpanId, serviceSpanId, durationMs, service, status, error } = serviceCall

@@ -5,8 +5,8 @@ const POOL_BYTES = 4_096
 
 /**
  * A pool of random hex digits for ids. Digits are generated in bulk, because generating and
- * encoding each id separately costs ten times as much. Copy an id before keeping it for long: it is
- * a slice of the pool and would keep the whole string in memory.
+ * encoding each id separately costs ten times as much. Each id is a slice of the pool string and
+ * keeps that whole string in memory, so copy any id that is stored for long.
  */
 class RandomHexPool {
   private pool = ''

@@ -25,7 +25,7 @@ export interface UpgradedSocket {
   readonly headers?: HandshakeHeaders
   /** The maximum size of a client message. */
   readonly messageBytesMax?: number
-  /** The client's event-loop quota. Defaults to the quota for a tunnel. */
+  /** Limits the client's share of each event-loop iteration. Defaults to the quota for a tunnel. */
   readonly quota?: LoopQuota
 }
 
@@ -55,7 +55,7 @@ export function acceptWebSocket(
     socket.write(serializeReply({ ...key, headers: { ...key.headers, ...headers } }))
     return closeGracefully(socket)
   }
-  // The client has already closed, so no further event would fire.
+  // Destroy a socket that the client has already closed, because no later event would clean it up.
   if (!socket.readable || !socket.writable) return void socket.destroy()
   socket.write(
     'HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n' +

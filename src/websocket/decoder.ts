@@ -296,10 +296,10 @@ export class WebSocketDecoder {
   }
 
   private handleClose(payload: Uint8Array): boolean {
-    const close = parseClosePayload(payload)
-    if (close instanceof WebSocketError) return this.fail(close)
+    const closeFrame = parseClosePayload(payload)
+    if (closeFrame instanceof WebSocketError) return this.fail(closeFrame)
     this.state = 'over'
-    this.handler.closed(close.closeCode, close.reason)
+    this.handler.closed(closeFrame.closeCode, closeFrame.reason)
     return false
   }
 

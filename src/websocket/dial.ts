@@ -75,8 +75,8 @@ function beginDial(target: DialOptions, failureSignal: AbortSignal): DialAttempt
     () => failWithoutResponse(new Error(`timed out after ${timeoutMs} ms`)),
     timeoutMs,
   )
-  const settle = (): void => clearTimeout(timer)
-  opened.then(settle, settle)
+  const clearDialTimer = (): void => clearTimeout(timer)
+  opened.then(clearDialTimer, clearDialTimer)
 
   const failHandshake = (error: string): void =>
     fail(new DialError('network', `WebSocket handshake with ${url.origin} failed: ${error}`))

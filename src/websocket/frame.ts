@@ -38,16 +38,16 @@ export function frameMessage(
   byteLength: number,
   mask: number | undefined,
 ): readonly Uint8Array[] {
-  const first = chunks[0]
+  const firstChunk = chunks[0]
   assert(
-    first !== undefined && first.byteOffset >= HEADROOM_BYTES,
+    firstChunk !== undefined && firstChunk.byteOffset >= HEADROOM_BYTES,
     'the first chunk must have headroom for the frame header',
   )
   if (mask !== undefined) maskAll(chunks, mask)
   const headerBytes = headerLength(byteLength, mask)
-  const start = first.byteOffset - headerBytes
+  const start = firstChunk.byteOffset - headerBytes
   // Use a Buffer, since the socket would otherwise convert it to one.
-  const framedChunk = Buffer.from(first.buffer, start, headerBytes + first.length)
+  const framedChunk = Buffer.from(firstChunk.buffer, start, headerBytes + firstChunk.length)
   writeHeader(framedChunk, Opcode.binary, byteLength, mask)
   return chunks.length === 1 ? [framedChunk] : [framedChunk, ...chunks.slice(1)]
 }

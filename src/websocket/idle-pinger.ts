@@ -6,7 +6,8 @@ const IDLE_MS = 20_000
 
 /**
  * Maximum number of unanswered pings. Pings queue up at a peer that is not reading, and would look
- * like a flood when it resumes. This limit still keeps a connection open for more than two hours.
+ * like a flood when it resumes. This many pings are enough to keep an idle connection open for more
+ * than two hours.
  */
 const UNANSWERED_PINGS_MAX = 400
 
@@ -38,10 +39,10 @@ export class IdlePinger {
   }
 
   private schedule(delayMs: number): NodeJS.Timeout {
-    return setTimeout(() => this.check(), delayMs).unref()
+    return setTimeout(() => this.pingIfIdle(), delayMs).unref()
   }
 
-  private check(): void {
+  private pingIfIdle(): void {
     const remainingMs = this.lastSentAtMs + IDLE_MS - performance.now()
     this.timer = this.schedule(remainingMs >= 1 ? remainingMs : IDLE_MS)
     if (remainingMs >= 1 || this.unansweredPings >= UNANSWERED_PINGS_MAX) return

@@ -92,9 +92,9 @@ export class WebSocketStream implements Stream, TransportHandler {
   }
 
   attach(handler: StreamHandler): void {
-    const isFirst = this.handler === undefined
+    const isFirstAttach = this.handler === undefined
     this.handler = handler
-    if (!isFirst) return
+    if (!isFirstAttach) return
     this.transport.enableIdlePings?.()
     this.transport.start(this)
   }
@@ -197,9 +197,9 @@ export class WebSocketStream implements Stream, TransportHandler {
   }
 
   /**
-   * Whether the WebSocket's close is a clean end of the stream. It never is if half-close is
-   * supported, because both directions must end explicitly first. The Go Piko closes the connection
-   * without a Close frame, which counts as a clean end.
+   * Whether the WebSocket's close is a clean end of the stream. Always false with half-close, where
+   * only a FIN in each direction ends the stream cleanly. Without half-close, even a missing Close
+   * frame counts as clean, because the Go Piko sends none.
    */
   private isCleanEnd(cause: Error | undefined): boolean {
     if (this.supportsHalfClose) return false

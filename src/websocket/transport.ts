@@ -30,7 +30,10 @@ export const DELIVERY_TIMEOUT_MS = 300_000
 
 export interface PeerLimits {
   readonly messageBytesMax?: number
-  /** The peer's event-loop quota. Only a server needs one, to be fair to its other peers. */
+  /**
+   * Limits the peer's share of each event-loop iteration. Only a server needs one, to be fair to
+   * its other peers.
+   */
   readonly quota?: LoopQuota
 }
 
@@ -73,8 +76,8 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
   private idlePinger: IdlePinger | undefined
   private lingerTimer: NodeJS.Timeout | undefined
   private lingeringBytes = 0
-  /** Whether the Close was queued after data that the peer still has to read. */
-  private isDelivering = false
+  /** Set by `closeAfterDelivery`: the peer gets DELIVERY_TIMEOUT_MS to read the remaining data. */
+  private isAwaitingDelivery = false
 
   /** `head` holds the bytes received after the handshake. Nothing is delivered until `start`. */
   constructor(
@@ -144,13 +147,13 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
     if (this.state !== 'open') return
     this.state = 'closing'
     this.writeClose(closeCode)
-    this.linger()
+    this.startLingerTimer()
     // Keep reading until the peer's Close arrives.
     this.socket.resume()
   }
 
   closeAfterDelivery(): void {
-    this.isDelivering ||= this.state === 'open'
+    this.isAwaitingDelivery ||= this.state === 'open'
     this.close()
   }
 
@@ -250,7 +253,7 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
     this.state = 'ending'
     this.decoder.stop()
     this.socket.end()
-    this.linger()
+    this.startLingerTimer()
     this.notifyClosed(cause)
   }
 
@@ -261,17 +264,20 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
   }
 
   /** Destroys the socket if the peer neither reads nor closes. */
-  private linger(): void {
+  private startLingerTimer(): void {
     clearTimeout(this.lingerTimer)
     this.lingeringBytes = this.socket.writableLength
-    const isDelivering = this.isDelivering && this.state === 'closing'
-    const drop = (): void => {
-      if (this.socket.writableLength < this.lingeringBytes) return this.linger()
-      if (isDelivering)
+    const isAwaitingDelivery = this.isAwaitingDelivery && this.state === 'closing'
+    const onLingerTimeout = (): void => {
+      if (this.socket.writableLength < this.lingeringBytes) return this.startLingerTimer()
+      if (isAwaitingDelivery)
         this.failure ??= new Error('timed out waiting for the peer to read the remaining data')
       this.socket.destroy()
     }
-    this.lingerTimer = setTimeout(drop, isDelivering ? DELIVERY_TIMEOUT_MS : LINGER_MS)
+    this.lingerTimer = setTimeout(
+      onLingerTimeout,
+      isAwaitingDelivery ? DELIVERY_TIMEOUT_MS : LINGER_MS,
+    )
   }
 
   private flushPongs(): void {
@@ -309,8 +315,9 @@ export class FrameRateLimiter {
   private readonly floodGuard = new FloodGuard()
   private readonly now: () => number
   /**
-   * Counts how often a frame limit was reached in the current one-second window. The first hit only
-   * resets the frame counters; a second hit exceeds the rate limit.
+   * Counts how often a frame limit was reached in the current one-second window. The frame counters
+   * have no timer, so the first hit may include old frames and only resets them. A second hit
+   * within the window is a flood.
    */
   private readonly limitHits = new WindowCounter()
 

@@ -109,14 +109,16 @@ export class WorkerChannel<Remote extends Api<Remote>, Local extends Api<Local>>
       this.pendingCalls.set(id, { resolve, reject }),
     )
     this.port.send({ call: method, body, id } satisfies Request)
-    const expire = (): void => {
+    const onCallTimeout = (): void => {
       this.pendingCalls
         .get(id)
         ?.reject(new WorkerError('timeout', 'a worker did not respond in time'))
       this.pendingCalls.delete(id)
     }
     const timer =
-      timeoutMs === undefined ? undefined : setTimeout(expire, Math.min(timeoutMs, TIMER_MAX_MS))
+      timeoutMs === undefined
+        ? undefined
+        : setTimeout(onCallTimeout, Math.min(timeoutMs, TIMER_MAX_MS))
     return (await response.finally(() => clearTimeout(timer))) as Result<Remote[Name]>
   }
 

@@ -157,8 +157,8 @@ const HANG_TIMEOUT_MS = 8_000
 const STARTUP_HANG_TIMEOUT_MS = 60_000
 
 /**
- * Detects a hung worker. It counts only time in which the worker could have responded. Time that
- * the worker spent waiting for a CPU, or that this process was itself paused, is excluded.
+ * Detects a hung worker. It counts only time in which the worker could have responded. Time does
+ * not count while the worker waits for a CPU or while the primary process is paused.
  */
 export class WorkerWatchdog {
   private limitMs = STARTUP_HANG_TIMEOUT_MS

@@ -48,9 +48,9 @@ export class RestartBackoff {
    */
   nextDelayMs(nowMs: number): number | undefined {
     this.crashTimesMs = [...this.crashTimesMs.filter((timeMs) => timeMs > nowMs - WINDOW_MS), nowMs]
-    const count = this.crashTimesMs.length
-    return count >= CRASHES_MAX
+    const recentCrashCount = this.crashTimesMs.length
+    return recentCrashCount >= CRASHES_MAX
       ? undefined
-      : exponentialDelayMs(count - 1, { minMs: FIRST_DELAY_MS })
+      : exponentialDelayMs(recentCrashCount - 1, { minMs: FIRST_DELAY_MS })
   }
 }

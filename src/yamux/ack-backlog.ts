@@ -8,8 +8,8 @@ export interface StreamOpener {
  * Limits the number of unacknowledged SYNs, because Go peers reset streams beyond their accept
  * backlog. Streams without a slot wait in FIFO order.
  *
- *     claim ──▶ [slot][slot] … slotsMax            release ──▶ a slot is free
- *       └─ none free ─▶ waiting: [ opener ][ opener ] ── openNow ──▶ claim
+ *     acquireSlot ──▶ [slot][slot] … slotsMax      release ──▶ a slot is free
+ *       └─ none free ─▶ waiting: [ opener ][ opener ] ── openNow ──▶ acquireSlot
  */
 export class AckBacklog {
   private readonly slotsMax: number

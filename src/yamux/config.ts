@@ -68,8 +68,8 @@ export interface SessionConfig {
   /** Idle timeout for a stream after this side has sent FIN. */
   readonly halfCloseTimeoutMs: number
   /**
-   * Idle timeout for a stream after `finish`. It gives a peer that does not support graceful close
-   * (ResetReason.ended) time to deliver the bytes it has received.
+   * Idle timeout for a stream after `finish`. Some peers treat every RST as an abort, so this delay
+   * lets them deliver the received bytes before the stream is reset.
    */
   readonly gracefulCloseTimeoutMs: number
   /**
@@ -116,9 +116,9 @@ export const OUTAGE_TIMEOUT_MS = { default: 120_000, max: 900_000 } as const
 
 /**
  * Faster keep-alive settings, used unless the peer is a Go Piko agent. A dead peer is detected
- * within ten seconds, allowing for one-second ticks. The listener pings first, so a node with ten
- * thousand listeners rarely has to. Go Piko agents get the slower defaults above: they may exit
- * when a tunnel closes, so it must survive a short outage.
+ * within ten seconds, allowing for one-second ticks. Listeners have the shorter ping interval, so a
+ * node with ten thousand of them rarely needs to send pings itself. Go Piko agents may exit when
+ * their tunnel closes, so they get the slower defaults above, which tolerate a short outage.
  */
 export const FAST_KEEP_ALIVE = {
   listener: { keepAliveIntervalMs: 5_000, keepAliveTimeoutMs: 3_000, rttIntervalMs: 15_000 },

@@ -46,7 +46,7 @@ function opener() {
   return { accepted, heard, sent, open, peer }
 }
 
-test('Session: RST with length 1 before any data is reported as "declined"', () => {
+test('Session: an RST with the reason "declined" (1) before any data is reported as a declined stream', () => {
   const { heard, open, peer } = opener()
   const { id } = open()
   peer(TypeAndFlags.ack, id, 0)
@@ -60,7 +60,7 @@ test('Session: RST before an ACK is reported as "refused", regardless of its len
   expect(heard.at(-1)).toBe('refused')
 })
 
-test('Session: RST with length 1 after data is reported as a plain reset', () => {
+test('Session: an RST with the reason "declined" (1) after data is reported as a plain reset', () => {
   const { heard, open, peer } = opener()
   const { id } = open()
   peer(0, id, 4, 4)

@@ -49,10 +49,11 @@ export class FrameDecoder {
   }
 
   next(): DecodedPart {
-    const available = this.chunk.length - this.offset
-    if (available === 0) return this.releaseChunk()
-    if (this.remainingPayloadBytes > 0) return this.takePayload(available)
-    if (this.partialLength > 0 || available < HEADER_BYTES) return this.bufferHeader(available)
+    const availableBytes = this.chunk.length - this.offset
+    if (availableBytes === 0) return this.releaseChunk()
+    if (this.remainingPayloadBytes > 0) return this.takePayload(availableBytes)
+    if (this.partialLength > 0 || availableBytes < HEADER_BYTES)
+      return this.bufferHeader(availableBytes)
     this.takeHeader(this.chunk, this.offset)
     this.offset += HEADER_BYTES
     return 'frame'

@@ -53,7 +53,10 @@ interface YamuxErrorOptions extends ErrorOptions {
 /** The abnormal end of a stream or session. Distinguish errors by `code`. */
 export class YamuxError extends CodedError<YamuxErrorCode> {
   override readonly name = 'YamuxError'
-  /** For the code `reset`: the HTTP/2 error code that caused the reset. See `Stream.reset`. */
+  /**
+   * The HTTP/2 error code that the peer sent with its RST. Set only if `code` is `reset`. See
+   * `Stream.reset`.
+   */
   readonly resetCode: number | undefined
   /**
    * For the buffer limit errors (`held-too-much` and `budget-spent`): the client whose bytes

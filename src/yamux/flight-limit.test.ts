@@ -181,7 +181,7 @@ test('InFlightLimit: windows adapt to a growing RTT while the receiver is also s
   expect(link.measure(4_000).toAgent).toBeGreaterThan(0.9)
 })
 
-test('InFlightLimit: windows for a Go-like peer adapt to an RTT that grew while idle', () => {
+test('InFlightLimit: with a Go-like peer, receive windows adapt to an RTT that grew while the session was idle', () => {
   const link = new SimulatedLink({ kbits: 30_000, rttMs: 10, goLike: true })
   link.run(1_000)
   link.node.delayMs = link.agent.delayMs = 100

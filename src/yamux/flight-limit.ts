@@ -23,15 +23,16 @@ const FRAME_BYTES_MAX = 65_536
 const TARGET_DELAY_MS_MIN = 50
 
 /**
- * Interval between markers (pings that measure delivery) on a link that is not saturated. If
- * markers are due more often, the in-flight limit is too small. They are sent at least this often
- * even with a large limit, in case the link has slowed down.
+ * Interval between markers (pings that measure delivery) on a link that is not saturated. A marker
+ * is also sent after each quarter of the in-flight limit, so more frequent markers suggest that the
+ * limit is too small. With a large limit, this interval ensures that a slowdown of the link is
+ * still detected.
  */
 const MARKER_INTERVAL_MS = 100
 
 /**
- * Token bucket that rate-limits marker pings. Including the exceptions in `sendMarkerIfDue`, the
- * rate stays below 100 per second.
+ * Rate and burst size of the token bucket for marker pings. `sendMarkerIfDue` sometimes bypasses
+ * the bucket, but the total stays below 100 pings per second.
  */
 const MARKERS_PER_SECOND = 70
 const MARKER_BURST = 12
@@ -89,8 +90,8 @@ export interface InFlightLimitOwner {
  *
  * Delay can have other causes: a longer route, cross traffic, packet loss, jitter, or an older peer
  * that saturates the return path. So when the base delay is stale or the limit has halved, the
- * session drains its queue and measures again. The limit also never drops below what `LinkDelays`
- * estimates that such delays require.
+ * session drains its queue and measures again. The limit also never drops below
+ * `LinkDelays.neededBytes`, the estimated minimum that keeps the link busy despite those delays.
  */
 export class InFlightLimit {
   readonly pings: PingTracker<Marker>
@@ -101,9 +102,9 @@ export class InFlightLimit {
   private readonly host: InFlightLimitOwner
   private limitBytes: number
   /**
-   * Peak bytes in flight since the base delay was last measured. A queue drain, which costs an RTT
-   * on a shared link, is triggered relative to this peak. A brief spike in the limit therefore does
-   * not trigger one.
+   * Peak bytes in flight since the base delay was last measured. When the limit falls to half of
+   * this peak, the session drains its queue to measure again, which costs an RTT. Tracking actual
+   * bytes rather than the limit keeps a brief spike in the limit from causing a drain.
    */
   private peakBytes = 0
   private sentBytesAtMarker = 0
@@ -111,7 +112,7 @@ export class InFlightLimit {
   private readonly delays = new LinkDelays()
   private baseDelaySeenAtMs = 0
   private readonly recentQueueDelaysMs: number[] = []
-  private tokens = MARKER_BURST
+  private markerTokens = MARKER_BURST
   private refilledAtMs = 0
   /**
    * The congestion control phase. `starting` is like TCP slow start, and lasts until a queue first
@@ -121,8 +122,8 @@ export class InFlightLimit {
   private phase: 'starting' | 'steady' | 'draining' | 'probing' = 'starting'
   private drainTargetBytes = 0
   /**
-   * Allows one frame beyond the limit after each pong, so that low-volume streams, which bypass the
-   * limit, cannot starve bulk streams.
+   * True if one frame may exceed the in-flight limit. Set after each pong. Low-volume streams
+   * bypass the limit and could otherwise use all of it, starving bulk streams.
    */
   private hasFrameCredit = false
 
@@ -226,7 +227,7 @@ export class InFlightLimit {
       this.peakBytes = 0
     }
     // The first sample has no baseline to compare with.
-    const isFirst = this.delays.latestArrival === undefined
+    const isFirstSample = this.delays.latestArrival === undefined
     this.delays.addSample(roundTrip, endsDrain || marker.inFlightBytes === 0, nowMs)
     const { queueDelayMs, pathDelayMs, packetTimeMs } = this.delays
     const excessDelayMs = (queueDelayMs + this.standingQueueMs(queueDelayMs)) / 2
@@ -234,10 +235,10 @@ export class InFlightLimit {
     const isQueueShort = queueDelayMs < targetDelayMs / 4
     if (isQueueShort) this.baseDelaySeenAtMs = nowMs
     else if (this.phase === 'starting') this.phase = 'steady'
-    if (isFirst) return
-    const growth = this.phase === 'starting' ? 3 : 2
+    if (isFirstSample) return
+    const gainMax = this.phase === 'starting' ? 3 : 2
     const targetRttMs = rttMs - excessDelayMs + targetDelayMs
-    this.resize(marker, isQueueShort ? growth : Math.min(growth, targetRttMs / rttMs))
+    this.resize(marker, isQueueShort ? gainMax : Math.min(gainMax, targetRttMs / rttMs))
     const isBaseDelayStale =
       nowMs - this.baseDelaySeenAtMs >
       Math.max(BASE_DELAY_AGE_MS, BASE_DELAY_AGE_ROUND_TRIPS * targetRttMs)
@@ -264,7 +265,8 @@ export class InFlightLimit {
       const usedBytes = isFrequent && gain >= 2 ? limitBytes : Math.min(inFlightBytes, limitBytes)
       this.limitBytes = Math.max(this.limitBytes, usedBytes * gain)
     } else {
-      // Light traffic says little about the link, and a single stall must not collapse the limit.
+      // Bound the decrease. A sample taken under light traffic is unreliable, so it gets a higher
+      // floor, and a single stall must not collapse the limit.
       const floorBytes = inFlightBytes < limitBytes / 2 ? INITIAL_IN_FLIGHT_BYTES : LIMIT_BYTES_MIN
       const wantedBytes = Math.max(floorBytes, inFlightBytes * Math.max(gain, 1 / 4))
       this.limitBytes = Math.min(this.limitBytes, wantedBytes)
@@ -287,13 +289,13 @@ export class InFlightLimit {
     if (pings.isFull) return
     const nowMs = host.clockMs()
     const refillTokens = ((nowMs - this.refilledAtMs) * MARKERS_PER_SECOND) / 1_000
-    this.tokens = Math.min(MARKER_BURST, this.tokens + Math.max(0, refillTokens))
+    this.markerTokens = Math.min(MARKER_BURST, this.markerTokens + Math.max(0, refillTokens))
     this.refilledAtMs = nowMs
     // Exceed the rate limit if streams are blocked and no pong is pending to unblock them. This is
-    // rare, because that pong doubles the in-flight limit.
-    const isNeeded = pings.unansweredCount === 0 && bytesSinceMarker >= limitBytes
-    if (this.tokens < 1 && !isNeeded) return
-    this.tokens -= 1
+    // rare, because the reply to the extra ping doubles the in-flight limit.
+    const mustBypassRateLimit = pings.unansweredCount === 0 && bytesSinceMarker >= limitBytes
+    if (this.markerTokens < 1 && !mustBypassRateLimit) return
+    this.markerTokens -= 1
     this.sendMarker(nowMs)
   }
 }

@@ -56,15 +56,16 @@ export class FloodGuard {
 }
 
 /**
- * How long frames for a closed stream are still tolerated. A longer delay would have closed the
- * session.
+ * How long frames for a closed stream are still tolerated. A connection that delayed frames for
+ * longer would already have timed out.
  */
 const LATE_FRAME_TTL_MS = 60_000
 
 /**
  * An allowance for frames that arrive for streams that this side has already closed. The peer sent
- * them before it knew, so they are not a flood. Resetting a stream adds its remaining window to the
- * allowance. Each late frame uses up its payload size, or at least one byte.
+ * them before it learned of the close, so they are not a flood. Resetting a stream adds its
+ * remaining window to the allowance. Each late frame uses up its payload size, or at least one
+ * byte.
  */
 export class LateFrameAllowance {
   private allowanceBytes = 0

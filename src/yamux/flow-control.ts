@@ -3,9 +3,10 @@ import { computeWindowGrowth } from '../std/window-growth.ts'
 import { INITIAL_WINDOW_BYTES, UINT32_MAX } from './frame.ts'
 
 /**
- * The minimum RTT assumed when sizing the window of a bulk stream (see LONG_STREAM_BYTES). A window
- * update waits for an event-loop iteration on each side, which the RTT of a low-latency link does
- * not include. A smaller window wakes both sides more often and costs more CPU.
+ * The minimum RTT assumed when sizing the window of a bulk stream (see LONG_STREAM_BYTES). On a
+ * low-latency link, the measured RTT is too low: it omits the event-loop iteration that a window
+ * update waits for on each side. The resulting small window would need frequent updates and cost
+ * more CPU.
  */
 const LONG_STREAM_RTT_MS_MIN = 16
 
@@ -129,8 +130,8 @@ export class ReceiveWindow {
     const bytesPerMs = this.sampleBytes / Math.max(1, nowMs - (sampleStartMs ?? -Infinity))
     this.sampleBytes = 0
     this.sampleStartMs = nowMs
-    const isLong = this.creditedBytes >= LONG_STREAM_BYTES
-    const rttMs = Math.max(host.rttMs, isLong ? LONG_STREAM_RTT_MS_MIN : 0)
+    const isBulkTransfer = this.creditedBytes >= LONG_STREAM_BYTES
+    const rttMs = Math.max(host.rttMs, isBulkTransfer ? LONG_STREAM_RTT_MS_MIN : 0)
     const bytesMin = INITIAL_WINDOW_BYTES
     const bytesMax = host.windowBytesMax
     const growth = computeWindowGrowth({ sizeBytes, bytesMin, bytesMax, bytesPerMs, rttMs })

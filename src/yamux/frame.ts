@@ -30,13 +30,14 @@ export const TypeAndFlags = {
 
 /**
  * The reason for a reset, sent in the length field of an RST frame, which the yamux spec leaves
- * unused. Other implementations harmlessly add it to the closed stream's window.
+ * unused. Other implementations read the field as window credit, which is harmless because the
+ * stream is closed.
  */
 export const ResetReason = { none: 0, declined: 1, ended: 2, forbidden: 3 } as const
 
 /**
- * Base of the reset reasons that carry an HTTP/2 error code. A reason from 128 to 255 is this base
- * plus the code.
+ * Offset added to an HTTP/2 error code to send it as a reset reason. For example, CANCEL (8) is
+ * sent as 136. Reasons 128 to 255 are reserved for these codes.
  */
 export const RESET_CODE_BASE = 128
 

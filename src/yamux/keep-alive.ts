@@ -7,8 +7,9 @@ export type KeepAliveAction = 'quiet' | 'ping' | 'dead'
 const TICK_MS_MAX = 2_000
 
 /**
- * Interval at which a side that only receives data sends a ping, to show that it is alive. Even
- * with one tick of delay, it is below any peer's keep-alive timeout.
+ * Interval at which a side that only receives data sends a ping, to show that it is alive. The
+ * interval is short enough that a ping sent one tick late still beats any peer's keep-alive
+ * timeout.
  */
 const RECEIVER_PING_INTERVAL_MS = 2_000
 

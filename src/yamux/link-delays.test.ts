@@ -27,7 +27,7 @@ test.each([30, 900])(
   },
 )
 
-test('LinkDelays: per-packet delay steps on a slow link do not count as jitter', () => {
+test('LinkDelays: packet serialization delay on a slow link does not count as jitter', () => {
   const delays = new LinkDelays()
   const answer = (sentBytes, sentMs, arrivedMs, isProbe = false) => {
     const metadata = { sentBytes, previousArrival: delays.latestArrival }

@@ -209,8 +209,8 @@ export class MuxStream implements Stream, StreamOpener, SenderStream, BufferHold
   }
 
   /**
-   * Delivers a chunk of payload. It is dropped after `finish` or after the peer's FIN, because a Go
-   * peer may close a stream while still writing to it, which must not close the session.
+   * Delivers a chunk of payload. After `finish` or the peer's FIN, the chunk is dropped. Data after
+   * a FIN is not a protocol error, because a Go peer may close a stream while still writing to it.
    */
   deliver(bytes: Uint8Array): void {
     if (this.isClosed || this.peerEnded || this.isFinishing) return
@@ -228,7 +228,10 @@ export class MuxStream implements Stream, StreamOpener, SenderStream, BufferHold
     if (chunk !== undefined && !this.isClosed) this.handler?.data(chunk)
   }
 
-  /** Handles a zero-credit window update (a confirmation). Returns false if it is a duplicate. */
+  /**
+   * Handles a zero-credit window update, by which the peer confirms that it has reached the
+   * service. Returns false if it is a duplicate.
+   */
   onPeerConfirmed(): boolean {
     if (this.hasConfirmed) return false
     this.hasConfirmed = true
@@ -292,8 +295,9 @@ export class MuxStream implements Stream, StreamOpener, SenderStream, BufferHold
 
   evict(limit: 'own' | 'budget'): void {
     const code = limit === 'own' ? 'held-too-much' : 'budget-spent'
-    const name = limit === 'own' ? this.host.config.bufferLimitName : 'limits.max_buffered_bytes'
-    this.fail(new YamuxError(code, `unread bytes exceed ${name}`, { client: this.client }))
+    const limitName =
+      limit === 'own' ? this.host.config.bufferLimitName : 'limits.max_buffered_bytes'
+    this.fail(new YamuxError(code, `unread bytes exceed ${limitName}`, { client: this.client }))
   }
 
   /** Aborts the stream locally, without sending a frame to the peer. */
@@ -310,8 +314,8 @@ export class MuxStream implements Stream, StreamOpener, SenderStream, BufferHold
   tick(nowMs: number, hasDeadline: boolean): void {
     this.flushCoalesced()
     if (!hasDeadline || nowMs < this.deadlineMs) return
-    const isEnding = this.state === 'localEnded' || this.isFinishing
-    this.fail(new YamuxError(isEnding ? 'half-close-timeout' : 'open-timeout'))
+    const isHalfClosing = this.state === 'localEnded' || this.isFinishing
+    this.fail(new YamuxError(isHalfClosing ? 'half-close-timeout' : 'open-timeout'))
   }
 
   /** Called when the SYN backlog has a free slot for this stream. */

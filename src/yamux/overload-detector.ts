@@ -9,8 +9,8 @@ export const DECAY_MS = 30_000
 
 /**
  * Detects when this process or its peers appear to be short of CPU: many tunnels open at once, many
- * pings go unanswered, or ticks are late. Keep-alive then slows down, because it would use up
- * scarce CPU, and every tunnel that it closed would cause another dial.
+ * pings go unanswered, or ticks are late. Keep-alive intervals and timeouts are then extended,
+ * because pings use scarce CPU and every tunnel that times out causes a reconnect.
  *
  *     level  1 ┤   ┌────────╮
  *              │   │ signals ╲ DECAY_MS

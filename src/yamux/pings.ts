@@ -82,8 +82,8 @@ export class PingTracker<Note> {
   }
 
   /**
-   * Resets the minimum RTT to the latest sample. Called after a ping on an idle link, when any
-   * lower RTT must predate a route change.
+   * Resets the minimum RTT to the latest sample. Called after a ping on an idle link. That ping met
+   * no queue, so any lower RTT seen earlier belongs to an old route.
    */
   resetMinRtt(): void {
     this.minRttMs = this.rttMs ?? Infinity

@@ -23,7 +23,7 @@ export class SendScheduler {
   readonly inFlightLimit: InFlightLimit
   private readonly queue = new Set<Sender>()
   private readonly stallTimeoutMs: number
-  private congested = false
+  private isTransportCongested = false
   private isRunning = false
   /** When the congested transport last accepted bytes. */
   private lastProgressAtMs = 0
@@ -35,12 +35,12 @@ export class SendScheduler {
 
   /** Whether the transport is full. */
   get isCongested(): boolean {
-    return this.congested
+    return this.isTransportCongested
   }
 
   /** True if the transport is full or the in-flight limit is reached. */
   get isFull(): boolean {
-    return this.congested || this.inFlightLimit.isReached
+    return this.isTransportCongested || this.inFlightLimit.isReached
   }
 
   /** True if a stream must queue, because the link is full or other streams are waiting. */
@@ -65,7 +65,7 @@ export class SendScheduler {
    * transport has made progress, which restarts the stall timeout.
    */
   setCongested(isCongested: boolean, nowMs: number): void {
-    this.congested = isCongested
+    this.isTransportCongested = isCongested
     this.lastProgressAtMs = nowMs
     if (!isCongested) this.run()
   }
@@ -75,7 +75,7 @@ export class SendScheduler {
    * stall timeout.
    */
   tick(nowMs: number): void {
-    const { congested: isCongested, inFlightLimit } = this
+    const { isTransportCongested: isCongested, inFlightLimit } = this
     const sinceMs = isCongested ? this.lastProgressAtMs : inFlightLimit.pings.awaitedSinceMs
     if (!this.isFull || nowMs - sinceMs < this.stallTimeoutMs) return
     for (const sender of this.queue) sender.onStalled()

@@ -89,7 +89,7 @@ test('Session: frames for a reset stream are tolerated for only one minute', () 
   expect(world.ends).toEqual(['flood'])
 })
 
-test('Session: accepts a stream that races with `retire`, but none after `goAway`', () => {
+test('Session: an inbound stream is still accepted after retire(), but is refused after goAway()', () => {
   const world = new World()
   world.session.retire()
   world.peer('WindowUpdate|SYN 1 0')
@@ -98,7 +98,7 @@ test('Session: accepts a stream that races with `retire`, but none after `goAway
   expect(world.takeSent()).toEqual(['GoAway 0 0', 'WindowUpdate|ACK 1 0', 'WindowUpdate|RST 3 0'])
 })
 
-test('Session: refused streams that the peer opens on behalf of its clients do not count as a flood, nor does their data', () => {
+test('Session: if the peer opens streams for its clients, refused streams and their data do not count as a flood', () => {
   const world = new World({ peerOpensStreamsForClients: true, streamsMax: 0 })
   for (let i = 0; i <= FLOOD_LIMITS.noop; i++) world.peer(`Data|SYN ${2 * i + 1} x`)
   expect(world.session.isClosed).toBe(false)

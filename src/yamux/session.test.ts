@@ -69,7 +69,7 @@ test('accept: accepting a stream sends exactly one ACK', () => {
   expect(world.takeSent()).toEqual(['Data 1 answer'])
 })
 
-test('accept: bytes written inside `accepted` are sent after the ACK', () => {
+test('accept: bytes written inside `onStreamAccepted` are sent after the ACK', () => {
   const world = new World()
   world.onStreamAccepted = (stream) => {
     stream.attach(new Recorder())
@@ -80,7 +80,7 @@ test('accept: bytes written inside `accepted` are sent after the ACK', () => {
   expect(world.takeSent()).toEqual(['WindowUpdate|ACK 1 0', 'Data 1 hello', 'WindowUpdate|FIN 1 0'])
 })
 
-test('accept: resetting the stream inside `accepted` sends RST and no ACK', () => {
+test('accept: resetting the stream inside `onStreamAccepted` sends RST and no ACK', () => {
   const world = new World()
   world.onStreamAccepted = (stream) => stream.reset()
   world.peer('Data|SYN|FIN 1 hello')
@@ -312,7 +312,7 @@ describe('closing a stream with finish()', () => {
     return { world, stream, events }
   }
 
-  test('if the peer supports `ended`, finish() sends the pending bytes, then FIN, then RST', () => {
+  test('if the peer supports graceful close, finish() sends the pending bytes, then FIN, then RST', () => {
     const { world, stream, events } = finishing({ peerSupportsGracefulClose: true })
     expect(world.takeSent()).toEqual([
       'Data 2 last words',
@@ -416,7 +416,7 @@ describe('closing a stream with finish()', () => {
     },
   )
 
-  test("a peer's RST is reported as `ended` only if it follows the peer's FIN", () => {
+  test("a peer's RST counts as a graceful close only if it follows the peer's FIN", () => {
     for (const [frames, heard] of [
       [
         ['Data 2 x', 'WindowUpdate|FIN 2 0', 'WindowUpdate|RST 2 2'],
@@ -479,7 +479,7 @@ test('frames for an unknown stream ID are ignored', () => {
   expect(world.takeSent()).toEqual(['Ping|ACK 0 1'])
 })
 
-test('a locally opened stream is treated as unknown in incoming frames until its SYN is sent', () => {
+test('incoming frames do not reach a locally opened stream until its SYN is sent', () => {
   const world = new World()
   const [stream, events] = world.open()
   world.peer('Data 2 hello', 'WindowUpdate|RST 2 0')

@@ -64,7 +64,7 @@ const RECOVERY_GRACE_MS = 10_000
  *
  *     receive ──▶ FrameDecoder ──▶ Session ──▶ MuxStream ──▶ StreamHandler
  *                                     │            │
- *     tick ─▶ KeepAlive, deadlines ───┴────────────┴──▶ SessionOwner (control, data)
+ *     tick ─▶ KeepAlive, deadlines ───┴────────────┴──▶ SessionOwner (writes frames)
  *
  * Protocol errors from the peer end a stream or the session, and never throw.
  *
@@ -172,9 +172,9 @@ export class Session {
    */
   receive(bytes: Uint8Array, nowMs: number): void {
     if (this.hasClosed) return
-    const isShort =
+    const isShortRead =
       bytes.length < HEADER_BYTES && bytes.length !== this.decoder.remainingPayloadBytes
-    if (isShort && !this.checkFloodLimit(this.isReadingPayload ? 'shortRead' : 'idleShortRead'))
+    if (isShortRead && !this.checkFloodLimit(this.isReadingPayload ? 'shortRead' : 'idleShortRead'))
       return
     assert(!this.isReceiving, 'receive must not be called reentrantly')
     this.isReceiving = true
@@ -215,8 +215,8 @@ export class Session {
   }
 
   /**
-   * Marks the peer as unresponsive. The session closes with `cause` if it has no streams to keep,
-   * or if nothing was ever received, in which case there may be no connection at all.
+   * Marks the peer as unresponsive. The session closes with `cause` if it has no streams to keep.
+   * It also closes if the peer has never sent anything, since the connection may never have worked.
    */
   markUnresponsive(cause: YamuxError, nowMs: number): void {
     if (this.hasClosed || this.isUnresponsive) return
@@ -233,8 +233,8 @@ export class Session {
   }
 
   /**
-   * Disables the outage timeout, so that the session closes as soon as the peer is unresponsive,
-   * which may be immediately.
+   * Makes the session close as soon as the peer is unresponsive, without waiting for the outage
+   * timeout. If the peer is already unresponsive, the session closes now.
    */
   closeWhenUnresponsive(): void {
     this.outageTimeoutMs = 0
@@ -368,8 +368,8 @@ export class Session {
     const stream = this.receivingStream
     if (stream === undefined) return
     stream.deliver(this.decoder.payload)
-    const isLast = this.decoder.remainingPayloadBytes === 0
-    if (isLast && (this.decoder.typeAndFlags & Flag.fin) !== 0) this.onFin(stream)
+    const isPayloadComplete = this.decoder.remainingPayloadBytes === 0
+    if (isPayloadComplete && (this.decoder.typeAndFlags & Flag.fin) !== 0) this.onFin(stream)
   }
 
   private onWindowUpdate(stream: MuxStream, typeAndFlags: number, credit: number): void {

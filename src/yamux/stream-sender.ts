@@ -102,7 +102,7 @@ export class StreamSender implements Sender {
   resume(): void {
     this.isWaitingForSlot = false
     this.flushUnscheduled()
-    this.settle()
+    this.finishOrReschedule()
   }
 
   sendNextFrame(): void {
@@ -111,7 +111,7 @@ export class StreamSender implements Sender {
     this.sparseBytes = 0
     this.sparseQuotaRenewsAtBytes = inFlightLimit.sentBytes
     if (this.queue.byteLength > 0) this.joinScheduler()
-    else this.settle()
+    else this.finishOrReschedule()
   }
 
   onStalled(): void {
@@ -207,7 +207,7 @@ export class StreamSender implements Sender {
   }
 
   /** Sends FIN or calls `drained` if the queue is empty. Otherwise waits for the scheduler. */
-  private settle(): void {
+  private finishOrReschedule(): void {
     if (this.phase === 'ending' && this.queue.byteLength === 0) {
       this.sendFin()
     } else if (this.wantsDrain && this.isWritable) {
@@ -219,8 +219,8 @@ export class StreamSender implements Sender {
   }
 
   /**
-   * Joins the scheduler's queue if the stream has work and is able to send. A blocked stream would
-   * keep the scheduler's queue from ever emptying.
+   * Joins the scheduler's queue if the stream has work and is able to send. A blocked stream must
+   * stay out, or the scheduler would loop on it forever.
    */
   private joinScheduler(): void {
     const hasWork = this.queue.byteLength > 0 || this.wantsDrain

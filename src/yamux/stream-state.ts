@@ -82,7 +82,8 @@ export const TRANSITIONS = {
     peerRst: 'reset',
   },
   /**
-   * This state lasts only during the synchronous `accepted` callback, so no frame can arrive in it.
+   * This state lasts only during the synchronous `onStreamAccepted` callback, so no frame can
+   * arrive meanwhile.
    */
   offered: { ...NO_TRANSITIONS, ackSent: 'open', aborted: 'reset' },
   open: {

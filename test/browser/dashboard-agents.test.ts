@@ -24,7 +24,7 @@ async function openAgents({ addresses }) {
   return dashboard
 }
 
-test('an agent is enrolled with the command shown on the page, then approved, removed and cleared', async () => {
+test('an agent is enrolled with the command shown on the page, then approved and removed, and its record is deleted', async () => {
   const dashboard = await openAgents(await startEnrollingNode())
   const { page } = dashboard
   const button = (name: string) => page.getByRole('button', { name, exact: true })

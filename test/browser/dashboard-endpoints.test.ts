@@ -69,7 +69,7 @@ test('the endpoint page can disconnect a tunnel, and block and unblock the endpo
 })
 
 test.each([false, true])(
-  'the dashboard warns about a change unless it was persisted (persisted: %s)',
+  'the dashboard shows a warning only if a change was not persisted (persisted: %s)',
   async (isSaved) => {
     const node = await startServer(isSaved ? ['--state-dir', stateFolder()] : [])
     const service = await HttpService.start((_request, response) => void response.end())

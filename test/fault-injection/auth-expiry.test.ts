@@ -74,7 +74,7 @@ test('an agent renews its token from a token file without reconnecting or losing
   expect(second).toBeGreaterThan(first)
 })
 
-test("when a tunnel's token expires, it gets no new requests and in-flight requests complete", async () => {
+test("when a tunnel's token expires, the tunnel gets no new requests and in-flight requests complete", async () => {
   const node = await startServer([...SERVER, '--grace-period', '5s'])
   let answer: (() => void) | undefined
   const slow = await HttpService.start((_request, response) => {

@@ -113,7 +113,7 @@ describe.each([
   })
 })
 
-test('a node that rejoins after 40 days does not resurrect a deleted rule, even if it ran alone in between', async () => {
+test('a node that rejoins after 40 days does not resurrect a deleted rule, even if the node ran in isolation meanwhile', async () => {
   const [a, b] = ['a', 'b'].map((id) => machine(id, [`--state-dir=${stateFolder()}`]))
   const stays = await a.start()
   const leaves = await b.start(0, [stays])

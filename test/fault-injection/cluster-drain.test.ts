@@ -76,7 +76,7 @@ async function startSlowLeaver({ addresses }: ClusterMember): Promise<NodeProces
   return startNodeProcess('leaving', [join, '--grace-period=1h', '--shutdown.delay=10m'])
 }
 
-test('an agent moves to another node before its node shuts down, and no request fails', async () => {
+test('an agent reconnects to another node before its current node shuts down, and no request fails', async () => {
   const nodes = (await startCluster(3, { flags: PATIENT })) as [
     ClusterMember,
     ClusterMember,
@@ -211,7 +211,7 @@ test('the shutdown delay is capped at half of the grace period', async () => {
   ])
 })
 
-test('a node skips the shutdown delay if it has already been without connections for that long', async () => {
+test('a node skips the shutdown delay if it has had no connections for the length of that delay', async () => {
   const flags = ['--grace-period', '1h', '--shutdown.delay', '10m']
   const [n1] = (await startCluster(2, { flags })) as [ClusterMember, ClusterMember]
   const now = performance.now.bind(performance)

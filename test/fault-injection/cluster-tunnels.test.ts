@@ -101,7 +101,7 @@ test("with two tunnels, no request fails after one tunnel's node is killed", asy
   }
 })
 
-test('a tunnel that connects on its first attempt notifies the tunnels that are waiting for a node', async () => {
+test('a tunnel that connects on its first attempt reports the cluster size to tunnels that are waiting for a new node to join', async () => {
   const [node] = (await startCluster(2)) as [ClusterMember, ClusterMember]
   const nodeWaitList = new NodeWaitList()
   const told = new Promise<number>((resolve) => {

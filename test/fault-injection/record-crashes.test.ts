@@ -57,7 +57,7 @@ describe.each([
   const storage = async () =>
     hasDatabase ? `--state-url=${(await startPostgres()).url}` : `--state-dir=${stateFolder()}`
 
-  test('the other nodes enforce a revocation even if its node is killed right after the write', async () => {
+  test('the other nodes enforce a revocation even if the node that accepted it is killed right after the write', async () => {
     const flags = [...FLAGS, ...(hasDatabase ? [await storage()] : [])]
     const stays = await startNodeProcess('stays', flags)
     expect(await admits(stays, 'valid')).toBe(true)

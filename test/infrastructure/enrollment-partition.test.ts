@@ -29,7 +29,7 @@ async function startOn(network, host) {
   return { api, agent }
 }
 
-test('a coordinator without quorum enrolls no agent, and a removal made on it survives the partition', async () => {
+test('a coordinator without quorum enrolls no agent, and an agent removal that it accepts survives the partition', async () => {
   const network = new TwoSwitchNetwork(1, 2, 'piko-nodes')
   onTestFinished(() => network.remove())
   const alone = await startOn(network, network.hosts[0])

@@ -196,7 +196,7 @@ describe('PostgreSQL without reachable peers', () => {
     await eventually(() => expect(keysOf(reader)).toEqual(['meanwhile', 'on-disk']))
   })
 
-  test('a node that has not read the database for months drops the records that were purged from it', async () => {
+  test('a node that has not read the database for months drops the records that the database has since purged', async () => {
     const postgres = await startPostgres()
     let passedMs = 0
     const node = await startAlone(postgres.url, {

@@ -1,6 +1,6 @@
 /**
- * Label matchers for the dashboard's template variables. Every selector needs them, or it would
- * show more than the user selected.
+ * Label matchers for the dashboard's template variables. Every selector must include these
+ * matchers, or its panel would ignore the user's job and instance filters.
  */
 const VARIABLE_MATCHERS = 'job=~"$job", instance=~"$instance"'
 
@@ -28,7 +28,10 @@ export function withNodeId(expression: string): string {
   return `${expression} * on (job, instance) group_left (node_id) ${nodeInfo}`
 }
 
-/** Builds a histogram quantile query. To get one series per label value, add the label to `by`. */
+/**
+ * Builds a histogram quantile query. To get one series per label value, add the label to
+ * `groupByLabels`.
+ */
 export function quantile(fraction: number, histogram: string, groupByLabels = 'le'): string {
   return `histogram_quantile(${fraction}, ${sumBy(groupByLabels, histogram)})`
 }

@@ -12,19 +12,19 @@ export function awaitHeader(
   onHeader: (header: NetworkHeader) => StreamHandler | undefined,
 ): void {
   let bufferedBytes: Uint8Array | undefined
-  const refuse = (): void => stream.reset('the stream header has no valid target')
+  const resetStream = (): void => stream.reset('the stream header has no valid target')
   stream.attach({
     data: (bytes) => {
       bufferedBytes = bufferedBytes === undefined ? bytes : Buffer.concat([bufferedBytes, bytes])
       const result = decodeNetworkHeader(bufferedBytes, decodeLatin1)
-      if (result.kind === 'violation') refuse()
+      if (result.kind === 'violation') resetStream()
       if (result.kind !== 'header') return
       const { header, byteLength } = result
       stream.consumed(byteLength)
       const handler = onHeader(header)
       if (bufferedBytes.length > byteLength) handler?.data(bufferedBytes.subarray(byteLength))
     },
-    end: refuse,
+    end: resetStream,
     drain: () => {},
     reset: () => {},
   })

@@ -1,6 +1,6 @@
 import { type Addresses, CONCURRENT_LOOKUPS_MAX, type ResolverProcess } from './resolver-process.ts'
 
-/** How often the resolver tries to cancel abandoned lookups. */
+/** How often the resolver tries to cancel lookups that no query is waiting for any more. */
 export const SWEEP_INTERVAL_MS = 1_000
 
 interface NameQuery {
@@ -26,9 +26,9 @@ interface CallerUsage {
  *
  *     a ████████████████████████████████ b ████████████████ free ················
  *
- * Queries for the same name share one lookup. An abandoned lookup counts against the caller that
- * started it until it finishes. Once only abandoned lookups remain, they are cancelled by
- * restarting the process.
+ * Queries for the same name share one lookup. A lookup is abandoned when all its queries are
+ * cancelled. Until the lookup finishes, its thread still counts against the caller that started it.
+ * Once only abandoned lookups remain, they are cancelled by restarting the process.
  */
 export class NameResolver {
   private readonly process: Pick<ResolverProcess, 'lookup' | 'restart' | 'stop'>

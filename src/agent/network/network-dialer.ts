@@ -74,8 +74,8 @@ export class NetworkDialer implements ServiceDialer {
   }
 
   /**
-   * Wraps `done` to register the socket with the gate. Checks the address again if the allowlist
-   * changed during the dial.
+   * Wraps `done` to register the socket with the NetworkGate. Checks the address again if the
+   * allowlist changed during the dial.
    */
   private withGateCheck(target: HostPort, done: DialCallback): DialCallback {
     const { gate, caller } = this.options

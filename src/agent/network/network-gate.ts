@@ -44,9 +44,9 @@ export class NetworkGate {
    * changed.
    */
   replace(allowlistSettings: AllowlistSettings): boolean {
-    const isSame = allowlistSettings.allow.join() === this.settings.allow.join()
+    const hasSameEntries = allowlistSettings.allow.join() === this.settings.allow.join()
     this.settings = allowlistSettings
-    if (isSame) return false
+    if (hasSameEntries) return false
     this.allowlist = new AllowList(allowlistSettings.allow)
     for (const [socket, connection] of this.connections) {
       if (this.allowlist.permits(connection.target, connection.address)) continue

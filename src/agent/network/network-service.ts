@@ -40,9 +40,9 @@ const POOL_OPTIONS = {
 } as const
 
 /**
- * TTL of a target's cached health state, as set by a request, connection or health check. Healthy
+ * How long a target's health state is cached after a request, connection or health check. Healthy
  * TCP targets have the longest TTL, because servers such as MySQL and sshd penalize hosts that
- * connect without logging in.
+ * connect without logging in, which is what a health check does.
  */
 const HEALTH_STATE_TTL_MS = { failed: 2_000, http: 10_000, tcp: 60_000 }
 
@@ -184,8 +184,8 @@ export class NetworkService {
     const { target, options } = this
     const tls = this.loadTls()
     if (typeof tls === 'string') {
-      const immediate = setImmediate(onDone, tls)
-      return () => clearImmediate(immediate)
+      const immediateHandle = setImmediate(onDone, tls)
+      return () => clearImmediate(immediateHandle)
     }
     const dialer = tls ? new TlsDialer(tls, undefined, options.dialer) : options.dialer
     const timer = setTimeout(() => {

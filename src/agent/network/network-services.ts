@@ -159,8 +159,8 @@ export class NetworkServices {
   private add(definition: ServiceDefinition): NetworkService {
     const cutoffMs = performance.now() - DEFINITION_TTL_MS
     for (const [key, service] of this.services) {
-      const isFull = this.services.size >= SERVICE_DEFINITIONS_MAX
-      if (isFull || service.lastUsedMs < cutoffMs) this.remove(key, service)
+      const isCacheFull = this.services.size >= SERVICE_DEFINITIONS_MAX
+      if (isCacheFull || service.lastUsedMs < cutoffMs) this.remove(key, service)
     }
     const service = new NetworkService(definition, this.options.getServiceOptions(definition))
     this.services.set(definition.key, service)

@@ -19,7 +19,7 @@ const START_RETRY_MS = 60_000
  *
  * - It ignores signals. Terminals and service managers signal all of the agent's processes, but the
  *   agent needs the resolver while it drains. SIGUSR1 would start Node's debugger.
- * - It exits with SIGKILL, because `exit` waits for the threads.
+ * - It exits with SIGKILL, because `process.exit` would wait for blocked lookup threads.
  * - It submits one thread pool job at startup, which either starts all threads or aborts the
  *   process.
  */

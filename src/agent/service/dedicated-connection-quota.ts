@@ -7,9 +7,9 @@ export const DEDICATED_CONNECTIONS_MAX = { all: 256, address: 192, client: 128 }
 
 /** A request's sender, identified by the last two addresses in X-Forwarded-For. */
 export interface Sender {
-  /** The source IP that the node saw. */
+  /** The IP address that connected to the node: the client, or a proxy in front of the node. */
   readonly address: string
-  /** The client IP that the source reported, or '' if there is none. */
+  /** The client IP that the peer at `address` sent in X-Forwarded-For, or '' if there is none. */
   readonly forwardedFor: string
 }
 

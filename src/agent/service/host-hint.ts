@@ -2,7 +2,10 @@ import { type RawHeaders, headerValue } from '../../http/headers.ts'
 
 /** Statuses that services use to reject an unknown Host header. */
 const REJECTION_STATUSES: ReadonlySet<number> = new Set([400, 403, 421])
-/** Number of responses to examine after startup. Later responses never trigger the hint. */
+/**
+ * Number of responses to examine after startup. Later responses never trigger the Host header
+ * warning.
+ */
 const INSPECTED_RESPONSES_MAX = 10
 
 export const HOST_HINT =
@@ -13,7 +16,7 @@ export const HOST_HINT =
  * Detects a service that rejects its first requests while their Host header differs from the
  * service's address. Triggers at most once.
  */
-export class HostHint {
+export class HostRejectionDetector {
   private readonly serviceHost: string
   private remainingResponses = INSPECTED_RESPONSES_MAX
 
@@ -21,7 +24,7 @@ export class HostHint {
     this.serviceHost = serviceHost.toLowerCase()
   }
 
-  /** Returns true if this response should trigger the hint. */
+  /** Returns true if this response should trigger the Host header warning. */
   shouldWarn(status: number, requestHeaders: Readonly<RawHeaders>): boolean {
     if (this.remainingResponses === 0) return false
     this.remainingResponses -= 1

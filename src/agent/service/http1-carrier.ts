@@ -134,7 +134,7 @@ export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
 
   /**
    * Picks the socket that this client connection has authenticated on (NTLM, for example), or else
-   * an unauthenticated one. If the client connection is unknown, connection-bound authentication
+   * an unauthenticated one. A request with connection-bound credentials but no client connection ID
    * gets a new socket that is never reused.
    */
   private acquireSocket(): PooledSocket {

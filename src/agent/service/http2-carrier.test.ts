@@ -442,7 +442,8 @@ test.each([
   [NGHTTP2_REFUSED_STREAM, true],
   [NGHTTP2_CANCEL, undefined],
 ])(
-  'a stream reset with error code %i is reported with that code and isUnprocessed: %s',
+  'a stream reset with error code %i is reported with that code (request known to ' +
+    'be unprocessed: %s)',
   async (code, isUnprocessed) => {
     const { request } = await start(({ id }) => [frames.reset(id, code)])
     const { exchange, done } = request(POST)

@@ -38,8 +38,8 @@ const SMALL_CHUNK_FLOOD_THRESHOLDS = { chunkBytes: 64, chunks: 2_000 } as const
  * Sends one request on a stream of an HTTP/2 connection. The tunnel carries HTTP/1.1, so this class
  * translates heads and trailers (RFC 9113 §8.3).
  *
- * Response bytes are written to the tunnel as they arrive. The service gets flow-control credit for
- * them once the tunnel has sent them, so at most one window is buffered.
+ * Response bytes are written to the tunnel as they arrive. The service gets flow-control credit
+ * only after the tunnel has sent those bytes, so at most one window is buffered.
  */
 export class Http2Carrier implements ServiceCarrier {
   private readonly handler: ServiceCarrierHandler
@@ -55,7 +55,7 @@ export class Http2Carrier implements ServiceCarrier {
   private unreadBytes = 0
   private smallChunkCounter: WindowCounter | undefined
   /** True until the request body has ended. */
-  private isSending: boolean
+  private isSendingBody: boolean
   private informationalCount = 0
   /**
    * Response body bytes still expected. Infinity if the Content-Length is unknown or trailers may
@@ -84,9 +84,9 @@ export class Http2Carrier implements ServiceCarrier {
     this.connection = connection
     this.acceptsTrailers = acceptsTrailers
     const isEmpty = framing.kind === 'length' && framing.bytes === 0 && !framing.hasTrailers
-    this.isSending = framing.kind !== 'none' && !isEmpty
+    this.isSendingBody = framing.kind !== 'none' && !isEmpty
     const outgoingHead = toHttp2RequestHead(head.method, target, headers)
-    this.stream = connection.request(outgoingHead, this.isSending, this.events)
+    this.stream = connection.request(outgoingHead, this.isSendingBody, this.events)
   }
 
   get needsDrain(): boolean {
@@ -102,11 +102,12 @@ export class Http2Carrier implements ServiceCarrier {
   }
 
   end(trailers: RawHeaders): void {
-    if (!this.isSending) return
-    this.isSending = false
+    if (!this.isSendingBody) return
+    this.isSendingBody = false
     this.flushBufferedByte()
-    // nginx closes the connection on request trailers, and haproxy does if they arrive after its
-    // response. A proxy may drop trailers (RFC 9110 §6.5.1), and gRPC requests have none.
+    // Drop request trailers on shared connections. nginx closes the connection on any request
+    // trailers, and haproxy on trailers that arrive after the response. A proxy may drop trailers
+    // (RFC 9110 §6.5.1), and gRPC requests have none.
     const sentTrailers = this.isShared ? [] : withoutHopByHop(trailers)
     if (sentTrailers.length > 0) this.connection.retire()
     this.stream.end(sentTrailers)

@@ -68,7 +68,8 @@ const HTTP1_FALLBACK_TTL_MS = 10 * 60_000
 /**
  * The HTTP/2 connection pools for a service, which isolate clients from each other. A server closes
  * the whole connection on an oversized head or on trailers, and an unread body exhausts the
- * connection's window. Requests that might cause this are kept apart from shareable ones:
+ * connection's window. A request that can cause neither problem is "shareable". Other requests use
+ * separate connections:
  *
  *     HTTP/2 not needed, and the service supports HTTP/1.1 ──▶ the HTTP/1.1 pool
  *     shareable ────▶ shared: many requests per connection
@@ -87,8 +88,8 @@ export class Http2Pools {
    */
   private queuedCount = 0
   /**
-   * Time until which the service is assumed not to support HTTP/2. Set when it selects HTTP/1.1 in
-   * an ALPN negotiation that offered both versions.
+   * Time until which the service is assumed not to support HTTP/2. Set when the service selects
+   * HTTP/1.1 in an ALPN negotiation that offered both versions.
    */
   private noHttp2ExpiresAtMs = 0
   /**
@@ -121,8 +122,8 @@ export class Http2Pools {
   prefersHttp1({ headers }: ServiceRequest, isHttp2Needed: boolean): boolean {
     if (!isHttp2Needed && this.http1Offer?.isHttp1Supported === true) return true
     const nowMs = performance.now()
-    // gRPC ignores HTTP_1_1_REQUIRED. Otherwise one client requesting an HTTP/1.1-only path would
-    // break every other client's gRPC calls.
+    // gRPC calls stay on HTTP/2 even after the service has sent HTTP_1_1_REQUIRED. Otherwise one
+    // client requesting an HTTP/1.1-only path would break every other client's gRPC calls.
     return (
       nowMs < this.noHttp2ExpiresAtMs || (nowMs < this.http1OnlyExpiresAtMs && !isGrpc(headers))
     )
@@ -201,10 +202,10 @@ export function needsHttp2(request: ServiceRequest, isClientVersionKnown: boolea
 }
 
 /**
- * Decides whether a request can use a shared connection. `if-whole` means only if its small body
- * has fully arrived without trailers, so that it can be sent at once and retried. gRPC calls stream
- * their bodies, but are too numerous for dedicated connections, so they share unless they announce
- * trailers.
+ * Decides whether a request can use a shared connection. `if-whole` allows sharing only if the
+ * whole body has already arrived without trailers. The request can then be sent at once and
+ * retried. gRPC calls stream their bodies, but are too numerous for dedicated connections, so they
+ * use shared connections unless they announce trailers.
  */
 export function getSharingPolicy(request: ServiceRequest): 'always' | 'if-whole' | 'never' {
   if (!hasShareableHead(request)) return 'never'

@@ -40,8 +40,8 @@ export interface ServiceCarrierHandler {
   /** Called when the response is invalid. */
   onInvalidResponse(violation: HttpViolation): void
   /**
-   * Retries the request. Returns false if it was already retried or its body is no longer buffered.
-   * `isUnprocessed` means that the service has definitely not processed it.
+   * Retries the request. Returns false if the request was already retried or its body is no longer
+   * buffered. `isUnprocessed` means that the service has definitely not processed the request.
    */
   resend(isUnprocessed: boolean): boolean
   /** Called when the response is missing or truncated. `resetCode` is passed on to the client. */

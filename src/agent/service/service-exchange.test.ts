@@ -210,7 +210,7 @@ test.each([
   expect(closed).toHaveBeenCalledTimes(1)
 })
 
-test('ServiceExchange: an x-piko-connection-over notice unpins the socket of the closed client connection', () => {
+test('ServiceExchange: a notice that a client connection has closed unpins its service socket', () => {
   const { receive, pool, stream, exchange, closed } = start()
   const id = '0123456789abcdef0123456789abcdef'
   const over = `x-piko-connection-id: ${id}\r\nx-piko-connection-over: true`

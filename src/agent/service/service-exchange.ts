@@ -249,7 +249,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
     const { request } = state
     const { http2, pool } = this.options
     if (http2 === undefined || needsHttp1(request, pool)) return this.useHttp1(state)
-    // Nodes that support reset codes also mark requests from HTTP/2 clients.
+    // Reset code support shows that the node is new enough to mark requests from HTTP/2 clients.
     const isHttp2Needed = needsHttp2(request, this.stream.peerSupportsResetCodes === true)
     if (http2.prefersHttp1(request, isHttp2Needed)) return this.useHttp1(state)
     const acquire = (isShareable: boolean): void => {

@@ -13,7 +13,7 @@ export interface ServiceHealthOptions {
   readonly address: HostPort
   /** TLS settings, if the service uses TLS. */
   readonly tls: (() => ClientTls) | undefined
-  /** An active health check. If set, it determines the state instead of requests and dials. */
+  /** An active health check. If set, its result replaces passive health tracking. */
   readonly check?: Pick<HealthCheck, 'isUp'> | undefined
 }
 

@@ -95,8 +95,8 @@ export function readServiceRequest(
 }
 
 /**
- * Returns true if the request could escape the base path. After an upgrade to HTTP/2 or TLS (RFC
- * 2817), the client could send any path.
+ * Returns true if the request could escape the base path. This includes upgrades to HTTP/2 or TLS
+ * (RFC 2817), after which the client could request any path.
  */
 function mayEscapeBasePath(target: string, upgrade = ''): boolean {
   if (/(?:^|,)\s*(?:h2|http|tls)/i.test(upgrade)) return true
@@ -105,7 +105,8 @@ function mayEscapeBasePath(target: string, upgrade = ''): boolean {
 
 /**
  * Removes headers that override the request path. Names are compared with punctuation normalized,
- * because CGI maps all punctuation in a header name to `_` (RFC 3875 §4.1.18).
+ * because CGI maps all punctuation in a header name to `_` (RFC 3875 §4.1.18). A client could
+ * otherwise bypass this filter by writing `_` instead of `-`.
  */
 function withoutPathOverrideHeaders(headers: Readonly<RawHeaders>): RawHeaders {
   const normalize = (name: string): string => name.toLowerCase().replaceAll(/[^a-z\d]/g, '-')

@@ -107,7 +107,10 @@ export class ServiceTrace {
     return withTraceContext(headers, { traceId: this.traceId, spanId: this.serviceSpanId })
   }
 
-  /** Called when the response is complete. Returns the span data to write after it, if any. */
+  /**
+   * Called when the response is complete. Returns the span data to write after the response, if
+   * any.
+   */
   recordResponse(response: TracedResponse): Uint8Array {
     if (!this.sendsSpansToNode) this.ended(response)
     this.isEnded = true

@@ -67,13 +67,14 @@ export interface DecryptedBackup {
 
 /** Decrypts a backup. Rejects with a BackupError unless the whole file is authentic. */
 export async function decryptBackup(file: Buffer, passphrase: string): Promise<DecryptedBackup> {
-  const encrypted = verifyChecksum(file)
-  const key = await deriveKey(passphrase, encrypted)
+  const encryptedBackup = verifyChecksum(file)
+  const key = await deriveKey(passphrase, encryptedBackup)
   // The authentication tag comes last, so verify the whole file in a first pass before parsing.
   let count = 0
-  for (const lines = decryptLines(encrypted, key); lines.next().done !== true;) count += 1
+  for (const lines = decryptLines(encryptedBackup, key); lines.next().done !== true;) count += 1
   function* records(): Generator<object> {
-    for (const line of decryptLines(encrypted, key)) yield JSON.parse(line.toString()) as object
+    for (const line of decryptLines(encryptedBackup, key))
+      yield JSON.parse(line.toString()) as object
   }
   return { count, records: records() }
 }
@@ -88,10 +89,10 @@ function verifyChecksum(file: Buffer): Buffer {
       `unsupported backup format ${format}; use the release that wrote it`,
     )
   }
-  const encrypted = file.subarray(0, -CHECKSUM_BYTES)
-  const checksum = createHash('sha256').update(encrypted).digest()
+  const encryptedBackup = file.subarray(0, -CHECKSUM_BYTES)
+  const checksum = createHash('sha256').update(encryptedBackup).digest()
   const isIntact = checksum.equals(file.subarray(-CHECKSUM_BYTES))
-  if (isIntact && encrypted.length >= HEADER_BYTES + TAG_BYTES) return encrypted
+  if (isIntact && encryptedBackup.length >= HEADER_BYTES + TAG_BYTES) return encryptedBackup
   throw new BackupError('damaged', 'the file is damaged or incomplete')
 }
 
@@ -101,10 +102,10 @@ function* decryptLines(encrypted: Buffer, key: Buffer): Generator<Buffer> {
   const body = encrypted.subarray(HEADER_BYTES, -TAG_BYTES)
   const decipher = createDecipheriv('aes-256-gcm', key, header.subarray(NONCE_OFFSET))
   decipher.setAAD(header).setAuthTag(encrypted.subarray(-TAG_BYTES))
-  let rest = Buffer.alloc(0)
+  let partialLine = Buffer.alloc(0)
   for (let offset = 0; offset < body.length; offset += CHUNK_BYTES) {
     const plaintext = Buffer.concat([
-      rest,
+      partialLine,
       decipher.update(body.subarray(offset, offset + CHUNK_BYTES)),
     ])
     let start = 0
@@ -116,7 +117,7 @@ function* decryptLines(encrypted: Buffer, key: Buffer): Generator<Buffer> {
       yield plaintext.subarray(start, end)
       start = end + 1
     }
-    rest = plaintext.subarray(start)
+    partialLine = plaintext.subarray(start)
   }
   try {
     decipher.final()

@@ -77,7 +77,7 @@ function withoutNetworkAccess(
 
 const agentHttpCommand = defineCommand({
   words: ['agent', 'http'],
-  // The earliest documentation invokes this command without `http`.
+  // Also accept `piko agent <endpoint> <addr>`, the form that Piko's earliest documentation uses.
   aliases: [['agent']],
   arguments: '[<endpoint> <addr>]',
   summary: 'Register one endpoint for an HTTP service',

@@ -133,15 +133,16 @@ async function* exportPages(
     method: 'POST',
     path: 'records/export',
   } as const
-  const read = async (body: Record<string, unknown>) =>
+  const fetchPage = async (body: Record<string, unknown>) =>
     (await callApi(config, { ...apiCall, body })) as ExportedDocument
   const key = generateExportKey()
   let cursor: string | undefined
   do {
-    let page = await read({ cursor })
-    // Only send `seal_key` if the node withheld records that it must encrypt. Older nodes reject
-    // the unknown property.
-    if (page.withheld !== undefined) page = await read({ cursor, seal_key: key })
+    let page = await fetchPage({ cursor })
+    // A node exports some records only in encrypted form, and withholds them until it receives an
+    // encryption key (`seal_key`). Send the key only when needed, because older nodes reject that
+    // property.
+    if (page.withheld !== undefined) page = await fetchPage({ cursor, seal_key: key })
     const decryptedRecords = page.sealed === undefined ? [] : decryptRecords(page.sealed, key)
     const records = decryptedRecords.concat(page.records)
     onRecords(records.length)
@@ -217,7 +218,7 @@ function sumResults(results: readonly ImportedDocument[]): ImportedDocument {
   const sum = (count: (result: ImportedDocument) => number) =>
     results.reduce((total, result) => total + count(result), 0)
   const nodes = results.flatMap(({ missing_nodes: missingNodes = [] }) => missingNodes)
-  const missing = [...new Map(nodes.map((node) => [node.id, node])).values()]
+  const uniqueMissingNodes = [...new Map(nodes.map((node) => [node.id, node])).values()]
   return {
     restored: sum((result) => result.restored),
     unchanged: sum((result) => result.unchanged),
@@ -226,7 +227,7 @@ function sumResults(results: readonly ImportedDocument[]): ImportedDocument {
     expired: sum((result) => result.expired),
     unknown_kinds: [...new Set(results.flatMap((result) => result.unknown_kinds))],
     durable: results.every((result) => result.durable),
-    ...(missing.length > 0 && { missing_nodes: missing }),
+    ...(uniqueMissingNodes.length > 0 && { missing_nodes: uniqueMissingNodes }),
   }
 }
 

@@ -7,8 +7,8 @@ import { beginsWith, getCommandPaths } from '../find-command.ts'
 import { UsageError } from '../usage.ts'
 
 /**
- * Builds the `piko completion` command. The command list is injected, because it includes this
- * command and importing it would be circular.
+ * Builds the `piko completion` command. The command list is injected, because importing the list,
+ * which includes this command, would create an import cycle.
  */
 export function createCompletionModule(loadAllCommands: () => Promise<readonly Command[]>) {
   const command = definePlainCommand({
@@ -91,9 +91,9 @@ function buildCompletions(commands: readonly Command[]): PrefixCompletion[] {
       command: { summary },
     } of descendants) {
       const word = words[prefix.length]
-      const isLast = words.length === prefix.length + 1
-      if (word !== undefined && (isLast || !subcommands.has(word)))
-        subcommands.set(word, isLast ? summary : '')
+      const isLastWord = words.length === prefix.length + 1
+      if (word !== undefined && (isLastWord || !subcommands.has(word)))
+        subcommands.set(word, isLastWord ? summary : '')
     }
     return {
       commandPrefix,

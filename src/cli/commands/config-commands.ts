@@ -114,8 +114,8 @@ function getProgramSchema(word: string): Section {
 
 /**
  * Infers the program from the file's top-level keys, choosing the best match. Throws a UsageError
- * on a tie. An unreadable file is attributed to the first program, so that loading it reports the
- * real error.
+ * on a tie. For an unreadable file, returns the first program, so that the caller goes on to load
+ * the file and reports the read or syntax error.
  */
 function inferProgram(file: string, content: FileText): string {
   const root = 'text' in content ? parseYaml(normalizeLineEndings(content.text)).root : undefined

@@ -32,8 +32,8 @@ import { UsageError } from '../usage.ts'
 const outputFlag = choice(['text', 'json'], { basic: true, help: 'Output format.' })
 
 /**
- * The settings of `piko doctor`: the union of the settings of all agent types. If several types
- * define a setting, the most permissive definition comes last and wins.
+ * The settings of `piko doctor`: the union of the settings of all agent types. A later definition
+ * of a setting overrides an earlier one, so the most permissive definition is listed last.
  */
 export const doctorConfig = section(
   {
@@ -108,7 +108,7 @@ const doctorCommand = defineCommand({
     }
     const { connect: settings, stateDir } = config
     const { url, tenantId, name, timeoutMs } = settings
-    const piko = {
+    const pikoTarget = {
       url,
       endpointId: firstEndpointId,
       token: settings.token.reveal(),
@@ -119,7 +119,7 @@ const doctorCommand = defineCommand({
     }
     const enrollment = { stateDir, name, hasJoinKey: settings.joinKey.isSet, endpointIds }
     const checkList = new CheckList()
-    await checkPiko(checkList, piko, stateDir === '' ? undefined : enrollment)
+    await checkPiko(checkList, pikoTarget, stateDir === '' ? undefined : enrollment)
     const checks = [...checkList.checks, ...(await checkServices(services, timeoutMs))]
     if (target !== undefined) checks.push(await checkTarget(target, networks, timeoutMs))
     return printReport(checks, config.output, context)

@@ -63,7 +63,8 @@ const createJoinKeyCommand = defineCommand({
     context,
   }) {
     const expiry = { expires_in: formatDuration(expiresInMs) }
-    // 0.3.0 nodes reject these properties, so only send them if they differ from the defaults.
+    // Nodes running version 0.3.0 reject these properties, so only send them if they differ from
+    // the defaults.
     const optionalProperties = {
       ...(sharedEndpoints.length > 0 && { shared: sharedEndpoints }),
       ...(reenroll !== 'never' && { reenroll }),

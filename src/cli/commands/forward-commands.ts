@@ -98,8 +98,8 @@ function checkAddress(addr: string): void {
 }
 
 /**
- * Runs a long-running forward. Its modules are imported lazily, because `forward stdio` needs
- * neither logging nor configuration reloads.
+ * Runs a port forwarder until it is stopped. The forwarder's modules are imported lazily, because
+ * `forward stdio` needs neither logging nor configuration reloads.
  */
 async function runForward<Root extends Section>(
   options: Omit<ProgramOptions<Root, ForwardConfig>, 'create'>,

@@ -88,9 +88,9 @@ function validateDomain(domain: string): string | undefined {
       'settings'
     )
   }
-  const isName =
+  const isDnsName =
     /^[a-z0-9-]+(\.[a-z0-9-]+)+$/i.test(domain) && isHostOrWildcard(domain.toLowerCase())
-  if (isName && parseIp(domain) === undefined) return undefined
+  if (isDnsName && parseIp(domain) === undefined) return undefined
   return 'domain must be a DNS name such as piko.example.com, without https://, * or a port'
 }
 

@@ -113,7 +113,7 @@ test('status: --output table aligns the columns', async () => {
   )
 })
 
-test('status: cluster node shows the endpoints of a node', async () => {
+test('"status cluster node" shows the endpoints of a node', async () => {
   const detail = { ...node('n1', 'active', 0), endpoints: { wiki: 1, shop: 2 } }
   const { url } = await adminPort({ '/status/cluster/nodes/local': detail })
   expect((await piko('status cluster node local --output table', url)).stdout).toBe(

@@ -38,12 +38,12 @@ const testClusterCommand = defineCommand({
     const printLine = (line: string): void => context.print(`${line}\n`)
     const cluster = new TestCluster(config, getOwnCommand(), printLine)
     try {
-      const started = cluster
+      const startupPromise = cluster
         .start()
         .then((addresses) => printLine(formatSummary(config.nodes, addresses)))
       // Reloads run one at a time, starting once all nodes are up.
       const queue = new SerialQueue()
-      void queue.run(async () => started.catch(() => {}))
+      void queue.run(async () => startupPromise.catch(() => {}))
       const reload = async (): Promise<void> => {
         try {
           await cluster.reload(source.load().config)
@@ -52,7 +52,10 @@ const testClusterCommand = defineCommand({
         }
       }
       if (canReload) process.on('SIGHUP', () => void queue.run(reload))
-      const outcome = await Promise.race([stopSignal, started.then(async () => cluster.failed)])
+      const outcome = await Promise.race([
+        stopSignal,
+        startupPromise.then(async () => cluster.failed),
+      ])
       if (outcome instanceof Error) throw outcome
       printLine('Stopping.')
       return ExitCode.ok

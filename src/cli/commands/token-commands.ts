@@ -100,7 +100,7 @@ const tokenCreateCommand = definePlainCommand({
 function buildClaims(flags: ConfigOf<typeof tokenFlags>, nowMs: number) {
   const issuedAt = Math.floor(nowMs / 1_000)
   const { endpoints, listen, connect, hosts, targets, tenant, admin, expiresInMs } = flags
-  const piko = {
+  const pikoClaim = {
     endpoints,
     listen,
     connect,
@@ -114,14 +114,14 @@ function buildClaims(flags: ConfigOf<typeof tokenFlags>, nowMs: number) {
     ...(expiresInMs > 0 && { exp: issuedAt + Math.ceil(expiresInMs / 1_000) }),
     iat: issuedAt,
     jti: flags.jti === '' ? randomUUID() : flags.jti,
-    ...omitEmpty({ piko: omitEmpty(piko) }),
+    ...omitEmpty({ piko: omitEmpty(pikoClaim) }),
   }
 }
 
 function parseShareLinkUrl(input: string): URL {
   const url = URL.canParse(input) ? new URL(input) : undefined
-  const isLocal = url?.protocol === 'http:' && url.hostname.endsWith('.localhost')
-  if (url === undefined || !(url.protocol === 'https:' || isLocal)) {
+  const isLocalHttpUrl = url?.protocol === 'http:' && url.hostname.endsWith('.localhost')
+  if (url === undefined || !(url.protocol === 'https:' || isLocalHttpUrl)) {
     throw new UsageError('--link must be an https URL, such as https://shop.piko.example.com/')
   }
   if (url.searchParams.has(SHARE_LINK_PARAMETER))

@@ -11,8 +11,8 @@ const versionCommand: Command = {
   sections: [],
   async execute(argv, context) {
     if (argv.length === 0) return run({ context })
-    // Load the flag parser only to report unexpected arguments. It would otherwise account for a
-    // fifth of this command's run time.
+    // Load the flag parser only to report unexpected arguments. Loading the parser every time would
+    // account for a fifth of this command's run time.
     const { definePlainCommand, NO_FLAGS } = await import('../command.ts')
     return definePlainCommand({ ...versionCommand, flags: NO_FLAGS, run }).execute(argv, context)
   },

@@ -14,12 +14,12 @@ export interface NodeResponse {
   readonly report: ReportWithClockOffset | undefined
 }
 
-/** A report plus the node's clock offset: how far it is ahead of this machine's clock. */
+/** A node's report plus `aheadMs`: how far the node's clock is ahead of this machine's clock. */
 export type ReportWithClockOffset = NodeReport & { readonly aheadMs: number }
 
 /**
- * Queries one node and, through it, every active node that it knows. `checks` records which nodes
- * responded.
+ * Queries the configured node, then queries each active peer through that node. `checks` records
+ * which nodes responded.
  */
 export async function queryCluster(
   target: AdminConfig,
@@ -51,9 +51,9 @@ export async function queryCluster(
 }
 
 /**
- * Queries a peer through the node that the doctor connects to. If that fails and the peer's admin
- * port is bound to loopback, as `piko init` configures it, the query goes over the gossip port
- * instead.
+ * Queries a peer through the node that the doctor connects to. An admin port bound to loopback (the
+ * `piko init` default) cannot be reached this way, so the query for such a peer falls back to the
+ * gossip port.
  */
 async function queryPeer(target: AdminConfig, id: string): Promise<NodeResponse> {
   try {
@@ -90,12 +90,12 @@ async function queryLoopbackPeer(
 
 async function queryNode(target: StatusTarget): Promise<NodeResponse> {
   const operation = target.forward === '' ? 'the status' : `the status of ${target.forward}`
-  const local = await fetchStatus(target, { operation, path: 'cluster/nodes/local' })
+  const localNode = await fetchStatus(target, { operation, path: 'cluster/nodes/local' })
   const nodes = await fetchStatus(target, { operation, path: 'cluster/nodes' })
   const sentMs = Date.now()
   const report = await fetchStatus(target, { operation, path: 'node', isOptional: true })
   return {
-    id: (local as ClusterNodeStatus).id,
+    id: (localNode as ClusterNodeStatus).id,
     nodeStatuses: toStatusMap(nodes),
     report: report === undefined ? undefined : withClockOffset(report as NodeReport, sentMs),
   }
@@ -106,8 +106,8 @@ function toStatusMap(nodes: unknown): ReadonlyMap<string, string> {
 }
 
 /**
- * Adds the clock offset to a report that has just arrived, assuming it was created halfway through
- * the round trip.
+ * Adds the clock offset to a report that has just arrived, assuming that the node created the
+ * report halfway through the round trip.
  */
 function withClockOffset(report: NodeReport, sentMs: number): ReportWithClockOffset {
   return { ...report, aheadMs: Date.parse(report.time) - (sentMs + Date.now()) / 2 }

@@ -84,7 +84,8 @@ test('runClusterChecks: the storage check does not pass for nodes that do not re
 const problem = (code, since = 'T1') => ({ code, subject: '', text: 'bad', remedy: 'mend', since })
 
 test.each([...Object.keys(PROBLEM_CODES), 'of-a-later-release', 'constructor'])(
-  'runClusterChecks: the problem %s is merged into one finding, dated from its first occurrence',
+  'runClusterChecks: reports of the problem %s from several nodes become one ' +
+    'finding with the earliest start time',
   (code) => {
     const checks = runClusterChecks([
       node('n1', ['n2'], { problems: [problem(code, 'T2')] }),

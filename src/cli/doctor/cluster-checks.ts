@@ -66,7 +66,7 @@ const CHECKS: readonly {
       'tenants unprotected',
     find: findRuleWarnings,
   },
-  { check: 'networks', ok: 'no agent network is open to everyone', find: findOpenNetworks },
+  { check: 'networks', ok: 'all agent networks have access control', find: findOpenNetworks },
   {
     check: 'tokens',
     ok: 'no exposed port accepts tokens without TLS',
@@ -297,9 +297,10 @@ function mergeFindings<Node extends { readonly id: string }>(
   const findingsByDetail = new Map<string, { finding: Finding; ids: string[] }>()
   for (const node of nodes) {
     for (const finding of find(node)) {
-      const existing = findingsByDetail.get(finding.detail)
-      if (existing === undefined) findingsByDetail.set(finding.detail, { finding, ids: [node.id] })
-      else existing.ids.push(node.id)
+      const existingFinding = findingsByDetail.get(finding.detail)
+      if (existingFinding === undefined)
+        findingsByDetail.set(finding.detail, { finding, ids: [node.id] })
+      else existingFinding.ids.push(node.id)
     }
   }
   return Array.from(findingsByDetail.values(), ({ finding, ids }) => ({

@@ -12,14 +12,15 @@ type DnsResolver = Pick<Resolver, 'resolveSoa' | 'resolveCname'>
  */
 const NODE_SOA_MAILBOX = 'nobody.invalid'
 /**
- * DNS error codes that mean a name has no SOA record. `EBADRESP` indicates a CNAME-only answer,
- * which the wildcard record produces for a name that has no NS record.
+ * DNS error codes that mean a name has no SOA record. `EBADRESP` means that the answer contained
+ * only a CNAME. This happens when a name has no NS record and matches a wildcard CNAME record
+ * instead.
  */
 const NO_ZONE_CODES: ReadonlySet<string | undefined> = new Set(['ENOTFOUND', 'ENODATA', 'EBADRESP'])
 
 /**
  * Checks the NS delegations for `acme.dns.bind_addr` as a CA would see them: this machine's
- * recursive resolver must be able to follow each one to a node.
+ * recursive resolver must be able to follow each delegation to a Piko node.
  */
 export async function checkDelegations(
   delegations: readonly Delegation[],

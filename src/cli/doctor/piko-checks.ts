@@ -166,7 +166,8 @@ function describeConnection({ socket }: IncomingMessage): string {
   const { valid_from: validFrom, valid_to: validTo } = socket.getPeerCertificate()
   const remainingMs = Date.parse(validTo) - Date.now()
   const text = `${socket.getProtocol()}, certificate valid until ${validTo}`
-  // Scale the threshold for short-lived certificates: a six-day one is renewed with two days left.
+  // Scale the threshold for short-lived certificates: a six-day certificate is normally renewed
+  // only two days before expiry, which must not fail the check.
   const lifetimeMs = Date.parse(validTo) - Date.parse(validFrom)
   if (remainingMs > Math.min(EXPIRY_WARNING_THRESHOLD_MS, lifetimeMs / 6)) return text
   throw new CheckError(`${text}; it expires soon`, "renew the port's certificate")
@@ -189,7 +190,8 @@ function checkPort(rejection: DialError, target: PikoTarget): string {
   const wrongPortHint = explainWrongPort(rejection, buildListenerUrl(target.url, target.endpointId))
   if (wrongPortHint !== undefined) throw new CheckError(wrongPortHint)
   if (isFromNode) return 'the upstream port of a Piko node'
-  // The Go Piko sends no node header, so recognize it by its error responses.
+  // The Go implementation of Piko does not send NODE_HEADER, so recognize that server by its error
+  // responses.
   if (status === 401 && error !== undefined) return 'the upstream port of a Piko-compatible server'
   if (status === 400 || status === 426) return 'a WebSocket port'
   throw new CheckError(

@@ -29,8 +29,8 @@ const PACKET_BYTES = PING_COUNT * HEADER_BYTES
 
 /**
  * Opens a test tunnel and exchanges enough data to fill MTU-sized packets. Older nodes treat the
- * test tunnel as a real listener. Any requests they send through it are declined, and go to another
- * upstream.
+ * test tunnel as a real listener. This check declines any request that arrives on the tunnel, so
+ * the node retries the request on another upstream.
  */
 export async function checkTunnel(target: PikoTarget): Promise<string> {
   const { token, tenantId, tls, proxyUrl, timeoutMs } = target
@@ -105,20 +105,20 @@ function buildPingFrames(): Uint8Array {
 
 /** A transport wrapper that counts received bytes. */
 class CountingTransport implements Transport {
-  private readonly inner: Transport
+  private readonly innerTransport: Transport
   private remainingBytes = Number.POSITIVE_INFINITY
   private onReceived: () => void = () => {}
 
   constructor(inner: Transport) {
-    this.inner = inner
+    this.innerTransport = inner
   }
 
   get mutatesBuffers(): boolean {
-    return this.inner.mutatesBuffers
+    return this.innerTransport.mutatesBuffers
   }
 
   get bufferedBytes(): number {
-    return this.inner.bufferedBytes
+    return this.innerTransport.bufferedBytes
   }
 
   /** Calls `done` once `byteCount` bytes have been received. */
@@ -128,7 +128,7 @@ class CountingTransport implements Transport {
   }
 
   start(handler: TransportHandler): void {
-    this.inner.start({
+    this.innerTransport.start({
       bytes: (chunk) => {
         this.remainingBytes -= chunk.length
         if (this.remainingBytes <= 0) this.onReceived()
@@ -140,14 +140,14 @@ class CountingTransport implements Transport {
   }
 
   send(chunks: readonly Uint8Array[], byteLength: number): void {
-    this.inner.send(chunks, byteLength)
+    this.innerTransport.send(chunks, byteLength)
   }
 
   close(): void {
-    this.inner.close()
+    this.innerTransport.close()
   }
 
   destroy(): void {
-    this.inner.destroy()
+    this.innerTransport.destroy()
   }
 }

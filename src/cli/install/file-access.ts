@@ -34,8 +34,8 @@ export interface FileAccess {
   /** Whether the steps change file ownership, in which case the service must be stopped first. */
   readonly changesOwners: boolean
   /**
-   * Whether the configuration file is bind-mounted by itself, so that the service only sees a
-   * replaced file after a restart.
+   * Whether the configuration file is bind-mounted as a single file, without its directory. If the
+   * file is replaced, the service sees the new file only after a restart.
    */
   readonly isConfigFileMounted: boolean
   /** Directives to add to the unit file. */
@@ -88,12 +88,14 @@ function planChown(user: string, path: string): FileAccess['steps'] {
 
 export function planFileAccess(files: ServiceFiles, machine: Machine): FileAccess {
   const { user, cwd, configFile, ownsStateDir } = files
-  const state = files.stateDir === '' ? undefined : machine.realPath(resolve(cwd, files.stateDir))
+  const stateDirPath =
+    files.stateDir === '' ? undefined : machine.realPath(resolve(cwd, files.stateDir))
   const allFiles = configFile === undefined ? [] : [configFile, ...files.referencedFiles]
   const [config] = allFiles.map((path) => machine.realPath(resolve(cwd, path)))
-  // The service controls symlinks in its state directory, so root must not act on paths inside it.
+  // The service could plant symlinks to any file in its state directory, so the installer, which
+  // runs as root, must not follow paths in that directory.
   const isInStateDir = (path: string): boolean =>
-    getAncestors(path).some((directory) => isWithin(machine.realPath(directory), state))
+    getAncestors(path).some((directory) => isWithin(machine.realPath(directory), stateDirPath))
   const paths = allFiles.map((path) => resolve(cwd, path)).filter((path) => !isInStateDir(path))
   const readPaths = [...new Set(paths.map((path) => machine.realPath(path)))].filter(
     (path) => machine.stat(path) !== undefined,
@@ -104,7 +106,7 @@ export function planFileAccess(files: ServiceFiles, machine: Machine): FileAcces
   const adjustablePaths = readPaths.filter(
     (path) => dirname(path) === directory || isWithin(path, dedicatedDir),
   )
-  const writablePaths = ownsStateDir && state !== undefined ? [state] : []
+  const writablePaths = ownsStateDir && stateDirPath !== undefined ? [stateDirPath] : []
   for (const path of writablePaths) checkStateDir(path, config, machine)
 
   const directories = [...adjustablePaths, ...writablePaths]
@@ -134,14 +136,16 @@ export function planFileAccess(files: ServiceFiles, machine: Machine): FileAcces
   )
     .filter((path) => machine.stat(path) !== undefined && !readPaths.includes(path))
     .map((path) => `InaccessiblePaths="-${escapeUnitPath(path)}"`)
-  const isRelative = [...files.referencedFiles, files.stateDir].some((path) => /^[^/]/.test(path))
+  const hasRelativePaths = [...files.referencedFiles, files.stateDir].some((path) =>
+    /^[^/]/.test(path),
+  )
   const pathsToChown = writablePaths.filter((path) => !isOwnedBy(user, path, machine))
   return {
     changesOwners: pathsToChown.length > 0,
     isConfigFileMounted: config !== undefined && singleFileMounts.includes(config),
     steps: [...steps, ...pathsToChown.flatMap((path) => planChown(user, path))],
     directives: [
-      ...(isRelative ? [`WorkingDirectory=${escapeUnitPath(cwd)}/`] : []),
+      ...(hasRelativePaths ? [`WorkingDirectory=${escapeUnitPath(cwd)}/`] : []),
       ...[...new Set(tmpfsMounts)].map(
         (path) => `TemporaryFileSystem="${escapeUnitPath(path)}:ro"`,
       ),

@@ -115,7 +115,8 @@ export function readAgentService(invocation: InstallInvocation): Service {
         'another agent',
     )
   }
-  // By default, a join key allows the endpoints <name> and <name>--*.
+  // Derive the agent name from the endpoint: by default, a join key lets the agent <name> listen on
+  // the endpoints <name> and <name>--*.
   const [name = ''] = endpoint?.split('--') ?? []
   const needsName = usesEnrollment && connect.name === '' && !stateFiles.includes('agent.name')
   const extraFlags = [
@@ -129,7 +130,10 @@ function stateFlag(names: ServiceNames): string {
   return `--state-dir=${defaultStateDir(names)}`
 }
 
-/** Loads the settings without cross-section validation, which might require a state_dir. */
+/**
+ * Loads the settings without cross-section validation, which could fail because the installer has
+ * not added the default state_dir yet.
+ */
 function peekSettings(root: Section, { installFlags, argv, env }: InstallInvocation): Settings {
   return loadCommand({ root: section(root.fields), flags: installFlags, argv, env })
     .config as unknown as Settings

@@ -118,7 +118,7 @@ describe('systemd install plan for a server node', () => {
     },
   )
 
-  test('a hand-written systemd unit is backed up, and the install fails unless its state directory is kept', () => {
+  test('a hand-written systemd unit is backed up, and the install fails if state_dir differs from the directory that unit used', () => {
     const files = { [UNIT]: '--state-dir ${STATE_DIRECTORY}', '/var/lib/piko/records.json': '' }
     expect(() => planOf('/etc/piko', files)).toThrow('set state_dir to /var/lib/piko')
     const { text } = planOf('/etc/piko', files, { stateDir: '/var/lib/piko' })

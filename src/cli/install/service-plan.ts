@@ -93,8 +93,9 @@ export interface Plan {
 }
 
 /**
- * Plans the steps that install or upgrade a service. The last step asks systemd to restart it, so
- * an upgrade completes even if it drops the connection that the operator is using.
+ * Plans the steps that install or upgrade a service. The last step asks systemd to restart the
+ * service, so an upgrade completes even if the restart drops the connection that the operator is
+ * using.
  */
 export function planInstall(
   service: Service,
@@ -108,8 +109,8 @@ export function planInstall(
   const isHandWritten = previousUnit !== undefined && !previousUnit.startsWith(INSTALL_MARKER)
   const hasDefaultState = stateDir === defaultStateDir(names)
   if (isHandWritten && !hasDefaultState) checkPreviousStateDir(service, previousUnit, machine)
-  const isManaged = previousUnit !== undefined && !isHandWritten
-  if (isManaged) checkSecretsPreserved(service, machine)
+  const wasInstalledByPiko = previousUnit !== undefined && !isHandWritten
+  if (wasInstalledByPiko) checkSecretsPreserved(service, machine)
   const ownsStateDir = stateDir !== '' && !hasDefaultState
   const fileAccess = planFileAccess({ ...service, user, ownsStateDir }, machine)
   const { steps, directives, notes, changesOwners, isConfigFileMounted } = fileAccess
@@ -128,7 +129,7 @@ export function planInstall(
       ...planProgramInstall(program, machine),
       // Stop the service first. A running service could swap files during the chown, and its
       // systemd dynamic user would prevent the permanent user from being created.
-      ...(mayBeRunning && (!isManaged || changesOwners)
+      ...(mayBeRunning && (!wasInstalledByPiko || changesOwners)
         ? [commandStep('systemctl', 'stop', unit)]
         : []),
       commandStep('systemd-sysusers', '--inline', `u ${user} - "${names.description}"`),
@@ -168,7 +169,8 @@ function checkSecretsPreserved(
 
 /**
  * Rejects an install that would abandon existing state. The units in deploy/systemd override a
- * node's state_dir, so its state is not in the configured directory.
+ * node's state_dir, so a node that ran under one of those units has its state outside the
+ * configured directory.
  */
 function checkPreviousStateDir(
   { names, stateDir }: Service,
@@ -192,17 +194,17 @@ function checkPreviousStateDir(
  * running process keeps the old one.
  */
 function planProgramInstall({ file, node }: ProgramFiles, machine: Machine): Step[] {
-  const isVisible = (path: string): boolean =>
+  const isVisibleToService = (path: string): boolean =>
     !isHiddenBySandbox(path) && findPrivateAncestor(path, machine) === undefined
   const copy = (from: string, to: string): Step[] => [
     commandStep('install', '-D', '-m', '755', from, `${to}.new`),
     commandStep('mv', '-f', `${to}.new`, to),
   ]
-  const isInPlace = machine.realPath(PROGRAM_PATH) === file && isVisible(file)
+  const isInPlace = machine.realPath(PROGRAM_PATH) === file && isVisibleToService(file)
   const steps = isInPlace ? [] : copy(file, PROGRAM_PATH)
   const target = join(NODE_DIR, 'node')
   if (node === undefined || node === target) return steps
-  if (!isVisible(node)) return [...steps, ...copy(node, target)]
+  if (!isVisibleToService(node)) return [...steps, ...copy(node, target)]
   // Use a symlink, so that updates to the system's Node take effect.
   return [
     ...steps,
@@ -237,8 +239,8 @@ function planPrivateFiles({
 }
 
 /**
- * Plans the removal of a service. Keeps the state, the user that owns it, and the program, which
- * other services may use.
+ * Plans the removal of a service. Keeps the state directory and the user that owns it. Also keeps
+ * the `piko` binary, which other services may use.
  */
 export function planUninstall({ unit, privateDir }: ServiceNames, machine: Machine): Plan {
   const unitPath = join(UNIT_DIR, unit)

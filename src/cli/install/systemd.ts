@@ -28,13 +28,13 @@ export function checkSystemd(): void {
 
 /** Formats the steps as shell commands, omitting secrets. */
 export function formatSteps(steps: readonly Step[]): string {
-  const texts = steps.map((step) => {
+  const formattedSteps = steps.map((step) => {
     if ('command' in step) return `${step.command.map(shellQuote).join(' ')}\n`
     const header = `# write ${step.file}, mode ${step.mode.toString(8)}`
     if (step.isSecret) return `${header}; its content is not shown\n`
     return `${header}:\n${String(step.content).replaceAll(/^(?=.)/gm, '    ')}`
   })
-  return texts.join('')
+  return formattedSteps.join('')
 }
 
 /** Runs the steps in order. Throws at the first failure. */

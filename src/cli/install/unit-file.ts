@@ -99,12 +99,12 @@ WantedBy=multi-user.target
  */
 export function quoteExecArgument(text: string): string {
   if (/^[\w.:/=,-]+$/.test(text)) return text
-  const escaped = text
+  const escapedText = text
     .replaceAll(/["\\]/g, String.raw`\$&`)
     .replaceAll(/[%$]/g, '$&$&')
     .replaceAll(
       /\p{Cc}/gu,
       (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
     )
-  return `"${escaped}"`
+  return `"${escapedText}"`
 }

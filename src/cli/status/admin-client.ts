@@ -87,8 +87,8 @@ export async function callApi(config: AdminConfig, call: ApiCall): Promise<unkno
   const createError = (reason: string) =>
     new AdminError('request', `failed to ${operation}: ${reason}`)
   const response = await sendAdminRequest(config, request, createError)
-  const parsed = tryParseJson(response.text)
-  if (response.status === 200 && parsed !== undefined) return parsed
+  const parsedBody = tryParseJson(response.text)
+  if (response.status === 200 && parsedBody !== undefined) return parsedBody
   const reason = explainRefusal(response, config)
   if (reason !== '') throw createError(reason)
   const hint = 'either the node runs an older version, or this is not an admin port'
@@ -123,7 +123,7 @@ async function sendAdminRequest(
   const response = await new AdminClient(target)
     .exchange(request, signal)
     .catch((error: unknown) => {
-      // Do not set `cause`, because the reason already includes its message.
+      // Do not set `cause`, because the new message already includes the original error's message.
       throw createError(
         signal.aborted
           ? `${url} did not respond within ${formatDuration(TIMEOUT_MS)}`

@@ -23,7 +23,7 @@ export function formatTable(headings: readonly string[], rows: readonly TableRow
   const numericColumns = headings.map((_heading, column) =>
     rows.some((row) => typeof row[column] === 'number'),
   )
-  const line = (row: readonly string[]): string =>
+  const formatRow = (row: readonly string[]): string =>
     widths
       .map((columnWidth, column) => {
         const padding = ' '.repeat(columnWidth - displayWidth(row[column] ?? ''))
@@ -33,7 +33,7 @@ export function formatTable(headings: readonly string[], rows: readonly TableRow
       })
       .join(COLUMN_GAP)
       .trimEnd()
-  return [headings, ...cells].map((row) => `${line(row)}\n`).join('')
+  return [headings, ...cells].map((row) => `${formatRow(row)}\n`).join('')
 }
 
 /** Formats a value as a single printable line, or '-' if it is empty. */

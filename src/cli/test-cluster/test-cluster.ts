@@ -168,7 +168,8 @@ export class TestCluster {
     const ephemeralPortFlags = [...PORTS, 'cluster.gossip'].map(
       (name) => `--${name}.bind-addr=${HOST}:0`,
     )
-    // Advertise the load balancers, since that is what users connect to.
+    // Use the load balancers' addresses as the node's public URLs, since users connect to those
+    // addresses.
     const publicUrls = this.balancers
       .filter(([name]) => name !== 'admin')
       .map(([name, { port }]) => `--${name}.public-url=http://localhost:${port}`)

@@ -22,8 +22,8 @@ function serializeSection(section: Section, config: unknown): object {
 }
 
 /**
- * Whether the value is empty although the setting does not allow that. It must be omitted, or the
- * output could not be loaded again.
+ * Whether the value is empty and the setting rejects empty values. Such a setting must be omitted,
+ * or the output could not be loaded again.
  */
 function isForbiddenEmpty(setting: Setting, value: unknown): boolean {
   if (setting.node === 'section' || setting.options.ifEmpty !== 'refused') return false

@@ -43,7 +43,7 @@ export function* settingRows<Root extends Section>(
       ? [latestValue, latestConfig]
       : [startupValue, startupConfig]
     const value = serializeValue(effectiveValue.setting, effectiveValue.value)
-    const isSame =
+    const matchesLatestValue =
       JSON.stringify(value) ===
       JSON.stringify(serializeValue(latestValue.setting, latestValue.value))
     yield {
@@ -51,7 +51,7 @@ export function* settingRows<Root extends Section>(
       value,
       source: valueSources.get(name) ?? 'default',
       reloads,
-      needsRestart: !isSame,
+      needsRestart: !matchesLatestValue,
     }
   }
 }

@@ -20,8 +20,8 @@ function formatListDefault({
 }
 
 /**
- * Whether the field's zero value is a meaningful default: the first choice, or 0 for an optional
- * number.
+ * Whether the field has a default to display even if none was declared. An optional choice defaults
+ * to its first option, and an optional number to 0.
  */
 function hasImplicitDefault({ type, options }: Field<unknown>): boolean {
   const isNumericOrChoice = ['choice', 'duration', 'bytes', 'integer', 'number'].includes(type)

@@ -26,7 +26,7 @@ export class Diagnostics {
   readonly warnings: ConfigDiagnostic[] = []
   private readonly source: SourceFile | undefined
   /** Display names of list items, by path. */
-  private readonly names = new Map<string, string>()
+  private readonly itemNamesByPath = new Map<string, string>()
 
   constructor(source: SourceFile | undefined) {
     this.source = source
@@ -34,12 +34,12 @@ export class Diagnostics {
 
   /** Sets the display name of the list item at `path`, for messages about its settings. */
   setItemName(path: readonly string[], name: string): void {
-    this.names.set(path.join('.'), name)
+    this.itemNamesByPath.set(path.join('.'), name)
   }
 
   /**
-   * Reports an error in the setting at `path`. The message is prefixed with its sections, like a
-   * wrapped Go error.
+   * Reports an error in the setting at `path`. The message is prefixed with the enclosing section
+   * names, as in `proxy: tls: missing cert`.
    */
   report(path: readonly string[], message: string, origin: Origin, details: Details = {}): void {
     this.list.push(this.describe(path, message, origin, details))
@@ -83,7 +83,7 @@ export class Diagnostics {
   }
 
   private toDisplayNames(path: readonly string[]): string[] {
-    return path.map((name, i) => this.names.get(path.slice(0, i + 1).join('.')) ?? name)
+    return path.map((name, i) => this.itemNamesByPath.get(path.slice(0, i + 1).join('.')) ?? name)
   }
 
   private locate(origin: Origin): Partial<ConfigDiagnostic> {

@@ -22,9 +22,11 @@ export function formatDiagnostic(diagnostic: ConfigDiagnostic): string {
     `${formatLocation(diagnostic)}${diagnostic.text}`,
     ...formatSourceExcerpt(diagnostic),
   ]
-  // The source line already shows the value, unless it came from a variable.
-  const visible = found === undefined || sourceLine?.includes(found.replaceAll('"', '')) === true
-  if (!visible) lines.push(`  found: ${found}`)
+  // Print the value only if the source line does not show it, e.g. because the value came from a
+  // variable.
+  const isValueShown =
+    found === undefined || sourceLine?.includes(found.replaceAll('"', '')) === true
+  if (!isValueShown) lines.push(`  found: ${found}`)
   if (allowed !== undefined) lines.push(...wrapText('  allowed: ', allowed))
   if (suggestion !== undefined) lines.push(`  did you mean ${suggestion}?`)
   return lines.map(replaceControls).join('\n')
@@ -44,16 +46,18 @@ function formatSourceExcerpt({
 }: ConfigDiagnostic): string[] {
   if (sourceLine === undefined || sourceLine.trim() === '') return []
   // Masking a secret can shorten the line, so it may end before the error column.
-  const isLong = column > CONTEXT_COLUMNS && sourceLine.length >= column
-  const startColumn = isLong ? column - CONTEXT_COLUMNS : 0
+  const shouldTrimStart = column > CONTEXT_COLUMNS && sourceLine.length >= column
+  const startColumn = shouldTrimStart ? column - CONTEXT_COLUMNS : 0
   const visibleText = sourceLine.slice(startColumn, startColumn + COLUMNS - 10)
   const excerpt = startColumn === 0 ? visibleText : `…${visibleText.slice(1)}`
   const offset = column - 1 - startColumn
   const lineNumber = String(line).padStart(5)
   const caret = '^'.repeat(Math.max(1, Math.min(width, excerpt.length - offset)))
   const margin = ' '.repeat(lineNumber.length)
-  const code = `${lineNumber} | ${excerpt.replaceAll('\t', ' ')}`
-  return offset > excerpt.length ? [code] : [code, `${margin} | ${' '.repeat(offset)}${caret}`]
+  const numberedLine = `${lineNumber} | ${excerpt.replaceAll('\t', ' ')}`
+  return offset > excerpt.length
+    ? [numberedLine]
+    : [numberedLine, `${margin} | ${' '.repeat(offset)}${caret}`]
 }
 
 /**

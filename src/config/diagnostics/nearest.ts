@@ -3,11 +3,11 @@
  * is close enough.
  */
 export function findClosestMatch(input: string, candidates: Iterable<string>): string | undefined {
-  const normalized = normalizeName(input)
+  const normalizedInput = normalizeName(input)
   let bestMatch: string | undefined
-  let bestDistance = Math.max(1, Math.floor(normalized.length / 3)) + 1
+  let bestDistance = Math.max(1, Math.floor(normalizedInput.length / 3)) + 1
   for (const candidate of candidates) {
-    const distance = editDistance(normalized, normalizeName(candidate), bestDistance)
+    const distance = editDistance(normalizedInput, normalizeName(candidate), bestDistance)
     if (distance < bestDistance) {
       bestMatch = candidate
       bestDistance = distance
@@ -23,8 +23,8 @@ function normalizeName(name: string): string {
 
 /**
  * Computes the optimal string alignment distance: the number of insertions, deletions,
- * substitutions and adjacent transpositions. Returns `limit` early if the distance must be at least
- * that.
+ * substitutions and adjacent transpositions. Returns `limit` early if the distance is certain to be
+ * `limit` or more.
  *
  *          s e c r e t     each cell is the minimum of left + 1, above + 1,
  *        0 1 2 3 4 5 6     diagonal + (0 if equal, else 1), and, for a

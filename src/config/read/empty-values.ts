@@ -48,9 +48,9 @@ export class EmptyValueChecker {
   }
 
   /**
-   * Reports a value in the file that is probably empty by accident, and returns true if it was
-   * rejected. This happens when a template variable is unset, or when YAML reads text starting with
-   * `&` or `#` as an anchor or comment.
+   * Reports a value in the file that is probably empty by accident, and returns true if the value
+   * was rejected. Values become empty by accident when a template variable is unset, or when YAML
+   * reads text starting with `&` or `#` as an anchor or comment.
    */
   rejectEmptyNode(setting: Setting, settingPath: SettingPath): boolean {
     const emptyKind = settingPath.node && classifyEmpty(settingPath.node, setting)

@@ -60,13 +60,13 @@ export function resolveFileContents(
 }
 
 /**
- * Decides between a setting and its `_file` variant if both are set. A flag overrides the
- * configuration file; otherwise they conflict.
+ * Decides between a setting and its `_file` variant if both are set. If exactly one of them comes
+ * from a flag, that one wins. Otherwise the result is `neither`, which is an error.
  */
 function resolveConflict(file: ChildSetting, content: ChildSetting, origins: SectionOrigins) {
-  const isFlag = origins.getFlag(file) !== undefined
-  if (isFlag === (origins.getFlag(content) !== undefined)) return 'neither'
-  return isFlag ? 'file' : 'content'
+  const isFileSetByFlag = origins.getFlag(file) !== undefined
+  if (isFileSetByFlag === (origins.getFlag(content) !== undefined)) return 'neither'
+  return isFileSetByFlag ? 'file' : 'content'
 }
 
 function readContent(
@@ -87,13 +87,13 @@ function readContent(
     diagnostics.report(settingPath.path, message, getOrigin(file, origins), { found: path })
     return undefined
   }
-  const parsed =
+  const parseResult =
     'refused' in readResult ? readResult : field.parse(readResult.text, getDisplayName(settingPath))
-  if ('refused' in parsed) {
+  if ('refused' in parseResult) {
     const message =
       'refused' in readResult
         ? `${getDisplayName(settingPath)} ${readResult.refused}`
-        : parsed.refused
+        : parseResult.refused
     if (field.options.mayBeErased === true) {
       diagnostics.warn(
         settingPath.path,
@@ -116,7 +116,7 @@ function readContent(
   }
   const watchedValue =
     field.options.followsFile === true ? field.fromFile?.(path, readResult.text) : undefined
-  return watchedValue ?? parsed.value
+  return watchedValue ?? parseResult.value
 }
 
 function getOrigin(child: ChildSetting, origins: SectionOrigins): Origin {

@@ -119,7 +119,8 @@ class FlagParser {
     const earlierOccurrences = this.flags.get(name) ?? []
     this.flags.set(name, [...earlierOccurrences, { rawName, text }])
     if (leaf.setting.node !== 'field') return
-    // Repeating a flag overrides it, but different values under two aliases are ambiguous.
+    // If a flag is repeated, the last value wins. Two aliases of one flag with different values are
+    // ambiguous, so they are an error.
     const conflictingFlag = earlierOccurrences.find(
       (occurrence) =>
         occurrence.text !== text &&

@@ -135,19 +135,22 @@ function findUnquotedAddress(
   text: string,
   tokens: readonly CST.Token[],
 ): YamlDiagnostic | undefined {
-  const address = /\[[\da-f.]*:[\da-f.]*:[\da-f:.]*(?:%\w+)?\]:\d+/iy
+  const addressPattern = /\[[\da-f.]*:[\da-f.]*:[\da-f:.]*(?:%\w+)?\]:\d+/iy
   for (const { type, offset } of tokens) {
-    address.lastIndex = offset
-    const found = type === 'flow-collection' ? address.exec(text)?.[0] : undefined
-    if (found === undefined) continue
-    const range = { start: offset, end: offset + found.length }
-    const message = `YAML reads [ as a list; write the address in quotes: "${found}"`
+    addressPattern.lastIndex = offset
+    const matchedAddress = type === 'flow-collection' ? addressPattern.exec(text)?.[0] : undefined
+    if (matchedAddress === undefined) continue
+    const range = { start: offset, end: offset + matchedAddress.length }
+    const message = `YAML reads [ as a list; write the address in quotes: "${matchedAddress}"`
     return { text: message, range, quotesSource: true, isAboutValue: true }
   }
   return undefined
 }
 
-/** Finds the unclosed quote or bracket. The parser itself reports the end of the file. */
+/**
+ * Finds the unclosed quote or bracket. The YAML parser's own error only points at the end of the
+ * file.
+ */
 function findUnclosedDelimiter(tokens: readonly CST.Token[]): Range | undefined {
   const unclosedTokens = tokens.filter(
     (token) =>

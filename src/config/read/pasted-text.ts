@@ -25,7 +25,7 @@ export function findPasteArtifact(value: string): string | undefined {
 export function* findUnusualSpaces(text: string): Generator<{ offset: number; name: string }> {
   for (const { 0: match, index } of text.matchAll(SPACE_IN_YAML_SYNTAX)) {
     const offset = index + match.length - 1
-    // In `- two words`, the space is part of the value.
+    // In a list item such as `- two words`, the space between the words is part of the value.
     const isInValue = /\w$/.test(match.slice(0, -1)) && text[offset + 1] !== ':'
     if (!isInValue) yield { offset, name: describeSpace(match.slice(-1)) }
   }

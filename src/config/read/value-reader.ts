@@ -111,17 +111,17 @@ export class ValueReader {
     const fileValues = rawFileItems?.map((raw) => this.parse(list.of, settingPath, raw))
     const flagValues = rawFlagItems.map((raw) => this.parse(list.of, settingPath, raw))
     const values = flags.length > 0 ? flagValues : (fileValues ?? list.initial)
-    const refused = list.options.check?.(values)
-    if (refused !== undefined)
-      this.diagnostics.report(settingPath.path, refused, getKeyOrigin(settingPath))
+    const validationError = list.options.check?.(values)
+    if (validationError !== undefined)
+      this.diagnostics.report(settingPath.path, validationError, getKeyOrigin(settingPath))
     if (list.options.required === true && values.length === 0)
       reportMissing(this.diagnostics, settingPath)
     return values
   }
 
   /**
-   * Reports a list that resolved to empty, as `[null]` and `["${VAR:}"]` do, if its policy forbids
-   * that.
+   * Applies the `ifEmpty` policy to a list that resolved to no items, such as `[null]` or
+   * `["${VAR:}"]`.
    */
   private checkEmptyList(list: List<unknown>, settingPath: SettingPath): void {
     const { node } = settingPath
@@ -207,8 +207,8 @@ export class ValueReader {
 
   /** Expands the variables in a value. Returns an empty array if it expands to nothing. */
   private expandValue(field: Field<unknown>, settingPath: SettingPath, node: YamlText): RawValue[] {
-    // Treat the value as secret if the field masks more of it than the URL masking that all source
-    // lines get.
+    // Error messages quote the source line with secrets in URLs masked. If the field's own mask
+    // gives a different result, URL masking is not enough, so hide the whole value.
     const isSecret =
       field.secret === true || (field.mask ?? maskUrls)(node.text) !== maskUrls(node.text)
     const origin = { range: node, hide: isSecret ? 'value' : 'nothing' } as const
@@ -236,11 +236,11 @@ export class ValueReader {
       (requiresAllVariables(field, text) || (mustNotBeEmpty && /^[\s,]*$/.test(text)))
     ) {
       const [state, hint] = isEmpty ? EMPTY_WORDING : INCOMPLETE_WORDING
-      const isOptional = !isEmpty || ifEmpty !== 'refused'
+      const allowsEmptyVariable = !isEmpty || ifEmpty !== 'refused'
       return reject(
         `is ${state}, because the variable ${missingVariable} is empty or not set`,
         'a non-empty value in ' +
-          `${missingVariable}${isOptional ? `; or \${${missingVariable}:} ${hint}` : ''}`,
+          `${missingVariable}${allowsEmptyVariable ? `; or \${${missingVariable}:} ${hint}` : ''}`,
       )
     }
     return text !== '' || node.text === '' ? [{ text, origin }] : []
@@ -259,22 +259,23 @@ export class ValueReader {
     }
     const isEmptyValue =
       field.options.ifEmpty === 'refused' && text === '' && !settingPath.isConfigCheckOutput
-    const parsed = isEmptyValue
+    const parseResult = isEmptyValue
       ? { refused: `${getDisplayName(settingPath)} has an empty member` }
       : field.parse(text, getDisplayName(settingPath))
-    const refused = 'refused' in parsed ? parsed.refused : this.validateFile(field, parsed.value)
-    if (refused === undefined && 'value' in parsed) {
+    const validationError =
+      'refused' in parseResult ? parseResult.refused : this.validateFile(field, parseResult.value)
+    if (validationError === undefined && 'value' in parseResult) {
       const warning = field.getWarning?.(text)
       const name = getDisplayName(settingPath)
       if (warning !== undefined)
         this.diagnostics.warn(settingPath.path, `${name} ${warning}`, origin)
-      return parsed.value
+      return parseResult.value
     }
     const found = field.secret === true ? undefined : quoteTruncated((field.mask ?? maskUrls)(text))
     const { allowed, choices = [] } = field
     const suggestion = findClosestMatch(text, choices)
     const details = { found, allowed, suggestion }
-    this.diagnostics.report(settingPath.path, refused as string, origin, details)
+    this.diagnostics.report(settingPath.path, validationError as string, origin, details)
     return field.initial
   }
 
@@ -327,8 +328,8 @@ function findUnexpandedSecret(field: Field<unknown>, text: string): string | und
 }
 
 /**
- * Splits a comma-separated list. Empty items are dropped. If the field forbids empty items, they
- * are kept so that `parse` rejects them.
+ * Splits a comma-separated list. Empty items are normally dropped. If the field forbids empty
+ * items, they are kept so that `parse` can report them as errors.
  */
 function splitList({ of: itemField }: List<unknown>, raw: RawValue): RawValue[] {
   const parts = raw.text.split(',').map((part) => part.trim())

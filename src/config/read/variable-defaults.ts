@@ -13,7 +13,10 @@ import { getDisplayName, type SettingPath } from './setting-path.ts'
 export class VariableDefaults {
   private readonly env: Environment
   private readonly diagnostics: Diagnostics
-  /** URL variables that a flag or file has overridden with a different origin. */
+  /**
+   * Names of the environment variables, such as PIKO_URL, whose URL a flag or file has replaced
+   * with a URL of a different origin.
+   */
   private readonly overriddenUrls = new Set<string>()
 
   constructor(env: Environment, diagnostics: Diagnostics) {
@@ -61,17 +64,19 @@ export class VariableDefaults {
     const origin = { flag: variable }
     if (sentTo !== undefined && this.overriddenUrls.has(sentTo)) {
       const message =
-        `${variable} is not sent, because it belongs to the URL in ${sentTo} and a flag or ` +
-        `the configuration file sets a different URL; unset ${sentTo} to send it anyway`
+        `${variable} is not used: that token is only for the URL in ${sentTo}, but a flag or ` +
+        `the configuration file sets a different URL; unset ${sentTo} to use the token anyway`
       this.diagnostics.warn(settingPath.path, message, origin)
       return field.initial
     }
-    const parsed = field.parse(
+    const parseResult = field.parse(
       field.type === 'url' ? toHttpUrl(text) : text,
       getDisplayName(settingPath),
     )
-    if ('value' in parsed) return parsed.value
-    this.diagnostics.report(settingPath.path, parsed.refused, origin, { allowed: field.allowed })
+    if ('value' in parseResult) return parseResult.value
+    this.diagnostics.report(settingPath.path, parseResult.refused, origin, {
+      allowed: field.allowed,
+    })
     return field.initial
   }
 }

@@ -88,7 +88,10 @@ const ALIAS_EXPANSION_MAX = 20_000
 const TAGS = new Set(['str', 'int', 'float', 'bool', 'null', 'map', 'seq'])
 
 interface AnchorEntry {
-  /** The anchored node. Undefined while it is still being built, which reveals a circular alias. */
+  /**
+   * The anchored node. Undefined while the node is still being built, so an alias that finds it
+   * undefined is circular.
+   */
   built?: YamlNode
   count: number
 }

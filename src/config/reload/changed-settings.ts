@@ -12,10 +12,11 @@ export function findChangedSettings(
   const oldValues = [...walkSettingValues(root, before)]
   const newValues = [...walkSettingValues(root, after)]
   return newValues.filter((entry, index) => {
-    // Ignore a changed value that comes from a file that the program watches itself. The next entry
-    // is the value's `_file` setting, and a change to that path is reported separately.
-    const isInFile = oldValues[index + 1]?.value !== '' && newValues[index + 1]?.value !== ''
-    if (entry.setting.options.followsFile === true && isInFile) return false
+    // The program re-reads the file of a `followsFile` setting itself, so new content is not a
+    // configuration change. The file's path is the next entry (the `_file` setting), which is
+    // compared separately.
+    const isReadFromFile = oldValues[index + 1]?.value !== '' && newValues[index + 1]?.value !== ''
+    if (entry.setting.options.followsFile === true && isReadFromFile) return false
     return !isSame(entry, oldValues[index]?.value, entry.value)
   })
 }

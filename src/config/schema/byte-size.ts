@@ -30,11 +30,12 @@ export function parseByteSize(text: string): number | undefined {
   const unitBytes = (UNIT_BYTES as Partial<Record<string, number>>)[unit.toLowerCase()]
   if (whole === undefined || unitBytes === undefined) return undefined
   // Use BigInt, because 4.1 × 10⁹ is not a whole number in floating point.
-  const scaled = BigInt(whole.replaceAll('_', '') + fraction) * BigInt(unitBytes)
+  const scaledBytes = BigInt(whole.replaceAll('_', '') + fraction) * BigInt(unitBytes)
   const scale = 10n ** BigInt(fraction.length)
-  const bytes = Number(scaled / scale)
-  // Zero often means unlimited, so never round down to it.
-  if (scaled % scale !== 0n && (unitBytes === 1 || bytes === 0)) return undefined
+  const bytes = Number(scaledBytes / scale)
+  // Reject a fractional byte count, and any size that would round down to 0, which often means
+  // unlimited.
+  if (scaledBytes % scale !== 0n && (unitBytes === 1 || bytes === 0)) return undefined
   return Number.isSafeInteger(bytes) ? bytes : undefined
 }
 

@@ -54,8 +54,8 @@ export interface FieldOptions<Value = unknown> {
   /** The environment variable to read if no flag or file sets the value. */
   readonly variable?: string
   /**
-   * For a token read from an environment variable: the name of the variable that holds the URL it
-   * may be sent to. The URL setting must be declared first.
+   * For a token read from an environment variable: the name of the matching URL variable, such as
+   * PIKO_URL. The token is meant only for that URL. The URL setting must be declared first.
    */
   readonly sentTo?: string
   /** If true, the setting has no flag. */
@@ -137,18 +137,21 @@ export function defineField<Value>(
     initial: initialValue(kind, options.default),
     isEmpty,
     parse(text, name) {
-      const parsed = kind.parse(text, name)
-      if ('refused' in parsed) return parsed
-      if (options.required && isEmpty(parsed.value)) return { refused: `missing ${name}` }
-      const refused = options.check?.(parsed.value)
-      return refused === undefined ? parsed : { refused }
+      const parseResult = kind.parse(text, name)
+      if ('refused' in parseResult) return parseResult
+      if (options.required && isEmpty(parseResult.value)) return { refused: `missing ${name}` }
+      const refused = options.check?.(parseResult.value)
+      return refused === undefined ? parseResult : { refused }
     },
   }
 }
 
 function initialValue<Value>(kind: FieldKind<Value>, text?: string | number | boolean): Value {
   if (text === undefined) return kind.empty
-  const parsed = kind.parse(String(text), 'default')
-  assert('value' in parsed, `the default of a ${kind.type} setting must be valid, but is ${text}`)
-  return parsed.value
+  const parseResult = kind.parse(String(text), 'default')
+  assert(
+    'value' in parseResult,
+    `the default of a ${kind.type} setting must be valid, but is ${text}`,
+  )
+  return parseResult.value
 }

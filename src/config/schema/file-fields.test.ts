@@ -73,7 +73,7 @@ test('settings inside list items can read their values from files', () => {
   expect(tenants[0]?.auth.name).toBe('bob')
 })
 
-test('a flag for a setting overrides its _file variant in the config file, and vice versa', () => {
+test('if a setting and its _file variant are both set, the one given as a flag overrides the config file', () => {
   const name = write('name', 'bob\n')
   const inFile = load(`auth:\n  name_file: ${name}\n`, ['--auth.name', 'ann']).auth
   expect(inFile).toMatchObject({ name: 'ann', nameFile: '' })

@@ -46,10 +46,10 @@ type WithFile<Key extends string, Value> = Readonly<Record<Key, Field<Value>>> &
  *     token: abc                    config.token holds the value either way; trailing line
  *     token_file: /run/token        breaks in the file are removed
  *
- * Setting both is an error, except that a flag for one overrides the other in the configuration
- * file. The file is read with the configuration and on every reload, and changing it triggers a
- * reload. With `followsFile`, a secret's `reveal()` reads the file on every call, so each new
- * connection uses the current token.
+ * Setting both is an error, unless one comes from a flag and the other from the configuration file.
+ * The flag then wins. The referenced file is read at startup and on every reload, and changing that
+ * file triggers a reload. With `followsFile`, a secret's `reveal()` reads the file on every call,
+ * so each new connection uses the current token.
  */
 export function withFileVariant<const Key extends string, Value>(
   key: Key,

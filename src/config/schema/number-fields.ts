@@ -26,8 +26,8 @@ type BytesOptions = FieldOptions<number> & {
 }
 
 /**
- * The longest allowed duration. Node's timers are limited to 31 bits of milliseconds, slightly more
- * than this, and longer ones fire immediately.
+ * The longest allowed duration. This is just below Node's timer limit of 2^31 - 1 ms. A timer with
+ * a longer delay would fire immediately.
  */
 const TIMER_DURATION_MAX = '596h'
 const NS_PER_MS = 1e6
@@ -89,8 +89,8 @@ export function duration(options: DurationOptions): Field<number> {
       if (/^-[\d.]/.test(text)) return { refused: `${name} cannot be negative` }
       const value = parseDuration(text)
       if (value === undefined) return { refused: `${name} is not a duration` }
-      const rounded = Math.round(value * NS_PER_MS) / NS_PER_MS
-      return checkRange(rounded, name, { min, max, formatLimit: formatDuration })
+      const roundedMs = Math.round(value * NS_PER_MS) / NS_PER_MS
+      return checkRange(roundedMs, name, { min, max, formatLimit: formatDuration })
     },
     format: formatDuration,
   }

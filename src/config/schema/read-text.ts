@@ -68,14 +68,15 @@ export function decodeText(bytes: Buffer): FileText {
 }
 
 /**
- * Detects DER: a SEQUENCE (X.690 §8.9) whose length matches the file, or one with a long-form
- * length (over 127 bytes), which is never valid UTF-8.
+ * Whether the bytes are DER, which starts with an ASN.1 SEQUENCE (X.690 §8.9). A long-form length
+ * (over 127 bytes) is conclusive, because its encoding is never valid UTF-8. A short-form length
+ * must match the file size.
  */
 export function isDer(bytes: Buffer): boolean {
   const [tag, length = 0] = bytes
   if (tag !== 0x30) return false
   if (length >= 0x80) return length <= 0x83
-  // A short SEQUENCE could also be text starting with `0`. Every DER key contains an object
-  // identifier (tag 6), a byte that does not occur in text.
+  // The SEQUENCE tag (0x30) is also ASCII `0`, so the file could still be text. Also require the
+  // object identifier tag (0x06), which occurs in every DER key but not in text.
   return length === bytes.length - 2 && bytes.includes(0x06)
 }

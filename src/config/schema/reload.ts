@@ -3,7 +3,7 @@
  *
  * - `false`: after a restart.
  * - `true`: immediately on reload.
- * - `'workers'`: when a worker process starts. A program with workers replaces them on reload.
+ * - `'workers'`: when a worker process starts. A reload restarts the workers, if any.
  */
 export type ReloadMode = boolean | 'workers'
 

@@ -45,8 +45,8 @@ export function secret(options: FieldOptions<SecretText> & EmptyPolicy): Field<S
 }
 
 /**
- * Defines a secret shared with other parties. It is used byte for byte, so suspicious characters
- * only cause a warning.
+ * Defines a secret shared with other parties. It is used byte for byte, so stray whitespace or
+ * quotes are kept, with a warning.
  */
 export function sharedSecret(options: FieldOptions<SecretText>): Field<SecretText> {
   return defineField(
@@ -113,8 +113,8 @@ export function address(options: AddressOptions): Field<HostPort | undefined> {
     json: { type: 'string', pattern: String.raw`^(\[[0-9a-fA-F:.]+\]|[^:\[\]\s/]*):\d{1,5}$` },
     parse(value, name) {
       if (value === '') return mayBeEmpty ? { value: undefined } : { refused: `missing ${name}` }
-      const parsed = parseHostPort(value)
-      return parsed === undefined ? { refused: `${name} is not an address` } : { value: parsed }
+      const hostPort = parseHostPort(value)
+      return hostPort === undefined ? { refused: `${name} is not an address` } : { value: hostPort }
     },
     format: (value) => (value === undefined ? '' : formatHostPort(value)),
   }

@@ -50,7 +50,7 @@ type ChunkedState = 'chunk-size' | 'chunk-data' | 'chunk-end' | 'trailers'
  * The caller pushes the bytes that followed the head, even if there are none, and then every chunk
  * until `done` or `violation` is set. Bytes that `push` does not consume are not part of the body.
  * An empty body is `done` on construction, but `sink.end` is deferred to the first `push` or
- * `finish`, so it never runs before the caller holds a reference to the decoder.
+ * `finish`, so that the callback never runs before the caller holds a reference to the decoder.
  */
 export class BodyDecoder {
   private readonly sink: BodyHandler

@@ -37,8 +37,8 @@ export class HeadReader {
 
   /**
    * `headBytesMax` includes the terminating empty line. With `allowsBareLineFeeds`, lines may end
-   * with a bare LF and are returned unmodified. The returned text may then extend past the end of
-   * the head, which is its first empty line.
+   * with a bare LF and are returned unmodified. The returned text may then include body bytes, so
+   * the caller must split it at the first empty line.
    */
   constructor(headBytesMax: number, decodeLatin1: DecodeLatin1, allowsBareLineFeeds = false) {
     this.allowsBareLineFeeds = allowsBareLineFeeds

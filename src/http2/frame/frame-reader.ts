@@ -73,7 +73,10 @@ export class FrameReader {
     this.offset = 0
   }
 
-  /** Returns the next frame, or undefined if more bytes are needed. A Violation is terminal. */
+  /**
+   * Returns the next frame, or undefined if more bytes are needed. Parsing cannot continue after a
+   * FrameViolation.
+   */
   next(): Frame | FrameViolation | undefined {
     const { chunk, header } = this
     while (this.prefaceOffset < PREFACE.length && this.offset < chunk.length) {
@@ -145,7 +148,7 @@ function parseFrame(header: Uint8Array, rawPayload: Uint8Array): Frame | FrameVi
   const start = padLengthBytes + (hasPriority ? PRIORITY_BYTES : 0)
   if (start === 0) return { type, flags, streamId, length, payload: rawPayload }
   if (start > length)
-    return new FrameViolation(ErrorCode.frameSize, 'a frame too short for its flags')
+    return new FrameViolation(ErrorCode.frameSize, 'frame too short for padding or priority')
   const end = length - (padLengthBytes === 0 ? 0 : (rawPayload[0] as number))
   if (end < start) return new FrameViolation(ErrorCode.protocol, 'more padding than payload')
   // Priorities are ignored (§5.3.2), but a self-dependency is invalid (RFC 7540 §5.3.1).

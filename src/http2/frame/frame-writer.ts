@@ -3,8 +3,9 @@ import { Flag, FrameType, HEADER_BYTES, NO_BYTES, PAYLOAD_BYTES_MAX, writeUint32
 /** The transport of a connection. */
 export interface FrameOutput {
   /**
-   * Sends bytes to the peer. The bytes are immutable, so they can be batched until the end of the
-   * event-loop iteration. The only connection method that `write` may call is `setCongested(true)`.
+   * Sends bytes to the peer. The caller never modifies `bytes` afterwards, so the transport may
+   * queue the buffer without copying it. The only connection method that `write` may call is
+   * `setCongested(true)`.
    */
   write(bytes: Uint8Array): void
 }

@@ -31,8 +31,9 @@ export class HeaderDecoder {
   #error: string | undefined
 
   /**
-   * `tableBytesMax` is our SETTINGS_HEADER_TABLE_SIZE and applies from the first block. A peer may
-   * use 4,096 bytes until it has received that setting, so a connection cannot start with less.
+   * `tableBytesMax` is our SETTINGS_HEADER_TABLE_SIZE and applies from the first block. On a real
+   * connection it must be at least 4,096, the default size that the peer uses until our SETTINGS
+   * arrive.
    */
   constructor(tableBytesMax: number) {
     this.#tableBytesMax = tableBytesMax
@@ -77,8 +78,8 @@ export class HeaderDecoder {
   }
 
   /**
-   * Reads a field (§3.2). Returns undefined for a literal that fits neither `remainingBytes` nor
-   * the table.
+   * Reads a field (§3.2). Skips a literal and returns undefined if the literal exceeds
+   * `remainingBytes` and will not be stored in the dynamic table.
    */
   #readField(reader: BlockReader, remainingBytes: number): TableEntry | undefined {
     if (reader.isNextRepresentation(INDEXED)) return this.#lookUp(reader, reader.integer(INDEXED))

@@ -1,4 +1,7 @@
-/** The end-of-string symbol. Its leading bits are used as padding; it must never appear in full. */
+/**
+ * The end-of-string symbol. Its leading bits are used as padding; the complete code must never
+ * appear in a string.
+ */
 export const EOS = 256
 
 /** The length of each symbol's code (RFC 7541 Appendix B). */

@@ -15,7 +15,7 @@ const STATE_COUNT = EOS_STATE + 1
  * The transition table. Each step consumes four bits and emits at most one symbol, because the
  * shortest code has five bits.
  *
- *     STEPS[state << 4 | bits] = symbol << 16 | HAS_SYMBOL | next state << 4
+ *     TRANSITIONS[state << 4 | bits] = symbol << 16 | HAS_SYMBOL | next state << 4
  */
 const TRANSITIONS = new Uint32Array(STATE_COUNT << 4)
 const HAS_SYMBOL = 1

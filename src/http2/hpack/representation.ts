@@ -4,7 +4,7 @@
  * means that the name follows as a string.
  *
  *     1xxxxxxx  field index                                §6.1    INDEXED
- *     01xxxxxx  name index, value; added to the table      §6.2.1  INCREMENTAL
+ *     01xxxxxx  name index, value; added to the table      §6.2.1  INCREMENTAL_INDEXING
  *     001xxxxx  new maximum table size                     §6.3    SIZE_UPDATE
  *     0001xxxx  name index, value; no hop may index it     §6.2.3  NEVER_INDEXED
  *     0000xxxx  name index, value; not added to the table  §6.2.2  NOT_INDEXED

@@ -30,8 +30,8 @@ export interface StreamOwner extends SenderOwner, WindowOwner {
   /** The most recent timestamp passed to the connection. */
   readonly nowMs: number
   /**
-   * Adjusts the connection's count of buffered bytes. An increase may reset any stream, including
-   * the calling stream.
+   * Adjusts the connection's count of buffered bytes. If this exceeds a buffer limit, any stream
+   * may be reset, including the calling stream.
    */
   adjustBufferedBytes(byteCount: number): void
   /** Removes a closed stream. Called before the stream's handler is notified. */
@@ -237,8 +237,8 @@ export class Http2Stream implements Stream, SenderHandler, BufferHolder {
   }
 
   evict(limit: 'own' | 'budget'): void {
-    const name = limit === 'own' ? 'the per-connection limit' : 'limits.max_buffered_bytes'
-    const detail = `buffered bytes exceed ${name}`
+    const limitName = limit === 'own' ? 'the per-connection limit' : 'limits.max_buffered_bytes'
+    const detail = `buffered bytes exceed ${limitName}`
     this.abort({ kind: 'held-too-much', code: ErrorCode.enhanceYourCalm, detail })
   }
 
@@ -271,11 +271,11 @@ export class Http2Stream implements Stream, SenderHandler, BufferHolder {
       // CONNECT tunnels and responses to HEAD, 204 and 304 have no content (RFC 9110 §6.4.1,
       // §9.3.6).
       this.isTunnel = this.opensTunnel(status)
-      const isEmpty = this.method === 'HEAD' || status === 204 || status === 304
-      if (!this.isTunnel) this.expectedBytes = isEmpty ? 0 : length
+      const hasNoContent = this.method === 'HEAD' || status === 204 || status === 304
+      if (!this.isTunnel) this.expectedBytes = hasNoContent ? 0 : length
       this.hasHead = true
     }
-    if (isLast && !this.hasHead) return malformedCause('a 1xx that ends the stream')
+    if (isLast && !this.hasHead) return malformedCause('END_STREAM on a 1xx response')
     if (isLast && (this.expectedBytes ?? 0) > 0)
       return malformedCause('less DATA than content-length')
     if (!this.isDiscardingInput) this.handler?.head?.(head, this.hasHead && !isLast)

@@ -23,7 +23,10 @@ export interface StreamSetOwner extends FrameOutput {
   clockMs?(): number
 }
 
-/** A connection's streams and the state they share. Push is unsupported, so all IDs are odd. */
+/**
+ * A connection's streams and the state they share. Server push is unsupported, so all streams are
+ * client-initiated and have odd IDs.
+ */
 export class StreamSet implements StreamOwner, BufferHolderSet {
   readonly config: ConnectionConfig
   readonly isServer: boolean

@@ -55,8 +55,8 @@ export interface Stream {
   /**
    * Acknowledges that received bytes were processed, which replenishes the flow-control window.
    * Bytes count against the buffer limits until this call, `finish`, `reset` or an abnormal close.
-   * Do not wait for more data before calling this: after many small chunks, delivery pauses until
-   * they are consumed.
+   * Waiting for more data before calling this can deadlock, because delivery pauses once many small
+   * chunks are unacknowledged.
    */
   consumed(byteCount: number): void
 }
@@ -65,7 +65,7 @@ export interface Stream {
 export interface StreamHandler {
   /** Client only: a 1xx or final response head. If there is no body, `end` follows immediately. */
   head?(head: ResponseHead, hasBody: boolean): void
-  /** Body data, which is immutable and may be retained. */
+  /** Receives body data. The handler may keep `bytes` without copying, but must not modify them. */
   data(bytes: Uint8Array): void
   /** The peer's message is complete and matches its declared length. */
   end(trailers: Readonly<RawHeaders>): void
@@ -74,7 +74,7 @@ export interface StreamHandler {
   /**
    * Called last, when the stream closes. `cause` is undefined if both the request and the response
    * completed, or if `finish` was called. A reset after `end` does not invalidate the peer's
-   * message, because servers use it to stop an upload (RFC 9113 §8.1).
+   * message, because servers use a reset to stop an upload (RFC 9113 §8.1).
    */
   closed(cause: CloseCause | undefined): void
 }

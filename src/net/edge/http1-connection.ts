@@ -110,7 +110,7 @@ export class Http1Connection implements RequestHandler, WithDeadline {
   private isHalfClosed = false
   /** Whether the in-flight request is the last one on this connection. */
   private isLastRequest = false
-  /** When the periodic timer first found the connection idle, or 0 if it has not yet. */
+  /** When the periodic timer first found the connection idle, or 0 until then. */
   private idleSinceMs = 0
   slot = 0
   deadlineMs = Number.POSITIVE_INFINITY

@@ -96,8 +96,9 @@ export class Http1ResponseWriter implements ResponseWriter, Flushable {
 
   head({ status, reason, headers }: ResponseHead, framing: BodyFraming): void {
     this.framingKind = this.chooseFraming(framing)
-    // Disable keep-alive if the body is close-delimited, or if no 100 Continue was sent: the client
-    // may then send either the body or its next request (RFC 9110 §10.1.1).
+    // Disable keep-alive if the body is close-delimited, or if the client is still waiting for 100
+    // Continue. In the latter case, the next bytes could be either the body or a new request (RFC
+    // 9110 §10.1.1).
     if (this.isAwaitingContinue || this.framingKind === 'close') this.connection.disableKeepAlive()
     this.writeHead(`${VERSION} ${status} ${reason}\r\n`, headers)
     this.scheduleFlush()

@@ -37,7 +37,7 @@ export function toNodeJsRequestHead({ head, socket }: ClientRequest) {
 export class LocalRequest {
   private readonly request: ClientRequest
   private readonly abortController = new AbortController()
-  private readonly deadline: NodeJS.Timeout | undefined
+  private readonly bodyTimer: NodeJS.Timeout | undefined
   readonly method: string
   /** The request target in origin-form, or `*` for OPTIONS. */
   readonly url: string
@@ -60,7 +60,7 @@ export class LocalRequest {
     this.socket = head.socket
     this.isUpgrade = request instanceof Http1Request && request.isUpgrade && !request.hasBody
     if (!request.body.isComplete)
-      this.deadline = setTimeout(() => this.onBodyTimeout(), bodyTimeoutMs)
+      this.bodyTimer = setTimeout(() => this.onBodyTimeout(), bodyTimeoutMs)
     request.begin({
       onClientDone: () => this.onClientDone(),
       reply: (reply) => this.replyAndClose(reply),
@@ -99,7 +99,7 @@ export class LocalRequest {
   /** Sends the response, unless the request was aborted. Any unread body is discarded. */
   reply(reply: Reply): void {
     const { body, response } = this.request
-    clearTimeout(this.deadline)
+    clearTimeout(this.bodyTimer)
     if (!body.isComplete) body.discard()
     if ('stream' in reply) void this.stream(reply)
     else if (!this.signal.aborted) response.sendReply(reply)
@@ -113,7 +113,7 @@ export class LocalRequest {
   }
 
   private onClientDone(): void {
-    clearTimeout(this.deadline)
+    clearTimeout(this.bodyTimer)
     this.abortController.abort()
   }
 
@@ -125,8 +125,8 @@ export class LocalRequest {
     const { response } = this.request
     if (this.signal.aborted) return void stream.destroy()
     this.signal.addEventListener('abort', () => stream.destroy())
-    let drained = (): void => {}
-    response.attach({ drained: () => drained(), closed: () => {} })
+    let onDrained = (): void => {}
+    response.attach({ drained: () => onDrained(), closed: () => {} })
     const reason = STATUS_CODES[status] ?? ''
     const isHeadRequest = this.method === 'HEAD'
     const contentLengthHeader = byteCount === undefined ? [] : ['content-length', String(byteCount)]
@@ -150,7 +150,7 @@ export class LocalRequest {
     try {
       for await (const bytes of stream as AsyncIterable<Uint8Array>) {
         sentBytes += bytes.length
-        if (!response.data(bytes)) await new Promise<void>((resolve) => (drained = resolve))
+        if (!response.data(bytes)) await new Promise<void>((resolve) => (onDrained = resolve))
       }
       if (sentBytes < (byteCount ?? 0)) response.abort()
       else response.end([])

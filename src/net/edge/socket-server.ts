@@ -85,14 +85,14 @@ function configureTls(server: TlsServer, { tls, onHandshakeFailed }: PortTlsConf
  * preface.
  */
 function readPreface(socket: Socket, callback: (isHttp2: boolean) => void): void {
-  let received: Buffer = Buffer.alloc(0)
+  let receivedData: Buffer = Buffer.alloc(0)
   readFirstBytes(socket, {
     onChunk: (chunk) => {
-      received = received.length === 0 ? chunk : Buffer.concat([received, chunk])
-      return !isPartialPreface(received)
+      receivedData = receivedData.length === 0 ? chunk : Buffer.concat([receivedData, chunk])
+      return !isPartialPreface(receivedData)
     },
     timeoutMs: PREFACE_TIMEOUT_MS,
-    done: () => callback(received.subarray(0, PREFACE.length).equals(PREFACE)),
+    done: () => callback(receivedData.subarray(0, PREFACE.length).equals(PREFACE)),
   })
 }
 

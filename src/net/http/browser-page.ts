@@ -48,9 +48,9 @@ export function isPageNavigation(method: string, headers: Readonly<RawHeaders>):
 
 /**
  * Whether the request is a browser navigation. Browsers send Sec-Fetch-Mode only to secure origins,
- * and Accept alone is not enough, because Java's HTTP client also asks for text/html. A navigation
- * that a service worker re-fetches with its own options has the mode `same-origin` (see the Request
- * constructor in the Fetch standard) but keeps its other headers.
+ * and Accept alone is not enough, because Java's HTTP client also asks for text/html. A service
+ * worker that re-fetches a navigation can change its mode to `same-origin` (see the Request
+ * constructor in the Fetch standard). Those requests are recognized by their other headers.
  */
 export function isNavigation(headers: Readonly<RawHeaders>): boolean {
   const mode = headerValue(headers, 'sec-fetch-mode')

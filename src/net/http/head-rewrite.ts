@@ -46,8 +46,8 @@ export class HeadRewriter {
     const hasRules = [settings.requestHeaders, settings.responseHeaders].some(
       ({ set, setFromFile, remove }) => set.length + setFromFile.length + remove.length > 0,
     )
-    const isNeeded = hasRules || settings.hostHeader !== 'preserve'
-    return isNeeded ? new HeadRewriter(settings, service) : undefined
+    const needsRewrite = hasRules || settings.hostHeader !== 'preserve'
+    return needsRewrite ? new HeadRewriter(settings, service) : undefined
   }
 
   private constructor(settings: HeadRewriteSettings, service: RewriteTarget) {
@@ -62,7 +62,8 @@ export class HeadRewriter {
   /** Returns the request headers to send to the service. */
   request(method: string, headers: Readonly<RawHeaders>): RawHeaders {
     const { requestRules, hostHeader, service } = this
-    // A TRACE response would echo the injected values back to the client (RFC 9110 §9.3.8).
+    // Do not add headers to a TRACE request. Their values may be secret, and the response would
+    // echo them to the client (RFC 9110 §9.3.8).
     const rewrittenHeaders =
       method === 'TRACE' ? requestRules.strip(headers) : requestRules.apply(headers)
     if (hostHeader === 'preserve') return rewrittenHeaders

@@ -120,7 +120,7 @@ export class HeaderRules {
 
 /**
  * Normalizes a header name for comparison. CGI-style servers treat `X_User` like `X-User` (RFC 3875
- * §4.1.18).
+ * §4.1.18), so a rule must match both spellings or a client could bypass it.
  */
 function normalizeName(name: string): string {
   return name.toLowerCase().replaceAll(/[^a-z0-9]/g, '-')

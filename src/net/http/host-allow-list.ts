@@ -20,8 +20,8 @@ export class HostAllowList {
   private readonly allowsAny: boolean
 
   /**
-   * `configured` holds host names, suffixes like `.example.com`, or `*` for any name. `localNames`
-   * holds additional names of this machine and its ports.
+   * `configuredNames` holds host names, suffixes like `.example.com`, or `*` for any name.
+   * `localNames` holds additional names of this machine and its ports.
    */
   constructor(configuredNames: readonly string[], localNames: readonly string[] = []) {
     const allPatterns = configuredNames.flatMap((name) => parseEntry(name) ?? [])

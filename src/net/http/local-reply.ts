@@ -7,10 +7,11 @@ export interface LocalReply {
   readonly error: string
   /**
    * The body format. `gateway` and `request` are JSON errors, which differ in content type and
-   * trailing newline to match the Go Piko. `empty` sends only `body`, if set.
+   * trailing newline to match the Go Piko. With `empty`, no JSON is generated, and `body` is sent
+   * as is if set.
    */
   readonly kind: 'gateway' | 'request' | 'empty'
-  /** Why the request failed, for metrics. Undefined means that Piko rejected it. */
+  /** Why the request failed, for metrics. Undefined means that Piko rejected the request. */
   readonly cause?: ErrorCause
   /** The specific failure, for logs. Sent to the client as `reason` if `showsDetail` is set. */
   readonly detail?: string | undefined

@@ -43,7 +43,10 @@ export class AllowList {
     this.entries = entries.map(parseEntry).filter((entry) => typeof entry !== 'string')
   }
 
-  /** Whether an entry matches the target without DNS resolution: an IP by CIDR, a name by name. */
+  /**
+   * Whether an entry matches the target without DNS resolution: IP addresses are compared with CIDR
+   * entries, and host names with host name entries.
+   */
   matches(target: HostPort): boolean {
     const { host, port } = target
     if (parseIp(host) !== undefined) return this.permits(target, host)
@@ -53,8 +56,8 @@ export class AllowList {
   }
 
   /**
-   * Whether an entry lists exactly this host name, as opposed to matching it by wildcard. The name
-   * then comes from the operator, not a caller.
+   * Whether an entry lists exactly this host name, as opposed to matching it by wildcard. An exact
+   * match means that the operator chose the name, whereas a wildcard lets the client choose.
    */
   matchesExactly({ host, port }: HostPort): boolean {
     return this.entriesForPort(port).some(({ name }) => name === host)

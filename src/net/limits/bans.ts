@@ -126,9 +126,9 @@ export class BanManager {
   }
 
   private add(address: string, nowMs: number): void {
-    const isNew = this.banList.remainingMs(address, nowMs) === 0
+    const isNewBan = this.banList.remainingMs(address, nowMs) === 0
     this.banList.ban(address, nowMs)
-    if (isNew) this.options.onBan?.(address)
+    if (isNewBan) this.options.onBan?.(address)
   }
 
   private canBan(address: string): boolean {

@@ -31,8 +31,8 @@ export class CidrSet {
 
   includes(address: string): boolean {
     if (this.isEmpty) return false
-    const cached = this.cache.get(address)
-    if (cached !== undefined) return cached
+    const cachedResult = this.cache.get(address)
+    if (cachedResult !== undefined) return cachedResult
     const isIncluded = this.cidrs.check(address, ipFamily(address))
     this.cache.set(address, isIncluded)
     return isIncluded

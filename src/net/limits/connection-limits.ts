@@ -10,9 +10,9 @@ import { FirstByteWaiter } from './first-byte-wait.ts'
 import { PacedQueue } from './paced-queue.ts'
 
 /**
- * The number of bytes that each accepted connection counts towards the next minor GC. A connection
- * allocates about half this much, mostly short-lived. A connection flood thus triggers frequent
- * short GCs instead of one long pause that delays requests.
+ * The estimated garbage per accepted connection, about twice the actual allocation. It is reported
+ * to YoungGenerationGc, which runs a minor GC whenever enough garbage has accumulated. A connection
+ * flood thus causes frequent short GCs instead of one long pause.
  */
 const MEMORY_PER_CONNECTION_BYTES = 65_536
 
@@ -35,7 +35,7 @@ export interface ConnectionLimitsOptions {
    */
   readonly exemptCidrs: CidrSet
   readonly bans?: BanManager
-  /** Triggers minor GCs. Each accepted connection counts towards its threshold. */
+  /** Runs minor GCs to free the short-lived memory that accepting connections allocates. */
   readonly youngGc?: YoungGenerationGc
   readonly onExceeded: (limit: ConnectionLimit, address: string) => void
 }
@@ -189,8 +189,8 @@ export class ConnectionLimits {
   }
 
   /**
-   * Applies all limits, including the total that Node normally enforces. Returns false if the
-   * connection was refused or tarpitted.
+   * Applies all limits, including the total connection limit, which is otherwise left to Node's
+   * `maxConnections`. Returns false if the connection was refused or tarpitted.
    */
   admit(socket: Socket, rejectionResponse: string): boolean {
     if (this.max > 0 && this.openCount >= this.max) {

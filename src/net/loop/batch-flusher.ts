@@ -8,15 +8,15 @@ export interface Flushable {
  * `setImmediate`, which runs after all readable sockets have been read and before the loop blocks.
  */
 export class BatchFlusher {
-  private pending: Flushable[] = []
-  private readonly run = (): void => {
-    const batch = this.pending
-    this.pending = []
+  private pendingFlushables: Flushable[] = []
+  private readonly flushAll = (): void => {
+    const batch = this.pendingFlushables
+    this.pendingFlushables = []
     for (const flushable of batch) flushable.flushWrites()
   }
 
   /** Schedules a flush. `flushable` must not be added again until it has been flushed. */
   add(flushable: Flushable): void {
-    if (this.pending.push(flushable) === 1) setImmediate(this.run)
+    if (this.pendingFlushables.push(flushable) === 1) setImmediate(this.flushAll)
   }
 }

@@ -6,31 +6,31 @@ export interface DelayedFlushable {
 const DELAY_MS = 5
 
 /**
- * Flushes non-urgent output after a few milliseconds, unless another write has carried it first.
- * All objects share one timer.
+ * Flushes non-urgent output after a few milliseconds, unless the output was already sent along with
+ * another write. All objects share one timer.
  */
 export class DelayedFlusher {
-  private readonly pending = new Set<DelayedFlushable>()
+  private readonly pendingFlushables = new Set<DelayedFlushable>()
   private timer: NodeJS.Timeout | undefined
-  private readonly run = (): void => {
-    for (const flushable of this.pending) {
-      this.pending.delete(flushable)
+  private readonly flushAll = (): void => {
+    for (const flushable of this.pendingFlushables) {
+      this.pendingFlushables.delete(flushable)
       flushable.flush()
     }
   }
 
   /**
-   * Schedules a delayed flush. The timer restarts whenever the pending set becomes non-empty, so it
-   * never fires under steady traffic.
+   * Schedules a delayed flush. The timer restarts whenever the pending set becomes non-empty. Under
+   * steady traffic, other writes keep emptying the set, so the timer never fires.
    */
   add(flushable: DelayedFlushable): void {
-    if (this.pending.size === 0)
-      this.timer = this.timer?.refresh() ?? setTimeout(this.run, DELAY_MS)
-    this.pending.add(flushable)
+    if (this.pendingFlushables.size === 0)
+      this.timer = this.timer?.refresh() ?? setTimeout(this.flushAll, DELAY_MS)
+    this.pendingFlushables.add(flushable)
   }
 
   /** Cancels the flush, because the output was sent along with another write. */
   delete(flushable: DelayedFlushable): void {
-    this.pending.delete(flushable)
+    this.pendingFlushables.delete(flushable)
   }
 }

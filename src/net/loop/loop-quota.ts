@@ -4,8 +4,8 @@ import type { Socket } from 'node:net'
 const CLIENT_QUOTA_MS = 1
 
 /**
- * The maximum number of later event-loop iterations that a quota overrun is charged to. The cap is
- * needed because a suspended process would look like a huge overrun.
+ * A client that overruns its quota skips later event-loop iterations to compensate, up to this
+ * many. The cap is needed because a suspended process would look like a huge overrun.
  */
 const DEBT_ITERATIONS_MAX = 16
 
@@ -23,8 +23,8 @@ const DEBT_ITERATIONS_MAX = 16
 export class LoopQuota {
   readonly quotaMs: number
   /**
-   * Time charged to the quota so far. It is refilled only after reaching `quotaMs`, so most
-   * event-loop iterations need no refill callback.
+   * Time charged to the quota so far. The quota is refilled only once this reaches `quotaMs`, so
+   * most event-loop iterations need no refill callback.
    */
   private usedMs = 0
   private readonly waiters = new Set<() => void>()
@@ -75,8 +75,9 @@ export class LoopQuota {
 
 /**
  * Returns a socket 'data' listener that calls `read` while the event-loop quota lasts. When the
- * quota is exhausted, the chunk is pushed back into the socket. This keeps it ahead of EOF, and
- * preserves it if the socket is handed over. While `isExempt` returns true, reads bypass the quota.
+ * quota is exhausted, the chunk is pushed back into the socket. The chunk is then still delivered
+ * before EOF, and is not lost if the socket is handed over. While `isExempt` returns true, reads
+ * bypass the quota.
  */
 export function readWithQuota(
   socket: Socket,

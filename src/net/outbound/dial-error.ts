@@ -80,6 +80,8 @@ export function isProxyPortResponse({ headers }: IncomingMessage): boolean {
 
 /** Extracts the `error` property from the JSON body of a Piko error response. */
 export function parseErrorBody(body: string): string | undefined {
-  const parsed = tryParseJson(body)
-  return isObject(parsed) && typeof parsed['error'] === 'string' ? parsed['error'] : undefined
+  const parsedBody = tryParseJson(body)
+  return isObject(parsedBody) && typeof parsedBody['error'] === 'string'
+    ? parsedBody['error']
+    : undefined
 }

@@ -28,8 +28,9 @@ export interface OutboundRequest extends RouteTarget {
 export async function sendRequest(request: OutboundRequest): Promise<IncomingMessage> {
   const { url, method, path, body, signal, connections: agent } = request
   // Node omits Content-Length for a DELETE, so its body would be parsed as the next request.
-  const length = body === undefined ? {} : { 'content-length': Buffer.byteLength(body) }
-  const headers = { ...request.headers, ...length }
+  const contentLengthHeader =
+    body === undefined ? {} : { 'content-length': Buffer.byteLength(body) }
+  const headers = { ...request.headers, ...contentLengthHeader }
   const { connection } = resolveRoute(request, signal)
   const options = { ...connection, ...(path !== undefined && { path }), method, headers, signal }
   return new Promise((resolve, reject) => {
@@ -70,7 +71,7 @@ export async function readBytes(
 /** Creates a keep-alive connection pool. Idle connections stay open until `destroy` is called. */
 export function createKeepAliveAgent(idleSocketsMax = 1): Agent {
   const agent = new Agent({ keepAlive: true, maxFreeSockets: idleSocketsMax })
-  // An Agent ignores a request's `createConnection`, but does receive it in the options.
+  // A node:http Agent ignores the per-request `createConnection` option, so call it explicitly.
   agent.createConnection = (options, callback = () => {}) =>
     (options as CreateConnection).createConnection?.(options, callback)
   return agent

@@ -45,14 +45,15 @@ export function resolveRoute(target: RouteTarget, signal: AbortSignal): Outbound
     const connection = directConnection({ ...target, dialer, signal })
     return { connection, describe: () => url.origin }
   }
-  const name = describeProxy(proxy)
+  const proxyDescription = describeProxy(proxy)
   let isTunnelOpen = false
   const open = async (): Promise<Socket> => {
     const socket = await connectThroughProxy(proxy, url, { dialer, signal })
     isTunnelOpen = true
     return socket
   }
-  const describe = (): string => (isTunnelOpen ? `${url.origin} through ${name}` : name)
+  const describe = (): string =>
+    isTunnelOpen ? `${url.origin} through ${proxyDescription}` : proxyDescription
   return { connection: customConnection(open, target), describe }
 }
 

@@ -1,8 +1,9 @@
 import type { ReceiveBudget } from '../../std/receive-budget.ts'
 
 /**
- * Lets receive windows grow as long as total growth plus buffered bytes stays within a limit. It
- * never resets a stream: every stream can always fill its initial window.
+ * Lets receive windows grow as long as total growth plus buffered bytes stays within a limit.
+ * Reaching the limit only stops growth and never resets a stream: every stream can always fill its
+ * initial window.
  */
 export class WindowGrowthBudget implements ReceiveBudget {
   private remainingBytes: number

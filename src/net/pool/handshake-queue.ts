@@ -4,8 +4,8 @@ import { FairQueue } from '../../std/fair-queue.ts'
 export type StartDial = (release: () => void) => void
 
 /**
- * Maximum concurrent TLS handshakes. It is low because they may all be processed in one event-loop
- * iteration.
+ * Maximum concurrent TLS handshakes. The limit is low because handshakes are CPU-intensive and may
+ * all run in the same event-loop iteration.
  */
 export const CONCURRENT_HANDSHAKES_MAX = 2
 

@@ -34,9 +34,9 @@ const FAILURE_TTL_MS = 10_000
 
 /**
  * Detects whether a TLS service supports HTTP/1.1. Servers select the ALPN protocol by their own
- * preference (RFC 7301 §3.2), so the probe must offer only `http/1.1`. The service must select it
- * explicitly: a Go server that supports only `h2` completes the handshake without selecting
- * anything.
+ * preference (RFC 7301 §3.2), so the probe must offer only `http/1.1`. The service must select
+ * `http/1.1` explicitly: a Go server that supports only `h2` completes the handshake without
+ * selecting anything.
  *
  *        ┌── a later handshake does not select it ───┐
  *        ▼                                           │

@@ -23,9 +23,9 @@ export class Http2ResponseBody {
   /** `stream` must not have received anything yet. */
   constructor(stream: ClientHttp2Stream) {
     this.stream = stream
-    // No event or property exposes END_STREAM. However, it is the only case in which Node pushes
-    // EOF while the stream is still open; after a reset or a lost connection, Node closes the
-    // stream first.
+    // No event or property exposes END_STREAM. To detect it, intercept `push`: Node pushes EOF to a
+    // stream that is still open only on END_STREAM. After a reset or a lost connection, Node closes
+    // the stream first.
     const push = stream.push.bind(stream)
     stream.push = (chunk: unknown, encoding) => {
       if (chunk === null && !stream.closed) this.hasEndStream = true

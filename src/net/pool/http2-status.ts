@@ -17,8 +17,12 @@ export async function probeHttp2(
   headers: RawHeaders,
 ): Promise<number> {
   const socket = new Http2Socket(tcpSocket, new BatchFlusher())
-  const host = { write: (bytes: Uint8Array) => socket.write(bytes), onClosed: ignore }
-  const connection = new ClientConnection(DEFAULT_CONNECTION_CONFIG, host, performance.now())
+  const connectionOwner = { write: (bytes: Uint8Array) => socket.write(bytes), onClosed: ignore }
+  const connection = new ClientConnection(
+    DEFAULT_CONNECTION_CONFIG,
+    connectionOwner,
+    performance.now(),
+  )
   socket.start(connection)
   return new Promise((resolve, reject) => {
     connection.open({ ...toHttp2RequestHead('GET', target, headers), scheme: 'http' }, false, {

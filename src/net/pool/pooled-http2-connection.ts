@@ -17,8 +17,8 @@ const HEADERS_MAX = 2_000
 
 /**
  * The connection is retired after this many stream resets by either side. Servers close a
- * connection, with all its requests, when they see too many: nginx when 385 streams arrive at once,
- * and Node after 1,000 cancelled or malformed requests.
+ * connection, with all its requests, when they see too many resets: nginx when 385 streams arrive
+ * at once, and Node after 1,000 cancelled or malformed requests.
  */
 const RESETS_MAX = 100
 
@@ -77,13 +77,13 @@ export class PooledHttp2Connection implements ConnectionOwner {
   private unreadBytes = 0
   private lastUsedMs = performance.now()
   /**
-   * When the oldest request since the last data from the service was sent. Used to detect a dead
-   * connection.
+   * When this connection started waiting for the service. Set by sending a request, and cleared
+   * when any data arrives. Used to detect a dead connection.
    */
   private awaitingDataSinceMs: number | undefined
   /**
-   * Whether a request has completed on this connection. If so, a later failure may be an idle close
-   * by the service.
+   * Whether a request has completed on this connection. If so, a later failure may only mean that
+   * the service's keep-alive timeout has expired.
    */
   hasServedRequest = false
 

@@ -26,7 +26,7 @@ type WriteCallback = (error?: Error | null) => void
 const PENDING_BYTES_MAX = 64 * 1024
 
 /**
- * The number of reads after which a response becomes subject to the event-loop quota. Each TLS
+ * After this many reads, a response gets only limited time in each event-loop iteration. Each TLS
  * record is one read, however small, so a service that writes a few bytes at a time could otherwise
  * monopolize the event loop.
  */
@@ -48,8 +48,8 @@ export class PooledSocket implements Flushable {
   private redial: (() => void) | undefined
   user: PooledSocketHandler | undefined
   /**
-   * Whether the socket has served a request before. If so, a failure may be an idle close by the
-   * service.
+   * Whether the socket has served a request before. If so, a failure may only mean that the
+   * service's keep-alive timeout has expired.
    */
   isReused = false
   /**
@@ -104,7 +104,10 @@ export class PooledSocket implements Flushable {
     })
   }
 
-  /** Pins the socket to one client connection, because it may now be authenticated as a user. */
+  /**
+   * Pins the socket to one client connection, because the service may now treat every request on
+   * the socket as coming from that client's user.
+   */
   pinTo(connectionId: string | undefined): void {
     if (connectionId === undefined) this.isUnreusable = true
     else this.pinnedConnectionId = connectionId
@@ -185,12 +188,12 @@ export class PooledSocket implements Flushable {
   connect(socket: Socket): void {
     this.socket = socket
     this.deferWriteErrors(socket)
-    // Idle sockets bypass the quota: unexpected data must close the socket before another request
-    // can take it.
+    // Reads on an idle socket are never throttled: unexpected data must close the socket before
+    // another request can take it.
     const read = (chunk: Buffer): void => void this.read(chunk)
-    const isExempt = (): boolean =>
+    const isExemptFromQuota = (): boolean =>
       this.user === undefined || this.receivedBytes === 0 || this.readCount < QUOTA_EXEMPT_READS
-    this.onData = readWithQuota(socket, this.quota, read, isExempt)
+    this.onData = readWithQuota(socket, this.quota, read, isExemptFromQuota)
     socket.on('data', this.onData)
     socket.on('end', this.onEnd)
     socket.on('drain', this.onDrain)

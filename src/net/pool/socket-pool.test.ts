@@ -117,7 +117,7 @@ test('PooledSocket: batches all writes of an event-loop iteration', async () => 
   expect(socket.writableLength).toBe(0)
 })
 
-test('SocketPool: a socket idle for too long for the current request is skipped but stays in the pool', async () => {
+test('SocketPool: a socket that exceeds the idle time limit of one request is skipped but stays in the pool', async () => {
   const from = pool()
   const pooled = await dialled(from)
   from.release(pooled)

@@ -38,8 +38,8 @@ export interface SocketPoolOptions {
   readonly keepAliveMs: number
   readonly flusher: BatchFlusher
   /**
-   * The cached result of probing the service for HTTP/1.1 support. While it is positive, each
-   * handshake revalidates it with ALPN.
+   * The cached result of probing the service for HTTP/1.1 support. While the cache says that
+   * HTTP/1.1 is supported, each TLS handshake rechecks this with ALPN.
    */
   readonly offer?: Pick<Http1AlpnProbe, 'isHttp1Supported' | 'invalidate'> | undefined
   /** Limits concurrent handshakes with a TLS service. */
@@ -51,7 +51,7 @@ export interface SocketPoolOptions {
  * because the service is least likely to have closed the most recently used one.
  *
  *     idle    [ a  b  c ]◀──release──   any request takes c
- *     bound   { 1f… → d }◀──release──   only requests of the client connection 1f… take d
+ *     pinned  { 1f… → d }◀──release──   only requests of the client connection 1f… take d
  *     waiting { 10.0.0.1 → e f }        e and f wait for a handshake; e takes the next socket that
  *                                       10.0.0.1 releases, if that comes sooner
  */
@@ -198,8 +198,7 @@ export class SocketPool {
   }
 
   /**
-   * Returns the maximum idle time of a socket that may be reused for a request that is not safe to
-   * retry.
+   * Returns how long a socket may have been idle and still be reused for a non-retryable request.
    */
   private safeIdleMs(): number {
     const hasEstimate = performance.now() < this.earlyCloseExpiresAtMs
@@ -333,13 +332,14 @@ export class SocketPool {
 
   /** Returns a socket to the pool after a complete exchange. */
   release(pooledSocket: PooledSocket): void {
-    // NTLM and Negotiate authenticate the connection, so a pinned socket has no maximum age.
+    // NTLM and Negotiate authenticate the connection, and closing it would lose the login. A pinned
+    // socket therefore has no maximum age.
     const isUnpinned = pooledSocket.pinnedConnectionId === undefined
     const isExpired = isUnpinned && pooledSocket.retireAtMs <= performance.now()
-    const isFull = isUnpinned && this.idleSockets.length >= this.options.idleSocketsMax
+    const isPoolFull = isUnpinned && this.idleSockets.length >= this.options.idleSocketsMax
     if (
       this.isClosed ||
-      isFull ||
+      isPoolFull ||
       isExpired ||
       pooledSocket.isUnreusable ||
       !pooledSocket.isUsable
@@ -419,7 +419,10 @@ const LONG_RESPONSE_QUOTA_MS = 0.1
  * this.
  */
 const SAFE_IDLE_MS = 1_000
-/** The fraction of the service's observed keep-alive timeout that is considered safe. */
+/**
+ * A non-retryable request only reuses sockets that have been idle for less than this fraction of
+ * the service's observed keep-alive timeout.
+ */
 const EARLY_CLOSE_FRACTION = 0.1
 const EARLY_CLOSE_TTL_MS = 60_000
 

@@ -26,7 +26,7 @@ test('the peer of an aborted socket sees a reset', async () => {
 test.each([
   ['has just ended', (socket: Socket) => void socket.end()],
   ['ends after pending writes', (socket: Socket) => void socket.end('last words')],
-])('closes a socket that %s', async (_name, end) => {
+])('abortSocket: closes a socket that %s', async (_name, end) => {
   const { socket } = await pair()
   end(socket)
   abortSocket(socket)

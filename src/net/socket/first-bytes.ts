@@ -17,7 +17,7 @@ export function prependConnectionStep(server: Server, step: ConnectionStep): voi
 }
 
 export interface FirstBytesOptions {
-  /** Consumes the next chunk. Returns true once it has seen enough. */
+  /** Consumes the next chunk. Returns true when no more bytes are needed. */
   readonly onChunk: (chunk: Buffer) => boolean
   /** The timeout for the initial bytes; 0 disables it. */
   readonly timeoutMs: number

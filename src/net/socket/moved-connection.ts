@@ -16,9 +16,9 @@ export function markTransferred(socket: Socket): void {
 
 /** Calls `callback` once, when the connection closes or is transferred to another port. */
 export function onceClosedOrTransferred(socket: Socket, callback: () => void): void {
-  const end = (): void => {
-    socket.off('close', end).off(TRANSFERRED_EVENT, end)
+  const onClosedOrTransferred = (): void => {
+    socket.off('close', onClosedOrTransferred).off(TRANSFERRED_EVENT, onClosedOrTransferred)
     callback()
   }
-  socket.on('close', end).on(TRANSFERRED_EVENT, end)
+  socket.on('close', onClosedOrTransferred).on(TRANSFERRED_EVENT, onClosedOrTransferred)
 }

@@ -160,15 +160,15 @@ export class SocketDialer {
     const preferredFamily = addresses.filter(({ family }) => family === addresses[0]?.family)
     const otherFamily = addresses.filter(({ family }) => family !== addresses[0]?.family)
     const longerList = preferredFamily.length >= otherFamily.length ? preferredFamily : otherFamily
-    const interleaved = longerList.flatMap((_, i) =>
+    const interleavedAddresses = longerList.flatMap((_, i) =>
       [preferredFamily[i] ?? [], otherFamily[i] ?? []].flat(),
     )
     const nowMs = performance.now()
     const isDeprioritized = ({ address }: LookupAddress): boolean =>
       (this.deprioritizedUntilMs.get(address) ?? 0) > nowMs
     return [
-      ...interleaved.filter((a) => !isDeprioritized(a)),
-      ...interleaved.filter(isDeprioritized),
+      ...interleavedAddresses.filter((a) => !isDeprioritized(a)),
+      ...interleavedAddresses.filter(isDeprioritized),
     ].slice(0, ADDRESSES_MAX)
   }
 

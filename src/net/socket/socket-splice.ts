@@ -32,8 +32,9 @@ const LINGER_MS = 500
  *     stream end   ──▶ socket.end
  *     stream lost  ──▶ RST on the socket, so that truncation never looks like a clean close
  *
- * If the peer does not support half-close, or signals that both directions have ended (`ended`), an
- * end closes both directions: pending data is flushed and the socket closes gracefully.
+ * If the stream's peer does not support half-close, a FIN from either side closes both directions.
+ * So does a stream reset with the code `ended`. In both cases, pending data is flushed and the
+ * socket closes gracefully.
  *
  * The socket must allow half-open connections. Its `error` event is handled here. Resetting the
  * stream directly does not affect the socket, so call `reset` on the splice as well.

@@ -33,7 +33,8 @@ export interface TcpConnectionOptions {
   /** Called when the service has accepted the connection. */
   readonly connected?: (socket: Socket) => void
   /**
-   * Called if the dialer forbids the target, which does not count as a failure. `closed` follows.
+   * Called if the dialer forbids the target, which does not count as a failure. `onClosed` is
+   * called next.
    */
   readonly forbidden?: () => void
   /**

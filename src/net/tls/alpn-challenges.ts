@@ -24,8 +24,8 @@ export interface AlpnChallenges {
  * Answers a CA's TLS-ALPN-01 handshakes. They bypass the port's TLS server, because they need no
  * client certificate, carry no request, and must not yield a session that the port would resume.
  *
- * `ALPNCallback` cannot be used for this: on Node 20, the `SNICallback` context overrides its
- * certificate.
+ * `ALPNCallback` cannot be used for this: on Node 20, the `SNICallback` context overrides a
+ * certificate that `ALPNCallback` sets.
  */
 export function alpnChallengeStep(challenges: AlpnChallenges): ConnectionStep {
   return (socket, next) => {

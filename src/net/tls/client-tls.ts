@@ -56,13 +56,14 @@ export class ClientTls {
   connectOptions(host: string): ConnectionOptions {
     const { rejectUnauthorized } = this
     const secureContext = (this.context ??= this.createDefaultContext())
-    const name = this.serverName ?? host
+    const expectedServerName = this.serverName ?? host
     return {
       secureContext,
       rejectUnauthorized,
       // An IP address must not be sent as SNI (RFC 6066 §3), but is still verified below.
-      servername: isIP(name) === 0 ? name : '',
-      checkServerIdentity: (_host, certificate) => checkServerIdentity(name, certificate),
+      servername: isIP(expectedServerName) === 0 ? expectedServerName : '',
+      checkServerIdentity: (_host, certificate) =>
+        checkServerIdentity(expectedServerName, certificate),
     }
   }
 

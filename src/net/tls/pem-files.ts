@@ -110,8 +110,10 @@ function readBlocks(file: PemFile): PemBlock[] {
     throw pemFileError(file, `is binary (DER), not PEM; ${hint}`)
   }
   // Comments in CA bundles may use any encoding.
-  const decoded = decodeText(content.bytes)
-  return parsePemBlocks('text' in decoded ? decoded.text : content.bytes.toString('latin1'))
+  const decodeResult = decodeText(content.bytes)
+  return parsePemBlocks(
+    'text' in decodeResult ? decodeResult.text : content.bytes.toString('latin1'),
+  )
 }
 
 const READ_FAILURES: Readonly<Record<string, string>> = {

@@ -13,8 +13,8 @@ interface SocketHandle {
  *
  * Node 26 fails a request with "socket hang up" if data is already pending on the connection, since
  * it could be mistaken for the response. The check looks at the TCP layer, so it also trips on
- * handshake messages or session tickets from a fast server. This skips the first check only; reused
- * connections are checked as usual.
+ * handshake messages or session tickets from a fast server. This function skips the first check
+ * only; reused connections are checked as usual.
  */
 export function skipFirstPendingReadCheck<Connection extends Socket>(
   socket: Connection,

@@ -56,7 +56,9 @@ export class ServerTls {
   private readonly certificateFor: CertificateSource
   private readonly ticketScope: TicketScope | undefined
   private readonly servers = new Set<Server>()
-  /** The rotation period of the session ticket keys that are currently installed. */
+  /**
+   * The sequence number of the rotation period that the installed session ticket keys belong to.
+   */
   private ticketPeriod = 0
   private loadedFiles: LoadedFiles
   private contexts = new WeakMap<CertificatePair, SecureContext>()
@@ -133,8 +135,8 @@ export class ServerTls {
     this.servers.add(server)
     server.once('close', () => this.servers.delete(server))
     this.setTicketKeys()
-    // Check for ticket key rotation on each connection instead of on a timer, so that all nodes
-    // follow wall-clock jumps.
+    // Check for ticket key rotation on each connection instead of on a timer, because a timer would
+    // miss a wall-clock jump and leave this node with different keys than its peers.
     server.prependListener('connection', () => {
       if (currentTicketPeriod() !== this.ticketPeriod) this.setTicketKeys()
     })
@@ -242,8 +244,8 @@ interface PortFiles {
  *
  * A resumed session presents no certificates (RFC 8446 §2.2), so a ticket must be valid only where
  * the same clients are accepted. The keys therefore depend on the port and its client CAs. They
- * also depend on the private key, so the secret alone can neither forge a ticket nor decrypt a
- * recorded one.
+ * also depend on the private key, so an attacker with only the shared secret can neither forge a
+ * ticket nor decrypt a recorded one.
  */
 function deriveTicketKeys(
   { secret, port }: TicketScope,

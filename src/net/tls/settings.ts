@@ -16,7 +16,8 @@ import { TlsError } from './tls-error.ts'
 const KEY_HELP = "PEM file with the certificate's private key, without a passphrase."
 
 /**
- * Settings for outbound TLS. `server` describes the peer in help texts, such as `an https service`.
+ * Settings for outbound TLS. `serverLabel` describes the peer in help texts, such as `an https
+ * service`.
  */
 export function clientTlsSection(serverLabel: string) {
   const fields = {
@@ -126,11 +127,11 @@ export function serverTlsSection(
       yield* checkCertAndKeySet(tls)
       if (tls.enabled && !hasTls(tls))
         yield { at: 'enabled', text: 'missing cert: "enabled" is true, but "cert" is not set' }
-      const duplicate = tls.certs.find(({ cert }, i) =>
+      const duplicateCertificate = tls.certs.find(({ cert }, i) =>
         tls.certs.some((c, j) => j < i && c.cert === cert),
       )
-      if (duplicate !== undefined)
-        yield { at: 'certs', text: `"certs" lists ${duplicate.cert} twice` }
+      if (duplicateCertificate !== undefined)
+        yield { at: 'certs', text: `"certs" lists ${duplicateCertificate.cert} twice` }
       if (tls.cert !== '' || tls.key !== '' || tls.acme) return
       if (tls.clientCas !== '')
         yield { at: 'client_cas', text: 'missing cert: "client_cas" requires "cert"' }

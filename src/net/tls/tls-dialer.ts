@@ -31,8 +31,8 @@ export class TlsDialer {
     let socket: TLSSocket | undefined
     const cancelDial = this.dialer.dial(target, options, (outcome) => {
       if (!(outcome instanceof Socket)) return done(outcome)
-      const name = 'path' in target ? 'localhost' : target.host
-      socket = connectTls({ ...this.tls.connectOptions(name), ...this.alpn, socket: outcome })
+      const serverName = 'path' in target ? 'localhost' : target.host
+      socket = connectTls({ ...this.tls.connectOptions(serverName), ...this.alpn, socket: outcome })
       awaitHandshake(socket, done)
     })
     return () => {

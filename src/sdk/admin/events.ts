@@ -60,7 +60,7 @@ interface FollowOptions extends Omit<EventOptions, keyof AdminOptions | 'types'>
   readonly types?: readonly string[] | undefined
 }
 
-/** Yields the events from `port`, reconnecting as needed. */
+/** Yields the events from an admin port, reconnecting as needed. */
 export async function* followEvents(
   port: AdminClient,
   { types, tenantId, subject, last, after, onReconnecting }: FollowOptions,

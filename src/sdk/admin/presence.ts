@@ -69,11 +69,11 @@ export async function* endpoints(
   options: EndpointsOptions = {},
 ): AsyncGenerator<Endpoint, void, undefined> {
   const { state, search: searchText, tenantId: tenant, nodeId: node } = options
-  const port = new AdminClient(toAdminTarget(options))
+  const adminClient = new AdminClient(toAdminTarget(options))
   let cursor: string | undefined
   do {
     const query = { state, q: searchText, tenant, node, cursor, limit: PAGE_SIZE }
-    const page = (await port.read({ path: 'api/v1/endpoints', query })) as EndpointPage
+    const page = (await adminClient.read({ path: 'api/v1/endpoints', query })) as EndpointPage
     yield* page.endpoints
     cursor = page.next
   } while (cursor !== undefined)

@@ -51,7 +51,8 @@ export function getHint(reason: PikoError, credentials: Credentials): string | u
   const text = reason.message.replace(/^\d+: /, '')
   if (credentials.isEnrolled === true && text !== 'unknown tenant') {
     if (text !== 'endpoint not permitted') return undefined
-    // The token may predate an operator's change, so do not quote its endpoint patterns.
+    // Do not quote the token's endpoint patterns: an operator may have changed the agent's
+    // permissions since the token was issued.
     const fixHint = 'an operator can allow it with "piko admin agent change --listen"'
     return `the enrollment does not permit the endpoint ${JSON.stringify(endpointId)}; ${fixHint}`
   }
@@ -113,12 +114,12 @@ function describeTokenTenant({ piko }: UnverifiedClaims): string {
 }
 
 function describePermissions({ piko }: UnverifiedClaims): string {
-  const lists = [
+  const permissionLists = [
     ['; it permits', piko?.endpoints],
     ['; it may listen on', piko?.listen],
     ['; it may connect to', piko?.connect],
   ] as const
-  return lists
+  return permissionLists
     .map(([prefix, list]) => (Array.isArray(list) ? `${prefix} ${JSON.stringify(list)}` : ''))
     .join('')
 }

@@ -17,8 +17,9 @@ export function toConnectError(caughtError: unknown, url?: URL): PikoError {
   const code = classifyDialError(error)
   const wrongPortHint = url && explainWrongPort(error, url)
   if (wrongPortHint !== undefined) {
-    // Keep some codes unchanged, because the response may come from a second Piko in the path whose
-    // upstream is still starting or that requires a token.
+    // A wrong port is normally a permanent error (`rejected`). But the URL may deliberately lead
+    // through another Piko's proxy port. That Piko may require a token or still be waiting for its
+    // upstream, so those errors keep their codes.
     const wrongPortCode = CODES_KEPT_ON_WRONG_PORT.has(code) ? code : 'rejected'
     return new PikoError(wrongPortCode, wrongPortHint, { status, cause })
   }

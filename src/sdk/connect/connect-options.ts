@@ -27,8 +27,8 @@ export interface Enrollment {
   /** Resolves with a valid token, enrolling first if necessary. Rejects with a PikoError. */
   (): Promise<string>
   /**
-   * Resolves with a fresh token. Unlike the function itself, rejects if renewal fails instead of
-   * falling back to the cached token.
+   * Resolves with a fresh token. Rejects if renewal fails, whereas calling the token function
+   * directly falls back to the cached token.
    */
   readonly renewed?: () => Promise<string>
   /**

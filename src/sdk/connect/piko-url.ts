@@ -28,8 +28,8 @@ export function buildEnrollmentUrl(serverUrl: string): URL {
 
 /** Strips the user name, password and query string from a URL, for logging. */
 export function redactUrl(url: string): string {
-  const redacted = URL.canParse(url) ? url.replace(/[?#].*/s, '') : maskUrl(url)
-  return redacted.replace(/(?<=\/\/)[^/]*@/, '')
+  const redactedUrl = URL.canParse(url) ? url.replace(/[?#].*/s, '') : maskUrl(url)
+  return redactedUrl.replace(/(?<=\/\/)[^/]*@/, '')
 }
 
 /**
@@ -46,8 +46,8 @@ function buildRouteUrl(serverUrl: string, path: string): URL {
   const url = URL.canParse(serverUrl) ? new URL(serverUrl) : undefined
   const scheme = url && WEBSOCKET_SCHEMES.get(url.protocol)
   if (url === undefined || scheme === undefined) {
-    const redacted = redactUrl(serverUrl)
-    throw new PikoError('invalid-option', `url: ${redacted} is not an http or https URL`)
+    const redactedUrl = redactUrl(serverUrl)
+    throw new PikoError('invalid-option', `url: ${redactedUrl} is not an http or https URL`)
   }
   url.protocol = scheme
   url.pathname = `${url.pathname.replace(/\/$/, '')}${path}`

@@ -26,7 +26,10 @@ export interface EnrolledAgentOptions extends Omit<ConnectTarget, 'token' | 'ten
   readonly isProbe?: boolean
 }
 
-/** A token is cached for this fraction of its lifetime. Nodes request a new one after 40%. */
+/**
+ * A token is cached for this fraction of its lifetime. Nodes request a new token after 40% of the
+ * lifetime.
+ */
 const TOKEN_CACHE_LIFETIME_FRACTION = 1 / 3
 /** How long a failure is cached and shared between the process's listeners. */
 const FAILURE_CACHE_MS = 1_000

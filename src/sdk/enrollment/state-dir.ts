@@ -20,8 +20,8 @@ import { PikoError } from '../connect/piko-error.ts'
  * The files in an enrolled agent's state directory, which hold all of its state:
  *
  *     agent.key        its private key
- *     agent.name       the name that the cluster last had for that key
- *     agent.receipt    proof of what the cluster granted to that key, in case the cluster loses it
+ *     agent.name       the name under which that key is enrolled
+ *     agent.receipt    proof of the enrollment, used if the cluster loses its record of the agent
  */
 const KEY_FILE = 'agent.key'
 const NAME_FILE = 'agent.name'
@@ -38,22 +38,22 @@ export function hasIdentityKey(stateDir: string): boolean {
 }
 
 /**
- * Loads or creates the agent's Ed25519 private key. A new key is persisted before it is sent to any
- * node, so an enrollment is never lost. Throws a PikoError.
+ * Loads or creates the agent's Ed25519 private key. A new key is persisted before its public key is
+ * sent to any node, so a crash cannot lose an enrolled key. Throws a PikoError.
  */
 export function loadOrCreateKey(stateDir: string, mayCreate: boolean): KeyObject {
   const path = join(stateDir, KEY_FILE)
-  const isNew = !existsSync(path)
-  if (isNew && !mayCreate) {
+  const isNewKey = !existsSync(path)
+  if (isNewKey && !mayCreate) {
     throw new PikoError('invalid-option', `${path} does not exist: enroll with a join key first`)
   }
   try {
-    if (isNew) createKey(path)
+    if (isNewKey) createKey(path)
     const key = createPrivateKey(readFileSync(path))
     if (key.asymmetricKeyType !== 'ed25519') throw new Error('not an Ed25519 key')
     return key
   } catch (cause) {
-    const text = `${path} cannot be ${isNew ? 'written' : 'read as a private key'}`
+    const text = `${path} cannot be ${isNewKey ? 'written' : 'read as a private key'}`
     throw new PikoError('invalid-option', text, { cause })
   }
 }

@@ -44,7 +44,7 @@ test('DialQueue: a dial over the concurrency limit waits until a running dial fi
   expect(full.dialled).toEqual(['a'])
 })
 
-test("DialQueue: a listener's first tunnel dials before additional tunnels, even if it was originally queued as an additional tunnel", async () => {
+test('DialQueue: a listener with no open tunnel dials first, even if its dial was originally queued with low priority', async () => {
   const full = new FullQueue()
   full.add('further', false)
   const bereft = full.add('bereft', false)

@@ -50,8 +50,8 @@ interface ServerQueue {
  */
 export class DialQueue {
   /**
-   * Marks the process as overloaded while many dials are queued. The tunnels' keep-alive checks
-   * take this into account.
+   * Marks the process as overloaded while many dials are queued. The tunnels' keep-alive checks use
+   * this to avoid mistaking local delays for an unresponsive node.
    */
   readonly overload = new OverloadDetector()
   private readonly queues = new Map<string, ServerQueue>()
@@ -88,8 +88,8 @@ export class DialQueue {
   }
 
   private getQueue(origin: string): ServerQueue {
-    const existing = this.queues.get(origin)
-    if (existing !== undefined) return existing
+    const existingQueue = this.queues.get(origin)
+    if (existingQueue !== undefined) return existingQueue
     const queue: ServerQueue = {
       first: new Set(),
       additional: new Set(),

@@ -9,8 +9,8 @@ import {
 import type { ListenerTunnelOptions } from './listener-tunnel-options.ts'
 
 /**
- * Number of dials that avoid a node after it starts shutting down. The number is limited because
- * that node may be the only reachable one.
+ * After a node starts shutting down, the tunnel avoids that node for this many dials. The number is
+ * limited because that node may be the only reachable one.
  */
 const AVOID_DIAL_COUNT = 3
 
@@ -49,7 +49,7 @@ export class HandshakeHeaders {
       ...(this.isReplacement && { [REPLACES_TUNNEL_HEADER]: '1' }),
       ...(hosts.length > 0 && { [HOSTS_HEADER]: hosts.join(', ') }),
       ...announcement,
-      // Announces make-before-break support to nodes that do not read the announcement header.
+      // Older nodes ignore the announcement, and infer make-before-break support from this header.
       [CLIENT_HEADER]: 'js',
     }
   }

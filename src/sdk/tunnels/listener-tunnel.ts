@@ -324,8 +324,8 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     // A node ID means that the server is not the Go Piko, so it supports half-close.
     const supportsHalfClose = result.nodeInfo.node !== undefined
     const { features, renewInMs } = result.nodeInfo
-    // Do not wait out an outage on an older node without `outlasts-outages`, because that node
-    // closes unresponsive tunnels itself.
+    // An older node without the `outlasts-outages` feature closes unresponsive tunnels itself, so
+    // keeping the streams open during an outage would be pointless.
     const survivesOutages = !supportsHalfClose || features.has('outlasts-outages')
     const nodeConfig = {
       outageTimeoutMs: survivesOutages
@@ -416,7 +416,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
   }
 
   private onDialFailure(reason: PikoError, result: DialResult): void {
-    if (!this.isPermanent(reason, result)) return this.retry(reason, result)
+    if (!this.isPermanentFailure(reason, result)) return this.retry(reason, result)
     this.state = { kind: 'closed' }
     this.options.logger?.error('refused by the server; giving up', {
       ...this.logFields,
@@ -429,11 +429,11 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
   /**
    * Returns true if the listener should stop retrying after this failure. A listener that has
    * connected before retries a rejected token, because its token function may return a valid one
-   * next time. For a listener that has never connected, a rejected token is a configuration error,
-   * unless the node sent Retry-After or the token is expired and comes from a file that may be
-   * updated.
+   * next time. For a listener that has never connected, a rejected token is a configuration error.
+   * There are two exceptions: a rejection with Retry-After, and an expired token from a file, which
+   * may be updated.
    */
-  private isPermanent(reason: PikoError, result: DialResult): boolean {
+  private isPermanentFailure(reason: PikoError, result: DialResult): boolean {
     const { token, hasTokenFile = false } = this.options
     if (isEnrollment(token) && token.refused(reason)) return false
     const { code, retryable } = reason

@@ -54,8 +54,8 @@ export class NodeWaitList {
 
   /**
    * Registers a tunnel that failed to reach a node, so that it is woken when another tunnel
-   * connects. A tunnel that was just woken is not registered again, because it would dial in a
-   * tight loop if it kept failing while others succeed.
+   * connects. A tunnel that fails right after being woken is not registered again. Otherwise each
+   * success of another tunnel would wake it, causing a tight dial loop.
    */
   waitAfterFailure(waiter: NodeWaiter): void {
     if (!this.earlyWokenWaiters.delete(waiter)) this.failedWaiters.add(waiter)

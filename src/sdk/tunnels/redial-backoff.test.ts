@@ -97,7 +97,7 @@ test('RedialBackoff: jitter spreads out the redials of tunnels that disconnected
   expect(delays).toEqual([1_600, 2_520, 3_518])
 })
 
-test('RedialBackoff: isStuck is temporarily true after two dials fail to find another node', () => {
+test('RedialBackoff: temporarily considers the load balancer stuck on one node after two dials find no other node', () => {
   const redial = new RedialBackoff()
   const stuck = Array.from({ length: 20 }, () => {
     redial.nextSearchDelayMs()
@@ -107,7 +107,7 @@ test('RedialBackoff: isStuck is temporarily true after two dials fail to find an
   expect(stuck.lastIndexOf(true)).toBe(13)
 })
 
-test('RedialBackoff: isStuck becomes true again in each round of a long search for another node', () => {
+test('RedialBackoff: considers the load balancer stuck again in each round of a long search for another node', () => {
   const redial = new RedialBackoff(undefined, () => 0.5)
   const stuck = Array.from({ length: 60 }, () => {
     redial.nextSearchDelayMs()

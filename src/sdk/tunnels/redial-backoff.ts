@@ -4,8 +4,8 @@ import type { Random } from '../../std/prng.ts'
 
 /**
  * Backoff for finding a node that the listener is not yet connected to. Reaching an already
- * connected node is not a failure: behind a load balancer with three nodes, every third dial does.
- * The delay grows in case the balancer always picks the same node.
+ * connected node is not a failure: behind a load balancer with three nodes, this happens on every
+ * third dial. The delay grows in case the balancer always picks the same node.
  *
  * Dials are made in pairs, with no delay within a pair. A least-connections balancer sends the
  * second dial to a different node, because the first has just added a connection. With a delay,
@@ -75,8 +75,8 @@ export class RedialBackoff {
     this.searchDialCount += 1
     const isSecondOfPair = this.searchDialCount % 2 === 1
     if (isSecondOfPair) return 0
-    // Add jitter, since a round-robin balancer could otherwise keep two listeners on the same
-    // nodes.
+    // Add jitter. If two listeners dialled in lockstep, a round-robin balancer could send each of
+    // them to the same node every time.
     return Math.round(delayMs * (0.5 + this.random()))
   }
 

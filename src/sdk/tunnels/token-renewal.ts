@@ -10,14 +10,17 @@ import { buildAuthorizationHeaders, isEnrollment } from '../connect/authorizatio
 import type { ListenerTunnelOptions } from './listener-tunnel-options.ts'
 
 /**
- * Maximum time to wait without asking the node for the remaining time. This bounds clock drift to
- * less than 1 s.
+ * The listener asks the node at least this often when the next renewal is due. This bounds clock
+ * drift to less than 1 s.
  */
 const WAIT_MAX_MS = 3_600_000
 
 /** Retry delay after the token function fails, or when the tunnel cannot open a stream. */
 const RETRY_MS = 1_000
-/** While the token function keeps failing, the retry delay is this fraction of the elapsed time. */
+/**
+ * While the token function keeps failing, the retry delay is this fraction of the time since the
+ * first failure.
+ */
 const RETRY_DELAY_FRACTION = 1 / 8
 const RETRY_MAX_MS = 30_000
 
@@ -102,13 +105,14 @@ export class TokenRenewal {
 
   private onRenewalResponse(text: string | undefined): void {
     if (text === undefined) return this.schedule(RETRY_MS)
-    const answer = parseRenewalResponse(text)
-    if ('error' in answer) {
-      this.lastError = answer.error
-      return this.warn(answer.error)
+    const renewalResponse = parseRenewalResponse(text)
+    if ('error' in renewalResponse) {
+      this.lastError = renewalResponse.error
+      return this.warn(renewalResponse.error)
     }
-    this.lastError = answer.renewInMs < NEAR_EXPIRY_MS ? 'no newer token is available' : undefined
-    this.schedule(answer.renewInMs)
+    this.lastError =
+      renewalResponse.renewInMs < NEAR_EXPIRY_MS ? 'no newer token is available' : undefined
+    this.schedule(renewalResponse.renewInMs)
   }
 
   private warn(reason: string): void {

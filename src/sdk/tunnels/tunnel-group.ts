@@ -71,7 +71,7 @@ export class TunnelGroup {
    * True once a node has reported that other machines also serve the endpoint. Used to log this
    * only once.
    */
-  private isShared = false
+  private hasLoggedOtherMachines = false
   private isUp = false
   private isClosing = false
   private keepsProcessAlive = true
@@ -152,8 +152,8 @@ export class TunnelGroup {
     const siblings = (): string[] => {
       return this.tunnels.flatMap((other) => (other === tunnel ? [] : (other.node ?? [])))
     }
-    // Ask to be notified of new nodes only while fewer tunnels exist than configured. An existing
-    // tunnel looks for a new node by itself.
+    // Ask to be notified of new nodes only while fewer tunnels exist than configured. A tunnel that
+    // exists but is not connected already polls for new nodes.
     const wantsNodes = (): number =>
       this.tunnels.length < this.desiredTunnelCount ? this.desiredTunnelCount : 0
     const extraDelayMs = (): number => this.extraDelayMs(tunnel)
@@ -192,9 +192,9 @@ export class TunnelGroup {
     this.updateSpread(tunnel)
     if (this.previouslyConnected.has(tunnel)) this.handler.onReconnected?.()
     this.previouslyConnected.add(tunnel)
-    const isFirst = !this.isUp
+    const isFirstOpenTunnel = !this.isUp
     this.isUp = true
-    if (isFirst) this.handler.onConnected()
+    if (isFirstOpenTunnel) this.handler.onConnected()
     if (this.connectedCount >= count) this.handler.onAllConnected?.()
   }
 
@@ -211,8 +211,8 @@ export class TunnelGroup {
     this.publicUrl = publicUrl
     const { hosts = [] } = this.options
     if (hosts.length > 0 && !features.has('claimed-hosts')) this.warnOnce(HOSTS_IGNORED_WARNING)
-    if (otherMachineCount > 0 && !this.isShared) {
-      this.isShared = true
+    if (otherMachineCount > 0 && !this.hasLoggedOtherMachines) {
+      this.hasLoggedOtherMachines = true
       this.options.logger?.info('other machines also serve this endpoint and share its requests', {
         'endpoint-id': this.options.endpointId,
         'other-machines': otherMachineCount,
@@ -262,8 +262,8 @@ export class TunnelGroup {
   }
 
   /**
-   * Removes a permanently rejected tunnel. The listener is reported as rejected once all its
-   * tunnels have been.
+   * Removes a permanently rejected tunnel. The listener is reported as rejected once its last
+   * tunnel is rejected.
    */
   private onRejected(tunnel: ListenerTunnel, reason: PikoError): void {
     this.handler.onTunnelDown?.(reason)

@@ -38,8 +38,8 @@ export interface AccessCheck extends AccessRequest {
    */
   token: TokenResult | undefined
   /**
-   * The rejection of an invalid share link cookie. It is sent as the reply if the request has no
-   * bearer token either.
+   * The error reply for an invalid share link cookie. Sent only if the request has no bearer token
+   * to fall back on.
    */
   shareLinkRejection: { readonly reply: LocalReply; readonly denied?: Denied } | undefined
   /** Set for connections that arrive on a TCP port. */

@@ -102,7 +102,8 @@ export class AccessControl {
     { when: 'once', run: (check) => this.resolveHost(check) },
     { when: 'once', run: (check) => this.verifyTokens(check) },
     { when: 'once', run: (check) => this.findEndpoint(check) },
-    // Authorize: apply the matching rules, and proxy.auth unless some rule is certain to match.
+    // Authorize: apply the matching access rules. If no rule definitely matches, proxy.auth applies
+    // too.
     { when: 'always', run: (check) => this.requireTenant(check) },
     { when: 'always', run: (check) => this.findRules(check) },
     { when: 'once', run: (check) => this.serveInternalPath(check) },
@@ -114,8 +115,8 @@ export class AccessControl {
     // exhaust it.
     { when: 'once', run: (check) => this.enforceRateLimits(check) },
     { when: 'once', run: (check) => admit(check) },
-    // Check that the endpoint accepts the request: filters such as blocks, and the service's
-    // protocol.
+    // Check that the endpoint accepts the request: no filter (such as an operator's block) rejects
+    // it, and it uses the service's protocol.
     { when: 'always', run: (check) => applyFilters(check) },
     { when: 'once', run: (check) => rejectMisdirected(check) },
     { when: 'once', run: ({ mount, request }) => mount && trailingSlashRedirect(mount, request) },
@@ -203,8 +204,8 @@ export class AccessControl {
   }
 
   /**
-   * Maps a custom domain to its endpoint and, if configured, its tenant. If the host routes by
-   * path, the proxy port terminates TLS itself, since only HTTP requests have a path.
+   * Maps a custom domain to its endpoint and, if configured, its tenant. A host that routes by path
+   * cannot use TLS passthrough, because the node must decrypt a request to see its path.
    */
   private resolveHost(check: AccessCheck): Verdict {
     const { request } = check
@@ -390,7 +391,7 @@ function admit(check: AccessCheck): undefined {
 
 /**
  * Runs the endpoint's request filters. When an open connection is re-evaluated, the filters that
- * originally admitted it run too, because only they know the connection's destination.
+ * originally admitted it run too, because newer filters do not know the connection's destination.
  */
 function applyFilters(check: AccessCheck): Verdict {
   let verdict: Verdict

@@ -27,9 +27,9 @@ export interface AuthResult {
    */
   readonly satisfies?: (rule: AccessRule) => boolean
   /**
-   * Returns when the credentials expire, given that the connection last transferred data at
-   * `usedAtMs` (both Unix time in ms). Polled every second. If omitted, the credentials stay valid
-   * until the connection closes.
+   * Returns the credentials' expiry time. `usedAtMs` is when the connection last transferred data,
+   * for idle timeouts. Both are Unix time in ms. Polled every second. If omitted, the credentials
+   * stay valid until the connection closes.
    */
   readonly expiresAtMs?: (usedAtMs: number) => number
 }

@@ -4,9 +4,9 @@ import type { EdgeRequest } from '../edge/edge-request.ts'
 import type { Mount } from '../hosts/host-paths.ts'
 
 /**
- * The input to access control: a request, upgrade, TCP or TLS connection for an endpoint. Methods
- * and filters get the same object from the first step until the response, so it can be used as a
- * WeakMap key.
+ * The input to access control: a request, upgrade, TCP or TLS connection for an endpoint. Access
+ * methods and filters get the same object from the first step until the response, so it can be used
+ * as a WeakMap key.
  */
 export interface AccessRequest {
   /**

@@ -109,8 +109,8 @@ export function withoutNamedHeaders(
  */
 export function buildCallerHeaders(caller: Caller | undefined): Readonly<RawHeaders> {
   if (caller === undefined) return NO_HEADERS
-  const cached = callerHeaderCache.get(caller)
-  if (cached !== undefined) return cached
+  const cachedHeaders = callerHeaderCache.get(caller)
+  if (cachedHeaders !== undefined) return cachedHeaders
   const { subject, name = subject, email = '', groups = [] } = caller
   const headers: RawHeaders = []
   const add = (headerName: string, value: string): void => {

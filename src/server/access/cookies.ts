@@ -5,8 +5,9 @@ import { type RawHeaders, isHeader } from '../../http/headers.ts'
 const COOKIE_PREFIX = '__Host-piko-'
 
 /**
- * Matches Piko's cookies loosely: browsers and frameworks differ in case handling, and a nameless
- * cookie is sent as just its value.
+ * Matches the names of Piko's cookies. Ignores case, as some browsers and frameworks do. Also
+ * ignores a leading `=`, because a browser sends the nameless cookie `=name=value` back as
+ * `name=value`.
  */
 const PIKO_COOKIE = /^[\s=]*__host-piko-/i
 
@@ -105,8 +106,9 @@ export function withoutForgedCookies(headers: RawHeaders, cookiePattern = PIKO_C
 }
 
 /**
- * Rewrites response headers so that only the browser may cache the response. Shared caches assume
- * this for requests with Authorization (RFC 9111 §3.5), but not for cookie-authenticated ones.
+ * Rewrites response headers so that only the browser may cache the response. Shared caches already
+ * skip responses to requests with Authorization (RFC 9111 §3.5), but may store responses to
+ * cookie-authenticated requests.
  */
 export function withPrivateCaching(headers: Readonly<RawHeaders>): RawHeaders {
   const keptHeaders: RawHeaders = []

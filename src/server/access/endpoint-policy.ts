@@ -100,12 +100,13 @@ export class EndpointPolicies {
     const { table, accessRules, balancingRules, isServed } = this.options
     const affinity = balancingRules.getAffinity(routeKey)
     const routes = balancingRules.getRoutes(routeKey)
-    const isBalanced = affinity !== undefined || routes.length > 0 || table.listeners.has(routeKey)
+    const needsListenerSelection =
+      affinity !== undefined || routes.length > 0 || table.listeners.has(routeKey)
     const policy = {
       rules: accessRules.get(routeKey),
       filters: this.filterProviders.flatMap((provider) => provider(routeKey) ?? []),
       isTlsPassthrough: table.tlsEndpoints.has(routeKey),
-      balancing: isBalanced ? { affinity, routes } : undefined,
+      balancing: needsListenerSelection ? { affinity, routes } : undefined,
     }
     if (!isServed(routeKey)) return policy
     this.cache.set(routeKey, policy)

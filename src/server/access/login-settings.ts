@@ -121,7 +121,8 @@ interface ProxyLoginSettings {
 }
 
 /**
- * Whether browser login is configured. An issuer without a client id is only enough for `oauth`.
+ * Whether browser login is configured. Login needs a client id, whereas the `oauth` access method
+ * needs only an issuer.
  */
 export function hasLogin({ clientId }: Pick<LoginConfig, 'clientId'>): boolean {
   return clientId !== ''
@@ -185,8 +186,8 @@ function validateProxyLogin(proxy: ProxyLoginSettings): string | undefined {
       'only over TLS)'
     )
   }
-  const isShared = publicUrl.hostname === new URL(origin).hostname
-  return isShared ? 'proxy.login.url must use a different host than proxy.public_url' : undefined
+  const isSameHost = publicUrl.hostname === new URL(origin).hostname
+  return isSameHost ? 'proxy.login.url must use a different host than proxy.public_url' : undefined
 }
 
 function* validateProvider(

@@ -116,17 +116,18 @@ export class ProxyTokenAuth {
   }
 
   /**
-   * Returns the proof for a rule that allows `token`, or undefined unless a valid token covers the
-   * endpoint.
+   * Returns the authentication result for a rule that allows `token`. Returns undefined if the
+   * request has no valid token for the endpoint.
    */
   getAuthResult(check: AccessCheck): AuthResult | undefined {
     const grant = getGrant(check)
     const rawToken = check.token?.credentials.token
     if (grant === undefined || typeof rawToken !== 'string' || findDenial(check)) return undefined
-    // A tenant signs its own tokens, so on a shared endpoint it could claim any identity.
+    // A tenant signs its own tokens, so it could claim any identity. Its callers are therefore
+    // anonymous on endpoints that the tenant does not own.
     if (check.tenantId !== splitRouteKey(check.routeKey).tenantId) return ANONYMOUS_AUTH_RESULT
-    const cached = this.authResults.get(grant)
-    if (cached !== undefined) return cached
+    const cachedAuthResult = this.authResults.get(grant)
+    if (cachedAuthResult !== undefined) return cachedAuthResult
     const caller = callerFromClaims(
       unverifiedClaims(rawToken),
       grant.callerSettings ?? STATIC_KEY_CALLER_SETTINGS,

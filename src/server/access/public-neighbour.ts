@@ -20,8 +20,8 @@ export interface SameOriginEndpointLookup {
 
 /**
  * Finds another endpoint on the same host that is public and does not set `share_origin`. To a
- * browser, all endpoints of a path-routed host are one origin, so scripts from any of them can use
- * the sessions of all.
+ * browser, all endpoints of a path-routed host are one origin, so a public endpoint's scripts could
+ * use the other endpoints' login sessions.
  */
 export function findPublicSameOriginEndpoint(
   paths: readonly PathTarget[],
@@ -30,10 +30,10 @@ export function findPublicSameOriginEndpoint(
 ): PathTarget | undefined {
   return paths.find((publicNeighbor) => {
     const id = publicNeighbor.endpointId
-    const isSame = publicNeighbor.isIdFromHostLabel
+    const isSameEndpoint = publicNeighbor.isIdFromHostLabel
       ? id.toLowerCase() === endpointId.toLowerCase()
       : id === endpointId
-    if (isSame || publicNeighbor.sharesOrigin) return false
+    if (isSameEndpoint || publicNeighbor.sharesOrigin) return false
     const rules = getRules(id)
     return (
       rules.some(({ allow }) => allow.includes('public')) ||

@@ -5,11 +5,12 @@ import { localReply, type LocalReply } from '../../net/http/local-reply.ts'
 /**
  * A placeholder service worker that sends a logged-out user to the login page.
  *
- * An app whose service worker serves pages from a cache never loads one through Piko, so it would
- * never be redirected to log in. However, on each page load the browser checks the worker script
- * for updates (Service Workers, "Soft Update"). Without a session, it gets this script instead. The
- * script has no fetch handler, so the pages it reloads reach Piko. After login, the next update
- * check restores the app's own script. Caches, storage and push subscriptions are preserved.
+ * An app whose service worker serves pages from a cache never loads a page through Piko, so the
+ * user would never be redirected to log in. However, on each page load the browser checks the
+ * worker script for updates (Service Workers, "Soft Update"). Without a session, the browser gets
+ * this script instead. The script has no fetch handler, so the pages it reloads reach Piko. After
+ * login, the next update check restores the app's own script. Caches, storage and push
+ * subscriptions are preserved.
  *
  * The script installs only over an existing worker, and only while a page of the app is visible.
  * Browsers also check for updates in the background, when the app's worker must keep receiving push

@@ -225,8 +225,8 @@ function isLocalhost(host: string): boolean {
 
 /**
  * Whether the browser will store a Secure cookie, which requires a trustworthy origin. Browsers
- * send Sec-Fetch-Site only to such origins, so it also reveals TLS terminated at a load balancer
- * unknown to Piko.
+ * send Sec-Fetch-Site only to such origins, so that header shows that the client uses TLS even if
+ * Piko does not know about the load balancer that terminates it.
  */
 function acceptsSecureCookie({ isSecure, request: { host, headers } }: AccessCheck): boolean {
   return isSecure || isLocalhost(host) || headerValue(headers, 'sec-fetch-site') !== undefined
@@ -243,8 +243,8 @@ function toDenialReply(
   const reply = DENIALS[denialReason]
   if (reply.status !== 401) return reply
   const isExpiredOrRevoked = denialReason === 'expired-token' || denialReason === 'revoked-token'
-  // Replace the app's service worker. It would otherwise serve the next link from its cache, and
-  // Piko would never see it.
+  // Replace the app's service worker. Otherwise the worker would answer the user's next share link
+  // from its cache, and Piko would never see the new token.
   if (isExpiredOrRevoked && isWorkerScriptRequest(method, headers))
     return placeholderWorkerReply('')
   return negotiateErrorPage(reply, headers, isExpiredOrRevoked ? EXPIRED_PAGE : INVALID_PAGE)

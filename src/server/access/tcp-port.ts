@@ -60,9 +60,9 @@ export function checkPortAccess(port: TcpPort | undefined, accessRequest: Access
 }
 
 /**
- * Checks whether a TCP port's clients may skip the token that an access rule requires. They may not
- * if the service could be a web server, because that server trusts Piko's identity headers and a
- * raw TCP client could forge them.
+ * Checks whether a TCP port's clients may skip the token that an access rule requires. The
+ * exemption is denied if the service could be a web server. A web server trusts Piko's identity
+ * headers, which a raw TCP client could forge.
  */
 export function checkTokenExemption(rule: AccessRule, mayBeHttp: boolean): LocalReply | undefined {
   if (rule.claims.length > 0) return CLAIMS_REQUIRED

@@ -31,6 +31,7 @@ export function optionalProxyProtocol(
       timeoutMs,
       done: () => {
         // A loopback address in the header refers to the load balancer's machine, not this one.
+        // Restore the real peer address, so that the client is not trusted as local.
         if (isLoopback(peerAddress(socket))) setPeer(socket, peer)
         next(peerAddress(socket) !== peer.host)
       },

@@ -37,8 +37,8 @@ export interface NodeReport {
   /** Ports that accept tokens from remote hosts without TLS. Not reported by version 0.2.0. */
   readonly plain_token_ports?: readonly string[] | undefined
   /**
-   * Agent networks whose hosts any client can reach without authentication. Not reported by version
-   * 0.2.0.
+   * Private networks, exposed by `piko agent network`, that any client can reach without
+   * authentication. Not reported by version 0.2.0.
    */
   readonly open_networks?: readonly string[] | undefined
   /** Warnings about access rules that allow more than they appear to. Reported since 0.4.0. */

@@ -20,7 +20,8 @@ export function toLabelRoute({ match, labels }: RouteRule): LabelRoute {
 
 /**
  * Returns a predicate for the listeners that should serve a request. The first matching route
- * selects listeners by label. If no route matches, the listeners that no route selects are used.
+ * selects listeners by label. A request that matches no route goes to the default listeners: those
+ * that no route selects.
  */
 export function buildListenerFilter(
   routes: readonly LabelRoute[],
@@ -38,7 +39,8 @@ export function selectRoutedLabels(
 ): ReadonlyMap<string, string> {
   const names = new Set(routes.flatMap((route) => [...route.labels.keys()]))
   const routedLabels = [...labels].filter(([name]) => names.has(name))
-  // Gossip values are small, so put the labels that a route matches first to make sure they fit.
+  // Gossip values have a size limit, so labels at the end may be dropped. Labels that match a route
+  // therefore go first.
   const matchedLabels = routedLabels.filter(([name, value]) =>
     routes.some((route) => route.labels.get(name) === value),
   )

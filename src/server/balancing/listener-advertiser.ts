@@ -21,8 +21,9 @@ export interface ListenerAdvertiserOptions {
 }
 
 /**
- * Advertises this node's individual listeners over gossip, for endpoints where it matters which
- * listener is selected. For all other endpoints, the listener count is enough.
+ * Advertises this node's individual listeners over gossip, for endpoints whose listeners are not
+ * interchangeable, for example because of session affinity or weights. For all other endpoints, the
+ * listener count is enough.
  */
 export class ListenerAdvertiser {
   private readonly options: ListenerAdvertiserOptions

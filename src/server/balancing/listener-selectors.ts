@@ -29,7 +29,7 @@ interface BalancingClientInfo {
 export class ListenerSelectors {
   private readonly options: ListenerSelectorsOptions
   /** Caches the parsed affinity mode that each endpoint's listeners request. */
-  private readonly modes = new WeakMap<EndpointListeners, AffinityMode>()
+  private readonly affinityModeCache = new WeakMap<EndpointListeners, AffinityMode>()
 
   constructor(options: ListenerSelectorsOptions) {
     this.options = options
@@ -64,10 +64,10 @@ export class ListenerSelectors {
 
   private getRequestedAffinityMode(listeners: EndpointListeners | undefined): AffinityMode {
     if (listeners === undefined) return NO_AFFINITY
-    const cached = this.modes.get(listeners)
+    const cached = this.affinityModeCache.get(listeners)
     if (cached !== undefined) return cached
     const mode = resolveAffinityMode(undefined, listeners)
-    this.modes.set(listeners, mode)
+    this.affinityModeCache.set(listeners, mode)
     return mode
   }
 }

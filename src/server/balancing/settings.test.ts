@@ -37,7 +37,7 @@ test("findShadowedRules: takes a route's header name and value into account", ()
   expect(warnings([], covered)).toMatchObject([{ at: 'routes' }])
 })
 
-test('rejects a route whose labels do not fit in a gossip value', () => {
+test('rejects a route whose labels exceed the size limit of a gossip value', () => {
   const withLabel = (value: string) => () =>
     loadValue(section({ routes: routesSetting }), {
       routes: [{ endpoint: 'shop', match: { header: 'x-canary' }, labels: [`version=${value}`] }],

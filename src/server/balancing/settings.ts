@@ -103,8 +103,9 @@ export function* findShadowedRules({ affinity, routes }: BalancingConfig): Gener
   for (const [i, { endpoint, match }] of routes.entries()) {
     const shadowingRule = routes.slice(0, i).find((earlierRule) => {
       const isSameHeader = earlierRule.match.header.toLowerCase() === match.header.toLowerCase()
-      const isWider = earlierRule.match.value === '' || earlierRule.match.value === match.value
-      return isSameHeader && isWider && isCovered(endpoint, earlierRule.endpoint)
+      const coversHeaderValue =
+        earlierRule.match.value === '' || earlierRule.match.value === match.value
+      return isSameHeader && coversHeaderValue && isCovered(endpoint, earlierRule.endpoint)
     })
     if (shadowingRule !== undefined)
       yield { at: 'routes', text: formatShadowedWarning('routes', endpoint, shadowingRule) }

@@ -43,16 +43,21 @@ export function computeUpstreamShares(
   }))
   if (listeners === undefined) return { affinity, upstreams: equalShares }
   const hasKey = mode.kind === 'client' || mode.kind === 'header'
-  const isUnrouted = buildListenerFilter(balancingRules.getRoutes(routeKey), [])
+  const servesDefaultTraffic = buildListenerFilter(balancingRules.getRoutes(routeKey), [])
   const isLocal = ({ nodes }: ListenerTarget): boolean => nodes.includes(table.localNode)
-  const candidates = filterPreferred(listeners.targets, isUnrouted)
+  const candidates = filterPreferred(listeners.targets, servesDefaultTraffic)
   const targets = listeners.isUniform && !hasKey ? filterPreferred(candidates, isLocal) : candidates
   const shares = new Map(
     computeTrafficFractions(targets).map((share, i) => [targets[i]?.id, share]),
   )
   const upstreams = localUpstreams.map((upstream) => {
-    const siblings = localUpstreams.filter(({ listenerId }) => listenerId === upstream.listenerId)
-    return { upstream, share: (shares.get(upstream.listenerId) ?? 0) / siblings.length }
+    const sameListenerUpstreams = localUpstreams.filter(
+      ({ listenerId }) => listenerId === upstream.listenerId,
+    )
+    return {
+      upstream,
+      share: (shares.get(upstream.listenerId) ?? 0) / sameListenerUpstreams.length,
+    }
   })
   return { affinity, upstreams }
 }

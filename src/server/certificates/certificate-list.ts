@@ -71,8 +71,9 @@ export interface CertificateIssue extends ListedCertificate {
  *               ├─▶ CertificateList ──┼─▶ problems ─▶ doctor, dashboard, log
  *     features ─┘                     └─▶ CertificateMonitor ─▶ events
  *
- * Each file has its own time series and problem. A port's automatic certificates share one of each,
- * showing the most urgent certificate, so 10,000 names cost no more than one.
+ * Each file has its own time series and problem. A port's automatic certificates share one time
+ * series and one problem. Both show the most urgent certificate, so 10,000 names cost no more than
+ * one.
  */
 export class CertificateList {
   private readonly getSnapshot: () => {
@@ -145,7 +146,7 @@ export class CertificateList {
   ): CertificateIssue[] {
     const previousDeadlines = this.graceDeadlines
     this.graceDeadlines = new Map()
-    const isOverdue = ({ automatic, validity }: ListedCertificate): boolean => {
+    const needsAttention = ({ automatic, validity }: ListedCertificate): boolean => {
       if (daysLeft(validity, nowMs) > WARNING_DAYS[0]) return false
       if (automatic === undefined) return true
       const key = `${automatic.name} ${validity?.expiresMs}`
@@ -156,7 +157,7 @@ export class CertificateList {
     }
     const getRank = ({ automatic }: ListedCertificate) => Number(automatic?.isConfigured === false)
     return certificates
-      .filter(isOverdue)
+      .filter(needsAttention)
       .map((certificate) =>
         Object.assign({ code: getIssueCode(certificate.validity, nowMs) }, certificate),
       )
@@ -183,8 +184,9 @@ export function getFirstWarningAtMs(validity: Validity): number {
 }
 
 /**
- * Returns the time until expiry, in days scaled to the certificate's lifetime. Negative once it has
- * expired, and 0 if there is no certificate.
+ * Returns the time until expiry, in days. For a short-lived certificate the result is scaled up, so
+ * that the same warning thresholds apply. Negative once the certificate has expired, and 0 if there
+ * is no certificate.
  */
 export function daysLeft(validity: Validity | undefined, nowMs: number): number {
   return validity === undefined ? 0 : (validity.expiresMs - nowMs) / scaledDayMs(validity)

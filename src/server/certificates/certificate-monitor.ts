@@ -67,17 +67,17 @@ export class CertificateMonitor {
 
   /**
    * Builds the event, unless this process has already reported it. The id is stable across
-   * restarts, so a receiver gets each of the three warnings once. For automatic certificates it is
-   * also the same on all nodes.
+   * restarts, so a receiver gets each of the three warnings once. For automatic certificates the id
+   * is also the same on all nodes.
    */
   private buildNewEvent(issue: CertificateIssue): (NewEvent & { id: string }) | undefined {
     const { port, file, automatic, validity } = issue
-    const days = validity && getWarningThreshold(validity, Date.now())
-    if (validity === undefined || days === undefined) return undefined
+    const thresholdDays = validity && getWarningThreshold(validity, Date.now())
+    if (validity === undefined || thresholdDays === undefined) return undefined
     const subjectParts = automatic
       ? [automatic.name]
       : [this.bus.nodeId, port, ...(file ? [file] : [])]
-    const idParts = [...subjectParts, String(validity.expiresMs), String(days)]
+    const idParts = [...subjectParts, String(validity.expiresMs), String(thresholdDays)]
     if (!this.reportedKeys.add(idParts.join(' '))) return undefined
     const type = 'certificate.expiring'
     const id = deriveEventId(type, ...idParts)

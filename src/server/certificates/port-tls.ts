@@ -66,7 +66,10 @@ export interface HostWithoutCertificate {
   readonly host: string
   /** A warning for the listener's log. Undefined if the listener did not request a certificate. */
   readonly notice: string | undefined
-  /** False if the certificate will be issued later without manual intervention. */
+  /**
+   * True if the host needs manual intervention to get a certificate. False if issuance is only
+   * delayed.
+   */
   readonly isFinal: boolean
 }
 
@@ -176,8 +179,9 @@ export class PortTls {
   }
 
   /**
-   * Returns the host names and wildcards that a port's certificate files cover. A file is excluded
-   * during its last day, so that an automatic certificate is ready when it expires.
+   * Returns the host names and wildcards that a port's certificate files cover. A certificate file
+   * is excluded on its last day of validity, so that an automatic replacement is ordered before the
+   * file's certificate expires.
    */
   namesInCertificateFiles(port: TlsPortName): ReadonlySet<string> {
     const unexpiredCertificates = this.certificates

@@ -16,8 +16,9 @@ const NO_TLS_MESSAGE = 'The server does not support SSL connections'
 
 /**
  * Opens a PostgreSQL connection, and rejects if any connection parameter cannot be honoured. `pg`
- * receives parsed values instead of the URL, because it interprets some parameters differently from
- * libpq and ignores others. `onClient` receives each client before it connects and must close it.
+ * receives parsed values instead of the URL, because `pg` interprets some parameters differently
+ * from libpq and ignores others. `onClient` is called with each client before the client connects.
+ * The caller must close these clients.
  */
 export async function connect(
   values: ConnectionParameters,
@@ -98,8 +99,9 @@ function buildClientConfig(
 
 /**
  * Connects while enforcing `channel_binding=require` and `require_auth`. On its own, `pg` uses
- * whichever authentication method the server requests. These listeners run before those of `pg` and
- * close the socket before it can send a password with a forbidden method.
+ * whichever authentication method the server requests. This function adds event listeners that run
+ * before those of `pg`, and that close the socket before `pg` can send a password with a forbidden
+ * method.
  */
 async function authenticate(client: Client, values: ConnectionParameters): Promise<void> {
   const { connection } = client
@@ -112,10 +114,11 @@ async function authenticate(client: Client, values: ConnectionParameters): Promi
   }
   const onAuthRequest = (method: string, hasChannelBinding = false) => {
     authState = method === 'scram-sha-256' ? 'proving' : 'done'
-    const isAllowed = authMethods?.[0]?.startsWith('!')
+    const isMethodAllowed = authMethods?.[0]?.startsWith('!')
       ? !authMethods.includes(`!${method}`)
       : (authMethods?.includes(method) ?? true)
-    if (!isAllowed) abortAuth(`the server's login method is ${method}, which require_auth forbids`)
+    if (!isMethodAllowed)
+      abortAuth(`the server's login method is ${method}, which require_auth forbids`)
     if (values.channel_binding === 'require' && !hasChannelBinding) {
       abortAuth(`channel_binding is required, and the server's login method ${method} has none`)
     }
@@ -171,7 +174,7 @@ async function checkSession(client: Client, values: ConnectionParameters): Promi
     throw new DatabaseError('unmet', 'a pooler drops the search_path of options', fixHint)
   }
   if (schema !== undefined && schema !== session.schema) {
-    const text = `the parameter schema says public, and the default schema is ${session.schema}`
+    const text = `state_url has schema=public, but the default schema is ${session.schema}`
     throw new DatabaseError(
       'unmet',
       text,

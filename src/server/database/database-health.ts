@@ -2,8 +2,8 @@ import { CodedError, describeError, errorCode } from '../../std/errors.ts'
 import type { ProblemDetails } from '../problems/problem-list.ts'
 
 /**
- * The debounce period for database health. The problem is raised after failing for this long, and
- * cleared after succeeding for this long.
+ * The debounce period for database health. The `database-unwritable` problem is raised once
+ * operations have failed for this long, and cleared once they have succeeded for this long.
  */
 const DEBOUNCE_MS = 5_000
 

@@ -77,9 +77,10 @@ export class DatabaseUrl {
       const [name = '', value = ''] = pair.split(/=(.*)/s).map((part) => unescape(part))
       // Do not print an unknown parameter name that could be part of a password with an unencoded ?
       // or &.
-      const isSecret =
+      const mayContainPassword =
         query.includes('@') || seenParameters.has('password') || seenParameters.has('sslpassword')
-      const isSafeToShow = isParameterName(name) || (!isSecret && /^[\w.-]{1,64}$/.test(name))
+      const isSafeToShow =
+        isParameterName(name) || (!mayContainPassword && /^[\w.-]{1,64}$/.test(name))
       const label = isSafeToShow ? `the parameter ${name}` : `parameter number ${index + 1}`
       if ((seenParameters.get(name) ?? value) !== value) this.errors.push(`${label} is given twice`)
       const embeddedName = /[?;](\w+)=/.exec(pair)?.[1] ?? ''
@@ -121,8 +122,8 @@ export class DatabaseUrl {
   }
 
   /**
-   * Resolves the effective TLS mode. Where libpq lets the last of two conflicting parameters win,
-   * this picks the stricter one.
+   * Resolves the effective TLS mode. If two parameters conflict, the stricter one wins. In libpq,
+   * the last one would win.
    */
   private resolveTlsMode(): void {
     const { values, errors } = this
@@ -164,8 +165,8 @@ export class DatabaseUrl {
     if (!/^\d+$/.test(port) || Number(port) < 1 || Number(port) > 65_535) {
       errors.push(`${this.getLabel('port')} must be a single number from 1 to 65535`)
     }
-    // 0.3.0 ignored `dbname`, so honouring it now would switch an existing cluster to different
-    // tables.
+    // Piko 0.3.0 ignored `dbname`, so honouring it now would switch an existing cluster to
+    // different tables.
     if (dbname !== undefined && dbname !== (pathDatabase || values.user)) {
       errors.push(
         'the parameter dbname is refused: it has never had an effect. Remove it to keep your ' +
@@ -182,7 +183,7 @@ export class DatabaseUrl {
     const methods = values.require_auth?.split(',') ?? []
     const negation = methods[0]?.startsWith('!') === true ? '!' : ''
     if (!methods.every((method) => AUTH_METHODS.some((name) => method === negation + name))) {
-      const expectedFormat = `a list of ${AUTH_METHODS.join(', ')}, all or none negated with !`
+      const expectedFormat = `a list of ${AUTH_METHODS.join(', ')}; if one has a ! prefix, all must`
       errors.push(`${this.getLabel('require_auth')} is not ${expectedFormat}`)
     }
   }

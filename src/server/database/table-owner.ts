@@ -18,9 +18,9 @@ export function computeFingerprint(secret: SecretText | undefined): string {
  * (column `mark`). This needs no state on the nodes and survives a dump and restore. The first node
  * to connect claims tables that have no fingerprint.
  *
- * `fingerprints` starts with that of `cluster.secret`, followed by those of `previous_secrets`. A
- * node that matches on a previous secret adds the current one, so ownership follows a secret
- * rotation.
+ * `fingerprints` lists the fingerprint of `cluster.secret` first, then those of `previous_secrets`.
+ * If only a previous secret matches, the node stores the current secret's fingerprint too, so
+ * ownership follows a secret rotation.
  */
 export async function claimTables(
   client: ClientBase,

@@ -261,8 +261,8 @@ async function findSchemaIssues(client: ClientBase): Promise<readonly string[] |
   const row = result?.rows[0]
   if (row === undefined || !row.is_there) return undefined
   if ((row.format ?? 0) > SCHEMA_VERSION) {
-    const supported = `this release reads format ${SCHEMA_VERSION}`
-    const text = `the tables have format ${row.format}, and ${supported}`
+    const supportedFormatClause = `this release reads format ${SCHEMA_VERSION}`
+    const text = `the tables have format ${row.format}, and ${supportedFormatClause}`
     throw new DatabaseError('newer-format', text, 'upgrade to the release that wrote the tables')
   }
   return INVARIANTS.filter((_, index) => row.holds[index] !== true).map(({ issue }) => issue)

@@ -13,8 +13,8 @@ export const extractCounterSql = (record: string): string =>
 
 /**
  * The trigger function. `piko.dump` is a session variable that tracks whose dump is being restored.
- * A dump contains `piko_cluster` before the other tables, so its fingerprints identify the cluster
- * that the following rows belong to. A 0.3.0 dump has no fingerprints.
+ * A dump contains `piko_cluster` before the other tables, so the secret fingerprints in that table
+ * identify the cluster that the following rows belong to. A 0.3.0 dump has no fingerprints.
  */
 const MERGE_FUNCTION = `
   CREATE OR REPLACE FUNCTION piko_merge() RETURNS trigger
@@ -91,7 +91,7 @@ const TRIGGER_DEFINITIONS: readonly (readonly [
  * single duplicate key would then fail the COPY of a whole table, and a row with an old revision
  * would never be read. The triggers therefore merge a dump the way nodes merge records: the newer
  * version wins and gets the next revision. A manually edited row gets a new revision too, so that
- * nodes notice corruption while they still hold the record.
+ * nodes reread the row and notice any corruption while they still have the record in memory.
  */
 export const TRIGGERS = {
   count: TRIGGER_DEFINITIONS.length,

@@ -71,7 +71,7 @@ export const PARAMETERS = {
   idle_in_transaction_session_timeout: MILLISECONDS_RULE,
   uselibpqcompat: { values: ['true'] },
 
-  // Prisma's parameter.
+  // A parameter of the Prisma ORM.
   schema: {
     values: ['public'],
     refused:

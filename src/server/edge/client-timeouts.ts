@@ -66,8 +66,8 @@ interface WriteProgress {
  * work mid-response or behind a proxy. The connection is therefore kept until nothing has been
  * written to it for the timeout.
  *
- * A TCP reset closes it sooner. Only a read or a write reports a reset, and the socket is no longer
- * read, so an empty write is made once a second.
+ * A TCP reset closes the connection sooner, but is only detected by a read or a write. The socket
+ * is no longer read after the FIN, so the monitor makes an empty write once a second.
  */
 export class HalfCloseMonitor implements Tickable {
   private readonly connections: RespondingConnections
@@ -86,8 +86,8 @@ export class HalfCloseMonitor implements Tickable {
 
   tick(nowMs: number): void {
     for (const socket of this.connections.respondingSockets()) {
-      const isWaiting = socket.readableEnded && socket.writableLength === 0
-      if (!isWaiting || !socket.writable) continue
+      const isHalfClosedAndFlushed = socket.readableEnded && socket.writableLength === 0
+      if (!isHalfClosedAndFlushed || !socket.writable) continue
       if (this.hasTimedOut(socket, nowMs)) socket.destroy()
       else socket.write('')
     }

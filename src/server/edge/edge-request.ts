@@ -52,7 +52,10 @@ export interface EdgeRequest {
   readonly grant?: Grant | undefined
   /** The authenticated caller, if an access rule identified one. */
   readonly caller?: Revocable | undefined
-  /** Headers that Piko adds for the service. Nothing that the client sends can remove them. */
+  /**
+   * Headers that Piko adds for the service. The client cannot remove them, even by listing them in
+   * its Connection header.
+   */
   readonly addedHeaders?: Readonly<RawHeaders> | undefined
 }
 
@@ -62,7 +65,10 @@ export interface EdgeSettings {
   readonly ids?: RequestIdGenerator | undefined
   /** Whether `x-piko-endpoint` may select the endpoint. If false, only the host does. */
   readonly endpointHeader?: boolean
-  /** The host at which listeners register on this port. It does not map to an endpoint. */
+  /**
+   * The host name that agents use to open tunnels on this port. This host does not map to an
+   * endpoint.
+   */
   readonly agentHost?: string | undefined
 }
 
@@ -138,14 +144,14 @@ export function callerName({ caller, grant }: EdgeRequest): string | undefined {
   return caller?.name ?? (caller ?? grant)?.subject
 }
 
-/** Whether a Host header value is the host at which listeners register. */
+/** Whether a Host header value is the host name that agents use to open tunnels. */
 export function isAgentHost(host: string, agentHost: string | undefined): boolean {
   return agentHost !== undefined && normalizeHost(host) === agentHost
 }
 
 /**
- * Whether the request is a listener opening a tunnel. On other hosts, the same paths belong to
- * services.
+ * Whether the request is a listener opening a tunnel. The tunnel paths are reserved only on
+ * `agentHost`; on other hosts they are proxied like any other path.
  */
 export function isTunnelRequest(request: EdgeRequest, { agentHost }: EdgeSettings): boolean {
   if (request.isRoutedByHost) return false

@@ -114,7 +114,7 @@ test('buildForwardedHead: removes an Authorization header that duplicates the Pi
   expect(sent('Bearer a.b.c', [])).toContain('Authorization: Bearer a.b.c')
 })
 
-test('buildForwardedHead: forwards only the endpoint header that routing used', () => {
+test('buildForwardedHead: of several endpoint headers, forwards only the one used for routing', () => {
   const head = buildForwardedHead(
     requestWith(['x-piko-endpoint', '', 'X-Pico-Endpoint', 'a', 'x-piko-endpoint', 'b']),
     CLIENT,

@@ -5,8 +5,8 @@ import { type EdgeRequest, LOOP_HEADER } from './edge-request.ts'
 import { getHeaderKind } from './identity-headers.ts'
 
 /**
- * Which client identity headers are forwarded to the service (`proxy.forwarded`): none, only
- * X-Forwarded-For, or all of them, as for a trusted proxy.
+ * Which client identity headers are forwarded to the service (`proxy.forwarded`): none (`replace`),
+ * only X-Forwarded-For (`append`), or all of them (`trust`).
  */
 export type ForwardedPolicy = 'replace' | 'append' | 'trust'
 

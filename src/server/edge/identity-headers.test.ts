@@ -19,7 +19,7 @@ test('getHeaderKind: a header name that some servers normalize to a client ident
   }
 })
 
-test('getHeaderKind: a header name that only resembles a client identity header is classified as ordinary', () => {
+test('getHeaderKind: a similar header name that does not normalize to a client identity header is classified as ordinary', () => {
   for (const name of [
     'x-real-ipx',
     'xx-real-ip',

@@ -86,7 +86,10 @@ const NAMES_BY_LENGTH: readonly (readonly string[] | undefined)[] = indexByLengt
   ...IDENTITY_HEADERS,
 ])
 
-/** Classifies a header by name, ignoring case and detecting look-alikes. */
+/**
+ * Classifies a header by name, ignoring case. Also detects look-alike names, such as `X_Real_IP`
+ * for `X-Real-IP`.
+ */
 export function getHeaderKind(name: string): HeaderKind {
   const candidates = NAMES_BY_LENGTH[name.length]
   if (candidates !== undefined) {
@@ -129,9 +132,10 @@ function getPrefixKind(name: string): HeaderKind {
 }
 
 /**
- * Tests whether `name` starts with `lowerName`. Servers that expose headers as CGI variables
- * convert every `-` to `_` (RFC 3875 §4.1.18), and some convert all other punctuation too, so they
- * read `X_Real.IP` as `X-Real-IP`.
+ * Tests whether `name` starts with `lowerName`, either exactly or as a look-alike that differs only
+ * in punctuation. A client could use a look-alike to spoof an identity header. Servers that expose
+ * headers as CGI variables convert every `-` to `_` (RFC 3875 §4.1.18), and some convert all other
+ * punctuation too, so they read `X_Real.IP` as `X-Real-IP`.
  */
 function matchPrefix(name: string, lowerName: string): 'exact' | 'look-alike' | 'none' {
   if (name.length < lowerName.length) return 'none'

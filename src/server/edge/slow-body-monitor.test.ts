@@ -43,7 +43,7 @@ test('SlowBodyMonitor: never aborts a body that makes progress, however long it 
   expect(exceeded).toEqual([])
 })
 
-test('SlowBodyMonitor: aborts a body below the minimum rate, if one is set', () => {
+test('SlowBodyMonitor: aborts a body that arrives more slowly than the configured minimum rate', () => {
   const fast = watched({ idleMs: 10_000, minRate: 100 })
   fast.run(300, () => (fast.body.requestBytes += 101))
   expect(fast.exceeded).toEqual([])

@@ -58,6 +58,6 @@ test('StalledReaderMonitor: more data from the upstream does not count as client
   expect(watched([0, 50, 100], more)).toBe(true)
 })
 
-test('StalledReaderMonitor: 0 disables the timeout', () => {
+test('StalledReaderMonitor: a timeout of 0 disables the check', () => {
   expect(watched([0, 1e9], () => {}, 0)).toBe(false)
 })

@@ -25,7 +25,7 @@ export class EventBus {
    */
   private readonly startedMs: number
   private readonly timers: Timers
-  private count = 0
+  private generatedIdCount = 0
   private serial = 0
 
   constructor(nodeId: string, timers = SYSTEM_TIMERS) {
@@ -63,7 +63,7 @@ export class EventBus {
   }
 
   private nextId(): string {
-    this.count += 1
-    return deriveEventId(this.nodeId, String(this.startedMs), String(this.count))
+    this.generatedIdCount += 1
+    return deriveEventId(this.nodeId, String(this.startedMs), String(this.generatedIdCount))
   }
 }

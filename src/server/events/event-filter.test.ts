@@ -22,7 +22,7 @@ test('matchesFilter: filters by event type, wildcard and tenant', () => {
   ])
 })
 
-test('EVENT_PATTERNS: contains every type, plus one wildcard per prefix', () => {
+test('EVENT_PATTERNS: contains every event type, plus one wildcard per type prefix', () => {
   expect(EVENT_PATTERNS).toContain('limit.exceeded')
   expect(EVENT_PATTERNS.filter((pattern) => pattern.startsWith('node.'))).toEqual([
     'node.joined',

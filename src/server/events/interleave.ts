@@ -26,8 +26,8 @@ export function interleave<Item>(
 }
 
 /**
- * Sorts each node's events by sequence number, keeping them in the list positions that this node's
- * events already occupy. The clocks of different nodes are never compared.
+ * Sorts each node's events by sequence number. An event only swaps positions with other events from
+ * the same node. The clocks of different nodes are never compared.
  */
 export function sortPerNode<Item>(
   items: readonly Item[],

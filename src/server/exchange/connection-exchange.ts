@@ -59,10 +59,11 @@ const TLS_ALERT_INTERNAL_ERROR = 80
 
 /**
  * Proxies an opaque byte stream: TCP on a dedicated port, TCP inside a WebSocket, or TLS
- * passthrough. The client waits until an upstream confirms that it has connected to its service, or
- * just accepts the stream if it cannot confirm. Until then, another upstream may be tried.
+ * passthrough. The client waits until an upstream confirms that it has connected to its service. If
+ * the upstream does not support connect confirmation, accepting the stream is enough. While the
+ * client waits, another upstream may be tried.
  *
- *     searching ─▶ begun ─reached─▶ spliced (101 for a WebSocket)
+ *     searching ─▶ waiting ─confirmed─▶ spliced (101 for a WebSocket)
  *       ▲    │       │
  *       └────┼─failed┘
  *            └─ no upstream: error response, TLS alert or reset ─▶ closed
@@ -174,7 +175,7 @@ export class ConnectionExchange
     this.pendingSocket.close()
   }
 
-  // Called by the stream, until it is spliced.
+  // Called by the tunnel stream until the stream is spliced to the client.
 
   opened(): void {
     if (this.upstream?.confirms !== true) this.connect()
@@ -240,7 +241,7 @@ export class ConnectionExchange
       })
       this.tunnelHandler = spliceStreams(this.clientStream, stream).handlerB
     })
-    // The client has just disconnected, and its socket has not reported it yet.
+    // The client has just disconnected, but its socket has not emitted `close` yet.
     if (this.clientStream === undefined) stream.reset()
   }
 

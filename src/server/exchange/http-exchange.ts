@@ -35,9 +35,10 @@ export interface HttpExchangeOptions {
  *     request  ───▶ Upload ──────────────────────────▶ stream ──▶ upstream
  *     response ◀─── ClientResponse ◀─ ResponseReader ◀─┘
  *
- * Attempts holds the state. Flow control credit for response data is returned once the client's
- * socket has accepted it. Failures propagate in both directions: a client disconnect resets the
- * stream, and a truncated response aborts the client connection instead of ending cleanly.
+ * The `Attempts` object holds the request's state and handles retries. Flow control credit for
+ * response data is returned once the client's socket has accepted it. Failures propagate in both
+ * directions: a client disconnect resets the stream, and a truncated response aborts the client
+ * connection instead of ending cleanly.
  */
 export class HttpExchange
   implements ClientExchange, ClientResponseHandler, IncomingBody, InFlightHandler
@@ -71,7 +72,7 @@ export class HttpExchange
     const { isUpgrade } = options
     this.framing = request.body
     this.hasLateTrailers = request.protocol === 'HTTP/2.0' && !isUpgrade
-    // After an upgrade, the bodies carry another protocol and are not observed.
+    // After an upgrade, the bodies carry another protocol and are not passed to the body observer.
     this.observer = isUpgrade ? undefined : sharedState.telemetry.bodyObserver(request)
     this.response = new ClientResponse(response, this, this.observer)
     this.reader = new ResponseReader(this.response, {
@@ -117,8 +118,9 @@ export class HttpExchange
   }
 
   /**
-   * Aborts the exchange. A request that the upstream has fully received may still get its response,
-   * since the service will act on it anyway. If that response is streamed, a later call aborts it.
+   * Aborts the exchange. If the upstream has already received the whole request, the exchange may
+   * continue instead, since the service will process the request anyway. Calling this again after
+   * the response has started aborts the response.
    */
   abort(reason: LocalReply): boolean {
     if (this.attempts.isDone) return false
@@ -253,8 +255,8 @@ export class HttpExchange
   }
 
   /**
-   * Accounts the unsent response bytes against the node's buffer budget. The stream has accounted
-   * for them so far, but it is about to close.
+   * Reserves space in the node's buffer budget for the unsent response bytes. Until now these bytes
+   * were charged to the tunnel stream, which is about to close.
    */
   private reserveBufferedTail(): void {
     const { uncreditedBytes: bufferedBytes, attempts, options } = this

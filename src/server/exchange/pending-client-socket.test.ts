@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { FakeSocket, settled } from '../../../test/support/fake-socket.ts'
 import { PendingClientSocket } from './pending-client-socket.ts'
 
-test('PendingClientSocket: closes a client that half-closed before its request was handled', async () => {
+test('PendingClientSocket: closes the connection of a client that half-closed before its request was handled', async () => {
   const client = new FakeSocket()
   client.resume()
   client.receiveEnd()

@@ -10,7 +10,8 @@ test.each([
   ['immediately', (action: () => void) => action()],
   ['later', queueMicrotask],
 ])(
-  'UpgradeBody: an oversized body that has fully arrived can be read again (%s)',
+  'UpgradeBody: a fully received body that is too large for an upgrade can be ' +
+    'reread from the start (%s)',
   async (_name, run) => {
     const client = new FakeSocket()
     onTestFinished(() => void client.destroy())

@@ -26,7 +26,8 @@ export interface UpgradeBodyOptions {
 
 /**
  * Whether an upgrade request must be handled as an ordinary request because of its body. The TCP
- * route accepts no body, and a client that expects 100 Continue would never send it.
+ * route accepts no body, and a client that expects 100 Continue would never send its body while
+ * Piko waits to buffer it.
  */
 export function bodyPreventsUpgrade({ body, isTcp }: EdgeRequest, { expectation }: Http1Request) {
   return body !== 'none' && (isTcp || expectation !== 'none')

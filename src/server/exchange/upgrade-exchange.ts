@@ -257,7 +257,8 @@ export class UpgradeExchange implements ClientExchange, InFlightHandler, Tracked
     this.state = { kind: 'spliced', splice }
     this.options.connections.add(this)
     socket.resume()
-    // Return flow control credit for the head only. The splice does so for everything after it.
+    // Return flow control credit for the head only. The splice returns the credit for all later
+    // bytes.
     stream.consumed(this.uncreditedBytes - rest.length)
     this.uncreditedBytes = 0
     if (rest.length > 0) splice.data(rest)

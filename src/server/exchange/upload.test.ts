@@ -15,7 +15,7 @@ const BODY: RequestBody = {
 const streamInto = (pieces: Uint8Array[]) =>
   ({ write: (piece: Uint8Array) => pieces.push(piece) > 0 }) as Stream
 
-test('Upload: buffers the end of a body that arrives between two upstream attempts, even above the replay buffer limit', () => {
+test('Upload: if the end of a body arrives while waiting for a retry, it is buffered even above the replay buffer limit', () => {
   const upload = new Upload(BODY, streamInto([]), { framing: 'chunked', onData: () => {} })
   upload.data(new Uint8Array(65_526))
   expect(upload.rewind()).toBe(true)

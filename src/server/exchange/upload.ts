@@ -34,7 +34,7 @@ export class Upload implements BodyHandler {
    * True while waiting for a retry. The rest of the body may still arrive although reading is
    * paused, and is then buffered even beyond the replay limit.
    */
-  private isRewound = false
+  private isAwaitingRetry = false
 
   /** `onData` is called with each body chunk as it arrives. */
   constructor(
@@ -60,7 +60,7 @@ export class Upload implements BodyHandler {
    */
   rewind(): boolean {
     if (this.replayBuffer === undefined) return false
-    this.isRewound = true
+    this.isAwaitingRetry = true
     this.body.pause()
     return true
   }
@@ -74,7 +74,7 @@ export class Upload implements BodyHandler {
       this.replayBuffer !== undefined,
       'cannot retry an upload whose replay buffer was dropped',
     )
-    this.isRewound = false
+    this.isAwaitingRetry = false
     this.stream = stream
     this.framing = framing
     let isWritable = true
@@ -118,7 +118,8 @@ export class Upload implements BodyHandler {
 
   private write(chunk: Uint8Array): boolean {
     this.replayBytes += chunk.length
-    if (this.replayBytes > RETRY_BUFFER_BYTES_MAX && !this.isRewound) this.replayBuffer = undefined
+    if (this.replayBytes > RETRY_BUFFER_BYTES_MAX && !this.isAwaitingRetry)
+      this.replayBuffer = undefined
     this.replayBuffer?.push(chunk)
     return this.stream.write(chunk)
   }

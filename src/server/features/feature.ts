@@ -97,8 +97,8 @@ export interface PrimaryServices {
   /** Undefined if `state_url` is not set. */
   readonly database: Database | undefined
   /**
-   * Whether a network partition separates this node from live peers. If so, its routing table is
-   * unreliable.
+   * Whether a network partition separates this node from live peers. If so, this node's routing
+   * table is unreliable.
    */
   readonly isIsolated: () => boolean
   /** Whether the node is serving traffic without having synced the cluster's records. */
@@ -161,7 +161,7 @@ export interface FeatureComponents extends ExclusiveHooks {
   readonly accessMethod?: AccessMethod | undefined
   /**
    * Handles requests for a host that the node serves itself instead of proxying. The proxy port
-   * consults this handler on every request, so a disabled feature should leave it undefined.
+   * consults this handler on every request, so a disabled feature should not provide a handler.
    */
   readonly internalHost?: InternalHostHandler | undefined
   /** An observer that is notified of each completed request. */
@@ -179,8 +179,8 @@ export interface FeatureComponents extends ExclusiveHooks {
    */
   restore?(): Promise<void>
   /**
-   * Called after the node has joined the cluster. Startup does not wait for it. Primary process
-   * only.
+   * Called after the node has joined the cluster. Startup does not wait for this hook. Primary
+   * process only.
    */
   start?(): Promise<void>
   reload?(config: ServerConfig): void

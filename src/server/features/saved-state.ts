@@ -31,7 +31,7 @@ export class SavedState {
   private cancelTimer: (() => void) | undefined
   private pendingWrite: Promise<void> | undefined
   private hasChanged = false
-  private isFailing = false
+  private hasLastSaveFailed = false
 
   constructor(options: SavedStateOptions) {
     const { openFile = (path: string) => new StateFile(path) } = options
@@ -79,11 +79,12 @@ export class SavedState {
     const { getContent, logger } = this.options
     try {
       await this.file?.write(getContent)
-      this.isFailing = false
+      this.hasLastSaveFailed = false
     } catch (error) {
       const logFields = { path: this.path, reason: describeError(error) }
-      if (!this.isFailing) logger.error('failed to save the state file; retrying', logFields)
-      this.isFailing = true
+      if (!this.hasLastSaveFailed)
+        logger.error('failed to save the state file; retrying', logFields)
+      this.hasLastSaveFailed = true
       this.hasChanged = true
     }
   }

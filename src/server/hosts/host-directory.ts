@@ -23,8 +23,9 @@ export interface PathTarget extends HostTarget {
   readonly prefix: string
   readonly isPrefixStripped: boolean
   /**
-   * The `share_origin` setting: allows this endpoint to be public, although its pages can then use
-   * the sessions of the host's other endpoints.
+   * The `share_origin` setting: allows this endpoint to be public, even if other endpoints on the
+   * host require a login. This endpoint's pages can then call those endpoints with the visitor's
+   * session.
    */
   readonly sharesOrigin: boolean
 }

@@ -53,8 +53,8 @@ export function matchHostPath(
 }
 
 /**
- * Finds the longest matching prefix. An ambiguous path is rejected, because two endpoints may share
- * one service.
+ * Finds the longest matching prefix. Rejects a path that a service might normalize to a different
+ * prefix. If two endpoints share that service, the path could bypass one endpoint's access rules.
  */
 function findLongestMatch(paths: readonly PathTarget[], target: string): PathMatch | LocalReply {
   const parsedPath = parseRequestPath(target)
@@ -64,7 +64,7 @@ function findLongestMatch(paths: readonly PathTarget[], target: string): PathMat
     if (match === 'no') continue
     if (match === 'maybe' || !target.startsWith(prefix)) return AMBIGUOUS_PATH
     const rest = isPrefixStripped ? stripPrefix(prefix, target) : target
-    // Many services parse `//a/b` as a URL with the host `a`.
+    // Reject a leading `//`, because many services parse `//a/b` as a URL with the host `a`.
     if (isPrefixStripped && /^\/[/\\]/.test(rest)) return AMBIGUOUS_PATH
     return { endpoint, mount: { prefix, isPrefixStripped, target: rest } }
   }
@@ -108,7 +108,10 @@ export interface ForwardedUrl {
   readonly prefix: string
 }
 
-/** Adds the prefix to a Location header that points to this host, unless it is already there. */
+/**
+ * Adds the prefix to a Location header that points to this host, unless the URL already has the
+ * prefix.
+ */
 export function withPrefixedLocation(
   headers: RawHeaders,
   mount: Mount,

@@ -17,8 +17,8 @@ export interface PublicOriginsOptions {
 /**
  * Resolves the origins that operators assigned to endpoints through `proxy.public_url`,
  * `proxy.hosts` and tenant domains. Other origins are untrusted, because a client can reach an
- * endpoint under any host that starts with its id. The scheme and port come from `public_url`, and
- * default to https and 443.
+ * endpoint under any host whose first label is the endpoint ID. The scheme and port come from
+ * `public_url`, and default to https and 443.
  */
 export class PublicOrigins {
   private readonly options: PublicOriginsOptions
@@ -55,8 +55,11 @@ export class PublicOrigins {
 
   private resolveRouteKey(name: string, mount: Mount | undefined): RouteKey | undefined {
     const { hosts, tenants, findTenantByHost } = this.options
-    const dot = name.indexOf('.')
-    const [label, domain] = [name.slice(0, Math.max(0, dot)), name.slice(dot + 1)]
+    const firstDotIndex = name.indexOf('.')
+    const [label, domain] = [
+      name.slice(0, Math.max(0, firstDotIndex)),
+      name.slice(firstDotIndex + 1),
+    ]
     const configuredTarget = hosts.findConfigured(name)
     if (configuredTarget !== undefined) {
       const { paths } = configuredTarget
@@ -67,7 +70,7 @@ export class PublicOrigins {
     }
     if (!isHostLabel(label)) return undefined
     const tenantId = findTenantByHost(name)
-    const isPublic = this.url.hostname === `*.${domain}` || this.url.hostname === name
-    return isPublic || tenantId !== '' ? tenants.toRouteKey(tenantId, label) : undefined
+    const matchesPublicUrl = this.url.hostname === `*.${domain}` || this.url.hostname === name
+    return matchesPublicUrl || tenantId !== '' ? tenants.toRouteKey(tenantId, label) : undefined
   }
 }

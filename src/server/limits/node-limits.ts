@@ -170,7 +170,7 @@ function getPortLimits(config: LimitSettings, port: PortName): PortLimits {
 
 /**
  * Returns a port's trusted proxies. With `share_proxy_port`, listeners reach the upstream port
- * through the proxy port's load balancer, so that one counts too.
+ * through the proxy port's load balancer, so the upstream port trusts that load balancer too.
  */
 function getTrustedProxies({ proxy, upstream }: LimitSettings, port: PortName): readonly string[] {
   if (port !== 'upstream') return port === 'proxy' ? proxy.trustedProxies : []

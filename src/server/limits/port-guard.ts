@@ -26,8 +26,8 @@ export interface PortGuard {
    */
   admit(socket: Socket): boolean
   /**
-   * Applies the limits to a connection on the TCP port `name`, and calls `next` if this process
-   * serves it.
+   * Applies the limits to a connection on a raw TCP port. Calls `next` if the connection is
+   * accepted and is not handed over to a worker.
    */
   acceptRawTcp(
     socket: Socket,
@@ -53,7 +53,7 @@ export interface PortGuard {
   bans(): readonly BannedAddress[]
   /** Lifts an address's ban. Returns whether it was banned. */
   unban(address: string): boolean
-  /** Counts and bans an address whose connection sent too many frames without data. */
+  /** Bans an address that sent too many frames without data, and counts the violation. */
   onFloodDetected(address: string): void
   /**
    * Records a malformed request head. Returns true if the address has sent too many, in which case

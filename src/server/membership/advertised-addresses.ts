@@ -157,8 +157,8 @@ function rankHosts(sources: readonly string[], localIps: readonly string[]): str
       (address) => set.includes(address) && !nonRoutableCidrs.includes(address),
     )
   })
-  // A route may start at a link-local IPv4 address, which works within one link. A link-local IPv6
-  // address needs a zone (`%eth0`), which means nothing to another machine.
+  // Keep link-local IPv4 source addresses, which peers on the same network segment can reach. Skip
+  // link-local IPv6 addresses, because their zone ID (`%eth0`) is valid only on this machine.
   const routeSourceIps = sources.filter((source) => !isLoopback(source) && !source.includes('%'))
   return [...routeSourceIps, ...rankedIps]
 }

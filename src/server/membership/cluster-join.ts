@@ -75,8 +75,8 @@ export class ClusterJoin {
   }
 
   /**
-   * Whether the cluster may contain undiscovered nodes. True if this node is unsynced, or has a
-   * join list but has never found a peer.
+   * Whether the cluster may contain undiscovered nodes. True if this node is unsynced, or if its
+   * join list has never led to a peer.
    */
   get mayHaveUnknownNodes(): boolean {
     return this.isUnsynced || (this.options.config.join.length > 0 && this.readiness.mustFindPeer)
@@ -89,7 +89,7 @@ export class ClusterJoin {
 
   /**
    * Resolves when the node may serve. With `abortIfJoinFails`, rejects with a JoinError at the join
-   * timeout if another node still holds this node's ID or if Readiness returns `fail`.
+   * timeout if another node still holds this node's ID or if a required peer was not found.
    */
   async wait(): Promise<void> {
     this.state = 'waiting'

@@ -10,8 +10,8 @@ const COUNTER_BYTES = NONCE_BYTES - NONCE_PREFIX_BYTES
 const TAG_BYTES = 16
 
 /**
- * The anti-replay window size. A datagram this far or further behind the highest counter is
- * rejected.
+ * The anti-replay window size. A datagram is rejected if its counter trails the highest counter
+ * seen by at least this much.
  */
 const WINDOW_SIZE = 1_024
 /** The maximum number of senders with a replay window. Only authenticated senders get one. */
@@ -34,7 +34,8 @@ export const ENCRYPTION_OVERHEAD_BYTES = KEY_ID_BYTES + NONCE_BYTES + TAG_BYTES
  *
  * The counter also provides replay protection: a receiver accepts each datagram at most once.
  * Counters are kept only in memory, so a captured datagram can be replayed after a restart. The
- * gossip core limits the impact with expiring address proofs (`gossip/address-validator.ts`).
+ * gossip core limits the impact with expiring address validation cookies
+ * (`gossip/address-validator.ts`).
  *
  * A process also decrypts its own datagrams, because gossip uses them to detect addresses that loop
  * back to the local node.

@@ -98,7 +98,8 @@ export class DatagramSocket {
   }
 
   private handleDatagram(bytes: Buffer, from: { address: string; port: number }): void {
-    // An address with a zone is link-local, which no node advertises. Port 0 cannot be answered.
+    // Drop datagrams from link-local IPv6 addresses (`%eth0`), which no node advertises, and from
+    // port 0, which cannot receive a reply.
     if (from.address.includes('%') || from.port === 0) return
     const address = formatHostPort({ host: from.address, port: from.port })
     if (this.limiter.allow(address, performance.now())) return this.handler.onPacket(address, bytes)

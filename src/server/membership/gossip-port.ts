@@ -69,9 +69,9 @@ const FIRST_BYTE_TIMEOUT_MS = 5_000
 const TARPIT_CONNECTIONS_MAX = 256
 
 /**
- * The estimated heap allocation per datagram, used to schedule GC. It is deliberately too high, to
- * keep collections frequent and short. Collecting 1,000 datagrams takes about 0.3 ms, which delays
- * requests during a flood.
+ * The estimated heap allocation per datagram, used to schedule GC. GC pauses delay requests by
+ * about 0.3 ms per 1,000 datagrams collected. The estimate is deliberately high, so that GC runs
+ * often and each pause stays short during a flood.
  */
 const DATAGRAM_GARBAGE_BYTES = 8_192
 
@@ -152,8 +152,8 @@ export class GossipPort {
   /**
    * Closes or reopens the port. A closed port stays bound but exchanges no traffic: existing
    * streams are destroyed, and datagrams and connections are blocked in both directions. To the
-   * cluster this looks like a partition, which heals when the port reopens. Only a port without
-   * keys is ever closed.
+   * cluster this looks like a partition, which heals when the port reopens. Used only if the
+   * cluster has no secret.
    */
   setClosed(isClosed: boolean): void {
     this.isClosed = isClosed

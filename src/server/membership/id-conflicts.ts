@@ -4,7 +4,7 @@ import { RepeatFilter } from '../../std/repeat-filter.ts'
 
 type IdConflictEvent = Extract<MembershipEvent, { readonly type: 'rival' }>
 
-/** The same outcome for the same address is logged at most this often. */
+/** The minimum interval between identical ID conflict log lines for one address. */
 const LOG_INTERVAL_MS = 60_000
 const CONFLICTS_MAX = 64
 

@@ -57,17 +57,17 @@ test('InitialSync: treats a peer as serving traffic once it has published its pr
   expect(await new Scene({ [RECORDS_DIGEST_KEY]: 'digest 1' }).visit()).toBe('merged')
 })
 
-test('InitialSync: returns "merged", not "serving", for a peer that starts serving while its records are being pulled', async () => {
+test('InitialSync: state counts as possibly incomplete if the peer only starts serving during the sync', async () => {
   const scene = new Scene({ [RECORDS_DIGEST_KEY]: 'digest 1' })
   scene.catchUp = async () => scene.table.upsertKey('n2', PROXY_ADDRESS_KEY, '10.0.0.2:8000', 0)
   expect(await scene.visit()).toBe('merged')
 })
 
-test('InitialSync: returns "merged" for a serving peer that does not replicate records', async () => {
+test('InitialSync: state counts as possibly incomplete if the peer does not replicate records', async () => {
   expect(await new Scene({ [PROXY_ADDRESS_KEY]: '10.0.0.2:8000' }).visit()).toBe('merged')
 })
 
-test('InitialSync: returns "merged", not "serving", if the local node started serving before the peer', async () => {
+test('InitialSync: state counts as possibly incomplete if the peer may have copied it from the local node', async () => {
   const scene = new Scene(SERVING)
   scene.table.upsertKey('n1', PROXY_ADDRESS_KEY, '10.0.0.1:8000', 0)
   expect(await scene.visit()).toBe('merged')
@@ -80,13 +80,13 @@ test('InitialSync: waits for the gossip keys of the peer and of every node known
   expect([await behind.visit(), await unaware.visit()]).toEqual(['pending', 'pending'])
 })
 
-test('InitialSync: returns "pending" if the peer\'s records could not be fetched', async () => {
+test('InitialSync: a sync must be retried if fetching records from the peer fails', async () => {
   const scene = new Scene(SERVING)
   scene.catchUp = async () => Promise.reject(new Error('timeout'))
   expect(await scene.visit()).toBe('pending')
 })
 
-test('InitialSync: returns "pending" if the peer restarts while its records are being pulled', async () => {
+test('InitialSync: a sync must be retried if the peer restarts while its records are being pulled', async () => {
   const scene = new Scene(SERVING)
   scene.catchUp = async () => {
     scene.sender = { ...scene.sender, generation: 6 }

@@ -23,7 +23,7 @@ interface InitialSyncOptions {
  * Copies the cluster's state from peers to a starting node. Each attempt yields a SyncResult, which
  * Readiness uses to decide whether the node may serve.
  *
- *     1. Probe the address to learn which process is there and which node versions it has.
+ *     1. Probe the address to learn the peer's identity and its version of each node's state.
  *     2. Wait until gossip has delivered all those versions, which include the endpoints.
  *     3. Check whether the peer is serving, meaning that it has published a proxy address.
  *     4. Pull the peer's records.
@@ -79,8 +79,9 @@ export class InitialSync {
   }
 
   /**
-   * Whether the peer may have copied its state from this node, in which case syncing from it proves
-   * nothing. True if this node is already serving unsynced and the peer started later.
+   * Whether the peer may have copied its state from this node, in which case the peer may lack the
+   * same records. True if this node is already serving without a complete sync and the peer started
+   * after this node.
    */
   private mayHaveSyncedFromThisNode(generation: number): boolean {
     const { cluster, table } = this.options
@@ -88,14 +89,14 @@ export class InitialSync {
   }
 
   /**
-   * Waits for gossip to deliver the peer and all the versions it reported. Resolves with false on
-   * timeout.
+   * Waits until the local gossip state includes the peer and has caught up with the peer's probe
+   * response. Resolves with false on timeout.
    */
   private async awaitGossip({ sender, nodes }: ProbeResponse): Promise<boolean> {
     const { cluster, sleep } = this.options
     for (let i = 0; i < SYNC_POLLS_MAX; i++) {
-      const isKnown = cluster.peer(sender.id)?.generation === sender.generation
-      if (isKnown && nodes.every((node) => cluster.isCaughtUpWith(node))) return true
+      const isPeerKnown = cluster.peer(sender.id)?.generation === sender.generation
+      if (isPeerKnown && nodes.every((node) => cluster.isCaughtUpWith(node))) return true
       await sleep(CHECK_INTERVAL_MS)
     }
     return false

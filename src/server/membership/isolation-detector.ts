@@ -3,8 +3,8 @@ import type { DigestEntry } from '../../gossip/digest.ts'
 /** How often a node that receives no datagrams probes other nodes over TCP. */
 const PROBE_INTERVAL_MS = 1_000
 /**
- * How many new addresses each round probes, in addition to those that responded in the previous
- * round.
+ * How many new peers are probed in each round, in addition to the peers that responded in the
+ * previous round.
  */
 const ADDRESSES_PER_ROUND = 3
 /**
@@ -13,7 +13,7 @@ const ADDRESSES_PER_ROUND = 3
  */
 const ISOLATION_TTL_MS = 5_000
 
-/** The fields of a probe response that identify the process and its heartbeat counter. */
+/** The fields of a probe response that hold the peer's identity and heartbeat counter. */
 type ProbedNode = Pick<DigestEntry, 'id' | 'generation' | 'heartbeat'>
 
 /**
@@ -21,12 +21,13 @@ type ProbedNode = Pick<DigestEntry, 'id' | 'generation' | 'heartbeat'>
  * arrive, for example because a firewall drops UDP. An isolated node reports that it is not ready.
  *
  * Receiving no datagrams is not enough evidence, because the last surviving node of a cluster
- * receives none either and must stay ready. The node therefore probes other addresses over TCP. If
- * a process's heartbeat increases between two probes, that process is still receiving datagrams, so
- * the problem is local.
+ * receives none either and must stay ready. The local node therefore probes its peers over TCP and
+ * reads their heartbeat counters. A peer's counter advances only while that peer receives
+ * datagrams. If a counter advances between two probes, UDP works for that peer, so the problem is
+ * local.
  *
- * A node's heartbeat stops while it receives no datagrams. If UDP fails across the whole cluster,
- * no node finds evidence and all stay ready. A node that is also cut off over TCP stays ready too.
+ * If UDP fails across the whole cluster, no counter advances and all nodes stay ready. A node that
+ * is also cut off over TCP cannot probe its peers, so it stays ready too.
  */
 export class IsolationDetector {
   /** The addresses that responded in the last round, which the next round probes again. */

@@ -34,14 +34,14 @@ export class LocalAddresses {
   includes(address: string): boolean {
     const { boundAddress, advertised } = this.addresses
     if (address === formatHostPort(advertised)) return true
-    const parsed = parseHostPort(address)
-    return parsed?.port === boundAddress.port && this.hosts.includes(parsed.host)
+    const parsedAddress = parseHostPort(address)
+    return parsedAddress?.port === boundAddress.port && this.hosts.includes(parsedAddress.host)
   }
 
   /**
-   * Selects which resolved addresses of a join hostname to contact: those in the advertised IP
-   * family if there are any, otherwise all that the port can reach. A dual-stack hostname lists
-   * each node twice, and a firewall may drop the family that the nodes do not advertise.
+   * Selects which resolved addresses of a join hostname to contact. Prefers the advertised IP
+   * family, because a dual-stack hostname lists each node twice and a firewall may block the other
+   * family. Falls back to all addresses that the gossip port can reach.
    */
   selectUsable(resolvedAddresses: readonly HostPort[]): readonly HostPort[] {
     const { boundAddress, advertised } = this.addresses

@@ -84,8 +84,8 @@ export class MembershipEvents {
       return logger.debug('listener changed', { ...logFields, traits: value || 'gone' })
     }
     if (parsedKey.kind !== 'endpoint') {
-      const isAddress = parsedKey.kind === 'proxy-address' || parsedKey.kind === 'admin-address'
-      const message = isAddress ? 'node advertised an address' : 'node metadata changed'
+      const isAddressKey = parsedKey.kind === 'proxy-address' || parsedKey.kind === 'admin-address'
+      const message = isAddressKey ? 'node advertised an address' : 'node metadata changed'
       logger.debug(message, { 'node-id': id, key, value })
       if (parsedKey.kind === 'proxy-address') onPeerReady()
       if (parsedKey.kind === 'host') onHostClaimChanged(parsedKey.host)

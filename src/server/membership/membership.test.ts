@@ -317,7 +317,7 @@ test('Membership: no node is isolated if UDP fails across the whole cluster', as
   expect([first.membership.isIsolated, second.membership.isIsolated]).toEqual([false, false])
 })
 
-test('Membership: a node that is killed after announcing its shutdown is reported as left', async () => {
+test('Membership: a node that is killed after announcing its shutdown is reported as having left gracefully', async () => {
   const { network, first, second } = await twoMembers()
   first.membership.announceDraining()
   await vi.advanceTimersByTimeAsync(1_000)

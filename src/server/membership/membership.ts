@@ -161,7 +161,8 @@ export class Membership implements GossipContext {
       logger,
     })
     this.components = { gossiper, join }
-    // Publish these before any endpoint: other nodes need them to relay requests to this node.
+    // Publish these keys before any endpoint, because peers need the keys to relay requests to this
+    // node.
     this.advertise(RELAY_VERSION_KEY, String(RELAY_VERSION))
     for (const [key, value] of GOSSIPED_FEATURES) this.advertise(key, value)
     this.schedule()

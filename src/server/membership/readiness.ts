@@ -66,7 +66,7 @@ export type StartupDecision =
  *
  *     synced       the state was copied from a serving peer
  *     fail         the node had to find a peer, and found none before the join timeout
- *     cold         no serving node can exist: every address is local, refused, or merged
+ *     cold         cold start: each address is local, refuses connections, or was already synced
  *     unsynced     the join timeout expired, and records or endpoints may still be missing
  *     unanswered   no records are needed, and the remaining addresses did not respond for 1 s
  *
@@ -128,10 +128,10 @@ export class Readiness {
   }
 
   recordResult(address: string, result: SyncResult): void {
-    const previous = this.getResult(address)
-    // An address may front several nodes, as a Kubernetes Service does. Once it has led back to the
-    // local node, only a serving node behind it can change the result.
-    if (previous === 'serving' || (previous === 'own' && result !== 'serving')) return
+    const previousResult = this.getResult(address)
+    // An address may front several nodes, as a Kubernetes Service does. After an address has looped
+    // back to this node, keep treating it as local unless a later attempt reaches a serving peer.
+    if (previousResult === 'serving' || (previousResult === 'own' && result !== 'serving')) return
     this.results.set(address, result)
   }
 
@@ -151,8 +151,8 @@ export class Readiness {
   }
 
   /**
-   * Whether the node still has to find a peer: it has found none, and it is not in its own join
-   * list, so it cannot bootstrap the cluster.
+   * Whether the node still has to find its first peer. Always false for a node that is in its own
+   * join list, because that node may bootstrap the cluster.
    */
   get mustFindPeer(): boolean {
     return (
@@ -165,13 +165,13 @@ export class Readiness {
     if ([...this.results.values()].includes('serving')) return { kind: 'synced' }
     const results = new Set(this.addresses().map((address) => this.getResult(address)))
     const waitVerdict = { kind: 'wait', untilMs: this.deadlineMs } as const
-    const isOverdue = nowMs >= this.deadlineMs
+    const hasJoinTimedOut = nowMs >= this.deadlineMs
     if (abortIfJoinFails && this.mustFindPeer) {
-      return isOverdue ? { kind: 'fail' } : waitVerdict
+      return hasJoinTimedOut ? { kind: 'fail' } : waitVerdict
     }
     if (this.areNamesResolved && this.addressesToSync.length === 0) return { kind: 'cold' }
     if (needsRecords || results.has('pending')) {
-      return isOverdue ? { kind: 'unsynced' } : waitVerdict
+      return hasJoinTimedOut ? { kind: 'unsynced' } : waitVerdict
     }
     const responseDeadlineMs =
       (this.lookupsDoneAtMs ?? this.startedMs + LOOKUP_TIMEOUT_MS) + RESPONSE_TIMEOUT_MS
@@ -209,8 +209,8 @@ export class Readiness {
   }
 
   private checkLookupsDone(nowMs: number): void {
-    const isComplete = [...this.lookups.values()].every(({ kind }) => kind !== 'pending')
-    if (isComplete) this.lookupsDoneAtMs ??= nowMs
+    const areLookupsComplete = [...this.lookups.values()].every(({ kind }) => kind !== 'pending')
+    if (areLookupsComplete) this.lookupsDoneAtMs ??= nowMs
   }
 
   private addresses(): string[] {

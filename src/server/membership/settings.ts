@@ -13,8 +13,8 @@ import { isIpAddress, parseHostPort } from '../../std/host-port.ts'
 const SECRET_BYTES_MIN = 32
 
 function validateSecret(value: SecretText): string | undefined {
-  const isShort = value.isSet && value.byteLength < SECRET_BYTES_MIN
-  return isShort ? `secret must be at least ${SECRET_BYTES_MIN} bytes long` : undefined
+  const isSecretTooShort = value.isSet && value.byteLength < SECRET_BYTES_MIN
+  return isSecretTooShort ? `secret must be at least ${SECRET_BYTES_MIN} bytes long` : undefined
 }
 
 const SECRET_HINT = `at least ${SECRET_BYTES_MIN} bytes, such as the output of openssl rand -hex 32`

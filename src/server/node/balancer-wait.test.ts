@@ -26,21 +26,21 @@ async function waitedMs(usedAgoMs?: number, usedAgainAfterMs = Infinity): Promis
   return endMs - startMs
 }
 
-test('shutdown waits for the full load balancer delay while a connection is open', async () => {
+test('shutdown waits for the full load balancer deregistration delay while a connection is open', async () => {
   expect(await waitedMs()).toBe(DELAY_MS)
 })
 
-test('shutdown skips the load balancer delay if the node has had no connections for the length of the delay', async () => {
+test('shutdown skips the deregistration delay if the node has already been idle for that long', async () => {
   expect(await waitedMs(DELAY_MS)).toBe(0)
   expect(await waitedMs(DELAY_MS - 1)).toBe(1)
 })
 
-test('the load balancer delay at shutdown is measured from the last connection', async () => {
+test('the deregistration delay at shutdown is measured from the last connection', async () => {
   expect(await waitedMs(7_000)).toBe(3_000)
   expect(await waitedMs(7_000, 2_500)).toBe(DELAY_MS)
 })
 
-test('shutdown does not wait if the load balancer delay is zero', async () => {
+test('shutdown does not wait if the deregistration delay is zero', async () => {
   await waitForBalancers(0, () => performance.now())
   expect(vi.getTimerCount()).toBe(0)
 })

@@ -1,8 +1,8 @@
 /**
  * Waits up to `delayMs` for load balancers to notice that the node is shutting down. Returns early
- * once all ports have been idle for `delayMs`, since no load balancer is then health-checking the
- * node often enough to notice in time. `getLastUsedMs` returns the last time that any port had an
- * open connection.
+ * once all ports have been idle for `delayMs`. No health check arrived in that time, so waiting for
+ * the next one is pointless. `getLastUsedMs` returns the last time that any port had an open
+ * connection.
  */
 export async function waitForBalancers(
   delayMs: number,

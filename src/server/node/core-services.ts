@@ -53,8 +53,9 @@ export class CoreServices {
     const { proxy, upstream, admin, cluster } = config
     const nodeId = cluster.nodeId || cluster.nodeIdPrefix + randomNodeId()
     const metrics = new Metrics().withProcessMetrics().withLog(logger)
-    // Share TLS session ticket keys across nodes only if they are also derived from a TLS private
-    // key. Otherwise the cluster secret alone would be enough to decrypt and forge session tickets.
+    // Share TLS session ticket keys across nodes only if every TLS port has a private key file to
+    // mix into the ticket keys. Otherwise the cluster secret alone would be enough to decrypt and
+    // forge session tickets.
     const hasKeyFiles = [proxy, upstream, admin].every(({ tls }) => !tls.acme || tls.cert !== '')
     const sharesTlsTickets = cluster.secret.isSet && hasKeyFiles
     const ticketSecret =

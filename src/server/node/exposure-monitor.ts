@@ -14,9 +14,9 @@ interface ExposureMonitorDeps {
 
 /**
  * Tracks which ports are protected by authentication. Logs warnings about unprotected ports, and
- * closes the gossip port while it would bypass authentication. The check is repeated on every
- * reload and whenever an access rule or tenant changes at runtime. Every process runs a monitor,
- * because the relay sessions are in the workers.
+ * closes the gossip port while that port would let remote hosts bypass authentication. The check is
+ * repeated on every reload and whenever an access rule or tenant changes at runtime. Every process
+ * runs a monitor, because the relay sessions are in the workers.
  */
 export class ExposureMonitor {
   private config: ServerConfig

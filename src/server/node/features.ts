@@ -48,8 +48,8 @@ import { httpChallengeReply } from './http-challenge.ts'
 
 /** All features of a node, in startup order. The API lists them in the same order. */
 const FEATURES: readonly Feature[] = [
-  // Must be first: the backup feature rejects requests until it has started, and other features may
-  // start slowly.
+  // Must be first: the backup feature rejects requests until it has started, so it must not wait
+  // for slower features.
   backup,
   cluster,
   problems,

@@ -20,8 +20,6 @@ import {
   ruleWarnings,
 } from './port-exposure.ts'
 
-/** Builds the data for the status pages that describe this node. */
-
 /** Returns this node's version, clock and security settings. */
 export function buildNodeReport(
   settings: PortSettings & Pick<ServerConfig, 'proxy' | 'stateDir' | 'stateUrl'>,

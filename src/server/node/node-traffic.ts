@@ -133,8 +133,8 @@ export class NodeTraffic implements Traffic {
   }
 
   async close(): Promise<void> {
-    // No new relayed requests arrive at this point: peers know that this node is draining, because
-    // it has been rejecting them.
+    // No new relayed requests arrive at this point: this node has been rejecting relayed requests,
+    // so its peers know that it is draining.
     await this.components.relays.drain()
     await this.components.upstream.close()
   }

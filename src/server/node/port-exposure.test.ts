@@ -60,7 +60,7 @@ test.each(['proxy', 'upstream', 'admin'])(
   },
 )
 
-test('exposureWarnings: reports that a gossip port that would bypass authentication rejects peers unless cluster.insecure is set', () => {
+test('exposureWarnings: without cluster.insecure, reports the gossip port as closed if it would bypass authentication', () => {
   const key = `--proxy.auth.hmac-secret-key=${KEY}`
   expect(warningsOf(key)['gossip']).toBe(
     'the gossip port, :8003, is closed to other nodes: without cluster.secret, any host that ' +

@@ -55,8 +55,8 @@ export interface ExposureWarning {
 
 /**
  * Returns whether the gossip port would bypass authentication on the other ports. Without
- * `cluster.secret`, any host that can reach it can join the cluster and relay requests to any
- * endpoint.
+ * `cluster.secret`, any host that can reach the gossip port can join the cluster and relay requests
+ * to any endpoint.
  */
 export function gossipBypassesAuth(settings: PortSettings): boolean {
   const { secret, insecure, gossip } = settings.cluster
@@ -231,7 +231,7 @@ function* originWarnings(settings: PortSettings): Generator<ExposureWarning> {
 
 /**
  * Warns that tenants have separate endpoint namespaces by default. In the Go implementation of Piko
- * they share all endpoints, so a config written for it behaves differently here.
+ * tenants share all endpoints, so a config written for the Go version behaves differently here.
  */
 function* tenantWarning({ upstream }: PortSettings): Generator<ExposureWarning> {
   if (upstream.tenants.length === 0 || upstream.tenantNamespaces !== undefined) return

@@ -133,8 +133,9 @@ export abstract class ProcessComponents extends RoutingServices implements NodeS
     })
     // Advertise each endpoint's local upstream count, and resume requests that are waiting for it.
     registry.watch((routeKey, upstreamCount) => {
-      // Advertise the listeners before the endpoint, and withdraw them after the endpoint. Peers
-      // then know the endpoint's session affinity for as long as it has upstreams.
+      // Advertise the listeners before the endpoint, and withdraw them after the endpoint. The
+      // listeners carry the session affinity settings, which peers need whenever they route to the
+      // endpoint.
       const updateAdvertisers = (): void => {
         listenerAdvertiser.update(routeKey)
         tcpAdvertiser.update(routeKey)

@@ -81,8 +81,8 @@ type PendingDecision = AccessDecision | Promise<AccessDecision>
  *     request ─▶ too many in flight? ─▶ costly head? ─▶ too many unread bytes? ─▶ decide
  *                429                    waits, or 429   waits, or 503
  *
- * A client is identified by its IP as reported by trusted proxies. Only the request is delayed,
- * never the connection, which a proxy may share among clients.
+ * A client is identified by its IP as reported by trusted proxies. Throttling delays individual
+ * requests rather than the connection, because a proxy may use one connection for many clients.
  */
 export class ClientLimits {
   private readonly options: ClientLimitsOptions

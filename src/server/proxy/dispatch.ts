@@ -94,8 +94,9 @@ interface Exchange {
  *     ClientHello ─────────────▶┤                 └▶ ConnectionExchange: TCP, TLS
  *     TCP port ────────────────▶┘
  *
- * After the edge has parsed a request, per-client limits may delay it (ClientLimits). The edge
- * sends its rejections immediately. All later rejections are sent and counted by the exchange.
+ * The edge (server/edge) parses and validates the request. Per-client limits may then delay the
+ * request (ClientLimits). The edge sends its rejections immediately. All later rejections are sent
+ * and counted by the exchange.
  */
 export class ProxyDispatcher {
   private readonly options: ProxyDispatcherOptions
@@ -151,9 +152,9 @@ export class ProxyDispatcher {
   }
 
   /**
-   * Handles a TLS connection whose ClientHello is buffered in the socket. If its host is not a TLS
-   * passthrough endpoint, it is rejected with `fallbackReply`. If that is undefined, returns false
-   * and leaves the socket untouched.
+   * Handles a TLS connection whose ClientHello is buffered in the socket. If the SNI name matches
+   * no TLS passthrough endpoint, rejects the connection with `fallbackReply`. If there is no
+   * `fallbackReply` either, returns false and leaves the socket untouched.
    */
   handleTls(socket: Socket, request: EdgeRequest, fallbackReply: LocalReply | undefined): boolean {
     const client = this.options.routes.resolveClient(socket, request.headers)
@@ -379,8 +380,8 @@ function toPortRequest({ endpointId }: TcpPort): EdgeRequest {
 }
 
 /**
- * Calls `onDecision` once the decision is made, unless the request has ended by then because the
- * connection closed or the rest of the request was malformed.
+ * Calls `onDecision` once access control has decided. Skips the call if the request has already
+ * ended, because the connection closed or the rest of the request was malformed.
  */
 async function awaitDecision(
   clientRequest: ClientRequest,
@@ -403,9 +404,9 @@ async function awaitDecision(
 }
 
 /**
- * Parses and authorizes the target that an admitted TCP connection requests. Returns undefined if
- * it requests none. The node does not resolve names, so the token must list the target exactly as
- * requested.
+ * Parses and authorizes the target host and port that an admitted TCP connection requests. Returns
+ * undefined if it requests none. The node does not resolve names, so the token must list the target
+ * exactly as requested.
  */
 function parseRequestedTarget(
   request: EdgeRequest,

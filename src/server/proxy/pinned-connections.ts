@@ -30,7 +30,7 @@ interface PinCandidate {
 
 /**
  * Tracks the client connections that have started connection-based authentication (NTLM,
- * Negotiate). Only these connections are assigned an id that is sent to agents.
+ * Negotiate). Each gets a connection id, which is sent to the agent. Other connections get no id.
  */
 export class PinnedConnections {
   private readonly connections: BusyConnections

@@ -69,7 +69,7 @@ export interface ProxyPortOptions extends UploadMemoryLimits {
  * The port that receives client requests. Handles listening, settings reloads and graceful
  * shutdown. Requests flow through these components:
  *
- *     connection ─▶ ProxyProtocol ─▶ TlsPassthrough ─┬▶ ClientConnections ─┬▶ Dispatch
+ *     connection ─▶ ProxyProtocol ─▶ TlsPassthrough ─┬▶ ClientConnections ─┬▶ ProxyDispatcher
  *                                                    └── passthrough ──────┤
  *     TcpPorts ───▶ ProxyProtocol ─────────────────────────────────────────┘
  */

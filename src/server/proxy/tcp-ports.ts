@@ -19,7 +19,7 @@ export interface TcpPortsOptions {
   /** Applies the proxy port's limits, and calls `next` if this process serves the socket. */
   readonly admit: (socket: Socket, name: string, next: () => void) => void
   readonly dispatch: (socket: Socket, port: TcpPort, lookUpPort: PortLookup) => void
-  /** Called when open connections must be re-evaluated. */
+  /** Called when the ports change, so that access is rechecked for open connections. */
   readonly onChanged: () => void
 }
 

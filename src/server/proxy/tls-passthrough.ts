@@ -11,7 +11,10 @@ export interface TlsPassthroughOptions {
   readonly policies: EndpointPolicies
   /** Whether the port terminates TLS. Otherwise it serves plaintext HTTP. */
   readonly hasCertificate: boolean
-  /** The host at which listeners register. It is never passed through to a service. */
+  /**
+   * The host at which listeners register. Connections to this host are never passed through to a
+   * service.
+   */
   readonly agentHost: () => string | undefined
   /** The timeout for receiving the ClientHello. */
   readonly getHelloTimeoutMs: () => number
@@ -29,9 +32,9 @@ const UNKNOWN_SERVER_NAME_REPLY: LocalReply = {
  * in the ClientHello selects the endpoint. All other connections continue to the port's server with
  * their bytes intact.
  *
- *     connection ─▶ ClientHello ─┬─ shop.example.com ───▶ Dispatch ─▶ the service
- *                        │       └─ another name, none ─▶ TLS of this port, or an alert without it
- *                        └─ something else ─────────────▶ the server of this port
+ *     connection ─▶ ClientHello ─┬─ shop.example.com ───▶ ProxyDispatcher ─▶ the service
+ *                        │       └─ other or no name ───▶ terminate TLS (alert if no certificate)
+ *                        └─ not a ClientHello ──────────▶ this port's HTTP server
  */
 export class TlsPassthrough {
   private readonly options: TlsPassthroughOptions

@@ -46,7 +46,8 @@ test.each([
   { aheads: [0, 2 * MINUTE_MS], faults: [1, 1], takes: [true, true] },
   { aheads: [0, YEARS_MS], faults: [1, 1], takes: [false, false] },
 ])(
-  'ClusterClock: with the clock offsets $aheads, the nodes accept time-dependent writes: $takes',
+  'ClusterClock: with per-node clock offsets of $aheads ms, whether each node ' +
+    'accepts a write with an expiry is $takes',
   async (row) => {
     const { nodes } = await clusterWith(...row.aheads)
     expect(nodes.map((node) => node.getProblems().length)).toEqual(row.faults)
@@ -104,7 +105,7 @@ test.each([YEARS_MS, -YEARS_MS])(
   },
 )
 
-test('ClusterClock: a node with a fast clock reports a write as already expired but still replicates it', async () => {
+test('ClusterClock: a node with a fast clock reports a new record as already expired but still replicates it', async () => {
   const { cluster, nodes } = await clusterWith(0, 0, YEARS_MS)
   const written = await nodes[0].put(BAN, 'thief', {}, Date.now() + DAY_MS)
   const error = expect.stringContaining('takes the change for ended: the clock of node n2 is 730')

@@ -12,7 +12,9 @@ export const SKEW_MAX_MS = 30_000
 const SEVERE_SKEW_MS = 300_000
 
 const COMPARE_INTERVAL_MS = 5_000
-/** How long a clock sample stays valid, so that a node that is gone eventually stops counting. */
+/**
+ * How long a clock sample stays valid, so that the clock of a departed node is eventually ignored.
+ */
 const SAMPLE_TTL_MS = 30_000
 /**
  * The maximum number of peers whose clocks are sampled. The majority of this sample very likely
@@ -62,9 +64,9 @@ export interface ClusterTime {
 /**
  * Detects clock skew by comparing the local clock with those of peers and the database.
  *
- * The majority is trusted. Two clocks that disagree have no majority, so the one that has advanced
- * steadily since they last agreed is trusted. A node that has never seen them agree, such as one
- * that has just started, suspects its own clock. A single node has to trust its clock.
+ * The majority is trusted. If there are only two clocks and they disagree, the clock that has not
+ * jumped since they last agreed is trusted. If the node has never seen the two agree, for example
+ * right after startup, it distrusts its own clock. A single node has to trust its clock.
  *
  * Samples are extrapolated with the monotonic clock, so a node notices a jump of its own clock
  * immediately, and a jump of another clock at the next comparison.
@@ -92,8 +94,10 @@ export class ClusterClock {
 
   /** Compares the clocks if the interval has elapsed or the set of sampled peers has changed. */
   tick(): void {
-    const isDue = this.options.timers.nowMs() - this.lastComparison.atMs >= COMPARE_INTERVAL_MS
-    if (isDue || this.selectPeerIds().join() !== this.lastComparison.ids) void this.compare()
+    const isComparisonDue =
+      this.options.timers.nowMs() - this.lastComparison.atMs >= COMPARE_INTERVAL_MS
+    if (isComparisonDue || this.selectPeerIds().join() !== this.lastComparison.ids)
+      void this.compare()
   }
 
   /** Samples the peers' clocks now. Never rejects. */
@@ -136,8 +140,8 @@ export class ClusterClock {
     if (agreedMs === localSample.dateMs)
       return { ...toTimeRange([agreedMs]), offsetMs, status: 'agreed' }
     if (agreedMs !== undefined) {
-      const isSevere = Math.abs(localSample.dateMs - agreedMs) > SEVERE_SKEW_MS
-      return { ...toTimeRange([agreedMs]), offsetMs, status: isSevere ? 'far-off' : 'disputed' }
+      const isSkewSevere = Math.abs(localSample.dateMs - agreedMs) > SEVERE_SKEW_MS
+      return { ...toTimeRange([agreedMs]), offsetMs, status: isSkewSevere ? 'far-off' : 'disputed' }
     }
     const timesNearLastAgreed = this.lastAgreedSample
       ? filterTimesNear(
@@ -146,10 +150,10 @@ export class ClusterClock {
           SEVERE_SKEW_MS,
         )
       : []
-    const isSevere =
+    const isSkewSevere =
       Math.abs(offsetMs) > SEVERE_SKEW_MS && !timesNearLastAgreed.includes(localSample.dateMs)
     const timeRange = toTimeRange(timesNearLastAgreed.length > 0 ? timesNearLastAgreed : allTimes)
-    return { ...timeRange, offsetMs, status: isSevere ? 'far-off' : 'disputed' }
+    return { ...timeRange, offsetMs, status: isSkewSevere ? 'far-off' : 'disputed' }
   }
 
   /** The `clock-skew` problem, or undefined if the local clock agrees with the majority. */

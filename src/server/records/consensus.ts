@@ -100,7 +100,7 @@ interface ConsensusRound {
  *
  * - while the coordinator runs a release before 0.4.0
  * - after `removeAbsentMembers` on one side of a partition
- * - after a `state_dir` was restored from an older copy, or most of them were lost
+ * - after a `state_dir` was restored from an older copy, or most nodes lost theirs
  * - on a node with an empty `state_dir` that cannot discover its cluster
  *
  * A node that has never had a peer skips consensus and persists no voter state.
@@ -160,8 +160,8 @@ export class Consensus {
   /** Returns the peers known to gossip, except those that have left. */
   getPeers(): ClusterNode[] {
     const { nodeId, nodes, isShared } = this.options
-    const isOther = (node: ClusterNode) => node.id !== nodeId && getReportedStatus(node) !== 'left'
-    return isShared ? [...nodes()].filter(isOther) : []
+    const isPeer = (node: ClusterNode) => node.id !== nodeId && getReportedStatus(node) !== 'left'
+    return isShared ? [...nodes()].filter(isPeer) : []
   }
 
   /** Returns the IDs of the reachable nodes that support voting, starting with the local node. */
@@ -407,8 +407,8 @@ export class Consensus {
 
 /**
  * Whether the voter set needs to change or a voter is missing the latest proposal. Also true if the
- * latest proposal contains records: it must be followed by a no-op, or a future proposer would
- * apply those records again, possibly months later.
+ * latest proposal contains records: such a proposal must be followed by a no-op proposal, or a
+ * future proposer would apply those records again, possibly months later.
  */
 export function needsReconcile(poll: PollResult): boolean {
   const { votes, latest, members, hasQuorum } = poll

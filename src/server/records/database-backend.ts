@@ -26,8 +26,8 @@ const PROBE_INTERVAL_MS = 10_000
 const WRITE_ATTEMPTS_MAX = 20
 
 /**
- * The maximum age of a write for it to trigger the unknown writer warning. Older writes may come
- * from a restored backup.
+ * A write by a node outside the cluster triggers a warning only if the write is newer than this.
+ * Older writes may come from a restored backup.
  */
 const RECENT_WRITE_MS = 10_000
 
@@ -47,9 +47,9 @@ interface DatabaseBackendOptions extends Pick<ReplicationOptions, 'nodeId' | 'no
  *     sync:    read changes ─▶ upload versions missing from the table       (every 250 ms)
  *
  * Writes use optimistic concurrency control: the table accepts a version only if its row is
- * unchanged since the node last read it. Conditional writes are therefore exact even if the nodes
- * cannot reach each other. A multi-record write is not atomic: rows without a conflict are
- * committed, and the write is drafted again.
+ * unchanged since the node last read it. Conditional writes are therefore mutually exclusive even
+ * if the nodes cannot reach each other. A multi-record write is not atomic: rows without a conflict
+ * are committed, and the write is drafted again.
  *
  * While the database is down, the node keeps serving from memory and writes reject with
  * `not-confirmed`. A write whose response was lost may have been committed, in which case it takes
@@ -174,14 +174,14 @@ export class DatabaseBackend implements RecordBackend {
       if (this.state === 'closed') return
       const hasWriteFailed = this.failure !== undefined
       await this.sync()
-      const isDue =
+      const isProbeDue =
         hasWriteFailed ||
         nowMs - lastProbeAtMs >= (health.hasRecentFailure ? RETRY_MS : PROBE_INTERVAL_MS)
-      const error = this.failure ?? (isDue ? await this.probe() : undefined)
+      const error = this.failure ?? (isProbeDue ? await this.probe() : undefined)
       nowMs += Math.max(delayMs, performance.now() - startMs)
-      if (isDue) lastProbeAtMs = nowMs
+      if (isProbeDue) lastProbeAtMs = nowMs
       if (error !== undefined) health.recordFailure(error, options.table.location, nowMs)
-      else if (isDue) health.recordSuccess(nowMs)
+      else if (isProbeDue) health.recordSuccess(nowMs)
     }
   }
 

@@ -103,8 +103,8 @@ interface PendingWrite {
  *
  * A write takes effect in memory immediately, then goes to disk and to peers in parallel. It needs
  * no quorum and is never rolled back. If this node has a `state_dir` but no node manages to persist
- * the write, it rejects with `not-saved` and stays in effect while the node retries. Without any
- * `state_dir`, a record survives as long as some node that holds it is running.
+ * the write, the call rejects with `not-saved`. The write stays in effect while the node retries.
+ * Without any `state_dir`, a record survives as long as some node that holds it is running.
  *
  * Conditional writes go through one node, the coordinator, which performs the compare-and-swap. By
  * default it first commits each write through consensus (see consensus.ts). With `best-effort` it
@@ -127,10 +127,10 @@ export class EmbeddedBackend implements RecordBackend {
     this.handlers = [
       ...this.consensus.handlers,
       createCallHandler(READ_CALL, async ({ kind, key, exclusion }) => {
-        const isExact = exclusion === 'exact'
-        const outcome = isExact ? await this.enqueueCommit({}) : null
+        const requiresQuorum = exclusion === 'exact'
+        const outcome = requiresQuorum ? await this.enqueueCommit({}) : null
         if (isNoQuorum(outcome)) return outcome
-        const stamp = isExact ? this.committedBallot : undefined
+        const stamp = requiresQuorum ? this.committedBallot : undefined
         return { record: replica.set.latest(kind, key), nowMs: nowMs(), stamp }
       }),
       createCallHandler(COMPARE_AND_SET_CALL, async (body) => {

@@ -62,7 +62,7 @@ export interface History {
   readonly agreedAtMs?: number | undefined
   /**
    * A version vector of the record versions that this replica may have seen overwritten or deleted.
-   * If undefined, that may be any version.
+   * If undefined, every version is assumed to be covered.
    */
   readonly replaced?: ReplacedVersions | undefined
   /**
@@ -110,9 +110,10 @@ export function advanceWatermark(
 }
 
 /**
- * The tolerance when comparing sync times. A replica that synced within this period counts as in
- * sync, and two replicas that lost sync within it count as having stopped together. It must exceed
- * one hour, because an idle node persists its last sync time only hourly.
+ * The tolerance when comparing sync times. A replica counts as in sync if its last sync is at most
+ * this old. Two replicas count as having stopped together if their last syncs are at most this far
+ * apart. The tolerance must exceed one hour, because an idle node persists its last sync time only
+ * hourly.
  */
 const SYNC_TOLERANCE_MS = 2 * 3_600_000
 
@@ -143,9 +144,10 @@ export function getHistoryAsOf(history: History, nowMs: number): History {
 }
 
 /**
- * Whether `reference` stayed in sync while the second replica was offline, and therefore saw the
- * deletions that it missed. If `reference` was offline too, it qualifies only if it came back
- * before the second replica went offline, or went offline clearly later.
+ * Whether `reference` stayed in sync while the other replica was offline, and therefore saw the
+ * deletions that the other replica missed. If `reference` has an offline period too, that period
+ * must either end before the other replica's period starts, or start during it and more than
+ * SYNC_TOLERANCE_MS later.
  */
 export function isAuthoritativeFor(
   reference: History,
@@ -220,9 +222,9 @@ function mergeOfflinePeriods(localHistory: History, remote: History): OfflinePer
 }
 
 /**
- * Returns the offline period, or undefined if it no longer applies. It expires after 30 days
- * without contact to an up-to-date replica, and this replica then becomes authoritative. An offline
- * period caused only by a fast clock is discarded once the clock is corrected.
+ * Returns the offline period, or undefined if it no longer applies. The period is forgotten after
+ * 30 days without contact with an up-to-date replica, and this replica then becomes authoritative.
+ * An offline period caused only by a fast clock is discarded once the clock is corrected.
  */
 function expireOfflinePeriod(
   absence: OfflinePeriod | undefined,

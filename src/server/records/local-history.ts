@@ -37,7 +37,10 @@ export class LocalHistory {
   private readonly options: LocalHistoryOptions
   /** The monotonic time of the last tick. */
   private lastTickMs: number
-  /** The monotonic time of the first sync after which the replica still counted as stale. */
+  /**
+   * When this stale replica started syncing again (monotonic time). RECONNECT_PERIOD_MS is measured
+   * from here.
+   */
   private reconnectedAtMs: number | undefined
   /** The highest version counter that this node has written for a record without an expiry. */
   private localCounter = 0
@@ -50,8 +53,9 @@ export class LocalHistory {
 
   /**
    * The cluster's estimate of the current time, which is used for record versions even if the local
-   * clock is wrong. If no majority of clocks agrees, this is the lower bound, or the upper bound if
-   * the lower one precedes the last sync.
+   * clock is wrong. If no majority of clocks agrees, the estimate is a range, and its earliest time
+   * is used. An earliest time before the last sync is implausible, so the latest time is used in
+   * that case.
    */
   get nowMs(): number {
     const { earliestMs, latestMs } = this.options.clock.read()

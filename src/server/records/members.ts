@@ -19,8 +19,8 @@ export function findAbsentMembers(members: readonly string[], votes: readonly Vo
 }
 
 /**
- * Whether more than half of the members are present. If exactly half are, the first member breaks
- * the tie.
+ * Whether more than half of the members are present. If exactly half are, the result is true only
+ * if that half includes the first member in the list.
  */
 export function isMajorityPresent(
   members: readonly string[],

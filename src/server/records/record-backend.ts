@@ -56,8 +56,8 @@ export interface RecordBackend {
    */
   refresh(id: RecordId, exclusion: ExclusivityMode): Promise<number>
   /**
-   * Writes a record unless the backend has a newer version than `expected`, in which case it writes
-   * nothing and resolves with undefined.
+   * Writes a record unless the backend has a newer version than `expectedRecord`, in which case it
+   * writes nothing and resolves with undefined.
    */
   compareAndSwap(
     record: SharedRecord,

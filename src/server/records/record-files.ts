@@ -56,7 +56,8 @@ const parseEntry = shapeValidator({
  *
  * A log with missing final lines cannot be detected, because it looks like an earlier crash.
  *
- * `append` rejects before the first `replace`, because it would overwrite the existing log.
+ * Call `replace` once before any `append`. An earlier `append` rejects, because it would overwrite
+ * the existing log.
  */
 export class RecordFiles implements RecordStorage {
   readonly path: string

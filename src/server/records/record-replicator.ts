@@ -166,7 +166,10 @@ export class RecordReplicator {
     return this.getKnownPeers().filter(({ status }) => status === 'reachable')
   }
 
-  /** Gossips the digests that have changed. The `records` key also carries the highest counter. */
+  /**
+   * Gossips the digests that have changed. The `records` gossip key also carries the highest
+   * version counter.
+   */
   advertise(): void {
     const { digest, nonLegacyKindsDigest, highestCounter } = this.replica.set
     // Publish EXTENDED_RECORDS_DIGEST_KEY first, so that a peer that has received
@@ -198,8 +201,8 @@ export class RecordReplicator {
       const count = (previousTicks.get(id) ?? 0) + 1
       this.mismatchTicks.set(id, count)
       const isNewer = Number(records.split(' ')[1]) > set.highestCounter
-      const isDue = isNewer || count % DIGEST_MISMATCH_TICKS === 0 || (!isInSync && count === 1)
-      if (isDue && !this.activePulls.has(id)) void this.tryPull(id)
+      const isPullDue = isNewer || count % DIGEST_MISMATCH_TICKS === 0 || (!isInSync && count === 1)
+      if (isPullDue && !this.activePulls.has(id)) void this.tryPull(id)
     }
   }
 
@@ -261,12 +264,12 @@ export class RecordReplicator {
     const targets = this.pushTargets()
     const missingNodes: MissingNode[] = []
     let isSaved = false
-    let isReceived = false
+    let hasReachedPeer = false
     await Promise.all(
       targets.map(async (id) => {
         try {
           const response = await this.options.calls.call(id, PUSH_CALL, { records }, timeoutMs)
-          isReceived = true
+          hasReachedPeer = true
           isSaved ||= response.isSaved
           if (!response.isEnforced) missingNodes.push({ id, error: CANNOT_ENFORCE_MESSAGE })
         } catch (error) {
@@ -275,7 +278,7 @@ export class RecordReplicator {
       }),
     )
     const isLegacyKind = records.every(({ kind }) => LEGACY_KINDS.includes(kind))
-    if (!isReceived && isLegacyKind) await this.waitForLegacyPull()
+    if (!hasReachedPeer && isLegacyKind) await this.waitForLegacyPull()
     for (const node of this.getKnownPeers().filter(({ id }) => !targets.includes(id))) {
       const error = this.describeMissing(node, isLegacyKind)
       if (error !== undefined) missingNodes.push({ id: node.id, error })
@@ -350,7 +353,7 @@ export class RecordReplicator {
 
   /**
    * Whether the peer may have records that this node is missing. An empty `extendedRecordsDigest`
-   * digest means that the peer has no records of the newer kinds, so there are none to pull.
+   * means that the peer has no records of the newer kinds, so there are none to pull.
    */
   private differsFrom(node: ClusterNode): boolean {
     if (!this.hasSameDigest(node)) return true

@@ -154,8 +154,9 @@ export class RecordSaver {
     this.isSnapshotDue = false
     this.lastAttemptAtMs = nowMs()
     // Append to the log even if a snapshot follows, because a nearly full disk may have room for
-    // the append but not for the snapshot. In that case write the old history: the new history
-    // would mark the dropped records that are still on disk as up to date.
+    // the append but not for the snapshot. While a snapshot is due, append the old sync history.
+    // Dropped records stay on disk until the snapshot, and the new history would mark them as up to
+    // date.
     if (!isSnapshotDue) this.savedHistory = getHistory()
     const appendError = await captureError(storage.append(records, nowMs(), this.savedHistory))
     isSnapshotDue ||= appendError !== undefined && storage.needsSnapshot

@@ -32,8 +32,8 @@ const OVERHEAD_BYTES = 128
 export const TOMBSTONE_TTL_MS = 30 * DAY_MS
 
 /**
- * The replication delay after which a tombstone's TTL is renewed on arrival. Shorter delays can be
- * explained by clock skew or a restart.
+ * A tombstone that takes longer than this to reach the node counts as late, and its TTL is
+ * restarted. Shorter delays can be explained by clock skew or a restart.
  */
 const LATE_TOMBSTONE_MS = 3_600_000
 
@@ -63,7 +63,8 @@ export class RecordError extends CodedError<RecordErrorCode> {
 }
 
 /**
- * The lifecycle phase of a version according to the local clock. It moves back if the clock does.
+ * The lifecycle phase of a version according to the local clock. If the clock is set back, a
+ * version can return to an earlier phase.
  *
  *     live ── expiresAtMs ──▶ inactive ── keptUntilMs ──▶ purgeable ── purge ──▶ removed
  *
@@ -129,7 +130,7 @@ export class RecordSet {
    */
   private readonly digests = new BigUint64Array(BUCKET_COUNT)
   /**
-   * The latest past phase transition of any record. `expire` has nothing to do between this time
+   * When a record most recently changed phase. `expire` has nothing to do between this time
    * and `nextTransitionAtMs`.
    */
   private lastTransitionAtMs = Number.NEGATIVE_INFINITY
@@ -200,8 +201,9 @@ export class RecordSet {
     )
     // Retain the new version for at least as long as the previous version, or for 30 days if the
     // previous version had no expiry. Otherwise a node that missed this write could resurrect the
-    // previous version. If a fast clock put the previous counter in the future, count the 30 days
-    // from that counter, as `mayHaveBeenDeleted` expects.
+    // previous version. A version counter is a timestamp, and a fast clock may have put the
+    // previous one in the future. The 30 days then start at that timestamp, as `mayHaveBeenDeleted`
+    // expects.
     const tombstoneExpiryMs = Math.max(nowMs, previousEntry?.record.counter ?? 0) + TOMBSTONE_TTL_MS
     const previousKeptUntilMs =
       previousEntry === undefined ? 0 : (previousEntry.record.keptUntilMs ?? tombstoneExpiryMs)
@@ -226,8 +228,8 @@ export class RecordSet {
       addedBytes +=
         estimateMemoryBytes(serializeCanonical(record)) - (previousEntry?.byteLength ?? 0)
     }
-    const isFull = addedCount > 0 && this.liveCount(kind) + addedCount > countLimit
-    if (isFull || !this.ensureCapacity(kind, addedBytes)) {
+    const exceedsCountLimit = addedCount > 0 && this.liveCount(kind) + addedCount > countLimit
+    if (exceedsCountLimit || !this.ensureCapacity(kind, addedBytes)) {
       throw new RecordError('too-many', `the cluster has no room for another ${kind}`)
     }
   }
@@ -237,8 +239,8 @@ export class RecordSet {
    * `isBounded`, new records that exceed the size limits are ignored.
    *
    * If the winning version is already purgeable but the losing version is not, the winner has not
-   * reached every node, because of a wrong clock or an offline node. Its retention is then extended
-   * so that it is replicated again.
+   * reached every node, because of a wrong clock or an offline node. The winner's retention is then
+   * extended so that it is replicated again.
    */
   merge(records: Iterable<SharedRecord>, nowMs: number, isBounded = true): SharedRecord[] {
     const storedRecords: SharedRecord[] = []

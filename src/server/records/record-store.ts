@@ -131,8 +131,8 @@ export class RecordStore {
   }
 
   /**
-   * Returns the lower bound of the cluster time. Rejects with a RecordError if the local clock is
-   * badly skewed.
+   * Returns the earliest estimate of the current time, based on the cluster's clocks. Rejects with
+   * a RecordError if the local clock is badly skewed.
    */
   async getTrustedTimeMs(): Promise<number> {
     if (this.clock.isSeverelySkewed) await this.clock.rejectIfSkewed()
@@ -326,7 +326,8 @@ export class RecordStore {
    * to wait for the lease to expire. A duration of 0 releases the lease.
    *
    * With a database, a lease has one holder at a time, unless a failover loses its commit. Without
-   * one, each side of a partition can grant it, so the guarded work must tolerate running twice.
+   * a database, each side of a partition can grant it, so the guarded work must tolerate running
+   * twice.
    */
   async acquireLease(name: string, holder: string, durationMs: number): Promise<boolean> {
     const result = await this.compareAndSet(

@@ -116,8 +116,8 @@ export class RecordTable {
     const { lineage } = lastRow
     const nowMs = Number(lastRow.now_ms)
     const sinceMs = Number(lastRow.since_ms ?? Number.POSITIVE_INFINITY)
-    const isValid = lineage === cursor.lineage && Number(lastRow.head) >= cursor.revision
-    const records = (isValid ? rows : []).flatMap(({ record, revision }) => {
+    const isCursorValid = lineage === cursor.lineage && Number(lastRow.head) >= cursor.revision
+    const records = (isCursorValid ? rows : []).flatMap(({ record, revision }) => {
       const parsedRecord = record === null ? [] : parse(tryParseJson(record))
       if (parsedRecord !== undefined) return parsedRecord
       this.wasCorrupt = true
@@ -128,7 +128,7 @@ export class RecordTable {
           'the record will upload it again',
       )
     })
-    if (!isValid || this.wasCorrupt) {
+    if (!isCursorValid || this.wasCorrupt) {
       await this.database.ensureTables()
       this.wasCorrupt = false
       return { records: [], cursor: { lineage, revision: 0, sinceMs }, isReset: true, nowMs }

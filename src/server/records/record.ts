@@ -92,8 +92,8 @@ const parseShape = shapeValidator({
  * malformed.
  *
  * 0.2.0 and 0.3.0 stored and sent timestamps with fractional milliseconds, so timestamps are
- * rounded up. The rounded version wins over the one that the older node still holds. That node then
- * pulls it, and the digests match again.
+ * rounded up. The rounded version wins over the original. A node on an older release therefore
+ * pulls the rounded version, and the digests match again.
  */
 export function parseRecord(
   parsed: unknown,

@@ -2,9 +2,9 @@ import { shapeValidator } from '../../std/shape.ts'
 import type { SharedRecord } from './record.ts'
 
 /**
- * A version vector that bounds the record versions that a replica has overwritten or deleted. It is
- * kept after the tombstones are purged. If the replica lacks a version above this bound, that
- * version was never received, rather than deleted.
+ * A version vector that holds, for each writing node, an upper bound on the version counters that a
+ * replica has overwritten or deleted. The vector is kept after the tombstones are purged. If the
+ * replica lacks a version above this bound, that version was never received, rather than deleted.
  *
  * This works because each writer's counters increase, and because a replica merges another
  * replica's vector only together with all of its records. Only versions without an expiry are

@@ -85,8 +85,8 @@ export class Replica {
 
   /**
    * Loads the records from disk and writes a new snapshot, which makes startup fail on a read-only
-   * disk. A full disk does not fail startup if saved records exist, because it would not have
-   * stopped a running node either.
+   * disk. A full disk does not fail startup if saved records exist, because a running node also
+   * keeps serving on a full disk.
    */
   async load(): Promise<void> {
     const { storage, logger } = this.options

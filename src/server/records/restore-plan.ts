@@ -23,9 +23,9 @@ interface RestoreTarget {
 /**
  * Decides which records from a backup to write, without changing any state. Records keep their
  * original versions, so any later change or deletion still wins, even one on a node that is
- * currently unreachable. With `shouldOverwrite`, a record that this node knows was changed or
- * deleted since the backup gets a new version, so the backup wins. Throws a RecordError if the
- * records exceed a limit.
+ * currently unreachable. With `shouldOverwrite`, the backup wins over the changes and deletions
+ * that this node has seen, because the affected records get new versions. Throws a RecordError if
+ * the records exceed a limit.
  */
 export function planRestore(
   backup: readonly SharedRecord[],
@@ -69,8 +69,8 @@ function planRecord(
   const { kind, key, value, expiresAtMs, keptUntilMs } = record
   if (Math.min(expiresAtMs ?? Infinity, keptUntilMs ?? Infinity) <= nowMs) return 'expired'
   if (currentRecord === undefined || isNewerThan(record, currentRecord)) return record
-  const isSame = JSON.stringify(currentRecord.value) === JSON.stringify(value)
-  if (isSame && currentRecord.expiresAtMs === expiresAtMs) return 'unchanged'
+  const hasSameValue = JSON.stringify(currentRecord.value) === JSON.stringify(value)
+  if (hasSameValue && currentRecord.expiresAtMs === expiresAtMs) return 'unchanged'
   if (!shouldOverwrite) return currentRecord.value === undefined ? 'deleted' : 'changed'
   return set.draft({ kind, key, value, expiresAtMs, nodeId }, nowMs)
 }

@@ -89,9 +89,9 @@ export class StateFile {
   }
 
   /**
-   * Writes the file and resolves after the fsync. `content` must return the latest state, because
-   * concurrent calls are batched and only the first call's function is used. Arrays in the content
-   * are serialized incrementally and must not be mutated during the write.
+   * Writes the file and resolves after the fsync. `getContent` must return the latest state,
+   * because concurrent calls are batched and only the first call's function is used. Arrays in the
+   * content are serialized incrementally and must not be mutated during the write.
    */
   async write(getContent: () => object): Promise<void> {
     return this.writes.run(async () => {

@@ -2,8 +2,8 @@ import { RecordError } from './record-set.ts'
 import type { RecordParser, SharedRecord } from './record.ts'
 
 /**
- * Limits nesting because JSON.stringify is recursive: a much deeper value could serialize on one
- * call stack and overflow another.
+ * The maximum nesting depth of a record. JSON.stringify is recursive, so a much deeper value might
+ * serialize when first written, but overflow the stack later.
  */
 const DEPTH_MAX = 64
 

@@ -52,8 +52,9 @@ function isSwitchingProtocols(response: Uint8Array): boolean {
 /**
  * Determines the status byte (RelayVerdict) for a relayed request, while the request is already
  * being forwarded to the tunnel. An HTTP request is accepted on the first response byte. A TCP
- * connection is accepted when the agent confirms that it connected to the service or, for agents
- * that cannot confirm, when the stream opens. The two streams are then spliced directly.
+ * connection is accepted when the agent confirms that it connected to the service. If the agent
+ * does not support confirmation, the connection is accepted when the stream opens. The two streams
+ * are then spliced directly.
  */
 export class FirstResponseHandler implements StreamHandler {
   private readonly relayStream: Stream
@@ -77,7 +78,7 @@ export class FirstResponseHandler implements StreamHandler {
 
   /**
    * Splices the relay stream to the tunnel stream. `stripsLateTrailers` is set if the request uses
-   * the `late-trailers` encoding, which the listener does not support.
+   * the `late-trailers` encoding but the listener does not support it.
    */
   splice(
     tunnel: Stream,
@@ -124,10 +125,10 @@ export class FirstResponseHandler implements StreamHandler {
   }
 
   /**
-   * Called when the tunnel becomes unresponsive. If the relaying node can retry the request (see
-   * `Attempts.silent`), it is failed as if the tunnel had closed. The retry buffer check is
-   * conservative because it includes the request head, so a request that cannot be retried is never
-   * failed.
+   * Called when the tunnel becomes unresponsive. Aborts a retryable request as if the tunnel had
+   * closed, so that the relaying node retries it (see `Attempts.onUnresponsive`). Other requests
+   * keep waiting. To be retryable, a request must fit in the relaying node's retry buffer. The size
+   * checked here includes the request head, so the check errs on the side of waiting.
    */
   onUnresponsive(error: YamuxError): void {
     const isReplayable = this.relayStream.receivedBytes <= RETRY_BUFFER_BYTES_MAX

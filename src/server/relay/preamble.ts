@@ -193,14 +193,14 @@ export function decodePreamble(bytes: Uint8Array): PreambleDecodeResult {
   const [version, endpointLength = 0, tenantLength = 0, address = 0, kindByte = 0] = bytes
   const isTraced = (kindByte & TRACED_FLAG) !== 0
   const isForListener = (kindByte & LISTENER_FLAG) !== 0
-  const isProxied = (kindByte & PROXY_HEADER_FLAG) !== 0
+  const hasProxyHeader = (kindByte & PROXY_HEADER_FLAG) !== 0
   const kind = kindByte & ~(TRACED_FLAG | LISTENER_FLAG | PROXY_HEADER_FLAG | LATE_TRAILERS_FLAG)
   if (version !== undefined && version !== RELAY_VERSION) return { kind: 'violation' }
   const stringsEnd = HEADER_BYTES + endpointLength + tenantLength + address
   const idEnd = stringsEnd + (hasConnectionId(kind) ? CONNECTION_ID_BYTES : 0)
   const traceEnd = idEnd + (isTraced ? TRACE_BYTES : 0)
   const listenerEnd = traceEnd + (isForListener ? LISTENER_ID_BYTES : 0)
-  const byteLength = listenerEnd + (isProxied ? 1 + (bytes[listenerEnd] ?? 0) : 0)
+  const byteLength = listenerEnd + (hasProxyHeader ? 1 + (bytes[listenerEnd] ?? 0) : 0)
   if (bytes.length < HEADER_BYTES || bytes.length < byteLength) return { kind: 'more' }
   const readString = (start: number, length: number): string =>
     Buffer.from(bytes.subarray(start, start + length)).toString('utf8')
@@ -218,7 +218,7 @@ export function decodePreamble(bytes: Uint8Array): PreambleDecodeResult {
     pinning: decodePin(kind, bytes.subarray(stringsEnd, idEnd)),
     trace: isTraced ? decodeTrace(bytes.subarray(idEnd, traceEnd)) : undefined,
     listenerId: isForListener ? toHex(bytes.subarray(traceEnd, listenerEnd)) : undefined,
-    proxyHeader: isProxied
+    proxyHeader: hasProxyHeader
       ? Uint8Array.from(bytes.subarray(listenerEnd + 1, byteLength))
       : undefined,
     hasLateTrailers: (kindByte & LATE_TRAILERS_FLAG) === 0 ? undefined : true,

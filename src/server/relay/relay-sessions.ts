@@ -57,7 +57,8 @@ export interface RelayPeer {
   /** The address of the peer's gossip port, which carries relay sessions over TCP. */
   readonly gossipAddress: string
   /**
-   * The highest preamble version that the peer supports. It would reset a stream with a newer one.
+   * The highest preamble version that the peer supports. The peer resets streams that use a newer
+   * version.
    */
   readonly relayVersion: number
   readonly features: Features<NodeFeature>
@@ -377,8 +378,8 @@ class IncomingSession implements MuxConnectionHandler {
   }
 
   /**
-   * Sends a GoAway when the peer becomes unresponsive. A request that arrives after the outage may
-   * already have been retried on another node.
+   * Sends a GoAway when the peer becomes unresponsive. This refuses requests that were delayed by
+   * the outage, because the peer may already have retried them on another node.
    */
   onUnresponsive(): void {
     this.conn.goAway()

@@ -58,7 +58,8 @@ export interface RelayWorkers {
 /**
  * Handles a request that a peer has relayed to this node, the owner of its endpoint. The request
  * goes to a local upstream or is refused, and is never relayed to another node. If another local
- * worker has the upstream, the bytes are forwarded to it unchanged, including the preamble.
+ * worker has the upstream, the bytes are forwarded to that worker unchanged, including the
+ * preamble.
  *
  *     relay ── preamble ──▶ pick ── request bytes ──▶ tunnel
  *     relay ◀─ verdict ◀─ first byte or refusal ◀──── tunnel      then spliced
@@ -79,9 +80,9 @@ export class RelayedRequest implements StreamHandler {
   data(bytes: Uint8Array): void {
     this.buffered = Buffer.concat([this.buffered, bytes])
     if (this.preamble !== undefined) return this.dispatchWhenReady(this.preamble)
-    const progress = decodePreamble(this.buffered)
-    if (progress.kind === 'preamble') {
-      const { preamble, byteLength } = progress
+    const decodeResult = decodePreamble(this.buffered)
+    if (decodeResult.kind === 'preamble') {
+      const { preamble, byteLength } = decodeResult
       this.dependencies.receivedCounter?.inc()
       this.relayStream.client = preamble.clientAddress
       if (this.forwardToWorker(preamble)) return
@@ -92,14 +93,14 @@ export class RelayedRequest implements StreamHandler {
         return this.dispatch(preamble)
       this.preamble = preamble
       this.dispatchWhenReady(preamble)
-    } else if (progress.kind === 'call') {
-      this.relayStream.consumed(progress.byteLength)
+    } else if (decodeResult.kind === 'call') {
+      this.relayStream.consumed(decodeResult.byteLength)
       this.dependencies.calls.accept(
         this.relayStream,
-        progress.call,
-        this.buffered.subarray(progress.byteLength),
+        decodeResult.call,
+        this.buffered.subarray(decodeResult.byteLength),
       )
-    } else if (progress.kind === 'violation' || this.buffered.length > PREAMBLE_BYTES_MAX) {
+    } else if (decodeResult.kind === 'violation' || this.buffered.length > PREAMBLE_BYTES_MAX) {
       this.relayStream.reset()
     }
   }
@@ -202,8 +203,8 @@ export class RelayedRequest implements StreamHandler {
   }
 
   /**
-   * Dispatches the request once enough of it has arrived. That is its first bytes, or the whole
-   * request line if headers must be injected for the agent.
+   * Dispatches the request once enough of it has arrived. The first bytes are normally enough. If
+   * headers must be injected for the agent, the whole request line is needed.
    */
   private dispatchWhenReady(preamble: RelayPreamble): void {
     const needsHeaders = preamble.pinning !== undefined || preamble.trace !== undefined

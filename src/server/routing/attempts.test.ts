@@ -135,7 +135,7 @@ describe('retries of unprocessed or idempotent requests', () => {
     ['PATCH', 'session-lost', false],
   ]
   test.each(CASES)(
-    'Attempts: a %s request that fails with %s is retried: %s',
+    'Attempts: for a %s request that fails with the stream error %s, the retry decision is %s',
     (method, code, isSentAgain) => {
       const [first, second] = several(2) as [FakeUpstream, FakeUpstream]
       const { exchange } = started([first, second], { method })

@@ -250,7 +250,7 @@ export class Attempts implements WithDeadline {
     if (error.code === 'forbidden') return this.reply(requestError(403, error.message))
     const isWaiting = this.state === 'waiting'
     // An agent that reports its service as unreachable may already have sent an idempotent request
-    // on a stale pooled connection.
+    // on a stale pooled connection, so the service may have processed the request.
     const mayHaveBeenSent = error.code === 'declined' && isIdempotent(this.options.request.method)
     this.isUnprocessed &&= isWaiting && isUnprocessed(error) && !mayHaveBeenSent
     const mayRetry = isWaiting && this.isRetryable(error)
@@ -358,9 +358,10 @@ export class Attempts implements WithDeadline {
   }
 
   /**
-   * Whether a request that failed before any response byte may be retried. It may if no service
-   * processed it, or if it is idempotent and the service did not reset it. A pending TCP connection
-   * may also be retried, because none of the client's data has been sent yet.
+   * Whether a request that failed before any response byte may be retried. A request that no
+   * service processed is always retryable. An idempotent request is retryable unless the service
+   * reset the stream. A pending TCP connection may also be retried, because none of the client's
+   * data has been sent yet.
    */
   private isRetryable(error: YamuxError): boolean {
     if (isUnprocessed(error)) return true
@@ -370,8 +371,8 @@ export class Attempts implements WithDeadline {
 
   /**
    * Returns the reset code for an HTTP/2 client. REFUSED_STREAM makes the client retry (RFC 9113
-   * §8.7). It is used if the service refused the request, or if a tunnel refused it and the node
-   * cannot replay the body.
+   * §8.7). That code is used if the service refused the request. It is also used if a tunnel
+   * refused a request whose body the node cannot replay.
    */
   private getResetCode({ code, resetCode }: YamuxError, canReplay: boolean): number | undefined {
     const isRefused = resetCode === ErrorCode.refusedStream || (code === 'refused' && !canReplay)
@@ -395,7 +396,7 @@ export class Attempts implements WithDeadline {
     }
     if (this.attemptCount >= ATTEMPTS_MAX) return false
     if (code === 'declined') {
-      // The client is pinned to this agent, which cannot reach the service.
+      // Do not retry: the client connection is pinned to the agent that cannot reach the service.
       if (pinning?.pin !== undefined) return false
       if (route.targetHeader !== undefined) return this.tryOtherReplica(route)
       route.healthyOnly = true

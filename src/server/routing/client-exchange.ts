@@ -8,7 +8,7 @@ import type { Upstream } from '../upstreams/upstream.ts'
 
 /**
  * Moves the data of a request, upgrade or TCP connection between the client and an upstream stream.
- * Attempts picks the stream, and decides when the exchange starts, is retried and ends.
+ * The Attempts class picks the stream, and decides when the exchange starts, is retried and ends.
  */
 export interface ClientExchange extends StreamHandler {
   /**
@@ -87,7 +87,10 @@ export interface RequestObserver {
   /** Records the start of a request. Returns the start time to pass to `finished`. */
   started(): number
   finished(startedMs: number, outcome: Outcome): void
-  /** Called when a long-lived connection is established. `outcome` returns its current state. */
+  /**
+   * Called when a long-lived connection is established. `buildOutcome` returns the connection's
+   * current state.
+   */
   connected(startedMs: number, buildOutcome: () => Outcome): void
   /** Returns undefined unless an operator is capturing the bodies of matching requests. */
   bodyObserver(request: EdgeRequest): BodyObserver | undefined

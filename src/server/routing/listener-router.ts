@@ -55,7 +55,10 @@ export class ListenerRouter {
    */
   private readonly ejections = new OutlierEjection<string>(EJECTION_TIMES)
   private readonly decisionCounters: Family<Counter>
-  /** Caches the counters in `decisions` by mode, to avoid joining labels on every request. */
+  /**
+   * Caches the routing decision counters by affinity mode, to avoid joining labels on every
+   * request.
+   */
   private readonly counters: Record<string, Partial<Record<SelectionOutcome, Counter>>> = {}
 
   constructor(options: ListenerRouterOptions) {
@@ -102,13 +105,16 @@ export class ListenerRouter {
   private choose(request: SelectionContext, decision: SelectionOutcome): Upstream | undefined {
     const { selector, listeners, search } = request
     const isEligible = (target: ListenerTarget): boolean => this.isEligible(request, target)
-    const isBest = (target: ListenerTarget): boolean =>
+    const isPreferredAndEligible = (target: ListenerTarget): boolean =>
       selector.isPreferred(target) && isEligible(target)
     const upstream =
       (listeners.isUniform && selector.keyHash === undefined
-        ? this.chooseEligibleUpstream(request, (target) => this.isLocal(target) && isBest(target))
+        ? this.chooseEligibleUpstream(
+            request,
+            (target) => this.isLocal(target) && isPreferredAndEligible(target),
+          )
         : undefined) ??
-      this.chooseEligibleUpstream(request, isBest) ??
+      this.chooseEligibleUpstream(request, isPreferredAndEligible) ??
       this.chooseEligibleUpstream(request, isEligible) ??
       (search.healthyOnly === true ? undefined : this.chooseEligibleUpstream(request, MATCH_ALL))
     if (upstream !== undefined) this.recordOutcome(selector, decision)
@@ -133,8 +139,8 @@ export class ListenerRouter {
   }
 
   /**
-   * Whether a listener may be selected. It must not be ejected, and cookie or MCP affinity requires
-   * it to have an id.
+   * Whether a listener may be selected. The listener must not be ejected. With cookie or MCP
+   * session affinity, it must also have an id.
    */
   private isEligible(
     { search: { routeKey }, selector: { mode } }: Pick<SelectionContext, 'search' | 'selector'>,
@@ -221,7 +227,10 @@ interface SelectionContext {
 
 const MATCH_ALL = (): boolean => true
 
-/** Whether a label route sends the request away from its session's listener. */
+/**
+ * Whether the request matches a routing rule whose label selector excludes the sticky session's
+ * listener.
+ */
 function isRoutedElsewhere(
   { requiresSessionListener, isPreferred }: ListenerSelector,
   listener: ListenerTarget,

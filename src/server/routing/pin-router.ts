@@ -26,9 +26,9 @@ export interface PinRouterOptions {
 
 /**
  * Finds an upstream for a request that uses connection-based authentication. A pinned connection
- * goes to the upstream where it logged in. A new one goes to an agent that isolates logins between
- * clients. Go Piko agents do not: they reuse one client's authenticated connection for the next
- * client.
+ * goes to the upstream where it logged in. An unpinned connection goes to an agent that isolates
+ * logins between clients. Go Piko agents do not: they reuse one client's authenticated connection
+ * for the next client.
  */
 export class PinRouter {
   private readonly options: PinRouterOptions

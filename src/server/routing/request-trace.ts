@@ -144,7 +144,7 @@ export class RequestTrace {
     if (serviceCall === 'more') return true
     this.sentMs = undefined
     if (serviceCall === undefined) return false
-    // Assume that latency is the same in both directions.
+    // Estimate when the agent's span started, assuming equal latency to and from the agent.
     const startMs = sentMs + Math.max(0, (this.nowMs() - sentMs - serviceCall.durationMs) / 2)
     const { endpointId = '', method } = options.request
     const request = { traceId: this.traceId, startMs, endpointId, method }
@@ -209,10 +209,10 @@ export class RequestTrace {
   }
 
   private outcomeAttributes({ request, attempts }: Outcome): SpanAttributes {
-    const query = request.target.indexOf('?')
+    const queryIndex = request.target.indexOf('?')
     const attributes: Record<string, string | number> = {
       'piko.attempts': attempts,
-      'url.path': query === -1 ? request.target : request.target.slice(0, query),
+      'url.path': queryIndex === -1 ? request.target : request.target.slice(0, queryIndex),
       'server.address': request.host,
       'client.address': this.options.search.clientIp,
     }

@@ -34,14 +34,14 @@ export class RetryBudget {
   private readonly balances = new BoundedMap<RouteKey, number>(ENDPOINTS_MAX)
 
   constructor(metrics: Metrics) {
-    const total = metrics.counterFamily(
+    const retryCounters = metrics.counterFamily(
       'piko_proxy_retries_total',
       'Retries of failed requests on another upstream, by result: sent, or denied by the ' +
         'retry budget.',
       ['result'],
     )
-    this.sentCounter = total.withLabels('sent')
-    this.deniedCounter = total.withLabels('denied')
+    this.sentCounter = retryCounters.withLabels('sent')
+    this.deniedCounter = retryCounters.withLabels('denied')
   }
 
   /** The number of retries sent. */

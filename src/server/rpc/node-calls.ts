@@ -58,8 +58,8 @@ export interface NodeCallsOptions {
  *     caller ◀───────── {"result": …} or {"error": "…"}, FIN ──┘
  *
  * Since 0.4.0 a response also includes the responder's ID in `node`. Gossip still lists a crashed
- * node for a few seconds, and its replacement at the same address must not be counted twice, for
- * example towards a quorum.
+ * node for a few seconds, so a replacement at the same address could answer for both nodes.
+ * Checking the ID prevents the replacement from being counted twice, for example towards a quorum.
  */
 export class NodeCalls implements Calls {
   private readonly options: NodeCallsOptions

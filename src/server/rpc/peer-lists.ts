@@ -39,7 +39,7 @@ export interface PeerListsDependencies {
  */
 export interface PeerListsOptions extends PeerListsDependencies {
   readonly updates: { readonly name: string; readonly onMessage: (message: unknown) => void }
-  /** `ids` returns the IDs of the local items, in any order. */
+  /** The RPC that compares digests. `getIds` returns the IDs of the local items, in any order. */
   readonly digest: { readonly name: string; readonly getIds: () => readonly string[] }
   /** The lists to replicate, in the order in which they are read. */
   readonly lists: readonly {
@@ -82,7 +82,7 @@ interface PeerSyncState {
  *
  *     push      send each update to every peer immediately, in order
  *     read      fetch all lists from a new, restarted or returning peer, and again after 5 s
- *     compare   every 10 s, compare digests with the next peer and read it if they differ
+ *     compare   every 10 s, compare digests with the next peer; on a mismatch, fetch its lists
  *
  * The comparison (anti-entropy) recovers updates that a node delivered to only some peers before it
  * died.
@@ -130,9 +130,9 @@ export class PeerLists<Message> {
       if (!ids.includes(id) || startedMs !== nodeOrder.getStartedMs(id)) this.peers.delete(id)
     }
     this.compareAtMs ??= nowMs + COMPARE_INTERVAL_MS
-    const isDue = nowMs >= this.compareAtMs
-    if (isDue) this.compareAtMs = nowMs + COMPARE_INTERVAL_MS
-    const comparedId = isDue ? ids[this.compareIndex++ % ids.length] : undefined
+    const isComparisonDue = nowMs >= this.compareAtMs
+    if (isComparisonDue) this.compareAtMs = nowMs + COMPARE_INTERVAL_MS
+    const comparedId = isComparisonDue ? ids[this.compareIndex++ % ids.length] : undefined
     const reads = ids.map(async (id) => {
       const initialState = {
         startedMs: nodeOrder.getStartedMs(id),

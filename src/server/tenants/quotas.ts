@@ -44,8 +44,8 @@ interface OtherProcessesUsage {
 }
 
 /**
- * The minimum for a tenant's limit on draining tunnels. It applies even if the tenant's tunnel
- * limit is lower, because repeated outages can each leave a tunnel draining.
+ * Every tenant may have at least this many draining tunnels, even if its tunnel limit is lower,
+ * because repeated outages can each leave a tunnel draining.
  */
 const DRAINING_TUNNELS_MIN = 8
 
@@ -155,13 +155,13 @@ export class TenantQuotas {
     if (isLimitReached(limits.connections, usage.connections + otherProcesses.connections)) {
       return this.refuse(usage, 'connections')
     }
-    const tunnels = endpoints.get(endpointId) ?? 0
-    const isNew = tunnels === 0 && !otherProcesses.endpoints.has(endpointId)
-    if (isNew && isLimitReached(limits.endpoints, endpointCount(usage, otherProcesses))) {
+    const tunnelCount = endpoints.get(endpointId) ?? 0
+    const isNewEndpoint = tunnelCount === 0 && !otherProcesses.endpoints.has(endpointId)
+    if (isNewEndpoint && isLimitReached(limits.endpoints, endpointCount(usage, otherProcesses))) {
       return this.refuse(usage, 'endpoints')
     }
     usage.connections += 1
-    endpoints.set(endpointId, tunnels + 1)
+    endpoints.set(endpointId, tunnelCount + 1)
     this.markChanged(usage)
     return once(() => {
       closeTunnel(usage, endpointId)
@@ -214,8 +214,8 @@ export class TenantQuotas {
   takeChangedUsage(): ProcessUsage[] {
     const usages = Array.from(this.changedTenants, (tenantId) => {
       const usage = this.usages.get(tenantId)
-      // Changes are not reported for unlimited tenants, so clear their usage in the other
-      // processes.
+      // Report zero usage for a tenant without limits. No further updates are sent for it, so any
+      // other value would go stale in the other processes.
       if (usage === undefined || !isLimited(usage)) return { ...NO_USAGE, tenantId, endpoints: [] }
       const { limits, endpoints, connections, requests } = usage
       const endpointIds = limits.endpoints > 0 ? [...endpoints.keys()] : []
@@ -291,11 +291,11 @@ function endpointCount({ endpoints }: TenantUsageState, otherUsage: OtherProcess
 }
 
 function closeTunnel(usage: TenantUsageState, endpointId: string): void {
-  const tunnels = usage.endpoints.get(endpointId) ?? 0
-  assert(tunnels > 0, 'closed a tunnel that was not counted')
+  const tunnelCount = usage.endpoints.get(endpointId) ?? 0
+  assert(tunnelCount > 0, 'closed a tunnel that was not counted')
   usage.connections -= 1
-  if (tunnels === 1) usage.endpoints.delete(endpointId)
-  else usage.endpoints.set(endpointId, tunnels - 1)
+  if (tunnelCount === 1) usage.endpoints.delete(endpointId)
+  else usage.endpoints.set(endpointId, tunnelCount - 1)
 }
 
 function isLimited({ limits }: TenantUsageState): boolean {

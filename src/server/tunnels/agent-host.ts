@@ -16,13 +16,13 @@ interface AgentHostSettings {
 
 /**
  * Returns the host at which agents register on the proxy port, or undefined if they may not. The
- * running settings are validated again here. Keys cannot be reloaded, so after a reload the running
- * settings can be invalid even though the file is valid.
+ * running settings are validated again here. A reloaded file may be valid only because it adds
+ * authentication keys, which take effect only after a restart.
  */
 export function getAgentHost(settings: AgentHostSettings): string | undefined {
   const { shareProxyPort, publicUrl } = settings.upstream
-  const isShared = shareProxyPort && [...validateAgentHost(settings)].length === 0
-  return isShared ? parseHost(publicUrl) : undefined
+  const isProxyPortShared = shareProxyPort && [...validateAgentHost(settings)].length === 0
+  return isProxyPortShared ? parseHost(publicUrl) : undefined
 }
 
 /** Validates `upstream.share_proxy_port`. */

@@ -21,7 +21,8 @@ export interface ClaimedHostsOptions {
   readonly findHostTarget: (host: string) => HostTarget | undefined
   /**
    * How long a host claim is kept after its last tunnel closes. The listener may be reconnecting,
-   * and in the meantime its requests must not go to the endpoint named by the host's first label.
+   * and in the meantime its requests must not fall back to default routing, which uses the host's
+   * first DNS label as the endpoint id.
    */
   readonly lingerMs: number
   readonly logger: Logger
@@ -52,7 +53,7 @@ export class ClaimedHosts {
     }
   }
 
-  /** Warns if a local listener claims the host but it maps to another endpoint. */
+  /** Warns if a local listener claims a host that maps to another endpoint. */
   check(host: string): void {
     for (const routeKey of this.claimCounts.get(host)?.keys() ?? []) {
       const warning = this.getConflictWarning([host], routeKey)

@@ -20,7 +20,7 @@ test.each([
   },
 )
 
-test("DialLoadShedder: load shedding stops one second after the last dial for an agent listener's first tunnel", () => {
+test('DialLoadShedder: load shedding stops one second after the last handshake from an agent listener that has no tunnel', () => {
   const shedding = after(1_000, 1_000)
   expect([1_000, 1_999, 2_000].map((nowMs) => shedding.isShedding(nowMs))).toEqual([
     true,

@@ -5,8 +5,8 @@ import type { UpstreamError } from './upstream-errors.ts'
 const PERIOD_MS = 1_000
 
 /**
- * The node sheds load while event-loop utilization and the rate of handshakes from listeners with
- * no tunnel are both at or above these thresholds.
+ * The node sheds load while both of these thresholds are reached. The first is for event-loop
+ * utilization, and the second for the rate of handshakes from listeners that have no tunnel.
  */
 const UTILIZATION_THRESHOLD = 0.9
 export const FIRST_DIALS_PER_SECOND = 50

@@ -85,7 +85,7 @@ test('Placement: a refusal reports the number of other nodes, excluding draining
   expect(placement(3).redirectHeaders(true)).toEqual({ 'x-piko-other-nodes': '3' })
 })
 
-test('Placement: for a few seconds after a dial with x-piko-holds: 3, reports that an agent listener cannot reach other nodes', () => {
+test('Placement: an agent listener that reports three extra tunnels to this node counts as unable to reach other nodes for a few seconds', () => {
   vi.useFakeTimers()
   onTestFinished(() => void vi.useRealTimers())
   const node = placement()

@@ -73,8 +73,8 @@ export class Placement implements HandshakeObservations {
   }
 
   /**
-   * Whether the listener wants more nodes than are live, and so should be asked to reconnect when
-   * one joins.
+   * Whether the listener wants tunnels to more nodes than are live. If so, it should be asked to
+   * reconnect when a node joins.
    */
   wantsMoreNodes(headers: IncomingHttpHeaders): boolean {
     return this.getLiveNodeCount() < Number(headers[WANTS_NODES_HEADER] ?? DEFAULT_WANTED_NODES)
@@ -119,8 +119,9 @@ export class Placement implements HandshakeObservations {
 
   /**
    * Whether extra tunnels cannot help the listener reach another node. A least-connections load
-   * balancer never picks the node with the most tunnels. If this is that node, the listener came
-   * for another reason, such as a URL that points only here.
+   * balancer never picks the node with the most tunnels. So if this node has the most tunnels and
+   * still gets the handshake, routing does not depend on connection counts. For example, the
+   * listener's URL may point only to this node.
    */
   private get areExtraTunnelsUseless(): boolean {
     const nowMs = performance.now()

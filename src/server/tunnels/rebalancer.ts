@@ -37,8 +37,9 @@ export interface SheddableUpstreams {
 
 /**
  * Rebalances upstreams across the cluster by asking listeners to reconnect. A node sheds upstreams
- * if it has far more than the average, or if a peer with no more upstreams has requested some (see
- * UpstreamDemand). Otherwise it rebalances between its own workers.
+ * if it has far more than the average. It also sheds them at the request of a peer whose upstream
+ * count does not exceed its own (see UpstreamDemand). Otherwise it rebalances between its own
+ * workers.
  */
 export class Rebalancer {
   private readonly options: RebalancerOptions
@@ -88,8 +89,8 @@ export class Rebalancer {
   }
 
   /**
-   * Rebalances upstreams between worker processes. They become uneven when a worker dies, because
-   * its listeners reconnect to the other workers before it is replaced.
+   * Rebalances upstreams between worker processes. The counts become uneven when a worker dies,
+   * because its listeners reconnect to the other workers before a replacement starts.
    */
   private balanceWorkers(peerCounts: readonly number[]): void {
     const { config, upstreams, logger } = this.options
@@ -141,8 +142,8 @@ function findRequestingPeer(peers: readonly Peer[]): Peer | undefined {
 /** Returns the peers that can accept listeners: those that are reachable and not draining. */
 export function getAvailablePeers(table: ClusterTable): readonly Peer[] {
   const nodes = [...table.nodes()].filter((node) => {
-    const isOther = node !== table.localNode && !node.isWorker
-    return isOther && node.status === 'reachable' && !node.isLeaving
+    const isPeerNode = node !== table.localNode && !node.isWorker
+    return isPeerNode && node.status === 'reachable' && !node.isLeaving
   })
   return nodes.map((node) => ({ node, count: table.countTunnels(node) }))
 }

@@ -91,8 +91,8 @@ export class TunnelContext {
  *     tunnel set and token tracking                x           x              x
  *
  * An unresponsive tunnel therefore appears disconnected, but code that closes tunnels can still
- * find it. If it was deregistered while unresponsive, its presence is not restored on recovery,
- * since its listener has another tunnel.
+ * find it. If a tunnel was deregistered while unresponsive, the registrations in the `presence` row
+ * are not restored on recovery, since its listener has another tunnel.
  */
 class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
   private readonly host: TunnelContext
@@ -220,10 +220,10 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
   }
 
   onTokenRenewed({ grant, expiresAtMs }: AdmittedToken): void {
-    const isExtended = expiresAtMs > this.tunnel.tokenExpiresAtMs
+    const isExpiryExtended = expiresAtMs > this.tunnel.tokenExpiresAtMs
     this.tunnel.grant = grant
     this.tunnel.tokenExpiresAtMs = expiresAtMs
-    if (isExtended) this.host.options.logger.info('upstream token renewed', this.logFields)
+    if (isExpiryExtended) this.host.options.logger.info('upstream token renewed', this.logFields)
   }
 
   onRenewalRefused(reason: string): void {

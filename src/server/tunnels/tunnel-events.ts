@@ -33,13 +33,13 @@ export class TunnelEvents {
     const subject = { subject: endpointId, tenantId }
     const data = toEventData(registration)
     const listener = announcement.listenerId === '' ? '' : `${announcement.listenerId} ${routeKey}`
-    const isFirst = this.count(listener, 1) === 1
-    if (isFirst && !isReplacement) this.emit({ type: 'tunnel.connected', ...subject, data })
+    const isFirstTunnel = this.count(listener, 1) === 1
+    if (isFirstTunnel && !isReplacement) this.emit({ type: 'tunnel.connected', ...subject, data })
     return ({ code, wasAskedToReconnect, hasExpired }) => {
-      const isLast = this.count(listener, -1) === 0
+      const isLastTunnel = this.count(listener, -1) === 0
       const wasReplaced =
         isMakeBeforeBreak && wasAskedToReconnect && code === 'closed' && !hasExpired
-      if (!isLast || wasReplaced) return
+      if (!isLastTunnel || wasReplaced) return
       const reason = hasExpired ? 'token-expired' : code
       this.emit({ type: 'tunnel.disconnected', ...subject, data: { ...data, reason } })
     }

@@ -4,8 +4,8 @@ import { OverloadDetector } from '../../yamux/overload-detector.ts'
 import type { UpstreamLimits } from './settings.ts'
 
 /**
- * The yamux session settings for this project's listeners (`native`) and for other implementations
- * (`thirdPartyPeer`).
+ * The yamux session settings for this project's listeners (`pikoPeer`) and for other
+ * implementations (`thirdPartyPeer`).
  */
 export interface TunnelSessionConfig {
   readonly pikoPeer: SessionConfig

@@ -6,8 +6,8 @@ import type { Tunnel } from './tunnel.ts'
 
 /**
  * A listener's second tunnel within this time is treated as a duplicate from a concurrent
- * handshake. A later one means that the listener lost its first tunnel and noticed before this node
- * did.
+ * handshake. After this time, a second tunnel means that the first is broken and this node has not
+ * noticed yet.
  */
 const JUST_OPENED_WINDOW_MS = 2_000
 

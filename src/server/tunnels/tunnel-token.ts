@@ -66,8 +66,8 @@ export class TunnelToken {
   accepted(stream: Stream): void {
     // Listeners must wait RENEWAL_INTERVAL_MIN_MS between renewals. Enforce only half of that,
     // since their timers may fire early.
-    const isEarly = performance.now() - this.lastResponseAtMs < RENEWAL_INTERVAL_MIN_MS / 2
-    if (this.state !== 'ready' || isEarly) {
+    const isRenewalTooSoon = performance.now() - this.lastResponseAtMs < RENEWAL_INTERVAL_MIN_MS / 2
+    if (this.state !== 'ready' || isRenewalTooSoon) {
       stream.reset()
       return this.handler.onProtocolViolation()
     }
@@ -139,8 +139,8 @@ export class TunnelToken {
   }
 
   /**
-   * Stops accepting renewals. The `onExpiring` callback is still not called early, because it
-   * releases the tunnel's tenant quota.
+   * Stops accepting renewals. Calls `onExpiring` only if the token is already about to expire,
+   * because that callback releases the tunnel's tenant quota.
    */
   private endRenewals(): void {
     this.state = 'over'

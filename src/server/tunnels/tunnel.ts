@@ -208,8 +208,8 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
   }
 
   /**
-   * Whether the listener supports half-close. Every listener that supports make-before-break does,
-   * so there is no separate feature flag.
+   * Whether the listener supports half-close. Support for make-before-break implies support for
+   * half-close, so there is no separate feature flag.
    */
   get supportsHalfClose(): boolean {
     return this.isMakeBeforeBreak

@@ -13,8 +13,8 @@ const COOLDOWN_MS = 600_000
 /** What a node has observed in recent tunnel handshakes. */
 export interface HandshakeObservations {
   /**
-   * Whether the load balancer keeps routing a listener to this node although it needs a tunnel to
-   * another.
+   * Whether the load balancer keeps routing a listener to this node although the listener needs a
+   * tunnel to a different node.
    */
   readonly hasStuckListener: boolean
   /** When a listener last connected here after another node asked it to reconnect. */
@@ -32,19 +32,20 @@ export interface HandshakeObservations {
  * Two mechanisms even out the counts, and both are needed:
  *
  * 1. The listener keeps extra tunnels open to this node (`x-piko-holds`). That closes a small gap
- *    immediately without disturbing other listeners. Without it, `soak:spread` takes up to four
+ *    immediately without disturbing other listeners. Without the extra tunnels,
+ *    the `soak:spread` test takes up to four
  *    times as long after restarts.
  * 2. Peers hand over upstreams at this node's request. A listener opens at most twelve extra
  *    tunnels, which is not enough for a node that joins late
  *    (test/fault-injection/cluster-spread.test.ts).
  */
 export class UpstreamDemand {
-  private readonly listeners: HandshakeObservations
+  private readonly handshakeObservations: HandshakeObservations
   private sinceMs: number | undefined
   private cooldownUntilMs = Number.NEGATIVE_INFINITY
 
   constructor(listeners: HandshakeObservations) {
-    this.listeners = listeners
+    this.handshakeObservations = listeners
   }
 
   /**
@@ -52,7 +53,7 @@ export class UpstreamDemand {
    * whether this node has the fewest upstreams and some peer has more.
    */
   isActive(nowMs: number, canReceive: () => boolean): boolean {
-    const { hasStuckListener, lastReplacementAtMs } = this.listeners
+    const { hasStuckListener, lastReplacementAtMs } = this.handshakeObservations
     if (!hasStuckListener || nowMs < this.cooldownUntilMs || !canReceive()) {
       this.sinceMs = undefined
       return false

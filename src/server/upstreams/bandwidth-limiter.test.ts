@@ -17,7 +17,7 @@ test("BandwidthLimiter: allows a burst of one second's bytes and refills in one 
   expect(rate.isInDebt).toBe(true)
 })
 
-test('BandwidthLimiter: isBehind is true while the token bucket is overdrawn by more than one second of bytes', () => {
+test('BandwidthLimiter: isSaturated is true while the token bucket is overdrawn by more than one second of bytes', () => {
   const rate = new BandwidthLimiter(1_000)
   rate.consume(3_000)
   expect(rate.isSaturated).toBe(true)

@@ -144,8 +144,8 @@ export function endPin(tunnel: PinnableTunnel, connectionId: string): void {
 export const NOOP_STREAM_HANDLER: StreamHandler = { data() {}, end() {}, drain() {}, reset() {} }
 
 /**
- * Whether an agent isolates logins between clients. All other agents share service connections
- * between clients.
+ * Whether an agent isolates logins between clients. An agent that does not may reuse one client's
+ * service connection for another client.
  */
 export function isolatesClients({ features }: AgentAnnouncement): boolean {
   return features.has('connection-id') || features.has('connection-per-stream')

@@ -26,9 +26,10 @@ type OpenStreamResult<Target> =
  * Opens a stream to `first`, falling back to further picks from `upstreams`, and writes the headers
  * that precede the client's data. Returns undefined if no upstream can open a stream.
  *
- * A connection that names a target may only go to a network endpoint, and a network endpoint
- * accepts nothing else. Otherwise a network agent would parse the client's first bytes as a target,
- * or an ordinary listener would ignore the target.
+ * A network endpoint's agent dials the target host and port that each connection names. Connections
+ * with a target may only go to such endpoints, and such endpoints accept no other connections.
+ * Otherwise a network agent would parse the client's first bytes as a target, or an ordinary
+ * listener would ignore the target.
  */
 export function openStream<Request extends StreamRequest, Target extends Upstream>(
   firstUpstream: Target | undefined,

@@ -50,7 +50,7 @@ class ThrottledStream implements Stream {
   private innerStream: Stream | undefined
   /** Consumed bytes for which the peer has not received flow control credit yet. */
   private uncreditedBytes = 0
-  private isFull = false
+  private isSendBufferFull = false
   private isWriteThrottled = false
 
   constructor(handler: StreamHandler, bandwidthLimiter: BandwidthLimiter) {
@@ -154,7 +154,7 @@ class ThrottledStream implements Stream {
       this.handler.end()
     },
     drain: () => {
-      this.isFull = false
+      this.isSendBufferFull = false
       if (!this.isWriteThrottled) this.handler.drain()
     },
     reset: (error) => {
@@ -165,12 +165,12 @@ class ThrottledStream implements Stream {
 
   private afterWrite(byteCount: number, hasRoom: boolean): boolean {
     this.outboundReservation.use(byteCount)
-    this.isFull = !hasRoom
+    this.isSendBufferFull = !hasRoom
     if (!this.isWriteThrottled && this.bandwidthLimiter.isInDebt) {
       this.isWriteThrottled = true
       this.bandwidthLimiter.wait(() => this.resumeWriting())
     }
-    return !this.isFull && !this.isWriteThrottled
+    return !this.isSendBufferFull && !this.isWriteThrottled
   }
 
   private get stream(): Stream {
@@ -188,7 +188,7 @@ class ThrottledStream implements Stream {
   private resumeWriting(): void {
     this.isWriteThrottled = false
     this.outboundReservation.reserve(WRITE_QUANTUM_BYTES)
-    if (!this.isFull && !this.isClosed) this.handler.drain()
+    if (!this.isSendBufferFull && !this.isClosed) this.handler.drain()
   }
 
   private close(): void {

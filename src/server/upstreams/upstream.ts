@@ -21,7 +21,10 @@ export interface Upstream {
   readonly supportsLateTrailers?: boolean | undefined
   /** Whether each stream must start with a PROXY protocol header. */
   readonly acceptsProxyProtocol?: boolean | undefined
-  /** Whether the upstream accepts only connections with a target (protocol/target.ts). */
+  /**
+   * Whether the upstream accepts only connections that name a target host and port
+   * (protocol/target.ts).
+   */
   readonly canDialTargets?: boolean | undefined
   /** The node that requests are relayed to. Undefined for a local tunnel. */
   readonly nodeId?: string | undefined

@@ -14,8 +14,8 @@ export interface ConnectionReceiver {
 
 interface Connection extends ConnectionHandoff {
   /**
-   * The socket is kept until the worker acknowledges the handoff. If the handoff fails, it goes to
-   * another worker.
+   * The socket is kept until the worker acknowledges the handoff. If the handoff fails, the socket
+   * goes to another worker.
    */
   socket: Socket | undefined
   /** Called when the connection closes. */

@@ -4,7 +4,10 @@ import { join } from 'node:path'
 import { ListenError } from '../../net/socket/listen.ts'
 import { errorCode } from '../../std/errors.ts'
 
-/** macOS limits a socket path to 104 bytes. The subdirectory and socket names use 30 of them. */
+/**
+ * macOS limits a socket path to 104 bytes. This is what remains for the parent directory after the
+ * subdirectory and socket names.
+ */
 const PARENT_PATH_BYTES_MAX = 73
 
 /**

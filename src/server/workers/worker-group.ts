@@ -57,13 +57,13 @@ export class WorkerGroup {
 
   get load(): WorkerLoad {
     const loads = Array.from(this.workers.values(), ({ load }) => load)
-    const total = (getValue: (load: WorkerLoad) => number): number =>
+    const sumOverWorkers = (getValue: (load: WorkerLoad) => number): number =>
       loads.reduce((sum, load) => sum + getValue(load), 0)
     return {
-      requests: total((load) => load.requests),
-      streams: total((load) => load.streams),
-      tunnels: total((load) => load.tunnels),
-      stayingTunnels: total((load) => load.stayingTunnels),
+      requests: sumOverWorkers((load) => load.requests),
+      streams: sumOverWorkers((load) => load.streams),
+      tunnels: sumOverWorkers((load) => load.tunnels),
+      stayingTunnels: sumOverWorkers((load) => load.stayingTunnels),
       hasStuckListener: loads.some((load) => load.hasStuckListener),
       movedHereAgoMs: Math.min(...loads.map((load) => load.movedHereAgoMs), NO_LOAD.movedHereAgoMs),
     }
@@ -77,9 +77,9 @@ export class WorkerGroup {
       const proportionalCount = Math.ceil(
         (count * worker.load.stayingTunnels) / Math.max(1, totalTunnels),
       )
-      const portion = Math.min(remainingCount, proportionalCount)
-      if (portion > 0) yield [worker, portion]
-      remainingCount -= portion
+      const workerTunnelCount = Math.min(remainingCount, proportionalCount)
+      if (workerTunnelCount > 0) yield [worker, workerTunnelCount]
+      remainingCount -= workerTunnelCount
     }
   }
 

@@ -128,7 +128,7 @@ export interface WorkerMethods {
 export interface PrimaryMethods {
   /** Acknowledges a connection handoff. Sent before the worker reads from the connection. */
   taken(id: number): void
-  /** Reports that a proxy port connection has been handed to the upstream port. */
+  /** Reports that a connection accepted on the proxy port now belongs to the upstream port. */
   moved(id: number): void
   /** Reports closed connections. */
   ended(ids: readonly number[]): void

@@ -280,7 +280,8 @@ export class WorkerPool {
       happened: (event) => void events.emit(event),
       banned: (ban) => {
         limits.ban(ban.port, ban.address)
-        // Only workers see the client IPs reported by proxies, so they must enforce the ban too.
+        // Broadcast the ban. Behind a proxy, only the workers see the real client IP, so the
+        // primary process cannot enforce the ban alone.
         this.workers.notify('banned', ban, id)
       },
       loaded: (load) =>
@@ -299,8 +300,8 @@ export class WorkerPool {
   }
 
   /**
-   * Handles a worker exit. `isReplacement` means that the worker replaced one that died, in which
-   * case it is restarted even if it never became ready.
+   * Handles a worker exit. `isReplacement` is true if the worker was started to replace a crashed
+   * one. A replacement is restarted even if it never became ready.
    */
   private handleExit(
     { id, receiver, isRetiring }: Worker,

@@ -27,8 +27,8 @@ export class WorkerSelector {
   selectWorker({ routeKey, pinning, listenerId }: RelayPreamble): ClusterNode | undefined {
     const { registry } = this.deps
     const table = this.deps.table()
-    const siblings = table.getCandidates(routeKey).filter(({ isWorker }) => isWorker)
-    if (siblings.length === 0) return undefined
+    const otherWorkers = table.getCandidates(routeKey).filter(({ isWorker }) => isWorker)
+    if (otherWorkers.length === 0) return undefined
     const upstreams = registry.getUpstreams(routeKey)
     if (listenerId !== undefined) {
       if (upstreams.some((upstream) => upstream.listenerId === listenerId)) return undefined
@@ -38,7 +38,7 @@ export class WorkerSelector {
     const { connectionId } = pinning ?? {}
     if (connectionId !== undefined) {
       const localNodes = registry.has(routeKey) ? [table.localNode] : []
-      const selectedWorker = pickWorkerByHash(connectionId, [...siblings, ...localNodes])
+      const selectedWorker = pickWorkerByHash(connectionId, [...otherWorkers, ...localNodes])
       return selectedWorker === table.localNode ? undefined : selectedWorker
     }
     if (
@@ -49,7 +49,7 @@ export class WorkerSelector {
       return undefined
     }
     const selectedWorker = table.chooseNode(routeKey, performance.now())
-    return selectedWorker?.isWorker === true ? selectedWorker : siblings[0]
+    return selectedWorker?.isWorker === true ? selectedWorker : otherWorkers[0]
   }
 
   /**
@@ -57,8 +57,10 @@ export class WorkerSelector {
    * unless it is known to be unable to reach its service.
    */
   hasHealthyUpstream(routeKey: RouteKey): boolean {
-    const search = { triedNodes: NO_NODES, healthyOnly: true }
-    return this.deps.table().chooseNode(routeKey, performance.now(), search)?.isWorker === true
+    const selectionOptions = { triedNodes: NO_NODES, healthyOnly: true }
+    return (
+      this.deps.table().chooseNode(routeKey, performance.now(), selectionOptions)?.isWorker === true
+    )
   }
 
   /** Records that none of the worker's upstreams could reach their service. */

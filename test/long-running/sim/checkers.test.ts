@@ -54,7 +54,7 @@ test("checkers: detect a replica of a node's state whose version decreases", () 
   expect(isCaughtBy('copies follow their owners', 20)).toBe(true)
 })
 
-test('checkers: detect a lost deletion', () => {
+test('checkers: detect a key deletion that a replica failed to apply', () => {
   plant(NodeState.prototype, 'apply', (_state, apply, delta: StateDelta) => {
     const entries = delta.entries.filter(({ deleted, version }) => !deleted || version % 3 !== 0)
     return apply({ ...delta, entries })
@@ -71,7 +71,7 @@ test('checkers: detect a deleted key that is resurrected', () => {
   expect(isCaughtBy('copies follow their owners', 20)).toBe(true)
 })
 
-test('checkers: detect a forgotten tombstone', () => {
+test('checkers: detect a removed node that reappears because its tombstone was not stored', () => {
   plant(Tombstones.prototype, 'add', () => undefined)
   expect(isCaughtBy('buried stays buried', 60)).toBe(true)
 })

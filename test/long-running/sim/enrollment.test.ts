@@ -38,7 +38,7 @@ async function cluster(size, hasRandomIds = false) {
 
 const faultsOf = ({ node }) => node.members.getProblems().map(({ code }) => code)
 
-test('a node without quorum rejects enrollments immediately, and still does after a long partition and a restart', async () => {
+test('a node without quorum rejects enrollments immediately, even after a long partition and a restart', async () => {
   const { run, sim, sites, ask, operate, heal } = await cluster(3, true)
   const [alone, other] = sites
   await ask(alone, 'known')
@@ -118,7 +118,7 @@ test('a wrong clock on the coordinator only blocks enrollments sent to that node
   expect(sim.violation).toBeUndefined()
 })
 
-test('a clock jump during an enrollment does not resurrect a cleared agent', async () => {
+test('a clock jump during an enrollment does not resurrect an agent whose record was deleted', async () => {
   const { run, sim, sites, ask, operate } = await cluster(3)
   const [first] = sites
   await ask(first, 'stolen')

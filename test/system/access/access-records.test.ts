@@ -132,7 +132,7 @@ test('an invalid stored access rule denies all requests to its endpoints, and is
   await expect.poll(status).toBe(502)
 })
 
-test('a tenant with an empty audience is rejected by the API, but accepted as a record from an earlier release', async () => {
+test('a tenant with an empty audience is rejected by the API, but still loads if an earlier release stored it', async () => {
   const api = new ApiClient(await startServer())
   const params = { id: 'acme' }
   const auth = { hmac_secret_key: 'k'.repeat(32), rsa_public_key: '' }

@@ -69,7 +69,7 @@ test.each([
   ],
   ['a public path with proxy.auth as the fallback', [{ path: '/open', allow: ['public'] }]],
 ])(
-  '%s: no alternative encoding or form of a path matches the more permissive rule',
+  '%s: rewriting or re-encoding a protected path cannot make it match the public rule',
   async (_, rules) => {
     const access = rules.map((rule) => ({ endpoint: 'app', ...rule }))
     const { service, status } = await start({ auth, access })

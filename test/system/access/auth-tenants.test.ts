@@ -136,7 +136,7 @@ test("a listener must name its tenant and present a token signed with that tenan
   expect(await metricOf(node, 'piko_auth_refusals_total{port="upstream",reason="unknown')).toBe(3)
 })
 
-test('the status API shows endpoints with their tenant, and a request cannot address a route key directly', async () => {
+test('the status API shows endpoints with their tenant, and a request cannot select an endpoint by its internal tenant-qualified key', async () => {
   const [owner, other] = await tenants(settings())
   const endpoints = { 'acme/orders': 1, 'globex/orders': 1 }
   expect(JSON.parse((await adminPage(owner, '/status/upstream/endpoints')).text)).toEqual(endpoints)

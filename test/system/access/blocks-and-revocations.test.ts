@@ -89,7 +89,7 @@ test('revoking a subject rejects its token cluster-wide and closes its tunnels, 
   expect(await api.get('listRevocations')).toEqual({ revocations: [] })
 })
 
-test('a revocation is rejected without cluster.secret or a jti or sub, as is a block for an unknown tenant', async () => {
+test('a revocation requires cluster.secret and either a jti or a sub, and a block cannot name an unknown tenant', async () => {
   const [, second] = (await startCluster(2)) as [ClusterMember, ClusterMember]
   const refused = await new ApiClient(second).call('revokeTokens', { body: { jti: 'a' } })
   expect(refused).toMatchObject({

@@ -51,7 +51,7 @@ test("login: the service gets the user's identity headers, but never Piko's cook
   expect((await adminPage(node, '/api/v1/config')).text).not.toContain(CLIENT_SECRET)
 })
 
-test('login: a session is bound to one host and endpoint, and is not interchangeable with a ticket or state', async () => {
+test('login: a session cookie is bound to one host and endpoint, and cannot be swapped with a hand-off ticket or OAuth state parameter', async () => {
   const { scene, visitor, seen } = await start()
   const wiki = scene.url('wiki')
   const callback = await visitor.callbackUrl(wiki, 'alice')
@@ -115,7 +115,7 @@ test('login: the return parameter of /_piko/login can only redirect within the s
   }
 })
 
-test('login: a hand-off ticket works only in the browser that started the login, and a code works only once', async () => {
+test('login: a hand-off ticket works only in the browser that started the login, and an authorization code works only once', async () => {
   const { scene, visitor } = await start()
   const wiki = scene.url('wiki', '/')
   const callback = await visitor.callbackUrl(wiki, 'alice')

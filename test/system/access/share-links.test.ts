@@ -217,7 +217,7 @@ test('share links: a flood of invalid links bans the client, like a flood of inv
   await expect.poll(async () => Promise.all(Array.from({ length: 150 }, ask))).toContain(429)
 })
 
-test("share links: a tenant's key can sign links for the tenant's hosts only, and an issuer's key for none", async () => {
+test("share links: a tenant's key can sign links for the tenant's hosts only, and an external issuer's key cannot sign links", async () => {
   const [ofTenant, ofIssuer] = [makeSigningKey('HS256'), makeSigningKey('ES256')]
   const keys = await KeyServer.start()
   keys.serve({ a: ofIssuer })

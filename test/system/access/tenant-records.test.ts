@@ -145,7 +145,7 @@ test('a tenant in the config file cannot be changed through the API, and invalid
   expect(await put('globex', set)).toMatchObject([400, expect.stringContaining('must match')])
 })
 
-test('a tenant of exactly 64 KiB is accepted, and one byte more gets 413', async () => {
+test('a tenant record of exactly 64 KiB is accepted, and one byte more gets 413', async () => {
   const api = new ApiClient(await startServer())
   const put = async (issuer: string) => {
     const body = { auth: { hmac_secret_key: key.verifier, issuer } }

@@ -177,7 +177,7 @@ test('a node that joins during a capture also records requests, and the capture 
   await expect.poll(seen).toEqual(['n1 /after'])
 })
 
-test('a capture keeps its requests after it expires or is stopped, until it is deleted', async () => {
+test('an expired or stopped capture keeps its recorded requests until the capture is deleted', async () => {
   const node = await startServer()
   const api = new ApiClient(node)
   const ask = async (path: string) => send(node.addresses.proxy, { path })

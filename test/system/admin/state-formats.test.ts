@@ -202,7 +202,7 @@ describe.each(StoredState.all())('state written by $version', (stored) => {
 const storedWith = (file: string) => StoredState.all().filter((stored) => stored.has(file))
 
 test.each(storedWith('node/members.json'))(
-  'a node with a new id takes over the vote that $version stored',
+  'a node restarted with a new id on a $version state directory is still a voter and has quorum',
   async (stored) => {
     stored.setClock()
     const folder = stored.copyOf('node')
@@ -218,7 +218,8 @@ test.each(storedWith('node/members.json'))(
 )
 
 test.each(storedWith('agent/agent.receipt'))(
-  'an agent presents the name and receipt that $version stored to a cluster that has lost them',
+  'an agent enrolled by $version presents its stored name and enrollment receipt ' +
+    'to a cluster that has no record of it',
   async (stored) => {
     const key = `--upstream.auth.hmac-secret-key=${MADE_UP.upstreamKey}`
     const node = await startServer([key, `--state-dir=${newFolder()}`])

@@ -122,7 +122,7 @@ test('usage totals match the access logs to the byte, even when nodes leave and 
   })
 })
 
-test("a killed node's usage is kept by a peer, which reports the possible gap", async () => {
+test("a killed node's usage totals are kept by a peer, which reports that they may be incomplete", async () => {
   const first = await startNodeProcess('n1')
   await send(first.proxy)
   const second = await startMember('n2', [`--cluster.join=${formatHostPort(first.gossip)}`])

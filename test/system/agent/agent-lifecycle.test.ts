@@ -224,7 +224,7 @@ test('an invalid agent update is rejected with a reason, and an update is not in
   expect((await api.get('getAgent', PUMP)).enrollment.listen).toEqual(['pump-1', 'pump-1--*'])
 })
 
-test('a re-imaged device can take over its name only while the old device is offline', async () => {
+test('a re-imaged device can reclaim its previous agent name only while the old device is offline', async () => {
   const nodes = await startEnrollingCluster(2)
   const [first, second] = nodes
   const [events, oldDir] = [eventsOf(first), stateFolder()]
@@ -269,7 +269,7 @@ test('a re-imaged device cannot be approved while the old device is back online'
   expect(await api.get('getAgent', PUMP)).toMatchObject({ state: 'online' })
 })
 
-test('an agent that the cluster has forgotten reserves no name or endpoint until an operator approves its key', async () => {
+test('an agent whose record the cluster has lost reserves no name or endpoint until an operator approves its key', async () => {
   const terms = { ...REPLICAS, labels: { customer: 'acme' } }
   const [stateDir, rival] = [await strayFolder('acme-0', terms), await strayFolder('acme-0', terms)]
   const node = await startEnrollingNode()
@@ -296,7 +296,7 @@ test('an agent that the cluster has forgotten reserves no name or endpoint until
   expect(await askOnce(node, 'acme-0', '', rival)).toMatch('this key pair is not enrolled')
 })
 
-test('an agent that the cluster has forgotten can be cleared, removed, or enrolled again with a join key', async () => {
+test('an agent whose record the cluster has lost can be cleared, removed, or enrolled again with a join key', async () => {
   const [stateDir, node] = [await strayFolder('pump-1'), await startEnrollingNode()]
   const joinKey = await makeJoinKey(node)
   const attempt = async (key = '') => askOnce(node, 'pump-1', key, stateDir)

@@ -68,7 +68,7 @@ test('agents connected to workers are listed, and marked as gone when their node
   await eventually(async () => expect(await counts()).toMatchObject({ online: 0, gone: 3 }))
 })
 
-test('a disconnected enrolled agent stays listed across a node restart, until it is cleared', async () => {
+test('a disconnected enrolled agent stays listed across a node restart, until an operator clears its record', async () => {
   const flags = [`--state-dir=${stateFolder()}`]
   const before = await startEnrollingNode('n1', flags)
   const joinKey = await makeJoinKey(before, { labels: { site: 'north' } })

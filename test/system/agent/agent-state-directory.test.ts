@@ -83,7 +83,7 @@ test('an agent stores its name, and recovers it from the cluster if the name fil
   expect(subjectOf(await enrollAt(node.url, '', '', stateDir)())).toBe('pump-1')
 })
 
-test('a configured name that differs from the enrolled one is rejected until the agent is cleared', async () => {
+test('a configured name that differs from the enrolled one is rejected until an operator clears the agent record', async () => {
   const { node, stateDir, namePath } = await enrolled()
   const joinKey = await makeJoinKey(node)
   const asOther = async () => outcomeOf(enrollAt(node.url, 'pump-2', joinKey, stateDir))

@@ -47,8 +47,8 @@ function foreignAgent(url, joinKey) {
     const proof = { name, machine, challenge, signature, public_key: raw.toString('base64url') }
     const body = JSON.stringify({ ...proof, join_key: joinKey, ...changes })
     const response = await fetch(`${url}/piko/v1/enroll`, { method: 'POST', body })
-    const isDelivering = response.headers.has('retry-after')
-    return { status: response.status, isDelivering, ...(await response.json()) }
+    const hasRetryAfter = response.headers.has('retry-after')
+    return { status: response.status, hasRetryAfter, ...(await response.json()) }
   }
 }
 
@@ -232,8 +232,8 @@ test('invalid enrollment requests are rejected, and a flood of them rate-limits 
   const node = await startEnrollingNode()
   const ask = foreignAgent(node.url, await makeJoinKey(node))
   expect(await ask()).toMatchObject({ status: 200, expires_in: 3_600 })
-  expect(await ask({ signature: 'AA' })).toMatchObject({ status: 403, isDelivering: false })
-  expect(await ask({ challenge: 'old' })).toMatchObject({ status: 403, isDelivering: true })
+  expect(await ask({ signature: 'AA' })).toMatchObject({ status: 403, hasRetryAfter: false })
+  expect(await ask({ challenge: 'old' })).toMatchObject({ status: 403, hasRetryAfter: true })
   const malformed = [{ name: 'a--b' }, { public_key: `${'A'.repeat(42)}B` }, { machine: 'a\nb' }]
   for (const changes of [...malformed, { signature: 1 }]) {
     expect(await ask(changes)).toMatchObject({ status: 400 })
@@ -242,7 +242,7 @@ test('invalid enrollment requests are rejected, and a flood of them rate-limits 
   await eventually(async () => {
     const asked = Array.from({ length: 30 }, async () => stranger({ signature: 'AA' }))
     const answers = await Promise.all(asked)
-    expect(answers).toContainEqual(expect.objectContaining({ status: 429, isDelivering: true }))
+    expect(answers).toContainEqual(expect.objectContaining({ status: 429, hasRetryAfter: true }))
   })
   expect(await ask()).toMatchObject({ status: 200 })
 })

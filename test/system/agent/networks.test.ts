@@ -106,7 +106,7 @@ describe.each(PLACEMENTS)('network agent on %s', (placement) => {
     expect(await metricOf(owner, 'piko_upstreams_declined_total')).toBe(0)
   })
 
-  test('a network rejects connections and requests that have no target', async () => {
+  test('a network agent rejects connections and requests that specify no target address', async () => {
     const { target } = await startEcho()
     const { owner, entry, open } = await startSite(placement, [target])
     const message = expect.stringContaining('the endpoint is a network')
@@ -220,7 +220,7 @@ describe.each([
   })
 })
 
-test("a token's targets restrict what it can dial, with or without an access rule, and the agent logs the caller", async () => {
+test("a token's target list restricts which addresses its holder can dial, with or without an access rule, and the agent logs the caller", async () => {
   const [first, second] = await Promise.all([startEcho(), startEcho()])
   const key = randomBytes(32).toString('hex')
   const created = ['token', 'create', '--key', key, '--sub', 'alice', '--targets', first.target]
@@ -240,7 +240,7 @@ test("a token's targets restrict what it can dial, with or without an access rul
   expect(second.sockets).toEqual([])
 })
 
-test('server doctor warns about a network that is open to everyone, until an access rule protects it', async () => {
+test('server doctor warns about an agent network that requires no authentication, until an access rule protects it', async () => {
   const { target } = await startEcho()
   const { entry } = await startSite('one node', [target])
   const doctor = await piko(['server', 'doctor', '--server.url', urlOf(entry.addresses.admin)])

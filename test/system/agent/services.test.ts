@@ -328,7 +328,7 @@ test('a service survives a restart of its node', async () => {
   await expect.poll(async () => clientOf(node).ask('wiki')).toBe('200 wiki GET /')
 })
 
-test("an ordinary listener can neither act as a service's network nor register the service's name", async () => {
+test("an ordinary listener can neither replace a service's network agent nor register the service's name", async () => {
   const node = await startServer()
   const { api, put, stateOf } = clientOf(node)
   const echo = await startEcho()

@@ -73,7 +73,7 @@ test('piko doctor reports each enrollment state of an agent, without changing an
   expect(await examine(reimaged)).toContain('error enrollment: not enrolled any more')
 })
 
-test('piko doctor reports that a forgotten agent is pending, but does not add it to the pending list', async () => {
+test('piko doctor reports that an agent whose record the cluster has lost needs approval, but does not add it to the pending list', async () => {
   const [before, { url, api }] = await Promise.all([startEnrollingNode(), startEnrollingNode('n2')])
   const stateDir = stateFolder()
   await enrollAt(before.url, 'pump-1', await makeJoinKey(before), stateDir)()

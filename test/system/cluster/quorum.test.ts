@@ -29,7 +29,7 @@ test('a cluster that is scaled down from three nodes to one can still enroll age
   expect(await n3.api.get('listMembers')).toMatchObject({ has_majority: true, members })
 })
 
-test('a restarted node without quorum only renews tokens and removes agents, until the absent voters are forgotten', async () => {
+test('a restarted node without quorum can renew tokens and remove agents, but cannot enroll agents until forget-members drops the absent voters', async () => {
   const first = await startNodeProcess('n1', [...ENROLLING, `--state-dir=${stateFolder()}`])
   const stateDir = `--state-dir=${stateFolder()}`
   const before = await startEnrollingNode('n2', [

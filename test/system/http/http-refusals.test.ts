@@ -104,13 +104,17 @@ async function startPlaces() {
 
 const LONG = { timeout: 120_000 + REPETITIONS * 2_000 }
 
-test('no request pipelined after a rejected or final request is executed', LONG, async () => {
-  const { counts, own } = await startPlaces()
-  expect(await tryTable(own, counts)).toEqual([])
-})
+test(
+  'requests pipelined after a rejected or connection-closing one are dropped',
+  LONG,
+  async () => {
+    const { counts, own } = await startPlaces()
+    expect(await tryTable(own, counts)).toEqual([])
+  },
+)
 
 test(
-  'no request pipelined after a rejected or final request is executed when requests are relayed',
+  'through a relay, requests pipelined after a rejected or connection-closing request are dropped',
   LONG,
   async () => {
     const { counts, relayed } = await startPlaces()

@@ -79,7 +79,7 @@ test("listeners on the shared port follow the upstream port's auth and origin ru
   expect([asked.status, 'x-piko-node' in asked.headers]).toEqual([426, true])
 })
 
-test('the shared host routes to no endpoint, and on other hosts the upstream path goes to the service', async () => {
+test('the host that agents connect to routes to no endpoint, and on other hosts the tunnel handshake path goes to the service', async () => {
   const yaml = 'proxy: {hosts: [{host: "*.example.com", endpoint: piko}]}'
   const node = await startServer(shared(HOST), yaml)
   const { proxy, upstream } = node.addresses

@@ -35,7 +35,7 @@ test('events: fails over to another node without missing or repeating an event',
   await stream.return()
 })
 
-test('presence: an endpoint is unknown, then online, then gone', async () => {
+test('presence: an endpoint is reported as unknown before its listener connects, online while connected, and gone afterwards', async () => {
   const node = await startServer()
   const url = adminUrl(node.addresses.admin)
   expect(await presence(ENDPOINT, { url })).toBeUndefined()

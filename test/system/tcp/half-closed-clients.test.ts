@@ -159,7 +159,7 @@ test('a fully closed client is logged as 499, even with the half-close timeout d
   expect(request).toMatchObject({ status: 499, reason: 'client closed' })
 })
 
-test('the bytes sent to probe a half-closed client are the first bytes of its response', async () => {
+test('the node checks that a half-closed client is still connected by sending the first bytes of the response early', async () => {
   const { piko, service } = await pikoWithRawService()
   const { client, peer } = await halfClosed(piko, service)
   expect((await client.bytes(2)).toString()).toBe('HT')

@@ -216,7 +216,7 @@ test.each([
   },
 )
 
-test("a TCP port's allowlist replaces a rule's token requirement, except for an HTTP listener", async () => {
+test('allowlisted clients of a TCP port reach a token-protected endpoint without a token, unless it has an HTTP listener', async () => {
   skipWithout('loopback range')
   const [tcp, web] = [await start(rule({ allow: ['token'] })), await start(CLOSED)]
   expect(await tcp.refusal({})).toMatch(/^409 .* needs networks or public/)
@@ -276,7 +276,7 @@ test('blocking an endpoint resets the connections on its TCP port', async () => 
   expect(await client.ending()).toBe('reset')
 })
 
-test('a TCP port can forward to a network service, but not to a network, even one whose agent connects later', async () => {
+test('a TCP port can forward to a network service, but not to a whole agent network, even if the agent connects after the port opens', async () => {
   const piko = await start()
   const port = await piko.open()
   const service = await RawService.start()
@@ -354,7 +354,7 @@ test('TCP ports opened concurrently on two nodes get distinct numbers, and both 
   for (const piko of pair) await greeted(service, piko.dial(numbers[0]))
 })
 
-test('TCP ports and the reuse cooldown of closed ones survive a restart, and backups include ports', async () => {
+test('a restart keeps open TCP ports and the reuse cooldown of closed port numbers, and backups include TCP ports', async () => {
   skipWithout('loopback range')
   const [own, state] = [ownHost(), ['--state-dir', stateFolder()]]
   const proxy = { tcp_port_range: '20000-20001', public_url: 'https://*.piko.test' }

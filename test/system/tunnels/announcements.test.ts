@@ -209,7 +209,7 @@ test('nodes gossip their relay version and features', async () => {
   for (const [key, value] of GOSSIPED_FEATURES) expect(told.get(key)).toBe(value)
 })
 
-test('a tunnel with an announcement carries requests', async () => {
+test('a tunnel opened with an x-piko-agent header carries requests', async () => {
   const node = await startServer()
   const service = await HttpService.start((_request, response) => void response.end('here'))
   onTestFinished(async () => service.close())

@@ -46,7 +46,7 @@ test('the node logs repeated listener rejections with the same IP and reason onl
 const signer = makeSigningKey('ES256')
 const KEYED = ['--upstream.auth.ecdsa-public-key', signer.verifier]
 
-test("an agent retries until its token's nbf, but gives up if that is far in the future", async () => {
+test('an agent retries until its token becomes valid (nbf), but gives up if that time is far in the future', async () => {
   const { addresses, log } = await startServer(KEYED)
   const agentWith = async (nbf: number) => {
     const flags = ['--connect.token', await signToken(signer, { nbf })]

@@ -36,8 +36,8 @@ const conditionCache = new WeakMap<readonly string[], readonly ClaimCondition[]>
  * values.
  */
 export function parseClaimConditions(pairs: readonly string[]): readonly ClaimCondition[] {
-  const cached = conditionCache.get(pairs)
-  if (cached !== undefined) return cached
+  const cachedConditions = conditionCache.get(pairs)
+  if (cachedConditions !== undefined) return cachedConditions
   const byName = new Map<string, string[]>()
   for (const pair of pairs) {
     const [, name = '', value = ''] = CLAIM_PAIR.exec(pair) ?? []

@@ -51,7 +51,7 @@ export class RuleEvaluator {
     this.options = options
   }
 
-  /** Evaluates the rule. On success, adds the accepted credentials to `check.proofs`. */
+  /** Evaluates the rule. On success, adds the accepted credentials to `check.authResults`. */
   evaluate(check: AccessCheck, rule: AccessRule): Verdict | Promise<Verdict> {
     if (!this.isInAllowedCidrs(check, rule)) return ADDRESS_NOT_ALLOWED
     if (rule.allow.includes('public')) return this.options.token.rejectInvalidToken(check)
@@ -106,8 +106,8 @@ export class RuleEvaluator {
         // challenge, so that the browser logs in again.
         return tryNextMethod(check.originalCheck && { reply: DENIALS['revoked-token'], caller })
       }
-      const refusal = this.checkClaims(result, check, rule)
-      if (refusal !== undefined) return tryNextMethod(refusal)
+      const claimRejection = this.checkClaims(result, check, rule)
+      if (claimRejection !== undefined) return tryNextMethod(claimRejection)
       check.authResults = [...check.authResults, result]
       check.caller ??= caller
       return undefined
@@ -115,8 +115,8 @@ export class RuleEvaluator {
   }
 
   /**
-   * Authenticates with one method. An invalid token is reported later by `challenge`, because it
-   * may be meant for another method.
+   * Authenticates with one method. An invalid token is not rejected here, because it may be meant
+   * for another method. `challenge` reports it if all methods fail.
    */
   private identify(
     methodName: AccessMethodName,
@@ -143,10 +143,10 @@ export class RuleEvaluator {
   ): RuleRejection | undefined {
     const unmetCondition = findUnmetCondition(rule.claims, caller)
     if (unmetCondition === undefined) return undefined
-    const isUnverified = unmetCondition.name === 'email' && caller?.email === undefined
+    const isEmailUnverified = unmetCondition.name === 'email' && caller?.email === undefined
     const issuerSuffix = caller?.issuer ? ` of ${caller.issuer}` : ''
     const claimLabel = `the claim ${unmetCondition.name}${issuerSuffix}`
-    const detail = isUnverified
+    const detail = isEmailUnverified
       ? `${claimLabel} is missing or unverified (see email_verified and trust_email)`
       : `${claimLabel} does not match any of the values that the rule requires`
     const customReply =
@@ -186,8 +186,8 @@ function methodNotConfigured(methodName: AccessMethodName): LocalReply {
 function isPreflight({ method, body, isTcp, headers }: EdgeRequest): boolean {
   if (method !== 'OPTIONS' || isTcp) return false
   const hasHeader = (name: string): boolean => headerValue(headers, name) !== undefined
-  const isEmpty = body === 'none' || headerValue(headers, 'content-length') === '0'
-  const isPlain = isEmpty && !hasHeader('upgrade') && !hasHeader('x-http-method-override')
+  const isBodyEmpty = body === 'none' || headerValue(headers, 'content-length') === '0'
+  const isPlain = isBodyEmpty && !hasHeader('upgrade') && !hasHeader('x-http-method-override')
   return isPlain && hasHeader('origin') && hasHeader('access-control-request-method')
 }
 
@@ -196,14 +196,15 @@ const CHALLENGE_HEADER = /^www-authenticate$/i
 /**
  * Combines the challenges of a rule's methods into one reply. Returns the first reply that is not a
  * 401, such as a login redirect. Otherwise returns the first reply, with the WWW-Authenticate
- * challenges of all (RFC 9110 §11.6.1).
+ * challenges of all replies (RFC 9110 §11.6.1).
  */
 export function joinChallenges(replies: readonly LocalReply[]): LocalReply {
   const [first = requestError(401, 'missing authorization'), second] = replies
   const non401Reply = replies.find(({ status }) => status !== 401)
   if (non401Reply !== undefined || second === undefined) return non401Reply ?? first
   const challenges = new Set(replies.flatMap((reply) => getChallenges(reply)))
-  // Order matters: clients read only the first challenge per scheme, and some only the very first.
+  // Order matters: clients read only the first challenge per scheme, and some clients read only the
+  // first challenge of all.
   const bearerChallenges = [...challenges].filter((challenge) => challenge.startsWith('Bearer '))
   if (bearerChallenges.length > 0) challenges.delete('Bearer')
   const otherHeaders = Object.entries(first.headers ?? {}).filter(

@@ -17,8 +17,8 @@ const SWEEP_INTERVAL_MS = 1_000
  * is the number of requests allowed per second, minute or hour.
  *
  * Clients can request any endpoint name, so endpoints without upstreams share one bucket per rule.
- * New endpoints also use the shared bucket when the table is full, because a bucket is never
- * evicted before it has refilled.
+ * The number of buckets is limited, and only fully refilled buckets are evicted. If there is no
+ * room, a new endpoint also uses the shared bucket.
  */
 export class RuleRateLimiter {
   private readonly options: RuleRateLimiterOptions

@@ -10,7 +10,10 @@ import {
 
 /** The rules that apply to a request, and why they were selected. */
 export interface RuleSelection {
-  /** The request must satisfy all of them. There is more than one only if the path is ambiguous. */
+  /**
+   * The request must satisfy all of these rules. There is more than one only if the path is
+   * ambiguous.
+   */
   readonly rules: readonly AccessRule[]
   /** True if no rule is certain to match, so `proxy.auth` also applies. */
   readonly fallsBackToProxyAuth: boolean
@@ -28,8 +31,9 @@ export const SELECTION_REASONS = {
 } as const
 
 /**
- * Selects the rules that apply to a request from the endpoint's rules (`AccessRules.get`). The
- * reason `http-only` means that the request must be denied.
+ * Selects the rules that apply to a request from the endpoint's rules (`AccessRules.get`). A rule
+ * that inspects HTTP requests cannot be checked on a TCP or TLS connection. In that case the result
+ * has `reason: 'http-only'`, and the caller must deny the connection.
  */
 export function selectRules(
   rules: readonly AccessRule[],
@@ -41,7 +45,8 @@ export function selectRules(
   if (httpOnlyRule !== undefined)
     return { rules: [httpOnlyRule], fallsBackToProxyAuth: false, reason: 'http-only' }
   if (!hasPath(firstRule)) return { rules, fallsBackToProxyAuth: false, reason: 'first-match' }
-  // h2c is safe because the edge never forwards that upgrade.
+  // After an upgrade to an unknown protocol, the client could request any path. h2c is exempt,
+  // because the proxy port never forwards that upgrade.
   const isOtherProtocol = headerListItems(headers, 'upgrade').some(
     (protocol) => protocol !== 'websocket' && protocol !== 'h2c',
   )

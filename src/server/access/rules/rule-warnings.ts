@@ -54,7 +54,7 @@ export function* findPermissiveRules(
 
 /**
  * Warns if a rule's `networks` include a trusted proxy. A request that the proxy forwards without a
- * client IP is attributed to the proxy's own address.
+ * client IP is attributed to the proxy's own address, and would therefore pass the allowlist.
  */
 function* findTrustedProxyOverlaps(
   rules: readonly AccessRule[],
@@ -134,8 +134,8 @@ function formatRuleName({ tenant, endpoint, path }: AccessRule, index: number): 
 }
 
 /**
- * Returns a predicate that tests whether `wider` matches every request that a given rule matches. A
- * wildcard in that rule is covered only by a wildcard in `wider`.
+ * Returns a predicate that tests whether `widerRule` matches every request that a given rule
+ * matches. A wildcard in the given rule is covered only by a wildcard in `widerRule`.
  */
 export function buildCoverageCheck(widerRule: AccessRule): (rule: AccessRule) => boolean {
   const scopes = getRuleScopes(widerRule).map(({ endpoint, tenant }) => ({

@@ -34,7 +34,7 @@ export interface Schema<out Value = unknown> {
 }
 
 /**
- * A schema that may be used for request input because it defines how empty values are handled.
+ * A schema for request input. Every input schema must state whether empty values are allowed.
  * Numbers, booleans, enums and timestamps are never empty. Strings, lists and maps must be wrapped
  * in `nonEmpty` or `mayBeEmpty`.
  */

@@ -31,8 +31,8 @@ type SettingsSchemas<Settings, Excluded> = {
 /**
  * Converts the scalar and list settings of a config section to API property schemas, reusing their
  * names and help text. The schemas only check types. `loadValue` does the remaining validation, as
- * it does for config files. An empty value is rejected unless the setting declares it harmless (see
- * `IfEmpty`), because in an API request it is usually a client bug.
+ * it does for config files. An empty value in an API request is usually a client bug, so it is
+ * accepted only if the setting's `ifEmpty` is 'harmless' or unset.
  *
  * A new setting appears in the API automatically, unless it is listed in `excluded` or is a file
  * path. File paths are omitted because API clients must not be able to make a node read its local

@@ -9,8 +9,9 @@ import { Http2ResponseWriter } from './http2-response-writer.ts'
 
 /**
  * Writes the response to a gRPC call, reporting Piko's errors as a gRPC status both before and
- * after the head is sent. A stream reset would not do: the only code that maps to UNAVAILABLE is
- * REFUSED_STREAM, which makes clients retry the call (gRPC's PROTOCOL-HTTP2, "Errors").
+ * after the head is sent. A stream reset cannot be used instead, because the only reset code that
+ * maps to UNAVAILABLE is REFUSED_STREAM, which makes clients retry the call (gRPC's PROTOCOL-HTTP2,
+ * "Errors").
  */
 export class GrpcResponseWriter extends Http2ResponseWriter {
   /**
@@ -83,8 +84,8 @@ export const BUFFERED_MESSAGE_BYTES_MAX = 64 * 1024
 export class GrpcMessageBuffer {
   private readonly forward: (bytes: Uint8Array) => void
   /**
-   * A buffer sized for the prefix or, once that is complete, for the whole message. Undefined
-   * between messages.
+   * Holds the incomplete gRPC message. Sized for the 5-byte prefix at first, and for the whole
+   * message once its length is known. Undefined between messages.
    */
   private buffer: Buffer | undefined
   private bufferedBytes = 0

@@ -26,8 +26,8 @@ export interface Http2ConnectionHandler {
   /** Called when a request head has arrived. The body may still be in transit. */
   request(request: ClientRequest): void
   /**
-   * Called when a client's protocol error closes the connection, or closes a stream before its
-   * request was dispatched.
+   * Called when a client's protocol error closes either the whole connection or a stream whose
+   * request has not been dispatched yet.
    */
   onRejected(socket: Socket, cause: Pick<CloseCause, 'kind' | 'detail'>): void
   /** Called when a head, or the first SETTINGS frame, does not arrive within `headTimeoutMs`. */
@@ -90,8 +90,9 @@ export class Http2Connection
   private readonly protocol: ServerConnection
   private readonly quota: LoopQuota
   /**
-   * The buffer budget key for uploads. They are accounted separately from responses, because a
-   * client whose socket is paused cannot send window updates for its responses.
+   * The buffer budget key for uploads. Uploads are counted separately so that buffered responses
+   * never pause the socket. A paused socket would not receive the window updates that let those
+   * responses drain.
    */
   private readonly uploadBudgetKey: string
   private readonly isExempt: boolean
@@ -220,7 +221,7 @@ export class Http2Connection
   onHeadTooLarge(stream: Stream): void {
     const response = violationResponse('head-too-large')
     this.handler.onRejected(this.socket, { kind: 'head-too-large', detail: response.error })
-    // The method is unknown, and a response to HEAD must have no body.
+    // Send no body, because the request method is unknown and might be HEAD.
     stream.respond({ status: response.status, headers: withDate([]) }, true)
     this.markRequestReceived()
   }

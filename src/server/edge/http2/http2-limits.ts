@@ -28,8 +28,8 @@ export interface Http2Limits extends UploadMemoryLimits {
 }
 
 /**
- * Builds the configuration for a new connection. Only the write timeout follows later changes to
- * the limits.
+ * Builds the configuration for a new connection. If the limits change later, only the write timeout
+ * in this configuration is updated.
  */
 export function buildConnectionConfig(
   getLimits: () => Http2Limits,

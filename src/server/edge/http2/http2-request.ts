@@ -112,7 +112,8 @@ export class Http2Request implements ClientRequest, Flushable {
 
   begin(inFlightHandler: InFlightHandler): void {
     this.inFlightHandler = inFlightHandler
-    // The stream may already have closed, in which case the close must be reported again.
+    // If the stream has already closed, repeat the close notification so that the exchange receives
+    // it.
     if (this.isClosed) this.connection.flushLater(this)
   }
 

@@ -56,8 +56,8 @@ export class Http2ResponseWriter implements ResponseWriter, Flushable {
   }
 
   data(bytes: Uint8Array): boolean {
-    const isFirst = this.pendingHead !== undefined && this.pendingBytes.length === 0
-    if (isFirst && bytes.length <= BUFFERED_BYTES_MAX) {
+    const isFirstChunk = this.pendingHead !== undefined && this.pendingBytes.length === 0
+    if (isFirstChunk && bytes.length <= BUFFERED_BYTES_MAX) {
       this.pendingBytes = bytes
       return true
     }
@@ -78,7 +78,7 @@ export class Http2ResponseWriter implements ResponseWriter, Flushable {
 
   sendReply(reply: LocalReply): SentResponse {
     const { status, resetCode = ErrorCode.internal } = reply
-    // Send a 502 instead of forwarding an INTERNAL_ERROR reset. It carries the same
+    // Send a 502 instead of forwarding an INTERNAL_ERROR reset. The 502 carries the same
     // information, and browsers can display it.
     if (resetCode !== ErrorCode.internal) return this.sendReset(status, resetCode)
     const { headers, body } = renderReply(reply)

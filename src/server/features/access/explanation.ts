@@ -80,11 +80,11 @@ export function explain(node: NodeServices, query: ExplainQuery): Explanation | 
   ].map((part) =>
     acceptsShareLinks ? part.replace(CALLER_DESCRIPTIONS.token, '$& or a link') : part,
   )
-  const isClosed = ruleSelection.reason === 'http-only' || ruleDescriptions.includes('nobody')
+  const deniesEveryone = ruleSelection.reason === 'http-only' || ruleDescriptions.includes('nobody')
   const restrictions = [...new Set(ruleDescriptions)].filter(
     (part) => part !== CALLER_DESCRIPTIONS.public,
   )
-  const admits = isClosed
+  const admits = deniesEveryone
     ? 'nobody'
     : restrictions.join('; restricted to ') || CALLER_DESCRIPTIONS.public
   const isAuthDisabled = !isAuthEnabled(node.config.proxy.auth)

@@ -68,7 +68,7 @@ export class RuleRecords {
   /**
    * Converts a stored record to a rule. A record that this node considers invalid (for example, one
    * accepted by an older release or written by a newer one) fails closed: it denies access to the
-   * endpoints it was meant for. Dropping it would leave them unprotected.
+   * endpoints it was meant for. Ignoring the record would leave those endpoints unprotected.
    */
   private toRule(name: string, { endpoint, tenant = '', settings }: RuleValue): AccessRule {
     // Records store "no tenant" as an empty string.

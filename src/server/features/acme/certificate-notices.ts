@@ -23,9 +23,10 @@ const REDIALS_MAX = 50
  * Notifies listeners of host names that will not get a certificate. Each process uses only its
  * local configuration and records, so a tunnel handshake never waits for another process or node.
  *
- * Notices can only be sent in the handshake. When many endpoints connect at once, the weekly
- * certificate budget may run out after their handshakes have completed. The affected listeners are
- * then asked to reconnect (make-before-break), and receive the notice in the new handshake.
+ * These notices can only be sent in the tunnel handshake. When many endpoints connect at once, the
+ * weekly certificate budget may run out after their handshakes have completed. The affected
+ * listeners are then asked to reconnect (make-before-break), and receive the notice in the new
+ * handshake.
  */
 export class CertificateNotices {
   private readonly node: NodeServices
@@ -138,10 +139,10 @@ export class CertificateNotices {
   private checkPendingTunnels(): void {
     let redialCount = 0
     for (const [tunnel, names] of this.pendingTunnels) {
-      const isRefused = names.some((name) => this.findSkipReason(name, tunnel) !== undefined)
-      if (isRefused || !names.some((name) => this.isNewName(name)))
+      const hasSkippedHost = names.some((name) => this.findSkipReason(name, tunnel) !== undefined)
+      if (hasSkippedHost || !names.some((name) => this.isNewName(name)))
         this.pendingTunnels.delete(tunnel)
-      if (!isRefused || !tunnel.isActive) continue
+      if (!hasSkippedHost || !tunnel.isActive) continue
       this.node.upstream.tunnels.redial({ reason: 'has-notice', tunnel })
       if (++redialCount >= REDIALS_MAX) break
     }

@@ -74,7 +74,7 @@ export const CHALLENGE_RECORD = defineRecordKind({
 })
 
 /**
- * Returns the key of a CHALLENGE record. `subject` is the host name for tls-alpn-01, and the token
+ * Returns the key of a challenge record. `subject` is the host name for tls-alpn-01, and the token
  * for other challenge types.
  */
 export function getChallengeRecordKey(type: ChallengeType, subject: string): string {
@@ -98,7 +98,7 @@ export const ACCOUNT_RECORD = defineRecordKind({
   hasPrivateKeys: true,
 })
 
-/** Returns the key of the ACCOUNT record for a directory URL. */
+/** Returns the key of the account record for a directory URL. */
 export function getAccountId(directory: string): string {
   return sha256(directory).toString('hex')
 }
@@ -114,8 +114,8 @@ export const PROGRESS_RECORD = defineRecordKind({
     /** `notAfterMs` of the certificate that the next order replaces; 0 if there is none. */
     replacesMs: 'integer',
     /**
-     * When the host name started counting against the weekly certificate budget (0 if it does not
-     * count), and the tenant that it is charged to.
+     * When the host name was charged to the weekly certificate budget, and for which tenant. The
+     * time is 0 if the name was not charged.
      */
     admittedMs: 'integer',
     tenantId: 'text',
@@ -137,7 +137,9 @@ export const PROGRESS_RECORD = defineRecordKind({
     retryMs: 'integer?',
     /** A hash of the settings used for the last attempt. */
     settings: 'text?',
-    /** The ID of the last operator request (REQUEST record) for which an order was started. */
+    /**
+     * The ID of the last operator request (ORDER_REQUEST_RECORD) for which an order was started.
+     */
     requestId: 'text?',
     /** Whether `retryMs` is the time at which a CA rate limit resets. */
     isLimited: 'boolean?',

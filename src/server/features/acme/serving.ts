@@ -30,8 +30,8 @@ export function createCertificateServing(records: Pick<RecordStore, 'get'>) {
     const value = records.get(CERTIFICATE_RECORD, name)?.value
     return value !== undefined && value.notAfterMs > Date.now() ? value : undefined
   }
-  // A CA that follows an http-01 redirect to HTTPS needs the TLS handshake to succeed, but does not
-  // verify the certificate.
+  // A placeholder certificate is enough during validation. A CA that follows an http-01 redirect to
+  // HTTPS needs the TLS handshake to succeed, but does not verify the certificate.
   const getPlaceholderCertificate = (name: string) => {
     const value = [...pendingHttpChallenges.values()].find((challenge) => challenge.name === name)
     return value && getCachedPair(value, () => createSelfSigned(name))

@@ -1,10 +1,13 @@
 import { expect, test } from 'vitest'
 import { AGENT_RECORD, agentKey, splitAgentKey } from './agent-record.ts'
 
-test.each(['', 'acme'])('agentKey: builds the key for an agent in the tenant "%s"', (tenantId) => {
-  const agent = { tenantId, name: 'pump-17' }
-  expect(splitAgentKey(agentKey(agent))).toEqual(agent)
-})
+test.each(['', 'acme'])(
+  'agentKey: builds the record key for an agent in the tenant "%s"',
+  (tenantId) => {
+    const agent = { tenantId, name: 'pump-17' }
+    expect(splitAgentKey(agentKey(agent))).toEqual(agent)
+  },
+)
 
 test('the agent record validator rejects an unknown state, and patterns or labels that are not strings', () => {
   const agent = {

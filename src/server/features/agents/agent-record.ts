@@ -5,7 +5,8 @@ import { defineRecordKind } from '../../records/record-kind.ts'
 import type { RecordStore } from '../../records/record-store.ts'
 
 /**
- * The states of an enrolled agent. Clearing an agent deletes its record, whatever its state.
+ * The states of an enrolled agent. `remove` revokes the agent's access but keeps its record.
+ * `clear` deletes the record, in any state.
  *
  *     enrolls ──▶ pending ──approve──▶ approved ──remove──▶ removed ──clear──▶ (no record)
  *        └──── a join key that needs no approval ──▲
@@ -15,7 +16,7 @@ const AGENT_STATES = ['pending', 'approved', 'removed'] as const
 export type AgentState = (typeof AGENT_STATES)[number]
 
 /**
- * How much each kind of change increments an AGENT record's version (`Replacement.step`). The
+ * How much each kind of change increments an agent record's version (`Replacement.step`). The
  * higher version wins a conflict, so concurrent changes during a network partition are resolved by
  * priority instead of by clock:
  *
@@ -37,8 +38,8 @@ export interface PendingApproval {
   readonly address: string
   readonly platform: string
   /**
-   * An endpoint pattern requested by the agent that another identity was already serving at the
-   * time of the request.
+   * A requested endpoint pattern that someone else was already serving when this agent asked to
+   * enroll.
    */
   readonly contested?: string | undefined
 }
@@ -126,7 +127,7 @@ type AgentChange = Pick<AgentRecord, 'labels' | 'listen' | 'enrolledAtMs'>
 const parseChange = shapeValidator({ labels: 'object', listen: 'list', enrolledAtMs: 'integer' })
 
 /**
- * Operator edits to agents, keyed by `agentKey`. They are stored separately from the AGENT record
+ * Operator edits to agents, keyed by `agentKey`. They are stored separately from the agent record
  * so that an edit can never overwrite a concurrent removal on another node.
  */
 export const AGENT_CHANGE_RECORD = defineRecordKind<AgentChange>({
@@ -157,7 +158,8 @@ const parseCandidate = shapeValidator({ agent: 'object', replaces: 'text?', pres
 /**
  * Enrollment requests awaiting approval, keyed by `agentKey`. They come from re-imaged devices and
  * from agents whose record the cluster has lost. Anyone can claim that their record was lost, so an
- * entry expires and does not reserve a name, an endpoint or a join key use.
+ * entry expires and reserves no name or endpoint. An entry does not count as a use of a join key
+ * either.
  */
 export const CANDIDATE_RECORD = defineRecordKind<EnrollmentCandidate>({
   name: 'agent-candidate',

@@ -12,12 +12,12 @@ import {
   type InferValue,
 } from '../../admin/api/schema.ts'
 
-const record = dictionary('A record and its version. Treat it as opaque.', { json: {} })
+const recordSchema = dictionary('A record and its version. Treat it as opaque.', { json: {} })
 
 const exportedSchema = object('ExportedRecords', 'A page of replicated records.', {
   records: list(
     'The records on this page, up to about 1 MiB. A page may be empty even if more pages follow.',
-    record,
+    recordSchema,
   ),
   withheld: optional(
     integer(
@@ -102,7 +102,7 @@ const importRecords = operation({
     'is idempotent. If any record is malformed, nothing is imported.',
   body: object('ImportRequest', 'A batch of records from a backup.', {
     records: mayBeEmpty(
-      list('The records to import. The request body is limited to 512 KiB.', record),
+      list('The records to import. The request body is limited to 512 KiB.', recordSchema),
     ),
     overwrite: optional(
       flag('Whether to also overwrite records that were changed or deleted after the backup.'),

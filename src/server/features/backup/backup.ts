@@ -78,8 +78,8 @@ class Backup {
   ): Promise<ImportedDocument | ApiError> {
     if (!this.hasJoined) return new ApiError(503, STARTING_MESSAGE)
     const { records: store } = this.node
-    // Clamp version counters to the current time. Later writes increment the highest counter, so a
-    // backup file must not be able to exhaust the range.
+    // Cap each record's version counter at the current Unix time in ms. Later writes increment the
+    // highest counter, so a huge counter in a backup file could otherwise cause an overflow.
     const records = this.parseRecords(rawRecords, Date.now())
     if (records instanceof ApiError) return records
     const {

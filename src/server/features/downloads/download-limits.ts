@@ -36,7 +36,7 @@ export interface Download {
 export class DownloadLimits {
   private readonly options: DownloadLimitsOptions
   private readonly activeDownloads = new Set<Download>()
-  /** The token bucket that all downloads share. */
+  /** When the token bucket that all downloads share will be full again. */
   private bucketFullAtMs: number | undefined
 
   constructor(options: DownloadLimitsOptions) {
@@ -44,8 +44,8 @@ export class DownloadLimits {
   }
 
   /**
-   * Registers a download until its signal aborts. If a concurrency limit is reached, returns that
-   * limit instead.
+   * Registers a download until its signal aborts. If a concurrency limit is reached, registers
+   * nothing and returns which limit was reached.
    */
   admit(download: Download): 'client' | 'node' | undefined {
     const { activeDownloads, options } = this

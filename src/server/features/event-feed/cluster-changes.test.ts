@@ -80,7 +80,7 @@ test('ClusterChanges: five flaps in ten seconds produce one online and one offli
   expect(world.newly()).toEqual(['endpoint.online shop', 'endpoint.offline shop'])
 })
 
-test('ClusterChanges: the state that exists when the first node starts reporting produces no events', () => {
+test('ClusterChanges: the first node emits no events for the initial cluster state', () => {
   const world = new World()
   world.is(SHOP, 'online')
   world.is(N2, 'up')

@@ -66,8 +66,8 @@ export interface ClusterChangesOptions {
   readonly settleMs: number
   /**
    * Returns the number of live nodes that are older than this one. The oldest node (rank 0) emits
-   * events without a failover delay. Returns undefined while this node is partitioned, which
-   * restarts the delay.
+   * events without a failover delay. Returns undefined while this node is partitioned. The delay
+   * starts over when the partition ends.
    */
   readonly getRank: () => number | undefined
   /**
@@ -112,7 +112,7 @@ export class ClusterChanges {
 
   /**
    * Starts emitting events. `knownEvents` holds each subject's last event, as fetched from the
-   * running peers. If it is undefined, events are emitted only for future changes.
+   * running peers. If `knownEvents` is undefined, events are emitted only for future changes.
    */
   start(knownEvents: Iterable<LastEvent> | undefined, nowMs: number): void {
     assert(!this.isStarted, 'start must be called only once')

@@ -23,7 +23,7 @@ export interface ClusterEventsOptions {
   readonly calls: Calls
   readonly nodeOrder: NodeOrder
   readonly isIsolated: () => boolean
-  /** Whether this node has yet to sync the last events from some peer. */
+  /** Whether there is a peer whose most recent events this node has not fetched yet. */
   readonly hasUnsyncedPeer: () => boolean
   /**
    * The debounce period: how long an endpoint must have no upstreams before `endpoint.offline` is
@@ -176,8 +176,8 @@ interface FetchLastEventsOptions {
 }
 
 /**
- * Fetches the last event of each node and endpoint from a peer. Without these, a starting node
- * would emit duplicate events for every endpoint.
+ * Fetches the last event of each node and endpoint from a peer. Without those events, a starting
+ * node would report every online endpoint a second time.
  *
  *     situation                                        result
  *     no peers, or all starting and this node oldest   []: emit events for the current state

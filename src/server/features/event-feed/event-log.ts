@@ -8,8 +8,8 @@ import { interleave } from '../../events/interleave.ts'
 export const EVENTS_MAX = 5_000
 
 /**
- * The maximum reordering of events between nodes. A client that resumes on a different node is sent
- * this much history again.
+ * How far back to replay events for a client that resumes on a different node. Nodes receive events
+ * in different orders, so the client could otherwise miss some.
  */
 const OVERLAP_MS = 10_000
 

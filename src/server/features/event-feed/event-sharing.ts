@@ -20,8 +20,9 @@ export class EventSharing {
   readonly peerLists: PeerLists<PikoEvent>
   private readonly log: EventLog
   /**
-   * The IDs of events that a sync added to the log without delivering them to subscribers. If the
-   * broadcast of such an event arrives later, it is delivered rather than dropped as a duplicate.
+   * The IDs of events that a sync added to the log without delivering them to subscribers. If one
+   * of these events later arrives by broadcast, the event is delivered rather than dropped as a
+   * duplicate.
    */
   private readonly undeliveredIds = new Set<string>()
   /** Buffers local events until broadcasting starts. Undefined afterwards. */

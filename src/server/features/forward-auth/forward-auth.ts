@@ -76,8 +76,9 @@ class ForwardAuth implements AccessMethod {
   }
 
   /**
-   * Returns the endpoint's canonical host name. The client's Host header is not trusted: a client
-   * could otherwise reach any endpoint by sending a host that the auth server allows.
+   * Returns the endpoint's canonical host name, which the auth server uses to select a policy. The
+   * Host header is not trusted, because a client could request a protected endpoint while sending a
+   * host that has a weaker policy.
    */
   private getEndpointHost({
     request: { host, endpointId = '' },
@@ -132,8 +133,8 @@ function buildAuthHeaders(
     'x-forwarded-proto': [scheme],
     'x-forwarded-host': [host],
     'x-forwarded-uri': [target],
-    // Always send this header, since the auth server may have its own CIDR rules and would
-    // otherwise use this node's IP.
+    // Always send X-Forwarded-For. Without the header, an auth server with CIDR rules would treat
+    // this node's IP as the client IP.
     'x-forwarded-for': [isAddressUnverified ? '0.0.0.0' : clientAddress],
     'x-original-method': [method],
     'x-original-uri': [target],

@@ -24,7 +24,7 @@ test('CaptureLog: a reader gets each request exactly once, including those added
   expect(log.readPage(last)).toMatchObject({ requests: [{ path: '/3' }], total: 3, dropped: 0 })
 })
 
-test('CaptureLog: splits large requests across several pages', () => {
+test('CaptureLog: paginates when the captured requests do not fit in one page', () => {
   const log = new CaptureLog()
   const paths = Array.from({ length: 20 }, (_, i) => `/${i}`.padEnd(50_000, 'x'))
   for (const path of paths) log.add(request(path))

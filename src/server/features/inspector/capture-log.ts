@@ -81,8 +81,8 @@ export class CaptureLog {
 }
 
 /**
- * Merges the captured requests from all processes of a node into one page. Parts that exceed the
- * page size limit are deferred to the next page.
+ * Merges the captured requests from all processes of a node into one page. Requests that do not fit
+ * are deferred to the next page.
  */
 export function mergePages(pages: readonly CapturePage[]): CapturePage[] {
   let byteLength = 0

@@ -98,11 +98,11 @@ class EndpointCaptures implements CaptureStore {
     if (error !== undefined) return error
     const routeKey = tenants.toRouteKey(name.tenant, name.id)
     const allCaptures = this.list().captures
-    const existing = this.find(name)
-    if (existing !== undefined && toCaptureDocument(existing).running) {
+    const existingCapture = this.find(name)
+    if (existingCapture !== undefined && toCaptureDocument(existingCapture).running) {
       return new ApiError(409, 'the endpoint is being captured; stop that capture first')
     }
-    if (existing === undefined && allCaptures.length >= CAPTURES_MAX) {
+    if (existingCapture === undefined && allCaptures.length >= CAPTURES_MAX) {
       const ids = allCaptures.map(({ endpoint_id: id }) => JSON.stringify(id)).join(', ')
       return new ApiError(409, `there are ${CAPTURES_MAX} captures already; delete one of ${ids}`)
     }
@@ -112,23 +112,23 @@ class EndpointCaptures implements CaptureStore {
   }
 
   async stop(name: EndpointName): Promise<CaptureDocument | undefined> {
-    const existing = this.find(name)
-    if (existing === undefined || !toCaptureDocument(existing).running)
-      return existing && toCaptureDocument(existing)
-    return this.write(existing.key, { ...existing.value, untilMs: Date.now() })
+    const existingCapture = this.find(name)
+    if (existingCapture === undefined || !toCaptureDocument(existingCapture).running)
+      return existingCapture && toCaptureDocument(existingCapture)
+    return this.write(existingCapture.key, { ...existingCapture.value, untilMs: Date.now() })
   }
 
   async delete(name: EndpointName): Promise<DeletedCaptureDocument | undefined> {
-    const existing = this.find(name)
-    return existing && this.node.records.delete(CAPTURE, existing.key)
+    const existingCapture = this.find(name)
+    return existingCapture && this.node.records.delete(CAPTURE, existingCapture.key)
   }
 
   async read(name: EndpointName, cursor?: string): Promise<CapturedRequestsDocument | undefined> {
-    const existing = this.find(name)
-    if (existing === undefined) return undefined
+    const existingCapture = this.find(name)
+    if (existingCapture === undefined) return undefined
     const { table, calls, config } = this.node
     const after = parseCursor(cursor)
-    const query = { routeKey: existing.key, captureId: existing.value.id, after }
+    const query = { routeKey: existingCapture.key, captureId: existingCapture.value.id, after }
     const { results, missing: missingNodes } = await gather(
       calls,
       reachableIds(table),
@@ -141,7 +141,7 @@ class EndpointCaptures implements CaptureStore {
       ...Object.fromEntries(pages.map(({ logId, last }) => [logId, last])),
     })
     return {
-      ...toCaptureDocument(existing),
+      ...toCaptureDocument(existingCapture),
       bodies: config.admin.inspector.bodies,
       requests: pages
         .flatMap(({ requests }) => requests)
@@ -196,7 +196,7 @@ function encodeCursor(cursor: CaptureCursor): string {
 
 /** Parses a cursor. An invalid cursor reads from the beginning. */
 function parseCursor(text = ''): CaptureCursor {
-  const parsed = tryParseJson(Buffer.from(text, 'base64url').toString())
-  const entries = Object.entries(parsed ?? {})
+  const cursorJson = tryParseJson(Buffer.from(text, 'base64url').toString())
+  const entries = Object.entries(cursorJson ?? {})
   return Object.fromEntries(entries.filter(([, number]) => Number.isSafeInteger(number)))
 }

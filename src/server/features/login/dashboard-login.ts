@@ -105,7 +105,8 @@ export class DashboardLogin implements AdminLogin {
     const session = flow.sessions.find(rawHeaders, getSiteId(site), Date.now())
     if (session === undefined || sharedOptions.isRevoked(session, site)) return undefined
     // A session stores only the claims that were required at login. If the requirements have
-    // changed since then, force a new login, unless the session already has write access.
+    // changed since then, force a new login to fetch the missing claims. A session that already has
+    // write access needs no more claims.
     const isOutdated =
       session.chosenFor !== requirements.digest && this.getAdminScope(session) !== 'write'
     return isOutdated ? undefined : session
@@ -119,7 +120,10 @@ export class DashboardLogin implements AdminLogin {
   }
 }
 
-/** Converts a session to a grant, so that it can stand in for a token in the audit log. */
+/**
+ * Converts a session to a Grant (the identity and permissions of a verified token), so that the
+ * audit log can treat sessions and tokens alike.
+ */
 function toGrant({ subject }: Session, adminScope: AdminScope): Grant {
   const noPermissions = { listen: [], connect: [], hosts: [], tenantId: undefined }
   return { ...noPermissions, admin: adminScope, subject, expiresAtMs: 0, keyFingerprint: '' }

@@ -178,8 +178,8 @@ export class EndpointLogin implements AccessMethod {
   }
 
   /**
-   * Whether the session must be refreshed by a new login: it does not satisfy the rule, and the
-   * required claims have changed since it was created.
+   * Whether the user must log in again. True if the session does not satisfy the rule and the
+   * required claims have changed since the login.
    */
   private isOutdated(session: Session, rule: AccessRule, routeKey: RouteKey): boolean {
     if (rule.claims.length === 0 || this.satisfiedRules.get(session) === rule) return false

@@ -18,7 +18,7 @@ const LOGOUTS_MAX = 50_000
 /**
  * Tracks logged-out sessions. The browser deletes its cookie, but may still have WebSockets open on
  * any node, so all reachable nodes are notified. Logouts are kept in memory only, because any user
- * could otherwise fill the records by logging out repeatedly.
+ * could otherwise fill the replicated record store by logging out repeatedly.
  */
 export class LoggedOutSessions {
   private readonly node: Pick<NodeServices, 'calls' | 'table'>

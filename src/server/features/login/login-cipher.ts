@@ -14,10 +14,10 @@ const NONCE = Buffer.alloc(12)
  *
  *     base64url( salt (16) │ JSON encrypted with AES-256-GCM │ tag (16) )
  *
- * A value can only be decrypted with the purpose and site ID that it was encrypted with. Any client
- * can make a node encrypt an unlimited number of values, more than is safe with random nonces under
- * one key (NIST SP 800-38D §8.3). Each value therefore gets its own key, derived from a random
- * salt.
+ * A value can only be decrypted with the purpose and site ID that it was encrypted with. With
+ * random nonces, one key can safely encrypt only a limited number of values (NIST SP 800-38D §8.3),
+ * and any client could make a node exceed that number. Each value therefore gets its own key,
+ * derived from a random salt.
  */
 export class LoginCipher<Value> {
   private readonly keys: readonly Buffer[]

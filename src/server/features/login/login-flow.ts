@@ -63,7 +63,9 @@ export interface LoginFlowOptions extends SharedLoginOptions {
   readonly getRequirements: (site: Site) => ClaimRequirements
 }
 
-/** The page to return to after login, and a binding to the browser that started the login. */
+/**
+ * The page to return to after login, and a hash that identifies the browser that started the login.
+ */
 interface ReturnState {
   readonly path: string
   /** The hash of the browser's nonce cookie. */
@@ -78,8 +80,8 @@ const ATTEMPT_TTL_MS = 15 * 60_000
 const TICKET_TTL_MS = 60_000
 
 /**
- * The maximum length of the return path. It is carried in the OAuth `state` parameter, whose length
- * providers limit.
+ * The maximum length of the return path. The path is carried in the OAuth `state` parameter, and
+ * providers limit the length of that parameter.
  */
 const RETURN_PATH_LENGTH_MAX = 1_200
 /** The size limit for a cookie's name, value and attributes (RFC 6265 §6.1). */
@@ -89,13 +91,13 @@ const COOKIE_BYTES_MAX = 4_096
  * A stateless OIDC authorization code flow. Each step may be handled by a different node.
  *
  *     site                       provider         callback host             site
- *     begin ─── state ─────────▶ form ── code ──▶ callback ── hand-off ───▶ handOff ─▶ the page
+ *     startLogin ─── state ────▶ form ── code ──▶ callback ─── ticket ────▶ handOff ─▶ the page
  *     sets the nonce cookie                       redeems the code          needs the nonce cookie,
  *                                                                           sets the session cookie
  *
- * The callback host sets no cookies. An attacker who presents a stolen code gets a hand-off ticket
- * that only the browser which started the login can use. An attacker who sends a victim their own
- * ticket logs nobody in.
+ * The callback host sets no cookies. Instead, it passes the session to the site in an encrypted
+ * ticket. The ticket is valid only with the nonce cookie of the browser that started the login. An
+ * attacker therefore can neither use a stolen code nor log a victim in to the attacker's account.
  */
 export class LoginFlow {
   readonly sessions: Sessions

@@ -28,7 +28,7 @@ export interface ProvidedClaims {
 export interface LoginResult extends ProvidedClaims {
   /**
    * When the provider last authenticated the user, by this node's clock. 0 if the provider supports
-   * `auth_time` but did not send it; undefined if it does not support it.
+   * `auth_time` but did not send it; undefined if the provider does not support `auth_time`.
    */
   readonly authenticatedAtMs: number | undefined
 }
@@ -172,9 +172,9 @@ export class OidcProvider {
   }
 
   /**
-   * Fetches the userinfo claims. Returns no claims if there is no userinfo endpoint or it rejects
-   * the access token, as AD FS does for tokens issued for one of its APIs. Only the ID token's
-   * claims are then used, which can only reduce access.
+   * Fetches the userinfo claims. Returns no claims if there is no userinfo endpoint or the endpoint
+   * rejects the access token. AD FS, for example, rejects tokens issued for another API. Only the
+   * ID token's claims are then used, which can only reduce access.
    */
   private async fetchUserinfo(
     { library, configuration, metadata }: OidcClient,
@@ -294,8 +294,8 @@ export class OidcProvider {
 
 /**
  * Builds the `openid-client` configuration. For a multi-tenant issuer this has to go through
- * `discovery`, because the library only substitutes a token's tenant into metadata that it
- * discovered itself.
+ * `discovery`, because the library only fills in the issuer's tenant placeholder if it fetched the
+ * metadata itself.
  */
 export async function createClientConfiguration(
   library: typeof OpenId,
@@ -320,8 +320,9 @@ const NO_AUTH_TIME_MESSAGE =
  * provider timestamps, so clock skew does not matter.
  *
  * If `auth_time` is missing although the provider advertises it, someone must have removed
- * `max_age` from the URL, so this returns 0. For other providers it returns undefined, since
- * requiring the claim would lock out every user who has logged out.
+ * `max_age` from the URL. The result is then 0, which fails the reauthentication check. For a
+ * provider without `auth_time` support, the result is undefined and the check is skipped. Otherwise
+ * that provider's users could never log in again after a logout.
  */
 function getAuthenticationTime(
   { iat, auth_time: authTime }: OpenId.IDToken,

@@ -129,9 +129,9 @@ export class Sessions {
   /** Returns a Set-Cookie value that renews the session, or undefined if renewal is not due yet. */
   renewIfDue(session: Session, siteId: string, nowMs: number, prefix = ''): string | undefined {
     const renewAfterMs = Math.min(this.config.idleTimeoutMs * RENEWAL_FRACTION, RENEWAL_INTERVAL_MS)
-    const isRecent =
+    const isCookieFresh =
       nowMs - session.renewedAtMs < renewAfterMs && !this.encryptedWithOldSecret.has(session)
-    if (isRecent) return undefined
+    if (isCookieFresh) return undefined
     this.recordRenewal(session, nowMs)
     return this.buildSetCookie(session, siteId, nowMs, prefix)
   }

@@ -41,8 +41,8 @@ export class ClaimRequirements {
   constructor(rules: readonly { readonly claims: readonly string[] }[], settings: CallerSettings) {
     const { emailClaim, groupsClaim, trustEmail } = settings
     const ruleClaims = rules.map(({ claims }) => claims)
-    // If no claim settings are set, hash only the rules. This matches the digest of 0.3.0 nodes,
-    // which may serve the same browser.
+    // If no claim settings are set, hash only the rules. 0.3.0 nodes compute the same digest, so
+    // sessions do not look outdated during a rolling upgrade.
     const claimSettings = [emailClaim, groupsClaim, trustEmail]
     const digestInput = claimSettings.some(Boolean) ? [ruleClaims, claimSettings] : ruleClaims
     this.conditions = ruleClaims.flatMap((claims) => parseClaimConditions(claims))

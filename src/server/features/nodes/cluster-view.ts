@@ -104,8 +104,8 @@ class ClusterView implements ClusterInfoProvider {
   /** Returns the status of every node known to the local node. */
   private getNodeStatuses(): Pick<NodeReport, 'sees'> {
     const { table } = this.services
-    const sees = Array.from(table.nodes(), (node) => [node.id, toApiStatus(node)] as const)
-    return { sees: Object.fromEntries(sees) }
+    const nodeStatuses = Array.from(table.nodes(), (node) => [node.id, toApiStatus(node)] as const)
+    return { sees: Object.fromEntries(nodeStatuses) }
   }
 }
 

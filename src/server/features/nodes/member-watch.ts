@@ -51,9 +51,9 @@ interface MemberWatchOptions {
 
 /**
  * Keeps the voter set in sync with cluster membership and tracks whether this node has a quorum.
- * Every node polls when it starts, when it stops and when the set of reachable nodes changes. If
- * the voter set needs to change, the node asks the oldest node to change it, which avoids competing
- * proposals.
+ * Every node polls the voters when it starts, when it stops and when the set of reachable nodes
+ * changes. If the voter set needs to change, the node asks the coordinator (the oldest node) to
+ * make the change, which avoids competing proposals.
  */
 export class MemberWatch {
   readonly handlers = [
@@ -105,8 +105,8 @@ export class MemberWatch {
   }
 
   /**
-   * Returns a problem if quorum is lost. It is suppressed on a node without a `state_dir`, which
-   * cannot enroll agents anyway, and while the coordinator might be running an older release.
+   * Returns a problem if quorum is lost. A node without a `state_dir` reports nothing, because it
+   * cannot enroll agents anyway. Nothing is reported either while a peer is too old to vote.
    */
   getProblems(): readonly ProblemDetails[] {
     const { consensus, timers, file } = this.options
@@ -128,13 +128,13 @@ export class MemberWatch {
     if (lastPoll?.hasQuorum === false) this.quorumLostAtMs ??= timers.nowMs()
     else this.quorumLostAtMs = undefined
     const voters = consensus.getVoterIds()
-    const isStable =
+    const isVoterSetStable =
       lastPoll?.hasQuorum === true &&
       lastPoll.votes.length === voters.length &&
       !needsReconcile(lastPoll) &&
       (consensus.voter.persistedState.accepted?.records.length ?? 0) === 0
-    const isDue = !isStable && timers.nowMs() - this.lastCheck.atMs >= RETRY_MS
-    if (!this.isChecking && (isDue || voters.join() !== this.lastCheck.voters))
+    const isRetryDue = !isVoterSetStable && timers.nowMs() - this.lastCheck.atMs >= RETRY_MS
+    if (!this.isChecking && (isRetryDue || voters.join() !== this.lastCheck.voters))
       void this.checkVoters()
   }
 

@@ -37,7 +37,7 @@ const REBALANCE_CALL = defineCall<null, RebalanceDocument>({
   ...ACTION_CALL_OPTIONS,
 })
 
-/** A rebalance configuration that sheds the entire excess over the average at once. */
+/** A rebalance configuration that sheds all tunnels above the cluster average in one step. */
 const SHED_TO_AVERAGE = { threshold: Number.EPSILON, shedRate: 1, minConns: 0 }
 
 /**

@@ -88,7 +88,7 @@ class OAuthMethod implements AccessMethod {
     const hasNoValidAudience =
       this.getOrigin(accessRequest) === undefined && rule.audiences.length === 0
     const rejection = hasNoValidAudience ? requestError(401, NO_ORIGIN_MESSAGE) : NO_TOKEN_REPLY
-    // If the request has a token at this point, it is revoked or from another issuer, so report
+    // A token that reaches this point is either revoked or from another issuer, so report
     // `invalid_token` (RFC 6750 §3.1).
     const error = getBearerToken(accessRequest.request) === undefined ? undefined : 'invalid_token'
     return this.getResource(accessRequest, rule).challenge(rejection, error)
@@ -96,8 +96,8 @@ class OAuthMethod implements AccessMethod {
 
   /**
    * Returns the 403 for a caller that lacks the required claims. RFC 6750 §3 requires a
-   * WWW-Authenticate header. It has no error code, because that would make clients request more
-   * scopes.
+   * WWW-Authenticate header. The header has no error code, because `insufficient_scope` would make
+   * clients request more scopes.
    */
   buildDenialReply(accessRequest: AccessRequest, _caller: Caller, rule: AccessRule): LocalReply {
     return this.getResource(accessRequest, rule).challenge(NO_CLAIMS_REPLY)
@@ -218,8 +218,8 @@ export const oauth = defineFeature({
 })
 
 /**
- * An OAuth access token. Its Grant properties permit nothing; access is decided by the access
- * rules.
+ * An OAuth access token. The token itself grants no permissions; the access rules decide what the
+ * caller may access.
  */
 interface AccessToken extends Grant {
   readonly caller: Caller

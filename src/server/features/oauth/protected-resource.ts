@@ -34,10 +34,10 @@ export const PREFLIGHT_REPLY = localReply(204, {
  * An OAuth protected resource: the requested URL and the access rule that guards it.
  *
  * An MCP server with the SSE transport is one resource with two URLs. The client gets its token for
- * the stream, and the stream tells it where to post its messages:
+ * the stream, and the stream tells the client where to post its messages:
  *
  *     GET  /sse                     the resource
- *     POST /messages?getSessionId=…    the same token
+ *     POST /messages?sessionId=…    the same token
  */
 export class ProtectedResource {
   /** The resource's origin. Undefined if the request's host is not configured for this endpoint. */
@@ -96,8 +96,8 @@ export class ProtectedResource {
 
   /**
    * Returns the audiences that are accepted with any query string: this URL, and the URL prefix
-   * that the rule covers. Other ancestor URLs are not accepted, since a service may resolve
-   * `/mcp/../admin`.
+   * that the rule covers. Other ancestor URLs are not accepted. Otherwise a token for `/mcp` would
+   * be valid for `/mcp/../admin`, which a service may resolve to `/admin`.
    */
   getAudiences(): string[] {
     const { origin, path, rule } = this

@@ -2,7 +2,8 @@ import { expect, test } from 'vitest'
 import { CLIENTS_MAX, GuessBudget, BURST_MS } from './guess-budget.ts'
 
 test.each([5, 100, 400])(
-  'GuessBudget: wrong passwords that take %i ms each to hash may use at most 10% of the time',
+  'GuessBudget: wrong passwords that take %i ms each to hash may use at most 10% ' +
+    'of the bcrypt thread',
   (checkMs) => {
     const budget = new GuessBudget()
     let checkedMs = 0

@@ -6,8 +6,8 @@ import { bucketDebtMs, chargeBucket } from '../../../std/token-bucket.ts'
  */
 export const BURST_MS = 1_000
 /**
- * Once the burst is used up, a client must wait this many times as long as each failed password
- * check took.
+ * Once the burst is used up, each wrong password delays the client by the hashing time multiplied
+ * by this factor.
  */
 const FAILURE_DELAY_FACTOR = 10
 /**

@@ -123,8 +123,8 @@ export const passwords = defineFeature({
 /** The maximum number of authenticated clients cached per user. */
 export const CLIENTS_PER_USER_MAX = 1_000
 /**
- * How many distinct wrong passwords a client may send for a user before it is evicted from the
- * password cache.
+ * How many distinct wrong passwords a client may send for a user before the client is evicted from
+ * the password cache.
  */
 export const FAILED_ATTEMPTS_MAX = 3
 
@@ -142,9 +142,9 @@ interface AcceptedPassword {
  * The users in one version of a users file. Successful bcrypt checks are cached, so a client's
  * later requests only cost a SHA-256 digest.
  *
- * The cache would allow fast password guessing. It therefore applies only to a client that has
- * already sent the correct password, and only until that client sends several wrong ones. All other
- * clients queue for the rate-limited bcrypt thread.
+ * An unrestricted cache would let attackers test passwords at SHA-256 speed. The cache therefore
+ * applies only to a client that has already sent the correct password, and only until that client
+ * sends several wrong ones. All other clients queue for the rate-limited bcrypt thread.
  */
 export class UserList {
   private readonly hashes: ReadonlyMap<string, string>

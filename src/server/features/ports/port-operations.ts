@@ -150,8 +150,8 @@ const openPort = operation({
     const cause = diagnosePort(context.node, requestedPort)
     if (cause !== undefined)
       return new ApiError(409, `${JSON.stringify(id)} gets no port: ${cause}`)
-    // Use a lower bound on the cluster's time, so that clock skew can neither extend the port's
-    // lifetime nor shorten a cooldown.
+    // Use a time that is never ahead of the cluster's time, so that a fast local clock can neither
+    // extend the port's lifetime nor shorten a cooldown.
     const nowMs = await records.getTrustedTimeMs()
     const port = { ...requestedPort, untilMs: durationMs && Math.ceil(nowMs + durationMs) }
     const allocation = await allocatePort(context, port, nowMs)
@@ -178,7 +178,8 @@ const closePort = operation({
   params: { port: text('The port number.', { maxLength: 5 }) },
   response: object('TcpPortClosed', 'The port is closed.', WRITE_RESULT_PROPERTIES),
   respond: async ({ node: { records } }: PortContext, { params: { port } }) => {
-    // Also delete a port that has expired on this node, since another node's clock may be behind.
+    // Also delete a port that has expired on this node, since a node with a slower clock may still
+    // have the port open.
     if (records.has(PORT, port)) return records.delete(PORT, port)
     const hint = 'GET /api/v1/ports lists all'
     return new ApiError(404, `no port ${JSON.stringify(port)} of the range is open; ${hint}`)

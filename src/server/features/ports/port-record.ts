@@ -14,8 +14,8 @@ const parseShape = shapeValidator({
 
 /**
  * A TCP port allocated from `proxy.tcp_port_range`, keyed by port number. The record is kept after
- * the port expires, and its tombstone for 30 days. Every node can therefore tell how long a port
- * number has been unused, even after a restart.
+ * the port expires, and a deleted record leaves a tombstone for 30 days. Every node can therefore
+ * tell how long a port number has been unused, even after a restart.
  */
 export const PORT = defineRecordKind<TcpPort>({
   name: 'port',

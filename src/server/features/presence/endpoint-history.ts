@@ -55,9 +55,9 @@ export class EndpointHistory {
   }
 
   /**
-   * Merges a peer's history from before this node started. The local online state takes precedence,
-   * so an endpoint that is online at the peer but unknown here is recorded as having just gone
-   * offline.
+   * Merges a peer's history from before this node started. Only this node's own observations decide
+   * whether an endpoint is online. An endpoint that only the peer sees as online is therefore
+   * recorded as having just gone offline.
    */
   merge(records: Iterable<EndpointRecord>, nowMs: number): void {
     for (const record of records) this.mergeRecord(record, nowMs)
@@ -79,8 +79,8 @@ export class EndpointHistory {
       return
     }
     // If the endpoint is online at the peer too, keep the earlier start time.
-    const isOnline = record.goneSinceMs === undefined
-    const onlineSinceMs = isOnline
+    const isOnlineAtPeer = record.goneSinceMs === undefined
+    const onlineSinceMs = isOnlineAtPeer
       ? Math.min(record.onlineSinceMs, onlineRecord.onlineSinceMs)
       : onlineRecord.onlineSinceMs
     this.onlineEndpoints.set(routeKey, { ...onlineRecord, firstSeenMs, onlineSinceMs })

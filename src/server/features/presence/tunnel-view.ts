@@ -129,13 +129,13 @@ class TunnelView implements TunnelLookup {
    * thousands of tunnels.
    */
   private searchLocal(search: TunnelSearch): LocalSearchResult {
-    const q = search.q?.toLowerCase()
+    const searchText = search.q?.toLowerCase()
     const matchingTunnels = Array.from(this.node.upstream.tunnels.all()).filter(
       (tunnel) =>
         (search.endpoint === undefined || getEndpointId(tunnel) === search.endpoint) &&
         (search.tenant === undefined || tunnel.tenantId === search.tenant) &&
-        (q === undefined ||
-          getSearchableStrings(tunnel).some((text) => text.toLowerCase().includes(q))),
+        (searchText === undefined ||
+          getSearchableStrings(tunnel).some((text) => text.toLowerCase().includes(searchText))),
     )
     const { items } = paginate(matchingTunnels, {
       ...search,
@@ -188,8 +188,8 @@ class TunnelView implements TunnelLookup {
 
   private toDocument(tunnel: Tunnel): TunnelDocument {
     const { announcement, tokenExpiresAtMs } = tunnel
-    const record = tunnel.stats()
-    const { rttMs, lastRequestAtMs } = record
+    const tunnelStats = tunnel.stats()
+    const { rttMs, lastRequestAtMs } = tunnelStats
     return {
       id: this.getTunnelId(tunnel),
       node_id: this.node.table.localNode.id,
@@ -199,14 +199,14 @@ class TunnelView implements TunnelLookup {
       ...(announcement !== DEFAULT_ANNOUNCEMENT && { agent: toAgentDocument(tunnel) }),
       ...(tunnel.canDialTargets && { network: {} }),
       ...(announcement.features.has('tcp-only') && { tcp_only: true }),
-      connected_at: formatTimestamp(record.connectedAtMs),
+      connected_at: formatTimestamp(tunnelStats.connectedAtMs),
       ...(lastRequestAtMs !== undefined && { last_request_at: formatTimestamp(lastRequestAtMs) }),
       ...(rttMs !== undefined && { rtt_ms: Math.round(rttMs * 10) / 10 }),
       in_flight: tunnel.streamCount,
-      requests: record.requests,
-      declined: record.declined,
-      received_bytes: record.receivedBytes,
-      sent_bytes: record.sentBytes,
+      requests: tunnelStats.requests,
+      declined: tunnelStats.declined,
+      received_bytes: tunnelStats.receivedBytes,
+      sent_bytes: tunnelStats.sentBytes,
       ...(Number.isFinite(tokenExpiresAtMs) && {
         token_expires_at: formatTimestamp(tokenExpiresAtMs),
       }),

@@ -23,8 +23,8 @@ export interface Service {
 
 /**
  * A suffix appended to `via` for `https` services, to make 0.3.0 nodes fail closed. Those nodes
- * would otherwise send the requests without TLS. No endpoint ID contains a control character, so
- * they find no matching network.
+ * would otherwise send the requests without TLS. The suffix is a control character, which no
+ * endpoint ID contains, so 0.3.0 nodes find no matching network.
  */
 export const HTTPS_MARKER = '\u001e'
 

@@ -100,9 +100,9 @@ async function probeThroughTunnel(
     ])
   }
   const services = entries.map(({ definition }) => definition)
-  const answer = await queryNetwork(tunnel, { wantsList: false, services })
+  const probeResponse = await queryNetwork(tunnel, { wantsList: false, services })
   return entries.flatMap(({ routeKey }, i): ProbeResult[] => {
-    const cause = answer?.causes[i]
+    const cause = probeResponse?.causes[i]
     return cause === undefined ? [] : [[routeKey, sanitizeReason(cause)]]
   })
 }

@@ -37,8 +37,8 @@ export interface ServiceEntry {
   /** The encoded stream headers (protocol/network-header.ts), built on first use. */
   headers?: Readonly<Record<'target' | 'connection' | 'defining' | 'request', Uint8Array>>
   /**
-   * True once the service has been changed or deleted. Connection-based authentication (such as
-   * NTLM) that is pinned to one of its upstreams then cannot continue.
+   * True once the service has been changed or deleted. A client that is pinned to one of the old
+   * upstreams, as for NTLM authentication, can then no longer use that upstream.
    */
   isStale: boolean
   /** Maps each of the network's tunnels to the function that unregisters the service's upstream. */
@@ -83,9 +83,9 @@ export class ServiceUpstreams {
     this.node.table.networkByService.delete(routeKey)
     if (service !== undefined) this.add(routeKey, service)
     if (previousEntry === undefined) return
-    const siblings = this.entriesByNetwork.get(previousEntry.network)
-    siblings?.delete(previousEntry)
-    if (siblings?.size === 0) this.entriesByNetwork.delete(previousEntry.network)
+    const servicesInNetwork = this.entriesByNetwork.get(previousEntry.network)
+    servicesInNetwork?.delete(previousEntry)
+    if (servicesInNetwork?.size === 0) this.entriesByNetwork.delete(previousEntry.network)
     previousEntry.isStale = true
     for (const [tunnel, unregister] of previousEntry.upstreams) {
       unregister()

@@ -56,7 +56,7 @@ function createServiceFilter(
 ): RequestFilter {
   const acceptsHttp = getProtocol(service) !== 'tcp'
   return {
-    // Reject listeners that use the service's name, since they would receive some of its
+    // Reject listeners that use the service's name, since they would receive some of the service's
     // connections.
     listener: () => NAME_TAKEN_REPLY,
     request: ({ request }) => {
@@ -67,7 +67,7 @@ function createServiceFilter(
       )
         return SERVICE_CHANGED_REPLY
       // Reject HTTP requests to TCP services, to prevent cross-protocol attacks: any web page can
-      // send a request, and servers such as Redis would run its lines as commands.
+      // send a request, and servers such as Redis would run each line of the request as a command.
       return request.isTcp || acceptsHttp ? undefined : NO_HTTP_REPLY
     },
   }

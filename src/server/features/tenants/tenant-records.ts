@@ -89,8 +89,8 @@ class TenantRecords {
   }
 
   async create(id: string, settings: TenantSettings): WriteOutcome {
-    const exists = this.node.tenants.get(id) !== undefined
-    if (exists) return new ApiError(409, `the tenant ${JSON.stringify(id)} exists`)
+    const tenantExists = this.node.tenants.get(id) !== undefined
+    if (tenantExists) return new ApiError(409, `the tenant ${JSON.stringify(id)} exists`)
     return this.put(id, settings)
   }
 

@@ -152,8 +152,8 @@ function buildPoint(step: number, reports: readonly StepReport[]): TrafficPointD
 
 /**
  * Estimates a quantile from a histogram by interpolating within its bucket. Returns undefined if
- * there are no observations. `counts` has one more item than `bounds`, for the overflow bucket,
- * whose values count as the last bound.
+ * there are no observations. `counts` has one more item than `bounds`, for the overflow bucket.
+ * Values in that bucket are treated as equal to the highest bound.
  */
 export function quantile(
   bounds: readonly number[],

@@ -60,7 +60,10 @@ const ENDPOINTS_MAX = 1_000
  * timers may fire slightly early.
  */
 const SAMPLE_DELAY_MS = 100
-/** How long after its end an interval appears in the API. By then, all nodes have sampled it. */
+/**
+ * The delay before a finished interval appears in the API, which gives all nodes time to sample
+ * their counters.
+ */
 const PUBLISH_DELAY_MS = 1_000
 
 type TrafficViewOptions = Pick<
@@ -177,8 +180,8 @@ export class TrafficView implements TrafficReader {
 
   private readNodeTotals(): number[] {
     const { telemetry, retryBudget, limits } = this.options
-    const limited = limits.totals().reduce((sum, { total }) => sum + total, 0)
-    return toColumns(telemetry.totals(), [retryBudget.sentCount, limited])
+    const limitViolationCount = limits.totals().reduce((sum, { total }) => sum + total, 0)
+    return toColumns(telemetry.totals(), [retryBudget.sentCount, limitViolationCount])
   }
 }
 

@@ -74,8 +74,8 @@ export class UsageBucket {
 
   /**
    * Returns the counters to increment for an endpoint. Update them immediately, since the next call
-   * may trim the row. A new row is created only if the endpoint is served, so clients cannot fill
-   * the bucket with made-up endpoint names.
+   * may trim the row. A new row is created only if the endpoint has an upstream, so clients cannot
+   * fill the bucket with made-up endpoint names.
    */
   getCounters(tenantId: string, endpointId: string | undefined, isServed: boolean): Usage {
     let tenant = this.tenants.get(tenantId)

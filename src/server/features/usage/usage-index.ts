@@ -30,8 +30,8 @@ export interface UsageIndex {
    */
   readonly lost?: readonly BucketRef[]
   /**
-   * The node's replication role. With `takes`, it both serves and fetches replicas. With `gives`,
-   * it is shutting down and only serves them.
+   * The node's replication role. `takes`: the node fetches buckets from peers and lets peers fetch
+   * its own. `gives`: the node is shutting down and no longer fetches buckets.
    */
   readonly copies?: 'gives' | 'takes'
 }
@@ -78,7 +78,7 @@ interface UsageGap {
 /**
  * Finds the gaps, oldest first, with at most one per node and hour. A gap has one of two causes:
  *
- * - The newest copy of a bucket is still open, but no responding process is writing to it. The
+ * - The newest copy of a bucket is not final, but no responding process writes to the bucket. The
  *   process has died or is unreachable, and the counts since that copy are missing.
  * - A bucket is known to have existed, but no index has a copy. Its whole hour is missing.
  */

@@ -100,8 +100,9 @@ interface UsageLedgerOptions extends UsageReplicatorOptions {
  *                                    └─▶ a second node (usage-replicator.ts)
  *
  * On graceful shutdown, a node saves its final counts and hands its buckets over to a peer. A
- * killed node loses its counts since the last save or, if its disk is lost too, since the last
- * replication. The newest copy of its bucket then stays open, which `findGaps` reports.
+ * killed node loses its counts since the last save. If its disk is lost too, the node loses its
+ * counts since the last replication. Either way the bucket never gets a final snapshot, so
+ * `findGaps` reports a gap.
  */
 export class UsageLedger {
   readonly handlers: readonly CallHandler[]
@@ -178,8 +179,8 @@ export class UsageLedger {
     const currentBuckets = await this.collectCurrentBuckets()
     for (const [id, bucket] of currentBuckets) store.put(id, bucket)
     // For a query from this node, list every known bucket as possibly lost; `findGaps` filters out
-    // those that some node has. A loss then shows up immediately, rather than after the next
-    // replication round.
+    // the buckets that still have a copy on any node. A loss then shows up immediately, rather than
+    // after the next replication round.
     const bucketRefs =
       callerId === nodeId ? [...this.replicator.knownBuckets.values()] : this.replicator.lostBuckets
     return {
@@ -232,7 +233,7 @@ export class UsageLedger {
     logger.info('usage data lost on shutdown: failed to hand it over to another node', { reason })
   }
 
-  /** Sends a peer the buckets that it lacks or has older copies of. */
+  /** Sends a peer the buckets that are missing or outdated on that peer. */
   private async sendBucketsTo(nodeId: string): Promise<void> {
     const { calls, store } = this.options
     const period: Period = { fromMs: 0, toMs: Date.now() }

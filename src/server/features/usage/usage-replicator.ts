@@ -41,9 +41,9 @@ export interface UsageReplicatorOptions extends Pick<
  * the indexes of all reachable nodes, and fetches the buckets that only its predecessor has. After
  * a node is lost, the next round therefore restores the second copy of its buckets.
  *
- * A round also records the ID of every bucket that it sees. If both holders are lost before the
- * next round, the counts are gone, but the ID remains and the API reports a gap. These IDs are kept
- * in memory only; nodes share the IDs of lost buckets through their indexes.
+ * A round also records the ID of every bucket that it sees. If both copies of a bucket are lost
+ * before the next round, the counts are gone, but the ID remains and the API reports a gap. These
+ * IDs are kept in memory only; nodes share the IDs of lost buckets through their indexes.
  */
 export class UsageReplicator {
   readonly handler = createCallHandler(COPY_CALL, ({ ids }) => {
@@ -61,7 +61,7 @@ export class UsageReplicator {
    */
   private lastNodeIds = ''
   private dueMs = 0
-  private isBusy = false
+  private isReplicating = false
 
   constructor(options: UsageReplicatorOptions) {
     this.options = options
@@ -73,7 +73,7 @@ export class UsageReplicator {
    */
   async tick(nowMs: number, dateMs: number): Promise<void> {
     const lastNodeIds = reachableIds(this.options.table).join()
-    if (this.isBusy || (lastNodeIds === this.lastNodeIds && nowMs < this.dueMs)) return
+    if (this.isReplicating || (lastNodeIds === this.lastNodeIds && nowMs < this.dueMs)) return
     this.lastNodeIds = lastNodeIds
     this.dueMs = nowMs + SAVE_INTERVAL_MS
     await this.runRound(dateMs, false)
@@ -92,7 +92,7 @@ export class UsageReplicator {
     // Skip the oldest hour: nodes expire it at slightly different times, which would look like data
     // loss.
     const period = { fromMs: dateMs - RETENTION_MS + HOUR_MS, toMs: dateMs + HOUR_MS }
-    this.isBusy = true
+    this.isReplicating = true
     try {
       const { results } = await gather(calls, reachableIds(table), INDEX_CALL, period)
       this.trackBuckets(results, period.fromMs)
@@ -106,7 +106,7 @@ export class UsageReplicator {
         reason: describeError(error),
       })
     } finally {
-      this.isBusy = false
+      this.isReplicating = false
     }
   }
 
@@ -130,15 +130,15 @@ export class UsageReplicator {
     fetchFromAll: boolean,
   ): Map<string, string[]> {
     const { nodeId, store } = this.options
-    const receivers = indexes
+    const ringNodeIds = indexes
       .filter(({ copies }) => copies === 'takes')
       .map((index) => index.nodeId)
-    receivers.sort()
+    ringNodeIds.sort()
     const idsByHolder = new Map<string, string[]>()
     for (const { entry, holders } of findNewestCopies(indexes).values()) {
       const [{ nodeId: holder, copies }] = holders
       if (holders.length > 1 || copies === undefined || !store.shouldFetch(entry)) continue
-      if (!fetchFromAll && (receivers.find((id) => id > holder) ?? receivers[0]) !== nodeId)
+      if (!fetchFromAll && (ringNodeIds.find((id) => id > holder) ?? ringNodeIds[0]) !== nodeId)
         continue
       if (idsByHolder.get(holder)?.push(entry.id) === undefined) idsByHolder.set(holder, [entry.id])
     }

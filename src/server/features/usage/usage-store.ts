@@ -117,9 +117,9 @@ export class UsageStore {
   }
 
   /**
-   * Whether a copy is worth fetching: it must be newer than the local one, and more recent than any
-   * evicted bucket. Without the second check, a full store would keep fetching and evicting the
-   * same buckets.
+   * Whether a copy is worth fetching: it must be newer than the local copy, and its time-ordered ID
+   * must sort after that of the last evicted bucket. Without the second check, a full store would
+   * keep fetching and evicting the same buckets.
    */
   shouldFetch(copy: BucketEntry): boolean {
     return copy.id > this.lastEvictedId && isNewer(copy, this.buckets.get(copy.id))

@@ -35,7 +35,9 @@ interface IndexRow {
   readonly weight: string
 }
 
-/** Stores the buckets of all nodes in PostgreSQL. UsageView treats it as one more replica. */
+/**
+ * Stores the buckets of all nodes in PostgreSQL. UsageView treats the database as one more replica.
+ */
 export class UsageTable {
   private readonly database: Database
 
@@ -81,7 +83,7 @@ export class UsageTable {
     }
   }
 
-  /** Adds the buckets with these IDs to `sum`. */
+  /** Adds the buckets with these IDs to `usageSum`. */
   async addTo(usageSum: UsageSum, ids: readonly string[], filter: UsageFilter): Promise<void> {
     for (let offset = 0; offset < ids.length; offset += BUCKETS_MAX) {
       const rows = await this.database.queryIfUp<{ readonly id: string; readonly bucket: string }>(

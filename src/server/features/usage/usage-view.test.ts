@@ -96,7 +96,7 @@ test('UsageView: sums the counts of all nodes', async () => {
   expect(await n2.read({ toMs: Date.now() - 3_600_000 })).toMatchObject({ total: used(0) })
 })
 
-test('UsageView: a node that shuts down hands its usage buckets to a peer, and they are not counted twice when it restarts', async () => {
+test('UsageView: a node that shuts down hands its usage buckets to a peer, and the usage is not counted twice after the node restarts', async () => {
   const cluster = new FakeCluster()
   const [n1, n2, n3] = [cluster.start('n1'), cluster.start('n2'), cluster.start('n3')]
   for (const node of [n1, n2, n3]) node.request('shop')

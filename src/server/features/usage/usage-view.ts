@@ -30,8 +30,8 @@ import { describeError } from '../../../std/errors.ts'
  * buckets. Then each bucket is assigned to one replica that has its newest copy, and each replica
  * sums its assigned buckets. A bucket is thus counted once, however many copies exist.
  *
- * A failing replica does not fail the query. It is listed in `missing_nodes`, and the total may be
- * too low.
+ * A failing replica does not fail the query. The replica is listed in `missing_nodes`, and the
+ * total may be too low.
  */
 export class UsageView implements UsageReader {
   private readonly table: ClusterTable
@@ -54,7 +54,7 @@ export class UsageView implements UsageReader {
     const period = { fromMs: fromMs - HOUR_MS, toMs }
     const indexes = await this.fetchIndexes(period)
     const usageSum = new UsageSum()
-    const missing = await Promise.all(
+    const failedReplicas = await Promise.all(
       Array.from(assignBuckets(indexes.results, fromMs), async ([holder, ids]) =>
         this.addTo(usageSum, holder, { ids, tenant, endpoint }),
       ),
@@ -76,7 +76,7 @@ export class UsageView implements UsageReader {
       gaps: findGaps(indexes.results)
         .filter((gap) => gap.sinceMs + SAVE_INTERVAL_MS > fromMs)
         .map((gap) => ({ node_id: gap.nodeId, since: formatTimestamp(gap.sinceMs) })),
-      missing_nodes: [...this.listUnreachable(), ...indexes.missing, ...missing.flat()],
+      missing_nodes: [...this.listUnreachable(), ...indexes.missing, ...failedReplicas.flat()],
     }
   }
 
@@ -95,7 +95,7 @@ export class UsageView implements UsageReader {
   }
 
   /**
-   * Adds the given buckets from one node or the database to `sum`. Returns the `missing_nodes`
+   * Adds the given buckets from one node or the database to `usageSum`. Returns the `missing_nodes`
    * entry if that source failed, or else an empty list.
    */
   private async addTo(

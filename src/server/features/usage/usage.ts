@@ -8,9 +8,9 @@ import { UsageView } from './usage-view.ts'
 import { UsageTable } from './usage-table.ts'
 
 /**
- * The delay before a worker sends its first usage bucket to the primary process. It is short so
- * that, if the worker dies before the first save, the primary already knows of the bucket and can
- * report a gap.
+ * The delay before a worker sends its first usage bucket to the primary process. The delay is short
+ * because the primary can report a crashed worker's lost usage only if it knows that the bucket
+ * existed.
  */
 const FIRST_SEND_DELAY_MS = 2_000
 
@@ -18,14 +18,14 @@ const FIRST_SEND_DELAY_MS = 2_000
  * Meters the usage of tenants and endpoints per hour, and retains the counts for two weeks.
  *
  *     each process: UsageMeter ─▶ primary: UsageLedger ─▶ files, a second node, the database
- *                                 any node: UsageView ◀── the ledgers of all, the database
+ *                                 any node: UsageView ◀── every node's ledger, the database
  *
  * The unit of storage is the bucket: one process's counts for one hour. Only that process writes to
  * it, and counts only increase, so copies never conflict: the copy with the higher sum is the newer
  * one. A total uses the newest copy of each bucket, so nothing is counted twice.
  *
- * Counts can be lost. A crashed process loses up to a minute of counts, and a bucket is lost along
- * with the last node, disk or database that has it. The API reports known losses as gaps.
+ * Counts can be lost. A crashed process loses up to a minute of counts, and a whole bucket is lost
+ * if all of its copies are lost. The API reports known losses as gaps.
  */
 export const usage = defineFeature({
   operations: USAGE_OPERATIONS,

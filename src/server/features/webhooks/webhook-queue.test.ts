@@ -162,7 +162,7 @@ test('WebhookQueue: drops the oldest events when more than 10,000 are queued', (
   expect(world.requestsMost).toBe(8)
 })
 
-test('WebhookQueue: does not resend an event that arrives after a peer has delivered it', () => {
+test('WebhookQueue: does not resend an event that a peer delivered before this node queued it', () => {
   const world = new World()
   world.nodes[0]?.markSettled('e1')
   world.add(event('e1'), event('e2'))

@@ -15,8 +15,8 @@ const QUEUE_LENGTH_MAX = 10_000
 const DELIVERY_TTL_MS = 3_600_000
 
 /**
- * How long follower nodes keep an event. Longer than the leader's TTL, so that the leader is the
- * node that reports the drop, even if it received the event last.
+ * How long follower nodes keep an event. Longer than the leader's TTL, so that an undeliverable
+ * event expires on the leader first and the leader reports the drop.
  */
 const FOLLOWER_TTL_MS = 2 * DELIVERY_TTL_MS
 

@@ -102,9 +102,9 @@ export class Webhooks {
    * leaves them to its peers.
    */
   async flush(): Promise<void> {
-    const isDone = () => [...this.webhooks.values()].every(({ queue }) => queue.size === 0)
+    const areQueuesEmpty = () => [...this.webhooks.values()].every(({ queue }) => queue.size === 0)
     const { nodeOrder, timers } = this.options
-    if (nodeOrder.peers().length === 0) await waitForEventFlush(isDone, timers)
+    if (nodeOrder.peers().length === 0) await waitForEventFlush(areQueuesEmpty, timers)
     await this.savedState.close()
   }
 

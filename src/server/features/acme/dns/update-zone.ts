@@ -85,7 +85,8 @@ export async function updateZone(
 
 /**
  * Follows CNAME records to the final name and finds its zone. A CNAME synthesized from a wildcard
- * is not followed: it points to the nodes, and a record at the name itself overrides it (RFC 4592).
+ * is not followed: that CNAME points to the Piko nodes, and a TXT record created at the exact name
+ * overrides the wildcard (RFC 4592).
  */
 async function resolveNameAndZone(
   startName: string,
@@ -140,12 +141,12 @@ async function exchange(
 ): Promise<DnsResponse> {
   const message = writeMessage({ id: randomInt(65_536), ...request })
   const { bytes, mac } = signMessage(message, target, Date.now())
-  const received = await send(target.server, bytes, signal)
+  const receivedBytes = await send(target.server, bytes, signal)
   try {
-    const response = readResponse(received)
+    const response = readResponse(receivedBytes)
     const signatureError = verifySignature(response, target, {
       requestMac: mac,
-      dateMs: Date.now(),
+      wallClockMs: Date.now(),
     })
     if (signatureError === undefined) return response
     throw new Error(signatureError)
@@ -164,11 +165,11 @@ async function send(server: HostPort, message: Buffer, signal: AbortSignal): Pro
     socket.destroy(new Error("timed out waiting for the server's response")),
   )
   socket.write(Buffer.concat([writeUint16s(message.length), message]))
-  let received = Buffer.of()
+  let receivedBytes = Buffer.of()
   for await (const chunk of socket as AsyncIterable<Buffer>) {
-    received = Buffer.concat([received, chunk])
-    const end = received.length < 2 ? Infinity : 2 + received.readUInt16BE(0)
-    if (received.length >= end) return received.subarray(2, end)
+    receivedBytes = Buffer.concat([receivedBytes, chunk])
+    const end = receivedBytes.length < 2 ? Infinity : 2 + receivedBytes.readUInt16BE(0)
+    if (receivedBytes.length >= end) return receivedBytes.subarray(2, end)
   }
   throw new Error('the server closed the connection without a response')
 }

@@ -15,11 +15,14 @@ import { writeUint16s, writeName, writeRecord, type DnsRecord } from '../dns/dns
 export const MESSAGE_BYTES_MAX = 1_232
 /** The maximum UDP response size for clients without EDNS (RFC 1035 §2.3.4). */
 const NON_EDNS_BYTES_MAX = 512
-/** A query carries at most an OPT record, a signature and the SOA record of an IXFR. */
+/**
+ * The maximum number of resource records in a query: an OPT record, a signature, and the SOA record
+ * of an incremental zone transfer (IXFR).
+ */
 const QUERY_RECORDS_MAX = 3
 /**
- * The maximum number of challenges served at once; the oldest are evicted. At most eight orders run
- * concurrently.
+ * The maximum number of challenges served at once; the oldest are evicted. The limit is ample,
+ * because at most eight certificate orders run concurrently.
  */
 export const TXT_VALUES_MAX = 64
 
@@ -134,8 +137,8 @@ export class ChallengeZones {
       return undefined
     }
     const query = readQuery(bytes)
-    const isQuery = (bytes.readUInt16BE(2) & FLAG.opcode) >> 11 === OPCODE.query
-    const result = isQuery ? this.resolve(query) : { code: RCODE.notImplemented }
+    const hasQueryOpcode = (bytes.readUInt16BE(2) & FLAG.opcode) >> 11 === OPCODE.query
+    const result = hasQueryOpcode ? this.resolve(query) : { code: RCODE.notImplemented }
     return writeResponse(bytes, query, result, transport)
   }
 

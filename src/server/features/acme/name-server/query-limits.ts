@@ -62,24 +62,24 @@ export class QueryLimits {
    * The reader accepts chunks of any size, and must not be called again after it returns `isLast`.
    */
   createStreamReader(address: string): (chunk: Buffer, nowMs: number) => StreamReply {
-    let buffered = Buffer.of()
+    let bufferedBytes = Buffer.of()
     let queryCount = 0
     return (chunk, nowMs) => {
       const output: Buffer[] = []
       const buildReply = (isLast: boolean) => ({ bytes: Buffer.concat(output), isLast })
-      for (buffered = Buffer.concat([buffered, chunk]); buffered.length >= 2;) {
-        const end = 2 + buffered.readUInt16BE(0)
+      for (bufferedBytes = Buffer.concat([bufferedBytes, chunk]); bufferedBytes.length >= 2;) {
+        const end = 2 + bufferedBytes.readUInt16BE(0)
         if (end > 2 + MESSAGE_BYTES_MAX) return buildReply(true)
-        if (buffered.length < end) break
-        const isAllowed = this.tcpCounter.add(nowMs) <= QUERIES_PER_SECOND
-        if (!isAllowed) this.onLimitExceeded(address)
-        const response = isAllowed
-          ? this.zones.respond(buffered.subarray(2, end), 'tcp')
+        if (bufferedBytes.length < end) break
+        const isWithinRateLimit = this.tcpCounter.add(nowMs) <= QUERIES_PER_SECOND
+        if (!isWithinRateLimit) this.onLimitExceeded(address)
+        const response = isWithinRateLimit
+          ? this.zones.respond(bufferedBytes.subarray(2, end), 'tcp')
           : undefined
         if (response === undefined) return buildReply(true)
         output.push(writeUint16s(response.length), response)
         if (++queryCount === CONNECTION_QUERIES_MAX) return buildReply(true)
-        buffered = buffered.subarray(end)
+        bufferedBytes = bufferedBytes.subarray(end)
       }
       return buildReply(false)
     }

@@ -22,8 +22,8 @@ import { getChallengeTypes, createNameSources } from './wanted-names.ts'
 
 const TICK_MS = 250
 /**
- * The delay before the order plan is recomputed, as a multiple of the last computation's duration.
- * This limits planning to 2 % of wall-clock time.
+ * The delay before the order plan is recomputed, as a multiple of the time that the last
+ * computation took. This limits planning to 2 % of wall-clock time.
  */
 const PLAN_DELAY_FACTOR = 50
 /** The maximum number of concurrent jobs in each job category. */
@@ -245,8 +245,11 @@ export class CertificateManager {
   }
 
   private warn(message: string, logFields: Readonly<Record<string, string>>): void {
-    const isNew = this.warningFilter.isNew(message + (logFields['reason'] ?? ''), performance.now())
-    if (isNew) this.logger.warn(message, logFields)
+    const isNewWarning = this.warningFilter.isNew(
+      message + (logFields['reason'] ?? ''),
+      performance.now(),
+    )
+    if (isNewWarning) this.logger.warn(message, logFields)
   }
 }
 

@@ -28,8 +28,8 @@ const ARI_RETRY = { minMs: 60_000, factor: 3, count: 4 } as const
 
 interface FailureClass {
   /**
-   * Whether the failure counts against a CA rate limit, as a failed validation or an issued but
-   * unusable certificate does.
+   * Whether the failure counts against a CA rate limit. Examples are a failed validation and a
+   * certificate that was issued but is unusable.
    */
   readonly isValidationFailure?: true
   /** Whether the failure is specific to the challenge type, so that another type may succeed. */
@@ -94,7 +94,7 @@ export function toFailureUpdate(
 
 function classifyFailure(acmeError: AcmeError | undefined): FailureClass {
   if (acmeError === undefined) return {}
-  // No HTTP status means that the CA did not reject a request, but marked the order as invalid.
+  // A `refused` error without an HTTP status means that the CA marked the order itself as invalid.
   if (acmeError.code === 'refused' && acmeError.status === undefined)
     return FAILURE_CLASSES.validation
   return isPermanent(acmeError) ? { isOrderSpecific: true } : FAILURE_CLASSES[acmeError.code]

@@ -24,7 +24,7 @@ test('OrderLease: the lease is held while renewals succeed, and is given up befo
   expect(signal.aborted).toBe(true)
 })
 
-test('OrderLease: the local lease term ends when another node acquires the lease', async () => {
+test('OrderLease: a node stops acting as the lease holder when another node acquires the lease', async () => {
   const lease = leaseOf(vi.fn().mockResolvedValueOnce(true).mockResolvedValue(false))
   const signal = await lease.acquireOrRenew()
   vi.advanceTimersByTime(LEASE_TTL_MS / 2)

@@ -198,7 +198,7 @@ test('OrderPlan: includes the login host even though it has no endpoint', () => 
   expect(names({ flags, allowsWildcards: true })).toEqual(['*.piko.test'])
 })
 
-test('OrderPlan: configured hostnames get priority within the CA rate limit, and their orders and all renewals are never deferred', () => {
+test('OrderPlan: configured hostnames use the weekly certificate budget first, and the budget never defers configured hostnames or renewals', () => {
   const scene = {
     yaml: 'proxy: {hosts: [{host: www.piko.test, endpoint: a}]}',
     online: ['a', 'b', 'old'],
@@ -229,7 +229,8 @@ test.each([
   [FAILING_NAMES_MAX - 1, 'pending'],
   [FAILING_NAMES_MAX, 'deferred'],
 ])(
-  "OrderPlan: when orders fail for %i of a tenant's claimed hosts, its next hostname is %s",
+  "OrderPlan: when orders fail for %i of a tenant's claimed hosts, the order for " +
+    'its next hostname is %s',
   (count, state) => {
     const failing = Array.from({ length: count }, (_, i) => `made-up-${i}.test`)
     const claims = [...failing, 'next.test'].map((host) => [hostKey(host), keyOf('x/a')])

@@ -97,9 +97,9 @@ export class OrderPlan {
   }
 
   /**
-   * Returns the entries for the node's certificate monitoring. An ineligible host name is included
-   * only if it once had a certificate. Otherwise a listener could trigger an alert just by choosing
-   * an invalid name.
+   * Returns the entries for the node's certificate monitoring. A host name for which no certificate
+   * can be ordered is included only if it had a certificate before. Otherwise a listener could
+   * trigger an alert just by choosing an invalid name.
    */
   listCertificates(): ListedCertificate[] {
     const plannedCertificates = Array.from(this.names.values(), (entry) => {
@@ -128,9 +128,9 @@ export class OrderPlan {
   private buildBudget(): WeeklyBudget {
     const budget = loadBudget(this.sources, this.nowMs)
     for (const entry of this.names.values()) {
-      const isFailing =
+      const isFirstOrderFailing =
         entry.source === 'endpoint' && !entry.isRenewal && getState(entry) === 'failing'
-      if (isFailing) budget.recordFailingOrder(entry.tenantId)
+      if (isFirstOrderFailing) budget.recordFailingOrder(entry.tenantId)
     }
     return budget
   }

@@ -210,13 +210,14 @@ export class OrderRunner {
   }
 
   private getSolver(type: ChallengeType): ChallengeSolver {
-    const isExternal = type === 'dns-01' && this.node.config.acme.dns.bindAddr === undefined
-    return isExternal ? this.dnsSolver : new RecordSolver(type, this.node)
+    const usesExternalDns = type === 'dns-01' && this.node.config.acme.dns.bindAddr === undefined
+    return usesExternalDns ? this.dnsSolver : new RecordSolver(type, this.node)
   }
 
   /**
-   * Saves the certificate, then the progress. The certificate is written even if the lease has been
-   * lost, since it is valid either way. `computeStatus` handles a crash between the two writes.
+   * Saves the certificate, then the order state. The certificate is written even if the lease has
+   * been lost, since it is valid either way. `computeStatus` handles a crash between the two
+   * writes.
    */
   private async recordSuccess(
     attempt: OrderAttempt,
@@ -284,8 +285,9 @@ export class OrderRunner {
   }
 
   /**
-   * Saves the order state, unless the lease has been lost. The record is kept until the certificate
-   * has expired, the 7-day rate limit window has ended, and a day has passed since the next retry.
+   * Saves the order state, unless the lease has been lost. The record expires at the latest of
+   * three times: the certificate's expiry, the end of the 7-day rate limit window, and one day
+   * after the next scheduled retry.
    */
   private async saveProgress(
     attempt: OrderAttempt,

@@ -19,10 +19,10 @@ const RETRY_BACKOFF = { minMs: 5_000, factor: 3, maxMs: HOUR_MS } as const
  * The retry delays after consecutive failed validations. Once the list is exhausted, the delay is
  * one day.
  *
- * Let's Encrypt allows 5 failures per host name per hour, refilling one every 12 minutes. It pauses
- * a host name after 1,152 consecutive failures, refilling one per day. The first delays are short
- * so that every challenge type is tried soon. The schedule always leaves room for one manual retry
- * by an operator.
+ * Let's Encrypt allows 5 failures per host name per hour, and after that one every 12 minutes. It
+ * also suspends issuance for a host name after 1,152 consecutive failures; that allowance recovers
+ * by one per day. The first delays are short so that every challenge type is tried soon. The
+ * schedule always leaves room for one manual retry by an operator.
  */
 const VALIDATION_DELAYS_MS = [
   5_000,
@@ -32,8 +32,9 @@ const VALIDATION_DELAYS_MS = [
 ]
 
 /**
- * The minimum age of a certificate before it is renewed. Capped at a third of the validity that
- * remained on receipt. The CA can override this minimum by suggesting an earlier renewal window.
+ * The minimum age of a certificate before it is renewed. Capped at a third of the validity that was
+ * left when Piko received the certificate. The CA can override this minimum by suggesting an
+ * earlier renewal window.
  */
 const RENEWAL_AGE_MIN_MS = 6 * HOUR_MS
 
@@ -46,8 +47,8 @@ const RENEWAL_AGE_MIN_MS = 6 * HOUR_MS
 const EARLY_RENEWAL_AGES_MS = [0, 10 * MINUTE_MS, HOUR_MS]
 
 /**
- * Certificates with a shorter lifetime than this are renewed halfway through it, as Let's Encrypt
- * recommends.
+ * A certificate whose lifetime is below this threshold is renewed halfway through its lifetime, as
+ * Let's Encrypt recommends.
  */
 const SHORT_LIFETIME_MS = 10 * DAY_MS
 
@@ -82,11 +83,13 @@ export function computeStatus<Certificate extends Validity>(
   if (savedProgress?.directory !== directory) return { certificate, isRenewal, progress: undefined }
   // If a node crashed right after storing the certificate, the saved state still describes the
   // completed order. That order must not be resumed.
-  const isDone = isRenewal && savedProgress.replacesMs !== certificate.notAfterMs
+  const isSavedOrderComplete = isRenewal && savedProgress.replacesMs !== certificate.notAfterMs
   return {
     certificate,
     isRenewal,
-    progress: isDone ? resetProgressAfterIssuance(savedProgress, certificate) : savedProgress,
+    progress: isSavedOrderComplete
+      ? resetProgressAfterIssuance(savedProgress, certificate)
+      : savedProgress,
   }
 }
 

@@ -280,8 +280,9 @@ export function readStatus(
 }
 
 /**
- * Whether to fall back from a wildcard certificate to per-host certificates. True if the wildcard's
- * orders keep failing and its certificate is missing or in the last sixth of its lifetime.
+ * Whether to fall back from a wildcard certificate to per-host certificates. This requires that the
+ * wildcard's orders keep failing. In addition, the wildcard certificate must be missing or in the
+ * last sixth of its lifetime.
  */
 function shouldFallBackToPerHost(
   { certificate, progress }: HostCertificateStatus,
@@ -319,7 +320,10 @@ function getConfiguredNames({
   ]
 }
 
-/** Returns the DNS label that a `{1}` host rule maps to this endpoint, or '' if there is none. */
+/**
+ * Returns the DNS label that yields this endpoint ID when substituted for `{1}` in the host rule,
+ * or '' if there is none.
+ */
 function findLabel({ endpoint }: HostRule, endpointId: string): string {
   const parts = endpoint.split(LABEL_PLACEHOLDER)
   const length = (endpointId.length - parts.join('').length) / (parts.length - 1)

@@ -32,21 +32,21 @@ interface WeeklyBudgetOptions {
    * `limitPerDomain`.
    */
   readonly isShared: (domain: string) => boolean
-  /** The number of names that have a PROGRESS record. */
+  /** The number of host names that have a stored order state (PROGRESS_RECORD). */
   readonly nameCount: number
   readonly nowMs: number
 }
 
 /**
  * Rate-limits certificate orders for new endpoint host names, so that agents cannot exhaust the
- * CA's rate limits. The usage is rebuilt from the PROGRESS records each time, so it is the same on
- * every node and survives restarts. Renewals are exempt.
+ * CA's rate limits. The usage is rebuilt from the stored order states each time, so it is the same
+ * on every node and survives restarts. Renewals are exempt.
  */
 export class WeeklyBudget {
   private readonly options: WeeklyBudgetOptions
   /**
    * The number of host names admitted in the last 7 days, and the earliest admission time. Tracked
-   * per domain, and per domain and tenant.
+   * for each domain and for each (domain, tenant) pair.
    */
   private readonly usage = new Map<string, { count: number; firstMs: number }>()
   private readonly failingCounts = new Map<string, number>()

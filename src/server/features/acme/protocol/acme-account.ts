@@ -169,8 +169,8 @@ export class AcmeAccount {
   }
 
   /**
-   * Registers the account. Looks it up first, because some CAs accept an external account binding
-   * only once.
+   * Registers the account. First checks whether the account already exists, because some CAs accept
+   * an external account binding only once.
    */
   private async registerAccount(signal: AbortSignal): Promise<string> {
     const existingUrl = await this.lookUp(signal)

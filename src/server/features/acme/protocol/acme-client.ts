@@ -233,8 +233,8 @@ export class AcmeClient {
     try {
       return await this.completeOrder(order, placedOrder, job)
     } catch (error) {
-      const isUnusable = error instanceof AcmeError && error.code === 'certificate'
-      if (order.status === 'valid' && isUnusable) return undefined
+      const isCertificateUnusable = error instanceof AcmeError && error.code === 'certificate'
+      if (order.status === 'valid' && isCertificateUnusable) return undefined
       throw error
     }
   }

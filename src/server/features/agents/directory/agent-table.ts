@@ -84,8 +84,9 @@ export class AgentRow {
   }
 
   /**
-   * Whether the agent appears in the list. An enrolled agent appears only while it has a record,
-   * although its tunnels may be reported before the record arrives or after it is deleted.
+   * Whether the agent appears in the list. An enrolled agent appears only while its record exists.
+   * Tunnels alone are not enough, since they may be reported before the record arrives or after the
+   * record is deleted.
    */
   get isListed(): boolean {
     return !this.isEnrolled || this.record !== undefined
@@ -117,8 +118,11 @@ export class AgentRow {
     const labels = new Set(formatLabels(assignedLabels))
     for (const listener of listeners) {
       for (const label of getListenerLabels(listener)) {
-        const isAssigned = Object.hasOwn(assignedLabels, label.slice(0, label.indexOf('=')))
-        if (!isAssigned) labels.add(label)
+        const isOverriddenByAssignedLabel = Object.hasOwn(
+          assignedLabels,
+          label.slice(0, label.indexOf('=')),
+        )
+        if (!isOverriddenByAssignedLabel) labels.add(label)
       }
     }
     return [...labels]
@@ -148,7 +152,7 @@ export class AgentRow {
  * An in-memory table of all agents in the cluster, kept on every node. Each row has two sources:
  *
  *     the feeds of all processes ───▶ presences, lastKnown ─┐
- *     records: AGENT, LAST_SEEN ────▶ record, lastKnown ────┴─▶ AgentRow
+ *     records: agent, last-seen ────▶ record, lastKnown ────┴─▶ AgentRow
  *
  * An enrolled agent is kept as long as its record exists. An agent with an ordinary token has no
  * record: it is kept for a limited time after its last tunnel closes, and is lost if all nodes
@@ -195,7 +199,9 @@ export class AgentTable {
     yield batch
   }
 
-  /** Updates the row of an enrolled agent after its AGENT or LAST_SEEN record has changed. */
+  /**
+   * Updates the row of an enrolled agent after its agent record or last-seen record has changed.
+   */
   updateFromRecords(
     name: AgentName,
     record: AgentRecord | undefined,
@@ -203,10 +209,11 @@ export class AgentTable {
     candidate?: AgentRecord,
   ): void {
     const row = this.getOrCreateRow(toAgentDirectoryId({ ...name, isEnrolled: true }))
-    // Skip the update if nothing has changed. At startup, the AGENT and LAST_SEEN records are both
-    // loaded before the first change notification, so the second notification is redundant.
-    const isSame = row.enrolledRecord === record && row.candidate === candidate
-    if (record !== undefined && isSame && row.savedAtMs === savedLastSeen?.atMs) return
+    // Skip the update if nothing has changed. At startup, the agent record and the last-seen record
+    // are both loaded before the first change notification, so the second notification is
+    // redundant.
+    const areRecordsUnchanged = row.enrolledRecord === record && row.candidate === candidate
+    if (record !== undefined && areRecordsUnchanged && row.savedAtMs === savedLastSeen?.atMs) return
     row.enrolledRecord = record
     row.candidate = candidate
     row.savedAtMs = savedLastSeen?.atMs ?? 0
@@ -293,21 +300,23 @@ class EndpointIndex {
   private readonly rows = new Map<string, AgentRow | Set<AgentRow>>()
 
   get(endpointId: string): Iterable<AgentRow> {
-    const existing = this.rows.get(endpointId)
-    if (existing === undefined) return []
-    return existing instanceof Set ? existing : [existing]
+    const existingRows = this.rows.get(endpointId)
+    if (existingRows === undefined) return []
+    return existingRows instanceof Set ? existingRows : [existingRows]
   }
 
   add(endpointId: string, row: AgentRow): void {
-    const existing = this.rows.get(endpointId) ?? row
-    if (existing instanceof Set) existing.add(row)
-    else this.rows.set(endpointId, existing === row ? row : new Set([existing, row]))
+    const existingRows = this.rows.get(endpointId) ?? row
+    if (existingRows instanceof Set) existingRows.add(row)
+    else this.rows.set(endpointId, existingRows === row ? row : new Set([existingRows, row]))
   }
 
   delete(endpointId: string, row: AgentRow): void {
-    const existing = this.rows.get(endpointId)
-    const isLast =
-      existing instanceof Set ? existing.delete(row) && existing.size === 0 : existing === row
-    if (isLast) this.rows.delete(endpointId)
+    const existingRows = this.rows.get(endpointId)
+    const wasLastRow =
+      existingRows instanceof Set
+        ? existingRows.delete(row) && existingRows.size === 0
+        : existingRows === row
+    if (wasLastRow) this.rows.delete(endpointId)
   }
 }

@@ -67,7 +67,7 @@ test.each([
   }
 })
 
-test('DuplicateDetector: flags a cloned agent once a token renewal identifies its machine, and clears the flag when it disconnects', async () => {
+test('DuplicateDetector: flags a cloned agent once a token renewal identifies its machine, and clears the flag when the clone disconnects', async () => {
   const { open, round, raised } = cluster(2)
   const first = tunnelOf({ machine: undefined })
   open(0, first)

@@ -6,8 +6,8 @@ import type { AgentName } from '../agent-record.ts'
 export interface LastSeen {
   /**
    * The last-seen time. For an offline agent, this is when its last tunnel closed. For an online
-   * agent, it is when the newest tunnel opened (in a change feed) or when the entry was saved (in a
-   * record).
+   * agent, a change feed reports when the newest tunnel opened, and a stored record holds the time
+   * of the save.
    */
   readonly atMs: number
   readonly version: string
@@ -44,7 +44,7 @@ const parseShape = shapeValidator({
 
 /**
  * When each enrolled agent was last seen, keyed by `agentKey`. It is a separate record so that its
- * frequent writes can never overwrite an approval or a removal in the AGENT record.
+ * frequent writes can never overwrite an approval or a removal in the agent record.
  */
 export const LAST_SEEN = defineRecordKind<LastSeen>({
   name: 'agent-sighting',

@@ -51,8 +51,8 @@ interface LocalAgent {
 const DISCONNECTED_AGENTS_MAX = 20_000
 
 /**
- * The maximum number of machines that a process reports per agent. Two are enough to detect a
- * clone.
+ * The maximum number of machines that a process reports per agent. A low limit is safe, because two
+ * machines are enough to detect a clone.
  */
 const MACHINES_MAX = 8
 
@@ -80,9 +80,9 @@ export class LocalAgents {
   /** Registers a tunnel. Call the returned function when the tunnel closes. */
   addTunnel(tunnel: Tunnel): () => void {
     const id = getAgentDirectoryId(tunnel)
-    const existing = this.entries.get(id)
-    if (existing?.tunnels.size === 0) this.disconnectedCount -= 1
-    const entry = existing ?? { tunnels: new Set(), serial: 0, lastClosed: undefined }
+    const existingEntry = this.entries.get(id)
+    if (existingEntry?.tunnels.size === 0) this.disconnectedCount -= 1
+    const entry = existingEntry ?? { tunnels: new Set(), serial: 0, lastClosed: undefined }
     entry.tunnels.add(tunnel)
     const { agentPublicKey, agentMachine } = tunnel.grant ?? {}
     if (agentPublicKey !== undefined && agentMachine === undefined)
@@ -131,9 +131,9 @@ export class LocalAgents {
         const machine = getTunnelMachine(tunnel)
         if (machine === undefined || !tunnel.isActive) continue
         const quietForMs = nowMs - tunnel.lastReceivedMs
-        const existing = spans.get(machine)
-        if (existing !== undefined && existing.quietForMs <= quietForMs) continue
-        const openForMs = existing?.openForMs ?? nowMs - tunnel.openedAtMs
+        const existingEntry = spans.get(machine)
+        if (existingEntry !== undefined && existingEntry.quietForMs <= quietForMs) continue
+        const openForMs = existingEntry?.openForMs ?? nowMs - tunnel.openedAtMs
         spans.set(machine, { id, machine, address: getRemoteIp(tunnel), openForMs, quietForMs })
       }
       return [...spans.values()].slice(0, MACHINES_MAX)
@@ -155,14 +155,14 @@ export class LocalAgents {
       if (serial <= afterSerial) continue
       const openTunnels = [...tunnels]
       const newestTunnel = openTunnels.at(-1)
-      const current =
+      const currentLastSeen =
         newestTunnel && toLastSeen(newestTunnel, newestTunnel.stats().connectedAtMs, openTunnels)
       const machine = summarizeMachines(openTunnels.map(getTunnelMachine))
       yield {
         id,
         serial,
         tunnels: openTunnels.length,
-        sighting: current ?? (lastClosed as LastSeen),
+        sighting: currentLastSeen ?? (lastClosed as LastSeen),
         machine,
       }
     }

@@ -19,8 +19,8 @@ export const SEVERAL_MACHINES = '*'
 /**
  * Identifies the machine behind a tunnel: the ID that the agent sent with its token request, or
  * else its address. The ID is preferred, because one machine can have several addresses. Returns
- * undefined for an ordinary token, and for a token issued by a 0.3.0 node, which does not say
- * whether the agent sent an ID.
+ * undefined if the agent is not enrolled. Also returns undefined if a 0.3.0 node issued the token,
+ * because those tokens do not say whether the agent sent an ID.
  */
 export function getMachineId(reportedId: string | undefined, address: string): string | undefined {
   return reportedId === '' ? `at ${address}` : reportedId
@@ -28,7 +28,7 @@ export function getMachineId(reportedId: string | undefined, address: string): s
 
 /**
  * Whether two machine IDs refer to different machines. Agents newer than 0.3.0 append `--` and a
- * directory-specific suffix to the ID. An ID without the suffix matches the same ID with one,
+ * directory-specific suffix to the ID. `<id>` and `<id>--<suffix>` count as the same machine,
  * because an old and a new agent may run side by side during an upgrade.
  */
 export function areDifferentMachines(a: string, b: string): boolean {

@@ -36,7 +36,10 @@ export interface EnrollmentRequest {
  * otherwise.
  */
 export interface EnrollmentRejection extends Pick<LocalReply, 'status' | 'error'> {
-  /** Response headers. The name is part of the `agents.enroll` RPC, so it must not change. */
+  /**
+   * Response headers. The property name `fields` is part of the `agents.enroll` RPC, so it must not
+   * change.
+   */
   readonly fields?: ReplyHeaders
 }
 
@@ -149,7 +152,7 @@ function admitNew(request: EnrollmentRequest, joinKey: JoinKey, context: Admissi
 
 /**
  * Re-enrolls a re-imaged device. Only the key pair changes: the agent keeps its labels, endpoint
- * patterns and join key, so no join key use is consumed.
+ * patterns and join key, so the join key's use count does not increase.
  */
 function admitReimaged(
   request: EnrollmentRequest,
@@ -166,8 +169,8 @@ function admitReimaged(
   const { key, agent } = existingAgent
   const replacedPublicKey = agent.publicKey
   if (!context.isOffline(replacedPublicKey)) return createStillOnlineRejection(name)
-  // Only the old device has an enrollment receipt. It needs approval, so that it cannot displace
-  // its replacement.
+  // A re-imaged device has no enrollment receipt, so a request with a receipt comes from the old
+  // device. Require approval in that case, so that the old device cannot displace its replacement.
   if (reenrollPolicy === 'allow' && agent.state === 'approved' && receipt === undefined) {
     return { key, agent: { ...agent, publicKey }, replaces: replacedPublicKey }
   }

@@ -17,7 +17,7 @@ export function getEnrollmentId({ key, agent }: EnrolledAgent): string {
   return `${key} ${agent.enrolledAtMs} ${agent.publicKey}`
 }
 
-/** An in-memory index of the AGENT records by name, public key, endpoint and join key. */
+/** An in-memory index of the agent records by name, public key, endpoint and join key. */
 export class AgentIndex {
   private readonly tenants: TenantDirectory
   private readonly agents = new Map<string, AgentRecord>()
@@ -102,16 +102,17 @@ export class AgentIndex {
 
   /**
    * Returns a function that counts how often a join key has been used. The count is derived, not
-   * stored: it is the number of current and deleted (CLEARED) agents that enrolled with the key.
-   * The function sees later changes to this index, but uses a snapshot of the CLEARED records.
+   * stored: it is the number of current and deleted agents that enrolled with the key.
+   * The function sees later changes to this index, but uses a snapshot of the deleted agents'
+   * tombstones.
    */
   createUseCounter(records: Pick<RecordStore, 'list'>): (joinKeyId: string) => number {
     const clearedCounts = new Map<string, number>()
     for (const { key: id, value } of records.list(AGENT_TOMBSTONE)) {
       const key = id.slice(0, id.indexOf(' '))
       const agent = this.agents.get(key)
-      // The CLEARED record is written before the AGENT record is deleted. Avoid counting the agent
-      // twice.
+      // The tombstone is written before the agent record is deleted, so both may exist. Avoid
+      // counting the agent twice.
       if (agent !== undefined && getEnrollmentId({ key, agent }) === id) continue
       clearedCounts.set(value.joinKeyId, (clearedCounts.get(value.joinKeyId) ?? 0) + 1)
     }

@@ -172,7 +172,7 @@ async function approve(node: NodeServices, key: string, fingerprintClause: strin
 }
 
 /**
- * Approves an agent that has no AGENT record for its key pair yet. Its name and endpoints are not
+ * Approves an agent that has no agent record for its key pair yet. Its name and endpoints are not
  * reserved, so the enrollment must go through the registrar node.
  */
 async function approveCandidate(node: NodeServices, key: string, agent: AgentRecord) {
@@ -273,8 +273,8 @@ async function clear({ records }: NodeServices, key: string): Promise<WriteResul
   }
   const { joinKeyId } = agent
   const joinKeyExpiresAtMs = Math.max(nowMs, records.get(JOIN_KEY, joinKeyId)?.value.endsAtMs ?? 0)
-  // Write the CLEARED marker first, so that a crash between the two writes cannot decrease the join
-  // key's use count. The marker expires one day after the join key.
+  // Write the agent's tombstone first, so that a crash between the two writes cannot decrease the
+  // join key's use count. The tombstone expires one day after the join key.
   const clearedMarker = { value: { joinKeyId }, expiresAtMs: joinKeyExpiresAtMs + DAY_MS }
   const markerResult = await records.compareAndSet(
     AGENT_TOMBSTONE,

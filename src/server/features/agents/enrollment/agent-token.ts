@@ -73,9 +73,9 @@ export function verifyAgentToken(
   if (!token.startsWith(TOKEN_PREFIX)) return undefined
   const [header = '', payload = '', ...rest] = token.split('.')
   const keyId = HEADER_PATTERN.exec(Buffer.from(header, 'base64url').toString())?.[1] ?? ''
-  const isSigned = keys.verify(keyId, `${header}.${payload}`, rest.join('.'))
-  if (isSigned !== true)
-    return isSigned === undefined ? NOT_YET_REPLICATED : { refused: 'invalid-token' }
+  const isSignatureValid = keys.verify(keyId, `${header}.${payload}`, rest.join('.'))
+  if (isSignatureValid !== true)
+    return isSignatureValid === undefined ? NOT_YET_REPLICATED : { refused: 'invalid-token' }
   const { sub, iat, exp, piko } = unverifiedClaims(token) as AgentClaims
   if (exp * 1_000 <= nowMs) return { refused: 'expired-token' }
   const key = agentKey({ tenantId: piko.tenant_id ?? '', name: sub })

@@ -35,7 +35,7 @@ export const IS_ONLINE_CALL = defineCall<string, boolean>({
   merge: (results) => results.includes(true),
 })
 
-/** An accepted enrollment. It counts as applied once its AGENT record has been written. */
+/** An accepted enrollment. It counts as applied once its agent record has been written. */
 interface LedgerEntry extends EnrolledAgent {
   readonly address: string
   /** For a re-imaged device: the public key being replaced. */
@@ -69,8 +69,8 @@ export const ENROLLMENT_LEDGER = defineRecordKind<LedgerBatch>({
 })
 
 /**
- * The TTL of a batch in the ledger. It must be shorter than the lifetime of a CLEARED marker (a day
- * or more), or a deleted agent's entry would look unapplied and be written again. An entry that
+ * The TTL of a batch in the ledger. It must be shorter than the lifetime of an agent tombstone (a
+ * day or more), or a deleted agent's entry would look unapplied and be written again. An entry that
  * expires before it is applied does no harm, because its agent never received a success response.
  */
 const BATCH_TTL_MS = 3_600_000
@@ -89,15 +89,16 @@ type EnrollmentOutcomes = readonly (EnrollmentRejection | undefined)[]
 type EnrollmentDecision = Admission | EnrollmentRejection | undefined
 
 /**
- * Decides enrollments so that no name, endpoint or join key use is ever granted twice.
+ * Accepts or rejects enrollments, ensuring that no name or endpoint is granted twice and that no
+ * join key exceeds its use limit.
  *
- * A decision depends on all AGENT records, but a compare-and-set covers only one record. Every
+ * A decision depends on all agent records, but a compare-and-set covers only one record. Every
  * enrollment therefore goes through a single record, the ledger, which acts as a write-ahead log
  * holding one batch:
  *
  *     read the ledger ─▶ apply its batch ─▶ decide ─▶ swap in the new batch ─▶ apply it
  *
- * Applying a batch means writing the AGENT record of each entry. This is idempotent, and any node
+ * Applying a batch means writing the agent record of each entry. This is idempotent, and any node
  * may do it. A node decides only after the previous batch has been applied, so it sees all earlier
  * enrollments.
  *
@@ -141,8 +142,8 @@ export class EnrollmentLedger {
   /**
    * Processes as many requests from the start of the list as fit in one batch. Resolves once the
    * accepted agents' records are written. Rejects if a write or an RPC fails, or if the
-   * compare-and-set keeps conflicting with other nodes. A batch that is already in the ledger still
-   * takes effect after a rejection.
+   * compare-and-set keeps conflicting with other nodes. A batch that is already in the ledger takes
+   * effect even if the promise rejects.
    */
   async enroll(requests: readonly EnrollmentRequest[]): Promise<EnrollmentOutcomes> {
     const { records, nodeId } = this.node
@@ -293,8 +294,8 @@ export class EnrollmentLedger {
   }
 
   /**
-   * Whether the entry's AGENT record still has to be written. False for a deleted agent, even if a
-   * clock jump has just expired its CLEARED marker. Also false if the agent's tenant was deleted.
+   * Whether the entry's agent record still has to be written. False for a deleted agent, even if a
+   * clock jump has just expired its tombstone. Also false if the agent's tenant was deleted.
    */
   private isUnapplied(entry: LedgerEntry): boolean {
     const { records, tenants } = this.node
@@ -314,7 +315,7 @@ export class EnrollmentLedger {
   }
 
   /**
-   * Writes the AGENT records that are still missing. The node whose write succeeds emits the
+   * Writes the agent records that are still missing. The node whose write succeeds emits the
    * enrollment event.
    */
   private async applyEntries(entries: readonly LedgerEntry[]): Promise<void> {
@@ -366,8 +367,8 @@ export class EnrollmentLedger {
   private async syncFromOlderNodes(): Promise<void> {
     const { records, table } = this.node
     if (this.primary.database !== undefined) return
-    const isOlder = (id: string) => table.node(id)?.features.has('votes') === false
-    const olderNodeIds = this.primary.nodeOrder.peers().filter(isOlder)
+    const runsOlderRelease = (id: string) => table.node(id)?.features.has('votes') === false
+    const olderNodeIds = this.primary.nodeOrder.peers().filter(runsOlderRelease)
     await Promise.all(olderNodeIds.map(async (id) => records.catchUp(id)))
   }
 }

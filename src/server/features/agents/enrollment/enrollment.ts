@@ -37,7 +37,7 @@ const ROTATION_CHECK_INTERVAL_MS = 10_000
  * Gives each agent its own identity. An agent enrolls its key pair once, using a join key. After
  * that it signs challenges with the key pair and gets short-lived tokens in return.
  *
- *     upstream port ─▶ TokenExchange ─▶ Registrar ─▶ EnrollmentLedger ─▶ AGENT records
+ *     upstream port ─▶ TokenExchange ─▶ Registrar ─▶ EnrollmentLedger ─▶ agent records
  *           └────────▶ verifyAgentToken ─▶ AgentIndex ◀──────────────────────┘
  *
  * Every process issues and verifies tokens locally. Only a new enrollment involves another node.

@@ -91,7 +91,7 @@ const createdJoinKeySchema = object('CreatedJoinKey', 'The new join key.', {
   ...WRITE_RESULT_PROPERTIES,
 })
 
-const request = object('JoinKeyRequest', 'The settings of the join key to create.', {
+const joinKeyRequestSchema = object('JoinKeyRequest', 'The settings of the join key to create.', {
   names: nonEmpty(text(NAMES_HELP, { maxLength: 64 })),
   listen: optional(
     nonEmpty(list(`${LISTEN_HELP} Defaults to \`{name}\` and \`{name}--*\`.`, text('A pattern.'))),
@@ -118,7 +118,7 @@ const request = object('JoinKeyRequest', 'The settings of the join key to create
 type JoinKeyDocument = InferValue<typeof joinKeySchema>
 export type JoinKeysDocument = InferValue<typeof joinKeyListSchema>
 export type CreatedJoinKeyDocument = InferValue<typeof createdJoinKeySchema>
-export type JoinKeyRequestDocument = InferValue<typeof request>
+export type JoinKeyRequestDocument = InferValue<typeof joinKeyRequestSchema>
 
 interface JoinKeyContext {
   readonly node: NodeServices
@@ -154,7 +154,7 @@ const createJoinKey = operation({
   description:
     'The node must have `state_dir` or `state_url` set, and authentication keys configured ' +
     'for the upstream port.',
-  body: request,
+  body: joinKeyRequestSchema,
   auditFields: ({ names, uses = 1, tenant = '' }) => ({ names, uses: String(uses), tenant }),
   response: createdJoinKeySchema,
   respond: async (context: JoinKeyContext, { body }) => {

@@ -61,7 +61,7 @@ export const JOIN_KEY = defineRecordKind<JoinKey>({
 
 /**
  * A tombstone for an agent that an operator has deleted, keyed by enrollment ID. It still counts as
- * a use of the join key, and stops the ledger from recreating the AGENT record.
+ * a use of the join key, and stops the ledger from recreating the agent record.
  */
 export const AGENT_TOMBSTONE = defineRecordKind({
   name: 'cleared-agent',

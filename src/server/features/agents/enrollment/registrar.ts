@@ -15,7 +15,7 @@ import type { EnrolledAgent, AgentIndex } from './agent-index.ts'
 /**
  * Prevents forwarding loops between nodes that disagree about which node is the registrar. An
  * enrollment RPC first goes to the local primary process, which forwards it to the registrar with
- * `hops: 1`. It is never forwarded twice.
+ * `hops: 1`. An RPC is never forwarded twice.
  */
 interface HopCount {
   readonly hops?: number | undefined
@@ -99,9 +99,9 @@ interface QueuedRequest {
  * the ledger in batches. Every primary process has a Registrar object, but on other nodes it only
  * forwards requests.
  *
- * Using a single node only avoids contention; the ledger guarantees correctness. If a request
- * cannot be processed, the agent gets a 503 with Retry-After and retries. If the registrar's clock
- * is skewed, each node processes the requests that it receives.
+ * The single registrar is only an optimization that avoids contention. The ledger guarantees
+ * correctness. If a request cannot be processed, the agent gets a 503 with Retry-After and retries.
+ * If the registrar's clock is skewed, each node processes the requests that it receives.
  */
 export class Registrar {
   readonly handlers: readonly CallHandler[]

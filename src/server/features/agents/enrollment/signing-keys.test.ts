@@ -78,7 +78,7 @@ test("an agent token is a JWT whose validity depends on its signature, its expir
   expect(verify(token)).toHaveProperty('refused')
 })
 
-test('an agent authentication challenge is valid for two minutes, and only with the keys that signed it', async () => {
+test('an agent authentication challenge is valid for two minutes, and fails verification with unrelated signing keys', async () => {
   const [{ keys }, other] = [await scene(), await scene()]
   const challenge = createChallenge(keys.getSigner(START_MS), START_MS)
   expect(isFreshChallenge(challenge, keys, START_MS + 2 * MINUTE_MS)).toBe(true)

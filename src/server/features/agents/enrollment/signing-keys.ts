@@ -5,8 +5,8 @@ import { defineRecordKind } from '../../../records/record-kind.ts'
 import type { RecordStore } from '../../../records/record-store.ts'
 
 /**
- * An HMAC key shared by all nodes, keyed by a random ID. The record has no TTL, so the key is still
- * available after any length of cluster downtime.
+ * An HMAC key shared by all nodes, stored under a random ID. The record has no TTL, so the key is
+ * still available after any length of cluster downtime.
  */
 export const SIGNING_KEY = defineRecordKind({
   name: 'agent-signing-key',

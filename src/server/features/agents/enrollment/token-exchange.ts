@@ -125,8 +125,8 @@ export class TokenExchange {
     if (!hasValidSignature(request)) return forbidden('invalid signature')
     if (enrolledAgent !== undefined) return enrolledAgent
     const hash = joinKey === undefined ? undefined : joinKeyHash(joinKey)
-    const claims = { platform: request.platform, receipt: parseReceipt(request.receipt) }
-    const enrollmentRequest = { name, publicKey, joinKeyHash: hash, address, ...claims }
+    const reportedDetails = { platform: request.platform, receipt: parseReceipt(request.receipt) }
+    const enrollmentRequest = { name, publicKey, joinKeyHash: hash, address, ...reportedDetails }
     return calls.call(nodeId, ENROLL_CALL, enrollmentRequest).catch((error: unknown) => {
       logger
         .child('enrollment')

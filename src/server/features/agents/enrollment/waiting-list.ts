@@ -29,7 +29,7 @@ const ENTRIES_PER_ADDRESS_MAX = 100
 const LIST_FULL_REFUSAL = createTemporaryRejection(429, 'too many agents wait for approval', 10)
 
 /**
- * Manages the agents that await an operator's approval (CANDIDATE records): re-imaged devices, and
+ * Manages the agents that await an operator's approval (CANDIDATE_RECORD): re-imaged devices, and
  * agents whose record the cluster has lost.
  */
 export class WaitingList {
@@ -53,8 +53,8 @@ export class WaitingList {
       const existingCandidate = getCandidate(records, key)
       if (existingCandidate?.agent.publicKey !== request.publicKey) continue
       const writtenAtMs = (records.get(CANDIDATE_RECORD, key)?.expiresAtMs ?? 0) - ENTRY_TTL_MS
-      const isSame = existingCandidate.presented === getPresentedKeyId(request)
-      if (isSame && nowMs - writtenAtMs < DECISION_CACHE_MS)
+      const hasSameJoinKey = existingCandidate.presented === getPresentedKeyId(request)
+      if (hasSameJoinKey && nowMs - writtenAtMs < DECISION_CACHE_MS)
         return createAwaitingApprovalRejection(existingCandidate.agent)
     }
     return undefined
