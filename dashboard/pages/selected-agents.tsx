@@ -43,7 +43,7 @@ export function SelectedAgents(props: BatchProps & { readonly onChange: () => vo
   const { batch, agents, onChange } = props
   const selectedAgents = agents.filter((agent) => batch.isSelected(agent))
   const pendingAgents = selectedAgents.filter(({ state }) => state === 'pending')
-  const agentsToRemove = selectedAgents.filter(({ state }) => state !== 'removed')
+  const removable = selectedAgents.filter(({ state }) => state !== 'removed')
   const labelableAgents = selectedAgents.filter(canEditLabels)
   const run = async (targets: readonly ListedAgentDocument[], change: AgentChange) => {
     await batch.run(targets, change)
@@ -87,13 +87,13 @@ export function SelectedAgents(props: BatchProps & { readonly onChange: () => vo
               save={(apply) => void run(labelableAgents, { verb: 'Labelled', apply })}
             />
           )}
-          {agentsToRemove.length > 0 && (
+          {removable.length > 0 && (
             <Action
-              label={`Remove ${formatCount(agentsToRemove.length)}`}
-              confirmation={`Disconnect ${formatAgentNames(agentsToRemove)} and reject new tunnels?`}
+              label={`Remove ${formatCount(removable.length)}`}
+              confirmation={`Disconnect ${formatAgentNames(removable)} and reject new tunnels?`}
               run={async () =>
                 run(
-                  agentsToRemove,
+                  removable,
                   createChange('Removed', (agent) => buildAgentPath(agent, '/remove')),
                 )
               }

@@ -33,8 +33,7 @@ export interface HandshakeObservations {
  *
  * 1. The listener keeps extra tunnels open to this node (`x-piko-holds`). That closes a small gap
  *    immediately without disturbing other listeners. Without the extra tunnels,
- *    the `soak:spread` test takes up to four
- *    times as long after restarts.
+ *    the `soak:spread` test takes up to four times as long after restarts.
  * 2. Peers hand over upstreams at this node's request. A listener opens at most twelve extra
  *    tunnels, which is not enough for a node that joins late
  *    (test/fault-injection/cluster-spread.test.ts).

@@ -41,7 +41,7 @@ test('verifySignature: accepts a response only if it is signed with the right ke
   const problemOf = (secret, requestMac) =>
     verifySignature(signedResponse(secret, requestMac), KEY, {
       requestMac: REQUEST_MAC,
-      dateMs: 0,
+      wallClockMs: 0,
     })
   expect(problemOf('key', REQUEST_MAC)).toBeUndefined()
   expect(problemOf('guess', REQUEST_MAC)).toContain('invalid signature')
