@@ -2,8 +2,10 @@ import type { Command } from '../../src/cli/command.ts'
 import type { getChildren, Section } from '../../src/config/schema/section.ts'
 import type { Build } from './build.ts'
 
-/** Up to 0.3.0 the list is a constant. */
-type Listed = { COMMANDS: readonly Command[] } | { allCommands(): Promise<readonly Command[]> }
+/** Up to 0.3.0 the list is a constant, and 0.4.0 exports `loadAllCommands` as `allCommands`. */
+type Listed =
+  | { COMMANDS: readonly Command[] }
+  | Partial<Record<'allCommands' | 'loadAllCommands', () => Promise<readonly Command[]>>>
 
 /** Earlier releases export `getChildren` as `childrenOf`. */
 type Schema = { childrenOf: typeof getChildren } | { getChildren: typeof getChildren }
@@ -11,7 +13,8 @@ type Schema = { childrenOf: typeof getChildren } | { getChildren: typeof getChil
 /** The commands of a build in each spelling, and their flags with choices and defaults. */
 export async function commandFacts(build: Build): Promise<string[]> {
   const listed = build.load('commands') as Listed
-  const commands = 'COMMANDS' in listed ? listed.COMMANDS : await listed.allCommands()
+  const commands =
+    'COMMANDS' in listed ? listed.COMMANDS : await (listed.loadAllCommands ?? listed.allCommands)()
   const schema = build.load('section') as Schema
   const listChildren = 'childrenOf' in schema ? schema.childrenOf : schema.getChildren
 
