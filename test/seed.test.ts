@@ -25,7 +25,7 @@ async function failedRun(pattern: string, seed: string | undefined) {
 }
 
 test('seed: a failed run prints a seed that reproduces a test, even when the test runs alone', async () => {
-  const fresh = await failedRun('numbers of its own', undefined)
+  const fresh = await failedRun('its own random number', undefined)
   expect(fresh).toEqual({ seed: expect.any(String), drawn: expect.any(String) })
   const [again, other] = await Promise.all([
     failedRun('the second test', fresh.seed),
