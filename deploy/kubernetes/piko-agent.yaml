@@ -21,6 +21,7 @@ spec:
     matchLabels:
       app.kubernetes.io/name: piko-agent
       app.kubernetes.io/instance: "piko-agent"
+
 ---
 # Source: piko-agent/templates/serviceaccount.yaml
 apiVersion: v1
@@ -35,6 +36,7 @@ metadata:
     app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
 automountServiceAccountToken: false
+
 ---
 # Source: piko-agent/templates/configmap.yaml
 apiVersion: v1
@@ -53,13 +55,13 @@ data:
     # piko agent start
     connect:
       url: http://piko-upstream:8001
-    grace_period: 1m
     listeners:
     - addr: my-service:80
       endpoint_id: my-endpoint
     server:
       bind_addr: :5000
       enabled: true
+
 ---
 # Source: piko-agent/templates/agents.yaml
 apiVersion: apps/v1
@@ -95,7 +97,7 @@ spec:
         app.kubernetes.io/managed-by: Helm
       annotations:
         # Roll the pods when the config changes, since not all settings can be reloaded.
-        checksum/config: 385244a1938b6535c3aa5eeb5c9244a51cd2b37e8b99c85b60e0244a7d29bd7a
+        checksum/config: b67c1e545933335222848ab628cf1d97294ac9c0b4af9b0535af4eae76ecba65
     spec:
       serviceAccountName: piko-agent
       automountServiceAccountToken: false

@@ -55,6 +55,7 @@ spec:
       ports:
         - port: proxy
           protocol: TCP
+
 ---
 # Source: piko/templates/availability.yaml
 apiVersion: policy/v1
@@ -74,6 +75,7 @@ spec:
     matchLabels:
       app.kubernetes.io/name: piko
       app.kubernetes.io/instance: "piko"
+
 ---
 # Source: piko/templates/serviceaccount.yaml
 apiVersion: v1
@@ -88,6 +90,7 @@ metadata:
     app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
 automountServiceAccountToken: false
+
 ---
 # Source: piko/templates/configmap.yaml
 apiVersion: v1
@@ -113,7 +116,6 @@ data:
       join:
       - piko-nodes
       secret_file: /etc/piko/cluster/cluster-secret
-    grace_period: 1m
     proxy:
       bind_addr: :8000
     shutdown:
@@ -126,6 +128,7 @@ data:
   # after the pod is replaced. Pods read this as an environment variable at startup, so changing
   # replicaCount does not restart them.
   wait-for-silent: "true"
+
 ---
 # Source: piko/templates/services.yaml
 # Headless Service for peer discovery. It includes nodes that are not ready yet.
@@ -231,6 +234,7 @@ spec:
       targetPort: admin
       protocol: TCP
       appProtocol: http
+
 ---
 # Source: piko/templates/statefulset.yaml
 apiVersion: apps/v1
@@ -265,7 +269,7 @@ spec:
         app.kubernetes.io/managed-by: Helm
       annotations:
         # Roll the pods when the config changes, since not all settings can be reloaded.
-        checksum/config: 61471e93533c4bf06aae8a0847db49094ae3f6dcedb5f35828513c510c10c810
+        checksum/config: 48dea936efc5f3aad86f88fed723941a135b587bc19365ee69934eff06881923
     spec:
       serviceAccountName: piko
       automountServiceAccountToken: false

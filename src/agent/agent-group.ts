@@ -2,6 +2,7 @@ import type { Reloadable } from '../config/reload/config-reload.ts'
 import type { Logger } from '../log/logger.ts'
 import { MergedMetrics } from '../metrics/merged-metrics.ts'
 import type { Metrics } from '../metrics/metrics.ts'
+import { FINAL_DRAIN_MS, type StopOptions } from '../net/loop/serving-drain.ts'
 import { describeError } from '../std/errors.ts'
 import { serializeSettings } from '../workers/serialize-settings.ts'
 import { READ_TIMEOUT_MS } from '../workers/worker-channel.ts'
@@ -94,13 +95,14 @@ export class AgentGroup implements Reloadable<AgentConfig> {
   }
 
   /** Shuts down all processes gracefully, letting in-flight requests finish. */
-  async shutdown(): Promise<void> {
+  async shutdown(stopOptions: StopOptions = {}): Promise<void> {
+    const options = { ...stopOptions, processCount: this.options.count }
     this.isShuttingDown = true
     const workers = [...this.workers.values()]
-    for (const { channel } of workers) channel.notify('shutdown', null)
-    const timeoutMs = this.config.gracePeriodMs + EXIT_TIMEOUT_MS
+    for (const { channel } of workers) channel.notify('shutdown', options)
+    const timeoutMs = this.config.gracePeriodMs + FINAL_DRAIN_MS + EXIT_TIMEOUT_MS
     const exits = workers.map(async (worker) => worker.waitForExit(timeoutMs))
-    await Promise.all([this.primary.shutdown(), ...exits])
+    await Promise.all([this.primary.shutdown(options), ...exits])
   }
 
   /** Starts a worker process, and restarts it whenever it dies. */

@@ -4,7 +4,7 @@ import { assert } from '../std/assert.ts'
 import { deserializeSettings } from '../workers/serialize-settings.ts'
 import { WorkerChannel, type ChannelPort } from '../workers/worker-channel.ts'
 import type { AgentDocument, ReplayResult } from './agent-document.ts'
-import { Agent } from './agent.ts'
+import { Agent, type AgentStopOptions } from './agent.ts'
 import type { AgentConfig } from './settings.ts'
 
 /** IPC calls from the agent's primary process to its workers. */
@@ -17,7 +17,7 @@ export interface AgentWorkerMethods {
   document(body: null): Promise<AgentDocument | undefined>
   repeat(requestId: number): Promise<ReplayResult>
   /** Finishes in-flight requests, then exits the process. */
-  shutdown(body: null): void
+  shutdown(options: AgentStopOptions): void
 }
 
 /** An agent's worker process. It opens its own tunnels and binds no port. */
@@ -50,7 +50,8 @@ export class AgentWorker {
         const { page } = this.agent
         return page?.repeat(requestId) ?? { status: 404, error: 'the agent has no page' }
       },
-      shutdown: () => void this.runningWorker?.agent.shutdown().then(this.resolveEnded),
+      shutdown: (options) =>
+        void this.runningWorker?.agent.shutdown(options).then(this.resolveEnded),
     })
   }
 

@@ -19,6 +19,7 @@ import { NodeWaitList } from '../sdk/tunnels/node-wait.ts'
 import { ClientTlsFiles } from '../net/tls/client-tls-files.ts'
 import { MuxSharedState } from '../mux/mux-connection.ts'
 import { YoungGenerationGc } from '../net/loop/young-generation-gc.ts'
+import type { StopOptions } from '../net/loop/serving-drain.ts'
 import { CodedError } from '../std/errors.ts'
 import { assert } from '../std/assert.ts'
 import { builtPages } from '../built-pages.ts'
@@ -46,6 +47,7 @@ import { toRewriteSettings } from './rewrite-settings.ts'
 import { parseServiceAddress } from './service/service-address.ts'
 import type { ServiceAddress } from './service/service-address.ts'
 import { TcpListener } from './tcp-listener.ts'
+import { ListenerShutdown } from './listener-shutdown.ts'
 
 /** How long the startup summary waits for listeners to connect. */
 const SUMMARY_WAIT_MAX_MS = 5_000
@@ -58,6 +60,11 @@ const HTTP_FEATURES = ['connection-id', 'returns-spans', 'reset-codes', 'late-tr
 /** The server rejected every listener, so the agent exits. */
 export class AgentRefusedError extends CodedError<'refused'> {
   override readonly name = 'AgentRefusedError'
+}
+
+export interface AgentStopOptions extends StopOptions {
+  /** The number of the agent's processes. Defaults to 1. */
+  readonly processCount?: number
 }
 
 export interface AgentOptions {
@@ -177,17 +184,20 @@ export class Agent implements Reloadable<AgentConfig> {
   }
 
   /** Shuts down gracefully. Requests still in flight after the grace period are aborted. */
-  async shutdown(): Promise<void> {
+  async shutdown(options: AgentStopOptions = {}): Promise<void> {
     this.logLifecycle('agent shutting down')
     this.isShuttingDown = true
     const { gracePeriodMs } = this.config
-    const graceTimer = setTimeout(() => this.abortInFlight(), gracePeriodMs)
     const deadlineMs = performance.now() + gracePeriodMs
     const progress = new DrainProgress(this.logger, deadlineMs, () => ({
       requests: this.exchangeCount,
     }))
-    await this.listeners.drain()
-    clearTimeout(graceTimer)
+    await new ListenerShutdown(this.listeners, {
+      processCount: 1,
+      ...options,
+      gracePeriodMs,
+      onGracePeriodExpired: () => this.logGracePeriodExpired(),
+    }).run()
     progress.stop()
     this.listeners.close()
     this.resolvers.close()
@@ -208,11 +218,10 @@ export class Agent implements Reloadable<AgentConfig> {
     return new AgentPage({ files: builtPages().agent, listeners, history, connectUrl, workers })
   }
 
-  private abortInFlight(): void {
+  private logGracePeriodExpired(): void {
     this.logger.warn('grace period is over; cutting what is still in flight', {
       requests: this.exchangeCount,
     })
-    this.listeners.close()
   }
 
   private createListener(config: ListenerConfig, handler: AgentListenerHandler): AgentListener {

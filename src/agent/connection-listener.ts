@@ -51,6 +51,10 @@ export abstract class ConnectionListener implements TunnelGroupHandler {
     return this.connections.size
   }
 
+  reapAbandonedConnections(): void {
+    this.connections.start()
+  }
+
   start(): void {
     this.tunnels.start()
   }
@@ -60,7 +64,7 @@ export abstract class ConnectionListener implements TunnelGroupHandler {
    * those that the client has abandoned.
    */
   async drain(): Promise<void> {
-    this.connections.start()
+    this.reapAbandonedConnections()
     const tunnelsDrained = this.tunnels.drain()
     if (this.exchangeCount > 0) {
       await new Promise<void>((resolve) => {
@@ -100,6 +104,7 @@ export abstract class ConnectionListener implements TunnelGroupHandler {
     { onUnreachable, logFields = {}, ...route }: ConnectionRoute,
   ): TcpConnection {
     const startedMs = performance.now()
+    stream.isOpenEnded = true
     const connection = new TcpConnection(stream, {
       ...route,
       timeoutMs: this.options.timeoutMs,

@@ -140,6 +140,10 @@ export class HttpListener implements TunnelGroupHandler {
     return this.exchanges.size
   }
 
+  reapAbandonedConnections(): void {
+    this.upgradedConnections.start()
+  }
+
   start(): void {
     const { endpointId, logger } = this.options.tunnel
     if (!isHostLabel(endpointId))
@@ -153,7 +157,7 @@ export class HttpListener implements TunnelGroupHandler {
    * for upgraded connections that the client has abandoned.
    */
   async drain(): Promise<void> {
-    this.upgradedConnections.start()
+    this.reapAbandonedConnections()
     const tunnelsDrained = this.tunnels.drain()
     if (this.exchanges.size > 0) {
       await new Promise<void>((resolve) => {

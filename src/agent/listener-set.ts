@@ -13,12 +13,21 @@ export interface AgentListener {
   readonly exchangeCount: number
   readonly tunnels: Pick<
     TunnelGroup,
-    'isConnected' | 'connectedCount' | 'isOnOneNode' | 'nodes' | 'publicUrl' | 'getRtts'
+    | 'isConnected'
+    | 'connectedCount'
+    | 'isOnOneNode'
+    | 'nodes'
+    | 'publicUrl'
+    | 'getRtts'
+    | 'getSessions'
+    | 'countUpstreams'
   >
   readonly service: Pick<ServiceHealth, 'isUp'> | undefined
   start(): void
   /** Network listeners only: applies a new allowlist immediately, including to open connections. */
   setAllowlist?(allowlistSettings: AllowlistSettings): void
+  /** Starts resetting connections that the client has half-closed and that are idle. */
+  reapAbandonedConnections(): void
   /** Stops accepting requests. Resolves once in-flight requests are done. */
   drain(): Promise<void>
   /** Aborts all in-flight requests. */
@@ -134,8 +143,15 @@ export class ListenerSet {
     this.applyAllowlists(configs.flatMap((config) => (config.protocol === 'network' ? config : [])))
   }
 
-  async drain(): Promise<void> {
-    await Promise.all(this.getAllListeners().map(async (listener) => listener.drain()))
+  /** Returns the configured listeners of each endpoint. */
+  groupByEndpoint(): AgentListener[][] {
+    const groups = groupBy(this.entries, ({ config }) => config.endpointId)
+    return Array.from(groups.values(), (entries) => entries.map(({ listener }) => listener))
+  }
+
+  /** The listeners that a reload has removed, and that are still draining. */
+  get removedListeners(): AgentListener[] {
+    return [...this.drainingListeners.keys()]
   }
 
   close(): void {

@@ -102,7 +102,9 @@ const commonFields = {
     default: '1m',
     required: true,
     reload: true,
-    help: 'How long in-flight requests may take to finish when the agent shuts down.',
+    help:
+      'How long in-flight requests may take to finish when the agent shuts down. If set, ' +
+      'idle connections are waited for too.',
   }),
 }
 

@@ -15,6 +15,7 @@ import { ExitCode } from './exit-code.ts'
 import { fitHeapToContainer } from './heap-limit.ts'
 import type { StateDirLock } from './state-dir-lock.ts'
 import { type StopSignal, waitForStopSignal } from './stop-signal.ts'
+import type { StopOptions } from '../net/loop/serving-drain.ts'
 
 /** A long-running program (server, agent or forward) that runs until `shutdown` is called. */
 export interface Program<Config> {
@@ -25,7 +26,7 @@ export interface Program<Config> {
   readonly hasWorkers?: boolean
   /** Called after each reload attempt. */
   onReloaded?(outcome: ReloadOutcome): void
-  shutdown(): Promise<void>
+  shutdown(options: StopOptions): Promise<void>
   /**
    * False while the program is running but cannot serve traffic, e.g. an agent without a tunnel.
    */
@@ -172,7 +173,11 @@ async function serve<Root extends Section, Config extends { readonly log: LogCon
   if (outcome instanceof Error)
     log.logger.error('cannot continue', { reason: describeError(outcome) })
   else log.logger.info('received signal', { signal: outcome, ...SIGNAL_HINTS[outcome] })
-  await program.shutdown()
+  await program.shutdown({
+    shouldCloseIdle: reloader.valueSources.get('grace_period') === 'default',
+    // Service managers send SIGTERM both to stop and to restart. Ctrl-C is taken as a stop.
+    isRestartExpected: outcome === 'SIGTERM',
+  })
   return outcome instanceof Error ? ExitCode.failure : ExitCode.ok
 }
 

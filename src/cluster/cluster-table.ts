@@ -28,6 +28,9 @@ export const DEFAULT_CLUSTER_TABLE_CONFIG: ClusterTableConfig = {
   ejectionTimeMaxMs: 30_000,
 }
 
+/** How long, and for how many endpoints, requests are held while an agent or node restarts. */
+export const RESTART_HOLD = { ttlMs: 15_000, endpointsMax: 10_000 } as const
+
 /** Dependencies that the caller injects into the table. */
 export interface ClusterTableDependencies {
   readonly random: Random
@@ -92,6 +95,8 @@ export class ClusterTable {
     getServingNodes: (routeKey) => this.nodesByEndpoint.get(routeKey) ?? NO_NODES,
   })
   private readonly disappearedEndpoints: DisappearedEndpoints
+  /** Endpoints whose agent or node announced a restart, and that have not come back yet. */
+  readonly restartingEndpoints: DisappearedEndpoints
   /** Case-insensitive index of the endpoints that are connected or were recently disconnected. */
   private readonly endpointNames = new EndpointNames()
   private readonly watchers: Partial<ClusterTableWatcher>[] = []
@@ -119,11 +124,13 @@ export class ClusterTable {
       ttlMs: config.disappearedEndpointTtlMs,
       endpointsMax: config.disappearedEndpointsMax,
     }
-    this.disappearedEndpoints = new DisappearedEndpoints(limits, (routeKey) => {
-      if (this.nodesByEndpoint.has(routeKey)) return
+    const onEvict = (routeKey: RouteKey, nowMs: number): void => {
+      if (this.nodesByEndpoint.has(routeKey) || this.isExpectedBack(routeKey, nowMs)) return
       this.endpointNames.remove(routeKey)
       this.listeners.evict(routeKey)
-    })
+    }
+    this.disappearedEndpoints = new DisappearedEndpoints(limits, onEvict)
+    this.restartingEndpoints = new DisappearedEndpoints(RESTART_HOLD, onEvict)
     this.localRecord = createNodeRecord(localId, '')
     this.nodesById.set(localId, this.localRecord)
   }
@@ -188,6 +195,16 @@ export class ClusterTable {
     const isNonHttp = ({ id }: ClusterNode): boolean =>
       nonHttpSets.some((set) => set.hasOnNode(id, routeKey))
     return nodes.length === 0 || !nodes.every(isNonHttp)
+  }
+
+  /** Returns the endpoint's upstream count across all reachable nodes. */
+  countUpstreams(routeKey: RouteKey): number {
+    return this.getServingNodes(routeKey).reduce((sum, node) => sum + getWeight(node, routeKey), 0)
+  }
+
+  /** Whether any other node is reachable, even if it is draining. */
+  get hasPeers(): boolean {
+    return [...this.nodesById.values()].some((node) => this.isReachablePeer(node) && !node.isWorker)
   }
 
   /** Returns a node's tunnel count according to the local table. */
@@ -297,7 +314,16 @@ export class ClusterTable {
    * for an upstream to reconnect.
    */
   disappearedRecently(routeKey: RouteKey, nowMs: number): boolean {
-    return !this.isServed(routeKey) && this.disappearedEndpoints.has(routeKey, nowMs)
+    return !this.isServed(routeKey) && this.isExpectedBack(routeKey, nowMs)
+  }
+
+  /** Returns until when to hold requests for an endpoint that is offline because of a restart. */
+  getRestartDeadlineMs(routeKey: RouteKey, nowMs: number): number | undefined {
+    if (this.isServed(routeKey)) return undefined
+    return this.restartingEndpoints.getExpiryMs(
+      this.networkByService.get(routeKey) ?? routeKey,
+      nowMs,
+    )
   }
 
   /** Adds a node that joined the cluster, replacing any earlier node with the same ID. */
@@ -354,7 +380,10 @@ export class ClusterTable {
     else if (parsedKey.kind === 'tls') this.tlsEndpoints.add(id, parsedKey.routeKey)
     else if (parsedKey.kind === 'tcp') this.tcpEndpoints.add(id, parsedKey.routeKey)
     else if (parsedKey.kind === 'listener') this.listeners.upsert(id, parsedKey, value)
-    else {
+    else if (parsedKey.kind === 'restart') {
+      this.restartingEndpoints.add(parsedKey.routeKey, nowMs)
+      this.endpointNames.add(parsedKey.routeKey)
+    } else {
       setAttribute(node, parsedKey.kind, value)
       this.notifyNodeChanged(node)
     }
@@ -369,7 +398,8 @@ export class ClusterTable {
     else if (parsedKey.kind === 'tls') this.tlsEndpoints.delete(id, parsedKey.routeKey)
     else if (parsedKey.kind === 'tcp') this.tcpEndpoints.delete(id, parsedKey.routeKey)
     else if (parsedKey.kind === 'listener') this.listeners.delete(id, parsedKey)
-    else resetAttribute(node, parsedKey.kind)
+    // A restart hold outlives its key: it lasts until it expires or the endpoint is back.
+    else if (parsedKey.kind !== 'restart') resetAttribute(node, parsedKey.kind)
   }
 
   private isReachablePeer(node: NodeRecord): boolean {
@@ -410,6 +440,7 @@ export class ClusterTable {
     nowMs: number,
   ): void {
     if (count > 0) {
+      if (!this.isServed(routeKey)) this.restartingEndpoints.remove(routeKey)
       node.endpoints.set(routeKey, count)
       const endpointNodes = this.nodesByEndpoint.get(routeKey) ?? new Set()
       this.nodesByEndpoint.set(routeKey, endpointNodes.add(node))
@@ -445,7 +476,14 @@ export class ClusterTable {
   }
 
   private isKnownEndpoint(routeKey: RouteKey, nowMs: number): boolean {
-    return this.isServed(routeKey) || this.disappearedEndpoints.has(routeKey, nowMs)
+    return this.isServed(routeKey) || this.isExpectedBack(routeKey, nowMs)
+  }
+
+  private isExpectedBack(routeKey: RouteKey, nowMs: number): boolean {
+    return (
+      this.disappearedEndpoints.has(routeKey, nowMs) ||
+      this.getRestartDeadlineMs(routeKey, nowMs) !== undefined
+    )
   }
 
   private isServed(routeKey: RouteKey): boolean {

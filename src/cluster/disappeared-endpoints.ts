@@ -14,12 +14,15 @@ export interface DisappearedEndpointLimits {
  */
 export class DisappearedEndpoints {
   private readonly limits: DisappearedEndpointLimits
-  private readonly onEvict: (routeKey: RouteKey) => void
+  private readonly onEvict: (routeKey: RouteKey, nowMs: number) => void
   /** When each endpoint lost its last upstream, oldest first. */
   private readonly disconnectedAtMs = new Map<RouteKey, number>()
 
   /** `onEvict` is called when an entry expires, or is evicted to stay within `endpointsMax`. */
-  constructor(limits: DisappearedEndpointLimits, onEvict: (routeKey: RouteKey) => void = () => {}) {
+  constructor(
+    limits: DisappearedEndpointLimits,
+    onEvict: (routeKey: RouteKey, nowMs: number) => void = () => {},
+  ) {
     assert(limits.endpointsMax > 0, 'endpointsMax must be positive')
     this.limits = limits
     this.onEvict = onEvict
@@ -40,8 +43,17 @@ export class DisappearedEndpoints {
   }
 
   has(routeKey: RouteKey, nowMs: number): boolean {
-    const disappearedAtMs = this.disconnectedAtMs.get(routeKey)
-    return disappearedAtMs !== undefined && nowMs - disappearedAtMs <= this.limits.ttlMs
+    return this.getExpiryMs(routeKey, nowMs) !== undefined
+  }
+
+  /** Returns when the endpoint's entry expires, or undefined if it has none. */
+  getExpiryMs(routeKey: RouteKey, nowMs: number): number | undefined {
+    const expiresAtMs = (this.disconnectedAtMs.get(routeKey) ?? -Infinity) + this.limits.ttlMs
+    return nowMs <= expiresAtMs ? expiresAtMs : undefined
+  }
+
+  list(nowMs: number): RouteKey[] {
+    return [...this.disconnectedAtMs.keys()].filter((routeKey) => this.has(routeKey, nowMs))
   }
 
   private evict(nowMs: number): void {
@@ -49,7 +61,7 @@ export class DisappearedEndpoints {
       const isExpired = nowMs - disappearedAtMs > this.limits.ttlMs
       if (!isExpired && this.disconnectedAtMs.size <= this.limits.endpointsMax) return
       this.disconnectedAtMs.delete(routeKey)
-      this.onEvict(routeKey)
+      this.onEvict(routeKey, nowMs)
     }
   }
 }

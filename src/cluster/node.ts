@@ -42,6 +42,7 @@ const ENDPOINT_PREFIX = 'endpoint:'
 const HOST_PREFIX = 'host:'
 const TLS_PREFIX = 'tls:'
 const TCP_PREFIX = 'tcp:'
+const RESTART_PREFIX = 'restart:'
 const LISTENER_PREFIX = 'listener:'
 /** Matches `listener:<listener ID>:<route key>`. A listener ID is 32 hex digits. */
 const LISTENER_KEY_PATTERN = /^listener:([0-9a-f]{32}):(.+)$/s
@@ -73,6 +74,14 @@ export function tcpKey(routeKey: RouteKey): string {
  */
 export function listenerKey({ routeKey, listenerId }: ListenerRef): string {
   return `${LISTENER_PREFIX}${listenerId}:${routeKey}`
+}
+
+/**
+ * Returns the gossip key that makes nodes hold an endpoint's requests during a restart. Its value
+ * is a Unix time in ms, which only serves to tell one restart from the next.
+ */
+export function restartKey(routeKey: RouteKey): string {
+  return RESTART_PREFIX + routeKey
 }
 
 /** Identifies one listener of an endpoint. */
@@ -145,7 +154,7 @@ type KeyKind = (typeof KIND_BY_KEY)[keyof typeof KIND_BY_KEY]
 
 /** A parsed gossip key. Unknown keys come from newer releases and are ignored. */
 export type NodeKey =
-  | { readonly kind: 'endpoint' | 'tls' | 'tcp'; readonly routeKey: RouteKey }
+  | { readonly kind: 'endpoint' | 'tls' | 'tcp' | 'restart'; readonly routeKey: RouteKey }
   | { readonly kind: 'host'; readonly host: string }
   | ({ readonly kind: 'listener' } & ListenerRef)
   | { readonly kind: KeyKind | 'unknown' }
@@ -160,6 +169,9 @@ export function parseNodeKey(key: string): NodeKey {
   }
   if (key.startsWith(TCP_PREFIX)) {
     return { kind: 'tcp', routeKey: asRouteKey(key.slice(TCP_PREFIX.length)) }
+  }
+  if (key.startsWith(RESTART_PREFIX)) {
+    return { kind: 'restart', routeKey: asRouteKey(key.slice(RESTART_PREFIX.length)) }
   }
   if (key.startsWith(LISTENER_PREFIX)) {
     const [, listenerId, routeKey] = LISTENER_KEY_PATTERN.exec(key) ?? []

@@ -36,6 +36,8 @@ export interface MuxConnectionHandler {
   onStreamAccepted(stream: Stream): void
   /** Called when the peer stops accepting new streams. Open streams continue. */
   peerGoAway(): void
+  /** Called for each signal frame from the peer. */
+  onSignal?(signal: number, value: number): void
   /** Called when this side resets a stream because of a buffer limit or a peer timeout. */
   onStreamAborted?(error: YamuxError): void
   /**
@@ -174,6 +176,10 @@ export class MuxConnection implements SessionOwner, TransportHandler, Tickable {
 
   onStreamAccepted(stream: Stream): void {
     this.owner.onStreamAccepted(stream)
+  }
+
+  onSignal(signal: number, value: number): void {
+    this.owner.onSignal?.(signal, value)
   }
 
   peerGoAway(): void {

@@ -66,6 +66,7 @@ export const AGENT_FEATURES = {
     'forwards each network service request to its target, and handles authenticated ' +
     'connections as in `connection-id`. It also answers status queries about its allowlist ' +
     'and the reachability of those targets.',
+  signals: 'The agent reads signal frames (yamux type 4), such as the notice of a node restart.',
 } as const satisfies Readonly<Record<string, string>>
 
 /** Features of nodes, announced to agents in `x-piko-features` and to other nodes by gossip. */
@@ -135,6 +136,8 @@ export const NODE_FEATURES = {
   'tcp-ports':
     'The node listens on the TCP ports defined by `port` records. The oldest node with this ' +
     'feature emits the `port.closed` event.',
+  signals:
+    'The node reads signal frames (yamux type 4) from listeners that also announce this feature.',
 } as const satisfies Readonly<Record<string, string>>
 
 export type AgentFeature = keyof typeof AGENT_FEATURES

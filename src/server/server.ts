@@ -3,6 +3,11 @@ import type { Reloadable, ReloadOutcome } from '../config/reload/config-reload.t
 import type { ValueSources } from '../config/schema/setting-values.ts'
 import type { Logger } from '../log/logger.ts'
 import { DrainProgress } from '../log/drain-progress.ts'
+import {
+  FINAL_DRAIN_MS,
+  type ServingDrainLimits,
+  type StopOptions,
+} from '../net/loop/serving-drain.ts'
 import { SYSTEM_TIMERS } from '../net/loop/timers.ts'
 import { hasTls } from '../net/tls/settings.ts'
 import { assert } from '../std/assert.ts'
@@ -103,6 +108,7 @@ export class Server implements Reloadable<ServerConfig> {
     await components.membership.join()
     await components.records.finishStartup()
     await components.features.restore()
+    await components.traffic.holdEndpoints(await components.savedRoutes.load())
     void components.features.start()
     if (components.membership.isUnsynced) {
       components.events.emit({ type: 'node.uninformed', subject: this.nodeId })
@@ -174,19 +180,44 @@ export class Server implements Reloadable<ServerConfig> {
    * Shuts down gracefully. When the grace period expires, logs how many requests and streams are
    * still in flight and aborts them.
    */
-  async shutdown(): Promise<void> {
-    const { components } = this
-    const { traffic, membership, features, gossipPort, admin } = components
-    const hasOtherNodes = getAvailablePeers(components.table).length > 0
-    this.logger.info('node leaving', { 'node-id': this.nodeId })
+  async shutdown({ shouldCloseIdle = false }: StopOptions = {}): Promise<void> {
+    const { traffic, table, savedRoutes } = this.components
     const { gracePeriodMs } = this.config
+    this.logger.info('node leaving', { 'node-id': this.nodeId })
     const deadlineMs = performance.now() + gracePeriodMs
+    const progress = new DrainProgress(this.logger, deadlineMs, () => ({ ...traffic.load }))
+    const graceTimer = setTimeout(() => this.logGracePeriodExpired(), gracePeriodMs)
+    if (table.hasPeers) await Promise.all([savedRoutes.close(), this.drain(gracePeriodMs)])
+    else await this.serveUntilExit({ gracePeriodMs, shouldCloseIdle }, deadlineMs)
+    clearTimeout(graceTimer)
+    progress.stop()
+    await this.close()
+    this.logger.info('node stopped', { 'node-id': this.nodeId })
+  }
+
+  /** Drains a node without peers. Its clients have nowhere else to go, so it keeps serving them. */
+  private async serveUntilExit(limits: ServingDrainLimits, deadlineMs: number): Promise<void> {
+    const { traffic, table, savedRoutes } = this.components
+    await traffic.waitForExistingWork(limits)
+    await savedRoutes.close()
+    const finalDrainMs = Math.min(FINAL_DRAIN_MS, limits.gracePeriodMs)
+    // A peer that has joined in the meantime can take over.
+    if (table.hasPeers) return this.drain(Math.max(deadlineMs - performance.now(), finalDrainMs))
+    traffic.startFinalDrain()
+    await this.drain(finalDrainMs)
+  }
+
+  /** Stops accepting clients and listeners. Aborts what is still in flight after `withinMs`. */
+  private async drain(withinMs: number): Promise<void> {
+    const { components } = this
+    const { traffic, membership, features, admin } = components
+    const hasOtherNodes = getAvailablePeers(components.table).length > 0
+    const deadlineMs = performance.now() + withinMs
     const shutdownOptions = () => ({
       hasOthers: hasOtherNodes,
       withinMs: deadlineMs - performance.now(),
     })
-    const graceTimer = setTimeout(() => this.abortInFlight(), gracePeriodMs)
-    const progress = new DrainProgress(this.logger, deadlineMs, () => ({ ...traffic.load }))
+    const abortTimer = setTimeout(() => traffic.abort(), withinMs)
     const featuresShutdown = features.beginShutdown()
     // Fail readiness first, so that load balancers stop routing here and clients reconnect.
     admin.markDraining()
@@ -197,7 +228,7 @@ export class Server implements Reloadable<ServerConfig> {
     // container may be killed ten seconds after the stop signal.
     if (hasOtherNodes) traffic.migrateListeners(shutdownOptions())
     // Keep serving normally until load balancers have noticed that the node is not ready.
-    await this.waitShutdownDelay(hasOtherNodes)
+    if (hasOtherNodes) await this.waitShutdownDelay(withinMs / 2)
     // Drain tunnels while in-flight requests finish. If this is the only node, finish the requests
     // first, because they need the tunnels.
     const requestsFinished = traffic.finishRequests()
@@ -209,8 +240,13 @@ export class Server implements Reloadable<ServerConfig> {
     await featuresShutdown
     await traffic.close()
     await components.redirectServer?.close()
-    clearTimeout(graceTimer)
-    progress.stop()
+    clearTimeout(abortTimer)
+  }
+
+  /** Saves the node's state, leaves the cluster and closes the remaining ports. */
+  private async close(): Promise<void> {
+    const { components } = this
+    const { traffic, membership, features, gossipPort, admin } = components
     await features.flush()
     await components.records.close()
     components.database?.close()
@@ -221,7 +257,6 @@ export class Server implements Reloadable<ServerConfig> {
     // Close the admin port last, so that the node can be monitored until it exits.
     await admin.close()
     components.authentication.close()
-    this.logger.info('node stopped', { 'node-id': this.nodeId })
   }
 
   private async resolveAddresses(): Promise<AdvertisedAddresses> {
@@ -251,9 +286,8 @@ export class Server implements Reloadable<ServerConfig> {
   }
 
   /** Waits until load balancers have had time to notice that the node is shutting down. */
-  private async waitShutdownDelay(hasOtherNodes: boolean): Promise<void> {
-    const { shutdown, gracePeriodMs } = this.config
-    const delayMs = hasOtherNodes ? Math.min(shutdown.delayMs, gracePeriodMs / 2) : 0
+  private async waitShutdownDelay(delayMaxMs: number): Promise<void> {
+    const delayMs = Math.min(this.config.shutdown.delayMs, delayMaxMs)
     if (delayMs === 0) return
     this.logger.info('still serving until load balancers notice the shutdown', {
       'at-most': formatDuration(delayMs),
@@ -261,11 +295,9 @@ export class Server implements Reloadable<ServerConfig> {
     await waitForBalancers(delayMs, () => this.components.limits.lastUsedMs)
   }
 
-  /** Aborts all in-flight traffic when the grace period expires. */
-  private abortInFlight(): void {
+  private logGracePeriodExpired(): void {
     const { traffic } = this.components
     this.logger.warn('grace period is over; cutting what is still in flight', { ...traffic.load })
-    traffic.abort()
   }
 }
 

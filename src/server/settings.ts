@@ -79,7 +79,7 @@ export const serverConfig = section(
       reload: true,
       help:
         'Maximum time for a graceful shutdown, including shutdown.delay. Requests still in ' +
-        'flight after that are aborted.',
+        'flight after that are aborted. If set, a single node also waits for idle connections.',
     }),
   },
   {

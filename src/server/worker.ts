@@ -90,6 +90,12 @@ export class Worker {
       retire: async (withinMs) => this.retire(withinMs),
       call: async ({ name, body }) => this.components.runCall(name, body),
       metrics: async () => this.components.metrics.values(),
+      holdEndpoints: (routes) => this.components.traffic.holdEndpoints(routes),
+      waitForExistingWork: async (limits) => {
+        this.reportLoad()
+        await this.components.traffic.waitForExistingWork(limits)
+      },
+      startFinalDrain: () => this.components.traffic.startFinalDrain(),
       leave: () => {
         this.components.traffic.startDraining()
         // Report the load now, since the primary logs what is still in flight during the drain.

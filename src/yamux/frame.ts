@@ -12,7 +12,11 @@
  */
 export const HEADER_BYTES = 12
 
-export const FrameType = { data: 0, windowUpdate: 1, ping: 2, goAway: 3 } as const
+/**
+ * `signal` is a negotiated extension. Its stream ID field identifies the signal, and its length
+ * field holds a value.
+ */
+export const FrameType = { data: 0, windowUpdate: 1, ping: 2, goAway: 3, signal: 4 } as const
 
 export const Flag = { syn: 1, ack: 2, fin: 4, rst: 8 } as const
 
@@ -26,6 +30,7 @@ export const TypeAndFlags = {
   ping: (FrameType.ping << 16) | Flag.syn,
   pong: (FrameType.ping << 16) | Flag.ack,
   goAway: FrameType.goAway << 16,
+  signal: FrameType.signal << 16,
 } as const
 
 /**

@@ -68,6 +68,7 @@ const LATE_CONTROL_FRAMES = 4
 export class MuxStream implements Stream, StreamOpener, SenderStream, BufferHolder {
   readonly id: number
   client = ''
+  isOpenEnded = false
   lastProgressAtMs = 0
   private readonly host: StreamOwner
   private readonly sender: StreamSender
@@ -75,6 +76,7 @@ export class MuxStream implements Stream, StreamOpener, SenderStream, BufferHold
   private handler: StreamHandler | undefined
   private state: StreamState
   private receivedByteCount = 0
+  private sentByteCount = 0
   /** Coalesces tiny frames. Created when the consumer falls behind. */
   private coalescer: ChunkCoalescer | undefined
   private hasSlot = false
@@ -100,6 +102,19 @@ export class MuxStream implements Stream, StreamOpener, SenderStream, BufferHold
 
   get isClosed(): boolean {
     return this.state === 'closed' || this.state === 'reset'
+  }
+
+  /** Whether the stream is closed, or is only waiting for the peer to close it. */
+  get isComplete(): boolean {
+    return this.isClosed || this.isFinished
+  }
+
+  get transferredBytes(): number {
+    return this.receivedByteCount + this.sentByteCount
+  }
+
+  get hasBackpressure(): boolean {
+    return this.bufferedBytes > 0 || this.sender.hasBackpressure
   }
 
   get peerEnded(): boolean {
@@ -338,6 +353,7 @@ export class MuxStream implements Stream, StreamOpener, SenderStream, BufferHold
       this.transition('synSent')
       flags = Flag.syn
     }
+    this.sentByteCount += payload.length
     this.host.writer.data(flags, this.id, payload)
     if (this.isFinishing) this.renewHalfCloseTimeout()
   }

@@ -25,6 +25,8 @@ export interface SessionOwner extends StreamWriter {
   onStreamAccepted(stream: Stream): void
   /** Called at most once, when the peer stops accepting new streams. Open streams continue. */
   peerGoAway(): void
+  /** Called for each signal frame from the peer. */
+  onSignal?(signal: number, value: number): void
   /**
    * Called when the peer declines a stream because its service is unreachable, before the stream's
    * handler is notified.
@@ -141,6 +143,11 @@ export class Session {
     return this.streams.activeCount
   }
 
+  /** Returns the streams that `streamCount` counts. */
+  getActiveStreams(): MuxStream[] {
+    return this.streams.holders().filter(({ isComplete }) => !isComplete)
+  }
+
   /** Whether the maximum number of streams is open. */
   get isFull(): boolean {
     return this.streams.isFull
@@ -160,6 +167,11 @@ export class Session {
   /** True once the peer has sent GoAway and accepts no more streams. */
   get hasReceivedGoAway(): boolean {
     return this.isPeerGoingAway
+  }
+
+  /** True once this side has sent GoAway. */
+  get hasSentGoAway(): boolean {
+    return this.isGoingAway
   }
 
   get isClosed(): boolean {
@@ -266,6 +278,12 @@ export class Session {
     return this.streams.get(streamId) !== undefined
   }
 
+  /** Sends a signal frame. Does nothing if the peer does not support them. */
+  sendSignal(signal: number, value = 0): void {
+    if (this.hasClosed || this.streams.config.peerSupportsSignals !== true) return
+    this.host.appendControlFrame(TypeAndFlags.signal, signal, value)
+  }
+
   /** Sends GoAway and refuses new streams from the peer. Open streams continue. */
   goAway(code: GoAwayCode = GoAwayCode.normal): void {
     this.isRefusingStreams = true
@@ -304,6 +322,11 @@ export class Session {
       case FrameType.goAway:
         return this.onGoAway(length)
       default:
+        if (
+          typeAndFlags === TypeAndFlags.signal &&
+          this.streams.config.peerSupportsSignals === true
+        )
+          return this.onSignal(streamId, length)
         return this.failProtocol(
           `version ${typeAndFlags >>> 24}, type ${(typeAndFlags >>> 16) & 0xff}`,
         )
@@ -420,6 +443,11 @@ export class Session {
       this.keepAlive.onSent(nowMs)
       inFlightLimit.pings.sendPong(value, nowMs)
     }
+  }
+
+  /** Signals share the flood limit of pings, because they too can make this side respond. */
+  private onSignal(signal: number, value: number): void {
+    if (this.checkFloodLimit('ping')) this.host.onSignal?.(signal, value)
   }
 
   private resume(nowMs: number): void {

@@ -63,6 +63,10 @@ export class StreamSender implements Sender {
     return this.queue.byteLength
   }
 
+  get hasBackpressure(): boolean {
+    return this.wantsDrain || this.queue.byteLength > 0
+  }
+
   /** Accepts all bytes. Returns false if the writer should wait for `drained`. */
   write(bytes: Uint8Array): boolean {
     assert(this.phase === 'open', 'write must not be called after end')

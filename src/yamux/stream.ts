@@ -14,6 +14,12 @@ export interface Stream {
   /** The client IP that unconsumed bytes are charged to. Initially ''. */
   client: string
 
+  /**
+   * Set by the consumer if the stream carries a connection or a response of unknown length. A
+   * shutdown does not wait for such a stream once it is idle.
+   */
+  isOpenEnded?: boolean
+
   /** Sets the handler for received data. An accepted stream must get one immediately. */
   attach(handler: StreamHandler): void
 
@@ -77,6 +83,8 @@ export interface Stream {
   readonly receivedBytes: number
   /** The number of written bytes that were not sent yet. */
   readonly queuedBytes: number
+  /** Whether bytes in either direction are waiting for a slow reader. */
+  readonly hasBackpressure?: boolean
 }
 
 /** Receives the events of a stream, synchronously and in order. Must not throw. */

@@ -135,8 +135,8 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'disappeared-endpoints-not-remembered',
     file: 'src/cluster/disappeared-endpoints.ts',
-    search: 'return disappearedAtMs !== undefined && nowMs - disappearedAtMs <= this.limits.ttlMs',
-    replace: 'return disappearedAtMs !== undefined && nowMs < disappearedAtMs',
+    search: 'return nowMs <= expiresAtMs ? expiresAtMs : undefined',
+    replace: 'return undefined',
     why: 'Each rolling restart of a service fails requests.',
     tests: [TABLE, 'src/cluster/disappeared-endpoints.test.ts'],
   },

@@ -141,3 +141,13 @@ export function metricIn(text: string, line: string): number {
   const found = text.split('\n').find((candidate) => candidate.startsWith(line))
   return Number(found?.split(' ').at(-1) ?? 0)
 }
+
+/**
+ * Gives a node a peer, so that it drains as soon as it is stopped. The peer is itself drained, so
+ * the node's agents stay where they are.
+ */
+export async function addDrainedPeer(node: RunningServer): Promise<void> {
+  const peer = await startMember('peer', ['--cluster.join', formatHostPort(node.addresses.gossip)])
+  peer.server.components.drain()
+  await node.log.logged('node is leaving')
+}

@@ -13,6 +13,7 @@ import {
   fromTcpConfig,
 } from '../../src/agent/settings.ts'
 import { loadConfig } from '../../src/config/read/load-config.ts'
+import type { StopOptions } from '../../src/net/loop/serving-drain.ts'
 import { serverConfig } from '../../src/server/settings.ts'
 import { Server } from '../../src/server/server.ts'
 import type { ServerAddresses } from '../../src/server/server.ts'
@@ -36,7 +37,7 @@ export interface RunningServer {
   /** The node itself, for records that no operation of the API writes. */
   readonly server?: Server
   /** Shuts it down, once. */
-  stop(): Promise<void>
+  stop(options?: StopOptions): Promise<void>
 }
 
 export interface StartingServer extends Pick<RunningServer, 'log' | 'stop' | 'server'> {
@@ -47,7 +48,7 @@ export interface RunningAgent {
   readonly agent: Agent
   readonly log: LogWatch
   /** Shuts it down, once. */
-  stop(): Promise<void>
+  stop(options?: StopOptions): Promise<void>
 }
 
 export interface PikoOptions {
@@ -90,9 +91,9 @@ export function beginServer(flags: readonly string[], yaml = ''): StartingServer
   const argv = lastWins([...SERVER_FLAGS, ...GRACE, ...AT_ONCE, ...flags])
   const config = loadConfig(serverConfig, { argv, file: settingsFile(yaml) })
   const server = new Server(config, log, { pool: testWorkers(log) })
-  const stop = once(async () => server.shutdown())
+  const stop = once(async (options) => server.shutdown(options))
   // Also for a node that fails to start: it may have opened some of its ports.
-  cleanUp(stop)
+  cleanUp(async () => stop())
   const started = server.start().then((addresses) => {
     UPSTREAM_PORTS.add(addresses.upstream)
     return addresses
@@ -214,8 +215,8 @@ async function runAgent(config: AgentConfig, upstream: HostPort): Promise<Runnin
   const log = new LogWatch()
   const agent = new Agent(config, log)
   await agent.start()
-  const stop = once(async () => agent.shutdown())
-  cleanUp(stop)
+  const stop = once(async (options) => agent.shutdown(options))
+  cleanUp(async () => stop())
   if (UPSTREAM_PORTS.has(upstream) && config.listeners.length > 0) {
     await Promise.race(DIAL_OUTCOMES.map(async (message) => log.logged(message)))
   }
@@ -302,9 +303,11 @@ export function settingsFile(yaml: string): string | undefined {
   return file
 }
 
-function once(action: () => Promise<void>): () => Promise<void> {
+function once(
+  action: (options?: StopOptions) => Promise<void>,
+): (options?: StopOptions) => Promise<void> {
   let running: Promise<void> | undefined
-  return async () => (running ??= action())
+  return async (options) => (running ??= action(options))
 }
 
 /** Keeps the last of several flags (`--a b` or `--a=b`) with one name. */

@@ -59,9 +59,9 @@ export class NetworkListener extends ConnectionListener {
     if (this.gate.replace(allowlistSettings)) this.services.onAllowlistChange()
   }
 
-  override async drain(): Promise<void> {
-    this.services.drain()
-    return super.drain()
+  override reapAbandonedConnections(): void {
+    this.services.reapAbandonedConnections()
+    super.reapAbandonedConnections()
   }
 
   override close(): void {

@@ -128,8 +128,8 @@ export class NetworkServices {
     return message
   }
 
-  /** Starts draining, which closes upgraded connections whose client has disconnected. */
-  drain(): void {
+  /** Starts closing upgraded connections whose client has disconnected. */
+  reapAbandonedConnections(): void {
     this.upgradedConnections.start()
   }
 

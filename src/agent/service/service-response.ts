@@ -53,6 +53,7 @@ export class ServiceResponse implements ResponseHandler {
 
   head(head: ResponseHead, framing: BodyFraming): void {
     this.status = head.status
+    this.stream.isOpenEnded = head.status === 101 || framing.kind !== 'length'
     this.headers = withoutHopByHop(head.headers)
     // A close-delimited body must be sent chunked if spans follow it on the stream.
     const needsChunking = framing.kind === 'until-close' && this.trace?.sendsSpansToNode === true

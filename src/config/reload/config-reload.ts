@@ -61,6 +61,8 @@ export interface ConfigSource<Root extends Section> {
  *                                              need a restart
  */
 export class ConfigReload<Root extends Section> {
+  /** Where each value of the current configuration comes from. */
+  valueSources: ValueSources
   private readonly source: ConfigSource<Root>
   private readonly target: Reloadable<ConfigOf<Root>>
   private readonly logger: ReloadLog
@@ -83,6 +85,7 @@ export class ConfigReload<Root extends Section> {
     { logger, report = () => {}, hasWorkers = false }: ConfigReloadOptions,
   ) {
     this.source = source
+    this.valueSources = source.valueSources
     this.target = target
     this.logger = logger
     this.report = report
@@ -109,6 +112,7 @@ export class ConfigReload<Root extends Section> {
       const changedSinceLast = findChangedSettings(this.source.root, this.currentConfig, config)
       const changedSinceStart = findChangedSettings(this.source.root, this.initialConfig, config)
       await this.target.reload(config, valueSources)
+      this.valueSources = valueSources
       this.currentConfig = config
       this.lastReloadSucceeded = true
       this.lastSuccessMs = Date.now()

@@ -16,6 +16,7 @@ const TUNNEL_FEATURES: readonly AgentFeature[] = [
   'failure-reasons',
   'notices',
   'renews-token',
+  'signals',
 ]
 
 export interface AnnouncementOptions {

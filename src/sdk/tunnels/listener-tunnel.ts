@@ -1,6 +1,8 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import { NO_FEATURES, type Features, type NodeFeature } from '../../protocol/features.ts'
 import { OTHER_NODES_HEADER } from '../../protocol/piko-headers.ts'
+import { TunnelSignal } from '../../protocol/tunnel-signal.ts'
+import type { Session } from '../../yamux/session.ts'
 import { MuxConnection } from '../../mux/mux-connection.ts'
 import { describeError } from '../../std/errors.ts'
 import { RepeatFilter } from '../../std/repeat-filter.ts'
@@ -26,6 +28,7 @@ import { RedialBackoff } from './redial-backoff.ts'
 import { retireSession, RetiredSessions } from './retired-sessions.ts'
 import { TokenRenewal } from './token-renewal.ts'
 import type { ListenerTunnelOptions, ListenerTunnelHandler } from './listener-tunnel-options.ts'
+import { UpstreamCountQuery } from './upstream-count-query.ts'
 
 /**
  * The states of a tunnel:
@@ -101,6 +104,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
   private readonly nodeWaitList: NodeWaitList
   private readonly dialQueue: DialQueue
   private readonly retiredSessions = new RetiredSessions()
+  private readonly upstreamCountQuery = new UpstreamCountQuery()
   private state: TunnelState = { kind: 'closed' }
   private hasConnected = false
   private clusterNodeCount = 1
@@ -192,6 +196,22 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
    */
   retireOldSessions(): void {
     this.retiredSessions.goAway()
+  }
+
+  /** Returns the current session, and the replaced sessions that are still open. */
+  getSessions(): Session[] {
+    const current = this.state.kind === 'connected' ? [this.state.conn] : []
+    return [...current, ...this.retiredSessions.all()].map(({ session }) => session)
+  }
+
+  /**
+   * Returns the number of tunnels that the endpoint has in the cluster: 0 if the node is
+   * unreachable, and undefined if the node does not support the query.
+   */
+  async countUpstreams(): Promise<number | undefined> {
+    if (this.state.kind !== 'connected') return 0
+    if (!this.nodeFeatures.has('signals')) return undefined
+    return this.upstreamCountQuery.send(this.state.conn.session)
   }
 
   /** Sets whether the tunnel keeps the process alive, which it does by default. */
@@ -313,6 +333,11 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     this.handler.onClusterSizeReported?.()
   }
 
+  private onSignal(signal: number, value: number): void {
+    if (signal === TunnelSignal.restarting) this.redialBackoff.expectRestart(value)
+    else if (signal === TunnelSignal.upstreamCount) this.upstreamCountQuery.onResponse(value)
+  }
+
   private onStreamReset({ code, message: reason }: YamuxError): void {
     if (code !== 'held-too-much') return
     this.limitLogFilter ??= new RepeatFilter(LIMIT_LOG_INTERVAL_MS)
@@ -333,6 +358,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
         : 0,
       peerSupportsResetText: features.has('failure-reasons'),
       peerSupportsResetCodes: features.has('reset-codes'),
+      peerSupportsSignals: features.has('signals'),
     }
     const { runtime, windowBytesMax = SESSION_CONFIG.windowBytesMax } = this.options
     const { peerAddress } = transport
@@ -344,6 +370,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
         onStreamAccepted: (stream) =>
           this.handler.accepted(stream, supportsHalfClose, peerAddress, features),
         peerGoAway: () => this.onGoAway(conn, renewal?.lastError),
+        onSignal: (signal, value) => this.onSignal(signal, value),
         onStreamAborted: (error) => this.onStreamReset(error),
         onUnresponsive: (cause) => {
           this.retiredSessions.addUnresponsive(conn)

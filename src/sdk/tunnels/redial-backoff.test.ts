@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { seededRandom } from '../../std/prng.ts'
 import { RedialBackoff } from './redial-backoff.ts'
 
@@ -126,4 +126,17 @@ test.each([
   [undefined, 0],
 ])('RedialBackoff: Retry-After %s gives a delay of %i ms', (field, delayMs) => {
   expect(new RedialBackoff(undefined, () => 0.5).retryAfterDelayMs(field)).toBe(delayMs)
+})
+
+test('RedialBackoff: the delay does not grow for 15 s after a node announces its restart', ({
+  onTestFinished,
+}) => {
+  vi.useFakeTimers()
+  onTestFinished(() => void vi.useRealTimers())
+  const backoff = new RedialBackoff(undefined, () => 0.5)
+  const getDelays = () => Array.from({ length: 20 }, () => backoff.nextFailureDelayMs())
+  backoff.expectRestart(300)
+  expect(new Set(getDelays())).toEqual(new Set([200]))
+  vi.advanceTimersByTime(15_000)
+  expect(getDelays().at(-1)).toBeGreaterThan(4_000)
 })

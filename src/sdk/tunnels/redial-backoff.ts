@@ -30,6 +30,9 @@ const DIALS_PER_ROUND = 20
 const SEARCH_DIALS_MAX = 3 * DIALS_PER_ROUND
 const SLOW_SEARCH_INTERVAL_MS = 60_000
 
+/** How long a listener redials without backoff after a node has announced its restart. */
+const RESTART_WINDOW_MS = 15_000
+
 /** Computes the delays before a tunnel's next dial. */
 export class RedialBackoff {
   private readonly failureBackoff: Backoff
@@ -37,6 +40,7 @@ export class RedialBackoff {
   private readonly maxMs: number
   private readonly random: Random
   private searchDialCount = 0
+  private nodeRestart = { expiresAtMs: 0, delayMaxMs: 0 }
 
   constructor(options: BackoffOptions = RECONNECT_BACKOFF, random: Random = Math.random) {
     this.failureBackoff = new Backoff(options, random)
@@ -50,8 +54,20 @@ export class RedialBackoff {
    * tunnels were lost together, one of them soon finds a recovered node and wakes the others.
    */
   nextFailureDelayMs(): number {
-    const delayMs = this.failureBackoff.nextMs() * (0.5 + this.random() / 2)
+    const { expiresAtMs, delayMaxMs } = this.nodeRestart
+    const delayMs =
+      performance.now() < expiresAtMs
+        ? this.minMs + this.random() * (delayMaxMs - this.minMs)
+        : this.failureBackoff.nextMs() * (0.5 + this.random() / 2)
     return Math.round(Math.max(this.minMs, delayMs))
+  }
+
+  /** Suspends the backoff while a node restarts: delays are random, and at most `delayMaxMs`. */
+  expectRestart(delayMaxMs: number): void {
+    this.nodeRestart = {
+      expiresAtMs: performance.now() + RESTART_WINDOW_MS,
+      delayMaxMs: Math.min(delayMaxMs, this.maxMs),
+    }
   }
 
   /**

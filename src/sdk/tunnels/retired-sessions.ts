@@ -19,6 +19,10 @@ export class RetiredSessions {
     return this.duplicates.size
   }
 
+  all(): Iterable<MuxConnection> {
+    return this.sessions
+  }
+
   add(session: MuxConnection): void {
     this.sessions.add(session)
   }

@@ -4,6 +4,7 @@ import { NodeSpreadMonitor } from './node-spread-monitor.ts'
 import type { PikoError } from '../connect/piko-error.ts'
 import { ListenerTunnel } from './listener-tunnel.ts'
 import type { ListenerTunnelOptions, ListenerTunnelHandler } from './listener-tunnel-options.ts'
+import type { Session } from '../../yamux/session.ts'
 
 /** Default number of tunnels per listener. */
 export const DEFAULT_TUNNELS = 2
@@ -118,6 +119,17 @@ export class TunnelGroup {
   /** True if all tunnels go to one node even though the cluster has more. */
   get isOnOneNode(): boolean {
     return this.spreadMonitor.isOnOneNode
+  }
+
+  /** Returns all open sessions, including those that are only finishing their streams. */
+  getSessions(): Session[] {
+    return this.tunnels.flatMap((tunnel) => tunnel.getSessions())
+  }
+
+  /** Asks a connected node for the endpoint's tunnel count. See `ListenerTunnel.countUpstreams`. */
+  async countUpstreams(): Promise<number | undefined> {
+    const tunnel = this.tunnels.find(({ isConnected }) => isConnected)
+    return tunnel === undefined ? 0 : tunnel.countUpstreams()
   }
 
   /** Connects, and reconnects until `drain`, `destroy` or a permanent rejection. */

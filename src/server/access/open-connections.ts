@@ -5,6 +5,7 @@ import type { Family } from '../../metrics/family.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
 import type { LocalReply } from '../../net/http/local-reply.ts'
 import type { Tickable } from '../../net/loop/coarse-timer.ts'
+import type { WorkProgress } from '../../net/loop/serving-drain.ts'
 import { SlotSet, type SlotSetMember } from '../../net/loop/slot-set.ts'
 import { callerName } from '../edge/edge-request.ts'
 import { displayName } from '../tenants/route-key.ts'
@@ -17,6 +18,7 @@ export type ConnectionKind = (typeof KINDS)[number]
 
 /** The exchange that carries an admitted request or connection. */
 export interface AbortableExchange {
+  readonly attempts: WorkProgress
   readonly requestBytes: number
   readonly responseBytes: number
   /**
@@ -104,6 +106,10 @@ export class OpenConnections implements Tickable {
     const connection = new OpenConnection(check, kind, exchange)
     this.connections.add(connection)
     return connection
+  }
+
+  getExchanges(): AbortableExchange[] {
+    return this.connections.toArray().map(({ exchange }) => exchange())
   }
 
   remove(connection: OpenConnection): void {

@@ -74,7 +74,7 @@ export class ConnectionExchange
   private readonly socket: Socket
   private readonly options: ConnectionExchangeOptions
   private readonly pendingSocket: PendingClientSocket
-  private readonly attempts: Attempts
+  readonly attempts: Attempts
   /** True if the client connected to a TCP port, so its protocol is unknown. */
   private readonly isTcpPort: boolean
   private upstream: Upstream | undefined

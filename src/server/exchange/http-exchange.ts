@@ -48,7 +48,7 @@ export class HttpExchange
   private readonly options: HttpExchangeOptions
   private readonly response: ClientResponse
   private readonly reader: ResponseReader
-  private readonly attempts: Attempts
+  readonly attempts: Attempts
   private readonly observer: BodyObserver | undefined
   /** Whether trailers may follow a fixed-length body, in either direction. */
   private readonly hasLateTrailers: boolean

@@ -64,7 +64,7 @@ export class UpgradeExchange implements ClientExchange, InFlightHandler, Tracked
   private readonly socket: Socket
   private readonly options: UpgradeExchangeOptions
   private readonly reader: ResponseReader
-  private readonly attempts: Attempts
+  readonly attempts: Attempts
   /**
    * Buffers the client's bytes until the 101. A service that declines the upgrade would parse them
    * as a request.

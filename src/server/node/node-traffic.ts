@@ -1,7 +1,15 @@
+import { ServingDrain, type ServingDrainLimits } from '../../net/loop/serving-drain.ts'
 import type { ServerConfig } from '../settings.ts'
 import { getAgentHost } from '../tunnels/agent-host.ts'
 import type { DrainOptions } from '../tunnels/tunnel-set.ts'
 import type { ProcessComponents } from './process-components.ts'
+import type { EndpointRoute } from '../tunnels/restart-holds.ts'
+
+/**
+ * After a restart, listeners spread their dials over one millisecond per tunnel, within these
+ * bounds.
+ */
+const REDIAL_SPREAD_MS = { min: 300, max: 5_000 } as const
 
 /** Options for draining a node or worker. */
 export interface ShutdownOptions {
@@ -29,6 +37,8 @@ export interface TrafficLoad {
  * down in these steps:
  *
  *     startDraining ──▶ finishRequests ──▶ drainTunnels ──▶ close ──▶ end
+ *
+ * A node without peers first calls `waitForExistingWork` and `startFinalDrain` (see ServingDrain).
  */
 export interface Traffic {
   readonly load: TrafficLoad
@@ -36,6 +46,12 @@ export interface Traffic {
   start?(): Promise<void>
   /** Applies the settings that can change at runtime. */
   reload(config: ServerConfig): void | Promise<void>
+  /** Holds requests for the endpoints that were online before this node restarted. */
+  holdEndpoints(routes: readonly EndpointRoute[]): void | Promise<void>
+  /** Waits for the requests and connections now in flight, while new ones are still served. */
+  waitForExistingWork(limits: ServingDrainLimits): Promise<void>
+  /** Closes long-lived connections, and tells listeners to redial quickly. */
+  startFinalDrain(): void
   /**
    * Starts draining. Clients and listeners are told to reconnect to other nodes, but existing
    * traffic is still served.
@@ -69,6 +85,10 @@ export interface Traffic {
 /** Controls the traffic served by this process. */
 export class NodeTraffic implements Traffic {
   private readonly components: ProcessComponents
+  private readonly servingDrain = new ServingDrain(() => [
+    ...this.components.proxy.listWork(),
+    ...this.components.upstream.activeDownloads,
+  ])
 
   constructor(components: ProcessComponents) {
     this.components = components
@@ -96,6 +116,24 @@ export class NodeTraffic implements Traffic {
     tls.reloadFiles()
     tracing?.reload(config)
     this.components.features.reload(config)
+  }
+
+  holdEndpoints(routes: readonly EndpointRoute[]): void {
+    for (const route of routes) this.components.restartHolds.add(route)
+  }
+
+  async waitForExistingWork(limits: ServingDrainLimits): Promise<void> {
+    const { proxy, upstream } = this.components
+    proxy.reapAbandonedConnections()
+    for (const tunnel of upstream.tunnels.all()) tunnel.closeWhenUnresponsive()
+    await this.servingDrain.waitForExistingWork(limits)
+  }
+
+  startFinalDrain(): void {
+    const { tunnels } = this.components.upstream
+    const spreadMs = Math.min(Math.max(tunnels.count, REDIAL_SPREAD_MS.min), REDIAL_SPREAD_MS.max)
+    for (const tunnel of tunnels.all()) tunnel.announceRestart(spreadMs)
+    this.servingDrain.startFinalDrain()
   }
 
   startDraining(): void {

@@ -1,3 +1,4 @@
+import { setTimeout as wait } from 'node:timers/promises'
 import { findChangedSettings } from '../../config/reload/changed-settings.ts'
 import { SecretText } from '../../config/schema/secret-text.ts'
 import { MergedMetrics } from '../../metrics/merged-metrics.ts'
@@ -16,6 +17,8 @@ import {
   type TrafficLoad,
 } from './node-traffic.ts'
 import type { ProcessComponents } from './process-components.ts'
+import type { ServingDrainLimits } from '../../net/loop/serving-drain.ts'
+import type { EndpointRoute } from '../tunnels/restart-holds.ts'
 
 /**
  * Controls the traffic of a node that runs worker processes. `local` controls the primary process,
@@ -80,6 +83,20 @@ export class PoolTraffic implements Traffic {
     this.config = config
     await this.pool.workers.request('reload', this.serializeWorkerSettings(config))
     void this.pool.replaceOutdatedWorkers()
+  }
+
+  async holdEndpoints(routes: readonly EndpointRoute[]): Promise<void> {
+    await this.pool.workers.request('holdEndpoints', routes)
+  }
+
+  async waitForExistingWork(limits: ServingDrainLimits): Promise<void> {
+    // A hung worker must not extend the grace period.
+    const expired = wait(limits.gracePeriodMs, undefined, { ref: false })
+    await Promise.race([this.pool.workers.request('waitForExistingWork', limits), expired])
+  }
+
+  startFinalDrain(): void {
+    this.pool.workers.notify('startFinalDrain', null)
   }
 
   startDraining(): void {

@@ -36,6 +36,7 @@ import { PoolTunnels, PoolTraffic, PoolListeners } from './pool-traffic.ts'
 import { ProcessComponents } from './process-components.ts'
 import { createRedirectServer } from './redirect-port.ts'
 import { describePortAccess } from './node-summary.ts'
+import { SavedRoutes } from './saved-routes.ts'
 
 /**
  * Builds the components of the primary process without opening any ports. If there is a `pool`, its
@@ -50,6 +51,7 @@ export class PrimaryComponents extends ProcessComponents implements PrimaryServi
   /** Why the most recent configuration reload failed, if it did. */
   reloadFailure: string | undefined
   readonly certificates = new CertificateList(() => this.tls.listCertificates())
+  readonly savedRoutes = new SavedRoutes(this.table, this.config.stateDir, this.logger)
   readonly tunnels: NodeTunnels
   readonly traffic: Traffic
   readonly rebalancer: Rebalancer

@@ -26,6 +26,7 @@ import { ClaimedHosts } from '../tunnels/claimed-hosts.ts'
 import { Placement } from '../tunnels/placement.ts'
 import { hasMostTunnels } from '../tunnels/rebalancer.ts'
 import { PublicUrls } from '../tunnels/public-urls.ts'
+import { RestartHolds } from '../tunnels/restart-holds.ts'
 import { getAgentHost } from '../tunnels/agent-host.ts'
 import { TcpEndpointAdvertiser } from '../tunnels/tcp-endpoint-advertiser.ts'
 import { TlsEndpointAdvertiser } from '../tunnels/tls-endpoint-advertiser.ts'
@@ -62,6 +63,17 @@ export abstract class ProcessComponents extends RoutingServices implements NodeS
     findHostTarget: (host) => this.hosts.find(host),
     lingerMs: this.config.proxy.holdMs,
     logger: this.logger.child('upstream'),
+  })
+  private readonly tlsAdvertiser = new TlsEndpointAdvertiser({
+    registry: this.registry,
+    membership: this.localAnnouncer,
+    lingerMs: this.config.proxy.holdMs,
+  })
+  readonly restartHolds = new RestartHolds({
+    table: this.table,
+    membership: this.localAnnouncer,
+    claimedHosts: this.claimedHosts,
+    tlsAdvertiser: this.tlsAdvertiser,
   })
   /** The host name that listeners use to register through the proxy port. */
   agentHost = getAgentHost(this.config)
@@ -121,11 +133,6 @@ export abstract class ProcessComponents extends RoutingServices implements NodeS
       listenerAdvertiser,
       localAnnouncer: membership,
     } = this
-    const tlsAdvertiser = new TlsEndpointAdvertiser({
-      registry,
-      membership,
-      lingerMs: config.proxy.holdMs,
-    })
     const tcpAdvertiser = new TcpEndpointAdvertiser({
       registry,
       membership,
@@ -141,7 +148,7 @@ export abstract class ProcessComponents extends RoutingServices implements NodeS
         tcpAdvertiser.update(routeKey)
       }
       if (upstreamCount > 0) updateAdvertisers()
-      tlsAdvertiser.update(routeKey)
+      this.tlsAdvertiser.update(routeKey)
       this.announcer.advertiseEndpoint(routeKey, upstreamCount)
       if (upstreamCount === 0) updateAdvertisers()
       else router.onEndpointAvailable(routeKey)
@@ -184,6 +191,8 @@ export abstract class ProcessComponents extends RoutingServices implements NodeS
       placement: this.placement,
       findCaseVariants: (prefix, endpointId) => this.table.findCaseVariants(prefix, endpointId),
       claimedHosts: this.claimedHosts,
+      restartHolds: this.restartHolds,
+      countUpstreams: (routeKey) => this.table.countUpstreams(routeKey),
       tenantHosts: { get: (id) => tenants.get(id)?.hosts },
       emit: (event) => this.events.emit(event),
       usage: {

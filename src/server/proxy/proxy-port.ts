@@ -5,6 +5,8 @@ import type { Metrics } from '../../metrics/metrics.ts'
 import type { OriginCheck } from '../../net/http/origin-check.ts'
 import { createSocketServer, type PortTlsConfig } from '../../net/edge/socket-server.ts'
 import type { CoarseTimer } from '../../net/loop/coarse-timer.ts'
+import { ERROR_REPLIES, type LocalReply } from '../../net/http/local-reply.ts'
+import type { InFlightWork } from '../../net/loop/serving-drain.ts'
 import { InFlightSet } from '../../net/loop/in-flight-set.ts'
 import type { BatchFlusher } from '../../net/loop/batch-flusher.ts'
 import {
@@ -38,6 +40,12 @@ import { RequestRoutes } from './request-routes.ts'
 import type { ProxyConfig } from './settings.ts'
 import { TcpPorts } from './tcp-ports.ts'
 import { TlsPassthrough } from './tls-passthrough.ts'
+
+const SHUTDOWN_REPLY: LocalReply = {
+  ...ERROR_REPLIES.unreachable,
+  cause: 'tunnel_lost',
+  detail: 'the node is shutting down',
+}
 
 export interface ProxyPortOptions extends UploadMemoryLimits {
   readonly config: ProxyConfig
@@ -204,6 +212,19 @@ export class ProxyPort {
     this.connections.startDraining()
   }
 
+  /** Returns the requests and connections that are being proxied. */
+  listWork(): InFlightWork[] {
+    return this.options.openConnections.getExchanges().map((exchange) => ({
+      progress: exchange.attempts,
+      abort: () => void exchange.abort(SHUTDOWN_REPLY),
+    }))
+  }
+
+  /** Starts resetting connections that the client has half-closed and that are idle. */
+  reapAbandonedConnections(): void {
+    this.splicedConnections.start()
+  }
+
   /** Cancels draining: connections are kept alive again. */
   stopDraining(): void {
     this.isDraining = false
@@ -219,7 +240,7 @@ export class ProxyPort {
     // Do not wait for the server's close event: it would also wait for tunnels, which close later.
     server.close()
     this.tcpPorts.close()
-    this.splicedConnections.start()
+    this.reapAbandonedConnections()
     await guard.waitUntilEmpty()
     this.splicedConnections.stop()
     this.timeouts.stop()

@@ -76,7 +76,9 @@ export const proxySection = section(
       help:
         'Grace period after an endpoint loses its last upstream. Requests that arrive during ' +
         'this period wait, for at most this long, for an upstream to reconnect. At most 256 ' +
-        'requests can wait per endpoint, and 4096 in total. 0 disables waiting.',
+        'requests can wait per endpoint, and 4096 in total. During a restart, they wait ' +
+        'up to ' +
+        '15s. 0 disables both.',
     }),
     affinity: affinitySetting,
     routes: routesSetting,

@@ -1,5 +1,5 @@
 import type { RouteKey } from '../../cluster/route-key.ts'
-import type { RawHeaders } from '../../http/headers.ts'
+import { headerValue, type RawHeaders } from '../../http/headers.ts'
 import { withoutHopByHop } from '../../http/hop-by-hop.ts'
 import { isIdempotent } from '../../http/idempotent.ts'
 import type { ResponseHead } from '../../http1/head/head-parser.ts'
@@ -16,6 +16,7 @@ import {
   UPSTREAM_TRUNCATED,
 } from '../../net/http/local-reply.ts'
 import type { InFlightSet, WithDeadline } from '../../net/loop/in-flight-set.ts'
+import type { WorkProgress } from '../../net/loop/serving-drain.ts'
 import { assert } from '../../std/assert.ts'
 import { describeError } from '../../std/errors.ts'
 import type { YamuxError } from '../../yamux/errors.ts'
@@ -129,7 +130,7 @@ type AttemptState = 'searching' | 'waiting' | 'received' | 'responding' | 'done'
  * A client disconnect moves any state to `closed`. From `received` on, the request is never
  * retried.
  */
-export class Attempts implements WithDeadline {
+export class Attempts implements WithDeadline, WorkProgress {
   private readonly exchange: ClientExchange
   private readonly options: AttemptsOptions
   private readonly startedMs: number
@@ -177,6 +178,26 @@ export class Attempts implements WithDeadline {
 
   get isClosed(): boolean {
     return this.state === 'closed'
+  }
+
+  get isComplete(): boolean {
+    return this.isClosed
+  }
+
+  get isOpenEnded(): boolean {
+    const { status, responseHeaders } = this.exchange
+    return (
+      status === 101 ||
+      (this.state === 'responding' && headerValue(responseHeaders, 'content-length') === undefined)
+    )
+  }
+
+  get transferredBytes(): number {
+    return this.exchange.requestBytes + this.exchange.responseBytes
+  }
+
+  get hasBackpressure(): boolean {
+    return this.stream?.hasBackpressure === true
   }
 
   /** True until the first response byte arrives. */

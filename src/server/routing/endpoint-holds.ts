@@ -12,6 +12,8 @@ const QUEUE_LENGTH_MAX = 4_096
 export interface HoldOptions {
   readonly clientAddress?: string
   readonly deadlineMs?: number | undefined
+  /** Extends the deadline while the endpoint's agent or node restarts. */
+  readonly restartDeadlineMs?: number | undefined
 }
 
 interface QueuedRequest {
@@ -43,8 +45,9 @@ export class EndpointHolds {
    */
   add(routeKey: RouteKey, resume: () => void, holdOptions: HoldOptions = {}): number | undefined {
     const nowMs = performance.now()
-    const { clientAddress = '', deadlineMs = nowMs + this.holdMs } = holdOptions
-    if (deadlineMs <= nowMs) return undefined
+    const { clientAddress = '', restartDeadlineMs = 0 } = holdOptions
+    const deadlineMs = Math.max(holdOptions.deadlineMs ?? nowMs + this.holdMs, restartDeadlineMs)
+    if (this.holdMs === 0 || deadlineMs <= nowMs) return undefined
     const client = clientNetwork(clientAddress)
     const queue = this.queuesByEndpoint.get(routeKey) ?? new FairQueue(ENDPOINT_QUEUE_LENGTH_MAX)
     const dequeue = (): void => {

@@ -122,7 +122,8 @@ export class Router {
 
   /** Queues a request until its endpoint has an upstream. See `EndpointHolds.add`. */
   hold(routeKey: RouteKey, resume: () => void, holdOptions?: HoldOptions): number | undefined {
-    return this.holds.add(routeKey, resume, holdOptions)
+    const restartDeadlineMs = this.table.getRestartDeadlineMs(routeKey, performance.now())
+    return this.holds.add(routeKey, resume, { ...holdOptions, restartDeadlineMs })
   }
 
   /** Releases a pin after its client connection has closed. */

@@ -19,6 +19,7 @@ export interface TlsEndpointAdvertiserOptions {
 export class TlsEndpointAdvertiser {
   private readonly options: TlsEndpointAdvertiserOptions
   private readonly advertisedEndpoints = new Set<RouteKey>()
+  private readonly retainCounts = new Map<RouteKey, number>()
 
   constructor(options: TlsEndpointAdvertiserOptions) {
     this.options = options
@@ -40,12 +41,25 @@ export class TlsEndpointAdvertiser {
     this.options.membership.advertise(tlsKey(routeKey), 'true')
   }
 
+  /** Advertises the endpoint even without upstreams, until the returned function is called. */
+  retain(routeKey: RouteKey): () => void {
+    const adjust = (change: number): void => {
+      const count = (this.retainCounts.get(routeKey) ?? 0) + change
+      if (count === 0) this.retainCounts.delete(routeKey)
+      else this.retainCounts.set(routeKey, count)
+      this.update(routeKey)
+    }
+    adjust(1)
+    return () => adjust(-1)
+  }
+
   private withdraw(routeKey: RouteKey): void {
     if (this.hasTls(routeKey) || !this.advertisedEndpoints.delete(routeKey)) return
     this.options.membership.withdraw(tlsKey(routeKey))
   }
 
   private hasTls(routeKey: RouteKey): boolean {
+    if (this.retainCounts.has(routeKey)) return true
     const upstreams = this.options.registry.getUpstreams(routeKey)
     return upstreams.some(({ announcement }) => announcement.features.has('serves-tls'))
   }

@@ -1,3 +1,4 @@
+import type { RouteKey } from '../../cluster/route-key.ts'
 import type { Logger } from '../../log/logger.ts'
 import type { Counter } from '../../metrics/counter.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
@@ -22,6 +23,7 @@ import type { TunnelSet } from './tunnel-set.ts'
 import type { TunnelSessionConfig } from './tunnel-session-config.ts'
 import { TunnelToken, type AdmittedToken, type TunnelTokenHandler } from './tunnel-token.ts'
 import { Tunnel, type TunnelHandler } from './tunnel.ts'
+import type { RestartHolds } from './restart-holds.ts'
 
 /** Receives tunnel open and close notifications, for features such as usage accounting. */
 export interface TunnelUsage {
@@ -40,6 +42,9 @@ export interface TunnelContextOptions {
    */
   readonly drainingLimits: TunnelLimits
   readonly quotas: Pick<TenantQuotas, 'addDrainingTunnel'>
+  readonly restartHolds: Pick<RestartHolds, 'add'>
+  /** Returns the number of tunnels that an endpoint has in the cluster. */
+  readonly countUpstreams: (routeKey: RouteKey) => number
   readonly claimedHosts: Pick<ClaimedHosts, 'open'>
   readonly nameWarnings: EndpointNameWarnings
   readonly endpointMachines: EndpointMachines
@@ -179,6 +184,16 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
 
   onStreamAborted(error: YamuxError): void {
     recordSessionLimit(this.host.options.exceededLimits, error, this.registration.clientIp)
+  }
+
+  onRestarting(): void {
+    const { routeKey, hosts, announcement } = this.registration
+    const isTlsPassthrough = announcement.features.has('serves-tls')
+    this.host.options.restartHolds.add({ routeKey, hosts, isTlsPassthrough })
+  }
+
+  countUpstreams(): number {
+    return this.host.options.countUpstreams(this.registration.routeKey)
   }
 
   onStreamLimit(): void {

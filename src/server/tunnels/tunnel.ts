@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto'
 import type { AgentAnnouncement } from '../../protocol/agent-announcement.ts'
+import { TunnelSignal } from '../../protocol/tunnel-signal.ts'
 import type { Grant } from '../../auth/grant.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import {
@@ -47,6 +48,10 @@ export interface TunnelHandler {
   onStreamAborted(error: YamuxError): void
   /** Called when the tunnel reaches its stream limit. */
   onStreamLimit(): void
+  /** Called at most once, when the listener announces that it is about to restart. */
+  onRestarting(): void
+  /** Returns the number of tunnels that the endpoint has in the cluster. */
+  countUpstreams(): number
   /** Called when the listener could not deliver a request or connection to its service. */
   onServiceUnreachable(): void
   /**
@@ -148,6 +153,7 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
    */
   readonly isMakeBeforeBreak: boolean
   private isDrainRequested = false
+  private isRestarting = false
   /**
    * True once the tunnel has been removed from routing and is only finishing in-flight requests.
    */
@@ -183,6 +189,7 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
         peerSupportsGracefulClose: options.announcement.features.has('ends-in-order'),
         peerSupportsResetText: options.announcement.features.has('failure-reasons'),
         peerSupportsResetCodes: options.announcement.features.has('reset-codes'),
+        peerSupportsSignals: options.announcement.features.has('signals'),
       },
     })
   }
@@ -349,6 +356,20 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
    */
   closeWhenUnresponsive(): void {
     this.conn.session.closeWhenUnresponsive()
+  }
+
+  /** Tells the listener that this node is restarting, and to redial within `delayMaxMs`. */
+  announceRestart(delayMaxMs: number): void {
+    this.conn.session.sendSignal(TunnelSignal.restarting, delayMaxMs)
+  }
+
+  onSignal(signal: number): void {
+    if (signal === TunnelSignal.countUpstreams) {
+      this.conn.session.sendSignal(TunnelSignal.upstreamCount, this.handler.countUpstreams())
+    } else if (signal === TunnelSignal.restarting && !this.isRestarting && !this.isDeregistered) {
+      this.isRestarting = true
+      this.handler.onRestarting()
+    }
   }
 
   onUnresponsive(): void {

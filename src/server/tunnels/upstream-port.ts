@@ -2,6 +2,7 @@ import type { Socket } from 'node:net'
 import type { AgentAnnouncement } from '../../protocol/agent-announcement.ts'
 import { PROBE_HEADER, RENEW_IN_HEADER, TENANT_HEADER } from '../../protocol/piko-headers.ts'
 import { whenResolved, type PortGate } from '../../auth/port-gate.ts'
+import type { RouteKey } from '../../cluster/route-key.ts'
 import type { Logger } from '../../log/logger.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
 import { type MuxSharedState, MuxConnection } from '../../mux/mux-connection.ts'
@@ -15,6 +16,7 @@ import type { PortTlsConfig } from '../../net/edge/socket-server.ts'
 import { type LocalReply, requestError } from '../../net/http/local-reply.ts'
 import type { OriginCheck } from '../../net/http/origin-check.ts'
 import { isDownloadPath, isEnrollmentPath } from '../../net/http/port-routes.ts'
+import type { InFlightWork } from '../../net/loop/serving-drain.ts'
 import { markTransferred } from '../../net/socket/moved-connection.ts'
 import { peerAddress } from '../../net/socket/peer-address.ts'
 import { formatDuration } from '../../std/duration.ts'
@@ -50,6 +52,7 @@ import { TunnelLimits } from './tunnel-limits.ts'
 import { buildTunnelSessionConfig } from './tunnel-session-config.ts'
 import { TunnelSet, type DrainOptions } from './tunnel-set.ts'
 import type { UpstreamError } from './upstream-errors.ts'
+import type { RestartHolds } from './restart-holds.ts'
 
 export interface UpstreamPortOptions {
   /** Set if the port terminates TLS. */
@@ -68,6 +71,9 @@ export interface UpstreamPortOptions {
   readonly policies: Pick<EndpointPolicies, 'checkListener'>
   readonly placement: Placement
   readonly findCaseVariants: CaseVariantFinder
+  readonly restartHolds: Pick<RestartHolds, 'add'>
+  /** Returns the number of tunnels that an endpoint has in the cluster. */
+  readonly countUpstreams: (routeKey: RouteKey) => number
   readonly claimedHosts: ClaimedHosts
   /** The hosts that each tenant's listeners may claim. */
   readonly tenantHosts: { get(tenantId: string): readonly string[] | undefined }
@@ -146,6 +152,8 @@ export class UpstreamPort {
   readonly tunnels: TunnelSet
   enrollment: EnrollmentRoute | undefined
   downloads: DownloadRoute | undefined
+  /** The program downloads in progress. */
+  readonly activeDownloads = new Set<InFlightWork>()
   readonly proxies: TrustedProxies
   /** Connections that arrived through the proxy port, mapped to that port's trusted proxies. */
   private readonly sharedPortProxies = new WeakMap<Socket, TrustedProxies>()
@@ -315,6 +323,18 @@ export class UpstreamPort {
   }
 
   private async serveDownload(request: LocalRequest, client: DownloadClient): Promise<void> {
+    const progress = {
+      isComplete: false,
+      isOpenEnded: false,
+      transferredBytes: 0,
+      hasBackpressure: false,
+    }
+    const work = { progress, abort: () => void request.socket.destroy() }
+    if (!request.signal.aborted) this.activeDownloads.add(work)
+    request.signal.addEventListener('abort', () => {
+      progress.isComplete = true
+      this.activeDownloads.delete(work)
+    })
     request.reply(
       (await this.downloads?.respond(request, client)) ?? requestError(404, 'not found'),
     )

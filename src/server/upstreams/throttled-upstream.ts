@@ -137,6 +137,10 @@ class ThrottledStream implements Stream {
     return this.stream.receivedBytes
   }
 
+  get hasBackpressure(): boolean {
+    return this.queuedBytes > 0 || this.stream.hasBackpressure === true
+  }
+
   get queuedBytes(): number {
     return this.stream.queuedBytes
   }

@@ -9,6 +9,7 @@ import type { KeyChange, TableChange } from './worker-messages.ts'
  *     endpoint:shop    worker 1: 2, worker 2: 1    ──▶ 3       the sum
  *     host:a.example   worker 1: shop, worker 2: b ──▶ b       the first value in sort order
  *     tcp:shop         worker 1 only               ──▶ unset   needs all the endpoint's workers
+ *     restart:shop     worker 1: 5, worker 2: 7    ──▶ 7       the latest
  *     listener:…       worker 2: x                 ──▶ x       any one of the values
  */
 export class MergedKeys {
@@ -64,6 +65,7 @@ export class MergedKeys {
         firstValue === undefined ? undefined : asRouteKey(firstValue),
       )
     } else if (firstValue === undefined) announcer.withdraw(key)
+    else if (parsedKey.kind === 'restart') announcer.advertise(key, values.at(-1) ?? firstValue)
     else announcer.advertise(key, firstValue)
   }
 

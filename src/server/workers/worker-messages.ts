@@ -7,6 +7,8 @@ import type { CallResponse, CallPreamble } from '../rpc/call-handlers.ts'
 import type { ProcessUsage } from '../tenants/quotas.ts'
 import type { ListenerRef } from '../tunnels/expected-listeners.ts'
 import type { NodeRedialRequest } from '../tunnels/tunnel-set.ts'
+import type { ServingDrainLimits } from '../../net/loop/serving-drain.ts'
+import type { EndpointRoute } from '../tunnels/restart-holds.ts'
 
 /** A change to a gossip key that a worker advertises. An undefined value withdraws the key. */
 export interface KeyChange {
@@ -107,10 +109,13 @@ export interface WorkerMethods {
   /** Returns this worker's part of an RPC result (see `merge` in rpc/call.ts). */
   call(call: ProcessCall): Promise<unknown>
   metrics(body: null): Promise<MetricValues>
+  // The remaining methods are those of `Traffic`.
+  holdEndpoints(routes: readonly EndpointRoute[]): void
+  waitForExistingWork(limits: ServingDrainLimits): Promise<void>
+  startFinalDrain(body: null): void
   /**
-   * Starts draining. This and the following methods map to the `Traffic` interface: `leave` to
-   * `startDraining`, `stay` to `stopDraining`, `moveListeners` to `migrateListeners`,
-   * `sendListenersAway` to `drainTunnels`, and `cut` to `abort`.
+   * `leave` maps to `startDraining`, `stay` to `stopDraining`, `moveListeners` to
+   * `migrateListeners`, `sendListenersAway` to `drainTunnels`, and `cut` to `abort`.
    */
   leave(body: null): void
   stay(body: null): void

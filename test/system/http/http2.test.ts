@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { constants } from 'node:http2'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { metricOf } from '../../support/cluster.ts'
+import { addDrainedPeer, metricOf } from '../../support/cluster.ts'
 import { askHttp2, connectHttp2, openStream } from '../../support/http2-client.ts'
 import { frames } from '../../support/http2-frames.ts'
 import { dialHttp2 } from '../../support/http2-wire.ts'
@@ -142,6 +142,7 @@ test('HTTP/2: a draining node sends GOAWAY and completes in-flight requests', as
     (_request, response) => void waiting.push(response),
     ['--grace-period', '10s'],
   )
+  await addDrainedPeer(node)
   const response = askHttp2(session)
   await expect.poll(() => waiting.length).toBe(1)
   const told = once(session, 'goaway')

@@ -14,6 +14,7 @@ import {
   startAgent,
   startServer,
 } from '../../support/piko.ts'
+import { addDrainedPeer } from '../../support/cluster.ts'
 
 /** Tunnels come back whatever ended them, and nothing that is in flight is cut without need. */
 
@@ -208,6 +209,7 @@ test('a stopping node lets in-flight requests finish, and closes keep-alive conn
   const { piko, service: raw } = await pikoWithRawService({
     serverFlags: ['--grace-period', '20s'],
   })
+  await addDrainedPeer(piko.node)
   const client = await piko.dial()
   client.send(GET)
   const peer = await raw.connection()

@@ -75,7 +75,6 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- define "piko.config" -}}
 {{- $defaults := dict
   "server" (dict "enabled" true "bind_addr" (printf ":%d" (int .Values.port)))
-  "grace_period" "1m"
 -}}
 {{- if .Values.token.existingSecret -}}
 {{- $_ := set $defaults "connect" (dict "token_file" "/etc/piko/token/token") -}}
@@ -101,7 +100,7 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{/* The pod's terminationGracePeriodSeconds. Rendering fails if the timeouts are inconsistent. */}}
 {{- define "piko.terminationGrace" -}}
 {{- $config := fromYaml (include "piko.config" .) -}}
-{{- $grace := include "piko.seconds" $config.grace_period -}}
+{{- $grace := include "piko.seconds" ($config.grace_period | default "1m") -}}
 {{- if and (not $grace) (not .Values.terminationGracePeriodSeconds) -}}
 {{- fail "config.grace_period comes from a variable: set terminationGracePeriodSeconds to its value plus 10 seconds" -}}
 {{- end -}}

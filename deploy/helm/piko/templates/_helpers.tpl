@@ -85,7 +85,6 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
     "rebalance" (dict "threshold" 0.2))
   "admin" (dict "bind_addr" (printf ":%d" (int .Values.server.adminPort)))
   "shutdown" (dict "delay" "10s")
-  "grace_period" "1m"
 -}}
 {{- if .Values.clusterSecret.enabled -}}
 {{- $_ := set $defaults.cluster "secret_file" "/etc/piko/cluster/cluster-secret" -}}
@@ -154,13 +153,13 @@ type: {{ .type }}
 {{/* The pod's terminationGracePeriodSeconds. Rendering fails if the timeouts are inconsistent. */}}
 {{- define "piko.terminationGrace" -}}
 {{- $config := fromYaml (include "piko.config" .) -}}
-{{- $grace := include "piko.seconds" $config.grace_period -}}
+{{- $grace := include "piko.seconds" ($config.grace_period | default "1m") -}}
 {{- if and (not $grace) (not .Values.terminationGracePeriodSeconds) -}}
 {{- fail "config.grace_period comes from a variable: set terminationGracePeriodSeconds to its value plus 10 seconds" -}}
 {{- end -}}
 {{- $delay := include "piko.seconds" $config.shutdown.delay | int -}}
 {{- if and $grace (gt (mul 2 $delay) (int $grace)) -}}
-{{- fail (printf "config.shutdown.delay (%s) is more than half of config.grace_period (%s)" $config.shutdown.delay $config.grace_period) -}}
+{{- fail (printf "config.shutdown.delay (%s) is more than half of config.grace_period (%s)" $config.shutdown.delay ($config.grace_period | default "1m")) -}}
 {{- end -}}
 {{- $required := add (int $grace) 10 -}}
 {{- $configured := .Values.terminationGracePeriodSeconds -}}

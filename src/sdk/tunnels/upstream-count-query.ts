@@ -1,0 +1,22 @@
+import { TunnelSignal } from '../../protocol/tunnel-signal.ts'
+import type { Session } from '../../yamux/session.ts'
+
+const RESPONSE_TIMEOUT_MS = 2_000
+
+/** Asks a node how many tunnels the listener's endpoint has in the cluster. */
+export class UpstreamCountQuery {
+  /** Receives the value of the node's `upstreamCount` signal. */
+  onResponse: (count: number) => void = () => {}
+
+  /** Resolves with 0 if the node does not respond in time. */
+  async send(session: Session): Promise<number> {
+    return new Promise((resolve) => {
+      const timer = setTimeout(() => this.onResponse(0), RESPONSE_TIMEOUT_MS)
+      this.onResponse = (count) => {
+        clearTimeout(timer)
+        resolve(count)
+      }
+      session.sendSignal(TunnelSignal.countUpstreams)
+    })
+  }
+}

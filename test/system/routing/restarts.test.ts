@@ -1,0 +1,180 @@
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, onTestFinished, test } from 'vitest'
+import { adminPage, knowsEndpoint, metricOf, startCluster } from '../../support/cluster.ts'
+import { HttpService } from '../../support/http-service.ts'
+import { dialPort, ENDPOINT, startAgent, startServer, startTcpAgent } from '../../support/piko.ts'
+import { BUNDLE, RunningProgram } from '../../support/running-program.ts'
+import { stateFolder } from '../../support/state-folder.ts'
+import { TcpRouteClient } from '../../support/tcp.ts'
+import { makeSigningKey, signToken } from '../../support/token-keys.ts'
+
+/** Restarts of a node without peers, and of an agent without a replacement. */
+
+const SIGTERM = { shouldCloseIdle: true, isRestartExpected: true }
+/** Longer than the test timeout, so that a test fails if it depends on the grace period. */
+const LONG_GRACE = ['--grace-period', '10m']
+/** A host claim needs a token. */
+const KEY = makeSigningKey('HS256')
+const TOKEN = [
+  '--connect.token',
+  await signToken(KEY, { piko: { endpoints: ['shop', 'app'], hosts: ['app.customer.com'] } }),
+]
+const SHOP = { endpointId: 'shop', flags: ['--hosts', 'app.customer.com', ...TOKEN] }
+/** `proxy.hold` is so short that only a restart hold can bridge a gap. */
+const SHORT_HOLD = ['--proxy.hold', '1ms', '--upstream.auth.hmac-secret-key', KEY.verifier]
+
+/** Starts a service that responds with its name. `/download` and `/events` stay open. */
+async function startService(name) {
+  const downloads = []
+  const service = await HttpService.start(({ url }, response) => {
+    if (url === '/download') downloads.push(response.setHeader('content-length', 8))
+    if (url === '/') response.end(name)
+    else response.write('half')
+  })
+  service.server.on('upgrade', (_, socket) => {
+    socket
+      .on('error', () => {})
+      .on('end', () => socket.destroy())
+      .resume()
+    socket.write('HTTP/1.1 101 OK\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\nhalf')
+  })
+  onTestFinished(async () => service.close())
+  return { port: service.port, finishDownload: () => downloads.shift().end('done') }
+}
+
+async function send(node, path, { host = `${ENDPOINT}.example.com`, headers = '' } = {}) {
+  const client = await dialPort(node.addresses.proxy)
+  client.send(`GET ${path} HTTP/1.1\r\nHost: ${host}\r\n${headers}\r\n`)
+  return client
+}
+
+async function openStream(node, path, headers = '') {
+  const client = await send(node, path, { headers })
+  await client.until('half')
+  return client
+}
+
+async function get(node, host?) {
+  const { status, body } = await (await send(node, '/', { host })).message()
+  return status === 200 ? body.toString() : status
+}
+
+/** Sends a request for the claimed host, and starts its agent only once the request is held. */
+async function getAcrossRestart(node, agentNode = node) {
+  const response = get(node, 'app.customer.com')
+  await expect.poll(async () => metricOf(node, 'piko_proxy_requests_in_flight')).toBe(1)
+  await startAgent(agentNode.addresses.upstream, await startService('shop'), SHOP)
+  return response
+}
+
+test.each(['node', 'agent'])(
+  'the only %s serves new requests until an earlier download completes',
+  async (role) => {
+    const [node, service] = [await startServer(LONG_GRACE), await startService('ok')]
+    const agent = await startAgent(node.addresses.upstream, service, { flags: LONG_GRACE })
+    const download = await openStream(node, '/download')
+    const stopped = { node, agent }[role].stop(SIGTERM)
+    expect([await get(node), await get(node)]).toEqual(['ok', 'ok'])
+    expect((await adminPage(node, '/ready')).status).toBe(200)
+    const laterStream = await openStream(node, '/events')
+    service.finishDownload()
+    expect(await download.until('done')).toBe('done')
+    await stopped
+    expect(await laterStream.rest()).not.toContain('0\r\n\r\n')
+  },
+)
+
+test('idle WebSockets, event streams and TCP connections do not delay a node until its grace period', async () => {
+  const [node, service] = [await startServer(LONG_GRACE), await startService('ok')]
+  await startTcpAgent(node.addresses.upstream, service)
+  await openStream(node, '/socket', 'Connection: Upgrade\r\nUpgrade: websocket\r\n')
+  await openStream(node, '/events')
+  const tcp = await new TcpRouteClient(node).opened()
+  const [closeCode] = await Promise.all([tcp.closed(), node.stop(SIGTERM)])
+  expect(closeCode).toBe(1006)
+})
+
+test('after SIGTERM, an agent with default settings closes idle streams, and its requests are held', async () => {
+  const [node, service] = [await startServer(SHORT_HOLD), await startService('ok')]
+  const url = `--connect.url=http://127.0.0.1:${node.addresses.upstream.port}`
+  const agent = new RunningProgram([
+    BUNDLE,
+    'agent',
+    'http',
+    'shop',
+    `${service.port}`,
+    url,
+    ...SHOP.flags,
+  ])
+  await expect.poll(async () => get(node, 'app.customer.com')).toBe('ok')
+  const headers = 'x-piko-endpoint: shop\r\n'
+  await openStream(node, '/socket', `${headers}Connection: Upgrade\r\nUpgrade: websocket\r\n`)
+  await openStream(node, '/events', headers)
+  const { code, stdout, stderr } = await agent.stop('SIGTERM')
+  expect([code, /grace period is over|agent stopped/.exec(stdout + stderr)?.[0]]).toEqual([
+    0,
+    'agent stopped',
+  ])
+  await expect.poll(async () => metricOf(node, 'piko_proxy_requests_in_flight')).toBe(0)
+  expect(await getAcrossRestart(node)).toBe('shop')
+})
+
+test('a stopping agent takes no more requests once a replacement has connected', async () => {
+  const [node, service] = [await startServer(), await startService('old')]
+  const agent = await startAgent(node.addresses.upstream, service, { flags: LONG_GRACE })
+  const download = await openStream(node, '/download')
+  const stopped = agent.stop(SIGTERM)
+  expect(await get(node)).toBe('old')
+  await startAgent(node.addresses.upstream, await startService('new'))
+  await expect.poll(async () => metricOf(node, 'piko_upstreams_connected_upstreams')).toBe(1)
+  expect(await get(node)).toBe('new')
+  service.finishDownload()
+  expect(await download.until('done')).toBe('done')
+  await stopped
+})
+
+test('a restarted node holds requests for a claimed host, and does not route them by first label', async () => {
+  const flags = ['--state-dir', stateFolder(), ...SHORT_HOLD]
+  const previous = await startServer(flags)
+  const agent = await startAgent(previous.addresses.upstream, await startService('shop'), SHOP)
+  await expect.poll(async () => get(previous, 'app.customer.com')).toBe('shop')
+  await previous.stop(SIGTERM)
+  await agent.stop()
+  // A second restart before the agent is back, as in a rollback.
+  await (await startServer(flags)).stop(SIGTERM)
+  const node = await startServer(flags)
+  await startAgent(node.addresses.upstream, await startService('app'), {
+    endpointId: 'app',
+    flags: TOKEN,
+  })
+  expect(await get(node, 'unknown.example.com')).toBe(502)
+  expect(await getAcrossRestart(node)).toBe('shop')
+})
+
+test.each([
+  '{"routes":[{"routeKey":"shop","hosts":[],"isTlsPassthrough":false},null,{"hosts":1}]}',
+  '{"routes":',
+])(
+  'a node starts, and checks access before it holds a request, with the saved routes %s',
+  async (text) => {
+    const stateDir = stateFolder()
+    writeFileSync(join(stateDir, 'routes.json'), text)
+    const node = await startServer([
+      '--state-dir',
+      stateDir,
+      '--proxy.auth.hmac-secret-key',
+      'k'.repeat(32),
+    ])
+    expect(await get(node, 'shop.example.com')).toBe(401)
+  },
+)
+
+test('every node of a cluster holds the requests of a restarting agent', async () => {
+  const [edge, owner] = await startCluster(2, { flags: SHORT_HOLD })
+  const agent = await startAgent(owner.addresses.upstream, await startService('shop'), SHOP)
+  await knowsEndpoint(edge, owner.id, { endpointId: 'shop' })
+  await agent.stop(SIGTERM)
+  await knowsEndpoint(edge, owner.id, { endpointId: 'shop', upstreams: 0 })
+  expect(await getAcrossRestart(edge, owner)).toBe('shop')
+})
