@@ -101,15 +101,15 @@ async function packExecutable(
 }
 
 async function injectSeaBlob(executable: string, blob: string, os: Target['os']): Promise<void> {
-  const { injectSeaBlob: postject } = createRequire(import.meta.url)('postject') as {
-    injectSeaBlob: (
+  const { inject } = createRequire(import.meta.url)('postject') as {
+    inject: (
       file: string,
       name: string,
       data: Buffer,
       options: { sentinelFuse: string; machoSegmentName?: string },
     ) => Promise<void>
   }
-  await postject(executable, 'NODE_SEA_BLOB', readFileSync(blob), {
+  await inject(executable, 'NODE_SEA_BLOB', readFileSync(blob), {
     sentinelFuse: SEA_FUSE,
     ...(os === 'darwin' && { machoSegmentName: 'NODE_SEA' }),
   })
