@@ -1,5 +1,7 @@
 import { isSea } from 'node:sea'
 import { getHeapStatistics } from 'node:v8'
+import { getInheritedDescriptors } from '../net/socket/inherited-sockets.ts'
+import { replaceMainProcess } from './replace-main-process.ts'
 
 const MIB = 1_048_576
 
@@ -63,5 +65,7 @@ export function fitHeapToContainer(): void {
   if (targetMib === undefined) return
   const args = isSea() ? argv.slice(2) : [...execArgv, ...argv.slice(1)]
   const options = `${NODE_OPTIONS} --max-old-space-size=${targetMib}`.trim()
-  execve(execPath, [execPath, ...args], { ...env, NODE_OPTIONS: options })
+  const newEnv = { ...env, NODE_OPTIONS: options }
+  if (getInheritedDescriptors().length > 0) replaceMainProcess([execPath, ...args], newEnv)
+  else execve(execPath, [execPath, ...args], newEnv)
 }

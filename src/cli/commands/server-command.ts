@@ -1,5 +1,8 @@
+import { inheritSockets } from '../../net/socket/inherited-sockets.ts'
 import { serverConfig } from '../../server/settings.ts'
+import { formatHostPort } from '../../std/host-port.ts'
 import { resolveWorkerCount } from '../../workers/worker-count.ts'
+import { getActivatedAddresses } from '../activated-addresses.ts'
 import { type Command, defineCommand } from '../command.ts'
 import { runProgram } from '../run-program.ts'
 import { getWorkerProgram } from '../run-worker.ts'
@@ -25,6 +28,12 @@ const serverCommand = defineCommand({
       source,
       toProgramConfig: (newConfig) => newConfig,
       async create(resolvedConfig, logger) {
+        for (const address of inheritSockets(getActivatedAddresses(resolvedConfig))) {
+          logger.warn('systemd holds a socket that matches no configured address', {
+            address: formatHostPort(address),
+            hint: 'run "piko install server" again',
+          })
+        }
         const { Server } = await import('../../server/server.ts')
         const { valueSources } = source
         if (count === 1) return new Server(resolvedConfig, logger, { valueSources })

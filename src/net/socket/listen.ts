@@ -1,6 +1,7 @@
 import type { Server, Socket } from 'node:net'
 import { CodedError, errorCode } from '../../std/errors.ts'
 import { formatHostPort, type HostPort } from '../../std/host-port.ts'
+import { isHeldBySystemd, takeInheritedSocket } from './inherited-sockets.ts'
 
 /** The error for a failure to listen on a port. The message suggests a fix. */
 export class ListenError extends CodedError<'listen'> {
@@ -13,8 +14,11 @@ export class ListenError extends CodedError<'listen'> {
  */
 const BACKLOG = 4_096
 
+const STALE_SOCKET_HINT = 'systemd holds it for another address: run "piko install server" again'
+
 /**
  * Starts listening and returns the bound address, with the actual port if 0 was requested.
+ * Uses the socket that systemd passed for this address, if there is one.
  * `portName` (such as `proxy`) appears in errors. Rejects with a ListenError.
  */
 export async function listen(
@@ -24,16 +28,19 @@ export async function listen(
 ): Promise<HostPort> {
   await new Promise<void>((resolve, reject) => {
     const fail = (cause: Error): void => {
-      reject(listenError(address, portName, cause))
+      const hint = isHeldBySystemd(address.port) ? STALE_SOCKET_HINT : undefined
+      reject(listenError(address, portName, cause, hint))
+    }
+    const succeed = (): void => {
+      server.off('error', fail)
+      resolve()
     }
     server.once('error', fail)
-    server.listen(
-      { port: address.port, backlog: BACKLOG, ...(address.host !== '' && { host: address.host }) },
-      () => {
-        server.off('error', fail)
-        resolve()
-      },
-    )
+    const { host, port } = address
+    const inheritedSocket = takeInheritedSocket(address)
+    if (inheritedSocket === undefined)
+      server.listen({ port, backlog: BACKLOG, ...(host !== '' && { host }) }, succeed)
+    else server.listen(inheritedSocket, BACKLOG, succeed)
   })
   const boundAddress = server.address()
   if (boundAddress === null || typeof boundAddress === 'string')
