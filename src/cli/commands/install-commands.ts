@@ -1,6 +1,3 @@
-import { realpathSync } from 'node:fs'
-import { resolve } from 'node:path'
-import { isSea } from 'node:sea'
 import { agentConfig } from '../../agent/settings.ts'
 import { parseFlags } from '../../config/read/flags.ts'
 import { configFlags } from '../../config/read/load-config.ts'
@@ -18,22 +15,11 @@ import {
   readAgentService,
   readServerService,
 } from '../install/read-service.ts'
-import type { ProgramFiles, Service, ServiceNames } from '../install/service-plan.ts'
-import {
-  getAgentServiceNames,
-  planInstall,
-  SERVER_SERVICE_NAMES,
-  UNIT_DIR,
-  planUninstall,
-} from '../install/service-plan.ts'
-import {
-  applySteps,
-  checkSystemd,
-  readUnitLog,
-  waitForStart,
-  getUnitState,
-  formatSteps,
-} from '../install/systemd.ts'
+import { getDetachedArguments, runDetached } from '../install/run-detached.ts'
+import { getAgentServiceNames, SERVER_SERVICE_NAMES } from '../install/service-names.ts'
+import type { Service } from '../install/service-plan.ts'
+import { applySteps, checkSystemd, formatSteps } from '../install/systemd.ts'
+import { UNIT_DIR } from '../install/unit-file.ts'
 import { UsageError } from '../usage.ts'
 
 const dryRunFlag = flag({ basic: true, help: 'Print the steps without changing anything.' })
@@ -56,7 +42,9 @@ function defineInstallCommand({ flags, root, read, ...helpInfo }: InstallOptions
     sections,
     async execute(rawArgv, context) {
       hideSecrets(helpInfo.words, { argv: rawArgv, sections, context })
-      const argv = rawArgv.map((word) => word.replace(/^--(?=join-key-file(=|$))/, '--connect.'))
+      const argv =
+        getDetachedArguments(context) ??
+        rawArgv.map((word) => word.replace(/^--(?=join-key-file(=|$))/, '--connect.'))
       const dryRunValue = parseFlags(sections, argv).flags.get('dry-run')?.at(-1)?.text ?? 'false'
       const isDryRun = dryRunValue !== 'false'
       if (!isDryRun) checkSystemd()
@@ -67,67 +55,10 @@ function defineInstallCommand({ flags, root, read, ...helpInfo }: InstallOptions
         cwd: process.cwd(),
         machine,
       })
-      const { steps, notes, isConfigFileMounted } = planInstall(service, getProgramFiles(), machine)
-      for (const note of notes) context.warn(`note: ${note}\n`)
-      if (isDryRun) {
-        context.print(formatSteps(steps))
-        return ExitCode.ok
-      }
-      applySteps(steps.slice(0, -1))
-      const previousInvocationId = getUnitState(service.names.unit)['InvocationID']
-      const startMs = Date.now()
-      applySteps(steps.slice(-1))
-      return reportStartup(service, { startMs, previousInvocationId, isConfigFileMounted }, context)
+      const { runInstall } = await import('../install/run-install.ts')
+      return runInstall(service, { argv, isDryRun }, context)
     },
   }
-}
-
-function getProgramFiles(): ProgramFiles {
-  if (isSea()) return { file: process.execPath, node: undefined }
-  const file = realpathSync(process.argv[1] as string)
-  if (file.endsWith('.ts'))
-    throw new Error('cannot install from source files; build the program first with "make piko"')
-  return { file, node: process.execPath }
-}
-
-interface StartInfo {
-  readonly isConfigFileMounted: boolean
-  readonly startMs: number
-  /** The unit's InvocationID before the restart. */
-  readonly previousInvocationId: string | undefined
-}
-
-async function reportStartup(
-  service: Service,
-  startInfo: StartInfo,
-  context: CommandContext,
-): Promise<number> {
-  const { startMs, previousInvocationId, isConfigFileMounted } = startInfo
-  const { names, configFile, stateDir } = service
-  const { unit, user } = names
-  context.print(`Starting ${unit} as the user ${user}.\n`)
-  const outcome = await waitForStart(unit, previousInvocationId)
-  if (outcome !== 'ready') {
-    const statusText =
-      outcome === 'ended'
-        ? 'did not start. systemd retries every second; fix the cause and run this again'
-        : 'is running, but has no tunnel yet. The agent keeps retrying, and may be waiting for ' +
-          'approval'
-    context.warn(
-      `${readUnitLog(unit, startMs)}\n\npiko: ${unit} ${statusText}. Log: journalctl -u ${unit}\n`,
-    )
-    return ExitCode.failure
-  }
-  const settings =
-    configFile === undefined
-      ? 'run this command again to change them'
-      : `edit ${configFile}, then: systemctl ${isConfigFileMounted ? 'restart' : 'reload'} ${unit}`
-  const state = stateDir === '' ? '' : `  State:     ${resolve(stateDir)}\n`
-  context.print(`It is ready, and will start at boot.
-  Settings:  ${settings}
-${state}  Log:       journalctl -u ${unit}
-`)
-  return ExitCode.ok
 }
 
 const installServerCommand = defineInstallCommand({
@@ -135,9 +66,9 @@ const installServerCommand = defineInstallCommand({
   arguments: '',
   summary: 'Install a node as a systemd service',
   description:
-    'Creates a user and a unit, copies this program to /usr/local/bin/piko, starts the node ' +
+    'Creates a user and a unit, installs this program as /usr/local/bin/piko, starts the node ' +
     'and waits until it is ready. The configuration and state stay where they are. Run it ' +
-    'again to upgrade. Requires root.',
+    'again to upgrade; a failed upgrade is rolled back. Requires root.',
   examples: [
     'piko install server --config.path piko/server.yaml',
     'piko install server --config.path piko/server.yaml --dry-run',
@@ -152,10 +83,11 @@ const installAgentCommand = defineInstallCommand({
   arguments: '[http|tcp|tls|network <endpoint>] [<addr>]',
   summary: 'Install an agent as a systemd service',
   description:
-    'Accepts the arguments and flags of "piko agent". Creates a user and a unit, copies this ' +
-    'program to /usr/local/bin/piko, starts the agent and waits for its tunnels. Secrets ' +
+    'Accepts the arguments and flags of "piko agent". Creates a user and a unit, installs this ' +
+    'program as /usr/local/bin/piko, starts the agent and waits for its tunnels. Secrets ' +
     '(from flags or variables) and any files passed in flags are copied to a directory that ' +
-    'only the service can read. Run it again to upgrade. Requires root.',
+    'only the service can read. Run it again to upgrade; a failed upgrade is rolled back. ' +
+    'Requires root.',
   examples: [
     'piko install agent http pump-17 8080 --join-key-file key',
     'piko install agent --config.path agent.yaml --name shop',
@@ -177,9 +109,20 @@ const installAgentCommand = defineInstallCommand({
   read: readAgentService,
 })
 
-function uninstall(names: ServiceNames, isDryRun: boolean, context: CommandContext): number {
+/** Removes the agent with this name, or the node if `agentName` is undefined. */
+async function uninstall(
+  agentName: string | undefined,
+  isDryRun: boolean,
+  context: CommandContext,
+): Promise<number> {
+  const names = agentName === undefined ? SERVER_SERVICE_NAMES : getAgentServiceNames(agentName)
   if (!isDryRun) checkSystemd()
-  const { steps } = planUninstall(names, machine)
+  const { planUninstall } = await import('../install/service-plan.ts')
+  const steps = planUninstall(names, machine)
+  if (!isDryRun && getDetachedArguments(context) === undefined) {
+    const nameFlags = agentName === undefined ? [] : [`--name=${agentName}`]
+    return runDetached(['uninstall', names.program, ...nameFlags], [], context)
+  }
   if (!isDryRun) applySteps(steps)
   const doneMessage = `Removed ${names.unit}. Its state, settings and user were kept.\n`
   context.print(isDryRun ? formatSteps(steps) : doneMessage)
@@ -197,7 +140,7 @@ const uninstallServerCommand = definePlainCommand({
   description: UNINSTALL_DESCRIPTION,
   examples: ['piko uninstall server'],
   flags: section({ dryRun: dryRunFlag }),
-  run: async ({ flags, context }) => uninstall(SERVER_SERVICE_NAMES, flags.dryRun, context),
+  run: async ({ flags, context }) => uninstall(undefined, flags.dryRun, context),
 })
 
 const uninstallAgentCommand = definePlainCommand({
@@ -215,7 +158,7 @@ const uninstallAgentCommand = definePlainCommand({
     dryRun: dryRunFlag,
   }),
   run: async ({ flags, context }) =>
-    uninstall(getAgentServiceNames(flags.name || findOnlyAgent()), flags.dryRun, context),
+    uninstall(flags.name || findOnlyAgent(), flags.dryRun, context),
 })
 
 function findOnlyAgent(): string {

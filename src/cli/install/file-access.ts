@@ -33,6 +33,8 @@ export interface FileAccess {
   readonly steps: readonly Step[]
   /** Whether the steps change file ownership, in which case the service must be stopped first. */
   readonly changesOwners: boolean
+  /** The steps that return the state directory to its previous owner. */
+  readonly restoreOwners: readonly Step[]
   /**
    * Whether the configuration file is bind-mounted as a single file, without its directory. If the
    * file is replaced, the service sees the new file only after a restart.
@@ -84,6 +86,11 @@ function planChown(user: string, path: string): FileAccess['steps'] {
     // -P and -h stop chown from following symlinks that the service left in its directory.
     commandStep('chown', '-R', '-P', '-h', `${user}:${user}`, path),
   ]
+}
+
+function planOwnerRestore(path: string, machine: Machine): FileAccess['steps'] {
+  const stat = machine.stat(path)
+  return stat ? [commandStep('chown', '-R', '-P', '-h', `${stat.uid}:${stat.gid}`, path)] : []
 }
 
 export function planFileAccess(files: ServiceFiles, machine: Machine): FileAccess {
@@ -142,6 +149,7 @@ export function planFileAccess(files: ServiceFiles, machine: Machine): FileAcces
   const pathsToChown = writablePaths.filter((path) => !isOwnedBy(user, path, machine))
   return {
     changesOwners: pathsToChown.length > 0,
+    restoreOwners: pathsToChown.flatMap((path) => planOwnerRestore(path, machine)),
     isConfigFileMounted: config !== undefined && singleFileMounts.includes(config),
     steps: [...steps, ...pathsToChown.flatMap((path) => planChown(user, path))],
     directives: [
@@ -153,13 +161,12 @@ export function planFileAccess(files: ServiceFiles, machine: Machine): FileAcces
       ...writablePaths.map((path) => `BindPaths="${escapeUnitPath(path)}"`),
       ...inaccessibleDirectives,
     ],
-    notes: [
-      ...notes,
-      ...singleFileMounts.map(
-        (path) => `${path} is mounted as a single file: restart the service after changing it`,
-      ),
-    ],
+    notes: [...notes, ...singleFileMounts.map(formatMountNote)],
   }
+}
+
+function formatMountNote(path: string): string {
+  return `${path} is mounted as a single file: restart the service after changing it`
 }
 
 interface AccessRequest {

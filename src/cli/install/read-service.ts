@@ -13,13 +13,21 @@ import type { Environment } from '../../config/read/expand-env.ts'
 import { configFlags, loadCommand } from '../../config/read/load-config.ts'
 import type { SecretText } from '../../config/schema/secret-text.ts'
 import { walkLeaves, type Section, section } from '../../config/schema/section.ts'
-import { serverConfig } from '../../server/settings.ts'
+import { type ServerConfig, serverConfig } from '../../server/settings.ts'
 import { maskUrls } from '../../std/mask-url.ts'
+import { getActivatedAddresses } from '../activated-addresses.ts'
 import { checkAgentArguments } from '../commands/agent-commands.ts'
 import { checkArguments, UsageError } from '../usage.ts'
+import { getSlots } from './installation.ts'
 import type { Machine } from './machine.ts'
-import type { Service, ServiceNames } from './service-plan.ts'
-import { getAgentServiceNames, defaultStateDir, SERVER_SERVICE_NAMES } from './service-plan.ts'
+import {
+  defaultStateDir,
+  getAgentServiceNames,
+  SERVER_SERVICE_NAMES,
+  type ServiceNames,
+} from './service-names.ts'
+import type { Service } from './service-plan.ts'
+import { isClusterNode } from './socket-units.ts'
 
 /**
  * An invocation of `piko install`. `installFlags` are the flags of the install command itself,
@@ -70,12 +78,16 @@ export function readServerService(invocation: InstallInvocation): Service {
     invocation.argv,
   )
   checkArguments({ words: ['install', 'server'], arguments: '' }, commandLine.positionals)
-  const extraFlags =
-    peekSettings(serverConfig, invocation).stateDir === '' ? [stateFlag(SERVER_SERVICE_NAMES)] : []
-  return buildService(
+  const config = peekSettings(serverConfig, invocation) as ServerConfig
+  const extraFlags = config.stateDir === '' ? [stateFlag(SERVER_SERVICE_NAMES)] : []
+  const service = buildService(
     { names: SERVER_SERVICE_NAMES, words: ['server'], root: serverConfig, extraFlags },
     invocation,
   )
+  // A cluster node must refuse connections while it is down, so that clients try another node.
+  return isClusterNode(config)
+    ? { ...service, isClusterNode: true }
+    : { ...service, socketAddresses: getActivatedAddresses(config) }
 }
 
 /**
@@ -159,7 +171,7 @@ function buildService(
   const privateFiles = new Map<string, string | Buffer>()
   const copy = (name: string, content: string | Buffer): string => {
     privateFiles.set(name, content)
-    return join(names.privateDir, name)
+    return join(getSlots(names, machine).next.privateDir, name)
   }
   const flags = [...buildUnitFlags(commandLine, invocation, root, copy)]
   const configFile = file === undefined ? undefined : machine.realPath(resolve(cwd, file))
@@ -196,7 +208,7 @@ function buildService(
     stateDir,
     gracePeriodMs,
   }
-  return { ...service, argv: [...words, ...flags] }
+  return { ...service, argv: [...words, ...flags], isClusterNode: false, socketAddresses: [] }
 }
 
 /**

@@ -3,14 +3,11 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { run } from '../run.ts'
+import { describeUpgrade } from './describe-upgrade.ts'
+import { readInstallation } from './installation.ts'
 import type { Machine } from './machine.ts'
-import {
-  getAgentServiceNames,
-  planInstall,
-  SERVER_SERVICE_NAMES,
-  type Service,
-} from './service-plan.ts'
-import { planUninstall } from './service-plan.ts'
+import { getAgentServiceNames, SERVER_SERVICE_NAMES } from './service-names.ts'
+import { planInstall, planUninstall, type Service } from './service-plan.ts'
 import { formatSteps } from './systemd.ts'
 import { INSTALL_MARKER } from './unit-file.ts'
 
@@ -36,7 +33,7 @@ function machineOf(files: Record<string, number | string | [number, number]>): M
 }
 
 /** The plan for a node of `piko init` in `dir`, as text. */
-function planOf(dir: string, files = {}, changes: Partial<Service> = {}, node = '/usr/bin/node') {
+function planOf(dir: string, files = {}, changes: Partial<Service> = {}, program = {}) {
   const names = ['server.yaml', 'public.pem', 'signing.pem', 'admin.pem', 'admin.token']
   const ofInit = Object.fromEntries(names.map((name) => [`${dir}/${name}`, 0o600]))
   const service: Service = {
@@ -49,14 +46,20 @@ function planOf(dir: string, files = {}, changes: Partial<Service> = {}, node = 
     referencedFiles: [`${dir}/public.pem`],
     stateDir: `${dir}/state`,
     gracePeriodMs: 120_000,
+    isClusterNode: false,
+    socketAddresses: [],
     ...changes,
   }
   const machine = machineOf({ '/root': 0o700, [dir]: 0o700, ...ofInit, ...files })
-  const { steps, notes } = planInstall(service, { file: `${ROOT}/piko.cjs`, node }, machine)
+  const programFiles = { file: `${ROOT}/piko.cjs`, node: '/usr/bin/node', ...program }
+  const plan = planInstall(service, programFiles, machine)
+  const steps = [...plan.prepare, ...plan.trial, ...plan.commit]
   const changed = steps.flatMap((step) =>
     'command' in step && step.command[0].startsWith('ch') ? [step.command.at(-1)] : [],
   )
-  return { text: formatSteps(steps), changed: [...new Set(changed)], notes }
+  const summarize = () =>
+    describeUpgrade(service, readInstallation(service.names, machine), machine)
+  return { ...plan, text: formatSteps(steps), changed: [...new Set(changed)], summarize }
 }
 
 describe('systemd install plan for a server node', () => {
@@ -68,11 +71,11 @@ describe('systemd install plan for a server node', () => {
   ])(
     'with the config in %s, the service gets access only to the files that the settings reference',
     (dir, lines) => {
-      const { text, changed, notes } = planOf(dir, { '/srv/closed': 0o700 })
+      const { text, commit, changed, notes } = planOf(dir, { '/srv/closed': 0o700 })
       expect(changed).toEqual(['', '/server.yaml', '/public.pem', '/state'].map((end) => dir + end))
       for (const line of lines) expect(text).toContain(line)
       expect(
-        text.match(/InaccessiblePaths=.*(signing\.pem|admin\.pem|admin\.token)/g),
+        formatSteps(commit).match(/InaccessiblePaths=.*(signing\.pem|admin\.pem|admin\.token)/g),
       ).toHaveLength(3)
       expect(notes).toEqual([])
     },
@@ -94,15 +97,14 @@ describe('systemd install plan for a server node', () => {
 
   test('the service is stopped before file ownership changes', () => {
     const { text } = planOf('/etc/piko', { [UNIT]: INSTALL_MARKER })
-    expect(text).toMatch(/systemctl stop [^]*chown -R -P -h [^]*systemctl restart/)
+    expect(text).toMatch(/systemctl stop [^]*chown -R -P -h/)
     expect(text).not.toContain('before-install')
   })
 
-  test('an upgrade restarts the service through systemd', () => {
+  test('an upgrade does not stop the service ahead of its restart', () => {
     const owned = { '/etc/passwd': 'piko-server:x:0:0', '/etc/piko/state': 0o700 }
     const { text } = planOf('/etc/piko', { [UNIT]: INSTALL_MARKER, ...owned })
     expect(text).not.toMatch(/systemctl stop|chown/)
-    expect(text).toMatch(/systemctl restart --no-block piko-server.service\n$/)
   })
 
   test.each([
@@ -114,7 +116,7 @@ describe('systemd install plan for a server node', () => {
       const files = { [UNIT]: INSTALL_MARKER, [`/etc/piko-server.d/${name}`]: content }
       expect(() => planOf('/etc/piko', files)).toThrow(`was installed with ${lost}; pass`)
       const again = { privateFiles: new Map([[name, '']]), variables: new Map([[lost, 'c']]) }
-      expect(planOf('/etc/piko', files, again).text).toContain('restart')
+      expect(planOf('/etc/piko', files, again).text).toContain('systemctl enable')
     },
   )
 
@@ -122,7 +124,7 @@ describe('systemd install plan for a server node', () => {
     const files = { [UNIT]: '--state-dir ${STATE_DIRECTORY}', '/var/lib/piko/records.json': '' }
     expect(() => planOf('/etc/piko', files)).toThrow('set state_dir to /var/lib/piko')
     const { text } = planOf('/etc/piko', files, { stateDir: '/var/lib/piko' })
-    expect(text).toMatch(/^mv .*before-install\n[^]*StateDirectory=piko\n/m)
+    expect(text).toMatch(/^cp .*before-install\n[^]*StateDirectory=piko\n/m)
   })
 
   test.each(['/etc/piko', '/etc', '/var/lib'])(
@@ -138,18 +140,84 @@ describe('systemd install plan for a server node', () => {
   })
 
   test.each([
-    ['/usr/bin/node', 'ln -sf /usr/bin/node /usr/local/lib/piko/node'],
-    ['/root/.nvm/node', 'install -D -m 755 /root/.nvm/node /usr/local/lib/piko/node.new'],
+    ['/usr/bin/node', 'ln -s /usr/bin/node /usr/local/lib/piko/piko-server.a/node'],
+    ['/root/.nvm/node', '-m 755 /root/.nvm/node /usr/local/lib/piko/piko-server.a/node'],
   ])('the service can use a Node binary at %s', (node, step) => {
-    expect(planOf('/etc/piko', {}, {}, node).text).toContain(step)
+    expect(planOf('/etc/piko', {}, {}, { node }).text).toContain(step)
   })
 
   test('uninstall removes only the systemd units that "piko install" wrote, and keeps the state directory', () => {
-    const { steps } = planUninstall(SERVER_SERVICE_NAMES, machineOf({ [UNIT]: INSTALL_MARKER }))
+    const steps = planUninstall(SERVER_SERVICE_NAMES, machineOf({ [UNIT]: INSTALL_MARKER }))
     expect(formatSteps(steps)).toContain(`rm -rf ${UNIT} /etc/piko-server.d\n`)
     expect(() => planUninstall(SERVER_SERVICE_NAMES, machineOf({ [UNIT]: '' }))).toThrow(
       'was not installed by piko install',
     )
+  })
+})
+
+describe('upgrades', () => {
+  const unitOf = (command: string) => `${INSTALL_MARKER}\nExecStart=${command}\n`
+  const SHARED = /\/usr\/local\/(bin\/piko|lib\/piko\/node)/
+
+  test.each([
+    ['/usr/local/bin/piko', /piko-server\.d(?!\.)/],
+    ['/usr/local/lib/piko/piko-server.a/piko', /piko-server(\.d)?\.a/],
+    ['/usr/local/lib/piko/piko-server.b/piko', /piko-server(\.d)?\.b/],
+  ])('an installation at %s is untouched until the new one is on disk', (program, oldFiles) => {
+    const secrets = { privateFiles: new Map([['cluster.secret-file', 'a']]) }
+    const { text, rollback } = planOf('/etc/piko', { [UNIT]: unitOf(program) }, secrets)
+    const [beforeSwitch, afterSwitch] = text.split(`# write ${UNIT}`)
+    const [beforeSync, afterSync] = afterSwitch.split('sync -f /etc/systemd/system\n')
+    expect(beforeSwitch).toMatch(/sync -f \/usr\/local\/lib\/piko\/.* \/etc\/systemd\/system\n$/)
+    for (const files of [oldFiles, SHARED, UNIT]) {
+      expect(beforeSwitch + beforeSync + formatSteps(rollback)).not.toMatch(files)
+    }
+    expect(afterSync).toMatch(oldFiles)
+    expect(afterSync).toMatch(SHARED)
+  })
+
+  test('a rollback to a hand-written unit restores the owner of its state', () => {
+    const { rollback } = planOf('/etc/piko', { [UNIT]: '', '/etc/piko/state': [0o700, 77] })
+    expect(formatSteps(rollback)).toMatch(/^systemctl stop .*\nchown .* 0:77 \/etc\/piko\/state/)
+  })
+
+  test.each([
+    ['/usr', '/usr/local/bin/piko', true],
+    ['/root/.nvm', '/usr/local/lib/piko/piko-agent@a.a/piko', true],
+    ['/root/.nvm', '/usr/local/bin/piko', false],
+  ])('with npm in %s and another service at %s, piko links to npm: %s', (prefix, other, links) => {
+    const file = `${prefix}/lib/node_modules/piko/build/piko.cjs`
+    const files = { '/etc/systemd/system/piko-agent@a.service': unitOf(other) }
+    const { text, notes } = planOf('/etc/piko', files, {}, { file })
+    expect(text.includes(`ln -sf ${file} /usr/local/bin/piko.new`)).toBe(links)
+    expect(notes).toHaveLength(links ? 0 : 1)
+  })
+
+  test('the summary has the changed flags, and only the names of changed secrets', () => {
+    const files = {
+      [UNIT]: unitOf('/missing/piko server "--a=b c" --workers=1 --key=/etc/piko-server.d/key'),
+      '/etc/piko-server.d/key': 'old',
+      '/etc/piko-server.d/environment': 'KEPT="a"\nTOKEN="old"\n',
+    }
+    const { summarize } = planOf('/etc/piko', files, {
+      argv: ['server', '--a=b c', '--workers=2', '--key=/etc/piko-server.d.a/key'],
+      privateFiles: new Map([['key', 'new']]),
+      variables: new Map(Object.entries({ KEPT: 'a', TOKEN: 'new' })),
+    })
+    expect(summarize().trim().split('\n  ')).toEqual([
+      expect.stringContaining('from an unknown version to '),
+      'Removed:   --workers=1',
+      'Added:     --workers=2',
+      'Changed:   the content of --key',
+      'Changed:   TOKEN',
+    ])
+  })
+
+  test('the summary has no flag values from a hand-written unit', () => {
+    const unit = 'ExecStart=/missing/piko server --cluster.secret s3cret \\\n --key=s3cret'
+    const summary = planOf('/etc/piko', { [UNIT]: unit }).summarize()
+    expect(summary).toMatch(/--cluster.secret\n.*--key\n/)
+    expect(summary).not.toContain('s3cret')
   })
 })
 
@@ -205,6 +273,24 @@ describe.skipIf(process.platform === 'win32')('piko install --dry-run', () => {
     [['server', '--config.path', file('wrong.yaml', 'prox: 1')], 'unknown key "prox"'],
   ])('the arguments %j are rejected before any change is made', async (argv, text) => {
     expect(await dryRun(argv)).toEqual({ code: 2, text: expect.stringContaining(text) })
+  })
+
+  const SECRET = `--cluster.secret=${'x'.repeat(40)}`
+  test.each([
+    [['--proxy.bind-addr=:443'], ['443', '8001']],
+    [['--proxy.bind-addr=[::1]:1'], [String.raw`\x5b::1\x5d:1`, '8001']],
+    [['--proxy.bind-addr=localhost:1', '--upstream.bind-addr=10.0.0.1:2'], ['10.0.0.1:2']],
+    [['--proxy.bind-addr=:0'], ['8001']],
+    [
+      [SECRET, '--cluster.gossip.bind-addr=127.0.0.1:8003'],
+      ['8000', '8001'],
+    ],
+    [[SECRET], []],
+    [['--cluster.join=10.0.0.1'], []],
+  ])('a node with %j gets the sockets %j', async (flags, sockets) => {
+    const { code, text } = await dryRun(['server', ...flags])
+    expect(code).toBe(0)
+    expect([...new Set(text.match(/(?<=Wants=piko-server@).*(?=\.socket)/g))]).toEqual(sockets)
   })
 
   test('a symlink in the state directory does not give the service access to other files', async () => {

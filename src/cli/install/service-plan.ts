@@ -1,75 +1,40 @@
-import { createHash } from 'node:crypto'
-import { dirname, join } from 'node:path'
+import { join } from 'node:path'
+import { formatHostPort, type HostPort } from '../../std/host-port.ts'
 import { UsageError } from '../usage.ts'
+import { type FileAccess, planFileAccess } from './file-access.ts'
 import {
-  findPrivateAncestor,
-  type FileAccess,
-  planFileAccess,
-  isHiddenBySandbox,
-} from './file-access.ts'
+  getSlots,
+  getTemplatePath,
+  type Installation,
+  readInstallation,
+  type Slot,
+} from './installation.ts'
 import { commandStep, type Machine, type Step } from './machine.ts'
+import { planProgramCopy, planSharedProgram, type ProgramFiles } from './program-plan.ts'
+import { defaultStateDir, type ServiceNames } from './service-names.ts'
+import { getSocketUnit, SOCKET_TEMPLATE, SOCKET_TEMPLATE_NAME } from './socket-units.ts'
 import {
-  quoteExecArgument,
-  INSTALL_MARKER,
-  NODE_DIR,
-  PROGRAM_PATH,
+  formatVariable,
   generateUnitFile,
+  INSTALL_MARKER,
+  quoteExecArgument,
+  UNIT_DIR,
 } from './unit-file.ts'
 
-export const UNIT_DIR = '/etc/systemd/system'
-
-/** The names and paths of one service. They match the units in deploy/systemd. */
-export interface ServiceNames {
-  readonly program: 'server' | 'agent'
-  readonly description: string
-  readonly unit: string
-  readonly user: string
-  /** The directory for private copies of secrets and of files named by flags. */
-  readonly privateDir: string
-  /** The directory under /var/lib that systemd creates if the settings have no state_dir. */
-  readonly stateDirName: string
-}
-
-export const SERVER_SERVICE_NAMES: ServiceNames = {
-  program: 'server',
-  description: 'Piko node',
-  unit: 'piko-server.service',
-  user: 'piko-server',
-  privateDir: '/etc/piko-server.d',
-  stateDirName: 'piko',
-}
-
-const USER_NAME_LENGTH_MAX = 31
-
-export function getAgentServiceNames(name: string): ServiceNames {
-  if (!/^\w[\w.-]{0,63}$/.test(name)) {
-    const nameRule = 'up to 64 letters, digits, dots, - and _'
-    throw new UsageError(
-      `${JSON.stringify(name)} is not a valid service name; set --name to ${nameRule}`,
-    )
-  }
-  const id = `piko-agent-${name}`
-  const isValidUserName = id.length <= USER_NAME_LENGTH_MAX && !id.includes('.')
-  const hash = createHash('sha256').update(name).digest('hex').slice(0, 12)
-  return {
-    program: 'agent',
-    description: `Piko agent ${name}`,
-    unit: `piko-agent@${name}.service`,
-    user: isValidUserName ? id : `piko-agent-${hash}`,
-    privateDir: `/etc/${id}.d`,
-    stateDirName: id,
-  }
-}
-
-export function defaultStateDir({ stateDirName }: ServiceNames): string {
-  return `/var/lib/${stateDirName}`
-}
+/**
+ * The directory for the unit on trial. It is empty after a reboot and, unlike /run/systemd/system,
+ * takes precedence over UNIT_DIR (systemd.unit(5), "Unit File Load Path").
+ */
+const TRIAL_UNIT_DIR = '/run/systemd/system.control'
+/** Limits the outage that a hanging program causes. A drop-in can override the timeout. */
+const TRIAL_TIMEOUT = '\n[Service]\nTimeoutStartSec=1min\nTimeoutStartFailureMode=kill\n'
+const SOCKET_TEMPLATE_PATH = join(UNIT_DIR, SOCKET_TEMPLATE_NAME)
 
 /** A program and the settings to run it with. `argv` contains no secrets. */
 export interface Service {
   readonly names: ServiceNames
   readonly argv: readonly string[]
-  /** The contents of `privateDir`, by file name. */
+  /** The contents of the slot's `privateDir`, by file name. */
   readonly privateFiles: ReadonlyMap<string, string | Buffer>
   readonly variables: ReadonlyMap<string, string>
   readonly cwd: string
@@ -79,70 +44,168 @@ export interface Service {
   /** The state directory. Empty for an agent that does not use enrollment. */
   readonly stateDir: string
   readonly gracePeriodMs: number
-}
-
-/** The files of the running program. `node` is undefined for a standalone executable. */
-export interface ProgramFiles {
-  readonly file: string
-  readonly node: string | undefined
-}
-
-export interface Plan {
-  readonly steps: readonly Step[]
-  readonly notes: readonly string[]
+  readonly isClusterNode: boolean
+  /** The addresses for systemd to keep open while the service restarts. */
+  readonly socketAddresses: readonly HostPort[]
 }
 
 /**
- * Plans the steps that install or upgrade a service. The last step asks systemd to restart the
- * service, so an upgrade completes even if the restart drops the connection that the operator is
- * using.
+ * The steps of an installation, by phase.
+ *
+ *     prepare ──▶ trial ──▶ restart ──running──▶ commit
+ *                              └──────failed───▶ rollback ──▶ restart
+ *
+ * The machine boots the previous installation until `commit` renames the new unit into place, and
+ * the new one from then on. Both are complete on disk at that moment.
  */
+export interface InstallPlan extends Pick<FileAccess, 'isConfigFileMounted'> {
+  /** Copies the program into the unused slot. Does not affect the running service. */
+  readonly prepare: readonly Step[]
+  /** Completes the slot, and makes systemd use it until the next boot. */
+  readonly trial: readonly Step[]
+  readonly commit: readonly Step[]
+  /** Undefined if there is no previous installation. */
+  readonly rollback: readonly Step[] | undefined
+  readonly notes: readonly string[]
+}
+
+/** Plans the steps that install or upgrade a service. */
 export function planInstall(
   service: Service,
   program: ProgramFiles,
   machine: Machine,
-): Plan & Pick<FileAccess, 'isConfigFileMounted'> {
-  const { names, argv, variables, stateDir, gracePeriodMs } = service
+): InstallPlan {
+  const { names, stateDir } = service
   const { unit, user } = names
-  const unitPath = join(UNIT_DIR, unit)
-  const previousUnit = machine.read(unitPath)?.toString()
-  const isHandWritten = previousUnit !== undefined && !previousUnit.startsWith(INSTALL_MARKER)
+  const installed = readInstallation(names, machine)
+  const slot = getSlots(names, machine).next
   const hasDefaultState = stateDir === defaultStateDir(names)
-  if (isHandWritten && !hasDefaultState) checkPreviousStateDir(service, previousUnit, machine)
-  const wasInstalledByPiko = previousUnit !== undefined && !isHandWritten
-  if (wasInstalledByPiko) checkSecretsPreserved(service, machine)
+  const wasInstalledByPiko = installed?.isHandWritten === false
+  if (wasInstalledByPiko) checkSecretsPreserved(service, installed, machine)
+  else if (installed && !hasDefaultState)
+    checkPreviousStateDir(service, installed.unitText, machine)
   const ownsStateDir = stateDir !== '' && !hasDefaultState
-  const fileAccess = planFileAccess({ ...service, user, ownsStateDir }, machine)
-  const { steps, directives, notes, changesOwners, isConfigFileMounted } = fileAccess
-  const accessDirectives = [
-    ...(hasDefaultState ? [`StateDirectory=${names.stateDirName}`] : []),
-    ...(variables.size > 0 ? [`EnvironmentFile=${join(names.privateDir, 'environment')}`] : []),
-    ...directives,
-  ]
-  const commandLine = argv.map(quoteExecArgument).join(' ')
-  const text = generateUnitFile({ ...names, commandLine, gracePeriodMs, accessDirectives })
-  const templatePath = join(UNIT_DIR, unit.replace(/@.*\./, '@.'))
-  const mayBeRunning = previousUnit !== undefined || machine.stat(templatePath) !== undefined
-  const backupPath = `${unitPath}.before-install`
+  const access = planFileAccess({ ...service, user, ownsStateDir }, machine)
+  const socketUnits = service.socketAddresses.flatMap((address) => getSocketUnit(address) ?? [])
+  const text = formatUnit(service, { slot, socketUnits, directives: access.directives })
+  const trialPath = join(TRIAL_UNIT_DIR, unit)
+  // A cluster node may have to wait for its peers, which serve in the meantime.
+  const trialText = installed && !service.isClusterNode ? text + TRIAL_TIMEOUT : text
+  const mayBeRunning = installed !== undefined || machine.stat(getTemplatePath(unit)) !== undefined
+  const clearSlot = commandStep('rm', '-rf', slot.programDir, slot.privateDir)
+  const commit = planCommit(service, { text, program }, machine)
   return {
-    steps: [
-      ...planProgramInstall(program, machine),
+    prepare: [
+      clearSlot,
+      ...planProgramCopy(program, slot.programDir, machine),
+      ...(socketUnits.length > 0 ? [unitStep(SOCKET_TEMPLATE_PATH, SOCKET_TEMPLATE)] : []),
+    ],
+    trial: [
       // Stop the service first. A running service could swap files during the chown, and its
       // systemd dynamic user would prevent the permanent user from being created.
-      ...(mayBeRunning && (!wasInstalledByPiko || changesOwners)
+      ...(mayBeRunning && (!wasInstalledByPiko || access.changesOwners)
         ? [commandStep('systemctl', 'stop', unit)]
         : []),
       commandStep('systemd-sysusers', '--inline', `u ${user} - "${names.description}"`),
-      ...planPrivateFiles(service),
-      ...steps,
-      ...(isHandWritten ? [commandStep('mv', unitPath, backupPath)] : []),
-      { file: unitPath, content: `${INSTALL_MARKER}\n${text}`, mode: 0o644, isSecret: false },
-      commandStep('systemctl', 'daemon-reload'),
-      commandStep('systemctl', 'reenable', unit),
-      commandStep('systemctl', 'restart', '--no-block', unit),
+      ...planPrivateFiles(service, slot),
+      ...access.steps,
+      commandStep('mkdir', '-p', TRIAL_UNIT_DIR),
+      unitStep(trialPath, trialText),
+      ...planReload(installed?.socketUnits ?? [], socketUnits),
     ],
-    isConfigFileMounted,
-    notes: [...notes, ...(isHandWritten ? [`the previous unit is kept as ${backupPath}`] : [])],
+    commit: commit.steps,
+    rollback: installed && [
+      // A hand-written unit may run as another user.
+      ...(installed.isHandWritten
+        ? [commandStep('systemctl', 'stop', unit), ...access.restoreOwners]
+        : []),
+      commandStep('rm', '-f', trialPath),
+      ...planReload(socketUnits, installed.socketUnits),
+      clearSlot,
+    ],
+    isConfigFileMounted: access.isConfigFileMounted,
+    notes: [...access.notes, ...getSocketNotes(service), ...commit.notes],
+  }
+}
+
+interface UnitParts {
+  readonly slot: Slot
+  readonly socketUnits: readonly string[]
+  readonly directives: readonly string[]
+}
+
+function formatUnit(service: Service, { slot, socketUnits, directives }: UnitParts): string {
+  const { names, argv, variables, stateDir, gracePeriodMs } = service
+  const text = generateUnitFile({
+    ...names,
+    programDir: slot.programDir,
+    commandLine: argv.map(quoteExecArgument).join(' '),
+    socketUnits,
+    gracePeriodMs,
+    accessDirectives: [
+      ...(stateDir === defaultStateDir(names) ? [`StateDirectory=${names.stateDirName}`] : []),
+      ...(variables.size > 0 ? [`EnvironmentFile=${join(slot.privateDir, 'environment')}`] : []),
+      ...directives,
+    ],
+  })
+  return `${INSTALL_MARKER}\n${text}`
+}
+
+function unitStep(file: string, content: string): Step {
+  return { file, content, mode: 0o644, isSecret: false }
+}
+
+function getSocketNotes({ socketAddresses }: Service): string[] {
+  return socketAddresses
+    .filter((address) => getSocketUnit(address) === undefined)
+    .map(
+      (address) =>
+        `${formatHostPort(address)} refuses connections during a restart, because systemd ` +
+        'can only hold a fixed port at an IP address',
+    )
+}
+
+/** Plans loading a changed unit, and releasing the sockets that it no longer uses. */
+function planReload(oldSockets: readonly string[], newSockets: readonly string[]): Step[] {
+  const unusedSockets = oldSockets.filter((socket) => !newSockets.includes(socket))
+  return [
+    commandStep('systemctl', 'daemon-reload'),
+    ...(unusedSockets.length > 0 ? [commandStep('systemctl', 'stop', ...unusedSockets)] : []),
+  ]
+}
+
+/** Plans making the unit on trial permanent, and removing the previous installation. */
+function planCommit(
+  { names, privateFiles, variables }: Service,
+  { text, program }: { readonly text: string; readonly program: ProgramFiles },
+  machine: Machine,
+): { readonly steps: readonly Step[]; readonly notes: readonly string[] } {
+  const { unit, privateDir } = names
+  const { next, previous } = getSlots(names, machine)
+  const unitPath = join(UNIT_DIR, unit)
+  const backupPath = `${unitPath}.before-install`
+  const needsBackup = machine.read(unitPath)?.toString().startsWith(INSTALL_MARKER) === false
+  const shared = planSharedProgram(program, { programDir: next.programDir, unit }, machine)
+  const hasSecrets = privateFiles.size + variables.size > 0
+  return {
+    steps: [
+      ...(needsBackup
+        ? [commandStep('cp', '-a', '--remove-destination', unitPath, backupPath)]
+        : []),
+      commandStep('sync', '-f', next.programDir, UNIT_DIR),
+      unitStep(unitPath, text),
+      commandStep('rm', join(TRIAL_UNIT_DIR, unit)),
+      // This also reloads the units. `reenable` would leave the service disabled for a moment.
+      commandStep('systemctl', 'enable', '--force', unit),
+      commandStep('sync', '-f', UNIT_DIR),
+      ...shared.steps,
+      commandStep('rm', '-rf', previous.programDir, previous.privateDir, privateDir),
+      ...(hasSecrets ? [commandStep('ln', '-s', next.privateDir, privateDir)] : []),
+    ],
+    notes: [
+      ...shared.notes,
+      ...(needsBackup ? [`the previous unit is kept as ${backupPath}`] : []),
+    ],
   }
 }
 
@@ -152,9 +215,10 @@ export function planInstall(
  */
 function checkSecretsPreserved(
   { names, privateFiles, variables }: Service,
+  { privateDir }: Installation,
   machine: Machine,
 ): void {
-  const { unit, privateDir, program } = names
+  const { unit, program } = names
   const files = machine.list(privateDir).filter((name) => name !== 'environment')
   const environment = String(machine.read(join(privateDir, 'environment')) ?? '')
   const lostSecrets = [...files, ...(environment.match(/^\w+(?==")/gm) ?? [])]
@@ -189,47 +253,17 @@ function checkPreviousStateDir(
   )
 }
 
-/**
- * Plans the installation of the program. The new file is renamed into place atomically, so a
- * running process keeps the old one.
- */
-function planProgramInstall({ file, node }: ProgramFiles, machine: Machine): Step[] {
-  const isVisibleToService = (path: string): boolean =>
-    !isHiddenBySandbox(path) && findPrivateAncestor(path, machine) === undefined
-  const copy = (from: string, to: string): Step[] => [
-    commandStep('install', '-D', '-m', '755', from, `${to}.new`),
-    commandStep('mv', '-f', `${to}.new`, to),
-  ]
-  const isInPlace = machine.realPath(PROGRAM_PATH) === file && isVisibleToService(file)
-  const steps = isInPlace ? [] : copy(file, PROGRAM_PATH)
-  const target = join(NODE_DIR, 'node')
-  if (node === undefined || node === target) return steps
-  if (!isVisibleToService(node)) return [...steps, ...copy(node, target)]
-  // Use a symlink, so that updates to the system's Node take effect.
-  return [
-    ...steps,
-    commandStep('mkdir', '-p', dirname(target)),
-    commandStep('ln', '-sf', node, target),
-  ]
-}
-
-function planPrivateFiles({
-  names: { privateDir, user },
-  privateFiles,
-  variables,
-}: Service): Step[] {
-  const lines = Array.from(
-    variables,
-    ([name, value]) => `${name}="${value.replaceAll(/["\\`$]/g, String.raw`\$&`)}"\n`,
-  )
+function planPrivateFiles(
+  { names: { user }, privateFiles, variables }: Service,
+  { privateDir }: Slot,
+): Step[] {
+  const lines = Array.from(variables, ([name, value]) => formatVariable(name, value))
   const files = [
     ...privateFiles,
     ...(lines.length > 0 ? [['environment', lines.join('')] as const] : []),
   ]
-  const clearStep = commandStep('rm', '-rf', privateDir)
-  if (files.length === 0) return [clearStep]
+  if (files.length === 0) return []
   return [
-    clearStep,
     // With setgid, new files inherit the directory's group.
     commandStep('install', '-d', '-m', '2750', '-g', user, privateDir),
     ...files.map(([name, content]) => {
@@ -240,17 +274,24 @@ function planPrivateFiles({
 
 /**
  * Plans the removal of a service. Keeps the state directory and the user that owns it. Also keeps
- * the `piko` binary, which other services may use.
+ * /usr/local/bin/piko, which other services may use.
  */
-export function planUninstall({ unit, privateDir }: ServiceNames, machine: Machine): Plan {
-  const unitPath = join(UNIT_DIR, unit)
-  if (machine.read(unitPath)?.toString().startsWith(INSTALL_MARKER) !== true) {
+export function planUninstall(names: ServiceNames, machine: Machine): readonly Step[] {
+  const { unit, privateDir, program } = names
+  if (readInstallation(names, machine)?.isHandWritten !== false) {
     throw new UsageError(`${unit} was not installed by piko install on this machine`)
   }
-  const steps = [
+  const slots = Object.values(getSlots(names, machine))
+  const removeSockets = [
+    commandStep('systemctl', 'stop', SOCKET_TEMPLATE_NAME.replace('@', '@*')),
+    commandStep('rm', '-f', SOCKET_TEMPLATE_PATH),
+  ]
+  return [
     commandStep('systemctl', 'disable', '--now', unit),
-    commandStep('rm', '-rf', unitPath, privateDir),
+    ...(program === 'server' ? removeSockets : []),
+    commandStep('rm', '-rf', join(UNIT_DIR, unit), privateDir),
+    commandStep('rm', '-f', join(TRIAL_UNIT_DIR, unit)),
+    ...slots.map((slot) => commandStep('rm', '-rf', slot.programDir, slot.privateDir)),
     commandStep('systemctl', 'daemon-reload'),
   ]
-  return { steps, notes: [] }
 }

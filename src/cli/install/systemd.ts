@@ -10,6 +10,8 @@ import type { Step } from './machine.ts'
  * attention.
  */
 const CONNECT_TIMEOUT_MS = 20_000
+/** How long a service must stay ready, so that a crash on its first requests is noticed. */
+const SETTLE_MS = 2_000
 const POLL_MS = 200
 const LOG_TAIL_LINES = 20
 
@@ -53,34 +55,36 @@ export function applySteps(steps: readonly Step[]): void {
 }
 
 /** Returns the unit's properties from `systemctl show`. `InvocationID` changes on every start. */
-export function getUnitState(unit: string): Readonly<Record<string, string | undefined>> {
-  const showCommand = ['systemctl', 'show', '--property=SubState,StatusText,InvocationID,Job', unit]
+function getUnitState(unit: string): Readonly<Record<string, string | undefined>> {
+  const showCommand = [
+    'systemctl',
+    'show',
+    '--property=Type,SubState,StatusText,InvocationID',
+    unit,
+  ]
   const pairs = [...runCommand(showCommand).matchAll(/^(\w+)=(.*)$/gm)]
   return Object.fromEntries(pairs.map(([, name = '', value]) => [name, value]))
 }
 
-/**
- * Waits until the unit has restarted, and returns whether it became ready, exited or is still not
- * connected. A restart is detected by a change from `previousInvocationId`. Stopping and starting
- * are limited only by systemd's own timeouts.
- */
-export async function waitForStart(
-  unit: string,
-  previousInvocationId: string | undefined,
-): Promise<'ready' | 'ended' | 'waiting'> {
-  let deadlineMs = Number.POSITIVE_INFINITY
-  let startedInvocationId: string | undefined
+/** `waiting` is an agent that runs but has no tunnel. */
+export type StartOutcome = 'ready' | 'waiting' | 'failed'
+
+/** Restarts a unit. Stopping and starting are limited only by systemd's own timeouts. */
+export async function restartUnit(unit: string): Promise<StartOutcome> {
+  if (spawnSync('systemctl', ['restart', unit]).status !== 0) return 'failed'
+  const invocationId = getUnitState(unit)['InvocationID']
+  let outcome: StartOutcome = 'waiting'
+  let deadlineMs = performance.now() + CONNECT_TIMEOUT_MS
   for (; performance.now() < deadlineMs; await wait(POLL_MS)) {
-    const { SubState: state = '', StatusText, InvocationID, Job } = getUnitState(unit)
-    if (Job === '' && /^(dead|failed|auto-restart)/.test(state)) return 'ended'
-    if (InvocationID === previousInvocationId || InvocationID === '') continue
-    startedInvocationId ??= InvocationID
-    if (startedInvocationId !== InvocationID) return 'ended'
-    if (state !== 'running') continue
-    if (StatusText === READY_STATUS) return 'ready'
-    deadlineMs = Math.min(deadlineMs, performance.now() + CONNECT_TIMEOUT_MS)
+    const { Type, SubState = '', StatusText, InvocationID } = getUnitState(unit)
+    if (InvocationID !== invocationId || !/^(running|reload)/.test(SubState)) return 'failed'
+    // A hand-written unit of another type reports no status.
+    const isReady = StatusText === READY_STATUS || Type !== 'notify'
+    if (outcome === 'ready' || !isReady) continue
+    outcome = 'ready'
+    deadlineMs = performance.now() + SETTLE_MS
   }
-  return 'waiting'
+  return outcome
 }
 
 /**
@@ -90,8 +94,12 @@ export async function waitForStart(
 export function readUnitLog(unit: string, sinceMs: number): string {
   spawnSync('journalctl', ['--sync'])
   const sinceFlag = `--since=@${(sinceMs / 1_000).toFixed(3)}`
-  const lines = runCommand(['journalctl', `--unit=${unit}`, sinceFlag, '--output=cat', '--quiet'])
-  return lines.trimEnd().split('\n').slice(-LOG_TAIL_LINES).join('\n')
+  // With --since, some versions count --lines from the start unless the order is reversed.
+  const tailFlags = ['--reverse', `--lines=${LOG_TAIL_LINES}`]
+  const args = [`--unit=${unit}`, sinceFlag, ...tailFlags, '--output=cat', '--quiet']
+  // An unreadable journal must not prevent a rollback.
+  const { stdout, stderr, error } = spawnSync('journalctl', args, { encoding: 'utf8' })
+  return error?.message ?? (stdout + stderr).trimEnd().split('\n').toReversed().join('\n')
 }
 
 function runCommand([file = '', ...args]: readonly string[]): string {

@@ -3,10 +3,11 @@ type Lines = readonly string[]
 
 export const PROGRAM_PATH = '/usr/local/bin/piko'
 /**
- * The directory for the Node binary that `piko install` was run with. The program's shebang finds
- * that binary through PATH.
+ * The directory for each service's copy of the program. It also has the Node binary for units that
+ * run PROGRAM_PATH, whose shebang finds that binary through PATH.
  */
-export const NODE_DIR = '/usr/local/lib/piko'
+export const LIB_DIR = '/usr/local/lib/piko'
+export const UNIT_DIR = '/etc/systemd/system'
 
 /** The first line of each unit that `piko install` writes. */
 export const INSTALL_MARKER =
@@ -21,7 +22,12 @@ export interface UnitOptions {
   readonly gracePeriodMs: number
   /** Directives for the extra paths that the service may read and write. */
   readonly accessDirectives: Lines
+  /** The directory with the service's own `piko` and `node`. By default, it runs PROGRAM_PATH. */
+  readonly programDir?: string
+  readonly socketUnits?: readonly string[]
 }
+
+const SYSTEM_PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin'
 
 /** Extra time after the grace period for the program to save its state and exit. */
 const STOP_TIMEOUT_MARGIN_S = 10
@@ -39,10 +45,11 @@ CapabilityBoundingSet=`,
 /** Generates a unit file. Used for both `piko install` and the units in deploy/systemd. */
 export function generateUnitFile(options: UnitOptions): string {
   const { program, description, user, commandLine, gracePeriodMs, accessDirectives } = options
+  const { programDir, socketUnits = [] } = options
   return `[Unit]
 Description=${description}
 After=network-online.target
-Wants=network-online.target
+${['network-online.target', ...socketUnits].map((unit) => `Wants=${unit}`).join('\n')}
 # Keep restarting. By default, systemd gives up after five starts in ten seconds.
 StartLimitIntervalSec=0
 
@@ -50,9 +57,9 @@ StartLimitIntervalSec=0
 Type=notify
 # Piko sends notifications through systemd-notify, which runs as a separate process.
 NotifyAccess=all
-ExecStart=${PROGRAM_PATH} ${commandLine}
+ExecStart=${programDir === undefined ? PROGRAM_PATH : `${programDir}/piko`} ${commandLine}
 ExecReload=/bin/kill -HUP $MAINPID
-Environment=PATH=${NODE_DIR}:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+Environment=PATH=${programDir ?? LIB_DIR}:${SYSTEM_PATH}
 Restart=always
 RestartSec=1s
 TimeoutStartSec=5min
@@ -107,4 +114,9 @@ export function quoteExecArgument(text: string): string {
       (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
     )
   return `"${escapedText}"`
+}
+
+/** Formats one line of an EnvironmentFile (systemd.exec(5)). */
+export function formatVariable(name: string, value: string): string {
+  return `${name}="${value.replaceAll(/["\\`$]/g, String.raw`\$&`)}"\n`
 }

@@ -1,0 +1,76 @@
+import { dirname, join } from 'node:path'
+import { findPrivateAncestor, isHiddenBySandbox } from './file-access.ts'
+import { commandStep, type Machine, type Step } from './machine.ts'
+import { LIB_DIR, PROGRAM_PATH, UNIT_DIR } from './unit-file.ts'
+
+const COPY = ['install', '-D', '-m', '755'] as const
+
+/** The files of the running program. `node` is undefined for a standalone executable. */
+export interface ProgramFiles {
+  readonly file: string
+  readonly node: string | undefined
+}
+
+/** Plans a service's own copy of the program, which neither npm nor other services change. */
+export function planProgramCopy(
+  { file, node }: ProgramFiles,
+  programDir: string,
+  machine: Machine,
+): Step[] {
+  const steps = [commandStep(...COPY, file, join(programDir, 'piko'))]
+  if (node === undefined) return steps
+  const target = join(programDir, 'node')
+  // Link to the system's Node, so that its updates take effect.
+  const isSystemNode = isVisibleToServices(node, machine) && !node.startsWith(`${LIB_DIR}/`)
+  return [
+    ...steps,
+    isSystemNode ? commandStep('ln', '-s', node, target) : commandStep(...COPY, node, target),
+  ]
+}
+
+/**
+ * Plans the update of /usr/local/bin/piko, which operators and units without a slot run. For a
+ * global npm package, it becomes a symlink: a copy comes first in PATH and hides npm's upgrades.
+ */
+export function planSharedProgram(
+  { file, node }: ProgramFiles,
+  { programDir, unit }: Readonly<Record<'programDir' | 'unit', string>>,
+  machine: Machine,
+): { readonly steps: readonly Step[]; readonly notes: readonly string[] } {
+  const steps =
+    node === undefined
+      ? []
+      : planReplace(join(LIB_DIR, 'node'), ['ln', '-fP', join(programDir, 'node')])
+  const dependentUnit = machine
+    .list(UNIT_DIR)
+    .filter((name) => name !== unit && name.endsWith('.service'))
+    .find((name) => machine.read(join(UNIT_DIR, name))?.includes(PROGRAM_PATH))
+  const canLink = dependentUnit === undefined || isVisibleToServices(file, machine)
+  if (canLink && machine.realPath(PROGRAM_PATH) === file) return { steps, notes: [] }
+  const isFromNpm = file.includes('/lib/node_modules/')
+  const command = isFromNpm && canLink ? ['ln', '-sf', file] : [...COPY, join(programDir, 'piko')]
+  const note =
+    `${PROGRAM_PATH} is a copy that npm does not upgrade, because ${dependentUnit} runs it and ` +
+    `cannot read ${file}; run piko install for that service too`
+  return {
+    steps: [
+      ...steps,
+      commandStep('mkdir', '-p', dirname(PROGRAM_PATH)),
+      ...planReplace(PROGRAM_PATH, command),
+    ],
+    notes: isFromNpm && !canLink ? [note] : [],
+  }
+}
+
+/** Replaces a file atomically. `command` creates the file that is given as its last argument. */
+function planReplace(path: string, command: readonly string[]): Step[] {
+  return [
+    commandStep(...command, `${path}.new`),
+    commandStep('sync', '-f', dirname(path)),
+    commandStep('mv', '-f', `${path}.new`, path),
+  ]
+}
+
+function isVisibleToServices(path: string, machine: Machine): boolean {
+  return !isHiddenBySandbox(path) && findPrivateAncestor(path, machine) === undefined
+}

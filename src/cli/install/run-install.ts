@@ -1,0 +1,53 @@
+import { realpathSync } from 'node:fs'
+import { isSea } from 'node:sea'
+import { describeError } from '../../std/errors.ts'
+import type { CommandContext } from '../command.ts'
+import { ExitCode } from '../exit-code.ts'
+import { applyInstall } from './apply-install.ts'
+import { describeUpgrade } from './describe-upgrade.ts'
+import { readInstallation } from './installation.ts'
+import { commandStep, LOCAL_MACHINE as machine } from './machine.ts'
+import type { ProgramFiles } from './program-plan.ts'
+import { getDetachedArguments, runDetached, withJournal } from './run-detached.ts'
+import { type InstallPlan, planInstall, type Service } from './service-plan.ts'
+import { formatSteps } from './systemd.ts'
+
+/** Plans an installation, and prints the plan or applies it in a detached process. */
+export async function runInstall(
+  service: Service,
+  { argv, isDryRun }: { readonly argv: readonly string[]; readonly isDryRun: boolean },
+  context: CommandContext,
+): Promise<number> {
+  const plan = planInstall(service, getProgramFiles(), machine)
+  // The detached process plans again, once no other installation can change the machine.
+  if (!isDryRun && getDetachedArguments(context) === undefined)
+    return runDetached(['install', service.names.program], argv, context)
+  for (const note of plan.notes) context.warn(`note: ${note}\n`)
+  const summary = describeUpgrade(service, readInstallation(service.names, machine), machine)
+  if (isDryRun) {
+    context.print(summary.replaceAll(/^(?=.)/gm, '# ') + formatPlan(service, plan))
+    return ExitCode.ok
+  }
+  const journaledContext = withJournal(context)
+  journaledContext.print(summary)
+  return applyInstall(service, plan, journaledContext).catch((error: unknown) => {
+    journaledContext.warn(`piko: ${describeError(error)}\n`)
+    return ExitCode.failure
+  })
+}
+
+function getProgramFiles(): ProgramFiles {
+  if (isSea()) return { file: process.execPath, node: undefined }
+  const file = realpathSync(process.argv[1] as string)
+  if (file.endsWith('.ts'))
+    throw new Error('cannot install from source files; build the program first with "make piko"')
+  return { file, node: process.execPath }
+}
+
+function formatPlan({ names }: Service, { prepare, trial, commit, rollback }: InstallPlan): string {
+  const restart = commandStep('systemctl', 'restart', names.unit)
+  const steps = formatSteps([...prepare, ...trial, restart, ...commit])
+  if (rollback === undefined) return steps
+  const rollbackSteps = formatSteps([...rollback, restart]).replaceAll(/^(?=.)/gm, '#   ')
+  return `${steps}# If the restart fails, these steps follow it instead:\n${rollbackSteps}`
+}
