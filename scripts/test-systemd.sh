@@ -9,12 +9,13 @@ missing=$(for program in systemd-nspawn mmdebstrap ip unshare nsenter strip pebb
 done)
 [ -z "$missing" ] || { echo "these programs are missing:$missing; see test/systemd/README.md" >&2; exit 1; }
 
-export PIKO_SYSTEMD_ROOT=${PIKO_SYSTEMD_ROOT:-$PWD/node_modules/.cache/systemd-root}
+export PIKO_SYSTEMD_ROOT=${PIKO_SYSTEMD_ROOT:-$PWD/node_modules/.cache/systemd-ssh-root}
 if [ ! -d "$PIKO_SYSTEMD_ROOT" ]; then
   rm -rf "$PIKO_SYSTEMD_ROOT.half"
   mkdir -p "$(dirname "$PIKO_SYSTEMD_ROOT")"
   mmdebstrap --variant=minbase --format=directory \
     --include=systemd,dbus,procps,curl,ca-certificates,sudo,libatomic1,libstdc++6 \
+    --include=openssh-server,openssh-client \
     bookworm "$PIKO_SYSTEMD_ROOT.half"
   mv "$PIKO_SYSTEMD_ROOT.half" "$PIKO_SYSTEMD_ROOT"
 fi

@@ -13,7 +13,9 @@ export const NODE_ADDRESS = '198.18.0.1'
 
 const ip = (line: string) => execFileSync('ip', line.split(' '))
 
+/** Creates the bridge between the machines, unless an earlier test file did. */
 export function makeNetwork(): void {
+  if (ip('link show type bridge').length > 0) return
   ip('link add lan type bridge')
   ip(`address add ${NODE_ADDRESS}/24 dev lan`)
   ip('link set lan up')
@@ -76,6 +78,12 @@ export class Host {
     // systemd-nspawn then asks its systemd for an orderly end.
     container.kill('SIGTERM')
     await once(container, 'exit')
+  }
+
+  /** Kills all of the machine's processes at once. */
+  async cutPower(): Promise<void> {
+    process.kill(Number(this.systemdPid), 'SIGKILL')
+    await once(this.container, 'exit')
   }
 
   /** Runs a script as root, in root's home folder, after the lines of its .profile. */

@@ -274,14 +274,18 @@ describe('other ways to install a systemd service', () => {
     ['current', readFileSync(file, 'utf8')],
     ['0.3.0', String(execFileSync('git', ['show', `${commit}:${file}`]))],
   ])(
-    'a manually copied unit file (%s) works, and piko install takes over its state',
+    'piko install takes over a manually copied unit file (%s), or restores it on failure',
     async (_name, unit) => {
       const host = pumps['pump-18']
       host.save('/etc/systemd/system/piko-server.service', unit)
       host.save('/etc/piko/server.yaml', 'admin: { bind_addr: 127.0.0.1:8002 }\n')
       await host.must('systemctl daemon-reload; systemctl enable --now piko-server')
       await eventually(async () => host.must('piko admin block kept --for 1h'))
-      await host.must('piko install server --config.path /etc/piko/server.yaml')
+      const install = 'piko install server --config.path /etc/piko/server.yaml'
+      expect((await host.run(`${install} --admin.bind-addr :8080`)).output).toContain('restored')
+      expect(await host.must('systemctl cat piko-server')).toContain(unit.trim())
+      expect(await host.must('piko status blocks')).toContain('kept')
+      await host.must(install)
       expect(await host.must('piko status blocks')).toContain('kept')
       await host.must('piko uninstall server; userdel piko-server; rm -r /var/lib/{private/,}piko')
     },
