@@ -117,7 +117,7 @@ test('dialWebSocket: the error for an unreachable proxy includes the proxy addre
   free.close()
   await expect(
     greeting({ target: 'ws://127.0.0.1:1', proxy: `http://127.0.0.1:${port}` }),
-  ).rejects.toMatchObject({ code: 'network', message: `no response from proxy 127.0.0.1:${port}` })
+  ).rejects.toMatchObject({ code: 'network', message: `no answer from proxy 127.0.0.1:${port}` })
 })
 
 test('dialWebSocket: uses the proxy from HTTP_PROXY', async () => {
@@ -141,7 +141,7 @@ test('dialWebSocket: the error for a proxy timeout includes the proxy address', 
   vi.stubEnv('ALL_PROXY', `http://me:secret@127.0.0.1:${port}`)
   await expect(greeting({ target: 'ws://piko.test:8001', timeoutMs: 50 })).rejects.toMatchObject({
     code: 'network',
-    message: `no response from proxy 127.0.0.1:${port} (ALL_PROXY)`,
+    message: `no answer from proxy 127.0.0.1:${port} (ALL_PROXY)`,
   })
 })
 
@@ -152,7 +152,7 @@ test('dialWebSocket: the error for a server timeout behind a proxy includes both
   const target = `ws://piko.test:${port}`
   const name = `proxy 127.0.0.1:${proxy.port} (HTTP_PROXY)`
   await expect(greeting({ target, timeoutMs: 500 })).rejects.toMatchObject({
-    message: `no response from ${target} through ${name}`,
+    message: `no answer from ${target} through ${name}`,
   })
 })
 

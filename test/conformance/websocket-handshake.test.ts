@@ -214,7 +214,7 @@ describe('client handshake', () => {
       servers.splice(0).map(async (server) => new Promise((resolve) => server.close(resolve))),
     )
     const error = await dialFailure(url)
-    expect(error).toMatchObject({ code: 'network', message: `no response from ${url.origin}` })
+    expect(error).toMatchObject({ code: 'network', message: `no answer from ${url.origin}` })
     expect(error.cause).toBeInstanceOf(Error)
   })
 

@@ -339,7 +339,7 @@ test('AcmeClient: reports a CA that is unreachable or has an untrusted certifica
   const failure = { code: 'network', message: expect.stringContaining('certificate') }
   await expect(untrusting.order(['down.test'], http)).rejects.toMatchObject(failure)
   pebble.intercept = () => 'drop'
-  await expect(newClient().order(['down.test'], http)).rejects.toThrow('no response from https://')
+  await expect(newClient().order(['down.test'], http)).rejects.toThrow('no answer from https://')
 })
 
 test('AcmeClient: external account binding needs the right HMAC key, and only at registration', async () => {

@@ -44,7 +44,7 @@ export async function connectThroughProxy(
       return reject(new DialError('proxy', message, { status: statusCode }))
     })
     request.on('error', (cause) => {
-      reject(new DialError('network', `no response from ${describeProxy(proxy)}`, { cause }))
+      reject(new DialError('network', `no answer from ${describeProxy(proxy)}`, { cause }))
     })
     request.end()
   })

@@ -84,7 +84,6 @@ export function networkError(
 ): DialError {
   if (cause instanceof DialError) return cause
   const failure = explainTlsFailure(cause, tls?.hasCertificate ?? false)
-  const text =
-    failure === undefined ? `no response from ${destination}` : `${url.origin}: ${failure}`
+  const text = failure === undefined ? `no answer from ${destination}` : `${url.origin}: ${failure}`
   return new DialError('network', text, { cause })
 }

@@ -103,10 +103,10 @@ test('proxyUrl: false makes the SDK ignore HTTP_PROXY', async () => {
   vi.stubEnv('HTTP_PROXY', 'http://127.0.0.1:1')
   const url = 'http://piko.test:8000'
   await expect(dial(ENDPOINT, { url, connectTimeoutMs: 500 })).rejects.toMatchObject({
-    message: 'no response from proxy 127.0.0.1:1 (HTTP_PROXY)',
+    message: 'no answer from proxy 127.0.0.1:1 (HTTP_PROXY)',
   })
   const direct = dial(ENDPOINT, { url, proxyUrl: false, connectTimeoutMs: 500 })
-  await expect(direct).rejects.toMatchObject({ message: 'no response from ws://piko.test:8000' })
+  await expect(direct).rejects.toMatchObject({ message: 'no answer from ws://piko.test:8000' })
 })
 
 test('the SDK bypasses the proxy for hosts in NO_PROXY', async () => {
