@@ -74,6 +74,14 @@ export function findPrivateAncestor(path: string, machine: Machine): string | un
   )
 }
 
+/** Whether only root can change or replace the file. */
+export function isWritableOnlyByRoot(path: string, machine: Machine): boolean {
+  return [path, ...getAncestors(path)].every((entry) => {
+    const { mode = 0, uid = 0, gid = 0 } = machine.stat(entry) ?? {}
+    return uid === 0 && (mode & (gid === 0 ? 0o002 : 0o022)) === 0
+  })
+}
+
 /** Whether the user owns the directory and all of its direct entries. */
 function isOwnedBy(user: string, path: string, machine: Machine): boolean {
   const uid = lookUpId(user, '/etc/passwd', machine)

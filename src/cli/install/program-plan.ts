@@ -1,5 +1,5 @@
 import { dirname, join } from 'node:path'
-import { findPrivateAncestor, isHiddenBySandbox } from './file-access.ts'
+import { findPrivateAncestor, isHiddenBySandbox, isWritableOnlyByRoot } from './file-access.ts'
 import { commandStep, type Machine, type Step } from './machine.ts'
 import { LIB_DIR, PROGRAM_PATH, UNIT_DIR } from './unit-file.ts'
 
@@ -45,13 +45,16 @@ export function planSharedProgram(
     .list(UNIT_DIR)
     .filter((name) => name !== unit && name.endsWith('.service'))
     .find((name) => machine.read(join(UNIT_DIR, name))?.includes(PROGRAM_PATH))
-  const canLink = dependentUnit === undefined || isVisibleToServices(file, machine)
-  if (canLink && machine.realPath(PROGRAM_PATH) === file) return { steps, notes: [] }
+  const isReadable = dependentUnit === undefined || isVisibleToServices(file, machine)
+  if (isReadable && machine.realPath(PROGRAM_PATH) === file) return { steps, notes: [] }
+  // A link in root's PATH would give root to whoever can write to its target.
+  const canLink = isReadable && isWritableOnlyByRoot(file, machine)
   const isFromNpm = file.includes('/lib/node_modules/')
   const command = isFromNpm && canLink ? ['ln', '-sf', file] : [...COPY, join(programDir, 'piko')]
-  const note =
-    `${PROGRAM_PATH} is a copy that npm does not upgrade, because ${dependentUnit} runs it and ` +
-    `cannot read ${file}; run piko install for that service too`
+  const reason = isReadable
+    ? `users other than root can change ${file}; run that file to install an upgrade`
+    : `${dependentUnit} runs it and cannot read ${file}; run piko install for that service too`
+  const note = `${PROGRAM_PATH} is a copy that npm does not upgrade, because ${reason}`
   return {
     steps: [
       ...steps,

@@ -193,6 +193,13 @@ describe('upgrades', () => {
     expect(notes).toHaveLength(links ? 0 : 1)
   })
 
+  test('piko does not link to an npm package that users other than root can replace', () => {
+    const file = '/opt/node/lib/node_modules/piko/build/piko.cjs'
+    const { text, notes } = planOf('/etc/piko', { '/opt/node': [0o775, 1_000] }, {}, { file })
+    expect(text).not.toContain('ln -sf')
+    expect(notes).toEqual([expect.stringContaining('users other than root')])
+  })
+
   test('the summary has the changed flags, and only the names of changed secrets', () => {
     const files = {
       [UNIT]: unitOf('/missing/piko server "--a=b c" --workers=1 --key=/etc/piko-server.d/key'),
