@@ -111,6 +111,6 @@ function listWork(listeners: readonly AgentListener[]): InFlightWork[] {
     .flatMap((session) => session.getActiveStreams())
     .map((stream) => ({
       progress: stream,
-      abort: () => stream.fail(new YamuxError('reset', 'the agent is shutting down')),
+      abort: () => stream.fail(new YamuxError('reset')),
     }))
 }

@@ -17,6 +17,7 @@ export class DrainProgress {
   /** `deadlineMs` is on the `performance.now()` clock. */
   constructor(logger: Logger, deadlineMs: number, getPendingCounts: () => PendingCounts) {
     const log = (): void => {
+      if (performance.now() > deadlineMs) return
       const counts = getPendingCounts()
       if (Object.values(counts).every((count) => count === 0)) return
       const remainingMs = Math.max(0, Math.round((deadlineMs - performance.now()) / 1_000) * 1_000)

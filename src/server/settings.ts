@@ -78,8 +78,8 @@ export const serverConfig = section(
       required: true,
       reload: true,
       help:
-        'Maximum time for a graceful shutdown, including shutdown.delay. Requests still in ' +
-        'flight after that are aborted. If set, a single node also waits for idle connections.',
+        'How long in-flight requests may take to finish at shutdown, including shutdown.delay. ' +
+        'If set, a single node also waits for idle connections.',
     }),
   },
   {

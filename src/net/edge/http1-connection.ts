@@ -168,13 +168,13 @@ export class Http1Connection implements RequestHandler, WithDeadline {
   }
 
   /** Closes the connection after flushing pending writes. */
-  close(): void {
+  close(lingerMs?: number): void {
     if (this.state.kind === 'closed' || this.state.kind === 'closing') return
     this.stopHeadDeadline()
     this.reader.stop()
     this.pipelinedChunks = []
     this.state = { kind: 'closing' }
-    closeGracefully(this.socket)
+    closeGracefully(this.socket, lingerMs)
   }
 
   /** Closes the connection if it has exceeded the idle timeout. */

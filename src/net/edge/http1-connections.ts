@@ -76,7 +76,9 @@ export class Http1Connections implements Tickable {
   private closeWhenIdle(): void {
     const idleConnections = [...this.connections.values()].filter(({ isBusy }) => !isBusy)
     setTimeout(() => {
-      for (const connection of idleConnections) if (!connection.isBusy) connection.close()
+      // Linger only briefly: many clients do not notice that a pooled connection was closed.
+      for (const connection of idleConnections)
+        if (!connection.isBusy) connection.close(DRAIN_GRACE_MS)
       if (this.connections.size > 0) this.closeWhenIdle()
     }, DRAIN_GRACE_MS).unref()
   }

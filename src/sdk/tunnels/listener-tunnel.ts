@@ -334,8 +334,10 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
   }
 
   private onSignal(signal: number, value: number): void {
-    if (signal === TunnelSignal.restarting) this.redialBackoff.expectRestart(value)
-    else if (signal === TunnelSignal.upstreamCount) this.upstreamCountQuery.onResponse(value)
+    if (signal === TunnelSignal.restarting) {
+      this.options.logger?.info('the node is stopping or restarting', this.logFields)
+      this.redialBackoff.expectRestart(value)
+    } else if (signal === TunnelSignal.upstreamCount) this.upstreamCountQuery.onResponse(value)
   }
 
   private onStreamReset({ code, message: reason }: YamuxError): void {

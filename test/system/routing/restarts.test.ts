@@ -73,6 +73,7 @@ test.each(['node', 'agent'])(
   async (role) => {
     const [node, service] = [await startServer(LONG_GRACE), await startService('ok')]
     const agent = await startAgent(node.addresses.upstream, service, { flags: LONG_GRACE })
+    await expect.poll(async () => get(node)).not.toBe(502)
     const download = await openStream(node, '/download')
     const stopped = { node, agent }[role].stop(SIGTERM)
     expect([await get(node), await get(node)]).toEqual(['ok', 'ok'])
@@ -88,6 +89,7 @@ test.each(['node', 'agent'])(
 test('idle WebSockets, event streams and TCP connections do not delay a node until its grace period', async () => {
   const [node, service] = [await startServer(LONG_GRACE), await startService('ok')]
   await startTcpAgent(node.addresses.upstream, service)
+  await expect.poll(async () => get(node)).not.toBe(502)
   await openStream(node, '/socket', 'Connection: Upgrade\r\nUpgrade: websocket\r\n')
   await openStream(node, '/events')
   const tcp = await new TcpRouteClient(node).opened()
@@ -123,6 +125,7 @@ test('after SIGTERM, an agent with default settings closes idle streams, and its
 test('a stopping agent takes no more requests once a replacement has connected', async () => {
   const [node, service] = [await startServer(), await startService('old')]
   const agent = await startAgent(node.addresses.upstream, service, { flags: LONG_GRACE })
+  await expect.poll(async () => get(node)).not.toBe(502)
   const download = await openStream(node, '/download')
   const stopped = agent.stop(SIGTERM)
   expect(await get(node)).toBe('old')
