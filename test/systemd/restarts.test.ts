@@ -25,6 +25,7 @@ const FLAGS = {
 const PATCHES = {
   current: '',
   exits: 'console.error("broken at startup"); process.exit(1)',
+  crashes: 'setInterval(() => { console.error("late crash"); process.exit(1) }, 6000)',
   hangs: `process.on('SIGTERM', () => {}); console.error('hanging')
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)`,
   // The containers have no memory controller.
@@ -136,7 +137,7 @@ async function failInstall(role: Role, line: string): Promise<string> {
 
 describe('from 0.4.0', () => {
   test('a node that fails after loading its state is rolled back, and systemd releases the ports', async () => {
-    const line = installLine('server', 'current', '--proxy.redirect-addr :22')
+    const line = installLine('server', 'current', '--admin.bind-addr 127.0.0.1:22')
     expect(await failInstall('server', line)).toContain('port 22 is already in use')
     expect(await listSockets()).toBe('')
   })
@@ -217,10 +218,27 @@ describe('socket activation', () => {
 describe('a failed upgrade ends with the old version serving', () => {
   test.each([
     ['server', 'exits', 'broken at startup'],
+    ['server', 'crashes', 'late crash'],
     ['server', 'hangs', 'timed out'],
     ['agent', 'hangs', 'timed out'],
   ])('if the %s %s', async (role: Role, program, reason) => {
     expect(await failInstall(role, installLine(role, program))).toContain(reason)
+  })
+
+  test('if a new port is in use, without a restart', async () => {
+    const pid = await server.must(`echo ${mainPid('server')}`)
+    const result = await server.run(installLine('server', 'current', '--proxy.redirect-addr :22'))
+    expect(result).toMatchObject({
+      code: 1,
+      output: expect.stringContaining('22 is already in use'),
+    })
+    expect(await server.must(`echo ${mainPid('server')}`)).toBe(pid)
+  })
+
+  test('if the configuration file has a new address for the same port', async () => {
+    await server.must(String.raw`sed -i 's/\[::1\]:8011/:8011/' piko/server.yaml`)
+    expect((await server.run(installLine('server', 'exits'))).output).toContain(RESTORED)
+    await server.must('curl -sS http://127.0.0.1:8011')
   })
 
   test('if the node rejects the new token of an agent', async () => {

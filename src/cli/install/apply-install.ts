@@ -7,6 +7,9 @@ import { JOURNAL_TAG } from './run-detached.ts'
 import type { InstallPlan, Service } from './service-plan.ts'
 import { applySteps, readUnitLog, restartUnit, type StartOutcome } from './systemd.ts'
 
+/** How long an upgraded service must keep running before the previous installation is deleted. */
+const UPGRADE_SETTLE_MS = 10_000
+
 const STATUS_TEXTS = {
   failed: 'did not start. systemd retries every second; fix the cause and run this again',
   waiting:
@@ -31,7 +34,7 @@ This continues if you are disconnected. Result: journalctl -t ${JOURNAL_TAG}\n`)
     return rollBack(unit, plan.rollback, context)
   }
   const startMs = Date.now()
-  const outcome = await restartUnit(unit)
+  const outcome = await restartUnit(unit, plan.rollback && UPGRADE_SETTLE_MS)
   if (outcome !== 'ready') context.warn(`${readUnitLog(unit, startMs)}\n\n`)
   if (outcome === 'failed' && plan.rollback !== undefined)
     return rollBack(unit, plan.rollback, context)

@@ -217,7 +217,7 @@ function planGroupAccess(
  * Looks up a uid or gid by name in /etc/passwd or /etc/group. Returns NaN if there is no such
  * entry.
  */
-function lookUpId(name: string, file: string, machine: Machine): number {
+export function lookUpId(name: string, file: string, machine: Machine): number {
   const lines = String(machine.read(file) ?? '').split('\n')
   return Number(lines.find((line) => line.startsWith(`${name}:`))?.split(':')[2])
 }

@@ -4,6 +4,7 @@ import { describeError } from '../../std/errors.ts'
 import type { CommandContext } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
 import { applyInstall } from './apply-install.ts'
+import { checkNewPorts } from './check-new-ports.ts'
 import { describeUpgrade } from './describe-upgrade.ts'
 import { readInstallation } from './installation.ts'
 import { commandStep, LOCAL_MACHINE as machine } from './machine.ts'
@@ -28,6 +29,7 @@ export async function runInstall(
     context.print(summary.replaceAll(/^(?=.)/gm, '# ') + formatPlan(service, plan))
     return ExitCode.ok
   }
+  await checkNewPorts(service, machine)
   const journaledContext = withJournal(context)
   journaledContext.print(summary)
   return applyInstall(service, plan, journaledContext).catch((error: unknown) => {

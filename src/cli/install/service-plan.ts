@@ -119,6 +119,7 @@ export function planInstall(
       ...(installed.isHandWritten
         ? [commandStep('systemctl', 'stop', unit), ...access.restoreOwners]
         : []),
+      ...planDropStaleSockets(service, installed, socketUnits),
       commandStep('rm', '-f', trialPath),
       ...planReload(socketUnits, installed.socketUnits),
       clearSlot,
@@ -163,6 +164,29 @@ function getSocketNotes({ socketAddresses }: Service): string[] {
         `${formatHostPort(address)} refuses connections during a restart, because systemd ` +
         'can only hold a fixed port at an IP address',
     )
+}
+
+/**
+ * Plans removing the previous unit's sockets for addresses that the configuration file no longer
+ * has. A rollback keeps the file, so they could block the ports that the node must bind. Addresses
+ * in flags are rolled back with the unit.
+ */
+function planDropStaleSockets(
+  { names, argv }: Service,
+  installed: Installation,
+  socketUnits: readonly string[],
+): Step[] {
+  const hasAddressFlags = [...argv, ...installed.command].some((word) =>
+    /--(proxy|upstream)\.(bind|redirect)-addr/.test(word),
+  )
+  const staleLines = new Set(
+    installed.socketUnits
+      .filter((socket) => !socketUnits.includes(socket))
+      .map((socket) => `Wants=${socket}`),
+  )
+  if (hasAddressFlags || staleLines.size === 0) return []
+  const lines = installed.unitText.split('\n').filter((line) => !staleLines.has(line))
+  return [unitStep(join(UNIT_DIR, names.unit), lines.join('\n'))]
 }
 
 /** Plans loading a changed unit, and releasing the sockets that it no longer uses. */

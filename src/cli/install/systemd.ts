@@ -70,7 +70,7 @@ function getUnitState(unit: string): Readonly<Record<string, string | undefined>
 export type StartOutcome = 'ready' | 'waiting' | 'failed'
 
 /** Restarts a unit. Stopping and starting are limited only by systemd's own timeouts. */
-export async function restartUnit(unit: string): Promise<StartOutcome> {
+export async function restartUnit(unit: string, settleMs = SETTLE_MS): Promise<StartOutcome> {
   if (spawnSync('systemctl', ['restart', unit]).status !== 0) return 'failed'
   const invocationId = getUnitState(unit)['InvocationID']
   let outcome: StartOutcome = 'waiting'
@@ -82,7 +82,7 @@ export async function restartUnit(unit: string): Promise<StartOutcome> {
     const isReady = StatusText === READY_STATUS || Type !== 'notify'
     if (outcome === 'ready' || !isReady) continue
     outcome = 'ready'
-    deadlineMs = performance.now() + SETTLE_MS
+    deadlineMs = performance.now() + settleMs
   }
   return outcome
 }
