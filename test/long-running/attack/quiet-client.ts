@@ -10,6 +10,12 @@ const BODY = Buffer.alloc(20_000)
 /** A request that takes longer has failed. */
 const PATIENCE_MS = 5_000
 
+/**
+ * A download falls behind while the agent is busy with a flood's TLS handshakes, and catches up
+ * after them. That takes as long as the machine needs, so this only detects a hang.
+ */
+const DOWNLOAD_END_TIMEOUT_MS = 30_000
+
 type Method = 'GET' | 'POST'
 
 /** A client that sends small requests at a constant rate, independent of earlier responses. */
@@ -51,10 +57,14 @@ export class QuietClient {
     await this.check('download', async () => {
       const received = lengthOf(await this.client.open(`/download?${id}`))
       this.endDownload = async () =>
-        this.check('download', async () => {
-          const sent = await services.ask<number>(`/end?${id}`)
-          if ((await received) !== sent) throw new Error('not whole')
-        })
+        this.check(
+          'download',
+          async () => {
+            const sent = await services.ask<number>(`/end?${id}`)
+            if ((await received) !== sent) throw new Error('not whole')
+          },
+          DOWNLOAD_END_TIMEOUT_MS,
+        )
     })
   }
 
@@ -76,8 +86,12 @@ export class QuietClient {
     this.durationsMs[method].push(performance.now() - sentMs)
   }
 
-  private async check(what: string, action: () => Promise<void>): Promise<void> {
-    await inTime(action()).catch(({ message }: Error) => {
+  private async check(
+    what: string,
+    action: () => Promise<void>,
+    timeoutMs?: number,
+  ): Promise<void> {
+    await inTime(action(), timeoutMs).catch(({ message }: Error) => {
       this.failures.push(`${what} of ${this.options.endpoint}: ${message}`)
     })
   }

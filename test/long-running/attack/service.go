@@ -99,7 +99,7 @@ var routes = map[string]http.HandlerFunc{
 			end.(chan chan int) <- report
 			select {
 			case length = <-report:
-			case <-time.After(5 * time.Second):
+			case <-time.After(30 * time.Second):
 			}
 		}
 		fmt.Fprint(w, length)
