@@ -43,6 +43,7 @@ export class ListenerShutdown {
     const removedDrained = this.drainReplaced(this.listeners.removedListeners)
     const graceTimer = setTimeout(() => this.onGracePeriodExpired(), this.options.gracePeriodMs)
     const endpoints = [...this.servingEndpoints]
+    // An idle agent exits at once, without asking the nodes about replacements.
     const isBusy =
       this.listeners.exchangeCount > 0 || endpoints.some(([group]) => listWork(group).length > 0)
     if (isBusy) await Promise.all(endpoints.map(async (entry) => this.keepServing(...entry)))

@@ -11,6 +11,8 @@ export interface DisappearedEndpointLimits {
  * Tracks endpoints whose last upstream disconnected recently. Requests for these endpoints wait
  * briefly, because during a rolling restart the upstream reconnects to another node. Requests for
  * other endpoints without upstreams do not wait.
+ *
+ * ClusterTable keeps a second instance, with a longer TTL, for endpoints that announced a restart.
  */
 export class DisappearedEndpoints {
   private readonly limits: DisappearedEndpointLimits

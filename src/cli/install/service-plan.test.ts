@@ -141,7 +141,7 @@ describe('systemd install plan for a server node', () => {
 
   test.each([
     ['/usr/bin/node', 'ln -s /usr/bin/node /usr/local/lib/piko/piko-server.a/node'],
-    ['/root/.nvm/node', '-m 755 /root/.nvm/node /usr/local/lib/piko/piko-server.a/node'],
+    [`${ROOT}/.nvm/node`, `-m 755 ${ROOT}/.nvm/node /usr/local/lib/piko/piko-server.a/node`],
   ])('the service can use a Node binary at %s', (node, step) => {
     expect(planOf('/etc/piko', {}, {}, { node }).text).toContain(step)
   })
@@ -183,8 +183,8 @@ describe('upgrades', () => {
 
   test.each([
     ['/usr', '/usr/local/bin/piko', true],
-    ['/root/.nvm', '/usr/local/lib/piko/piko-agent@a.a/piko', true],
-    ['/root/.nvm', '/usr/local/bin/piko', false],
+    [`${ROOT}/.nvm`, '/usr/local/lib/piko/piko-agent@a.a/piko', true],
+    [`${ROOT}/.nvm`, '/usr/local/bin/piko', false],
   ])('with npm in %s and another service at %s, piko links to npm: %s', (prefix, other, links) => {
     const file = `${prefix}/lib/node_modules/piko/build/piko.cjs`
     const files = { '/etc/systemd/system/piko-agent@a.service': unitOf(other) }

@@ -6,7 +6,7 @@ import { CertificateList } from './certificate-list.ts'
 beforeEach(() => void vi.useFakeTimers({ now: 1_000 * DAY_MS }))
 afterEach(() => void vi.useRealTimers())
 
-const lasting = (lifetimeMs, leftMs) => ({
+const withLifetime = (lifetimeMs, leftMs) => ({
   startsMs: Date.now() + leftMs - lifetimeMs,
   expiresMs: Date.now() + leftMs,
 })
@@ -34,7 +34,9 @@ test.each([
     'it expires',
   (_, lifetimeMs, ms) => {
     const at = (leftMs) =>
-      codesOf(new CertificateList(() => [{ port: 'admin', validity: lasting(lifetimeMs, leftMs) }]))
+      codesOf(
+        new CertificateList(() => [{ port: 'admin', validity: withLifetime(lifetimeMs, leftMs) }]),
+      )
     expect([ms + 1, ms - 1, 0].map(at)).toEqual([
       [],
       ['certificate-expiring'],
@@ -45,7 +47,7 @@ test.each([
 
 test('CertificateList: a pending ACME order suppresses the certificate problem only for a grace period', () => {
   const certificates = [
-    automatic('returned.test', lasting(90 * DAY_MS, DAY_MS), { isOrderPending: true }),
+    automatic('returned.test', withLifetime(90 * DAY_MS, DAY_MS), { isOrderPending: true }),
     automatic('new.test', undefined, { isOrderPending: true }),
   ]
   const list = new CertificateList(() => certificates)
@@ -61,13 +63,13 @@ test('CertificateList: a pending ACME order suppresses the certificate problem o
 })
 
 test('CertificateList: 10,000 expiring certificates are aggregated into one reported problem and one time series', async () => {
-  const late = lasting(90 * DAY_MS, 5 * DAY_MS)
+  const late = withLifetime(90 * DAY_MS, 5 * DAY_MS)
   const certificates = [
-    { port: 'proxy', file: 'a.pem', validity: lasting(90 * DAY_MS, 50 * DAY_MS) },
+    { port: 'proxy', file: 'a.pem', validity: withLifetime(90 * DAY_MS, 50 * DAY_MS) },
     // This certificate expires first but is healthy.
-    automatic('short.test', lasting(6 * DAY_MS, 3 * DAY_MS)),
+    automatic('short.test', withLifetime(6 * DAY_MS, 3 * DAY_MS)),
     ...Array.from({ length: 10_000 }, (_, i) =>
-      automatic(`${i}.test`, lasting(90 * DAY_MS, 6 * DAY_MS)),
+      automatic(`${i}.test`, withLifetime(90 * DAY_MS, 6 * DAY_MS)),
     ),
     automatic('late.test', late, { error: 'refused' }),
   ]

@@ -59,7 +59,7 @@ test('a node without quorum rejects enrollments immediately, even after a long p
   expect(await operate(alone, 'clearAgent', 'known')).toMatchObject({ status: 503 })
   const warnings = [expect.stringContaining('its name is still taken')]
   expect(await operate(alone, 'clearAgent', 'stolen')).toMatchObject({ status: 200, warnings })
-  expect(alone.node.roster.get('stolen').state).toBe('removed')
+  expect(alone.node.agentIndex.get('stolen').state).toBe('removed')
   const backup = alone.node.records.restore([], true)
   expect(await run.finish(backup.catch(({ code }) => code))).toBe('minority')
   expect(await run.finish(alone.node.records.acquireLease('order', 'me', 1_000))).toBe(true)
@@ -82,7 +82,7 @@ test('an agent removal made without quorum wins over later approvals, but not ov
   expect(await run.finish(run.enroll(first.node, 'b', joinKey))).toBe('enrolled')
   await operate(last, 'removeAgent', 'b')
   await heal()
-  expect(['a', 'b'].map((name) => first.node.roster.get(name).state)).toEqual([
+  expect(['a', 'b'].map((name) => first.node.agentIndex.get(name).state)).toEqual([
     'removed',
     'pending',
   ])
@@ -103,7 +103,7 @@ test('an agent removal made without quorum wins over later changes and re-enroll
     expect(await run.finish(run.enroll(node, 'b', joinKey))).toBe('enrolled')
   }
   await run.heal()
-  expect(['a', 'b'].map((name) => node.roster.get(name).state)).toEqual(['removed', 'removed'])
+  expect(['a', 'b'].map((name) => node.agentIndex.get(name).state)).toEqual(['removed', 'removed'])
   expect(sim.violation).toBeUndefined()
 })
 
@@ -114,7 +114,7 @@ test('a wrong clock on the coordinator only blocks enrollments sent to that node
   expect(await ask(wrong)).toMatch(/^503 the clock of this node is wrong/)
   expect(await ask(other, 'pump')).toBe('enrolled')
   expect(await operate(wrong, 'clearAgent', 'pump')).toMatchObject({ status: 200 })
-  expect(other.node.roster.get('pump')).toBeUndefined()
+  expect(other.node.agentIndex.get('pump')).toBeUndefined()
   expect(sim.violation).toBeUndefined()
 })
 
@@ -127,7 +127,7 @@ test('a clock jump during an enrollment does not resurrect an agent whose record
   await sim.run(1)
   run.jump(first, YEARS_MS)
   await run.finish(enrolling)
-  expect(first.node.roster.get('stolen')).toBeUndefined()
+  expect(first.node.agentIndex.get('stolen')).toBeUndefined()
 })
 
 test('the last of three nodes still enrolls agents after the other two shut down simultaneously', async () => {

@@ -69,7 +69,7 @@ const UNWATCHED: NodeWatch = {
 export class EnrollingNode extends SimNode {
   readonly majority = this.records.consensus as Consensus
   readonly members: MemberWatch
-  readonly roster: AgentIndex
+  readonly agentIndex: AgentIndex
   private readonly services: NodeServices
 
   constructor(sim: RecordWorld, machine: Machine & { disk?: VotingDisk }, watch: AgentWatch) {
@@ -93,12 +93,12 @@ export class EnrollingNode extends SimNode {
     }
     const services = { nodeId, records, calls, logger, tenants, config, table, events: this.bus }
     this.services = services as unknown as NodeServices
-    this.roster = new AgentIndex(tenants, true)
+    this.agentIndex = new AgentIndex(tenants, true)
     records.registerKinds(AGENT_CHANGE_RECORD, JOIN_KEY, ENROLLMENT_LEDGER)
     records.registerHandlers(
       recordHandler(AGENT_TOMBSTONE, (id) => watch.cleared(id)),
       recordHandler(AGENT_RECORD, (key, record) => {
-        this.roster.set(key, record?.value)
+        this.agentIndex.set(key, record?.value)
         watch.holds(this, key, record?.value)
       }),
     )
@@ -106,7 +106,11 @@ export class EnrollingNode extends SimNode {
     const mayHaveUnknownNodes = () => this.mayMissNodes
     const shared = { nodeId, calls, nodeOrder, timers, logger }
     this.members = new MemberWatch({ ...shared, consensus, file, mayHaveUnknownNodes })
-    const registrar = new Registrar(this.services, { nodeOrder } as PrimaryServices, this.roster)
+    const registrar = new Registrar(
+      this.services,
+      { nodeOrder } as PrimaryServices,
+      this.agentIndex,
+    )
     const memberParts = {
       handlers: this.members.handlers,
       load: async () => this.members.load(),
@@ -129,7 +133,7 @@ export class EnrollingNode extends SimNode {
   async operate(id: string, name: string, body?: object): Promise<{ readonly status: number }> {
     const bound = AGENT_OPERATIONS.find((operation) => operation.id === id)?.bind({
       node: this.services,
-      agentIndex: this.roster,
+      agentIndex: this.agentIndex,
     })
     const response = await bound?.respond({
       params: { name },

@@ -62,9 +62,9 @@ export class EnrollmentChecks implements AgentWatch {
   }
 
   /** What a node of the healed cluster has wrong. */
-  amissAt({ id: nodeId, roster }: EnrollingNode): string | undefined {
+  amissAt({ id: nodeId, agentIndex }: EnrollingNode): string | undefined {
     for (const [id, { key }] of this.seen) {
-      const agent = roster.get(key)
+      const agent = agentIndex.get(key)
       const held = agent !== undefined && getEnrollmentId({ key, agent }) === id ? agent : undefined
       const end = this.acknowledged.get(id)
       if (held === undefined && !this.marked.has(id)) return `${nodeId} has lost ${id}`

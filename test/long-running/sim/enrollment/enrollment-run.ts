@@ -172,13 +172,13 @@ export class EnrollmentRun {
   }
 
   async operate(node: EnrollingNode, id: string, name: string) {
-    const before = node.roster.get(name)
+    const before = node.agentIndex.get(name)
     const responding = node.operate(id, name)
     const isRefused =
-      id === 'removeAgent' && (node.roster.get(name)?.state ?? 'removed') !== 'removed'
+      id === 'removeAgent' && (node.agentIndex.get(name)?.state ?? 'removed') !== 'removed'
     this.sim.check(!isRefused, `a removal has no effect at ${node.id}`)
     const response = await responding
-    const after = node.roster.get(name)
+    const after = node.agentIndex.get(name)
     this.sim.note(`${id} ${response.status}`)
     if (response.status !== 200 || before === undefined) return response
     if (id === 'removeAgent' || 'warnings' in response) this.checks.ended(name, before, 'removed')

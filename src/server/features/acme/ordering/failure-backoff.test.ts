@@ -7,7 +7,7 @@ import { toAriFailureUpdate, toFailureUpdate } from './failure-backoff.ts'
 const MINUTE_MS = 60_000
 const HOUR_MS = 3_600_000
 const FRESH = { directory: 'd', replacesMs: 0, admittedMs: 0, tenantId: '', failures: 0 }
-const lasting = (notAfterMs) => ({ directory: 'd', notBeforeMs: 0, notAfterMs })
+const withLifetime = (notAfterMs) => ({ directory: 'd', notBeforeMs: 0, notAfterMs })
 const failure = (code, facts) => new AcmeError(code, code, facts)
 
 /** The progress after each attempt, with its time, while all fail with `errors` in turn. */
@@ -37,7 +37,7 @@ test.each([
   [['validation'], undefined],
   [['undecided'], undefined],
   [['validation', 'network', 'solver'], undefined],
-  [['validation'], lasting(160 * HOUR_MS)],
+  [['validation'], withLifetime(160 * HOUR_MS)],
 ])(
   "toFailureUpdate: years of %j failures stay within Let's Encrypt's rate limits (%#)",
   (codes, certificate) => {
@@ -59,14 +59,14 @@ test('toFailureUpdate: makes 30 attempts on the first day of a CA outage', () =>
 })
 
 test('toFailureUpdate: retries a renewal more often near expiry and for short-lived certificates', () => {
-  const certificate = lasting(90 * DAY_MS)
+  const certificate = withLifetime(90 * DAY_MS)
   const all = attempts([failure('validation')], {
     fromMs: 60 * DAY_MS,
     untilMs: 90 * DAY_MS,
     certificate,
   })
   expect(all.filter(({ nowMs }) => nowMs > 89 * DAY_MS).length).toBeGreaterThan(8)
-  const short = { untilMs: 1, certificate: lasting(MINUTE_MS), begun: { failures: 9 } }
+  const short = { untilMs: 1, certificate: withLifetime(MINUTE_MS), begun: { failures: 9 } }
   expect(attempts([failure('network')], short)[0].retryMs).toBe(3_000)
 })
 
@@ -82,7 +82,7 @@ test.each([
 
 test.each([
   ['a day', undefined, DAY_MS],
-  ['half of the time that the certificate has left', lasting(20 * HOUR_MS), 10 * HOUR_MS],
+  ['half of the time that the certificate has left', withLifetime(20 * HOUR_MS), 10 * HOUR_MS],
 ])(
   'toFailureUpdate: an ACME order stuck in "processing" is kept for %s',
   (_, certificate, keptMs) => {
@@ -114,7 +114,7 @@ test('toAriFailureUpdate: retries transient errors four times with backoff, and 
 
 test('resetProgressAfterIssuance: counts consecutive urgent renewals and resets the count after a normal renewal', () => {
   const after = (facts) =>
-    resetProgressAfterIssuance({ ...FRESH, ...facts }, lasting(1)).urgentRenewals
+    resetProgressAfterIssuance({ ...FRESH, ...facts }, withLifetime(1)).urgentRenewals
   expect([after({ urgentRenewals: 2, urgentMs: 1 }), after({ urgentRenewals: 2 })]).toEqual([
     3,
     undefined,

@@ -35,7 +35,11 @@ const progress = (facts = {}) => ({
   failures: 0,
   ...facts,
 })
-const lasting = (days) => ({ directory, notBeforeMs: NOW_MS, notAfterMs: NOW_MS + days * DAY_MS })
+const withLifetime = (days) => ({
+  directory,
+  notBeforeMs: NOW_MS,
+  notAfterMs: NOW_MS + days * DAY_MS,
+})
 
 function planOf({ flags = [], yaml, online = [], keys = {}, tenants = [], files = [], ...more }) {
   const { certificates = {}, progresses = {}, allowsWildcards = false, elsewhere = {} } = more
@@ -115,7 +119,7 @@ test('OrderPlan: a domain without DNS delegation keeps getting one certificate p
   )
 })
 
-const aged = (days) => ({ ...lasting(90 - days), notBeforeMs: NOW_MS - days * DAY_MS })
+const aged = (days) => ({ ...withLifetime(90 - days), notBeforeMs: NOW_MS - days * DAY_MS })
 
 test.each([
   ['has failed twice', { failures: 2 }, undefined, []],
@@ -140,7 +144,7 @@ test('OrderPlan: lists hostnames that cannot get a certificate, but alerts only 
     yaml: "proxy: {hosts: [{host: '*.all.test', endpoint: a}]}",
     online: ['my_app', '-a', 'no.host'],
     keys: { [hostKey('*.customer.test')]: 'my_app' },
-    certificates: { '*.all.test': lasting(1) },
+    certificates: { '*.all.test': withLifetime(1) },
   }
   expect(plan(scene)).toEqual({
     '*.all.test': 'ineligible',
@@ -159,7 +163,7 @@ test('OrderPlan: orders no new certificate for a TCP endpoint unless some node m
     online,
     keys: { ...marks, [hostKey('claimed.test')]: 'ssh' },
     elsewhere: { [endpointKey('mixed')]: '1' },
-    certificates: { 'issued.piko.test': lasting(1) },
+    certificates: { 'issued.piko.test': withLifetime(1) },
     progresses: {
       'lapsed.piko.test': progress({ replacesMs: NOW_MS - 1, failures: 9 }),
       'tried.piko.test': progress({ failures: 1 }),
@@ -176,7 +180,7 @@ test('OrderPlan: orders no new certificate for a TCP endpoint unless some node m
 test('OrderPlan: lists exactly the certificates that clients need, including expired ones', () => {
   const listed = planOf({
     online: ['fine', 'lapsed', 'new', 'stuck'],
-    certificates: { 'fine.piko.test': lasting(90), 'gone.piko.test': lasting(1) },
+    certificates: { 'fine.piko.test': withLifetime(90), 'gone.piko.test': withLifetime(1) },
     progresses: {
       'lapsed.piko.test': progress({ replacesMs: NOW_MS - 1, failures: 1, error: 'down' }),
       'new.piko.test': progress({ failures: 2 }),
@@ -202,7 +206,7 @@ test('OrderPlan: configured hostnames use the weekly certificate budget first, a
   const scene = {
     yaml: 'proxy: {hosts: [{host: www.piko.test, endpoint: a}]}',
     online: ['a', 'b', 'old'],
-    certificates: { 'old.piko.test': lasting(1) },
+    certificates: { 'old.piko.test': withLifetime(1) },
     progresses: {
       'gone.piko.test': progress(),
       'earlier.piko.test': progress({ admittedMs: NOW_MS - WEEK_MS }),
@@ -275,13 +279,15 @@ test.each([
     60,
   ],
 ])('getOrderDueAtMs: a certificate is renewed %s', (_, facts, days) => {
-  const certificate = lasting(90)
+  const certificate = withLifetime(90)
   const saved = progress({ replacesMs: certificate.notAfterMs, ...facts })
   expect(getOrderDueAtMs(computeStatus(directory, certificate, saved))).toBe(NOW_MS + days * DAY_MS)
 })
 
 test('getOrderDueAtMs: a certificate valid for less than 10 days is renewed at half its lifetime', () => {
-  expect(getOrderDueAtMs(computeStatus(directory, lasting(6), undefined))).toBe(NOW_MS + 3 * DAY_MS)
+  expect(getOrderDueAtMs(computeStatus(directory, withLifetime(6), undefined))).toBe(
+    NOW_MS + 3 * DAY_MS,
+  )
 })
 
 test.each([

@@ -25,7 +25,7 @@ async function scene() {
   const tokenAt = (nowMs) =>
     signAgentToken({ key: 'pump-1', agent }, keys.getSigner(nowMs), { nowMs, lifetimeMs: HOUR_MS })
   const verify = (token, nowMs = START_MS) => verifyAgentToken(token, { keys, agentIndex }, nowMs)
-  return { held, keys, roster: agentIndex, agent, tokenAt, verify }
+  return { held, keys, agentIndex, agent, tokenAt, verify }
 }
 
 test('SigningKeys: a key is replicated before it is used for signing, and is kept until its tokens have expired', async () => {
@@ -59,7 +59,7 @@ test('SigningKeys: the latest key stays in use for signing while a new key canno
 })
 
 test("an agent token is a JWT whose validity depends on its signature, its expiry and the agent's record", async () => {
-  const { held, roster, agent, tokenAt, verify } = await scene()
+  const { held, agentIndex, agent, tokenAt, verify } = await scene()
   const token = tokenAt(START_MS)
   const secret = Buffer.from([...held.values()][0].value.secret)
   const { payload } = await jwtVerify(token, secret, { currentDate: new Date(START_MS) })
@@ -72,9 +72,9 @@ test("an agent token is a JWT whose validity depends on its signature, its expir
   }
   expect(verify('eyJhbGciOiJIUzI1NiJ9.e30.x')).toBeUndefined()
   expect(verify(token, START_MS + HOUR_MS)).toEqual({ refused: 'expired-token' })
-  roster.set('pump-1', { ...agent, state: 'removed' })
+  agentIndex.set('pump-1', { ...agent, state: 'removed' })
   expect(verify(token)).toEqual({ refused: 'revoked-token' })
-  roster.set('pump-1', { ...agent, publicKey: 'that of its replacement' })
+  agentIndex.set('pump-1', { ...agent, publicKey: 'that of its replacement' })
   expect(verify(token)).toHaveProperty('refused')
 })
 
