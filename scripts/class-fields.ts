@@ -16,11 +16,12 @@ export const DECLARE_READONLY_FIELDS: Plugin = {
   name: 'declare-readonly-fields',
   setup(bundler) {
     bundler.onLoad({ filter: /\.ts$/, namespace: 'file' }, async ({ path }) => {
-      const source = await readFile(path, 'utf8')
-      const contents = source.replace(CLASS, (body) =>
-        body.replace(BARE_READONLY_FIELD, '  declare '),
-      )
+      const contents = declareReadonlyFields(await readFile(path, 'utf8'))
       return { contents, loader: 'ts' }
     })
   },
+}
+
+export function declareReadonlyFields(source: string): string {
+  return source.replace(CLASS, (body) => body.replace(BARE_READONLY_FIELD, '  declare '))
 }
