@@ -26,7 +26,7 @@ export interface LocalReply {
   readonly headers?: ReplyHeaders
   /** Replaces the default wording of the error page that browsers get on the proxy port. */
   readonly page?: PageContent
-  /** The id under which the access log records the request. The error page shows it. */
+  /** The request's id in the access log. Sent as `X-Request-Id` and shown on the error page. */
   readonly requestId?: string | undefined
 }
 
@@ -163,7 +163,8 @@ export function shouldCloseConnection({ status }: LocalReply): boolean {
 
 /** Renders a response to raw headers and a body. */
 export function renderReply(reply: LocalReply): { headers: string[]; body: Buffer } {
-  const extraHeaders = Object.entries(reply.headers ?? {}).flatMap(([name, values]) =>
+  const idHeader = reply.requestId === undefined ? {} : { 'X-Request-Id': reply.requestId }
+  const extraHeaders = Object.entries({ ...reply.headers, ...idHeader }).flatMap(([name, values]) =>
     [values].flat().flatMap((value) => [name, value]),
   )
   // RFC 9110 §8.6: these statuses have neither a body nor a Content-Length.

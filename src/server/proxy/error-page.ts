@@ -82,7 +82,6 @@ export function negotiateErrorPage(
   const headers = {
     ...requiredHeaders(reply),
     ...Object.fromEntries(keptHeaders),
-    ...(requestId !== undefined && { 'X-Request-Id': requestId }),
     ...PAGE_HEADERS,
     ...(usesTemplate && { 'Content-Security-Policy': TEMPLATE_POLICY }),
   }

@@ -10,7 +10,6 @@ import {
   ERROR_REPLIES,
   type ErrorCause,
   type LocalReply,
-  type ReplyHeaders,
   requestError,
   UPSTREAM_TRUNCATED,
 } from '../../net/http/local-reply.ts'
@@ -354,8 +353,7 @@ export class Attempts implements WithDeadline, WorkProgress {
     if (hasResponseStarted) return this.exchange.abortResponse?.(reply)
     const { sharedState, request } = this.options
     const showsDetail = sharedState.showsDetail?.() === true
-    const headers = { ...reply.headers, ...requestIdHeader(request) }
-    this.exchange.sendReply({ ...reply, showsDetail, headers, requestId: request.requestId?.id })
+    this.exchange.sendReply({ ...reply, showsDetail, requestId: request.requestId?.id })
   }
 
   /**
@@ -565,12 +563,4 @@ export class Attempts implements WithDeadline, WorkProgress {
       traceId: this.trace?.traceId,
     }
   }
-}
-
-/**
- * Returns the X-Request-Id header for an error reply, so that clients can refer to the failed
- * request.
- */
-function requestIdHeader({ requestId }: EdgeRequest): ReplyHeaders {
-  return requestId === undefined ? {} : { 'X-Request-Id': requestId.id }
 }

@@ -52,12 +52,13 @@ test('a valid X-Request-Id from the client is kept, and an invalid one is replac
   expect(replaced.node['request_id']).toMatch(/^[0-9a-f]{16}$/)
 })
 
-test("Piko's own error responses carry the same X-Request-Id as the access log", async () => {
+test.each([
+  [502, { 'x-piko-endpoint': 'none' }],
+  [400, {}],
+])("Piko's own %i carries the same X-Request-Id as the access log", async (status, headers) => {
   const { piko } = await pikoWithHttpService(() => {})
   const { host, port } = piko.proxy
-  const response = await fetch(`http://${host}:${port}/`, {
-    headers: { 'x-piko-endpoint': 'none' },
-  })
+  const response = await fetch(`http://${host}:${port}/`, { headers })
   const { request_id: id } = await lineOf(piko.node.log)
-  expect([response.status, response.headers.get('x-request-id')]).toEqual([502, id])
+  expect([response.status, response.headers.get('x-request-id')]).toEqual([status, id])
 })
