@@ -11,8 +11,8 @@ import { stateFolder } from '../support/state-folder.ts'
  * budget is about 8 % above the figure measured on Node 20 or Node 26.
  */
 const BUDGET_BYTES = process.version.startsWith('v20.')
-  ? { node: 17_800, agent: 13_400 }
-  : { node: 20_200, agent: 14_100 }
+  ? { node: 14_200, agent: 10_400 }
+  : { node: 17_400, agent: 11_600 }
 
 const WARM_UP_REQUESTS = 4_000
 const SAMPLE_REQUESTS = 500
