@@ -1,0 +1,57 @@
+import type { ErrorCause } from '../../net/http/local-reply.ts'
+
+/**
+ * How a request or connection ended. The API, the dashboard, the CLI and the metrics share these
+ * names. Each request has exactly one.
+ */
+export const REQUEST_OUTCOMES = [
+  'succeeded',
+  'service_error',
+  'service_unreachable',
+  'no_agent',
+  'denied',
+  'rate_limited',
+  'cancelled',
+] as const
+export type RequestOutcome = (typeof REQUEST_OUTCOMES)[number]
+
+/** Request counts by outcome. A missing outcome means 0. */
+export type OutcomeCounts = Readonly<Partial<Record<RequestOutcome, number>>>
+
+/** The outcomes that indicate an outage. The others are caused by the client or by policy. */
+export const FAILURE_OUTCOMES: readonly RequestOutcome[] = [
+  'service_error',
+  'service_unreachable',
+  'no_agent',
+]
+
+const OUTCOMES_BY_CAUSE: Readonly<Record<ErrorCause, RequestOutcome>> = {
+  no_upstreams: 'no_agent',
+  tunnel_lost: 'no_agent',
+  relay: 'no_agent',
+  service_unreachable: 'service_unreachable',
+  service_failed: 'service_unreachable',
+  timeout: 'service_unreachable',
+  refused: 'denied',
+  client_closed: 'cancelled',
+  client_timeout: 'cancelled',
+}
+
+interface FinishedRequest {
+  readonly status: number
+  readonly cause?: ErrorCause | undefined
+}
+
+export function classifyOutcome({ status, cause }: FinishedRequest): RequestOutcome {
+  if (cause === undefined) return status >= 500 ? 'service_error' : 'succeeded'
+  return cause === 'refused' && status === 429 ? 'rate_limited' : OUTCOMES_BY_CAUSE[cause]
+}
+
+export function countFailures(counts: OutcomeCounts): number {
+  return FAILURE_OUTCOMES.reduce((sum, outcome) => sum + (counts[outcome] ?? 0), 0)
+}
+
+/** Returns the name for people, such as `service error`. */
+export function formatOutcome(outcome: RequestOutcome): string {
+  return outcome.replace('_', ' ')
+}
