@@ -1,5 +1,5 @@
 import { HMAC_BYTES_MIN } from '../../auth/verification-key.ts'
-import type { ProblemCode } from '../../server/problems/problem-list.ts'
+import { type ProblemCode, WARNING_CODES } from '../../server/problems/problem-list.ts'
 import { formatDuration } from '../../std/duration.ts'
 import type { Check } from './check.ts'
 import type { ReportWithClockOffset, NodeResponse } from './cluster-answers.ts'
@@ -31,15 +31,6 @@ const CHECK_BY_PROBLEM_CODE: ReadonlyMap<string, string> = new Map<ProblemCode, 
   ['certificate-expiring', 'certificates'],
   ['certificate-expired', 'certificates'],
   ['certificate-missing', 'certificates'],
-])
-
-/** Problems that do not fail the doctor, because they are not urgent or may be intended. */
-const WARNING_CODES: ReadonlySet<string> = new Set<ProblemCode>([
-  'certificate-expiring',
-  'token-expiring',
-  'quorum-at-risk',
-  'rule-path-stripped',
-  'port-allowlist-bypassed',
 ])
 
 /** The cluster checks. `ok` is the message shown when a check finds nothing. */

@@ -33,6 +33,15 @@ export const PROBLEM_CODES = {
 
 export type ProblemCode = keyof typeof PROBLEM_CODES
 
+/** Problems that are shown as warnings, because they are not urgent or may be intended. */
+export const WARNING_CODES: ReadonlySet<string> = new Set<ProblemCode>([
+  'certificate-expiring',
+  'token-expiring',
+  'quorum-at-risk',
+  'rule-path-stripped',
+  'port-allowlist-bypassed',
+])
+
 /** An ongoing error condition that an operator needs to fix, as reported by a component. */
 export interface ProblemDetails {
   readonly code: ProblemCode

@@ -120,6 +120,9 @@ export interface TunnelOptions {
   readonly grant: Grant | undefined
 }
 
+/** For this long after a failed dial, an in-flight request does not prove a recovery. */
+const DIAL_GRACE_MS = 10_000
+
 /** A tunnel's statistics so far. Timestamps are Unix times in ms. */
 export interface TunnelStats {
   readonly connectedAtMs: number
@@ -171,6 +174,7 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
   private readonly closeWatchers = new Set<() => void>()
   private requestCount = 0
   private declinedCount = 0
+  private lastDeclinedMs: number | undefined
   /** When the last request was sent, as a `performance.now()` timestamp. */
   private lastRequestMs: number | undefined
 
@@ -293,6 +297,14 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
   /** Whether the listener is unresponsive. Its streams are kept open in case it recovers. */
   get isUnresponsive(): boolean {
     return this.conn.session.isUnresponsive
+  }
+
+  /** Whether the listener failed to connect to its service for the latest request. */
+  get isServiceUnreachable(): boolean {
+    const { lastDeclinedMs, lastRequestMs = 0 } = this
+    if (lastDeclinedMs === undefined) return false
+    const mayBeDialing = this.streamCount > 0 && performance.now() - lastDeclinedMs < DIAL_GRACE_MS
+    return lastDeclinedMs >= lastRequestMs || mayBeDialing
   }
 
   /** When the listener last sent data, as a `performance.now()` timestamp. */
@@ -440,7 +452,9 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
     this.declinedCount += 1
     // For a network endpoint, one unreachable target is not a service failure: other targets may
     // still be reachable.
-    if (!this.canDialTargets) this.handler.onServiceUnreachable()
+    if (this.canDialTargets) return
+    this.lastDeclinedMs = performance.now()
+    this.handler.onServiceUnreachable()
   }
 
   /**

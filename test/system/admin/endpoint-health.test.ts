@@ -69,3 +69,18 @@ test('health follows relayed requests and TCP connections without endpoint metri
   await expect.poll(async () => read('idle')).toMatchObject({ failing: true })
   expect(await read('made-up')).toBeUndefined()
 })
+
+test('an agent whose service is down is reported even though a replica hides the failure', async () => {
+  const [node, other] = await startCluster(2)
+  const service = await HttpService.start((_, response) => void response.end())
+  const dead = await HttpService.start(() => {})
+  await startAgent(node.addresses.upstream, service, { flags: ['--connect.name=alive'] })
+  await startAgent(node.addresses.upstream, dead, { flags: ['--connect.name=dead'] })
+  await dead.close()
+  for (let i = 0; i < 4; i++) expect((await send(node.addresses.proxy)).status).toBe(200)
+  const list = async () =>
+    (await new ApiClient(other).get('listAgents')).agents.map(
+      (agent) => agent.unreachable_endpoints,
+    )
+  await expect.poll(list).toEqual([undefined, [ENDPOINT]])
+})

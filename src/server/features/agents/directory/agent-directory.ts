@@ -36,6 +36,7 @@ import { CHANGES_CALL, FeedReader } from './feed-reader.ts'
 import { LocalAgents } from './local-agents.ts'
 import { LastSeenSaver } from './last-seen-saver.ts'
 import { LAST_SEEN, getListenerEndpoint, splitAgentDirectoryId } from './last-seen.ts'
+import { findUnreachableEndpoints, REACHABILITY_CALL } from './service-reachability.ts'
 
 /**
  * RPC that fetches the round-trip times (RTTs) of the agents on one page of search results. RTTs
@@ -93,6 +94,7 @@ class AgentDirectory implements AgentLookup {
       this.localAgents.read(cursors, PAGE_BYTES / this.node.processCount),
     ]),
     createCallHandler(ROUND_TRIP_TIMES_CALL, (ids) => this.localAgents.getRoundTripTimes(ids)),
+    createCallHandler(REACHABILITY_CALL, (ids) => this.localAgents.getReachability(ids)),
     createCallHandler(MACHINES_CALL, (ids) =>
       this.localAgents.getMachineSpans(ids, performance.now()),
     ),
@@ -244,13 +246,23 @@ class AgentDirectory implements AgentLookup {
     const missingIds = new Set(this.feedReader.missingNodes.map(({ id }) => id))
     const nodeIds = getNodeIds(rows).filter((id) => !missingIds.has(id))
     const ids = rows.filter(({ presences }) => presences.length > 0).map(({ id }) => id)
-    const { results } = await gather(this.node.calls, nodeIds, ROUND_TRIP_TIMES_CALL, ids)
+    const [{ results }, reachability] = await Promise.all([
+      gather(this.node.calls, nodeIds, ROUND_TRIP_TIMES_CALL, ids),
+      gather(this.node.calls, nodeIds, REACHABILITY_CALL, ids),
+    ])
+    const unreachableById = findUnreachableEndpoints(reachability.results.flat())
     // Sort by descending RTT. The Map keeps the last entry per agent, which is then the lowest RTT.
     const rttsById = new Map(results.flat().sort(([, a], [, b]) => b - a))
-    return rows.map((row) => this.toDocument(row, rttsById.get(row.id)))
+    return rows.map((row) =>
+      this.toDocument(row, rttsById.get(row.id), unreachableById.get(row.id)),
+    )
   }
 
-  private toDocument(row: AgentRow, rttMs: number | undefined): ListedAgentDocument {
+  private toDocument(
+    row: AgentRow,
+    rttMs: number | undefined,
+    unreachable: ReadonlySet<string> | undefined,
+  ): ListedAgentDocument {
     const { tenantId, record, presences, lastKnown } = row
     const { version = '', platform = '', address = '', listeners = [] } = row.lastSeen ?? {}
     const pendingApproval = record?.state === 'pending' ? record.waiting : undefined
@@ -283,6 +295,7 @@ class AgentDirectory implements AgentLookup {
       ),
       rtt_ms: rttMs === undefined ? undefined : Math.round(rttMs * 10) / 10,
       endpoints: [...new Set(listeners.map(getListenerEndpoint))],
+      ...(unreachable && { unreachable_endpoints: [...unreachable] }),
       endpoint_tenant_id: this.node.tenants.getNamespace(tenantId),
       tunnels: presences.reduce((sum, { tunnels }) => sum + tunnels, 0),
       nodes: getNodeIds([row]),

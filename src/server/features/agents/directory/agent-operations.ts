@@ -87,6 +87,13 @@ const agentProperties = {
   ),
   rtt_ms: optional(number("The lowest round-trip time across the agent's tunnels.")),
   endpoints: list('The endpoints that the agent serves or last served (at most 100).', text('')),
+  unreachable_endpoints: optional(
+    list(
+      'The endpoints whose service the agent could not connect to for its latest request. ' +
+        'Omitted if there are none. Each node process reports at most 20.',
+      text(''),
+    ),
+  ),
   endpoint_tenant_id: text(
     "The tenant that the agent's endpoints belong to; empty if tenants share endpoints.",
   ),

@@ -13,6 +13,7 @@ import {
   encodeListener,
 } from './last-seen.ts'
 import { getMachineId, type MachineSpan, summarizeMachines } from './machines.ts'
+import { type ReachabilityReport, reportReachability } from './service-reachability.ts'
 
 /** One feed entry: the current state of an agent on one process. Sent between nodes. */
 export interface AgentFeedEntry {
@@ -120,6 +121,12 @@ export class LocalAgents {
       }
       return Number.isFinite(lowestRttMs) ? [[id, lowestRttMs]] : []
     })
+  }
+
+  getReachability(ids: readonly unknown[]): ReachabilityReport[] {
+    return ids
+      .map(String)
+      .flatMap((id) => reportReachability(id, this.entries.get(id)?.tunnels ?? []))
   }
 
   /** Returns the machines that the given agents are connected from. Ignores draining tunnels. */
