@@ -8,6 +8,7 @@ import { StatusIndicator, type Tone } from '../parts/state.tsx'
 import { Age } from '../parts/time.tsx'
 import { buildHref } from '../router.ts'
 import { buildAgentPath, buildApprovalPath } from './agent-batch.ts'
+import { formatNames } from '../parts/format-names.ts'
 
 interface AgentProps {
   readonly agent: ListedAgentDocument
@@ -27,7 +28,16 @@ const TONES = {
   removed: 'bad',
 } as const satisfies Record<ListedAgentDocument['state'], Tone>
 
-export function AgentState({ agent: { state } }: AgentProps): JSX.Element {
+export function AgentState({ agent }: AgentProps): JSX.Element {
+  const { state, unreachable_endpoints: unreachable } = agent
+  if (state === 'online' && unreachable !== undefined) {
+    return (
+      <>
+        <StatusIndicator tone="bad">Service unreachable</StatusIndicator>
+        <span class="detail unreachable">{formatNames(unreachable)}</span>
+      </>
+    )
+  }
   return <StatusIndicator tone={TONES[state]}>{AGENT_STATES[state]}</StatusIndicator>
 }
 

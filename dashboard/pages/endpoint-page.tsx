@@ -2,32 +2,23 @@ import type { JSX } from 'preact'
 import type { AddressesDocument } from '../../src/server/features/nodes/addresses.ts'
 import type { EndpointDetailDocument } from '../../src/server/features/presence/endpoint-operations.ts'
 import type { ServiceDocument } from '../../src/server/features/services/service-operations.ts'
-import type { TrafficDocument } from '../../src/server/features/traffic/traffic-operations.ts'
 import { useApp, useDocument } from '../app.ts'
 import { Command } from '../parts/command.tsx'
-import { FailureCauses } from '../parts/failure-causes.tsx'
-import { EmptyState, ErrorNotice, MissingNodes, StatusIndicator } from '../parts/state.tsx'
-import { Age } from '../parts/time.tsx'
-import { TrafficCharts } from '../parts/traffic-charts.tsx'
+import { ErrorNotice, MissingNodes } from '../parts/state.tsx'
+import { TrafficSection, useTraffic } from '../parts/traffic-section.tsx'
 import { buildHref } from '../router.ts'
 import { CaptureLink } from './captures.tsx'
 import { CapturePage } from './capture-page.tsx'
 import { ClientCommands, type CommandEndpoint, pickLocalPort } from './client-commands.ts'
-import { getRecentErrorRate } from './health.ts'
+import { HealthCard } from './health-card.tsx'
 import { EndpointAccess } from './endpoint-access.tsx'
 import { EndpointBlock, useBlock } from './endpoint-block.tsx'
 import { Allowlist, Replicas, ServiceTarget } from './endpoint-network.tsx'
 import { EndpointPorts } from './endpoint-ports.tsx'
-import {
-  type ServicesDocument,
-  ServiceState,
-  ServiceTable,
-  useService,
-  useServices,
-} from './services-page.tsx'
+import { type ServicesDocument, ServiceTable, useService, useServices } from './services-page.tsx'
 import { TunnelTable } from './tunnel-table.tsx'
 
-/** The endpoint detail page: tunnels, traffic, and commands for connecting. */
+/** The endpoint detail page: URL, health and access first, then traffic and tunnels. */
 export function EndpointPage(): JSX.Element {
   const { path, query } = useApp().router.route.value
   const id = path[1] ?? ''
@@ -42,14 +33,10 @@ interface ViewProps {
 
 function EndpointView({ endpoint }: ViewProps): JSX.Element {
   const { id, tenantId } = endpoint
-  const tenantQuery = tenantId === '' ? '' : `&tenant=${encodeURIComponent(tenantId)}`
-  const encodedId = encodeURIComponent(id)
-  const detailPath = `/endpoints/${encodedId}?${tenantQuery.slice(1)}`
+  const tenantQuery = tenantId === '' ? '' : `tenant=${encodeURIComponent(tenantId)}`
+  const detailPath = `/endpoints/${encodeURIComponent(id)}?${tenantQuery}`
   const { value, failure, refresh } = useDocument<EndpointDetailDocument>(detailPath, 2_000)
-  const { value: traffic } = useDocument<TrafficDocument>(
-    `/traffic?endpoint=${encodedId}${tenantQuery}`,
-    5_000,
-  )
+  const health = useTraffic(endpoint).value?.health
   const { service, isLoaded } = useService(endpoint)
   const { value: services } = useServices({ via: id, tenant: tenantId })
   const block = useBlock(endpoint)
@@ -60,9 +47,8 @@ function EndpointView({ endpoint }: ViewProps): JSX.Element {
   const isNetwork =
     detail?.network !== undefined ||
     (detail?.state !== 'online' && services?.services[0] !== undefined)
-  const hasTraffic = traffic?.points.some(({ requests }) => requests > 0) === true
   const isPlainEndpoint = isLoaded && !service && !isNetwork
-  const showsTraffic = hasTraffic || (isPlainEndpoint && !isNotFound)
+  const showsTraffic = health !== undefined || (isPlainEndpoint && !isNotFound)
   const isUnregistered = isNotFound && isPlainEndpoint && block.value === undefined
   return (
     <>
@@ -75,17 +61,27 @@ function EndpointView({ endpoint }: ViewProps): JSX.Element {
           {tenantId !== '' && <span class="label"> of {tenantId}</span>}{' '}
           {(isNetwork || service) && <span class="tag">{service ? 'Service' : 'Network'}</span>}
         </h1>
-        {service && <ServiceState service={service} />}
-        {!service && isLoaded && detail && <EndpointStatus endpoint={detail} traffic={traffic} />}
-        {isNetwork && isNotFound && <StatusIndicator tone="bad">Offline</StatusIndicator>}
         {!isNetwork && service?.protocol !== 'tcp' && <CaptureLink endpoint={endpoint} />}
         <EndpointBlock endpoint={endpoint} block={block} />
       </header>
       {!isNotFound && <ErrorNotice failure={failure} />}
+      {isLoaded && (detail !== undefined || isNotFound) && (
+        <div class="cards filled summary">
+          <HealthCard detail={detail} health={health} service={service} />
+          {isPlainEndpoint && (
+            <section class="card">
+              <ConnectInstructions
+                endpoint={endpoint}
+                port={detail?.connected[0]?.tcp_only ? 7000 : undefined}
+              />
+            </section>
+          )}
+        </div>
+      )}
       {isUnregistered && <UnregisteredEndpoint endpoint={endpoint} />}
       {service && <ServiceDetails endpoint={endpoint} service={service} />}
       {isNetwork && <NetworkDetails endpoint={endpoint} detail={detail} services={services} />}
-      {traffic !== undefined && showsTraffic && <TrafficCharts traffic={traffic} />}
+      {showsTraffic && <TrafficSection endpoint={endpoint} />}
       {detail !== undefined && (
         <section>
           <h2>{service ? 'Network tunnels' : 'Tunnels'}</h2>
@@ -95,33 +91,7 @@ function EndpointView({ endpoint }: ViewProps): JSX.Element {
       )}
       <EndpointPorts endpoint={endpoint} />
       <EndpointAccess endpoint={endpoint} />
-      {showsTraffic && (
-        <div class="columns">
-          <Failures endpoint={endpoint} traffic={traffic} />
-          {isPlainEndpoint && (
-            <section>
-              <ConnectInstructions
-                endpoint={endpoint}
-                port={detail?.connected[0]?.tcp_only ? 7000 : undefined}
-              />
-            </section>
-          )}
-        </div>
-      )}
     </>
-  )
-}
-
-function Failures({ endpoint, traffic }: ViewProps & { traffic: TrafficDocument | undefined }) {
-  const { id, tenantId } = endpoint
-  return (
-    <section>
-      <h2>Failure causes, last 15 min</h2>
-      {traffic !== undefined && <FailureCauses outcomes={traffic} />}
-      <p>
-        <a href={buildHref(['requests'], { endpoint: id, tenant: tenantId })}>View live requests</a>
-      </p>
-    </section>
   )
 }
 
@@ -132,14 +102,6 @@ function ServiceDetails({
   const port = service.protocol === 'tcp' ? pickLocalPort(service.target) : undefined
   return (
     <div class="kind">
-      {service.cause !== undefined && (
-        <p class="notice">
-          <strong>
-            {service.state === 'online' ? 'One replica is failing' : 'The target is unreachable'}:
-          </strong>{' '}
-          {service.cause}
-        </p>
-      )}
       <div class="cards filled">
         <ServiceTarget service={service} />
         <section class="card">
@@ -216,42 +178,13 @@ function NetworkDetails({ endpoint, detail, services }: NetworkProps): JSX.Eleme
   )
 }
 
-interface EndpointStatusProps {
-  readonly endpoint: EndpointDetailDocument
-  readonly traffic: TrafficDocument | undefined
-}
-
-function EndpointStatus({ endpoint, traffic }: EndpointStatusProps): JSX.Element {
-  const {
-    state,
-    online_since: onlineSince,
-    gone_since: offlineSince,
-    first_seen: firstSeen,
-  } = endpoint
-  const title = `First seen ${new Date(firstSeen).toLocaleString()}`
-  const isFailing = traffic !== undefined && getRecentErrorRate(traffic) > 0
-  return (
-    <span title={title}>
-      {state === 'online' ? (
-        <StatusIndicator tone={isFailing ? 'warning' : 'good'}>
-          Online for <Age since={onlineSince} />
-          {isFailing && ', but requests are failing'}
-        </StatusIndicator>
-      ) : (
-        <StatusIndicator tone="bad">
-          Gone for <Age since={offlineSince ?? onlineSince} />
-        </StatusIndicator>
-      )}
-    </span>
-  )
-}
-
 function UnregisteredEndpoint({ endpoint }: ViewProps): JSX.Element {
   return (
-    <EmptyState title="No agent has registered this endpoint recently.">
-      <p>Requests to it get a 502. To expose a service on port 3000, run:</p>
+    <section>
+      <h2>Connect an agent</h2>
+      <p>To expose a service on port 3000, run:</p>
       <ClientCommand buildCommand={(commands) => commands.agentCommand(endpoint, 3000)} />
-    </EmptyState>
+    </section>
   )
 }
 

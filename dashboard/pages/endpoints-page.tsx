@@ -3,20 +3,24 @@ import type {
   EndpointDocument,
   EndpointsDocument,
 } from '../../src/server/features/presence/endpoint-operations.ts'
-import type { EndpointTrafficDocument } from '../../src/server/features/traffic/traffic-operations.ts'
+import { FAILURE_OUTCOMES, type RequestOutcome } from '../../src/server/proxy/request-outcome.ts'
+import type {
+  EndpointHealthDocument,
+  EndpointTrafficDocument,
+} from '../../src/server/features/traffic/traffic-operations.ts'
 import { useApp, useDocument } from '../app.ts'
 import { Select, parseOption } from '../parts/select.tsx'
 import { DataTable, type Column } from '../parts/data-table.tsx'
 import { Labels } from '../parts/labels.tsx'
 import { MoreRows, useLongList } from '../parts/long-list.tsx'
 import { formatNames } from '../parts/format-names.ts'
-import { getFailureCounts } from '../parts/outcomes.ts'
-import { pluralize, formatCount, formatNumber, formatPercent } from '../parts/quantities.ts'
+import { OutcomeLink } from '../parts/outcome-link.tsx'
+import { pluralize, formatCount } from '../parts/quantities.ts'
 import { SearchField } from '../parts/search-field.tsx'
 import { EmptyState, ErrorNotice, MissingNodes, StatusIndicator } from '../parts/state.tsx'
 import { Age } from '../parts/time.tsx'
 import { buildHref } from '../router.ts'
-import { countFailures, findFailingEndpoints } from './health.ts'
+import { assessEndpoint } from './endpoint-health.ts'
 
 const STATES = { online: 'Online', gone: 'Gone', all: 'Online and gone' } as const
 const SORT_ORDERS = {
@@ -94,24 +98,21 @@ function EndpointTable({ result, traffic, isFiltered }: EndpointTableProps): JSX
   if (total === 0) return <NoEndpoints isFiltered={isFiltered} />
   const hasTenants = endpoints.some(({ tenant_id: tenant }) => tenant !== '')
   const trafficByEndpoint = new Map(
-    traffic?.endpoints.map((endpointTraffic) => [
+    traffic?.health?.map((endpointTraffic) => [
       getEndpointKey({ ...endpointTraffic, id: endpointTraffic.endpoint_id }),
       endpointTraffic,
     ]),
   )
   const rows = endpoints.map((endpoint) => ({
     ...endpoint,
-    lastMinute: trafficByEndpoint.get(getEndpointKey(endpoint)),
+    health: trafficByEndpoint.get(getEndpointKey(endpoint)),
   }))
   const columns = [NAME_COLUMN, ...(hasTenants ? [TENANT_COLUMN] : []), ...COLUMNS]
   return (
     <>
       <MissingNodes nodes={traffic?.missing_nodes ?? []} />
       <DataTable caption="Endpoints" columns={columns} rows={rows} getRowKey={getEndpointKey} />
-      <p class="label">
-        Requests and failures cover the last minute and are tracked for the busiest endpoints (
-        <code>proxy.endpoint_metrics</code>).
-      </p>
+      <p class="label">Counts cover the last 15 minutes, for up to 1,000 endpoints.</p>
       <MoreRows count={endpoints.length} total={total} />
     </>
   )
@@ -135,8 +136,8 @@ function NoEndpoints({ isFiltered }: { readonly isFiltered: boolean }): JSX.Elem
 }
 
 interface Row extends EndpointDocument {
-  /** Traffic in the last minute. Undefined if the endpoint has no per-endpoint metrics. */
-  readonly lastMinute: EndpointTrafficDocument['endpoints'][number] | undefined
+  /** Undefined if the endpoint had no recent requests. */
+  readonly health: EndpointHealthDocument | undefined
 }
 
 const NAME_COLUMN: Column<Row> = {
@@ -156,58 +157,47 @@ const NAME_COLUMN: Column<Row> = {
 const TENANT_COLUMN: Column<Row> = { title: 'Tenant', cell: (row) => row.tenant_id }
 
 const COLUMNS: readonly Column<Row>[] = [
-  { title: 'State', cell: (row) => <EndpointStatus row={row} /> },
+  { title: 'Health', cell: (row) => <EndpointStatus row={row} /> },
   { title: 'Nodes', cell: ({ nodes }) => formatNames(nodes) },
   { title: 'Tunnels', isNumber: true, cell: ({ tunnels }) => formatCount(tunnels) },
-  {
-    title: 'Requests/s',
-    isNumber: true,
-    cell: ({ lastMinute }) =>
-      lastMinute === undefined ? '–' : formatNumber(lastMinute.requests / 60),
-  },
-  {
-    title: 'Failed',
-    isNumber: true,
-    cell: ({ lastMinute }) =>
-      lastMinute === undefined || lastMinute.requests === 0 ? (
-        '–'
-      ) : (
-        <span class={isFailing(lastMinute) ? 'error' : undefined}>
-          {formatPercent(countFailures(getFailureCounts(lastMinute)) / lastMinute.requests)}
-        </span>
-      ),
-  },
+  createCountColumn('Succeeded', ['succeeded']),
+  createCountColumn('Failed', FAILURE_OUTCOMES),
+  createCountColumn('Denied', ['denied']),
+  createCountColumn('Rate limited', ['rate_limited']),
 ]
 
+function createCountColumn(title: string, outcomes: readonly RequestOutcome[]): Column<Row> {
+  return {
+    title,
+    isNumber: true,
+    cell: ({ id, tenant_id: tenantId, health }) => {
+      if (health === undefined) return '–'
+      const count = outcomes.reduce((sum, outcome) => sum + (health.outcomes?.[outcome] ?? 0), 0)
+      return <OutcomeLink count={count} outcomes={outcomes} endpoint={{ id, tenantId }} />
+    },
+  }
+}
+
 function EndpointStatus({ row }: { readonly row: Row }): JSX.Element {
-  const { state, online_since: onlineSince, gone_since: offlineSince, lastMinute } = row
+  const { state, online_since: onlineSince, gone_since: offlineSince, health } = row
+  const { tone, text } = assessEndpoint(health, useApp().api.nowMs)
   if (state !== 'online') {
     return (
-      <StatusIndicator tone="idle">
-        Gone for <Age since={offlineSince ?? onlineSince} />
+      <StatusIndicator tone={tone === 'bad' ? 'bad' : 'idle'}>
+        No agent for <Age since={offlineSince ?? onlineSince} />
       </StatusIndicator>
     )
   }
-  // Show no health status for a network service. Only the agent knows whether the target is up, and
-  // this list doesn't query agents.
-  if (row.via !== undefined && !isFailing(lastMinute)) {
-    return (
-      <span class="through">
-        Through <a href={buildHref(['endpoints', row.via], { tenant: row.tenant_id })}>{row.via}</a>
-      </span>
-    )
-  }
   return (
-    <StatusIndicator tone={isFailing(lastMinute) ? 'warning' : 'good'}>
-      Online for <Age since={onlineSince} />
-      {isFailing(lastMinute) && ', but requests are failing'}
-    </StatusIndicator>
-  )
-}
-
-function isFailing(endpointTraffic: Row['lastMinute']): boolean {
-  return (
-    endpointTraffic !== undefined && findFailingEndpoints({ failing: [endpointTraffic] }).length > 0
+    <>
+      <StatusIndicator tone={tone}>{text}</StatusIndicator>
+      {row.via !== undefined && (
+        <span class="detail through">
+          Through{' '}
+          <a href={buildHref(['endpoints', row.via], { tenant: row.tenant_id })}>{row.via}</a>
+        </span>
+      )}
+    </>
   )
 }
 

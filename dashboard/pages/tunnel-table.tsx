@@ -54,7 +54,7 @@ const COLUMNS: readonly Column<TunnelDocument>[] = [
         {formatCount(requests)}
         {declinedCount > 0 && (
           <span class="detail error" title="The agent could not connect to its service">
-            {formatCount(declinedCount)} declined
+            {formatCount(declinedCount)} service unreachable
           </span>
         )}
       </>

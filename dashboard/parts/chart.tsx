@@ -15,17 +15,15 @@ export interface ChartProps {
   /** The timestamp of each value (RFC 3339). */
   readonly timestamps: readonly string[]
   readonly format: (value: number) => string
-  /** Text to show instead of the latest value, such as a total. */
-  readonly summary?: string
 }
 
 const HEIGHT = 40
 
 /**
- * A line chart of the last 15 minutes, with the latest value shown above it. Hovering shows a
+ * A line chart, with the latest value shown above it. Hovering shows a
  * tooltip with the values at that time.
  */
-export function Chart({ title, lines, timestamps, format, summary }: ChartProps): JSX.Element {
+export function Chart({ title, lines, timestamps, format }: ChartProps): JSX.Element {
   const hoverIndexSignal = useSignal<number | undefined>(undefined)
   const hoverIndex = hoverIndexSignal.value
   const yMax = roundUpAxisMax(
@@ -47,9 +45,7 @@ export function Chart({ title, lines, timestamps, format, summary }: ChartProps)
   return (
     <figure class="chart">
       <figcaption class="label">{title}</figcaption>
-      <p class="figure">
-        {summary ?? lines.map((line) => formatValueAt(line, lastIndex)).join(' / ')}
-      </p>
+      <p class="figure">{lines.map((line) => formatValueAt(line, lastIndex)).join(' / ')}</p>
       <div class="axes">
         <p class="label scale">
           <span>{yMax > 0 && format(yMax)}</span>
@@ -74,7 +70,9 @@ export function Chart({ title, lines, timestamps, format, summary }: ChartProps)
         </div>
         <p class="label axis">
           {[0, Math.round(lastIndex / 2), lastIndex].map((index) => (
-            <span key={index}>{formatClockTime(timestamps[index] ?? '').slice(0, 5)}</span>
+            <span key={index}>
+              {formatClockTime(timestamps[index] ?? '').slice(0, lastIndex < 12 ? 8 : 5)}
+            </span>
           ))}
         </p>
       </div>

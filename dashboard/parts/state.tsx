@@ -43,7 +43,11 @@ export function MissingNodes({ nodes }: { nodes: readonly { id: string; error: s
   )
 }
 
+export function capitalize(text: string): string {
+  return text.charAt(0).toUpperCase() + text.slice(1)
+}
+
 /** Capitalizes a message and adds a full stop, since API errors have neither. */
 export function toSentence(text: string): string {
-  return `${text.charAt(0).toUpperCase()}${text.slice(1)}${/[.?!]$/.test(text) ? '' : '.'}`
+  return `${capitalize(text)}${/[.?!]$/.test(text) ? '' : '.'}`
 }
