@@ -135,13 +135,6 @@ export class RequestCounters {
     this.responseSize.observe(request.responseBytes)
   }
 
-  /** Yields the latency histogram of every method and status. */
-  *latencies(): Generator<Histogram> {
-    for (const byStatus of this.metricsByMethod.values()) {
-      for (const { latency } of byStatus.values()) yield latency
-    }
-  }
-
   private getStatusMetrics(method: string, status: number): StatusMetrics {
     const label = KNOWN_METHODS.has(method) ? method : OTHER_METHOD
     let byStatus = this.metricsByMethod.get(label)

@@ -1,3 +1,4 @@
+import { findCredentials } from '../../auth/credentials.ts'
 import { DENIALS } from '../../auth/denial.ts'
 import { whenResolved } from '../../auth/port-gate.ts'
 import type { ProxyGate } from '../../auth/proxy-gate.ts'
@@ -157,6 +158,21 @@ export class AccessControl {
       .then((reply) => reply ?? this.reevaluate(check))
       .catch(toInternalError)
       .then((reply) => this.toDecision(check, reply))
+  }
+
+  /**
+   * Builds the decision for a request that a per-client limit rejected before `decide`. Finds its
+   * endpoint without the cost of verifying a token.
+   */
+  reject(request: EdgeRequest, client: Client, reply: LocalReply): AccessDecision {
+    const check = createAccessCheck(request, client)
+    if (this.resolveHost(check) === undefined) {
+      check.tenantId ||=
+        findCredentials(request.headers, client.clientIp).tenantId ||
+        this.options.gate.findTenantByHost(request.host)
+      this.findEndpoint(check)
+    }
+    return this.toDecision(check, reply)
   }
 
   /**
@@ -371,7 +387,7 @@ export class AccessControl {
     const { request, routeKey, tenantId, caller, isAdmitted } = check
     if (reply !== undefined) {
       if (isAdmitted) return { request, routeKey, reply }
-      return { request: { ...request, caller }, reply }
+      return { request: { ...request, caller, rejectedRouteKey: routeKey || undefined }, reply }
     }
     const release = quotas.beginRequest(tenantId)
     if (typeof release === 'string') {

@@ -47,7 +47,7 @@ export function buildServiceRequest(check: AccessCheck): EdgeRequest {
     caller,
     addedHeaders:
       methodHeaders === undefined ? callerHeaders : [...methodHeaders, ...(callerHeaders ?? [])],
-  } satisfies Record<keyof EdgeRequest, unknown>
+  } satisfies Record<Exclude<keyof EdgeRequest, 'rejectedRouteKey'>, unknown>
 }
 
 function sanitizeClientHeaders(check: AccessCheck): Readonly<RawHeaders> {

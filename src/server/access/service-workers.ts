@@ -54,6 +54,7 @@ export function placeholderWorkerReply(prefix: string): LocalReply {
       buildPlaceholderScript(prefix),
     ),
     error: 'login required',
+    outcome: 'denied',
   }
 }
 
@@ -71,5 +72,9 @@ export function toWorkerSafeRedirect(reply: LocalReply, headers: Readonly<RawHea
   if (typeof href !== 'string' || headerValue(headers, 'sec-fetch-mode') !== 'cors') return reply
   const link = { href, text: 'Continue' }
   const page = browserPage({ status: 200, title: 'Signing in', text: 'One moment, please.', link })
-  return { ...page, headers: { ...otherHeaders, ...page.headers, Refresh: `0; url=${href}` } }
+  return {
+    ...page,
+    outcome: reply.outcome,
+    headers: { ...otherHeaders, ...page.headers, Refresh: `0; url=${href}` },
+  }
 }

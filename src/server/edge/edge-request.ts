@@ -1,6 +1,7 @@
 import { ENDPOINT_HEADER, LEGACY_ENDPOINT_HEADER } from '../../protocol/piko-headers.ts'
 import type { Grant } from '../../auth/grant.ts'
 import type { Revocable } from '../../auth/revoked-tokens.ts'
+import type { RouteKey } from '../../cluster/route-key.ts'
 import { headerValue, isHeader, headerListItems, type RawHeaders } from '../../http/headers.ts'
 import {
   FramingAndHostHeaders,
@@ -64,6 +65,11 @@ export interface EdgeRequest {
   readonly resume?: ResumeAttempt | undefined
   /** The tenant that the request's token belongs to. */
   readonly tenantId?: string | undefined
+  /**
+   * The endpoint that a request addressed, if it was rejected before admission. The client may be
+   * unauthenticated and may have made the name up, so use this for statistics only.
+   */
+  readonly rejectedRouteKey?: RouteKey | undefined
   /** The permissions granted by the request's token. */
   readonly grant?: Grant | undefined
   /** The authenticated caller, if an access rule identified one. */

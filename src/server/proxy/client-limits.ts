@@ -162,6 +162,10 @@ export class ClientLimits {
   }
 }
 
+export function isClientLimitReply(reply: LocalReply): boolean {
+  return reply === TOO_MANY_REQUESTS_REPLY || reply === TOO_MANY_LARGE_HEADS_REPLY
+}
+
 /** Waits for the rate limit on large heads. Returns a 429 reply if the wait would be too long. */
 async function delayCostlyHead(waitMs: number): Promise<LocalReply | undefined> {
   // Delay a rejection too. Otherwise the client would send its next costly head immediately.

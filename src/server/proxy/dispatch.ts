@@ -47,7 +47,7 @@ import type {
   OpenConnections,
 } from '../access/open-connections.ts'
 import type { PortLookup, TcpPort } from '../access/tcp-port.ts'
-import type { ClientLimits } from './client-limits.ts'
+import { type ClientLimits, isClientLimitReply } from './client-limits.ts'
 import type { RefusedRequests } from './refused-requests.ts'
 import type { RequestRoutes } from './request-routes.ts'
 import type { ProxyConfig } from './settings.ts'
@@ -213,12 +213,14 @@ export class ProxyDispatcher {
     const { routes, accessControl, limits, guard } = this.options
     const client = routes.resolveClient(clientRequest.socket, request.headers)
     const banReply = guard.checkBan(client)
-    if (banReply !== undefined) return forward(client, { request, reply: banReply })
+    if (banReply !== undefined)
+      return forward(client, accessControl.reject(request, client, banReply))
     const onDecision = (result: AccessDecision): void => {
       const { reply } = result
       if (reply !== undefined && guard.closeIfBadTokenFlood(client.socket, reply, client.clientIp))
         return
-      forward(client, result)
+      const isLimited = reply !== undefined && isClientLimitReply(reply)
+      forward(client, isLimited ? accessControl.reject(request, client, reply) : result)
     }
     const decision = limits.admit(client.clientIp, request, () =>
       accessControl.decide(request, client),

@@ -40,35 +40,6 @@ export interface EndpointRequest {
   readonly hadUpstream: boolean
 }
 
-/** Cumulative counters since startup, used for traffic history. */
-export interface TrafficTotals {
-  /** Request counts by latency bucket (LATENCY_BUCKETS). */
-  readonly latency: readonly number[]
-  /** Error counts, in the order of ERROR_CAUSES. */
-  readonly errors: readonly number[]
-  /**
-   * Counts of requests that got a complete response from a service, in the order of STATUS_CLASSES.
-   */
-  readonly statuses: readonly number[]
-}
-
-/**
- * Counts complete service responses by status class. A status above 599 counts as 5xx (RFC 9110
- * §15).
- */
-export class StatusCounts {
-  private readonly counts = STATUS_CLASSES.map(() => 0)
-
-  add(status: number): void {
-    const index = Math.min(Math.max(Math.floor(status / 100), 1), STATUS_CLASSES.length) - 1
-    this.counts[index] = (this.counts[index] as number) + 1
-  }
-
-  totals(): number[] {
-    return [...this.counts]
-  }
-}
-
 interface MetricFamilies {
   readonly requests: Family<Counter>
   readonly errors: Family<Counter>
@@ -117,11 +88,6 @@ export class EndpointMetrics {
   record(request: EndpointRequest, nowMs: number): void {
     if (this.slotsMax === 0) return
     this.getSeries(request, nowMs).count(request)
-  }
-
-  /** Yields the counters of each individually tracked endpoint. */
-  *totals(): Generator<readonly [RouteKey, TrafficTotals]> {
-    for (const [routeKey, series] of this.slots) yield [routeKey, series.totals()]
   }
 
   private getSeries({ routeKey, hadUpstream }: EndpointRequest, nowMs: number): EndpointSeries {
@@ -179,8 +145,6 @@ class EndpointSeries {
   private readonly latency: Histogram
   /** Request counters, indexed by the first digit of the status code. */
   private readonly requests: (Counter | undefined)[] = []
-  private readonly errors = new Map<ErrorCause, number>()
-  private readonly statuses = new StatusCounts()
   /** An exponentially decayed request count. */
   recentRequests = 0
 
@@ -199,17 +163,7 @@ class EndpointSeries {
     ))
     requests.inc()
     this.latency.observe(durationMs / 1_000)
-    if (cause === undefined) return this.statuses.add(status)
-    this.families.errors.withLabels(this.label, cause).inc()
-    this.errors.set(cause, (this.errors.get(cause) ?? 0) + 1)
-  }
-
-  totals(): TrafficTotals {
-    return {
-      latency: Array.from(this.latency.counts),
-      errors: ERROR_CAUSES.map((cause) => this.errors.get(cause) ?? 0),
-      statuses: this.statuses.totals(),
-    }
+    if (cause !== undefined) this.families.errors.withLabels(this.label, cause).inc()
   }
 
   remove(): void {

@@ -1,4 +1,4 @@
-import type { ErrorCause } from '../../net/http/local-reply.ts'
+import type { ErrorCause, LocalReply } from '../../net/http/local-reply.ts'
 
 /**
  * How a request or connection ended. The API, the dashboard, the CLI and the metrics share these
@@ -40,11 +40,18 @@ const OUTCOMES_BY_CAUSE: Readonly<Record<ErrorCause, RequestOutcome>> = {
 interface FinishedRequest {
   readonly status: number
   readonly cause?: ErrorCause | undefined
+  readonly reply?: Pick<LocalReply, 'status' | 'outcome'> | undefined
 }
 
-export function classifyOutcome({ status, cause }: FinishedRequest): RequestOutcome {
+/**
+ * A rejection is a denial even with a 5xx status, such as a forwarding loop or a failed sign-in.
+ * Any client can provoke one, so it must not look like an outage.
+ */
+export function classifyOutcome({ status, cause, reply }: FinishedRequest): RequestOutcome {
+  if (reply?.outcome !== undefined) return reply.outcome
   if (cause === undefined) return status >= 500 ? 'service_error' : 'succeeded'
-  return cause === 'refused' && status === 429 ? 'rate_limited' : OUTCOMES_BY_CAUSE[cause]
+  const isRateLimited = cause === 'refused' && (reply?.status ?? status) === 429
+  return isRateLimited ? 'rate_limited' : OUTCOMES_BY_CAUSE[cause]
 }
 
 export function countFailures(counts: OutcomeCounts): number {

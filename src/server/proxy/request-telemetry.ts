@@ -1,15 +1,13 @@
 import { requestHeadBytes } from '../../http/headers.ts'
-import type { RouteKey } from '../../cluster/route-key.ts'
 import type { AccessLog, AccessLogOptions } from '../../log/access-log.ts'
 import type { Counter } from '../../metrics/counter.ts'
-import { LATENCY_BUCKETS } from '../../metrics/histogram.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
 import { type RequestCounters, RequestMetrics } from '../../metrics/request-metrics.ts'
 import type { ClientProtocol } from '../../net/edge/client-request.ts'
 import { ERROR_CAUSES, type ErrorCause } from '../../net/http/local-reply.ts'
 import { callerName, methodLabel } from '../edge/edge-request.ts'
 import type { BodyObserver, RequestObserver, Outcome } from '../routing/client-exchange.ts'
-import { EndpointMetrics, StatusCounts, type TrafficTotals } from './endpoint-metrics.ts'
+import { EndpointMetrics } from './endpoint-metrics.ts'
 
 /** A request's byte counts and duration so far, as reported in the access log. */
 export interface RequestUsage {
@@ -46,7 +44,6 @@ export class RequestTelemetry implements RequestObserver {
   private readonly counters: RequestCounters
   private readonly errorCounters: ReadonlyMap<ErrorCause, Counter>
   private readonly protocolCounters: Readonly<Record<ClientProtocol, Counter>>
-  private readonly statuses = new StatusCounts()
   private readonly endpointMetrics: EndpointMetrics
   private readonly accessLog: AccessLog
   private readonly watchers: RequestWatcher[] = []
@@ -83,23 +80,6 @@ export class RequestTelemetry implements RequestObserver {
   /** Updates the access log settings. They apply to requests that finish from now on. */
   configure(accessLog: AccessLogOptions): void {
     this.accessLog.configure(accessLog)
-  }
-
-  /** Returns the counters for all requests combined. */
-  totals(): TrafficTotals {
-    const histograms = [...this.counters.latencies()]
-    const sumBucket = (i: number) =>
-      histograms.reduce((sum, { counts }) => sum + (counts[i] ?? 0), 0)
-    return {
-      latency: Array.from({ length: LATENCY_BUCKETS.length + 1 }, (_, i) => sumBucket(i)),
-      errors: ERROR_CAUSES.map((cause) => this.errorCounters.get(cause)?.value ?? 0),
-      statuses: this.statuses.totals(),
-    }
-  }
-
-  /** Returns the counters of each individually tracked endpoint. */
-  endpointTotals(): Iterable<readonly [RouteKey, TrafficTotals]> {
-    return this.endpointMetrics.totals()
   }
 
   /** Records the start of a request. Returns the start time to pass to `finished`. */
@@ -144,8 +124,7 @@ export class RequestTelemetry implements RequestObserver {
     this.protocolCounters[request.protocol].inc()
     const hadUpstream = attempts > 0
     this.endpointMetrics.record({ routeKey, status, durationMs, cause, hadUpstream }, nowMs)
-    if (cause === undefined) this.statuses.add(status)
-    else this.errorCounters.get(cause)?.inc()
+    if (cause !== undefined) this.errorCounters.get(cause)?.inc()
     for (const watcher of this.watchers) {
       if (watcher.isActive) watcher.finished(outcome, usage, nowMs)
     }

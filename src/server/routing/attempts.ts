@@ -165,6 +165,7 @@ export class Attempts implements WithDeadline, WorkProgress {
    */
   private rejection: LocalReply | undefined
   private reason: string | undefined
+  private localReply: LocalReply | undefined
   private cause: ErrorCause | undefined
   /**
    * When the response timeout expires. The timer (`deadlineMs`) may fire earlier, to check whether
@@ -348,6 +349,7 @@ export class Attempts implements WithDeadline, WorkProgress {
     const text = isTruncated ? UPSTREAM_TRUNCATED : error
     // A redirect or page from a filter does not count as an error.
     this.cause = status < 400 ? undefined : cause
+    this.localReply = reply
     this.reason = detail === undefined ? text : `${text}: ${detail}`
     this.stream?.reset(this.reason)
     if (hasResponseStarted) return this.exchange.abortResponse?.(reply)
@@ -560,6 +562,7 @@ export class Attempts implements WithDeadline, WorkProgress {
       attempts: this.attemptCount,
       reason: this.reason,
       cause: this.cause,
+      reply: this.localReply,
       traceId: this.trace?.traceId,
     }
   }

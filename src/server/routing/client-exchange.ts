@@ -67,6 +67,8 @@ export interface Outcome {
   readonly attempts: number
   /** Why Piko sent a local reply or aborted the response. */
   readonly reason: string | undefined
+  /** The local reply that ended the request. If it aborted a response, `status` differs. */
+  readonly reply?: LocalReply | undefined
   /** Set if the request is traced. */
   readonly traceId?: string | undefined
   /** The error category, used as a metric label. `reason` has the details. */

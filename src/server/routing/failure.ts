@@ -45,6 +45,8 @@ export function lostStreamReply(error: YamuxError, nodeId: string | undefined): 
   return {
     ...ERROR_REPLIES.unreachable,
     cause: STREAM_CAUSES[error.code] ?? connectionCause,
+    // The stream exceeded a memory limit.
+    ...(STREAM_CAUSES[error.code] === 'refused' && { outcome: 'rate_limited' }),
     detail: nodePrefix + describeStreamError(error),
   }
 }
@@ -70,6 +72,7 @@ export const TRUNCATED_RESPONSE: LocalReply = {
  */
 export const EVICTED_RESPONSE: LocalReply = {
   ...ERROR_REPLIES.unreachable,
+  outcome: 'rate_limited',
   resetCode: ErrorCode.enhanceYourCalm,
 }
 

@@ -82,10 +82,8 @@ test('a plain GET runs the files that ARCHITECTURE.md lists, and no code of a di
   const files = listedFiles()
   expect(files).not.toEqual([])
   expect(entered).toEqual(expect.arrayContaining(files))
-  // Only usage and endpoint health are on by default.
+  // Only usage and traffic statistics are on by default.
   expect(
-    entered.filter((file) =>
-      /^src\/server\/features\/(?!usage\/|traffic\/endpoint-health)/.test(file),
-    ),
+    entered.filter((file) => /^src\/server\/features\/(?!usage\/|traffic\/)/.test(file)),
   ).toEqual([])
 })

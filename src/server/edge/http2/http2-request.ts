@@ -61,7 +61,7 @@ const RESET_REPLIES = {
   malformed: badRequest('malformed request'),
   'head-too-large': violationResponse('head-too-large'),
   flood: requestError(429, 'flood'),
-  'held-too-much': requestError(503, 'too many buffered bytes'),
+  'held-too-much': { ...requestError(503, 'too many buffered bytes'), outcome: 'rate_limited' },
   stalled: { ...requestError(408, 'write timeout'), cause: 'client_timeout' },
   local: ERROR_REPLIES.requestTimeout,
 } as const satisfies Record<CloseCauseKind, LocalReply | undefined>

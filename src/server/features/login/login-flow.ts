@@ -254,7 +254,7 @@ export class LoginFlow {
     )
     const url = await this.provider.buildAuthorizationUrl(state, challenge)
     if (!(url instanceof URL)) return this.failurePage(url, returnState.site.url + returnState.path)
-    return redirect(url.href, cookies)
+    return { ...redirect(url.href, cookies), error: LOGIN_REQUIRED.error, outcome: 'denied' }
   }
 
   private countLogin(outcome: 'done' | 'expired' | ProviderFailure['failure']): void {

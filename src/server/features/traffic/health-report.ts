@@ -1,8 +1,10 @@
 import type { RouteKey } from '../../../cluster/route-key.ts'
-import type { ErrorCause } from '../../../net/http/local-reply.ts'
 import { formatTimestamp } from '../../admin/api/schema.ts'
+import { countFailures, type OutcomeCounts } from '../../proxy/request-outcome.ts'
 import { splitRouteKey } from '../../tenants/route-key.ts'
+import { describeReason, type OutcomeReason } from './outcome-reasons.ts'
 import type { EndpointHealthDocument } from './traffic-operations.ts'
+import { sum, sumByName } from './traffic-points.ts'
 
 /** This many consecutive errors mark an endpoint as failing, whatever its error rate. */
 export const FAILING_STREAK = 3
@@ -12,22 +14,12 @@ const REPORTS_MAX = 1_000
 /** An endpoint's recent requests, as sent between processes and nodes. Times are Unix times. */
 export interface HealthReport {
   readonly routeKey: RouteKey
-  /** Includes denied and cancelled requests, which are neither successes nor errors. */
-  readonly requests: number
-  readonly successes: number
-  readonly errors: number
+  readonly outcomes: OutcomeCounts
   /** 0 if no request has succeeded. */
   readonly lastSuccessMs: number
   /** The times of the last FAILING_STREAK errors, newest first. A streak may span processes. */
   readonly errorTimesMs: readonly number[]
-  readonly lastError: LastError | undefined
-}
-
-/** `cause` and `reason` are undefined if the service itself sent the status. */
-interface LastError {
-  readonly status: number
-  readonly cause: ErrorCause | undefined
-  readonly reason: string | undefined
+  readonly lastError: OutcomeReason | undefined
 }
 
 /** Merges reports by endpoint, sorts the least healthy first, and truncates the list. */
@@ -40,28 +32,24 @@ export function mergeHealthReports(reports: readonly HealthReport[]): HealthRepo
   return [...merged.values()].toSorted(compareBySeverity).slice(0, REPORTS_MAX)
 }
 
-/**
- * Builds the API document. A detailed reason can contain internal addresses or the target that a
- * client asked for, so callers who may not read the request feed get only the error category.
- */
 export function toHealthDocument(
   report: HealthReport,
   canReadPrivate: boolean,
 ): EndpointHealthDocument {
   const { tenantId, endpointId } = splitRouteKey(report.routeKey)
-  const { requests, errors, lastError } = report
+  const { outcomes, lastError } = report
   return {
     endpoint_id: endpointId,
     tenant_id: tenantId,
-    requests,
-    errors,
+    requests: countRequests(report),
+    errors: countFailures(outcomes),
+    outcomes,
     failing: isFailing(report),
     last_error: lastError && {
       time: formatTimestamp(getLastErrorMs(report)),
       status: lastError.status,
-      reason:
-        (canReadPrivate ? lastError.reason : lastError.cause?.replaceAll('_', ' ')) ??
-        `the service responded with ${lastError.status}`,
+      outcome: lastError.outcome,
+      reason: describeReason(lastError, canReadPrivate),
     },
   }
 }
@@ -70,9 +58,7 @@ function mergePair(a: HealthReport, b: HealthReport): HealthReport {
   const errorTimesMs = [...a.errorTimesMs, ...b.errorTimesMs].toSorted((x, y) => y - x)
   return {
     routeKey: a.routeKey,
-    requests: a.requests + b.requests,
-    successes: a.successes + b.successes,
-    errors: a.errors + b.errors,
+    outcomes: sumByName([a.outcomes, b.outcomes]),
     lastSuccessMs: Math.max(a.lastSuccessMs, b.lastSuccessMs),
     errorTimesMs: errorTimesMs.slice(0, FAILING_STREAK),
     lastError: (getLastErrorMs(a) > getLastErrorMs(b) ? a : b).lastError,
@@ -81,11 +67,19 @@ function mergePair(a: HealthReport, b: HealthReport): HealthReport {
 
 function compareBySeverity(a: HealthReport, b: HealthReport): number {
   const byFailing = Number(isFailing(b)) - Number(isFailing(a))
-  return byFailing || b.errors - a.errors || b.requests - a.requests
+  return (
+    byFailing ||
+    countFailures(b.outcomes) - countFailures(a.outcomes) ||
+    countRequests(b) - countRequests(a)
+  )
 }
 
-function isFailing({ errorTimesMs, lastSuccessMs, errors, successes }: HealthReport): boolean {
-  const requiredStreak = errors >= successes ? 1 : FAILING_STREAK
+function countRequests({ outcomes }: HealthReport): number {
+  return sum(Object.values(outcomes))
+}
+
+function isFailing({ errorTimesMs, lastSuccessMs, outcomes }: HealthReport): boolean {
+  const requiredStreak = countFailures(outcomes) >= (outcomes.succeeded ?? 0) ? 1 : FAILING_STREAK
   return (errorTimesMs[requiredStreak - 1] ?? 0) > lastSuccessMs
 }
 

@@ -1,27 +1,32 @@
 import { expect, test } from 'vitest'
-import { STEP_COUNT, TrafficHistory } from './traffic-history.ts'
+import { listReasons } from './outcome-reasons.ts'
+import { TrafficHistory } from './traffic-history.ts'
 
-test('TrafficHistory: each time bucket holds the counter increments from its interval', () => {
-  const history = new TrafficHistory([100, 3])
-  history.sample([160, 3], 7)
-  history.sample([160, 3], 8)
-  history.sample([170, 5], 9)
-  expect(history.getStepsSince(0)).toEqual([
-    { step: 7, counts: [60, 0] },
-    { step: 9, counts: [10, 2] },
+test('counts stay in their step when steps arrive out of order', () => {
+  const history = new TrafficHistory()
+  for (const step of [1, 3, 2, 3, 3, 9]) history.addOutcome(step, 'denied')
+  history.retain(2, 3)
+  expect(history.getSteps()).toMatchObject([
+    { step: 3, outcomes: { denied: 3 } },
+    { step: 2, outcomes: { denied: 1 } },
   ])
-  expect(history.getStepsSince(8)).toEqual([{ step: 9, counts: [10, 2] }])
 })
 
-test('TrafficHistory: at capacity, the newest time bucket overwrites the oldest', () => {
-  const history = new TrafficHistory([0])
-  for (let step = 1; step <= STEP_COUNT + 2; step++) history.sample([step], step)
-  const steps = history.getStepsSince(0).map(({ step }) => step)
-  expect([steps[0], steps.length, steps.at(-1)]).toEqual([3, STEP_COUNT, STEP_COUNT + 2])
-})
-
-test('TrafficHistory: a counter that was reset counts from zero', () => {
-  const history = new TrafficHistory([100])
-  history.sample([4], 1)
-  expect(history.getStepsSince(0)).toEqual([{ step: 1, counts: [4] }])
+test('reasons are bounded for each outcome, and expired ones free their slots', () => {
+  const history = new TrafficHistory()
+  const add = (step, outcome, detail) => {
+    history.addOutcome(step, outcome)
+    history.addReason(step, { outcome, detail })
+  }
+  const list = () => listReasons(history.getReasons(0), history.getTotals(0).outcomes, true)
+  for (let i = 0; i < 1_000; i++) add(1, 'denied', `target ${i}`)
+  add(1, 'no_agent', 'gone')
+  expect(history.getReasons(0)).toHaveLength(11)
+  expect(list().slice(0, 2)).toEqual([
+    { outcome: 'denied', reason: 'other reasons', count: 990 },
+    { outcome: 'no_agent', reason: 'gone', count: 1 },
+  ])
+  history.retain(2, 2)
+  add(2, 'denied', 'new')
+  expect(list()).toEqual([{ outcome: 'denied', reason: 'new', count: 1 }])
 })

@@ -1,75 +1,119 @@
-/**
- * The number of sampling intervals (steps) that are retained, and the length of each: 15 minutes in
- * total.
- */
-export const STEP_COUNT = 90
-export const STEP_MS = 10_000
+import { LATENCY_BUCKETS } from '../../../metrics/histogram.ts'
+import { ERROR_CAUSES } from '../../../net/http/local-reply.ts'
+import { STATUS_CLASSES } from '../../proxy/endpoint-metrics.ts'
+import { REQUEST_OUTCOMES, type RequestOutcome } from '../../proxy/request-outcome.ts'
+import type { Outcome } from '../../routing/client-exchange.ts'
+import type { OutcomeReason, ReasonReport } from './outcome-reasons.ts'
+import { StepCounters } from './step-counters.ts'
+import type { StepReport } from './traffic-points.ts'
 
-/** The increase of each counter during one sampling interval. */
-export interface TrafficStep {
-  /** The index of the sampling interval since the Unix epoch. It is the same on all nodes. */
-  readonly step: number
-  readonly counts: readonly number[]
+/** The first column of each group of counters. The latency buckets start at 0. */
+const ERRORS_COLUMN = LATENCY_BUCKETS.length + 1
+const STATUSES_COLUMN = ERRORS_COLUMN + ERROR_CAUSES.length
+const OUTCOMES_COLUMN = STATUSES_COLUMN + STATUS_CLASSES.length
+const RETRIES_COLUMN = OUTCOMES_COLUMN + REQUEST_OUTCOMES.length
+const LIMITED_COLUMN = RETRIES_COLUMN + 1
+const REASONS_COLUMN = LIMITED_COLUMN + 1
+
+/** Each outcome has its own slots, so that varied denials cannot hide the reason for an outage. */
+const REASONS_PER_OUTCOME_MAX = 10
+
+/** The recent traffic of a process or of one endpoint, by 10-second interval (step). */
+export class TrafficHistory {
+  private readonly counters = new StepCounters()
+  /** The reason that each column from REASONS_COLUMN on counts. */
+  private readonly reasons: (OutcomeReason | undefined)[] = []
+
+  get isEmpty(): boolean {
+    return this.counters.isEmpty
+  }
+
+  addOutcome(step: number, outcome: RequestOutcome): void {
+    this.counters.add(step, OUTCOMES_COLUMN + REQUEST_OUTCOMES.indexOf(outcome), 1)
+  }
+
+  /** Does nothing if the reason is new and its outcome has no free slot. */
+  addReason(step: number, reason: OutcomeReason): void {
+    const firstSlot = REQUEST_OUTCOMES.indexOf(reason.outcome) * REASONS_PER_OUTCOME_MAX
+    let freeSlot: number | undefined
+    for (let slot = firstSlot; slot < firstSlot + REASONS_PER_OUTCOME_MAX; slot++) {
+      const known = this.reasons[slot]
+      if (known === undefined) freeSlot ??= slot
+      else if (known.status === reason.status && known.detail === reason.detail)
+        return this.counters.add(step, REASONS_COLUMN + slot, 1)
+    }
+    if (freeSlot === undefined) return
+    // Copy the detail, which may be a V8 sliced string that retains the whole request head.
+    this.reasons[freeSlot] = structuredClone(reason)
+    this.counters.add(step, REASONS_COLUMN + freeSlot, 1)
+  }
+
+  /** Counts a finished request's latency, and its error or else its status class. */
+  addCompletion(step: number, { status, cause }: Outcome, latencyBucket: number): void {
+    // A status above 599 counts as 5xx (RFC 9110 §15).
+    const statusClass = Math.min(Math.max(Math.floor(status / 100), 1), STATUS_CLASSES.length)
+    const column =
+      cause === undefined
+        ? STATUSES_COLUMN + statusClass - 1
+        : ERRORS_COLUMN + ERROR_CAUSES.indexOf(cause)
+    this.counters.add(step, column, 1)
+    this.counters.add(step, latencyBucket, 1)
+  }
+
+  addRetriesAndLimits(step: number, retries: number, limited: number): void {
+    if (retries > 0) this.counters.add(step, RETRIES_COLUMN, retries)
+    if (limited > 0) this.counters.add(step, LIMITED_COLUMN, limited)
+  }
+
+  /** Drops the steps outside this inclusive range, and frees the slots of their reasons. */
+  retain(firstStep: number, lastStep: number): void {
+    this.counters.retain(firstStep, lastStep)
+    if (this.reasons.length === 0) return
+    const totals = this.counters.sum(firstStep)
+    for (const slot of this.reasons.keys()) {
+      if (totals[REASONS_COLUMN + slot] === undefined) this.reasons[slot] = undefined
+    }
+  }
+
+  /** Returns the steps that have any counts. */
+  getSteps(): StepReport[] {
+    const rows = new Map<number, number[]>()
+    this.counters.visit(0, Infinity, (step, column, count) => {
+      const row = rows.get(step) ?? []
+      row[column] = (row[column] ?? 0) + count
+      rows.set(step, row)
+    })
+    return Array.from(rows, ([step, row]) => ({ step, ...toCounts(row) }))
+  }
+
+  getTotals(firstStep: number, lastStep?: number): Required<Omit<StepReport, 'step'>> {
+    return toCounts(this.counters.sum(firstStep, lastStep))
+  }
+
+  getReasons(firstStep: number): ReasonReport[] {
+    const totals = this.counters.sum(firstStep)
+    return this.reasons.flatMap((reason, slot) => {
+      const count = totals[REASONS_COLUMN + slot]
+      return reason === undefined || count === undefined ? [] : [{ ...reason, count }]
+    })
+  }
 }
 
-/**
- * A short time series for a set of counters. It samples their totals once per step, so it adds no
- * per-request overhead.
- *
- *     totals   [ 100 │ 3 ]   [ 160 │ 3 ]   [ 170 │ 5 ]
- *     steps           [ 60 │ 0 ]    [ 10 │ 2 ]
- */
-export class TrafficHistory {
-  private readonly columnCount: number
-  /** A ring buffer with one row of counts per step. */
-  private readonly counts: Uint32Array
-  private readonly steps = new Float64Array(STEP_COUNT)
-  private lastTotals: readonly number[]
-  private nextRow = 0
-
-  /** `totals` are the current counter values. */
-  constructor(totals: readonly number[]) {
-    this.columnCount = totals.length
-    this.counts = new Uint32Array(STEP_COUNT * totals.length)
-    this.lastTotals = totals
-  }
-
-  sample(totals: readonly number[], step: number): void {
-    const offset = this.nextRow * this.columnCount
-    for (let i = 0; i < this.columnCount; i++) {
-      const [total, lastTotal] = [totals[i] as number, this.lastTotals[i] as number]
-      // A counter that has decreased was reset.
-      this.counts[offset + i] = total >= lastTotal ? total - lastTotal : total
+function toCounts(row: readonly (number | undefined)[]): Required<Omit<StepReport, 'step'>> {
+  const toNamedCounts = (names: readonly string[], column: number): Record<string, number> => {
+    const counts: Record<string, number> = {}
+    for (const name of names) {
+      const count = row[column++]
+      if (count !== undefined) counts[name] = count
     }
-    this.steps[this.nextRow] = step
-    this.lastTotals = totals
-    this.nextRow = (this.nextRow + 1) % STEP_COUNT
+    return counts
   }
-
-  /** Sums the counts of all steps from `firstStep` on. */
-  totalSince(firstStep: number): number[] {
-    const total = Array.from({ length: this.columnCount }, () => 0)
-    for (let row = 0; row < STEP_COUNT; row++) {
-      if ((this.steps[row] as number) < firstStep) continue
-      const offset = row * this.columnCount
-      for (let i = 0; i < this.columnCount; i++) {
-        total[i] = (total[i] as number) + (this.counts[offset + i] as number)
-      }
-    }
-    return total
-  }
-
-  /** Returns the steps from `firstStep` on, oldest first, omitting those with no counts. */
-  getStepsSince(firstStep: number): TrafficStep[] {
-    const result: TrafficStep[] = []
-    for (let i = 0; i < STEP_COUNT; i++) {
-      const row = (this.nextRow + i) % STEP_COUNT
-      const step = this.steps[row] as number
-      const counts = Array.from(
-        this.counts.subarray(row * this.columnCount, (row + 1) * this.columnCount),
-      )
-      if (step >= firstStep && counts.some((count) => count > 0)) result.push({ step, counts })
-    }
-    return result
+  return {
+    latency: [...LATENCY_BUCKETS, Infinity].map((_, bucket) => row[bucket] ?? 0),
+    errors: toNamedCounts(ERROR_CAUSES, ERRORS_COLUMN),
+    statuses: toNamedCounts(STATUS_CLASSES, STATUSES_COLUMN),
+    outcomes: toNamedCounts(REQUEST_OUTCOMES, OUTCOMES_COLUMN),
+    retries: row[RETRIES_COLUMN] ?? 0,
+    limited: row[LIMITED_COLUMN] ?? 0,
   }
 }

@@ -1,6 +1,7 @@
 import { missingNodeSchema } from '../../admin/api/property-schemas.ts'
 import { operation } from '../../admin/api/operation.ts'
 import {
+  stringEnum,
   flag,
   integer,
   list,
@@ -13,6 +14,18 @@ import {
   time,
   type InferValue,
 } from '../../admin/api/schema.ts'
+import { REQUEST_OUTCOMES } from '../../proxy/request-outcome.ts'
+import { WINDOW_MINUTES_MAX } from './traffic-points.ts'
+
+const outcomeSchema = stringEnum('How the request ended.', REQUEST_OUTCOMES)
+
+const outcomesSchema = optional(
+  dictionary(
+    'The number of completed requests and opened connections, by outcome: ' +
+      `\`${REQUEST_OUTCOMES.join('`, `')}\`. Zeros are omitted.`,
+    integer(''),
+  ),
+)
 
 const statusesSchema = dictionary(
   'The number of complete responses from services, by status class such as `5xx`. Not ' +
@@ -25,6 +38,7 @@ const pointSchema = object('TrafficPoint', 'The traffic in one 10-second interva
   requests: integer('The number of completed requests.'),
   errors: integer('The number of requests that did not get a complete response from a service.'),
   statuses: statusesSchema,
+  outcomes: outcomesSchema,
   p50_ms: optional(number('The median latency. Omitted if there were no requests.')),
   p99_ms: optional(number('The 99th percentile latency.')),
   retries: integer('The number of requests retried on another upstream. Not tracked per endpoint.'),
@@ -42,38 +56,21 @@ const failingEndpointSchema = object('FailingEndpoint', 'An endpoint with failed
   statuses: statusesSchema,
 })
 
-const trafficSchema = object('Traffic', 'The traffic of the last 15 minutes, on all nodes.', {
-  points: list('One data point per 10-second interval, oldest first, with no gaps.', pointSchema),
-  errors: dictionary(
-    'The number of errors in the last 15 minutes, by reason. The reasons are the same as in ' +
-      'the metrics.',
-    integer(''),
-  ),
-  statuses: statusesSchema,
-  failing: list(
-    'The 20 endpoints with the most errors and 5xx responses in the last minute. Empty when ' +
-      'filtering by endpoint.',
-    failingEndpointSchema,
-  ),
-  missing_nodes: list('Nodes that did not respond. Their traffic is missing.', missingNodeSchema),
-})
-
 const healthSchema = object('EndpointHealth', "An endpoint's health in the last 15 minutes.", {
   endpoint_id: text('The endpoint ID.'),
   tenant_id: text("The endpoint's tenant; empty if it has none."),
   requests: integer('The number of completed requests and opened connections.'),
-  errors: integer(
-    'The number of 5xx responses from Piko or the service, plus TCP connections that could not ' +
-      'reach the service.',
-  ),
+  errors: integer('The sum of the outcomes `service_error`, `service_unreachable` and `no_agent`.'),
+  outcomes: outcomesSchema,
   failing: flag(
     'True if the last three requests were errors, or if the last one was and errors are at ' +
-      'least as frequent as successes. Denied and cancelled requests are ignored.',
+      'least as frequent as successes. Denied, rate-limited and cancelled requests are ignored.',
   ),
   last_error: optional(
     object('EndpointError', 'The most recent error.', {
       time: time('When the request ended.'),
       status: integer('The HTTP status, or its equivalent for a TCP connection.'),
+      outcome: optional(outcomeSchema),
       reason: text(
         'The most specific known cause. Callers who may not watch requests get only the ' +
           'category, such as `service unreachable`.',
@@ -82,13 +79,45 @@ const healthSchema = object('EndpointHealth', "An endpoint's health in the last 
   ),
 })
 
+const reasonSchema = object('OutcomeReason', 'Requests that did not succeed for one reason.', {
+  outcome: outcomeSchema,
+  reason: text(
+    'The most specific known cause. Callers who may not watch requests get only the category.',
+  ),
+  count: integer('The number of requests.'),
+})
+
+const trafficSchema = object('Traffic', 'The traffic in the requested window, on all nodes.', {
+  points: list('One data point per 10-second interval, oldest first, with no gaps.', pointSchema),
+  outcomes: outcomesSchema,
+  reasons: optional(
+    list(
+      'Why requests did not succeed, most frequent first. Each outcome has up to 10 reasons, ' +
+        'and the rest of its requests appear as `other reasons`.',
+      reasonSchema,
+    ),
+  ),
+  health: optional(healthSchema),
+  errors: dictionary(
+    'The number of errors in the data points, by reason. The reasons are the same as in ' +
+      'the metrics.',
+    integer(''),
+  ),
+  statuses: statusesSchema,
+  failing: list(
+    'The 20 endpoints with the most errors and 5xx responses in the last minute, not ' +
+      'counting `refused`. Empty when filtering by endpoint.',
+    failingEndpointSchema,
+  ),
+  missing_nodes: list('Nodes that did not respond. Their traffic is missing.', missingNodeSchema),
+})
+
 const endpointTrafficSchema = object(
   'EndpointTraffic',
   "Each endpoint's traffic in the last minute.",
   {
     endpoints: list(
-      'The 1,000 busiest endpoints. Only endpoints that have their own metrics ' +
-        '(`proxy.endpoint_metrics`) are included.',
+      'The 1,000 busiest endpoints.',
       object('EndpointMinute', "An endpoint's requests in the last minute.", {
         endpoint_id: text('The endpoint ID.'),
         tenant_id: text("The endpoint's tenant; empty if it has none."),
@@ -99,8 +128,8 @@ const endpointTrafficSchema = object(
     ),
     health: optional(
       list(
-        'Up to 1,000 endpoints with recent requests, whether or not they have their own ' +
-          'metrics. Failing endpoints come first. Nodes of 0.4.0 and older omit this list, and ' +
+        'Up to 1,000 endpoints with recent requests. Failing endpoints come first. ' +
+          'Nodes of 0.4.0 and older omit this list, and ' +
           'requests that clients send to them are not counted.',
         healthSchema,
       ),
@@ -109,6 +138,7 @@ const endpointTrafficSchema = object(
   },
 )
 
+export type ReasonDocument = InferValue<typeof reasonSchema>
 export type EndpointHealthDocument = InferValue<typeof healthSchema>
 export type EndpointTrafficDocument = InferValue<typeof endpointTrafficSchema>
 export type TrafficPointDocument = InferValue<typeof pointSchema>
@@ -117,11 +147,12 @@ export type TrafficDocument = InferValue<typeof trafficSchema>
 export interface TrafficSearch {
   readonly endpoint?: string | undefined
   readonly tenant: string
+  readonly minutes?: number | undefined
   readonly node?: string | undefined
 }
 
 export interface TrafficReader {
-  read(search: TrafficSearch): Promise<TrafficDocument>
+  read(search: TrafficSearch, canReadPrivate: boolean): Promise<TrafficDocument>
   readByEndpoint(canReadPrivate: boolean): Promise<EndpointTrafficDocument>
 }
 
@@ -130,19 +161,25 @@ const getTraffic = operation({
   method: 'GET',
   path: '/traffic',
   scope: 'read',
-  summary: 'Returns the requests, errors, statuses and latency of the last 15 minutes.',
+  summary: 'Returns the requests, outcomes and latency of the last 15 minutes.',
   description:
     'Each data point covers the requests that completed in a 10-second interval, and appears ' +
-    'one second after the interval ends. Filtering by endpoint returns data only while that ' +
-    'endpoint has its own metrics (`proxy.endpoint_metrics`). Such data is kept for at most ' +
-    '1,000 endpoints.',
+    'one second after the interval ends. `outcomes`, `reasons` and `health` also include ' +
+    'the interval in progress. `health` is present when filtering by an endpoint that had ' +
+    'requests, and always covers 15 minutes.',
   query: {
     endpoint: optional(mayBeEmpty(text('Only the traffic of this endpoint.'))),
     tenant: mayBeEmpty(text("The endpoint's tenant.", { default: '' })),
     node: optional(mayBeEmpty(text('Only requests that clients sent to this node.'))),
+    minutes: integer('The length of the window.', {
+      minimum: 1,
+      maximum: WINDOW_MINUTES_MAX,
+      default: WINDOW_MINUTES_MAX,
+    }),
   },
   response: trafficSchema,
-  respond: async (view: TrafficReader, { query }) => view.read(query),
+  respond: async (view: TrafficReader, { query, canReadPrivate }) =>
+    view.read(query, canReadPrivate),
 })
 
 const getEndpointTraffic = operation({

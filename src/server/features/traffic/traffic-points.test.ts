@@ -1,21 +1,21 @@
 import { expect, test } from 'vitest'
-import { STEP_MS, STEP_COUNT } from './traffic-history.ts'
-import { toColumns, sumErrors, buildPoints, quantile, toStepReport } from './traffic-points.ts'
+import { STEP_MS, sumErrors, sumOutcomes, buildPoints, quantile } from './traffic-points.ts'
 
 const latency = [8, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 2]
-const errors = [1, 0, 0, 0, 0, 0, 0, 3, 0]
-const statuses = [0, 4, 0, 0, 2]
+const errors = { no_upstreams: 1, client_closed: 3 }
+const statuses = { '2xx': 4, '5xx': 2 }
 
 test('buildPoints: a data point sums the counts of all nodes for its time interval', () => {
-  const one = toStepReport({ step: 200, counts: toColumns({ latency, errors, statuses }, [5, 6]) })
+  const one = { step: 200, latency, errors, statuses, retries: 5, limited: 6 }
   const two = { ...one, errors: { invented_later: 1 }, statuses: undefined }
-  const points = buildPoints([one, two], 201)
-  expect(points).toHaveLength(STEP_COUNT)
+  const points = buildPoints([one, two], { firstStep: 196, lastStep: 201 })
+  expect(points).toHaveLength(6)
   expect(points.at(-2)).toEqual({
     time: new Date(200 * STEP_MS).toISOString(),
     requests: 20,
     errors: 5,
     statuses: { '2xx': 4, '5xx': 2 },
+    outcomes: { succeeded: 13, service_error: 2, no_agent: 1, cancelled: 3 },
     p50_ms: 3.1,
     p99_ms: 10_000,
     retries: 10,
@@ -25,9 +25,15 @@ test('buildPoints: a data point sums the counts of all nodes for its time interv
   expect(sumErrors([one, two])).toEqual({ no_upstreams: 1, client_closed: 3, invented_later: 1 })
 })
 
-test('toStepReport: per-endpoint reports have no retry or limit counts', () => {
-  const report = toStepReport({ step: 1, counts: toColumns({ latency, errors, statuses }, []) })
-  expect(report).toMatchObject({ retries: 0, limited: 0, errors: { client_closed: 3 } })
+test('sumOutcomes: derives outcomes only for the reports of older nodes', () => {
+  const old = { latency, errors: { refused: 3, timeout: 1 }, statuses }
+  expect(sumOutcomes([old, { ...old, outcomes: { rate_limited: 10 } }])).toEqual({
+    succeeded: 4,
+    service_error: 2,
+    service_unreachable: 1,
+    denied: 3,
+    rate_limited: 10,
+  })
 })
 
 test.each([

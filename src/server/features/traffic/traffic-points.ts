@@ -1,9 +1,21 @@
 import type { RouteKey } from '../../../cluster/route-key.ts'
 import { LATENCY_BUCKETS } from '../../../metrics/histogram.ts'
 import { ERROR_CAUSES } from '../../../net/http/local-reply.ts'
+import { classifyOutcome, type OutcomeCounts } from '../../proxy/request-outcome.ts'
 import type { TrafficPointDocument } from './traffic-operations.ts'
-import { STATUS_CLASSES, type TrafficTotals } from '../../proxy/endpoint-metrics.ts'
-import { STEP_MS, STEP_COUNT, type TrafficStep } from './traffic-history.ts'
+
+/** The length of one interval (step). Steps are numbered from the Unix epoch on all nodes. */
+export const STEP_MS = 10_000
+export const WINDOW_MINUTES_MAX = 15
+
+/** How long after its end a step becomes a point. Lets all nodes sample their counters first. */
+const PUBLISH_DELAY_MS = 1_000
+
+/** An inclusive range of finished steps. */
+interface StepWindow {
+  readonly firstStep: number
+  readonly lastStep: number
+}
 
 /**
  * One node's traffic counts for one sampling interval. Errors are keyed by name rather than by
@@ -16,6 +28,8 @@ export interface StepReport {
   readonly errors: Readonly<Record<string, number>>
   /** Complete responses from services, by status class. Omitted by 0.2.0 nodes. */
   readonly statuses?: Readonly<Record<string, number>>
+  /** Omitted by nodes up to 0.4.0. */
+  readonly outcomes?: OutcomeCounts
   readonly retries: number
   readonly limited: number
 }
@@ -26,42 +40,9 @@ export interface EndpointErrors extends Pick<StepReport, 'errors' | 'statuses'> 
   readonly requests: number
 }
 
-const ERRORS_OFFSET = LATENCY_BUCKETS.length + 1
-const STATUSES_OFFSET = ERRORS_OFFSET + ERROR_CAUSES.length
-const EXTRAS_OFFSET = STATUSES_OFFSET + STATUS_CLASSES.length
-
-/**
- * Flattens totals into the columns of a TrafficHistory: latency, errors, statuses, then retries and
- * limits.
- */
-export function toColumns(
-  { latency, errors, statuses }: TrafficTotals,
-  extraColumns: readonly number[],
-): number[] {
-  return [...latency, ...errors, ...statuses, ...extraColumns]
-}
-
-export function toEndpointErrors(routeKey: RouteKey, counts: readonly number[]): EndpointErrors {
-  const { latency, errors, statuses = {} } = toStepReport({ step: 0, counts })
-  return { routeKey, requests: sum(latency), errors, statuses }
-}
-
-export function toStepReport({ step, counts }: TrafficStep): StepReport {
-  const toNamedCounts = (names: readonly string[], offset: number) =>
-    Object.fromEntries(
-      names
-        .map((name, i) => [name, counts[offset + i] ?? 0] as const)
-        .filter(([, count]) => count > 0),
-    )
-  const [retries = 0, limited = 0] = counts.slice(EXTRAS_OFFSET)
-  return {
-    step,
-    latency: counts.slice(0, ERRORS_OFFSET),
-    errors: toNamedCounts(ERROR_CAUSES, ERRORS_OFFSET),
-    statuses: toNamedCounts(STATUS_CLASSES, STATUSES_OFFSET),
-    retries,
-    limited,
-  }
+export function getWindow(minutes = WINDOW_MINUTES_MAX): StepWindow {
+  const lastStep = Math.floor((Date.now() - PUBLISH_DELAY_MS) / STEP_MS) - 1
+  return { firstStep: lastStep + 1 - (minutes * 60_000) / STEP_MS, lastStep }
 }
 
 /**
@@ -69,7 +50,7 @@ export function toStepReport({ step, counts }: TrafficStep): StepReport {
  */
 export function buildPoints(
   reports: readonly StepReport[],
-  lastStep: number,
+  { firstStep, lastStep }: StepWindow,
 ): TrafficPointDocument[] {
   const reportsByStep = new Map<number, StepReport[]>()
   for (const report of reports) {
@@ -77,8 +58,8 @@ export function buildPoints(
     if (stepReports === undefined) reportsByStep.set(report.step, [report])
     else stepReports.push(report)
   }
-  return Array.from({ length: STEP_COUNT }, (_, i) => {
-    const step = lastStep - STEP_COUNT + 1 + i
+  return Array.from({ length: lastStep - firstStep + 1 }, (_, i) => {
+    const step = firstStep + i
     return buildPoint(step, reportsByStep.get(step) ?? [])
   })
 }
@@ -95,10 +76,29 @@ export function sumStatuses(
   return sumByName(reports.map(({ statuses = {} }) => statuses))
 }
 
-function sumByName(countMaps: readonly Readonly<Record<string, number>>[]): Record<string, number> {
+export function sumOutcomes(reports: readonly StepReport[]): OutcomeCounts {
+  return sumByName(reports.map((report) => report.outcomes ?? deriveOutcomes(report)))
+}
+
+/** Derives an older node's outcomes. Its rate-limited requests cannot be told from denied ones. */
+function deriveOutcomes({ latency, errors, statuses }: StepReport): OutcomeCounts {
+  const serviceErrors = statuses?.['5xx'] ?? 0
+  const succeeded = sum(latency) - sum(Object.values(errors)) - serviceErrors
+  return sumByName([
+    { succeeded, service_error: serviceErrors },
+    ...ERROR_CAUSES.map((cause) => ({
+      [classifyOutcome({ status: 0, cause })]: errors[cause] ?? 0,
+    })),
+  ])
+}
+
+/** Sums counts by name, omitting zeros. */
+export function sumByName(
+  countMaps: readonly Readonly<Record<string, number>>[],
+): Record<string, number> {
   const totals: Record<string, number> = {}
   for (const [name, count] of countMaps.flatMap((counts) => Object.entries(counts))) {
-    totals[name] = (totals[name] ?? 0) + count
+    if (count > 0) totals[name] = (totals[name] ?? 0) + count
   }
   return totals
 }
@@ -123,11 +123,11 @@ export function sumByEndpoint(reports: readonly EndpointErrors[]): EndpointError
 
 /**
  * Returns the endpoints with the most errors and 5xx responses, with each endpoint's reports
- * merged.
+ * merged. Rejections do not count as errors here.
  */
 export function findTopFailing(reports: readonly EndpointErrors[], max: number): EndpointErrors[] {
   const countFailures = ({ errors, statuses }: EndpointErrors): number =>
-    sum(Object.values(errors)) + (statuses?.['5xx'] ?? 0)
+    sum(Object.values(errors)) - (errors['refused'] ?? 0) + (statuses?.['5xx'] ?? 0)
   return sumByEndpoint(reports)
     .filter((endpoint) => countFailures(endpoint) > 0)
     .toSorted((a, b) => countFailures(b) - countFailures(a))
@@ -135,7 +135,7 @@ export function findTopFailing(reports: readonly EndpointErrors[], max: number):
 }
 
 function buildPoint(step: number, reports: readonly StepReport[]): TrafficPointDocument {
-  const latency = Array.from({ length: ERRORS_OFFSET }, (_, bucket) =>
+  const latency = Array.from({ length: LATENCY_BUCKETS.length + 1 }, (_, bucket) =>
     sum(reports.map((report) => report.latency[bucket] ?? 0)),
   )
   return {
@@ -143,6 +143,7 @@ function buildPoint(step: number, reports: readonly StepReport[]): TrafficPointD
     requests: sum(latency),
     errors: sum(Object.values(sumErrors(reports))),
     statuses: sumStatuses(reports),
+    outcomes: sumOutcomes(reports),
     p50_ms: toMs(quantile(LATENCY_BUCKETS, latency, 0.5)),
     p99_ms: toMs(quantile(LATENCY_BUCKETS, latency, 0.99)),
     retries: sum(reports.map(({ retries }) => retries)),
@@ -178,6 +179,6 @@ function toMs(seconds: number | undefined): number | undefined {
   return seconds === undefined ? undefined : Math.round(seconds * 10_000) / 10
 }
 
-function sum(counts: readonly number[]): number {
+export function sum(counts: readonly number[]): number {
   return counts.reduce((total, count) => total + count, 0)
 }

@@ -8,7 +8,7 @@ import type { ErrorCause } from '../../../net/http/local-reply.ts'
 import type { EdgeRequest } from '../../edge/edge-request.ts'
 import { RequestTelemetry } from '../../proxy/request-telemetry.ts'
 import { toRouteKey } from '../../tenants/route-key.ts'
-import { STEP_MS, STEP_COUNT } from './traffic-history.ts'
+import { STEP_MS } from './traffic-points.ts'
 import { TrafficView } from './traffic-view.ts'
 
 beforeEach(() => {
@@ -16,6 +16,7 @@ beforeEach(() => {
   return () => vi.useRealTimers()
 })
 
+const STEP_COUNT = 90
 const NO_FIELDS = { allowList: [], blockList: [] }
 
 /** A node with real telemetry; `n2` gives no response. */
@@ -38,7 +39,6 @@ function startNode() {
   const view = new TrafficView({
     table,
     calls: calls.from('n1'),
-    telemetry,
     retryBudget: {
       get sentCount() {
         return counts.retries
@@ -46,6 +46,7 @@ function startNode() {
     },
     limits: { totals: () => [{ total: counts.limited }] },
   })
+  telemetry.watch(view.watcher)
   calls.handle('n1', ...view.handlers)
   return { view, telemetry, counts }
 }
@@ -107,9 +108,21 @@ test('TrafficView: a data point appears after its 10-second interval and is kept
   expect(await requests()).toEqual({ errors: {}, counted: [] })
 })
 
+test('TrafficView: outcomes and reasons appear at once, and only within the window', async () => {
+  const { view, telemetry } = startNode()
+  request(telemetry, 'shop', 'timeout')
+  vi.advanceTimersByTime(90_000)
+  request(telemetry, 'shop', 500)
+  const read = async (minutes) => view.read({ tenant: '', endpoint: 'shop', minutes })
+  expect((await read(2)).outcomes).toEqual({ service_error: 1, service_unreachable: 1 })
+  expect((await read(1)).outcomes).toEqual({ service_error: 1 })
+  expect((await read(1)).reasons).toMatchObject([{ outcome: 'service_error' }])
+})
+
 test('TrafficView: failing endpoints are listed for a minute', async () => {
   const { view, telemetry } = startNode()
   request(telemetry, 'wiki', 'timeout')
+  request(telemetry, 'private', 'refused')
   for (let i = 0; i < 2; i++) request(telemetry, 'shop', 'service_unreachable')
   for (const endpoint of ['shop', 'fine']) request(telemetry, endpoint)
   vi.advanceTimersByTime(STEP_MS + 1_000)

@@ -2,6 +2,7 @@ import { type RouteKey, asRouteKey } from '../../../cluster/route-key.ts'
 import { defineCall, parseTextBody, parseNoBody, createCallHandler } from '../../rpc/call.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
 import {
+  type EndpointHealthDocument,
   type EndpointTrafficDocument,
   type TrafficDocument,
   type TrafficSearch,
@@ -10,26 +11,32 @@ import {
 } from './traffic-operations.ts'
 import { toRouteKey, splitRouteKey } from '../../tenants/route-key.ts'
 import { gather, reachableIds } from '../../rpc/gather.ts'
-import { EndpointHealth } from './endpoint-health.ts'
 import { type HealthReport, mergeHealthReports, toHealthDocument } from './health-report.ts'
-import { STEP_MS, STEP_COUNT, TrafficHistory } from './traffic-history.ts'
+import { listReasons, type ReasonReport } from './outcome-reasons.ts'
 import {
-  toColumns,
-  toEndpointErrors,
   sumErrors,
   findTopFailing,
   buildPoints,
-  toStepReport,
+  getWindow,
+  STEP_MS,
+  sumOutcomes,
   sumStatuses,
   sumByEndpoint,
   type EndpointErrors,
   type StepReport,
 } from './traffic-points.ts'
+import { TrafficRecorder } from './traffic-recorder.ts'
+
+/** Selects an endpoint, or all if `routeKey` is null. The caller sets one window for all nodes. */
+interface WindowQuery {
+  readonly routeKey: RouteKey | null
+  readonly firstStep: number
+}
 
 /** RPC that fetches a node's traffic for one route key, or for all endpoints if the key is null. */
-const TRAFFIC_CALL = defineCall<string | null, readonly StepReport[]>({
+const TRAFFIC_CALL = defineCall<RouteKey | null, readonly StepReport[]>({
   name: 'traffic',
-  parse: (routeKey) => parseTextBody(routeKey) ?? null,
+  parse: parseRouteKey,
   merge: (results) => results.flat(),
 })
 
@@ -42,25 +49,22 @@ const FAILING_ENDPOINTS_CALL = defineCall<null, readonly EndpointErrors[]>({
 const LAST_MINUTE_CALL = defineCall<null, readonly EndpointErrors[]>({
   name: 'endpoint-minutes',
   parse: parseNoBody,
-  merge: (results) => sumByEndpoint(results.flat()),
+  merge: (results) => findBusiest(results.flat()),
 })
 
-const HEALTH_CALL = defineCall<null, readonly HealthReport[]>({
+const HEALTH_CALL = defineCall<WindowQuery, readonly HealthReport[]>({
   name: 'endpoint-health',
-  parse: parseNoBody,
+  parse: parseWindowQuery,
   merge: (results) => mergeHealthReports(results.flat()),
 })
 
-/**
- * The time window for the failing endpoints list (6 sampling intervals, or one minute), and the
- * list's maximum length.
- */
-const FAILING_WINDOW_STEPS = 6
-const FAILING_ENDPOINTS_MAX = 20
+const REASONS_CALL = defineCall<WindowQuery, readonly ReasonReport[]>({
+  name: 'traffic-reasons',
+  parse: parseWindowQuery,
+  merge: (results) => results.flat(),
+})
 
-/**
- * The maximum number of endpoints with a per-endpoint traffic history. Each history takes 10 KB.
- */
+const FAILING_ENDPOINTS_MAX = 20
 const ENDPOINTS_MAX = 1_000
 
 /**
@@ -68,37 +72,36 @@ const ENDPOINTS_MAX = 1_000
  * timers may fire slightly early.
  */
 const SAMPLE_DELAY_MS = 100
-/**
- * The delay before a finished interval appears in the API, which gives all nodes time to sample
- * their counters.
- */
-const PUBLISH_DELAY_MS = 1_000
 
-type TrafficViewOptions = Pick<
-  NodeServices,
-  'table' | 'calls' | 'telemetry' | 'retryBudget' | 'limits'
->
+type TrafficViewOptions = Pick<NodeServices, 'table' | 'calls' | 'retryBudget' | 'limits'>
 
-/** Provides recent traffic statistics by sampling the metric counters. */
+/** Serves the traffic API by merging the counts of all nodes. */
 export class TrafficView implements TrafficReader {
   readonly handlers = [
-    createCallHandler(TRAFFIC_CALL, (routeKey) => this.getLocalReports(routeKey)),
-    createCallHandler(FAILING_ENDPOINTS_CALL, () =>
-      findTopFailing(this.getLocalLastMinuteTraffic(), FAILING_ENDPOINTS_MAX),
+    createCallHandler(
+      TRAFFIC_CALL,
+      (routeKey) => this.watcher.getHistory(routeKey)?.getSteps() ?? [],
     ),
-    createCallHandler(LAST_MINUTE_CALL, () => this.getLocalLastMinuteTraffic()),
-    createCallHandler(HEALTH_CALL, () => this.watcher.report()),
+    createCallHandler(FAILING_ENDPOINTS_CALL, () =>
+      findTopFailing(this.watcher.reportLastMinute(), FAILING_ENDPOINTS_MAX),
+    ),
+    createCallHandler(LAST_MINUTE_CALL, () => findBusiest(this.watcher.reportLastMinute())),
+    createCallHandler(HEALTH_CALL, ({ routeKey, firstStep }) =>
+      this.watcher.reportHealth(routeKey, firstStep),
+    ),
+    createCallHandler(
+      REASONS_CALL,
+      ({ routeKey, firstStep }) => this.watcher.getHistory(routeKey)?.getReasons(firstStep) ?? [],
+    ),
   ]
-  readonly watcher: EndpointHealth
+  readonly watcher: TrafficRecorder
   private readonly options: TrafficViewOptions
-  private readonly nodeHistory: TrafficHistory
-  private readonly endpointHistories = new Map<RouteKey, TrafficHistory>()
+  private lastSample = { retries: 0, limited: 0 }
   private timer: NodeJS.Timeout | undefined
 
   constructor(options: TrafficViewOptions) {
     this.options = options
-    this.watcher = new EndpointHealth(options.table)
-    this.nodeHistory = new TrafficHistory(this.readNodeTotals())
+    this.watcher = new TrafficRecorder(options.table)
     this.scheduleSample()
   }
 
@@ -106,22 +109,31 @@ export class TrafficView implements TrafficReader {
     clearTimeout(this.timer)
   }
 
-  async read({ endpoint, tenant, node: nodeId }: TrafficSearch): Promise<TrafficDocument> {
+  async read(
+    { endpoint, tenant, node: nodeId, minutes }: TrafficSearch,
+    canReadPrivate: boolean,
+  ): Promise<TrafficDocument> {
     const { table, calls } = this.options
     const nodeIds = reachableIds(table, nodeId)
-    const body = endpoint === undefined ? null : toRouteKey(tenant, endpoint)
-    const [{ results, missing: missingNodes }, failingEndpoints] = await Promise.all([
-      gather(calls, nodeIds, TRAFFIC_CALL, body),
-      endpoint === undefined ? this.fetchFailingEndpoints(nodeIds) : [],
-    ])
-    const lastStep = getLastStep(PUBLISH_DELAY_MS)
-    const visibleReports = results
-      .flat()
-      .filter(({ step }) => step > lastStep - STEP_COUNT && step <= lastStep)
+    const routeKey = endpoint === undefined ? null : toRouteKey(tenant, endpoint)
+    const { firstStep, lastStep } = getWindow(minutes)
+    const [{ results, missing: missingNodes }, reasons, failingEndpoints, health] =
+      await Promise.all([
+        gather(calls, nodeIds, TRAFFIC_CALL, routeKey),
+        gather(calls, nodeIds, REASONS_CALL, { routeKey, firstStep }),
+        routeKey === null ? this.fetchFailingEndpoints(nodeIds) : [],
+        routeKey === null ? [] : this.fetchHealth(nodeIds, routeKey, canReadPrivate),
+      ])
+    const reports = results.flat().filter(({ step }) => step >= firstStep)
+    const finishedReports = reports.filter(({ step }) => step <= lastStep)
+    const outcomes = sumOutcomes(reports)
     return {
-      points: buildPoints(visibleReports, lastStep),
-      errors: sumErrors(visibleReports),
-      statuses: sumStatuses(visibleReports),
+      points: buildPoints(finishedReports, { firstStep, lastStep }),
+      outcomes,
+      reasons: listReasons(reasons.results.flat(), outcomes, canReadPrivate),
+      health: health[0],
+      errors: sumErrors(finishedReports),
+      statuses: sumStatuses(finishedReports),
       failing: failingEndpoints,
       missing_nodes: missingNodes,
     }
@@ -132,17 +144,26 @@ export class TrafficView implements TrafficReader {
     const nodeIds = reachableIds(table)
     const [{ results, missing: missingNodes }, health] = await Promise.all([
       gather(calls, nodeIds, LAST_MINUTE_CALL, null),
-      // Older releases reject this call, which does not make them missing nodes.
-      gather(calls, nodeIds, HEALTH_CALL, null),
+      this.fetchHealth(nodeIds, null, canReadPrivate),
     ])
-    const busiestEndpoints = sumByEndpoint(results.flat()).sort((a, b) => b.requests - a.requests)
     return {
-      endpoints: busiestEndpoints.slice(0, ENDPOINTS_MAX).map(toEndpointDocument),
-      health: mergeHealthReports(health.results.flat()).map((report) =>
-        toHealthDocument(report, canReadPrivate),
-      ),
+      endpoints: findBusiest(results.flat()).map(toEndpointDocument),
+      health,
       missing_nodes: missingNodes,
     }
+  }
+
+  /** Older releases reject this call, which does not make them missing nodes. */
+  private async fetchHealth(
+    nodeIds: readonly string[],
+    routeKey: RouteKey | null,
+    canReadPrivate: boolean,
+  ): Promise<EndpointHealthDocument[]> {
+    const query = { routeKey, firstStep: getWindow().firstStep }
+    const { results } = await gather(this.options.calls, nodeIds, HEALTH_CALL, query)
+    return mergeHealthReports(results.flat()).map((report) =>
+      toHealthDocument(report, canReadPrivate),
+    )
   }
 
   /** Fetches the failing endpoints from the given nodes. Older releases do not report any. */
@@ -153,50 +174,27 @@ export class TrafficView implements TrafficReader {
     return findTopFailing(results.flat(), FAILING_ENDPOINTS_MAX).map(toEndpointDocument)
   }
 
-  private getLocalLastMinuteTraffic(): readonly EndpointErrors[] {
-    const firstStep = getLastStep(0) - FAILING_WINDOW_STEPS + 1
-    return Array.from(this.endpointHistories, ([routeKey, history]) => {
-      return toEndpointErrors(routeKey, history.totalSince(firstStep))
-    })
-  }
-
-  private getLocalReports(routeKey: string | null): readonly StepReport[] {
-    const history =
-      routeKey === null ? this.nodeHistory : this.endpointHistories.get(asRouteKey(routeKey))
-    return history?.getStepsSince(getLastStep(0) - STEP_COUNT).map(toStepReport) ?? []
-  }
-
   private scheduleSample(): void {
     const delayMs = STEP_MS - (Date.now() % STEP_MS) + SAMPLE_DELAY_MS
     this.timer = setTimeout(() => {
-      this.sample(getLastStep(0))
+      this.sampleRetriesAndLimits()
       this.watcher.prune()
       this.scheduleSample()
     }, delayMs).unref()
   }
 
-  private sample(step: number): void {
-    this.nodeHistory.sample(this.readNodeTotals(), step)
-    const sampledKeys = new Set<RouteKey>()
-    for (const [routeKey, totals] of this.options.telemetry.endpointTotals()) {
-      if (sampledKeys.size >= ENDPOINTS_MAX) break
-      sampledKeys.add(routeKey)
-      const columns = toColumns(totals, [])
-      // Start from zero for an endpoint that first appeared during this interval.
-      const history =
-        this.endpointHistories.get(routeKey) ?? new TrafficHistory(columns.map(() => 0))
-      history.sample(columns, step)
-      this.endpointHistories.set(routeKey, history)
-    }
-    for (const routeKey of this.endpointHistories.keys()) {
-      if (!sampledKeys.has(routeKey)) this.endpointHistories.delete(routeKey)
-    }
-  }
-
-  private readNodeTotals(): number[] {
-    const { telemetry, retryBudget, limits } = this.options
-    const limitViolationCount = limits.totals().reduce((sum, { total }) => sum + total, 0)
-    return toColumns(telemetry.totals(), [retryBudget.sentCount, limitViolationCount])
+  /** Adds the increase of these counters to the step that has just ended. */
+  private sampleRetriesAndLimits(): void {
+    const { options, lastSample, watcher } = this
+    const retries = options.retryBudget.sentCount
+    const limited = options.limits.totals().reduce((sum, { total }) => sum + total, 0)
+    const step = Math.floor(Date.now() / STEP_MS) - 1
+    watcher.total.addRetriesAndLimits(
+      step,
+      retries - lastSample.retries,
+      limited - lastSample.limited,
+    )
+    this.lastSample = { retries, limited }
   }
 }
 
@@ -210,7 +208,20 @@ function toEndpointDocument({ routeKey, requests, errors, statuses = {} }: Endpo
   return { endpoint_id: endpointId, tenant_id: tenantId, requests, errors, statuses }
 }
 
-/** Returns the index of the latest sampling interval that ended at least `agoMs` ago. */
-function getLastStep(agoMs: number): number {
-  return Math.floor((Date.now() - agoMs) / STEP_MS) - 1
+function findBusiest(reports: readonly EndpointErrors[]): EndpointErrors[] {
+  return sumByEndpoint(reports)
+    .toSorted((a, b) => b.requests - a.requests)
+    .slice(0, ENDPOINTS_MAX)
+}
+
+function parseRouteKey(body: unknown): RouteKey | null {
+  const text = parseTextBody(body)
+  return text === undefined ? null : asRouteKey(text)
+}
+
+function parseWindowQuery(body: unknown): WindowQuery | undefined {
+  const { routeKey, firstStep } = (body ?? {}) as Record<string, unknown>
+  return typeof firstStep === 'number'
+    ? { routeKey: parseRouteKey(routeKey), firstStep }
+    : undefined
 }

@@ -1,7 +1,7 @@
 import { beforeEach, expect, test, vi } from 'vitest'
 import { ClusterTable } from '../../../cluster/cluster-table.ts'
 import { toRouteKey } from '../../tenants/route-key.ts'
-import { EndpointHealth, TRACKED_ENDPOINTS_MAX } from './endpoint-health.ts'
+import { TrafficRecorder, TRACKED_ENDPOINTS_MAX } from './traffic-recorder.ts'
 import { mergeHealthReports, toHealthDocument } from './health-report.ts'
 
 beforeEach(() => {
@@ -13,6 +13,7 @@ const OUTCOMES = {
   ok: { status: 404, attempts: 1 },
   error: { status: 500, attempts: 1 },
   denied: { status: 403, attempts: 1, cause: 'refused', reason: 'forbidden' },
+  loop: { status: 508, attempts: 1, cause: 'refused', reason: 'loop' },
   cancelled: { status: 499, attempts: 1, cause: 'client_closed', reason: 'closed' },
   disconnect: { status: 101, attempts: 1 },
   unknown: { status: 502, attempts: 0, cause: 'no_upstreams', reason: 'no available upstreams' },
@@ -20,16 +21,16 @@ const OUTCOMES = {
 
 function create() {
   const dependencies = { random: Math.random, getInFlightCount: () => 0 }
-  return new EndpointHealth(new ClusterTable('n1', dependencies))
+  return new TrafficRecorder(new ClusterTable('n1', dependencies))
 }
 
 function record(health, name, routeKey = 'shop') {
   vi.advanceTimersByTime(1)
-  health.finished({ ...OUTCOMES[name], routeKey }, {}, performance.now())
+  health.finished({ request: {}, ...OUTCOMES[name], routeKey }, {}, performance.now())
 }
 
 function read(...processes) {
-  const reports = mergeHealthReports(processes.flatMap((health) => health.report()))
+  const reports = mergeHealthReports(processes.flatMap((health) => health.reportHealth(null, 0)))
   return reports.map((report) => toHealthDocument(report, true))
 }
 
@@ -39,13 +40,23 @@ test.each([
   ['ok ok ok ok error error error', true],
   ['error error error ok', false],
   ['error denied cancelled disconnect', true],
-  ['denied cancelled', false],
+  ['denied loop cancelled', false],
 ])('after "%s", failing is %s with any number of processes', (sequence, failing) => {
   for (const length of [1, 2, 3]) {
     const processes = Array.from({ length }, create)
     for (const [i, name] of sequence.split(' ').entries()) record(processes[i % length], name)
     expect(read(...processes)).toMatchObject([{ failing }])
   }
+})
+
+test('a connection has one outcome, however often it resumes', () => {
+  const health = create()
+  for (const request of [{}, { resume: {} }]) {
+    const result = { ...OUTCOMES.disconnect, request, routeKey: 'db' }
+    health.connected(result)
+    health.finished(result, {}, performance.now())
+  }
+  expect(read(health)[0].outcomes).toEqual({ succeeded: 1 })
 })
 
 test('errors and idle endpoints expire after 15 minutes', () => {
