@@ -2,10 +2,10 @@ import { tenantSection } from '../../auth/settings.ts'
 import { loadConfig } from '../../config/read/load-config.ts'
 import { flag } from '../../config/schema/number-fields.ts'
 import { path } from '../../config/schema/file-fields.ts'
-import { section, type ConfigOf } from '../../config/schema/section.ts'
+import { list, section, type ConfigOf } from '../../config/schema/section.ts'
 import type { TenantDocument } from '../../server/features/tenants/tenant-operations.ts'
 import { getCommand, listCommand, writeCommand } from '../api/api-command.ts'
-import type { Collection } from '../api/api-session.ts'
+import { type Collection, omitEmpty } from '../api/api-session.ts'
 import { toRequestBody } from '../api/request-body.ts'
 import type { Command } from '../command.ts'
 import { UsageError } from '../usage.ts'
@@ -37,6 +37,21 @@ const tenantFlags = section({
     help: 'YAML file with the settings, as in upstream.tenants but without the id.',
   }),
   ...fields,
+})
+
+const keyFields = Object.entries(fields.auth.fields).filter(([key]) => /Key(File)?$/.test(key))
+const updateSettings = section({
+  ...fields,
+  auth: section(Object.fromEntries(keyFields)),
+  // Limits have no default here, so that an explicit 0 is sent.
+  limits: section(
+    Object.fromEntries(
+      Object.entries(fields.limits.fields).map(([key, field]) => [
+        key,
+        { ...field, initial: undefined, format: (value?: number) => value ?? 'unchanged' },
+      ]),
+    ),
+  ),
 })
 
 const ONE_TENANT = { arguments: '<tenant>', examples: ['acme'], of: TENANTS }
@@ -75,6 +90,28 @@ export const COMMANDS: readonly Command[] = [
     route: 'PUT /tenants/{id}',
     body: toSettings,
     done: 'tenant %s set',
+  }),
+  writeCommand({
+    ...ONE_TENANT,
+    name: 'tenant update',
+    summary: 'Change some settings of a tenant, and keep the others',
+    description: 'A new key replaces only the key of its own kind.',
+    examples: ['acme --limits.endpoints 50', 'acme --unset domains'],
+    flags: section({
+      ...updateSettings.fields,
+      unset: list({
+        ifEmpty: 'refused',
+        help: 'Settings to remove, such as auth.hmac_secret_key.',
+      }),
+    }),
+    route: 'PATCH /tenants/{id}',
+    body(flags) {
+      const set = toRequestBody(updateSettings, flags)
+      const unset = flags.unset.map((name) => name.replaceAll('-', '_'))
+      if (Object.keys(set).length + unset.length > 0) return omitEmpty({ set, unset })
+      throw new UsageError('name a setting to change; see piko tenant update --help')
+    },
+    done: 'tenant %s updated',
   }),
   writeCommand({
     ...ONE_TENANT,

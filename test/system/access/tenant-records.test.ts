@@ -159,3 +159,30 @@ test('a tenant record of exactly 64 KiB is accepted, and one byte more gets 413'
   expect(await put('x'.repeat(longest))).toMatchObject({ status: 200 })
   expect(await put('x'.repeat(longest + 1))).toMatchObject({ status: 413 })
 })
+
+test('an update keeps the settings that it does not name, and never removes the last key', async () => {
+  const node = await startServer()
+  const api = new ApiClient(node)
+  const params = { id: 'acme' }
+  const update = async (body) => (await api.call('updateTenant', { params, body })).status
+  expect(await update({})).toBe(404)
+  const auth = { hmac_secret_key: key.verifier, audience: 'piko' }
+  await api.get('putTenant', { params, body: { auth, limits: { endpoints: 3 } } })
+  const unset = ['auth.hmac_secret_key']
+  expect(await update({ unset })).toBe(400)
+  expect(await update({ set: { auth: { rsa_public_key: '' } } })).toBe(400)
+  expect(await update({ set: { limits: { endpoints: 1 } }, unset: ['limits.endpoints'] })).toBe(400)
+  const set = { auth: { ecdsa_public_key: other.verifier }, limits: { connections: 2 } }
+  expect(await update({ set, unset })).toBe(200)
+  expect(await api.get('getTenant', { params })).toMatchObject({
+    keys: ['ecdsa'],
+    limits: { endpoints: 3, connections: 2 },
+  })
+  const listen = async (claims) =>
+    startServing(urlOf(node), () => new Response(), {
+      tenantId: 'acme',
+      token: await signToken(other, claims),
+    })
+  await expect(listen({})).rejects.toThrow('401')
+  await listen({ aud: 'piko' })
+})

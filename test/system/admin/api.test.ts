@@ -173,6 +173,7 @@ test('every API operation responds as the OpenAPI document specifies, across a t
   const auth = { jwks: { endpoint: 'http://127.0.0.1:1/keys' } }
   await api.get('createTenant', { body: { id: 'acme', auth } })
   await api.get('putTenant', { ...tenant, body: { auth, limits: { endpoints: 3 } } })
+  await api.get('updateTenant', { ...tenant, body: { unset: ['hosts'] } })
   expect(await api.get('getTenant', tenant)).toMatchObject({ keys: ['jwks'], source: 'api' })
   expect(await api.get('listTenants')).toMatchObject({ tenants: [{ id: 'acme' }] })
   expect(await api.get('deleteTenant', tenant)).toEqual({ id: 'acme', durable: false })

@@ -197,4 +197,8 @@ test('a tenant takes its settings from flags or a file, and a write shows no sec
   // Without proxy.auth, the tenant's key protects nothing from clients.
   expect(await piko('endpoint get a --tenant acme')).toMatch(/access: +everybody/)
   expect(await piko(`tenant set acme --file ${file}`)).toMatch(/changed tenant acme.*endpoints/s)
+  await piko('tenant update acme --limits.endpoints 7 --limits.connections 2')
+  await piko('tenant update acme --limits.connections 0')
+  expect((await json('tenant get acme')).limits).toMatchObject({ endpoints: 7, connections: 0 })
+  expect((await run('tenant update acme')).stderr).toContain('name a setting')
 })

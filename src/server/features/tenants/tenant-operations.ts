@@ -59,6 +59,39 @@ const jwksSchema = object('', 'A JSON Web Key Set (JWKS).', {
   endpoint: nonEmpty(text('The URL of the key set (https or http).', HTTP_URL)),
 })
 
+// Unlike on creation, an empty key is rejected: removing a key takes `unset`.
+const keyUpdates = {
+  hmac_secret_key: optional(nonEmpty(text(authSection.fields.hmacSecretKey.options.help))),
+  rsa_public_key: optional(nonEmpty(text(authSection.fields.rsaPublicKey.options.help))),
+  ecdsa_public_key: optional(nonEmpty(text(authSection.fields.ecdsaPublicKey.options.help))),
+}
+
+const updateSchema = object('TenantUpdate', 'The settings to change. All others are kept.', {
+  set: optional(
+    object('PartialTenantSettings', 'New values. A list is replaced as a whole.', {
+      auth: optional(object('', 'Keys. Each replaces only the key of its own kind.', keyUpdates)),
+      ...settingsToSchemas(tenantSection, ['id']),
+      limits: optional(
+        object('', 'Per-node quotas. 0 is unlimited.', settingsToSchemas(limitsSection)),
+      ),
+    }),
+  ),
+  unset: optional(
+    mayBeEmpty(
+      list(
+        'The settings to remove.',
+        stringEnum('', [
+          ...Object.keys(keyUpdates).map((name) => `auth.${name}`),
+          ...Object.keys(settingsToSchemas(tenantSection, ['id'])),
+          ...Object.keys(settingsToSchemas(limitsSection)).map((name) => `limits.${name}`),
+        ]),
+      ),
+    ),
+  ),
+})
+
+export type TenantUpdate = InferValue<typeof updateSchema>
+
 const authSchema = object(
   'TenantAuth',
   "How the tenant's tokens are verified: with static keys, a JWKS or issuers.",
@@ -121,6 +154,7 @@ export interface TenantStore {
   /** Creates a tenant. Fails if the tenant already exists. */
   create(id: string, settings: TenantSettings): WriteOutcome
   put(id: string, settings: TenantSettings): WriteOutcome
+  update(id: string, update: TenantUpdate): WriteOutcome
   delete(id: string): WriteOutcome
 }
 
@@ -186,6 +220,21 @@ const putTenant = operation({
   respond: async (store: TenantStore, { params: { id }, body }) => store.put(id, body),
 })
 
+const updateTenant = operation({
+  id: 'updateTenant',
+  method: 'PATCH',
+  path: '/tenants/{id}',
+  scope: 'write',
+  summary: "Changes a tenant's domains, hosts, limits or static keys, and keeps the rest.",
+  description:
+    'The resulting tenant is validated as for PUT. Fails with 409 if another write changes the ' +
+    'tenant at the same time.',
+  params,
+  body: updateSchema,
+  response: writeResultSchema,
+  respond: async (store: TenantStore, { params: { id }, body }) => store.update(id, body),
+})
+
 const deleteTenant = operation({
   id: 'deleteTenant',
   method: 'DELETE',
@@ -205,5 +254,6 @@ export const TENANT_OPERATIONS = [
   getTenant,
   createTenant,
   putTenant,
+  updateTenant,
   deleteTenant,
 ] as const

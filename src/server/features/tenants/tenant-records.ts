@@ -20,6 +20,7 @@ import {
   type TenantDocument,
   type TenantsDocument,
   type TenantSettings,
+  type TenantUpdate,
   type TenantWrittenDocument,
   TENANT_OPERATIONS,
 } from './tenant-operations.ts'
@@ -108,15 +109,26 @@ class TenantRecords {
   async put(id: string, settings: TenantSettings): WriteOutcome {
     const { records, tenants } = this.node
     if (tenants.isFromFile(id)) return configuredTenantError(id)
-    const tenant = parseTenant(id, settings)
-    if (typeof tenant === 'string') return new ApiError(400, tenant)
-    const validationError = validateTenantDomains(tenant)
-    if (validationError !== undefined) return new ApiError(400, validationError)
-    const conflict = this.findDomainConflict(tenant)
-    if (conflict !== undefined) return new ApiError(409, conflict)
+    const error = this.validate(id, settings)
+    if (error !== undefined) return error
     const { incarnation } = records.get(TENANT, id)?.value ?? { incarnation: randomUUID() }
     const value = { sinceMs: Date.now(), settings, ...(incarnation && { incarnation }) }
     return { id, ...(await records.put(TENANT, id, value)) }
+  }
+
+  async update(id: string, update: TenantUpdate): WriteOutcome {
+    const { records, tenants } = this.node
+    if (tenants.isFromFile(id)) return configuredTenantError(id)
+    // The write is conditional, so it cannot restore a key that a concurrent write replaced.
+    const { value, swap } = await records.beginCompareAndSet(TENANT, id, 'best-effort')
+    if (value === undefined) return unknownTenantError(id)
+    const settings = applyUpdate(value.settings ?? {}, update)
+    if (settings instanceof ApiError) return settings
+    const error = this.validate(id, settings)
+    if (error !== undefined) return error
+    const result = await swap({ value: { ...value, sinceMs: Date.now(), settings } })
+    if (result === undefined) return new ApiError(409, 'the tenant changed concurrently; try again')
+    return { id, ...result }
   }
 
   async delete(id: string): WriteOutcome {
@@ -128,6 +140,16 @@ class TenantRecords {
     const cleanupResult = await records.deleteTenantRecords(id)
     const writeResult = deleteResult ?? cleanupResult
     return writeResult === undefined ? unknownTenantError(id) : { id, ...writeResult }
+  }
+
+  private validate(id: string, settings: TenantSettings): ApiError | undefined {
+    const tenant = parseTenant(id, settings)
+    if (typeof tenant === 'string') return new ApiError(400, tenant)
+    const validationError = validateTenantDomains(tenant)
+    if (validationError !== undefined) return new ApiError(400, validationError)
+    const conflict = this.findDomainConflict(tenant)
+    if (conflict !== undefined) return new ApiError(409, conflict)
+    return undefined
   }
 
   /**
@@ -217,6 +239,27 @@ function parseTenant(
     if (!(error instanceof ConfigError)) throw error
     return error.problems.map(({ text }) => text).join('; ')
   }
+}
+
+/** Merges an update into stored settings. `prefix` is the dotted path of a nested section. */
+function applyUpdate(
+  stored: TenantSettings,
+  { set = {}, unset = [] }: TenantUpdate,
+  prefix = '',
+): TenantSettings | ApiError {
+  const conflict = Object.keys(set).find((name) => unset.includes(prefix + name))
+  if (conflict !== undefined)
+    return new ApiError(400, `${prefix}${conflict} is in both set and unset`)
+  const kept = Object.entries(stored).filter(([name]) => !unset.includes(prefix + name))
+  const settings: Record<string, unknown> = { ...Object.fromEntries(kept), ...set }
+  for (const name of ['auth', 'limits'] as const) {
+    if (settings[name] === undefined) continue
+    const update = { set: set[name], unset } as TenantUpdate
+    const section = applyUpdate((stored[name] ?? {}) as TenantSettings, update, `${name}.`)
+    if (section instanceof ApiError) return section
+    settings[name] = section
+  }
+  return settings
 }
 
 function configuredTenantError(id: string): ApiError {
