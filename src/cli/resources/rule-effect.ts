@@ -9,17 +9,18 @@ import type {
  * that overlaps no other.
  */
 export function renderRuleEffect(name: string, effect: EffectDocument): string {
-  const rule = `rule "${name}"`
   return [
-    ...Array.from(listNotices(rule, effect), (notice) => `piko: ${notice}\n`),
+    ...Array.from(listNotices(name, effect), (notice) => `piko: ${notice}\n`),
     ...Array.from(
       listWarnings(name, effect),
-      (lines) => `\npiko: WARNING: ${lines.join('\n  ')}\n`,
+      ({ facts, advice }) => `\npiko: WARNING: ${[...facts, ...advice].join('\n  ')}\n`,
     ),
   ].join('')
 }
 
-function* listNotices(rule: string, effect: EffectDocument): Generator<string> {
+/** Describes the parts of an effect that do not widen access. Shared with the dashboard. */
+export function* listNotices(name: string, effect: EffectDocument): Generator<string> {
+  const rule = `rule "${name}"`
   if (effect.action === 'unchanged') yield `${rule} is unchanged`
   if (effect.action === 'updated') {
     for (const { field, before = '(not set)', after = '(not set)' } of effect.changes)
@@ -40,36 +41,48 @@ function* listNotices(rule: string, effect: EffectDocument): Generator<string> {
   if (effect.truncated) yield 'more rules are affected than shown; see "piko rule list"'
 }
 
-function* listWarnings(name: string, effect: EffectDocument): Generator<string[]> {
+/** Describes how a write widens access. The dashboard shows `facts`; `advice` is for the CLI. */
+export function* listWarnings(
+  name: string,
+  effect: EffectDocument,
+): Generator<{ facts: string[]; advice: string[] }> {
   const rule = `rule "${name}"`
   const { admits = '', replaces } = effect
   if (effect.widens && replaces?.stricter === true) {
-    yield [
-      `${rule} becomes more permissive.`,
-      `Before: ${replaces.admits}`,
-      `After:  ${admits}`,
-      '"piko rule set" replaces all settings; "piko rule update" keeps the others.',
-    ]
+    yield {
+      facts: [
+        `${rule} becomes more permissive.`,
+        `Before: ${replaces.admits}`,
+        `After:  ${admits}`,
+      ],
+      advice: ['"piko rule set" replaces all settings; "piko rule update" keeps the others.'],
+    }
   }
   const looser = effect.falls_back_to.filter((other) => other.looser)
   if (looser.length > 0) {
-    yield [
-      `requests that ${rule} protected fall back to more permissive access:`,
-      ...looser.map((other) => `- ${describe(other)}`),
-      'To keep them protected, set a rule that matches them.',
-    ]
+    yield {
+      facts: [
+        `requests that ${rule} protected fall back to more permissive access:`,
+        ...looser.map((other) => `- ${describe(other)}`),
+      ],
+      advice: ['To keep them protected, set a rule that matches them.'],
+    }
   }
   const stricter = effect.overrides.filter((other) => other.stricter)
   if (stricter.length > 0) {
     const lastName = stricter.map((other) => other.name ?? '').reduce((a, b) => (a > b ? a : b))
     const noun = stricter.length === 1 ? 'a stricter rule' : 'stricter rules'
-    yield [
-      `${rule} admits ${admits}, and overrides ${noun}:`,
-      ...stricter.map((other) => `- ${describe(other)}`),
-      'Rules are evaluated in name order, and the first match decides.',
-      'If this is not intended, narrow --endpoint or --path, or replace the name',
-      `"${name}" with one that sorts after "${lastName}".`,
-    ]
+    yield {
+      facts: [
+        `${rule} admits ${admits}, and overrides ${noun}:`,
+        ...stricter.map((other) => `- ${describe(other)}`),
+        'Rules are evaluated in name order, and the first match decides.',
+      ],
+      advice: [
+        'If this is not intended, narrow --endpoint or --path, or replace the name',
+        `"${name}" with one that sorts after "${lastName}".`,
+      ],
+    }
   }
 }
 
