@@ -2,6 +2,7 @@ import type { ComponentType, JSX } from 'preact'
 import { useEffect } from 'preact/hooks'
 import type { ClusterDocument } from '../src/server/features/nodes/cluster-operations.ts'
 import { CanWriteContext, useApp, useDocument, type DocumentState } from './app.ts'
+import { FormHost } from './forms/form-button.tsx'
 import { AgentDetail } from './pages/agent-detail.tsx'
 import { AgentsPage } from './pages/agents-page.tsx'
 import { ConfigPage } from './pages/config-page.tsx'
@@ -13,6 +14,7 @@ import { OverviewPage } from './pages/overview-page.tsx'
 import { RequestsPage } from './pages/requests-page.tsx'
 import { SecurityPage } from './pages/security-page.tsx'
 import { ServicesPage } from './pages/services-page.tsx'
+import { TenantsPage } from './pages/tenants-page.tsx'
 import { UsagePage } from './pages/usage-page.tsx'
 import { EmptyState } from './parts/state.tsx'
 import { formatDuration } from './parts/quantities.ts'
@@ -37,6 +39,7 @@ const PAGES: Readonly<Record<string, Page>> = {
   endpoints: { title: 'Endpoints', page: EndpointsPage, detailPage: EndpointPage },
   services: { title: 'Network services', page: ServicesPage, parent: 'endpoints' },
   requests: { title: 'Requests', page: RequestsPage },
+  tenants: { title: 'Tenants', page: TenantsPage },
   usage: { title: 'Usage', page: UsagePage },
   security: { title: 'Security', page: SecurityPage },
   config: { title: 'Configuration', page: ConfigPage },
@@ -94,6 +97,7 @@ export function Shell(): JSX.Element {
           <CanWriteContext.Provider value={canWrite}>
             <StaleDataBanner cluster={cluster} />
             <CurrentPage />
+            <FormHost />
             <WriteWarning />
           </CanWriteContext.Provider>
         )}
@@ -197,7 +201,8 @@ function NotFoundPage(): JSX.Element {
 /** Makes the `/` key focus the search box. Returns a function that removes the shortcut. */
 function focusSearchOnSlash(): () => void {
   const onKeyDown = (event: KeyboardEvent): void => {
-    const isTyping = event.target instanceof HTMLElement && event.target.matches('input, select')
+    const isTyping =
+      event.target instanceof HTMLElement && event.target.matches('input, select, textarea')
     if (event.key !== '/' || isTyping || event.ctrlKey || event.metaKey) return
     const searchInput = document.querySelector<HTMLInputElement>('input[type=search]')
     if (searchInput === null) return

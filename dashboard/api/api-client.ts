@@ -6,7 +6,7 @@ const TOKEN_STORAGE_KEY = 'piko-token'
 /** The request timeout. It must exceed the two seconds that a node waits for its peers. */
 const REQUEST_TIMEOUT_MS = 10_000
 
-export type Method = 'GET' | 'POST' | 'PATCH' | 'DELETE'
+export type Method = 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE'
 
 /** A failed API request. */
 export class ApiFailure extends Error {
@@ -72,7 +72,8 @@ export class ApiClient {
     })
     try {
       const result = (await response.json()) as object
-      if (method !== 'GET' && 'durable' in result) this.lastWrite.value = result as WriteResult
+      const isWrite = method !== 'GET' && !('dry_run' in result)
+      if (isWrite && 'durable' in result) this.lastWrite.value = result as WriteResult
       return result as Document
     } catch (cause) {
       throw new ApiFailure(response.status, 'the response was incomplete', { cause })

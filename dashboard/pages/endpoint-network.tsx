@@ -2,6 +2,7 @@ import type { JSX } from 'preact'
 import type { TunnelDocument } from '../../src/server/features/presence/tunnel-operations.ts'
 import type { ServiceDocument } from '../../src/server/features/services/service-operations.ts'
 import { compareNaturally } from '../../src/std/natural-order.ts'
+import { ServiceActions } from '../forms/service-form.tsx'
 import { PropertyList } from '../parts/property-list.tsx'
 import { formatNames } from '../parts/format-names.ts'
 import { pluralize, formatCount } from '../parts/quantities.ts'
@@ -135,7 +136,10 @@ export function ServiceTarget({ service }: { readonly service: ServiceDocument }
   ])
   return (
     <section class="card">
-      <h2>Target</h2>
+      <header>
+        <h2>Target</h2>
+        <ServiceActions service={service} />
+      </header>
       <PropertyList
         entries={[
           ['Address', <code key="target">{target}</code>],

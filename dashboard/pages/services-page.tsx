@@ -1,6 +1,7 @@
 import type { JSX } from 'preact'
 import type { ServiceDocument } from '../../src/server/features/services/service-operations.ts'
 import { type DocumentState, useDocument } from '../app.ts'
+import { AddService, ServiceActions } from '../forms/service-form.tsx'
 import { type Column, DataTable } from '../parts/data-table.tsx'
 import { MoreRows, useLastValue, useRowLimit } from '../parts/long-list.tsx'
 import { EmptyState, ErrorNotice, StatusIndicator } from '../parts/state.tsx'
@@ -42,13 +43,14 @@ export function ServicesPage(): JSX.Element {
           </a>{' '}
           / Network services
         </h1>
+        <span class="actions">
+          <AddService />
+        </span>
       </header>
       <ErrorNotice failure={failure} />
       {value?.services.length === 0 && (
         <EmptyState title="No network services.">
-          <p>
-            <code>piko service create</code> exposes one target in a network as an endpoint.
-          </p>
+          <p>A network service exposes one target in an agent’s network as an endpoint.</p>
         </EmptyState>
       )}
       {value !== undefined && value.services.length > 0 && (
@@ -121,4 +123,5 @@ const COLUMNS: readonly Column<ServiceDocument>[] = [
       </>
     ),
   },
+  { title: '', cell: (service) => <ServiceActions service={service} /> },
 ]

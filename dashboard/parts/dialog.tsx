@@ -29,16 +29,25 @@ interface FormProps {
   readonly submitLabel: string
   /** Submits the form. If the promise rejects, the form stays open and shows the error. */
   readonly onSubmit: (form: FormData) => Promise<void>
+  /** Submits once without user input, for a form whose first step is a preview. */
+  readonly submitsOnOpen?: boolean
   readonly onCancel: () => void
   readonly children: ComponentChildren
 }
 
-export function DialogForm({ submitLabel, onSubmit, onCancel, children }: FormProps): JSX.Element {
+export function DialogForm(props: FormProps): JSX.Element {
+  const { submitLabel, onSubmit, onCancel, children } = props
+  const element = useRef<HTMLFormElement>(null)
+  const submitsOnOpen = useRef(props.submitsOnOpen)
+  useEffect(() => {
+    if (submitsOnOpen.current === true) element.current?.requestSubmit()
+  }, [])
   const isSending = useSignal(false)
   const failure = useSignal('')
   const submit = async (form: HTMLFormElement): Promise<void> => {
     if (isSending.value) return
     isSending.value = true
+    failure.value = ''
     try {
       await onSubmit(new FormData(form))
     } catch (error) {
@@ -48,6 +57,7 @@ export function DialogForm({ submitLabel, onSubmit, onCancel, children }: FormPr
   }
   return (
     <form
+      ref={element}
       onSubmit={(event) => {
         event.preventDefault()
         void submit(event.currentTarget)
@@ -55,7 +65,7 @@ export function DialogForm({ submitLabel, onSubmit, onCancel, children }: FormPr
     >
       {children}
       {failure.value !== '' && (
-        <p class="notice" role="alert">
+        <p class="notice" role="alert" ref={reveal}>
           {failure.value}
         </p>
       )}
@@ -63,12 +73,22 @@ export function DialogForm({ submitLabel, onSubmit, onCancel, children }: FormPr
         <button type="button" onClick={onCancel}>
           Cancel
         </button>
-        <button type="submit" class="strong" aria-disabled={isSending.value}>
+        <button
+          type="submit"
+          class="strong"
+          aria-disabled={isSending.value}
+          // A double click on "Preview" must not also save.
+          onClick={(event) => event.detail > 1 && event.preventDefault()}
+        >
           {submitLabel}
         </button>
       </div>
     </form>
   )
+}
+
+function reveal(element: HTMLElement | null): void {
+  element?.scrollIntoView({ block: 'center' })
 }
 
 interface FieldProps {
