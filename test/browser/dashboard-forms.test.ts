@@ -1,0 +1,238 @@
+import { writeFileSync } from 'node:fs'
+import { resolve } from 'node:path'
+import { expect, test } from 'vitest'
+import { freePorts } from '../../benchmarks/free-ports.ts'
+import { ApiClient } from '../support/api-client.ts'
+import { whyNoChromium } from '../support/browser.ts'
+import { openDashboard } from '../support/dashboard-page.ts'
+import { send } from '../support/http-client.ts'
+import { HttpService } from '../support/http-service.ts'
+import { ENDPOINT, startAgent, startServer } from '../support/piko.ts'
+import { BUNDLE, RunningProgram } from '../support/running-program.ts'
+import { startServing } from '../support/sdk.ts'
+import { skipTestsIf } from '../support/skip-tests-if.ts'
+import { stateFolder } from '../support/state-folder.ts'
+import { makeSigningKey, signToken } from '../support/token-keys.ts'
+
+/** Editing on the dashboard, in a real browser. */
+
+skipTestsIf(whyNoChromium())
+
+const MARKUP = `--it's $(echo a) <img src=x>`
+const key = makeSigningKey('HS256')
+const auth = { hmac_secret_key: key.verifier }
+
+async function start(route, config) {
+  const directory = stateFolder()
+  const node = await startServer(
+    ['--state-dir', directory],
+    JSON.stringify({ admin: { auth }, ...config }),
+  )
+  const url = `http://127.0.0.1:${node.addresses.admin.port}`
+  const dashboard = await openDashboard(`${url}/ui/#/${route}`)
+  const { page } = dashboard
+  const dialog = page.getByRole('dialog')
+  const signIn = async (admin) => {
+    const token = await signToken(key, { piko: { admin } })
+    await page.getByLabel('Token').fill(token)
+    await page.keyboard.press('Enter')
+    return token
+  }
+  const token = await signIn('write')
+  const writes = []
+  page.on('request', (request) => request.method() !== 'GET' && writes.push(request))
+  const press = async (name, scope = page) =>
+    scope.getByRole('button', { name, exact: true }).press('Enter')
+  return {
+    ...dashboard,
+    node,
+    directory,
+    dialog,
+    press,
+    api: new ApiClient(node, { authorization: `Bearer ${token}` }),
+    row: (name) => page.getByRole('row', { name }),
+    fill: async (label, text) => dialog.getByLabel(label, { exact: true }).fill(text),
+    command: async () => dialog.locator('.command code').first().textContent(),
+    submit: async (name) => {
+      await press(name)
+      await dialog.waitFor({ state: 'detached' })
+    },
+    run: async (command, env = {}) => {
+      const piko = `piko() { "${process.execPath}" "${resolve(BUNDLE)}" "$@"; }`
+      const shell = ['sh', '-c', `${piko}; cd "${directory}"; ${command}`]
+      const variables = { PIKO_ADMIN_URL: url, PIKO_ADMIN_TOKEN: token, ...env }
+      const { code, stdout, stderr } = await new RunningProgram([], variables, shell).ended
+      expect(code, `${command}: ${stderr}`).toBe(0)
+      return stdout
+    },
+    /** Switches to a read-only token, and repeats with it every write that the forms sent. */
+    async expectReadOnly(rowsByRoute) {
+      await press('Sign out')
+      const headers = {
+        authorization: `Bearer ${await signIn('read')}`,
+        'content-type': 'application/json',
+      }
+      await page.getByText('Read-only', { exact: true }).waitFor()
+      for (const [path, name] of Object.entries(rowsByRoute)) {
+        await page.goto(`${url}/ui/#/${path}`)
+        await page.getByRole('row', { name }).first().waitFor()
+        expect(
+          await page.getByRole('button', { name: /^(Add|Edit|Delete|Open|Close)/ }).count(),
+        ).toBe(0)
+      }
+      for (const write of writes) {
+        const request = { method: write.method(), body: write.postData(), headers }
+        expect((await fetch(write.url(), request)).status).toBe(403)
+      }
+      expect(dashboard.faults).toEqual([])
+    },
+  }
+}
+
+test('rules are previewed, saved and deleted, and a port is opened for an hour', async () => {
+  const { port } = await freePorts('port')
+  const ui = await start(`endpoints/${ENDPOINT}`, {
+    proxy: { auth, tcp_port_range: `${port}-${port}` },
+  })
+  const { node, api, page, dialog, press, submit, fill, row, command, run } = ui
+  await startAgent(node.addresses.upstream, await HttpService.start((_, out) => void out.end()))
+  const status = async (path) =>
+    (await send(node.addresses.proxy, { path, headers: { 'x-piko-endpoint': ENDPOINT } })).status
+  const setBase = async (allow) =>
+    api.get('putAccessRule', { params: { name: 'base' }, body: { endpoint: ENDPOINT, allow } })
+  const effect = dialog.getByRole('region', { name: 'Effect' })
+
+  await press('Open a TCP port')
+  await press('Open port')
+  await dialog.getByRole('alert').getByText('Either enter').waitFor()
+  await fill('Allowed IP addresses', '127.0.0.1, 10.0.0.0/8')
+  const openCommand = await command()
+  await press('Open port')
+  await dialog.getByText(`127.0.0.1:${port}`).waitFor()
+  await submit('Done')
+  const [{ until }] = (await api.get('listPorts')).ports
+  expect((Date.parse(until) - Date.now()) / 3_600_000).toBeCloseTo(1, 1)
+  const second = await freePorts('port')
+  const { addresses } = await startServer([`--proxy.tcp-port-range=${second.port}-${second.port}`])
+  await run(`${openCommand} --url http://127.0.0.1:${addresses.admin.port}`)
+
+  // With the keyboard alone. The suggested name has to sort before "base".
+  await setBase([])
+  await press('Add rule')
+  await dialog.locator('input:focus').waitFor()
+  for (const name of ['Tab', '/', 'd', 'Tab', 'Space', 'Enter']) await page.keyboard.press(name)
+  await effect.getByText('overrides a stricter rule').waitFor()
+  expect(await ui.findAccessibilityFaults()).toEqual([])
+  expect(await page.getByText('not saved your last change').count()).toBe(0)
+  await setBase(['token'])
+  for (const name of ['Tab', 'Tab', 'Enter']) await page.keyboard.press(name)
+  await dialog.getByText('the effect has changed').waitFor()
+  expect(await status('/d')).toBe(401)
+  await submit('Save rule')
+  expect(await page.locator(':focus').innerText()).toBe('Add rule')
+  expect([await status('/d'), await status('/')]).toEqual([200, 401])
+  await press('Delete', row(`0-${ENDPOINT}-d`))
+  await effect.getByText('fall back to').waitFor()
+  await submit('Delete rule')
+  expect(await status('/d')).toBe(401)
+
+  await press('Add rule')
+  await fill('Path', '/f')
+  await fill('Rule name', 'base')
+  await press('Preview')
+  await dialog.getByText('A rule named "base" exists').waitFor()
+  await fill('Rule name', 'a-forward')
+  await press('Preview')
+  await effect.waitFor()
+  await dialog.getByLabel('Ask an auth server').check()
+  await effect.waitFor({ state: 'detached' })
+  await dialog.locator('summary').press('Enter')
+  const FORWARD_URL = 'http://127.0.0.1:1/?key=hunter2'
+  await fill('forward_url', FORWARD_URL)
+  await fill('claims', `groups: ${MARKUP}\ngroups: b`)
+  await press('Preview')
+  await effect.waitFor()
+  const setCommand = await command()
+  expect(setCommand).not.toContain('hunter2')
+  expect(await dialog.locator('img').count()).toBe(0)
+  await submit('Save rule')
+  await press('Edit', row('a-forward'))
+  await dialog.locator('summary').press('Enter')
+  await fill('rate', '5/s')
+  // A poll renders the page again, which must keep the input.
+  await page.waitForResponse('**/cluster')
+  await press('Preview')
+  const updateCommand = await command()
+  await submit('Save rule')
+  expect(await run(updateCommand)).toContain('unchanged')
+  expect(await run(`${setCommand} --rate 5/s`, { FORWARD_URL })).toContain('unchanged')
+
+  await press('Edit', row(/\bbase\b/))
+  await dialog.getByLabel('Callers with a token').uncheck()
+  await run(await command())
+  expect(await status('/')).toBe(403)
+  await page.keyboard.press('Escape')
+  await ui.expectReadOnly({ [`endpoints/${ENDPOINT}`]: 'a-forward' })
+})
+
+test('tenants and network services are created, changed and deleted', async () => {
+  const ui = await start('tenants', { upstream: { tenants: [{ id: 'fixed', auth }] } })
+  const { node, api, page, dialog, press, submit, fill, row, command, run } = ui
+  await row('fixed').getByText('Config file, read-only').waitFor()
+  await press('Add tenant')
+  await fill('Tenant name', 'fixed')
+  await dialog.getByLabel('Public key').press('/')
+  expect(await dialog.getByLabel('Public key').inputValue()).toBe('/')
+  await fill('Public key', '')
+  await fill('Domains', 'acme.test')
+  await press('Create tenant')
+  await dialog.getByText('The tenant "fixed" exists.').waitFor()
+  await fill('Tenant name', 'acme')
+  const createCommand = await command()
+  await press('Create tenant')
+  await dialog.getByText('shown only once').waitFor()
+  const [secret, tokenCommand] = await dialog.locator('.command code').allTextContents()
+  expect(createCommand).not.toContain(secret)
+  writeFileSync(`${ui.directory}/tenant.key`, `${secret}\n`)
+  await submit('Done')
+  await press('Edit', row('acme.test'))
+  await fill('Endpoint limit', '5')
+  await fill('Domains', '')
+  const updateCommand = await command()
+  await submit('Save tenant')
+  await row('5 endpoints').waitFor()
+  expect(await ui.findAccessibilityFaults()).toEqual([])
+  const token = (await run(`${tokenCommand} && cat tenant.token`)).trim()
+  const upstream = `http://127.0.0.1:${node.addresses.upstream.port}`
+  const listener = await startServing(upstream, () => new Response(), { tenantId: 'acme', token })
+  await listener.close()
+  const getTenant = async () => ({
+    ...(await api.get('getTenant', { params: { id: 'acme' } })),
+    since: '',
+  })
+  const tenant = await getTenant()
+  await press('Delete', row('acme'))
+  await submit('Delete tenant')
+  await run(`${createCommand} && ${updateCommand}`)
+  expect(await getTenant()).toEqual(tenant)
+
+  await page.goto(page.url().replace('tenants', 'services'))
+  await press('Add service')
+  await fill('Service name', MARKUP)
+  await fill('Network', 'site')
+  await fill('Target', '127.0.0.1:1')
+  await dialog.locator('summary').press('Enter')
+  await fill('tenant', 'acme')
+  const serviceCommand = await command()
+  await submit('Create service')
+  await press('Edit', row(MARKUP))
+  await dialog.getByLabel('Protocol').selectOption('tcp')
+  await submit('Save service')
+  await press('Delete', row('TCP'))
+  await submit('Delete service')
+  await run(serviceCommand)
+  expect((await api.get('listServices')).services).toMatchObject([
+    { id: MARKUP, tenant_id: 'acme' },
+  ])
+  await ui.expectReadOnly({ tenants: 'acme', services: MARKUP })
+})
