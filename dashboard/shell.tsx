@@ -5,6 +5,7 @@ import { CanWriteContext, useApp, useDocument, type DocumentState } from './app.
 import { FormHost } from './forms/form-button.tsx'
 import { AgentDetail } from './pages/agent-detail.tsx'
 import { AgentsPage } from './pages/agents-page.tsx'
+import { ChangesPage } from './pages/changes-page.tsx'
 import { ConfigPage } from './pages/config-page.tsx'
 import { EndpointPage } from './pages/endpoint-page.tsx'
 import { EndpointsPage } from './pages/endpoints-page.tsx'
@@ -42,6 +43,7 @@ const PAGES: Readonly<Record<string, Page>> = {
   tenants: { title: 'Tenants', page: TenantsPage },
   usage: { title: 'Usage', page: UsagePage },
   security: { title: 'Security', page: SecurityPage },
+  changes: { title: 'Changes', page: ChangesPage },
   config: { title: 'Configuration', page: ConfigPage },
 }
 

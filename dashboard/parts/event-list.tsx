@@ -1,8 +1,8 @@
 import type { ComponentChildren, JSX } from 'preact'
-import { formatAuditChanges } from '../../src/server/events/admin-action.ts'
 import type { EventDocument, EventType } from '../../src/server/events/event.ts'
 import { useDocument } from '../app.ts'
 import { buildHref } from '../router.ts'
+import { CHANGE_TYPES, describeActor, describeChange } from './describe-change.ts'
 import { StatusIndicator, type Tone } from './state.tsx'
 import { Age } from './time.tsx'
 
@@ -32,18 +32,17 @@ const EVENTS: Readonly<Partial<Record<EventType, EventDisplay>>> = {
   'certificate.expiring': { tone: 'warning', text: 'has a certificate that expires soon' },
   'certificate.issued': { tone: 'good', text: 'was issued a certificate' },
   'certificate.failed': { tone: 'bad', text: 'failed to get a certificate' },
-  'config.reloaded': { tone: 'idle', text: 'reloaded its configuration' },
-  'config.rejected': { tone: 'bad', text: 'rejected a configuration change' },
   'limit.exceeded': { tone: 'warning', text: 'was exceeded' },
   'token.revoked': { tone: 'idle', text: 'was revoked' },
-  'admin.action': { tone: 'idle', text: 'called' },
 }
+
+const ENROLLMENT_PENDING: EventDisplay = { tone: 'warning', text: 'asked for approval to enroll' }
 
 const EVENTS_MAX = 8
 
 /** Lists recent cluster events, newest first. Events for individual tunnels are omitted. */
 export function EventList(): JSX.Element {
-  const types = Object.keys(EVENTS).join(',')
+  const types = [...Object.keys(EVENTS), ...CHANGE_TYPES].join(',')
   const { value } = useDocument<{ events: readonly EventDocument[] }>(
     `/events/recent?limit=${EVENTS_MAX}&types=${types}`,
     3_000,
@@ -54,11 +53,7 @@ export function EventList(): JSX.Element {
     <ul class="rows">
       {events.toReversed().map((event) => (
         <li key={event.id}>
-          <StatusIndicator tone={EVENTS[event.type]?.tone ?? 'idle'}>
-            <Subject event={event} /> {EVENTS[event.type]?.text}
-            {event.type.startsWith('problem.') && ` ${String(event.data['code'])}`}
-            {event.type === 'admin.action' && <AdminAction event={event} />}
-          </StatusIndicator>
+          <EventSummary event={event} />
           <span class="label number">
             <Age since={event.timestamp} />
           </span>
@@ -68,23 +63,27 @@ export function EventList(): JSX.Element {
   )
 }
 
-function AdminAction({ event: { subject, data } }: { readonly event: EventDocument }): JSX.Element {
-  const operation = String(data['operation'])
-  const changes = formatAuditChanges(data).join('; ')
+function EventSummary({ event }: { readonly event: EventDocument }): JSX.Element {
+  const { type, data } = event
+  const isPending = type === 'agent.enrolled' && data['state'] === 'pending'
+  const display = isPending ? ENROLLMENT_PENDING : EVENTS[type]
+  if (display === undefined) {
+    return (
+      <StatusIndicator tone={type === 'config.rejected' ? 'bad' : 'idle'}>
+        {describeActor(event)} <a href={buildHref(['changes'])}>{describeChange(event)}</a>
+      </StatusIndicator>
+    )
+  }
   return (
-    <>
-      {` ${operation}`}
-      {subject !== operation && ` on ${subject}`}
-      <span class="label changes" title={changes}>
-        {changes}
-      </span>
-    </>
+    <StatusIndicator tone={display.tone}>
+      <Subject event={event} /> {display.text}
+      {type.startsWith('problem.') && ` ${String(data['code'])}`}
+    </StatusIndicator>
   )
 }
 
 function Subject({ event }: { readonly event: EventDocument }): ComponentChildren {
   const { type, subject, tenant_id: tenant } = event
-  if (type === 'admin.action') return String(event.data['caller'])
   if (!/^(endpoint|port)\./.test(type)) return subject
   return <a href={buildHref(['endpoints', subject], { tenant })}>{subject}</a>
 }
