@@ -14,7 +14,7 @@ export interface LoggedRequest extends RequestDocument {
   readonly key: number
 }
 
-/** A live log of completed requests across the cluster, newest first. */
+/** The cluster's sample of recent requests, followed live, newest first. */
 export class RequestLog {
   readonly requests = signal<readonly LoggedRequest[]>([])
   /**
@@ -23,6 +23,7 @@ export class RequestLog {
    */
   readonly skippedCount = signal(0)
   readonly missingNodes = signal<RequestsDocument['missing_nodes']>([])
+  readonly isLoaded = signal(false)
   readonly isPaused = signal(false)
   readonly failure = signal<ApiFailure | undefined>(undefined)
   private readonly api: ApiClient
@@ -35,20 +36,18 @@ export class RequestLog {
     this.api = api
   }
 
-  /** Clears the log and subscribes to the requests that match `query`. */
+  /** Clears the log, resumes it, and subscribes to the requests that match `query`. */
   subscribe(query: string): void {
-    this.path = `/requests${query === '' ? '' : `?${query}`}`
+    this.path = `/requests?recent=true${query === '' ? '' : `&${query}`}`
     batch(() => {
       this.requests.value = []
       this.skippedCount.value = 0
+      this.isLoaded.value = false
     })
-    if (!this.isPaused.peek()) this.connect()
+    this.setPaused(false)
   }
 
-  /**
-   * Pauses or resumes the log. Pausing closes the stream, so nodes stop collecting requests for
-   * this page.
-   */
+  /** Pauses or resumes the log. Pausing closes the stream. */
   setPaused(isPaused: boolean): void {
     this.isPaused.value = isPaused
     if (isPaused) this.close()
@@ -69,13 +68,25 @@ export class RequestLog {
   }
 
   private receive({ requests, skipped, missing_nodes: missingNodes }: RequestsDocument): void {
+    // Each reconnect sends the sample again.
+    const shownIds = new Set(this.requests.value.map(identify))
     const newRequests = requests
+      .filter((request) => !shownIds.has(identify(request)))
       .map((request) => ({ ...request, key: this.nextKey++ }))
       .toReversed()
     batch(() => {
-      this.requests.value = [...newRequests, ...this.requests.value].slice(0, REQUESTS_MAX)
+      this.requests.value = [...newRequests, ...this.requests.value]
+        .toSorted((a, b) => Date.parse(b.time) - Date.parse(a.time))
+        .slice(0, REQUESTS_MAX)
+      this.isLoaded.value = true
       this.skippedCount.value += skipped
       this.missingNodes.value = missingNodes
     })
   }
+}
+
+/** Identifies a request by properties that the sample does not truncate. */
+function identify(request: RequestDocument): string {
+  const { node_id: nodeId, time, client, status, duration_ms: durationMs } = request
+  return [nodeId, time, client, status, durationMs].join(' ')
 }

@@ -1,9 +1,10 @@
 import type { JSX } from 'preact'
 import type { CapturedRequestDocument } from '../../src/server/features/inspector/capture-operations.ts'
+import { formatStatus } from '../../src/server/proxy/request-status.ts'
+import { FAILURE_OUTCOMES, formatOutcome } from '../../src/server/proxy/request-outcome.ts'
 import { CapturedBodies } from '../parts/captured-bodies.tsx'
 import { PropertyList } from '../parts/property-list.tsx'
 import { HeaderList } from '../parts/header-list.tsx'
-import { describeCause } from '../parts/failure-causes.tsx'
 import { formatBytes, formatCount } from '../parts/quantities.ts'
 import { RequestLine } from '../parts/request-table.tsx'
 import { buildHref } from '../router.ts'
@@ -22,8 +23,13 @@ interface RowProps {
 
 /** A table row for one request. When expanded, it shows everything that the node recorded. */
 export function RequestRow({ request, ...rowProps }: RowProps): JSX.Element {
-  const { path, cause, node_id: node } = request
-  const notes = cause !== undefined && <span class="detail error">{describeCause(cause)}</span>
+  const { path, outcome, reason, node_id: node } = request
+  const isFailure = outcome !== undefined && FAILURE_OUTCOMES.includes(outcome)
+  const notes = (
+    <span class={isFailure ? 'detail error' : 'detail'}>
+      {[outcome && formatOutcome(outcome), reason].filter(Boolean).join(': ')}
+    </span>
+  )
   const nodeCell = (
     <td key="node" data-title="Node">
       {node}
@@ -31,7 +37,7 @@ export function RequestRow({ request, ...rowProps }: RowProps): JSX.Element {
   )
   const lineProps = { request, target: path, notes, extraCells: [nodeCell], ...rowProps }
   return (
-    <RequestLine {...lineProps}>
+    <RequestLine {...lineProps} statusText={formatStatus(request)}>
       <RequestDetails request={request} />
     </RequestLine>
   )

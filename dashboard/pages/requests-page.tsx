@@ -2,6 +2,11 @@ import { useSignal } from '@preact/signals'
 import { useEffect, useMemo } from 'preact/hooks'
 import type { JSX } from 'preact'
 import type { ClusterDocument } from '../../src/server/features/nodes/cluster-operations.ts'
+import {
+  FAILURE_OUTCOMES,
+  formatOutcome,
+  REQUEST_OUTCOMES,
+} from '../../src/server/proxy/request-outcome.ts'
 import { useApp, useDocument } from '../app.ts'
 import { Select, parseOption } from '../parts/select.tsx'
 import { pluralize, formatCount } from '../parts/quantities.ts'
@@ -33,13 +38,23 @@ const METHODS = {
   OPTIONS: 'OPTIONS',
 } as const
 
-const FILTERS = ['endpoint', 'tenant', 'status', 'method'] as const
+const OUTCOMES: Readonly<Record<string, string>> = {
+  '': 'Any outcome',
+  [FAILURE_OUTCOMES.join(',')]: 'Any failure',
+  ...Object.fromEntries(REQUEST_OUTCOMES.map((outcome) => [outcome, formatOutcome(outcome)])),
+}
 
-/** A live view of completed requests across the cluster. */
+const FILTERS = ['endpoint', 'tenant', 'outcome', 'status', 'method'] as const
+
+/** Recent and live requests across the cluster. */
 export function RequestsPage(): JSX.Element {
   const { api, router } = useApp()
   const { query } = router.route.value
   const endpoint = query.get('endpoint') ?? ''
+  const tenant = query.get('tenant') ?? ''
+  const outcome = query.get('outcome') ?? ''
+  // A link may name any combination of outcomes.
+  const outcomeText = OUTCOMES[outcome] ?? outcome.replaceAll('_', ' ').replaceAll(',', ', ')
   const requestLog = useMemo(() => new RequestLog(api), [api])
   const filter = new URLSearchParams(
     FILTERS.flatMap((name) => {
@@ -64,6 +79,12 @@ export function RequestsPage(): JSX.Element {
           onSearch={(text) => router.setQuery({ endpoint: text })}
         />
         <Select
+          label="Outcome"
+          value={outcome}
+          options={{ ...OUTCOMES, [outcome]: outcomeText }}
+          onChange={(value) => router.setQuery({ outcome: value })}
+        />
+        <Select
           label="Status"
           value={parseOption(STATUSES, query.get('status'), '')}
           options={STATUSES}
@@ -81,11 +102,22 @@ export function RequestsPage(): JSX.Element {
         <button type="button" disabled={requestLog.requests.value.length === 0} onClick={save}>
           Save as HAR
         </button>
-        {endpoint !== '' && (
-          <CaptureLink endpoint={{ id: endpoint, tenantId: query.get('tenant') ?? '' }} />
-        )}
+        {endpoint !== '' && <CaptureLink endpoint={{ id: endpoint, tenantId: tenant }} />}
         <span class="label count">{pluralize(requestLog.requests.value.length, 'request')}</span>
       </header>
+      <p class="label">
+        A sample of the last 15 minutes, so counts on other pages can be higher. New requests appear
+        when they complete, and connections when they close.
+        {tenant !== '' && (
+          <>
+            {' '}
+            Only tenant {tenant} is shown.{' '}
+            <button type="button" class="link" onClick={() => router.setQuery({ tenant: '' })}>
+              Show all tenants
+            </button>
+          </>
+        )}
+      </p>
       <ErrorNotice failure={requestLog.failure.value} />
       <MissingNodes nodes={requestLog.missingNodes.value} />
       {endpoint === '' && <CaptureList />}
@@ -110,12 +142,10 @@ function RequestRows({ requestLog }: { readonly requestLog: RequestLog }): JSX.E
   }
   const requests = requestLog.requests.value
   if (requests.length === 0) {
-    if (requestLog.failure.value !== undefined) return null
+    if (requestLog.failure.value !== undefined || !requestLog.isLoaded.value) return null
     return (
       <EmptyState title={requestLog.isPaused.value ? 'Paused.' : 'Waiting for the next request.'}>
-        <p>
-          Requests appear here when they complete. For earlier ones, see the nodes’ access logs.
-        </p>
+        <p>The sample has no matching requests. For a full record, see the nodes’ access logs.</p>
       </EmptyState>
     )
   }

@@ -57,6 +57,8 @@ interface RequestLineProps {
   readonly hidesEndpoint?: boolean
   /** The request path, including the query string. */
   readonly target: string
+  /** Shown instead of the status code. */
+  readonly statusText?: string
   /** Extra content shown below the request path. */
   readonly notes: ComponentChildren
   /** The cells for the table's `extraColumns`. */
@@ -83,7 +85,7 @@ export function RequestLine(props: RequestLineProps): JSX.Element {
           {notes}
         </td>
         <td data-title="Status" class={status >= 500 ? 'status error' : 'status'}>
-          {status}
+          {props.statusText ?? status}
         </td>
         <td data-title="Duration" class="number">
           {formatLatency(request.duration_ms)}

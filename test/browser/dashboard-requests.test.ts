@@ -36,7 +36,6 @@ test('completed requests appear live with secrets redacted, and can be saved as 
       },
     })
   }
-  /** Nodes gather requests for a page from the moment on at which it asks. */
   const isSeen = async (path: string): Promise<boolean> => {
     await ask(path)
     return (await page.getByText(`GET ${path}`, { exact: true }).count()) > 0

@@ -1,3 +1,4 @@
+import { flag } from '../../config/schema/number-fields.ts'
 import { section } from '../../config/schema/section.ts'
 import { AdminClient } from '../../sdk/admin/admin-port.ts'
 import { EventParser } from '../../sdk/admin/event-parser.ts'
@@ -5,6 +6,8 @@ import type {
   RequestDocument,
   RequestsDocument,
 } from '../../server/features/inspector/request-operations.ts'
+import { formatStatus } from '../../server/proxy/request-status.ts'
+import { formatOutcome, REQUEST_OUTCOMES } from '../../server/proxy/request-outcome.ts'
 import { customCommand, type ApiInvocation } from '../api/api-command.ts'
 import { formatClock } from '../api/api-output.ts'
 import { omitEmpty } from '../api/api-session.ts'
@@ -17,6 +20,8 @@ const requestFlags = section({
   tenant: tenantFilter,
   method: filter('Filter by HTTP method.'),
   status: filter('Filter by status or status class, such as 404 or 5xx.'),
+  outcome: filter(`Filter by outcomes, separated by commas: ${REQUEST_OUTCOMES.join(', ')}.`),
+  recent: flag({ help: 'First show a sample of the requests of the last 15 minutes.' }),
 })
 
 export const COMMANDS: readonly Command[] = customCommand({
@@ -24,27 +29,26 @@ export const COMMANDS: readonly Command[] = customCommand({
   arguments: '[<endpoint>]',
   summary: 'Show requests as they complete',
   description: 'Shows up to 50 requests per second, one per line in JSON.',
-  examples: ['', 'orders --status 5xx'],
+  examples: ['', 'orders --status 5xx', 'orders --recent --outcome denied'],
   flags: requestFlags,
   routes: ['GET /requests'],
   async run(invocation) {
     const { api, output } = invocation
     // An ordinary call first, whose errors explain a wrong URL or token.
     await api.call('GET /cluster')
-    await output.stream(
-      readRequests(invocation),
-      ({ time, status, method, path, reason, ...request }) => {
-        const fields = [
-          status,
-          request.endpoint_id,
-          request.tenant_id && `(tenant ${request.tenant_id})`,
-          `${method} ${path}`,
-          `${Math.round(request.duration_ms)}ms`,
-          reason,
-        ]
-        output.line(formatClock(time), fields.filter(Boolean).join('  '))
-      },
-    )
+    await output.stream(readRequests(invocation), (request) => {
+      const { time, method, path, outcome, reason } = request
+      const fields = [
+        formatStatus(request),
+        request.endpoint_id,
+        request.tenant_id && `(tenant ${request.tenant_id})`,
+        `${method} ${path}`,
+        `${Math.round(request.duration_ms)}ms`,
+        outcome && formatOutcome(outcome),
+        reason,
+      ]
+      output.line(formatClock(time), fields.filter(Boolean).join('  '))
+    })
   },
 })
 

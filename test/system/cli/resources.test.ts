@@ -58,11 +58,11 @@ test('a dead service shows in the summary, the lists and the live requests', asy
 
   let [printed, closeOutput] = ['', undefined]
   const outputClosed = new Promise((resolve) => (closeOutput = resolve))
-  const watching = run(`request watch ${NAME}`, {
+  const watching = run(`request watch ${NAME} --recent --outcome denied,service_unreachable`, {
     outputClosed,
     print: (text) => (printed += text),
   })
-  await expect.poll(async () => request().then(() => printed)).toMatch(/502 +customer.*GET \/cart/)
+  await expect.poll(() => printed).toMatch(/502 +customer.*GET \/cart.*service unreachable/)
   closeOutput()
   expect((await watching).code).toBe(0)
 })

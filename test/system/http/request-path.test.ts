@@ -82,8 +82,12 @@ test('a plain GET runs the files that ARCHITECTURE.md lists, and no code of a di
   const files = listedFiles()
   expect(files).not.toEqual([])
   expect(entered).toEqual(expect.arrayContaining(files))
-  // Only usage and traffic statistics are on by default.
+  // Only usage, traffic statistics and the request sample are on by default.
   expect(
-    entered.filter((file) => /^src\/server\/features\/(?!usage\/|traffic\/)/.test(file)),
+    entered.filter(
+      (file) =>
+        /^src\/server\/features\/(?!usage\/|traffic\/)/.test(file) &&
+        !/inspector\/(request-tap|request-sample|recent-requests)/.test(file),
+    ),
   ).toEqual([])
 })

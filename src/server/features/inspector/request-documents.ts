@@ -1,6 +1,7 @@
 import { HeaderLogFilter, withoutQuery } from '../../../log/header-log-filter.ts'
 import type { RequestDocument } from './request-operations.ts'
 import { methodLabel } from '../../edge/edge-request.ts'
+import { classifyOutcome } from '../../proxy/request-outcome.ts'
 import type { Outcome } from '../../routing/client-exchange.ts'
 
 /** Formats requests for the admin API, without query strings or credentials. */
@@ -27,6 +28,7 @@ export class RequestDocumentBuilder {
       path: withoutQuery(request.target),
       protocol: request.protocol,
       status: outcome.status,
+      outcome: classifyOutcome(outcome),
       duration_ms: Math.round(durationMs * 10) / 10,
       request_bytes: outcome.requestBytes,
       response_bytes: outcome.responseBytes,

@@ -1,23 +1,34 @@
 import { randomUUID } from 'node:crypto'
+import type { ErrorCause } from '../../../net/http/local-reply.ts'
 import { shapeValidator } from '../../../std/shape.ts'
 import type { EventStream } from '../../admin/api/event-stream.ts'
+import { classifyOutcome } from '../../proxy/request-outcome.ts'
 import { defineCall, createCallHandler } from '../../rpc/call.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
+import { compareByTime, selectRecent } from './recent-requests.ts'
 import {
+  type RequestDocument,
   type RequestFilter,
   type RequestsDocument,
   type RequestStreamer,
+  type WatchQuery,
   REQUEST_OPERATIONS,
 } from './request-operations.ts'
 import { gather, reachableIds } from '../../rpc/gather.ts'
-import { STREAMED_REQUESTS_PER_SECOND_MAX, RequestTap, type RequestBatch } from './request-tap.ts'
+import {
+  matchesFilter,
+  STREAMED_REQUESTS_PER_SECOND_MAX,
+  RequestTap,
+  type RequestBatch,
+} from './request-tap.ts'
 
-const parseQuery = shapeValidator({ viewerId: 'text', filter: 'object' })
+const parseQuery = shapeValidator({ viewerId: 'text', filter: 'object', recent: 'boolean?' })
 const parseFilter = shapeValidator({
   endpoint: 'text?',
   tenant: 'text?',
   method: 'text?',
   status: 'text?',
+  outcome: 'list?',
 })
 
 const REQUESTS_CALL = defineCall<RequestQuery, RequestBatch>({
@@ -34,41 +45,56 @@ const REQUESTS_CALL = defineCall<RequestQuery, RequestBatch>({
 
 /** How often to poll the nodes for new requests. */
 const POLL_INTERVAL_MS = 1_000
+const PRUNE_INTERVAL_MS = 60_000
 
 /** The RPC payload: the ID of the client that is watching requests, and its filter. */
 interface RequestQuery {
   readonly viewerId: string
   readonly filter: RequestFilter
+  /** Set only in the poll that registers the viewer, so that no request is sent twice. */
+  readonly recent?: boolean | undefined
 }
 
 /** Streams the completed requests of all nodes by polling each node for new ones. */
 class RequestFeed implements RequestStreamer {
   readonly handlers = [
-    createCallHandler(REQUESTS_CALL, ({ viewerId, filter }) =>
-      this.watcher.take(viewerId, filter, performance.now()),
-    ),
+    createCallHandler(REQUESTS_CALL, ({ viewerId, filter, recent }) => ({
+      ...this.watcher.take(viewerId, filter, performance.now()),
+      ...(recent === true && { recent: this.watcher.listRecent(filter, performance.now()) }),
+    })),
   ]
   /** Buffers this process's completed requests until they are polled. */
   readonly watcher: RequestTap
   private readonly node: NodeServices
+  private readonly pruneTimer: NodeJS.Timeout
 
   constructor(node: NodeServices) {
     this.node = node
-    this.watcher = new RequestTap(node.nodeId)
+    this.watcher = new RequestTap(node.nodeId, node.table)
+    this.pruneTimer = setInterval(() => this.watcher.prune(performance.now()), PRUNE_INTERVAL_MS)
+    this.pruneTimer.unref()
   }
 
-  watch(filter: RequestFilter, events: EventStream<RequestsDocument>): void {
+  close(): void {
+    clearInterval(this.pruneTimer)
+  }
+
+  watch(
+    { recent: wantsRecent, ...filter }: WatchQuery,
+    events: EventStream<RequestsDocument>,
+  ): void {
     const query = { viewerId: randomUUID(), filter }
     let isPolling = false
-    const poll = async (): Promise<void> => {
+    const poll = async (recent = false): Promise<void> => {
       if (isPolling) return
       isPolling = true
-      const batch = await this.fetchBatch(query)
+      const batch = await this.fetchBatch({ ...query, recent })
       isPolling = false
       const { requests, skipped, missing_nodes: missingNodes } = batch
-      if (requests.length + skipped + missingNodes.length > 0) events.send({ data: batch })
+      if (recent || requests.length + skipped + missingNodes.length > 0)
+        events.send({ data: batch })
     }
-    void poll()
+    void poll(wantsRecent)
     const timer = setInterval(() => void poll(), POLL_INTERVAL_MS)
     events.onClose(() => clearInterval(timer))
   }
@@ -81,10 +107,14 @@ class RequestFeed implements RequestStreamer {
       REQUESTS_CALL,
       query,
     )
-    const { requests: mergedRequests, skipped } = mergeBatches(results)
-    const requests = mergedRequests.toSorted((a, b) => (a.time < b.time ? -1 : 1))
+    const { requests: mergedRequests, skipped, recent } = mergeBatches(results)
+    // Nodes up to 0.4.0 neither report the outcome nor filter by it.
+    const requests = mergedRequests
+      .map(withOutcome)
+      .filter((request) => matchesFilter(query.filter, request))
+      .toSorted(compareByTime)
     return {
-      requests: requests.slice(0, STREAMED_REQUESTS_PER_SECOND_MAX),
+      requests: [...recent, ...requests.slice(0, STREAMED_REQUESTS_PER_SECOND_MAX)],
       skipped: skipped + Math.max(0, requests.length - STREAMED_REQUESTS_PER_SECOND_MAX),
       missing_nodes: missingNodes,
     }
@@ -96,8 +126,14 @@ export const requestFeed = defineFeature({
   build: (node) => new RequestFeed(node),
 })
 
-function mergeBatches(batches: readonly RequestBatch[]): RequestBatch {
+function withOutcome(request: RequestDocument): RequestDocument {
+  const cause = request.cause as ErrorCause | undefined
+  return { ...request, outcome: request.outcome ?? classifyOutcome({ ...request, cause }) }
+}
+
+function mergeBatches(batches: readonly RequestBatch[]): Required<RequestBatch> {
   return {
+    recent: selectRecent(batches.flatMap(({ recent = [] }) => recent)),
     requests: batches.flatMap(({ requests }) => requests),
     skipped: batches.reduce((sum, { skipped }) => sum + skipped, 0),
   }

@@ -2,6 +2,7 @@ import type { EventStream } from '../../admin/api/event-stream.ts'
 import { missingNodeSchema } from '../../admin/api/property-schemas.ts'
 import { eventOperation } from '../../admin/api/operation.ts'
 import {
+  flag,
   integer,
   list,
   mayBeEmpty,
@@ -9,10 +10,12 @@ import {
   object,
   optional,
   dictionary,
+  stringEnum,
   text,
   time,
   type InferValue,
 } from '../../admin/api/schema.ts'
+import { REQUEST_OUTCOMES } from '../../proxy/request-outcome.ts'
 
 const headers = dictionary(
   'A subset of the headers. Values that contain credentials are never shown.',
@@ -29,8 +32,12 @@ export const requestProperties = {
   method: text('The HTTP method.'),
   host: text('The `Host` header.'),
   path: text('The request path. The query string is omitted because it may contain secrets.'),
-  protocol: text('`HTTP/1.1` or `HTTP/2.0`.'),
-  status: integer('The response status, or 499 if the client disconnected first.'),
+  protocol: text('`HTTP/1.0`, `HTTP/1.1`, `HTTP/2.0`, `TCP` or `TLS`.'),
+  status: integer(
+    'The response status, or 499 if the client disconnected first. An established TCP or ' +
+      'TLS connection has 101.',
+  ),
+  outcome: optional(stringEnum('How the request ended.', REQUEST_OUTCOMES)),
   duration_ms: number('The request duration, in milliseconds.'),
   request_bytes: integer('The size of the request body, in bytes.'),
   response_bytes: integer('The size of the response body, in bytes.'),
@@ -74,11 +81,17 @@ export interface RequestFilter {
   readonly tenant?: string | undefined
   readonly method?: string | undefined
   readonly status?: string | undefined
+  readonly outcome?: readonly string[] | undefined
+}
+
+export interface WatchQuery extends RequestFilter {
+  /** Whether to send the sample of recent requests first. */
+  readonly recent?: boolean | undefined
 }
 
 export interface RequestStreamer {
   /** Sends requests as they complete, until the stream closes. */
-  watch(filter: RequestFilter, events: EventStream<RequestsDocument>): void
+  watch(query: WatchQuery, events: EventStream<RequestsDocument>): void
 }
 
 const watchRequests = eventOperation({
@@ -88,8 +101,8 @@ const watchRequests = eventOperation({
   scope: 'local',
   summary: 'Streams the requests of all nodes as they complete.',
   description:
-    'Sends up to 50 requests per second, without bodies. Nodes collect requests only while a ' +
-    'client is watching.',
+    'Sends up to 50 requests per second, without bodies. Each process also keeps a sample of ' +
+    'the last 15 minutes: up to 20 requests per endpoint and outcome, with long values truncated.',
   query: {
     endpoint: optional(mayBeEmpty(text('Only requests for this endpoint.'))),
     tenant: optional(mayBeEmpty(text('Only requests for endpoints of this tenant.'))),
@@ -99,6 +112,15 @@ const watchRequests = eventOperation({
         text('Only responses with this status or status class, such as `404` or `5xx`.', {
           pattern: '^[1-5](\\d\\d|xx)$',
         }),
+      ),
+    ),
+    outcome: optional(
+      mayBeEmpty(list('Only requests with these outcomes.', stringEnum('', REQUEST_OUTCOMES))),
+    ),
+    recent: optional(
+      flag(
+        'Whether the first event holds up to 200 sampled requests from the last 15 minutes. ' +
+          'It is sent even if empty. Nodes up to 0.4.0 keep no sample.',
       ),
     ),
   },

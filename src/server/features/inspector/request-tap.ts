@@ -1,9 +1,12 @@
+import type { ClusterTable } from '../../../cluster/cluster-table.ts'
 import { BoundedMap } from '../../../std/bounded-map.ts'
 import type { RequestDocument, RequestFilter } from './request-operations.ts'
 import type { RequestUsage, RequestWatcher } from '../../proxy/request-telemetry.ts'
 import { methodLabel } from '../../edge/edge-request.ts'
 import type { Outcome } from '../../routing/client-exchange.ts'
 import { WindowCounter } from '../../../std/window-counter.ts'
+import { classifyOutcome } from '../../proxy/request-outcome.ts'
+import { getRequestedKey, RecentRequests, selectRecent } from './recent-requests.ts'
 import { RequestDocumentBuilder } from './request-documents.ts'
 
 /**
@@ -30,6 +33,7 @@ const SHOWN_HEADERS = [
   'retry-after',
   'server',
   'transfer-encoding',
+  'upgrade',
   'user-agent',
 ]
 
@@ -37,6 +41,8 @@ const SHOWN_HEADERS = [
 export interface RequestBatch {
   readonly requests: readonly RequestDocument[]
   readonly skipped: number
+  /** The sample of earlier requests, if it was asked for. Nodes up to 0.4.0 omit it. */
+  readonly recent?: readonly RequestDocument[]
 }
 
 interface Viewer {
@@ -48,15 +54,17 @@ interface Viewer {
 }
 
 /**
- * Buffers this process's completed requests for clients of the live request stream (viewers). With
- * no viewers, the overhead is one comparison per request.
+ * Buffers this process's completed requests for clients of the live request stream (viewers), and
+ * samples them for viewers that connect later.
  */
 export class RequestTap implements RequestWatcher {
   private readonly viewers = new BoundedMap<string, Viewer>(VIEWERS_MAX)
   private readonly documentBuilder: RequestDocumentBuilder
-  isActive = false
+  private readonly recent: RecentRequests
+  readonly isActive = true
 
-  constructor(nodeId: string) {
+  constructor(nodeId: string, table: ClusterTable) {
+    this.recent = new RecentRequests(table)
     this.documentBuilder = new RequestDocumentBuilder(nodeId, SHOWN_HEADERS)
   }
 
@@ -75,7 +83,6 @@ export class RequestTap implements RequestWatcher {
         rateCounter: new WindowCounter(),
         ...emptyBatch,
       })
-      this.isActive = true
       return emptyBatch
     }
     const { requests, skipped } = viewer
@@ -85,32 +92,68 @@ export class RequestTap implements RequestWatcher {
     return { requests, skipped }
   }
 
-  finished(outcome: Outcome, { durationMs }: RequestUsage, nowMs: number): void {
+  listRecent(filter: RequestFilter, nowMs: number): RequestDocument[] {
+    return selectRecent(this.recent.list(nowMs).filter((request) => matchesFilter(filter, request)))
+  }
+
+  /** Drops expired samples and idle viewers. */
+  prune(nowMs: number): void {
+    this.recent.prune(nowMs)
+    this.evictIdleViewers(nowMs)
+  }
+
+  finished(outcome: Outcome, usage: RequestUsage, nowMs: number): void {
+    const routeKey = getRequestedKey(outcome)
+    const sample = this.recent.getSample(routeKey, classifyOutcome(outcome), outcome.attempts)
+    const streamed = this.viewers.size > 0 ? this.stream(outcome, usage, nowMs) : undefined
+    if (!sample.admit(routeKey, nowMs)) return
+    sample.add(routeKey, streamed ?? this.documentBuilder.build(outcome, usage.durationMs), nowMs)
+  }
+
+  /** Buffers a request for the viewers that want it. Returns its document if one was built. */
+  private stream(
+    outcome: Outcome,
+    { durationMs }: RequestUsage,
+    nowMs: number,
+  ): RequestDocument | undefined {
     this.evictIdleViewers(nowMs)
     // Round down to whole seconds, so that the rate limit windows of all viewers are aligned.
     const secondStartMs = Math.floor(nowMs / 1_000) * 1_000
+    const { request, status } = outcome
+    const fields = {
+      endpoint_id: request.endpointId,
+      tenant_id: request.tenantId,
+      method: methodLabel(request),
+      status,
+      outcome: classifyOutcome(outcome),
+    }
     let document: RequestDocument | undefined
     for (const viewer of this.viewers.values()) {
-      if (!matches(viewer.filter, outcome)) continue
+      if (!matchesFilter(viewer.filter, fields)) continue
       if (viewer.rateCounter.add(secondStartMs) > STREAMED_REQUESTS_PER_SECOND_MAX)
         viewer.skipped += 1
       else viewer.requests.push((document ??= this.documentBuilder.build(outcome, durationMs)))
     }
+    return document
   }
 
   private evictIdleViewers(nowMs: number): void {
     for (const [id, { lastPollAtMs }] of this.viewers) {
       if (nowMs - lastPollAtMs > VIEWER_TIMEOUT_MS) this.viewers.delete(id)
     }
-    this.isActive = this.viewers.size > 0
   }
 }
 
-function matches(filter: RequestFilter, { request, status }: Outcome): boolean {
+export function matchesFilter(
+  filter: RequestFilter,
+  request: Pick<RequestDocument, 'endpoint_id' | 'tenant_id' | 'method' | 'status' | 'outcome'>,
+): boolean {
+  const { status, outcome = '' } = request
   return (
-    (filter.endpoint === undefined || request.endpointId === filter.endpoint) &&
-    (filter.tenant === undefined || (request.tenantId ?? '') === filter.tenant) &&
-    (filter.method === undefined || methodLabel(request) === filter.method) &&
+    (filter.endpoint === undefined || request.endpoint_id === filter.endpoint) &&
+    (filter.tenant === undefined || (request.tenant_id ?? '') === filter.tenant) &&
+    (filter.method === undefined || request.method === filter.method) &&
+    (!filter.outcome?.length || filter.outcome.includes(outcome)) &&
     (filter.status === undefined || matchesStatus(status, filter.status))
   )
 }

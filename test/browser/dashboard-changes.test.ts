@@ -1,0 +1,57 @@
+import { expect, test } from 'vitest'
+import { whyNoChromium } from '../support/browser.ts'
+import { openDashboard } from '../support/dashboard-page.ts'
+import { enrollAt, makeJoinKey, startEnrollingNode } from '../support/enrollment.ts'
+import { send } from '../support/http-client.ts'
+import { skipTestsIf } from '../support/skip-tests-if.ts'
+
+skipTestsIf(whyNoChromium())
+
+const HTML = '<img/src=x>'
+
+test('earlier changes, and the requests that they denied, are listed as text', async () => {
+  const node = await startEnrollingNode()
+  for (const endpoint of ['wiki', 'shop']) {
+    await node.api.get('putAccessRule', {
+      params: { name: 'closed' },
+      body: { endpoint, allow: [] },
+    })
+  }
+  await node.api.get('blockEndpoint', { params: { id: 'old' }, body: { reason: HTML } })
+  const joinKey = await makeJoinKey(node, { approve: true })
+  await expect(enrollAt(node.url, 'pump-1', joinKey)()).rejects.toThrow('approv')
+  const request = async (endpoint, path) =>
+    send(node.addresses.proxy, { path, headers: { 'x-piko-endpoint': endpoint } })
+  await request('shop', `/${HTML}`)
+  await request('other', '/')
+
+  const url = `http://127.0.0.1:${node.addresses.admin.port}/ui/`
+  const dashboard = await openDashboard(`${url}#/changes`)
+  const { page, faults } = dashboard
+  const checkPage = async () => {
+    await page.getByText(HTML).waitFor()
+    expect(await page.locator('main img').count()).toBe(0)
+    expect(await dashboard.findAccessibilityFaults()).toEqual([])
+  }
+  await checkPage()
+  expect(await page.locator('main').innerText()).toMatch(
+    /Local user changed rule closed[^]*endpoint\s+wiki\s+shop[^]*created rule closed/,
+  )
+
+  await page.goto(`${url}#/requests?outcome=denied,rate_limited`)
+  await page.getByText('denied: ').waitFor()
+  await checkPage()
+  // Resuming fetches the sample again, which must not repeat rows.
+  await page.getByRole('button', { name: 'Pause' }).click()
+  await request('shop', '/paused')
+  await page.getByRole('button', { name: 'Resume' }).click()
+  await page.getByText('GET /paused').waitFor()
+  expect(await page.locator('tbody tr').count()).toBe(2)
+  await page.getByLabel('Outcome').selectOption('Any failure')
+  await page.getByText('no agent: ').waitFor()
+
+  await page.goto(url)
+  await page.locator('.state.warning', { hasText: 'pump-1 asked for approval' }).waitFor()
+  await page.getByRole('link', { name: 'blocked endpoint old' }).waitFor()
+  expect(faults).toEqual([])
+})
