@@ -1,3 +1,4 @@
+import { Agent } from 'node:http'
 import { expect, onTestFinished } from 'vitest'
 import { ApiClient } from './api-client.ts'
 import { send } from './http-client.ts'
@@ -46,9 +47,12 @@ export async function sendOutcomeMix(
     await api.get('getEndpoint', { params, query: { wait: 'online' } })
     return agent
   }
+  // One connection stays on one worker, and each worker has its own rate limiter.
+  const client = new Agent({ keepAlive: true, maxSockets: 1 })
+  onTestFinished(() => client.destroy())
   const request = async (path, status, count = 1) => {
     for (let i = 0; i < count; i++)
-      expect((await send(edge.addresses.proxy, { path })).status, path).toBe(status)
+      expect((await send(edge.addresses.proxy, { path, agent: client })).status).toBe(status)
   }
 
   const agent = await connect()

@@ -102,8 +102,8 @@ export class TrafficHistory {
 function toCounts(row: readonly (number | undefined)[]): Required<Omit<StepReport, 'step'>> {
   const toNamedCounts = (names: readonly string[], column: number): Record<string, number> => {
     const counts: Record<string, number> = {}
-    for (const name of names) {
-      const count = row[column++]
+    for (const [i, name] of names.entries()) {
+      const count = row[column + i]
       if (count !== undefined) counts[name] = count
     }
     return counts

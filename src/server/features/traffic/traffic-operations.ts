@@ -15,7 +15,8 @@ import {
   type InferValue,
 } from '../../admin/api/schema.ts'
 import { REQUEST_OUTCOMES } from '../../proxy/request-outcome.ts'
-import { WINDOW_MINUTES_MAX } from './traffic-points.ts'
+
+export const WINDOW_MINUTES_MAX = 15
 
 const outcomeSchema = stringEnum('How the request ended.', REQUEST_OUTCOMES)
 

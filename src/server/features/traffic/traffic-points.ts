@@ -2,11 +2,10 @@ import type { RouteKey } from '../../../cluster/route-key.ts'
 import { LATENCY_BUCKETS } from '../../../metrics/histogram.ts'
 import { ERROR_CAUSES } from '../../../net/http/local-reply.ts'
 import { classifyOutcome, type OutcomeCounts } from '../../proxy/request-outcome.ts'
-import type { TrafficPointDocument } from './traffic-operations.ts'
+import { type TrafficPointDocument, WINDOW_MINUTES_MAX } from './traffic-operations.ts'
 
 /** The length of one interval (step). Steps are numbered from the Unix epoch on all nodes. */
 export const STEP_MS = 10_000
-export const WINDOW_MINUTES_MAX = 15
 
 /** How long after its end a step becomes a point. Lets all nodes sample their counters first. */
 const PUBLISH_DELAY_MS = 1_000
