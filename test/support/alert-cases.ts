@@ -30,6 +30,7 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
       [`piko_proxy_requests_total{${OF_NODE}, status="200"}`]: growing(600),
     },
     silent: {
+      [`piko_proxy_errors_total{${OF_NODE}, reason="refused"}`]: growing(600),
       [`piko_proxy_errors_total{${OF_NODE}, reason="client_closed"}`]: growing(600),
       [`piko_proxy_errors_total{${OF_NODE}, reason="timeout"}`]: growing(24),
       [`piko_proxy_requests_total{${OF_NODE}, status="200"}`]: growing(600),
@@ -44,6 +45,7 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
       [`piko_endpoint_requests_total{${OF_NODE}, endpoint="b", status="2xx"}`]: growing(600),
     },
     silent: {
+      [`piko_endpoint_errors_total{${OF_NODE}, endpoint="a", reason="refused"}`]: growing(30),
       [`piko_endpoint_errors_total{${OF_NODE}, endpoint="a", reason="timeout"}`]: growing(30),
       [`piko_endpoint_requests_total{${OF_NODE}, endpoint="a", status="5xx"}`]: growing(60),
       [`piko_endpoint_errors_total{${OF_NODE}, endpoint="other", reason="no_upstreams"}`]:

@@ -25,7 +25,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $value | humanizePercentage }} of requests to endpoint {{ $labels.endpoint }} are failing'
-          description: The endpoint's service is down or too slow, or its agents have lost their tunnels.
+          description: The endpoint's service is unreachable, or it has no agent. Denied and rate-limited requests are not failures.
           runbook_url: docs/manage/runbooks/endpoint-failing.md
 
       - alert: PikoRetriesDenied

@@ -1,14 +1,22 @@
+import { FAILURE_OUTCOMES } from '../../../src/server/proxy/request-outcome.ts'
 import { graphPanel, heatmapPanel, statPanel } from './panels.ts'
 import { buildPikoDashboard } from './piko-dashboard.ts'
 import { quantile, rate, series, sumBy, topTen } from './queries.ts'
 
 const REQUEST_RATE_QUERY = `sum(${rate('piko_proxy_requests_total')})`
 
-/**
- * Label matcher for failed requests. It excludes client disconnects and rejected requests, which
- * aren't failures of Piko or a service.
- */
-const FAILURE_MATCHER = 'reason!~"client_.*|refused"'
+const OUTCOMES_QUERY = rate('piko_proxy_outcomes_total')
+const FAILURE_MATCHER = `outcome=~"${FAILURE_OUTCOMES.join('|')}"`
+
+const OUTCOME_COLORS = {
+  succeeded: 'semi-dark-green',
+  service_error: 'semi-dark-orange',
+  service_unreachable: 'semi-dark-red',
+  no_agent: 'semi-dark-purple',
+  denied: 'semi-dark-blue',
+  rate_limited: 'semi-dark-yellow',
+  cancelled: 'gray',
+}
 
 const LATENCY_QUERY = rate('piko_proxy_request_latency_seconds_bucket')
 
@@ -57,12 +65,11 @@ const SUMMARY_PANELS = [
   statPanel({
     title: 'Failed',
     description:
-      'Percentage of requests that did not get a complete response from a service. Client ' +
-      'disconnects and rejected requests do not count as errors. See "Errors by reason" for ' +
-      'the causes.',
+      'Percentage of requests with the outcome service_error, service_unreachable or no_agent. ' +
+      'Denied, rate-limited and cancelled requests are not failures.',
     unit: 'percentunit',
     queries: {
-      failed: `sum(${rate('piko_proxy_errors_total', FAILURE_MATCHER)}) / ${REQUEST_RATE_QUERY}`,
+      failed: `sum(${rate('piko_proxy_outcomes_total', FAILURE_MATCHER)}) / sum(${OUTCOMES_QUERY})`,
     },
     steps: [['green'], ['yellow', 0.01], ['red', 0.05]],
     noDataText: 'idle',
@@ -101,6 +108,17 @@ const SUMMARY_PANELS = [
 ]
 
 const REQUEST_PANELS = [
+  graphPanel({
+    title: 'Requests by outcome',
+    description:
+      "Completed requests and opened connections. service_error is a service's own 5xx. " +
+      'Only service_error, service_unreachable and no_agent are failures.',
+    unit: 'reqps',
+    queries: { '{{outcome}}': sumBy('outcome', OUTCOMES_QUERY) },
+    isStacked: true,
+    colors: OUTCOME_COLORS,
+    span: 24,
+  }),
   graphPanel({
     title: 'Requests by status',
     description:
@@ -162,9 +180,15 @@ const REQUEST_PANELS = [
 
 const ENDPOINT_MATCHER = 'endpoint=~"$endpoint"'
 
+function topEndpointOutcomes(outcomeMatcher: string): Record<string, string> {
+  const requests = rate('piko_endpoint_outcomes_total', `${ENDPOINT_MATCHER}, ${outcomeMatcher}`)
+  return { '{{endpoint}}: {{outcome}}': topTen(sumBy('endpoint, outcome', requests)) }
+}
+
 const ENDPOINT_PANELS = [
   graphPanel({
     title: 'Busiest endpoints',
+    span: 12,
     description:
       'The ten endpoints with the most requests. Endpoints without per-endpoint metrics are ' +
       'grouped as "other".',
@@ -176,18 +200,24 @@ const ENDPOINT_PANELS = [
     },
   }),
   graphPanel({
-    title: 'Errors by endpoint',
-    description: 'The ten endpoints with the most failed requests, by reason.',
+    title: 'Failures by endpoint',
+    span: 12,
+    description: 'The ten endpoints with the most failed requests, by outcome.',
     unit: 'reqps',
-    queries: {
-      '{{endpoint}}: {{reason}}': topTen(
-        sumBy('endpoint, reason', rate('piko_endpoint_errors_total', ENDPOINT_MATCHER)),
-      ),
-    },
-    noDataText: 'no errors',
+    queries: topEndpointOutcomes(FAILURE_MATCHER),
+    noDataText: 'no failures',
+  }),
+  graphPanel({
+    title: 'Denied and rate limited',
+    span: 12,
+    description: 'The ten endpoints with the most rejected requests. These are not an outage.',
+    unit: 'reqps',
+    queries: topEndpointOutcomes('outcome=~"denied|rate_limited"'),
+    noDataText: 'none rejected',
   }),
   graphPanel({
     title: 'Slowest endpoints',
+    span: 12,
     description: 'The ten endpoints with the highest p99 latency.',
     unit: 's',
     queries: {
@@ -295,7 +325,7 @@ export const overviewDashboard = buildPikoDashboard({
   variables: {
     Job: 'label_values(piko_node_info, job)',
     Instance: 'label_values(piko_node_info{job=~"$job"}, instance)',
-    Endpoint: 'label_values(piko_endpoint_requests_total{job=~"$job"}, endpoint)',
+    Endpoint: 'label_values(piko_endpoint_outcomes_total{job=~"$job"}, endpoint)',
   },
   rows: {
     '': SUMMARY_PANELS,

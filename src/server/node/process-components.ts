@@ -92,6 +92,7 @@ export abstract class ProcessComponents extends RoutingServices implements NodeS
     metrics: this.metrics,
     accessLog: new AccessLog(this.logger.child('proxy.access'), this.config.proxy.accessLog),
     endpointMetricsMax: this.config.proxy.endpointMetrics,
+    isServed: (routeKey) => this.table.getServingNodes(routeKey).length > 0,
   })
   private readonly accessControl = this.buildAccessControl()
   readonly openConnections = new OpenConnections({

@@ -4,7 +4,9 @@ import type { Family } from '../../metrics/family.ts'
 import { type Histogram, LATENCY_BUCKETS } from '../../metrics/histogram.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
 import { ERROR_CAUSES, type ErrorCause } from '../../net/http/local-reply.ts'
+import type { Outcome } from '../routing/client-exchange.ts'
 import { displayName } from '../tenants/route-key.ts'
+import { REQUEST_OUTCOMES, type RequestOutcome } from './request-outcome.ts'
 
 /** The label shared by all endpoints that have no time series of their own. */
 const OTHER_LABEL = 'other'
@@ -43,6 +45,7 @@ export interface EndpointRequest {
 interface MetricFamilies {
   readonly requests: Family<Counter>
   readonly errors: Family<Counter>
+  readonly outcomes: Family<Counter>
   readonly latency: Family<Histogram>
 }
 
@@ -56,13 +59,15 @@ interface MetricFamilies {
 export class EndpointMetrics {
   private readonly families: MetricFamilies
   private readonly slotsMax: number
+  private readonly isServed: (routeKey: RouteKey) => boolean
   private readonly slots = new Map<RouteKey, EndpointSeries>()
   private readonly overflowSeries: EndpointSeries
   /** Request counts since the last ranking, for endpoints that are not tracked individually. */
   private readonly candidates = new Map<RouteKey, number>()
   private lastRankedAtMs = 0
 
-  constructor(metrics: Metrics, slotsMax: number) {
+  constructor(metrics: Metrics, slotsMax: number, isServed: (routeKey: RouteKey) => boolean) {
+    this.isServed = isServed
     this.slotsMax = slotsMax
     this.families = {
       requests: metrics.counterFamily(
@@ -76,6 +81,11 @@ export class EndpointMetrics {
           'for the busiest endpoints.',
         ['endpoint', 'reason'],
       ),
+      outcomes: metrics.counterFamily(
+        'piko_endpoint_outcomes_total',
+        'Completed requests and opened connections of the busiest endpoints, by outcome.',
+        ['endpoint', 'outcome'],
+      ),
       latency: metrics.histogramFamily(
         'piko_endpoint_request_latency_seconds',
         'Request latency of the busiest endpoints, up to the last byte of the response.',
@@ -88,6 +98,24 @@ export class EndpointMetrics {
   record(request: EndpointRequest, nowMs: number): void {
     if (this.slotsMax === 0) return
     this.getSeries(request, nowMs).count(request)
+  }
+
+  /**
+   * An endpoint whose requests are all rejected gets a free slot if it has an agent. Outcomes do
+   * not affect the ranking, so unauthenticated clients cannot evict another endpoint.
+   */
+  recordOutcome(result: Outcome, outcome: RequestOutcome): void {
+    if (this.slotsMax === 0) return
+    const routeKey = result.routeKey ?? result.request.rejectedRouteKey
+    let series = this.overflowSeries
+    if (routeKey !== undefined) series = this.slots.get(routeKey) ?? this.claimFreeSlot(routeKey)
+    series.countOutcome(outcome)
+  }
+
+  private claimFreeSlot(routeKey: RouteKey): EndpointSeries {
+    const isEligible =
+      this.slots.size < this.slotsMax && routeKey !== OTHER_LABEL && this.isServed(routeKey)
+    return isEligible ? this.assignSlot(routeKey) : this.overflowSeries
   }
 
   private getSeries({ routeKey, hadUpstream }: EndpointRequest, nowMs: number): EndpointSeries {
@@ -145,6 +173,7 @@ class EndpointSeries {
   private readonly latency: Histogram
   /** Request counters, indexed by the first digit of the status code. */
   private readonly requests: (Counter | undefined)[] = []
+  private readonly outcomes: Partial<Record<RequestOutcome, Counter>> = {}
   /** An exponentially decayed request count. */
   recentRequests = 0
 
@@ -166,10 +195,19 @@ class EndpointSeries {
     if (cause !== undefined) this.families.errors.withLabels(this.label, cause).inc()
   }
 
+  countOutcome(outcome: RequestOutcome): void {
+    const counter = (this.outcomes[outcome] ??= this.families.outcomes.withLabels(
+      this.label,
+      outcome,
+    ))
+    counter.inc()
+  }
+
   remove(): void {
-    const { requests, errors, latency } = this.families
+    const { requests, errors, outcomes, latency } = this.families
     latency.remove(this.label)
     for (const status of STATUS_CLASSES) requests.remove(this.label, status)
+    for (const outcome of REQUEST_OUTCOMES) outcomes.remove(this.label, outcome)
     for (const cause of ERROR_CAUSES) errors.remove(this.label, cause)
   }
 }

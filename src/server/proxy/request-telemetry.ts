@@ -1,4 +1,5 @@
 import { requestHeadBytes } from '../../http/headers.ts'
+import type { RouteKey } from '../../cluster/route-key.ts'
 import type { AccessLog, AccessLogOptions } from '../../log/access-log.ts'
 import type { Counter } from '../../metrics/counter.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
@@ -8,6 +9,7 @@ import { ERROR_CAUSES, type ErrorCause } from '../../net/http/local-reply.ts'
 import { callerName, methodLabel } from '../edge/edge-request.ts'
 import type { BodyObserver, RequestObserver, Outcome } from '../routing/client-exchange.ts'
 import { EndpointMetrics } from './endpoint-metrics.ts'
+import { classifyOutcome, REQUEST_OUTCOMES, type RequestOutcome } from './request-outcome.ts'
 
 /** A request's byte counts and duration so far, as reported in the access log. */
 export interface RequestUsage {
@@ -37,18 +39,21 @@ export interface RequestTelemetryOptions {
   readonly accessLog: AccessLog
   /** The number of endpoints that get their own metrics. */
   readonly endpointMetricsMax: number
+  /** Whether any node has an upstream for the endpoint. */
+  readonly isServed: (routeKey: RouteKey) => boolean
 }
 
 /** Records request metrics, writes the access log, and notifies the watchers. */
 export class RequestTelemetry implements RequestObserver {
   private readonly counters: RequestCounters
   private readonly errorCounters: ReadonlyMap<ErrorCause, Counter>
+  private readonly outcomeCounters: ReadonlyMap<RequestOutcome, Counter>
   private readonly protocolCounters: Readonly<Record<ClientProtocol, Counter>>
   private readonly endpointMetrics: EndpointMetrics
   private readonly accessLog: AccessLog
   private readonly watchers: RequestWatcher[] = []
 
-  constructor({ metrics, accessLog, endpointMetricsMax }: RequestTelemetryOptions) {
+  constructor({ metrics, accessLog, endpointMetricsMax, isServed }: RequestTelemetryOptions) {
     this.counters = new RequestMetrics(metrics, 'piko_proxy').scope()
     const errors = metrics.counterFamily(
       'piko_proxy_errors_total',
@@ -57,6 +62,14 @@ export class RequestTelemetry implements RequestObserver {
     )
     // Initialize every series to 0, so that the first error shows up as an increase.
     this.errorCounters = new Map(ERROR_CAUSES.map((cause) => [cause, errors.withLabels(cause)]))
+    const outcomes = metrics.counterFamily(
+      'piko_proxy_outcomes_total',
+      'Completed requests and opened connections, by outcome.',
+      ['outcome'],
+    )
+    this.outcomeCounters = new Map(
+      REQUEST_OUTCOMES.map((name) => [name, outcomes.withLabels(name)]),
+    )
     const protocolFamily = metrics.counterFamily(
       'piko_proxy_protocol_requests_total',
       'Total requests, by client protocol.',
@@ -69,7 +82,7 @@ export class RequestTelemetry implements RequestObserver {
       TLS: protocolFamily.withLabels('TLS'),
       TCP: protocolFamily.withLabels('TCP'),
     }
-    this.endpointMetrics = new EndpointMetrics(metrics, endpointMetricsMax)
+    this.endpointMetrics = new EndpointMetrics(metrics, endpointMetricsMax, isServed)
     this.accessLog = accessLog
   }
 
@@ -89,9 +102,11 @@ export class RequestTelemetry implements RequestObserver {
   }
 
   connected(startedMs: number, getOutcome: () => Outcome): void {
+    const outcome = getOutcome()
+    if (outcome.request.resume === undefined) this.countOutcome(outcome)
     const getUsage = (): RequestUsage => measureUsage(getOutcome(), performance.now() - startedMs)
     for (const watcher of this.watchers) {
-      if (watcher.isActive) watcher.connected?.(getOutcome(), getUsage)
+      if (watcher.isActive) watcher.connected?.(outcome, getUsage)
     }
   }
 
@@ -124,11 +139,19 @@ export class RequestTelemetry implements RequestObserver {
     this.protocolCounters[request.protocol].inc()
     const hadUpstream = attempts > 0
     this.endpointMetrics.record({ routeKey, status, durationMs, cause, hadUpstream }, nowMs)
+    // A connection was counted when it opened.
+    if (status !== 101) this.countOutcome(outcome)
     if (cause !== undefined) this.errorCounters.get(cause)?.inc()
     for (const watcher of this.watchers) {
       if (watcher.isActive) watcher.finished(outcome, usage, nowMs)
     }
     this.writeLog(outcome, usage)
+  }
+
+  private countOutcome(result: Outcome): void {
+    const outcome = classifyOutcome(result)
+    this.outcomeCounters.get(outcome)?.inc()
+    this.endpointMetrics.recordOutcome(result, outcome)
   }
 
   /** A resume adds bytes and time to a connection that was already counted as a request. */

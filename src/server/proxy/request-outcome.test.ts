@@ -1,0 +1,18 @@
+import { expect, test } from 'vitest'
+import { ERROR_REPLIES, requestError } from '../../net/http/local-reply.ts'
+import { YamuxError } from '../../yamux/errors.ts'
+import { EVICTED_RESPONSE, lostStreamReply, TRUNCATED_RESPONSE } from '../routing/failure.ts'
+import { classifyOutcome } from './request-outcome.ts'
+
+test.each([
+  ['a forwarding loop', 'denied', ERROR_REPLIES.loop],
+  ['an ambiguous host', 'denied', ERROR_REPLIES.ambiguous],
+  ['a flood', 'rate_limited', requestError(429, 'flood')],
+  ['an evicted response', 'rate_limited', EVICTED_RESPONSE],
+  ['a full tunnel buffer', 'rate_limited', lostStreamReply(new YamuxError('budget-spent'))],
+  ['a truncated response', 'service_unreachable', TRUNCATED_RESPONSE],
+  ['a slow request', 'cancelled', ERROR_REPLIES.requestTimeout],
+])('%s is %s, even if the response had started', (_name, outcome, reply) => {
+  for (const status of [reply.status, 200])
+    expect(classifyOutcome({ status, cause: reply.cause ?? 'refused', reply })).toBe(outcome)
+})
