@@ -2,7 +2,13 @@ import type { EndpointDocument } from '../../server/features/presence/endpoint-o
 import type {
   EndpointTrafficDocument,
   EndpointHealthDocument,
+  TrafficDocument,
 } from '../../server/features/traffic/traffic-operations.ts'
+import {
+  formatOutcome,
+  type OutcomeCounts,
+  REQUEST_OUTCOMES,
+} from '../../server/proxy/request-outcome.ts'
 import { type ApiSession, ignoreNotFound } from '../api/api-session.ts'
 import { formatAge } from '../status/terminal-table.ts'
 
@@ -16,6 +22,21 @@ export async function fetchHealth(
     .call<EndpointTrafficDocument>('GET /traffic/endpoints')
     .catch(ignoreNotFound)
   return traffic?.health
+}
+
+/** Fetches the last 15 minutes of the cluster or one endpoint. Nodes up to 0.4.0 report none. */
+export async function fetchOutcomes(
+  api: ApiSession,
+  query: Record<string, string> = {},
+): Promise<Pick<TrafficDocument, 'outcomes' | 'reasons' | 'health'>> {
+  return (await api.call<TrafficDocument>('GET /traffic', { query }).catch(ignoreNotFound)) ?? {}
+}
+
+/** Returns an entry such as `5 denied` for each outcome that occurred. */
+export function formatOutcomes(counts: OutcomeCounts): string[] {
+  return REQUEST_OUTCOMES.filter((outcome) => counts[outcome] !== undefined).map(
+    (outcome) => `${counts[outcome]} ${formatOutcome(outcome)}`,
+  )
 }
 
 /** Adds `health` to the endpoints that had requests. */
@@ -40,12 +61,19 @@ export interface Health {
 }
 
 export function formatHealth({ health }: Health): string | undefined {
-  return health && (health.failing ? 'failing' : 'ok')
+  if (health === undefined) return undefined
+  if (health.failing) return 'failing'
+  // Denied requests say nothing about the service.
+  return health.outcomes?.['succeeded'] === undefined ? undefined : 'ok'
 }
 
 export function formatLastError({ health }: Health): string | undefined {
   const error = health?.last_error
-  return error && `${error.status} ${error.reason} (${formatAge(error.time)})`
+  if (error === undefined) return undefined
+  const outcome = error.outcome === undefined ? error.reason : formatOutcome(error.outcome)
+  const reason = error.reason.replace(/^upstream unreachable: /, '')
+  const text = reason === outcome ? outcome : `${outcome}: ${reason}`
+  return `${error.status} ${text} (${formatAge(error.time)})`
 }
 
 export function formatEndpointName({ endpoint_id: id, tenant_id: tenantId }: EndpointName): string {

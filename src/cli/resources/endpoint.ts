@@ -9,6 +9,7 @@ import type {
   EndpointDetailDocument,
 } from '../../server/features/presence/endpoint-operations.ts'
 import type { EndpointTrafficDocument } from '../../server/features/traffic/traffic-operations.ts'
+import { formatOutcome } from '../../server/proxy/request-outcome.ts'
 import { formatDuration } from '../../std/duration.ts'
 import { customCommand, listCommand, writeCommand, type ApiInvocation } from '../api/api-command.ts'
 import {
@@ -30,7 +31,14 @@ import {
 import type { Command } from '../command.ts'
 import { formatAge } from '../status/terminal-table.ts'
 import { CERTIFICATES } from './certificate.ts'
-import { formatHealth, formatLastError, type Health, withHealth } from './endpoint-health.ts'
+import {
+  fetchOutcomes,
+  formatOutcomes,
+  formatHealth,
+  formatLastError,
+  type Health,
+  withHealth,
+} from './endpoint-health.ts'
 
 const ENDPOINTS: Collection<EndpointDocument & Health> = {
   command: 'endpoint list',
@@ -47,10 +55,12 @@ const ENDPOINTS: Collection<EndpointDocument & Health> = {
     NODES: 'nodes',
     HEALTH: formatHealth,
     REQUESTS: ({ health }) => health?.requests,
-    ERRORS: ({ health }) => health?.errors,
+    FAILED: ({ health }) => health?.errors,
+    DENIED: ({ health }) => health && (health.outcomes?.['denied'] ?? 0),
+    'RATE LIMITED': ({ health }) => health && (health.outcomes?.['rate_limited'] ?? 0),
     'LAST ERROR': formatLastError,
   },
-  optional: ['ERRORS', 'REQUESTS', 'SINCE', 'TUNNELS', 'NODES'],
+  optional: ['FAILED', 'DENIED', 'REQUESTS', 'RATE LIMITED', 'SINCE', 'TUNNELS', 'NODES'],
 }
 
 const BLOCKS: Collection<BlockDocument> = {
@@ -89,7 +99,9 @@ export const COMMANDS: readonly Command[] = [
     name: ENDPOINTS.command,
     oldName: 'status endpoints',
     summary: 'List endpoints and their recent errors',
-    description: 'Requests and errors are those of the last 15 minutes.',
+    description:
+      'The counts cover the last 15 minutes. FAILED is the sum of the outcomes service error, ' +
+      'service unreachable and no agent.',
     examples: ['', '-o json', '--state gone --search device-'],
     flags: section({
       search: searchFilter,
@@ -187,8 +199,8 @@ async function showEndpoint({
   const detail = await api.call<EndpointDetailDocument>('GET /endpoints/{id}', {
     query: { tenant },
   })
-  const [[{ health } = {}], access, blocks, certificates] = await Promise.all([
-    withHealth(api, [detail]),
+  const [{ health, outcomes, reasons }, access, blocks, certificates] = await Promise.all([
+    fetchOutcomes(api, { endpoint: id, tenant }),
     api.call<ExplanationDocument>('GET /access/explain', {
       query: { url: '/', endpoint: id, tenant },
     }),
@@ -197,7 +209,7 @@ async function showEndpoint({
   ])
   const block = blocks.find((entry) => entry.endpoint_id === id && entry.tenant_id === tenant)
   output.details(
-    { ...detail, health, access, block, certificates },
+    { ...detail, health, outcomes, reasons, access, block, certificates },
     {
       endpoint: id,
       tenant,
@@ -208,11 +220,17 @@ async function showEndpoint({
       access:
         access.admits +
         (access.rules.some((rule) => rule.path) ? ' (see the rules for paths)' : ''),
-      health:
-        health &&
-        `${formatHealth({ health })}, ${health.errors} of ${health.requests} requests failed`,
+      health: formatHealth({ health }),
+      requests: outcomes && `${formatOutcomes(outcomes).join(', ') || 'none'} (last 15 minutes)`,
       last_error: formatLastError({ health }),
       via: detail.via,
+      reasons: reasons?.length
+        ? reasons.map(({ outcome, count, reason }) => ({
+            outcome: formatOutcome(outcome),
+            count,
+            reason,
+          }))
+        : undefined,
       rules: access.rules.map((rule) => ({
         rule: rule.name ?? `${rule.number} (file)`,
         path: rule.path,

@@ -9,7 +9,13 @@ import type { Command } from '../command.ts'
 import { formatAge } from '../status/terminal-table.ts'
 import { CERTIFICATES } from './certificate.ts'
 import { DEVICES } from './device.ts'
-import { fetchHealth, formatEndpointName, formatLastError } from './endpoint-health.ts'
+import {
+  fetchHealth,
+  fetchOutcomes,
+  formatOutcomes,
+  formatEndpointName,
+  formatLastError,
+} from './endpoint-health.ts'
 import { formatNodeStatus, NODES } from './node.ts'
 import { PROBLEMS } from './problem.ts'
 import { TUNNELS } from './tunnel.ts'
@@ -26,7 +32,8 @@ export const COMMANDS: readonly Command[] = customCommand({
   name: 'status',
   summary: "Show the cluster's health",
   description:
-    'Summarizes the nodes, failing endpoints, problems, and the certificates and tokens ' +
+    'Summarizes the nodes, the request outcomes of the last 15 minutes, ' +
+    'failing endpoints, problems, and the certificates and tokens ' +
     'that expire within 14 days. To get a non-zero exit code on errors, use "piko server ' +
     'doctor".',
   examples: ['', '-o json'],
@@ -36,8 +43,9 @@ export const COMMANDS: readonly Command[] = customCommand({
 
 async function showStatus({ api, config, output }: ApiInvocation): Promise<void> {
   const { endpoints, tunnels, version } = await api.call<ClusterDocument>('GET /cluster')
-  const [nodes, health, problems = [], certificates, tokens] = await Promise.all([
+  const [nodes, { outcomes }, health, problems = [], certificates, tokens] = await Promise.all([
     api.list(NODES),
+    fetchOutcomes(api),
     fetchHealth(api),
     api.list(PROBLEMS).catch(ignoreNotFound),
     fetchCertificates(api),
@@ -47,7 +55,17 @@ async function showStatus({ api, config, output }: ApiInvocation): Promise<void>
   const expiring = selectExpiring([...certificates, ...tokens])
   const url = maskUrl(config.server.url)
   if (!output.isTable)
-    return output.details({ url, version, nodes, endpoints, tunnels, failing, problems, expiring })
+    return output.details({
+      url,
+      version,
+      nodes,
+      endpoints,
+      tunnels,
+      outcomes,
+      failing,
+      problems,
+      expiring,
+    })
 
   const print = (title: string, entries: readonly string[], command = 'status -o wide'): void => {
     const lines = config.output === 'wide' ? [...entries] : entries.slice(0, ENTRIES_MAX)
@@ -66,6 +84,15 @@ async function showStatus({ api, config, output }: ApiInvocation): Promise<void>
   print('Cluster', [`${url} (${version})`])
   print('Nodes', [counts.join(', ')])
   print('Endpoints', [`${endpoints} online`])
+  if (outcomes !== undefined) {
+    // Two lines keep all outcomes within a narrow terminal.
+    const entries = formatOutcomes(outcomes)
+    const lines = [entries.slice(0, 3), entries.slice(3)].map((line) => line.join(', '))
+    print(
+      'Requests',
+      lines.filter((line) => line !== ''),
+    )
+  }
   print(
     'Failing',
     failing?.map(

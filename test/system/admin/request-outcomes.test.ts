@@ -1,8 +1,14 @@
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test } from 'vitest'
 import { ApiClient } from '../../support/api-client.ts'
-import { startCluster } from '../../support/cluster.ts'
+import { adminPage, freeAddress, metricOf, startCluster } from '../../support/cluster.ts'
+import { send } from '../../support/http-client.ts'
+import { HttpService } from '../../support/http-service.ts'
+import { LoginScene, Visitor } from '../../support/login-scene.ts'
 import { MIX_OUTCOMES, MIX_SETTINGS, sendOutcomeMix } from '../../support/outcome-mix.ts'
-import { ENDPOINT } from '../../support/piko.ts'
+import { ENDPOINT, startAgent, startServer } from '../../support/piko.ts'
+import { atNode, runPiko } from '../../support/run-piko.ts'
+import { endAt } from '../../support/tcp.ts'
+import { makeSigningKey, signToken } from '../../support/token-keys.ts'
 
 test('every view shows the same counts for a mix of relayed requests', async () => {
   const [owner, edge] = await startCluster(2, { yaml: JSON.stringify(MIX_SETTINGS) })
@@ -29,4 +35,69 @@ test('every view shows the same counts for a mix of relayed requests', async () 
   ])
   for (const minutes of ['0', '16', '1.5', 'x'])
     expect((await api.call('getTraffic', { query: { minutes } })).status).toBe(400)
+
+  const run = async (line) => (await runPiko(`${line} ${atNode(owner)}`)).stdout
+  for (const command of ['status', `endpoint get ${ENDPOINT}`]) {
+    expect(JSON.parse(await run(`${command} -o json`)).outcomes).toEqual(MIX_OUTCOMES)
+    const text = await run(`${command} -o table`)
+    expect(text).toContain('6 succeeded, 2 service error, 3 service unreachable')
+    expect(text).toContain('1 no agent, 5 denied, 4 rate limited')
+  }
+  expect(await run('endpoint list -o wide')).toMatch(
+    /failing +21 +6 +5 +4 +502 service unreachable/,
+  )
+  for (const [outcome, count] of Object.entries(MIX_OUTCOMES)) {
+    const labels = `endpoint="${ENDPOINT}",outcome="${outcome}"`
+    expect(await metricOf(edge, `piko_endpoint_outcomes_total{${labels}}`)).toBe(count)
+    expect(await metricOf(edge, `piko_proxy_outcomes_total{outcome="${outcome}"}`)).toBe(count)
+  }
+})
+
+test("rejections count for a tenant's endpoint and a TCP port, but not for made-up names", async () => {
+  const key = makeSigningKey('HS256')
+  const auth = { hmac_secret_key: key.verifier }
+  const tcpPort = await freeAddress()
+  const port = { bind_addr: `127.0.0.1:${tcpPort.port}`, endpoint: 'db', networks: ['192.0.2.1'] }
+  const tenants = [{ id: 'acme', auth, domains: ['acme.test'] }]
+  const node = await startServer(
+    [],
+    JSON.stringify({ proxy: { auth, tcp_ports: [port] }, upstream: { tenants } }),
+  )
+  const service = await HttpService.start((_request, response) => void response.end())
+  onTestFinished(async () => service.close())
+  const flags = ['--connect.tenant-id=acme', `--connect.token=${await signToken(key)}`]
+  await startAgent(node.addresses.upstream, service, { flags })
+  const api = new ApiClient(node)
+  await api.get('getEndpoint', {
+    params: { id: ENDPOINT },
+    query: { tenant: 'acme', wait: 'online' },
+  })
+  for (const headers of [
+    { 'x-piko-tenant-id': 'acme' },
+    { host: `${ENDPOINT}.acme.test`, authorization: 'Bearer wrong' },
+    { 'x-piko-tenant-id': 'acme', 'x-piko-endpoint': 'made-up' },
+    { 'x-piko-tenant-id': 'made-up' },
+  ])
+    expect((await send(node.addresses.proxy, { headers })).status).toBe(401)
+  await endAt(tcpPort)
+  await expect.poll(async () => (await api.get('getTraffic')).outcomes).toEqual({ denied: 5 })
+  expect((await api.get('getEndpointTraffic')).health).toMatchObject([
+    { endpoint_id: ENDPOINT, tenant_id: 'acme', outcomes: { denied: 2 }, failing: false },
+    { endpoint_id: 'db', outcomes: { denied: 1 }, failing: false },
+  ])
+  const { text } = await adminPage(node, '/metrics')
+  expect(text).toContain(`{endpoint="acme/${ENDPOINT}",outcome="denied"} 2`)
+  expect(text).not.toContain('made-up')
+})
+
+test('a redirect to sign in is a denial', async () => {
+  const scene = await LoginScene.start()
+  const node = await scene.startNode()
+  expect((await new Visitor(scene).ask(scene.url('wiki'))).status).toBe(302)
+  await expect
+    .poll(
+      async () =>
+        (await new ApiClient(node).get('getTraffic', { query: { endpoint: 'wiki' } })).reasons,
+    )
+    .toEqual([{ outcome: 'denied', reason: 'login required', count: 1 }])
 })
