@@ -1,8 +1,16 @@
 import { expect, test } from 'vitest'
 import { whyNoChromium } from '../support/browser.ts'
 import { openDashboard } from '../support/dashboard-page.ts'
-import { enrollAt, makeJoinKey, startEnrollingNode } from '../support/enrollment.ts'
+import {
+  enrollAt,
+  makeJoinKey,
+  startEnrollingNode,
+  UPSTREAM_SECRET,
+} from '../support/enrollment.ts'
 import { send } from '../support/http-client.ts'
+import { HttpService } from '../support/http-service.ts'
+import { startAgent } from '../support/piko.ts'
+import { runPiko } from '../support/run-piko.ts'
 import { skipTestsIf } from '../support/skip-tests-if.ts'
 
 skipTestsIf(whyNoChromium())
@@ -50,6 +58,12 @@ test('earlier changes, and the requests that they denied, are listed as text', a
   await page.getByLabel('Outcome').selectOption('Any failure')
   await page.getByText('no agent: ').waitFor()
 
+  // Without an endpoint, the overview shows the first steps instead of events.
+  const { stdout: token } = await runPiko(
+    `token create --key ${UPSTREAM_SECRET} --listen * --expires-in 3d`,
+  )
+  const service = await HttpService.start((_request, response) => void response.end())
+  await startAgent(node.addresses.upstream, service, { flags: [`--connect.token=${token.trim()}`] })
   await page.goto(url)
   await page.locator('.state.warning', { hasText: 'pump-1 asked for approval' }).waitFor()
   await page.getByRole('link', { name: 'blocked endpoint old' }).waitFor()

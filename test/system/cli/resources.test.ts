@@ -45,7 +45,7 @@ async function startFailing(flags = []) {
 }
 
 test('a dead service shows in the summary, the lists and the live requests', async () => {
-  const { piko, run, json, request } = await startFailing()
+  const { piko, run, json } = await startFailing()
   expect(await piko('status')).toMatch(
     /Failing +customer.*502.*refused.*Expiring +agent token.*3d/s,
   )
@@ -62,7 +62,7 @@ test('a dead service shows in the summary, the lists and the live requests', asy
     outputClosed,
     print: (text) => (printed += text),
   })
-  await expect.poll(() => printed).toMatch(/502 +customer.*GET \/cart.*service unreachable/)
+  await expect.poll(() => printed).toMatch(/502 +customer.*GET \/cart.*service\s+unreachable/s)
   closeOutput()
   expect((await watching).code).toBe(0)
 })
