@@ -72,7 +72,7 @@ export class RequestLog {
     const shownIds = new Set(this.requests.value.map(identify))
     const newRequests = requests
       .filter((request) => !shownIds.has(identify(request)))
-      .map((request) => ({ ...request, key: this.nextKey++ }))
+      .map((request) => Object.assign(request, { key: this.nextKey++ }))
       .toReversed()
     batch(() => {
       this.requests.value = [...newRequests, ...this.requests.value]

@@ -52,9 +52,6 @@ export function RequestsPage(): JSX.Element {
   const { query } = router.route.value
   const endpoint = query.get('endpoint') ?? ''
   const tenant = query.get('tenant') ?? ''
-  const outcome = query.get('outcome') ?? ''
-  // A link may name any combination of outcomes.
-  const outcomeText = OUTCOMES[outcome] ?? outcome.replaceAll('_', ' ').replaceAll(',', ', ')
   const requestLog = useMemo(() => new RequestLog(api), [api])
   const filter = new URLSearchParams(
     FILTERS.flatMap((name) => {
@@ -78,12 +75,7 @@ export function RequestsPage(): JSX.Element {
           value={endpoint}
           onSearch={(text) => router.setQuery({ endpoint: text })}
         />
-        <Select
-          label="Outcome"
-          value={outcome}
-          options={{ ...OUTCOMES, [outcome]: outcomeText }}
-          onChange={(value) => router.setQuery({ outcome: value })}
-        />
+        <OutcomeFilter />
         <Select
           label="Status"
           value={parseOption(STATUSES, query.get('status'), '')}
@@ -105,19 +97,7 @@ export function RequestsPage(): JSX.Element {
         {endpoint !== '' && <CaptureLink endpoint={{ id: endpoint, tenantId: tenant }} />}
         <span class="label count">{pluralize(requestLog.requests.value.length, 'request')}</span>
       </header>
-      <p class="label">
-        A sample of the last 15 minutes, so counts on other pages can be higher. New requests appear
-        when they complete, and connections when they close.
-        {tenant !== '' && (
-          <>
-            {' '}
-            Only tenant {tenant} is shown.{' '}
-            <button type="button" class="link" onClick={() => router.setQuery({ tenant: '' })}>
-              Show all tenants
-            </button>
-          </>
-        )}
-      </p>
+      <SampleNote tenant={tenant} />
       <ErrorNotice failure={requestLog.failure.value} />
       <MissingNodes nodes={requestLog.missingNodes.value} />
       {endpoint === '' && <CaptureList />}
@@ -129,6 +109,40 @@ export function RequestsPage(): JSX.Element {
       )}
       <RequestRows requestLog={requestLog} />
     </>
+  )
+}
+
+function SampleNote({ tenant }: { readonly tenant: string }): JSX.Element {
+  const { router } = useApp()
+  return (
+    <p class="label">
+      A sample of the last 15 minutes, so counts on other pages can be higher. New requests appear
+      when they complete, and connections when they close.
+      {tenant !== '' && (
+        <>
+          {' '}
+          Only tenant {tenant} is shown.{' '}
+          <button type="button" class="link" onClick={() => router.setQuery({ tenant: '' })}>
+            Show all tenants
+          </button>
+        </>
+      )}
+    </p>
+  )
+}
+
+function OutcomeFilter(): JSX.Element {
+  const { router } = useApp()
+  const outcome = router.route.value.query.get('outcome') ?? ''
+  // A link may name any combination of outcomes.
+  const outcomeText = OUTCOMES[outcome] ?? outcome.replaceAll('_', ' ').replaceAll(',', ', ')
+  return (
+    <Select
+      label="Outcome"
+      value={outcome}
+      options={{ ...OUTCOMES, [outcome]: outcomeText }}
+      onChange={(value) => router.setQuery({ outcome: value })}
+    />
   )
 }
 
