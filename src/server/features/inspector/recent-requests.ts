@@ -1,7 +1,11 @@
 import type { ClusterTable } from '../../../cluster/cluster-table.ts'
 import type { RouteKey } from '../../../cluster/route-key.ts'
-import { BoundedSet } from '../../../std/bounded-map.ts'
-import { REQUEST_OUTCOMES, type RequestOutcome } from '../../proxy/request-outcome.ts'
+import {
+  classifyOutcome,
+  REQUEST_OUTCOMES,
+  type RequestOutcome,
+} from '../../proxy/request-outcome.ts'
+import { KnownEndpoints } from '../../proxy/known-endpoints.ts'
 import type { Outcome } from '../../routing/client-exchange.ts'
 import { toRouteKey } from '../../tenants/route-key.ts'
 import type { RequestDocument } from './request-operations.ts'
@@ -9,7 +13,6 @@ import { RequestSample } from './request-sample.ts'
 
 const KNOWN_BYTES_MAX = 512 * 1024
 const UNKNOWN_BYTES_MAX = 32 * 1024
-const OFFLINE_ENDPOINTS_MAX = 20_000
 /** The number of requests in one response. At 4 KiB each, they fit an event stream's buffer. */
 const SELECTED_REQUESTS_MAX = 200
 
@@ -21,27 +24,18 @@ type SamplesByOutcome = ReadonlyMap<RequestOutcome, RequestSample>
  * failures of a real endpoint.
  */
 export class RecentRequests {
-  private readonly table: ClusterTable
+  private readonly knownEndpoints: KnownEndpoints
   private readonly known = createSamples(KNOWN_BYTES_MAX)
   private readonly unknown = createSamples(UNKNOWN_BYTES_MAX)
-  private readonly offlineEndpoints = new BoundedSet<RouteKey>(OFFLINE_ENDPOINTS_MAX)
 
   constructor(table: ClusterTable) {
-    this.table = table
-    table.watch({
-      endpointChanged: (routeKey, isServed) => {
-        if (!isServed) this.offlineEndpoints.add(routeKey)
-      },
-    })
+    this.knownEndpoints = new KnownEndpoints(table)
   }
 
   /** Returns the sample that a request belongs in. */
-  getSample(routeKey: RouteKey, outcome: RequestOutcome, attempts: number): RequestSample {
-    const isKnown =
-      attempts > 0 ||
-      this.offlineEndpoints.has(routeKey) ||
-      this.table.getServingNodes(routeKey).length > 0
-    return (isKnown ? this.known : this.unknown).get(outcome) as RequestSample
+  getSample(routeKey: RouteKey, result: Outcome): RequestSample {
+    const samples = this.knownEndpoints.has(routeKey, result) ? this.known : this.unknown
+    return samples.get(classifyOutcome(result)) as RequestSample
   }
 
   prune(nowMs: number): void {
@@ -64,7 +58,11 @@ function createSamples(bytesMax: number): SamplesByOutcome {
 
 /** Returns the endpoint that a request asked for, even if it was rejected before routing. */
 export function getRequestedKey({ routeKey, request }: Outcome): RouteKey {
-  return routeKey ?? toRouteKey(request.tenantId ?? '', request.endpointId ?? '')
+  return (
+    routeKey ??
+    request.rejectedRouteKey ??
+    toRouteKey(request.tenantId ?? '', request.endpointId ?? '')
+  )
 }
 
 /**

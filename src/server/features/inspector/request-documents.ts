@@ -3,6 +3,7 @@ import type { RequestDocument } from './request-operations.ts'
 import { methodLabel } from '../../edge/edge-request.ts'
 import { classifyOutcome } from '../../proxy/request-outcome.ts'
 import type { Outcome } from '../../routing/client-exchange.ts'
+import { splitRouteKey } from '../../tenants/route-key.ts'
 
 /** Formats requests for the admin API, without query strings or credentials. */
 export class RequestDocumentBuilder {
@@ -21,7 +22,7 @@ export class RequestDocumentBuilder {
       time: new Date().toISOString(),
       node_id: this.nodeId,
       endpoint_id: request.endpointId,
-      tenant_id: request.tenantId,
+      tenant_id: getTenantId(request),
       client: outcome.clientAddress,
       method: methodLabel(request),
       host: request.host,
@@ -42,4 +43,13 @@ export class RequestDocumentBuilder {
       response_headers: this.headerSelection.read(outcome.responseHeaders),
     }
   }
+}
+
+/** Returns the caller's tenant, or that of the endpoint if the caller was not admitted. */
+export function getTenantId({
+  tenantId,
+  rejectedRouteKey,
+}: Outcome['request']): string | undefined {
+  if (tenantId !== undefined || rejectedRouteKey === undefined) return tenantId
+  return splitRouteKey(rejectedRouteKey).tenantId || undefined
 }

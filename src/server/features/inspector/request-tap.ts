@@ -7,7 +7,7 @@ import type { Outcome } from '../../routing/client-exchange.ts'
 import { WindowCounter } from '../../../std/window-counter.ts'
 import { classifyOutcome } from '../../proxy/request-outcome.ts'
 import { getRequestedKey, RecentRequests, selectRecent } from './recent-requests.ts'
-import { RequestDocumentBuilder } from './request-documents.ts'
+import { getTenantId, RequestDocumentBuilder } from './request-documents.ts'
 
 /**
  * The maximum number of requests per second that are streamed to one viewer (an admin API client).
@@ -104,7 +104,7 @@ export class RequestTap implements RequestWatcher {
 
   finished(outcome: Outcome, usage: RequestUsage, nowMs: number): void {
     const routeKey = getRequestedKey(outcome)
-    const sample = this.recent.getSample(routeKey, classifyOutcome(outcome), outcome.attempts)
+    const sample = this.recent.getSample(routeKey, outcome)
     const streamed = this.viewers.size > 0 ? this.stream(outcome, usage, nowMs) : undefined
     if (!sample.admit(routeKey, nowMs)) return
     sample.add(routeKey, streamed ?? this.documentBuilder.build(outcome, usage.durationMs), nowMs)
@@ -122,7 +122,7 @@ export class RequestTap implements RequestWatcher {
     const { request, status } = outcome
     const fields = {
       endpoint_id: request.endpointId,
-      tenant_id: request.tenantId,
+      tenant_id: getTenantId(request),
       method: methodLabel(request),
       status,
       outcome: classifyOutcome(outcome),

@@ -1,9 +1,10 @@
 import type { ClusterTable } from '../../../cluster/cluster-table.ts'
 import type { RouteKey } from '../../../cluster/route-key.ts'
 import { LATENCY_BUCKETS } from '../../../metrics/histogram.ts'
-import { BoundedMap, BoundedSet } from '../../../std/bounded-map.ts'
+import { BoundedMap } from '../../../std/bounded-map.ts'
 import { classifyOutcome, countFailures, FAILURE_OUTCOMES } from '../../proxy/request-outcome.ts'
 import type { RequestUsage, RequestWatcher } from '../../proxy/request-telemetry.ts'
+import { KnownEndpoints } from '../../proxy/known-endpoints.ts'
 import type { Outcome } from '../../routing/client-exchange.ts'
 import { FAILING_STREAK, type HealthReport, mergeHealthReports } from './health-report.ts'
 import { TrafficHistory } from './traffic-history.ts'
@@ -12,7 +13,6 @@ import { type EndpointErrors, getWindow, STEP_MS, sum } from './traffic-points.t
 export const TRACKED_ENDPOINTS_MAX = 10_000
 /** Extra capacity that only an error can claim, so healthy endpoints cannot hide a failing one. */
 const RESERVED_FOR_ERRORS = 2_000
-const OFFLINE_ENDPOINTS_MAX = 20_000
 const REASON_LENGTH_MAX = 512
 
 /** One endpoint's recent requests. Times are from the monotonic clock. */
@@ -30,23 +30,16 @@ interface EndpointState {
 export class TrafficRecorder implements RequestWatcher {
   readonly isActive = true
   readonly total = new TrafficHistory()
-  private readonly table: ClusterTable
+  private readonly knownEndpoints: KnownEndpoints
   private readonly states = new BoundedMap<RouteKey, EndpointState>(
     TRACKED_ENDPOINTS_MAX + RESERVED_FOR_ERRORS,
   )
-  /** Distinguishes an endpoint that lost its agent from a name that a client made up. */
-  private readonly offlineEndpoints = new BoundedSet<RouteKey>(OFFLINE_ENDPOINTS_MAX)
   private step = 0
   /** When `step` ends, on the monotonic clock. Saves reading the wall clock on every request. */
   private stepEndMs = -Infinity
 
   constructor(table: ClusterTable) {
-    this.table = table
-    table.watch({
-      endpointChanged: (routeKey, isServed) => {
-        if (!isServed) this.offlineEndpoints.add(routeKey)
-      },
-    })
+    this.knownEndpoints = new KnownEndpoints(table)
   }
 
   /** Counts a connection when it opens. Its end may be caused by the service going down. */
@@ -145,13 +138,7 @@ export class TrafficRecorder implements RequestWatcher {
   private track(routeKey: RouteKey, result: Outcome): EndpointState | undefined {
     const isFull = this.states.size >= TRACKED_ENDPOINTS_MAX
     if (isFull && !FAILURE_OUTCOMES.includes(classifyOutcome(result))) return undefined
-    const isKnown =
-      result.attempts > 0 ||
-      // The operator chose the endpoint of a TCP port.
-      result.request.kind === 'tcp-port' ||
-      this.offlineEndpoints.has(routeKey) ||
-      this.table.getServingNodes(routeKey).length > 0
-    if (!isKnown) return undefined
+    if (!this.knownEndpoints.has(routeKey, result)) return undefined
     const history = new TrafficHistory()
     const state = { history, lastSuccessMs: -Infinity, errorTimesMs: [], lastError: undefined }
     // Copy the key, which may be a V8 sliced string that retains the whole request head.
