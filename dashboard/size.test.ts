@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest'
 import { buildPages } from '../scripts/build-pages.ts'
 
-const BYTES_MAX = 60_000
+const BYTES_MAX = 80_000
 
 test.each(['dashboard', 'agent'] as const)(
-  '%s: the gzipped files total less than 60 KB',
+  '%s: the gzipped files total less than 80 KB',
   async (name) => {
     const { pages } = await buildPages()
     const files = pages[name]

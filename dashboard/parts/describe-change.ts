@@ -31,6 +31,7 @@ const ACTIONS: Readonly<Record<string, string>> = {
   clearListenerShare: 'reset the weight and priority of listener %',
   createTenant: 'created tenant %',
   putTenant: 'saved tenant %',
+  updateTenant: 'updated tenant %',
   deleteTenant: 'deleted tenant %',
   revokeTokens: 'revoked tokens matching %',
   restoreTokens: 'undid revocation %',

@@ -153,24 +153,9 @@ function shell(command: string): RunningProgram {
   return new RunningProgram([], {}, ['sh', '-c', `exec ${command}`])
 }
 
-test("the overview reports a service's 500s as failures, and the Security page lists unauthenticated ports first", async () => {
+test('the Security page lists unauthenticated ports first', async () => {
   const node = await startServer(['--upstream.bind-addr=:0'])
-  const service = await HttpService.start(
-    (_request, response) => void response.writeHead(500).end(),
-  )
-  await startAgent({ ...node.addresses.upstream, host: '127.0.0.1' }, service)
-  for (let i = 0; i < 5; i++) await send(node.addresses.proxy)
-  const { page } = await openDashboard(dashboardOf(node.addresses.admin))
-  await page.getByText('100 % of requests in the last minute failed').waitFor({ timeout: 60_000 })
-  const text = await page.locator('main').innerText()
-  expect(text).toContain('The service responded with a 5xx')
-  expect(text).not.toMatch(/All is well|No requests failed/)
-  await page.locator('.plot').nth(1).hover()
-  expect(await page.locator('.pointed').innerText()).toMatch(
-    /^\d\d:\d\d:\d\d\s+Piko errors 0\s+5xx \d/,
-  )
-
-  await page.goto(`${dashboardOf(node.addresses.admin)}#/security`)
+  const { page } = await openDashboard(`${dashboardOf(node.addresses.admin)}#/security`)
   const first = page.locator('main section', { hasText: 'Port access' }).locator('li').first()
   expect(await first.innerText()).toMatch(/^upstream port[^]*no authentication$/)
   expect(await page.locator('main h2').first().innerText()).toBe('Port access')

@@ -1,0 +1,67 @@
+import { expect, test } from 'vitest'
+import { ApiClient } from '../support/api-client.ts'
+import { whyNoChromium } from '../support/browser.ts'
+import { openDashboard } from '../support/dashboard-page.ts'
+import { send } from '../support/http-client.ts'
+import { HttpService } from '../support/http-service.ts'
+import { MIX_OUTCOMES, MIX_SETTINGS, sendOutcomeMix } from '../support/outcome-mix.ts'
+import { ENDPOINT, startAgent, startServer } from '../support/piko.ts'
+import { atNode, runPiko } from '../support/run-piko.ts'
+import { skipTestsIf } from '../support/skip-tests-if.ts'
+import { makeSigningKey, signToken } from '../support/token-keys.ts'
+
+skipTestsIf(whyNoChromium())
+
+test('the overview, the endpoint page and the CLI agree on a mix of all outcomes', async () => {
+  const node = await startServer([], JSON.stringify(MIX_SETTINGS))
+  await sendOutcomeMix(node)
+  const dashboard = await openDashboard(`http://127.0.0.1:${node.addresses.admin.port}/ui/`)
+  const { page } = dashboard
+  const readCounts = async () =>
+    (await page.locator('.figures > div').allTextContents()).map((text) => text.toLowerCase())
+  const expected = Object.entries(MIX_OUTCOMES).map(([name, n]) => name.replace('_', ' ') + n)
+  const { stdout } = await runPiko(`status -o json ${atNode(node)}`)
+  expect(JSON.parse(stdout).outcomes).toEqual(MIX_OUTCOMES)
+  await expect.poll(readCounts).toEqual(expected)
+
+  await page.getByRole('link', { name: `${ENDPOINT}: Service unreachable` }).click()
+  await page.locator('.card', { hasText: 'Health' }).getByText('connection refused').waitFor()
+  await expect.poll(readCounts).toEqual(expected)
+  expect(await dashboard.findAccessibilityFaults()).toEqual([])
+  await Promise.all([
+    page.waitForResponse(/minutes=5/),
+    page.getByLabel('Time range').selectOption('5'),
+  ])
+  await page.locator('.plot').nth(1).hover()
+  expect(await page.locator('.pointed').innerText()).toMatch(/^[\d:]{8}\s+failed \S+\s+denied \d/)
+
+  await page.locator('.figures').getByTitle('rate limited').click()
+  await expect
+    .poll(async () => page.locator('.requests tbody tr').count())
+    .toBe(MIX_OUTCOMES.rate_limited)
+  await page.getByRole('link', { name: 'Agents' }).click()
+  await page.locator('.agents .state.bad', { hasText: 'Service unreachable' }).waitFor()
+  expect(dashboard.faults).toEqual([])
+})
+
+test("denials of a tenant's endpoint show their reason and requests, but are no outage", async () => {
+  const key = makeSigningKey('HS256')
+  const auth = { hmac_secret_key: key.verifier }
+  const node = await startServer(
+    [],
+    JSON.stringify({ proxy: { auth }, upstream: { tenants: [{ id: 'acme', auth }] } }),
+  )
+  const service = await HttpService.start((_request, response) => void response.end())
+  const flags = ['--connect.tenant-id=acme', `--connect.token=${await signToken(key)}`]
+  await startAgent(node.addresses.upstream, service, { flags })
+  const query = { tenant: 'acme', wait: 'online' }
+  await new ApiClient(node).get('getEndpoint', { params: { id: ENDPOINT }, query })
+  await send(node.addresses.proxy, { path: '/private', headers: { 'x-piko-tenant-id': 'acme' } })
+  const { page } = await openDashboard(`http://127.0.0.1:${node.addresses.admin.port}/ui/`)
+  await page.getByText('All is well.').waitFor()
+  await page.getByRole('link', { name: `${ENDPOINT} of acme` }).click()
+  const reasons = page.getByLabel('Reasons')
+  expect(await reasons.innerText()).toContain('Denied: missing authorization')
+  await reasons.getByRole('link').click()
+  await page.getByRole('row', { name: '/private' }).waitFor()
+})
