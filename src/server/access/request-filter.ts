@@ -14,6 +14,8 @@ export interface RequestFilter {
    * different filter by then. It must be synchronous and must not count requests.
    */
   request?(accessRequest: AccessRequest): Verdict
+  /** Whether `request` currently rejects everything. Used only to report access to operators. */
+  isBlocked?(): boolean
   /** Removes headers that must not reach the service from an admitted request. */
   stripHeaders?(headers: Readonly<RawHeaders>): Readonly<RawHeaders>
   /** Rewrites the service's response headers. Not called for TCP or TLS connections. */

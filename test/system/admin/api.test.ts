@@ -146,6 +146,8 @@ test('every API operation responds as the OpenAPI document specifies, across a t
   expect(await api.get('listAccessRules')).toMatchObject({ rules: [{ number: 1, name: 'www' }] })
   const www = { query: { url: 'https://www.example.com' } }
   expect(await api.get('explainAccess', www)).toMatchObject({ applied: [1], admits: 'everybody' })
+  expect(await api.get('getAccessOverview')).toMatchObject({ rules_total: 1 })
+  expect(await api.get('getEndpointAccess', shop)).toMatchObject({ access: { level: 'public' } })
   expect(await api.get('deleteAccessRule', rule)).toMatchObject({ name: 'www', durable: false })
   await api.get('startCapture', { ...shop, body: { for: '5m' } })
   await send(nodes[0].addresses.proxy, {

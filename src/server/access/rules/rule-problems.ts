@@ -168,6 +168,6 @@ export function checkUsersFile(path: string, userCount: number | undefined): Pro
   return [{ code: 'users-file-unusable', subject: path, text, remedy }]
 }
 
-function limitsAddresses(networks: readonly string[]): boolean {
+export function limitsAddresses(networks: readonly string[]): boolean {
   return networks.length > 0 && !networks.some((cidr) => cidr.endsWith('/0'))
 }

@@ -1,18 +1,20 @@
 import { RuleProblems } from '../../access/rules/rule-problems.ts'
 import type { ProblemSource } from '../../problems/problem-list.ts'
 import { defineFeature } from '../feature.ts'
+import { OVERVIEW_OPERATIONS, type OverviewContext } from './overview-operations.ts'
+import { RuleMatches } from './rule-matches.ts'
 import { RULE_OPERATIONS, type RuleContext } from './rule-operations.ts'
 import { RuleRecords } from './rule-records.ts'
 
 /** The admin API to list, explain and manage the access rules that `server/access` enforces. */
-export const access = defineFeature({
-  operations: RULE_OPERATIONS,
+export const access = defineFeature<OverviewContext>({
+  operations: [...RULE_OPERATIONS, ...OVERVIEW_OPERATIONS],
   build: (node, primary) => {
     const ruleRecords = new RuleRecords(node)
     const getConfig = () => primary?.configuration.effective ?? node.config
     const context = { node, ruleRecords, getConfig }
     primary?.problems.watch(createProblemSource(context))
-    return { ...context, recordHandlers: [ruleRecords.handler] }
+    return { ...context, ruleMatches: new RuleMatches(node), recordHandlers: [ruleRecords.handler] }
   },
 })
 

@@ -57,26 +57,28 @@ export const RULE_SETTINGS = {
   ),
 }
 
+export const RULE_PROPERTIES = {
+  number: integer('The position of the rule in evaluation order, starting at 1.'),
+  name: optional(
+    text(
+      'The rule name, for rules created through the API. Omitted ' +
+        'for rules from the configuration.',
+    ),
+  ),
+  admits: text('A human-readable description of who is allowed.'),
+  invalid: optional(
+    text(
+      'The validation error, if this stored rule is invalid. An invalid rule denies all ' +
+        'requests.',
+    ),
+  ),
+  ...RULE_SETTINGS,
+}
+
 export const ruleSchema = object(
   'AccessRule',
   'A rule that controls who may call which endpoints.',
-  {
-    number: integer('The position of the rule in evaluation order, starting at 1.'),
-    name: optional(
-      text(
-        'The rule name, for rules created through the API. Omitted ' +
-          'for rules from the configuration.',
-      ),
-    ),
-    admits: text('A human-readable description of who is allowed.'),
-    invalid: optional(
-      text(
-        'The validation error, if this stored rule is invalid. An invalid rule denies all ' +
-          'requests.',
-      ),
-    ),
-    ...RULE_SETTINGS,
-  },
+  RULE_PROPERTIES,
 )
 
 export type RuleDocument = InferValue<typeof ruleSchema>

@@ -167,6 +167,7 @@ const BLOCKED_LISTENER_REPLY = { ...BLOCKED_REPLY, status: 503 } as const
 /** Returns a filter that rejects requests and listeners until `expiresAtMs` (Unix time in ms). */
 export function createBlockFilter(expiresAtMs: number): RequestFilter {
   return {
+    isBlocked: () => Date.now() < expiresAtMs,
     request: () => (Date.now() < expiresAtMs ? BLOCKED_REPLY : undefined),
     listener: () => (Date.now() < expiresAtMs ? BLOCKED_LISTENER_REPLY : undefined),
   }

@@ -2,8 +2,8 @@ import { isIpOrCidr } from '../../../net/limits/cidr-set.ts'
 import { DAY_MS, parseDuration } from '../../../std/duration.ts'
 import { isHostLabel } from '../../../std/host-label.ts'
 import { parseHostPort } from '../../../std/host-port.ts'
-import { selectRules } from '../../access/rules/rule-selection.ts'
-import { authorizesClients, checkTokenExemption, type TcpPort } from '../../access/tcp-port.ts'
+import { diagnosePort } from '../../access/diagnose-port.ts'
+import type { TcpPort } from '../../access/tcp-port.ts'
 import {
   ENDPOINT_PARAMETERS,
   validateEndpoint,
@@ -188,41 +188,6 @@ const closePort = operation({
 })
 
 export const PORT_OPERATIONS = [listPorts, openPort, closePort]
-
-/**
- * Returns why no client can use a TCP port, or undefined if this node knows of no reason. This is
- * only a diagnostic for operators; AccessControl still checks each connection.
- */
-export function diagnosePort(node: NodeServices, port: TcpPort): string | undefined {
-  const { tenants, table, accessRules, authentication } = node
-  const { tenantId, endpointId, incarnation } = port
-  const isTenantGone =
-    tenants.get(tenantId) === undefined || tenants.isReplaced(tenantId, incarnation)
-  if (tenantId !== '' && isTenantGone) return 'its tenant was deleted'
-  const routeKey = tenants.toRouteKey(tenantId, endpointId)
-  if (table.listeners.get(routeKey)?.isNetwork === true) {
-    return 'the endpoint is a network; make a network service of the target, and use that'
-  }
-  const ruleSelection = selectRules(accessRules.get(routeKey), {
-    target: '',
-    kind: 'tcp-port',
-    headers: [],
-  })
-  const [rule] = ruleSelection.rules
-  if (ruleSelection.reason === 'http-only')
-    return 'the rules of the endpoint admit HTTP requests only'
-  if (rule?.allow.length === 0) return 'the rule of the endpoint admits nobody'
-  const allowsAnonymous =
-    rule?.allow.includes('public') ?? (authentication.proxyGate.isAuthDisabled && tenantId === '')
-  if (!authorizesClients(port) && node.config.proxy.tls.clientCas !== '') {
-    return 'clients need a certificate, so the port needs networks or public'
-  }
-  if (allowsAnonymous) return undefined
-  if (!authorizesClients(port))
-    return 'the endpoint needs a token, so the port needs networks or public'
-  const isHttp = table.getServingNodes(routeKey).length > 0 && table.mayServeHttp(routeKey)
-  return rule && checkTokenExemption(rule, isHttp)?.error
-}
 
 /**
  * Reports a port whose endpoint is offline while one that differs only in case is online. The port

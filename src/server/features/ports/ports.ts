@@ -1,10 +1,11 @@
 import { displayName } from '../../tenants/route-key.ts'
+import { diagnosePort } from '../../access/diagnose-port.ts'
 import type { TcpPort } from '../../access/tcp-port.ts'
 import type { ProblemDetails } from '../../problems/problem-list.ts'
 import { hasExpired } from '../../proxy/tcp-ports.ts'
 import { recordHandler } from '../../records/record-kind.ts'
 import { defineFeature, type NodeServices } from '../feature.ts'
-import { PORT_OPERATIONS, diagnosePort, findCaseMismatch } from './port-operations.ts'
+import { PORT_OPERATIONS, findCaseMismatch } from './port-operations.ts'
 import { PORT } from './port-record.ts'
 
 /** How often the node checks for closed or expired ports. */

@@ -1,4 +1,5 @@
 import { parseDuration } from '../../../std/duration.ts'
+import { accessSummarySchema } from '../../admin/api/access-summary-schema.ts'
 import {
   missingNodeSchema,
   type EndpointName,
@@ -35,6 +36,7 @@ const endpointProperties = {
       text(''),
     ),
   ),
+  access: optional(accessSummarySchema),
   network: optional(networkSchema),
   via: optional(
     text(

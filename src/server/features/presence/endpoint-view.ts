@@ -1,5 +1,6 @@
 import type { ClusterNode } from '../../../cluster/node.ts'
 import type { RouteKey } from '../../../cluster/route-key.ts'
+import { Exposure } from '../../access/exposure.ts'
 import type { EndpointName } from '../../admin/api/property-schemas.ts'
 import { formatTimestamp } from '../../admin/api/schema.ts'
 import type { CallHandler } from '../../rpc/call.ts'
@@ -162,7 +163,10 @@ class EndpointView implements EndpointLookup {
    * consistent snapshot.
    */
   private async toDocuments(records: readonly EndpointRecord[]): Promise<EndpointDocument[]> {
-    const snapshots = records.map((record) => [record.routeKey, this.toDocument(record)] as const)
+    const exposure = new Exposure(this.node)
+    const snapshots = records.map(
+      (record) => [record.routeKey, this.toDocument(record, exposure)] as const,
+    )
     const labels = await this.primary.features.endpointLabels?.getLabels(
       snapshots.map(([key]) => key),
     )
@@ -171,10 +175,10 @@ class EndpointView implements EndpointLookup {
     )
   }
 
-  private toDocument({
-    routeKey,
-    ...timestamps
-  }: EndpointRecord): Omit<EndpointDocument, 'labels'> {
+  private toDocument(
+    { routeKey, ...timestamps }: EndpointRecord,
+    exposure: Exposure,
+  ): Omit<EndpointDocument, 'labels'> {
     const { nodes, tunnels } = this.getConnections(routeKey)
     const { endpointId, tenantId } = splitRouteKey(routeKey)
     const { firstSeenMs, onlineSinceMs, goneSinceMs } = timestamps
@@ -185,6 +189,7 @@ class EndpointView implements EndpointLookup {
       state: goneSinceMs === undefined ? 'online' : 'gone',
       tunnels,
       nodes: nodes.map(({ id }) => id),
+      access: exposure.describe(routeKey).summary,
       ...(this.node.table.listeners.get(routeKey)?.isNetwork === true && { network: {} }),
       ...(network !== undefined && { via: splitRouteKey(network).endpointId }),
       first_seen: formatTimestamp(firstSeenMs),

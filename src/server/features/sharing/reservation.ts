@@ -47,6 +47,7 @@ export class Reservation {
       },
       // A network service that predates the reservation must not become public.
       request: () => (this.node.table.networkByService.has(routeKey) ? RESERVED_REPLY : undefined),
+      isBlocked: () => this.node.table.networkByService.has(routeKey),
     }
   }
 
