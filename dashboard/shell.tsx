@@ -3,6 +3,7 @@ import { useEffect } from 'preact/hooks'
 import type { ClusterDocument } from '../src/server/features/nodes/cluster-operations.ts'
 import { CanWriteContext, useApp, useDocument, type DocumentState } from './app.ts'
 import { FormHost } from './forms/form-button.tsx'
+import { AccessPage } from './pages/access-page.tsx'
 import { AgentDetail } from './pages/agent-detail.tsx'
 import { AgentsPage } from './pages/agents-page.tsx'
 import { ChangesPage } from './pages/changes-page.tsx'
@@ -42,6 +43,7 @@ const PAGES: Readonly<Record<string, Page>> = {
   requests: { title: 'Requests', page: RequestsPage },
   tenants: { title: 'Tenants', page: TenantsPage },
   usage: { title: 'Usage', page: UsagePage },
+  access: { title: 'Access', page: AccessPage },
   security: { title: 'Security', page: SecurityPage },
   changes: { title: 'Changes', page: ChangesPage },
   config: { title: 'Configuration', page: ConfigPage },

@@ -26,6 +26,17 @@ test.each([
   expect(commands(proxy).curlCommand({ id })).toBe(command)
 })
 
+test.each([
+  [{ method: 'public' }, ''],
+  [{ method: 'basic' }, ' -u USERNAME'],
+  [{ method: 'oauth' }, ' -H "Authorization: Bearer $ACCESS_TOKEN"'],
+  [{ method: 'public', needsCertificate: true }, ' --cert client.pem --key client.key'],
+])('ClientCommands: curl sends the credentials for %j', (options, flags) => {
+  const url = 'https://shop.example/api'
+  const command = commands({ needs_token: true }).curlCommand({ id: 'a' }, { url, ...options })
+  expect(command).toBe(`curl ${url}${flags}`)
+})
+
 test("ClientCommands: sends the endpoint and tenant headers for a tenant's endpoint", () => {
   expect(commands(WILDCARD).curlCommand({ id: 'shop', tenantId: 'acme' })).toBe(
     "curl https://piko.example -H 'x-piko-endpoint: shop' -H 'x-piko-tenant-id: acme'",

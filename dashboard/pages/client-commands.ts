@@ -1,3 +1,4 @@
+import type { AccessMethodName } from '../../src/server/access/rules/settings.ts'
 import type {
   AddressesDocument,
   PortAddressDocument,
@@ -16,6 +17,22 @@ interface EnrollmentOptions {
   /** What the agent exposes: a local HTTP port, or a network with this allowlist entry. */
   readonly serviceTarget: { readonly port: number } | { readonly allow: string }
 }
+
+interface CurlOptions {
+  readonly url?: string | undefined
+  /** How to authenticate. Defaults to what `proxy.auth` requires. */
+  readonly method?: AccessMethodName | undefined
+  readonly needsCertificate?: boolean
+}
+
+const CURL_CREDENTIALS = {
+  public: '',
+  token: ' -H "x-piko-authorization: Bearer $TOKEN"',
+  basic: ' -u USERNAME',
+  oauth: ' -H "Authorization: Bearer $ACCESS_TOKEN"',
+  forward: '',
+  login: '',
+} as const satisfies Record<AccessMethodName, string>
 
 const JOIN_KEY_FILE = 'join.key'
 
@@ -39,21 +56,24 @@ export class ClientCommands {
   }
 
   /**
-   * Builds a curl command for the endpoint. With a wildcard URL such as
-   * `https://*.piko.example.com`, the endpoint id becomes the subdomain. Other URLs need the
-   * `x-piko-endpoint` header, as do tenant endpoints and ids that aren't valid DNS labels.
+   * Builds a curl command for the endpoint. Without `options.url`, the id becomes the subdomain of
+   * a wildcard URL such as `https://*.piko.example.com`. Other URLs need the `x-piko-endpoint`
+   * header, as do tenant endpoints and ids that aren't valid DNS labels.
    */
-  curlCommand({ id, tenantId = '' }: CommandEndpoint): string {
+  curlCommand({ id, tenantId = '' }: CommandEndpoint, options: CurlOptions = {}): string {
     const { proxy } = this.addresses
+    const { method = proxy.needs_token ? 'token' : 'public' } = options
+    const certificate = options.needsCertificate ? ' --cert client.pem --key client.key' : ''
+    const credentials = CURL_CREDENTIALS[method] + certificate
+    if (options.url !== undefined) return `curl ${shellQuote(options.url)}${credentials}`
     const url = this.getPortUrl(proxy)
     const isDnsLabel = /^[a-z0-9]([a-z0-9-]*[a-z0-9])?$/.test(id)
-    const tokenHeader = proxy.needs_token ? ' -H "x-piko-authorization: Bearer $TOKEN"' : ''
     if (url.includes('*.') && isDnsLabel && tenantId === '') {
-      return `curl ${url.replace('*', id)}${tokenHeader}`
+      return `curl ${url.replace('*', id)}${credentials}`
     }
     const endpointHeader = ` -H ${shellQuote(`x-piko-endpoint: ${id}`)}`
     const tenantHeader = tenantId === '' ? '' : ` -H ${shellQuote(`x-piko-tenant-id: ${tenantId}`)}`
-    return `curl ${url.replace('*.', '')}${endpointHeader}${tenantHeader}${tokenHeader}`
+    return `curl ${url.replace('*.', '')}${endpointHeader}${tenantHeader}${credentials}`
   }
 
   /** Builds a command that forwards a local port to a TCP endpoint, or to a network's `target`. */

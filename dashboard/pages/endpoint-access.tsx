@@ -2,12 +2,99 @@ import { useSignal } from '@preact/signals'
 import type { JSX } from 'preact'
 import type { RuleDocument } from '../../src/server/features/access/rule-documents.ts'
 import type { ExplanationDocument } from '../../src/server/features/access/rule-operations.ts'
-import { useDocument } from '../app.ts'
+import type { EndpointAccessDocument } from '../../src/server/features/access/overview-documents.ts'
+import type { AddressesDocument } from '../../src/server/features/nodes/addresses.ts'
+import { type DocumentState, useDocument } from '../app.ts'
+import { Command } from '../parts/command.tsx'
 import { type Column, DataTable } from '../parts/data-table.tsx'
-import type { CommandEndpoint } from './client-commands.ts'
+import { capitalize, ErrorNotice } from '../parts/state.tsx'
+import { buildHref } from '../router.ts'
+import { AccessBadge, Openings } from './access-parts.tsx'
+import { ClientCommands, type CommandEndpoint } from './client-commands.ts'
+import { useEndpointUrls } from './endpoint-url.tsx'
 
 interface AccessProps {
   readonly endpoint: Required<CommandEndpoint>
+}
+
+function useAccess({
+  id,
+  tenantId,
+}: AccessProps['endpoint']): DocumentState<EndpointAccessDocument> {
+  const query = new URLSearchParams({ tenant: tenantId })
+  return useDocument(`/endpoints/${encodeURIComponent(id)}/access?${query}`, 3_000)
+}
+
+/** Says who can reach an endpoint, by any protocol. Renders the contents of a card. */
+export function AccessSummary({ endpoint }: AccessProps): JSX.Element {
+  const { value, failure } = useAccess(endpoint)
+  return (
+    <>
+      <h2>Who can reach it</h2>
+      <ErrorNotice failure={failure} />
+      {value && (
+        <p>
+          <AccessBadge access={value.access} />
+        </p>
+      )}
+      {value &&
+        (value.access.level === 'blocked' ? (
+          <p>Nobody, until the block ends.</p>
+        ) : (
+          <div>
+            <Openings entry={value} />
+            <ul class="openings">
+              {value.restrictions.map((text) => (
+                <li key={text}>{capitalize(text)}</li>
+              ))}
+            </ul>
+          </div>
+        ))}
+      <a href={buildHref(['access'], { q: endpoint.id })}>Rules and ports</a>
+    </>
+  )
+}
+
+/** The access methods, easiest to use with curl first, and what the user must know about each. */
+const METHOD_HINTS = [
+  ['public', ''],
+  ['basic', 'Replace USERNAME. curl prompts for the password.'],
+  ['token', 'Set TOKEN to a token that may connect to this endpoint.'],
+  ['oauth', 'Set ACCESS_TOKEN to an access token from your identity provider.'],
+  ['forward', 'Add the credentials that the forward auth server expects.'],
+  ['login', 'This endpoint requires a login. Open its URL in a browser.'],
+] as const
+
+/** Shows how to call an endpoint with the credential it accepts. Renders the contents of a card. */
+export function SendRequest({ endpoint }: AccessProps): JSX.Element {
+  const url = useEndpointUrls(endpoint)?.find((candidate) => !candidate.includes('*'))
+  // Ask about the URL itself: its path prefix may have its own rule.
+  const query = new URLSearchParams(
+    url ? { url } : { url: '/', endpoint: endpoint.id, tenant: endpoint.tenantId },
+  )
+  const explanation = useDocument<ExplanationDocument>(`/access/explain?${query}`, 5_000).value
+  const addresses = useDocument<AddressesDocument>('/addresses', 60_000).value
+  const { value } = useAccess(endpoint)
+  const heading = <h2>Send a request</h2>
+  if (!explanation || !addresses || !value) return heading
+  const isPassthrough = value.openings.some(({ kind }) => kind === 'tls')
+  const rule = explanation.rules.find(({ number }) => explanation.applied.includes(number))
+  const allowed = rule?.allow ?? [
+    addresses.proxy.needs_token && !isPassthrough ? 'token' : 'public',
+  ]
+  const [method, hint = 'An access rule denies all requests to its base URL.'] =
+    METHOD_HINTS.find(([name]) => allowed.includes(name)) ?? []
+  const needsCertificate = value.access.client_certificate && !isPassthrough
+  const commands = new ClientCommands(addresses, location.hostname)
+  return (
+    <>
+      {heading}
+      {method !== undefined && method !== 'login' && (
+        <Command text={commands.curlCommand(endpoint, { url, method, needsCertificate })} />
+      )}
+      {hint !== '' && <p class="label">{hint}</p>}
+    </>
+  )
 }
 
 /** Lists an endpoint's access rules and explains which of them apply to a given path. */
@@ -26,7 +113,9 @@ export function EndpointAccess({ endpoint }: AccessProps): JSX.Element {
   ]
   return (
     <section>
-      <h2>Access rules</h2>
+      <header class="section-title">
+        <h2>Access rules</h2>
+      </header>
       <p class="question">
         <input
           aria-label="Path"

@@ -11,10 +11,11 @@ import { CaptureLink } from './captures.tsx'
 import { CapturePage } from './capture-page.tsx'
 import { ClientCommands, type CommandEndpoint, pickLocalPort } from './client-commands.ts'
 import { HealthCard } from './health-card.tsx'
-import { EndpointAccess } from './endpoint-access.tsx'
+import { AccessSummary, EndpointAccess, SendRequest } from './endpoint-access.tsx'
 import { EndpointBlock, useBlock } from './endpoint-block.tsx'
 import { Allowlist, Replicas, ServiceTarget } from './endpoint-network.tsx'
 import { EndpointPorts } from './endpoint-ports.tsx'
+import { EndpointUrl } from './endpoint-url.tsx'
 import { type ServicesDocument, ServiceTable, useService, useServices } from './services-page.tsx'
 import { TunnelTable } from './tunnel-table.tsx'
 
@@ -64,10 +65,14 @@ function EndpointView({ endpoint }: ViewProps): JSX.Element {
         {!isNetwork && service?.protocol !== 'tcp' && <CaptureLink endpoint={endpoint} />}
         <EndpointBlock endpoint={endpoint} block={block} />
       </header>
+      <EndpointUrl endpoint={endpoint} />
       {!isNotFound && <ErrorNotice failure={failure} />}
       {isLoaded && (detail !== undefined || isNotFound) && (
         <div class="cards filled summary">
           <HealthCard detail={detail} health={health} service={service} />
+          <section class="card">
+            <AccessSummary endpoint={endpoint} />
+          </section>
           {isPlainEndpoint && (
             <section class="card">
               <ConnectInstructions
@@ -118,10 +123,7 @@ function ConnectInstructions({
   port,
 }: ViewProps & { port: number | undefined }): JSX.Element {
   return port === undefined ? (
-    <>
-      <h2>Send a request</h2>
-      <ClientCommand buildCommand={(commands) => commands.curlCommand(endpoint)} />
-    </>
+    <SendRequest endpoint={endpoint} />
   ) : (
     <>
       <h2>Connect to it</h2>

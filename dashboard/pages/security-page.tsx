@@ -1,5 +1,4 @@
 import type { ComponentChildren, JSX } from 'preact'
-import type { RulesDocument } from '../../src/server/features/access/rule-operations.ts'
 import type { CertificatesDocument } from '../../src/server/features/acme/certificate-documents.ts'
 import type { BlocksDocument } from '../../src/server/features/blocks/blocks.ts'
 import type {
@@ -14,6 +13,7 @@ import { ErrorNotice, MissingNodes, StatusIndicator } from '../parts/state.tsx'
 import { Age, TimeUntil } from '../parts/time.tsx'
 import { buildHref } from '../router.ts'
 import { AutomaticCertificates } from './automatic-certificates.tsx'
+import { PortClients, usePorts } from './endpoint-ports.tsx'
 import { EXPIRY_WARNING_THRESHOLD_MS } from './health.ts'
 import {
   listBans,
@@ -41,7 +41,6 @@ export function SecurityPage(): JSX.Element {
         <>
           <MissingNodes nodes={limits.missing_nodes} />
           <div class="columns">
-            <InvalidRules />
             <Ports limits={limits} />
             {(!hasAcme || listCertificates(limits).length > 0) && <Certificates limits={limits} />}
             <KeySets limits={limits} />
@@ -62,7 +61,10 @@ interface LimitsProps {
   readonly limits: LimitsDocument
 }
 
+const TCP_PORTS_SHOWN = 10
+
 function Ports({ limits }: LimitsProps): JSX.Element {
+  const tcpPorts = usePorts().value?.ports ?? []
   const legacyNodeIds = limits.nodes
     .filter(({ ports }) => ports === undefined)
     .map((node) => node.node_id)
@@ -79,7 +81,28 @@ function Ports({ limits }: LimitsProps): JSX.Element {
             <span>{isOpen ? 'no authentication' : access}</span>
           </li>
         ))}
+        {tcpPorts.slice(0, TCP_PORTS_SHOWN).map((port) => (
+          <li key={`${port.port} ${port.endpoint_id}`}>
+            <span>
+              <StatusIndicator tone={port.cause === undefined ? 'warning' : 'idle'}>
+                TCP port {port.port}
+              </StatusIndicator>
+              <span class="detail">
+                {port.endpoint_id}
+                {port.tenant_id !== '' && ` of ${port.tenant_id}`}
+              </span>
+            </span>
+            <span>{port.cause ?? <PortClients port={port} />}</span>
+          </li>
+        ))}
       </ul>
+      <p>
+        <a href={buildHref(['access'])}>
+          {tcpPorts.length > TCP_PORTS_SHOWN
+            ? `All ${formatCount(tcpPorts.length)} TCP ports`
+            : 'Everything reachable without credentials'}
+        </a>
+      </p>
       {legacyNodeIds.length > 0 && (
         <p class="label">Not reported by {legacyNodeIds.join(', ')} (older version).</p>
       )}
@@ -169,23 +192,6 @@ function Blocks(): JSX.Element {
           </span>
           <span class="number">
             expires <TimeUntil time={until} />
-          </span>
-        </li>
-      ))}
-    </ListSection>
-  )
-}
-
-function InvalidRules(): JSX.Element | undefined {
-  const { rules = [] } = useDocument<RulesDocument>('/access/rules?invalid', 5_000).value ?? {}
-  if (rules.length === 0) return undefined
-  return (
-    <ListSection title="Invalid rules, which deny all requests" emptyText="">
-      {rules.map(({ name, invalid: validationError }) => (
-        <li key={name}>
-          <span>
-            <StatusIndicator tone="bad">{name}</StatusIndicator>
-            <span class="detail">{validationError}</span>
           </span>
         </li>
       ))}

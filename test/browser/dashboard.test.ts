@@ -161,7 +161,7 @@ test('the Security page lists unauthenticated ports first', async () => {
   expect(await page.locator('main h2').first().innerText()).toBe('Port access')
 })
 
-test('an invalid stored access rule is shown as a problem, and the Security page gives the reason', async () => {
+test('an invalid stored access rule is shown as a problem, and the Access page gives the reason', async () => {
   const node = await startServer()
   // Without an endpoint, the overview shows the first steps.
   const service = await HttpService.start((_request, response) => void response.end())
@@ -174,7 +174,7 @@ test('an invalid stored access rule is shown as a problem, and the Security page
   await api.get('importRecords', { body: { records: [old], overwrite: true } })
   const { page } = await openDashboard(dashboardOf(node.addresses.admin))
   await page.getByText('Access rule old is invalid and denies all requests.').click()
-  const part = page.locator('main section', { hasText: 'Invalid rules' })
+  const part = page.getByRole('row', { name: 'Invalid' })
   expect(await part.innerText()).toMatch(/old[^]*endpoint is no list/)
 })
 
