@@ -11,6 +11,9 @@ interface IndexedRule {
   readonly rule: AccessRule
   readonly position: number
   readonly endpoint: RegExp
+  /** The pattern's literal ends, which rule out most ids faster than the expression does. */
+  readonly prefix: string
+  readonly suffix: string
   readonly tenant: RegExp | undefined
 }
 
@@ -83,7 +86,10 @@ export class AccessRules {
     if (this.rules.length === 0) return this.rules
     const { tenantId, endpointId } = splitRouteKey(routeKey)
     const id = endpointId.toLowerCase()
-    const rules = [...(this.byEndpointId.get(id) ?? []), ...this.patternRules]
+    const candidates = this.patternRules.filter(
+      ({ prefix, suffix }) => id.endsWith(suffix) && id.startsWith(prefix),
+    )
+    const rules = [...(this.byEndpointId.get(id) ?? []), ...candidates]
       .filter(({ tenant }) => (tenantId === '' ? tenant === undefined : tenant?.test(tenantId)))
       .filter(({ endpoint }) => endpoint.test(id))
       .toSorted((a, b) => a.position - b.position)
@@ -100,7 +106,16 @@ export class AccessRules {
       for (const scope of getRuleScopes(rule)) {
         const id = scope.endpoint.toLowerCase()
         const tenant = scope.tenant === '' ? undefined : compileEndpointPattern(scope.tenant)
-        const entry = { rule, position, endpoint: compileEndpointPattern(id), tenant }
+        const [prefix = ''] = id.split('*', 1)
+        const suffix = id.slice(id.lastIndexOf('*') + 1)
+        const entry = {
+          rule,
+          position,
+          prefix,
+          suffix,
+          endpoint: compileEndpointPattern(id),
+          tenant,
+        }
         if (id.includes('*')) this.patternRules.push(entry)
         else this.byEndpointId.set(id, [...(this.byEndpointId.get(id) ?? []), entry])
       }

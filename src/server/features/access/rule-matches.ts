@@ -4,6 +4,7 @@ import { dropShadowedPaths } from '../../access/exposure.ts'
 import { CoverageIndex } from '../../access/rules/coverage-index.ts'
 import type { AccessRule } from '../../access/rules/settings.ts'
 import { AccessRules } from '../../access/rules/access-rules.ts'
+import { splitRouteKey, toRouteKey } from '../../tenants/route-key.ts'
 import type { NodeServices } from '../feature.ts'
 
 /** How long matching may occupy the event loop at a time. */
@@ -88,12 +89,19 @@ export class RuleMatches {
     const named = accessRules.all
       .filter((rule) => rule.invalid === undefined && !isPattern(rule))
       .map(({ tenant, endpoint }) => tenants.toRouteKey(tenant, endpoint))
-    return new Set(named.filter((routeKey) => !present.has(routeKey)))
+    const presentNames = new Set(Array.from(present, foldCase))
+    return new Set(named.filter((routeKey) => !presentNames.has(foldCase(routeKey))))
   }
 }
 
 export function isPattern({ endpoint, tenant }: AccessRule): boolean {
   return endpoint.includes('*') || tenant.includes('*')
+}
+
+/** Rules ignore the case of endpoint IDs, but not of tenants. */
+function foldCase(routeKey: RouteKey): RouteKey {
+  const { tenantId, endpointId } = splitRouteKey(routeKey)
+  return toRouteKey(tenantId, endpointId.toLowerCase())
 }
 
 function createSnapshot(rules: readonly AccessRule[]): Snapshot {
