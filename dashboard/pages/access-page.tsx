@@ -4,6 +4,7 @@ import type {
   PublicEntryDocument,
 } from '../../src/server/features/access/overview-documents.ts'
 import { useApp } from '../app.ts'
+import { OpenPort } from '../forms/port-form.tsx'
 import { type Column, DataTable } from '../parts/data-table.tsx'
 import { MoreRows, useLongList, useRowLimit } from '../parts/long-list.tsx'
 import { formatCount } from '../parts/quantities.ts'
@@ -94,7 +95,7 @@ export function AccessPage(): JSX.Element {
 }
 
 function AllPorts({ searchTerm }: { searchTerm: string }): JSX.Element {
-  const { value, failure, refresh } = usePorts()
+  const { value, failure } = usePorts()
   const ports = (value?.ports ?? []).filter((port) =>
     `${port.tenant_id}/${port.endpoint_id} ${port.port}`.toLowerCase().includes(searchTerm),
   )
@@ -103,10 +104,11 @@ function AllPorts({ searchTerm }: { searchTerm: string }): JSX.Element {
     <section class="access">
       <header class="section-title">
         <h2>TCP ports</h2>
+        <OpenPort />
       </header>
       <ErrorNotice failure={failure} />
       {rows.length > 0 ? (
-        <PortTable ports={rows} showsEndpoints onChange={refresh} />
+        <PortTable ports={rows} showsEndpoints />
       ) : (
         value && (
           <p class="label">

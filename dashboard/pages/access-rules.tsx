@@ -3,6 +3,7 @@ import type {
   AccessOverviewDocument,
   RuleStatusDocument,
 } from '../../src/server/features/access/overview-documents.ts'
+import { AddRule, RuleActions } from '../forms/rule-form.tsx'
 import { type Column, DataTable } from '../parts/data-table.tsx'
 import { MoreRows } from '../parts/long-list.tsx'
 import { formatCount } from '../parts/quantities.ts'
@@ -30,7 +31,7 @@ const COLUMNS: readonly Column<Row>[] = [
   },
   { title: 'Allows', cell: ({ admits }) => capitalize(admits) },
   { title: 'Applies to', cell: (row) => <AppliesTo row={row} /> },
-  { title: '', cell: () => null },
+  { title: '', cell: ({ rule }) => rule && <RuleActions rule={rule} /> },
 ]
 
 /** Lists the access rules in evaluation order, followed by the default. */
@@ -40,6 +41,7 @@ export function AccessRules({ overview }: { overview: AccessOverviewDocument }):
     <section class="access">
       <header class="section-title">
         <h2>Rules ({formatCount(overview.rules_total)})</h2>
+        <AddRule />
       </header>
       <p class="label">
         The first matching rule decides. Rules from the config file come first, then the others by

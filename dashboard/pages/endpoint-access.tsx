@@ -6,6 +6,7 @@ import type { EndpointAccessDocument } from '../../src/server/features/access/ov
 import type { AddressesDocument } from '../../src/server/features/nodes/addresses.ts'
 import { type DocumentState, useDocument } from '../app.ts'
 import { Command } from '../parts/command.tsx'
+import { AddRule, RuleActions } from '../forms/rule-form.tsx'
 import { type Column, DataTable } from '../parts/data-table.tsx'
 import { capitalize, ErrorNotice } from '../parts/state.tsx'
 import { buildHref } from '../router.ts'
@@ -110,11 +111,13 @@ export function EndpointAccess({ endpoint }: AccessProps): JSX.Element {
     { title: 'Path', cell: (rule) => rule.path ?? 'all' },
     { title: 'Allows', cell: ({ admits }) => admits },
     { title: 'Applies', cell: ({ number }) => (appliedRules.includes(number) ? <b>yes</b> : 'no') },
+    { title: '', cell: (rule) => <RuleActions rule={rule} /> },
   ]
   return (
     <section>
       <header class="section-title">
         <h2>Access rules</h2>
+        <AddRule initial={{ endpoint: endpoint.id, tenant: endpoint.tenantId }} />
       </header>
       <p class="question">
         <input

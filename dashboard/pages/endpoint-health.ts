@@ -18,7 +18,7 @@ export function assessEndpoint(
   nowMs: number,
 ): HealthStatus {
   const { failing, errors = 0, outcomes, last_error: error } = health ?? {}
-  const successes = outcomes?.succeeded ?? 0
+  const successes = outcomes?.['succeeded'] ?? 0
   if (error !== undefined) {
     const cause = toSentence(error.reason)
     const text = error.outcome ? capitalize(formatOutcome(error.outcome)) : 'Failing'

@@ -3,6 +3,7 @@ import type { AddressesDocument } from '../../src/server/features/nodes/addresse
 import type { EndpointDetailDocument } from '../../src/server/features/presence/endpoint-operations.ts'
 import type { ServiceDocument } from '../../src/server/features/services/service-operations.ts'
 import { useApp, useDocument } from '../app.ts'
+import { AddService } from '../forms/service-form.tsx'
 import { Command } from '../parts/command.tsx'
 import { ErrorNotice, MissingNodes } from '../parts/state.tsx'
 import { TrafficSection, useTraffic } from '../parts/traffic-section.tsx'
@@ -87,6 +88,8 @@ function EndpointView({ endpoint }: ViewProps): JSX.Element {
       {service && <ServiceDetails endpoint={endpoint} service={service} />}
       {isNetwork && <NetworkDetails endpoint={endpoint} detail={detail} services={services} />}
       {showsTraffic && <TrafficSection endpoint={endpoint} />}
+      <EndpointAccess endpoint={endpoint} />
+      {!isNetwork && <EndpointPorts endpoint={endpoint} />}
       {detail !== undefined && (
         <section>
           <h2>{service ? 'Network tunnels' : 'Tunnels'}</h2>
@@ -94,8 +97,6 @@ function EndpointView({ endpoint }: ViewProps): JSX.Element {
           <TunnelTable tunnels={detail.connected} onChange={refresh} />
         </section>
       )}
-      <EndpointPorts endpoint={endpoint} />
-      <EndpointAccess endpoint={endpoint} />
     </>
   )
 }
@@ -168,11 +169,12 @@ function NetworkDetails({ endpoint, detail, services }: NetworkProps): JSX.Eleme
         </section>
       </div>
       <section>
-        <h2>Services</h2>
+        <header class="section-title">
+          <h2>Services</h2>
+          <AddService initial={{ via: endpoint.id, tenant: endpoint.tenantId }} />
+        </header>
         {services?.services.length === 0 && (
-          <p class="label">
-            None. <code>piko service create</code> exposes a single target as an endpoint.
-          </p>
+          <p class="label">None. A network service exposes a single target as an endpoint.</p>
         )}
         {services?.services[0] !== undefined && <ServiceTable page={services} />}
       </section>

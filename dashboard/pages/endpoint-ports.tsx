@@ -1,8 +1,8 @@
 import type { JSX } from 'preact'
 import type { PortDocument } from '../../src/server/features/ports/port-operations.ts'
 import { formatHostPort } from '../../src/std/host-port.ts'
-import { type DocumentState, useApp, useDocument } from '../app.ts'
-import { Action } from '../parts/action.tsx'
+import { type DocumentState, useDocument } from '../app.ts'
+import { OpenPort, PortActions } from '../forms/port-form.tsx'
 import { type Column, DataTable } from '../parts/data-table.tsx'
 import { StatusIndicator } from '../parts/state.tsx'
 import { TimeUntil } from '../parts/time.tsx'
@@ -32,6 +32,7 @@ const COLUMNS: readonly Column<PortDocument>[] = [
       <StatusIndicator tone={cause ? 'bad' : 'good'}>{cause ?? 'Open'}</StatusIndicator>
     ),
   },
+  { title: '', cell: (port) => <PortActions port={port} /> },
 ]
 
 const ENDPOINT_COLUMN: Column<PortDocument> = {
@@ -55,16 +56,17 @@ export function usePorts(
   return useDocument(`/ports?${query}`, 5_000)
 }
 
-/** Lists the TCP ports that forward to an endpoint. Renders nothing if there are none. */
-export function EndpointPorts(props: { endpoint: Required<CommandEndpoint> }): JSX.Element | null {
-  const { value, refresh } = usePorts(props.endpoint)
-  if (!value?.ports.length) return null
+/** Lists the TCP ports that forward to an endpoint. */
+export function EndpointPorts(props: { endpoint: Required<CommandEndpoint> }): JSX.Element {
+  const { value } = usePorts(props.endpoint)
   return (
     <section>
       <header class="section-title">
         <h2>TCP ports</h2>
+        <OpenPort endpoint={props.endpoint} />
       </header>
-      <PortTable ports={value.ports} onChange={refresh} />
+      {value?.ports.length === 0 && <p class="label">No TCP ports are open.</p>}
+      {value?.ports[0] && <PortTable ports={value.ports} />}
     </section>
   )
 }
@@ -72,28 +74,14 @@ export function EndpointPorts(props: { endpoint: Required<CommandEndpoint> }): J
 interface PortTableProps {
   readonly ports: readonly PortDocument[]
   readonly showsEndpoints?: boolean
-  readonly onChange: () => void
 }
 
-export function PortTable({ ports, showsEndpoints, onChange }: PortTableProps): JSX.Element {
-  const { api } = useApp()
-  const renderCloseButton = ({ port, source }: PortDocument) => {
-    const run = async (): Promise<string> => {
-      await api.call('DELETE', `/ports/${port}`)
-      onChange()
-      return 'Closed.'
-    }
-    return (
-      source === 'api' && (
-        <Action label="Close" confirmation="Open connections will be closed." run={run} />
-      )
-    )
-  }
+export function PortTable({ ports, showsEndpoints }: PortTableProps): JSX.Element {
   const columns = showsEndpoints ? [ENDPOINT_COLUMN, ...COLUMNS] : COLUMNS
   return (
     <DataTable
       caption="TCP ports"
-      columns={[...columns, { title: '', cell: renderCloseButton }]}
+      columns={columns}
       rows={ports}
       getRowKey={(port) => `${port.port} ${port.tenant_id} ${port.endpoint_id}`}
     />

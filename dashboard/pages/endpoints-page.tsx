@@ -20,6 +20,7 @@ import { SearchField } from '../parts/search-field.tsx'
 import { EmptyState, ErrorNotice, MissingNodes, StatusIndicator } from '../parts/state.tsx'
 import { Age } from '../parts/time.tsx'
 import { buildHref } from '../router.ts'
+import { AccessBadge } from './access-parts.tsx'
 import { assessEndpoint } from './endpoint-health.ts'
 
 const STATES = { online: 'Online', gone: 'Gone', all: 'Online and gone' } as const
@@ -158,6 +159,7 @@ const TENANT_COLUMN: Column<Row> = { title: 'Tenant', cell: (row) => row.tenant_
 
 const COLUMNS: readonly Column<Row>[] = [
   { title: 'Health', cell: (row) => <EndpointStatus row={row} /> },
+  { title: 'Access', cell: ({ access }) => <AccessBadge access={access} /> },
   { title: 'Nodes', cell: ({ nodes }) => formatNames(nodes) },
   { title: 'Tunnels', isNumber: true, cell: ({ tunnels }) => formatCount(tunnels) },
   createCountColumn('Succeeded', ['succeeded']),

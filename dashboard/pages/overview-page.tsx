@@ -49,7 +49,7 @@ function MostDenied(): JSX.Element | null {
     .map(({ endpoint_id: id, tenant_id: tenantId, outcomes }) => ({
       id,
       tenantId,
-      count: outcomes?.denied ?? 0,
+      count: outcomes?.['denied'] ?? 0,
     }))
     .filter(({ count }) => count > 0)
     .toSorted((a, b) => b.count - a.count)

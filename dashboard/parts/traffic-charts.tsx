@@ -35,7 +35,7 @@ export function TrafficCharts({
           },
           {
             name: 'denied',
-            values: toRates(({ outcomes }) => outcomes?.denied ?? 0),
+            values: toRates(({ outcomes }) => outcomes?.['denied'] ?? 0),
             tone: 'warning',
           },
         ]}

@@ -37,7 +37,7 @@ export function TrafficSection({
   const { value: traffic, failure } = useTraffic(endpoint)
   const { outcomes: counts, reasons = [] } = traffic ?? {}
   const outcomes = REQUEST_OUTCOMES.filter(
-    (outcome) => outcome !== 'cancelled' || (counts?.cancelled ?? 0) > 0,
+    (outcome) => outcome !== 'cancelled' || (counts?.['cancelled'] ?? 0) > 0,
   )
   return (
     <section class="traffic">
