@@ -40,6 +40,7 @@ function renderType(schema: JsonSchema, indent: string, declarations: Map<string
     return name
   }
   if (enumValues !== undefined) return renderUnion(enumValues, indent)
+  if (items?.enum !== undefined) return `readonly (${renderUnion(items.enum, indent)})[]`
   if (items !== undefined) return `readonly ${renderType(items, indent, declarations)}[]`
   if (properties !== undefined) return renderObjectType(schema, indent, declarations)
   if (typeof additionalProperties === 'object') {
@@ -69,7 +70,7 @@ function renderObjectType(
 function renderUnion(enumValues: readonly string[], indent: string): string {
   const quotedValues = enumValues.map((enumValue) => `'${enumValue}'`)
   const line = quotedValues.join(' | ')
-  const fitsOnOneLine = line.length < COLUMNS / 2
+  const fitsOnOneLine = line.length <= COLUMNS * 0.8
   return fitsOnOneLine
     ? line
     : quotedValues.map((enumValue) => `\n${indent}  | ${enumValue}`).join('')
