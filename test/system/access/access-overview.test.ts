@@ -129,6 +129,7 @@ test.each([true, false])(
     const token = await signToken({ algorithm: 'HS256', privateKey: Buffer.from(KEY) })
     const flags = ['--connect.tenant-id=acme', `--connect.token=${token}`]
     await startAgentOf(upstream, service, { endpointIds: ['shop'], flags })
+    await expect.poll(async () => (await api.get('listEndpoints')).total).toBe(1)
     const [port] = (await api.get('listPorts')).ports
     const headers = { 'x-piko-endpoint': 'shop', 'x-piko-tenant-id': 'acme' }
     expect([await reaches(port), await reaches(proxy, { headers })]).toEqual([true, true])
