@@ -35,17 +35,17 @@ interface Page {
 /** All pages, keyed by the first path segment of their route. */
 const PAGES: Readonly<Record<string, Page>> = {
   '': { title: 'Overview', page: OverviewPage },
-  nodes: { title: 'Nodes', page: NodesPage },
-  agents: { title: 'Agents', page: AgentsPage, detailPage: AgentDetail },
-  'join-keys': { title: 'Join keys', page: JoinKeysPage, parent: 'agents' },
   endpoints: { title: 'Endpoints', page: EndpointsPage, detailPage: EndpointPage },
   services: { title: 'Network services', page: ServicesPage, parent: 'endpoints' },
+  access: { title: 'Access', page: AccessPage },
+  agents: { title: 'Agents', page: AgentsPage, detailPage: AgentDetail },
+  'join-keys': { title: 'Join keys', page: JoinKeysPage, parent: 'agents' },
   requests: { title: 'Requests', page: RequestsPage },
+  changes: { title: 'Changes', page: ChangesPage },
   tenants: { title: 'Tenants', page: TenantsPage },
   usage: { title: 'Usage', page: UsagePage },
-  access: { title: 'Access', page: AccessPage },
+  nodes: { title: 'Nodes', page: NodesPage },
   security: { title: 'Security', page: SecurityPage },
-  changes: { title: 'Changes', page: ChangesPage },
   config: { title: 'Configuration', page: ConfigPage },
 }
 

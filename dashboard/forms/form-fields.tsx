@@ -99,8 +99,20 @@ function Control(props: InputProps & { field: FormField; id: string }): JSX.Elem
     spellcheck: false,
     autocomplete: 'off',
     autocapitalize: 'off' as const,
-    onInput: (event: { currentTarget: { value: string } }) =>
-      onEdit(name, event.currentTarget.value),
+    onInput: ({
+      currentTarget: input,
+    }: {
+      currentTarget: Pick<HTMLInputElement, 'value' | 'setCustomValidity'>
+    }) => {
+      // The `pattern` attribute has a stricter syntax than JSON Schema.
+      const text = input.value.trim()
+      const isValid =
+        text === '' || name !== spec.argument || new RegExp(schema.pattern ?? '').test(text)
+      input.setCustomValidity(
+        isValid ? '' : 'This name is too long, or has a character that is not allowed.',
+      )
+      onEdit(name, input.value)
+    },
   }
   if (schema.enum !== undefined) {
     return (

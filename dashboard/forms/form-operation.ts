@@ -5,6 +5,7 @@ export interface Schema {
   readonly $ref?: string
   readonly type?: string
   readonly description?: string
+  readonly pattern?: string
   readonly enum?: readonly string[]
   readonly items?: Schema
   readonly properties?: Readonly<Record<string, Schema>>

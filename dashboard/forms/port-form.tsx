@@ -10,7 +10,7 @@ const OPEN_PORT_FORM: FormSpec = {
   submitLabel: 'Open port',
   note:
     'Clients such as ssh connect to the port without a token. Its number comes from ' +
-    'proxy.tcp_port_range, which must be set in the server configuration.',
+    'proxy.tcp_port_range in the server configuration.',
   operation: 'openPort',
   command: 'port open',
   argument: 'id',

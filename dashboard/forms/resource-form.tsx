@@ -1,6 +1,5 @@
 import { useSignal } from '@preact/signals'
 import type { ComponentChildren, JSX } from 'preact'
-import { describeFailure } from '../api/api-client.ts'
 import { useApp } from '../app.ts'
 import { Command } from '../parts/command.tsx'
 import { DialogForm } from '../parts/dialog.tsx'
@@ -74,7 +73,7 @@ export function ResourceForm({ spec, operation, close }: FormProps): JSX.Element
   )
 }
 
-function EquivalentCommand(props: { spec: FormSpec; getValues: () => Values }): JSX.Element {
+function EquivalentCommand(props: { spec: FormSpec; getValues: () => Values }): JSX.Element | null {
   try {
     const { text, inputs } = buildCommand(props.spec, props.getValues())
     return (
@@ -84,8 +83,9 @@ function EquivalentCommand(props: { spec: FormSpec; getValues: () => Values }): 
         {inputs.length > 0 && <span class="label">It reads {inputs.join(' and ')}.</span>}
       </div>
     )
-  } catch (error) {
-    return <p class="label">No equivalent command yet: {describeFailure(error)}.</p>
+  } catch {
+    // The input is incomplete. Submitting the form says why.
+    return null
   }
 }
 

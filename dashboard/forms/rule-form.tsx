@@ -130,7 +130,7 @@ async function previewRule(api: ApiClient, { method, url, body }: FormRequest): 
   const scope = endpoint === undefined ? '' : ` to ${path} of ${endpoint}`
   const warnings = Array.from(listWarnings(name, effect), ({ facts }) => facts.join('\n'))
   if (effect.widens && warnings.length === 0)
-    warnings.push('requests that are denied now may be admitted')
+    warnings.push('this widens access: some requests that are currently denied may get through')
   return {
     notices: [`rule "${name}" ${outcome}${scope}`, ...listNotices(name, effect)].map(toSentence),
     warnings: warnings.map(toSentence),

@@ -15,10 +15,10 @@ const KEY_FIELDS = {
 }
 
 const FIELDS: Readonly<Record<string, FieldSpec>> = {
-  id: { label: 'Tenant name', hint: 'Letters, digits, dots, underscores and hyphens.' },
+  id: { label: 'Tenant name', hint: 'Up to 64 letters, digits, dots, underscores and hyphens.' },
   domains: {
     label: 'Domains',
-    hint: 'Optional. With acme.example.com, shop.acme.example.com reaches its endpoint shop.',
+    hint: 'Optional. Each endpoint is served at ENDPOINT.DOMAIN.',
   },
   [KEY_FIELDS.ecdsa]: {
     label: 'Public key',

@@ -67,18 +67,20 @@ export function AccessPage(): JSX.Element {
             {value.public_total === 0 ? (
               <p class="label">{q === '' ? 'Nothing.' : 'Nothing matches the search.'}</p>
             ) : (
-              <DataTable
-                caption="Reachable without credentials"
-                columns={PUBLIC_COLUMNS}
-                rows={value.public}
-                getRowKey={(entry) =>
-                  JSON.stringify([
-                    entry.tenant_id,
-                    entry.endpoint_id,
-                    entry.pattern && entry.openings,
-                  ])
-                }
-              />
+              <div class="public-list">
+                <DataTable
+                  caption="Reachable without credentials"
+                  columns={PUBLIC_COLUMNS}
+                  rows={value.public}
+                  getRowKey={(entry) =>
+                    JSON.stringify([
+                      entry.tenant_id,
+                      entry.endpoint_id,
+                      entry.pattern && entry.openings,
+                    ])
+                  }
+                />
+              </div>
             )}
             <MoreRows count={value.public.length} total={value.public_total} />
             <p class="label">

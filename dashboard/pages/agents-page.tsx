@@ -181,6 +181,14 @@ function buildSelectableNameColumn(
 }
 
 function NoAgents({ isFiltered }: { readonly isFiltered: boolean }): JSX.Element {
+  const { query } = useApp().router.route.value
+  if (query.get('state') === 'pending' && !query.get('q')) {
+    return (
+      <EmptyState title="No agents are waiting for approval.">
+        <p>An approved agent comes online when it next tries to connect.</p>
+      </EmptyState>
+    )
+  }
   return isFiltered ? (
     <EmptyState title="No matching agents.">
       <p>Each word must appear in a name, state, version, platform, address, label or endpoint.</p>
@@ -232,7 +240,7 @@ const COLUMNS: readonly Column<ListedAgentDocument>[] = [
         {agent.address || '–'}
         {agent.state === 'pending' && (
           <span class="detail">
-            <Fingerprint agent={agent} />
+            Key <Fingerprint agent={agent} />
           </span>
         )}
       </>

@@ -110,7 +110,10 @@ export function EndpointAccess({ endpoint }: AccessProps): JSX.Element {
     { title: 'Endpoints', cell: (rule) => rule.endpoint },
     { title: 'Path', cell: (rule) => rule.path ?? 'all' },
     { title: 'Allows', cell: ({ admits }) => admits },
-    { title: 'Applies', cell: ({ number }) => (appliedRules.includes(number) ? <b>yes</b> : 'no') },
+    {
+      title: 'Decides the tested path',
+      cell: ({ number }) => (appliedRules.includes(number) ? <b>yes</b> : 'no'),
+    },
     { title: '', cell: (rule) => <RuleActions rule={rule} /> },
   ]
   return (
@@ -120,8 +123,9 @@ export function EndpointAccess({ endpoint }: AccessProps): JSX.Element {
         <AddRule initial={{ endpoint: endpoint.id, tenant: endpoint.tenantId }} />
       </header>
       <p class="question">
+        <label for="tested-path">Test a path</label>
         <input
-          aria-label="Path"
+          id="tested-path"
           defaultValue="/"
           onChange={({ currentTarget }) => (path.value = currentTarget.value)}
         />

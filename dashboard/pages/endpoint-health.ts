@@ -1,5 +1,5 @@
 import type { EndpointHealthDocument } from '../../src/server/features/traffic/traffic-operations.ts'
-import { formatOutcome } from '../../src/server/proxy/request-outcome.ts'
+import { formatOutcome, shortenReason } from '../../src/server/proxy/request-outcome.ts'
 import { capitalize, type Tone, toSentence } from '../parts/state.tsx'
 
 export interface HealthStatus {
@@ -20,7 +20,7 @@ export function assessEndpoint(
   const { failing, errors = 0, outcomes, last_error: error } = health ?? {}
   const successes = outcomes?.['succeeded'] ?? 0
   if (error !== undefined) {
-    const cause = toSentence(error.reason)
+    const cause = toSentence(shortenReason(error.reason))
     const text = error.outcome ? capitalize(formatOutcome(error.outcome)) : 'Failing'
     if (failing) return { tone: 'bad', text, cause }
     const isRecent = nowMs - Date.parse(error.time) < RECENT_MS

@@ -3,6 +3,7 @@ import type { EndpointDetailDocument } from '../../src/server/features/presence/
 import type { ServiceDocument } from '../../src/server/features/services/service-operations.ts'
 import type { EndpointHealthDocument } from '../../src/server/features/traffic/traffic-operations.ts'
 import { useApp } from '../app.ts'
+import { formatNames } from '../parts/format-names.ts'
 import { formatDuration } from '../parts/quantities.ts'
 import { StatusIndicator, toSentence } from '../parts/state.tsx'
 import { Age } from '../parts/time.tsx'
@@ -20,6 +21,7 @@ export function HealthCard(props: HealthCardProps): JSX.Element {
   const { detail, health } = props
   const nowMs = useApp().nowMs.value
   const { tone, text, cause } = findOutage(props, nowMs) ?? assessEndpoint(health, nowMs)
+  const agents = [...new Set(detail?.connected.flatMap(({ agent }) => agent?.name || []))]
   return (
     <section class="card">
       <h2>Health</h2>
@@ -36,6 +38,7 @@ export function HealthCard(props: HealthCardProps): JSX.Element {
         )}
         {detail?.state === 'online' && (
           <>
+            {agents.length > 0 && `Served by ${formatNames(agents)}. `}
             Connected for <Age since={detail.online_since} />.
           </>
         )}

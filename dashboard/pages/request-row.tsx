@@ -1,7 +1,11 @@
 import type { JSX } from 'preact'
 import type { CapturedRequestDocument } from '../../src/server/features/inspector/capture-operations.ts'
 import { formatStatus } from '../../src/server/proxy/request-status.ts'
-import { FAILURE_OUTCOMES, formatOutcome } from '../../src/server/proxy/request-outcome.ts'
+import {
+  FAILURE_OUTCOMES,
+  formatOutcome,
+  shortenReason,
+} from '../../src/server/proxy/request-outcome.ts'
 import { CapturedBodies } from '../parts/captured-bodies.tsx'
 import { PropertyList } from '../parts/property-list.tsx'
 import { HeaderList } from '../parts/header-list.tsx'
@@ -23,11 +27,12 @@ interface RowProps {
 
 /** A table row for one request. When expanded, it shows everything that the node recorded. */
 export function RequestRow({ request, ...rowProps }: RowProps): JSX.Element {
-  const { path, outcome, reason, node_id: node } = request
+  const { path, outcome, reason, client, node_id: node } = request
   const isFailure = outcome !== undefined && FAILURE_OUTCOMES.includes(outcome)
   const notes = (
     <span class={isFailure ? 'detail error' : 'detail'}>
-      {[outcome && formatOutcome(outcome), reason].filter(Boolean).join(': ')}
+      {[outcome && formatOutcome(outcome), shortenReason(reason ?? '')].filter(Boolean).join(': ')}
+      {(outcome === 'denied' || outcome === 'rate_limited') && client && ` (client ${client})`}
     </span>
   )
   const nodeCell = (

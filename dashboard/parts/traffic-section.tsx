@@ -1,6 +1,10 @@
 import type { JSX } from 'preact'
 import type { TrafficDocument } from '../../src/server/features/traffic/traffic-operations.ts'
-import { formatOutcome, REQUEST_OUTCOMES } from '../../src/server/proxy/request-outcome.ts'
+import {
+  formatOutcome,
+  REQUEST_OUTCOMES,
+  shortenReason,
+} from '../../src/server/proxy/request-outcome.ts'
 import { type DocumentState, useApp, useDocument } from '../app.ts'
 import type { CommandEndpoint } from '../pages/client-commands.ts'
 import { useLastValue } from './long-list.tsx'
@@ -69,7 +73,8 @@ export function TrafficSection({
           {reasons.map(({ outcome, reason, count }) => (
             <li key={`${outcome} ${reason}`}>
               <span>
-                <b>{capitalize(formatOutcome(outcome))}:</b> {reason}
+                <b>{capitalize(formatOutcome(outcome))}:</b> {shortenReason(reason)}
+                {reason === 'missing authorization' && ' (the caller sent no credentials)'}
               </span>
               <OutcomeLink count={count} outcomes={[outcome]} endpoint={endpoint} />
             </li>

@@ -6,6 +6,7 @@ import type {
 } from '../../server/features/traffic/traffic-operations.ts'
 import {
   formatOutcome,
+  shortenReason,
   type OutcomeCounts,
   REQUEST_OUTCOMES,
 } from '../../server/proxy/request-outcome.ts'
@@ -71,7 +72,7 @@ export function formatLastError({ health }: Health): string | undefined {
   const error = health?.last_error
   if (error === undefined) return undefined
   const outcome = error.outcome === undefined ? error.reason : formatOutcome(error.outcome)
-  const reason = error.reason.replace(/^upstream unreachable: /, '')
+  const reason = shortenReason(error.reason)
   const text = reason === outcome ? outcome : `${outcome}: ${reason}`
   return `${error.status} ${text} (${formatAge(error.time)})`
 }

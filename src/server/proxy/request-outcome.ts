@@ -62,3 +62,8 @@ export function countFailures(counts: OutcomeCounts): number {
 export function formatOutcome(outcome: RequestOutcome): string {
   return outcome.replace('_', ' ')
 }
+
+/** Removes the prefix of a reason that only repeats the outcome. */
+export function shortenReason(reason: string): string {
+  return reason.replace(/^upstream unreachable: /, '')
+}

@@ -40,10 +40,12 @@ function countBytes(change: AuditChange): number {
 /** Returns undefined if the write changed nothing. */
 function toChange(write: RecordWrite, lengthMax: number): AuditChange | undefined {
   const allowlist = ['expiresAtMs', ...write.auditedFields]
-  const [before, after] = [write.before, write.after].map(
-    (record) =>
-      record && new Map(flatten({ expiresAtMs: record.expiresAtMs, ...record.value }, allowlist)),
-  )
+  const [before, after] = [write.before, write.after].map((record) => {
+    if (record === undefined) return undefined
+    // A join key stores its expiry as `endsAtMs`, because its record is kept a week longer.
+    const { endsAtMs = record.expiresAtMs, ...fields } = record.value as { endsAtMs?: number }
+    return new Map(flatten({ expiresAtMs: endsAtMs, ...fields }, allowlist))
+  })
   if (isDeepStrictEqual(before, after)) return undefined
   const describe = (fields: typeof before): AuditChange['before'] => {
     if (fields === undefined) return null

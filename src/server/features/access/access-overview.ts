@@ -28,7 +28,8 @@ export class AccessOverview {
   private readonly searchTerm: string
   private readonly exposure: Exposure
   private readonly uses = new Map<AccessRule, RuleUse>()
-  private readonly publicEndpoints: RouteKey[] = []
+  /** Maps to a sort rank. Those that a listed pattern covers come last, as they may be many. */
+  private readonly publicEndpoints = new Map<RouteKey, number>()
 
   constructor(context: RuleContext, matches: MatchResult, searchTerm: string) {
     this.context = context
@@ -42,10 +43,10 @@ export class AccessOverview {
   toDocument(limit: number, cursor: string | undefined): AccessOverviewDocument {
     const { fallback } = this.exposure
     const rules = this.matches.index.rules.filter((rule) => this.isRuleFound(rule))
-    const entries = [...this.listPatterns(rules), ...this.publicEndpoints]
+    const entries = [...this.listPatterns(rules), ...this.publicEndpoints.keys()]
     const getKey = (entry: Opening | RouteKey): SortKey =>
       typeof entry === 'string'
-        ? [1, entry]
+        ? [this.publicEndpoints.get(entry) ?? 1, entry]
         : [0, `${this.matches.numbers.get(entry.rule) ?? 0} ${entry.rule.tenant}`]
     const { items, next } = paginate(entries, { getKey, limit, cursor })
     const { passthrough } = this.context.node.config.proxy.tls
@@ -77,7 +78,11 @@ export class AccessOverview {
     const decisiveRules = rules.slice(0, 1).concat(openRule ?? [])
     for (const routeKey of found) {
       const [opening] = this.exposure.findOpenings(routeKey, decisiveRules)
-      if (opening !== undefined) this.publicEndpoints.push(routeKey)
+      if (opening === undefined) continue
+      this.publicEndpoints.set(
+        routeKey,
+        opening.kind === 'proxy' && isPattern(opening.rule) ? 2 : 1,
+      )
     }
     const present = routeKeys.filter((routeKey) => !this.matches.absent.has(routeKey))
     for (const rule of rules) {

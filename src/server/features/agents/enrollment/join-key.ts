@@ -58,7 +58,6 @@ export const JOIN_KEY = defineRecordKind<JoinKey>({
     'tenantId',
     'labels',
     'needsApproval',
-    'endsAtMs',
   ],
   parse: (value) => {
     const key = parseShape(value) as JoinKey | undefined
