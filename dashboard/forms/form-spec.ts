@@ -43,6 +43,8 @@ export interface FormSpec {
   readonly adaptCommand?: (values: Values) => { command: string; values: Values } | undefined
   /** Chooses the `argument` field if the user leaves it empty. */
   readonly chooseName?: (api: ApiClient, values: Values) => Promise<string>
+  /** Runs just before the request is sent. Rejects with an error for the form to show. */
+  readonly precondition?: (api: ApiClient) => Promise<void>
   /** If set, the user must see the effect before the request is sent. */
   readonly preview?: (api: ApiClient, request: FormRequest) => Promise<Preview>
   /** Replaces the form after it succeeds. By default, the dialog closes. */

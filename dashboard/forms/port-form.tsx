@@ -18,7 +18,10 @@ const OPEN_PORT_FORM: FormSpec = {
   fields: {
     id: { label: 'Endpoint' },
     tenant: { label: 'Tenant', hint: 'Leave empty if the endpoint has no tenant.' },
-    networks: { label: 'Allowed IP addresses', hint: 'Such as 203.0.113.7 or 10.0.0.0/8.' },
+    networks: {
+      label: 'Allowed IP addresses',
+      hint: 'Such as 203.0.113.7 or 10.0.0.0/8. This does not restrict the proxy port.',
+    },
     for: { label: 'Close after', hint: 'Such as 30m, 1h or 24h, or "never".', isRequired: true },
     public: { label: 'Allow everyone', hint: 'Anyone who can reach the port may connect.' },
   },

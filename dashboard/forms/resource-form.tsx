@@ -45,6 +45,7 @@ export function ResourceForm({ spec, operation, close }: FormProps): JSX.Element
       if (shown === undefined) return
       throw new Error('nothing was saved, because the effect has changed; review it again')
     }
+    await spec.precondition?.(api)
     const response = await api.call(request.method, request.url, request.body)
     documents.refresh()
     result.value = spec.renderResult?.(response, values)

@@ -1,5 +1,6 @@
 import type { JSX } from 'preact'
 import type { ServiceDocument } from '../../src/server/features/services/service-operations.ts'
+import type { ApiClient } from '../api/api-client.ts'
 import { FormButton } from './form-button.tsx'
 import type { FormSpec } from './form-spec.ts'
 
@@ -38,6 +39,7 @@ export function ServiceActions({ service }: { service: ServiceDocument }): JSX.E
     note: 'Changing the network or the target closes open connections.',
     operation: 'putService',
     command: 'service set',
+    precondition: async (api) => requireUnchanged(api, service),
     initial: { ...service, host: isDefaultHost ? undefined : host },
   })
   const getDeleteSpec = (): FormSpec => ({
@@ -54,4 +56,21 @@ export function ServiceActions({ service }: { service: ServiceDocument }): JSX.E
       <FormButton label="Delete" getSpec={getDeleteSpec} />
     </span>
   )
+}
+
+/** PUT replaces the whole service, so it would undo what happened while the form was open. */
+async function requireUnchanged(api: ApiClient, service: ServiceDocument): Promise<void> {
+  const query = new URLSearchParams({ id: service.id, tenant: service.tenant_id })
+  const { services } = await api.call<{ services: ServiceDocument[] }>('GET', `/services?${query}`)
+  const settings = [
+    'via',
+    'target',
+    'protocol',
+    'host',
+    'server_name',
+    'root_cas',
+    'insecure_skip_verify',
+  ] as const
+  if (settings.some((name) => services[0]?.[name] !== service[name]))
+    throw new Error('the service was changed or deleted in the meantime; open the form again')
 }

@@ -3,7 +3,7 @@ import type {
   AccessOverviewDocument,
   PublicEntryDocument,
 } from '../../src/server/features/access/overview-documents.ts'
-import { useApp } from '../app.ts'
+import { useApp, useCanWrite } from '../app.ts'
 import { OpenPort } from '../forms/port-form.tsx'
 import { type Column, DataTable } from '../parts/data-table.tsx'
 import { MoreRows, useLongList, useRowLimit } from '../parts/long-list.tsx'
@@ -28,6 +28,9 @@ const PUBLIC_COLUMNS: readonly Column<PublicEntryDocument>[] = [
           <div>
             <EndpointLink endpoint={entry} />
           </div>
+          {entry.network && (
+            <span class="detail">Network: exposes every target that it allows</span>
+          )}
           {!entry.online && <span class="detail">Offline</span>}
         </div>
       ),
@@ -46,7 +49,8 @@ const PUBLIC_COLUMNS: readonly Column<PublicEntryDocument>[] = [
 
 /** The access page: what is public, the rules in evaluation order, and all TCP ports. */
 export function AccessPage(): JSX.Element {
-  const { router } = useApp()
+  const { router, signIn } = useApp()
+  const canWrite = useCanWrite()
   const q = router.route.value.query.get('q') ?? ''
   const { value, failure } = useLongList<AccessOverviewDocument>('/access/overview', { q })
   return (
@@ -59,6 +63,12 @@ export function AccessPage(): JSX.Element {
           onSearch={(text) => router.setQuery({ q: text })}
         />
       </header>
+      {signIn.value?.takes_tokens === false && !signIn.value.login && value && !canWrite && (
+        <p class="notice">
+          To edit access here, start the node with <code>--admin.bind-addr localhost:8002</code>, or
+          configure <code>admin.auth</code>.
+        </p>
+      )}
       <ErrorNotice failure={failure} />
       {value !== undefined && (
         <>

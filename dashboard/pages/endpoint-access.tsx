@@ -56,6 +56,16 @@ export function AccessSummary({ endpoint }: AccessProps): JSX.Element {
   )
 }
 
+/** Shows the access to a service's network, whose callers bypass the service's own rules. */
+export function NetworkAccess({ endpoint }: AccessProps): JSX.Element {
+  return (
+    <p>
+      Callers of the network {endpoint.id} can also reach the target:{' '}
+      <AccessBadge access={useAccess(endpoint).value?.access} />
+    </p>
+  )
+}
+
 /** The access methods, easiest to use with curl first, and what the user must know about each. */
 const METHOD_HINTS = [
   ['public', ''],

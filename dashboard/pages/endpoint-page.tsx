@@ -12,7 +12,7 @@ import { CaptureLink } from './captures.tsx'
 import { CapturePage } from './capture-page.tsx'
 import { ClientCommands, type CommandEndpoint, pickLocalPort } from './client-commands.ts'
 import { HealthCard } from './health-card.tsx'
-import { AccessSummary, EndpointAccess, SendRequest } from './endpoint-access.tsx'
+import { AccessSummary, EndpointAccess, NetworkAccess, SendRequest } from './endpoint-access.tsx'
 import { EndpointBlock, useBlock } from './endpoint-block.tsx'
 import { Allowlist, Replicas, ServiceTarget } from './endpoint-network.tsx'
 import { EndpointPorts } from './endpoint-ports.tsx'
@@ -73,6 +73,7 @@ function EndpointView({ endpoint }: ViewProps): JSX.Element {
           <HealthCard detail={detail} health={health} service={service} />
           <section class="card">
             <AccessSummary endpoint={endpoint} />
+            {service && <NetworkAccess endpoint={{ id: service.via, tenantId }} />}
           </section>
           {isPlainEndpoint && (
             <section class="card">

@@ -190,9 +190,13 @@ function EndpointStatus({ row }: { readonly row: Row }): JSX.Element {
       </StatusIndicator>
     )
   }
+  // A network service's own page probes the target, and may know better than past requests.
+  const isUnverified = row.via !== undefined && tone === 'good'
   return (
     <>
-      <StatusIndicator tone={tone}>{text}</StatusIndicator>
+      <StatusIndicator tone={isUnverified ? 'idle' : tone}>
+        {isUnverified ? 'Connected' : text}
+      </StatusIndicator>
       {row.via !== undefined && (
         <span class="detail through">
           Through{' '}

@@ -48,8 +48,8 @@ export function HealthSummary({ cluster, isFirstStart }: HealthSummaryProps): JS
           </h2>
         )}
         <p>
-          {pluralize(cluster.nodes.active, 'node')} and {pluralize(cluster.endpoints, 'endpoint')}{' '}
-          are online.
+          {`${pluralize(cluster.nodes.active, 'node')} and `}
+          {pluralize(cluster.endpoints, 'endpoint')} are online.
         </p>
       </header>
       <ErrorNotice failure={failure} />

@@ -43,7 +43,9 @@ export function MissingNodes({ nodes }: { nodes: readonly { id: string; error: s
   )
 }
 
+/** Capitalizes the first word, unless it is an identifier such as `forward_url`. */
 export function capitalize(text: string): string {
+  if (/^[a-z]+[_.]\w/.test(text)) return text
   return text.charAt(0).toUpperCase() + text.slice(1)
 }
 

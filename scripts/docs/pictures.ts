@@ -20,9 +20,9 @@ const TRAFFIC_DURATION_MS = 240_000
 const VIEWPORT = { width: 1_280, height: 800 }
 
 const PAGES = {
-  overview: '',
+  overview: '?minutes=5',
   nodes: 'nodes',
-  endpoint: 'endpoints/shop',
+  endpoint: 'endpoints/shop?minutes=5',
   requests: 'requests',
 } as const
 

@@ -50,7 +50,10 @@ export const DENIALS = {
   'admin-write-required': forbidden('admin scope required: piko.admin must be write'),
   // Use 503 when the token might be valid, because listeners retry after a 503 but give up after a
   // 401.
-  unavailable: unavailable('verification keys unavailable', 5),
+  unavailable: {
+    ...unavailable('verification keys unavailable', 5),
+    outcome: 'service_unreachable',
+  },
   'unknown-key': unavailable('unknown key', 1),
   'no-tenants-yet': unavailable('unknown tenant: this node has no tenants yet', 1),
   busy: unavailable('too many tokens to verify', 1),

@@ -211,7 +211,7 @@ test('a read-only token shows agents, join keys and endpoints without any action
     ['agents', 'pump-2'],
     ['agents/pump-1', 'Needs approval'],
     ['join-keys', 'After approval'],
-    ['endpoints/pump-2', 'Online for'],
+    ['endpoints/pump-2', 'Connected for'],
   ]) {
     await page.evaluate(`location.hash = '#/${path}'`)
     await page.getByText(text).first().waitFor()
@@ -265,7 +265,7 @@ test('the page shows the same key fingerprint that a pending agent logs, and app
   const { page } = await openAgents(node)
   const row = page.getByRole('row', { name: 'pump-1' })
   expect(await row.textContent()).toMatch(
-    new RegExp(`Needs approvalNew.*127\\.0\\.0\\.1${fingerprint}.*${process.platform}`),
+    new RegExp(`Needs approvalNew.*127\\.0\\.0\\.1Key ${fingerprint}.*${process.platform}`),
   )
   await page.route('**/approve*', async (route) => {
     await node.api.get('clearAgent', { params: { name: 'pump-1' } })

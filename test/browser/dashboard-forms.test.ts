@@ -234,5 +234,13 @@ test('tenants and network services are created, changed and deleted', async () =
   expect((await api.get('listServices')).services).toMatchObject([
     { id: MARKUP, tenant_id: 'acme' },
   ])
+  await page.reload()
+  await press('Edit', row(MARKUP))
+  await fill('Target', '127.0.0.1:2')
+  await api.get('deleteService', { params: { id: MARKUP }, query: { tenant: 'acme' } })
+  await press('Save service', dialog)
+  await dialog.getByRole('alert').getByText('changed or deleted').waitFor()
+  await page.keyboard.press('Escape')
+  await run(serviceCommand)
   await ui.expectReadOnly({ tenants: 'acme', services: MARKUP })
 })

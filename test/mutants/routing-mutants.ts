@@ -63,8 +63,8 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'target-fails-its-network',
     file: 'src/server/tunnels/tunnel.ts',
-    search: 'if (!this.canDialTargets) this.handler.onServiceUnreachable()',
-    replace: 'this.handler.onServiceUnreachable()',
+    search: 'if (this.canDialTargets) return\n    this.lastDeclinedMs',
+    replace: 'this.lastDeclinedMs',
     why: 'One host that is down makes the agent of a whole site look broken.',
     tests: [NETWORKS],
   },

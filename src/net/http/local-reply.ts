@@ -14,7 +14,7 @@ export interface LocalReply {
   /** Why the request failed, for metrics. Undefined means that Piko rejected the request. */
   readonly cause?: ErrorCause
   /** The request's outcome, where `status` and `cause` would imply a different one. */
-  readonly outcome?: 'denied' | 'rate_limited' | undefined
+  readonly outcome?: 'denied' | 'rate_limited' | 'service_unreachable' | undefined
   /** The specific failure, for logs. Sent to the client as `reason` if `showsDetail` is set. */
   readonly detail?: string | undefined
   readonly showsDetail?: boolean

@@ -161,7 +161,7 @@ test('patterns, offline and blocked endpoints are listed, and follow rule change
       {
         online: false,
         access: { level: 'blocked' },
-        openings: [{ text: 'all requests: anyone from 10.0.0.0/8', why: 'rule www' }],
+        openings: [{ text: 'all requests: anyone from 10.0.0.0/8', why: 'rule "www"' }],
       },
     ],
     rules: [

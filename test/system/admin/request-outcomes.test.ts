@@ -101,3 +101,16 @@ test('a redirect to sign in is a denial', async () => {
     )
     .toEqual([{ outcome: 'denied', reason: 'login required', count: 1 }])
 })
+
+test('an endpoint is failing while its forward auth server is down', async () => {
+  const { port } = await freeAddress()
+  const access = [{ endpoint: '*', allow: ['forward'], forward_url: `http://127.0.0.1:${port}` }]
+  const node = await startServer([], JSON.stringify({ proxy: { access } }))
+  await startAgent(node.addresses.upstream, { port })
+  const api = new ApiClient(node)
+  await api.get('getEndpoint', { params: { id: ENDPOINT }, query: { wait: 'online' } })
+  expect((await send(node.addresses.proxy)).status).toBe(503)
+  await expect
+    .poll(async () => (await api.get('getEndpointTraffic')).health)
+    .toMatchObject([{ failing: true, outcomes: { service_unreachable: 1 } }])
+})

@@ -130,6 +130,7 @@ export class AccessOverview {
       pattern: false,
       online: this.context.node.table.getServingNodes(routeKey).length > 0,
       access: exposure.summary,
+      network: this.context.node.table.listeners.get(routeKey)?.isNetwork || undefined,
       ...describeOpenings(this.context, exposure),
     }
   }

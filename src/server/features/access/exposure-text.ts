@@ -28,7 +28,12 @@ export function describeRestrictions(
   { rules, openings }: EndpointExposure,
 ): string[] {
   const publicRules = new Set(
-    openings.filter(({ kind }) => kind === 'proxy' || kind === 'tls').map(({ rule }) => rule),
+    openings
+      .filter(
+        ({ kind, rule }) =>
+          kind === 'proxy' || kind === 'tls' || (kind === 'forward' && rule.allow.length === 1),
+      )
+      .map(({ rule }) => rule),
   )
   const whole = openings.some(({ tcp }) => tcp) ? 'proxy port' : 'all requests'
   const rest = rules.length > 1 ? 'other paths' : whole

@@ -49,6 +49,7 @@ export const endpointAccessSchema = object('EndpointAccess', 'Who can reach an e
 const publicEntrySchema = object('PublicEntry', 'An endpoint or pattern that has openings.', {
   ...NAME_PROPERTIES,
   pattern: flag('Whether the ID and tenant are patterns, which also cover future endpoints.'),
+  network: optional(flag('True for a network, whose callers reach all targets that it allows.')),
   online: optional(flag('Whether the endpoint has a tunnel. Omitted for a pattern.')),
   access: optional(accessSummarySchema),
   ...OPENING_PROPERTIES,
