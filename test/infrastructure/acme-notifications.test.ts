@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { assessHealth } from '../../dashboard/pages/health.ts'
+import { findProblems } from '../../dashboard/pages/health.ts'
 import { runClusterChecks } from '../../src/cli/doctor/cluster-checks.ts'
 import { listen } from '../../src/sdk/index.ts'
 import { CERTIFICATE_RECORD, PROGRESS_RECORD } from '../../src/server/features/acme/records.ts'
@@ -57,7 +57,14 @@ async function headlineOf(node) {
   const [cluster, limits, reportedProblems] = await Promise.all(
     ['cluster', 'limits', 'problems'].map(async (path) => documentOf(node, path)),
   )
-  return assessHealth({ cluster, limits, reportedProblems, nowMs: Date.now() }).problems
+  return findProblems({
+    cluster,
+    limits,
+    reportedProblems,
+    endpoints: [],
+    pendingAgentCount: 0,
+    nowMs: Date.now(),
+  })
 }
 
 /** The check alone: the whole command would also ask this machine's resolver for the names. */
