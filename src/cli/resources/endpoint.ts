@@ -1,6 +1,10 @@
 import { flag, duration } from '../../config/schema/number-fields.ts'
 import { section } from '../../config/schema/section.ts'
 import { text, choice } from '../../config/schema/text-fields.ts'
+import type {
+  EndpointAccessDocument,
+  PublicEntryDocument,
+} from '../../server/features/access/overview-documents.ts'
 import type { ExplanationDocument } from '../../server/features/access/rule-operations.ts'
 import type { BlockDocument } from '../../server/features/blocks/blocks.ts'
 import type { LimitsDocument } from '../../server/features/limits/limit-documents.ts'
@@ -92,6 +96,16 @@ const BUSIEST: Collection<EndpointTrafficDocument['endpoints'][number]> = {
   },
 }
 
+const PUBLIC_ENDPOINTS: Collection<PublicEntryDocument> = {
+  command: 'endpoint public',
+  route: 'GET /access/overview',
+  label: 'public endpoints',
+  key: 'public',
+  query: FULL_PAGE,
+  id: 'endpoint_id',
+  columns: { ENDPOINT: 'endpoint_id', TENANT: 'tenant_id', 'OPEN TO': formatOpenings },
+}
+
 type EndpointInvocation = ApiInvocation<typeof IN_TENANT.flags>
 
 export const COMMANDS: readonly Command[] = [
@@ -131,9 +145,10 @@ export const COMMANDS: readonly Command[] = [
     examples: ['orders'],
     flags: IN_TENANT.flags,
     of: ENDPOINTS,
-    routes: ['GET /endpoints/{id}'],
+    routes: ['GET /endpoints/{id}', 'GET /endpoints/{id}/access'],
     run: showEndpoint,
   }),
+  listCommand(PUBLIC_ENDPOINTS, { summary: 'List what is reachable without credentials' }),
   listCommand(BUSIEST, {
     summary: 'List the busiest endpoints of the last minute',
     description: 'The counts are up to 10 s old.',
@@ -199,17 +214,29 @@ async function showEndpoint({
   const detail = await api.call<EndpointDetailDocument>('GET /endpoints/{id}', {
     query: { tenant },
   })
-  const [{ health, outcomes, reasons }, access, blocks, certificates] = await Promise.all([
-    fetchOutcomes(api, { endpoint: id, tenant }),
-    api.call<ExplanationDocument>('GET /access/explain', {
-      query: { url: '/', endpoint: id, tenant },
-    }),
-    api.list(BLOCKS),
-    findCertificates(api, detail.urls ?? []),
-  ])
+  const [{ health, outcomes, reasons }, access, blocks, certificates, exposure] = await Promise.all(
+    [
+      fetchOutcomes(api, { endpoint: id, tenant }),
+      api.call<ExplanationDocument>('GET /access/explain', {
+        query: { url: '/', endpoint: id, tenant },
+      }),
+      api.list(BLOCKS),
+      findCertificates(api, detail.urls ?? []),
+      fetchExposure(api, detail),
+    ],
+  )
   const block = blocks.find((entry) => entry.endpoint_id === id && entry.tenant_id === tenant)
   output.details(
-    { ...detail, health, outcomes, reasons, access, block, certificates },
+    {
+      ...detail,
+      health,
+      outcomes,
+      reasons,
+      access,
+      openings: exposure?.openings,
+      block,
+      certificates,
+    },
     {
       endpoint: id,
       tenant,
@@ -220,6 +247,7 @@ async function showEndpoint({
       access:
         access.admits +
         (access.rules.some((rule) => rule.path) ? ' (see the rules for paths)' : ''),
+      open_to: exposure?.openings[0] && formatOpenings(exposure),
       health: formatHealth({ health }),
       requests: outcomes && `${formatOutcomes(outcomes).join(', ') || 'none'} (last 15 minutes)`,
       last_error: formatLastError({ health }),
@@ -236,15 +264,36 @@ async function showEndpoint({
         path: rule.path,
         admits: rule.admits,
       })),
-      agents: detail.connected.map(({ agent, ...tunnel }) => ({
-        agent: agent?.name,
-        version: agent?.version,
-        address: tunnel.remote_addr,
-        since: tunnel.connected_at,
-      })),
+      agents: listAgents(detail),
       certificates: certificates.length === 0 ? 'none' : certificates,
     },
   )
+}
+
+function listAgents({ connected }: EndpointDetailDocument): object[] {
+  return connected.map(({ agent, ...tunnel }) => ({
+    agent: agent?.name,
+    version: agent?.version,
+    address: tunnel.remote_addr,
+    since: tunnel.connected_at,
+  }))
+}
+
+/** Returns undefined for older nodes, which have neither `access` nor this route. */
+async function fetchExposure(
+  api: ApiSession,
+  { access, tenant_id: tenant }: EndpointDetailDocument,
+): Promise<EndpointAccessDocument | undefined> {
+  if (access === undefined) return undefined
+  return api
+    .call<EndpointAccessDocument>('GET /endpoints/{id}/access', { query: { tenant } })
+    .catch(ignoreNotFound)
+}
+
+function formatOpenings(entry: EndpointAccessDocument | PublicEntryDocument): string {
+  const omitted = entry.openings_total - entry.openings.length
+  const shown = entry.openings.map((opening) => opening.text).join('; ')
+  return omitted > 0 ? `${shown}; and ${omitted} more` : shown
 }
 
 /** Says how to reach an endpoint that has no URL. */

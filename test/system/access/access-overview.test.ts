@@ -9,6 +9,7 @@ import { send } from '../../support/http-client.ts'
 import { HttpService } from '../../support/http-service.ts'
 import { startAgentOf, startNetworkAgent, startServer, startTcpAgent } from '../../support/piko.ts'
 import { signToken } from '../../support/token-keys.ts'
+import { atNode, runPiko } from '../../support/run-piko.ts'
 
 const KEY = 'a-secret-of-at-least-thirty-two-bytes'
 const auth = { hmac_secret_key: KEY }
@@ -193,4 +194,15 @@ test('with 1,000 rules and 10,000 endpoints, the response is bounded and searcha
     public: [{ endpoint_id: 'device-*242' }, { endpoint_id: 'device-4242' }],
     rules: [{ endpoints_total: 10 }],
   })
+})
+
+test('the CLI shows a public TCP port of an endpoint that otherwise needs a token', async () => {
+  const proxy = { auth, tcp_ports: [tcpPort('db', { public: true })] }
+  const node = await startServer([], JSON.stringify({ proxy }))
+  await startTcpAgent(node.addresses.upstream, node.addresses.admin, { endpointId: 'db' })
+  await new ApiClient(node).get('getEndpoint', { params: { id: 'db' }, query: { wait: 'online' } })
+  for (const command of ['endpoint public', 'endpoint get db']) {
+    const { stdout } = await runPiko(`${command} -o table ${atNode(node)}`)
+    expect(stdout).toMatch(/TCP port \d+: anyone/)
+  }
 })
