@@ -4,6 +4,8 @@ import { useContext, useEffect } from 'preact/hooks'
 import type { SignInDocument } from '../src/server/admin/admin-login.ts'
 import type { ApiClient, ApiFailure } from './api/api-client.ts'
 import { LiveDocuments } from './api/live-document.ts'
+import type { FormOperation } from './forms/form-operation.ts'
+import type { FormSpec } from './forms/form-spec.ts'
 import { Router } from './router.ts'
 
 /** Application state shared by all components. */
@@ -15,6 +17,10 @@ export class App {
   readonly nowMs = signal(Date.now())
   /** The admin port's sign-in methods and the signed-in user. Undefined until loaded. */
   readonly signIn = signal<SignInDocument | undefined>(undefined)
+  /** The open form. `operation` is an error message if the schema could not be loaded. */
+  readonly openForm = signal<{ spec: FormSpec; operation: FormOperation | string } | undefined>(
+    undefined,
+  )
 
   constructor(api: ApiClient) {
     void this.loadSignIn()

@@ -1,22 +1,16 @@
-import { signal } from '@preact/signals'
 import type { JSX } from 'preact'
-import { useEffect } from 'preact/hooks'
+import { useCallback, useEffect } from 'preact/hooks'
 import { describeFailure } from '../api/api-client.ts'
 import { useApp, useCanWrite } from '../app.ts'
 import { Dialog } from '../parts/dialog.tsx'
 import { toSentence } from '../parts/state.tsx'
-import { findOperation, type FormOperation, type OpenApiDocument } from './form-operation.ts'
+import { findOperation, type OpenApiDocument } from './form-operation.ts'
 import type { FormSpec } from './form-spec.ts'
 import { ResourceForm } from './resource-form.tsx'
 
-/** The open form. `operation` is an error message if the schema could not be loaded. */
-const openForm = signal<{ spec: FormSpec; operation: FormOperation | string } | undefined>(
-  undefined,
-)
-
 /** A button that opens a form. Hidden from read-only operators. */
 export function FormButton(props: { label: string; getSpec: () => FormSpec }): JSX.Element | null {
-  const { api, documents } = useApp()
+  const { api, documents, openForm } = useApp()
   if (!useCanWrite()) return null
   const open = async (spec: FormSpec): Promise<void> => {
     const cached = documents.get<OpenApiDocument>('/openapi.json').document
@@ -36,7 +30,11 @@ export function FormButton(props: { label: string; getSpec: () => FormSpec }): J
 
 /** Shows the open form outside the page, where polling cannot move or remove it with its row. */
 export function FormHost(): JSX.Element | null {
-  useEffect(() => closeForm, [])
+  const { openForm } = useApp()
+  const closeForm = useCallback(() => {
+    openForm.value = undefined
+  }, [openForm])
+  useEffect(() => closeForm, [closeForm])
   if (openForm.value === undefined) return null
   const { spec, operation } = openForm.value
   return (
@@ -62,8 +60,4 @@ export function FormHost(): JSX.Element | null {
 /** Replaces the buttons of a resource that is defined in the configuration file. */
 export function ConfigFileLabel(): JSX.Element {
   return <span class="actions label">Config file, read-only</span>
-}
-
-function closeForm(): void {
-  openForm.value = undefined
 }

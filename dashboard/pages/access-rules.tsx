@@ -63,18 +63,18 @@ function AppliesTo({
 }: {
   row: Row
 }): JSX.Element {
-  const fault = rule?.invalid ?? rule?.never_applies
+  const problem = rule?.invalid ?? rule?.never_applies
   return (
     <ul class="openings">
-      {fault !== undefined && (
+      {problem !== undefined && (
         <li>
           <StatusIndicator tone={rule?.invalid ? 'bad' : 'warning'}>
             {rule?.invalid ? 'Invalid: denies all requests' : 'Never applies'}
           </StatusIndicator>
-          <span class="detail">{fault}</span>
+          <span class="detail">{problem}</span>
         </li>
       )}
-      {fault === undefined && total === 0 && <li class="label">No connected endpoint</li>}
+      {problem === undefined && total === 0 && <li class="label">No connected endpoint</li>}
       {endpoints.map((endpoint) => (
         <li key={`${endpoint.tenant_id}/${endpoint.endpoint_id}`}>
           <EndpointLink endpoint={endpoint} />

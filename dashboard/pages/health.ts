@@ -7,6 +7,7 @@ import { compareNaturally } from '../../src/std/natural-order.ts'
 import { pluralize, formatDuration } from '../parts/quantities.ts'
 import { toSentence, type Tone } from '../parts/state.tsx'
 import { buildHref } from '../router.ts'
+import { formatEndpoint } from './access-parts.tsx'
 import { assessEndpoint } from './endpoint-health.ts'
 import { listCertificates } from './limit-totals.ts'
 
@@ -61,7 +62,7 @@ function findEndpointProblems(
     const { endpoint_id: id, tenant_id: tenant } = health
     const { tone, text, cause } = assessEndpoint(health, nowMs)
     if (cause === undefined) return []
-    const name = tenant === '' ? id : `${id} of ${tenant}`
+    const name = formatEndpoint(id, tenant)
     const href = buildHref(['endpoints', id], { tenant })
     return [{ tone, text: `${name}: ${text}.`, detail: cause, href }]
   })

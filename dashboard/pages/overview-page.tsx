@@ -6,7 +6,7 @@ import { useDocument } from '../app.ts'
 import { EventList } from '../parts/event-list.tsx'
 import { OutcomeLink } from '../parts/outcome-link.tsx'
 import { TrafficSection } from '../parts/traffic-section.tsx'
-import { buildHref } from '../router.ts'
+import { EndpointLink } from './access-parts.tsx'
 import { ExpiringSoon } from './expiring-soon.tsx'
 import { GettingStarted } from './first-start.tsx'
 import { HealthSummary } from './health-summary.tsx'
@@ -60,10 +60,7 @@ function MostDenied(): JSX.Element | null {
       <ul class="rows">
         {endpoints.slice(0, DENIED_ENDPOINTS_MAX).map(({ id, tenantId, count }) => (
           <li key={JSON.stringify([tenantId, id])}>
-            <a href={buildHref(['endpoints', id], { tenant: tenantId })}>
-              {id}
-              {tenantId !== '' && ` of ${tenantId}`}
-            </a>
+            <EndpointLink endpoint={{ endpoint_id: id, tenant_id: tenantId }} />
             <OutcomeLink count={count} outcomes={['denied']} endpoint={{ id, tenantId }} />
           </li>
         ))}

@@ -16,3 +16,8 @@ test.each([
   for (const status of [reply.status, 200])
     expect(classifyOutcome({ status, cause: reply.cause ?? 'refused', reply })).toBe(outcome)
 })
+
+test('losing the tunnel fails a response, but not a connection that was already counted', () => {
+  expect(classifyOutcome({ status: 200, cause: 'tunnel_lost' })).toBe('no_agent')
+  expect(classifyOutcome({ status: 101, cause: 'tunnel_lost' })).toBe('succeeded')
+})

@@ -45,9 +45,11 @@ interface FinishedRequest {
 
 /**
  * A rejection is a denial even with a 5xx status, such as a forwarding loop or a failed sign-in.
- * Any client can provoke one, so it must not look like an outage.
+ * Any client can provoke one, so it must not look like an outage. `reply.outcome` overrides this.
  */
 export function classifyOutcome({ status, cause, reply }: FinishedRequest): RequestOutcome {
+  // A connection is counted when it opens, so the way it closes must not change its outcome.
+  if (status === 101) return 'succeeded'
   if (reply?.outcome !== undefined) return reply.outcome
   if (cause === undefined) return status >= 500 ? 'service_error' : 'succeeded'
   const isRateLimited = cause === 'refused' && (reply?.status ?? status) === 429
@@ -58,7 +60,7 @@ export function countFailures(counts: OutcomeCounts): number {
   return FAILURE_OUTCOMES.reduce((sum, outcome) => sum + (counts[outcome] ?? 0), 0)
 }
 
-/** Returns the name for people, such as `service error`. */
+/** Returns the display name, such as `service error`. */
 export function formatOutcome(outcome: RequestOutcome): string {
   return outcome.replace('_', ' ')
 }
