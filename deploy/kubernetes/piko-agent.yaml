@@ -10,10 +10,10 @@ metadata:
   name: piko-agent
   namespace: piko
   labels:
-    helm.sh/chart: piko-agent-0.5.0
+    helm.sh/chart: piko-agent-0.6.0
     app.kubernetes.io/name: piko-agent
     app.kubernetes.io/instance: "piko-agent"
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   maxUnavailable: 1
@@ -30,10 +30,10 @@ metadata:
   name: piko-agent
   namespace: piko
   labels:
-    helm.sh/chart: piko-agent-0.5.0
+    helm.sh/chart: piko-agent-0.6.0
     app.kubernetes.io/name: piko-agent
     app.kubernetes.io/instance: "piko-agent"
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
 automountServiceAccountToken: false
 
@@ -45,10 +45,10 @@ metadata:
   name: piko-agent
   namespace: piko
   labels:
-    helm.sh/chart: piko-agent-0.5.0
+    helm.sh/chart: piko-agent-0.6.0
     app.kubernetes.io/name: piko-agent
     app.kubernetes.io/instance: "piko-agent"
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
 data:
   agent.yaml: |
@@ -70,10 +70,10 @@ metadata:
   name: piko-agent
   namespace: piko
   labels:
-    helm.sh/chart: piko-agent-0.5.0
+    helm.sh/chart: piko-agent-0.6.0
     app.kubernetes.io/name: piko-agent
     app.kubernetes.io/instance: "piko-agent"
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   replicas: 2
@@ -90,10 +90,10 @@ spec:
   template:
     metadata:
       labels:
-        helm.sh/chart: piko-agent-0.5.0
+        helm.sh/chart: piko-agent-0.6.0
         app.kubernetes.io/name: piko-agent
         app.kubernetes.io/instance: "piko-agent"
-        app.kubernetes.io/version: "0.5.0"
+        app.kubernetes.io/version: "0.6.0"
         app.kubernetes.io/managed-by: Helm
       annotations:
         # Roll the pods when the config changes, since not all settings can be reloaded.
@@ -120,7 +120,7 @@ spec:
               app.kubernetes.io/instance: "piko-agent"
       containers:
         - name: piko
-          image: "piko:0.5.0"
+          image: "piko:0.6.0"
           imagePullPolicy: IfNotPresent
           args:
             - agent

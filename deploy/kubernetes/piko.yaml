@@ -10,10 +10,10 @@ metadata:
   name: piko
   namespace: piko
   labels:
-    helm.sh/chart: piko-0.5.0
+    helm.sh/chart: piko-0.6.0
     app.kubernetes.io/name: piko
     app.kubernetes.io/instance: "piko"
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   podSelector:
@@ -64,10 +64,10 @@ metadata:
   name: piko
   namespace: piko
   labels:
-    helm.sh/chart: piko-0.5.0
+    helm.sh/chart: piko-0.6.0
     app.kubernetes.io/name: piko
     app.kubernetes.io/instance: "piko"
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   maxUnavailable: 1
@@ -84,10 +84,10 @@ metadata:
   name: piko
   namespace: piko
   labels:
-    helm.sh/chart: piko-0.5.0
+    helm.sh/chart: piko-0.6.0
     app.kubernetes.io/name: piko
     app.kubernetes.io/instance: "piko"
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
 automountServiceAccountToken: false
 
@@ -99,10 +99,10 @@ metadata:
   name: piko
   namespace: piko
   labels:
-    helm.sh/chart: piko-0.5.0
+    helm.sh/chart: piko-0.6.0
     app.kubernetes.io/name: piko
     app.kubernetes.io/instance: "piko"
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
 data:
   server.yaml: |
@@ -138,10 +138,10 @@ metadata:
   name: piko-nodes
   namespace: piko
   labels:
-    helm.sh/chart: piko-0.5.0
+    helm.sh/chart: piko-0.6.0
     app.kubernetes.io/name: piko
     app.kubernetes.io/instance: "piko"
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   clusterIP: None
@@ -168,10 +168,10 @@ metadata:
   name: piko-proxy
   namespace: piko
   labels:
-    helm.sh/chart: piko-0.5.0
+    helm.sh/chart: piko-0.6.0
     app.kubernetes.io/name: piko
     app.kubernetes.io/instance: "piko"
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   type: ClusterIP
@@ -193,10 +193,10 @@ metadata:
   name: piko-upstream
   namespace: piko
   labels:
-    helm.sh/chart: piko-0.5.0
+    helm.sh/chart: piko-0.6.0
     app.kubernetes.io/name: piko
     app.kubernetes.io/instance: "piko"
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   type: ClusterIP
@@ -218,10 +218,10 @@ metadata:
   name: piko-admin
   namespace: piko
   labels:
-    helm.sh/chart: piko-0.5.0
+    helm.sh/chart: piko-0.6.0
     app.kubernetes.io/name: piko
     app.kubernetes.io/instance: "piko"
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   type: ClusterIP
@@ -243,10 +243,10 @@ metadata:
   name: piko
   namespace: piko
   labels:
-    helm.sh/chart: piko-0.5.0
+    helm.sh/chart: piko-0.6.0
     app.kubernetes.io/name: piko
     app.kubernetes.io/instance: "piko"
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   replicas: 3
@@ -262,10 +262,10 @@ spec:
   template:
     metadata:
       labels:
-        helm.sh/chart: piko-0.5.0
+        helm.sh/chart: piko-0.6.0
         app.kubernetes.io/name: piko
         app.kubernetes.io/instance: "piko"
-        app.kubernetes.io/version: "0.5.0"
+        app.kubernetes.io/version: "0.6.0"
         app.kubernetes.io/managed-by: Helm
       annotations:
         # Roll the pods when the config changes, since not all settings can be reloaded.
@@ -292,7 +292,7 @@ spec:
               app.kubernetes.io/instance: "piko"
       containers:
         - name: piko
-          image: "piko:0.5.0"
+          image: "piko:0.6.0"
           imagePullPolicy: IfNotPresent
           args:
             - server
