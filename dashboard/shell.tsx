@@ -100,6 +100,7 @@ export function Shell(): JSX.Element {
         ) : (
           <CanWriteContext.Provider value={canWrite}>
             <StaleDataBanner cluster={cluster} />
+            {cluster.value?.may_write === false && <NoAuthNotice />}
             <CurrentPage />
             <FormHost />
             <WriteWarning />
@@ -116,11 +117,27 @@ const NO_AUTH_HINT =
   'To make changes, configure admin.auth, or connect directly to an admin port that listens ' +
   'on a loopback address.'
 
+function useIsAuthDisabled(): boolean {
+  const { value } = useApp().signIn
+  return value?.login === undefined && value?.takes_tokens === false
+}
+
+/** Explains how to get full access to a node without admin authentication. */
+function NoAuthNotice() {
+  if (!useIsAuthDisabled()) return null
+  return (
+    <p class="notice" role="note">
+      To see requests and make changes, run <code>piko server --dev</code> and open this page on
+      localhost. In production, set <code>admin.auth</code> and sign in.
+    </p>
+  )
+}
+
 /** Shows the node's version, the signed-in user and the sign-out link. */
 function Identity(props: { cluster: ClusterDocument | undefined; hasToken: boolean }) {
   const app = useApp()
   const login = app.signIn.value?.login
-  const isAuthDisabled = login === undefined && app.signIn.value?.takes_tokens === false
+  const isAuthDisabled = useIsAuthDisabled()
   return (
     <div class="identity">
       {props.cluster?.may_write === false && (

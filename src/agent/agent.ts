@@ -23,7 +23,12 @@ import type { StopOptions } from '../net/loop/serving-drain.ts'
 import { CodedError } from '../std/errors.ts'
 import { assert } from '../std/assert.ts'
 import { builtPages } from '../built-pages.ts'
-import { formatHostPort, type HostPort, isLoopback } from '../std/host-port.ts'
+import {
+  formatHostPort,
+  type HostPort,
+  isLoopback,
+  isReachableAtLocalhost,
+} from '../std/host-port.ts'
 import type {
   AgentConfig,
   HttpListenerConfig,
@@ -195,9 +200,11 @@ export class Agent implements Reloadable<AgentConfig> {
   async serveMetrics(bindAddr: HostPort): Promise<void> {
     const address = await this.metricsServer.listen(bindAddr)
     this.inspectorUrl = this.page && `http://${formatHostPort(address)}`
+    const host = isReachableAtLocalhost(address.host) ? 'localhost' : address.host
+    const page = `http://${formatHostPort({ ...address, host })}/ui/`
     this.logger.info('serving metrics', {
       port: address.port,
-      ...(this.history !== undefined && { page: `http://localhost:${address.port}/ui/` }),
+      ...(this.history !== undefined && { page }),
     })
   }
 

@@ -69,6 +69,8 @@ interface CommandOptions<Root extends Section, Flags extends Section> extends Om
   readonly root: Root
   /** Settings that can only come from flags. */
   readonly flags?: Flags
+  /** Returns the variant of `root` that the flags select. It also applies to reloads. */
+  readonly selectRoot?: (flags: ConfigOf<Flags>, context: CommandContext) => Root
   readonly run: (invocation: Invocation<Root, Flags>) => Promise<number>
 }
 
@@ -106,7 +108,7 @@ export function definePlainCommand<Flags extends Section>(
 export function defineCommand<Root extends Section, Flags extends Section = typeof NO_FLAGS>(
   options: CommandOptions<Root, Flags>,
 ): Command {
-  const { root, flags = NO_FLAGS as unknown as Flags, run, ...helpInfo } = options
+  const { root, flags = NO_FLAGS as unknown as Flags, selectRoot, run, ...helpInfo } = options
   const sections = [flags, root, configFlags]
   return {
     ...helpInfo,
@@ -117,6 +119,7 @@ export function defineCommand<Root extends Section, Flags extends Section = type
         loadCommand({
           root,
           flags,
+          selectRoot: (values) => selectRoot?.(values, context) ?? root,
           argv,
           env: context.env,
           onWarning: (warning) => context.warn(`${formatDiagnostic(warning)}\n`),

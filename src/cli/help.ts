@@ -43,7 +43,7 @@ export const HELP_GROUPS: Readonly<Record<string, Readonly<Record<string, string
 const INTRODUCTION = `Piko: a tunnel for production traffic. Usage: piko <noun> <verb> [flags]
 
 First steps, each in its own terminal:
-  piko server          # start a local node, or use one: piko login <url>
+  piko server --dev    # start a local node, or use one: piko login <url>
   piko http 3000       # get a URL for port 3000
   piko endpoint list   # check it (also -o json)
 `

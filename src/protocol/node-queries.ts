@@ -26,6 +26,8 @@ export interface LoginInfo {
   readonly proxy_url?: string | undefined
   /** The port that the proxy is bound to. Sent only without `proxy_url`. */
   readonly proxy_port?: number | undefined
+  /** Whether `proxy_port` uses TLS. Nodes before 0.6.0 omit it. */
+  readonly proxy_tls?: boolean | undefined
   readonly oidc?: OidcClientInfo | undefined
 }
 
@@ -61,7 +63,12 @@ export function isNodeQueryPath(target: string): boolean {
   return path === LOGIN_PATH || path === ACCOUNT_PATH || ENDPOINT_STATUS_ROUTE.test(path)
 }
 
-const loginShape = shapeValidator({ proxy_url: 'text?', proxy_port: 'integer?', oidc: 'object?' })
+const loginShape = shapeValidator({
+  proxy_url: 'text?',
+  proxy_port: 'integer?',
+  proxy_tls: 'boolean?',
+  oidc: 'object?',
+})
 const oidcShape = shapeValidator({
   issuer: 'text',
   client_id: 'text',

@@ -18,6 +18,8 @@ import { VERSION } from '../std/version.ts'
 import { waitForBalancers } from './node/balancer-wait.ts'
 import { PrimaryComponents } from './node/primary-components.ts'
 import { formatNodeSummary } from './node/node-summary.ts'
+import { formatDevSummary } from './node/dev-summary.ts'
+import { buildPortUrl } from './node/port-url.ts'
 import { AdvertisedAddresses } from './membership/advertised-addresses.ts'
 import { SYSTEM_NETWORK } from './membership/host-network.ts'
 import { validateClusterJoin } from './node/port-exposure.ts'
@@ -39,6 +41,10 @@ export interface ServerOptions {
   readonly valueSources?: ValueSources
   /** Worker processes that serve traffic instead of this process. */
   readonly pool?: WorkerPool | undefined
+  /** Selects the summary of `piko server --dev`. */
+  readonly dev?: { readonly hasOtherTarget: boolean } | undefined
+  /** Whether the summary's warning replaces the log records about ports that are open at startup. */
+  readonly warnsInSummary?: boolean
 }
 
 /**
@@ -53,9 +59,12 @@ export class Server implements Reloadable<ServerConfig> {
   private readonly logger: Logger
   private readonly components: PrimaryComponents
   private readonly pool: WorkerPool | undefined
+  private readonly options: ServerOptions
   private addresses: ServerAddresses | undefined
 
-  constructor(config: ServerConfig, logger: Logger, { valueSources, pool }: ServerOptions = {}) {
+  constructor(config: ServerConfig, logger: Logger, options: ServerOptions = {}) {
+    const { valueSources, pool } = options
+    this.options = options
     this.config = config
     this.logger = logger
     this.pool = pool
@@ -86,7 +95,9 @@ export class Server implements Reloadable<ServerConfig> {
     await components.features.load()
     // Log warnings about unprotected ports only after the records are loaded, because stored access
     // rules and tenants also count as protection.
-    components.exposureMonitor.startLogging(this.logger)
+    components.exposureMonitor.startLogging(this.logger, {
+      skipOpenPorts: this.options.warnsInSummary === true,
+    })
     // Load the authentication keys before opening any port that needs them.
     await components.authentication.start()
     await components.tracing?.start()
@@ -140,10 +151,19 @@ export class Server implements Reloadable<ServerConfig> {
   async formatSummary(): Promise<string> {
     const { nodeId, addresses, components } = this
     assert(addresses !== undefined, 'the node must already be started')
-    return formatNodeSummary(
-      { nodeId, version: VERSION, addresses },
-      components.exposureMonitor.settings,
-    )
+    const { tls, admin, webPageGuard, exposureMonitor } = components
+    const adminHosts = tls
+      .listCertifiedHosts('admin')
+      ?.filter((host) => !admin.isAuthDisabled || webPageGuard.adminHosts.includes(host))
+    const urls = {
+      admin: buildPortUrl(addresses.admin, adminHosts),
+      upstream: buildPortUrl(addresses.upstream, tls.listCertifiedHosts('upstream')),
+    }
+    const identity = { nodeId, version: VERSION, addresses, urls }
+    const { dev } = this.options
+    return dev === undefined
+      ? formatNodeSummary(identity, exposureMonitor.settings)
+      : formatDevSummary(identity, exposureMonitor.settings, dev.hasOtherTarget)
   }
 
   /**

@@ -41,3 +41,18 @@ function isIpv4(host: string): boolean {
 export function isLoopback(address: string): boolean {
   return /^(?:(?:::ffff:)?127(?:\.\d{1,3}){3}|::1|localhost)$/i.test(address)
 }
+
+/** Whether the host is a wildcard bind address, which listens on all interfaces. */
+export function isWildcardAddress(host: string): boolean {
+  return host === '' || host === '0.0.0.0' || host === '::'
+}
+
+/** Whether the name `localhost` leads to a port bound to `host`. It does not for 127.0.0.2. */
+export function isReachableAtLocalhost(host: string): boolean {
+  return isWildcardAddress(host) || ['127.0.0.1', '::1', 'localhost'].includes(host)
+}
+
+/** Converts a bound address to one that this machine can dial, or open in a browser. */
+export function toDialAddress({ host, port }: HostPort): HostPort {
+  return { host: isWildcardAddress(host) ? 'localhost' : host, port }
+}

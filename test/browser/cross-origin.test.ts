@@ -1,7 +1,7 @@
 import type { Page } from 'playwright-core'
 import { expect, onTestFinished, test } from 'vitest'
 import { openPage, startSite, whyNoChromium } from '../support/browser.ts'
-import { ENDPOINT, startServer, startTcpAgent } from '../support/piko.ts'
+import { ENDPOINT, startAgent, startServer, startTcpAgent } from '../support/piko.ts'
 import type { RunningServer } from '../support/piko.ts'
 import { RawService } from '../support/raw-service.ts'
 import { skipTestsIf } from '../support/skip-tests-if.ts'
@@ -99,4 +99,30 @@ test('a same-origin page can open both the TCP route and the upstream route', as
   expect(await tryWebSocket(page, tcpRoute(node, 'localhost'))).toContain('the secret')
   await page.goto(`http://localhost:${node.addresses.upstream.port}/`)
   expect(await opens(page, listenerRoute(node, 'localhost'))).toBe('open')
+})
+
+test("a page served through the node's proxy port cannot use its loopback admin API", async () => {
+  const { addresses } = await startServer()
+  await startAgent(addresses.upstream, { port: await startSite() })
+  const page = await openPage()
+  const api = `http://localhost:${addresses.admin.port}/api/v1`
+  // Both pages are on localhost, so they are same-site and differ only in their port.
+  await page.setExtraHTTPHeaders({ 'x-piko-endpoint': ENDPOINT })
+  expect((await page.goto(`http://localhost:${addresses.proxy.port}/`)).status()).toBe(200)
+  await page.setExtraHTTPHeaders({})
+  const write = async () =>
+    page.evaluate(async (url) => {
+      const request = {
+        method: 'POST',
+        headers: { 'content-type': 'application/json' },
+        body: '{}',
+      }
+      return fetch(url, request).then(
+        ({ status }) => status,
+        () => 'refused',
+      )
+    }, `${api}/endpoints/shop/block`)
+  expect(await write()).toBe('refused')
+  await page.goto(`http://localhost:${addresses.admin.port}/health`)
+  expect(await write()).toBe(200)
 })

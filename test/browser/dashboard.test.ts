@@ -197,6 +197,7 @@ test('the dashboard is read-only on an unauthenticated admin port that is not bo
   const node = await startServer(['--admin.bind-addr=:0'])
   const { page } = await openDashboard(`${dashboardOf(node.addresses.admin)}#/nodes`)
   expect(await page.getByText('Read-only').getAttribute('title')).toContain('admin.auth')
+  expect(await page.getByRole('note').innerText()).toContain('piko server --dev')
   await page.getByText('Active', { exact: true }).waitFor()
   expect(await page.locator('main button').count()).toBe(0)
 })

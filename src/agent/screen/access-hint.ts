@@ -1,5 +1,5 @@
 import { isHostLabel } from '../../std/host-label.ts'
-import { isLoopback } from '../../std/host-port.ts'
+import { isReachableAtLocalhost } from '../../std/host-port.ts'
 import { shellQuote } from '../../std/shell-quote.ts'
 import type { ListenerConfig } from '../settings.ts'
 
@@ -50,7 +50,8 @@ export function findEndpointUrl(
   if (publicUrl === undefined || !URL.canParse(publicUrl)) return undefined
   const url = new URL(publicUrl)
   if (url.hostname.split('.')[0] === endpointId.toLowerCase()) return publicUrl
-  const isLocal = url.protocol === 'http:' && isLoopback(url.hostname.replaceAll(/[[\]]/g, ''))
+  const isLocal =
+    url.protocol === 'http:' && isReachableAtLocalhost(url.hostname.replaceAll(/[[\]]/g, ''))
   if (!isLocal || !isHostLabel(endpointId)) return undefined
   // Browsers and curl resolve every subdomain of localhost to the loopback address.
   url.hostname = `${endpointId}.localhost`

@@ -1,8 +1,9 @@
 import type { EndpointStatus } from '../../protocol/node-queries.ts'
-import { explainSystemError } from '../../net/socket/dial-failure.ts'
-import { describeError, errorCode } from '../../std/errors.ts'
+import { explainSystemError, isNotListening } from '../../net/socket/dial-failure.ts'
+import { describeError } from '../../std/errors.ts'
 import type { ActiveListener } from '../listener-set.ts'
 import { findEndpointUrl, formatAccessHint, formatServiceAddress } from './access-hint.ts'
+import { isLocalNodeDown } from './local-node.ts'
 
 export type ProblemCode = 'connection' | 'certificate' | 'service' | 'host' | 'duplicate'
 
@@ -35,6 +36,8 @@ const CERTIFICATE_PROBLEMS: Readonly<Partial<Record<EndpointStatus['certificate'
 const HOST_PROBLEM =
   'the service may be rejecting the public host name; if so, add\n--host-header rewrite'
 
+const LOCAL_NODE_HINT = '\nto start a node for local use, run piko server --dev'
+
 export function getListenerState(active: ActiveListener, report: NodeReport): ListenerState {
   const { endpointId, config, listener } = active
   const { status, proxyUrl, connectUrl } = report
@@ -49,7 +52,7 @@ export function getListenerState(active: ActiveListener, report: NodeReport): Li
     service: isHttp && !address.includes('/') ? `http://${address}` : address,
     ...describeAccess(active, status),
     problems: {
-      connection: describeConnectionProblem(active),
+      connection: describeConnectionProblem(active, connectUrl),
       certificate: isHttp ? CERTIFICATE_PROBLEMS[status?.certificate ?? 'none'] : undefined,
       service: describeServiceProblem(active),
       host: listener.isHostRejected === true ? HOST_PROBLEM : undefined,
@@ -74,13 +77,14 @@ function describeAccess(
     : { access, accessDescription: `${text}; the password is also required` }
 }
 
-function describeConnectionProblem({ listener }: ActiveListener): string | undefined {
+function describeConnectionProblem({ listener }: ActiveListener, url: string): string | undefined {
   const { isConnected, lastError } = listener.tunnels
   if (isConnected) return undefined
   if (lastError === undefined) return 'not connected to Piko yet'
   // The protocol-level cause of a lost tunnel is in the log.
   const reason = lastError.code === 'connection-lost' ? 'reconnecting' : describeError(lastError)
-  return `the connection to Piko is down: ${reason}`
+  const hint = isLocalNodeDown(url, lastError) ? LOCAL_NODE_HINT : ''
+  return `the connection to Piko is down: ${reason}${hint}`
 }
 
 function describeServiceProblem({ config, listener }: ActiveListener): string | undefined {
@@ -94,10 +98,4 @@ function describeServiceProblem({ config, listener }: ActiveListener): string | 
   }
   const hasHealthCheck = config.protocol === 'http' && config.health.path !== ''
   return hasHealthCheck ? `${address} is failing its health check` : undefined
-}
-
-/** Whether a dial failed because the port is closed or the Unix socket is missing. */
-export function isNotListening(error: Error): boolean {
-  if (error instanceof AggregateError) return error.errors.some(isNotListening)
-  return ['ECONNREFUSED', 'ENOENT'].includes(errorCode(error) ?? '')
 }

@@ -1,4 +1,5 @@
 import { setTimeout as wait } from 'node:timers/promises'
+import { isNotListening } from '../../net/socket/dial-failure.ts'
 import type { EndpointStatus } from '../../protocol/node-queries.ts'
 import {
   fetchEndpointStatus,
@@ -6,7 +7,8 @@ import {
   type QueryTarget,
 } from '../../sdk/connect/node-queries.ts'
 import type { ActiveListener } from '../listener-set.ts'
-import { getListenerState, isNotListening, type ListenerState } from './listener-state.ts'
+import { getListenerState, type ListenerState } from './listener-state.ts'
+import { isLocalUrl } from './local-node.ts'
 
 interface WatchedAgent {
   readonly activeListeners: readonly ActiveListener[]
@@ -47,7 +49,10 @@ export async function fetchProxyUrl(target: QueryTarget): Promise<string | undef
   const info = await fetchLoginInfo(target)
   if (info?.proxy_url !== undefined || info?.proxy_port === undefined) return info?.proxy_url
   const { protocol, hostname } = new URL(target.url)
-  return `${protocol}//${hostname}:${info.proxy_port}`
+  // A remote plaintext port may be behind a load balancer that terminates TLS.
+  const isPlaintext = info.proxy_tls === false && isLocalUrl(target.url)
+  const scheme = info.proxy_tls === true ? 'https:' : isPlaintext ? 'http:' : protocol
+  return `${scheme.replace(/^ws/, 'http')}//${hostname}:${info.proxy_port}`
 }
 
 /** Polls the node for one endpoint's status, and the service until it accepts connections. */

@@ -16,7 +16,7 @@ import { UsageError } from '../usage.ts'
 const NO_CONTEXTS = 'no contexts are saved; run piko login <url>'
 const OPEN_PORT_REMEDY =
   'to make changes or watch requests, set admin.auth on the node, or set its admin.bind_addr to ' +
-  'a loopback address and log in to localhost'
+  'a loopback address (as piko server --dev does) and log in to localhost'
 const READ_TOKEN_REMEDY = 'to make changes, use a token from piko token create --admin write'
 
 const loginCommand = definePlainCommand({

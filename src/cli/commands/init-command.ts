@@ -84,10 +84,7 @@ function getNameServerAddress({ wildcard, acme }: InitConfig): HostPort | undefi
 
 function validateDomain(domain: string): string | undefined {
   if (/(^|\.)localhost$/i.test(domain)) {
-    return (
-      'no CA issues certificates for localhost; for local use, run piko server without any ' +
-      'settings'
-    )
+    return 'no CA issues certificates for localhost; for local use, run piko server --dev'
   }
   const isDnsName =
     /^[a-z0-9-]+(\.[a-z0-9-]+)+$/i.test(domain) && isHostOrWildcard(domain.toLowerCase())

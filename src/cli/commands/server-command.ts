@@ -1,12 +1,25 @@
+import { flag } from '../../config/schema/number-fields.ts'
+import { section } from '../../config/schema/section.ts'
 import { inheritSockets } from '../../net/socket/inherited-sockets.ts'
+import { buildDevConfig } from '../../server/dev-settings.ts'
+import type { ServerOptions } from '../../server/server.ts'
 import { serverConfig } from '../../server/settings.ts'
 import { formatHostPort } from '../../std/host-port.ts'
 import { resolveNodeWorkerCount } from '../../workers/worker-count.ts'
 import { getActivatedAddresses } from '../activated-addresses.ts'
-import { type Command, defineCommand } from '../command.ts'
+import { type Command, type CommandContext, defineCommand } from '../command.ts'
 import { runProgram } from '../run-program.ts'
 import { getWorkerProgram } from '../run-worker.ts'
 import { UsageError } from '../usage.ts'
+
+const serverFlags = section({
+  dev: flag({
+    basic: true,
+    help:
+      'Run a node for local development. Every port listens on loopback only, and the dashboard ' +
+      'and CLI have full access without a token.',
+  }),
+})
 
 const serverCommand = defineCommand({
   words: ['server'],
@@ -16,17 +29,21 @@ const serverCommand = defineCommand({
     'Runs a node. Clients use its proxy port, agents and SDK programs its upstream port, and ' +
     'operators its admin port. SIGTERM and Ctrl-C trigger a graceful shutdown.',
   examples: [
-    'piko server',
+    'piko server --dev',
     'piko server --config.path /etc/piko/server.yaml --config.expand-env',
     'piko server --proxy.bind-addr :80 --log.level warn',
   ],
   root: serverConfig,
-  async run({ config, source, context }) {
+  flags: serverFlags,
+  selectRoot: ({ dev }, context) =>
+    dev ? buildDevConfig(isOnTerminal(context) ? 'warn' : 'info') : serverConfig,
+  async run({ config, flags, source, context }) {
     const count = resolveNodeWorkerCount(config.workers, process.platform)
     if (count === undefined)
       throw new UsageError('a node cannot run workers on Windows; set workers to 1 or auto')
     return runProgram({
-      context,
+      // Development mode also prints its summary to a pipe, such as that of a task runner.
+      context: flags.dev ? { ...context, columns: context.columns ?? 0 } : context,
       config,
       source,
       toProgramConfig: (newConfig) => newConfig,
@@ -38,15 +55,29 @@ const serverCommand = defineCommand({
           })
         }
         const { Server } = await import('../../server/server.ts')
-        const { valueSources } = source
-        if (count === 1) return new Server(resolvedConfig, logger, { valueSources })
+        const options: ServerOptions = {
+          valueSources: source.valueSources,
+          dev: flags.dev ? await getDevOptions(context) : undefined,
+          warnsInSummary: isOnTerminal(context) && resolvedConfig.log.format !== 'json',
+        }
+        if (count === 1) return new Server(resolvedConfig, logger, options)
         const { WorkerPool } = await import('../../server/workers/worker-pool.ts')
         const program = getWorkerProgram('server', count)
         const pool = new WorkerPool({ count, program, logger: logger.child('workers') })
-        return new Server(resolvedConfig, logger, { valueSources, pool })
+        return new Server(resolvedConfig, logger, { ...options, pool })
       },
     })
   },
 })
+
+/** Whether both the summary and the log go to a terminal. */
+function isOnTerminal({ columns }: CommandContext): boolean {
+  return columns !== undefined && process.stderr.isTTY
+}
+
+async function getDevOptions({ env }: CommandContext): Promise<ServerOptions['dev']> {
+  const { hasOtherTarget } = await import('../contexts/select-login.ts')
+  return { hasOtherTarget: hasOtherTarget(env) }
+}
 
 export const COMMANDS: readonly Command[] = [serverCommand]

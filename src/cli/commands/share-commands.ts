@@ -34,7 +34,7 @@ const httpCommand = defineCommand({
   summary: 'Share a local web server',
   description:
     'Gives a local web server a URL that is the same on every run, and shows its requests. ' +
-    'Uses the node from "piko login", or else a local "piko server".',
+    'Uses the node from "piko login", or else a local "piko server --dev".',
   examples: ['piko http 3000', 'piko http 5173 --name shop --password --host-header rewrite'],
   root: httpShareConfig,
   flags: httpShareFlags,

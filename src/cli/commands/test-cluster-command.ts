@@ -1,6 +1,6 @@
 import { isSea } from 'node:sea'
 import { describeError } from '../../std/errors.ts'
-import { formatHostPort } from '../../std/host-port.ts'
+import { formatHostPort, toDialAddress } from '../../std/host-port.ts'
 import { SerialQueue } from '../../std/serial-queue.ts'
 import { type Command, defineCommand } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
@@ -74,7 +74,7 @@ function getOwnCommand(): readonly [string, ...string[]] {
 
 function formatSummary(nodeCount: number, addresses: AddressesByPort): string {
   const rows = Object.entries(addresses).map(([name, address]) => {
-    return `  ${name.padEnd(10)}http://${formatHostPort(address)}`
+    return `  ${name.padEnd(10)}http://${formatHostPort(toDialAddress(address))}`
   })
   const nodes = nodeCount === 1 ? 'A cluster of one node' : `A cluster of ${nodeCount} nodes`
   return [

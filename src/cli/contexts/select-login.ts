@@ -18,6 +18,17 @@ export const OVERRIDES = {
   endpoint: { url: 'connect.url', prefix: 'connect.', variables: ['PIKO_URL', 'PIKO_TOKEN'] },
 } as const
 
+/** Whether a saved login or a variable may send commands to a node other than the default. */
+export function hasOtherTarget(env: CommandContext['env']): boolean {
+  if (env['PIKO_URL'] || env['PIKO_ADMIN_URL']) return true
+  try {
+    return getCurrentContext(readContexts(env)) !== undefined
+  } catch {
+    // An explicit URL also bypasses a contexts file that cannot be read.
+    return true
+  }
+}
+
 /**
  * Returns the current context's login, unless a flag, file or variable sets a URL or token. A saved
  * token therefore only goes to its own URL, and no other token does. Explicit TLS settings override

@@ -13,7 +13,7 @@ const LOGIN_HELP = `Log in with your company account, or with a token from the n
   piko login https://piko.example.com
 
 Or try it on this machine: start a node in another terminal, then run piko http.
-  piko server`
+  piko server --dev`
 
 /** Runs `piko http` or `piko tcp` until a signal stops it. Resolves with the exit code. */
 export async function runShare(
@@ -63,10 +63,11 @@ function explainFailure(
   const url = maskUrls(login?.url ?? config.connect.url)
   const reason = `${error.status === undefined ? '' : `${url}: `}${describeError(error)}`
   const needsLogin = error.code === 'unauthorized' || (error.code === 'unreachable' && !hasUrl)
+  const localNote = error.code === 'unreachable' ? ', and no local node is running' : ''
   if (login === undefined)
     return config.connect.token.isSet || !needsLogin
       ? reason
-      : `you are not logged in.\n\n${LOGIN_HELP}\n\nCause: ${reason}`
+      : `you are not logged in${localNote}.\n\n${LOGIN_HELP}\n\nCause: ${reason}`
   if (isRevokedToken(error)) return `your access to ${url} was revoked, so the login was discarded`
   return error.status === 401 ? `${reason}\nLog in again:\n  piko login ${url}` : reason
 }

@@ -2,10 +2,12 @@ import { setTimeout as wait } from 'node:timers/promises'
 import { Agent } from '../../agent/agent.ts'
 import { AgentScreen, type Terminal } from '../../agent/screen/agent-screen.ts'
 import type { ListenerState } from '../../agent/screen/listener-state.ts'
+import { isLocalNodeDown } from '../../agent/screen/local-node.ts'
 import { fetchProxyUrl, watchListeners } from '../../agent/screen/watch-listeners.ts'
 import type { AgentConfig } from '../../agent/settings.ts'
 import type { Logger } from '../../log/logger.ts'
 import { ListenError } from '../../net/socket/listen.ts'
+import type { AccountInfo } from '../../protocol/node-queries.ts'
 import { TENANT_HEADER } from '../../protocol/piko-headers.ts'
 import { fetchAccountInfo, fetchEndpointStatus } from '../../sdk/connect/node-queries.ts'
 import { CodedError } from '../../std/errors.ts'
@@ -32,7 +34,7 @@ export interface ShareOptions extends ShareNameOptions {
 
 interface ShareEnvironment {
   readonly login: EndpointLogin | undefined
-  readonly terminal: Terminal
+  readonly terminal: Terminal & { warn(text: string): void }
   readonly logger: Logger
 }
 
@@ -48,6 +50,9 @@ const RELEASE_POLL_MS = 250
 /** A run that meets a duplicate this soon after connecting backs off. Later, it only warns. */
 const COLLISION_WINDOW_MS = 5_000
 const COLLISION_JITTER_MS = 2_000
+/** How long to wait for a node on this machine to open its port. */
+const LOCAL_NODE_WAIT_MS = 5_000
+const LOCAL_NODE_POLL_MS = 100
 const EARLY_LINES_MAX = 100
 
 const DUPLICATE_PROBLEM = 'another listener uses this name and receives part of the traffic'
@@ -56,6 +61,7 @@ const OLD_NODE_ERROR = 'this node does not support sharing; upgrade it, or use "
 /** One run of `piko http` or `piko tcp`: claims a name and shows the agent's state. */
 export class Share {
   private readonly options: ShareOptions
+  private readonly terminal: ShareEnvironment['terminal']
   private readonly hasLogin: boolean
   /** The agent's configuration without its listener. */
   private readonly idleConfig: AgentConfig
@@ -68,6 +74,7 @@ export class Share {
     const { config } = options
     const { url, tls, tenantId } = login ?? config.connect
     this.options = options
+    this.terminal = terminal
     this.hasLogin = login !== undefined
     this.idleConfig = {
       ...config,
@@ -111,9 +118,26 @@ export class Share {
     await this.agent.shutdown({ shouldCloseIdle: true })
   }
 
+  /** Makes the first query. Waits briefly for a local node, which may still be starting. */
+  private async fetchAccount(): Promise<AccountInfo | undefined> {
+    const { nodeTarget } = this.agent
+    const deadlineMs = performance.now() + Math.min(LOCAL_NODE_WAIT_MS, nodeTarget.connectTimeoutMs)
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await fetchAccountInfo(nodeTarget)
+      } catch (error) {
+        const mayRetry = performance.now() < deadlineMs && !this.agent.isShuttingDown
+        if (!mayRetry || !isLocalNodeDown(nodeTarget.url, error)) throw error
+      }
+      if (attempt === 1)
+        this.terminal.warn(`Waiting for a node at ${new URL(nodeTarget.url).host}...\n`)
+      await wait(LOCAL_NODE_POLL_MS)
+    }
+  }
+
   private async fetchPrefix(): Promise<string> {
     const { isPrivate } = this.options
-    const account = (await fetchAccountInfo(this.agent.nodeTarget)) ?? refuse(OLD_NODE_ERROR)
+    const account = (await this.fetchAccount()) ?? refuse(OLD_NODE_ERROR)
     if (!account.authentication) {
       if (!isPrivate) return ANONYMOUS_PREFIX
       const isTcp = this.options.config.listeners[0]?.protocol === 'tcp'

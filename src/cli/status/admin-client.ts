@@ -160,6 +160,9 @@ async function sendAdminRequest(
   return response
 }
 
+const LOCAL_NODE_URL = 'http://localhost:8002'
+const LOCAL_NODE_HINT = '; to start a node for local use, run piko server --dev'
+
 /** Explains why a request to an admin port failed. */
 export function explainFailure(url: string, error: Error, hasCertificate: boolean): string {
   const tlsFailure = explainTlsFailure(error, hasCertificate)
@@ -168,7 +171,7 @@ export function explainFailure(url: string, error: Error, hasCertificate: boolea
     case 'ECONNREFUSED':
       return (
         `connection refused at ${url}; check that the node is running and that --server.url ` +
-        'points to its admin port'
+        `points to its admin port${url.startsWith(LOCAL_NODE_URL) ? LOCAL_NODE_HINT : ''}`
       )
     case 'ENOTFOUND':
       return `cannot resolve the host in ${url}; check --server.url`

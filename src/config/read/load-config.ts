@@ -98,6 +98,8 @@ export interface Command<Root extends Section, Flags extends Section> {
   readonly root: Root
   /** Command-specific flags, which cannot be set in the file. */
   readonly flags: Flags
+  /** Returns a variant of `root` with the same settings, if a flag changes defaults or limits. */
+  readonly selectRoot?: (flags: ConfigOf<Flags>) => Root
   readonly argv: readonly string[]
   readonly env: Environment
   readonly onWarning?: (warning: ConfigDiagnostic) => void
@@ -124,13 +126,14 @@ export interface LoadedCommand<Root extends Section, Flags extends Section> {
 export function loadCommand<Root extends Section, Flags extends Section>(
   command: Command<Root, Flags>,
 ): LoadedCommand<Root, Flags> {
-  const { root, flags: flagSection, argv, ...sources } = command
+  const { root, flags: flagSection, selectRoot, argv, ...sources } = command
   const { flags, positionals, problems } = parseFlags([root, flagSection, configFlags], argv)
   const configFlagResolution = resolveSection(configFlags, flags, {})
   const { path, expandEnv } = configFlagResolution.config.config
   const file = path === '' ? undefined : path
   const flagResolution = resolveSection(flagSection, flags, {})
-  const resolution = resolveSection(root, flags, { ...sources, file, expandEnv })
+  const selectedRoot = selectRoot?.(flagResolution.config) ?? root
+  const resolution = resolveSection(selectedRoot, flags, { ...sources, file, expandEnv })
   const allProblems = [
     ...problems,
     ...configFlagResolution.problems,

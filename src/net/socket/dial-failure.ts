@@ -69,3 +69,9 @@ export function describeServiceFailure(
   if (explanation === undefined) return describeDialFailure(error, service)
   return `tls ${formatSocketAddress(service)}: ${explanation}`
 }
+
+/** Whether a dial failed because the port is closed or the Unix socket is missing. */
+export function isNotListening(error: Error): boolean {
+  if (error instanceof AggregateError) return error.errors.some(isNotListening)
+  return ['ECONNREFUSED', 'ENOENT'].includes(errorCode(error) ?? '')
+}

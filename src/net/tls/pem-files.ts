@@ -59,6 +59,12 @@ export function readSniCertificate(paths: CertificateFiles): LoadedCertificate {
   throw new TlsError('certificate', `cert ${paths.cert} contains no DNS names`)
 }
 
+/** Lists the DNS names and IPv4 addresses that a certificate covers. */
+export function listHosts({ cert, names }: LoadedCertificate): string[] {
+  const { subjectAltName = '' } = new X509Certificate(cert)
+  return [...names, ...(subjectAltName.match(/(?<=IP Address:)\d+(?:\.\d+){3}/g) ?? [])]
+}
+
 /** Extracts the DNS names from a SAN string such as `DNS:example.com, IP Address:10.0.0.1`. */
 function parseDnsNames({ subjectAltName = '' }: X509Certificate): ReadonlySet<string> {
   const names = subjectAltName.toLowerCase().matchAll(/(?:^|, )dns:([^\s,"]+)/g)

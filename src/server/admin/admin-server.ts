@@ -157,7 +157,7 @@ export class AdminServer {
     await this.server.close()
   }
 
-  private get isAuthDisabled(): boolean {
+  get isAuthDisabled(): boolean {
     return this.options.gate.isAuthDisabled && this.options.login === undefined
   }
 

@@ -9,7 +9,11 @@ import type { PortTlsConfig } from '../../net/edge/socket-server.ts'
 import type { AlpnChallenges } from '../../net/tls/alpn-challenges.ts'
 import { ClientTlsFiles, type ClientTlsSettings } from '../../net/tls/client-tls-files.ts'
 import type { ClientTls } from '../../net/tls/client-tls.ts'
-import type { CertificateFiles, LoadedCertificate } from '../../net/tls/pem-files.ts'
+import {
+  type CertificateFiles,
+  listHosts,
+  type LoadedCertificate,
+} from '../../net/tls/pem-files.ts'
 import {
   ServerTls,
   type ServerTlsFiles,
@@ -177,6 +181,18 @@ export class PortTls {
       return Object.assign(location, { fixHint })
     })
     return [...files, ...this.providers.flatMap((provider) => provider.listCertificates())]
+  }
+
+  /** Lists the hosts that a port's certificates cover. Undefined if the port is plaintext. */
+  listCertifiedHosts(port: TlsPortName): string[] | undefined {
+    if (!this.ports.has(port)) return undefined
+    const fileHosts = this.certificates
+      .filter((entry) => entry.port === port)
+      .flatMap(({ tls: { certificate } }) => (certificate ? listHosts(certificate) : []))
+    const automaticHosts = this.listCertificates().flatMap(({ automatic }) =>
+      automatic?.isConfigured === true ? automatic.name : [],
+    )
+    return fileHosts.length > 0 ? fileHosts : automaticHosts
   }
 
   findHostsWithoutCertificate(listener: ListenerWithHosts): HostWithoutCertificate[] {

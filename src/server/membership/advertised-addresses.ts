@@ -3,9 +3,15 @@ import { CidrSet } from '../../net/limits/cidr-set.ts'
 import type { Timers } from '../../net/loop/timers.ts'
 import { ListenError } from '../../net/socket/listen.ts'
 import { describeError } from '../../std/errors.ts'
-import { isIpAddress, isLoopback, parseHostPort, type HostPort } from '../../std/host-port.ts'
+import {
+  isIpAddress,
+  isLoopback,
+  parseHostPort,
+  type HostPort,
+  isWildcardAddress,
+} from '../../std/host-port.ts'
 import type { HostNetwork } from './host-network.ts'
-import { isWildcardAddress, supportsIpFamily } from './node-address.ts'
+import { supportsIpFamily } from './node-address.ts'
 
 interface AdvertisingOptions {
   readonly config: {

@@ -2,9 +2,9 @@ import { createSocket, type Socket } from 'node:dgram'
 import { once } from 'node:events'
 import { isIPv6 } from 'node:net'
 import { ListenError } from '../../net/socket/listen.ts'
-import { formatHostPort, type HostPort } from '../../std/host-port.ts'
+import { formatHostPort, type HostPort, isWildcardAddress } from '../../std/host-port.ts'
 import { WindowCounter } from '../../std/window-counter.ts'
-import { isWildcardAddress, parseNodeAddress, supportsIpFamily } from './node-address.ts'
+import { parseNodeAddress, supportsIpFamily } from './node-address.ts'
 
 interface DatagramSocketHandler {
   onPacket(from: string, bytes: Buffer): void

@@ -1,8 +1,13 @@
 import { isIPv6 } from 'node:net'
 import { CidrSet } from '../../net/limits/cidr-set.ts'
-import { formatHostPort, parseHostPort, type HostPort } from '../../std/host-port.ts'
+import {
+  formatHostPort,
+  parseHostPort,
+  type HostPort,
+  isWildcardAddress,
+} from '../../std/host-port.ts'
 import { SYSTEM_NETWORK } from './host-network.ts'
-import { isWildcardAddress, supportsIpFamily } from './node-address.ts'
+import { supportsIpFamily } from './node-address.ts'
 
 /** Loopback addresses, and those that mean "this host" (RFC 6890 §2.2.2). */
 const LOOPBACK_CIDRS = ['127.0.0.0/8', '0.0.0.0', '::1', '::']

@@ -12,11 +12,6 @@ export function parseNodeAddress(address: string): HostPort {
   return hostPort
 }
 
-/** Whether the host is a wildcard bind address, which listens on all interfaces. */
-export function isWildcardAddress(host: string): boolean {
-  return host === '' || host === '0.0.0.0' || host === '::'
-}
-
 /** Whether a socket bound to `boundHost` supports the IP family of `host`. */
 export function supportsIpFamily(boundHost: string, host: string): boolean {
   return boundHost === '::' || isIP(boundHost) === 0 || isIP(boundHost) === isIP(host)

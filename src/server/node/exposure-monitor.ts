@@ -4,7 +4,12 @@ import type { AccessRules } from '../access/rules/access-rules.ts'
 import type { GossipPort } from '../membership/gossip-port.ts'
 import type { ServerConfig } from '../settings.ts'
 import type { TenantDirectory } from '../tenants/tenant-directory.ts'
-import { gossipBypassesAuth, exposureWarnings, type PortSettings } from './port-exposure.ts'
+import {
+  gossipBypassesAuth,
+  exposureWarnings,
+  openPortWarnings,
+  type PortSettings,
+} from './port-exposure.ts'
 
 interface ExposureMonitorDeps {
   readonly accessRules: AccessRules
@@ -50,8 +55,13 @@ export class ExposureMonitor {
     this.reevaluate()
   }
 
-  /** Logs the current warnings and enables logging of new ones. */
-  startLogging(logger: Logger): void {
+  /**
+   * Logs the current warnings and enables logging of new ones. `skipOpenPorts` omits the ports that
+   * are open now.
+   */
+  startLogging(logger: Logger, { skipOpenPorts }: { readonly skipOpenPorts: boolean }): void {
+    if (skipOpenPorts)
+      this.loggedWarnings = new Set(Array.from(openPortWarnings(this.settings), ({ text }) => text))
     this.logger = logger
     this.reevaluate()
   }

@@ -12,7 +12,8 @@ function summaryOf(argv: readonly string[]): string {
     admin: admin.bindAddr,
     gossip: cluster.gossip.bindAddr,
   }
-  return formatNodeSummary({ nodeId: 'n1', version: '1.2.3', addresses }, config)
+  const urls = { admin: 'http://127.0.0.1:8002', upstream: 'http://localhost:8001' }
+  return formatNodeSummary({ nodeId: 'n1', version: '1.2.3', addresses, urls }, config)
 }
 
 test('formatNodeSummary: shows unauthenticated ports as open', () => {
@@ -26,6 +27,9 @@ Piko 1.2.3, node n1
 
 Dashboard: http://127.0.0.1:8002/ui/
 
+Warning: the proxy, upstream and gossip ports are open to every host.
+Run "piko server --dev" for local use, or "piko server doctor" for the fixes.
+
 `)
 })
 
@@ -36,4 +40,12 @@ test('formatNodeSummary: shows which credentials each authenticated port require
   expect(summaryOf(auth)).toContain('nodes      closed: cluster.secret is not set\n')
   const secret = summaryOf([...auth, '--cluster.secret', key])
   expect(secret).toContain('nodes      every host with cluster.secret\n')
+})
+
+test('formatNodeSummary: warns only about open ports', () => {
+  const flags = ['proxy', 'upstream', 'admin'].map(
+    (port) => `--${port}.auth.hmac-secret-key=${'k'.repeat(32)}`,
+  )
+  expect(summaryOf(flags)).not.toContain('Warning')
+  expect(summaryOf(flags.slice(1))).toContain('the proxy port is open')
 })

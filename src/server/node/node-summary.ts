@@ -1,5 +1,9 @@
-import { hasTls } from '../../net/tls/settings.ts'
-import { formatHostPort, type HostPort, isLoopback } from '../../std/host-port.ts'
+import {
+  formatHostPort,
+  type HostPort,
+  isLoopback,
+  isWildcardAddress,
+} from '../../std/host-port.ts'
 import type { PortAccess } from '../features/feature.ts'
 import {
   gossipBypassesAuth,
@@ -17,19 +21,20 @@ const PORTS = [
   ['gossip', 'nodes'],
 ] as const
 
-const WILDCARD_ADDRESS = /^(::|0\.0\.0\.0)$/
 const EVERY_HOST = 'every host'
 
 type PortName = (typeof PORTS)[number][0]
 
-type SummarySettings = PortSettings & {
-  readonly admin: { readonly ui: boolean; readonly tls: { readonly cert: string } }
+export type SummarySettings = PortSettings & {
+  readonly admin: { readonly ui: boolean }
 }
 
 export interface NodeIdentity {
   readonly nodeId: string
   readonly version: string
   readonly addresses: Readonly<Record<PortName, HostPort>>
+  /** The URLs at which this machine reaches the ports. */
+  readonly urls: Readonly<Record<'admin' | 'upstream', string>>
 }
 
 /**
@@ -42,14 +47,14 @@ export interface NodeIdentity {
  *       admin     127.0.0.1:8002   operators   this machine
  */
 export function formatNodeSummary(
-  { nodeId, version, addresses }: NodeIdentity,
+  { nodeId, version, addresses, urls }: NodeIdentity,
   settings: SummarySettings,
 ): string {
   const rows = PORTS.map(([port, audience]) => {
     // Show a wildcard address as an empty host, which means all interfaces.
     const { host, port: portNumber } = addresses[port]
     const address = formatHostPort({
-      host: WILDCARD_ADDRESS.test(host) ? '' : host,
+      host: isWildcardAddress(host) ? '' : host,
       port: portNumber,
     })
     return {
@@ -63,15 +68,22 @@ export function formatNodeSummary(
   const lines = rows.map(({ port, address, users: audience, access }) =>
     ['', port.padEnd(8), address.padEnd(width), audience.padEnd(9), access].join('  '),
   )
-  const dashboardLines = settings.admin.ui
-    ? [`Dashboard: ${dashboardUrl(addresses.admin, settings)}`, '']
-    : []
-  return ['', `Piko ${version}, node ${nodeId}`, '', ...lines, '', ...dashboardLines, ''].join('\n')
+  const paragraphs = [
+    `Piko ${version}, node ${nodeId}`,
+    lines.join('\n'),
+    ...(settings.admin.ui ? [`Dashboard: ${urls.admin}/ui/`] : []),
+    ...(rows.some(({ access }) => access === EVERY_HOST) ? [formatWarning(settings)] : []),
+  ]
+  return `\n${paragraphs.join('\n\n')}\n\n`
 }
 
-function dashboardUrl({ host, port }: HostPort, { admin }: SummarySettings): string {
-  const address = formatHostPort({ host: WILDCARD_ADDRESS.test(host) ? 'localhost' : host, port })
-  return `${hasTls(admin.tls) ? 'https' : 'http'}://${address}/ui/`
+function formatWarning(settings: PortSettings): string {
+  const ports = describePortAccess(settings).flatMap(({ port, open }) => (open ? port : []))
+  const names = ports.join(', ').replace(/, (?=\w+$)/, ' and ')
+  return (
+    `Warning: the ${names} ${ports.length === 1 ? 'port is' : 'ports are'} open to every host.\n` +
+    'Run "piko server --dev" for local use, or "piko server doctor" for the fixes.'
+  )
 }
 
 /**

@@ -9,8 +9,8 @@ import type { ServerConfig } from '../settings.ts'
 export class WebPageGuard {
   readonly proxyOriginCheck: OriginCheck
   readonly upstreamOriginCheck: OriginCheck
+  adminHosts: HostAllowList
   private readonly refusals: RefusalCounts
-  private adminHosts: HostAllowList
 
   constructor(config: ServerConfig, refusals: RefusalCounts) {
     this.refusals = refusals

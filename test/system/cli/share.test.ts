@@ -125,7 +125,7 @@ test('shares use the login, enforce their access, and discard a revoked login', 
   expect((await forward.ended).code).toBe(1)
   expect((await runPiko('context list', { env })).stdout).not.toContain(upstreamUrl(node))
   const { stderr } = await start(`http ${port} --url ${upstreamUrl(node)}`).ended
-  expect(stderr).toMatch(/not logged in[^]*piko login [^]*piko server/)
+  expect(stderr).toMatch(/not logged in[^]*piko login [^]*piko server --dev/)
 })
 
 test('a node without authentication gets no private share', async () => {
@@ -145,11 +145,22 @@ test('the screen of piko agent says who has access, and that the connection is d
   await eventually(() => expect(text).toContain('Access      callers with a token'))
   await node.stop()
   await eventually(() => expect(text).toContain('the connection to Piko is down'))
+  await eventually(() => expect(text).toContain('piko server --dev'))
+})
+
+test('piko http waits for a local node that is still starting', async () => {
+  const { port } = await freeAddress()
+  const share = start(`http 1 --no-inspector --url http://localhost:${port}`)
+  await share.line(/^Waiting for a node/)
+  const node = await startServer([`--upstream.bind-addr=127.0.0.1:${port}`])
+  const [, url] = await share.line(/^Forwarding {2}(\S+)/)
+  expect(url).toBe(`http://local--1.localhost:${node.addresses.proxy.port}`)
 })
 
 test('an unreachable --url is not blamed on a missing login', async () => {
   const { port } = await freeAddress()
-  const { stderr } = await start(`http 1 --url http://127.0.0.1:${port}`).ended
+  const { stderr } = await start(`http 1 --url http://127.0.0.1:${port} --connect.timeout 300ms`)
+    .ended
   expect(stderr).toContain(`127.0.0.1:${port}`)
   expect(stderr).not.toContain('logged in')
 })

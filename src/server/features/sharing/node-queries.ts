@@ -5,6 +5,7 @@ import { allowsEndpoint } from '../../../auth/grant.ts'
 import type { Identity } from '../../../auth/port-gate.ts'
 import type { LocalRequest } from '../../../net/edge/local-request.ts'
 import { type LocalReply, requestError } from '../../../net/http/local-reply.ts'
+import { hasTls } from '../../../net/tls/settings.ts'
 import {
   type AccountInfo,
   ENDPOINT_STATUS_ROUTE,
@@ -12,6 +13,7 @@ import {
   LOGIN_PATH,
   type LoginInfo,
 } from '../../../protocol/node-queries.ts'
+import { parseHostPort } from '../../../std/host-port.ts'
 import type { ServerConfig } from '../../settings.ts'
 import { getAgentHosts } from '../../tunnels/agent-host.ts'
 import { decodeEndpointId } from '../../tunnels/handshake.ts'
@@ -67,9 +69,10 @@ export class NodeQueries implements QueryRoutes {
     }
     const proxyUrl = findProxyUrl(config)
     if (proxyUrl !== undefined) return { proxy_url: proxyUrl, oidc }
-    // Workers do not bind the port.
+    // Workers do not bind the port. If 0 is configured, they know it only from its advertisement.
+    const advertisedPort = parseHostPort(this.node.table.localNode.proxyAddress)?.port
     const port = this.node.processCount === 1 ? this.node.proxy.port : config.proxy.bindAddr.port
-    return { proxy_port: port || undefined, oidc }
+    return { proxy_port: port || advertisedPort, proxy_tls: hasTls(config.proxy.tls), oidc }
   }
 
   private getAccountInfo({ grant, tenantId }: Identity): AccountInfo {
