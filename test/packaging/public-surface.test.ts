@@ -10,16 +10,21 @@ import { releases } from '../releases/releases.ts'
  * that has to be gets its remedy in docs/upgrading.md and its lines in the list below.
  */
 const BREAKS = 'test/releases/accepted-breaks.txt'
+/** Changed RPC types that older nodes tolerate, so they need no upgrade note. */
+const RPC_CHANGES = 'test/releases/compatible-rpc-changes.txt'
 
 const RELEASES = releases()
 const released = new Set(RELEASES.flatMap(({ facts }) => facts))
 
-/** Each paragraph of the list: a heading of docs/upgrading.md, and the facts that it explains. */
-const breaks = readFileSync(BREAKS, 'utf8')
-  .trim()
-  .split('\n\n')
-  .map((paragraph) => paragraph.split('\n'))
-const accepted = breaks.flatMap(([, ...facts]) => facts)
+/** Returns each paragraph's lines: a heading, and the facts that it explains. */
+const readParagraphs = (path: string) =>
+  readFileSync(path, 'utf8')
+    .trim()
+    .split('\n\n')
+    .map((paragraph) => paragraph.split('\n'))
+const breaks = readParagraphs(BREAKS)
+const rpcChanges = readParagraphs(RPC_CHANGES).flatMap(([, ...facts]) => facts)
+const accepted = [...breaks.flatMap(([, ...facts]) => facts), ...rpcChanges]
 
 let surface: Set<string>
 
@@ -48,6 +53,10 @@ test.each(RELEASES)(
 
 test('each accepted breaking change names something that was released and no longer exists', () => {
   expect(accepted.filter((fact) => surface.has(fact) || !released.has(fact))).toEqual([])
+})
+
+test('only changes to RPCs are accepted without an upgrade note', () => {
+  expect(rpcChanges.filter((fact) => !fact.startsWith('rpc '))).toEqual([])
 })
 
 test('each accepted breaking change has a heading in docs/upgrading.md', () => {

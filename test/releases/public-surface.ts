@@ -2,12 +2,13 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Build } from './build.ts'
 import { commandFacts } from './command-facts.ts'
+import { rpcFacts } from './rpc-facts.ts'
 import { runningFacts } from './running-facts.ts'
 import { sdkFacts } from './sdk-facts.ts'
 
 /**
- * What users can rely on in a build, as sorted lines. Each line is one fact that is true or gone
- * by itself, so that a later build may add to anything and still has all lines.
+ * What users and other nodes can rely on in a build, as sorted lines. Each line is one independent
+ * fact, so a later build that only adds to the surface still has all lines.
  *
  *     flag server --proxy.timeout
  *     sdk piko Listener.close
@@ -20,6 +21,7 @@ export async function publicSurface(build: Build): Promise<string[]> {
     ...documentedMetrics(build),
     ...(await commandFacts(build)),
     ...sdkFacts(build),
+    ...rpcFacts(build),
     ...(await runningFacts(build)),
   ]
   return [...new Set(facts)].sort()
@@ -43,8 +45,8 @@ const VARIABLE = new RegExp(
   'g',
 )
 
-/** Not for users: how a program starts its own workers, and an export of the SDK. */
-const OTHER_NAMES = new Set(['PIKO_WORKER', 'PIKO_ERRORS'])
+/** Not for users: how a program starts its own processes, and an export of the SDK. */
+const OTHER_NAMES = new Set(['PIKO_WORKER', 'PIKO_DETACHED_ARGUMENTS', 'PIKO_ERRORS'])
 
 function environmentFacts({ folder }: Build): string[] {
   return readdirSync(join(folder, 'dist'))

@@ -1,10 +1,12 @@
 import { defineConfig } from 'vitest/config'
 
-/** Runs store.ts, which is no test, but starts Pebble and PostgreSQL the way that tests do. */
+/** Runs the scripts that write test/state-formats. They use the tests' servers and containers. */
 // oxlint-disable-next-line import/no-default-export -- vitest reads the default export
 export default defineConfig({
   test: {
-    include: ['test/releases/store.ts'],
+    // The project that scripts/test-systemd.sh selects.
+    name: 'systemd',
+    include: ['test/releases/store.ts', 'test/releases/store-host.ts'],
     globalSetup: 'test/support/temporary-folder.ts',
     testTimeout: 300_000,
   },

@@ -18,7 +18,14 @@ import { send } from '../support/http-client.ts'
 import { HttpService } from '../support/http-service.ts'
 import { Pebble, problem, reservedPort } from '../support/pebble.ts'
 import { RunningProgram } from '../support/running-program.ts'
-import { MADE_UP, storedBy, StoredState, type Expected } from './stored-state.ts'
+import {
+  CLAIMED_HOST,
+  MADE_UP,
+  signHostToken,
+  storedBy,
+  StoredState,
+  type Expected,
+} from './stored-state.ts'
 
 // Lets a release write its folder of test/state-formats. The README there has the command.
 const program = process.env['PIKO_PROGRAM'] ?? ''
@@ -49,8 +56,7 @@ let service: HttpService
 let webhookUrl: string
 
 test('the release stores its state', async () => {
-  // It fails when the folder exists: what a release has stored is never replaced.
-  mkdirSync(folder)
+  assert(mkdirSync(stateDir, { recursive: true, mode: 0o700 }), 'stored files are never replaced')
   pebble = await Pebble.start({ lifetimeSeconds: CERTIFICATE_SECONDS, badNoncePercent: 0 })
   service = await HttpService.start((_, response) => response.end('hello'))
   const receiver = await HttpService.start((_, response) => response.writeHead(503).end())
@@ -105,9 +111,9 @@ async function joinAndLeave(node: Node): Promise<void> {
     '--proxy.bind-addr=127.0.0.1:0',
   )
   const members = () => readFileSync(join(stateDir, 'members.json'), 'utf8')
-  await eventually(() => assert.match(members(), /"n2"/))
+  await eventually(() => assert.match(members(), /"n2#/))
   await peer.child.stop('SIGTERM')
-  await eventually(() => assert.deepEqual(JSON.parse(members()).accepted.members, ['n1']))
+  await eventually(() => assert.match(String(JSON.parse(members()).accepted.members), /^n1#\w+$/))
 }
 
 /** The orders of pump-6 meet a deactivated account, a failed validation and a rate limit. */
@@ -209,16 +215,31 @@ async function writeLog(joinKey: string): Promise<void> {
   })
   const agent = await enroll(node, 'pump-2', joinKey)
   await eventually(() => {
-    for (const file of ['online-endpoints.json', 'webhooks.json']) {
+    for (const file of ['online-endpoints.json', 'webhooks.json', 'routes.json']) {
       assert.match(readFileSync(join(stateDir, file), 'utf8'), /pump-2/)
     }
   })
   await challenged
+  const others = await connectRoutes(node)
   await node.child.stop('SIGKILL')
-  await agent.stop('SIGKILL')
+  for (const one of [agent, ...others]) await one.stop('SIGKILL')
   // The socket of a killed owner is no state, and git cannot hold it.
   const names = readdirSync(folder, { recursive: true, encoding: 'utf8' })
   for (const name of names) if (/\bowner\./.test(name)) rmSync(join(folder, name))
+}
+
+/** Connects an agent with a host claim and one with TLS passthrough, for routes.json. */
+async function connectRoutes({ upstream }: Node): Promise<RunningProgram[]> {
+  const flags = [`--connect.url=${upstream}`, `--connect.token=${await signHostToken()}`]
+  const agents = [
+    start('agent', 'http', 'store', `${service.port}`, `--hosts=${CLAIMED_HOST}`, ...flags),
+    start('agent', 'tls', 'vault', `${service.port}`, ...flags),
+  ]
+  await eventually(() => {
+    const routes = readFileSync(join(stateDir, 'routes.json'), 'utf8')
+    assert(routes.includes(CLAIMED_HOST) && routes.includes('"isTlsPassthrough":true'))
+  })
+  return agents
 }
 
 /** The third run reads a copy of the directory, fills the database, and tells what it holds. */

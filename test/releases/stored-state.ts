@@ -1,3 +1,4 @@
+import { createSecretKey } from 'node:crypto'
 import { cpSync, existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -5,6 +6,7 @@ import { expect, onTestFinished, vi } from 'vitest'
 import { adminPage } from '../support/cluster.ts'
 import type { RunningServer } from '../support/piko.ts'
 import { stateFolder } from '../support/state-folder.ts'
+import { signToken } from '../support/token-keys.ts'
 
 const FOLDER = fileURLToPath(new URL('../state-formats', import.meta.url))
 
@@ -16,6 +18,18 @@ export const MADE_UP = {
   clusterSecret: 'a-secret-of-the-cluster-for-tests-only',
   passphrase: 'a passphrase for tests only',
   sealKey: '0123456789abcdef'.repeat(4),
+}
+
+/** The host that the endpoint `store` claims in routes.json. */
+export const CLAIMED_HOST = 'www.customer.test'
+
+/** Signs an agent token that permits CLAIMED_HOST. */
+export async function signHostToken(): Promise<string> {
+  const { upstreamKey: verifier } = MADE_UP
+  return signToken(
+    { algorithm: 'HS256', verifier, privateKey: createSecretKey(verifier, 'utf8') },
+    { piko: { endpoints: ['store', 'vault'], hosts: [CLAIMED_HOST] } },
+  )
 }
 
 /** What a release itself found in the state that it had stored. */
@@ -51,6 +65,11 @@ export class StoredState {
     return versions.map((version) => new StoredState(version))
   }
 
+  /** Returns the releases that stored this file. */
+  static having(name: string): StoredState[] {
+    return StoredState.all().filter((stored) => existsSync(stored.path(name)))
+  }
+
   /** The records that were in force. A backup has only these. */
   get recordsInForce() {
     const { records, savedAtMs } = this.expected
@@ -61,16 +80,12 @@ export class StoredState {
     return join(storedBy(this.version), name)
   }
 
-  has(name: string): boolean {
-    return existsSync(this.path(name))
-  }
-
   read(name: string): string {
     return readFileSync(this.path(name), 'utf8')
   }
 
   /** Copies a directory, so that a program may write to it. The copy is gone after the test. */
-  copyOf(name: 'node' | 'agent'): string {
+  copyOf(name: 'node' | 'agent' | 'config'): string {
     const folder = stateFolder()
     cpSync(this.path(name), folder, { recursive: true })
     return folder

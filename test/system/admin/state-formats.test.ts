@@ -10,19 +10,27 @@ import { getWebhookKey } from '../../../src/server/features/webhooks/webhook.ts'
 import { decryptRecords } from '../../../src/server/records/store/sealed-records.ts'
 import { formatHostPort } from '../../../src/std/host-port.ts'
 import { releases } from '../../releases/releases.ts'
-import { expectRecords, expectUsage, MADE_UP, StoredState } from '../../releases/stored-state.ts'
+import {
+  CLAIMED_HOST,
+  expectRecords,
+  expectUsage,
+  MADE_UP,
+  signHostToken,
+  StoredState,
+} from '../../releases/stored-state.ts'
 import { ApiClient } from '../../support/api-client.ts'
-import { startMember } from '../../support/cluster.ts'
+import { metricOf, startMember } from '../../support/cluster.ts'
 import { send } from '../../support/http-client.ts'
 import { HttpService } from '../../support/http-service.ts'
 import { knock } from '../../support/knock.ts'
-import { startAgent, startServer } from '../../support/piko.ts'
+import { dialPort, startAgent, startServer } from '../../support/piko.ts'
 import { makeSigningKey, signToken, type SigningKey } from '../../support/token-keys.ts'
 import { TestReceiver } from '../../support/webhook-receiver.ts'
 
 /** Nodes and agents that start on what another release has stored. */
 
 const SECRET = '--cluster.secret=a-secret-of-at-least-thirty-two-bytes'
+const UPSTREAM_KEY = `--upstream.auth.hmac-secret-key=${MADE_UP.upstreamKey}`
 const acme: SigningKey = {
   algorithm: 'HS256',
   verifier: MADE_UP.tenantKey,
@@ -116,7 +124,6 @@ test('test/state-formats has a fixture for every released record kind', () => {
 
 describe.each(StoredState.all())('state written by $version', (stored) => {
   const { expected } = stored
-  const UPSTREAM_KEY = `--upstream.auth.hmac-secret-key=${MADE_UP.upstreamKey}`
 
   test("a node's state directory loads completely, and no record is lost on shutdown", async () => {
     stored.setClock()
@@ -199,9 +206,50 @@ describe.each(StoredState.all())('state written by $version', (stored) => {
   })
 })
 
-const storedWith = (file: string) => StoredState.all().filter((stored) => stored.has(file))
+test.each(StoredState.having('node/routes.json'))(
+  'a node holds requests for the routes that $version saved, until their agents are back',
+  async (stored) => {
+    const folder = newFolder()
+    cpSync(stored.path('node/routes.json'), join(folder, 'routes.json'))
+    const flags = [`--state-dir=${folder}`, '--proxy.hold=1ms', UPSTREAM_KEY]
+    await (await startServer(flags)).stop()
+    const { routes } = JSON.parse(readFileSync(join(folder, 'routes.json'), 'utf8'))
+    expect(new Set(routes)).toEqual(new Set(JSON.parse(stored.read('node/routes.json')).routes))
 
-test.each(storedWith('node/members.json'))(
+    const service = await HttpService.start((_, response) => response.end('hello'))
+    onTestFinished(async () => service.close())
+    const node = await startServer(flags)
+    const client = await dialPort(node.addresses.proxy)
+    client.send(`GET / HTTP/1.1\r\nHost: ${CLAIMED_HOST}\r\n\r\n`)
+    await expect.poll(async () => metricOf(node, 'piko_proxy_requests_in_flight')).toBe(1)
+    await startAgent(node.addresses.upstream, service, {
+      endpointId: 'store',
+      flags: [`--hosts=${CLAIMED_HOST}`, `--connect.token=${await signHostToken()}`],
+    })
+    expect(String((await client.message()).body)).toBe('hello')
+  },
+)
+
+const isRemoval = ({ kind }) => kind === 'agent-removal'
+
+test.each(StoredState.all().filter(({ recordsInForce }) => recordsInForce.some(isRemoval)))(
+  'a removal record written by $version overrides an agent record that says approved',
+  async (stored) => {
+    stored.setClock()
+    const records = stored.recordsInForce.map((record) =>
+      record.kind === 'agent'
+        ? { ...record, value: { ...record.value, state: 'approved' } }
+        : record,
+    )
+    const api = new ApiClient(await startServer())
+    await api.get('importRecords', { body: { records } })
+    const { agents } = await api.get('listAgents')
+    const removed = agents.filter(({ state }) => state === 'removed')
+    expect(removed).toMatchObject([{ name: 'pump-3' }])
+  },
+)
+
+test.each(StoredState.having('node/members.json'))(
   'a node restarted with a new id on a $version state directory is still a voter and has quorum',
   async (stored) => {
     stored.setClock()
@@ -217,12 +265,11 @@ test.each(storedWith('node/members.json'))(
   },
 )
 
-test.each(storedWith('agent/agent.receipt'))(
+test.each(StoredState.having('agent/agent.receipt'))(
   'an agent enrolled by $version presents its stored name and enrollment receipt ' +
     'to a cluster that has no record of it',
   async (stored) => {
-    const key = `--upstream.auth.hmac-secret-key=${MADE_UP.upstreamKey}`
-    const node = await startServer([key, `--state-dir=${newFolder()}`])
+    const node = await startServer([UPSTREAM_KEY, `--state-dir=${newFolder()}`])
     const api = new ApiClient(node)
     await api.get('createJoinKey', { body: { names: 'other' } })
     const service = await HttpService.start(() => {})
