@@ -1,5 +1,7 @@
 #!/usr/bin/env node
-// Install no-op handlers before loading anything else. By default, SIGUSR1 opens Node's debugger to
+import { prepareForHangup } from './cli/terminal-hangup.ts'
+
+// Install no-op handlers before loading any command. By default, SIGUSR1 opens Node's debugger to
 // every user on the machine, and SIGUSR2 terminates the process.
 for (const signal of ['SIGUSR1', 'SIGUSR2'] as const) process.on(signal, () => {})
 
@@ -18,6 +20,8 @@ if (isWorker || process.pid === 1 || /^(server|agent|forward)$/.test(process.arg
     })
   }
 }
+
+prepareForHangup()
 
 async function main(): Promise<number> {
   if (process.env['PIKO_WORKER'] === 'resolver') {

@@ -73,7 +73,7 @@ interface ProgramConfig {
 export async function runProgram<Root extends Section, Config extends ProgramConfig>(
   options: ProgramOptions<Root, Config>,
 ): Promise<number> {
-  const signals = { stopSignal: waitForStopSignal(), onSighup: bufferSighups() }
+  const signals = { stopSignal: waitForStopSignal({ canReload: true }), onSighup: bufferSighups() }
   // Wait one full event-loop iteration, so that signals received during module loading are
   // delivered. The process may re-execute itself next to change the heap limit, which would discard
   // pending signals.

@@ -1,24 +1,30 @@
-/** The exit codes that a shell reports for a process killed by each signal. */
-const EXIT_CODES = { SIGHUP: 129, SIGINT: 130, SIGTERM: 143 } as const
+import { IS_UNDER_NOHUP, waitForHangup } from './terminal-hangup.ts'
 
-export type StopSignal = keyof typeof EXIT_CODES
+/** The exit codes that a shell reports for a process killed by each signal. */
+const EXIT_CODES = { SIGINT: 130, SIGTERM: 143 } as const
+
+export type StopSignal = keyof typeof EXIT_CODES | 'SIGHUP'
 
 /**
- * Resolves on the first of `signals`, at which point the program should shut down gracefully. A
- * second signal exits immediately.
+ * Resolves when the program should shut down gracefully: on SIGINT or SIGTERM, or when its terminal
+ * closes. Any other SIGHUP also stops a program that cannot reload. A second SIGINT or SIGTERM
+ * exits immediately. A second SIGHUP does not, because both the shell and the kernel send one.
  */
-export async function waitForStopSignal(
-  signals: readonly StopSignal[] = ['SIGINT', 'SIGTERM'],
-): Promise<StopSignal> {
+export async function waitForStopSignal({ canReload = false } = {}): Promise<StopSignal> {
   return new Promise((resolve) => {
-    for (const signal of signals) {
-      process.once(signal, () => {
-        for (const nextSignal of signals)
-          process.once(nextSignal, () => process.exit(EXIT_CODES[nextSignal]))
+    let wasSignalled = false
+    for (const signal of ['SIGINT', 'SIGTERM'] as const) {
+      process.on(signal, () => {
+        if (wasSignalled) process.exit(EXIT_CODES[signal])
+        wasSignalled = true
         resolve(signal)
       })
     }
+    const hangUp = (): void => resolve('SIGHUP')
     // If a parent process with an IPC channel exits, shut down too.
-    process.once('disconnect', () => resolve('SIGHUP'))
+    process.once('disconnect', hangUp)
+    if (IS_UNDER_NOHUP) return
+    if (canReload) void waitForHangup().then(hangUp)
+    else process.on('SIGHUP', hangUp)
   })
 }

@@ -12,9 +12,11 @@ import { buildDialPlan } from './dial-plan.ts'
 import { discardIfRevoked, type ForwardLogin, getLoginHint } from './forward-login.ts'
 import type { ForwardStdioConfig } from './settings.ts'
 
-interface StdioStreams {
+interface StdioProcess {
   readonly input: typeof process.stdin
   readonly output: typeof process.stdout
+  /** The signals that terminate the process. */
+  readonly signals: readonly NodeJS.Signals[]
 }
 
 /**
@@ -25,7 +27,7 @@ interface StdioStreams {
 export async function forwardStdio(
   endpointId: string,
   { connect, target, stream: { resume } }: ForwardStdioConfig,
-  { input, output }: StdioStreams,
+  { input, output, signals }: StdioProcess,
   login?: ForwardLogin,
 ): Promise<void> {
   const tls = { current: withSectionPrefix('connect: tls', () => loadClientTls(connect.tls)) }
@@ -43,7 +45,7 @@ export async function forwardStdio(
   })
   const closed = new Promise<Error | undefined>((resolve) => (stream.onClosed = resolve))
   // ssh ends its ProxyCommand with SIGHUP. Tell the agent, or it would wait for a resume.
-  for (const name of ['SIGHUP', 'SIGINT', 'SIGTERM'] as const) {
+  for (const name of signals) {
     process.once(name, () => {
       stream.reset()
       process.kill(process.pid, name)
@@ -72,7 +74,7 @@ export async function forwardStdio(
 }
 
 /** Closes standard output so that its reader sees EOF while the process keeps running. */
-async function closeOutput(output: StdioStreams['output']): Promise<void> {
+async function closeOutput(output: StdioProcess['output']): Promise<void> {
   await new Promise((resolve) => output.write('', resolve))
   // This shuts down the write side of a socket, even if standard input shares the socket.
   await new Promise<void>((resolve) => output.end(resolve))

@@ -20,6 +20,7 @@ import {
 } from '../../forward/local-address.ts'
 import { type Command, defineCommand } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
+import { IS_UNDER_NOHUP } from '../terminal-hangup.ts'
 import type { ProgramOptions } from '../run-program.ts'
 import { UsageError } from '../usage.ts'
 
@@ -146,7 +147,10 @@ async function runStdio(
   login?: ForwardLogin,
 ): Promise<number> {
   const { forwardStdio } = await import('../../forward/forward-stdio.ts')
-  await forwardStdio(endpointId, config, { input: process.stdin, output: process.stdout }, login)
+  const { stdin: input, stdout: output } = process
+  const signals: NodeJS.Signals[] = ['SIGINT', 'SIGTERM']
+  if (!IS_UNDER_NOHUP) signals.push('SIGHUP')
+  await forwardStdio(endpointId, config, { input, output, signals }, login)
   return ExitCode.ok
 }
 

@@ -30,11 +30,7 @@ const testClusterCommand = defineCommand({
   root: testClusterConfig,
   async run({ config, context, source }) {
     const canReload = source.files.length > 0
-    const stopSignal = waitForStopSignal([
-      'SIGINT',
-      'SIGTERM',
-      ...(canReload ? [] : (['SIGHUP'] as const)),
-    ])
+    const stopSignal = waitForStopSignal({ canReload })
     const printLine = (line: string): void => context.print(`${line}\n`)
     const cluster = new TestCluster(config, getOwnCommand(), printLine)
     try {

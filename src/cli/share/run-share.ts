@@ -21,7 +21,7 @@ export async function runShare(
   options: ShareOptions,
 ): Promise<number> {
   const { context } = invocation
-  const stopSignal = waitForStopSignal(['SIGINT', 'SIGTERM', 'SIGHUP'])
+  const stopSignal = waitForStopSignal()
   const login = getEndpointLogin(invocation)
   const log = openLog(options.config.log)
   const share = new Share(options, { login, terminal: context, logger: log.logger })
