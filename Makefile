@@ -15,7 +15,7 @@ MAIN_JOB := --project system $(addsuffix .test.ts,$(addprefix test/system/, \
 	cluster/cluster-relay http/http-exchanges http/http2 tcp/tcp-route tls/tls-matrix))
 SHIPPED_NODES := node --import tsx scripts/shipped-nodes.ts
 
-.PHONY: help piko pico image release chart check test test-rest test-programs test-load \
+.PHONY: help piko pico install image release chart check test test-rest test-programs test-load \
 	test-shipped test-all test-deploy test-kubernetes test-systemd test-docs demo docs bench sim soak clean
 
 help: ## Show this help
@@ -24,6 +24,9 @@ help: ## Show this help
 piko: bin/piko ## Build bin/piko and the SDK
 
 pico: piko
+
+install: bin/piko ## Install the piko command globally, or under PREFIX=<directory>
+	@node --import tsx scripts/install.ts "$(if $(filter command line,$(origin PREFIX)),$(PREFIX))"
 
 check: $(INSTALLED) ## Check formatting, lint rules, import layering and types
 	@$(MAKE) --no-print-directory -j2 run-types run-lint run-layers run-format
