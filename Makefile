@@ -11,12 +11,16 @@ BUILT := dist/main.js
 VITEST_ARGS := node_modules/vitest/vitest.mjs run
 VITEST := node $(VITEST_ARGS)
 # The tests that are rerun with workers, on the Node binary shipped in the image and executables.
-MAIN_JOB := --project system $(addsuffix .test.ts,$(addprefix test/system/, \
+MAIN_JOB := --project system --project system-quick $(addsuffix .test.ts,$(addprefix test/system/, \
 	cluster/cluster-relay http/http-exchanges http/http2 tcp/tcp-route tls/tls-matrix))
 SHIPPED_NODES := node --import tsx scripts/shipped-nodes.ts
+# Puts the shipped Node first in PATH. `TEST_NODE=$(command -v node)` selects another binary.
+USE_SHIPPED_NODE := nodes=$${TEST_NODE:-$$($(SHIPPED_NODES))} && \
+	PATH=$$(dirname "$$(echo "$$nodes" | head -n 1)"):$$PATH && node --version
 
-.PHONY: help piko pico install image release chart check test test-rest test-programs test-load \
-	test-shipped test-all test-deploy test-kubernetes test-systemd test-docs demo docs bench sim soak clean
+.PHONY: help piko pico install image release chart check test test-rest test-system test-programs \
+	test-load test-shipped test-shipped-all test-all test-deploy test-kubernetes test-systemd test-docs \
+	demo docs bench sim soak clean
 
 help: ## Show this help
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-16s %s\n", $$1, $$2}' Makefile
@@ -31,10 +35,13 @@ install: bin/piko ## Install the piko command globally, or under PREFIX=<directo
 check: $(INSTALLED) ## Check formatting, lint rules, import layering and types
 	@$(MAKE) --no-print-directory -j2 run-types run-lint run-layers run-format
 
-test: bin/piko ## Run the unit tests and the system tests (real nodes and sockets)
-	$(VITEST) --project unit --project system
+test: bin/piko ## Run the unit tests and the main system tests (real nodes and sockets)
+	$(VITEST) --project unit --project system-quick
 
-test-rest: test-programs test-load test-shipped test-docs ## Run the remaining CI tests
+test-system: bin/piko ## Run the other system tests, on the Node version that Piko ships
+	$(USE_SHIPPED_NODE) && $(VITEST) --project system
+
+test-rest: test-system test-programs test-load test-shipped test-docs ## Run the remaining CI tests
 
 test-programs: bin/piko
 	$(VITEST) --project programs
@@ -43,19 +50,20 @@ test-load: bin/piko
 	$(VITEST) --project load
 
 test-shipped: bin/piko
-	nodes=$$($(SHIPPED_NODES)) && set -- $$nodes && "$$1" --version && \
-	PIKO_TEST_WORKERS=2 "$$1" $(VITEST_ARGS) $(MAIN_JOB)
+	$(USE_SHIPPED_NODE) && PIKO_TEST_WORKERS=2 $(VITEST) $(MAIN_JOB)
+
+test-shipped-all: bin/piko
+	nodes=$$($(SHIPPED_NODES)) && for node in $$nodes; do \
+		"$$node" --version && "$$node" $(VITEST_ARGS) $(MAIN_JOB) --project unit src/ \
+			--project programs test/packaging/bundle || exit 1; \
+	done
 
 test-docs: $(INSTALLED) docs
 	npx tsc -p site
 	$(VITEST) --project site
 
 test-all: export PIKO_TEST_ALL := 1
-test-all: check test test-rest ## Run all tests (see test/README.md for the required programs)
-	nodes=$$($(SHIPPED_NODES)) && for node in $$nodes; do \
-		"$$node" --version && "$$node" $(VITEST_ARGS) $(MAIN_JOB) --project unit src/ \
-			--project programs test/packaging/bundle || exit 1; \
-	done
+test-all: check test test-rest test-shipped-all ## Run all tests (see test/README.md)
 	@# Exit code 3 means that this machine cannot run a container engine. The script prints why.
 	@scripts/test-deploy.sh || [ $$? = 3 ]
 

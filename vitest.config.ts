@@ -1,6 +1,7 @@
 import { availableParallelism } from 'node:os'
 import { defineConfig } from 'vitest/config'
 import type { TestProjectInlineConfiguration } from 'vitest/config'
+import { QUICK_SYSTEM_TESTS } from './test/quick-system-tests.ts'
 import { LongFilesFirst } from './test/support/long-files-first.ts'
 import { ReplayHint } from './test/support/replay-hint.ts'
 import { SEED } from './test/support/seed.ts'
@@ -41,6 +42,13 @@ function project(
  */
 const ON_LOOPBACK = { NODE_EXTRA_CA_CERTS: '' }
 
+/** Quick tests are CPU-bound, and every additional worker would have to load all modules again. */
+const QUICK = {
+  maxWorkers: availableParallelism() + 1,
+  sequence: { groupOrder: 1 },
+  env: ON_LOOPBACK,
+}
+
 /**
  * Returns project options that run test files one at a time, after all projects with a lower
  * `groupOrder`.
@@ -61,13 +69,13 @@ export default defineConfig({
     maxWorkers: 2 * availableParallelism() + 1,
     projects: [
       // Run by `make test`.
-      project('unit', ['{dashboard,src}/**/*.test.ts', 'test/*.test.ts'], {
-        // Unit tests are CPU-bound, and every additional worker would have to load all modules
-        // again.
-        maxWorkers: availableParallelism() + 1,
-        sequence: { groupOrder: 1 },
+      project('unit', ['{dashboard,src}/**/*.test.ts', 'test/*.test.ts'], QUICK),
+      project('system-quick', QUICK_SYSTEM_TESTS, QUICK),
+      // Run by `make test-system`.
+      project('system', ['test/{conformance,system}/**/*.test.ts'], {
+        exclude: QUICK_SYSTEM_TESTS,
+        env: ON_LOOPBACK,
       }),
-      project('system', ['test/{conformance,system}/**/*.test.ts'], { env: ON_LOOPBACK }),
       // Run by `make test-rest`. These suites share one project, because each project starts its
       // own workers, which load all modules again.
       project('programs', [

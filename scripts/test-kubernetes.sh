@@ -16,7 +16,6 @@ unsupported() {
 }
 
 [ "$(id -u)" = 0 ] || unsupported "root privileges are required"
-[ -d /sys/fs/cgroup/cpu ] || unsupported "cgroups v1 is required"
 missing=$(for program in $PROGRAMS; do command -v "$program" >/dev/null || echo "$program"; done)
 [ -z "$missing" ] || unsupported "these programs are not in PATH: ${missing//$'\n'/ }"
 
@@ -42,10 +41,12 @@ trap cleanup EXIT
 # Build the images first: they need the Debian and npm registries, which the cluster cannot reach.
 node --import tsx test/kubernetes/images.ts "$work"
 
-# Nest the new cgroups under the current ones, so that the caller's limits still apply.
+# Nest the new cgroups under the current ones, so that the caller's limits still apply. In cgroups
+# v2, a cgroup that has processes cannot delegate its controllers, so use the root there.
 while IFS=: read -r _ name path; do
   name=${name#name=}
   parent=/sys/fs/cgroup/${name:-unified}${path%/}
+  [ -d /sys/fs/cgroup/cpu ] || parent=/sys/fs/cgroup
   group=$parent/piko-kubernetes-$$
   mkdir "$group"
   groups+=("$group")
@@ -59,7 +60,14 @@ done <<<"$(cat /proc/self/cgroup)"
 [ $# != 0 ] || set -- timeout 1800 node node_modules/vitest/vitest.mjs run --project kubernetes
 (
   for group in "${groups[@]}"; do echo "$BASHPID" >"$group/cgroup.procs"; done
-  exec unshare --net --mount --uts --ipc --cgroup --pid --kill-child --mount-proc \
+  # For the same reason, move to a leaf once the new cgroup is the root of the cgroup namespace.
+  # shellcheck disable=SC2016
+  exec unshare --cgroup bash -ec '
+    if [ ! -d /sys/fs/cgroup/cpu ]; then
+      mkdir "$0/init"
+      echo $$ >"$0/init/cgroup.procs"
+    fi
+    exec unshare --net --mount --uts --ipc --pid --kill-child --mount-proc "$@"' "$group" \
     test/kubernetes/one-node.sh "$work" "$@"
 ) <&0 &
 cluster=$!

@@ -1,4 +1,4 @@
-# Runs all of .ci/run in a fresh clone, on the oldest supported Node. The release workflow calls it.
+# Runs .ci/run in a fresh clone, with the oldest supported Node. The release workflow calls it.
 name: test
 
 on:

@@ -28,7 +28,12 @@ mount -t tmpfs tmpfs /run
 mount --bind var-lib /var/lib
 mount --bind var-log /var/log
 mount -t sysfs sysfs /sys
-mount -t tmpfs tmpfs /sys/fs/cgroup
+if grep -q '^[1-9]' /proc/self/cgroup; then
+  mount -t tmpfs tmpfs /sys/fs/cgroup
+else
+  mount -t cgroup2 cgroup2 /sys/fs/cgroup
+  sed -E 's/\S+/+&/g' /sys/fs/cgroup/cgroup.controllers >/sys/fs/cgroup/cgroup.subtree_control
+fi
 while IFS=: read -r _ name _; do
   [ -n "$name" ] || continue
   mkdir "/sys/fs/cgroup/${name#name=}"
