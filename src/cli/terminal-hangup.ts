@@ -24,7 +24,7 @@ export const IS_UNDER_NOHUP = detectNohup()
 /** Makes the process honour `nohup`, and exit normally after its terminal has closed. */
 export function prepareForHangup(): void {
   if (IS_UNDER_NOHUP) process.on('SIGHUP', () => {})
-  // At exit, Node restores the settings of each terminal that is still open, and aborts if it fails.
+  // At exit, Node restores the settings of each open terminal, and aborts if it fails.
   process.once('exit', () => {
     for (const fd of TERMINAL_FDS) if (!isatty(fd)) closeSync(fd)
   })

@@ -5,7 +5,7 @@ import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
 import { stateFolder } from '../support/state-folder.ts'
 
-/** Creates an npm prefix, and a PATH that has the build tools but none of this machine's editors. */
+/** Creates an npm prefix, and a PATH with the build tools but without this machine's nano. */
 async function createMachine() {
   const root = stateFolder()
   const [prefix, tools] = [join(root, 'my prefix'), join(root, 'tools')]
