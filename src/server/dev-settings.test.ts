@@ -6,7 +6,7 @@ import { serverConfig } from './settings.ts'
 
 const devConfig = buildDevConfig('warn')
 
-test('buildDevConfig: only the default listen addresses and log level differ', () => {
+test('buildDevConfig: only the default listen addresses, log level and grace period differ', () => {
   const changes = findChangedSettings(
     serverConfig,
     loadValue(serverConfig, {}),
@@ -18,6 +18,7 @@ test('buildDevConfig: only the default listen addresses and log level differ', (
     'admin.bind_addr': { host: '127.0.0.1', port: 8_002 },
     'cluster.gossip.bind_addr': { host: '127.0.0.1', port: 8_003 },
     'log.level': 'warn',
+    grace_period: 2_000,
   })
 })
 

@@ -5,6 +5,8 @@ import { type HostPort, isLoopback } from '../std/host-port.ts'
 import { serverConfig } from './settings.ts'
 
 const LOOPBACK_HOST = '127.0.0.1'
+/** Short, so that Ctrl-C does not wait a minute for a streaming response. */
+const GRACE_PERIOD_MS = 2_000
 
 /**
  * The keys of the addresses that a node does not listen on. All other addresses are restricted, so
@@ -18,9 +20,14 @@ const REMOTE_ADDRESS_KEYS: ReadonlySet<string> = new Set(['advertiseAddr', 'serv
  */
 export function buildDevConfig(defaultLogLevel: LogLevel): typeof serverConfig {
   const root = restrictSection(serverConfig)
-  const { log } = root.fields
+  const { log, gracePeriodMs } = root.fields
   const level = { ...log.fields.level, initial: defaultLogLevel }
-  return { ...root, fields: { ...root.fields, log: { ...log, fields: { ...log.fields, level } } } }
+  const fields = {
+    ...root.fields,
+    log: { ...log, fields: { ...log.fields, level } },
+    gracePeriodMs: { ...gracePeriodMs, initial: GRACE_PERIOD_MS },
+  }
+  return { ...root, fields }
 }
 
 function restrictSection<Parent extends Section>(parent: Parent): Parent {

@@ -43,7 +43,7 @@ export interface ServerOptions {
   readonly pool?: WorkerPool | undefined
   /** Selects the summary of `piko server --dev`. */
   readonly dev?: { readonly hasOtherTarget: boolean } | undefined
-  /** Whether the summary's warning replaces the log records about ports that are open at startup. */
+  /** Whether the summary's warning replaces the log records about open ports at startup. */
   readonly warnsInSummary?: boolean
 }
 

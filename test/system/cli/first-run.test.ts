@@ -23,7 +23,15 @@ const bindFlags = (adminHost = '127.0.0.1') => [
 test('piko server --dev gives local users full access, and stays on loopback after a reload', async () => {
   const file = join(mkdtempSync(join(tmpdir(), 'piko-dev-')), 'server.yaml')
   writeFileSync(file, '{}')
-  const node = new RunningProgram([BUNDLE, 'server', '--dev', '-c', file, ...bindFlags()])
+  const node = new RunningProgram([
+    BUNDLE,
+    'server',
+    '--dev',
+    '--workers=2',
+    '-c',
+    file,
+    ...bindFlags(),
+  ])
   const [, dashboard] = await node.line(/^Dashboard +(\S+)/)
   expect((await fetch(dashboard)).status).toBe(200)
   const [, urlFlag] = await node.line(/piko status (.+)/)
@@ -31,7 +39,9 @@ test('piko server --dev gives local users full access, and stays on loopback aft
     code: 0,
   })
   const [, next] = await node.line(/^ {2}piko (.+)/)
-  await new RunningProgram([BUNDLE, ...next.replace('3000', '1').split(' ')]).line(/^Forwarding/)
+  await new RunningProgram([BUNDLE, ...next.replace('3000', '1').split(' ')]).line(
+    /^Forwarding +http:/,
+  )
 
   const readRequests = async (headers) =>
     (await responseTo(get(new URL('/api/v1/requests', dashboard), { headers }))).resume().statusCode

@@ -13,7 +13,7 @@ import {
   LOGIN_PATH,
   type LoginInfo,
 } from '../../../protocol/node-queries.ts'
-import { parseHostPort } from '../../../std/host-port.ts'
+import { defineCall, parseNoBody } from '../../rpc/call.ts'
 import type { ServerConfig } from '../../settings.ts'
 import { getAgentHosts } from '../../tunnels/agent-host.ts'
 import { decodeEndpointId } from '../../tunnels/handshake.ts'
@@ -23,6 +23,13 @@ import { describeAnonymousAccess } from './anonymous-access.ts'
 import { RESERVED_REPLY } from './reservation.ts'
 
 const DEFAULT_SCOPES = ['openid', 'profile', 'email', 'offline_access']
+
+/** Returns the bound proxy port. If port 0 is configured, only the primary process knows it. */
+export const PROXY_PORT_CALL = defineCall<null, number>({
+  name: 'sharing.proxy-port',
+  parse: parseNoBody,
+  merge: 'primary',
+})
 
 /** Serves the routes of protocol/node-queries.ts, whether or not sharing is enabled. */
 export class NodeQueries implements QueryRoutes {
@@ -38,7 +45,7 @@ export class NodeQueries implements QueryRoutes {
     if (method !== 'GET')
       return { ...requestError(405, 'method not allowed'), headers: { Allow: 'GET' } }
     const [path = ''] = url.split('?')
-    if (path === LOGIN_PATH) return toReply(this.getLoginInfo())
+    if (path === LOGIN_PATH) return toReply(await this.getLoginInfo())
     const { upstreamGate, revokedTokens } = this.node.authentication
     const credentials = findCredentials(rawHeaders, address)
     const identity = await upstreamGate.admit(credentials)
@@ -58,7 +65,7 @@ export class NodeQueries implements QueryRoutes {
     return this.respondWithStatus(endpointId, identity)
   }
 
-  private getLoginInfo(): LoginInfo {
+  private async getLoginInfo(): Promise<LoginInfo> {
     const config = this.getConfig()
     const provider = config.upstream.auth.issuers.find(({ clientId }) => clientId !== '')
     const oidc = provider && {
@@ -69,10 +76,10 @@ export class NodeQueries implements QueryRoutes {
     }
     const proxyUrl = findProxyUrl(config)
     if (proxyUrl !== undefined) return { proxy_url: proxyUrl, oidc }
-    // Workers do not bind the port. If 0 is configured, they know it only from its advertisement.
-    const advertisedPort = parseHostPort(this.node.table.localNode.proxyAddress)?.port
-    const port = this.node.processCount === 1 ? this.node.proxy.port : config.proxy.bindAddr.port
-    return { proxy_port: port || advertisedPort, proxy_tls: hasTls(config.proxy.tls), oidc }
+    const { calls, nodeId } = this.node
+    const port =
+      config.proxy.bindAddr.port || (await calls.call(nodeId, PROXY_PORT_CALL, null).catch(() => 0))
+    return { proxy_port: port || undefined, proxy_tls: hasTls(config.proxy.tls), oidc }
   }
 
   private getAccountInfo({ grant, tenantId }: Identity): AccountInfo {
