@@ -7,6 +7,7 @@ import {
   lstatSync,
   mkdtempSync,
   readFileSync,
+  readlinkSync,
   realpathSync,
   rmSync,
   writeFileSync,
@@ -21,7 +22,7 @@ import { captureOutput, hasTool, MissingToolError, runScript } from './release/t
  *
  * The package's `pico` alias is also the name of nano's editor. npm refuses to install over another
  * program, and deletes every command in a package's manifest when it upgrades or removes the
- * package. So where the name is taken, the installed manifest must not list `pico`.
+ * package. So the installed manifest omits `pico`, and this script links it if the name is free.
  */
 
 interface Manifest {
@@ -29,9 +30,13 @@ interface Manifest {
   readonly bin: Readonly<Record<string, string>>
 }
 
+/** The link that npm would create, so that npm can later install over it. */
+const ALIAS_TARGET = '../lib/node_modules/piko/build/piko.cjs'
+
 const { PATH = '' } = process.env
 const prefix = resolvePrefix(process.argv[2] ?? '')
 const binDir = join(prefix, 'bin')
+const aliasPath = join(binDir, 'pico')
 const packageDir = join(prefix, 'lib/node_modules/piko')
 const needsSudo = ![binDir, dirname(packageDir)].every((path) => isWritable(path))
 
@@ -42,8 +47,11 @@ function main(): void {
     print(`Using sudo, because ${prefix} is not writable. ${remedy}`)
   }
   const otherPico = findOtherPico()
-  if (install({ hasAlias: otherPico === undefined })) printSummary(otherPico)
-  else process.exitCode = 1
+  // Other users must be able to run what root installs.
+  if (needsSudo || process.getuid?.() === 0) process.umask(0o022)
+  installPackage()
+  if (otherPico === undefined) runPrivileged('ln', '-sf', ALIAS_TARGET, aliasPath)
+  printSummary(otherPico)
 }
 
 function resolvePrefix(argument: string): string {
@@ -65,13 +73,14 @@ function isWritable(directory: string): boolean {
 
 /** Returns the program that the alias would replace or shadow. An installed alias always stays. */
 function findOtherPico(): string | undefined {
-  const alias = join(binDir, 'pico')
-  if (lstatSync(alias, { throwIfNoEntry: false })) return isAlias(alias) ? undefined : alias
+  if (lstatSync(aliasPath, { throwIfNoEntry: false }))
+    return isAlias(aliasPath) ? undefined : aliasPath
   return findInPath('pico').find((path) => !isAlias(path))
 }
 
 function isAlias(path: string): boolean {
-  return isSameFile(path, join(dirname(path), 'piko'))
+  const isOwnLink = lstatSync(path).isSymbolicLink() && readlinkSync(path) === ALIAS_TARGET
+  return isOwnLink || isSameFile(path, join(dirname(path), 'piko'))
 }
 
 function isSameFile(a: string, b: string): boolean {
@@ -84,33 +93,41 @@ function findInPath(name: string): string[] {
     .filter((path) => existsSync(path))
 }
 
-/** Returns whether the installation succeeded. npm prints the reason for a failure. */
-function install({ hasAlias }: { readonly hasAlias: boolean }): boolean {
-  // An earlier installation still lists `pico` if another program took the name afterwards.
+function installPackage(): void {
+  // An earlier installation may list `pico`, although another program has taken the name since.
   // A symlink leads to a checkout (`npm link`), which must not be edited.
-  const isInstalled = lstatSync(packageDir, { throwIfNoEntry: false })?.isDirectory() === true
-  if (isInstalled && !hasAlias && !runNpm('pkg', 'delete', 'bin.pico', '--prefix', packageDir))
-    return false
+  if (lstatSync(packageDir, { throwIfNoEntry: false })?.isDirectory() === true)
+    runPrivileged('npm', 'pkg', 'delete', 'bin.pico', '--prefix', packageDir)
   const stagingDir = mkdtempSync(join(tmpdir(), 'piko-install-'))
   try {
     const manifest = JSON.parse(readFileSync('package.json', 'utf8')) as Manifest
     for (const path of manifest.files) cpSync(path, join(stagingDir, path), { recursive: true })
-    const bin = hasAlias ? manifest.bin : { ...manifest.bin, pico: undefined }
+    const bin = { ...manifest.bin, pico: undefined }
     const text = JSON.stringify({ ...manifest, bin, scripts: undefined }, undefined, 2)
     writeFileSync(join(stagingDir, 'package.json'), text)
     const tarball = join(stagingDir, captureOutput('npm', ['pack', '--silent'], stagingDir))
-    return runNpm('install', '--global', '--offline', '--no-audit', '--prefix', prefix, tarball)
+    runPrivileged(
+      'npm',
+      'install',
+      '--global',
+      '--offline',
+      '--no-audit',
+      '--prefix',
+      prefix,
+      tarball,
+    )
   } finally {
     rmSync(stagingDir, { recursive: true })
   }
 }
 
-function runNpm(...args: string[]): boolean {
+function runPrivileged(program: string, ...args: string[]): void {
   // sudo resets PATH, and may then find another Node.js or none.
   const { status } = needsSudo
-    ? spawnSync('sudo', ['-H', 'env', `PATH=${PATH}`, 'npm', ...args], { stdio: 'inherit' })
-    : spawnSync('npm', args, { stdio: 'inherit' })
-  return status === 0
+    ? spawnSync('sudo', ['-H', 'env', `PATH=${PATH}`, program, ...args], { stdio: 'inherit' })
+    : spawnSync(program, args, { stdio: 'inherit' })
+  if (status !== 0)
+    throw new MissingToolError(`${program} failed, so the installation is incomplete`)
 }
 
 function printSummary(otherPico: string | undefined): void {

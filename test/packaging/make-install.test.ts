@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process'
-import { existsSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
@@ -10,7 +10,7 @@ async function createMachine() {
   const root = stateFolder()
   const [prefix, tools] = [join(root, 'my prefix'), join(root, 'tools')]
   mkdirSync(tools, { recursive: true })
-  for (const name of ['node', 'npm', 'make', 'find']) {
+  for (const name of ['node', 'npm', 'make', 'find', 'ln']) {
     const { stdout } = await promisify(execFile)('sh', ['-c', `command -v ${name}`])
     symlinkSync(stdout.trim(), join(tools, name))
   }
@@ -34,12 +34,30 @@ test('make install keeps the pico alias until another program takes the name', a
   await install()
   expect(await run('pico', '--version')).toMatch(/^piko \d/)
 
+  // A plain npm install lists the alias in the manifest.
+  await run(
+    'npm',
+    'pkg',
+    'set',
+    'bin.pico=build/piko.cjs',
+    `--prefix=${bin}/../lib/node_modules/piko`,
+  )
   installEditor(bin)
   expect(await install()).toContain(`${bin}/pico is another program`)
   expect(await run('piko', '--version')).toMatch(/^piko \d/)
   await run('npm', 'uninstall', '--global', '--offline', 'piko')
   expect(existsSync(join(bin, 'piko'))).toBe(false)
   expect(await run(join(bin, 'pico'))).toBe('nano\n')
+})
+
+test('a restrictive umask does not hide what root installs, and uninstalling spares a later nano', async () => {
+  const { bin, run } = await createMachine()
+  await run('/bin/sh', '-c', 'umask 077 && make --old-file=bin/piko install')
+  const { mode } = statSync(`${bin}/../lib/node_modules/piko/build`)
+  expect(mode & 0o777).toBe(process.getuid() === 0 ? 0o755 : 0o700)
+  installEditor(bin)
+  await run('npm', 'uninstall', '--global', '--offline', 'piko')
+  expect(await run('pico')).toBe('nano\n')
 })
 
 test('make install does not shadow a pico elsewhere in PATH', async () => {
