@@ -10,9 +10,12 @@ import { isatty } from 'node:tty'
 const [STDIN, STDOUT, STDERR] = [0, 1, 2]
 const IS_WINDOWS = process.platform === 'win32'
 
-/** Some terminal emulators send SIGHUP first, and close the terminal once the shell has exited. */
-const CLOSE_WAIT_MS = 2_000
-const CLOSE_POLL_MS = 100
+/**
+ * A SIGHUP is a hangup if the terminal closes within this many polls before or after it. Some
+ * terminal emulators send SIGHUP first, and close the terminal once the shell has exited.
+ */
+const HANGUP_WINDOW_POLLS = 4
+const POLL_INTERVAL_MS = 500
 
 /** The standard streams that were connected to a terminal at startup. */
 const TERMINAL_FDS = [STDIN, STDOUT, STDERR].filter((fd) => isatty(fd))
@@ -33,20 +36,30 @@ export function prepareForHangup(): void {
 /** Resolves on a SIGHUP that comes from a closing terminal, as opposed to `kill -HUP`. */
 export async function waitForHangup(): Promise<void> {
   return new Promise((resolve) => {
-    let timer: NodeJS.Timeout | undefined
-    const check = (remainingMs: number): void => {
-      clearTimeout(timer)
+    // On Windows, only a closing console raises SIGHUP.
+    if (IS_WINDOWS) return void process.on('SIGHUP', () => resolve())
+    if (TERMINAL_FDS.length === 0 && !HAD_CONTROLLING_TERMINAL) return
+    let pollsSinceSighup = Infinity
+    let pollsSinceClose = 0
+    const onSighup = (): void => {
+      pollsSinceSighup = 0
       if (isTerminalClosed()) resolve()
-      else if (remainingMs > 0)
-        timer = setTimeout(check, CLOSE_POLL_MS, remainingMs - CLOSE_POLL_MS).unref()
     }
-    process.on('SIGHUP', () => check(CLOSE_WAIT_MS))
+    process.on('SIGHUP', onSighup)
+    const timer = setInterval(() => {
+      pollsSinceSighup += 1
+      if (!isTerminalClosed()) return
+      if (pollsSinceSighup <= HANGUP_WINDOW_POLLS) return resolve()
+      if (++pollsSinceClose <= HANGUP_WINDOW_POLLS) return
+      // The process was detached, as with `setsid` or `disown`, so any later SIGHUP is a reload.
+      clearInterval(timer)
+      process.off('SIGHUP', onSighup)
+    }, POLL_INTERVAL_MS).unref()
   })
 }
 
 function isTerminalClosed(): boolean {
-  // On Windows, only a closing console raises SIGHUP.
-  if (IS_WINDOWS || TERMINAL_FDS.some((fd) => !isatty(fd))) return true
+  if (TERMINAL_FDS.some((fd) => !isatty(fd))) return true
   return HAD_CONTROLLING_TERMINAL && !hasControllingTerminal()
 }
 

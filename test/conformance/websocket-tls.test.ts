@@ -59,7 +59,7 @@ const CASES: readonly (readonly [string, ServerOptions, ClientTlsOptions, string
     local,
     { rootCas: stranger.pem },
     'wss://localhost: its certificate is signed by an authority that is not trusted here; ' +
-      'name that as root CA',
+      'add it to root_cas',
   ],
   ['an unknown CA and verification disabled', local, { insecureSkipVerify: true }, 'open'],
   ['an expired certificate', expired, trusted, 'wss://localhost: its certificate has expired'],

@@ -42,6 +42,7 @@ function typeCommand(command, env = {}) {
   return {
     close,
     readPid,
+    logs: async (text) => expect.poll(() => readFileSync(join(cwd, 'log'), 'utf8')).toContain(text),
     shows: async (text) => expect.poll(() => screen).toContain(text),
     exits: async () => expect.poll(() => isRunning(readPid())).toBe(false),
   }
@@ -87,6 +88,21 @@ test('an agent stops if the terminal closes only after the shell has received SI
   process.kill(terminal.readPid('shell-pid'), 'SIGHUP')
   await terminal.exits()
   expect(await getStatus()).toBe(502)
+})
+
+test('kill -HUP reloads an agent that has outlived its terminal', async () => {
+  // Nothing else shows when the agent has noticed that it is detached.
+  const hook = `process.on('removeListener',(name)=>console.log('removed',name))`
+  const command = `NODE_OPTIONS="--import=data:text/javascript,${hook}" setsid ${AGENT} >log 2>&1`
+  const { terminal } = await expose(command)
+  await terminal.close()
+  await terminal.logs('removed SIGHUP')
+  process.kill(terminal.readPid(), 'SIGHUP')
+  await terminal.logs('configuration reloaded')
+  process.kill(terminal.readPid(), 'SIGTERM')
+  await terminal.logs('"signal":"SIGTERM"')
+  await terminal.exits()
+  expect(isRunning(terminal.readPid())).toBe(false)
 })
 
 test.each([
