@@ -275,7 +275,6 @@ spec:
             summary: '{{ $labels.webhook }} is not accepting events from {{ $labels.job }}'
             description: Undelivered events are queued for an hour and then dropped.
             runbook_url: docs/manage/runbooks/webhook-failing.md
-
 ---
 # Source: piko/templates/dashboards.yaml
 apiVersion: v1
@@ -390,7 +389,6 @@ spec:
             summary: '{{ $value }} listeners on {{ $labels.instance }} depend on a single node'
             description: All of their tunnels go to the same node even though the cluster has others. Losing that node would interrupt them.
             runbook_url: docs/manage/runbooks/agent-on-one-node.md
-
 ---
 # Source: piko-agent/templates/dashboards.yaml
 apiVersion: v1

@@ -21,7 +21,6 @@ spec:
     matchLabels:
       app.kubernetes.io/name: piko-agent
       app.kubernetes.io/instance: "piko-agent"
-
 ---
 # Source: piko-agent/templates/serviceaccount.yaml
 apiVersion: v1
@@ -36,7 +35,6 @@ metadata:
     app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
 automountServiceAccountToken: false
-
 ---
 # Source: piko-agent/templates/configmap.yaml
 apiVersion: v1
@@ -61,7 +59,6 @@ data:
     server:
       bind_addr: :5000
       enabled: true
-
 ---
 # Source: piko-agent/templates/agents.yaml
 apiVersion: apps/v1

@@ -55,7 +55,6 @@ spec:
       ports:
         - port: proxy
           protocol: TCP
-
 ---
 # Source: piko/templates/availability.yaml
 apiVersion: policy/v1
@@ -75,7 +74,6 @@ spec:
     matchLabels:
       app.kubernetes.io/name: piko
       app.kubernetes.io/instance: "piko"
-
 ---
 # Source: piko/templates/serviceaccount.yaml
 apiVersion: v1
@@ -90,7 +88,6 @@ metadata:
     app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
 automountServiceAccountToken: false
-
 ---
 # Source: piko/templates/configmap.yaml
 apiVersion: v1
@@ -128,7 +125,6 @@ data:
   # after the pod is replaced. Pods read this as an environment variable at startup, so changing
   # replicaCount does not restart them.
   wait-for-silent: "true"
-
 ---
 # Source: piko/templates/services.yaml
 # Headless Service for peer discovery. It includes nodes that are not ready yet.
@@ -234,7 +230,6 @@ spec:
       targetPort: admin
       protocol: TCP
       appProtocol: http
-
 ---
 # Source: piko/templates/statefulset.yaml
 apiVersion: apps/v1

@@ -295,10 +295,9 @@ test('state.urlSecret mounts the database URL from a Secret and needs no volume 
 })
 
 test('the manifests in deploy/kubernetes match what the charts render', () => {
-  const folder = 'deploy/kubernetes'
-  const manifests = () =>
+  const manifests = (folder) =>
     readdirSync(folder).map((name) => [name, readFileSync(`${folder}/${name}`, 'utf8')])
-  const before = manifests()
-  execFileSync('node', ['--import', 'tsx', 'scripts/chart.ts'], { stdio: 'ignore' })
-  expect(manifests()).toEqual(before)
+  const rendered = scratchFolder()
+  execFileSync('node', ['--import', 'tsx', 'scripts/chart.ts', rendered])
+  expect(manifests('deploy/kubernetes'), 'run make chart').toEqual(manifests(rendered))
 })
