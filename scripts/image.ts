@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process'
 import { mkdirSync, rmSync } from 'node:fs'
 import { getBuildCommit } from './build-commit.ts'
 import { buildImage, loadImage } from './release/image.ts'
-import { hasTool, MissingToolError, readPackageVersion, run, runScript } from './release/tools.ts'
+import { hasTool, ScriptError, readPackageVersion, run, runScript } from './release/tools.ts'
 
 /** Builds the image and loads it into the local container engine as piko:latest and pico:latest. */
 const outDir = 'dist/image'
@@ -15,11 +15,11 @@ await runScript(() => {
 
 function requireContainerEngine(): void {
   const hint = 'install Docker (apt-get install docker.io, or Docker Desktop) and start it'
-  if (!hasTool('docker')) throw new MissingToolError(`docker is not installed; ${hint}`)
+  if (!hasTool('docker')) throw new ScriptError(`docker is not installed; ${hint}`)
   try {
     execFileSync('docker', ['version'], { stdio: 'ignore' })
   } catch (cause) {
-    throw new MissingToolError(`the container engine is not responding; ${hint}`, { cause })
+    throw new ScriptError(`the container engine is not responding; ${hint}`, { cause })
   }
 }
 
@@ -30,7 +30,7 @@ function buildFromPackages(): void {
   const workDir = `${outDir}/work`
   const version = readPackageVersion()
   const options = { version, bundlePath: 'build/piko.cjs', workDir, outDir, architectures }
-  for (const file of buildImage(options)) loadImage(file)
+  for (const { file } of buildImage(options)) loadImage(file)
   rmSync(workDir, { recursive: true, force: true })
 }
 

@@ -14,7 +14,7 @@ import {
 } from 'node:fs'
 import { homedir, tmpdir } from 'node:os'
 import { delimiter, dirname, join, resolve } from 'node:path'
-import { captureOutput, hasTool, MissingToolError, runScript } from './release/tools.ts'
+import { captureOutput, hasTool, ScriptError, runScript } from './release/tools.ts'
 
 /**
  * `make install`: installs the built checkout as a global npm package, under npm's prefix or the
@@ -43,7 +43,7 @@ const needsSudo = ![binDir, dirname(packageDir)].every((path) => isWritable(path
 function main(): void {
   if (needsSudo) {
     const remedy = 'To install for yourself only, run: make install PREFIX=~/.local'
-    if (!hasTool('sudo')) throw new MissingToolError(`${prefix} is not writable. ${remedy}`)
+    if (!hasTool('sudo')) throw new ScriptError(`${prefix} is not writable. ${remedy}`)
     print(`Using sudo, because ${prefix} is not writable. ${remedy}`)
   }
   const otherPico = findOtherPico()
@@ -126,8 +126,7 @@ function runPrivileged(program: string, ...args: string[]): void {
   const { status } = needsSudo
     ? spawnSync('sudo', ['-H', 'env', `PATH=${PATH}`, program, ...args], { stdio: 'inherit' })
     : spawnSync(program, args, { stdio: 'inherit' })
-  if (status !== 0)
-    throw new MissingToolError(`${program} failed, so the installation is incomplete`)
+  if (status !== 0) throw new ScriptError(`${program} failed, so the installation is incomplete`)
 }
 
 function printSummary(otherPico: string | undefined): void {

@@ -1,7 +1,6 @@
 import {
   copyFileSync,
   cpSync,
-  existsSync,
   mkdirSync,
   readdirSync,
   readFileSync,
@@ -9,21 +8,28 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
-import { sha256, writeTarGz } from './release/archive.ts'
+import { VERSION } from '../src/std/version.ts'
+import { writeTarGz } from './release/archive.ts'
 import { getBuildInfo } from './release/build-info.ts'
+import { packageCharts } from './release/charts.ts'
+import { CHECKSUMS_FILE, writeChecksums } from './release/checksums.ts'
 import { buildExecutables } from './release/executables.ts'
-import { buildImage } from './release/image.ts'
+import { buildImage, type BuiltImage } from './release/image.ts'
 import { IMAGE_BUILDS, TARGETS } from './release/node-builds.ts'
+import { packNpmPackages } from './release/npm-packages.ts'
+import { readReleaseSettings, type ReleaseSettings } from './release/release-settings.ts'
 import {
+  createDebianComponent,
   listBundledPackages,
   renderCycloneDx,
   createNodeComponent,
   renderSpdx,
 } from './release/sbom.ts'
+import { linkRunbooks, linkToSource } from './release/source-links.ts'
 import {
-  MissingToolError,
-  hasTool,
-  captureOutput,
+  ScriptError,
+  editFile,
+  requireTool,
   readPackageVersion,
   run,
   runScript,
@@ -32,13 +38,15 @@ import {
 /**
  * Builds all release artefacts into dist/release: executables, the bundle, npm packages, images,
  * charts, dashboards and alerts, schemas, SBOMs, checksums and release notes. The output is
- * reproducible for a given commit.
+ * reproducible for a given commit. A second argument replaces `dist`.
  */
-const outDir = 'dist/release'
-const workDir = 'dist/release-work'
+const [versionArgument = '', parentDir = 'dist'] = process.argv.slice(2)
+const outDir = join(parentDir, 'release')
+const workDir = join(parentDir, 'release-work')
 
 await runScript(async () => {
-  const version = process.argv[2] ?? ''
+  const release = readReleaseSettings(versionArgument, outDir)
+  const { version } = release
   checkVersion(version)
   rmSync(outDir, { recursive: true, force: true })
   rmSync(workDir, { recursive: true, force: true })
@@ -48,82 +56,42 @@ await runScript(async () => {
   const bundlePath = 'build/piko.cjs'
   await buildExecutables(version, { bundlePath, workDir: join(workDir, 'executables'), outDir })
   copyFileSync(bundlePath, join(outDir, `piko_${version}.cjs`))
-  packNpmPackages()
-  buildImage({
+  packNpmPackages(release, join(workDir, 'npm'))
+  const images = buildImage({
     version,
     bundlePath,
     workDir: join(workDir, 'image'),
     outDir,
     architectures: ['x64', 'arm64'],
   })
-  packageCharts(version)
-  packageMonitoring(version)
+  packageCharts(release, join(workDir, 'charts'))
+  packageMonitoring(release)
   copySchemas()
-  writeSboms(version)
-  writeFileSync(join(outDir, 'notes.md'), buildReleaseNotes(version))
-  writeChecksums()
+  writeSboms(version, images)
+  writeFileSync(join(outDir, 'notes.md'), linkToSource(buildReleaseNotes(version), release))
+  writeChecksums(outDir)
+  signWithMinisign()
   rmSync(workDir, { recursive: true, force: true })
 })
 
 function checkVersion(version: string): void {
-  if (!/^\d+\.\d+\.\d+(-[0-9A-Za-z.-]+)?$/.test(version)) {
-    throw new MissingToolError('the version is missing or invalid; use make release VERSION=1.2.3')
-  }
-  if (version !== readPackageVersion()) {
-    const hint = `to release ${version}, run npm version --no-git-tag-version ${version}`
-    throw new MissingToolError(`package.json has version ${readPackageVersion()}; ${hint}`)
-  }
-}
-
-/** Packs two npm packages: the full program and the standalone SDK. */
-function packNpmPackages(): void {
-  for (const directory of ['.', './dist/piko-client']) {
-    captureOutput('npm', [
-      'pack',
-      directory,
-      '--silent',
-      '--ignore-scripts',
-      '--pack-destination',
-      outDir,
-    ])
-  }
-}
-
-/** Packages the Helm charts, setting their version to the release version. */
-function packageCharts(version: string): void {
-  for (const entry of readdirSync('deploy/helm', { withFileTypes: true })) {
-    if (!entry.isDirectory() || !existsSync(join('deploy/helm', entry.name, 'Chart.yaml'))) continue
-    const directory = join(workDir, 'charts', entry.name)
-    cpSync(join('deploy/helm', entry.name), directory, { recursive: true })
-    rmSync(join(directory, 'tests'), { recursive: true, force: true })
-    const file = join(directory, 'Chart.yaml')
-    const chart = readFileSync(file, 'utf8').replace(/^version: .*/m, `version: ${version}`)
-    writeFileSync(file, chart.replace(/^appVersion: .*/m, `appVersion: "${version}"`))
-    linkRunbooks(join(directory, 'files/alerts.yaml'), version)
-    writeTarGz(join(outDir, `${entry.name}-chart-${version}.tgz`), join(workDir, 'charts'), [
-      entry.name,
-    ])
+  const versions = { 'package.json': readPackageVersion(), 'src/std/version.ts': VERSION }
+  for (const [file, found] of Object.entries(versions)) {
+    if (found === version) continue
+    throw new ScriptError(`${file} has version ${found}, not ${version}; see docs/releases.md`)
   }
 }
 
 /** Packages the Grafana dashboards and alert rules, without the dashboards' TypeScript sources. */
-function packageMonitoring(version: string): void {
-  const name = `piko-monitoring-${version}`
+function packageMonitoring(release: ReleaseSettings): void {
+  const name = `piko-monitoring-${release.version}`
   const directory = join(workDir, name)
   const filter = (path: string) => !path.endsWith('.ts')
   cpSync('deploy/monitoring', directory, { recursive: true, filter })
   for (const file of readdirSync(join(directory, 'alerts'))) {
-    linkRunbooks(join(directory, 'alerts', file), version)
+    editFile(join(directory, 'alerts', file), (rules) => linkRunbooks(rules, release))
   }
   writeTarGz(join(outDir, `${name}.tgz`), workDir, [name])
-}
-
-/** Rewrites runbook paths as links to the repository, if PIKO_SOURCE_URL is set. */
-function linkRunbooks(file: string, version: string): void {
-  const { PIKO_SOURCE_URL: sourceUrl = '' } = process.env
-  if (sourceUrl === '') return
-  const link = `runbook_url: ${sourceUrl}/blob/v${version}/`
-  writeFileSync(file, readFileSync(file, 'utf8').replaceAll('runbook_url: ', link))
 }
 
 function copySchemas(): void {
@@ -133,13 +101,18 @@ function copySchemas(): void {
   }
 }
 
-function writeSboms(version: string): void {
+function writeSboms(version: string, images: readonly BuiltImage[]): void {
   const inputs = JSON.parse(readFileSync('build/piko.inputs.json', 'utf8')) as string[]
   const nodeVersions = new Set(
     [...TARGETS, ...Object.values(IMAGE_BUILDS)].map((build) => build.version),
   )
-  const packages = listBundledPackages(inputs)
-  const components = [...packages, ...[...nodeVersions].map(createNodeComponent)]
+  const debianComponents = images.flatMap(({ packages }) => packages.map(createDebianComponent))
+  const components = [
+    ...listBundledPackages(inputs),
+    ...[...nodeVersions].map(createNodeComponent),
+    // Architecture-independent packages are in every image, but are listed once.
+    ...new Map(debianComponents.map((component) => [component.purl, component])).values(),
+  ]
   const { created } = getBuildInfo()
   writeFileSync(join(outDir, 'sbom.cdx.json'), renderCycloneDx({ version, created, components }))
   writeFileSync(join(outDir, 'sbom.spdx.json'), renderSpdx({ version, created, components }))
@@ -155,14 +128,9 @@ function buildReleaseNotes(version: string): string {
   return `# Piko ${version}\n${text.replace(/^## .*\n/, '')}`
 }
 
-function writeChecksums(): void {
-  const lines = readdirSync(outDir)
-    .sort()
-    .map((name) => `${sha256(readFileSync(join(outDir, name)))}  ${name}\n`)
-  writeFileSync(join(outDir, 'checksums.txt'), lines.join(''))
+function signWithMinisign(): void {
   const { MINISIGN_KEY: key } = process.env
   if (key === undefined || key === '') return
-  if (!hasTool('minisign'))
-    throw new MissingToolError('minisign is not installed; run apt-get install minisign')
-  run('minisign', ['-S', '-s', key, '-m', join(outDir, 'checksums.txt')])
+  requireTool('minisign', 'apt-get install minisign')
+  run('minisign', ['-S', '-s', key, '-m', join(outDir, CHECKSUMS_FILE)])
 }

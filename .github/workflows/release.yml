@@ -1,4 +1,4 @@
-# Tests a tag and builds a release from it, with provenance and keyless signatures.
+# Tests a tag, and builds, signs and publishes its release. See docs/releases.md.
 name: release
 
 on:
@@ -8,22 +8,54 @@ on:
 permissions:
   contents: read
 
+env:
+  PIKO_SOURCE_URL: ${{ github.server_url }}/${{ github.repository }}
+  PIKO_IMAGE: ghcr.io/${{ github.repository }}
+  PIKO_NPM_NAME: ${{ vars.PIKO_NPM_NAME }}
+
 jobs:
   test:
     uses: ./.github/workflows/test.yml
 
-  release:
-    needs: test
+  # A separate job, so that the build tools get no credentials, and so that a rerun of `publish`
+  # uploads the same files.
+  build:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
+    # The image build needs root and Debian's current archive keys.
+    container: node:26-bookworm
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - name: Let git read the checkout, which the runner's user owns
+        run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      - name: Install the build tools
+        run: |
+          apt-get update -qq
+          apt-get install -qq -y --no-install-recommends mmdebstrap debian-archive-keyring zip binutils binutils-aarch64-linux-gnu
+      - run: make release VERSION="${GITHUB_REF_NAME#v}"
+      - uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
+        with:
+          name: release
+          path: dist/release
+          if-no-files-found: error
+          compression-level: 0
+          overwrite: true
+          retention-days: 30
+
+  # The runner comes with docker, skopeo, helm and gh.
+  publish:
+    needs: [test, build]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    # Two releases at once could both decide to move `latest`.
+    concurrency: publish
     permissions:
       contents: write
       packages: write
       id-token: write
       attestations: write
-    env:
-      PIKO_SOURCE_URL: ${{ github.server_url }}/${{ github.repository }}
-      IMAGE: ghcr.io/${{ github.repository }}
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
@@ -32,34 +64,37 @@ jobs:
         with:
           node-version: 26
           package-manager-cache: false
-      - name: Install what a release needs
-        run: |
-          sudo apt-get update -qq
-          sudo apt-get install -qq -y --no-install-recommends mmdebstrap debian-archive-keyring zip binutils binutils-aarch64-linux-gnu skopeo
-      - name: Build
-        env:
-          TAG: ${{ github.ref_name }}
-        run: sudo --preserve-env=PATH,PIKO_SOURCE_URL make release VERSION="${TAG#v}"
-      - name: Say where everything comes from
+          registry-url: https://registry.npmjs.org
+      - uses: sigstore/cosign-installer@6f9f17788090df1f26f669e9d70d6ae9567deba6 # v4.1.2
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+        with:
+          name: release
+          path: dist/release
+      - name: Attest the provenance of the files
+        # Private repositories have attestations only on GitHub Enterprise Cloud.
+        if: ${{ !github.event.repository.private }}
         uses: actions/attest-build-provenance@a2bbfa25375fe432b6a289bc6b6cd05ecd0c4c32 # v4.1.0
         with:
           subject-path: dist/release/*
-      - uses: sigstore/cosign-installer@6f9f17788090df1f26f669e9d70d6ae9567deba6 # v4.1.2
-      - name: Sign the checksums
-        run: sudo chown -R "$USER" dist && cosign sign-blob --yes --bundle dist/release/checksums.txt.sigstore dist/release/checksums.txt
-      - name: Push and sign the image
+      - name: Log in to the registry, for skopeo, helm and cosign
         env:
-          TAG: ${{ github.ref_name }}
-          PASSWORD: ${{ secrets.GITHUB_TOKEN }}
-          USER_NAME: ${{ github.actor }}
-        run: |
-          image=$(printf '%s' "$IMAGE" | tr '[:upper:]' '[:lower:]')
-          echo "$PASSWORD" | skopeo login --username "$USER_NAME" --password-stdin ghcr.io
-          echo "$PASSWORD" | docker login --username "$USER_NAME" --password-stdin ghcr.io
-          skopeo copy --all "oci-archive:dist/release/piko_${TAG#v}_oci.tar" "docker://$image:${TAG#v}"
-          cosign sign --yes --recursive "$image:${TAG#v}"
-      - name: Publish
+          PASSWORD: ${{ github.token }}
+        run: echo "$PASSWORD" | docker login --username "$GITHUB_ACTOR" --password-stdin ghcr.io
+      - name: Push the image and the charts
+        run: node scripts/publish.ts push "${GITHUB_REF_NAME#v}"
+      - name: Sign the image, the charts and the checksums
+        run: node scripts/publish.ts sign "${GITHUB_REF_NAME#v}"
+      - name: Move the image's latest tag
+        run: node scripts/publish.ts latest "${GITHUB_REF_NAME#v}"
+      - name: Publish the GitHub release
         env:
           GH_TOKEN: ${{ github.token }}
-          TAG: ${{ github.ref_name }}
-        run: gh release create "$TAG" --draft --title "Piko ${TAG#v}" --notes-file dist/release/notes.md dist/release/*
+          GH_REPO: ${{ github.repository }}
+        run: node scripts/publish.ts github "${GITHUB_REF_NAME#v}"
+      # This step is last, so that missing npm credentials do not hold back the rest.
+      - name: Publish to npm
+        env:
+          # npm tries trusted publishing first, which needs no token.
+          NODE_AUTH_TOKEN: ${{ secrets.NPM_TOKEN }}
+          NPM_CONFIG_PROVENANCE: ${{ !github.event.repository.private }}
+        run: node scripts/publish.ts npm "${GITHUB_REF_NAME#v}"

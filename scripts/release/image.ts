@@ -1,6 +1,5 @@
 import {
   chmodSync,
-  existsSync,
   mkdirSync,
   readdirSync,
   readFileSync,
@@ -10,6 +9,7 @@ import {
 } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { getBuildInfo } from './build-info.ts'
+import { type DebianPackage, extractPackages, listDebianPackages } from './debian-packages.ts'
 import { getStripCommand, getStripInstallHint } from './executables.ts'
 import { appendNodeLicence, LICENCES_FILE } from './licences.ts'
 import { type Architecture, IMAGE_BUILDS, getNodeBinary } from './node-builds.ts'
@@ -27,16 +27,9 @@ const PACKAGES = [
   'libstdc++6',
   'libgcc-s1',
 ]
-const SUITE = 'bookworm'
-/** The main archive receives security fixes only at point releases. */
-const APT_SOURCES = [
-  `deb http://deb.debian.org/debian ${SUITE} main`,
-  `deb http://deb.debian.org/debian ${SUITE}-updates main`,
-  `deb http://deb.debian.org/debian-security ${SUITE}-security main`,
-]
 const DEBIAN_ARCH = { x64: 'amd64', arm64: 'arm64' } as const
 
-/** Directories that Node doesn't need. The image has no shell or other programs. */
+/** Paths that Node doesn't need. The image has no shell or other programs. */
 const UNUSED_PATHS = [
   'usr/share/man',
   'usr/share/locale',
@@ -45,7 +38,6 @@ const UNUSED_PATHS = [
   'usr/sbin',
   'usr/share/ca-certificates',
   'var/cache',
-  'var/lib/dpkg/info',
   'usr/share/perl5',
   'usr/lib/systemd',
   'usr/lib/x86_64-linux-gnu/gconv',
@@ -54,8 +46,18 @@ const UNUSED_PATHS = [
   'etc/update-motd.d',
   'etc/init.d',
   'etc/cron.daily',
+  // mmdebstrap copies these from the build machine. The container engine provides its own.
+  'etc/hostname',
+  'etc/resolv.conf',
 ]
 const UID = 65_532
+
+/** The image of one architecture. */
+export interface BuiltImage {
+  /** The archive for `docker load`. */
+  readonly file: string
+  readonly packages: readonly DebianPackage[]
+}
 
 /**
  * Builds the container image from Debian's libraries, a Node binary from npm, and the bundle. The
@@ -68,13 +70,13 @@ export function buildImage(options: {
   readonly workDir: string
   readonly outDir: string
   readonly architectures: readonly Architecture[]
-}): string[] {
+}): BuiltImage[] {
   const { version, bundlePath, workDir, outDir, architectures } = options
   requireTool(
     'mmdebstrap',
     'apt-get install mmdebstrap, or build with docker: deploy/docker/Dockerfile',
   )
-  const files: string[] = []
+  const images: BuiltImage[] = []
   const index = new OciLayout(join(workDir, 'layout'))
   for (const arch of architectures) {
     requireTool(getStripCommand(arch), getStripInstallHint(arch))
@@ -88,40 +90,29 @@ export function buildImage(options: {
     // Write one archive per architecture, because `docker load` assigns a tag to only one image.
     const singleArchLayout = new OciLayout(join(workDir, `layout-${arch}`))
     singleArchLayout.add(root, { ...metadata, tags })
-    files.push(join(outDir, `piko_${version}_linux_${architecture}_image.tar`))
-    singleArchLayout.write(files.at(-1) as string)
+    const file = join(outDir, `piko_${version}_linux_${architecture}_image.tar`)
+    singleArchLayout.write(file)
+    images.push({ file, packages: listDebianPackages(root) })
     if (architectures.length > 1) {
       index.add(root, { ...metadata, tags: tags.map((tag) => `${tag}-${architecture}`) })
     }
   }
   if (architectures.length > 1) index.write(join(outDir, `piko_${version}_oci.tar`))
-  return files
+  return images
 }
 
 function buildRootfs(root: string, arch: Architecture): void {
   rmSync(root, { recursive: true, force: true })
-  run('mmdebstrap', [
-    '--quiet',
-    '--variant=extract',
-    `--architectures=${DEBIAN_ARCH[arch]}`,
-    `--include=${PACKAGES.join(',')}`,
-    SUITE,
-    root,
-    ...APT_SOURCES,
-  ])
+  extractPackages(root, DEBIAN_ARCH[arch], PACKAGES)
   const certificatesDir = join(root, 'usr/share/ca-certificates/mozilla')
   const caBundle = readdirSync(certificatesDir)
     .sort()
     .map((name) => readFileSync(join(certificatesDir, name), 'utf8'))
   mkdirSync(join(root, 'etc/ssl/certs'), { recursive: true })
   writeFileSync(join(root, 'etc/ssl/certs/ca-certificates.crt'), caBundle.join(''))
-  const versions = readPackageStatus(root)
   for (const path of UNUSED_PATHS) rmSync(join(root, path), { recursive: true, force: true })
   removeDocs(join(root, 'usr/share/doc'))
   removePrograms(root)
-  // Vulnerability scanners read the installed packages and their versions from this file.
-  mkdirSync(join(root, 'var/lib/dpkg'), { recursive: true })
-  writeFileSync(join(root, 'var/lib/dpkg/status'), versions)
   writeFileSync(
     join(root, 'etc/passwd'),
     `root:x:0:0:root:/:/none\npiko:x:${UID}:${UID}:piko:/:/none\n`,
@@ -131,14 +122,6 @@ function buildRootfs(root: string, arch: Architecture): void {
   // the node can write to the volume under any UID.
   mkdirSync(join(root, 'var/lib/piko'))
   chmodSync(join(root, 'var/lib/piko'), 0o1777)
-}
-
-/** Returns the list of installed packages in dpkg's status file format. */
-function readPackageStatus(root: string): string {
-  const status = readFileSync(join(root, 'var/lib/dpkg/status'), 'utf8')
-  if (status.trim() !== '') return status
-  const availablePath = join(root, 'var/lib/dpkg/available')
-  return existsSync(availablePath) ? readFileSync(availablePath, 'utf8') : ''
 }
 
 /** Removes package documentation, except for licences. */
@@ -151,14 +134,13 @@ function removeDocs(directory: string): void {
   }
 }
 
-/** Removes all executables, including shells, and the package manager's data. */
+/** Removes all executables, including shells, and apt's data. */
 function removePrograms(root: string): void {
   for (const directory of [
     'usr/bin',
     'bin',
     'sbin',
     'var/lib/apt',
-    'var/lib/dpkg',
     'etc/apt',
     'var/log',
     'etc/dpkg',

@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { sha256 } from './archive.ts'
+import { DEBIAN, type DebianPackage } from './debian-packages.ts'
 
 /** A third-party component of an artefact. */
 export interface Component {
@@ -8,6 +9,8 @@ export interface Component {
   readonly license: string
   /** The package URL (purl), such as pkg:npm/ws@8.23.0. */
   readonly purl: string
+  /** The source package of a Debian package. */
+  readonly source?: DebianPackage['source']
 }
 
 export interface SbomContents {
@@ -42,13 +45,39 @@ export function createNodeComponent(version: string): Component {
   return { name: 'node', version, license: 'MIT', purl: `pkg:generic/node@${version}` }
 }
 
+/**
+ * Returns the component for a Debian package in the image. Syft and Grype read the source package
+ * from the purl's `upstream` qualifier.
+ */
+export function createDebianComponent(debianPackage: DebianPackage): Component {
+  const { name, version, architecture, source } = debianPackage
+  const id = [name, version].map(encodeURIComponent).join('@')
+  const upstream = encodeURIComponent(`${source.name}@${source.version}`)
+  const qualifiers = `arch=${architecture}&distro=debian-${DEBIAN.version}&upstream=${upstream}`
+  return {
+    name,
+    version,
+    source,
+    license: 'NOASSERTION',
+    purl: `pkg:deb/debian/${id}?${qualifiers}`,
+  }
+}
+
+/** Returns the CycloneDX properties from which Trivy reads a Debian source package. */
+function buildSourceProperties({ name, version }: DebianPackage['source']): object[] {
+  const [, epoch, upstream, revision] = /^(?:(\d+):)?(.+?)(?:-([^-]+))?$/.exec(version) ?? []
+  return Object.entries({ Name: name, Epoch: epoch, Version: upstream, Release: revision })
+    .filter(([, value]) => value !== undefined)
+    .map(([key, value]) => ({ name: `aquasecurity:trivy:Src${key}`, value }))
+}
+
 /** Renders a CycloneDX SBOM: https://cyclonedx.org/docs/1.5/json/ */
 export function renderCycloneDx({ version, created, components }: SbomContents): string {
   const rootComponent = {
     type: 'application',
     name: 'piko',
     version,
-    'bom-ref': `pkg:npm/piko@${version}`,
+    'bom-ref': `pkg:generic/piko@${version}`,
   }
   const document = {
     bomFormat: 'CycloneDX',
@@ -59,14 +88,21 @@ export function renderCycloneDx({ version, created, components }: SbomContents):
       timestamp: created,
       component: { ...rootComponent, licenses: [{ license: { id: 'MIT' } }] },
     },
-    components: components.map((component) => ({
-      type: 'library',
-      'bom-ref': component.purl,
-      name: component.name,
-      version: component.version,
-      licenses: [{ expression: component.license }],
-      purl: component.purl,
-    })),
+    components: [
+      // Scanners choose the advisories for Debian packages by this component.
+      { type: 'operating-system', 'bom-ref': 'debian', name: 'debian', version: DEBIAN.version },
+      ...components.map((component) => ({
+        type: 'library',
+        'bom-ref': component.purl,
+        name: component.name,
+        version: component.version,
+        ...(component.license !== 'NOASSERTION' && {
+          licenses: [{ expression: component.license }],
+        }),
+        purl: component.purl,
+        ...(component.source && { properties: buildSourceProperties(component.source) }),
+      })),
+    ],
     dependencies: [
       { ref: rootComponent['bom-ref'], dependsOn: components.map(({ purl }) => purl) },
     ],
@@ -74,14 +110,22 @@ export function renderCycloneDx({ version, created, components }: SbomContents):
   return `${JSON.stringify(document, null, 2)}\n`
 }
 
+/** The image's distribution. Trivy recognizes it by the prefix of its ID. */
+const SPDX_DEBIAN = {
+  SPDXID: 'SPDXRef-OperatingSystem-debian',
+  name: 'debian',
+  versionInfo: DEBIAN.version,
+  primaryPackagePurpose: 'OPERATING-SYSTEM',
+  downloadLocation: 'NOASSERTION',
+  filesAnalyzed: false,
+}
+
 /** Renders an SPDX SBOM: https://spdx.github.io/spdx-spec/v2.3/ */
 export function renderSpdx({ version, created, components }: SbomContents): string {
-  const allComponents = [
-    { name: 'piko', version, license: 'MIT', purl: `pkg:npm/piko@${version}` },
+  const allComponents: Component[] = [
+    { name: 'piko', version, license: 'MIT', purl: `pkg:generic/piko@${version}` },
     ...components,
   ]
-  const getSpdxId = ({ name, version: componentVersion }: Component): string =>
-    `SPDXRef-${`${name}-${componentVersion}`.replaceAll(/[^A-Za-z0-9.-]/g, '-')}`
   const document = {
     spdxVersion: 'SPDX-2.3',
     dataLicense: 'CC0-1.0',
@@ -90,37 +134,44 @@ export function renderSpdx({ version, created, components }: SbomContents): stri
     documentNamespace:
       `https://spdx.org/spdxdocs/piko-${version}-` + deriveUuid(JSON.stringify(allComponents)),
     creationInfo: { created, creators: ['Tool: piko-make-release'] },
-    packages: allComponents.map((component) => ({
-      SPDXID: getSpdxId(component),
-      name: component.name,
-      versionInfo: component.version,
-      downloadLocation: 'NOASSERTION',
-      filesAnalyzed: false,
-      licenseConcluded: component.license,
-      licenseDeclared: component.license,
-      copyrightText: 'NOASSERTION',
-      externalRefs: [
-        {
-          referenceCategory: 'PACKAGE-MANAGER',
-          referenceType: 'purl',
-          referenceLocator: component.purl,
-        },
-      ],
-    })),
+    packages: [SPDX_DEBIAN, ...allComponents.map(buildSpdxPackage)],
     relationships: [
       {
         spdxElementId: 'SPDXRef-DOCUMENT',
         relationshipType: 'DESCRIBES',
         relatedSpdxElement: getSpdxId(allComponents[0] as Component),
       },
-      ...components.map((component) => ({
+      ...[SPDX_DEBIAN.SPDXID, ...components.map(getSpdxId)].map((id) => ({
         spdxElementId: getSpdxId(allComponents[0] as Component),
         relationshipType: 'CONTAINS',
-        relatedSpdxElement: getSpdxId(component),
+        relatedSpdxElement: id,
       })),
     ],
   }
   return `${JSON.stringify(document, null, 2)}\n`
+}
+
+function buildSpdxPackage(component: Component): object {
+  const { name, version, license, purl, source } = component
+  return {
+    SPDXID: getSpdxId(component),
+    name,
+    versionInfo: version,
+    ...(source && { sourceInfo: `built package from: ${source.name} ${source.version}` }),
+    downloadLocation: 'NOASSERTION',
+    filesAnalyzed: false,
+    licenseConcluded: license,
+    licenseDeclared: license,
+    copyrightText: 'NOASSERTION',
+    externalRefs: [
+      { referenceCategory: 'PACKAGE-MANAGER', referenceType: 'purl', referenceLocator: purl },
+    ],
+  }
+}
+
+/** Returns a unique ID. A name and version are not enough, as they repeat for each architecture. */
+function getSpdxId({ name, purl }: Component): string {
+  return `SPDXRef-${name.replaceAll(/[^A-Za-z0-9.-]/g, '-')}-${sha256(purl).slice(0, 12)}`
 }
 
 /** Derives a deterministic UUID from `text`, so that rebuilding a release gives the same UUID. */
