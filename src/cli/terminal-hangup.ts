@@ -35,9 +35,9 @@ export function prepareForHangup(): void {
 
 /** Resolves on a SIGHUP that comes from a closing terminal, as opposed to `kill -HUP`. */
 export async function waitForHangup(): Promise<void> {
+  // On Windows, only a closing console raises SIGHUP.
+  if (IS_WINDOWS) return new Promise((resolve) => void process.on('SIGHUP', () => resolve()))
   return new Promise((resolve) => {
-    // On Windows, only a closing console raises SIGHUP.
-    if (IS_WINDOWS) return void process.on('SIGHUP', () => resolve())
     if (TERMINAL_FDS.length === 0 && !HAD_CONTROLLING_TERMINAL) return
     let pollsSinceSighup = Infinity
     let pollsSinceClose = 0
