@@ -2,11 +2,11 @@ import { availableParallelism } from 'node:os'
 import { defineConfig } from 'vitest/config'
 import type { TestProjectInlineConfiguration } from 'vitest/config'
 import { QUICK_SYSTEM_TESTS } from './test/quick-system-tests.ts'
-import { LongFilesFirst } from './test/support/long-files-first.ts'
-import { ReplayHint } from './test/support/replay-hint.ts'
-import { SEED } from './test/support/seed.ts'
-import { SkippedTests } from './test/support/skipped-tests.ts'
-import { SlowestFiles } from './test/support/slowest-files.ts'
+import { LongFilesFirst } from './test/support/runner/long-files-first.ts'
+import { ReplayHint } from './test/support/runner/replay-hint.ts'
+import { SEED } from './test/support/runner/seed.ts'
+import { SkippedTests } from './test/support/runner/skipped-tests.ts'
+import { SlowestFiles } from './test/support/runner/slowest-files.ts'
 
 /**
  * A generous timeout that only catches hung tests, so that a busy machine does not cause failures.
@@ -22,7 +22,10 @@ function project(
     test: {
       name,
       include,
-      setupFiles: ['test/support/seed-randomness.ts', 'test/support/processor-time.ts'],
+      setupFiles: [
+        'test/support/runner/seed-randomness.ts',
+        'test/support/runner/processor-time.ts',
+      ],
       // Modules are stateless, so test files can share them. This cuts CPU time to a third.
       isolate: false,
       // Cache compiled modules on disk, keyed by content, across projects and runs.
@@ -64,7 +67,7 @@ export default defineConfig({
   test: {
     reporters: ['default', new SlowestFiles(), new SkippedTests(), new ReplayHint()],
     sequence: { sequencer: LongFilesFirst },
-    globalSetup: 'test/support/temporary-folder.ts',
+    globalSetup: 'test/support/runner/temporary-directory.ts',
     // Use more workers than cores, because system tests mostly wait for child processes.
     maxWorkers: 2 * availableParallelism() + 1,
     projects: [

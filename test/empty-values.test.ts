@@ -10,7 +10,7 @@ import { ApiError } from '../src/server/admin/api/operation.ts'
 import { validateValue } from '../src/server/admin/api/validate-value.ts'
 import { OPERATIONS } from '../src/server/node/features.ts'
 import { serverConfig } from '../src/server/settings.ts'
-import { runPiko } from './support/run-piko.ts'
+import { runPiko } from './support/piko/run-piko.ts'
 
 /** Every setting and flag of every command, once, under its first name. */
 const SETTINGS = new Map()

@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { readSeed } from './support/seed.ts'
+import { readSeed } from './support/runner/seed.ts'
 
 const atImport = Math.random()
 

@@ -3,7 +3,7 @@ import { RequestTracer } from '../../src/server/routing/request-trace.ts'
 import { OtlpSpans } from '../../src/tracing/otlp-spans.ts'
 import { ProtobufWriter } from '../../src/tracing/protobuf-writer.ts'
 import { formatServiceCall } from '../../src/tracing/returned-spans.ts'
-import { fakeUpstream, routeTo } from '../../test/support/fake-upstream.ts'
+import { fakeUpstream, routeTo } from '../../test/support/fakes/fake-upstream.ts'
 import type { Benchmark } from './benchmark.ts'
 
 const HEAD =

@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers'
 import { expect, test } from 'vitest'
 import { loadConfig } from '../config/read/load-config.ts'
-import { RecordingLogger } from '../../test/support/recording-logger.ts'
+import { RecordingLogger } from '../../test/support/piko/recording-logger.ts'
 import { agentHttpConfig, fromHttpConfig } from './settings.ts'
 import type { ListenerConfig } from './settings.ts'
 import { ListenerSet } from './listener-set.ts'

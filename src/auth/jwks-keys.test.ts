@@ -1,14 +1,14 @@
 import type { RequestListener } from 'node:http'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { startConnectProxy } from '../../test/support/connect-proxy.ts'
-import { KeyServer } from '../../test/support/key-server.ts'
+import { startConnectProxy } from '../../test/support/http/connect-proxy.ts'
+import { KeyServer } from '../../test/support/auth/key-server.ts'
 import {
   makeSigningKey,
   publicJwk,
   type SigningKey,
   signToken,
-} from '../../test/support/token-keys.ts'
-import { RecordingLogger } from '../../test/support/recording-logger.ts'
+} from '../../test/support/auth/token-keys.ts'
+import { RecordingLogger } from '../../test/support/piko/recording-logger.ts'
 import { JwksKeys, type JwksOptions } from './jwks-keys.ts'
 import { JwtVerifier } from './jwt-verifier.ts'
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { makeSigningKey, signToken } from '../../test/support/token-keys.ts'
-import { RecordingLogger } from '../../test/support/recording-logger.ts'
+import { makeSigningKey, signToken } from '../../test/support/auth/token-keys.ts'
+import { RecordingLogger } from '../../test/support/piko/recording-logger.ts'
 import { readGrant } from './grant.ts'
 import { JwtVerifier, type JwtVerifierOptions } from './jwt-verifier.ts'
 import type { KeySource, RefreshOutcome } from './key-source.ts'

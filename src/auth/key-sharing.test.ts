@@ -1,7 +1,7 @@
 import type { JsonWebKey } from 'node:crypto'
 import { expect, test } from 'vitest'
-import { makeSigningKey, publicJwk } from '../../test/support/token-keys.ts'
-import { RecordingLogger } from '../../test/support/recording-logger.ts'
+import { makeSigningKey, publicJwk } from '../../test/support/auth/token-keys.ts'
+import { RecordingLogger } from '../../test/support/piko/recording-logger.ts'
 import { type KeySharer, KeySharing } from './key-sharing.ts'
 import { StaticKeys } from './key-sources.ts'
 import {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { makeSigningKey } from '../../test/support/token-keys.ts'
+import { makeSigningKey } from '../../test/support/auth/token-keys.ts'
 import { loadConfig } from '../config/read/load-config.ts'
 import { formatDiagnostics } from '../config/diagnostics/format-diagnostics.ts'
 import type { ConfigError } from '../config/diagnostics/diagnostic.ts'

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { HTPASSWD } from '../../test/support/htpasswd.ts'
+import { HTPASSWD } from '../../test/support/auth/htpasswd.ts'
 import { parseUsers } from './users-file.ts'
 
 test('parses users, ignoring comments and blank lines, with any line ending', () => {

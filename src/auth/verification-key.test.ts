@@ -1,7 +1,7 @@
 import { createPublicKey, generateKeyPairSync, randomBytes, X509Certificate } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { TestAuthority } from '../../test/support/certificates.ts'
+import { TestAuthority } from '../../test/support/tls/certificates.ts'
 import { parseEcdsaKey, parseEcdsaKeys, createHmacKey } from './verification-key.ts'
 
 const newKey = () => generateKeyPairSync('ec', { namedCurve: 'P-256' }).publicKey

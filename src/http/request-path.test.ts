@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { ORDINARY_PATHS } from '../../test/support/ordinary-names.ts'
+import { ORDINARY_PATHS } from '../../test/support/http/ordinary-names.ts'
 import { ANY_PATH, matchPathPrefix, parseRequestPath, splitPath } from './request-path.ts'
 
 const match = (target, prefix) => matchPathPrefix(parseRequestPath(target), splitPath(prefix))

@@ -16,7 +16,7 @@ import { RequestReader } from './request-reader.ts'
 import { ResponseReader } from './response-reader.ts'
 import { isAllowedTrailer } from './body/trailers.ts'
 import { HttpViolation } from './head/violation.ts'
-import { repetitions } from '../../test/support/repetitions.ts'
+import { repetitions } from '../../test/support/runner/repetitions.ts'
 
 /**
  * Compares with Node's parser, in memory. Valid messages are damaged at random. Node must read

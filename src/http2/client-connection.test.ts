@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { frames, type Http2Field } from '../../test/support/http2-frames.ts'
-import { ScriptedClient } from '../../test/support/http2-script.ts'
+import { frames, type Http2Field } from '../../test/support/http2/http2-frames.ts'
+import { ScriptedClient } from '../../test/support/http2/http2-script.ts'
 
 const head = (id: number, status: string, end: boolean, ...fields: Http2Field[]) =>
   frames.head(id, [[':status', status], ...fields], { end })

@@ -1,12 +1,12 @@
 import { Buffer } from 'node:buffer'
 import { expect, test } from 'vitest'
-import { frames } from '../../test/support/http2-frames.ts'
+import { frames } from '../../test/support/http2/http2-frames.ts'
 import {
   rawFrame,
   requestFields,
   ScriptedClient,
   ScriptedServer,
-} from '../../test/support/http2-script.ts'
+} from '../../test/support/http2/http2-script.ts'
 import { FLOOD_LIMITS } from './flood-guard.ts'
 
 const post = (id: number) => frames.head(id, requestFields('POST'))

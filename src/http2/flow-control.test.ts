@@ -1,7 +1,7 @@
 import { Buffer } from 'node:buffer'
 import { expect, test } from 'vitest'
-import { frames } from '../../test/support/http2-frames.ts'
-import { rawFrame, requestFields, ScriptedServer } from '../../test/support/http2-script.ts'
+import { frames } from '../../test/support/http2/http2-frames.ts'
+import { rawFrame, requestFields, ScriptedServer } from '../../test/support/http2/http2-script.ts'
 import type { ConnectionConfig } from './config.ts'
 
 const KIB = 1_024

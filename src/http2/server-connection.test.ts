@@ -1,8 +1,8 @@
 import { Buffer } from 'node:buffer'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { frames, type Http2Field, PREFACE } from '../../test/support/http2-frames.ts'
-import { rawFrame, requestFields, ScriptedServer } from '../../test/support/http2-script.ts'
+import { frames, type Http2Field, PREFACE } from '../../test/support/http2/http2-frames.ts'
+import { rawFrame, requestFields, ScriptedServer } from '../../test/support/http2/http2-script.ts'
 import { ErrorCode } from './frame/frame.ts'
 
 const get = (id: number, ...fields: Http2Field[]) =>

@@ -4,7 +4,7 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { AccessLog, type AccessLogOptions, type AccessRecord } from './access-log.ts'
 import { openLog } from './json-logger.ts'
-import { RecordingLogger } from '../../test/support/recording-logger.ts'
+import { RecordingLogger } from '../../test/support/piko/recording-logger.ts'
 
 const ALL = { allowList: ['*'], blockList: [] }
 const NONE = { allowList: [], blockList: [] }

@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { World, zeros } from '../../test/support/yamux-world.ts'
+import { World, zeros } from '../../test/support/fakes/yamux-world.ts'
 import { BufferBudget, THROTTLE_CACHE_MS } from './buffer-budget.ts'
 
 /** Creates a 1,000-byte budget on a fake clock, and records the names that it evicts. */

@@ -4,7 +4,7 @@ import { MuxConnection, MuxSharedState } from './mux-connection.ts'
 import type { MuxConnectionHandler } from './mux-connection.ts'
 import type { Transport } from './transport.ts'
 import { TypeAndFlags } from '../yamux/frame.ts'
-import { frameOf, Recorder } from '../../test/support/yamux-world.ts'
+import { frameOf, Recorder } from '../../test/support/fakes/yamux-world.ts'
 
 /** Accepts all bytes at once and counts the messages. */
 class Wire implements Transport {

@@ -1,7 +1,7 @@
 import { Socket } from 'node:net'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
-import { fakeStream } from '../../test/support/fake-upstream.ts'
+import { fakeStream } from '../../test/support/fakes/fake-upstream.ts'
 import { SocketSplice } from '../net/socket/socket-splice.ts'
 import { TcpConnection } from '../net/socket/tcp-connection.ts'
 import { randomBelow, seededRandom } from '../std/prng.ts'

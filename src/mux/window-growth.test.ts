@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { SimulatedLink } from '../../test/support/simulated-link.ts'
+import { SimulatedLink } from '../../test/support/fakes/simulated-link.ts'
 import { BufferBudget } from './buffer-budget.ts'
 import { INITIAL_WINDOW_BYTES } from '../yamux/frame.ts'
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { ResumeWorld, TIMEOUT_MS } from '../../test/support/resume-world.ts'
-import { SEED, testRandom } from '../../test/support/seed.ts'
+import { ResumeWorld, TIMEOUT_MS } from '../../test/support/fakes/resume-world.ts'
+import { SEED, testRandom } from '../../test/support/runner/seed.ts'
 import { YamuxError } from '../yamux/errors.ts'
 import { decodeStatus, encodeFrame, encodeStatus, FrameType } from './frame.ts'
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { decodeSpans } from '../../test/support/otlp-collector.ts'
+import { decodeSpans } from '../../test/support/monitoring/otlp-collector.ts'
 import { OtlpSpans } from './otlp-spans.ts'
 import { ProtobufWriter } from './protobuf-writer.ts'
 import { RequestAttributes } from './request-attributes.ts'

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
-import { SimulatedLink } from '../../test/support/simulated-link.ts'
-import { TcpFlow } from '../../test/support/simulated-tcp.ts'
-import { Recorder } from '../../test/support/yamux-world.ts'
+import { SimulatedLink } from '../../test/support/fakes/simulated-link.ts'
+import { TcpFlow } from '../../test/support/fakes/simulated-tcp.ts'
+import { Recorder } from '../../test/support/fakes/yamux-world.ts'
 
 /** Sessions on links with a rate and a delay, in virtual time. */
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { World } from '../../test/support/yamux-world.ts'
+import { World } from '../../test/support/fakes/yamux-world.ts'
 import { FAST_KEEP_ALIVE } from './config.ts'
 
 function startIdleSession(idleMs) {

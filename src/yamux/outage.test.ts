@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { Recorder, windowful, World } from '../../test/support/yamux-world.ts'
+import { Recorder, windowful, World } from '../../test/support/fakes/yamux-world.ts'
 import { FAST_KEEP_ALIVE } from './config.ts'
 import { YamuxError } from './errors.ts'
 import { OVERLOAD_SIGNALS_PER_SECOND, OverloadDetector } from './overload-detector.ts'

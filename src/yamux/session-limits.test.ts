@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer'
 import { expect, test } from 'vitest'
-import { frameOf, World, zeros } from '../../test/support/yamux-world.ts'
+import { frameOf, World, zeros } from '../../test/support/fakes/yamux-world.ts'
 import { FLOOD_LIMITS } from './flood-guard.ts'
 import { HEADER_BYTES, INITIAL_WINDOW_BYTES } from './frame.ts'
 

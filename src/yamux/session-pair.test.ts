@@ -8,7 +8,7 @@ import { FLOOD_LIMITS } from './flood-guard.ts'
 import { HEADER_BYTES, INITIAL_WINDOW_BYTES, writeHeader } from './frame.ts'
 import { Session } from './session.ts'
 import type { SessionOwner, Stream, StreamHandler } from './session.ts'
-import { repetitions } from '../../test/support/repetitions.ts'
+import { repetitions } from '../../test/support/runner/repetitions.ts'
 
 /*
  * Two sessions on a pair of pipes that split, delay and fill up at random, with users that write,

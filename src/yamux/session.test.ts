@@ -8,7 +8,7 @@ import {
   windowful,
   World,
   zeros,
-} from '../../test/support/yamux-world.ts'
+} from '../../test/support/fakes/yamux-world.ts'
 import type { SessionConfig } from './config.ts'
 import { YamuxError } from './errors.ts'
 import { FrameType, INITIAL_WINDOW_BYTES, UINT32_MAX } from './frame.ts'

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { whyNoChromium } from '../support/browser.ts'
-import { openDashboard } from '../support/dashboard-page.ts'
-import { post, startInspected } from '../support/inspected-agent.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
+import { whyNoChromium } from '../support/pages/browser.ts'
+import { openDashboard } from '../support/pages/dashboard-page.ts'
+import { post, startInspected } from '../support/piko/inspected-agent.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
 skipTestsIf(whyNoChromium())
 

@@ -1,11 +1,11 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { openPage, whyNoChromium } from '../support/browser.ts'
-import { startCliLogin } from '../support/cli-login.ts'
-import { eventually } from '../support/eventually.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
-import { stateFolder } from '../support/state-folder.ts'
+import { openPage, whyNoChromium } from '../support/pages/browser.ts'
+import { startCliLogin } from '../support/auth/cli-login.ts'
+import { eventually } from '../support/runner/eventually.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
+import { stateFolder } from '../support/piko/state-directory.ts'
 
 skipTestsIf(whyNoChromium())
 

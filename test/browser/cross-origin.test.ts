@@ -1,10 +1,10 @@
 import type { Page } from 'playwright-core'
 import { expect, onTestFinished, test } from 'vitest'
-import { openPage, startSite, whyNoChromium } from '../support/browser.ts'
-import { ENDPOINT, startAgent, startServer, startTcpAgent } from '../support/piko.ts'
-import type { RunningServer } from '../support/piko.ts'
-import { RawService } from '../support/raw-service.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
+import { openPage, startSite, whyNoChromium } from '../support/pages/browser.ts'
+import { ENDPOINT, startAgent, startServer, startTcpAgent } from '../support/piko/piko.ts'
+import type { RunningServer } from '../support/piko/piko.ts'
+import { RawService } from '../support/http/raw-service.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
 /** What a page in a real browser can do to a node that its browser reaches. */
 

@@ -1,13 +1,13 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { whyNoChromium } from '../support/browser.ts'
-import { openDashboard } from '../support/dashboard-page.ts'
-import { HTPASSWD } from '../support/htpasswd.ts'
-import { HttpService } from '../support/http-service.ts'
-import { startAgentOf, startServer } from '../support/piko.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
-import { stateFolder } from '../support/state-folder.ts'
+import { whyNoChromium } from '../support/pages/browser.ts'
+import { openDashboard } from '../support/pages/dashboard-page.ts'
+import { HTPASSWD } from '../support/auth/htpasswd.ts'
+import { HttpService } from '../support/http/http-service.ts'
+import { startAgentOf, startServer } from '../support/piko/piko.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
+import { stateFolder } from '../support/piko/state-directory.ts'
 
 skipTestsIf(whyNoChromium())
 

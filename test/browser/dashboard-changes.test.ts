@@ -1,17 +1,17 @@
 import { expect, test } from 'vitest'
-import { whyNoChromium } from '../support/browser.ts'
-import { openDashboard } from '../support/dashboard-page.ts'
+import { whyNoChromium } from '../support/pages/browser.ts'
+import { openDashboard } from '../support/pages/dashboard-page.ts'
 import {
   enrollAt,
   makeJoinKey,
   startEnrollingNode,
   UPSTREAM_SECRET,
-} from '../support/enrollment.ts'
-import { send } from '../support/http-client.ts'
-import { HttpService } from '../support/http-service.ts'
-import { startAgent } from '../support/piko.ts'
-import { runPiko } from '../support/run-piko.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
+} from '../support/piko/enrollment.ts'
+import { send } from '../support/http/http-client.ts'
+import { HttpService } from '../support/http/http-service.ts'
+import { startAgent } from '../support/piko/piko.ts'
+import { runPiko } from '../support/piko/run-piko.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
 skipTestsIf(whyNoChromium())
 

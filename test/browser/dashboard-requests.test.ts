@@ -1,13 +1,13 @@
 import { readFileSync } from 'node:fs'
 import type { Page } from 'playwright-core'
 import { expect, test } from 'vitest'
-import { whyNoChromium } from '../support/browser.ts'
-import { openDashboard } from '../support/dashboard-page.ts'
-import { send } from '../support/http-client.ts'
-import { HttpService } from '../support/http-service.ts'
-import { ENDPOINT, type RunningServer, startAgent, startServer } from '../support/piko.ts'
-import { startPrefixProxy } from '../support/prefix-proxy.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
+import { whyNoChromium } from '../support/pages/browser.ts'
+import { openDashboard } from '../support/pages/dashboard-page.ts'
+import { send } from '../support/http/http-client.ts'
+import { HttpService } from '../support/http/http-service.ts'
+import { ENDPOINT, type RunningServer, startAgent, startServer } from '../support/piko/piko.ts'
+import { startPrefixProxy } from '../support/http/prefix-proxy.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
 /** The live requests of the dashboard, in a real browser. */
 

@@ -5,11 +5,11 @@ import { join } from 'node:path'
 import { createServer } from 'vite'
 import { expect, onTestFinished, test } from 'vitest'
 import { WebSocketServer } from 'ws'
-import { openPage, whyNoChromium } from '../support/browser.ts'
-import { HttpService } from '../support/http-service.ts'
-import { LoginScene } from '../support/login-scene.ts'
-import { startAgentOf } from '../support/piko.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
+import { openPage, whyNoChromium } from '../support/pages/browser.ts'
+import { HttpService } from '../support/http/http-service.ts'
+import { LoginScene } from '../support/auth/login-scene.ts'
+import { startAgentOf } from '../support/piko/piko.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
 /** Vite at `/` and an API at `/api` of one host, in a real browser. */
 

@@ -1,11 +1,11 @@
 import type { Page } from 'playwright-core'
 import { expect, test } from 'vitest'
 import { formatHostPort } from '../../src/std/host-port.ts'
-import { ApiClient } from '../support/api-client.ts'
-import { openPage, whyNoChromium } from '../support/browser.ts'
-import { openDashboard } from '../support/dashboard-page.ts'
-import { LoginScene } from '../support/login-scene.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
+import { ApiClient } from '../support/admin/api-client.ts'
+import { openPage, whyNoChromium } from '../support/pages/browser.ts'
+import { openDashboard } from '../support/pages/dashboard-page.ts'
+import { LoginScene } from '../support/auth/login-scene.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
 /** Logins in a real browser at a real provider. `PIKO_PICTURES=folder` saves what it sees. */
 

@@ -8,8 +8,8 @@ import { afterEach, expect, onTestFinished, test, vi } from 'vitest'
 import { ClientTls } from '../../src/net/tls/client-tls.ts'
 import { acceptWebSocket } from '../../src/websocket/accept.ts'
 import { dialWebSocket } from '../../src/websocket/dial.ts'
-import { readCertificate, TestAuthority } from '../support/certificates.ts'
-import { startConnectProxy } from '../support/connect-proxy.ts'
+import { readCertificate, TestAuthority } from '../support/tls/certificates.ts'
+import { startConnectProxy } from '../support/http/connect-proxy.ts'
 
 /** WebSockets through an HTTP proxy with CONNECT (RFC 9110 §9.3.6). */
 

@@ -8,7 +8,7 @@ import { DialError } from '../../src/net/outbound/dial-error.ts'
 import { acceptWebSocket } from '../../src/websocket/accept.ts'
 import { dialWebSocket } from '../../src/websocket/dial.ts'
 import { toError } from '../../src/std/errors.ts'
-import { readCertificate, TestAuthority } from '../support/certificates.ts'
+import { readCertificate, TestAuthority } from '../support/tls/certificates.ts'
 import { listenLocally } from './open-pair.ts'
 
 const authority = new TestAuthority()

@@ -14,8 +14,13 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { beforeAll, expect, onTestFinished, test } from 'vitest'
-import { startPostgres, startRedis, whyNoPostgres, whyNoRedis } from '../support/database-server.ts'
-import { startNode } from '../support/sdk.ts'
+import {
+  startPostgres,
+  startRedis,
+  whyNoPostgres,
+  whyNoRedis,
+} from '../support/servers/database-server.ts'
+import { startNode } from '../support/piko/sdk.ts'
 import { addTarballUrls } from './tarball-urls.ts'
 
 /**

@@ -4,10 +4,10 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import ts from 'typescript'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { makeJoinKey, startEnrollingNode } from '../support/enrollment.ts'
-import { RunningProgram } from '../support/running-program.ts'
-import { startNode } from '../support/sdk.ts'
-import { stateFolder } from '../support/state-folder.ts'
+import { makeJoinKey, startEnrollingNode } from '../support/piko/enrollment.ts'
+import { RunningProgram } from '../support/piko/running-program.ts'
+import { startNode } from '../support/piko/sdk.ts'
+import { stateFolder } from '../support/piko/state-directory.ts'
 
 /** Programs that were written for earlier releases, compiled and run with the built package. */
 const RELEASES = ['0.1.0', '0.2.0', '0.3.0']

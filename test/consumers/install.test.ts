@@ -17,8 +17,8 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import { beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { RunningProgram } from '../support/running-program.ts'
-import { ONLY_IN_TEST_ALL, skipTestsIf } from '../support/skip-tests-if.ts'
+import { RunningProgram } from '../support/piko/running-program.ts'
+import { ONLY_IN_TEST_ALL, skipTestsIf } from '../support/runner/skip-tests-if.ts'
 import { addTarballUrls } from './tarball-urls.ts'
 
 /** The package as its users get it: from sources without node_modules, outside the checkout. */

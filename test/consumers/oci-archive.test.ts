@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { OciLayout } from '../../scripts/release/oci-image.ts'
 import { hasTool } from '../../scripts/release/tools.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
 /** The image archives of a release, read by skopeo, with which the release workflow pushes them. */
 

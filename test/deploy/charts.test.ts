@@ -7,7 +7,7 @@ import { parse, parseAllDocuments } from 'yaml'
 import { CHARTS } from '../../scripts/docs/chart-files.ts'
 import { loadConfig } from '../../src/config/read/load-config.ts'
 import { releases } from '../releases/releases.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
 skipTestsIf(whyNoHelm())
 

@@ -6,7 +6,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { parse } from 'yaml'
 import { docker, dockerLater, ready, startProgram, whyNoEngine } from './containers.ts'
 import { get, load } from './requests.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
 skipTestsIf(whyNoEngine())
 

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { expect, onTestFinished, test } from 'vitest'
 import { get } from './requests.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
 const { PIKO_ARTEFACTS: artefacts } = process.env
 const obstacle = artefacts === undefined ? 'there is no release (make test-deploy)' : undefined

@@ -2,7 +2,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:https'
 import { text } from 'node:stream/consumers'
 import { parse } from 'yaml'
-import { readCertificate } from '../support/certificates.ts'
+import { readCertificate } from '../support/tls/certificates.ts'
 
 /**
  * A program that serves the part of GitHub's API that `gh release` calls. Its only release is in

@@ -4,7 +4,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { listen } from '../../src/sdk/index.ts'
 import { docker, ready, startContainer, whyNoEngine } from './containers.ts'
 import { get } from './requests.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
 skipTestsIf(whyNoEngine())
 

@@ -16,7 +16,7 @@ import { packNpmPackages } from '../../scripts/release/npm-packages.ts'
 import { OciLayout } from '../../scripts/release/oci-image.ts'
 import { readReleaseSettings } from '../../scripts/release/release-settings.ts'
 import { hasTool, readPackageVersion } from '../../scripts/release/tools.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 import { OCI_HOST, Registries } from './registries.ts'
 
 const { PIKO_ARTEFACTS: artefacts } = process.env

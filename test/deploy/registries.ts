@@ -5,9 +5,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { onTestFinished, vi } from 'vitest'
 import { stringify } from 'yaml'
-import { TestAuthority } from '../support/certificates.ts'
-import { PATIENCE_MS } from '../support/eventually.ts'
-import { HTPASSWD } from '../support/htpasswd.ts'
+import { TestAuthority } from '../support/tls/certificates.ts'
+import { PATIENCE_MS } from '../support/runner/eventually.ts'
+import { HTPASSWD } from '../support/auth/htpasswd.ts'
 
 /** The charts are built with the registry's port, so it is fixed in the test's own namespace. */
 export const OCI_HOST = '127.0.0.1:15000'

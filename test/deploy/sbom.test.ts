@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { listDebianPackages } from '../../scripts/release/debian-packages.ts'
 import { readPackageVersion } from '../../scripts/release/tools.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
 const { PIKO_ARTEFACTS: artefacts } = process.env
 skipTestsIf(artefacts === undefined ? 'there is no release (make test-deploy)' : undefined)

@@ -2,12 +2,12 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { adminPage } from '../support/cluster.ts'
-import { HttpService } from '../support/http-service.ts'
-import { send } from '../support/http-client.ts'
-import { startAgent, startServer } from '../support/piko.ts'
-import { startListener } from '../support/sdk.ts'
-import { makeSigningKey, signToken } from '../support/token-keys.ts'
+import { adminPage } from '../support/piko/cluster.ts'
+import { HttpService } from '../support/http/http-service.ts'
+import { send } from '../support/http/http-client.ts'
+import { startAgent, startServer } from '../support/piko/piko.ts'
+import { startListener } from '../support/piko/sdk.ts'
+import { makeSigningKey, signToken } from '../support/auth/token-keys.ts'
 
 /** Tunnels end with their token, unless the listener sends a fresh one before. */
 

@@ -1,10 +1,10 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { knowsEndpoint, metricOf, startCluster } from '../support/cluster.ts'
-import { frames, FrameType } from '../support/http2-frames.ts'
-import { dialHttp2 } from '../support/http2-wire.ts'
-import { HttpService } from '../support/http-service.ts'
-import { startAgent } from '../support/piko.ts'
-import { http2Head } from '../support/refused-http2-requests.ts'
+import { knowsEndpoint, metricOf, startCluster } from '../support/piko/cluster.ts'
+import { frames, FrameType } from '../support/http2/http2-frames.ts'
+import { dialHttp2 } from '../support/http2/http2-wire.ts'
+import { HttpService } from '../support/http/http-service.ts'
+import { startAgent } from '../support/piko/piko.ts'
+import { http2Head } from '../support/http2/refused-http2-requests.ts'
 
 // Clients behind one trusted proxy, whose HTTP/2 connection the tests write.
 

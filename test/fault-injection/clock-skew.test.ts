@@ -3,13 +3,13 @@ import { join, resolve } from 'node:path'
 import { describe, expect, test, vi } from 'vitest'
 import { DAY_MS } from '../../src/std/duration.ts'
 import { formatHostPort } from '../../src/std/host-port.ts'
-import { type NodeProcess, startNodeProcess } from '../support/cluster.ts'
-import { startPostgres, whyNoPostgres } from '../support/database-server.ts'
-import { eventually } from '../support/eventually.ts'
-import { knock } from '../support/knock.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
-import { stateFolder } from '../support/state-folder.ts'
-import { makeSigningKey, signToken } from '../support/token-keys.ts'
+import { type NodeProcess, startNodeProcess } from '../support/piko/cluster.ts'
+import { startPostgres, whyNoPostgres } from '../support/servers/database-server.ts'
+import { eventually } from '../support/runner/eventually.ts'
+import { knock } from '../support/auth/try-access.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
+import { stateFolder } from '../support/piko/state-directory.ts'
+import { makeSigningKey, signToken } from '../support/auth/token-keys.ts'
 
 /** Processes whose clocks are wrong, or which were away for longer than deletions are kept. */
 
@@ -29,7 +29,7 @@ function machine(id: string, flags: readonly string[] = []) {
   async function start(aheadMs = 0, peers: readonly NodeProcess[] = []) {
     setClock(aheadMs)
     vi.stubEnv('CLOCK_FILE', file)
-    vi.stubEnv('NODE_OPTIONS', `--require "${resolve('test/support/shifted-clock.cjs')}"`)
+    vi.stubEnv('NODE_OPTIONS', `--require "${resolve('test/support/piko/shifted-clock.cjs')}"`)
     const joins = peers.map(({ gossip }) => `--cluster.join=${formatHostPort(gossip)}`)
     const starting = startNodeProcess(id, [...FLAGS, ...flags, ...joins])
     vi.unstubAllEnvs()

@@ -4,18 +4,18 @@ import { TcpBalancer } from '../../src/cli/test-cluster/tcp-balancer.ts'
 import { StreamKind } from '../../src/server/membership/gossip-port.ts'
 import { formatHostPort } from '../../src/std/host-port.ts'
 import type { HostPort } from '../../src/std/host-port.ts'
-import type { ClusterMember, NodeProcess } from '../support/cluster.ts'
+import type { ClusterMember, NodeProcess } from '../support/piko/cluster.ts'
 import {
   knowsEndpoint,
   startBalancer,
   startCluster,
   startMember,
   startNodeProcess,
-} from '../support/cluster.ts'
-import { GoListener } from '../support/go-listener.ts'
-import { bodyOf, openRequest, responseTo, send } from '../support/http-client.ts'
-import { HttpService } from '../support/http-service.ts'
-import { dialPort, startAgent } from '../support/piko.ts'
+} from '../support/piko/cluster.ts'
+import { GoListener } from '../support/piko/go-listener.ts'
+import { bodyOf, openRequest, responseTo, send } from '../support/http/http-client.ts'
+import { HttpService } from '../support/http/http-service.ts'
+import { dialPort, startAgent } from '../support/piko/piko.ts'
 
 /** Nodes leave and are replaced while requests run, and no request fails. */
 

@@ -1,16 +1,16 @@
 import { expect, onTestFinished, test } from 'vitest'
-import type { ClusterMember } from '../support/cluster.ts'
+import type { ClusterMember } from '../support/piko/cluster.ts'
 import {
   knowsEndpoint,
   metricOf,
   startCluster,
   startMember,
   startNodeProcess,
-} from '../support/cluster.ts'
-import { bodyOf, send } from '../support/http-client.ts'
-import { HttpService } from '../support/http-service.ts'
-import { ENDPOINT, dialPort, startAgent } from '../support/piko.ts'
-import { RawService } from '../support/raw-service.ts'
+} from '../support/piko/cluster.ts'
+import { bodyOf, send } from '../support/http/http-client.ts'
+import { HttpService } from '../support/http/http-service.ts'
+import { ENDPOINT, dialPort, startAgent } from '../support/piko/piko.ts'
+import { RawService } from '../support/http/raw-service.ts'
 import { formatHostPort } from '../../src/std/host-port.ts'
 
 /** Requests find their way when what a node knows of the others is not true any more. */

@@ -2,10 +2,10 @@ import { expect, onTestFinished, test } from 'vitest'
 import { TcpBalancer } from '../../src/cli/test-cluster/tcp-balancer.ts'
 import { formatHostPort } from '../../src/std/host-port.ts'
 import type { HostPort } from '../../src/std/host-port.ts'
-import type { ClusterMember } from '../support/cluster.ts'
-import { metricOf, startCluster, startMember } from '../support/cluster.ts'
-import { send } from '../support/http-client.ts'
-import { ManyTunnels } from '../support/tunnels.ts'
+import type { ClusterMember } from '../support/piko/cluster.ts'
+import { metricOf, startCluster, startMember } from '../support/piko/cluster.ts'
+import { send } from '../support/http/http-client.ts'
+import { ManyTunnels } from '../support/piko/tunnels.ts'
 
 /** Many tunnels leave a node and come back to it, little by little, and no request fails. */
 

@@ -3,7 +3,7 @@ import { NodeWaitList } from '../../src/sdk/tunnels/node-wait.ts'
 import { ListenerTunnel } from '../../src/sdk/tunnels/listener-tunnel.ts'
 import { MuxSharedState } from '../../src/mux/mux-connection.ts'
 import { formatHostPort } from '../../src/std/host-port.ts'
-import type { ClusterMember } from '../support/cluster.ts'
+import type { ClusterMember } from '../support/piko/cluster.ts'
 import {
   adminPage,
   knowsEndpoint,
@@ -11,10 +11,10 @@ import {
   startCluster,
   startMember,
   startNodeProcess,
-} from '../support/cluster.ts'
-import { send } from '../support/http-client.ts'
-import { HttpService } from '../support/http-service.ts'
-import { ENDPOINT, startAgent, startServer } from '../support/piko.ts'
+} from '../support/piko/cluster.ts'
+import { send } from '../support/http/http-client.ts'
+import { HttpService } from '../support/http/http-service.ts'
+import { ENDPOINT, startAgent, startServer } from '../support/piko/piko.ts'
 
 /** A listener holds tunnels to different nodes, so that the death of a node is not noticed. */
 

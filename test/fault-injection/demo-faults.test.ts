@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { all, get, pidOf, pidsOf, startDemo } from '../support/demo.ts'
-import { dialPort } from '../support/piko.ts'
-import { isAlive } from '../support/running-program.ts'
+import { all, get, pidOf, pidsOf, startDemo } from '../support/piko/demo.ts'
+import { dialPort } from '../support/piko/piko.ts'
+import { isAlive } from '../support/piko/running-program.ts'
 
 /** The processes of the demo are stopped and killed, and none stays behind. */
 

@@ -3,12 +3,12 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { formatHostPort } from '../../src/std/host-port.ts'
-import { freeAddress, startMember } from '../support/cluster.ts'
-import { send } from '../support/http-client.ts'
-import { HttpService } from '../support/http-service.ts'
-import { whyNoNamespaces } from '../support/network-namespaces.ts'
-import { ENDPOINT } from '../support/piko.ts'
-import { BUNDLE, RunningProgram } from '../support/running-program.ts'
+import { freeAddress, startMember } from '../support/piko/cluster.ts'
+import { send } from '../support/http/http-client.ts'
+import { HttpService } from '../support/http/http-service.ts'
+import { whyNoNamespaces } from '../support/network/network-namespaces.ts'
+import { ENDPOINT } from '../support/piko/piko.ts'
+import { BUNDLE, RunningProgram } from '../support/piko/running-program.ts'
 
 const ADDRESSES = ['127.0.0.2', '127.0.0.3', '127.0.0.4']
 

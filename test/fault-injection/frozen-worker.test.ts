@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { startNodeProcess, workersOf } from '../support/cluster.ts'
-import { isAlive } from '../support/running-program.ts'
+import { startNodeProcess, workersOf } from '../support/piko/cluster.ts'
+import { isAlive } from '../support/piko/running-program.ts'
 
 /** A worker that stands still, as one does in an endless loop or a blocked system call. */
 

@@ -2,18 +2,18 @@ import { ChannelCredentials, ServerCredentials } from '@grpc/grpc-js'
 import { randomBytes } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
-import { TestAuthority } from '../support/certificates.ts'
+import { TestAuthority } from '../support/tls/certificates.ts'
 import {
   knowsEndpoint,
   startCluster,
   startMember,
   startNodeProcess,
   type ClusterMember,
-} from '../support/cluster.ts'
-import { GrpcClient } from '../support/grpc-client.ts'
-import { GrpcService } from '../support/grpc-service.ts'
-import { ENDPOINT, startAgent, startServer } from '../support/piko.ts'
-import { BUNDLE, RunningProgram } from '../support/running-program.ts'
+} from '../support/piko/cluster.ts'
+import { GrpcClient } from '../support/http2/grpc-client.ts'
+import { GrpcService } from '../support/http2/grpc-service.ts'
+import { ENDPOINT, startAgent, startServer } from '../support/piko/piko.ts'
+import { BUNDLE, RunningProgram } from '../support/piko/running-program.ts'
 
 /** gRPC clients of services behind agents. */
 

@@ -3,9 +3,9 @@ import { renameSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { formatHostPort } from '../../src/std/host-port.ts'
-import { startNodeProcess } from '../support/cluster.ts'
-import { ENROLLING, makeJoinKey, race, startEnrollingNode } from '../support/enrollment.ts'
-import { stateFolder } from '../support/state-folder.ts'
+import { startNodeProcess } from '../support/piko/cluster.ts'
+import { ENROLLING, makeJoinKey, race, startEnrollingNode } from '../support/piko/enrollment.ts'
+import { stateFolder } from '../support/piko/state-directory.ts'
 
 /** Opening a FIFO that has no reader blocks, like any I/O on a hung disk. */
 function hangWrites(directory) {

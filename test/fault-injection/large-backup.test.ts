@@ -2,9 +2,9 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { run } from '../../src/cli/run.ts'
-import { openBackup, sealBackup } from '../support/backup-file.ts'
-import { startNodeProcess } from '../support/cluster.ts'
-import { stateFolder } from '../support/state-folder.ts'
+import { openBackup, sealBackup } from '../support/admin/backup-file.ts'
+import { startNodeProcess } from '../support/piko/cluster.ts'
+import { stateFolder } from '../support/piko/state-directory.ts'
 
 const PASSPHRASE = 'correct horse battery staple'
 

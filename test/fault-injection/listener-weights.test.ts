@@ -1,13 +1,13 @@
 import { Pool } from 'undici'
 import { expect, onTestFinished, test } from 'vitest'
-import { ApiClient } from '../support/api-client.ts'
-import type { ClusterMember } from '../support/cluster.ts'
-import { startCluster } from '../support/cluster.ts'
-import { send } from '../support/http-client.ts'
-import { HttpService } from '../support/http-service.ts'
-import { agentOfConfig, ENDPOINT, startAgent, startAgentOf } from '../support/piko.ts'
-import { repetitions } from '../support/repetitions.ts'
-import { repeatDuring } from '../support/rolling.ts'
+import { ApiClient } from '../support/admin/api-client.ts'
+import type { ClusterMember } from '../support/piko/cluster.ts'
+import { startCluster } from '../support/piko/cluster.ts'
+import { send } from '../support/http/http-client.ts'
+import { HttpService } from '../support/http/http-service.ts'
+import { agentOfConfig, ENDPOINT, startAgent, startAgentOf } from '../support/piko/piko.ts'
+import { repetitions } from '../support/runner/repetitions.ts'
+import { repeatDuring } from '../support/load/rolling.ts'
 
 /** The part of the requests that each of several services gets. */
 

@@ -7,14 +7,14 @@ import {
 import { Agent, fetch, type RequestInit } from 'undici'
 import { expect, onTestFinished, test } from 'vitest'
 import type { HostPort } from '../../src/std/host-port.ts'
-import { ApiClient } from '../support/api-client.ts'
-import type { ClusterMember } from '../support/cluster.ts'
-import { startBalancer, startCluster } from '../support/cluster.ts'
-import { pageProgram } from '../support/page-program.ts'
-import { startAgent, type RunningAgent } from '../support/piko.ts'
-import { repeatDuring, replaceNode, stopsInOrder } from '../support/rolling.ts'
-import { RunningProgram } from '../support/running-program.ts'
-import { repetitions } from '../support/repetitions.ts'
+import { ApiClient } from '../support/admin/api-client.ts'
+import type { ClusterMember } from '../support/piko/cluster.ts'
+import { startBalancer, startCluster } from '../support/piko/cluster.ts'
+import { pageProgram } from '../support/pages/page-program.ts'
+import { startAgent, type RunningAgent } from '../support/piko/piko.ts'
+import { repeatDuring, replaceNode, stopsInOrder } from '../support/load/rolling.ts'
+import { RunningProgram } from '../support/piko/running-program.ts'
+import { repetitions } from '../support/runner/repetitions.ts'
 
 /** Two replicas of an MCP server: with sessions on SDK 1.x, and without them on SDK 2.x. */
 

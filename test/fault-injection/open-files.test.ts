@@ -4,9 +4,9 @@ import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { HttpService } from '../support/http-service.ts'
-import { BUNDLE, RunningProgram } from '../support/running-program.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
+import { HttpService } from '../support/http/http-service.ts'
+import { BUNDLE, RunningProgram } from '../support/piko/running-program.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
 /** A node that may open no more files still says how it is. */
 

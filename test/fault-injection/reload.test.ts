@@ -2,9 +2,9 @@ import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { HttpService } from '../support/http-service.ts'
-import { BUNDLE, RunningProgram } from '../support/running-program.ts'
-import { ask, load } from '../support/steady-load.ts'
+import { HttpService } from '../support/http/http-service.ts'
+import { BUNDLE, RunningProgram } from '../support/piko/running-program.ts'
+import { ask, load } from '../support/load/steady-load.ts'
 
 /** Configurations that change under load: real processes, real files, real signals. */
 

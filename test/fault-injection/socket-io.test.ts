@@ -5,10 +5,10 @@ import { Server } from 'socket.io'
 import { io, type Socket } from 'socket.io-client'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import type { HostPort } from '../../src/std/host-port.ts'
-import { type ClusterMember, startBalancer, startCluster } from '../support/cluster.ts'
-import { ENDPOINT, startAgent } from '../support/piko.ts'
-import { repeatDuring, replaceNode, stopsInOrder } from '../support/rolling.ts'
-import { repetitions } from '../support/repetitions.ts'
+import { type ClusterMember, startBalancer, startCluster } from '../support/piko/cluster.ts'
+import { ENDPOINT, startAgent } from '../support/piko/piko.ts'
+import { repeatDuring, replaceNode, stopsInOrder } from '../support/load/rolling.ts'
+import { repetitions } from '../support/runner/repetitions.ts'
 
 /**
  * socket.io with long polling: each message is a request of its own, and only the replica that

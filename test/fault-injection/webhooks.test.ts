@@ -5,20 +5,20 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { EVENT_TYPES } from '../../src/server/events/event.ts'
 import { buildSignatureHeaders } from '../../src/server/features/webhooks/webhook-signature.ts'
 import { formatHostPort, type HostPort } from '../../src/std/host-port.ts'
-import { ApiClient } from '../support/api-client.ts'
+import { ApiClient } from '../support/admin/api-client.ts'
 import {
   adminPage,
   startBalancer,
   startCluster,
   startMember,
   startNodeProcess,
-} from '../support/cluster.ts'
-import type { ClusterMember } from '../support/cluster.ts'
-import { startAgent, startAgentOf, startServer } from '../support/piko.ts'
-import { RunningProgram } from '../support/running-program.ts'
-import { stateFolder } from '../support/state-folder.ts'
-import { TestReceiver } from '../support/webhook-receiver.ts'
-import { eventually } from '../support/eventually.ts'
+} from '../support/piko/cluster.ts'
+import type { ClusterMember } from '../support/piko/cluster.ts'
+import { startAgent, startAgentOf, startServer } from '../support/piko/piko.ts'
+import { RunningProgram } from '../support/piko/running-program.ts'
+import { stateFolder } from '../support/piko/state-directory.ts'
+import { TestReceiver } from '../support/admin/webhook-receiver.ts'
+import { eventually } from '../support/runner/eventually.ts'
 
 /** Real nodes and agents, and receivers that are down or written as the documentation says. */
 

@@ -2,14 +2,19 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { startMember, startNodeProcess, workersOf, type NodeProcess } from '../support/cluster.ts'
-import { openRequest, responseTo, send, bodyOf } from '../support/http-client.ts'
-import { startHeldService } from '../support/held-service.ts'
-import { HttpService } from '../support/http-service.ts'
-import { dialPort, ENDPOINT, startAgent } from '../support/piko.ts'
-import { isAlive } from '../support/running-program.ts'
+import {
+  startMember,
+  startNodeProcess,
+  workersOf,
+  type NodeProcess,
+} from '../support/piko/cluster.ts'
+import { openRequest, responseTo, send, bodyOf } from '../support/http/http-client.ts'
+import { startHeldService } from '../support/http/held-service.ts'
+import { HttpService } from '../support/http/http-service.ts'
+import { dialPort, ENDPOINT, startAgent } from '../support/piko/piko.ts'
+import { isAlive } from '../support/piko/running-program.ts'
 import { formatHostPort } from '../../src/std/host-port.ts'
-import { eventually } from '../support/eventually.ts'
+import { eventually } from '../support/runner/eventually.ts'
 
 /** A node with worker processes, from outside: as one node, whatever happens to a worker. */
 

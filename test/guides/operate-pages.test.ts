@@ -2,10 +2,10 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test, vi } from 'vitest'
 import { parse, stringify } from 'yaml'
-import { PATIENCE_MS } from '../support/eventually.ts'
-import { whyNoNamespaces } from '../support/network-namespaces.ts'
-import { PEBBLE_OBSTACLE } from '../support/pebble.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
+import { PATIENCE_MS } from '../support/runner/eventually.ts'
+import { whyNoNamespaces } from '../support/network/network-namespaces.ts'
+import { PEBBLE_OBSTACLE } from '../support/tls/pebble.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 import {
   ADDED_SETTINGS,
   type Block,

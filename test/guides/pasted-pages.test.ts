@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { whyNoNamespaces } from '../support/network-namespaces.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
+import { whyNoNamespaces } from '../support/network/network-namespaces.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 import { pagesUnder, stepsOf } from './page-steps.ts'
 import { ReaderShell } from './reader-shell.ts'
 

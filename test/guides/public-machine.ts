@@ -1,5 +1,5 @@
-import { TestAuthority } from '../support/certificates.ts'
-import { PEBBLE_FOLDER } from '../support/pebble.ts'
+import { TestAuthority } from '../support/tls/certificates.ts'
+import { PEBBLE_FOLDER } from '../support/tls/pebble.ts'
 import { ReaderShell } from './reader-shell.ts'
 
 export const DOMAIN = 'piko.example.com'

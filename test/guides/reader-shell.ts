@@ -4,8 +4,8 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSyn
 import { dirname, join, resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 import { onTestFinished, vi } from 'vitest'
-import { PATIENCE_MS } from '../support/eventually.ts'
-import { BUNDLE } from '../support/running-program.ts'
+import { PATIENCE_MS } from '../support/runner/eventually.ts'
+import { BUNDLE } from '../support/piko/running-program.ts'
 import { outputPattern, type Step } from './page-steps.ts'
 
 /** Inside of this package, so that a page's programs find it and the packages that it has. */

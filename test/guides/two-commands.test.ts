@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { whyNoNamespaces } from '../support/network-namespaces.ts'
-import { PEBBLE_OBSTACLE } from '../support/pebble.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
+import { whyNoNamespaces } from '../support/network/network-namespaces.ts'
+import { PEBBLE_OBSTACLE } from '../support/tls/pebble.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 import { DOMAIN, publicMachine } from './public-machine.ts'
 
 /** `piko init` and all that it prints, on a machine of the test's own with ports 443 and 80. */

@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest'
-import { TestAuthority } from '../support/certificates.ts'
-import { BIND_OBSTACLE } from '../support/name-server.ts'
-import { whyNoSlowConnections } from '../support/network-namespaces.ts'
-import { PEBBLE_FOLDER, PEBBLE_OBSTACLE } from '../support/pebble.ts'
-import { repetitions } from '../support/repetitions.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
+import { TestAuthority } from '../support/tls/certificates.ts'
+import { BIND_OBSTACLE } from '../support/tls/name-server.ts'
+import { whyNoSlowConnections } from '../support/network/network-namespaces.ts'
+import { PEBBLE_FOLDER, PEBBLE_OBSTACLE } from '../support/tls/pebble.ts'
+import { repetitions } from '../support/runner/repetitions.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 import { ReaderShell } from './reader-shell.ts'
 
 /**

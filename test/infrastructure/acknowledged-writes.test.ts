@@ -3,20 +3,20 @@ import { join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { formatRecordId } from '../../src/server/records/store/record.ts'
 import { formatHostPort } from '../../src/std/host-port.ts'
-import { startPostgres, whyNoPostgres } from '../support/database-server.ts'
-import { enrollAt, makeJoinKey, startEnrollingNode } from '../support/enrollment.ts'
-import { eventually } from '../support/eventually.ts'
+import { startPostgres, whyNoPostgres } from '../support/servers/database-server.ts'
+import { enrollAt, makeJoinKey, startEnrollingNode } from '../support/piko/enrollment.ts'
+import { eventually } from '../support/runner/eventually.ts'
 import {
   CHANGING_OPERATIONS,
   READING_PATHS,
   RequestGenerator,
   sendGenerated,
-} from '../support/generated-requests.ts'
-import { HttpService } from '../support/http-service.ts'
-import { repetitions } from '../support/repetitions.ts'
-import { atNode, runPiko } from '../support/run-piko.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
-import { stateFolder } from '../support/state-folder.ts'
+} from '../support/admin/generated-requests.ts'
+import { HttpService } from '../support/http/http-service.ts'
+import { repetitions } from '../support/runner/repetitions.ts'
+import { atNode, runPiko } from '../support/piko/run-piko.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
+import { stateFolder } from '../support/piko/state-directory.ts'
 
 /** Whatever the API acknowledges can be read again, wherever records are kept or sent. */
 

@@ -8,13 +8,13 @@ import {
   CERTIFICATE_RECORD,
   PROGRESS_RECORD,
 } from '../../src/server/features/acme/records.ts'
-import { ApiClient } from '../support/api-client.ts'
-import { startShared } from '../support/clean-up.ts'
-import { PATIENCE_MS } from '../support/eventually.ts'
-import { Pebble, PEBBLE_OBSTACLE, problem } from '../support/pebble.ts'
-import { startServer } from '../support/piko.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
-import { stateFolder } from '../support/state-folder.ts'
+import { ApiClient } from '../support/admin/api-client.ts'
+import { startShared } from '../support/runner/clean-up.ts'
+import { PATIENCE_MS } from '../support/runner/eventually.ts'
+import { Pebble, PEBBLE_OBSTACLE, problem } from '../support/tls/pebble.ts'
+import { startServer } from '../support/piko/piko.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
+import { stateFolder } from '../support/piko/state-directory.ts'
 
 /** The habits of other authorities, which the proxy before Pebble adds, against a whole node. */
 

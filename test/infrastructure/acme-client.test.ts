@@ -15,11 +15,11 @@ import {
   generatePrivateKey,
 } from '../../src/server/features/acme/protocol/x509.ts'
 import { describeError } from '../../src/std/errors.ts'
-import { readCertificate, TestAuthority } from '../support/certificates.ts'
-import { cleanUp, startShared } from '../support/clean-up.ts'
-import { Pebble, PEBBLE_OBSTACLE, problem } from '../support/pebble.ts'
-import type { AuthorityResponse } from '../support/pebble.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
+import { readCertificate, TestAuthority } from '../support/tls/certificates.ts'
+import { cleanUp, startShared } from '../support/runner/clean-up.ts'
+import { Pebble, PEBBLE_OBSTACLE, problem } from '../support/tls/pebble.ts'
+import type { AuthorityResponse } from '../support/tls/pebble.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
 skipTestsIf(PEBBLE_OBSTACLE)
 

@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest'
 import { formatHostPort } from '../../src/std/host-port.ts'
-import { metricOf, startMember } from '../support/cluster.ts'
-import { startPostgres, whyNoPostgres } from '../support/database-server.ts'
-import { eventually } from '../support/eventually.ts'
-import { Pebble, PEBBLE_OBSTACLE } from '../support/pebble.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
+import { metricOf, startMember } from '../support/piko/cluster.ts'
+import { startPostgres, whyNoPostgres } from '../support/servers/database-server.ts'
+import { eventually } from '../support/runner/eventually.ts'
+import { Pebble, PEBBLE_OBSTACLE } from '../support/tls/pebble.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
 skipTestsIf(PEBBLE_OBSTACLE ?? whyNoPostgres())
 

@@ -11,11 +11,11 @@ import { updateZone } from '../../src/server/features/acme/dns/update-zone.ts'
 import { AcmeClient } from '../../src/server/features/acme/protocol/acme-client.ts'
 import { generatePrivateKey } from '../../src/server/features/acme/protocol/x509.ts'
 import { describeError } from '../../src/std/errors.ts'
-import { startShared } from '../support/clean-up.ts'
-import { BIND_OBSTACLE, KEY_ALGORITHMS, startNameServer } from '../support/name-server.ts'
-import type { NameServer } from '../support/name-server.ts'
-import { Pebble, PEBBLE_OBSTACLE } from '../support/pebble.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
+import { startShared } from '../support/runner/clean-up.ts'
+import { BIND_OBSTACLE, KEY_ALGORITHMS, startNameServer } from '../support/tls/name-server.ts'
+import type { NameServer } from '../support/tls/name-server.ts'
+import { Pebble, PEBBLE_OBSTACLE } from '../support/tls/pebble.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
 const OBSTACLE = PEBBLE_OBSTACLE ?? BIND_OBSTACLE
 skipTestsIf(OBSTACLE)

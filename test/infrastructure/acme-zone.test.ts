@@ -3,10 +3,10 @@ import { existsSync } from 'node:fs'
 import { promisify } from 'node:util'
 import { expect, onTestFinished, test } from 'vitest'
 import { NameServer } from '../../src/server/features/acme/name-server/name-server.ts'
-import { delegated, ZONE } from '../support/dns-queries.ts'
-import { reservedPort } from '../support/pebble.ts'
-import { reload, startServer } from '../support/piko.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
+import { delegated, ZONE } from '../support/tls/dns-queries.ts'
+import { reservedPort } from '../support/tls/pebble.ts'
+import { reload, startServer } from '../support/piko/piko.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
 /** The name server of `acme.dns.bind_addr`, as dig sees it. */
 

@@ -4,11 +4,11 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { ALERT_FILES } from '../../scripts/docs/monitoring-files.ts'
-import { ALERT_CASES } from '../support/alert-cases.ts'
-import type { AlertCase } from '../support/alert-cases.ts'
-import { alertRules, type AlertRule } from '../support/alert-rules.ts'
-import { whyNoPrometheus } from '../support/prometheus.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
+import { ALERT_CASES } from '../support/monitoring/alert-cases.ts'
+import type { AlertCase } from '../support/monitoring/alert-cases.ts'
+import { alertRules, type AlertRule } from '../support/monitoring/alert-rules.ts'
+import { whyNoPrometheus } from '../support/monitoring/prometheus.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
 /** The alert rules, evaluated by Prometheus' own tool over series that are made up. */
 
@@ -52,7 +52,8 @@ function evaluate(
 
 function caseOf({ alert }: AlertRule): AlertCase {
   const found = ALERT_CASES[alert]
-  if (found === undefined) throw new Error(`${alert} has no case in test/support/alert-cases.ts`)
+  if (found === undefined)
+    throw new Error(`${alert} has no case in test/support/monitoring/alert-cases.ts`)
   return found
 }
 

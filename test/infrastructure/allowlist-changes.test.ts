@@ -3,12 +3,12 @@ import { once } from 'node:events'
 import { renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { startPostgres, whyNoPostgres } from '../support/database-server.ts'
-import { eventually } from '../support/eventually.ts'
-import { TwoSwitchNetwork, whyNoNamespaces } from '../support/network-namespaces.ts'
-import { BUNDLE, RunningProgram } from '../support/running-program.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
-import { stateFolder } from '../support/state-folder.ts'
+import { startPostgres, whyNoPostgres } from '../support/servers/database-server.ts'
+import { eventually } from '../support/runner/eventually.ts'
+import { TwoSwitchNetwork, whyNoNamespaces } from '../support/network/network-namespaces.ts'
+import { BUNDLE, RunningProgram } from '../support/piko/running-program.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
+import { stateFolder } from '../support/piko/state-directory.ts'
 
 /**
  * A customer changes the list in the agent's file, each host in a network namespace:

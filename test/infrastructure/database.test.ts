@@ -8,20 +8,25 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { SecretText } from '../../src/config/schema/secret-text.ts'
 import { Database } from '../../src/server/database/database.ts'
 import { formatHostPort } from '../../src/std/host-port.ts'
-import { TestAuthority, readCertificate } from '../support/certificates.ts'
-import { type ClusterMember, metricOf, startMember, startNodeProcess } from '../support/cluster.ts'
+import { TestAuthority, readCertificate } from '../support/tls/certificates.ts'
+import {
+  type ClusterMember,
+  metricOf,
+  startMember,
+  startNodeProcess,
+} from '../support/piko/cluster.ts'
 import {
   startPooler,
   startPostgres,
   whyNoPooler,
   whyNoPostgres,
-} from '../support/database-server.ts'
-import { eventually } from '../support/eventually.ts'
-import { HttpService } from '../support/http-service.ts'
-import { beginServer, ENDPOINT, startAgent } from '../support/piko.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
-import { stateFolder } from '../support/state-folder.ts'
-import { ask } from '../support/steady-load.ts'
+} from '../support/servers/database-server.ts'
+import { eventually } from '../support/runner/eventually.ts'
+import { HttpService } from '../support/http/http-service.ts'
+import { beginServer, ENDPOINT, startAgent } from '../support/piko/piko.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
+import { stateFolder } from '../support/piko/state-directory.ts'
+import { ask } from '../support/load/steady-load.ts'
 
 /** Nodes with `state_url`. */
 

@@ -2,12 +2,12 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import { expect, onTestFinished, test } from 'vitest'
-import { makeJoinKey, startEnrollingNode } from '../support/enrollment.ts'
-import { eventually } from '../support/eventually.ts'
-import { startTcpAgent } from '../support/piko.ts'
-import { getSshFlags, startSshd, whyNoSshd } from '../support/sshd.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
-import { stateFolder } from '../support/state-folder.ts'
+import { makeJoinKey, startEnrollingNode } from '../support/piko/enrollment.ts'
+import { eventually } from '../support/runner/eventually.ts'
+import { startTcpAgent } from '../support/piko/piko.ts'
+import { getSshFlags, startSshd, whyNoSshd } from '../support/servers/sshd.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
+import { stateFolder } from '../support/piko/state-directory.ts'
 
 /** OpenSSH through `piko forward stdio` to an enrolled agent with short tokens. */
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { startPostgres, whyNoPostgres } from '../support/database-server.ts'
+import { startPostgres, whyNoPostgres } from '../support/servers/database-server.ts'
 import {
   enrollAt,
   makeJoinKey,
@@ -7,10 +7,10 @@ import {
   race,
   startEnrollingCluster,
   startEnrollingNode,
-} from '../support/enrollment.ts'
-import { eventually } from '../support/eventually.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
-import { stateFolder } from '../support/state-folder.ts'
+} from '../support/piko/enrollment.ts'
+import { eventually } from '../support/runner/eventually.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
+import { stateFolder } from '../support/piko/state-directory.ts'
 
 /** Enrollment on nodes with `state_url`. */
 

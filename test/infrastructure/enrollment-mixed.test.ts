@@ -7,21 +7,21 @@ import {
 import { formatHostPort } from '../../src/std/host-port.ts'
 import { Build } from '../releases/build.ts'
 import { releases } from '../releases/releases.ts'
-import { ApiClient } from '../support/api-client.ts'
-import { startNodeProcess } from '../support/cluster.ts'
+import { ApiClient } from '../support/admin/api-client.ts'
+import { startNodeProcess } from '../support/piko/cluster.ts'
 import {
   enrollAt,
   ENROLLING,
   makeJoinKey,
   outcomeOf,
   startEnrollingNode,
-} from '../support/enrollment.ts'
-import { eventually } from '../support/eventually.ts'
-import { whyNoPreviousRelease } from '../support/previous-release.ts'
-import { atNode, runPiko } from '../support/run-piko.ts'
-import { BUNDLE } from '../support/running-program.ts'
-import { ONLY_IN_TEST_ALL, skipTestsIf } from '../support/skip-tests-if.ts'
-import { stateFolder } from '../support/state-folder.ts'
+} from '../support/piko/enrollment.ts'
+import { eventually } from '../support/runner/eventually.ts'
+import { whyNoPreviousRelease } from '../support/piko/previous-release.ts'
+import { atNode, runPiko } from '../support/piko/run-piko.ts'
+import { BUNDLE } from '../support/piko/running-program.ts'
+import { ONLY_IN_TEST_ALL, skipTestsIf } from '../support/runner/skip-tests-if.ts'
+import { stateFolder } from '../support/piko/state-directory.ts'
 
 /** Enrollment and agent updates in a cluster that has a 0.3.0 node. */
 

@@ -1,10 +1,10 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { ENROLLING } from '../support/enrollment.ts'
-import { eventually } from '../support/eventually.ts'
-import { curlOn, TwoSwitchNetwork, whyNoNamespaces } from '../support/network-namespaces.ts'
-import { BUNDLE, RunningProgram } from '../support/running-program.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
-import { stateFolder } from '../support/state-folder.ts'
+import { ENROLLING } from '../support/piko/enrollment.ts'
+import { eventually } from '../support/runner/eventually.ts'
+import { curlOn, TwoSwitchNetwork, whyNoNamespaces } from '../support/network/network-namespaces.ts'
+import { BUNDLE, RunningProgram } from '../support/piko/running-program.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
+import { stateFolder } from '../support/piko/state-directory.ts'
 
 skipTestsIf(whyNoNamespaces())
 

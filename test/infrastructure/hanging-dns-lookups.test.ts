@@ -3,10 +3,10 @@ import { mkdtempSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { eventually } from '../support/eventually.ts'
-import { TwoSwitchNetwork, whyNoNamespaces } from '../support/network-namespaces.ts'
-import { BUNDLE, RunningProgram } from '../support/running-program.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
+import { eventually } from '../support/runner/eventually.ts'
+import { TwoSwitchNetwork, whyNoNamespaces } from '../support/network/network-namespaces.ts'
+import { BUNDLE, RunningProgram } from '../support/piko/running-program.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
 /**
  * The agent of a network whose name server ignores some names. One network namespace has the node,
@@ -44,7 +44,7 @@ async function startSite() {
   const piko = (line) => start(BUNDLE, ...line.split(' '))
   const run = async (...command) =>
     new Promise((done) => execFile(ip, [...inside, ...command], { env }, (_, out) => done(out)))
-  const names = start('test/support/site-host.js', JSON.stringify(NAMES))
+  const names = start('test/support/network/site-host.js', JSON.stringify(NAMES))
   const node = piko('server --admin.bind-addr=127.0.0.1:8002')
   await Promise.all([names.line(/ready/), node.line(/"node started"/)])
   const file = join(mkdtempSync(join(tmpdir(), 'piko-names-')), 'agent.yaml')

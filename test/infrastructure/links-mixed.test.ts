@@ -2,12 +2,12 @@ import { expect, onTestFinished, test } from 'vitest'
 import { WebSocket } from 'ws'
 import { Build } from '../releases/build.ts'
 import { releases } from '../releases/releases.ts'
-import { startNodeProcess } from '../support/cluster.ts'
-import { send } from '../support/http-client.ts'
-import { linkToken } from '../support/links.ts'
-import { whyNoPreviousRelease } from '../support/previous-release.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
-import { makeSigningKey, signToken } from '../support/token-keys.ts'
+import { startNodeProcess } from '../support/piko/cluster.ts'
+import { send } from '../support/http/http-client.ts'
+import { linkToken } from '../support/auth/share-links.ts'
+import { whyNoPreviousRelease } from '../support/piko/previous-release.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
+import { makeSigningKey, signToken } from '../support/auth/token-keys.ts'
 
 /** A link is handed to strangers, so a node that knows no links must not take it for a token. */
 

@@ -1,11 +1,11 @@
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
-import { startCliLogin } from '../support/cli-login.ts'
-import { eventually } from '../support/eventually.ts'
-import { startTcpAgent } from '../support/piko.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
-import { getSshFlags, startSshd, whyNoSshd } from '../support/sshd.ts'
+import { startCliLogin } from '../support/auth/cli-login.ts'
+import { eventually } from '../support/runner/eventually.ts'
+import { startTcpAgent } from '../support/piko/piko.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
+import { getSshFlags, startSshd, whyNoSshd } from '../support/servers/sshd.ts'
 
 skipTestsIf(whyNoSshd())
 

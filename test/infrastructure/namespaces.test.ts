@@ -1,8 +1,8 @@
 import { expect, onTestFinished, test } from 'vitest'
-import type { Host } from '../support/network-namespaces.ts'
-import { curlOn, TwoSwitchNetwork, whyNoNamespaces } from '../support/network-namespaces.ts'
-import { BUNDLE, RunningProgram } from '../support/running-program.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
+import type { Host } from '../support/network/network-namespaces.ts'
+import { curlOn, TwoSwitchNetwork, whyNoNamespaces } from '../support/network/network-namespaces.ts'
+import { BUNDLE, RunningProgram } from '../support/piko/running-program.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
 /** A cluster on several hosts, each in a network namespace: nodes die, cables are pulled. */
 

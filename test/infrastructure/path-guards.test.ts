@@ -1,11 +1,11 @@
 import { Agent } from 'node:http'
 import { expect, onTestFinished, test } from 'vitest'
-import { FILE_SERVERS, findMissingServers, writeFiles } from '../support/file-servers.ts'
-import { send } from '../support/http-client.ts'
-import { ORDINARY_NAMES, ORDINARY_PATHS } from '../support/ordinary-names.ts'
-import { startAgentOf, startServer } from '../support/piko.ts'
-import { SEED } from '../support/seed.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
+import { FILE_SERVERS, findMissingServers, writeFiles } from '../support/servers/file-servers.ts'
+import { send } from '../support/http/http-client.ts'
+import { ORDINARY_NAMES, ORDINARY_PATHS } from '../support/http/ordinary-names.ts'
+import { startAgentOf, startServer } from '../support/piko/piko.ts'
+import { SEED } from '../support/runner/seed.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
 /** The path guards in front of real servers, whose `/admin` must stay closed. */
 

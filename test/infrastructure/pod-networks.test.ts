@@ -3,10 +3,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { parseAllDocuments } from 'yaml'
-import { eventually } from '../support/eventually.ts'
-import { curlOn, HostPair, whyNoNamespaces } from '../support/network-namespaces.ts'
-import { BUNDLE, RunningProgram } from '../support/running-program.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
+import { eventually } from '../support/runner/eventually.ts'
+import { curlOn, HostPair, whyNoNamespaces } from '../support/network/network-namespaces.ts'
+import { BUNDLE, RunningProgram } from '../support/piko/running-program.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
 /** Two nodes with the settings of the chart, on the networks that pods get. */
 

@@ -4,11 +4,11 @@ import { createServer } from 'node:http'
 import { type ClientHttp2Session, connect, type OutgoingHttpHeaders } from 'node:http2'
 import type { AddressInfo } from 'node:net'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { TestAuthority } from '../support/certificates.ts'
-import { send } from '../support/http-client.ts'
-import { startHaproxy, startNginx, whyNot } from '../support/other-proxies.ts'
-import { ENDPOINT, startAgent, startServer } from '../support/piko.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
+import { TestAuthority } from '../support/tls/certificates.ts'
+import { send } from '../support/http/http-client.ts'
+import { startHaproxy, startNginx, whyNot } from '../support/servers/other-proxies.ts'
+import { ENDPOINT, startAgent, startServer } from '../support/piko/piko.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
 /** What a stranger does at a real server with HTTP/2 costs other clients nothing. */
 

@@ -12,11 +12,11 @@ import {
   startPostgres,
   whyNoPooler,
   whyNoPostgres,
-} from '../support/database-server.ts'
-import { eventually } from '../support/eventually.ts'
-import { BLOCK, FakeCluster, LONG_MS, TENANT, keysOf } from '../support/record-cluster.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
-import { stateFolder } from '../support/state-folder.ts'
+} from '../support/servers/database-server.ts'
+import { eventually } from '../support/runner/eventually.ts'
+import { BLOCK, FakeCluster, LONG_MS, TENANT, keysOf } from '../support/fakes/record-cluster.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
+import { stateFolder } from '../support/piko/state-directory.ts'
 import { DAY_MS } from '../../src/std/duration.ts'
 
 /** What every backend of records promises, and what PostgreSQL adds. */

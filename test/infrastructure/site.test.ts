@@ -1,10 +1,10 @@
 import { execFile } from 'node:child_process'
 import { expect, onTestFinished, test } from 'vitest'
-import { startPostgres, whyNoPostgres } from '../support/database-server.ts'
-import { eventually } from '../support/eventually.ts'
-import { TwoSwitchNetwork, whyNoNamespaces } from '../support/network-namespaces.ts'
-import { BUNDLE, RunningProgram } from '../support/running-program.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
+import { startPostgres, whyNoPostgres } from '../support/servers/database-server.ts'
+import { eventually } from '../support/runner/eventually.ts'
+import { TwoSwitchNetwork, whyNoNamespaces } from '../support/network/network-namespaces.ts'
+import { BUNDLE, RunningProgram } from '../support/piko/running-program.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
 /**
  * One agent for a site, each host in a network namespace. The cloud has no route into the site:
@@ -65,7 +65,7 @@ async function startSite() {
     )
   }
   const hosts = [gateway, web].map((host) =>
-    start(host, ['test/support/site-host.js', JSON.stringify(NAMES)]),
+    start(host, ['test/support/network/site-host.js', JSON.stringify(NAMES)]),
   )
   const server = 'server --cluster.secret=a-secret-of-at-least-thirty-two-bytes --cluster.node-id'
   const local = '--admin.bind-addr=127.0.0.1:8002 --cluster.gossip.bind-addr=127.0.0.1:8003'

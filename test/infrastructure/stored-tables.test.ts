@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
 import { expectRecords, expectUsage, MADE_UP, StoredState } from '../releases/stored-state.ts'
-import { ApiClient } from '../support/api-client.ts'
-import { startPostgres, whyNoPostgres } from '../support/database-server.ts'
-import { startServer } from '../support/piko.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
+import { ApiClient } from '../support/admin/api-client.ts'
+import { startPostgres, whyNoPostgres } from '../support/servers/database-server.ts'
+import { startServer } from '../support/piko/piko.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
 /** Nodes that start on the tables of an earlier release. */
 

@@ -10,12 +10,17 @@ import { createClient } from 'redis'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { dial } from '../../src/sdk/dial.ts'
 import { PikoError } from '../../src/sdk/connect/piko-error.ts'
-import { startPostgres, startRedis, whyNoPostgres, whyNoRedis } from '../support/database-server.ts'
-import { ENDPOINT, startServer } from '../support/piko.ts'
-import type { RunningServer } from '../support/piko.ts'
-import { PLACEMENTS, startForward, startTcpEdge, tcpPiko } from '../support/tcp.ts'
-import type { Placement } from '../support/tcp.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
+import {
+  startPostgres,
+  startRedis,
+  whyNoPostgres,
+  whyNoRedis,
+} from '../support/servers/database-server.ts'
+import { ENDPOINT, startServer } from '../support/piko/piko.ts'
+import type { RunningServer } from '../support/piko/piko.ts'
+import { PLACEMENTS, startForward, startTcpEdge, tcpPiko } from '../support/piko/tcp.ts'
+import type { Placement } from '../support/piko/tcp.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
 /** Real clients of real servers, over `dial` and through `piko forward`. */
 

@@ -3,11 +3,11 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
-import { FILE_SERVERS, findMissingServers, writeFiles } from '../support/file-servers.ts'
-import { send } from '../support/http-client.ts'
-import { askHttp2, connectHttp2 } from '../support/http2-client.ts'
-import { startAgentOf, startServer } from '../support/piko.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
+import { FILE_SERVERS, findMissingServers, writeFiles } from '../support/servers/file-servers.ts'
+import { send } from '../support/http/http-client.ts'
+import { askHttp2, connectHttp2 } from '../support/http2/http2-client.ts'
+import { startAgentOf, startServer } from '../support/piko/piko.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
 /** WebDAV names paths in headers and listings too. Piko checks and translates them. */
 

@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { outputPattern, type Step, stepsOf } from '../guides/page-steps.ts'
-import { PATIENCE_MS } from '../support/eventually.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
+import { PATIENCE_MS } from '../support/runner/eventually.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 import { OperatorShell } from './operator-shell.ts'
 
 /** Pastes docs/guides/kubectl.md into a shell, against the API server from one-node.sh. */

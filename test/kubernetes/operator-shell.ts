@@ -6,7 +6,7 @@ import { promisify } from 'node:util'
 import { vi } from 'vitest'
 import { parse, stringify } from 'yaml'
 import { stepsOf } from '../guides/page-steps.ts'
-import { PATIENCE_MS } from '../support/eventually.ts'
+import { PATIENCE_MS } from '../support/runner/eventually.ts'
 
 const GUIDES = ['docs/deploy/kubernetes.md', 'docs/manage/kubernetes.md']
 

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { SEED } from '../support/seed.ts'
+import { SEED } from '../support/runner/seed.ts'
 import { runBatch } from './fuzz/fuzz-batch.ts'
 import { TARGETS } from './fuzz/targets.ts'
-import { repetitions } from '../support/repetitions.ts'
+import { repetitions } from '../support/runner/repetitions.ts'
 
 /**
  * The short form of `npm run fuzz`. A failure prints its seed: `npm run fuzz -- --seed S --target

@@ -2,10 +2,10 @@ import type { Page } from 'playwright-core'
 import { WebSocketServer } from 'ws'
 import { freePorts } from '../../benchmarks/free-ports.ts'
 import { PikoProcess } from '../../src/cli/test-cluster/piko-process.ts'
-import { launchChromium } from '../support/browser.ts'
-import { TestAuthority } from '../support/certificates.ts'
-import { cleanUp, startShared } from '../support/clean-up.ts'
-import { HttpService } from '../support/http-service.ts'
+import { launchChromium } from '../support/pages/browser.ts'
+import { TestAuthority } from '../support/tls/certificates.ts'
+import { cleanUp, startShared } from '../support/runner/clean-up.ts'
+import { HttpService } from '../support/http/http-service.ts'
 
 /** What the campaigns share that follow a guide of the manual with Chromium. */
 

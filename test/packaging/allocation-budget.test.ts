@@ -3,8 +3,8 @@ import { Agent, createServer, get } from 'node:http'
 import { expect, onTestFinished, test } from 'vitest'
 import { AllocationMeter } from '../../benchmarks/allocation-meter.ts'
 import { bindFlags } from '../../benchmarks/piko-pair.ts'
-import { BUNDLE, RunningProgram } from '../support/running-program.ts'
-import { stateFolder } from '../support/state-folder.ts'
+import { BUNDLE, RunningProgram } from '../support/piko/running-program.ts'
+import { stateFolder } from '../support/piko/state-directory.ts'
 
 /**
  * The JavaScript heap bytes that one small request may allocate, with logs and metrics on. Each

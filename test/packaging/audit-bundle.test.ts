@@ -7,8 +7,8 @@ import { buffer } from 'node:stream/consumers'
 import { gunzipSync } from 'node:zlib'
 import { transformSync } from 'esbuild'
 import { expect, onTestFinished, test } from 'vitest'
-import { HttpService } from '../support/http-service.ts'
-import { BUNDLE, RunningProgram } from '../support/running-program.ts'
+import { HttpService } from '../support/http/http-service.ts'
+import { BUNDLE, RunningProgram } from '../support/piko/running-program.ts'
 
 /** The audit procedures in SECURITY.md, with the real npm and a mock registry. */
 

@@ -4,7 +4,7 @@ import { copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync } from 'nod
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { RunningProgram } from '../support/running-program.ts'
+import { RunningProgram } from '../support/piko/running-program.ts'
 
 /** The bundle: the program in one file, which images and executables carry. */
 

@@ -5,8 +5,8 @@ import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { BUNDLE, isAlive, RunningProgram } from '../support/running-program.ts'
-import { runPiko } from '../support/run-piko.ts'
+import { BUNDLE, isAlive, RunningProgram } from '../support/piko/running-program.ts'
+import { runPiko } from '../support/piko/run-piko.ts'
 
 /** `piko test cluster` and `piko status`, as a user runs them. */
 

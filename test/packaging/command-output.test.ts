@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
-import { BUNDLE } from '../support/running-program.ts'
+import { BUNDLE } from '../support/piko/running-program.ts'
 
 /** The output of commands in the pipes of a shell, which hold 64 KiB. */
 

@@ -3,7 +3,7 @@ import { createServer } from 'node:http'
 import type { Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
-import { BUNDLE, RunningProgram } from '../support/running-program.ts'
+import { BUNDLE, RunningProgram } from '../support/piko/running-program.ts'
 
 /**
  * SIGUSR1 opens Node's debugger at 127.0.0.1:9229 to every user of the machine, and SIGUSR2 ends a

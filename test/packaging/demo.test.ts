@@ -2,8 +2,8 @@ import { once } from 'node:events'
 import { createServer } from 'node:net'
 import type { AddressInfo } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
-import { all, get, pidOf, pidsOf, startDemo } from '../support/demo.ts'
-import { BUNDLE, isAlive, RunningProgram } from '../support/running-program.ts'
+import { all, get, pidOf, pidsOf, startDemo } from '../support/piko/demo.ts'
+import { BUNDLE, isAlive, RunningProgram } from '../support/piko/running-program.ts'
 
 test('the demo serves requests routed by header and by host, and leaves no process running on exit', async () => {
   const demo = startDemo()

@@ -8,11 +8,11 @@ import { pipeline } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { expect, onTestFinished, test } from 'vitest'
 import { dial, listen, serve } from '../../src/sdk/index.ts'
-import { HttpService } from '../support/http-service.ts'
-import type { RunningServer } from '../support/piko.ts'
-import { RunningProgram } from '../support/running-program.ts'
-import { startNode } from '../support/sdk.ts'
-import { whyNoRedis } from '../support/database-server.ts'
+import { HttpService } from '../support/http/http-service.ts'
+import type { RunningServer } from '../support/piko/piko.ts'
+import { RunningProgram } from '../support/piko/running-program.ts'
+import { startNode } from '../support/piko/sdk.ts'
+import { whyNoRedis } from '../support/servers/database-server.ts'
 
 /** The examples, each run as its line in examples/README.md says. */
 

@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, rmSync, statSync, symlinkSync, writeFileSync } f
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
-import { stateFolder } from '../support/state-folder.ts'
+import { stateFolder } from '../support/piko/state-directory.ts'
 
 /** Creates an npm prefix, and a PATH with the build tools but without this machine's nano. */
 async function createMachine() {

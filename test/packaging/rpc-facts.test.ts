@@ -2,7 +2,7 @@ import { cpSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { rpcFacts } from '../releases/rpc-facts.ts'
-import { stateFolder } from '../support/state-folder.ts'
+import { stateFolder } from '../support/piko/state-directory.ts'
 
 /** Which changes to an RPC make public-surface.test.ts fail. */
 

@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import * as sdk from '../../src/sdk/index.ts'
-import { RunningProgram } from '../support/running-program.ts'
-import { ask, startNode } from '../support/sdk.ts'
+import { RunningProgram } from '../support/piko/running-program.ts'
+import { ask, startNode } from '../support/piko/sdk.ts'
 
 /** The package's main export as its users load it: from dist, as `piko`. */
 

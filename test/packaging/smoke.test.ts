@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { HttpService } from '../support/http-service.ts'
-import { BUNDLE, RunningProgram } from '../support/running-program.ts'
-import { stateFolder } from '../support/state-folder.ts'
+import { HttpService } from '../support/http/http-service.ts'
+import { BUNDLE, RunningProgram } from '../support/piko/running-program.ts'
+import { stateFolder } from '../support/piko/state-directory.ts'
 
 // This file also runs on macOS and Windows, so it uses no shell, signal handlers or /proc.
 

@@ -3,11 +3,11 @@ import { once } from 'node:events'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { HttpService } from '../support/http-service.ts'
-import { startServer } from '../support/piko.ts'
-import { BUNDLE } from '../support/running-program.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
-import { stateFolder } from '../support/state-folder.ts'
+import { HttpService } from '../support/http/http-service.ts'
+import { startServer } from '../support/piko/piko.ts'
+import { BUNDLE } from '../support/piko/running-program.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
+import { stateFolder } from '../support/piko/state-directory.ts'
 
 const canRun = process.platform === 'linux' && spawnSync('python3', ['-V']).status === 0
 skipTestsIf(canRun ? undefined : 'the terminal tests need Linux and python3')
@@ -22,7 +22,7 @@ function typeCommand(command, env = {}) {
   const cwd = stateFolder()
   const launcher = `#!/bin/sh\necho $$ >pid\nexec "${process.execPath}" "${resolve(BUNDLE)}" "$@"\n`
   writeFileSync(join(cwd, 'piko'), launcher, { mode: 0o755 })
-  const terminal = spawn('python3', [resolve('test/support/terminal.py'), 'bash', '--norc'], {
+  const terminal = spawn('python3', [resolve('test/support/piko/terminal.py'), 'bash', '--norc'], {
     cwd,
     env: { PATH: `${cwd}:${process.env.PATH}`, HOME: cwd, NO_COLOR: '1', ...env },
   })

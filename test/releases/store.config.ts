@@ -7,7 +7,7 @@ export default defineConfig({
     // The project that scripts/test-systemd.sh selects.
     name: 'systemd',
     include: ['test/releases/store.ts', 'test/releases/store-host.ts'],
-    globalSetup: 'test/support/temporary-folder.ts',
+    globalSetup: 'test/support/runner/temporary-directory.ts',
     testTimeout: 300_000,
   },
 })

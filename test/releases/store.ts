@@ -12,12 +12,12 @@ import {
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { startPostgres } from '../support/database-server.ts'
-import { eventually } from '../support/eventually.ts'
-import { send } from '../support/http-client.ts'
-import { HttpService } from '../support/http-service.ts'
-import { Pebble, problem, reservedPort } from '../support/pebble.ts'
-import { RunningProgram } from '../support/running-program.ts'
+import { startPostgres } from '../support/servers/database-server.ts'
+import { eventually } from '../support/runner/eventually.ts'
+import { send } from '../support/http/http-client.ts'
+import { HttpService } from '../support/http/http-service.ts'
+import { Pebble, problem, reservedPort } from '../support/tls/pebble.ts'
+import { RunningProgram } from '../support/piko/running-program.ts'
 import {
   CLAIMED_HOST,
   MADE_UP,

@@ -3,10 +3,10 @@ import { cpSync, existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, onTestFinished, vi } from 'vitest'
-import { adminPage } from '../support/cluster.ts'
-import type { RunningServer } from '../support/piko.ts'
-import { stateFolder } from '../support/state-folder.ts'
-import { signToken } from '../support/token-keys.ts'
+import { adminPage } from '../support/piko/cluster.ts'
+import type { RunningServer } from '../support/piko/piko.ts'
+import { stateFolder } from '../support/piko/state-directory.ts'
+import { signToken } from '../support/auth/token-keys.ts'
 
 const FOLDER = fileURLToPath(new URL('../state-formats', import.meta.url))
 

@@ -3,8 +3,8 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import express from 'express'
 import { expect, onTestFinished, test } from 'vitest'
-import { openPage, whyNoChromium } from '../support/browser.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
+import { openPage, whyNoChromium } from '../support/pages/browser.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
 skipTestsIf(whyNoChromium())
 

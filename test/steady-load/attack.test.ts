@@ -3,7 +3,7 @@ import { runCell } from '../long-running/attack/cell.ts'
 import { FLOODS } from '../long-running/attack/rows.ts'
 import { Services, whyNoServices } from '../long-running/attack/services.ts'
 import { Stage } from '../long-running/attack/stage.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
 /** The short form of `npm run attack`: floods do not affect other clients. */
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { whyNoHaproxy } from '../long-running/soak/balancer.ts'
 import { runCampaign } from '../long-running/soak/campaign.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
 /** Every node of a cluster is restarted behind a load balancer, and no client notices. */
 

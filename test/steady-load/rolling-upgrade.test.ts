@@ -2,8 +2,8 @@ import { expect, onTestFinished, test } from 'vitest'
 import { whyNoHaproxy } from '../long-running/soak/balancer.ts'
 import { runUpgrade } from '../long-running/soak/campaign.ts'
 import { Build } from '../releases/build.ts'
-import { PREVIOUS_RELEASES, whyNoPreviousRelease } from '../support/previous-release.ts'
-import { skipTestsIf } from '../support/skip-tests-if.ts'
+import { PREVIOUS_RELEASES, whyNoPreviousRelease } from '../support/piko/previous-release.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
 /** A cluster under load is upgraded from an earlier release, node by node, and goes back. */
 

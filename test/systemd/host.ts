@@ -12,7 +12,7 @@ import {
 } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
-import { eventually } from '../support/eventually.ts'
+import { eventually } from '../support/runner/eventually.ts'
 
 const { PIKO_SYSTEMD_ROOT = '', PIKO_SYSTEMD_GROUPS = '' } = process.env
 

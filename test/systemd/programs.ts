@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process'
 import { mkdtempSync, readFileSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
-import { BUNDLE } from '../support/running-program.ts'
+import { BUNDLE } from '../support/piko/running-program.ts'
 
 /** Builds the program at a commit, and returns the path of its bundle. */
 export function bundleCommit(commit: string): string {

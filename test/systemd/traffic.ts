@@ -4,8 +4,8 @@ import { createServer, type IncomingMessage } from 'node:http'
 import { Agent, get } from 'node:https'
 import { text } from 'node:stream/consumers'
 import { WebSocket, WebSocketServer } from 'ws'
-import { cleanUp } from '../support/clean-up.ts'
-import { eventually } from '../support/eventually.ts'
+import { cleanUp } from '../support/runner/clean-up.ts'
+import { eventually } from '../support/runner/eventually.ts'
 import { NODE_ADDRESS } from './host.ts'
 
 const REQUEST_INTERVAL_MS = 50

@@ -2,7 +2,7 @@ import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import type { PooledSocket, PooledSocketHandler } from '../../net/pool/pooled-socket.ts'
-import { FakeStream } from '../../../test/support/fake-stream.ts'
+import { FakeStream } from '../../../test/support/fakes/fake-stream.ts'
 import {
   AbandonedConnectionReaper,
   type TrackedConnection,

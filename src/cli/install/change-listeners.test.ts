@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { settingsFile } from '../../../test/support/piko.ts'
+import { settingsFile } from '../../../test/support/piko/piko.ts'
 import { agentConfig, agentHttpConfig, fromHttpConfig } from '../../agent/settings.ts'
 import { loadConfig } from '../../config/read/load-config.ts'
 import { section } from '../../config/schema/section.ts'

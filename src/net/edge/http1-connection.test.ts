@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
-import { acceptFake, HEAD_MS, IDLE_MS } from '../../../test/support/fake-http1-port.ts'
-import { FakeSocket, settled } from '../../../test/support/fake-socket.ts'
+import { acceptFake, HEAD_MS, IDLE_MS } from '../../../test/support/fakes/fake-http1-port.ts'
+import { FakeSocket, settled } from '../../../test/support/fakes/fake-socket.ts'
 import type { Http1Request } from './http1-request.ts'
 import { violationResponse } from './violation-response.ts'
 

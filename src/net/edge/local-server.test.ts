@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { PassThrough } from 'node:stream'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { dial } from '../../../test/support/wire.ts'
+import { dial } from '../../../test/support/http/wire.ts'
 import { localReply } from '../http/local-reply.ts'
 import { LocalServer, type LocalHandler } from './local-server.ts'
 

@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { FakeSocket } from '../../../test/support/fake-socket.ts'
+import { FakeSocket } from '../../../test/support/fakes/fake-socket.ts'
 import { readWithQuota, LoopQuota } from './loop-quota.ts'
 
 /** Sockets that share one quota. Reading a chunk takes one millisecond per byte. */

@@ -4,10 +4,10 @@ import { createServer } from 'node:http2'
 import { type AddressInfo, connect } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { frames } from '../../../test/support/http2-frames.ts'
-import { Http2Peer } from '../../../test/support/http2-peer.ts'
+import { frames } from '../../../test/support/http2/http2-frames.ts'
+import { Http2Peer } from '../../../test/support/http2/http2-peer.ts'
 import { createHttp2Bridge } from './http2-bridge.ts'
-import { eventually } from '../../../test/support/eventually.ts'
+import { eventually } from '../../../test/support/runner/eventually.ts'
 
 const HEAD = frames.head(1, [[':status', '200']])
 

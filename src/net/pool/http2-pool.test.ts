@@ -2,10 +2,10 @@ import { once } from 'node:events'
 import { constants, createServer, type ServerHttp2Stream } from 'node:http2'
 import { type AddressInfo, createServer as createTcpServer, type Socket } from 'node:net'
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
-import { frames } from '../../../test/support/http2-frames.ts'
+import { frames } from '../../../test/support/http2/http2-frames.ts'
 import { PooledHttp2Connection } from './pooled-http2-connection.ts'
 import { Http2Pool, type Http2PoolOptions } from './http2-pool.ts'
-import { eventually } from '../../../test/support/eventually.ts'
+import { eventually } from '../../../test/support/runner/eventually.ts'
 
 const MAX_STREAMS = constants.NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS
 

@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { connect as connectTls, createServer as createTlsServer } from 'node:tls'
 import { expect, onTestFinished, test } from 'vitest'
-import { readCertificate, TestAuthority } from '../../../test/support/certificates.ts'
+import { readCertificate, TestAuthority } from '../../../test/support/tls/certificates.ts'
 import { abortSocket } from './abort-socket.ts'
 
 async function pair(): Promise<{ socket: Socket; peer: Socket }> {

@@ -4,8 +4,8 @@ import { connect } from 'node:net'
 import { createInterface } from 'node:readline'
 import { connect as connectTls } from 'node:tls'
 import { expect, onTestFinished, test } from 'vitest'
-import { TestAuthority } from '../../../test/support/certificates.ts'
-import { skipTestsIf } from '../../../test/support/skip-tests-if.ts'
+import { TestAuthority } from '../../../test/support/tls/certificates.ts'
+import { skipTestsIf } from '../../../test/support/runner/skip-tests-if.ts'
 import { detectResets } from './detect-resets.ts'
 
 const canRun = process.platform === 'linux' && spawnSync('python3', ['-V']).status === 0

@@ -2,8 +2,8 @@ import { once } from 'node:events'
 import { copyFileSync } from 'node:fs'
 import { createServer } from 'node:tls'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { readCertificate, TestAuthority } from '../../../test/support/certificates.ts'
-import { visitTls } from '../../../test/support/tls-visit.ts'
+import { readCertificate, TestAuthority } from '../../../test/support/tls/certificates.ts'
+import { visitTls } from '../../../test/support/tls/tls-visit.ts'
 import { ServerTls, TICKET_PERIOD_MS } from './server-tls.ts'
 
 const authority = new TestAuthority()

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { rootCertificates } from 'node:tls'
 import { beforeEach, expect, onTestFinished, test } from 'vitest'
-import { TestAuthority } from '../../../test/support/certificates.ts'
+import { TestAuthority } from '../../../test/support/tls/certificates.ts'
 import { loadDefaultCas, type TrustLocations } from './system-trust.ts'
 
 const first = new TestAuthority('First').pem.trim()

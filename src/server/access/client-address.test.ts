@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { LogWatch } from '../../../test/support/log-watch.ts'
+import { LogWatch } from '../../../test/support/piko/log-watch.ts'
 import { setPeer } from '../../net/socket/peer-address.ts'
 import { parseIp, formatIp } from '../../std/ip-address.ts'
 import { TrustedProxies } from './client-address.ts'

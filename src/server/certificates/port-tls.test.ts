@@ -2,7 +2,7 @@ import type { AddressInfo } from 'node:net'
 import { copyFileSync } from 'node:fs'
 import { connect, createServer, type ConnectionOptions, type TLSSocket } from 'node:tls'
 import { expect, onTestFinished, test } from 'vitest'
-import { readCertificate, TestAuthority } from '../../../test/support/certificates.ts'
+import { readCertificate, TestAuthority } from '../../../test/support/tls/certificates.ts'
 import { ServerTls, type ServerTlsFiles } from '../../net/tls/server-tls.ts'
 import { CertificateStore } from './port-tls.ts'
 

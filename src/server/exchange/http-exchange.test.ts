@@ -1,12 +1,12 @@
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
-import { acceptFake } from '../../../test/support/fake-http1-port.ts'
-import { FakeSocket, settled } from '../../../test/support/fake-socket.ts'
+import { acceptFake } from '../../../test/support/fakes/fake-http1-port.ts'
+import { FakeSocket, settled } from '../../../test/support/fakes/fake-socket.ts'
 import {
   FakePort,
   type FakeUpstream,
   fakeUpstream,
   routeTo,
-} from '../../../test/support/fake-upstream.ts'
+} from '../../../test/support/fakes/fake-upstream.ts'
 import { type EdgeRequest, readEdgeRequest } from '../edge/edge-request.ts'
 import type { Http1Request } from '../../net/edge/http1-request.ts'
 import { type SlowBodyLimit, SlowBodyMonitor } from '../edge/slow-body-monitor.ts'

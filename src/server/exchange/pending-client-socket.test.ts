@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { FakeSocket, settled } from '../../../test/support/fake-socket.ts'
+import { FakeSocket, settled } from '../../../test/support/fakes/fake-socket.ts'
 import { PendingClientSocket } from './pending-client-socket.ts'
 
 test('PendingClientSocket: closes the connection of a client that half-closed before its request was handled', async () => {

@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { acceptFake } from '../../../test/support/fake-http1-port.ts'
-import { FakeSocket, settled } from '../../../test/support/fake-socket.ts'
+import { acceptFake } from '../../../test/support/fakes/fake-http1-port.ts'
+import { FakeSocket, settled } from '../../../test/support/fakes/fake-socket.ts'
 import type { Http1Request } from '../../net/edge/http1-request.ts'
 import { UpgradeBody } from './upgrade-body.ts'
 

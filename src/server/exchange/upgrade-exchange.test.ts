@@ -1,11 +1,11 @@
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
-import { FakeSocket, settled } from '../../../test/support/fake-socket.ts'
+import { FakeSocket, settled } from '../../../test/support/fakes/fake-socket.ts'
 import {
   FakePort,
   type FakeUpstream,
   fakeUpstream,
   routeTo,
-} from '../../../test/support/fake-upstream.ts'
+} from '../../../test/support/fakes/fake-upstream.ts'
 import {
   AbandonedConnectionReaper,
   type TrackedConnection,

@@ -5,14 +5,14 @@ import { DEFAULT_ANNOUNCEMENT } from '../../protocol/agent-announcement.ts'
 import { NO_FEATURES } from '../../protocol/features.ts'
 import { PROXY_ADDRESS_KEY, endpointKey } from '../../cluster/node.ts'
 import { loadConfig } from '../../config/read/load-config.ts'
-import { RecordingLogger } from '../../../test/support/recording-logger.ts'
+import { RecordingLogger } from '../../../test/support/piko/recording-logger.ts'
 import { listen } from '../../net/socket/listen.ts'
 import { TcpTransport } from '../../mux/tcp-transport.ts'
 import { PrimaryComponents } from './primary-components.ts'
 import { StreamKind } from '../membership/gossip-port.ts'
 import { serverConfig } from '../settings.ts'
 import { asRouteKey } from '../../cluster/route-key.ts'
-import { eventually } from '../../../test/support/eventually.ts'
+import { eventually } from '../../../test/support/runner/eventually.ts'
 
 /** How the parts of a node are connected. Nothing listens, and no membership is started. */
 

@@ -2,7 +2,7 @@ import { cp, mkdir, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { eventually } from '../../../test/support/eventually.ts'
+import { eventually } from '../../../test/support/runner/eventually.ts'
 import {
   BLOCK,
   FakeCluster,
@@ -13,8 +13,8 @@ import {
   kindOf,
   passTime,
   ticks,
-} from '../../../test/support/record-cluster.ts'
-import { RecordingLogger } from '../../../test/support/recording-logger.ts'
+} from '../../../test/support/fakes/record-cluster.ts'
+import { RecordingLogger } from '../../../test/support/piko/recording-logger.ts'
 
 async function temporaryFolder(): Promise<string> {
   const folder = await mkdtemp(join(tmpdir(), 'piko-records-'))

@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { fakeStream } from '../../../test/support/fake-upstream.ts'
+import { fakeStream } from '../../../test/support/fakes/fake-upstream.ts'
 import { withLateTrailers } from '../../protocol/late-trailers.ts'
 import { spliceStreams } from '../../mux/stream-splice.ts'
 import { NOOP_STREAM_HANDLER } from '../upstreams/connection-pin.ts'

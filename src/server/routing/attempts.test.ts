@@ -5,7 +5,7 @@ import {
   fakeUpstream,
   HOLD_MS,
   routeTo,
-} from '../../../test/support/fake-upstream.ts'
+} from '../../../test/support/fakes/fake-upstream.ts'
 import { asRouteKey } from '../../cluster/route-key.ts'
 import type { LocalReply } from '../../net/http/local-reply.ts'
 import type { YamuxErrorCode } from '../../yamux/errors.ts'

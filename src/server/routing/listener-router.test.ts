@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { fakeUpstream, routeTo } from '../../../test/support/fake-upstream.ts'
+import { fakeUpstream, routeTo } from '../../../test/support/fakes/fake-upstream.ts'
 import { NO_AFFINITY, type AffinityMode } from '../../protocol/affinity-mode.ts'
 import { DEFAULT_ANNOUNCEMENT } from '../../protocol/agent-announcement.ts'
 import { ClusterTable } from '../../cluster/cluster-table.ts'

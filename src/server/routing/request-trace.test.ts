@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { fakeUpstream, routeTo } from '../../../test/support/fake-upstream.ts'
+import { fakeUpstream, routeTo } from '../../../test/support/fakes/fake-upstream.ts'
 import { formatServiceCall } from '../../tracing/returned-spans.ts'
 import type { Span } from '../../tracing/span.ts'
 import type { TraceParent } from '../../tracing/trace-context.ts'

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { fakeUpstream, routeTo } from '../../../test/support/fake-upstream.ts'
+import { fakeUpstream, routeTo } from '../../../test/support/fakes/fake-upstream.ts'
 import { DEFAULT_ANNOUNCEMENT } from '../../protocol/agent-announcement.ts'
 import { ClusterTable } from '../../cluster/cluster-table.ts'
 import { endpointKey, FEATURES_KEY } from '../../cluster/node.ts'

@@ -3,7 +3,7 @@ import { connect, createServer, type Socket } from 'node:net'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { ClusterTable } from '../../cluster/cluster-table.ts'
 import { FEATURES_KEY } from '../../cluster/node.ts'
-import { RecordingLogger } from '../../../test/support/recording-logger.ts'
+import { RecordingLogger } from '../../../test/support/piko/recording-logger.ts'
 import { Metrics } from '../../metrics/metrics.ts'
 import { MuxSharedState } from '../../mux/mux-connection.ts'
 import { TcpTransport } from '../../mux/tcp-transport.ts'
@@ -16,7 +16,7 @@ import { defineCall, createCallHandler, parseTextBody } from './call.ts'
 import { reachableIds, gather } from './gather.ts'
 import { NodeCalls } from './node-calls.ts'
 import { RelaySessions } from '../relay/relay-sessions.ts'
-import { eventually } from '../../../test/support/eventually.ts'
+import { eventually } from '../../../test/support/runner/eventually.ts'
 
 const BUDGET = { adjustBufferedBytes: () => true, grow: () => true }
 

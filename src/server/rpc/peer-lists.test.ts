@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { FakeCalls } from '../../../test/support/fake-calls.ts'
+import { FakeCalls } from '../../../test/support/fakes/fake-calls.ts'
 import { PeerLists } from './peer-lists.ts'
 
 /**

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { DEFAULT_ANNOUNCEMENT } from '../../protocol/agent-announcement.ts'
-import { RecordingLogger } from '../../../test/support/recording-logger.ts'
+import { RecordingLogger } from '../../../test/support/piko/recording-logger.ts'
 import { Metrics } from '../../metrics/metrics.ts'
 import {
   AgentAnnouncements,

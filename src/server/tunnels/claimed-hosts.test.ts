@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { HostClaims } from '../../cluster/host-claims.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
-import { RecordingLogger } from '../../../test/support/recording-logger.ts'
+import { RecordingLogger } from '../../../test/support/piko/recording-logger.ts'
 import { HostDirectory } from '../hosts/host-directory.ts'
 import { toRouteKey } from '../tenants/route-key.ts'
 import { ClaimedHosts } from './claimed-hosts.ts'

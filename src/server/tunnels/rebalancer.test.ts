@@ -3,7 +3,7 @@ import { ClusterTable } from '../../cluster/cluster-table.ts'
 import { endpointKey, DRAINING_KEY, WANTS_UPSTREAMS_KEY } from '../../cluster/node.ts'
 import type { RebalanceConfig } from '../../cluster/rebalance.ts'
 import { asRouteKey } from '../../cluster/route-key.ts'
-import { RecordingLogger } from '../../../test/support/recording-logger.ts'
+import { RecordingLogger } from '../../../test/support/piko/recording-logger.ts'
 import { Rebalancer } from './rebalancer.ts'
 import type { RebalanceRequest } from './tunnel-set.ts'
 

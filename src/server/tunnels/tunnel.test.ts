@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { FakeListener } from '../../../test/support/fake-listener.ts'
+import { FakeListener } from '../../../test/support/fakes/fake-listener.ts'
 import { DEFAULT_ANNOUNCEMENT, type AgentAnnouncement } from '../../protocol/agent-announcement.ts'
 import { asRouteKey } from '../../cluster/route-key.ts'
 import { Counter } from '../../metrics/counter.ts'

@@ -5,7 +5,7 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { RevokedTokens } from '../../auth/revoked-tokens.ts'
 import { PortGate } from '../../auth/port-gate.ts'
 import { asRouteKey } from '../../cluster/route-key.ts'
-import { LogWatch } from '../../../test/support/log-watch.ts'
+import { LogWatch } from '../../../test/support/piko/log-watch.ts'
 import { Metrics } from '../../metrics/metrics.ts'
 import { LoopQuota } from '../../net/loop/loop-quota.ts'
 import { MuxConnection, MuxSharedState } from '../../mux/mux-connection.ts'
@@ -30,7 +30,7 @@ import { Placement } from './placement.ts'
 import type { UpstreamLimits } from './settings.ts'
 import { PublicUrls } from './public-urls.ts'
 import { UpstreamPort } from './upstream-port.ts'
-import { eventually } from '../../../test/support/eventually.ts'
+import { eventually } from '../../../test/support/runner/eventually.ts'
 
 const LIMITS: UpstreamLimits = {
   maxConnections: 0,

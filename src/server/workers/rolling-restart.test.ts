@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { RecordingLogger } from '../../../test/support/recording-logger.ts'
+import { RecordingLogger } from '../../../test/support/piko/recording-logger.ts'
 import type { Worker } from './worker-group.ts'
 import { RollingRestart, type RestartablePool } from './rolling-restart.ts'
 

@@ -1,10 +1,10 @@
 import { once } from 'node:events'
 import { connect, createServer } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
-import { RecordingLogger } from '../../../test/support/recording-logger.ts'
+import { RecordingLogger } from '../../../test/support/piko/recording-logger.ts'
 import { EventBus } from '../events/event-bus.ts'
 import { WorkerPool, type WorkerPoolDeps } from './worker-pool.ts'
-import { eventually } from '../../../test/support/eventually.ts'
+import { eventually } from '../../../test/support/runner/eventually.ts'
 
 /** The pool with real processes, which run a few lines in place of a worker. */
 

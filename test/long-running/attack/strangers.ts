@@ -1,6 +1,6 @@
 import { connect } from 'node:net'
 import type { Socket } from 'node:net'
-import { readFrame } from '../../support/http2-frames.ts'
+import { readFrame } from '../../support/http2/http2-frames.ts'
 import type { Party } from './party.ts'
 
 /** A node's answer is looked for in so many bytes. */

@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { TestAuthority } from '../../support/certificates.ts'
+import { TestAuthority } from '../../support/tls/certificates.ts'
 import type { CampaignCommand, Flags } from '../command.ts'
 import { StockedNode } from './stocked-node.ts'
 

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { connect, createSecureContext, type SecureContext } from 'node:tls'
 import { CERTIFICATE_RECORD } from '../../../src/server/features/acme/records.ts'
-import { readCertificate, type TestAuthority } from '../../support/certificates.ts'
+import { readCertificate, type TestAuthority } from '../../support/tls/certificates.ts'
 import { PIKO } from '../soak/fleet.ts'
 
 const CLIENTS = 4

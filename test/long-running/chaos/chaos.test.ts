@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { SEED } from '../../support/seed.ts'
+import { SEED } from '../../support/runner/seed.ts'
 import { CLEAN_REQUESTS, runCampaign } from './campaign.ts'
 
 test('chaos: connections that fail at any byte cause no leaks and no wrong responses', async () => {

@@ -9,7 +9,7 @@ import { loadConfig } from '../../../src/config/read/load-config.ts'
 import type { Logger } from '../../../src/log/logger.ts'
 import { serverConfig } from '../../../src/server/settings.ts'
 import { Server } from '../../../src/server/server.ts'
-import { ENDPOINT } from '../../support/endpoint.ts'
+import { ENDPOINT } from '../../support/piko/endpoint.ts'
 
 /** How a client closes: after the expected responses, or with FIN or RST after its last byte. */
 export type Leave = 'served' | 'finish' | 'reset'

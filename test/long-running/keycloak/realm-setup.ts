@@ -6,8 +6,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { freePorts } from '../../../benchmarks/free-ports.ts'
-import { cleanUp } from '../../support/clean-up.ts'
-import { guideBlocks } from '../../support/guide-blocks.ts'
+import { cleanUp } from '../../support/runner/clean-up.ts'
+import { guideBlocks } from '../../support/pages/guide-blocks.ts'
 import { startGuideNode, startHeaderService, type Trial } from '../guide-trial.ts'
 
 export const GROUP_COUNT = 150

@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process'
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { TwoSwitchNetwork, whyNoSlowConnections } from '../../support/network-namespaces.ts'
+import { TwoSwitchNetwork, whyNoSlowConnections } from '../../support/network/network-namespaces.ts'
 import { type CampaignCommand, randomSeed } from '../command.ts'
 import { checkHistories, type Operation } from '../linearizability/porcupine.ts'
 

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { SignJWT } from 'jose'
 import { freePorts } from '../../../benchmarks/free-ports.ts'
 import { PikoProcess } from '../../../src/cli/test-cluster/piko-process.ts'
-import type { Host } from '../../support/network-namespaces.ts'
+import type { Host } from '../../support/network/network-namespaces.ts'
 import { Ticker } from '../soak/ticker.ts'
 
 const SECRET = 'a-secret-of-at-least-thirty-two-bytes'

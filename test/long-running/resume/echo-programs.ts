@@ -1,7 +1,7 @@
 import { connect, createServer } from 'node:net'
 import { createInterface } from 'node:readline'
 import { WebSocketServer } from 'ws'
-import { launchChromium } from '../../support/browser.ts'
+import { launchChromium } from '../../support/pages/browser.ts'
 
 // Echo services and their clients, as programs that can run in a network namespace.
 

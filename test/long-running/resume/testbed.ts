@@ -4,7 +4,7 @@ import { appendFileSync, chmodSync, mkdtempSync, rmSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import { TwoSwitchNetwork, type Host } from '../../support/network-namespaces.ts'
+import { TwoSwitchNetwork, type Host } from '../../support/network/network-namespaces.ts'
 import { PIKO } from '../soak/fleet.ts'
 import { Ticker } from '../soak/ticker.ts'
 

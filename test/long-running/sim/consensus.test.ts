@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { repetitions } from '../../support/repetitions.ts'
+import { repetitions } from '../../support/runner/repetitions.ts'
 import { checkSeeds, runSeed } from './consensus/consensus-run.ts'
 
 const BATCH_SIZE = 30

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import { expect } from 'vitest'
-import { bodyOf } from '../http-client.ts'
-import { lineValue } from '../wire.ts'
+import { bodyOf } from '../http/http-client.ts'
+import { lineValue } from '../http/wire.ts'
 import {
   chunk,
   CHUNKED,

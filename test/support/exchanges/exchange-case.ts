@@ -1,7 +1,7 @@
 import { constants } from 'node:http2'
 import { expect, onTestFinished } from 'vitest'
-import { HttpService, type ServiceListener } from '../http-service.ts'
-import type { Wire } from '../wire.ts'
+import { HttpService, type ServiceListener } from '../http/http-service.ts'
+import type { Wire } from '../http/wire.ts'
 import type { ClientExchange } from './client-exchange.ts'
 import type { Scene } from './scene.ts'
 

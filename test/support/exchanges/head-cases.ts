@@ -1,6 +1,6 @@
 import { METHODS } from 'node:http'
 import { expect } from 'vitest'
-import { lineNames, lineValue } from '../wire.ts'
+import { lineNames, lineValue } from '../http/wire.ts'
 import { EMPTY, OK, ok, responds, type ExchangeCase, type ExchangeCases } from './exchange-case.ts'
 
 const HEAD_BYTES_MAX = 65_536

@@ -1,5 +1,5 @@
 import { expect } from 'vitest'
-import type { Wire } from '../wire.ts'
+import type { Wire } from '../http/wire.ts'
 import {
   chunk,
   LEAVES,

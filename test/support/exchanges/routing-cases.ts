@@ -1,6 +1,6 @@
 import { expect } from 'vitest'
-import { adminPage } from '../cluster.ts'
-import { ENDPOINT } from '../endpoint.ts'
+import { adminPage } from '../piko/cluster.ts'
+import { ENDPOINT } from '../piko/endpoint.ts'
 import { errorResponse, ok, responds, startService, type ExchangeCases } from './exchange-case.ts'
 
 export const UNUSUAL_ENDPOINTS = ['__proto__', 'a/b c?d', 'münchen']

@@ -2,13 +2,13 @@ import { randomUUID } from 'node:crypto'
 import { expect, type TestContext } from 'vitest'
 import { listen } from '../../../src/sdk/index.ts'
 import type { LogFields } from '../../../src/log/logger.ts'
-import { cleanUp } from '../clean-up.ts'
-import { knowsEndpoint, metricOf, startCluster, type ClusterMember } from '../cluster.ts'
-import { ENDPOINT, startAgent, type RunningAgent } from '../piko.ts'
-import { RawService } from '../raw-service.ts'
+import { cleanUp } from '../runner/clean-up.ts'
+import { knowsEndpoint, metricOf, startCluster, type ClusterMember } from '../piko/cluster.ts'
+import { ENDPOINT, startAgent, type RunningAgent } from '../piko/piko.ts'
+import { RawService } from '../http/raw-service.ts'
 import { connectClient } from './exchange-client.ts'
 import type { ExchangeClient, Protocol, SentFields } from './exchange-client.ts'
-import { eventually } from '../eventually.ts'
+import { eventually } from '../runner/eventually.ts'
 
 /**
  * The way of a request to the service:

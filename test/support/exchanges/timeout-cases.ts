@@ -1,5 +1,5 @@
 import { expect, onTestFinished } from 'vitest'
-import { RawService } from '../raw-service.ts'
+import { RawService } from '../http/raw-service.ts'
 import { errorResponse, startService, type ExchangeCases } from './exchange-case.ts'
 import { WEBSOCKET } from './exchange-client.ts'
 import { echoes, withEcho } from './websocket-cases.ts'

@@ -1,7 +1,7 @@
 import { expect } from 'vitest'
 import { WebSocketServer } from 'ws'
-import type { HttpService } from '../http-service.ts'
-import { lineValue } from '../wire.ts'
+import type { HttpService } from '../http/http-service.ts'
+import { lineValue } from '../http/wire.ts'
 import type { ClientExchange } from './client-exchange.ts'
 import {
   breaksOff,

@@ -5,11 +5,11 @@ import { createServer } from 'node:https'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { loadConfig } from '../../../src/config/read/load-config.ts'
 import { serverConfig } from '../../../src/server/settings.ts'
-import { readCertificate, TestAuthority } from '../../support/certificates.ts'
-import { send } from '../../support/http-client.ts'
-import { askHttp2, connectHttp2 } from '../../support/http2-client.ts'
-import { HttpService } from '../../support/http-service.ts'
-import { ENDPOINT, settingsFile, startAgentOf, startServer } from '../../support/piko.ts'
+import { readCertificate, TestAuthority } from '../../support/tls/certificates.ts'
+import { send } from '../../support/http/http-client.ts'
+import { askHttp2, connectHttp2 } from '../../support/http2/http2-client.ts'
+import { HttpService } from '../../support/http/http-service.ts'
+import { ENDPOINT, settingsFile, startAgentOf, startServer } from '../../support/piko/piko.ts'
 
 /** A node whose rule asks `decide`. `asked` and `served` collect what the two servers got. */
 async function withForward(decide: RequestListener, rule: object = {}, settings: object = {}) {

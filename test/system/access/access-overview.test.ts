@@ -2,14 +2,19 @@ import { once } from 'node:events'
 import { createServer } from 'node:https'
 import { expect, onTestFinished, test } from 'vitest'
 import { freePorts } from '../../../benchmarks/free-ports.ts'
-import { ApiClient } from '../../support/api-client.ts'
-import { readCertificate, TestAuthority } from '../../support/certificates.ts'
-import { startCrowdedNode } from '../../support/crowded-node.ts'
-import { send } from '../../support/http-client.ts'
-import { HttpService } from '../../support/http-service.ts'
-import { startAgentOf, startNetworkAgent, startServer, startTcpAgent } from '../../support/piko.ts'
-import { signToken } from '../../support/token-keys.ts'
-import { atNode, runPiko } from '../../support/run-piko.ts'
+import { ApiClient } from '../../support/admin/api-client.ts'
+import { readCertificate, TestAuthority } from '../../support/tls/certificates.ts'
+import { startCrowdedNode } from '../../support/piko/crowded-node.ts'
+import { send } from '../../support/http/http-client.ts'
+import { HttpService } from '../../support/http/http-service.ts'
+import {
+  startAgentOf,
+  startNetworkAgent,
+  startServer,
+  startTcpAgent,
+} from '../../support/piko/piko.ts'
+import { signToken } from '../../support/auth/token-keys.ts'
+import { atNode, runPiko } from '../../support/piko/run-piko.ts'
 
 const KEY = 'a-secret-of-at-least-thirty-two-bytes'
 const auth = { hmac_secret_key: KEY }

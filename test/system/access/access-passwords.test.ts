@@ -2,11 +2,11 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { startNodeProcess } from '../../support/cluster.ts'
-import { basic, HTPASSWD } from '../../support/htpasswd.ts'
-import { send } from '../../support/http-client.ts'
-import { HttpService } from '../../support/http-service.ts'
-import { startAgent, startAgentOf, startServer } from '../../support/piko.ts'
+import { startNodeProcess } from '../../support/piko/cluster.ts'
+import { basic, HTPASSWD } from '../../support/auth/htpasswd.ts'
+import { send } from '../../support/http/http-client.ts'
+import { HttpService } from '../../support/http/http-service.ts'
+import { startAgent, startAgentOf, startServer } from '../../support/piko/piko.ts'
 
 test('basic auth accepts the users in an htpasswd file, and picks up changes to the file', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'piko-users-'))

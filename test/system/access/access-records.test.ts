@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest'
-import { ApiClient } from '../../support/api-client.ts'
-import { type ClusterMember, startCluster } from '../../support/cluster.ts'
-import { send } from '../../support/http-client.ts'
-import { ENDPOINT, startServer } from '../../support/piko.ts'
-import { atNode, runPiko } from '../../support/run-piko.ts'
-import { ask, startServing } from '../../support/sdk.ts'
-import { stateFolder } from '../../support/state-folder.ts'
+import { ApiClient } from '../../support/admin/api-client.ts'
+import { type ClusterMember, startCluster } from '../../support/piko/cluster.ts'
+import { send } from '../../support/http/http-client.ts'
+import { ENDPOINT, startServer } from '../../support/piko/piko.ts'
+import { atNode, runPiko } from '../../support/piko/run-piko.ts'
+import { ask, startServing } from '../../support/piko/sdk.ts'
+import { stateFolder } from '../../support/piko/state-directory.ts'
 
 const SECRET = ['--cluster.secret', 'a-secret-of-at-least-thirty-two-bytes']
 

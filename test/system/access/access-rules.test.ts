@@ -3,12 +3,12 @@ import { writeFileSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
 import { WebSocket, WebSocketServer } from 'ws'
 import type { HostPort } from '../../../src/std/host-port.ts'
-import { ApiClient } from '../../support/api-client.ts'
-import { metricOf, startNodeProcess } from '../../support/cluster.ts'
-import { send } from '../../support/http-client.ts'
-import { HttpService } from '../../support/http-service.ts'
-import { dialPort, settingsFile, startAgentOf, startServer } from '../../support/piko.ts'
-import { makeSigningKey, secondsFromNow, signToken } from '../../support/token-keys.ts'
+import { ApiClient } from '../../support/admin/api-client.ts'
+import { metricOf, startNodeProcess } from '../../support/piko/cluster.ts'
+import { send } from '../../support/http/http-client.ts'
+import { HttpService } from '../../support/http/http-service.ts'
+import { dialPort, settingsFile, startAgentOf, startServer } from '../../support/piko/piko.ts'
+import { makeSigningKey, secondsFromNow, signToken } from '../../support/auth/token-keys.ts'
 
 /** What rules do to requests beyond yes and no, and the ways in which a client might get round. */
 

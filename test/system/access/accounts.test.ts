@@ -7,19 +7,19 @@ import {
   fetchLoginInfo,
 } from '../../../src/sdk/connect/node-queries.ts'
 import { serve } from '../../../src/sdk/index.ts'
-import { knowsEndpoint } from '../../support/cluster.ts'
+import { knowsEndpoint } from '../../support/piko/cluster.ts'
 import {
   enrollAt,
   makeJoinKey,
   startEnrollingNode,
   UPSTREAM_SECRET,
-} from '../../support/enrollment.ts'
-import { knock } from '../../support/knock.ts'
-import { reload } from '../../support/piko.ts'
-import { atNode, runPiko } from '../../support/run-piko.ts'
-import { startNode } from '../../support/sdk.ts'
-import { stateFolder } from '../../support/state-folder.ts'
-import { makeSigningKey, publicJwk } from '../../support/token-keys.ts'
+} from '../../support/piko/enrollment.ts'
+import { knock } from '../../support/auth/try-access.ts'
+import { reload } from '../../support/piko/piko.ts'
+import { atNode, runPiko } from '../../support/piko/run-piko.ts'
+import { startNode } from '../../support/piko/sdk.ts'
+import { stateFolder } from '../../support/piko/state-directory.ts'
+import { makeSigningKey, publicJwk } from '../../support/auth/token-keys.ts'
 
 const AUTH = [`--proxy.auth.hmac-secret-key=${UPSTREAM_SECRET}`]
 const SHARING = [...AUTH, '--sharing.enabled=true']

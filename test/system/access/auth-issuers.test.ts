@@ -4,15 +4,20 @@ import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { ApiClient } from '../../support/api-client.ts'
-import { readCertificate, TestAuthority } from '../../support/certificates.ts'
-import { send } from '../../support/http-client.ts'
-import { HttpService } from '../../support/http-service.ts'
-import { KeyServer } from '../../support/key-server.ts'
-import { knock } from '../../support/knock.ts'
-import { ENDPOINT, type RunningServer, startAgent, startServer } from '../../support/piko.ts'
-import { startListener, startNode } from '../../support/sdk.ts'
-import { makeSigningKey, publicJwk, secondsFromNow, signToken } from '../../support/token-keys.ts'
+import { ApiClient } from '../../support/admin/api-client.ts'
+import { readCertificate, TestAuthority } from '../../support/tls/certificates.ts'
+import { send } from '../../support/http/http-client.ts'
+import { HttpService } from '../../support/http/http-service.ts'
+import { KeyServer } from '../../support/auth/key-server.ts'
+import { knock } from '../../support/auth/try-access.ts'
+import { ENDPOINT, type RunningServer, startAgent, startServer } from '../../support/piko/piko.ts'
+import { startListener, startNode } from '../../support/piko/sdk.ts'
+import {
+  makeSigningKey,
+  publicJwk,
+  secondsFromNow,
+  signToken,
+} from '../../support/auth/token-keys.ts'
 
 /** Tokens of Kubernetes and CI services, whose permissions come from mappings. */
 

@@ -1,11 +1,11 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { knowsEndpoint, metricOf, startCluster } from '../../support/cluster.ts'
-import type { ClusterMember } from '../../support/cluster.ts'
-import { HttpService } from '../../support/http-service.ts'
-import { KeyServer } from '../../support/key-server.ts'
-import { knock } from '../../support/knock.ts'
-import { ENDPOINT, startAgent } from '../../support/piko.ts'
-import { makeSigningKey, secondsFromNow, signToken } from '../../support/token-keys.ts'
+import { knowsEndpoint, metricOf, startCluster } from '../../support/piko/cluster.ts'
+import type { ClusterMember } from '../../support/piko/cluster.ts'
+import { HttpService } from '../../support/http/http-service.ts'
+import { KeyServer } from '../../support/auth/key-server.ts'
+import { knock } from '../../support/auth/try-access.ts'
+import { ENDPOINT, startAgent } from '../../support/piko/piko.ts'
+import { makeSigningKey, secondsFromNow, signToken } from '../../support/auth/token-keys.ts'
 
 /** Nodes whose keys come from a server that rotates them, fails and lies. */
 

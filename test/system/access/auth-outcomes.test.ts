@@ -5,15 +5,20 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type { JWTPayload } from 'jose'
 import { expect, onTestFinished, test } from 'vitest'
-import { adminPage, knowsEndpoint, startCluster } from '../../support/cluster.ts'
-import type { ClusterMember } from '../../support/cluster.ts'
-import { HttpService } from '../../support/http-service.ts'
-import { KeyServer } from '../../support/key-server.ts'
-import { knock } from '../../support/knock.ts'
-import type { Knock } from '../../support/knock.ts'
-import { ENDPOINT, startAgent } from '../../support/piko.ts'
-import { makeSigningKey, publicJwk, secondsFromNow, signToken } from '../../support/token-keys.ts'
-import type { SigningKey } from '../../support/token-keys.ts'
+import { adminPage, knowsEndpoint, startCluster } from '../../support/piko/cluster.ts'
+import type { ClusterMember } from '../../support/piko/cluster.ts'
+import { HttpService } from '../../support/http/http-service.ts'
+import { KeyServer } from '../../support/auth/key-server.ts'
+import { knock } from '../../support/auth/try-access.ts'
+import type { Knock } from '../../support/auth/try-access.ts'
+import { ENDPOINT, startAgent } from '../../support/piko/piko.ts'
+import {
+  makeSigningKey,
+  publicJwk,
+  secondsFromNow,
+  signToken,
+} from '../../support/auth/token-keys.ts'
+import type { SigningKey } from '../../support/auth/token-keys.ts'
 
 /** Who is let in, at each port of a node and through another one, with real keys. */
 

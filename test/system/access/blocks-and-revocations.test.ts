@@ -1,10 +1,10 @@
 import { once } from 'node:events'
 import { expect, test } from 'vitest'
-import { ApiClient } from '../../support/api-client.ts'
-import { type ClusterMember, metricOf, startCluster } from '../../support/cluster.ts'
-import { ENDPOINT } from '../../support/piko.ts'
-import { ask, startListener, startServing } from '../../support/sdk.ts'
-import { makeSigningKey, signToken } from '../../support/token-keys.ts'
+import { ApiClient } from '../../support/admin/api-client.ts'
+import { type ClusterMember, metricOf, startCluster } from '../../support/piko/cluster.ts'
+import { ENDPOINT } from '../../support/piko/piko.ts'
+import { ask, startListener, startServing } from '../../support/piko/sdk.ts'
+import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
 
 /** What an operator does on one node is in force on all of them. */
 

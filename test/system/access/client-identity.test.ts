@@ -6,10 +6,10 @@ import { freePorts } from '../../../benchmarks/free-ports.ts'
 import { dial } from '../../../src/sdk/dial.ts'
 import { listen } from '../../../src/sdk/listen.ts'
 import { IDENTITY_HEADERS } from '../../../src/server/edge/identity-headers.ts'
-import { ApiClient } from '../../support/api-client.ts'
-import { knowsEndpoint, startCluster } from '../../support/cluster.ts'
-import { HttpService } from '../../support/http-service.ts'
-import { startNginx, whyNot } from '../../support/other-proxies.ts'
+import { ApiClient } from '../../support/admin/api-client.ts'
+import { knowsEndpoint, startCluster } from '../../support/piko/cluster.ts'
+import { HttpService } from '../../support/http/http-service.ts'
+import { startNginx, whyNot } from '../../support/servers/other-proxies.ts'
 import {
   dialPort,
   ENDPOINT,
@@ -18,8 +18,8 @@ import {
   startNetworkAgent,
   startServer,
   startTcpAgent,
-} from '../../support/piko.ts'
-import { startListener } from '../../support/sdk.ts'
+} from '../../support/piko/piko.ts'
+import { startListener } from '../../support/piko/sdk.ts'
 import type { HostPort } from '../../../src/std/host-port.ts'
 
 /** docs/reference/forwarded-headers.md, held against every way that a request can take. */

@@ -5,7 +5,7 @@ import { NodeExposure } from '../../../src/server/access/node-exposure.ts'
 import { buildFallbackRule } from '../../../src/server/access/rules/rule-strictness.ts'
 import { describeRawConnection } from '../../../src/server/edge/edge-request.ts'
 import { describeAnonymousAccess } from '../../../src/server/features/sharing/anonymous-access.ts'
-import { beginServer } from '../../support/piko.ts'
+import { beginServer } from '../../support/piko/piko.ts'
 
 const ID = 'shop'
 const PATHS = ['', '/a', '/a/b', '/c']

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { ApiClient } from '../../support/api-client.ts'
-import { metricOf } from '../../support/cluster.ts'
-import { ENTRA, type Habits, ImitatedProvider } from '../../support/imitated-provider.ts'
-import { LoginScene, Visitor } from '../../support/login-scene.ts'
+import { ApiClient } from '../../support/admin/api-client.ts'
+import { metricOf } from '../../support/piko/cluster.ts'
+import { ENTRA, type Habits, ImitatedProvider } from '../../support/auth/imitated-provider.ts'
+import { LoginScene, Visitor } from '../../support/auth/login-scene.ts'
 
 /** How Piko finds a provider, and what it makes of one that is unusual or wrong. */
 

@@ -1,16 +1,16 @@
 import { randomUUID } from 'node:crypto'
 import { expect, test } from 'vitest'
 import { parse } from 'yaml'
-import { ApiClient } from '../../support/api-client.ts'
-import { guideBlocks } from '../../support/guide-blocks.ts'
+import { ApiClient } from '../../support/admin/api-client.ts'
+import { guideBlocks } from '../../support/pages/guide-blocks.ts'
 import {
   AD_FS,
   ENTRA,
   type Habits,
   ImitatedProvider,
   TENANT_ID,
-} from '../../support/imitated-provider.ts'
-import { CLIENT_SECRET, LoginScene, Visitor } from '../../support/login-scene.ts'
+} from '../../support/auth/imitated-provider.ts'
+import { CLIENT_SECRET, LoginScene, Visitor } from '../../support/auth/login-scene.ts'
 
 /** The manual's settings for Entra and AD FS, at a provider that imitates them. */
 

@@ -13,16 +13,21 @@ import { McpServer } from '@modelcontextprotocol/sdk/server/mcp.js'
 import { SSEServerTransport } from '@modelcontextprotocol/sdk/server/sse.js'
 import { decodeJwt, SignJWT } from 'jose'
 import { expect, onTestFinished, test } from 'vitest'
-import { ApiClient } from '../../support/api-client.ts'
-import { readCertificate, TestAuthority } from '../../support/certificates.ts'
-import { startCluster } from '../../support/cluster.ts'
-import { openRequest, responseTo, send } from '../../support/http-client.ts'
-import { HttpService } from '../../support/http-service.ts'
-import { OpenIdProvider } from '../../support/openid-provider.ts'
-import { pageProgram } from '../../support/page-program.ts'
-import { type RunningServer, startAgent, startServer } from '../../support/piko.ts'
-import { RunningProgram } from '../../support/running-program.ts'
-import { makeSigningKey, publicJwk, secondsFromNow, signToken } from '../../support/token-keys.ts'
+import { ApiClient } from '../../support/admin/api-client.ts'
+import { readCertificate, TestAuthority } from '../../support/tls/certificates.ts'
+import { startCluster } from '../../support/piko/cluster.ts'
+import { openRequest, responseTo, send } from '../../support/http/http-client.ts'
+import { HttpService } from '../../support/http/http-service.ts'
+import { OpenIdProvider } from '../../support/auth/openid-provider.ts'
+import { pageProgram } from '../../support/pages/page-program.ts'
+import { type RunningServer, startAgent, startServer } from '../../support/piko/piko.ts'
+import { RunningProgram } from '../../support/piko/running-program.ts'
+import {
+  makeSigningKey,
+  publicJwk,
+  secondsFromNow,
+  signToken,
+} from '../../support/auth/token-keys.ts'
 
 /** Endpoints with `allow: [oauth]`, a real provider, and the official MCP client. */
 

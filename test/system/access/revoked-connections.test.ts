@@ -3,14 +3,20 @@ import { createServer } from 'node:http'
 import { expect, onTestFinished, test } from 'vitest'
 import { WebSocket, WebSocketServer } from 'ws'
 import { formatHostPort, type HostPort } from '../../../src/std/host-port.ts'
-import { ApiClient } from '../../support/api-client.ts'
-import { startMember, startNodeProcess } from '../../support/cluster.ts'
-import { eventually } from '../../support/eventually.ts'
-import { connectHttp2, headOf, openStream } from '../../support/http2-client.ts'
-import { dialPort, ENDPOINT, startAgent, startServer, startTcpAgent } from '../../support/piko.ts'
-import { startForward } from '../../support/tcp.ts'
-import { makeSigningKey, signToken } from '../../support/token-keys.ts'
-import { atNode, runPiko } from '../../support/run-piko.ts'
+import { ApiClient } from '../../support/admin/api-client.ts'
+import { startMember, startNodeProcess } from '../../support/piko/cluster.ts'
+import { eventually } from '../../support/runner/eventually.ts'
+import { connectHttp2, headOf, openStream } from '../../support/http2/http2-client.ts'
+import {
+  dialPort,
+  ENDPOINT,
+  startAgent,
+  startServer,
+  startTcpAgent,
+} from '../../support/piko/piko.ts'
+import { startForward } from '../../support/piko/tcp.ts'
+import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
+import { atNode, runPiko } from '../../support/piko/run-piko.ts'
 
 const key = makeSigningKey('ES256')
 const KEYED = ['--proxy.auth.ecdsa-public-key', key.verifier]

@@ -1,11 +1,11 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { ApiClient } from '../../support/api-client.ts'
-import { HTPASSWD } from '../../support/htpasswd.ts'
-import { startServer } from '../../support/piko.ts'
-import { atNode, runPiko } from '../../support/run-piko.ts'
-import { stateFolder } from '../../support/state-folder.ts'
+import { ApiClient } from '../../support/admin/api-client.ts'
+import { HTPASSWD } from '../../support/auth/htpasswd.ts'
+import { startServer } from '../../support/piko/piko.ts'
+import { atNode, runPiko } from '../../support/piko/run-piko.ts'
+import { stateFolder } from '../../support/piko/state-directory.ts'
 
 async function start(proxy) {
   const node = await startServer([], JSON.stringify({ proxy }))

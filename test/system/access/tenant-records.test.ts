@@ -1,11 +1,11 @@
 import { once } from 'node:events'
 import { expect, test } from 'vitest'
 import { formatHostPort } from '../../../src/std/host-port.ts'
-import { ApiClient } from '../../support/api-client.ts'
-import { type ClusterMember, startCluster, startMember } from '../../support/cluster.ts'
-import { startServer } from '../../support/piko.ts'
-import { ask, startServing } from '../../support/sdk.ts'
-import { makeSigningKey, signToken } from '../../support/token-keys.ts'
+import { ApiClient } from '../../support/admin/api-client.ts'
+import { type ClusterMember, startCluster, startMember } from '../../support/piko/cluster.ts'
+import { startServer } from '../../support/piko/piko.ts'
+import { ask, startServing } from '../../support/piko/sdk.ts'
+import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
 
 /** Tenants that operators make at run time, beside those of the configuration. */
 

@@ -1,10 +1,10 @@
 import { once } from 'node:events'
 import { expect, onTestFinished, test } from 'vitest'
 import { dial, type Listener } from '../../../src/sdk/index.ts'
-import { ApiClient } from '../../support/api-client.ts'
-import { ENDPOINT } from '../../support/piko.ts'
-import { startListener, startNode } from '../../support/sdk.ts'
-import { makeSigningKey, signToken } from '../../support/token-keys.ts'
+import { ApiClient } from '../../support/admin/api-client.ts'
+import { ENDPOINT } from '../../support/piko/piko.ts'
+import { startListener, startNode } from '../../support/piko/sdk.ts'
+import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
 
 /** A listener of this project sends its next token on the tunnel that it has. */
 

@@ -1,13 +1,13 @@
 import { expect, test } from 'vitest'
 import { listen } from '../../../src/sdk/index.ts'
 import { formatHostPort } from '../../../src/std/host-port.ts'
-import { ApiClient } from '../../support/api-client.ts'
-import { cleanUp } from '../../support/clean-up.ts'
-import { startMember } from '../../support/cluster.ts'
-import { knock } from '../../support/knock.ts'
-import { ENDPOINT, startServer, type RunningServer } from '../../support/piko.ts'
-import { ask, startNode, startServing } from '../../support/sdk.ts'
-import { makeSigningKey, signToken } from '../../support/token-keys.ts'
+import { ApiClient } from '../../support/admin/api-client.ts'
+import { cleanUp } from '../../support/runner/clean-up.ts'
+import { startMember } from '../../support/piko/cluster.ts'
+import { knock } from '../../support/auth/try-access.ts'
+import { ENDPOINT, startServer, type RunningServer } from '../../support/piko/piko.ts'
+import { ask, startNode, startServing } from '../../support/piko/sdk.ts'
+import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
 
 /** Nodes that know no tenant: they never had one, forgot them, or have not heard of them yet. */
 

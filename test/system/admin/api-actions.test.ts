@@ -1,19 +1,19 @@
 import { connect } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
 import { formatHostPort } from '../../../src/std/host-port.ts'
-import { ApiClient } from '../../support/api-client.ts'
+import { ApiClient } from '../../support/admin/api-client.ts'
 import {
   metricOf,
   startBalancer,
   startCluster,
   startNodeProcess,
   type ClusterMember,
-} from '../../support/cluster.ts'
-import { send } from '../../support/http-client.ts'
-import { HttpService } from '../../support/http-service.ts'
-import { startAgent } from '../../support/piko.ts'
-import { skipWithout } from '../../support/skip-without.ts'
-import { makeSigningKey, signToken } from '../../support/token-keys.ts'
+} from '../../support/piko/cluster.ts'
+import { send } from '../../support/http/http-client.ts'
+import { HttpService } from '../../support/http/http-service.ts'
+import { startAgent } from '../../support/piko/piko.ts'
+import { skipWithout } from '../../support/runner/skip-without.ts'
+import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
 
 /** What operators do by the API, from another node and under load. */
 

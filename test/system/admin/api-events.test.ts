@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest'
 import type { EventDocument } from '../../../src/server/events/event.ts'
-import { ApiClient } from '../../support/api-client.ts'
-import { startCluster, startMember, type ClusterMember } from '../../support/cluster.ts'
+import { ApiClient } from '../../support/admin/api-client.ts'
+import { startCluster, startMember, type ClusterMember } from '../../support/piko/cluster.ts'
 import { formatHostPort } from '../../../src/std/host-port.ts'
-import { startAgent, startServer } from '../../support/piko.ts'
-import { eventually } from '../../support/eventually.ts'
+import { startAgent, startServer } from '../../support/piko/piko.ts'
+import { eventually } from '../../support/runner/eventually.ts'
 
 /** Readers of events get those of the whole cluster from any node. */
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { ApiClient } from '../../support/api-client.ts'
-import { startServer } from '../../support/piko.ts'
-import { runPiko } from '../../support/run-piko.ts'
+import { ApiClient } from '../../support/admin/api-client.ts'
+import { startServer } from '../../support/piko/piko.ts'
+import { runPiko } from '../../support/piko/run-piko.ts'
 
 const SECRET = 'a-secret-of-at-least-thirty-two-bytes'
 

@@ -1,15 +1,20 @@
 import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { expect, test } from 'vitest'
-import { ApiClient } from '../../support/api-client.ts'
-import { openBackup, sealBackup } from '../../support/backup-file.ts'
-import { type ClusterMember, startCluster } from '../../support/cluster.ts'
-import { enrollAt, makeJoinKey, outcomeOf, startEnrollingNode } from '../../support/enrollment.ts'
-import { type RunningServer, startServer } from '../../support/piko.ts'
-import { listenOn } from '../../support/sdk.ts'
-import { stateFolder } from '../../support/state-folder.ts'
-import { makeSigningKey, signToken } from '../../support/token-keys.ts'
-import { atNode, runPiko } from '../../support/run-piko.ts'
+import { ApiClient } from '../../support/admin/api-client.ts'
+import { openBackup, sealBackup } from '../../support/admin/backup-file.ts'
+import { type ClusterMember, startCluster } from '../../support/piko/cluster.ts'
+import {
+  enrollAt,
+  makeJoinKey,
+  outcomeOf,
+  startEnrollingNode,
+} from '../../support/piko/enrollment.ts'
+import { type RunningServer, startServer } from '../../support/piko/piko.ts'
+import { listenOn } from '../../support/piko/sdk.ts'
+import { stateFolder } from '../../support/piko/state-directory.ts'
+import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
+import { atNode, runPiko } from '../../support/piko/run-piko.ts'
 
 /** `piko admin export` and `import`, against real nodes. */
 

@@ -4,17 +4,17 @@ import { gzipSync } from 'node:zlib'
 import { expect, onTestFinished, test } from 'vitest'
 import { WebSocket, WebSocketServer } from 'ws'
 import { formatHostPort } from '../../../src/std/host-port.ts'
-import { ApiClient } from '../../support/api-client.ts'
+import { ApiClient } from '../../support/admin/api-client.ts'
 import {
   type ClusterMember,
   startCluster,
   startMember,
   knowsEndpoint,
-} from '../../support/cluster.ts'
-import { bodyOf, send } from '../../support/http-client.ts'
-import { askHttp2, connectHttp2 } from '../../support/http2-client.ts'
-import { HttpService } from '../../support/http-service.ts'
-import { ENDPOINT, startAgent, startServer } from '../../support/piko.ts'
+} from '../../support/piko/cluster.ts'
+import { bodyOf, send } from '../../support/http/http-client.ts'
+import { askHttp2, connectHttp2 } from '../../support/http2/http2-client.ts'
+import { HttpService } from '../../support/http/http-service.ts'
+import { ENDPOINT, startAgent, startServer } from '../../support/piko/piko.ts'
 
 /** Captures: every request of one endpoint for a while, from all nodes. */
 

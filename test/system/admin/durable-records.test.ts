@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { formatHostPort } from '../../../src/std/host-port.ts'
-import { ApiClient } from '../../support/api-client.ts'
-import { type ClusterMember, startMember } from '../../support/cluster.ts'
+import { ApiClient } from '../../support/admin/api-client.ts'
+import { type ClusterMember, startMember } from '../../support/piko/cluster.ts'
 
 /** What operators change at run time outlives every node that holds it. */
 

@@ -1,9 +1,9 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { ApiClient } from '../../support/api-client.ts'
-import { startCluster } from '../../support/cluster.ts'
-import { send } from '../../support/http-client.ts'
-import { HttpService } from '../../support/http-service.ts'
-import { dialPort, ENDPOINT, startAgent, startTcpAgent } from '../../support/piko.ts'
+import { ApiClient } from '../../support/admin/api-client.ts'
+import { startCluster } from '../../support/piko/cluster.ts'
+import { send } from '../../support/http/http-client.ts'
+import { HttpService } from '../../support/http/http-service.ts'
+import { dialPort, ENDPOINT, startAgent, startTcpAgent } from '../../support/piko/piko.ts'
 
 test('health follows relayed requests and TCP connections without endpoint metrics', async () => {
   const [owner, edge] = await startCluster(2, {

@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest'
-import { startNodeProcess } from '../../support/cluster.ts'
-import { send } from '../../support/http-client.ts'
-import { HttpService } from '../../support/http-service.ts'
-import { ENDPOINT, startAgent } from '../../support/piko.ts'
-import { atNode, runPiko } from '../../support/run-piko.ts'
-import { makeSigningKey, secondsFromNow, signToken } from '../../support/token-keys.ts'
+import { startNodeProcess } from '../../support/piko/cluster.ts'
+import { send } from '../../support/http/http-client.ts'
+import { HttpService } from '../../support/http/http-service.ts'
+import { ENDPOINT, startAgent } from '../../support/piko/piko.ts'
+import { atNode, runPiko } from '../../support/piko/run-piko.ts'
+import { makeSigningKey, secondsFromNow, signToken } from '../../support/auth/token-keys.ts'
 
 const KEY = makeSigningKey('HS256')
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { ENDPOINT, pikoWithRawService } from '../../support/piko.ts'
+import { ENDPOINT, pikoWithRawService } from '../../support/piko/piko.ts'
 
 /** What operators and their machines see of a node. */
 

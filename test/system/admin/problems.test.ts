@@ -3,10 +3,15 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { formatHostPort } from '../../../src/std/host-port.ts'
-import { ApiClient } from '../../support/api-client.ts'
-import { metricOf, startCluster, startMember, startNodeProcess } from '../../support/cluster.ts'
-import { runPiko } from '../../support/run-piko.ts'
-import { TestReceiver } from '../../support/webhook-receiver.ts'
+import { ApiClient } from '../../support/admin/api-client.ts'
+import {
+  metricOf,
+  startCluster,
+  startMember,
+  startNodeProcess,
+} from '../../support/piko/cluster.ts'
+import { runPiko } from '../../support/piko/run-piko.ts'
+import { TestReceiver } from '../../support/admin/webhook-receiver.ts'
 
 /** The list of problems in each place that shows it. Failing stores: failing-stores.test.ts. */
 

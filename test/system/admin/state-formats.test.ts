@@ -18,14 +18,14 @@ import {
   signHostToken,
   StoredState,
 } from '../../releases/stored-state.ts'
-import { ApiClient } from '../../support/api-client.ts'
-import { metricOf, startMember } from '../../support/cluster.ts'
-import { send } from '../../support/http-client.ts'
-import { HttpService } from '../../support/http-service.ts'
-import { knock } from '../../support/knock.ts'
-import { dialPort, startAgent, startServer } from '../../support/piko.ts'
-import { makeSigningKey, signToken, type SigningKey } from '../../support/token-keys.ts'
-import { TestReceiver } from '../../support/webhook-receiver.ts'
+import { ApiClient } from '../../support/admin/api-client.ts'
+import { metricOf, startMember } from '../../support/piko/cluster.ts'
+import { send } from '../../support/http/http-client.ts'
+import { HttpService } from '../../support/http/http-service.ts'
+import { knock } from '../../support/auth/try-access.ts'
+import { dialPort, startAgent, startServer } from '../../support/piko/piko.ts'
+import { makeSigningKey, signToken, type SigningKey } from '../../support/auth/token-keys.ts'
+import { TestReceiver } from '../../support/admin/webhook-receiver.ts'
 
 /** Nodes and agents that start on what another release has stored. */
 

@@ -5,17 +5,17 @@ import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { WebSocket, WebSocketServer } from 'ws'
 import { formatHostPort } from '../../../src/std/host-port.ts'
-import { ApiClient } from '../../support/api-client.ts'
+import { ApiClient } from '../../support/admin/api-client.ts'
 import {
   startBalancer,
   startMember,
   startNodeProcess,
   type ClusterMember,
-} from '../../support/cluster.ts'
-import { eventually } from '../../support/eventually.ts'
-import { send } from '../../support/http-client.ts'
-import { HttpService } from '../../support/http-service.ts'
-import { ENDPOINT, startAgent } from '../../support/piko.ts'
+} from '../../support/piko/cluster.ts'
+import { eventually } from '../../support/runner/eventually.ts'
+import { send } from '../../support/http/http-client.ts'
+import { HttpService } from '../../support/http/http-service.ts'
+import { ENDPOINT, startAgent } from '../../support/piko/piko.ts'
 
 /** The usage of the cluster, held against the access logs of its nodes. */
 

@@ -16,14 +16,14 @@ import {
   startEnrollingCluster,
   startEnrollingNode,
   UPSTREAM_SECRET,
-} from '../../support/enrollment.ts'
-import { eventually } from '../../support/eventually.ts'
-import { HttpService } from '../../support/http-service.ts'
-import { startNetworkAgent } from '../../support/piko.ts'
-import { atNode, runPiko } from '../../support/run-piko.ts'
-import { listenOn } from '../../support/sdk.ts'
-import { stateFolder } from '../../support/state-folder.ts'
-import { ask, load } from '../../support/steady-load.ts'
+} from '../../support/piko/enrollment.ts'
+import { eventually } from '../../support/runner/eventually.ts'
+import { HttpService } from '../../support/http/http-service.ts'
+import { startNetworkAgent } from '../../support/piko/piko.ts'
+import { atNode, runPiko } from '../../support/piko/run-piko.ts'
+import { listenOn } from '../../support/piko/sdk.ts'
+import { stateFolder } from '../../support/piko/state-directory.ts'
+import { ask, load } from '../../support/load/steady-load.ts'
 
 /** Enrolled agents as replicas, and what happens to agents after their enrollment. */
 

@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest'
-import { ApiClient } from '../../support/api-client.ts'
-import { metricOf, startCluster, startNodeProcess } from '../../support/cluster.ts'
-import { enrollAt, makeJoinKey, startEnrollingNode } from '../../support/enrollment.ts'
-import { eventually } from '../../support/eventually.ts'
-import { startServer } from '../../support/piko.ts'
-import { listenOn } from '../../support/sdk.ts'
-import { stateFolder } from '../../support/state-folder.ts'
-import { runPiko } from '../../support/run-piko.ts'
+import { ApiClient } from '../../support/admin/api-client.ts'
+import { metricOf, startCluster, startNodeProcess } from '../../support/piko/cluster.ts'
+import { enrollAt, makeJoinKey, startEnrollingNode } from '../../support/piko/enrollment.ts'
+import { eventually } from '../../support/runner/eventually.ts'
+import { startServer } from '../../support/piko/piko.ts'
+import { listenOn } from '../../support/piko/sdk.ts'
+import { stateFolder } from '../../support/piko/state-directory.ts'
+import { runPiko } from '../../support/piko/run-piko.ts'
 
 /** The list of agents, and the labels of endpoints, on real nodes. */
 

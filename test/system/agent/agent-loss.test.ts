@@ -1,11 +1,11 @@
 import { expect, onTestFinished, test } from 'vitest'
-import type { ClusterMember } from '../../support/cluster.ts'
-import { adminPage, knowsEndpoint, startCluster } from '../../support/cluster.ts'
-import { bodyOf, openRequest, responseTo, send } from '../../support/http-client.ts'
-import { HttpService } from '../../support/http-service.ts'
-import type { ServiceListener } from '../../support/http-service.ts'
-import { ENDPOINT, startAgent } from '../../support/piko.ts'
-import { BUNDLE, RunningProgram } from '../../support/running-program.ts'
+import type { ClusterMember } from '../../support/piko/cluster.ts'
+import { adminPage, knowsEndpoint, startCluster } from '../../support/piko/cluster.ts'
+import { bodyOf, openRequest, responseTo, send } from '../../support/http/http-client.ts'
+import { HttpService } from '../../support/http/http-service.ts'
+import type { ServiceListener } from '../../support/http/http-service.ts'
+import { ENDPOINT, startAgent } from '../../support/piko/piko.ts'
+import { BUNDLE, RunningProgram } from '../../support/piko/running-program.ts'
 
 /** Agents leave or die while requests run, and another one has the same endpoint. */
 

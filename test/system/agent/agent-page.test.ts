@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
 import type { AgentDocument, PastRequestDocument } from '../../../src/agent/agent-document.ts'
-import { post, startInspected } from '../../support/inspected-agent.ts'
-import type { Inspected } from '../../support/inspected-agent.ts'
-import { knock } from '../../support/knock.ts'
-import { ENDPOINT } from '../../support/piko.ts'
+import { post, startInspected } from '../../support/piko/inspected-agent.ts'
+import type { Inspected } from '../../support/piko/inspected-agent.ts'
+import { knock } from '../../support/auth/try-access.ts'
+import { ENDPOINT } from '../../support/piko/piko.ts'
 
 /** The page of an agent: what it shows, to whom, and requests that are sent again. */
 

@@ -1,9 +1,14 @@
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { enrollAt, makeJoinKey, outcomeOf, startEnrollingNode } from '../../support/enrollment.ts'
-import { runPiko } from '../../support/run-piko.ts'
-import { stateFolder } from '../../support/state-folder.ts'
+import {
+  enrollAt,
+  makeJoinKey,
+  outcomeOf,
+  startEnrollingNode,
+} from '../../support/piko/enrollment.ts'
+import { runPiko } from '../../support/piko/run-piko.ts'
+import { stateFolder } from '../../support/piko/state-directory.ts'
 
 /** An enrolled agent needs only its folder. */
 

@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest'
 import type { AgentDocument } from '../../../src/agent/agent-document.ts'
-import { startHeldService } from '../../support/held-service.ts'
-import { openRequest, responseTo, send } from '../../support/http-client.ts'
-import { ENDPOINT, startServer } from '../../support/piko.ts'
-import { isAlive, RunningProgram } from '../../support/running-program.ts'
-import { eventually } from '../../support/eventually.ts'
+import { startHeldService } from '../../support/http/held-service.ts'
+import { openRequest, responseTo, send } from '../../support/http/http-client.ts'
+import { ENDPOINT, startServer } from '../../support/piko/piko.ts'
+import { isAlive, RunningProgram } from '../../support/piko/running-program.ts'
+import { eventually } from '../../support/runner/eventually.ts'
 
 /** An agent with two processes, from outside: as one agent. */
 

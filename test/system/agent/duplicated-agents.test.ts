@@ -8,11 +8,11 @@ import {
   makeJoinKey,
   outcomeOf,
   startEnrollingCluster,
-} from '../../support/enrollment.ts'
-import { eventually } from '../../support/eventually.ts'
-import { listenOn } from '../../support/sdk.ts'
-import { StallingLink } from '../../support/stalling-link.ts'
-import { stateFolder } from '../../support/state-folder.ts'
+} from '../../support/piko/enrollment.ts'
+import { eventually } from '../../support/runner/eventually.ts'
+import { listenOn } from '../../support/piko/sdk.ts'
+import { StallingLink } from '../../support/network/stalling-link.ts'
+import { stateFolder } from '../../support/piko/state-directory.ts'
 
 /** Key pairs that are in use on several machines. */
 

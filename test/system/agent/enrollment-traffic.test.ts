@@ -1,9 +1,9 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { startBalancer } from '../../support/cluster.ts'
-import { enrollAt, makeJoinKey, startEnrollingNode } from '../../support/enrollment.ts'
-import { startAgent } from '../../support/piko.ts'
-import { listenOn } from '../../support/sdk.ts'
-import { stateFolder } from '../../support/state-folder.ts'
+import { startBalancer } from '../../support/piko/cluster.ts'
+import { enrollAt, makeJoinKey, startEnrollingNode } from '../../support/piko/enrollment.ts'
+import { startAgent } from '../../support/piko/piko.ts'
+import { listenOn } from '../../support/piko/sdk.ts'
+import { stateFolder } from '../../support/piko/state-directory.ts'
 
 /** How often an enrolled agent connects while it waits, is refused or renews its token. */
 

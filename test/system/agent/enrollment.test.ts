@@ -6,8 +6,8 @@ import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { AGENT_RECORD } from '../../../src/server/features/agents/agent-record.ts'
 import { ENROLLMENT_LEDGER } from '../../../src/server/features/agents/enrollment/enrollment-ledger.ts'
-import { ApiClient } from '../../support/api-client.ts'
-import { metricOf, startBalancer } from '../../support/cluster.ts'
+import { ApiClient } from '../../support/admin/api-client.ts'
+import { metricOf, startBalancer } from '../../support/piko/cluster.ts'
 import {
   enrollAt,
   ENROLLING,
@@ -17,15 +17,15 @@ import {
   startEnrollingCluster,
   startEnrollingNode,
   UPSTREAM_SECRET,
-} from '../../support/enrollment.ts'
-import { eventually } from '../../support/eventually.ts'
-import { send } from '../../support/http-client.ts'
-import { HttpService } from '../../support/http-service.ts'
-import { knock } from '../../support/knock.ts'
-import { startAgent, startServer } from '../../support/piko.ts'
-import { listenOn } from '../../support/sdk.ts'
-import { stateFolder } from '../../support/state-folder.ts'
-import { runPiko } from '../../support/run-piko.ts'
+} from '../../support/piko/enrollment.ts'
+import { eventually } from '../../support/runner/eventually.ts'
+import { send } from '../../support/http/http-client.ts'
+import { HttpService } from '../../support/http/http-service.ts'
+import { knock } from '../../support/auth/try-access.ts'
+import { startAgent, startServer } from '../../support/piko/piko.ts'
+import { listenOn } from '../../support/piko/sdk.ts'
+import { stateFolder } from '../../support/piko/state-directory.ts'
+import { runPiko } from '../../support/piko/run-piko.ts'
 
 /** Settings for agents that enroll with a join key. */
 

@@ -5,9 +5,9 @@ import { promisify } from 'node:util'
 import { gzipSync } from 'node:zlib'
 import { expect, test } from 'vitest'
 import type { RequestContentDocument } from '../../../src/agent/agent-document.ts'
-import { bodyOf, openRequest, responseTo, send } from '../../support/http-client.ts'
-import { HttpService } from '../../support/http-service.ts'
-import { agentOfConfig, startAgent, startServer } from '../../support/piko.ts'
+import { bodyOf, openRequest, responseTo, send } from '../../support/http/http-client.ts'
+import { HttpService } from '../../support/http/http-service.ts'
+import { agentOfConfig, startAgent, startServer } from '../../support/piko/piko.ts'
 
 const run = promisify(execFile)
 const SHELLS = ['sh', 'bash', 'zsh', 'fish'].map((name) => `/bin/${name}`).filter(existsSync)

@@ -8,11 +8,11 @@ import { text as readAll } from 'node:stream/consumers'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { HOST_HINT } from '../../../src/agent/service/host-hint.ts'
 import { dial, forward } from '../../../src/sdk/index.ts'
-import { eventually } from '../../support/eventually.ts'
-import { send } from '../../support/http-client.ts'
-import { LogWatch } from '../../support/log-watch.ts'
-import { agentOfConfig, dialPort, ENDPOINT, startAgentOf } from '../../support/piko.ts'
-import { startNode } from '../../support/sdk.ts'
+import { eventually } from '../../support/runner/eventually.ts'
+import { send } from '../../support/http/http-client.ts'
+import { LogWatch } from '../../support/piko/log-watch.ts'
+import { agentOfConfig, dialPort, ENDPOINT, startAgentOf } from '../../support/piko/piko.ts'
+import { startNode } from '../../support/piko/sdk.ts'
 
 const newPath = (name) => join(mkdtempSync(join(tmpdir(), 'hop-')), name)
 

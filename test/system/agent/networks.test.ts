@@ -7,24 +7,24 @@ import { buffer, text } from 'node:stream/consumers'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { WebSocketServer } from 'ws'
 import { dial, forwardPort } from '../../../src/sdk/index.ts'
-import { ApiClient } from '../../support/api-client.ts'
+import { ApiClient } from '../../support/admin/api-client.ts'
 import {
   adminPage,
   freeAddress,
   knowsEndpoint,
   metricOf,
   startCluster,
-} from '../../support/cluster.ts'
-import { send } from '../../support/http-client.ts'
+} from '../../support/piko/cluster.ts'
+import { send } from '../../support/http/http-client.ts'
 import {
   ENDPOINT,
   networkConfig,
   startNetworkAgent,
   startServer,
   startTcpAgent,
-} from '../../support/piko.ts'
-import { BUNDLE, RunningProgram } from '../../support/running-program.ts'
-import { PLACEMENTS } from '../../support/tcp.ts'
+} from '../../support/piko/piko.ts'
+import { BUNDLE, RunningProgram } from '../../support/piko/running-program.ts'
+import { PLACEMENTS } from '../../support/piko/tcp.ts'
 
 /** One agent for a network, on loopback. test/infrastructure/site.test.ts has other hosts. */
 

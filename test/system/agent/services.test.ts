@@ -6,21 +6,21 @@ import { text } from 'node:stream/consumers'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { WebSocket, WebSocketServer } from 'ws'
 import { dial, listen } from '../../../src/sdk/index.ts'
-import { ApiClient } from '../../support/api-client.ts'
-import { readCertificate, TestAuthority } from '../../support/certificates.ts'
-import { freeAddress, metricOf, startCluster } from '../../support/cluster.ts'
-import { send } from '../../support/http-client.ts'
-import { HttpService } from '../../support/http-service.ts'
-import { ntlmMessage, NtlmService } from '../../support/ntlm-service.ts'
+import { ApiClient } from '../../support/admin/api-client.ts'
+import { readCertificate, TestAuthority } from '../../support/tls/certificates.ts'
+import { freeAddress, metricOf, startCluster } from '../../support/piko/cluster.ts'
+import { send } from '../../support/http/http-client.ts'
+import { HttpService } from '../../support/http/http-service.ts'
+import { ntlmMessage, NtlmService } from '../../support/auth/ntlm-service.ts'
 import {
   ENDPOINT,
   networkConfig,
   startNetworkAgent,
   startServer,
   startTcpAgent,
-} from '../../support/piko.ts'
-import { stateFolder } from '../../support/state-folder.ts'
-import { atNode, runPiko } from '../../support/run-piko.ts'
+} from '../../support/piko/piko.ts'
+import { stateFolder } from '../../support/piko/state-directory.ts'
+import { atNode, runPiko } from '../../support/piko/run-piko.ts'
 
 /** A target in the network of an agent is an endpoint like any other. */
 

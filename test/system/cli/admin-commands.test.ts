@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest'
 import { formatHostPort } from '../../../src/std/host-port.ts'
-import { startCluster, startNodeProcess, type ClusterMember } from '../../support/cluster.ts'
-import { send } from '../../support/http-client.ts'
-import { ENDPOINT, startServer, type RunningServer } from '../../support/piko.ts'
-import { startListener } from '../../support/sdk.ts'
-import { stateFolder } from '../../support/state-folder.ts'
-import { makeSigningKey, signToken } from '../../support/token-keys.ts'
-import { atNode, runPiko } from '../../support/run-piko.ts'
+import { startCluster, startNodeProcess, type ClusterMember } from '../../support/piko/cluster.ts'
+import { send } from '../../support/http/http-client.ts'
+import { ENDPOINT, startServer, type RunningServer } from '../../support/piko/piko.ts'
+import { startListener } from '../../support/piko/sdk.ts'
+import { stateFolder } from '../../support/piko/state-directory.ts'
+import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
+import { atNode, runPiko } from '../../support/piko/run-piko.ts'
 
 /** `piko admin` and the lists of `piko status`, against real nodes. */
 

@@ -1,12 +1,17 @@
 import { readdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { enrollAt, makeJoinKey, outcomeOf, startEnrollingNode } from '../../support/enrollment.ts'
-import { eventually } from '../../support/eventually.ts'
-import { startServer } from '../../support/piko.ts'
-import { RawService } from '../../support/raw-service.ts'
-import { runPiko } from '../../support/run-piko.ts'
-import { stateFolder } from '../../support/state-folder.ts'
+import {
+  enrollAt,
+  makeJoinKey,
+  outcomeOf,
+  startEnrollingNode,
+} from '../../support/piko/enrollment.ts'
+import { eventually } from '../../support/runner/eventually.ts'
+import { startServer } from '../../support/piko/piko.ts'
+import { RawService } from '../../support/http/raw-service.ts'
+import { runPiko } from '../../support/piko/run-piko.ts'
+import { stateFolder } from '../../support/piko/state-directory.ts'
 
 /** `piko doctor` with the files of enrolled agents and of networks. */
 

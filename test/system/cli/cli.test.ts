@@ -5,8 +5,8 @@ import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { BUNDLE, RunningProgram } from '../../support/running-program.ts'
-import { runPiko } from '../../support/run-piko.ts'
+import { BUNDLE, RunningProgram } from '../../support/piko/running-program.ts'
+import { runPiko } from '../../support/piko/run-piko.ts'
 
 /** The command line as a user meets it. What concerns the process launches the built program. */
 

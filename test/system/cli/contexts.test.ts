@@ -6,11 +6,11 @@ import { warnIfContextIgnored, withAdminContext } from '../../../src/cli/context
 import { getContextPath } from '../../../src/cli/contexts/context-file.ts'
 import { apiConfig } from '../../../src/cli/api/settings.ts'
 import { loadCommand } from '../../../src/config/read/load-config.ts'
-import { TestAuthority } from '../../support/certificates.ts'
-import { startServer } from '../../support/piko.ts'
-import { runPiko } from '../../support/run-piko.ts'
-import { stateFolder } from '../../support/state-folder.ts'
-import { makeSigningKey, signToken } from '../../support/token-keys.ts'
+import { TestAuthority } from '../../support/tls/certificates.ts'
+import { startServer } from '../../support/piko/piko.ts'
+import { runPiko } from '../../support/piko/run-piko.ts'
+import { stateFolder } from '../../support/piko/state-directory.ts'
+import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
 
 const [ADMIN_KEY, AGENT_KEY] = [makeSigningKey('HS256'), makeSigningKey('HS256')]
 const ADMIN_AUTH = `--admin.auth.hmac-secret-key=${ADMIN_KEY.verifier}`

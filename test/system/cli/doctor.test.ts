@@ -2,12 +2,12 @@ import { once } from 'node:events'
 import { createServer, type RequestListener } from 'node:http'
 import { connect, createServer as createTcpServer, type AddressInfo, type Server } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
-import { ApiClient } from '../../support/api-client.ts'
-import { TestAuthority } from '../../support/certificates.ts'
-import { startServer, type RunningServer } from '../../support/piko.ts'
-import { RawService } from '../../support/raw-service.ts'
-import { makeSigningKey, secondsFromNow, signToken } from '../../support/token-keys.ts'
-import { runPiko } from '../../support/run-piko.ts'
+import { ApiClient } from '../../support/admin/api-client.ts'
+import { TestAuthority } from '../../support/tls/certificates.ts'
+import { startServer, type RunningServer } from '../../support/piko/piko.ts'
+import { RawService } from '../../support/http/raw-service.ts'
+import { makeSigningKey, secondsFromNow, signToken } from '../../support/auth/token-keys.ts'
+import { runPiko } from '../../support/piko/run-piko.ts'
 
 interface Result {
   readonly check: string

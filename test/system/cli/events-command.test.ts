@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
 import { parse } from 'yaml'
-import { startAgent, startServer, type RunningServer } from '../../support/piko.ts'
-import { BUNDLE, RunningProgram } from '../../support/running-program.ts'
-import { runPiko } from '../../support/run-piko.ts'
+import { startAgent, startServer, type RunningServer } from '../../support/piko/piko.ts'
+import { BUNDLE, RunningProgram } from '../../support/piko/running-program.ts'
+import { runPiko } from '../../support/piko/run-piko.ts'
 
 /** `piko status events`, against real nodes. */
 

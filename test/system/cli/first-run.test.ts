@@ -8,12 +8,12 @@ import { loadConfig } from '../../../src/config/read/load-config.ts'
 import { formatDevSummary } from '../../../src/server/node/dev-summary.ts'
 import { Server } from '../../../src/server/server.ts'
 import { serverConfig } from '../../../src/server/settings.ts'
-import { TestAuthority } from '../../support/certificates.ts'
-import { responseTo } from '../../support/http-client.ts'
-import { LogWatch } from '../../support/log-watch.ts'
-import { startServer } from '../../support/piko.ts'
-import { runPiko } from '../../support/run-piko.ts'
-import { BUNDLE, RunningProgram } from '../../support/running-program.ts'
+import { TestAuthority } from '../../support/tls/certificates.ts'
+import { responseTo } from '../../support/http/http-client.ts'
+import { LogWatch } from '../../support/piko/log-watch.ts'
+import { startServer } from '../../support/piko/piko.ts'
+import { runPiko } from '../../support/piko/run-piko.ts'
+import { BUNDLE, RunningProgram } from '../../support/piko/running-program.ts'
 
 const bindFlags = (adminHost = '127.0.0.1') => [
   ...['proxy', 'upstream', 'cluster.gossip'].map((port) => `--${port}.bind-addr=127.0.0.1:0`),

@@ -2,9 +2,9 @@ import { writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { ENDPOINT, startServer, startTcpAgent } from '../../support/piko.ts'
-import { RawService } from '../../support/raw-service.ts'
-import { BUNDLE, RunningProgram } from '../../support/running-program.ts'
+import { ENDPOINT, startServer, startTcpAgent } from '../../support/piko/piko.ts'
+import { RawService } from '../../support/http/raw-service.ts'
+import { BUNDLE, RunningProgram } from '../../support/piko/running-program.ts'
 
 /**
  * A command loads what it needs. The time of a start follows the code that it compiles, so these

@@ -2,10 +2,10 @@ import { once } from 'node:events'
 import { connect } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
 import { listen } from '../../../src/sdk/index.ts'
-import { startCliLogin } from '../../support/cli-login.ts'
-import { eventually } from '../../support/eventually.ts'
-import { atNode, runPiko } from '../../support/run-piko.ts'
-import { BUNDLE, RunningProgram } from '../../support/running-program.ts'
+import { startCliLogin } from '../../support/auth/cli-login.ts'
+import { eventually } from '../../support/runner/eventually.ts'
+import { atNode, runPiko } from '../../support/piko/run-piko.ts'
+import { BUNDLE, RunningProgram } from '../../support/piko/running-program.ts'
 
 const STDIO = [BUNDLE, 'forward', 'alice--echo', '--stdio']
 const failure = (text, code = 1) => ({ code, stdout: '', stderr: expect.stringContaining(text) })

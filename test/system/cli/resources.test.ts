@@ -7,11 +7,11 @@ import {
   outcomeOf,
   startEnrollingNode,
   UPSTREAM_SECRET,
-} from '../../support/enrollment.ts'
-import { send } from '../../support/http-client.ts'
-import { startAgentOf } from '../../support/piko.ts'
-import { atNode, runPiko } from '../../support/run-piko.ts'
-import { stateFolder } from '../../support/state-folder.ts'
+} from '../../support/piko/enrollment.ts'
+import { send } from '../../support/http/http-client.ts'
+import { startAgentOf } from '../../support/piko/piko.ts'
+import { atNode, runPiko } from '../../support/piko/run-piko.ts'
+import { stateFolder } from '../../support/piko/state-directory.ts'
 
 /** `piko <noun> <verb>` against a real node, on a terminal of 80 columns. */
 

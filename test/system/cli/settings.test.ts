@@ -1,14 +1,14 @@
 import { expect, onTestFinished, test } from 'vitest'
 import { freePorts } from '../../../benchmarks/free-ports.ts'
-import { HttpService } from '../../support/http-service.ts'
+import { HttpService } from '../../support/http/http-service.ts'
 import {
   ENDPOINT,
   pikoWithRawService,
   startAgent,
   startPiko,
   startServer,
-} from '../../support/piko.ts'
-import { BUNDLE, RunningProgram } from '../../support/running-program.ts'
+} from '../../support/piko/piko.ts'
+import { BUNDLE, RunningProgram } from '../../support/piko/running-program.ts'
 
 /** Settings that no other test is about do what their help says. */
 

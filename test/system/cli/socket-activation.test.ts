@@ -2,8 +2,8 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createServer } from 'node:net'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { eventually } from '../../support/eventually.ts'
-import { BUNDLE } from '../../support/running-program.ts'
+import { eventually } from '../../support/runner/eventually.ts'
+import { BUNDLE } from '../../support/piko/running-program.ts'
 
 /** Starts a node with a listening socket at `host`, as sd_listen_fds(3) describes. */
 async function activate(host: string | undefined, bindAddr: string, listenPid = '$$') {

@@ -13,8 +13,8 @@ import { loadCommand, loadConfig } from '../../../src/config/read/load-config.ts
 import { section } from '../../../src/config/schema/section.ts'
 import { text } from '../../../src/config/schema/text-fields.ts'
 import { MADE_UP, StoredState } from '../../releases/stored-state.ts'
-import { settingsFile } from '../../support/piko.ts'
-import { runPiko } from '../../support/run-piko.ts'
+import { settingsFile } from '../../support/piko/piko.ts'
+import { runPiko } from '../../support/piko/run-piko.ts'
 
 /** Commands that read the files of an earlier release's `piko login` and `piko install`. */
 

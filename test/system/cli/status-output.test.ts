@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { knowsEndpoint, startCluster } from '../../support/cluster.ts'
-import type { ClusterMember } from '../../support/cluster.ts'
-import { startAgent } from '../../support/piko.ts'
-import { atNode, runPiko } from '../../support/run-piko.ts'
+import { knowsEndpoint, startCluster } from '../../support/piko/cluster.ts'
+import type { ClusterMember } from '../../support/piko/cluster.ts'
+import { startAgent } from '../../support/piko/piko.ts'
+import { atNode, runPiko } from '../../support/piko/run-piko.ts'
 
 /**
  * `piko status` against real nodes prints what `piko server status` of Piko v0.9.0 (Go) prints,

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
 import { parse } from 'yaml'
 import { formatHostPort } from '../../../src/std/host-port.ts'
-import { startNodeProcess } from '../../support/cluster.ts'
-import { send } from '../../support/http-client.ts'
-import { runPiko } from '../../support/run-piko.ts'
+import { startNodeProcess } from '../../support/piko/cluster.ts'
+import { send } from '../../support/http/http-client.ts'
+import { runPiko } from '../../support/piko/run-piko.ts'
 
 /** Text from the network reaches no terminal as it is, in any format. */
 

@@ -5,11 +5,11 @@ import {
   startCluster,
   startMember,
   startNodeProcess,
-} from '../../support/cluster.ts'
-import type { ClusterMember } from '../../support/cluster.ts'
-import { bodyOf, send } from '../../support/http-client.ts'
-import { HttpService } from '../../support/http-service.ts'
-import { beginServer, startAgent } from '../../support/piko.ts'
+} from '../../support/piko/cluster.ts'
+import type { ClusterMember } from '../../support/piko/cluster.ts'
+import { bodyOf, send } from '../../support/http/http-client.ts'
+import { HttpService } from '../../support/http/http-service.ts'
+import { beginServer, startAgent } from '../../support/piko/piko.ts'
 
 /** Two nodes with one id: the established one keeps it while it lives. */
 

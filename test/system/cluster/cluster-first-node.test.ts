@@ -4,9 +4,9 @@ import { onTestFinished, expect, test } from 'vitest'
 import { TcpBalancer } from '../../../src/cli/test-cluster/tcp-balancer.ts'
 import { formatHostPort } from '../../../src/std/host-port.ts'
 import type { HostPort } from '../../../src/std/host-port.ts'
-import { adminPage, freeAddress, startMember } from '../../support/cluster.ts'
-import type { ClusterMember } from '../../support/cluster.ts'
-import { beginServer } from '../../support/piko.ts'
+import { adminPage, freeAddress, startMember } from '../../support/piko/cluster.ts'
+import type { ClusterMember } from '../../support/piko/cluster.ts'
+import { beginServer } from '../../support/piko/piko.ts'
 
 /** A node whose list of nodes to join leads to itself: it begins, and goes on looking. */
 

@@ -2,12 +2,12 @@ import { createSocket } from 'node:dgram'
 import type { Socket } from 'node:dgram'
 import { once } from 'node:events'
 import { expect, onTestFinished, test } from 'vitest'
-import type { ClusterMember } from '../../support/cluster.ts'
+import type { ClusterMember } from '../../support/piko/cluster.ts'
 import { KeyRing } from '../../../src/server/membership/key-ring.ts'
 import { DatagramCipher } from '../../../src/server/membership/datagram-cipher.ts'
 import { randomBelow } from '../../../src/std/prng.ts'
-import { dialPort } from '../../support/piko.ts'
-import { adminPage, metricOf, startCluster, startMember } from '../../support/cluster.ts'
+import { dialPort } from '../../support/piko/piko.ts'
+import { adminPage, metricOf, startCluster, startMember } from '../../support/piko/cluster.ts'
 
 /**
  * Data from unknown hosts at the gossip port has no effect, and no response is larger than it.

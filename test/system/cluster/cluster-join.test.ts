@@ -6,11 +6,11 @@ import {
   knowsEndpoint,
   startCluster,
   startMember,
-} from '../../support/cluster.ts'
-import type { ClusterMember } from '../../support/cluster.ts'
-import { send } from '../../support/http-client.ts'
-import { HttpService } from '../../support/http-service.ts'
-import { startAgent } from '../../support/piko.ts'
+} from '../../support/piko/cluster.ts'
+import type { ClusterMember } from '../../support/piko/cluster.ts'
+import { send } from '../../support/http/http-client.ts'
+import { HttpService } from '../../support/http/http-service.ts'
+import { startAgent } from '../../support/piko/piko.ts'
 
 /** How nodes find each other, and who is not let in. */
 

@@ -2,12 +2,12 @@ import { once } from 'node:events'
 import { createServer } from 'node:net'
 import { expect, test } from 'vitest'
 import { formatHostPort, type HostPort } from '../../../src/std/host-port.ts'
-import { ApiClient } from '../../support/api-client.ts'
-import { adminPage, freeAddress, metricOf, startMember } from '../../support/cluster.ts'
-import { cleanUp } from '../../support/clean-up.ts'
-import { knock } from '../../support/knock.ts'
-import { beginServer, ENDPOINT } from '../../support/piko.ts'
-import { makeSigningKey, signToken } from '../../support/token-keys.ts'
+import { ApiClient } from '../../support/admin/api-client.ts'
+import { adminPage, freeAddress, metricOf, startMember } from '../../support/piko/cluster.ts'
+import { cleanUp } from '../../support/runner/clean-up.ts'
+import { knock } from '../../support/auth/try-access.ts'
+import { beginServer, ENDPOINT } from '../../support/piko/piko.ts'
+import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
 
 /** When a starting node opens its ports, in a cluster that shares records. */
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { adminPage, metricOf, startCluster } from '../../support/cluster.ts'
-import type { ClusterMember } from '../../support/cluster.ts'
-import { startServer } from '../../support/piko.ts'
+import { adminPage, metricOf, startCluster } from '../../support/piko/cluster.ts'
+import type { ClusterMember } from '../../support/piko/cluster.ts'
+import { startServer } from '../../support/piko/piko.ts'
 
 /** The metrics of gossip that dashboards of the Go Piko ask for, with its labels. */
 

@@ -5,9 +5,9 @@ import { StreamKind } from '../../../src/server/membership/gossip-port.ts'
 import { serverConfig } from '../../../src/server/settings.ts'
 import { asRouteKey } from '../../../src/cluster/route-key.ts'
 import { encodePreamble } from '../../../src/server/relay/preamble.ts'
-import { ApiClient } from '../../support/api-client.ts'
-import { metricOf, startMember, startNodeProcess } from '../../support/cluster.ts'
-import { send } from '../../support/http-client.ts'
+import { ApiClient } from '../../support/admin/api-client.ts'
+import { metricOf, startMember, startNodeProcess } from '../../support/piko/cluster.ts'
+import { send } from '../../support/http/http-client.ts'
 import {
   dialPort,
   ENDPOINT,
@@ -15,10 +15,10 @@ import {
   reload,
   startAgent,
   startServer,
-} from '../../support/piko.ts'
-import type { Piko } from '../../support/piko.ts'
-import { RawService } from '../../support/raw-service.ts'
-import { stateFolder } from '../../support/state-folder.ts'
+} from '../../support/piko/piko.ts'
+import type { Piko } from '../../support/piko/piko.ts'
+import { RawService } from '../../support/http/raw-service.ts'
+import { stateFolder } from '../../support/piko/state-directory.ts'
 
 /** The gossip port of a node whose other ports ask for keys. */
 

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
 import { formatHostPort } from '../../../src/std/host-port.ts'
-import { startMember } from '../../support/cluster.ts'
-import { eventually } from '../../support/eventually.ts'
-import { startTcpAgent } from '../../support/piko.ts'
+import { startMember } from '../../support/piko/cluster.ts'
+import { eventually } from '../../support/runner/eventually.ts'
+import { startTcpAgent } from '../../support/piko/piko.ts'
 
 test('an agent that can reach only one of two nodes keeps one tunnel, and does not log that it is stopping', async () => {
   const first = await startMember('n1')

@@ -2,7 +2,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { formatHostPort } from '../../../src/std/host-port.ts'
-import { freeAddress, startNodeProcess } from '../../support/cluster.ts'
+import { freeAddress, startNodeProcess } from '../../support/piko/cluster.ts'
 import {
   enrollAt,
   ENROLLING,
@@ -10,10 +10,10 @@ import {
   outcomeOf,
   startEnrollingCluster,
   startEnrollingNode,
-} from '../../support/enrollment.ts'
-import { atNode, runPiko } from '../../support/run-piko.ts'
-import { BUNDLE, RunningProgram } from '../../support/running-program.ts'
-import { stateFolder } from '../../support/state-folder.ts'
+} from '../../support/piko/enrollment.ts'
+import { atNode, runPiko } from '../../support/piko/run-piko.ts'
+import { BUNDLE, RunningProgram } from '../../support/piko/running-program.ts'
+import { stateFolder } from '../../support/piko/state-directory.ts'
 
 /** Who counts for a majority. Partitions are in test/long-running/sim and test/infrastructure. */
 

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { loadConfig } from '../../../src/config/read/load-config.ts'
 import { Server } from '../../../src/server/server.ts'
 import { serverConfig } from '../../../src/server/settings.ts'
-import { LogWatch } from '../../support/log-watch.ts'
+import { LogWatch } from '../../support/piko/log-watch.ts'
 
 /** Runs a node until it has stopped. Every part of it refers to the log that this returns. */
 async function logOfStoppedNode() {

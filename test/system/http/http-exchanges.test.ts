@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
-import { startShared } from '../../support/clean-up.ts'
+import { startShared } from '../../support/runner/clean-up.ts'
 import { ABORT_CASES } from '../../support/exchanges/abort-cases.ts'
 import { BODY_CASES } from '../../support/exchanges/body-cases.ts'
 import type { ExchangeCases } from '../../support/exchanges/exchange-case.ts'
@@ -31,7 +31,7 @@ import {
   SHORT,
 } from '../../support/exchanges/timeout-cases.ts'
 import { WEBSOCKET_CASES } from '../../support/exchanges/websocket-cases.ts'
-import { WORKERS } from '../../support/piko.ts'
+import { WORKERS } from '../../support/piko/piko.ts'
 
 /**
  * The table of HTTP behaviour. Each case runs once per client protocol, both on the local node and

@@ -1,14 +1,14 @@
 import { expect, onTestFinished, test } from 'vitest'
 import type { HostPort } from '../../../src/std/host-port.ts'
-import { adminPage, knowsEndpoint, metricOf, startCluster } from '../../support/cluster.ts'
-import type { ClusterMember } from '../../support/cluster.ts'
-import { send } from '../../support/http-client.ts'
-import { HttpService } from '../../support/http-service.ts'
-import { dialPort, startAgent, startServer } from '../../support/piko.ts'
-import { LAST_MESSAGES, REFUSED_ANYWHERE, TO } from '../../support/refused-requests.ts'
-import type { LastMessage } from '../../support/refused-requests.ts'
-import { dial } from '../../support/wire.ts'
-import { repetitions } from '../../support/repetitions.ts'
+import { adminPage, knowsEndpoint, metricOf, startCluster } from '../../support/piko/cluster.ts'
+import type { ClusterMember } from '../../support/piko/cluster.ts'
+import { send } from '../../support/http/http-client.ts'
+import { HttpService } from '../../support/http/http-service.ts'
+import { dialPort, startAgent, startServer } from '../../support/piko/piko.ts'
+import { LAST_MESSAGES, REFUSED_ANYWHERE, TO } from '../../support/http/refused-requests.ts'
+import type { LastMessage } from '../../support/http/refused-requests.ts'
+import { dial } from '../../support/http/wire.ts'
+import { repetitions } from '../../support/runner/repetitions.ts'
 
 /**
  * Nothing behind a refused request, or behind a response that closes its connection, is carried

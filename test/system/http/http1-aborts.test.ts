@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { opened, ENDPOINT, pikoWithRawService } from '../../support/piko.ts'
+import { opened, ENDPOINT, pikoWithRawService } from '../../support/piko/piko.ts'
 
 /** Only in HTTP/1: the state of a connection behind a response that is early or breaks off. */
 

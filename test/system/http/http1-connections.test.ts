@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { ENDPOINT, pikoWithRawService } from '../../support/piko.ts'
-import { lineValue } from '../../support/wire.ts'
-import { addPeer } from '../../support/cluster.ts'
+import { ENDPOINT, pikoWithRawService } from '../../support/piko/piko.ts'
+import { lineValue } from '../../support/http/wire.ts'
+import { addPeer } from '../../support/piko/cluster.ts'
 
 /** Only in HTTP/1: pipelining, clients of HTTP/1.0, and the last request of a connection. */
 

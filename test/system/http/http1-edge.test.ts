@@ -1,10 +1,10 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { ENDPOINT, pikoWithRawService } from '../../support/piko.ts'
-import type { Piko } from '../../support/piko.ts'
-import type { RawService } from '../../support/raw-service.ts'
-import { lineNames, lineValue } from '../../support/wire.ts'
-import type { Wire } from '../../support/wire.ts'
+import { ENDPOINT, pikoWithRawService } from '../../support/piko/piko.ts'
+import type { Piko } from '../../support/piko/piko.ts'
+import type { RawService } from '../../support/http/raw-service.ts'
+import { lineNames, lineValue } from '../../support/http/wire.ts'
+import type { Wire } from '../../support/http/wire.ts'
 
 /**
  * Only in HTTP/1: the syntax of requests, and the bytes that the edge refuses. The spellings of an

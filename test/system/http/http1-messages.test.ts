@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { ENDPOINT, pikoWithRawService } from '../../support/piko.ts'
-import { startWay, WAYS } from '../../support/ways.ts'
-import { lineValue } from '../../support/wire.ts'
+import { ENDPOINT, pikoWithRawService } from '../../support/piko/piko.ts'
+import { startWay, WAYS } from '../../support/piko/routes.ts'
+import { lineValue } from '../../support/http/wire.ts'
 
 /** Only in HTTP/1: reason phrases, the case of names, HTTP/1.0, and a body that is still owed. */
 

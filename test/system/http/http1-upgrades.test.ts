@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { knowsEndpoint, startCluster } from '../../support/cluster.ts'
-import type { ClusterMember } from '../../support/cluster.ts'
+import { knowsEndpoint, startCluster } from '../../support/piko/cluster.ts'
+import type { ClusterMember } from '../../support/piko/cluster.ts'
 import {
   opened,
   dialPort,
@@ -8,9 +8,9 @@ import {
   pikoWithHttpService,
   pikoWithRawService,
   startAgent,
-} from '../../support/piko.ts'
-import { RawService } from '../../support/raw-service.ts'
-import { lineNames, lineValue } from '../../support/wire.ts'
+} from '../../support/piko/piko.ts'
+import { RawService } from '../../support/http/raw-service.ts'
+import { lineNames, lineValue } from '../../support/http/wire.ts'
 
 /** Only in HTTP/1: upgrades to any protocol, with a body or pipelined, and their connections. */
 

@@ -1,10 +1,10 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { metricOf } from '../../support/cluster.ts'
-import { frames, FrameType } from '../../support/http2-frames.ts'
-import { dialHttp2 } from '../../support/http2-wire.ts'
-import { pikoWithRawService } from '../../support/piko.ts'
-import { http2Head } from '../../support/refused-http2-requests.ts'
+import { metricOf } from '../../support/piko/cluster.ts'
+import { frames, FrameType } from '../../support/http2/http2-frames.ts'
+import { dialHttp2 } from '../../support/http2/http2-wire.ts'
+import { pikoWithRawService } from '../../support/piko/piko.ts'
+import { http2Head } from '../../support/http2/refused-http2-requests.ts'
 
 const NAMES = [
   'Date',

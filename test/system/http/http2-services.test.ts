@@ -9,9 +9,9 @@ import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { expect, onTestFinished, test } from 'vitest'
-import { readCertificate, TestAuthority } from '../../support/certificates.ts'
-import { send } from '../../support/http-client.ts'
-import { dialPort, ENDPOINT, startAgent, startServer } from '../../support/piko.ts'
+import { readCertificate, TestAuthority } from '../../support/tls/certificates.ts'
+import { send } from '../../support/http/http-client.ts'
+import { dialPort, ENDPOINT, startAgent, startServer } from '../../support/piko/piko.ts'
 
 /** Which version of HTTP an agent speaks to a TLS service. */
 

@@ -4,10 +4,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { build } from 'esbuild'
 import { expect, onTestFinished, test } from 'vitest'
-import { type NodeProcess, startNodeProcess } from '../../support/cluster.ts'
-import { send } from '../../support/http-client.ts'
-import { HttpService } from '../../support/http-service.ts'
-import { startAgent } from '../../support/piko.ts'
+import { type NodeProcess, startNodeProcess } from '../../support/piko/cluster.ts'
+import { send } from '../../support/http/http-client.ts'
+import { HttpService } from '../../support/http/http-service.ts'
+import { startAgent } from '../../support/piko/piko.ts'
 
 /** A function of a request runs so often in each round. */
 const REQUESTS = 20

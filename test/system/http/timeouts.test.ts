@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { agentOfConfig, pikoWithRawService } from '../../support/piko.ts'
+import { agentOfConfig, pikoWithRawService } from '../../support/piko/piko.ts'
 
 test("an agent gets a notice on connecting if its timeout exceeds the node's proxy.timeout", async () => {
   const { piko } = await pikoWithRawService({ serverFlags: ['--proxy.timeout', '30s'] })

@@ -1,9 +1,9 @@
 import { expect, onTestFinished, test } from 'vitest'
-import type { ClusterMember } from '../../support/cluster.ts'
-import { metricOf, startCluster } from '../../support/cluster.ts'
-import { send } from '../../support/http-client.ts'
-import { HttpService } from '../../support/http-service.ts'
-import { startAgent, type RunningAgent } from '../../support/piko.ts'
+import type { ClusterMember } from '../../support/piko/cluster.ts'
+import { metricOf, startCluster } from '../../support/piko/cluster.ts'
+import { send } from '../../support/http/http-client.ts'
+import { HttpService } from '../../support/http/http-service.ts'
+import { startAgent, type RunningAgent } from '../../support/piko/piko.ts'
 
 /** Requests that belong together reach the same one of several services, through every node. */
 

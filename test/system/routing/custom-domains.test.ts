@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest'
-import { startCluster } from '../../support/cluster.ts'
-import type { ClusterMember } from '../../support/cluster.ts'
-import { HttpService } from '../../support/http-service.ts'
-import { dialPort, startAgent, startServer } from '../../support/piko.ts'
-import type { RunningAgent, RunningServer } from '../../support/piko.ts'
-import { makeSigningKey, signToken } from '../../support/token-keys.ts'
+import { startCluster } from '../../support/piko/cluster.ts'
+import type { ClusterMember } from '../../support/piko/cluster.ts'
+import { HttpService } from '../../support/http/http-service.ts'
+import { dialPort, startAgent, startServer } from '../../support/piko/piko.ts'
+import type { RunningAgent, RunningServer } from '../../support/piko/piko.ts'
+import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
 
 /** Domains of their own for endpoints: `proxy.hosts`. */
 

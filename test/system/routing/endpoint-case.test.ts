@@ -1,15 +1,21 @@
 import { expect, test } from 'vitest'
-import { knowsEndpoint, startBalancer, startCluster } from '../../support/cluster.ts'
+import { knowsEndpoint, startBalancer, startCluster } from '../../support/piko/cluster.ts'
 import { INVALID_HOST_LABEL_WARNING } from '../../../src/std/host-label.ts'
 import type { HostPort } from '../../../src/std/host-port.ts'
-import type { ClusterMember } from '../../support/cluster.ts'
-import { HttpService } from '../../support/http-service.ts'
-import { LogWatch } from '../../support/log-watch.ts'
-import { ENDPOINT, dialPort, startAgent, startServer, startTcpAgent } from '../../support/piko.ts'
-import type { RunningAgent, RunningServer } from '../../support/piko.ts'
-import { startListener, startNode } from '../../support/sdk.ts'
-import { makeSigningKey, signToken } from '../../support/token-keys.ts'
-import { lineValue } from '../../support/wire.ts'
+import type { ClusterMember } from '../../support/piko/cluster.ts'
+import { HttpService } from '../../support/http/http-service.ts'
+import { LogWatch } from '../../support/piko/log-watch.ts'
+import {
+  ENDPOINT,
+  dialPort,
+  startAgent,
+  startServer,
+  startTcpAgent,
+} from '../../support/piko/piko.ts'
+import type { RunningAgent, RunningServer } from '../../support/piko/piko.ts'
+import { startListener, startNode } from '../../support/piko/sdk.ts'
+import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
+import { lineValue } from '../../support/http/wire.ts'
 
 /** Endpoint ids with capitals, named by hosts, which have no case (RFC 9110 §4.2.3). */
 

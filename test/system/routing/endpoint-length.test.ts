@@ -1,12 +1,12 @@
 import { onTestFinished, expect, test } from 'vitest'
 import { dial as dialEndpoint, listen } from '../../../src/sdk/index.ts'
-import { knowsEndpoint, startCluster } from '../../support/cluster.ts'
-import type { ClusterMember } from '../../support/cluster.ts'
-import { send } from '../../support/http-client.ts'
-import { HttpService } from '../../support/http-service.ts'
-import { knock } from '../../support/knock.ts'
-import { startAgent } from '../../support/piko.ts'
-import { makeSigningKey, secondsFromNow, signToken } from '../../support/token-keys.ts'
+import { knowsEndpoint, startCluster } from '../../support/piko/cluster.ts'
+import type { ClusterMember } from '../../support/piko/cluster.ts'
+import { send } from '../../support/http/http-client.ts'
+import { HttpService } from '../../support/http/http-service.ts'
+import { knock } from '../../support/auth/try-access.ts'
+import { startAgent } from '../../support/piko/piko.ts'
+import { makeSigningKey, secondsFromNow, signToken } from '../../support/auth/token-keys.ts'
 
 /**
  * An endpoint id and the tenant's have to fit into the preamble of a relay together. What does not

@@ -1,11 +1,16 @@
 import { createServer as createTlsServer } from 'node:tls'
 import { createServer, type AddressInfo, type Server, type Socket } from 'node:net'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { TestAuthority, readCertificate } from '../../support/certificates.ts'
-import { type ClusterMember, knowsEndpoint, metricOf, startCluster } from '../../support/cluster.ts'
-import { LogWatch } from '../../support/log-watch.ts'
-import { ENDPOINT, type RunningServer, startAgentOf, startServer } from '../../support/piko.ts'
-import { startListener } from '../../support/sdk.ts'
+import { TestAuthority, readCertificate } from '../../support/tls/certificates.ts'
+import {
+  type ClusterMember,
+  knowsEndpoint,
+  metricOf,
+  startCluster,
+} from '../../support/piko/cluster.ts'
+import { LogWatch } from '../../support/piko/log-watch.ts'
+import { ENDPOINT, type RunningServer, startAgentOf, startServer } from '../../support/piko/piko.ts'
+import { startListener } from '../../support/piko/sdk.ts'
 
 /**
  * Each way in which a service can fail has its cause in the log of the agent or SDK program, in the

@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest'
-import { cleanUp } from '../../support/clean-up.ts'
-import { metricOf, startNodeProcess } from '../../support/cluster.ts'
-import { dialPort, ENDPOINT, startServer, startTcpAgent } from '../../support/piko.ts'
-import { RawService } from '../../support/raw-service.ts'
-import { BUNDLE, RunningProgram } from '../../support/running-program.ts'
-import { startForward } from '../../support/tcp.ts'
+import { cleanUp } from '../../support/runner/clean-up.ts'
+import { metricOf, startNodeProcess } from '../../support/piko/cluster.ts'
+import { dialPort, ENDPOINT, startServer, startTcpAgent } from '../../support/piko/piko.ts'
+import { RawService } from '../../support/http/raw-service.ts'
+import { BUNDLE, RunningProgram } from '../../support/piko/running-program.ts'
+import { startForward } from '../../support/piko/tcp.ts'
 
 /** A process that exits without a graceful shutdown resets its connections first. */
 

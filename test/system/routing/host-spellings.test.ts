@@ -4,12 +4,12 @@ import { loadValue } from '../../../src/config/read/load-config.ts'
 import { HostAllowList } from '../../../src/net/http/host-allow-list.ts'
 import { serverConfig } from '../../../src/server/settings.ts'
 import { formatHostPort } from '../../../src/std/host-port.ts'
-import { bodyOf, responseTo } from '../../support/http-client.ts'
-import { HttpService } from '../../support/http-service.ts'
-import { startAgent, startServer } from '../../support/piko.ts'
-import { cleanUp } from '../../support/clean-up.ts'
-import { makeSigningKey, signToken } from '../../support/token-keys.ts'
-import { knock } from '../../support/knock.ts'
+import { bodyOf, responseTo } from '../../support/http/http-client.ts'
+import { HttpService } from '../../support/http/http-service.ts'
+import { startAgent, startServer } from '../../support/piko/piko.ts'
+import { cleanUp } from '../../support/runner/clean-up.ts'
+import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
+import { knock } from '../../support/auth/try-access.ts'
 
 /** A name means the same however an operator writes it, and however a client sends it. */
 

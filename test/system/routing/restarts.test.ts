@@ -7,8 +7,8 @@ import {
   metricOf,
   startCluster,
   startMember,
-} from '../../support/cluster.ts'
-import { HttpService } from '../../support/http-service.ts'
+} from '../../support/piko/cluster.ts'
+import { HttpService } from '../../support/http/http-service.ts'
 import {
   agentOfConfig,
   dialPort,
@@ -19,12 +19,12 @@ import {
   startAgent,
   startServer,
   startTcpAgent,
-} from '../../support/piko.ts'
-import { BUNDLE, RunningProgram } from '../../support/running-program.ts'
-import { RawService } from '../../support/raw-service.ts'
-import { stateFolder } from '../../support/state-folder.ts'
-import { TcpRouteClient } from '../../support/tcp.ts'
-import { makeSigningKey, signToken } from '../../support/token-keys.ts'
+} from '../../support/piko/piko.ts'
+import { BUNDLE, RunningProgram } from '../../support/piko/running-program.ts'
+import { RawService } from '../../support/http/raw-service.ts'
+import { stateFolder } from '../../support/piko/state-directory.ts'
+import { TcpRouteClient } from '../../support/piko/tcp.ts'
+import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
 
 /** Restarts of nodes and agents that have no replacement, or whose replacement is stopping too. */
 

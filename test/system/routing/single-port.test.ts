@@ -2,16 +2,22 @@ import { once } from 'node:events'
 import { expect, test } from 'vitest'
 import { loadConfig } from '../../../src/config/read/load-config.ts'
 import { serverConfig } from '../../../src/server/settings.ts'
-import { TestAuthority } from '../../support/certificates.ts'
-import { eventually } from '../../support/eventually.ts'
-import { send } from '../../support/http-client.ts'
-import { HttpService } from '../../support/http-service.ts'
-import { dialPort, ENDPOINT, settingsFile, startAgent, startServer } from '../../support/piko.ts'
-import { startTcpAgent, WORKERS } from '../../support/piko.ts'
-import { runPiko } from '../../support/run-piko.ts'
-import { stateFolder } from '../../support/state-folder.ts'
-import { startForward } from '../../support/tcp.ts'
-import { makeSigningKey, signToken } from '../../support/token-keys.ts'
+import { TestAuthority } from '../../support/tls/certificates.ts'
+import { eventually } from '../../support/runner/eventually.ts'
+import { send } from '../../support/http/http-client.ts'
+import { HttpService } from '../../support/http/http-service.ts'
+import {
+  dialPort,
+  ENDPOINT,
+  settingsFile,
+  startAgent,
+  startServer,
+} from '../../support/piko/piko.ts'
+import { startTcpAgent, WORKERS } from '../../support/piko/piko.ts'
+import { runPiko } from '../../support/piko/run-piko.ts'
+import { stateFolder } from '../../support/piko/state-directory.ts'
+import { startForward } from '../../support/piko/tcp.ts'
+import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
 
 /** Agents and clients at one port: `upstream.share_proxy_port`. */
 

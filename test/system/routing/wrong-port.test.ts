@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
 import type { ServerAddresses } from '../../../src/server/server.ts'
-import { dialPort, startAgent, startServer } from '../../support/piko.ts'
-import { startForward } from '../../support/tcp.ts'
-import { runPiko } from '../../support/run-piko.ts'
+import { dialPort, startAgent, startServer } from '../../support/piko/piko.ts'
+import { startForward } from '../../support/piko/tcp.ts'
+import { runPiko } from '../../support/piko/run-piko.ts'
 
 type Port = keyof ServerAddresses
 

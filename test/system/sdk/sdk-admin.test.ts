@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
 import { endpoints, events, presence } from '../../../src/sdk/admin/index.ts'
-import { startBalancer, startCluster, type ClusterMember } from '../../support/cluster.ts'
-import { ENDPOINT, startAgent, startAgentOf, startServer } from '../../support/piko.ts'
-import { makeSigningKey, signToken } from '../../support/token-keys.ts'
+import { startBalancer, startCluster, type ClusterMember } from '../../support/piko/cluster.ts'
+import { ENDPOINT, startAgent, startAgentOf, startServer } from '../../support/piko/piko.ts'
+import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
 
 /** Programs that operate Piko, by the SDK's entry `piko/admin`. */
 

@@ -2,9 +2,9 @@ import { once } from 'node:events'
 import { expect, test } from 'vitest'
 import { dial } from '../../../src/sdk/index.ts'
 import type { ClientLogger } from '../../../src/sdk/index.ts'
-import { ENDPOINT } from '../../support/piko.ts'
-import { ask, startListener, startNode, startServing } from '../../support/sdk.ts'
-import { uncaughtErrors } from '../../support/uncaught-errors.ts'
+import { ENDPOINT } from '../../support/piko/piko.ts'
+import { ask, startListener, startNode, startServing } from '../../support/piko/sdk.ts'
+import { uncaughtErrors } from '../../support/runner/uncaught-errors.ts'
 
 /** Exceptions in callbacks of the program: they surface as uncaught, and do not affect Piko. */
 

@@ -8,11 +8,11 @@ import { createServer as createTlsServer } from 'node:tls'
 import { Agent, fetch } from 'undici'
 import { expect, onTestFinished, test } from 'vitest'
 import { dial, EndpointAgent, endpointConnector } from '../../../src/sdk/index.ts'
-import { readCertificate, TestAuthority } from '../../support/certificates.ts'
-import { LogWatch } from '../../support/log-watch.ts'
-import { ENDPOINT, pikoWithHttpService } from '../../support/piko.ts'
-import { startListener, startNode } from '../../support/sdk.ts'
-import { makeSigningKey, signToken } from '../../support/token-keys.ts'
+import { readCertificate, TestAuthority } from '../../support/tls/certificates.ts'
+import { LogWatch } from '../../support/piko/log-watch.ts'
+import { ENDPOINT, pikoWithHttpService } from '../../support/piko/piko.ts'
+import { startListener, startNode } from '../../support/piko/sdk.ts'
+import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
 
 /** Connections of the SDK to endpoints, and what HTTP clients make of them. */
 

@@ -1,12 +1,12 @@
 import { once } from 'node:events'
 import { expect, test } from 'vitest'
 import type { Listener } from '../../../src/sdk/index.ts'
-import type { ClusterMember } from '../../support/cluster.ts'
-import { startBalancer, startCluster } from '../../support/cluster.ts'
-import { startServer } from '../../support/piko.ts'
-import type { RunningServer } from '../../support/piko.ts'
-import { ask, startListener } from '../../support/sdk.ts'
-import { makeSigningKey, signToken } from '../../support/token-keys.ts'
+import type { ClusterMember } from '../../support/piko/cluster.ts'
+import { startBalancer, startCluster } from '../../support/piko/cluster.ts'
+import { startServer } from '../../support/piko/piko.ts'
+import type { RunningServer } from '../../support/piko/piko.ts'
+import { ask, startListener } from '../../support/piko/sdk.ts'
+import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
 
 /** What a listener of the SDK says of its tunnels. */
 

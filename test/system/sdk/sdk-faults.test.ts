@@ -5,11 +5,11 @@ import { Hono } from 'hono'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { dial, listen } from '../../../src/sdk/index.ts'
 import type { HandlerFacts, ListenOptions } from '../../../src/sdk/index.ts'
-import { LogWatch } from '../../support/log-watch.ts'
-import { ENDPOINT, startServer } from '../../support/piko.ts'
-import { ask, startListener, startNode, startServing } from '../../support/sdk.ts'
-import { makeSigningKey, signToken } from '../../support/token-keys.ts'
-import { uncaughtErrors } from '../../support/uncaught-errors.ts'
+import { LogWatch } from '../../support/piko/log-watch.ts'
+import { ENDPOINT, startServer } from '../../support/piko/piko.ts'
+import { ask, startListener, startNode, startServing } from '../../support/piko/sdk.ts'
+import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
+import { uncaughtErrors } from '../../support/runner/uncaught-errors.ts'
 
 /** Mistakes of programs: each has an error or a warning that names it. */
 

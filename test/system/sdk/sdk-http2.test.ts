@@ -1,10 +1,10 @@
 import { ChannelCredentials, ServerCredentials } from '@grpc/grpc-js'
 import { createServer, type ServerHttp2Stream } from 'node:http2'
 import { expect, test } from 'vitest'
-import { GrpcClient } from '../../support/grpc-client.ts'
-import { GrpcService } from '../../support/grpc-service.ts'
-import { send } from '../../support/http-client.ts'
-import { ask, startListener, startNode } from '../../support/sdk.ts'
+import { GrpcClient } from '../../support/http2/grpc-client.ts'
+import { GrpcService } from '../../support/http2/grpc-service.ts'
+import { send } from '../../support/http/http-client.ts'
+import { ask, startListener, startNode } from '../../support/piko/sdk.ts'
 
 /** HTTP/2 servers of a program as upstreams: `listener.serve`. */
 

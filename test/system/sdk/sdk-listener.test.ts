@@ -4,9 +4,9 @@ import express from 'express'
 import { expect, onTestFinished, test } from 'vitest'
 import { describeRequest, dial, listen } from '../../../src/sdk/index.ts'
 import type { Connection } from '../../../src/sdk/index.ts'
-import { dialPort, ENDPOINT, startServer } from '../../support/piko.ts'
-import { LogWatch } from '../../support/log-watch.ts'
-import { ask, startListener, startNode } from '../../support/sdk.ts'
+import { dialPort, ENDPOINT, startServer } from '../../support/piko/piko.ts'
+import { LogWatch } from '../../support/piko/log-watch.ts'
+import { ask, startListener, startNode } from '../../support/piko/sdk.ts'
 
 /** Programs that are upstreams by themselves: listeners of the SDK at a real node. */
 

@@ -2,10 +2,10 @@ import { once } from 'node:events'
 import { brotliCompressSync, deflateSync, gzipSync, gunzipSync } from 'node:zlib'
 import { Hono } from 'hono'
 import { expect, test } from 'vitest'
-import { HttpService } from '../../support/http-service.ts'
-import { LogWatch } from '../../support/log-watch.ts'
-import { dialPort, ENDPOINT } from '../../support/piko.ts'
-import { ask, startNode, startServing } from '../../support/sdk.ts'
+import { HttpService } from '../../support/http/http-service.ts'
+import { LogWatch } from '../../support/piko/log-watch.ts'
+import { dialPort, ENDPOINT } from '../../support/piko/piko.ts'
+import { ask, startNode, startServing } from '../../support/piko/sdk.ts'
 
 /** Fetch handlers as upstreams: `serve`. */
 

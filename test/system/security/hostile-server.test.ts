@@ -6,8 +6,8 @@ import { dial } from '../../../src/sdk/index.ts'
 import type { HostPort } from '../../../src/std/host-port.ts'
 import { encodeRaw, OP } from '../../conformance/raw-frame.ts'
 import { answerHead, RawPeer } from '../../conformance/raw-peer.ts'
-import { ENDPOINT, startAgent } from '../../support/piko.ts'
-import { endAt, startForward } from '../../support/tcp.ts'
+import { ENDPOINT, startAgent } from '../../support/piko/piko.ts'
+import { endAt, startForward } from '../../support/piko/tcp.ts'
 
 /** Agents, SDK programs and forwards at a server that floods them with empty frames. */
 

@@ -3,11 +3,11 @@ import { walkLeaves } from '../../../src/config/schema/section.ts'
 import { LIMITS } from '../../../src/server/limits/exceeded-limits.ts'
 import { serverConfig } from '../../../src/server/settings.ts'
 import { encodeRaw, OP } from '../../conformance/raw-frame.ts'
-import { metricOf } from '../../support/cluster.ts'
-import { dialPort, ENDPOINT, pikoWithRawService, startServer } from '../../support/piko.ts'
-import type { RunningServer } from '../../support/piko.ts'
-import { PLACEMENTS, tcpPiko } from '../../support/tcp.ts'
-import type { Wire } from '../../support/wire.ts'
+import { metricOf } from '../../support/piko/cluster.ts'
+import { dialPort, ENDPOINT, pikoWithRawService, startServer } from '../../support/piko/piko.ts'
+import type { RunningServer } from '../../support/piko/piko.ts'
+import { PLACEMENTS, tcpPiko } from '../../support/piko/tcp.ts'
+import type { Wire } from '../../support/http/wire.ts'
 
 /** What happens beyond each limit: a clear answer or an end, a metric, and nothing else. */
 

@@ -2,9 +2,9 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { HttpService } from '../../support/http-service.ts'
-import { BUNDLE, RunningProgram } from '../../support/running-program.ts'
-import { makeSigningKey, signToken } from '../../support/token-keys.ts'
+import { HttpService } from '../../support/http/http-service.ts'
+import { BUNDLE, RunningProgram } from '../../support/piko/running-program.ts'
+import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
 
 /** Secrets of a node, an agent and a client, in all that others can read of the programs. */
 

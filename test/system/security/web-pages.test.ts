@@ -1,11 +1,11 @@
 import { hostname } from 'node:os'
 import { expect, test } from 'vitest'
-import { adminPage, metricOf, startCluster } from '../../support/cluster.ts'
-import type { ClusterMember } from '../../support/cluster.ts'
-import { dialPort, ENDPOINT, startServer, startTcpAgent } from '../../support/piko.ts'
-import type { RunningServer } from '../../support/piko.ts'
-import { PLACEMENTS, startTcpEdge } from '../../support/tcp.ts'
-import { RawService } from '../../support/raw-service.ts'
+import { adminPage, metricOf, startCluster } from '../../support/piko/cluster.ts'
+import type { ClusterMember } from '../../support/piko/cluster.ts'
+import { dialPort, ENDPOINT, startServer, startTcpAgent } from '../../support/piko/piko.ts'
+import type { RunningServer } from '../../support/piko/piko.ts'
+import { PLACEMENTS, startTcpEdge } from '../../support/piko/tcp.ts'
+import { RawService } from '../../support/http/raw-service.ts'
 
 /** What a page in a browser can send to a node: handshakes with an Origin, requests by any Host. */
 

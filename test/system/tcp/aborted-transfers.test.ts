@@ -1,18 +1,18 @@
 import { spawn, spawnSync } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import { expect, onTestFinished, test } from 'vitest'
-import { TestAuthority } from '../../support/certificates.ts'
-import { freeAddress } from '../../support/cluster.ts'
+import { TestAuthority } from '../../support/tls/certificates.ts'
+import { freeAddress } from '../../support/piko/cluster.ts'
 import {
   ENDPOINT,
   startAgent,
   startNetworkAgent,
   startServer,
   startTcpAgent,
-} from '../../support/piko.ts'
-import { startListener, startNode } from '../../support/sdk.ts'
-import { skipTestsIf } from '../../support/skip-tests-if.ts'
-import { startForward, startTcpEdge } from '../../support/tcp.ts'
+} from '../../support/piko/piko.ts'
+import { startListener, startNode } from '../../support/piko/sdk.ts'
+import { skipTestsIf } from '../../support/runner/skip-tests-if.ts'
+import { startForward, startTcpEdge } from '../../support/piko/tcp.ts'
 
 /** Aborted transfers end in an error, and complete ones end cleanly. Both ends are in Python. */
 
@@ -26,7 +26,7 @@ const TLS_CLIENT = { serverName: 'localhost' }
 const TLS_SERVICE = { scheme: 'https://', flags: ['--tls.insecure-skip-verify=true'] }
 
 async function startEnds(hasTlsService) {
-  const args = ['test/support/transfer-ends.py', ...(hasTlsService ? [cert, key] : [])]
+  const args = ['test/support/network/transfer-ends.py', ...(hasTlsService ? [cert, key] : [])]
   const child = spawn('python3', args, { stdio: ['pipe', 'pipe', 'inherit'] })
   onTestFinished(() => void child.kill('SIGKILL'))
   const lines = createInterface(child.stdout)[Symbol.asyncIterator]()

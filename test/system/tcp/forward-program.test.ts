@@ -5,11 +5,11 @@ import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { startConnectProxy } from '../../support/connect-proxy.ts'
-import { dialPort, startServer, startTcpAgent } from '../../support/piko.ts'
-import { RawService } from '../../support/raw-service.ts'
-import { BUNDLE, RunningProgram } from '../../support/running-program.ts'
-import { endAt } from '../../support/tcp.ts'
+import { startConnectProxy } from '../../support/http/connect-proxy.ts'
+import { dialPort, startServer, startTcpAgent } from '../../support/piko/piko.ts'
+import { RawService } from '../../support/http/raw-service.ts'
+import { BUNDLE, RunningProgram } from '../../support/piko/running-program.ts'
+import { endAt } from '../../support/piko/tcp.ts'
 
 /** `piko forward` and `piko agent` for TCP as users run them: real processes, files and flags. */
 

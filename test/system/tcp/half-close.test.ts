@@ -8,9 +8,9 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { dial } from '../../../src/sdk/index.ts'
 import { WebSocketStream } from '../../../src/websocket/tcp-stream.ts'
 import { DELIVERY_TIMEOUT_MS, WebSocketTransport } from '../../../src/websocket/transport.ts'
-import { ENDPOINT } from '../../support/piko.ts'
-import { BUNDLE } from '../../support/running-program.ts'
-import { startForward, startTcpEdge } from '../../support/tcp.ts'
+import { ENDPOINT } from '../../support/piko/piko.ts'
+import { BUNDLE } from '../../support/piko/running-program.ts'
+import { startForward, startTcpEdge } from '../../support/piko/tcp.ts'
 
 /** One direction of a TCP connection goes on after the other has ended. */
 

@@ -7,16 +7,22 @@ import {
   readProxyHeader,
   UNKNOWN_CLIENT_HEADER,
 } from '../../../src/first-bytes/proxy-header.ts'
-import { readCertificate, TestAuthority } from '../../support/certificates.ts'
-import { knowsEndpoint, metricOf, startCluster } from '../../support/cluster.ts'
-import { send } from '../../support/http-client.ts'
-import { HttpService } from '../../support/http-service.ts'
-import { startHaproxy, startNginx, whyNot } from '../../support/other-proxies.ts'
-import { dialPort, ENDPOINT, startAgent, startServer, startTcpAgent } from '../../support/piko.ts'
-import { type RunningServer, WORKERS } from '../../support/piko.ts'
-import { skipWithout } from '../../support/skip-without.ts'
-import { PLACEMENTS, startForward, tcpPiko } from '../../support/tcp.ts'
-import { Wire } from '../../support/wire.ts'
+import { readCertificate, TestAuthority } from '../../support/tls/certificates.ts'
+import { knowsEndpoint, metricOf, startCluster } from '../../support/piko/cluster.ts'
+import { send } from '../../support/http/http-client.ts'
+import { HttpService } from '../../support/http/http-service.ts'
+import { startHaproxy, startNginx, whyNot } from '../../support/servers/other-proxies.ts'
+import {
+  dialPort,
+  ENDPOINT,
+  startAgent,
+  startServer,
+  startTcpAgent,
+} from '../../support/piko/piko.ts'
+import { type RunningServer, WORKERS } from '../../support/piko/piko.ts'
+import { skipWithout } from '../../support/runner/skip-without.ts'
+import { PLACEMENTS, startForward, tcpPiko } from '../../support/piko/tcp.ts'
+import { Wire } from '../../support/http/wire.ts'
 
 /** The PROXY protocol: from load balancers in front of a node, and to services behind an agent. */
 

@@ -4,16 +4,16 @@ import { describe, expect, onTestFinished, test } from 'vitest'
 import { WebSocket } from 'ws'
 import { dial } from '../../../src/sdk/index.ts'
 import { buildAnnouncementHeaders } from '../../../src/sdk/tunnels/listener-announcement.ts'
-import { ApiClient } from '../../support/api-client.ts'
-import { cleanUp } from '../../support/clean-up.ts'
+import { ApiClient } from '../../support/admin/api-client.ts'
+import { cleanUp } from '../../support/runner/clean-up.ts'
 import {
   freeAddress,
   knowsEndpoint,
   metricOf,
   startBalancer,
   startCluster,
-} from '../../support/cluster.ts'
-import { eventually } from '../../support/eventually.ts'
+} from '../../support/piko/cluster.ts'
+import { eventually } from '../../support/runner/eventually.ts'
 import {
   dialPort,
   ENDPOINT,
@@ -22,12 +22,12 @@ import {
   startNetworkAgent,
   startServer,
   startTcpAgent,
-} from '../../support/piko.ts'
-import { RawService } from '../../support/raw-service.ts'
-import { StallingLink } from '../../support/stalling-link.ts'
-import { endAt, startForward } from '../../support/tcp.ts'
-import { CLUSTER_SECRET_FLAG } from '../../support/tls-setup.ts'
-import { makeSigningKey, signToken } from '../../support/token-keys.ts'
+} from '../../support/piko/piko.ts'
+import { RawService } from '../../support/http/raw-service.ts'
+import { StallingLink } from '../../support/network/stalling-link.ts'
+import { endAt, startForward } from '../../support/piko/tcp.ts'
+import { CLUSTER_SECRET_FLAG } from '../../support/tls/tls-setup.ts'
+import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
 
 const KEY = makeSigningKey('ES256')
 const KEYED = ['--proxy.auth.ecdsa-public-key', KEY.verifier]

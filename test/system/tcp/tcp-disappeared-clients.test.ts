@@ -1,10 +1,10 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { knowsEndpoint, startBalancer, startCluster } from '../../support/cluster.ts'
-import type { ClusterMember } from '../../support/cluster.ts'
-import type { LogWatch } from '../../support/log-watch.ts'
-import { dialPort, ENDPOINT, startAgent, startTcpAgent } from '../../support/piko.ts'
-import { RawService } from '../../support/raw-service.ts'
-import { PLACEMENTS, startForward, tcpPiko } from '../../support/tcp.ts'
+import { knowsEndpoint, startBalancer, startCluster } from '../../support/piko/cluster.ts'
+import type { ClusterMember } from '../../support/piko/cluster.ts'
+import type { LogWatch } from '../../support/piko/log-watch.ts'
+import { dialPort, ENDPOINT, startAgent, startTcpAgent } from '../../support/piko/piko.ts'
+import { RawService } from '../../support/http/raw-service.ts'
+import { PLACEMENTS, startForward, tcpPiko } from '../../support/piko/tcp.ts'
 
 /**
  * A client that closed its socket looks like one that ended its direction: a service that never

@@ -5,12 +5,12 @@ import { describe, expect, onTestFinished, test } from 'vitest'
 import { loadConfig } from '../../../src/config/read/load-config.ts'
 import { forwardTcpConfig } from '../../../src/forward/settings.ts'
 import { Forward } from '../../../src/forward/forward.ts'
-import { LogWatch } from '../../support/log-watch.ts'
-import { dialPort, ENDPOINT, startServer } from '../../support/piko.ts'
-import { drink, pour } from '../../support/pour.ts'
-import { endAt, PLACEMENTS, startForward, startTcpEdge, tcpPiko } from '../../support/tcp.ts'
-import type { Placement } from '../../support/tcp.ts'
-import { makeSigningKey, secondsFromNow, signToken } from '../../support/token-keys.ts'
+import { LogWatch } from '../../support/piko/log-watch.ts'
+import { dialPort, ENDPOINT, startServer } from '../../support/piko/piko.ts'
+import { drink, pour } from '../../support/network/bulk-transfer.ts'
+import { endAt, PLACEMENTS, startForward, startTcpEdge, tcpPiko } from '../../support/piko/tcp.ts'
+import type { Placement } from '../../support/piko/tcp.ts'
+import { makeSigningKey, secondsFromNow, signToken } from '../../support/auth/token-keys.ts'
 
 /** TCP from a local port through forward, nodes and agent to a service, and back. */
 

@@ -4,10 +4,10 @@ import { connect, createServer } from 'node:net'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { encodeProxyHeader } from '../../../src/first-bytes/proxy-header.ts'
 import { COOLDOWN_MS } from '../../../src/server/features/ports/port-operations.ts'
-import { ApiClient } from '../../support/api-client.ts'
-import { TestAuthority } from '../../support/certificates.ts'
-import { knowsEndpoint, startMember, startNodeProcess } from '../../support/cluster.ts'
-import { eventually } from '../../support/eventually.ts'
+import { ApiClient } from '../../support/admin/api-client.ts'
+import { TestAuthority } from '../../support/tls/certificates.ts'
+import { knowsEndpoint, startMember, startNodeProcess } from '../../support/piko/cluster.ts'
+import { eventually } from '../../support/runner/eventually.ts'
 import {
   ENDPOINT,
   reload,
@@ -16,14 +16,14 @@ import {
   startNetworkAgent,
   startServer,
   startTcpAgent,
-} from '../../support/piko.ts'
-import { RawService } from '../../support/raw-service.ts'
-import { atNode, runPiko } from '../../support/run-piko.ts'
-import { BUNDLE, RunningProgram } from '../../support/running-program.ts'
-import { HAS_LOOPBACK_RANGE, skipWithout } from '../../support/skip-without.ts'
-import { stateFolder } from '../../support/state-folder.ts'
-import { signToken } from '../../support/token-keys.ts'
-import { Wire } from '../../support/wire.ts'
+} from '../../support/piko/piko.ts'
+import { RawService } from '../../support/http/raw-service.ts'
+import { atNode, runPiko } from '../../support/piko/run-piko.ts'
+import { BUNDLE, RunningProgram } from '../../support/piko/running-program.ts'
+import { HAS_LOOPBACK_RANGE, skipWithout } from '../../support/runner/skip-without.ts'
+import { stateFolder } from '../../support/piko/state-directory.ts'
+import { signToken } from '../../support/auth/token-keys.ts'
+import { Wire } from '../../support/http/wire.ts'
 
 /** Clients without any program of Piko's connect to a port that leads to one endpoint. */
 

@@ -1,10 +1,10 @@
 import { afterEach, beforeAll, describe, expect, test } from 'vitest'
-import { metricOf } from '../../support/cluster.ts'
-import { send } from '../../support/http-client.ts'
-import { ENDPOINT, startServer, startTcpAgent } from '../../support/piko.ts'
-import { GoListener } from '../../support/go-listener.ts'
-import { PLACEMENTS, TcpRouteClient, tcpPiko, type TcpPiko } from '../../support/tcp.ts'
-import { startShared } from '../../support/clean-up.ts'
+import { metricOf } from '../../support/piko/cluster.ts'
+import { send } from '../../support/http/http-client.ts'
+import { ENDPOINT, startServer, startTcpAgent } from '../../support/piko/piko.ts'
+import { GoListener } from '../../support/piko/go-listener.ts'
+import { PLACEMENTS, TcpRouteClient, tcpPiko, type TcpPiko } from '../../support/piko/tcp.ts'
+import { startShared } from '../../support/runner/clean-up.ts'
 
 /** The proxy port's route for TCP connections, as a client that is not Piko's own sees it. */
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import type { LogWatch } from '../../support/log-watch.ts'
-import { ENDPOINT, pikoWithHttpService } from '../../support/piko.ts'
+import type { LogWatch } from '../../support/piko/log-watch.ts'
+import { ENDPOINT, pikoWithHttpService } from '../../support/piko/piko.ts'
 
 /** One line for each request, on the node and on the agent, with one id. */
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { adminPage, metricOf } from '../../support/cluster.ts'
-import { HttpService } from '../../support/http-service.ts'
-import { ENDPOINT, pikoWithHttpService, startAgent, startServer } from '../../support/piko.ts'
+import { adminPage, metricOf } from '../../support/piko/cluster.ts'
+import { HttpService } from '../../support/http/http-service.ts'
+import { ENDPOINT, pikoWithHttpService, startAgent, startServer } from '../../support/piko/piko.ts'
 
 /** The metrics that tell at a glance whether nodes, agents and services are well. */
 

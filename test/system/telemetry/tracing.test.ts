@@ -1,8 +1,8 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { type ClusterMember, knowsEndpoint, startCluster } from '../../support/cluster.ts'
-import { HttpService } from '../../support/http-service.ts'
-import { type CollectedSpan, OtlpCollector } from '../../support/otlp-collector.ts'
-import { ENDPOINT, pikoWithHttpService, startAgent } from '../../support/piko.ts'
+import { type ClusterMember, knowsEndpoint, startCluster } from '../../support/piko/cluster.ts'
+import { HttpService } from '../../support/http/http-service.ts'
+import { type CollectedSpan, OtlpCollector } from '../../support/monitoring/otlp-collector.ts'
+import { ENDPOINT, pikoWithHttpService, startAgent } from '../../support/piko/piko.ts'
 
 const CLIENT_TRACE = 'a'.repeat(32)
 const CLIENT_SPAN = 'b'.repeat(16)

@@ -10,13 +10,13 @@ import {
   getChallengeRecordKey,
 } from '../../../src/server/features/acme/records.ts'
 import { serverConfig } from '../../../src/server/settings.ts'
-import { readCertificate, TestAuthority } from '../../support/certificates.ts'
-import { eventually } from '../../support/eventually.ts'
-import { send } from '../../support/http-client.ts'
-import { HttpService } from '../../support/http-service.ts'
-import { dialPort, startAgent, startServer } from '../../support/piko.ts'
-import { stateFolder } from '../../support/state-folder.ts'
-import { makeSigningKey, signToken } from '../../support/token-keys.ts'
+import { readCertificate, TestAuthority } from '../../support/tls/certificates.ts'
+import { eventually } from '../../support/runner/eventually.ts'
+import { send } from '../../support/http/http-client.ts'
+import { HttpService } from '../../support/http/http-service.ts'
+import { dialPort, startAgent, startServer } from '../../support/piko/piko.ts'
+import { stateFolder } from '../../support/piko/state-directory.ts'
+import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
 
 /** What the ports make of the records of certificates and challenges, whoever wrote them. */
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { TestAuthority } from '../../support/certificates.ts'
-import { startAgent, startServer } from '../../support/piko.ts'
+import { TestAuthority } from '../../support/tls/certificates.ts'
+import { startAgent, startServer } from '../../support/piko/piko.ts'
 
 test("a client's rejection of the server certificate is logged as a rejection, not as a timeout", async () => {
   const { cert, key } = new TestAuthority().issue()

@@ -1,11 +1,11 @@
 import { once } from 'node:events'
 import { connect } from 'node:tls'
 import { onTestFinished, expect, test } from 'vitest'
-import { send } from '../../support/http-client.ts'
-import { ENDPOINT, pikoWithHttpService, pikoWithRawService } from '../../support/piko.ts'
-import type { Piko } from '../../support/piko.ts'
-import { TlsSetup } from '../../support/tls-setup.ts'
-import { Wire } from '../../support/wire.ts'
+import { send } from '../../support/http/http-client.ts'
+import { ENDPOINT, pikoWithHttpService, pikoWithRawService } from '../../support/piko/piko.ts'
+import type { Piko } from '../../support/piko/piko.ts'
+import { TlsSetup } from '../../support/tls/tls-setup.ts'
+import { Wire } from '../../support/http/wire.ts'
 
 /** How connections end over TLS, where a server cannot reset a socket as it does without. */
 

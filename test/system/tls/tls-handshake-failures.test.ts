@@ -1,13 +1,13 @@
 import { createServer as createHttpsServer } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { readCertificate, TestAuthority } from '../../support/certificates.ts'
-import { startMember } from '../../support/cluster.ts'
-import { send } from '../../support/http-client.ts'
-import { pikoWithHttpService, startAgent, startServer } from '../../support/piko.ts'
-import type { RunningServer } from '../../support/piko.ts'
-import { BUNDLE, RunningProgram } from '../../support/running-program.ts'
-import { TlsSetup } from '../../support/tls-setup.ts'
+import { readCertificate, TestAuthority } from '../../support/tls/certificates.ts'
+import { startMember } from '../../support/piko/cluster.ts'
+import { send } from '../../support/http/http-client.ts'
+import { pikoWithHttpService, startAgent, startServer } from '../../support/piko/piko.ts'
+import type { RunningServer } from '../../support/piko/piko.ts'
+import { BUNDLE, RunningProgram } from '../../support/piko/running-program.ts'
+import { TlsSetup } from '../../support/tls/tls-setup.ts'
 
 /** Clients that are set up wrong, and what both sides hear of it. */
 

@@ -7,17 +7,23 @@ import { connect, createServer as createTlsServer, type TLSSocket } from 'node:t
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { listen } from '../../../src/sdk/listen.ts'
 import { errorCode, toError } from '../../../src/std/errors.ts'
-import { ApiClient } from '../../support/api-client.ts'
-import { readCertificate, TestAuthority } from '../../support/certificates.ts'
-import { knowsEndpoint, metricOf, startCluster } from '../../support/cluster.ts'
-import { send } from '../../support/http-client.ts'
-import { HttpService } from '../../support/http-service.ts'
-import { dialPort, ENDPOINT, startAgent, startServer, startTcpAgent } from '../../support/piko.ts'
-import type { RunningAgent, RunningServer } from '../../support/piko.ts'
-import { drink, pour } from '../../support/pour.ts'
-import { PLACEMENTS, startForward, type Placement } from '../../support/tcp.ts'
-import { makeSigningKey, signToken } from '../../support/token-keys.ts'
-import { Wire } from '../../support/wire.ts'
+import { ApiClient } from '../../support/admin/api-client.ts'
+import { readCertificate, TestAuthority } from '../../support/tls/certificates.ts'
+import { knowsEndpoint, metricOf, startCluster } from '../../support/piko/cluster.ts'
+import { send } from '../../support/http/http-client.ts'
+import { HttpService } from '../../support/http/http-service.ts'
+import {
+  dialPort,
+  ENDPOINT,
+  startAgent,
+  startServer,
+  startTcpAgent,
+} from '../../support/piko/piko.ts'
+import type { RunningAgent, RunningServer } from '../../support/piko/piko.ts'
+import { drink, pour } from '../../support/network/bulk-transfer.ts'
+import { PLACEMENTS, startForward, type Placement } from '../../support/piko/tcp.ts'
+import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
+import { Wire } from '../../support/http/wire.ts'
 
 /** TLS connections that pass through to services with certificates of their own. */
 

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { startNodeProcess } from '../../support/cluster.ts'
-import { startServer } from '../../support/piko.ts'
-import { CLUSTER_SECRET_FLAG, TlsSetup } from '../../support/tls-setup.ts'
-import { visitTls } from '../../support/tls-visit.ts'
+import { startNodeProcess } from '../../support/piko/cluster.ts'
+import { startServer } from '../../support/piko/piko.ts'
+import { CLUSTER_SECRET_FLAG, TlsSetup } from '../../support/tls/tls-setup.ts'
+import { visitTls } from '../../support/tls/tls-visit.ts'
 
 const setup = new TlsSetup('mTLS')
 const WITHOUT_SECRET = setup.serverFlags.filter((flag) => flag !== CLUSTER_SECRET_FLAG)

@@ -1,8 +1,8 @@
 import { dirname } from 'node:path'
 import { expect, test } from 'vitest'
-import { startServer } from '../../support/piko.ts'
-import { BUNDLE, RunningProgram } from '../../support/running-program.ts'
-import { TlsSetup } from '../../support/tls-setup.ts'
+import { startServer } from '../../support/piko/piko.ts'
+import { BUNDLE, RunningProgram } from '../../support/piko/running-program.ts'
+import { TlsSetup } from '../../support/tls/tls-setup.ts'
 
 /** Agents trust what the system trusts, as the Go Piko's do. */
 

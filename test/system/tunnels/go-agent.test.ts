@@ -1,9 +1,14 @@
 import { describe, expect, test } from 'vitest'
 import type { Stream } from '../../../src/yamux/session.ts'
-import { knowsEndpoint, metricOf, startCluster, type ClusterMember } from '../../support/cluster.ts'
-import { GoListener } from '../../support/go-listener.ts'
-import { dialPort, ENDPOINT } from '../../support/piko.ts'
-import { PLACEMENTS, type Placement, TcpRouteClient } from '../../support/tcp.ts'
+import {
+  knowsEndpoint,
+  metricOf,
+  startCluster,
+  type ClusterMember,
+} from '../../support/piko/cluster.ts'
+import { GoListener } from '../../support/piko/go-listener.ts'
+import { dialPort, ENDPOINT } from '../../support/piko/piko.ts'
+import { PLACEMENTS, type Placement, TcpRouteClient } from '../../support/piko/tcp.ts'
 
 /**
  * Agents of the Go Piko, which cannot end one direction of a connection: when their service

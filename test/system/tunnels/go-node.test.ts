@@ -8,9 +8,9 @@ import { acceptWebSocket } from '../../../src/websocket/accept.ts'
 import { DEFAULT_SESSION_CONFIG } from '../../../src/yamux/config.ts'
 import { YamuxError } from '../../../src/yamux/errors.ts'
 import { GoAwayCode } from '../../../src/yamux/frame.ts'
-import { Recorder } from '../../support/yamux-world.ts'
-import { startAgent, startTcpAgent } from '../../support/piko.ts'
-import { RawService } from '../../support/raw-service.ts'
+import { Recorder } from '../../support/fakes/yamux-world.ts'
+import { startAgent, startTcpAgent } from '../../support/piko/piko.ts'
+import { RawService } from '../../support/http/raw-service.ts'
 import type { HostPort } from '../../../src/std/host-port.ts'
 
 /** Agents at a node of the Go Piko, which names itself in nothing and knows no half-close. */

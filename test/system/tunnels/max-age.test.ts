@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { startBalancer, startCluster } from '../../support/cluster.ts'
-import { LogWatch } from '../../support/log-watch.ts'
-import { WORKERS } from '../../support/piko.ts'
-import { ask, startServing } from '../../support/sdk.ts'
+import { startBalancer, startCluster } from '../../support/piko/cluster.ts'
+import { LogWatch } from '../../support/piko/log-watch.ts'
+import { WORKERS } from '../../support/piko/piko.ts'
+import { ask, startServing } from '../../support/piko/sdk.ts'
 
 const LIMIT = ['--upstream.limits.max-tunnels', String(WORKERS)]
 

@@ -1,10 +1,10 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { RedialBackoff } from '../../../src/sdk/tunnels/redial-backoff.ts'
 import { formatHostPort } from '../../../src/std/host-port.ts'
-import { startBalancer, startCluster, startMember } from '../../support/cluster.ts'
-import { LogWatch } from '../../support/log-watch.ts'
-import { startAgentOf, startServer } from '../../support/piko.ts'
-import { ask, startServing } from '../../support/sdk.ts'
+import { startBalancer, startCluster, startMember } from '../../support/piko/cluster.ts'
+import { LogWatch } from '../../support/piko/log-watch.ts'
+import { startAgentOf, startServer } from '../../support/piko/piko.ts'
+import { ask, startServing } from '../../support/piko/sdk.ts'
 
 const respond = () => new Response('here')
 

@@ -3,8 +3,8 @@ import type { AddressInfo, Socket } from 'node:net'
 import { connect, createServer as createTcpServer } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
 import type { HostPort } from '../../../src/std/host-port.ts'
-import { lineValue } from '../../support/wire.ts'
-import { HttpService } from '../../support/http-service.ts'
+import { lineValue } from '../../support/http/wire.ts'
+import { HttpService } from '../../support/http/http-service.ts'
 import {
   dialPort,
   ENDPOINT,
@@ -13,8 +13,8 @@ import {
   pikoWithRawService,
   startAgent,
   startServer,
-} from '../../support/piko.ts'
-import { addPeer } from '../../support/cluster.ts'
+} from '../../support/piko/piko.ts'
+import { addPeer } from '../../support/piko/cluster.ts'
 
 /** Tunnels come back whatever ended them, and nothing that is in flight is cut without need. */
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { runPiko } from '../../../../test/support/run-piko.ts'
-import { settingsFile } from '../../../../test/support/piko.ts'
+import { runPiko } from '../../../../test/support/piko/run-piko.ts'
+import { settingsFile } from '../../../../test/support/piko/piko.ts'
 import { loadValue } from '../../../config/read/load-config.ts'
 import { findPermissiveRules } from './rule-warnings.ts'
 import { accessRuleSection } from './settings.ts'

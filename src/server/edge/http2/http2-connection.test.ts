@@ -1,13 +1,13 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { FakeSocket, settled } from '../../../../test/support/fake-socket.ts'
+import { FakeSocket, settled } from '../../../../test/support/fakes/fake-socket.ts'
 import {
   frames,
   FrameType,
   type Http2Field,
   PREFACE,
   readFrame,
-} from '../../../../test/support/http2-frames.ts'
-import { http2Head } from '../../../../test/support/refused-http2-requests.ts'
+} from '../../../../test/support/http2/http2-frames.ts'
+import { http2Head } from '../../../../test/support/http2/refused-http2-requests.ts'
 import type { RawHeaders } from '../../../http/headers.ts'
 import { HeaderDecoder } from '../../../http2/hpack/header-decoder.ts'
 import { BufferBudget } from '../../../mux/buffer-budget.ts'

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { RecordingLogger } from '../../../../test/support/recording-logger.ts'
+import { RecordingLogger } from '../../../../test/support/piko/recording-logger.ts'
 import { AccessRules } from '../../access/rules/access-rules.ts'
 import { toRouteKey } from '../../tenants/route-key.ts'
 import { RuleRecords } from './rule-records.ts'

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
-import { FakeCalls } from '../../../../test/support/fake-calls.ts'
+import { FakeCalls } from '../../../../test/support/fakes/fake-calls.ts'
 import { ClusterTable } from '../../../cluster/cluster-table.ts'
 import { endpointKey, FEATURES_KEY, PROXY_ADDRESS_KEY } from '../../../cluster/node.ts'
 import { asRouteKey } from '../../../cluster/route-key.ts'

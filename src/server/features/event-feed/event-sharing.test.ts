@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { FakeCalls } from '../../../../test/support/fake-calls.ts'
+import { FakeCalls } from '../../../../test/support/fakes/fake-calls.ts'
 import { SYSTEM_TIMERS } from '../../../net/loop/timers.ts'
 import { EventBus } from '../../events/event-bus.ts'
 import { EventLog } from './event-log.ts'

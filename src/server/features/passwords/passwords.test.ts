@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest'
-import { HTPASSWD } from '../../../../test/support/htpasswd.ts'
+import { HTPASSWD } from '../../../../test/support/auth/htpasswd.ts'
 import { parseUsers } from '../../../auth/users-file.ts'
 import { BcryptThread, QUEUE_LENGTH_MAX } from './bcrypt-thread.ts'
 import { BURST_MS } from './guess-budget.ts'

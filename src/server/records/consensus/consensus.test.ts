@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { FakeCluster, keysOf, TENANT } from '../../../../test/support/record-cluster.ts'
+import { FakeCluster, keysOf, TENANT } from '../../../../test/support/fakes/record-cluster.ts'
 
 /**
  * Starts three members that each act as coordinator, as if they disagreed about which is oldest.

@@ -1,8 +1,8 @@
 import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { RecordingLogger } from '../../../../test/support/recording-logger.ts'
-import { stateFolder } from '../../../../test/support/state-folder.ts'
+import { RecordingLogger } from '../../../../test/support/piko/recording-logger.ts'
+import { stateFolder } from '../../../../test/support/piko/state-directory.ts'
 import { RecordFiles } from './record-files.ts'
 import { parseRecord } from '../store/record.ts'
 

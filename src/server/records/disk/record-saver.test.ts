@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest'
-import { LogWatch } from '../../../../test/support/log-watch.ts'
+import { LogWatch } from '../../../../test/support/piko/log-watch.ts'
 import { RecordSaver } from './record-saver.ts'
 import { SYSTEM_TIMERS as timers } from '../../../net/loop/timers.ts'
 

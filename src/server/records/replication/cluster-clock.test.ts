@@ -8,7 +8,7 @@ import {
   kindOf,
   passTime,
   ticks,
-} from '../../../../test/support/record-cluster.ts'
+} from '../../../../test/support/fakes/record-cluster.ts'
 import { DAY_MS } from '../../../std/duration.ts'
 
 const [MINUTE_MS, YEARS_MS] = [60_000, 730 * DAY_MS]

@@ -10,7 +10,7 @@ import {
   kindOf,
   passTime,
   ticks,
-} from '../../../../test/support/record-cluster.ts'
+} from '../../../../test/support/fakes/record-cluster.ts'
 import { DAY_MS } from '../../../std/duration.ts'
 import { isAuthoritativeFor } from './history.ts'
 

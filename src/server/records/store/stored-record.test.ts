@@ -5,7 +5,7 @@ import {
   keysOf,
   kindOf,
   ticks,
-} from '../../../../test/support/record-cluster.ts'
+} from '../../../../test/support/fakes/record-cluster.ts'
 import { shapeValidator } from '../../../std/shape.ts'
 import { parseRecord, supersedes } from './record.ts'
 

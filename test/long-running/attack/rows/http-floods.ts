@@ -1,5 +1,5 @@
-import { http2Floods, openingOf } from '../../../support/http2-floods.ts'
-import { FrameType } from '../../../support/http2-frames.ts'
+import { http2Floods, openingOf } from '../../../support/http2/http2-floods.ts'
+import { FrameType } from '../../../support/http2/http2-frames.ts'
 import type { Row } from '../rows.ts'
 import { hasFrame, hasStatus, sendStrangers } from '../strangers.ts'
 

@@ -4,7 +4,13 @@ import fc from 'fast-check'
 import { readResponse } from '../../../../src/server/features/acme/dns/dns-message.ts'
 import { ChallengeZones } from '../../../../src/server/features/acme/name-server/challenge-zones.ts'
 import { QueryLimits } from '../../../../src/server/features/acme/name-server/query-limits.ts'
-import { dnsQuery as write, edns, framed, delegated, ZONE } from '../../../support/dns-queries.ts'
+import {
+  dnsQuery as write,
+  edns,
+  framed,
+  delegated,
+  ZONE,
+} from '../../../support/tls/dns-queries.ts'
 import { cuts, damaged, mostly, pieces } from '../damage.ts'
 import { fuzzTarget } from '../fuzz-target.ts'
 

@@ -8,13 +8,13 @@ import {
 } from '../../../../src/http2/server-connection.ts'
 import type { Stream, StreamHandler } from '../../../../src/http2/stream/stream.ts'
 import { type Random, seededRandom } from '../../../../src/std/prng.ts'
-import { frames, type Http2Field, PREFACE } from '../../../support/http2-frames.ts'
+import { frames, type Http2Field, PREFACE } from '../../../support/http2/http2-frames.ts'
 import {
   rawFrame,
   requestFields,
   ScriptedClient,
   ScriptedServer,
-} from '../../../support/http2-script.ts'
+} from '../../../support/http2/http2-script.ts'
 import { blows, cuts, mostly, pieces, struck } from '../damage.ts'
 import { fuzzTarget } from '../fuzz-target.ts'
 

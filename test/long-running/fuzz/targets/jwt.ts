@@ -9,7 +9,7 @@ import { JwtVerifier } from '../../../../src/auth/jwt-verifier.ts'
 import type { Verdict } from '../../../../src/auth/jwt-verifier.ts'
 import { StaticKeys } from '../../../../src/auth/key-sources.ts'
 import { parseEcdsaKey, createHmacKey, parseRsaKey } from '../../../../src/auth/verification-key.ts'
-import { RecordingLogger } from '../../../support/recording-logger.ts'
+import { RecordingLogger } from '../../../support/piko/recording-logger.ts'
 import { blows, mostly, struck } from '../damage.ts'
 import { fuzzTarget } from '../fuzz-target.ts'
 

@@ -1,7 +1,7 @@
 import { GOSSIPED_FEATURES } from '../../../../src/protocol/node-announcement.ts'
 import { DRAINING_KEY, PROXY_ADDRESS_KEY } from '../../../../src/cluster/node.ts'
 import { SecretText } from '../../../../src/config/schema/secret-text.ts'
-import { RecordingLogger } from '../../../support/recording-logger.ts'
+import { RecordingLogger } from '../../../support/piko/recording-logger.ts'
 import { Metrics } from '../../../../src/metrics/metrics.ts'
 import type { Calls, CallHandler } from '../../../../src/server/rpc/call.ts'
 import { NodeOrder } from '../../../../src/server/rpc/node-order.ts'

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { settingsFile } from '../../../../../test/support/piko.ts'
+import { settingsFile } from '../../../../../test/support/piko/piko.ts'
 import { ClusterTable } from '../../../../cluster/cluster-table.ts'
 import { endpointKey, hostKey, tcpKey, tlsKey } from '../../../../cluster/node.ts'
 import { loadConfig } from '../../../../config/read/load-config.ts'

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { readCertificate, TestAuthority } from '../../../../../test/support/certificates.ts'
+import { readCertificate, TestAuthority } from '../../../../../test/support/tls/certificates.ts'
 import { parseIssuedCertificate } from './issued-certificate.ts'
 
 const authority = new TestAuthority()

@@ -1,5 +1,5 @@
 import { beforeEach, expect, test, vi } from 'vitest'
-import { FakeCalls } from '../../../../../test/support/fake-calls.ts'
+import { FakeCalls } from '../../../../../test/support/fakes/fake-calls.ts'
 import { DEFAULT_ANNOUNCEMENT } from '../../../../protocol/agent-announcement.ts'
 import { ClusterTable } from '../../../../cluster/cluster-table.ts'
 import { createCallHandler } from '../../../rpc/call.ts'

@@ -1,0 +1,110 @@
+import { readFileSync, writeFileSync } from 'node:fs'
+import { getContextPath } from '../../../src/cli/contexts/context-file.ts'
+import { getEndpointLogin } from '../../../src/cli/contexts/endpoint-login.ts'
+import { OpenIdProvider } from './openid-provider.ts'
+import { startServer } from '../piko/piko.ts'
+import { runPiko } from '../piko/run-piko.ts'
+import { stateFolder } from '../piko/state-directory.ts'
+
+const renderForm = (context, form) => {
+  context.body = `<!doctype html>${form.replace('</form>', '<button>Confirm</button></form>')}`
+}
+
+/**
+ * Starts a provider that rotates refresh tokens and a node that publishes it, for a user with an
+ * empty home directory. Access tokens are opaque unless `audience` is a URL.
+ */
+export async function startCliLogin({ audience = 'https://piko.test' } = {}) {
+  let lifetimeS = 3_600
+  const longLived = ['DeviceCode', 'Grant', 'IdToken', 'Interaction', 'RefreshToken', 'Session']
+  const provider = await OpenIdProvider.start({
+    rotateRefreshToken: true,
+    ttl: {
+      ...Object.fromEntries(longLived.map((name) => [name, 3_600])),
+      AccessToken: () => lifetimeS,
+    },
+    features: {
+      deviceFlow: {
+        enabled: true,
+        userCodeConfirmSource: renderForm,
+        successSource: (context) => void (context.body = 'done'),
+      },
+      resourceIndicators: {
+        getResourceServerInfo: () => ({ scope: '', audience, accessTokenFormat: 'jwt' }),
+      },
+    },
+  })
+  // The default polling interval is 5 s.
+  provider.provider.on('device_authorization.success', ({ body }) => (body.interval = 1))
+  await provider.addClient({
+    client_id: 'piko-cli',
+    application_type: 'native',
+    token_endpoint_auth_method: 'none',
+    redirect_uris: ['http://127.0.0.1/callback'],
+    grant_types: [
+      'authorization_code',
+      'refresh_token',
+      'urn:ietf:params:oauth:grant-type:device_code',
+    ],
+  })
+  const mappings = [{ claims: { sub: '{name}' }, listen: ['{name}--*'], connect: ['{name}--*'] }]
+  const issuer = { issuer: provider.issuer, audience, mappings }
+  const node = await startServer(
+    [],
+    JSON.stringify({
+      upstream: { auth: { issuers: [{ ...issuer, client_id: 'piko-cli' }] } },
+      proxy: { auth: { issuers: [issuer] } },
+    }),
+  )
+  const url = `http://127.0.0.1:${node.addresses.upstream.port}`
+  const env = { XDG_CONFIG_HOME: stateFolder() }
+  const path = getContextPath(env)
+  const readFile = () => JSON.parse(readFileSync(path, 'utf8'))
+  const approve = async (link) => fetch(await provider.logIn(link, 'alice'))
+  const user = {
+    provider,
+    node,
+    url,
+    env,
+    /** Runs `piko login`, and calls `visit` with each URL that it asks the user to open. */
+    logIn: async ({ visit = approve, flags = [], browser = 'true' } = {}) => {
+      let stderr = ''
+      const visits = []
+      const warn = (text) => {
+        stderr += text
+        const link = /^ {2}(http\S+)/m.exec(text)?.[1]
+        if (link) visits.push(visit(link))
+      }
+      const end = await runPiko(['login', url, ...flags], {
+        env: { ...env, BROWSER: browser },
+        warn,
+      })
+      await Promise.all(visits)
+      return { ...end, stderr }
+    },
+    /** Opens the saved login as a new command would. */
+    openLogin: () =>
+      getEndpointLogin({
+        config: { connect: { tls: {} } },
+        context: { env },
+        source: { valueSources: new Map() },
+      }),
+    readLogin: () => readFile().contexts[0].endpoint,
+    /** Makes the saved token look older to the CLI. */
+    ageToken: (minutes: number) => {
+      const file = readFile()
+      for (const key of ['receivedAtMs', 'expiresAtMs'])
+        file.contexts[0].endpoint.oidc[key] -= minutes * 60_000
+      writeFileSync(path, JSON.stringify(file))
+    },
+    countTokenRequests: () => provider.asked.filter((asked) => asked === '/token').length,
+    /** Refreshes the login once, to a token with this lifetime. */
+    expireTokenIn: async (seconds: number) => {
+      lifetimeS = seconds
+      user.ageToken(61)
+      await user.openLogin().token()
+      lifetimeS = 3_600
+    },
+  }
+  return user
+}

@@ -1,0 +1,214 @@
+import { hash, randomUUID } from 'node:crypto'
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { IncomingMessage } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { text } from 'node:stream/consumers'
+import { SignJWT } from 'jose'
+import { cleanUp } from '../runner/clean-up.ts'
+import { makeSigningKey, publicJwk, secondsFromNow, type SigningKey } from './token-keys.ts'
+
+type Claims = Record<string, unknown>
+
+/** A person in the provider's directory. */
+interface Account {
+  readonly upn: string
+  readonly groups?: readonly string[]
+  readonly roles?: readonly string[]
+}
+
+/** What a token is made for. */
+interface Occasion {
+  readonly account: Account
+  readonly scopes: readonly string[]
+  readonly origin: string
+}
+
+/** The ways in which providers differ. */
+export interface Habits {
+  /** The path of the issuer. */
+  readonly path: string
+  readonly metadata?: (origin: string) => Claims
+  /** Claims besides those that OpenID Connect Core §2 requires. */
+  readonly idToken?: (occasion: Occasion) => Claims
+  readonly accessToken?: (occasion: Occasion) => Claims
+  /** Claims besides `sub`, or the status of a refusal. */
+  readonly userinfo?: (occasion: Occasion) => Claims | number
+}
+
+export const TENANT_ID = 'aaaabbbb-0000-cccc-1111-dddd2222eeee'
+const OVERAGE = 200
+
+/**
+ * Entra's v2.0 endpoint, by Microsoft's references of ID token, access token and optional claims,
+ * and of userinfo. It never sends `email_verified`, and `auth_time` only when it is asked to.
+ */
+export const ENTRA: Habits = {
+  path: `/${TENANT_ID}/v2.0`,
+  idToken: (occasion) => ({ ...entraClaims(occasion), email: occasion.account.upn }),
+  accessToken: (occasion) => ({ ...entraClaims(occasion), scp: occasion.scopes.join(' ') }),
+  userinfo: ({ account }) => ({ name: 'A Name', email: account.upn }),
+}
+
+function entraClaims({ account: { upn, groups = [], roles }, origin }: Occasion): Claims {
+  const sources = { src1: { endpoint: `${origin}/getMemberObjects` } }
+  return {
+    ...(groups.length > OVERAGE
+      ? { _claim_names: { groups: 'src1' }, _claim_sources: sources }
+      : { groups }),
+    roles,
+    preferred_username: upn,
+    oid: hash('md5', upn),
+    tid: TENANT_ID,
+    ver: '2.0',
+  }
+}
+
+/**
+ * AD FS, by Microsoft's concepts and FAQ of it, and [MS-OIDCE]. The claims of an API's rules reach
+ * the ID token with the scope `allatclaims`; userinfo then refuses the token. Otherwise it has only
+ * `sub`.
+ */
+export const AD_FS: Habits = {
+  path: '/adfs',
+  metadata: (origin) => ({ access_token_issuer: `${origin}/adfs/services/trust` }),
+  idToken: (occasion) => ({
+    upn: occasion.account.upn,
+    unique_name: `CORP\\${occasion.account.upn.split('@')[0]}`,
+    ...(occasion.scopes.includes('allatclaims') && adFsClaims(occasion)),
+  }),
+  accessToken: (occasion) => ({
+    ...adFsClaims(occasion),
+    iss: `${occasion.origin}/adfs/services/trust`,
+  }),
+  userinfo: ({ scopes }) => (scopes.includes('allatclaims') ? 401 : {}),
+}
+
+function adFsClaims({ account: { upn, groups = [] }, scopes }: Occasion): Claims {
+  return { upn, group: groups.length === 1 ? groups[0] : groups, scp: scopes.join(' '), ver: '1.0' }
+}
+
+let key: SigningKey | undefined
+
+/**
+ * A provider with the habits of one that cannot run here, or with faults that `oidc-provider` does
+ * not make. It checks neither the client nor PKCE.
+ */
+export class ImitatedProvider {
+  /** A test may change all of these. */
+  readonly users: Record<string, Account> = {
+    alice: { upn: 'alice@example.com', groups: ['ops', 'staff'], roles: ['Ops'] },
+    bob: { upn: 'bob@example.com', groups: ['staff'] },
+  }
+  habits: Habits
+  metadataPath: string
+  metadata: Claims = {}
+  /** How far its clock is ahead. */
+  aheadS = 0
+  /** The age of the user's session at the provider, unless a login asks anew. */
+  sessionAgeS = 3_600
+  ignoresPrompt = false
+  readonly asked: string[] = []
+  origin = ''
+  issuer = ''
+  private readonly logins = new Map<string, { user: string; query: URLSearchParams }>()
+
+  private constructor(habits: Habits) {
+    this.habits = habits
+    this.metadataPath = `${habits.path.replace(/\/$/, '')}/.well-known/openid-configuration`
+  }
+
+  /** Closed after the test. */
+  static async start(habits: Habits): Promise<ImitatedProvider> {
+    const provider = new ImitatedProvider(habits)
+    const server = createServer((request, response) => {
+      void provider.respond(request).then((result) => {
+        if (typeof result === 'number') return response.writeHead(result).end()
+        return response.setHeader('content-type', 'application/json').end(JSON.stringify(result))
+      })
+    }).listen(0, '127.0.0.1')
+    await once(server, 'listening')
+    cleanUp(async () => {
+      server.closeAllConnections()
+      server.close()
+    })
+    const origin = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+    provider.origin = origin
+    provider.issuer = origin + habits.path
+    provider.metadata = {
+      issuer: provider.issuer,
+      authorization_endpoint: `${origin}/authorize`,
+      token_endpoint: `${origin}/token`,
+      userinfo_endpoint: `${origin}/userinfo`,
+      jwks_uri: `${origin}/keys`,
+      claims_supported: ['sub', 'auth_time'],
+      ...habits.metadata?.(origin),
+    }
+    return provider
+  }
+
+  async addClient(): Promise<void> {}
+
+  /** Resolves with the URL of the callback. */
+  async logIn(authorizationUrl: string | URL, user: string): Promise<URL> {
+    const query = new URL(authorizationUrl).searchParams
+    const code = randomUUID()
+    this.logins.set(code, { user, query })
+    const back = new URLSearchParams({ code, state: query.get('state') })
+    return new URL(`${query.get('redirect_uri')}?${back.toString()}`)
+  }
+
+  /** Pairwise: another one for each client, and nothing that a person could read. */
+  subjectOf(user: string, clientId = 'piko'): string {
+    return hash('sha256', `${clientId} ${user}`, 'base64url')
+  }
+
+  async accessToken(user: string, audience: string, more: Claims = {}): Promise<string> {
+    const claims = this.habits.accessToken?.(this.occasion(user, 'tools')) ?? { scope: 'tools' }
+    return this.sign({ sub: this.subjectOf(user, audience), aud: audience, ...claims, ...more })
+  }
+
+  private async respond(request: IncomingMessage): Promise<Claims | number> {
+    this.asked.push(request.url)
+    if (request.url === this.metadataPath) return this.metadata
+    if (request.url === '/keys') return { keys: [publicJwk(signingKey(), { kid: 'a', x5t: 'a' })] }
+    if (request.url === '/token')
+      return this.tokens(new URLSearchParams(await text(request)).get('code'))
+    if (request.url !== '/userinfo') return 404
+    const { user, query } = this.logins.get(request.headers.authorization.replace('Bearer ', ''))
+    const claims = this.habits.userinfo?.(this.occasion(user, query.get('scope'))) ?? {}
+    return typeof claims === 'number'
+      ? claims
+      : { sub: this.subjectOf(user, query.get('client_id')), ...claims }
+  }
+
+  private async tokens(code: string): Promise<Claims> {
+    const { user, query } = this.logins.get(code)
+    const isAsked = query.get('prompt') === 'login' && !this.ignoresPrompt
+    const idToken = await this.sign({
+      sub: this.subjectOf(user, query.get('client_id')),
+      aud: query.get('client_id'),
+      nonce: query.get('nonce'),
+      ...(query.has('max_age') && {
+        auth_time: secondsFromNow(this.aheadS - (isAsked ? 0 : this.sessionAgeS)),
+      }),
+      ...this.habits.idToken?.(this.occasion(user, query.get('scope'))),
+    })
+    return { token_type: 'bearer', access_token: code, expires_in: 3_600, id_token: idToken }
+  }
+
+  private occasion(user: string, scope: string): Occasion {
+    return { account: this.users[user], scopes: scope.split(' '), origin: this.origin }
+  }
+
+  private async sign(claims: Claims): Promise<string> {
+    const now = secondsFromNow(this.aheadS)
+    return new SignJWT({ iss: this.issuer, iat: now, nbf: now, exp: now + 3_600, ...claims })
+      .setProtectedHeader({ typ: 'JWT', alg: 'RS256', kid: 'a' })
+      .sign(signingKey().privateKey)
+  }
+}
+
+function signingKey(): SigningKey {
+  return (key ??= makeSigningKey('RS256'))
+}

@@ -1,0 +1,148 @@
+import { onTestFinished, vi } from 'vitest'
+import { GOSSIPED_FEATURES } from '../../../src/protocol/node-announcement.ts'
+import { ClusterTable } from '../../../src/cluster/cluster-table.ts'
+import { RECORDS_DIGEST_KEY, FEATURES_KEY } from '../../../src/cluster/node.ts'
+import { RecordingLogger } from '../piko/recording-logger.ts'
+import { RecordFiles } from '../../../src/server/records/disk/record-files.ts'
+import { defineRecordKind, recordHandler } from '../../../src/server/records/record-kind.ts'
+import { TOMBSTONE_TTL_MS } from '../../../src/server/records/store/record-set.ts'
+import { RecordStore, type RecordStoreOptions } from '../../../src/server/records/record-store.ts'
+import { shapeValidator } from '../../../src/std/shape.ts'
+import { FakeCalls } from './fake-calls.ts'
+
+export const kindOf = (
+  name: string,
+  parse: (value: unknown) => object | undefined = shapeValidator({}),
+) => defineRecordKind({ name, parse, budget: 10_000 })
+export const [TENANT, BLOCK] = [kindOf('tenant'), kindOf('block')]
+export const KINDS = [TENANT, BLOCK, kindOf('revocation', shapeValidator({ sinceMs: 'integer' }))]
+
+export const LONG_MS = TOMBSTONE_TTL_MS + 60_000
+
+interface NodeOptions extends Partial<RecordStoreOptions> {
+  readonly folder?: string
+  /** Gets a line for each change. */
+  readonly changes?: string[]
+  /** As 0.2.0: it takes no pushed records, and tells nothing of later kinds. */
+  readonly isOlder?: boolean
+  readonly kinds?: typeof KINDS
+  /** A test may change it while the node runs. */
+  readonly clock?: { aheadMs: number }
+}
+
+/** Nodes whose gossip and calls arrive at once, unless they are cut off. */
+export class FakeCluster {
+  readonly calls = new FakeCalls()
+  private readonly members = new Map<string, { table: ClusterTable; keys: Map<string, string> }>()
+
+  add(nodeId: string, options: NodeOptions = {}): RecordStore {
+    const {
+      folder,
+      changes,
+      isOlder = false,
+      kinds = KINDS,
+      logger = new RecordingLogger(),
+    } = options
+    const table = new ClusterTable(nodeId, { random: Math.random, getInFlightCount: () => 0 })
+    const keys = new Map(isOlder ? [[FEATURES_KEY, 'node-calls']] : GOSSIPED_FEATURES)
+    const records = new RecordStore({
+      nodeId,
+      calls: this.calls.from(nodeId),
+      nodes: () => table.nodes(),
+      advertise: (key, digest) => {
+        if (!isOlder || key === RECORDS_DIGEST_KEY) keys.set(key, digest)
+        this.gossip()
+      },
+      isShared: true,
+      isJoinConfigured: true,
+      coordinator: () => [...this.members.keys()][0] as string,
+      storage: folder === undefined ? undefined : new RecordFiles(folder, logger),
+      timers: {
+        nowMs: () => ranMs,
+        wallClockMs: () => Date.now() + (options.clock?.aheadMs ?? 0),
+        wait: nextTick,
+        // Deadlines never expire here. The simulator tests them.
+        after: () => () => {},
+      },
+      logger,
+      ...options,
+    })
+    for (const kind of kinds) {
+      records.registerHandlers(
+        recordHandler(kind, (key, live) =>
+          changes?.push(`${kind.name} ${key} ${live !== undefined}`),
+        ),
+      )
+    }
+    this.calls.handle(nodeId, ...records.handlers)
+    this.members.set(nodeId, { table, keys })
+    this.gossip()
+    onTestFinished(async () => {
+      this.cut(nodeId)
+      for (const id of this.members.keys()) table.markUnreachable(id, 0)
+      await records.close()
+      options.database?.close()
+    })
+    return records
+  }
+
+  /** A node that has read its folder, and shares. */
+  async start(nodeId: string, options?: NodeOptions): Promise<RecordStore> {
+    const records = this.add(nodeId, options)
+    await records.load()
+    records.start()
+    await records.finishStartup()
+    return records
+  }
+
+  cut(nodeId: string): void {
+    this.calls.cutOff.add(nodeId)
+  }
+
+  heal(): void {
+    this.calls.cutOff.clear()
+    this.gossip()
+  }
+
+  private gossip(): void {
+    const { cutOff } = this.calls
+    for (const [id, { table }] of this.members) {
+      for (const [other, { keys }] of this.members) {
+        if (other === id || cutOff.has(id) || cutOff.has(other)) continue
+        if (table.node(other) === undefined) table.addNode(other, '', 0)
+        for (const [key, value] of keys) table.upsertKey(other, key, value, 0)
+      }
+    }
+  }
+}
+
+/** Stores wait for the test, not for time. */
+const waiting = new Set<() => void>()
+
+async function nextTick(): Promise<void> {
+  return new Promise((resolve) => void waiting.add(resolve))
+}
+
+export async function ticks(count: number): Promise<void> {
+  for (let i = 0; i < count; i++) {
+    const due = [...waiting]
+    waiting.clear()
+    for (const resolve of due) resolve()
+    await new Promise(setImmediate)
+  }
+}
+
+let ranMs = 0
+
+/** For nodes that run meanwhile. */
+export function passTime(delayMs: number): void {
+  ranMs += delayMs
+  vi.setSystemTime(Date.now() + delayMs)
+  onTestFinished(() => void vi.useRealTimers())
+}
+
+export const keysOf = (records: RecordStore, kind = TENANT) =>
+  records
+    .list(kind)
+    .map(({ key }) => key)
+    .sort()

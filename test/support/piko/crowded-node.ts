@@ -1,0 +1,27 @@
+import { onTestFinished } from 'vitest'
+import { endpointKey } from '../../../src/cluster/node.ts'
+import { asRouteKey } from '../../../src/cluster/route-key.ts'
+import { loadConfig } from '../../../src/config/read/load-config.ts'
+import { PrimaryComponents } from '../../../src/server/node/primary-components.ts'
+import { serverConfig } from '../../../src/server/settings.ts'
+import { formatHostPort, type HostPort } from '../../../src/std/host-port.ts'
+import { LogWatch } from './log-watch.ts'
+
+/**
+ * Joins a node that has this many endpoints, `device-0`, `device-1`, …, as far as the other nodes
+ * know: it takes part in gossip only. It is closed after the test.
+ */
+export async function startCrowdedNode(peer: HostPort, endpoints: number): Promise<void> {
+  const argv = ['--cluster.node-id', 'crowd', '--cluster.join', formatHostPort(peer)]
+  const { gossipPort, membership } = new PrimaryComponents(
+    loadConfig(serverConfig, { argv }),
+    new LogWatch(),
+  )
+  const boundAddress = await gossipPort.listen({ host: '127.0.0.1', port: 0 })
+  onTestFinished(async () => gossipPort.close())
+  membership.start({ boundAddress, advertised: boundAddress })
+  await membership.join()
+  for (let i = 0; i < endpoints; i++) {
+    membership.advertise(endpointKey(asRouteKey(`device-${i}`)), '1')
+  }
+}
