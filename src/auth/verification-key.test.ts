@@ -1,14 +1,14 @@
 import { createPublicKey, generateKeyPairSync, randomBytes, X509Certificate } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { TestAuthority } from '../../test/support/tls/certificates.ts'
+import { TestCa } from '../../test/support/tls/certificates.ts'
 import { parseEcdsaKey, parseEcdsaKeys, createHmacKey } from './verification-key.ts'
 
 const newKey = () => generateKeyPairSync('ec', { namedCurve: 'P-256' }).publicKey
 const [one, two] = [newKey(), newKey()].map((key) =>
   key.export({ type: 'spki', format: 'pem' }),
 ) as [string, string]
-const authority = new TestAuthority()
+const authority = new TestCa()
 const certificate = readFileSync(authority.issue().cert, 'utf8')
 
 test.each([

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, expect, test } from 'vitest'
 import { sealBackup } from '../../test/support/admin/backup-file.ts'
-import { TestAuthority } from '../../test/support/tls/certificates.ts'
+import { TestCa } from '../../test/support/tls/certificates.ts'
 import { agentConfig } from '../agent/settings.ts'
 import { loadConfig } from '../config/read/load-config.ts'
 import { findChangedSettings } from '../config/reload/changed-settings.ts'
@@ -188,7 +188,7 @@ test('changing the password in a URL counts as a configuration change', () => {
   expect(findChangedSettings(agentConfig, before, after)).toHaveLength(1)
 })
 
-const pair = new TestAuthority().issue()
+const pair = new TestCa().issue()
 const TLS = `cert: ${pair.cert}, key: ${pair.key}`
 const cutOff = file('cut.pem', readFileSync(pair.cert, 'utf8').slice(0, 300))
 const TENANT = 'upstream: { tenants: [{ id: a, auth: { rsa_public_key_file: /no/a } }] }'

@@ -2,7 +2,7 @@ import { mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { LogWatch } from '../../test/support/piko/log-watch.ts'
-import { stateFolder } from '../../test/support/piko/state-directory.ts'
+import { makeStateDir } from '../../test/support/piko/state-directory.ts'
 import { StateDirLock } from './state-dir-lock.ts'
 
 const NEVER_MS = 3_600_000
@@ -24,7 +24,7 @@ function lockOf(directory, options = {}) {
 test.each(['short', 'long'.repeat(60)])(
   'StateDirLock: only one process at a time can lock a directory (case %#)',
   async (name) => {
-    const folder = join(stateFolder(), name)
+    const folder = join(makeStateDir(), name)
     const first = lockOf(folder, { program: 'agent' })
     await first.acquire()
     await expect(lockOf(folder).acquire()).rejects.toThrow(
@@ -38,7 +38,7 @@ test.each(['short', 'long'.repeat(60)])(
 )
 
 test('StateDirLock: processes that start at the same time acquire the lock one after another', async () => {
-  const folder = stateFolder()
+  const folder = makeStateDir()
   const seen = []
   let owners = 0
   const own = async (lock) => {
@@ -55,7 +55,7 @@ test('StateDirLock: processes that start at the same time acquire the lock one a
 })
 
 test('StateDirLock: a new process waits beyond its timeout if the lock holder is shutting down', async () => {
-  const folder = stateFolder()
+  const folder = makeStateDir()
   const [first, second] = [lockOf(folder), lockOf(folder)]
   await first.acquire()
   first.markStopping()
@@ -67,14 +67,14 @@ test('StateDirLock: a new process waits beyond its timeout if the lock holder is
 })
 
 test('StateDirLock: a stale lock socket from a previous boot is taken over', async () => {
-  const folder = stateFolder()
+  const folder = makeStateDir()
   writeFileSync(join(folder, OF_OTHER_HOST), '')
   await lockOf(folder, { watchMs: 1 }).acquire()
   expect(readdirSync(folder)).toEqual([expect.stringContaining(`.${process.pid}.`)])
 })
 
 test("StateDirLock: a lock holder on another host keeps the lock by removing the competing process's socket", async () => {
-  const [here, there] = [stateFolder(), stateFolder()]
+  const [here, there] = [makeStateDir(), makeStateDir()]
   await lockOf(there, { watchMs: 1 }).acquire()
   writeFileSync(join(there, OF_OTHER_HOST), '')
   await expect.poll(() => readdirSync(there)).not.toContain(OF_OTHER_HOST)
@@ -89,7 +89,7 @@ test("StateDirLock: a lock holder on another host keeps the lock by removing the
 })
 
 test('StateDirLock: the lock holder reacquires the lock if the directory is replaced, unless another process has locked it', async () => {
-  const [folder, other] = [join(stateFolder(), 'state'), join(stateFolder(), 'state')]
+  const [folder, other] = [join(makeStateDir(), 'state'), join(makeStateDir(), 'state')]
   const first = lockOf(folder, { watchMs: 1 })
   await first.acquire()
   rmSync(folder, { recursive: true })

@@ -5,7 +5,7 @@ import { openPage, whyNoChromium } from '../support/pages/browser.ts'
 import { startCliLogin } from '../support/auth/cli-login.ts'
 import { eventually } from '../support/runner/eventually.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
-import { stateFolder } from '../support/piko/state-directory.ts'
+import { makeStateDir } from '../support/piko/state-directory.ts'
 
 skipTestsIf(whyNoChromium())
 
@@ -18,7 +18,7 @@ async function submitUser(page) {
 
 test('piko login opens $BROWSER and logs in with PKCE', async () => {
   const [{ logIn }, page] = await Promise.all([startCliLogin(), openPage()])
-  const script = join(stateFolder(), 'browser')
+  const script = join(makeStateDir(), 'browser')
   writeFileSync(script, 'printf %s "$1" > "$0.url"')
   const visit = async (link) => {
     await eventually(() => expect(readFileSync(`${script}.url`, 'utf8')).toBe(link))

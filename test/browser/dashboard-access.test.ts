@@ -7,14 +7,14 @@ import { HTPASSWD } from '../support/auth/htpasswd.ts'
 import { HttpService } from '../support/http/http-service.ts'
 import { startAgentOf, startServer } from '../support/piko/piko.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
-import { stateFolder } from '../support/piko/state-directory.ts'
+import { makeStateDir } from '../support/piko/state-directory.ts'
 
 skipTestsIf(whyNoChromium())
 
 const HTML = 'demo-<img src=x>'
 
 test('the dashboard shows what is public, and which credential an endpoint takes', async () => {
-  const users = join(stateFolder(), 'htpasswd')
+  const users = join(makeStateDir(), 'htpasswd')
   writeFileSync(users, HTPASSWD.bob)
   const proxy = {
     auth: { hmac_secret_key: 'a-secret-of-at-least-thirty-two-bytes' },

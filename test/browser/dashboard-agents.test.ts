@@ -4,12 +4,12 @@ import { ApiClient } from '../support/admin/api-client.ts'
 import { whyNoChromium } from '../support/pages/browser.ts'
 import { openDashboard } from '../support/pages/dashboard-page.ts'
 import { enrollAt, makeJoinKey, startEnrollingNode } from '../support/piko/enrollment.ts'
-import { PATIENCE_MS } from '../support/runner/eventually.ts'
+import { WAIT_TIMEOUT_MS } from '../support/runner/eventually.ts'
 import { startServer } from '../support/piko/piko.ts'
 import { BUNDLE, RunningProgram } from '../support/piko/running-program.ts'
 import { listenOn } from '../support/piko/sdk.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
-import { stateFolder } from '../support/piko/state-directory.ts'
+import { makeStateDir } from '../support/piko/state-directory.ts'
 import { makeSigningKey, signToken } from '../support/auth/token-keys.ts'
 
 /** Agents on the dashboard, in a real browser. */
@@ -20,7 +20,7 @@ const HOSTILE = `<img src=x onerror="document.title='taken over'">/?#`
 
 async function openAgents({ addresses }) {
   const dashboard = await openDashboard(`http://127.0.0.1:${addresses.admin.port}/ui/#/agents`)
-  dashboard.page.setDefaultTimeout(PATIENCE_MS)
+  dashboard.page.setDefaultTimeout(WAIT_TIMEOUT_MS)
   return dashboard
 }
 
@@ -43,7 +43,7 @@ test('an agent is enrolled with the command shown on the page, then approved and
   const [save, key] = await page.locator('.command code').allTextContents()
   const start = command.replace(/^piko/, `"${process.execPath}" "${resolve(BUNDLE)}"`)
   const script = `cd; echo ${key} | ${save}; exec ${start}`
-  const agent = new RunningProgram([], { HOME: stateFolder() }, ['sh', '-c', script])
+  const agent = new RunningProgram([], { HOME: makeStateDir() }, ['sh', '-c', script])
   await page.getByText('pump-1 has enrolled.').waitFor()
   await page.keyboard.press('Escape')
   await page.locator('button:focus', { hasText: 'Add an agent' }).waitFor()

@@ -9,7 +9,7 @@ import { HttpService } from '../support/http/http-service.ts'
 import { ENDPOINT, startAgent, startNetworkAgent, startServer } from '../support/piko/piko.ts'
 import { BUNDLE, RunningProgram } from '../support/piko/running-program.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
-import { stateFolder } from '../support/piko/state-directory.ts'
+import { makeStateDir } from '../support/piko/state-directory.ts'
 
 /** Endpoints on the dashboard, in a real browser. */
 
@@ -71,7 +71,7 @@ test('the endpoint page can disconnect a tunnel, and block and unblock the endpo
 test.each([false, true])(
   'the dashboard shows a warning only if a change was not persisted (persisted: %s)',
   async (isSaved) => {
-    const node = await startServer(isSaved ? ['--state-dir', stateFolder()] : [])
+    const node = await startServer(isSaved ? ['--state-dir', makeStateDir()] : [])
     const service = await HttpService.start((_request, response) => void response.end())
     await startAgent(node.addresses.upstream, service)
     const url = `http://127.0.0.1:${node.addresses.admin.port}/ui/#/endpoints/${ENDPOINT}`

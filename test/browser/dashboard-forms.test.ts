@@ -11,7 +11,7 @@ import { ENDPOINT, startAgent, startServer } from '../support/piko/piko.ts'
 import { BUNDLE, RunningProgram } from '../support/piko/running-program.ts'
 import { startServing } from '../support/piko/sdk.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
-import { stateFolder } from '../support/piko/state-directory.ts'
+import { makeStateDir } from '../support/piko/state-directory.ts'
 import { makeSigningKey, signToken } from '../support/auth/token-keys.ts'
 
 /** Editing on the dashboard, in a real browser. */
@@ -23,7 +23,7 @@ const key = makeSigningKey('HS256')
 const auth = { hmac_secret_key: key.verifier }
 
 async function start(route, config) {
-  const directory = stateFolder()
+  const directory = makeStateDir()
   const node = await startServer(
     ['--state-dir', directory],
     JSON.stringify({ admin: { auth }, ...config }),

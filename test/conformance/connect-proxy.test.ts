@@ -8,7 +8,7 @@ import { afterEach, expect, onTestFinished, test, vi } from 'vitest'
 import { ClientTls } from '../../src/net/tls/client-tls.ts'
 import { acceptWebSocket } from '../../src/websocket/accept.ts'
 import { dialWebSocket } from '../../src/websocket/dial.ts'
-import { readCertificate, TestAuthority } from '../support/tls/certificates.ts'
+import { readCertificate, TestCa } from '../support/tls/certificates.ts'
 import { startConnectProxy } from '../support/http/connect-proxy.ts'
 
 /** WebSockets through an HTTP proxy with CONNECT (RFC 9110 §9.3.6). */
@@ -78,7 +78,7 @@ test('dialWebSocket: connects through the proxy with credentials', async () => {
 })
 
 test('dialWebSocket: TLS terminates at the target, not at the proxy', async () => {
-  const authority = new TestAuthority()
+  const authority = new TestCa()
   const { cert, key } = readCertificate(authority.issue())
   const port = await startTarget(createTlsServer({ cert, key }))
   const proxy = await startConnectProxy()

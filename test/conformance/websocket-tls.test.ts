@@ -8,11 +8,11 @@ import { DialError } from '../../src/net/outbound/dial-error.ts'
 import { acceptWebSocket } from '../../src/websocket/accept.ts'
 import { dialWebSocket } from '../../src/websocket/dial.ts'
 import { toError } from '../../src/std/errors.ts'
-import { readCertificate, TestAuthority } from '../support/tls/certificates.ts'
+import { readCertificate, TestCa } from '../support/tls/certificates.ts'
 import { listenLocally } from './open-pair.ts'
 
-const authority = new TestAuthority()
-const stranger = new TestAuthority('Another Authority')
+const authority = new TestCa()
+const stranger = new TestCa('Another Authority')
 const local = readCertificate(authority.issue())
 const elsewhere = readCertificate(authority.issue({ names: ['DNS:piko.example', 'IP:192.0.2.1'] }))
 const expired = readCertificate(authority.issue({ expired: true }))

@@ -7,7 +7,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest'
 import { makeJoinKey, startEnrollingNode } from '../support/piko/enrollment.ts'
 import { RunningProgram } from '../support/piko/running-program.ts'
 import { startNode } from '../support/piko/sdk.ts'
-import { stateFolder } from '../support/piko/state-directory.ts'
+import { makeStateDir } from '../support/piko/state-directory.ts'
 
 /** Programs that were written for earlier releases, compiled and run with the built package. */
 const RELEASES = ['0.1.0', '0.2.0', '0.3.0']
@@ -56,7 +56,7 @@ test.each(RELEASES)('a program written for SDK %s still compiles and runs', asyn
     ADMIN_URL: `http://127.0.0.1:${node.addresses.admin.port}`,
     FLEET_URL: fleet.url,
     JOIN_KEY: await makeJoinKey(fleet),
-    STATE_DIR: stateFolder(),
+    STATE_DIR: makeStateDir(),
   })
   expect(await ended).toMatchObject({ code: 0, stderr: '' })
 })

@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { onTestFinished, vi } from 'vitest'
 import { stringify } from 'yaml'
-import { TestAuthority } from '../support/tls/certificates.ts'
-import { PATIENCE_MS } from '../support/runner/eventually.ts'
+import { TestCa } from '../support/tls/certificates.ts'
+import { WAIT_TIMEOUT_MS } from '../support/runner/eventually.ts'
 import { HTPASSWD } from '../support/auth/htpasswd.ts'
 
 /** The charts are built with the registry's port, so it is fixed in the test's own namespace. */
@@ -20,7 +20,7 @@ const GITHUB_HOST = '127.0.0.1:15002'
  */
 export class Registries {
   readonly home = mkdtempSync(join(tmpdir(), 'piko-registries-'))
-  private readonly ca = new TestAuthority()
+  private readonly ca = new TestCa()
 
   constructor() {
     onTestFinished(() => rmSync(this.home, { recursive: true }))
@@ -106,6 +106,6 @@ export class Registries {
       const output = readFileSync(log, 'utf8')
       if (child.exitCode !== null) throw new Error(`${program} exited: ${output}`)
       return output.includes(ready)
-    }, PATIENCE_MS)
+    }, WAIT_TIMEOUT_MS)
   }
 }

@@ -3,13 +3,13 @@ import { once } from 'node:events'
 import { connect } from 'node:net'
 import type { Socket } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
-import { knowsEndpoint, metricOf, startCluster } from '../support/piko/cluster.ts'
+import { waitForEndpoint, metricOf, startCluster } from '../support/piko/cluster.ts'
 import type { ClusterMember } from '../support/piko/cluster.ts'
 import { countStrikesInOneWindow } from '../support/piko/count-strikes-in-one-window.ts'
 import { HttpService } from '../support/http/http-service.ts'
 import { KeyServer } from '../support/auth/key-server.ts'
-import { knock } from '../support/auth/try-access.ts'
-import type { KnockOptions } from '../support/auth/try-access.ts'
+import { tryAccess } from '../support/auth/try-access.ts'
+import type { AccessAttempt } from '../support/auth/try-access.ts'
 import { dialPort, ENDPOINT, startAgent, startServer } from '../support/piko/piko.ts'
 import { makeSigningKey, publicJwk, secondsFromNow, signToken } from '../support/auth/token-keys.ts'
 import type { HostPort } from '../../src/std/host-port.ts'
@@ -43,7 +43,7 @@ const bearer = (token: string) => ({
 })
 
 /** A way in: its port, what is asked there, and the status for a good token. */
-type Door = readonly [name: string, port: HostPort, asked: KnockOptions, success: number]
+type Door = readonly [name: string, port: HostPort, asked: AccessAttempt, success: number]
 
 async function doors(flags: readonly string[]) {
   const nodes = await startCluster(2, { flags: [...flags, OPEN_METRICS] })
@@ -52,7 +52,7 @@ async function doors(flags: readonly string[]) {
   onTestFinished(async () => service.close())
   const token = await goodToken()
   await startAgent(owner.addresses.upstream, service, { flags: ['--connect.token', token] })
-  await knowsEndpoint(other, owner.id)
+  await waitForEndpoint(other, owner.id)
   const status = '/status/upstream/endpoints'
   const all: readonly Door[] = [
     ['proxy', owner.addresses.proxy, {}, 200],
@@ -102,7 +102,7 @@ class Flood {
     const sockets = await Promise.all(Array.from({ length: connections }, come))
     // A node accepts one connection in each turn, and a flood makes its turns long. So the flood
     // begins when the node has answered a later connection, and therefore has accepted these.
-    await knock(port, {})
+    await tryAccess(port, {})
     sockets.forEach(pour)
     return flood
   }
@@ -155,7 +155,7 @@ test.each([
     })
     for (const answer of strength) await flood.answered(answer)
     const tokens = await Promise.all(Array.from({ length: 5 }, goodToken))
-    const good = tokens.map(async (token) => knock(port, { ...asked, fields: bearer(token) }))
+    const good = tokens.map(async (token) => tryAccess(port, { ...asked, fields: bearer(token) }))
     const statuses = (await Promise.all(good)).map(({ status }) => status)
     flood.end()
     expect(statuses).toEqual(tokens.map(() => success))
@@ -184,7 +184,7 @@ test.each(['proxy', 'upstream', 'admin'] as const)(
     flood.end()
     const fields = bearer(await goodToken())
     const success = { proxy: 502, upstream: 426, admin: 200 }[port]
-    expect((await knock(node.addresses[port], { path, fields })).status).toBe(success)
+    expect((await tryAccess(node.addresses[port], { path, fields })).status).toBe(success)
   },
 )
 
@@ -222,7 +222,7 @@ test("behind a trusted proxy, one client's flood of invalid tokens does not lock
   // A ban could come before the queue is full, and then the flood would never fill it.
   const node = await startServer([...flags, '--proxy.limits.exempt=127.0.0.1,203.0.113.9'])
   const from = (client: string, token: string) =>
-    knock(node.addresses.proxy, {
+    tryAccess(node.addresses.proxy, {
       fields: { ...bearer(token), 'x-forwarded-for': `192.0.2.1, ${client}` },
     })
   const flood = await Flood.begin(node.addresses.proxy, '/', {
@@ -244,8 +244,8 @@ test('unusable keys in a JWKS are skipped without a 500, and the remaining keys 
   for (const [name, port, asked, success] of await doors(
     onAllPorts('jwks.endpoint', server.url.href),
   )) {
-    const bad = await knock(port, { ...asked, fields: bearer(stranger) })
-    const good = await knock(port, { ...asked, fields: bearer(await goodToken()) })
+    const bad = await tryAccess(port, { ...asked, fields: bearer(stranger) })
+    const good = await tryAccess(port, { ...asked, fields: bearer(await goodToken()) })
     expect([name, bad.status, good.status]).toEqual([name, 401, success])
   }
 })

@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { knowsEndpoint, metricOf, startCluster } from '../support/piko/cluster.ts'
+import { waitForEndpoint, metricOf, startCluster } from '../support/piko/cluster.ts'
 import { frames, FrameType } from '../support/http2/http2-frames.ts'
 import { dialHttp2 } from '../support/http2/http2-wire.ts'
 import { HttpService } from '../support/http/http-service.ts'
@@ -20,7 +20,7 @@ async function proxied(flags = []) {
   const trusting = ['--proxy.trusted-proxies', '127.0.0.1', ...flags]
   const [own, other] = await startCluster(2, { flags: trusting })
   await startAgent(own.addresses.upstream, service)
-  await knowsEndpoint(other, own.id)
+  await waitForEndpoint(other, own.id)
   return { own, other }
 }
 

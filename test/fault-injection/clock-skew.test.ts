@@ -6,9 +6,9 @@ import { formatHostPort } from '../../src/std/host-port.ts'
 import { type NodeProcess, startNodeProcess } from '../support/piko/cluster.ts'
 import { startPostgres, whyNoPostgres } from '../support/servers/database-server.ts'
 import { eventually } from '../support/runner/eventually.ts'
-import { knock } from '../support/auth/try-access.ts'
+import { tryAccess } from '../support/auth/try-access.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
-import { stateFolder } from '../support/piko/state-directory.ts'
+import { makeStateDir } from '../support/piko/state-directory.ts'
 import { makeSigningKey, signToken } from '../support/auth/token-keys.ts'
 
 /** Processes whose clocks are wrong, or which were away for longer than deletions are kept. */
@@ -21,7 +21,7 @@ const FLAGS = [
 
 /** A machine whose clock a test can set, also while its node runs. */
 function machine(id: string, flags: readonly string[] = []) {
-  const file = join(stateFolder(), 'clock')
+  const file = join(makeStateDir(), 'clock')
   const setClock = (aheadMs: number) => {
     writeFileSync(`${file}.new`, String(aheadMs))
     renameSync(`${file}.new`, file)
@@ -55,7 +55,7 @@ async function offsetOf({ admin }: NodeProcess): Promise<number> {
 async function admits(node: NodeProcess, claims: object): Promise<boolean> {
   const fields = { authorization: `Bearer ${await signToken(key, claims)}` }
   const listener = { path: '/piko/v1/upstream/orders', upgrade: true, fields }
-  return (await knock(node.upstream, listener)).status === 101
+  return (await tryAccess(node.upstream, listener)).status === 101
 }
 
 describe.each([
@@ -64,7 +64,7 @@ describe.each([
 ])('clock skew (%s store)', (_, hasDatabase) => {
   skipTestsIf(hasDatabase ? whyNoPostgres() : undefined)
   const storage = async () => [
-    hasDatabase ? `--state-url=${(await startPostgres()).url}` : `--state-dir=${stateFolder()}`,
+    hasDatabase ? `--state-url=${(await startPostgres()).url}` : `--state-dir=${makeStateDir()}`,
   ]
 
   test('a node whose clock is ten minutes behind still revokes recent tokens, but refuses to create join keys', async () => {
@@ -101,7 +101,7 @@ describe.each([
     await api(before, '/tokens/revoke', { jti: 'stolen', expires_at: end })
     await api(before, '/endpoints/abuse/block', { for: '2160h' })
     await api(before, '/join-keys', { names: 'pump-*', expires_in: '90d' })
-    await knock(before.proxy, { path: '/', fields: { 'x-piko-endpoint': 'shop' } })
+    await tryAccess(before.proxy, { path: '/', fields: { 'x-piko-endpoint': 'shop' } })
     await eventually(async () => expect(await holdings(before)).toEqual([1, 1, 1, 1]))
     await stop(before)
     const ahead = await start(730 * DAY_MS)
@@ -114,7 +114,7 @@ describe.each([
 })
 
 test('a node that rejoins after 40 days does not resurrect a deleted rule, even if the node ran in isolation meanwhile', async () => {
-  const [a, b] = ['a', 'b'].map((id) => machine(id, [`--state-dir=${stateFolder()}`]))
+  const [a, b] = ['a', 'b'].map((id) => machine(id, [`--state-dir=${makeStateDir()}`]))
   const stays = await a.start()
   const leaves = await b.start(0, [stays])
   await api(stays, '/access/rules/demo', { endpoint: 'shop', allow: ['public'] }, 'PUT')

@@ -6,7 +6,7 @@ import { formatHostPort } from '../../src/std/host-port.ts'
 import type { HostPort } from '../../src/std/host-port.ts'
 import type { ClusterMember, NodeProcess } from '../support/piko/cluster.ts'
 import {
-  knowsEndpoint,
+  waitForEndpoint,
   startBalancer,
   startCluster,
   startMember,
@@ -85,7 +85,7 @@ test('an agent reconnects to another node before its current node shuts down, an
   const [n1, n2, n3] = nodes
   const upstreams = new Set([n1])
   const agent = await startAgent(await balancerOf(upstreams, 'upstream'), await echoService())
-  await knowsEndpoint(n3, 'n1')
+  await waitForEndpoint(n3, 'n1')
 
   const clients = new Clients(4, n3.addresses.proxy)
   upstreams.add(n2).delete(n1)
@@ -111,7 +111,7 @@ test('in-flight requests on a draining node complete', async () => {
   onTestFinished(async () => service.close())
   const upstreams = new Set([n1])
   await startAgent(await balancerOf(upstreams, 'upstream'), service)
-  await knowsEndpoint(n2, 'n1')
+  await waitForEndpoint(n2, 'n1')
   // One comes in at the leaving node, one is relayed to it.
   const responses = await Promise.all(
     [n1, n2].map(async ({ addresses }) => responseTo(openRequest(addresses.proxy).end())),
@@ -158,7 +158,7 @@ test.each([1, 2])(
     const upstreams = new Set([n1])
     const upstream = await balancerOf(upstreams, 'upstream')
     for (let i = 0; i < count; i++) await GoListener.start(upstream)
-    await knowsEndpoint(n2, 'n1', { upstreams: count })
+    await waitForEndpoint(n2, 'n1', { upstreams: count })
     // One on each tunnel: there is no pause to end it in.
     const streams = await Promise.all(
       Array.from({ length: count }, async () => {
@@ -190,7 +190,7 @@ test('during the shutdown delay, a node fails /ready and rejects new listeners b
   const leaving = await startSlowLeaver(other)
   // It can reach no other node.
   await startAgent(leaving.upstream, await echoService())
-  await knowsEndpoint(other, 'leaving')
+  await waitForEndpoint(other, 'leaving')
   leaving.program.child.kill('SIGTERM')
   await leaving.program.line(/"msg":"still serving until load balancers notice the shutdown"/)
   expect((await send(leaving.admin, { path: '/ready' })).status).toBe(503)
@@ -226,14 +226,14 @@ test('tunnels move and peers are notified at the start of the shutdown delay, no
   const leaving = await startSlowLeaver(n2)
   let upstream = leaving.upstream
   await startAgent(await startBalancer(() => [upstream]), await echoService())
-  await knowsEndpoint(n3, 'leaving')
+  await waitForEndpoint(n3, 'leaving')
   upstream = n2.addresses.upstream
   const clients = new Clients(4, n3.addresses.proxy)
   leaving.program.child.kill('SIGTERM')
   await n3.log.entry('node is leaving', (fields) => fields['node-id'] === 'leaving')
   await n2.log.logged('upstream connected')
   await leaving.program.line(/"msg":"upstream disconnected"/)
-  await knowsEndpoint(n3, 'leaving', { upstreams: 0 })
+  await waitForEndpoint(n3, 'leaving', { upstreams: 0 })
   expect((await send(leaving.proxy)).status).toBe(200)
   await clients.stop()
   expect(clients.failures).toEqual([])
@@ -246,7 +246,7 @@ test('requests and streams aborted at the end of the grace period are counted in
   const service = await HttpService.start((_request, response) => void response.write('begun'))
   onTestFinished(async () => service.close())
   await startAgent(n1.addresses.upstream, service)
-  await knowsEndpoint(n2, 'n1')
+  await waitForEndpoint(n2, 'n1')
   const [here, relayed] = await Promise.all(
     [n1, n2].map(async ({ addresses }) => responseTo(openRequest(addresses.proxy).end())),
   )

@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test } from 'vitest'
 import type { ClusterMember } from '../support/piko/cluster.ts'
 import {
-  knowsEndpoint,
+  waitForEndpoint,
   metricOf,
   startCluster,
   startMember,
@@ -47,7 +47,7 @@ test.each(['length', 'chunked'])(
     const service = await namedService('service')
     await startAgent(n1.addresses.upstream, service)
     const leaving = await startAgent(n2.addresses.upstream, service)
-    await Promise.all([knowsEndpoint(n3, 'n1'), knowsEndpoint(n3, 'n2')])
+    await Promise.all([waitForEndpoint(n3, 'n1'), waitForEndpoint(n3, 'n2')])
     await leaving.stop()
     await n2.log.logged('upstream disconnected')
 
@@ -71,9 +71,9 @@ test('a request is relayed over at most one hop', async () => {
   const [n1, n2, n3] = await threeNodes(SELDOM)
   const service = await namedService('service')
   const leaving = await startAgent(n2.addresses.upstream, service)
-  await knowsEndpoint(n3, 'n2')
+  await waitForEndpoint(n3, 'n2')
   await startAgent(n1.addresses.upstream, service)
-  await knowsEndpoint(n2, 'n1')
+  await waitForEndpoint(n2, 'n1')
   await leaving.stop()
   await n2.log.logged('upstream disconnected')
   await Promise.all(Array.from({ length: 10 }, async () => send(n3.addresses.proxy)))
@@ -89,7 +89,7 @@ async function withVictim() {
   const service = await namedService('service')
   await startAgent(n1.addresses.upstream, service)
   await startAgent(victim.upstream, service)
-  await Promise.all([knowsEndpoint(n3, 'n1'), knowsEndpoint(n3, 'victim')])
+  await Promise.all([waitForEndpoint(n3, 'n1'), waitForEndpoint(n3, 'victim')])
   return { n1, n3, join, victim, service }
 }
 
@@ -121,7 +121,7 @@ test('a killed node is marked unreachable, and can rejoin with the same id', asy
   await n3.log.entry('node expired', (fields) => fields['node-id'] === 'victim')
   await n3.log.logged('node joined', 3)
   await startAgent(again.upstream, service, { endpointId: 'new' })
-  await knowsEndpoint(n3, 'victim', { endpointId: 'new' })
+  await waitForEndpoint(n3, 'victim', { endpointId: 'new' })
   const { status } = await send(n3.addresses.proxy, { headers: { 'x-piko-endpoint': 'new' } })
   expect(status).toBe(200)
 })
@@ -130,9 +130,9 @@ test('a request for an endpoint that just went offline is held until an upstream
   const [n1, n2, n3] = await threeNodes(['--proxy.hold', '1m'])
   const service = await namedService('service')
   const first = await startAgent(n1.addresses.upstream, service)
-  await knowsEndpoint(n3, 'n1')
+  await waitForEndpoint(n3, 'n1')
   await first.stop()
-  await knowsEndpoint(n3, 'n1', { upstreams: 0 })
+  await waitForEndpoint(n3, 'n1', { upstreams: 0 })
   const waiting = send(n3.addresses.proxy, { method: 'POST' }, 'patience')
   await startAgent(n2.addresses.upstream, service)
   expect((await waiting).body.toString()).toBe('service got patience')
@@ -142,10 +142,10 @@ test('a request for an endpoint that stays offline gets 502 when proxy.hold expi
   const [n1, , n3] = await threeNodes(['--proxy.hold', '3s'])
   const service = await namedService('service')
   const only = await startAgent(n1.addresses.upstream, service)
-  await knowsEndpoint(n3, 'n1')
+  await waitForEndpoint(n3, 'n1')
   const startedMs = performance.now()
   await only.stop()
-  await knowsEndpoint(n3, 'n1', { upstreams: 0 })
+  await waitForEndpoint(n3, 'n1', { upstreams: 0 })
   const answers = await Promise.all([send(n3.addresses.proxy), send(n1.addresses.proxy)])
   expect(answers.map(({ status }) => status)).toEqual([502, 502])
   expect(performance.now() - startedMs).toBeGreaterThan(2_900)
@@ -154,9 +154,9 @@ test('a request for an endpoint that stays offline gets 502 when proxy.hold expi
 test('with proxy.hold=0, a request for an endpoint that just went offline gets 502', async () => {
   const [n1, , n3] = await threeNodes(['--proxy.hold', '0'])
   const only = await startAgent(n1.addresses.upstream, await namedService('service'))
-  await knowsEndpoint(n3, 'n1')
+  await waitForEndpoint(n3, 'n1')
   await only.stop()
-  await knowsEndpoint(n3, 'n1', { upstreams: 0 })
+  await waitForEndpoint(n3, 'n1', { upstreams: 0 })
   expect((await send(n3.addresses.proxy)).status).toBe(502)
 })
 
@@ -170,13 +170,13 @@ test('a node that restarts with the same id replaces its old routing state immed
   const [n1, n2, n3] = await threeNodes()
   const service = await namedService('service')
   await startAgent(n2.addresses.upstream, service, { endpointId: 'old' })
-  await knowsEndpoint(n1, 'n2', { endpointId: 'old' })
+  await waitForEndpoint(n1, 'n2', { endpointId: 'old' })
   await n2.stop()
   await Promise.all([n1, n3].map(async ({ log }) => log.logged('node left')))
 
   const again = await startMember('n2', ['--cluster.join', formatHostPort(n1.addresses.gossip)])
   await startAgent(again.addresses.upstream, service)
-  await Promise.all([knowsEndpoint(n1, 'n2'), knowsEndpoint(n3, 'n2')])
+  await Promise.all([waitForEndpoint(n1, 'n2'), waitForEndpoint(n3, 'n2')])
   for (const { addresses } of [n1, n3]) {
     expect((await send(addresses.proxy)).status).toBe(200)
     const stale = await send(addresses.proxy, { headers: { 'x-piko-endpoint': 'old' } })
@@ -207,8 +207,8 @@ test.each<[string, 0 | 2, 0, 0 | 1]>([
     await startAgent(nodes[sound].addresses.upstream, service)
     const total = { upstreams: sick === sound ? 2 : 1 }
     await nodes[sick].log.logged('upstream connected', total.upstreams)
-    if (edge !== sick) await knowsEndpoint(nodes[edge], nodes[sick].id, total)
-    if (edge !== sound) await knowsEndpoint(nodes[edge], nodes[sound].id, total)
+    if (edge !== sick) await waitForEndpoint(nodes[edge], nodes[sick].id, total)
+    if (edge !== sound) await waitForEndpoint(nodes[edge], nodes[sound].id, total)
     const orders = Array.from({ length: 40 }, (_, i) => `order ${i}`)
     const answers: string[] = []
     for (const order of orders) {
@@ -226,7 +226,7 @@ test("an endpoint's only upstream is still tried once per request, even after re
   const [n1, n2] = await threeNodes(['--proxy.hold', '1m'])
   const { port } = await deadService()
   await startAgent(n1.addresses.upstream, { port })
-  await knowsEndpoint(n2, 'n1')
+  await waitForEndpoint(n2, 'n1')
   for (const node of [n1, n2, n1, n2]) {
     const { status, body } = await send(node.addresses.proxy, { method: 'POST' }, 'order')
     expect([status, body.toString()]).toEqual([502, '{"error":"upstream unreachable"}\n'])
@@ -243,7 +243,7 @@ test('a POST that may have reached the service is not retried', async () => {
   onTestFinished(async () => service.close())
   await startAgent(n1.addresses.upstream, service)
   await startAgent(n2.addresses.upstream, service)
-  await Promise.all([knowsEndpoint(n3, 'n1'), knowsEndpoint(n3, 'n2')])
+  await Promise.all([waitForEndpoint(n3, 'n1'), waitForEndpoint(n3, 'n2')])
   const client = await dialPort(n3.addresses.proxy)
   const fields = `Host: a\r\nx-piko-endpoint: ${ENDPOINT}\r\nContent-Length: 2`
   const head = `POST / HTTP/1.1\r\n${fields}\r\n\r\n`

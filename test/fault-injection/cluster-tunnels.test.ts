@@ -6,7 +6,7 @@ import { formatHostPort } from '../../src/std/host-port.ts'
 import type { ClusterMember } from '../support/piko/cluster.ts'
 import {
   adminPage,
-  knowsEndpoint,
+  waitForEndpoint,
   startBalancer,
   startCluster,
   startMember,
@@ -68,7 +68,7 @@ test('a listener opens its second tunnel when a second node joins the cluster', 
   while (!state.arrived) {
     expect((await send(n1.addresses.proxy, { method: 'POST' }, 'x')).status).toBe(200)
   }
-  await knowsEndpoint(n2, 'n1')
+  await waitForEndpoint(n2, 'n1')
   await n1.log.logged('upstream disconnected')
   await agent.log.logged('connected', 3)
   expect(await Promise.all([n1, n2].map(countAt))).toEqual([1, 1])
@@ -90,7 +90,7 @@ test("with two tunnels, no request fails after one tunnel's node is killed", asy
   const ports = [n1.addresses.upstream, victim.upstream]
   const agent = await startAgent(await startBalancer(() => ports), await service(), { flags: TWO })
   await agent.log.logged('connected', 2)
-  await Promise.all([knowsEndpoint(n3, 'n1'), knowsEndpoint(n3, 'victim')])
+  await Promise.all([waitForEndpoint(n3, 'n1'), waitForEndpoint(n3, 'victim')])
   await send(n3.addresses.proxy)
 
   await victim.program.stop('SIGKILL')

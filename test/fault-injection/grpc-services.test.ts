@@ -2,9 +2,9 @@ import { ChannelCredentials, ServerCredentials } from '@grpc/grpc-js'
 import { randomBytes } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
-import { TestAuthority } from '../support/tls/certificates.ts'
+import { TestCa } from '../support/tls/certificates.ts'
 import {
-  knowsEndpoint,
+  waitForEndpoint,
   startCluster,
   startMember,
   startNodeProcess,
@@ -17,7 +17,7 @@ import { BUNDLE, RunningProgram } from '../support/piko/running-program.ts'
 
 /** gRPC clients of services behind agents. */
 
-const authority = new TestAuthority()
+const authority = new TestCa()
 const { cert, key } = authority.issue()
 const h2c = ServerCredentials.createInsecure()
 const tls = ServerCredentials.createSsl(null, [
@@ -54,7 +54,7 @@ async function startRelayed(options = {}) {
   const nodes = await startCluster(2, { flags: nodeFlags })
   const [owner, other] = nodes as [ClusterMember, ClusterMember]
   await startAgent(owner.addresses.upstream, service, { scheme: 'https://', flags: agentFlags })
-  await knowsEndpoint(other, 'n1')
+  await waitForEndpoint(other, 'n1')
   const plain = ChannelCredentials.createInsecure()
   const client = new GrpcClient(other.addresses.proxy, plain, options)
   return { service, client }
@@ -224,7 +224,7 @@ test(
       `h2c://127.0.0.1:${service.port}`,
       `--connect.url=http://127.0.0.1:${owner.upstream.port}`,
     ])
-    await knowsEndpoint(other, 'n1')
+    await waitForEndpoint(other, 'n1')
     expect(await endingsAfter(agent, [atOwner, atOther])).toEqual([14, 14])
     await startAgent(owner.upstream, service, { scheme: 'h2c://' })
     const status = async () => (await atOther.call('Unary').send('hi').end().ending()).code

@@ -5,7 +5,7 @@ import { expect, test } from 'vitest'
 import { formatHostPort } from '../../src/std/host-port.ts'
 import { startNodeProcess } from '../support/piko/cluster.ts'
 import { ENROLLING, makeJoinKey, race, startEnrollingNode } from '../support/piko/enrollment.ts'
-import { stateFolder } from '../support/piko/state-directory.ts'
+import { makeStateDir } from '../support/piko/state-directory.ts'
 
 /** Opening a FIFO that has no reader blocks, like any I/O on a hung disk. */
 function hangWrites(directory) {
@@ -16,7 +16,7 @@ function hangWrites(directory) {
 }
 
 test("healthy nodes keep enrolling while the oldest node's disk hangs, and that node reports it", async () => {
-  const directory = stateFolder()
+  const directory = makeStateDir()
   // Blocked I/O occupies libuv's threads, so this node needs its own process.
   const oldest = await startNodeProcess('n1', [...ENROLLING, `--state-dir=${directory}`])
   const flags = [`--cluster.join=${formatHostPort(oldest.gossip)}`]

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { run } from '../../src/cli/run.ts'
 import { openBackup, sealBackup } from '../support/admin/backup-file.ts'
 import { startNodeProcess } from '../support/piko/cluster.ts'
-import { stateFolder } from '../support/piko/state-directory.ts'
+import { makeStateDir } from '../support/piko/state-directory.ts'
 
 const PASSPHRASE = 'correct horse battery staple'
 
@@ -13,10 +13,10 @@ test('a backup of 100,000 records survives an import and export round trip', asy
     const key = `jti:${1e6 + index}`
     return { kind: 'revocation', key, counter: 1, nodeId: 'n0', value: { sinceMs: 1 } }
   })
-  const folder = stateFolder()
+  const folder = makeStateDir()
   const [before, after] = [join(folder, 'before'), join(folder, 'after')]
   writeFileSync(before, await sealBackup(records, PASSPHRASE))
-  const { admin } = await startNodeProcess('n1', ['--state-dir', stateFolder()])
+  const { admin } = await startNodeProcess('n1', ['--state-dir', makeStateDir()])
   const piko = async (...words: readonly string[]) => {
     let stderr = ''
     const code = await run(['admin', ...words, `--server.url=http://127.0.0.1:${admin.port}`], {

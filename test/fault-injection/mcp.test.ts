@@ -12,14 +12,14 @@ import type { ClusterMember } from '../support/piko/cluster.ts'
 import { startBalancer, startCluster } from '../support/piko/cluster.ts'
 import { pageProgram } from '../support/pages/page-program.ts'
 import { startAgent, type RunningAgent } from '../support/piko/piko.ts'
-import { repeatDuring, replaceNode, stopsInOrder } from '../support/load/rolling.ts'
+import { repeatDuring, replaceNode, gracefulShutdownFlags } from '../support/load/rolling.ts'
 import { RunningProgram } from '../support/piko/running-program.ts'
 import { repetitions } from '../support/runner/repetitions.ts'
 
 /** Two replicas of an MCP server: with sessions on SDK 1.x, and without them on SDK 2.x. */
 
 const ENDPOINT = 'counter'
-const FLAGS = stopsInOrder('3s')
+const FLAGS = gracefulShutdownFlags('3s')
 /** Calls of each session; more to measure. */
 const CALLS = repetitions(10)
 

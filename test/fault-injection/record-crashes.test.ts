@@ -5,16 +5,16 @@ import { formatHostPort } from '../../src/std/host-port.ts'
 import { Build } from '../releases/build.ts'
 import { type NodeProcess, startNodeProcess } from '../support/piko/cluster.ts'
 import { startPostgres, whyNoPostgres } from '../support/servers/database-server.ts'
-import { PATIENCE_MS } from '../support/runner/eventually.ts'
+import { WAIT_TIMEOUT_MS } from '../support/runner/eventually.ts'
 import { HttpService } from '../support/http/http-service.ts'
-import { knock } from '../support/auth/try-access.ts'
+import { tryAccess } from '../support/auth/try-access.ts'
 import { ENDPOINT, startAgent } from '../support/piko/piko.ts'
 import { PREVIOUS_RELEASES, whyNoPreviousRelease } from '../support/piko/previous-release.ts'
 import { repetitions } from '../support/runner/repetitions.ts'
 import { BUNDLE } from '../support/piko/running-program.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
-import { stateFolder } from '../support/piko/state-directory.ts'
-import { ask } from '../support/load/steady-load.ts'
+import { makeStateDir } from '../support/piko/state-directory.ts'
+import { fetchStatusAndBody } from '../support/load/steady-load.ts'
 import { makeSigningKey, signToken } from '../support/auth/token-keys.ts'
 
 /** Revocations outlive nodes that are killed, and a roll to release 0.2.0 and back. */
@@ -46,7 +46,7 @@ const revoke = async (node: NodeProcess, jti: string) => api(node, '/api/v1/toke
 async function admits(node: NodeProcess, jti: string): Promise<boolean> {
   const fields = { authorization: `Bearer ${await signToken(key, { jti })}` }
   const listener = { path: '/piko/v1/upstream/orders', upgrade: true, fields }
-  return (await knock(node.upstream, listener)).status === 101
+  return (await tryAccess(node.upstream, listener)).status === 101
 }
 
 describe.each([
@@ -55,7 +55,7 @@ describe.each([
 ])('records after a crash (%s store)', (_, hasDatabase) => {
   skipTestsIf(hasDatabase ? whyNoPostgres() : undefined)
   const storage = async () =>
-    hasDatabase ? `--state-url=${(await startPostgres()).url}` : `--state-dir=${stateFolder()}`
+    hasDatabase ? `--state-url=${(await startPostgres()).url}` : `--state-dir=${makeStateDir()}`
 
   test('the other nodes enforce a revocation even if the node that accepted it is killed right after the write', async () => {
     const flags = [...FLAGS, ...(hasDatabase ? [await storage()] : [])]
@@ -107,14 +107,14 @@ describe('PostgreSQL outage', () => {
       const endMs = performance.now() + durationMs
       const askBoth = async () => {
         const answers = await Promise.all(
-          [owner, entry].map(async ({ proxy }) => ask(proxy.port, ENDPOINT)),
+          [owner, entry].map(async ({ proxy }) => fetchStatusAndBody(proxy.port, ENDPOINT)),
         )
         failed.push(...answers.filter((answer) => answer !== '200 ok'))
         return performance.now() >= endMs
       }
-      await vi.waitUntil(askBoth, { interval: 50, timeout: durationMs + PATIENCE_MS })
+      await vi.waitUntil(askBoth, { interval: 50, timeout: durationMs + WAIT_TIMEOUT_MS })
     }
-    await expect.poll(async () => ask(entry.proxy.port, ENDPOINT)).toBe('200 ok')
+    await expect.poll(async () => fetchStatusAndBody(entry.proxy.port, ENDPOINT)).toBe('200 ok')
     const outage = async () => {
       await postgres.stop()
       const late = await startNodeProcess('late', [...flags, ...joining([owner])])
@@ -136,7 +136,7 @@ test.skipIf(whyNoPreviousRelease() !== undefined).each(OLDER)(
   async ({ commit }) => {
     const previous = await Build.of(commit)
     onTestFinished(() => previous.remove())
-    const folders = [0, 1, 2].map(() => stateFolder())
+    const folders = [0, 1, 2].map(() => makeStateDir())
     const nodes = new Map<number, NodeProcess>()
     const revoked: string[] = []
     for (const program of [previous.program, BUNDLE, previous.program]) {

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { HttpService } from '../support/http/http-service.ts'
 import { BUNDLE, RunningProgram } from '../support/piko/running-program.ts'
-import { ask, load } from '../support/load/steady-load.ts'
+import { fetchStatusAndBody, startLoad } from '../support/load/steady-load.ts'
 
 /** Configurations that change under load: real processes, real files, real signals. */
 
@@ -65,7 +65,7 @@ test('a node reloads its config file on SIGHUP without failing a request', async
   const url = `http://127.0.0.1:${upstreamPort}`
   piko('agent', 'http', 'e', String(port), '--connect.url', url)
   await program.line(/"msg":"upstream connected"/)
-  const stop = load(proxyPort, 'e')
+  const stop = startLoad(proxyPort, 'e')
   await program.line(/"subsystem":"proxy.access"/)
 
   writeFileSync(file, serverYaml('timeout: 2s, access_log: { disable: true }'))
@@ -75,7 +75,9 @@ test('a node reloads its config file on SIGHUP without failing a request', async
   )
   expect(settings).toBe('["proxy.timeout","proxy.access_log.disable"]')
   // A minute is not over, so that the new timeout is what answers.
-  expect(await ask(proxyPort, 'e', '/never')).toBe('504 {"error":"upstream timeout"}\n')
+  expect(await fetchStatusAndBody(proxyPort, 'e', '/never')).toBe(
+    '504 {"error":"upstream timeout"}\n',
+  )
   const answers = await stop()
   expect([...answers.keys()]).toEqual(['200 one'])
 
@@ -92,7 +94,7 @@ test('reloading an invalid config file leaves the old config active, and setting
   await program.line(/"problem":"proxy: unknown key \\"timout\\"","did-you-mean":"timeout"/)
   await expect.poll(isReloaded).toBe(false)
   await program.line(/configuration not reloaded; the old one stays in effect/)
-  expect(await ask(proxyPort, 'unserved')).toMatch(/^502 /)
+  expect(await fetchStatusAndBody(proxyPort, 'unserved')).toMatch(/^502 /)
   replace(file, serverYaml('http: { max_header_bytes: 2048 }'))
   await program.line(/need a restart.*"settings":\["proxy.http.max_header_bytes"\]/)
 })
@@ -113,15 +115,15 @@ test('an agent reload adds, changes and removes listeners without failing reques
   for (const id of ['stays', 'moves', 'goes']) {
     await program.line(new RegExp(`"msg":"upstream connected","endpoint-id":"${id}"`))
   }
-  const loads = [load(proxyPort, 'stays'), load(proxyPort, 'moves')]
+  const loads = [startLoad(proxyPort, 'stays'), startLoad(proxyPort, 'moves')]
 
   replace(agentFile, agentYaml({ stays: one.port, moves: two.port, comes: two.port }))
   await program.line(/"msg":"upstream connected","endpoint-id":"comes"/)
   await program.line(/"msg":"upstream disconnected","endpoint-id":"goes"/)
   await program.line(/"msg":"upstream disconnected","endpoint-id":"moves"/)
-  expect(await ask(proxyPort, 'comes')).toBe('200 two')
-  expect(await ask(proxyPort, 'moves')).toBe('200 two')
-  expect(await ask(proxyPort, 'goes')).toMatch(/^502 /)
+  expect(await fetchStatusAndBody(proxyPort, 'comes')).toBe('200 two')
+  expect(await fetchStatusAndBody(proxyPort, 'moves')).toBe('200 two')
+  expect(await fetchStatusAndBody(proxyPort, 'goes')).toMatch(/^502 /)
   const [stays, moves] = await Promise.all(loads.map(async (stop) => stop()))
   expect([...(stays?.keys() ?? [])]).toEqual(['200 one'])
   expect([...(moves?.keys() ?? [])].toSorted()).toEqual(['200 one', '200 two'])

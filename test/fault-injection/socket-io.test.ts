@@ -7,7 +7,7 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import type { HostPort } from '../../src/std/host-port.ts'
 import { type ClusterMember, startBalancer, startCluster } from '../support/piko/cluster.ts'
 import { ENDPOINT, startAgent } from '../support/piko/piko.ts'
-import { repeatDuring, replaceNode, stopsInOrder } from '../support/load/rolling.ts'
+import { repeatDuring, replaceNode, gracefulShutdownFlags } from '../support/load/rolling.ts'
 import { repetitions } from '../support/runner/repetitions.ts'
 
 /**
@@ -17,7 +17,7 @@ import { repetitions } from '../support/runner/repetitions.ts'
 
 const CLIENTS = 50
 /** A poll ends with the next message, so that the node has to cut none. */
-const FLAGS = stopsInOrder('1m')
+const FLAGS = gracefulShutdownFlags('1m')
 /** Messages of each client; more to measure. */
 const MESSAGES = repetitions(10)
 /** A message without a response for so long is lost; far more than a busy machine needs. */

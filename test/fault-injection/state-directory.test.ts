@@ -11,7 +11,7 @@ import { RawService } from '../support/http/raw-service.ts'
 import { FakeCluster, passTime, ticks } from '../support/fakes/record-cluster.ts'
 import { BUNDLE, RunningProgram } from '../support/piko/running-program.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
-import { stateFolder } from '../support/piko/state-directory.ts'
+import { makeStateDir } from '../support/piko/state-directory.ts'
 
 /** The `state_dir` of real processes: its owner, its disk, and other releases. */
 
@@ -46,7 +46,7 @@ function agentOf(folder, url) {
 }
 
 test('a state directory stays locked even while its process is frozen, and a copy of it is not locked', async () => {
-  const [folder, copies] = [stateFolder(), stateFolder()]
+  const [folder, copies] = [makeStateDir(), makeStateDir()]
   const flags = [`--state-dir=${folder}`]
   const first = await startNodeProcess('first', [...flags, '--workers=2'])
   await block(first, 'shop')
@@ -72,7 +72,7 @@ describe('state directory tests that need root', () => {
   skipTestsIf(whyNoRoot())
 
   test('a second container with the same PID waits for the state directory lock until the first exits', async () => {
-    const folder = stateFolder()
+    const folder = makeStateDir()
     const start = (host) => {
       const under = [...CONTAINER, 'sh', '-c', `hostname ${host} && ip link set lo up && exec "$@"`]
       const args = [BUNDLE, 'server', ...PORTS, `--state-dir=${folder}`]
@@ -88,7 +88,7 @@ describe('state directory tests that need root', () => {
   })
 
   function smallDisk() {
-    const folder = stateFolder()
+    const folder = makeStateDir()
     execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=256k', 'tmpfs', folder])
     onTestFinished(() => void execFileSync('umount', ['--lazy', folder]))
     const remount = (mode) => execFileSync('mount', ['-o', `remount,${mode}`, folder])
@@ -179,7 +179,7 @@ describe.each(releases().filter(({ version }) => version !== '0.1.0'))(
     test('a state directory survives upgrades and downgrades, including records with fractional timestamps', async () => {
       const build = await Build.of(release.commit)
       onTestFinished(() => build.remove())
-      const flags = [SECRET, `--state-dir=${stateFolder()}`]
+      const flags = [SECRET, `--state-dir=${makeStateDir()}`]
       const old = await startNodeProcess('old', flags, build.program)
       await block(old, 'a', '3599.999712s')
       await api(old, '/api/v1/endpoints/a/capture', { for: '1m59.999712s' })

@@ -8,7 +8,7 @@ import { connect } from 'node:tls'
 import type { TLSSocket } from 'node:tls'
 import { expect, onTestFinished, test } from 'vitest'
 import { ClientTlsFiles } from '../../src/net/tls/client-tls-files.ts'
-import { readCertificate, TestAuthority } from '../support/tls/certificates.ts'
+import { readCertificate, TestCa } from '../support/tls/certificates.ts'
 import type { CertificateFiles } from '../support/tls/certificates.ts'
 import { startNodeProcess } from '../support/piko/cluster.ts'
 import { send } from '../support/http/http-client.ts'
@@ -16,7 +16,7 @@ import { HttpService } from '../support/http/http-service.ts'
 import { LogWatch } from '../support/piko/log-watch.ts'
 import { startAgent } from '../support/piko/piko.ts'
 
-const authority = new TestAuthority()
+const authority = new TestCa()
 const trusted = { ca: authority.pem }
 
 /** The files that a program is told of, which are replaced while it runs. */

@@ -16,7 +16,7 @@ import {
 import type { ClusterMember } from '../support/piko/cluster.ts'
 import { startAgent, startAgentOf, startServer } from '../support/piko/piko.ts'
 import { RunningProgram } from '../support/piko/running-program.ts'
-import { stateFolder } from '../support/piko/state-directory.ts'
+import { makeStateDir } from '../support/piko/state-directory.ts'
 import { TestReceiver } from '../support/admin/webhook-receiver.ts'
 import { eventually } from '../support/runner/eventually.ts'
 
@@ -200,7 +200,7 @@ test('a restart with state_dir keeps queued events, and does not repeat endpoint
 
 test('an endpoint event is saved before it is delivered, so a crash cannot undo it', async () => {
   const receiver = await TestReceiver.start()
-  const folder = stateFolder()
+  const folder = makeStateDir()
   const yaml = receiver.yaml(['endpoint.*'], 'events: { settle: 100ms }')
   const node = await startServer([`--state-dir=${folder}`], yaml)
   const readSaved = () => readFileSync(join(folder, 'online-endpoints.json'), 'utf8')
@@ -246,7 +246,7 @@ test('a clock that is two years ahead does not expire queued events, at run time
   const receiver = await TestReceiver.start()
   receiver.isUp = false
   const yaml = receiver.yaml(['endpoint.online'], 'events: { settle: 1h }')
-  const folders = [stateFolder(), stateFolder()]
+  const folders = [makeStateDir(), makeStateDir()]
   const first = await startMember('n1', [`--state-dir=${folders[0]}`], yaml)
   await startAgent(first.addresses.upstream, SERVICE)
   await expect.poll(() => receiver.refused.length, { timeout: 20_000 }).toBeGreaterThan(0)

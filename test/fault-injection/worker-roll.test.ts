@@ -7,7 +7,7 @@ import { startHeldService } from '../support/http/held-service.ts'
 import { openRequest, responseTo, send } from '../support/http/http-client.ts'
 import { ENDPOINT, startAgent } from '../support/piko/piko.ts'
 import { isAlive } from '../support/piko/running-program.ts'
-import { load } from '../support/load/steady-load.ts'
+import { startLoad } from '../support/load/steady-load.ts'
 import { eventually } from '../support/runner/eventually.ts'
 
 /** Settings that act at the start of a worker: new workers replace the old ones, under load. */
@@ -43,7 +43,7 @@ test('workers: a rolling replacement after a config reload fails no request unde
   const old = await workersOf(node)
   await startAgent(node.upstream, service)
   await program.line(/"upstream connected"/)
-  const stop = load(proxy.port, ENDPOINT)
+  const stop = startLoad(proxy.port, ENDPOINT)
   const slow = openRequest(proxy, { path: '/slow' })
   slow.end()
   await eventually(() => expect(service.requests.some(({ url }) => url === '/slow')).toBe(true))

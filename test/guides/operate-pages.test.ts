@@ -2,9 +2,9 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test, vi } from 'vitest'
 import { parse, stringify } from 'yaml'
-import { PATIENCE_MS } from '../support/runner/eventually.ts'
+import { WAIT_TIMEOUT_MS } from '../support/runner/eventually.ts'
 import { whyNoNamespaces } from '../support/network/network-namespaces.ts'
-import { PEBBLE_OBSTACLE } from '../support/tls/pebble.ts'
+import { PEBBLE_SKIP_REASON } from '../support/tls/pebble.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 import {
   ADDED_SETTINGS,
@@ -23,7 +23,7 @@ import type { ReaderShell } from './reader-shell.ts'
  * them.
  */
 
-skipTestsIf(whyNoNamespaces() ?? PEBBLE_OBSTACLE)
+skipTestsIf(whyNoNamespaces() ?? PEBBLE_SKIP_REASON)
 
 const SETUP_PAGES = ['deploy/production-server.md', 'manage/high-availability.md']
 
@@ -93,7 +93,7 @@ async function addMachine(shell: ReaderShell, host: number): Promise<(line: stri
   const setUp = `mount --bind ${home} $PWD && echo ready && exec sleep infinity`
   const printed = await shell.begin(`unshare --net --mount sh -c "${setUp}"`)
   const pid = (await shell.until('echo $!')).trim()
-  await vi.waitUntil(() => printed().includes('ready'), PATIENCE_MS)
+  await vi.waitUntil(() => printed().includes('ready'), WAIT_TIMEOUT_MS)
   const there = (line: string) => `nsenter -t ${pid} -n -m bash -c 'cd "$0" && ${line}' "$PWD"`
   await shell.until(`ip link add to-${host} up master lan type veth peer name eth0 netns ${pid}`)
   const address = `ip address add 10.0.0.${host}/24 dev eth0`

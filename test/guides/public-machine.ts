@@ -1,4 +1,4 @@
-import { TestAuthority } from '../support/tls/certificates.ts'
+import { TestCa } from '../support/tls/certificates.ts'
 import { PEBBLE_FOLDER } from '../support/tls/pebble.ts'
 import { ReaderShell } from './reader-shell.ts'
 
@@ -10,7 +10,7 @@ export const DOMAIN = 'piko.example.com'
  * machines can join the bridge `lan`. `$pebble_pid` is the CA's process ID.
  */
 export async function publicMachine(): Promise<{ shell: ReaderShell; pebble: string }> {
-  const [shell, directoryCa] = [new ReaderShell(), new TestAuthority()]
+  const [shell, directoryCa] = [new ReaderShell(), new TestCa()]
   await shell.until('ip link add lan up type bridge && ip address add 10.0.0.1/24 dev lan')
   const names = ['IP:10.0.0.1', 'IP:127.0.0.1']
   const { cert: certificate, key: privateKey } = directoryCa.issue({ names })

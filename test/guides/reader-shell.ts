@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSyn
 import { dirname, join, resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 import { onTestFinished, vi } from 'vitest'
-import { PATIENCE_MS } from '../support/runner/eventually.ts'
+import { WAIT_TIMEOUT_MS } from '../support/runner/eventually.ts'
 import { BUNDLE } from '../support/piko/running-program.ts'
 import { outputPattern, type Step } from './page-steps.ts'
 
@@ -23,7 +23,7 @@ done
 
 /** A reader is slower than the programs that they start; the test repeats a command instead. */
 const AS_A_READER = {
-  timeout: Number(process.env['PIKO_PATIENCE_MS'] ?? PATIENCE_MS),
+  timeout: Number(process.env['PIKO_PATIENCE_MS'] ?? WAIT_TIMEOUT_MS),
   interval: 200,
 }
 
@@ -100,7 +100,7 @@ export class ReaderShell {
 
   /** Repeats a command until it succeeds and prints `wanted`. Resolves with its output. */
   async until(command: string, wanted = ''): Promise<string> {
-    const asAReader = { timeout: PATIENCE_MS, interval: 500 }
+    const asAReader = { timeout: WAIT_TIMEOUT_MS, interval: 500 }
     return vi.waitFor(async () => {
       const { code, output } = await this.run(command)
       if (code === 0 && output.includes(wanted)) return output

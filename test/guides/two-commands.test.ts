@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest'
 import { whyNoNamespaces } from '../support/network/network-namespaces.ts'
-import { PEBBLE_OBSTACLE } from '../support/tls/pebble.ts'
+import { PEBBLE_SKIP_REASON } from '../support/tls/pebble.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 import { DOMAIN, publicMachine } from './public-machine.ts'
 
 /** `piko init` and all that it prints, on a machine of the test's own with ports 443 and 80. */
 
-skipTestsIf(whyNoNamespaces() ?? PEBBLE_OBSTACLE)
+skipTestsIf(whyNoNamespaces() ?? PEBBLE_SKIP_REASON)
 
 test(
   'piko init and the commands that it prints set up trusted HTTPS that requires a token',

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { TestAuthority } from '../support/tls/certificates.ts'
-import { BIND_OBSTACLE } from '../support/tls/name-server.ts'
+import { TestCa } from '../support/tls/certificates.ts'
+import { BIND_SKIP_REASON } from '../support/tls/name-server.ts'
 import { whyNoSlowConnections } from '../support/network/network-namespaces.ts'
-import { PEBBLE_FOLDER, PEBBLE_OBSTACLE } from '../support/tls/pebble.ts'
+import { PEBBLE_FOLDER, PEBBLE_SKIP_REASON } from '../support/tls/pebble.ts'
 import { repetitions } from '../support/runner/repetitions.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 import { ReaderShell } from './reader-shell.ts'
@@ -14,7 +14,7 @@ import { ReaderShell } from './reader-shell.ts'
  *                   └─────────▶ balancer .100 ─▶ nodes .1 .2 .3
  */
 
-skipTestsIf(whyNoSlowConnections() ?? PEBBLE_OBSTACLE ?? BIND_OBSTACLE)
+skipTestsIf(whyNoSlowConnections() ?? PEBBLE_SKIP_REASON ?? BIND_SKIP_REASON)
 
 const DOMAIN = 'piko.example.com'
 const ENDPOINTS = repetitions(10)
@@ -52,7 +52,7 @@ async function startDns(shell: ReaderShell, printed: string): Promise<void> {
 }
 
 /** Its certificates last 30 s. The result reads its log. */
-async function startAuthority(shell: ReaderShell, directoryCa: TestAuthority) {
+async function startAuthority(shell: ReaderShell, directoryCa: TestCa) {
   const { cert: certificate, key: privateKey } = directoryCa.issue()
   const addresses = { listenAddress: '127.0.0.1:14000', managementListenAddress: '127.0.0.1:15000' }
   const issuing = { keyAlgorithm: 'ecdsa', profiles: { default: { validityPeriod: 30 } } }
@@ -87,7 +87,7 @@ function nodeCommand(node: number): string {
 }
 
 test('a wildcard certificate with delegated DNS renews after a node is killed, and covers new endpoints', async () => {
-  const [shell, directoryCa] = [new ReaderShell(), new TestAuthority()]
+  const [shell, directoryCa] = [new ReaderShell(), new TestCa()]
   await shell.until(`for i in 1 2 3 53 54 100; do ip address add 198.18.0.$i dev lo; done`)
   const pebble = `--acme.directory https://127.0.0.1:14000/dir --acme.root-cas ${directoryCa.cert}`
   const init = `piko init --domain ${DOMAIN} --email ops@example.com --wildcard ${pebble}`

@@ -16,7 +16,7 @@ import { HttpService } from '../support/http/http-service.ts'
 import { repetitions } from '../support/runner/repetitions.ts'
 import { atNode, runPiko } from '../support/piko/run-piko.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
-import { stateFolder } from '../support/piko/state-directory.ts'
+import { makeStateDir } from '../support/piko/state-directory.ts'
 
 /** Whatever the API acknowledges can be read again, wherever records are kept or sent. */
 
@@ -109,7 +109,11 @@ describe.each(['state_dir', 'PostgreSQL'])('acknowledged writes with %s', (store
   skipTestsIf(store === 'PostgreSQL' ? whyNoPostgres() : undefined)
 
   test('every write that returns 2xx is present on peers, after a crash or restart, and in a backup', async () => {
-    const [folder, crashed, backup] = [stateFolder(), stateFolder(), join(stateFolder(), 'backup')]
+    const [folder, crashed, backup] = [
+      makeStateDir(),
+      makeStateDir(),
+      join(makeStateDir(), 'backup'),
+    ]
     const database = store === 'PostgreSQL' ? [`--state-url=${(await startPostgres()).url}`] : []
     const range = '--proxy.tcp-port-range=20000-29999'
     const node = await startEnrollingNode('n1', [`--state-dir=${folder}`, range, ...database])

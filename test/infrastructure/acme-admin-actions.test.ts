@@ -8,21 +8,21 @@ import { ApiClient } from '../support/admin/api-client.ts'
 import { startMember } from '../support/piko/cluster.ts'
 import { eventually } from '../support/runner/eventually.ts'
 import { HttpService } from '../support/http/http-service.ts'
-import { Pebble, PEBBLE_OBSTACLE, problem } from '../support/tls/pebble.ts'
+import { Pebble, PEBBLE_SKIP_REASON, problem } from '../support/tls/pebble.ts'
 import { startAgent } from '../support/piko/piko.ts'
 import { atNode, runPiko } from '../support/piko/run-piko.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
-import { stateFolder } from '../support/piko/state-directory.ts'
+import { makeStateDir } from '../support/piko/state-directory.ts'
 
 /** What operators can ask of automatic certificates. */
 
-skipTestsIf(PEBBLE_OBSTACLE)
+skipTestsIf(PEBBLE_SKIP_REASON)
 
 const WILDCARD = '*.piko.test'
 const params = { name: WILDCARD }
 const HOUR_MS = 3_600_000
 
-const flagsOf = (pebble, folder = stateFolder()) => [
+const flagsOf = (pebble, folder = makeStateDir()) => [
   `--acme.directory=${pebble.directory}`,
   `--acme.root-cas=${pebble.directoryCa}`,
   `--state-dir=${folder}`,

@@ -10,24 +10,24 @@ import {
 } from '../../src/server/features/acme/records.ts'
 import { ApiClient } from '../support/admin/api-client.ts'
 import { startShared } from '../support/runner/clean-up.ts'
-import { PATIENCE_MS } from '../support/runner/eventually.ts'
-import { Pebble, PEBBLE_OBSTACLE, problem } from '../support/tls/pebble.ts'
+import { WAIT_TIMEOUT_MS } from '../support/runner/eventually.ts'
+import { Pebble, PEBBLE_SKIP_REASON, problem } from '../support/tls/pebble.ts'
 import { startServer } from '../support/piko/piko.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
-import { stateFolder } from '../support/piko/state-directory.ts'
+import { makeStateDir } from '../support/piko/state-directory.ts'
 
 /** The habits of other authorities, which the proxy before Pebble adds, against a whole node. */
 
-skipTestsIf(PEBBLE_OBSTACLE)
+skipTestsIf(PEBBLE_SKIP_REASON)
 
 const NAME = 'piko.test'
 const { signal } = new AbortController()
-const SLOWLY = { timeout: PATIENCE_MS, interval: 100 }
+const SLOWLY = { timeout: WAIT_TIMEOUT_MS, interval: 100 }
 
 let pebble: Pebble
 
 beforeAll(async () => {
-  if (PEBBLE_OBSTACLE !== undefined) return undefined
+  if (PEBBLE_SKIP_REASON !== undefined) return undefined
   return startShared(async () => void (pebble = await Pebble.start({ badNoncePercent: 0 })))
 })
 
@@ -35,7 +35,7 @@ beforeAll(async () => {
 class Scene {
   /** The errors that the list has shown. */
   readonly causes = []
-  private readonly folder = stateFolder()
+  private readonly folder = makeStateDir()
   node
 
   async start() {

@@ -15,13 +15,13 @@ import {
   generatePrivateKey,
 } from '../../src/server/features/acme/protocol/x509.ts'
 import { describeError } from '../../src/std/errors.ts'
-import { readCertificate, TestAuthority } from '../support/tls/certificates.ts'
+import { readCertificate, TestCa } from '../support/tls/certificates.ts'
 import { cleanUp, startShared } from '../support/runner/clean-up.ts'
-import { Pebble, PEBBLE_OBSTACLE, problem } from '../support/tls/pebble.ts'
-import type { AuthorityResponse } from '../support/tls/pebble.ts'
+import { Pebble, PEBBLE_SKIP_REASON, problem } from '../support/tls/pebble.ts'
+import type { CaResponse } from '../support/tls/pebble.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
-skipTestsIf(PEBBLE_OBSTACLE)
+skipTestsIf(PEBBLE_SKIP_REASON)
 
 let pebble: Pebble
 const published = new Map<string, string>()
@@ -33,7 +33,7 @@ const http: ChallengeSolver = {
 }
 
 beforeAll(async () => {
-  if (PEBBLE_OBSTACLE !== undefined) return undefined
+  if (PEBBLE_SKIP_REASON !== undefined) return undefined
   return startShared(async () => {
     // Ten refusals in a row end a request: 1 in 10 million.
     pebble = await Pebble.start({ badNoncePercent: 20, reusesAuthorizations: true })
@@ -61,7 +61,7 @@ function newClient(options = {}, authority = pebble): AcmeClient {
 const requestsTo = (name: string) => pebble.requests.filter(({ resource }) => resource === name)
 
 /** Changes Pebble's successful responses for one kind of resource. */
-function change(name: string, edit: (response: AuthorityResponse) => Partial<AuthorityResponse>) {
+function change(name: string, edit: (response: CaResponse) => Partial<CaResponse>) {
   pebble.intercept = async ({ resource }, pass) => {
     const response = await pass()
     return resource === name && response.status < 300
@@ -70,7 +70,7 @@ function change(name: string, edit: (response: AuthorityResponse) => Partial<Aut
   }
 }
 
-const replacing = (from: string | RegExp, to: string) => (response: AuthorityResponse) => ({
+const replacing = (from: string | RegExp, to: string) => (response: CaResponse) => ({
   body: String(response.body).replace(from, to),
 })
 
@@ -190,7 +190,7 @@ test('AcmeClient: polling honours Retry-After', async () => {
 
 const stuck =
   (status: string, facts = {}) =>
-  (response: AuthorityResponse) => {
+  (response: CaResponse) => {
     const resource = JSON.parse(String(response.body))
     const challenges = resource.challenges?.map((each) => ({ ...each, ...facts }))
     return { body: JSON.stringify({ ...resource, status, challenges }) }
@@ -308,7 +308,7 @@ test('AcmeClient: gives up after ten badNonce errors', async () => {
   expect(requestsTo('sign-me-up')).toHaveLength(10)
 })
 
-const other = readCertificate(new TestAuthority().issue({ names: ['DNS:bad.test'] }))
+const other = readCertificate(new TestCa().issue({ names: ['DNS:bad.test'] }))
 
 test.each([
   ['dir', replacing(/https:/g, 'http:'), 'a URL that is not https'],

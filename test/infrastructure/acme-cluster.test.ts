@@ -8,16 +8,16 @@ import { describeError } from '../../src/std/errors.ts'
 import { formatHostPort, type HostPort } from '../../src/std/host-port.ts'
 import { Ticker } from '../long-running/soak/ticker.ts'
 import { startNodeProcess, type NodeProcess } from '../support/piko/cluster.ts'
-import { PATIENCE_MS } from '../support/runner/eventually.ts'
+import { WAIT_TIMEOUT_MS } from '../support/runner/eventually.ts'
 import { HttpService } from '../support/http/http-service.ts'
-import { Pebble, PEBBLE_OBSTACLE, reservedPort } from '../support/tls/pebble.ts'
+import { Pebble, PEBBLE_SKIP_REASON, reservedPort } from '../support/tls/pebble.ts'
 import { startAgent } from '../support/piko/piko.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
-import { stateFolder } from '../support/piko/state-directory.ts'
+import { makeStateDir } from '../support/piko/state-directory.ts'
 
 /** Automatic certificates of three nodes, which the authority reaches through TCP balancers. */
 
-skipTestsIf(PEBBLE_OBSTACLE)
+skipTestsIf(PEBBLE_SKIP_REASON)
 
 const HOST = 'shop.piko.test'
 
@@ -27,7 +27,7 @@ const loopback = (port: number): HostPort => ({ host: '127.0.0.1', port })
 class AcmeCluster {
   nodes: NodeProcess[] = []
   private redirects: HostPort[] = []
-  private readonly folders = [stateFolder(), stateFolder(), stateFolder()]
+  private readonly folders = [makeStateDir(), makeStateDir(), makeStateDir()]
   private readonly pebble: Pebble
   private readonly challenge: string
   private readonly secureContext: SecureContext
@@ -73,7 +73,7 @@ class AcmeCluster {
   /** Waits until all nodes serve one certificate, and resolves with its serial number. */
   async serial(host = HOST): Promise<string> {
     // An order takes seconds, and each attempt costs a handshake.
-    const slowly = { timeout: PATIENCE_MS, interval: 250 }
+    const slowly = { timeout: WAIT_TIMEOUT_MS, interval: 250 }
     return vi.waitFor(async () => {
       const serials = new Set<string>()
       for (const { proxy } of [...this.nodes, ...this.nodes]) {
@@ -187,7 +187,7 @@ test('30-second certificates renew twice under load without a failed request', a
   })
   onTestFinished(() => ticker.stop())
   onTestFinished(() => void (load.isOn = false))
-  await vi.waitUntil(() => serials.size >= 3 || failures.length > 0, 3 * PATIENCE_MS)
+  await vi.waitUntil(() => serials.size >= 3 || failures.length > 0, 3 * WAIT_TIMEOUT_MS)
   expect(failures).toEqual([])
   expect(await cluster.serial()).toBe([...serials][2])
   load.isOn = false

@@ -3,10 +3,10 @@ import { formatHostPort } from '../../src/std/host-port.ts'
 import { metricOf, startMember } from '../support/piko/cluster.ts'
 import { startPostgres, whyNoPostgres } from '../support/servers/database-server.ts'
 import { eventually } from '../support/runner/eventually.ts'
-import { Pebble, PEBBLE_OBSTACLE } from '../support/tls/pebble.ts'
+import { Pebble, PEBBLE_SKIP_REASON } from '../support/tls/pebble.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
-skipTestsIf(PEBBLE_OBSTACLE ?? whyNoPostgres())
+skipTestsIf(PEBBLE_SKIP_REASON ?? whyNoPostgres())
 
 test('with PostgreSQL, the cluster orders a certificate once, and a later diskless node loads it', async () => {
   const [pebble, postgres] = await Promise.all([Pebble.start(), startPostgres()])

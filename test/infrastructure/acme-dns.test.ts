@@ -12,18 +12,18 @@ import { AcmeClient } from '../../src/server/features/acme/protocol/acme-client.
 import { generatePrivateKey } from '../../src/server/features/acme/protocol/x509.ts'
 import { describeError } from '../../src/std/errors.ts'
 import { startShared } from '../support/runner/clean-up.ts'
-import { BIND_OBSTACLE, KEY_ALGORITHMS, startNameServer } from '../support/tls/name-server.ts'
+import { BIND_SKIP_REASON, KEY_ALGORITHMS, startNameServer } from '../support/tls/name-server.ts'
 import type { NameServer } from '../support/tls/name-server.ts'
-import { Pebble, PEBBLE_OBSTACLE } from '../support/tls/pebble.ts'
+import { Pebble, PEBBLE_SKIP_REASON } from '../support/tls/pebble.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
-const OBSTACLE = PEBBLE_OBSTACLE ?? BIND_OBSTACLE
-skipTestsIf(OBSTACLE)
+const SKIP_REASON = PEBBLE_SKIP_REASON ?? BIND_SKIP_REASON
+skipTestsIf(SKIP_REASON)
 
 let bind: NameServer
 
 beforeAll(async () => {
-  if (OBSTACLE !== undefined) return undefined
+  if (SKIP_REASON !== undefined) return undefined
   return startShared(async () => void (bind = await startNameServer()))
 })
 

@@ -12,24 +12,24 @@ import { formatHostPort } from '../../src/std/host-port.ts'
 import { alertRules } from '../support/monitoring/alert-rules.ts'
 import { ApiClient } from '../support/admin/api-client.ts'
 import { adminPage, startMember } from '../support/piko/cluster.ts'
-import { PATIENCE_MS } from '../support/runner/eventually.ts'
+import { WAIT_TIMEOUT_MS } from '../support/runner/eventually.ts'
 import { HttpService } from '../support/http/http-service.ts'
-import { Pebble, PEBBLE_OBSTACLE, problem } from '../support/tls/pebble.ts'
+import { Pebble, PEBBLE_SKIP_REASON, problem } from '../support/tls/pebble.ts'
 import { startAgent, startAgentOf, startNetworkAgent, startTcpAgent } from '../support/piko/piko.ts'
 import { whyNoPrometheus } from '../support/monitoring/prometheus.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
-import { stateFolder } from '../support/piko/state-directory.ts'
+import { makeStateDir } from '../support/piko/state-directory.ts'
 
 /** Who is told when a name has no certificate, or soon will have none. */
 
-skipTestsIf(PEBBLE_OBSTACLE ?? whyNoPrometheus())
+skipTestsIf(PEBBLE_SKIP_REASON ?? whyNoPrometheus())
 
 /** Two nodes. Pebble validates at the first. */
 async function startPair(pebble, flags, yaml = '') {
   const shared = () => [
     `--acme.directory=${pebble.directory}`,
     `--acme.root-cas=${pebble.directoryCa}`,
-    `--state-dir=${stateFolder()}`,
+    `--state-dir=${makeStateDir()}`,
     '--proxy.tls.acme',
     '--cluster.secret=a-secret-of-at-least-thirty-two-bytes',
     ...flags,
@@ -44,7 +44,7 @@ async function startPair(pebble, flags, yaml = '') {
 }
 
 /** An order takes seconds. */
-const eventually = async (check) => vi.waitFor(check, { timeout: PATIENCE_MS, interval: 400 })
+const eventually = async (check) => vi.waitFor(check, { timeout: WAIT_TIMEOUT_MS, interval: 400 })
 
 const documentOf = async (node, path) => JSON.parse((await adminPage(node, `/api/v1/${path}`)).text)
 
@@ -88,7 +88,7 @@ async function alertFires(node) {
     const shifted = series.includes('timestamp') ? value - Date.now() / 1_000 : value
     return { series, values: `${Math.round(shifted)}x61` }
   })
-  const folder = stateFolder()
+  const folder = makeStateDir()
   const expr = 'count(ALERTS{alertstate="firing"}) or vector(0)'
   const cases = [{ expr, eval_time: '61m', exp_samples: [{ labels: '{}', value: 0 }] }]
   const tests = [{ interval: '1m', input_series: input, promql_expr_test: cases }]

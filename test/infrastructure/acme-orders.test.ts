@@ -10,23 +10,23 @@ import { ACCOUNT_RECORD } from '../../src/server/features/acme/records.ts'
 import { formatHostPort } from '../../src/std/host-port.ts'
 import { ApiClient } from '../support/admin/api-client.ts'
 import { adminPage, metricOf, startMember } from '../support/piko/cluster.ts'
-import { eventually, PATIENCE_MS } from '../support/runner/eventually.ts'
+import { eventually, WAIT_TIMEOUT_MS } from '../support/runner/eventually.ts'
 import { HttpService } from '../support/http/http-service.ts'
-import { Pebble, PEBBLE_OBSTACLE, problem } from '../support/tls/pebble.ts'
+import { Pebble, PEBBLE_SKIP_REASON, problem } from '../support/tls/pebble.ts'
 import { startAgent, startAgentOf, type RunningServer } from '../support/piko/piko.ts'
 import { repetitions } from '../support/runner/repetitions.ts'
 import { BUNDLE, RunningProgram } from '../support/piko/running-program.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
-import { stateFolder } from '../support/piko/state-directory.ts'
+import { makeStateDir } from '../support/piko/state-directory.ts'
 
 /** Which certificates nodes order, and what they do when the authority fails. */
 
-skipTestsIf(PEBBLE_OBSTACLE)
+skipTestsIf(PEBBLE_SKIP_REASON)
 
 const WILDCARD = '*.piko.test'
 const SECRET = '--cluster.secret=a-secret-of-at-least-thirty-two-bytes'
 
-function flagsOf(pebble: Pebble, folder = stateFolder()) {
+function flagsOf(pebble: Pebble, folder = makeStateDir()) {
   return [
     `--acme.directory=${pebble.directory}`,
     `--acme.root-cas=${pebble.directoryCa}`,
@@ -49,7 +49,7 @@ async function certificates(node: RunningServer) {
 
 async function shows(node: RunningServer, name: string, facts: object) {
   // An order takes seconds.
-  const slowly = { timeout: PATIENCE_MS, interval: 250 }
+  const slowly = { timeout: WAIT_TIMEOUT_MS, interval: 250 }
   return vi.waitFor(async () => {
     const found = (await certificates(node)).find((one) => one.name === name)
     expect(found).toMatchObject(facts)
@@ -73,7 +73,7 @@ test.each([
   ],
 ])('while the CA %s, the previous certificate stays in use', async (how, reply, cause) => {
   const [pebble, next] = await Promise.all([Pebble.start(), Pebble.start()])
-  const folder = stateFolder()
+  const folder = makeStateDir()
   const first = await startMember('n1', [...flagsOf(pebble, folder), ...byDns(pebble)])
   await shows(first, WILDCARD, { state: 'valid', source: 'settings', failures: 0 })
   await first.stop()
@@ -116,7 +116,7 @@ test.each([
 
 test('certificates are only ordered for online endpoints, within a weekly budget that survives restarts', async () => {
   const pebble = await Pebble.start()
-  const folder = stateFolder()
+  const folder = makeStateDir()
   const flags = [...flagsOf(pebble, folder), atTlsPort(pebble), '--acme.weekly-budget=2']
   const hosts = 'proxy: {hosts: [{host: a.blocked.test, endpoint: shop}]}'
   const node = await startMember('n1', flags, hosts)
@@ -263,7 +263,7 @@ test('during a rolling switch to another CA, nodes with the old config do not re
 
 test('private keys are only exported in an encrypted backup, and restoring it avoids new orders', async () => {
   const pebble = await Pebble.start()
-  const [folder, own] = [stateFolder(), stateFolder()]
+  const [folder, own] = [makeStateDir(), makeStateDir()]
   const node = await startMember('n1', [...flagsOf(pebble, folder), ...byDns(pebble)])
   await shows(node, WILDCARD, { state: 'valid' })
   const api = new ApiClient(node)
@@ -290,7 +290,7 @@ test('private keys are only exported in an encrypted backup, and restoring it av
     })
   }
   await run('export', node)
-  const empty = stateFolder()
+  const empty = makeStateDir()
   const { account_url: account } = await api.get('listCertificates')
   expect(account).toContain('/my-account/')
   // The new node has tried to order, but has no account that would be newer than the backup's.

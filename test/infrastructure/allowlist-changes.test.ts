@@ -8,7 +8,7 @@ import { eventually } from '../support/runner/eventually.ts'
 import { TwoSwitchNetwork, whyNoNamespaces } from '../support/network/network-namespaces.ts'
 import { BUNDLE, RunningProgram } from '../support/piko/running-program.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
-import { stateFolder } from '../support/piko/state-directory.ts'
+import { makeStateDir } from '../support/piko/state-directory.ts'
 
 /**
  * A customer changes the list in the agent's file, each host in a network namespace:
@@ -40,7 +40,7 @@ async function startSite(tunnelsMax) {
   await node.line(/"node started"/)
   const [kept, struck] = [`10.0.0.7:${port}`, `10.0.0.9:${port}`]
 
-  const file = join(stateFolder(), 'agent.yaml')
+  const file = join(makeStateDir(), 'agent.yaml')
   const write = (listener) => {
     const listeners = listener ? [{ endpoint_id: 'site', protocol: 'network', ...listener }] : []
     const connect = { url: `http://${cloud.address}:8001` }

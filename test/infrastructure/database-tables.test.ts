@@ -19,7 +19,7 @@ import { whyNoPreviousRelease } from '../support/piko/previous-release.ts'
 import { BLOCK, FakeCluster, keysOf } from '../support/fakes/record-cluster.ts'
 import { RecordingLogger } from '../support/piko/recording-logger.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
-import { stateFolder } from '../support/piko/state-directory.ts'
+import { makeStateDir } from '../support/piko/state-directory.ts'
 
 /** Who may use the tables in PostgreSQL, restores into them, and the problem that they raise. */
 
@@ -186,7 +186,7 @@ test.each(['0.3.0', 'this release'])(
     if (release === '0.3.0') {
       await postgres.query(`${AS_IN_0_3_0} DROP INDEX piko_head_one_row, piko_format_one_row`)
     }
-    const folder = stateFolder()
+    const folder = makeStateDir()
     for (const way of ['-Fp', '--inserts', '--clean', '-Fc']) {
       await postgres.tool('pg_dump', way, '-f', join(folder, way), postgres.url)
     }
@@ -272,7 +272,7 @@ test('a node never deadlocks with a restore that drops the tables in one transac
 test("a dump can be restored into a new database, but by default not into another cluster's tables", async () => {
   const postgres = await startPostgres()
   await (await load(postgres.url)).put(BLOCK, 'orders', {})
-  const dump = join(stateFolder(), 'dump.sql')
+  const dump = join(makeStateDir(), 'dump.sql')
   await postgres.tool('pg_dump', '-f', dump, postgres.url)
   const [copy, other] = ['copy', 'other'].map((name) => postgres.url.replace(/\w+$/, name))
   await psql(postgres, '-c', 'CREATE DATABASE copy', '-c', 'CREATE DATABASE other')

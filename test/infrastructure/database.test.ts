@@ -8,7 +8,7 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { SecretText } from '../../src/config/schema/secret-text.ts'
 import { Database } from '../../src/server/database/database.ts'
 import { formatHostPort } from '../../src/std/host-port.ts'
-import { TestAuthority, readCertificate } from '../support/tls/certificates.ts'
+import { TestCa, readCertificate } from '../support/tls/certificates.ts'
 import {
   type ClusterMember,
   metricOf,
@@ -25,8 +25,8 @@ import { eventually } from '../support/runner/eventually.ts'
 import { HttpService } from '../support/http/http-service.ts'
 import { beginServer, ENDPOINT, startAgent } from '../support/piko/piko.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
-import { stateFolder } from '../support/piko/state-directory.ts'
-import { ask } from '../support/load/steady-load.ts'
+import { makeStateDir } from '../support/piko/state-directory.ts'
+import { fetchStatusAndBody } from '../support/load/steady-load.ts'
 
 /** Nodes with `state_url`. */
 
@@ -47,7 +47,7 @@ const ONE_REVOCATION = { revocations: { length: 1 } }
 
 test('while the database is down, writes get 503, and a new node loads records from a peer or waits', async () => {
   const postgres = await startPostgres()
-  const file = join(stateFolder(), 'url')
+  const file = join(makeStateDir(), 'url')
   writeFileSync(file, `${postgres.url.replace('@', ':p%40ssword@')}\n`)
   const flags = [SECRET, `--state-url-file=${file}`]
   const n1 = await startMember('n1', flags)
@@ -84,13 +84,13 @@ test('usage data is imported from disk into the database, survives node replacem
   const { url } = await startPostgres()
   const service = await HttpService.start((_, response) => void response.end('ok'))
   onTestFinished(async () => service.close())
-  const disk = `--state-dir=${stateFolder()}`
+  const disk = `--state-dir=${makeStateDir()}`
   const database = `--state-url=${url}`
   for (const [before, flags] of [[disk], [disk, database], [database], [database]].entries()) {
     const node = await startMember(`n${before}`, flags)
     const agent = await startAgent(node.addresses.upstream, service)
     await api(node, `/endpoints/${ENDPOINT}?wait=online`)
-    expect(await ask(node.addresses.proxy.port, ENDPOINT)).toBe('200 ok')
+    expect(await fetchStatusAndBody(node.addresses.proxy.port, ENDPOINT)).toBe('200 ok')
     await eventually(async () => {
       const usage = { total: { requests: before + 1 }, gaps: [], missing_nodes: [] }
       expect(await api(node, '/usage')).toMatchObject(usage)
@@ -112,7 +112,7 @@ async function outcomeOf(url: string): Promise<string> {
 }
 
 test('sslmode and the other TLS parameters behave as they do in psql', async () => {
-  const [authority, stranger] = [new TestAuthority(), new TestAuthority('Another CA')]
+  const [authority, stranger] = [new TestCa(), new TestCa('Another CA')]
   const [plain, right, misnamed] = await Promise.all([
     startPostgres(),
     startPostgres(authority.issue({ names: ['IP:127.0.0.1'] })),
@@ -164,7 +164,7 @@ test('sslmode and the other TLS parameters behave as they do in psql', async () 
 })
 
 test('channel_binding and require_auth restrict the accepted authentication methods', async () => {
-  const authority = new TestAuthority()
+  const authority = new TestCa()
   const postgres = await startPostgres(authority.issue())
   const roles = `CREATE ROLE scram LOGIN SUPERUSER PASSWORD 'p@ss/w';
     CREATE ROLE "postgres.ref" LOGIN SUPERUSER PASSWORD 'p@ss/w';

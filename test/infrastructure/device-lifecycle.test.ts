@@ -11,7 +11,7 @@ import { HttpService } from '../support/http/http-service.ts'
 import { atNode, runPiko } from '../support/piko/run-piko.ts'
 import { BUNDLE, RunningProgram } from '../support/piko/running-program.ts'
 import { ONLY_IN_TEST_ALL, skipTestsIf } from '../support/runner/skip-tests-if.ts'
-import { stateFolder } from '../support/piko/state-directory.ts'
+import { makeStateDir } from '../support/piko/state-directory.ts'
 import { makeSigningKey, signToken } from '../support/auth/token-keys.ts'
 
 /** Whatever happens to a device in the field, it ends online, or both sides say why it waits. */
@@ -34,8 +34,8 @@ async function untilMatches(read, expected) {
 /** Two nodes, and the device `pump-1`, which takes its name from its host. */
 class Field {
   tenant = ''
-  folder = stateFolder()
-  keyFile = join(stateFolder(), 'join.key')
+  folder = makeStateDir()
+  keyFile = join(makeStateDir(), 'join.key')
   store
   nodes
   url
@@ -117,11 +117,11 @@ class Field {
 }
 
 async function reimage(field) {
-  await field.reboot({ folder: stateFolder() })
+  await field.reboot({ folder: makeStateDir() })
 }
 
 async function backUp(field) {
-  const backup = join(stateFolder(), 'backup')
+  const backup = join(makeStateDir(), 'backup')
   await field.admin(`export ${backup}`)
   return backup
 }
@@ -156,7 +156,7 @@ const LIFE = {
   },
   'it is cloned': {
     async happen(field) {
-      const folder = stateFolder()
+      const folder = makeStateDir()
       execFileSync('cp', ['-a', `${field.folder}/.`, folder])
       field.boot({ host: 'pump-2', folder })
       await field.expectListed({ duplicated: true })

@@ -7,7 +7,7 @@ import { eventually } from '../support/runner/eventually.ts'
 import { startTcpAgent } from '../support/piko/piko.ts'
 import { getSshFlags, startSshd, whyNoSshd } from '../support/servers/sshd.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
-import { stateFolder } from '../support/piko/state-directory.ts'
+import { makeStateDir } from '../support/piko/state-directory.ts'
 
 /** OpenSSH through `piko forward stdio` to an enrolled agent with short tokens. */
 
@@ -18,7 +18,7 @@ test('an SSH session survives three token renewals, and its agent can reconnect 
   const patient = ['--proxy.hold=30s', '--grace-period=1m']
   const short = ['--upstream.enrollment.token-lifetime=3s', ...patient]
   const [node, sshd] = await Promise.all([startEnrollingNode('n1', short), startSshd()])
-  const identity = [`--state-dir=${stateFolder()}`, '--connect.name=pump-17']
+  const identity = [`--state-dir=${makeStateDir()}`, '--connect.name=pump-17']
   const start = async (...flags) =>
     startTcpAgent(node.addresses.upstream, sshd, {
       endpointId: 'pump-17--ssh',

@@ -10,7 +10,7 @@ import {
 } from '../support/piko/enrollment.ts'
 import { eventually } from '../support/runner/eventually.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
-import { stateFolder } from '../support/piko/state-directory.ts'
+import { makeStateDir } from '../support/piko/state-directory.ts'
 
 /** Enrollment on nodes with `state_url`. */
 
@@ -38,7 +38,7 @@ test("two nodes that share only the database never exceed a join key's uses or e
 test('while the database is down, enrolled agents still get tokens and new enrollments get a retryable 503', async () => {
   const postgres = await startPostgres()
   const [n1, n2] = await startEnrollingCluster(2, [`--state-url=${postgres.url}`, '--state-dir='])
-  const [joinKey, stateDir] = [await makeJoinKey(n1, { uses: 2 }), stateFolder()]
+  const [joinKey, stateDir] = [await makeJoinKey(n1, { uses: 2 }), makeStateDir()]
   expect(await outcomeOf(enrollAt(n1.url, 'pump-1', joinKey, stateDir))).toBe('enrolled')
   await eventually(async () => n2.api.get('getAgent', { params: { name: 'pump-1' } }))
 

@@ -21,7 +21,7 @@ import { whyNoPreviousRelease } from '../support/piko/previous-release.ts'
 import { atNode, runPiko } from '../support/piko/run-piko.ts'
 import { BUNDLE } from '../support/piko/running-program.ts'
 import { ONLY_IN_TEST_ALL, skipTestsIf } from '../support/runner/skip-tests-if.ts'
-import { stateFolder } from '../support/piko/state-directory.ts'
+import { makeStateDir } from '../support/piko/state-directory.ts'
 
 /** Enrollment and agent updates in a cluster that has a 0.3.0 node. */
 
@@ -38,7 +38,7 @@ test('agent updates are rejected while a 0.3.0 node is in the cluster, and a rem
   const build = await buildOldRelease()
   const node = await startEnrollingNode()
   const { api } = node
-  const flags = [...ENROLLING, `--state-dir=${stateFolder()}`]
+  const flags = [...ENROLLING, `--state-dir=${makeStateDir()}`]
   const joining = `--cluster.join=${formatHostPort(node.addresses.gossip)}`
   const startOld = async (...more) => startNodeProcess('n2', [...flags, ...more], build.program)
   const change = async (i) => api.call('changeAgent', { ...PUMP, body: { listen: [`p${i}`] } })
@@ -66,7 +66,7 @@ test('agent updates are rejected while a 0.3.0 node is in the cluster, and a rem
   )
 
   // The old node ignores removal records, and still learns of a removal that exists only as one.
-  const stateDir = stateFolder()
+  const stateDir = makeStateDir()
   await outcomeOf(enrollAt(node.url, 'pump-2', await makeJoinKey(node), stateDir))
   const { records } = node.server.components
   const id = removalKey('pump-2', getAgentRecord(records, 'pump-2'))
@@ -82,7 +82,7 @@ describe('after a rollback to 0.3.0', () => {
 
   test('agents enroll at every step of another rolling upgrade', async () => {
     const build = await buildOldRelease()
-    const directories = { n1: stateFolder(), n2: stateFolder(), n3: stateFolder() }
+    const directories = { n1: makeStateDir(), n2: makeStateDir(), n3: makeStateDir() }
     const ids = Object.keys(directories)
     const running = new Map()
     const start = async (id, program) => {

@@ -4,7 +4,7 @@ import { eventually } from '../support/runner/eventually.ts'
 import { curlOn, TwoSwitchNetwork, whyNoNamespaces } from '../support/network/network-namespaces.ts'
 import { BUNDLE, RunningProgram } from '../support/piko/running-program.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
-import { stateFolder } from '../support/piko/state-directory.ts'
+import { makeStateDir } from '../support/piko/state-directory.ts'
 
 skipTestsIf(whyNoNamespaces())
 
@@ -15,7 +15,7 @@ async function startOn(network, host) {
   const ports = ['proxy', 'upstream', 'admin'].map(
     (port, i) => `--${port}.bind-addr=127.0.0.1:${8000 + i}`,
   )
-  const flags = [...ENROLLING, ...gossip, ...ports, `--state-dir=${stateFolder()}`]
+  const flags = [...ENROLLING, ...gossip, ...ports, `--state-dir=${makeStateDir()}`]
   await run('server', ...flags, '--grace-period=1s').line(/"msg":"node started"/)
   const api = async (method, path, body = '{}') => {
     const sent = method === 'GET' ? [] : ['-H', 'content-type: application/json', '-d', body]
@@ -24,7 +24,14 @@ async function startOn(network, host) {
   }
   const agent = (name, joinKey) => {
     const identity = [`--connect.name=${name}`, `--connect.join-key=${joinKey}`]
-    return run('agent', 'http', name, '127.0.0.1:8002', ...identity, `--state-dir=${stateFolder()}`)
+    return run(
+      'agent',
+      'http',
+      name,
+      '127.0.0.1:8002',
+      ...identity,
+      `--state-dir=${makeStateDir()}`,
+    )
   }
   return { api, agent }
 }

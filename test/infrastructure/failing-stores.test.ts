@@ -13,7 +13,7 @@ import { Prometheus, whyNoPrometheus } from '../support/monitoring/prometheus.ts
 import { runPiko } from '../support/piko/run-piko.ts'
 import { BUNDLE } from '../support/piko/running-program.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
-import { stateFolder } from '../support/piko/state-directory.ts'
+import { makeStateDir } from '../support/piko/state-directory.ts'
 
 /** Real stores that take no writes, as the doctor, the dashboard and Prometheus show them. */
 
@@ -26,7 +26,7 @@ skipTestsIf(whyNoPrometheus() ?? whyNoPostgres() ?? whyNoChromium() ?? whyNoMoun
 
 /** A node whose `state_dir` is a small disk in a mount namespace of its own. */
 async function onDisk(name) {
-  const folder = stateFolder()
+  const folder = makeStateDir()
   const under = ['unshare', '--mount', 'sh', '-c', MOUNT, folder]
   const node = await startNodeProcess(name, [`--state-dir=${folder}`], BUNDLE, under)
   return { name, node, code: 'disk-unwritable', folder, pid: node.program.child.pid }
@@ -75,7 +75,7 @@ async function stoppedDatabase() {
 async function wrongDump() {
   const store = await onDatabase('wrong-dump')
   const { postgres } = store
-  const [own, foreign] = [join(stateFolder(), 'own.sql'), join(stateFolder(), 'foreign.sql')]
+  const [own, foreign] = [join(makeStateDir(), 'own.sql'), join(makeStateDir(), 'foreign.sql')]
   const otherUrl = postgres.url.replace(/\w+$/, 'other')
   await postgres.query('CREATE DATABASE other')
   const other = await startNodeProcess('other', [`--state-url=${otherUrl}`, secretOf('b')])

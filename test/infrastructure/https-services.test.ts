@@ -3,16 +3,16 @@ import { promisify } from 'node:util'
 import { expect, onTestFinished, test } from 'vitest'
 import { Build } from '../releases/build.ts'
 import { releases } from '../releases/releases.ts'
-import { TestAuthority } from '../support/tls/certificates.ts'
+import { TestCa } from '../support/tls/certificates.ts'
 import { startNodeProcess } from '../support/piko/cluster.ts'
-import { startNginx, whyNot } from '../support/servers/other-proxies.ts'
+import { startNginx, whyNoProgram } from '../support/servers/other-proxies.ts'
 import { ENDPOINT, startNetworkAgent, startServer } from '../support/piko/piko.ts'
 import { whyNoPreviousRelease } from '../support/piko/previous-release.ts'
 import { atNode, runPiko } from '../support/piko/run-piko.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
-import { stateFolder } from '../support/piko/state-directory.ts'
+import { makeStateDir } from '../support/piko/state-directory.ts'
 
-skipTestsIf(whyNot('nginx'))
+skipTestsIf(whyNoProgram('nginx'))
 
 /** nginx with a certificate for each name. Its first server also gets the names that none has. */
 async function startVirtualHosts(authority, names) {
@@ -27,7 +27,7 @@ async function startVirtualHosts(authority, names) {
 }
 
 test('curl reaches nginx HTTPS virtual hosts as network services, and a certificate name mismatch is reported', async () => {
-  const authority = new TestAuthority()
+  const authority = new TestCa()
   const nginx = await startVirtualHosts(authority, ['wiki.corp.test', 'api.corp.test'])
   const node = await startServer()
   const target = `127.0.0.1:${nginx.port}`
@@ -66,7 +66,7 @@ test.skipIf(whyNoPreviousRelease() !== undefined)(
     onTestFinished(() => old.remove())
     const nginx = await startNginx('', ['return 200 plain;'])
     const target = `127.0.0.1:${nginx.port}`
-    const flags = [`--state-dir=${stateFolder()}`]
+    const flags = [`--state-dir=${makeStateDir()}`]
     const node = await startNodeProcess('n1', flags)
     for (const protocol of ['http', 'https']) {
       const line = `admin service create ${protocol} --via ${ENDPOINT} --target ${target}`

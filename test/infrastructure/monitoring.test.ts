@@ -7,11 +7,11 @@ import { WebSocket } from 'ws'
 import { ALERT_FILES, DASHBOARDS } from '../../scripts/docs/monitoring-files.ts'
 import { formatHostPort, type HostPort } from '../../src/std/host-port.ts'
 import { alertRules } from '../support/monitoring/alert-rules.ts'
-import { TestAuthority } from '../support/tls/certificates.ts'
+import { TestCa } from '../support/tls/certificates.ts'
 import { startNodeProcess, type NodeProcess } from '../support/piko/cluster.ts'
 import { panelsOf, queriesOf } from '../support/monitoring/dashboard-panels.ts'
 import { HttpService } from '../support/http/http-service.ts'
-import { knock } from '../support/auth/try-access.ts'
+import { tryAccess } from '../support/auth/try-access.ts'
 import { Prometheus, whyNoPrometheus } from '../support/monitoring/prometheus.ts'
 import { comparedBy, selectorsOf } from '../support/monitoring/promql.ts'
 import { BUNDLE, RunningProgram } from '../support/piko/running-program.ts'
@@ -85,7 +85,7 @@ async function startNodes(webhook: string): Promise<[NodeProcess, NodeProcess, N
   const flags = [`--config.path=${file}`, '--proxy.access-log.disable']
   const first = await startNodeProcess('n1', flags)
   const join1 = `--cluster.join=${formatHostPort(first.gossip)}`
-  const { cert, key: certKey } = new TestAuthority().issue()
+  const { cert, key: certKey } = new TestCa().issue()
   const secured = [`--upstream.tls.cert=${cert}`, `--upstream.tls.key=${certKey}`]
   // It wants no name, so nothing asks this authority.
   secured.push('--upstream.tls.acme', '--acme.directory=https://127.0.0.1:1/')
@@ -123,11 +123,11 @@ async function startAgent({ upstream }: NodeProcess, service: HttpService): Prom
 async function useNode({ proxy }: NodeProcess): Promise<void> {
   const tenant = { 'x-piko-tenant-id': TENANT }
   const shop = { ...tenant, 'x-piko-endpoint': 'shop' }
-  await knock(proxy, { fields: shop })
-  for (const path of ['/broken', '/cut']) await knock(proxy, { fields: shop, path })
-  await knock(proxy, { fields: { ...tenant, 'x-piko-endpoint': 'nothing' } })
-  await knock(proxy, { fields: { ...shop, host: 'two hosts' } })
-  await knock(proxy, { fields: { ...shop, cookie: 'x'.repeat(70_000) } }).catch(() => {})
+  await tryAccess(proxy, { fields: shop })
+  for (const path of ['/broken', '/cut']) await tryAccess(proxy, { fields: shop, path })
+  await tryAccess(proxy, { fields: { ...tenant, 'x-piko-endpoint': 'nothing' } })
+  await tryAccess(proxy, { fields: { ...shop, host: 'two hosts' } })
+  await tryAccess(proxy, { fields: { ...shop, cookie: 'x'.repeat(70_000) } }).catch(() => {})
   const client = new WebSocket(`ws://${formatHostPort(proxy)}/_piko/v1/tcp/database`, {
     headers: tenant,
   })
@@ -165,7 +165,7 @@ test(
     let unanswered = [...new Set([...queries, ...series, 'ALERTS{alertname="PikoNodeDown"}'])]
     const stillUnanswered = async (): Promise<string[]> => {
       await Promise.all([first, third].map(useNode))
-      await knock(first.upstream, { path: '/piko/v1/upstream/shop', upgrade: true })
+      await tryAccess(first.upstream, { path: '/piko/v1/upstream/shop', upgrade: true })
       const counts = await Promise.all(unanswered.map(async (query) => prometheus.count(query)))
       unanswered = unanswered.filter((_, index) => counts[index] === 0)
       return unanswered

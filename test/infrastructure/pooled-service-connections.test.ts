@@ -4,15 +4,15 @@ import { createServer } from 'node:http'
 import { type ClientHttp2Session, connect, type OutgoingHttpHeaders } from 'node:http2'
 import type { AddressInfo } from 'node:net'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { TestAuthority } from '../support/tls/certificates.ts'
+import { TestCa } from '../support/tls/certificates.ts'
 import { send } from '../support/http/http-client.ts'
-import { startHaproxy, startNginx, whyNot } from '../support/servers/other-proxies.ts'
+import { startHaproxy, startNginx, whyNoProgram } from '../support/servers/other-proxies.ts'
 import { ENDPOINT, startAgent, startServer } from '../support/piko/piko.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
 /** What a stranger does at a real server with HTTP/2 costs other clients nothing. */
 
-const authority = new TestAuthority()
+const authority = new TestCa()
 const { cert, key } = authority.issue()
 
 const SERVERS = {
@@ -85,7 +85,7 @@ const STRANGERS = {
 }
 
 describe.each(['nginx', 'haproxy'] as const)('shared HTTP/2 connection to %s', (program) => {
-  skipTestsIf(whyNot(program))
+  skipTestsIf(whyNoProgram(program))
 
   test.each(Object.keys(STRANGERS))(
     'an in-flight request still completes when another client sends %s',
@@ -102,7 +102,7 @@ describe.each(['nginx', 'haproxy'] as const)('shared HTTP/2 connection to %s', (
 })
 
 describe('nginx with a low keepalive_requests limit', () => {
-  skipTestsIf(whyNot('nginx'))
+  skipTestsIf(whyNoProgram('nginx'))
 
   test('uploads that are too large to retry do not fail when nginx recycles its connections', async () => {
     const { session } = await start(async (port) => SERVERS.nginx(port, 'keepalive_requests 3;'))

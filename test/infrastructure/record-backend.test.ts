@@ -16,7 +16,7 @@ import {
 import { eventually } from '../support/runner/eventually.ts'
 import { BLOCK, FakeCluster, LONG_MS, TENANT, keysOf } from '../support/fakes/record-cluster.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
-import { stateFolder } from '../support/piko/state-directory.ts'
+import { makeStateDir } from '../support/piko/state-directory.ts'
 import { DAY_MS } from '../../src/std/duration.ts'
 
 /** What every backend of records promises, and what PostgreSQL adds. */
@@ -52,7 +52,7 @@ type Storage = () => Promise<(nodeId: string) => { folder?: string; database?: D
 const onDisks: Storage = async () => {
   const folders = new Map<string, string>()
   return (nodeId) => {
-    if (!folders.has(nodeId)) folders.set(nodeId, stateFolder())
+    if (!folders.has(nodeId)) folders.set(nodeId, makeStateDir())
     return { folder: folders.get(nodeId) as string }
   }
 }
@@ -185,7 +185,7 @@ describe('PostgreSQL without reachable peers', () => {
 
   test('the first start imports the records on disk, and later writes by embedded-store nodes reach the database', async () => {
     const { url } = await startPostgres()
-    const [cluster, folder] = [new FakeCluster(), stateFolder()]
+    const [cluster, folder] = [new FakeCluster(), makeStateDir()]
     const before = await new FakeCluster().start('a', { folder })
     await before.put(TENANT, 'on-disk', {})
     await before.close()
@@ -215,7 +215,7 @@ describe('PostgreSQL without reachable peers', () => {
   })
 
   test('a months-old state directory does not resurrect deleted records, but does seed a new database', async () => {
-    const [postgres, folder] = [await startPostgres(), stateFolder()]
+    const [postgres, folder] = [await startPostgres(), makeStateDir()]
     const longAgo = { timers: timersAt(-2 * LONG_MS) }
     const away = await startAlone(postgres.url, { folder, ...longAgo })
     await away.put(TENANT, 'deleted', {})
@@ -232,7 +232,7 @@ describe('PostgreSQL without reachable peers', () => {
     await eventually(async () => expect(await rows()).toHaveLength(1))
 
     const other = await startPostgres()
-    const copy = stateFolder()
+    const copy = makeStateDir()
     cpSync(folder, copy, { recursive: true })
     await startAlone(other.url)
     await startAlone(other.url, { folder: copy })

@@ -5,7 +5,7 @@ import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
 import { FILE_SERVERS, findMissingServers, writeFiles } from '../support/servers/file-servers.ts'
 import { send } from '../support/http/http-client.ts'
-import { askHttp2, connectHttp2 } from '../support/http2/http2-client.ts'
+import { sendHttp2, connectHttp2 } from '../support/http2/http2-client.ts'
 import { startAgentOf, startServer } from '../support/piko/piko.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
@@ -119,7 +119,7 @@ test.each(Object.keys(SETUPS).slice(0, 4))(
     expect((await request('MOVE', '/a.txt', { destination })).status).toBeGreaterThan(400)
     const condition = `<https://${HOST}${prefix}/a.txt> (${String(token)})`
     expect((await request('MOVE', '/a.txt', { destination, if: condition })).status).toBe(201)
-    const listing = await askHttp2(await connectHttp2(address), {
+    const listing = await sendHttp2(await connectHttp2(address), {
       ':method': 'PROPFIND',
       ':authority': HOST,
       ':path': `${prefix}/`,

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { outputPattern, type Step, stepsOf } from '../guides/page-steps.ts'
-import { PATIENCE_MS } from '../support/runner/eventually.ts'
+import { WAIT_TIMEOUT_MS } from '../support/runner/eventually.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 import { OperatorShell } from './operator-shell.ts'
 
@@ -29,7 +29,7 @@ async function paste(shell: OperatorShell, step: Step): Promise<unknown> {
   if (!step.shown) return shell.run(step.command)
   return vi.waitFor(
     async () => expect(await shell.run(step.command)).toMatch(outputPattern(step.shown)),
-    { timeout: PATIENCE_MS, interval: 1_000 },
+    { timeout: WAIT_TIMEOUT_MS, interval: 1_000 },
   )
 }
 

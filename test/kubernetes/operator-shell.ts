@@ -6,7 +6,7 @@ import { promisify } from 'node:util'
 import { vi } from 'vitest'
 import { parse, stringify } from 'yaml'
 import { stepsOf } from '../guides/page-steps.ts'
-import { PATIENCE_MS } from '../support/runner/eventually.ts'
+import { WAIT_TIMEOUT_MS } from '../support/runner/eventually.ts'
 
 const GUIDES = ['docs/deploy/kubernetes.md', 'docs/manage/kubernetes.md']
 
@@ -78,7 +78,10 @@ export class OperatorShell {
         this.save(step.name, stringify(all.reduce(merged)))
       } else if (step.command.startsWith('piko login ')) {
         // A reader is slower than the forward that they have just started.
-        await vi.waitFor(() => this.run(step.command), { timeout: PATIENCE_MS, interval: 1_000 })
+        await vi.waitFor(() => this.run(step.command), {
+          timeout: WAIT_TIMEOUT_MS,
+          interval: 1_000,
+        })
       } else {
         await this.run(step.command)
         const namespace = /^kubectl create namespace (\S+)/.exec(step.command)?.[1]

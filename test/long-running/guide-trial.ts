@@ -3,7 +3,7 @@ import { WebSocketServer } from 'ws'
 import { freePorts } from '../../benchmarks/free-ports.ts'
 import { PikoProcess } from '../../src/cli/test-cluster/piko-process.ts'
 import { launchChromium } from '../support/pages/browser.ts'
-import { TestAuthority } from '../support/tls/certificates.ts'
+import { TestCa } from '../support/tls/certificates.ts'
 import { cleanUp, startShared } from '../support/runner/clean-up.ts'
 import { HttpService } from '../support/http/http-service.ts'
 
@@ -59,7 +59,7 @@ export async function startGuideNode(
   services: Record<string, number>,
 ) {
   const ports = await freePorts('proxy', 'upstream', 'admin', 'gossip')
-  const { cert, key } = new TestAuthority('Campaign', folder).issue()
+  const { cert, key } = new TestCa('Campaign', folder).issue()
   const node = startPiko(
     'server',
     `--config.path=${file}`,

@@ -4,7 +4,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { AllocationMeter } from '../../benchmarks/allocation-meter.ts'
 import { bindFlags } from '../../benchmarks/piko-pair.ts'
 import { BUNDLE, RunningProgram } from '../support/piko/running-program.ts'
-import { stateFolder } from '../support/piko/state-directory.ts'
+import { makeStateDir } from '../support/piko/state-directory.ts'
 
 /**
  * The JavaScript heap bytes that one small request may allocate, with logs and metrics on. Each
@@ -54,7 +54,7 @@ function createClient(port) {
 }
 
 test('a warm node and agent stay within their allocation budgets', async ({ annotate }) => {
-  const meter = new AllocationMeter(stateFolder())
+  const meter = new AllocationMeter(makeStateDir())
   const { port, pids } = await startPair(meter)
   const send = createClient(port)
   await expect.poll(async () => send(1)).toBeDefined()
@@ -71,7 +71,7 @@ test('a warm node and agent stay within their allocation budgets', async ({ anno
 })
 
 test('AllocationMeter: counts bytes that have already been garbage collected', async () => {
-  const meter = new AllocationMeter(stateFolder())
+  const meter = new AllocationMeter(makeStateDir())
   const script = `
     process.on('SIGHUP', () => {
       for (let i = 0; i < 10000; i++) globalThis.last = new Array(1000)

@@ -3,11 +3,11 @@ import { existsSync, mkdirSync, rmSync, statSync, symlinkSync, writeFileSync } f
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
-import { stateFolder } from '../support/piko/state-directory.ts'
+import { makeStateDir } from '../support/piko/state-directory.ts'
 
 /** Creates an npm prefix, and a PATH with the build tools but without this machine's nano. */
 async function createMachine() {
-  const root = stateFolder()
+  const root = makeStateDir()
   const [prefix, tools] = [join(root, 'my prefix'), join(root, 'tools')]
   mkdirSync(tools, { recursive: true })
   for (const name of ['node', 'npm', 'make', 'find', 'ln']) {

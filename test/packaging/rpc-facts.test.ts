@@ -2,7 +2,7 @@ import { cpSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { rpcFacts } from '../releases/rpc-facts.ts'
-import { stateFolder } from '../support/piko/state-directory.ts'
+import { makeStateDir } from '../support/piko/state-directory.ts'
 
 /** Which changes to an RPC make public-surface.test.ts fail. */
 
@@ -43,7 +43,7 @@ const COMPATIBLE = [
 ]
 
 function readFacts(source: string): string[] {
-  const folder = stateFolder()
+  const folder = makeStateDir()
   for (const path of ['src/std/shape.ts', 'src/server/rpc/call.ts'])
     cpSync(path, join(folder, path))
   writeFileSync(join(folder, 'src/server/feature.ts'), `${IMPORTS}\n${source}`)

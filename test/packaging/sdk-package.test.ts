@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import * as sdk from '../../src/sdk/index.ts'
 import { RunningProgram } from '../support/piko/running-program.ts'
-import { ask, startNode } from '../support/piko/sdk.ts'
+import { fetchEndpoint, startNode } from '../support/piko/sdk.ts'
 
 /** The package's main export as its users load it: from dist, as `piko`. */
 
@@ -79,6 +79,6 @@ test.each(['esm', 'cjs'] as const)(
     const program = new RunningProgram([bundle], { LISTEN_URL: url, DIAL_URL: dialUrl })
     await program.line(/^connected /)
     await program.line(/^dialled 200$/)
-    expect(await (await ask(node)).text()).toBe('bundled')
+    expect(await (await fetchEndpoint(node)).text()).toBe('bundled')
   },
 )

@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test } from 'vitest'
 import { HttpService } from '../support/http/http-service.ts'
 import { BUNDLE, RunningProgram } from '../support/piko/running-program.ts'
-import { stateFolder } from '../support/piko/state-directory.ts'
+import { makeStateDir } from '../support/piko/state-directory.ts'
 
 // This file also runs on macOS and Windows, so it uses no shell, signal handlers or /proc.
 
@@ -22,7 +22,7 @@ async function startNode(stateDir) {
 test('the built program carries HTTP and TCP, serves the dashboard and keeps its state', async () => {
   const service = await HttpService.start((_request, response) => void response.end('hello'))
   onTestFinished(async () => service.close())
-  const stateDir = stateFolder()
+  const stateDir = makeStateDir()
   const node = await startNode(stateDir)
   for (const protocol of ['http', 'tcp']) {
     const listener = [protocol, `my-${protocol}`, String(service.port)]

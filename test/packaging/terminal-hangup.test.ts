@@ -7,7 +7,7 @@ import { HttpService } from '../support/http/http-service.ts'
 import { startServer } from '../support/piko/piko.ts'
 import { BUNDLE } from '../support/piko/running-program.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
-import { stateFolder } from '../support/piko/state-directory.ts'
+import { makeStateDir } from '../support/piko/state-directory.ts'
 
 const canRun = process.platform === 'linux' && spawnSync('python3', ['-V']).status === 0
 skipTestsIf(canRun ? undefined : 'the terminal tests need Linux and python3')
@@ -19,7 +19,7 @@ const SHARE = 'piko http $PORT --name app --no-inspector --connect.url $URL'
 
 /** Types a command into an interactive bash on a new terminal. */
 function typeCommand(command, env = {}) {
-  const cwd = stateFolder()
+  const cwd = makeStateDir()
   const launcher = `#!/bin/sh\necho $$ >pid\nexec "${process.execPath}" "${resolve(BUNDLE)}" "$@"\n`
   writeFileSync(join(cwd, 'piko'), launcher, { mode: 0o755 })
   const terminal = spawn('python3', [resolve('test/support/piko/terminal.py'), 'bash', '--norc'], {

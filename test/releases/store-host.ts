@@ -3,11 +3,11 @@ import { cpSync, mkdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { ApiClient } from '../support/admin/api-client.ts'
-import { TestAuthority } from '../support/tls/certificates.ts'
+import { TestCa } from '../support/tls/certificates.ts'
 import { startCliLogin } from '../support/auth/cli-login.ts'
 import { eventually } from '../support/runner/eventually.ts'
 import { startServer } from '../support/piko/piko.ts'
-import { stateFolder } from '../support/piko/state-directory.ts'
+import { makeStateDir } from '../support/piko/state-directory.ts'
 import { makeSigningKey, signToken } from '../support/auth/token-keys.ts'
 import { Host } from '../systemd/host.ts'
 import { MADE_UP, storedBy } from './stored-state.ts'
@@ -47,7 +47,7 @@ async function logInWithProvider(host: Host): Promise<void> {
 
 /** Saves an admin login with mutual TLS and a tenant's endpoint login in one context. */
 async function logInWithTokens(host: Host): Promise<void> {
-  const [ca, key] = [new TestAuthority(), makeSigningKey('HS256')]
+  const [ca, key] = [new TestCa(), makeSigningKey('HS256')]
   const files = ca.issue()
   const auth = { hmac_secret_key: key.verifier }
   const settings = {
@@ -70,7 +70,7 @@ async function logInWithTokens(host: Host): Promise<void> {
 /** Installs one agent with three listeners. A network listener has no address. */
 async function installAgent(host: Host): Promise<void> {
   const auth = `--upstream.auth.hmac-secret-key=${MADE_UP.upstreamKey}`
-  const node = await startServer([auth, `--state-dir=${stateFolder()}`])
+  const node = await startServer([auth, `--state-dir=${makeStateDir()}`])
   const { key } = await new ApiClient(node).get('createJoinKey', { body: { names: 'pump' } })
   const url = `--connect.url=http://127.0.0.1:${node.addresses.upstream.port}`
   for (const listener of [

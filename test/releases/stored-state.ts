@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url'
 import { expect, onTestFinished, vi } from 'vitest'
 import { adminPage } from '../support/piko/cluster.ts'
 import type { RunningServer } from '../support/piko/piko.ts'
-import { stateFolder } from '../support/piko/state-directory.ts'
+import { makeStateDir } from '../support/piko/state-directory.ts'
 import { signToken } from '../support/auth/token-keys.ts'
 
 const FOLDER = fileURLToPath(new URL('../state-formats', import.meta.url))
@@ -86,7 +86,7 @@ export class StoredState {
 
   /** Copies a directory, so that a program may write to it. The copy is gone after the test. */
   copyOf(name: 'node' | 'agent' | 'config'): string {
-    const folder = stateFolder()
+    const folder = makeStateDir()
     cpSync(this.path(name), folder, { recursive: true })
     return folder
   }

@@ -3,12 +3,12 @@ import { readFileSync } from 'node:fs'
 import type { AddressInfo } from 'node:net'
 import { createServer } from 'node:tls'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { readCertificate, TestAuthority } from '../../../test/support/tls/certificates.ts'
+import { readCertificate, TestCa } from '../../../test/support/tls/certificates.ts'
 import { eventually } from '../../../test/support/runner/eventually.ts'
 import type { ClientTls } from '../tls/client-tls.ts'
 import { Http1AlpnProbe } from './http1-alpn-probe.ts'
 
-const authority = new TestAuthority()
+const authority = new TestCa()
 const certificate = readCertificate(authority.issue())
 const ca = readFileSync(authority.cert)
 const tls = { connectOptions: (host) => ({ host, ca }) } as ClientTls

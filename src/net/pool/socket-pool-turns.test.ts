@@ -2,14 +2,14 @@ import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { createServer } from 'node:tls'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { readCertificate, TestAuthority } from '../../../test/support/tls/certificates.ts'
+import { readCertificate, TestCa } from '../../../test/support/tls/certificates.ts'
 import { BatchFlusher } from '../loop/batch-flusher.ts'
 import { HandshakeQueue, CONCURRENT_HANDSHAKES_MAX } from './handshake-queue.ts'
 import { SocketPool } from './socket-pool.ts'
 
 const nextTurn = async () => new Promise((resolve) => setImmediate(resolve))
 
-const authority = new TestAuthority()
+const authority = new TestCa()
 const certificate = readCertificate(authority.issue())
 const ca = readFileSync(authority.cert)
 

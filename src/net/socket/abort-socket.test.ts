@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { connect as connectTls, createServer as createTlsServer } from 'node:tls'
 import { expect, onTestFinished, test } from 'vitest'
-import { readCertificate, TestAuthority } from '../../../test/support/tls/certificates.ts'
+import { readCertificate, TestCa } from '../../../test/support/tls/certificates.ts'
 import { abortSocket } from './abort-socket.ts'
 
 async function pair(): Promise<{ socket: Socket; peer: Socket }> {
@@ -37,7 +37,7 @@ test.each([
 })
 
 test('abortSocket: closes the TCP socket of a TLS socket that has just ended', async () => {
-  const server = createTlsServer(readCertificate(new TestAuthority().issue()))
+  const server = createTlsServer(readCertificate(new TestCa().issue()))
   onTestFinished(() => void server.close())
   await once(server.listen(0, '127.0.0.1'), 'listening')
   const { port } = server.address() as AddressInfo

@@ -4,14 +4,14 @@ import { connect } from 'node:net'
 import { createInterface } from 'node:readline'
 import { connect as connectTls } from 'node:tls'
 import { expect, onTestFinished, test } from 'vitest'
-import { TestAuthority } from '../../../test/support/tls/certificates.ts'
+import { TestCa } from '../../../test/support/tls/certificates.ts'
 import { skipTestsIf } from '../../../test/support/runner/skip-tests-if.ts'
 import { detectResets } from './detect-resets.ts'
 
 const canRun = process.platform === 'linux' && spawnSync('python3', ['-V']).status === 0
 skipTestsIf(canRun ? undefined : 'the reset detection tests need Linux and python3')
 
-const { cert, key } = new TestAuthority().issue()
+const { cert, key } = new TestCa().issue()
 
 /** Accepts one connection. On SIGUSR1, sends "data", runs the given steps and resets it. */
 const PEER = `import signal, socket, ssl, struct, sys

@@ -2,13 +2,13 @@ import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { expect, test } from 'vitest'
-import { TestAuthority } from '../../../test/support/tls/certificates.ts'
+import { TestCa } from '../../../test/support/tls/certificates.ts'
 import { parsePemBlocks } from '../../std/key-text.ts'
 import { readCaBundle, readCertificate } from './pem-files.ts'
 import { ServerTls } from './server-tls.ts'
 import { TlsError } from './tls-error.ts'
 
-const authority = new TestAuthority()
+const authority = new TestCa()
 const [own, another] = [authority.issue(), authority.issue()]
 const folder = dirname(own.cert)
 const written = (name: string, text: string | Buffer) => {

@@ -2,12 +2,12 @@ import { once } from 'node:events'
 import { copyFileSync } from 'node:fs'
 import { createServer } from 'node:tls'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { readCertificate, TestAuthority } from '../../../test/support/tls/certificates.ts'
+import { readCertificate, TestCa } from '../../../test/support/tls/certificates.ts'
 import { visitTls } from '../../../test/support/tls/tls-visit.ts'
 import { ServerTls, TICKET_PERIOD_MS } from './server-tls.ts'
 
-const authority = new TestAuthority()
-const stranger = new TestAuthority('Another CA')
+const authority = new TestCa()
+const stranger = new TestCa('Another CA')
 const files = { ...authority.issue(), clientCas: authority.cert }
 const named = { ...authority.issue({ names: ['DNS:a.org'] }), clientCas: authority.cert }
 const scope = { secret: 'secret', port: 'proxy' }
@@ -82,7 +82,7 @@ describe.each(['TLSv1.2', 'TLSv1.3'])('%s', (maxVersion) => {
 
   test('session tickets: replacing the client CA invalidates old sessions, and new sessions resume across servers', async () => {
     setClock()
-    const clientCas = new TestAuthority().cert
+    const clientCas = new TestCa().cert
     copyFileSync(authority.cert, clientCas)
     const [one, other] = [await listen({ clientCas }), await listen({ clientCas })]
     const { session } = await visitTls(one.port, client)

@@ -3,11 +3,11 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { rootCertificates } from 'node:tls'
 import { beforeEach, expect, onTestFinished, test } from 'vitest'
-import { TestAuthority } from '../../../test/support/tls/certificates.ts'
+import { TestCa } from '../../../test/support/tls/certificates.ts'
 import { loadDefaultCas, type TrustLocations } from './system-trust.ts'
 
-const first = new TestAuthority('First').pem.trim()
-const second = new TestAuthority('Second').pem.trim()
+const first = new TestCa('First').pem.trim()
+const second = new TestCa('Second').pem.trim()
 const NOWHERE: TrustLocations = { files: [], directories: [] }
 
 let folder: string

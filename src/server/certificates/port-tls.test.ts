@@ -2,11 +2,11 @@ import type { AddressInfo } from 'node:net'
 import { copyFileSync } from 'node:fs'
 import { connect, createServer, type ConnectionOptions, type TLSSocket } from 'node:tls'
 import { expect, onTestFinished, test } from 'vitest'
-import { readCertificate, TestAuthority } from '../../../test/support/tls/certificates.ts'
+import { readCertificate, TestCa } from '../../../test/support/tls/certificates.ts'
 import { ServerTls, type ServerTlsFiles } from '../../net/tls/server-tls.ts'
 import { CertificateStore } from './port-tls.ts'
 
-const authority = new TestAuthority()
+const authority = new TestCa()
 const ca = authority.pem
 
 /** Starts a server with `files` and additional certificates. It is closed after the test. */

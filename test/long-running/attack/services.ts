@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 import { freePorts } from '../../../benchmarks/free-ports.ts'
-import { readCertificate, TestAuthority } from '../../support/tls/certificates.ts'
+import { readCertificate, TestCa } from '../../support/tls/certificates.ts'
 import type { CertificateFiles } from '../../support/tls/certificates.ts'
 import { ADDRESSES, PORT_NAMES, ROTATION_REQUESTS } from './layout.ts'
 import type { Ports } from './layout.ts'
@@ -30,7 +30,7 @@ export function whyNoServices(): string | undefined {
 /** Everything around Piko. It runs for the whole table, while nodes and agents come and go. */
 export class Services {
   readonly folder = mkdtempSync(join(tmpdir(), 'piko-attack-'))
-  readonly authority = new TestAuthority('Attack CA', this.folder)
+  readonly authority = new TestCa('Attack CA', this.folder)
   readonly names = new NameServer(this.folder)
   /** The program of noisy parties. It is bundled once, because each cell starts it. */
   readonly partyProgram = join(this.folder, 'party.mjs')

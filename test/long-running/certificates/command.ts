@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { TestAuthority } from '../../support/tls/certificates.ts'
+import { TestCa } from '../../support/tls/certificates.ts'
 import type { CampaignCommand, Flags } from '../command.ts'
 import { StockedNode } from './stocked-node.ts'
 
@@ -20,7 +20,7 @@ export const CERTIFICATES: CampaignCommand = {
 
 async function run(flags: Flags): Promise<boolean> {
   const folder = mkdtempSync(join(tmpdir(), 'piko-certificates-'))
-  const authority = new TestAuthority('Campaign CA', folder)
+  const authority = new TestCa('Campaign CA', folder)
   const count = flags.number('count')
   const many = new StockedNode(join(folder, 'many'), authority, count)
   const one = new StockedNode(join(folder, 'one'), authority, 1)

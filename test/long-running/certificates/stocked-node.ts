@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { connect, createSecureContext, type SecureContext } from 'node:tls'
 import { CERTIFICATE_RECORD } from '../../../src/server/features/acme/records.ts'
-import { readCertificate, type TestAuthority } from '../../support/tls/certificates.ts'
+import { readCertificate, type TestCa } from '../../support/tls/certificates.ts'
 import { PIKO } from '../soak/fleet.ts'
 
 const CLIENTS = 4
@@ -17,7 +17,7 @@ const nameOf = (index: number): string => `e${index}.example.com`
 /** A node whose `state_dir` has automatic certificates, and whose authority hangs up. */
 export class StockedNode {
   private readonly folder: string
-  private readonly authority: TestAuthority
+  private readonly authority: TestCa
   private readonly count: number
   private readonly trust: SecureContext
   private readonly silent = createServer((socket) => socket.destroy())
@@ -25,7 +25,7 @@ export class StockedNode {
   private ports: Record<string, number> = {}
   private handshakes = 0
 
-  constructor(folder: string, authority: TestAuthority, count: number) {
+  constructor(folder: string, authority: TestCa, count: number) {
     this.folder = folder
     this.authority = authority
     this.count = count

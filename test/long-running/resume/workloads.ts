@@ -3,7 +3,7 @@ import { mkdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { postgresFolder, unprivileged } from '../../support/servers/database-server.ts'
+import { findPostgresBinDir, unprivileged } from '../../support/servers/database-server.ts'
 import { getSshFlags } from '../../support/servers/sshd.ts'
 import { PORTS } from './cluster.ts'
 import { Probe, startDialogue } from './probes.ts'
@@ -77,7 +77,7 @@ export async function prepareRsync(
 export async function preparePsql(testbed: Testbed): Promise<Workload> {
   const port = 5432
   const command = (name: string, flags: string) =>
-    unprivileged(join(postgresFolder(), name), [
+    unprivileged(join(findPostgresBinDir(), name), [
       `-D${join(testbed.directory, 'postgres')}`,
       ...flags.split(' '),
     ])

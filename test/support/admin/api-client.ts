@@ -22,7 +22,7 @@ export interface ApiCall {
   readonly headers?: Readonly<Record<string, string>>
 }
 
-export interface ApiAnswer {
+export interface ApiResult {
   readonly status: number
   readonly body: unknown
 }
@@ -76,7 +76,7 @@ export class ApiClient {
     this.headers = headers
   }
 
-  async call(id: string, call: ApiCall = {}): Promise<ApiAnswer> {
+  async call(id: string, call: ApiCall = {}): Promise<ApiResult> {
     const response = await this.send(id, call)
     const body: unknown = JSON.parse(await response.text())
     this.check(id, response.status, body)

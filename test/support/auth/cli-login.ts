@@ -4,7 +4,7 @@ import { getEndpointLogin } from '../../../src/cli/contexts/endpoint-login.ts'
 import { OpenIdProvider } from './openid-provider.ts'
 import { startServer } from '../piko/piko.ts'
 import { runPiko } from '../piko/run-piko.ts'
-import { stateFolder } from '../piko/state-directory.ts'
+import { makeStateDir } from '../piko/state-directory.ts'
 
 const renderForm = (context, form) => {
   context.body = `<!doctype html>${form.replace('</form>', '<button>Confirm</button></form>')}`
@@ -57,7 +57,7 @@ export async function startCliLogin({ audience = 'https://piko.test' } = {}) {
     }),
   )
   const url = `http://127.0.0.1:${node.addresses.upstream.port}`
-  const env = { XDG_CONFIG_HOME: stateFolder() }
+  const env = { XDG_CONFIG_HOME: makeStateDir() }
   const path = getContextPath(env)
   const readFile = () => JSON.parse(readFileSync(path, 'utf8'))
   const approve = async (link) => fetch(await provider.logIn(link, 'alice'))

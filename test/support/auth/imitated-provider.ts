@@ -25,7 +25,7 @@ interface Occasion {
 }
 
 /** The ways in which providers differ. */
-export interface Habits {
+export interface ProviderQuirks {
   /** The path of the issuer. */
   readonly path: string
   readonly metadata?: (origin: string) => Claims
@@ -43,7 +43,7 @@ const OVERAGE = 200
  * Entra's v2.0 endpoint, by Microsoft's references of ID token, access token and optional claims,
  * and of userinfo. It never sends `email_verified`, and `auth_time` only when it is asked to.
  */
-export const ENTRA: Habits = {
+export const ENTRA: ProviderQuirks = {
   path: `/${TENANT_ID}/v2.0`,
   idToken: (occasion) => ({ ...entraClaims(occasion), email: occasion.account.upn }),
   accessToken: (occasion) => ({ ...entraClaims(occasion), scp: occasion.scopes.join(' ') }),
@@ -69,7 +69,7 @@ function entraClaims({ account: { upn, groups = [], roles }, origin }: Occasion)
  * the ID token with the scope `allatclaims`; userinfo then refuses the token. Otherwise it has only
  * `sub`.
  */
-export const AD_FS: Habits = {
+export const AD_FS: ProviderQuirks = {
   path: '/adfs',
   metadata: (origin) => ({ access_token_issuer: `${origin}/adfs/services/trust` }),
   idToken: (occasion) => ({
@@ -91,7 +91,7 @@ function adFsClaims({ account: { upn, groups = [] }, scopes }: Occasion): Claims
 let key: SigningKey | undefined
 
 /**
- * A provider with the habits of one that cannot run here, or with faults that `oidc-provider` does
+ * A provider with the quirks of one that cannot run here, or with faults that `oidc-provider` does
  * not make. It checks neither the client nor PKCE.
  */
 export class ImitatedProvider {
@@ -100,7 +100,7 @@ export class ImitatedProvider {
     alice: { upn: 'alice@example.com', groups: ['ops', 'staff'], roles: ['Ops'] },
     bob: { upn: 'bob@example.com', groups: ['staff'] },
   }
-  habits: Habits
+  quirks: ProviderQuirks
   metadataPath: string
   metadata: Claims = {}
   /** How far its clock is ahead. */
@@ -113,14 +113,14 @@ export class ImitatedProvider {
   issuer = ''
   private readonly logins = new Map<string, { user: string; query: URLSearchParams }>()
 
-  private constructor(habits: Habits) {
-    this.habits = habits
-    this.metadataPath = `${habits.path.replace(/\/$/, '')}/.well-known/openid-configuration`
+  private constructor(quirks: ProviderQuirks) {
+    this.quirks = quirks
+    this.metadataPath = `${quirks.path.replace(/\/$/, '')}/.well-known/openid-configuration`
   }
 
   /** Closed after the test. */
-  static async start(habits: Habits): Promise<ImitatedProvider> {
-    const provider = new ImitatedProvider(habits)
+  static async start(quirks: ProviderQuirks): Promise<ImitatedProvider> {
+    const provider = new ImitatedProvider(quirks)
     const server = createServer((request, response) => {
       void provider.respond(request).then((result) => {
         if (typeof result === 'number') return response.writeHead(result).end()
@@ -134,7 +134,7 @@ export class ImitatedProvider {
     })
     const origin = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
     provider.origin = origin
-    provider.issuer = origin + habits.path
+    provider.issuer = origin + quirks.path
     provider.metadata = {
       issuer: provider.issuer,
       authorization_endpoint: `${origin}/authorize`,
@@ -142,7 +142,7 @@ export class ImitatedProvider {
       userinfo_endpoint: `${origin}/userinfo`,
       jwks_uri: `${origin}/keys`,
       claims_supported: ['sub', 'auth_time'],
-      ...habits.metadata?.(origin),
+      ...quirks.metadata?.(origin),
     }
     return provider
   }
@@ -164,7 +164,7 @@ export class ImitatedProvider {
   }
 
   async accessToken(user: string, audience: string, more: Claims = {}): Promise<string> {
-    const claims = this.habits.accessToken?.(this.occasion(user, 'tools')) ?? { scope: 'tools' }
+    const claims = this.quirks.accessToken?.(this.occasion(user, 'tools')) ?? { scope: 'tools' }
     return this.sign({ sub: this.subjectOf(user, audience), aud: audience, ...claims, ...more })
   }
 
@@ -176,7 +176,7 @@ export class ImitatedProvider {
       return this.tokens(new URLSearchParams(await text(request)).get('code'))
     if (request.url !== '/userinfo') return 404
     const { user, query } = this.logins.get(request.headers.authorization.replace('Bearer ', ''))
-    const claims = this.habits.userinfo?.(this.occasion(user, query.get('scope'))) ?? {}
+    const claims = this.quirks.userinfo?.(this.occasion(user, query.get('scope'))) ?? {}
     return typeof claims === 'number'
       ? claims
       : { sub: this.subjectOf(user, query.get('client_id')), ...claims }
@@ -192,7 +192,7 @@ export class ImitatedProvider {
       ...(query.has('max_age') && {
         auth_time: secondsFromNow(this.aheadS - (isAsked ? 0 : this.sessionAgeS)),
       }),
-      ...this.habits.idToken?.(this.occasion(user, query.get('scope'))),
+      ...this.quirks.idToken?.(this.occasion(user, query.get('scope'))),
     })
     return { token_type: 'bearer', access_token: code, expires_in: 3_600, id_token: idToken }
   }

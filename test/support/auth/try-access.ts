@@ -4,14 +4,14 @@ import type { HostPort } from '../../../src/std/host-port.ts'
 import { bodyOf } from '../http/http-client.ts'
 
 /** The response of a port to a client that may lack permission. */
-export interface Knock {
+export interface AccessResult {
   readonly status: number
   readonly type: string | undefined
   readonly retryAfter: string | undefined
   readonly body: string
 }
 
-export interface KnockOptions {
+export interface AccessAttempt {
   readonly path?: string
   readonly fields?: Readonly<Record<string, string>>
   /** Requests a WebSocket, which is closed at once if it is accepted. */
@@ -28,10 +28,10 @@ const UPGRADE = {
 }
 
 /** Sends a request on a new connection. */
-export async function knock(
+export async function tryAccess(
   { port }: HostPort,
-  { path = '/', fields = {}, upgrade = false, from = '127.0.0.1' }: KnockOptions,
-): Promise<Knock> {
+  { path = '/', fields = {}, upgrade = false, from = '127.0.0.1' }: AccessAttempt,
+): Promise<AccessResult> {
   const headers = { ...fields, ...(upgrade && UPGRADE) }
   const request = httpRequest({
     host: '127.0.0.1',

@@ -13,12 +13,12 @@ export type Protocol = (typeof PROTOCOLS)[number]
 export const WEBSOCKET = 'a WebSocket'
 
 /** The fields of a request; `host` is the authority. A field that is undefined is left out. */
-export type SentFields = Readonly<Record<string, string | string[] | undefined>>
+export type SentHeaders = Readonly<Record<string, string | string[] | undefined>>
 
 interface SentHead {
   readonly method: string
   readonly path: string
-  readonly headers: SentFields
+  readonly headers: SentHeaders
 }
 
 /** A client of the proxy port. */

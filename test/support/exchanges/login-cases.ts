@@ -2,12 +2,12 @@ import { randomUUID } from 'node:crypto'
 import { expect, onTestFinished } from 'vitest'
 import { listen } from '../../../src/sdk/index.ts'
 import { ERROR_REPLIES } from '../../../src/net/http/local-reply.ts'
-import { knowsEndpoint } from '../piko/cluster.ts'
+import { waitForEndpoint } from '../piko/cluster.ts'
 import { NtlmService, ntlmMessage } from '../auth/ntlm-service.ts'
 import { startAgent, startTcpAgent } from '../piko/piko.ts'
 import { ManyTunnels } from '../piko/tunnels.ts'
 import { errorResponse, type ExchangeCase, type ExchangeCases } from './exchange-case.ts'
-import { WEBSOCKET, type SentFields } from './exchange-client.ts'
+import { WEBSOCKET, type SentHeaders } from './exchange-client.ts'
 import type { Scene, SceneClient } from './scene.ts'
 
 const LOGGED_OUT = '401 NTLM'
@@ -18,13 +18,13 @@ const step = (type: 1 | 3, user = '', scheme = 'NTLM') => ({
 })
 
 /** The response that a client gets: `200 user=alice`, `401 NTLM`, … */
-async function ask({ get }: SceneClient, fields: SentFields = {}): Promise<string> {
+async function ask({ get }: SceneClient, fields: SentHeaders = {}): Promise<string> {
   const { status, body, headers } = await get(fields)
   return `${status} ${body || headers['www-authenticate']}`
 }
 
 /** The whole handshake over one connection. Returns the last response. */
-async function logIn(client: SceneClient, user: string, fields: SentFields = {}, scheme = 'NTLM') {
+async function logIn(client: SceneClient, user: string, fields: SentHeaders = {}, scheme = 'NTLM') {
   expect(await ask(client, fields)).toBe(LOGGED_OUT)
   expect(await ask(client, { ...fields, ...step(1, '', scheme) })).toMatch(/^401/)
   const last = await ask(client, { ...fields, ...step(3, user, scheme) })
@@ -38,7 +38,7 @@ const loggedIn = ({ protocol }: Scene, user: string) =>
 type Binding = 'bound' | 'unbound'
 
 /** A client logs in, and no other client gets its login. */
-async function tryLogin(scene: Scene, binding: Binding, fields: SentFields = {}, scheme = 'NTLM') {
+async function tryLogin(scene: Scene, binding: Binding, fields: SentHeaders = {}, scheme = 'NTLM') {
   const own = binding === 'bound' ? loggedIn(scene, 'alice') : LOGGED_OUT
   const alice = await scene.connect()
   expect([await logIn(alice, 'alice', fields, scheme), await ask(alice, fields)]).toEqual([
@@ -50,7 +50,7 @@ async function tryLogin(scene: Scene, binding: Binding, fields: SentFields = {},
 }
 
 /** The case that a login with each set of fields is bound to its connection, or is not. */
-export function loginIs(binding: Binding, ...sets: readonly SentFields[]): ExchangeCase {
+export function loginIs(binding: Binding, ...sets: readonly SentHeaders[]): ExchangeCase {
   return async (scene) => {
     const service = await NtlmService.start()
     await scene.serve(service)
@@ -114,7 +114,7 @@ export const LOGIN_CASES: ExchangeCases = {
     listener.forwardTo(service.port)
     await scene.serve(service, [], startTcpAgent)
     await tryLogin(scene, 'unbound')
-    await knowsEndpoint(other, owner.id, { endpointId })
+    await waitForEndpoint(other, owner.id, { endpointId })
     await tryLogin(scene, 'unbound', { 'x-piko-endpoint': endpointId })
     expect(service.fields.join()).not.toMatch(/x-piko-connection/i)
   },
@@ -124,7 +124,7 @@ export const LOGIN_CASES: ExchangeCases = {
     const endpointId = `${prefix}0`
     // It announces nothing, like agents of the Go Piko.
     await ManyTunnels.open(owner.addresses.upstream, 1, 1, prefix)
-    await knowsEndpoint(other, owner.id, { endpointId })
+    await waitForEndpoint(other, owner.id, { endpointId })
     expect(await get({ 'x-piko-endpoint': endpointId })).toMatchObject({ status: 200, body: 'ok' })
     const login = { 'x-piko-endpoint': endpointId, ...step(1) }
     const refused = errorResponse(502, ERROR_REPLIES.sharedLogin.error)
@@ -133,7 +133,7 @@ export const LOGIN_CASES: ExchangeCases = {
     expect(await send(WEBSOCKET, login).response()).toMatchObject(refused)
     // With an agent that does, logins go there and nowhere else.
     await startAgent(owner.addresses.upstream, await NtlmService.start(), { endpointId })
-    await knowsEndpoint(other, owner.id, { endpointId, upstreams: 2 })
+    await waitForEndpoint(other, owner.id, { endpointId, upstreams: 2 })
     for (let i = 0; i < 4; i++) expect((await get(login)).status).toBe(401)
   },
 }

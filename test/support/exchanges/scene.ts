@@ -3,11 +3,11 @@ import { expect, type TestContext } from 'vitest'
 import { listen } from '../../../src/sdk/index.ts'
 import type { LogFields } from '../../../src/log/logger.ts'
 import { cleanUp } from '../runner/clean-up.ts'
-import { knowsEndpoint, metricOf, startCluster, type ClusterMember } from '../piko/cluster.ts'
+import { waitForEndpoint, metricOf, startCluster, type ClusterMember } from '../piko/cluster.ts'
 import { ENDPOINT, startAgent, type RunningAgent } from '../piko/piko.ts'
 import { RawService } from '../http/raw-service.ts'
 import { connectClient } from './exchange-client.ts'
-import type { ExchangeClient, Protocol, SentFields } from './exchange-client.ts'
+import type { ExchangeClient, Protocol, SentHeaders } from './exchange-client.ts'
 import { eventually } from '../runner/eventually.ts'
 
 /**
@@ -47,7 +47,7 @@ export async function startSite({ flags = [], endpointIds = [] }: SiteOptions): 
   cleanUp(async () => listener.shutdown())
   listener.forwardTo(service.port)
   for (const endpointId of [ENDPOINT, ...endpointIds]) {
-    await knowsEndpoint(other, owner.id, { endpointId })
+    await waitForEndpoint(other, owner.id, { endpointId })
   }
   await owner.log.entry('upstream connected', (fields) => fields['endpoint-id'] === SDK_ENDPOINT)
   return { owner, other, agent, service }
@@ -102,7 +102,7 @@ export async function startScene(
       'upstream connected',
       (fields) => isOwn(fields) && connected() === own.upstreams,
     )
-    if (place === 'relayed') await knowsEndpoint(other, owner.id, own)
+    if (place === 'relayed') await waitForEndpoint(other, owner.id, own)
     return agent
   }
 
@@ -111,7 +111,7 @@ export async function startScene(
 
 function sceneClient(client: ExchangeClient, service: RawService, endpointId: () => string) {
   /** Sends the head of a request. */
-  const send = (method: string, fields: SentFields = {}, path = '/') => {
+  const send = (method: string, fields: SentHeaders = {}, path = '/') => {
     const headers = { host: 'a.example', 'x-piko-endpoint': endpointId(), ...fields }
     return client.send({ method, path, headers })
   }
@@ -119,9 +119,9 @@ function sceneClient(client: ExchangeClient, service: RawService, endpointId: ()
     sockets: client.sockets,
     send,
     /** Sends a GET, and waits for its response. */
-    get: async (fields?: SentFields) => send('GET', fields).response(),
+    get: async (fields?: SentHeaders) => send('GET', fields).response(),
     /** Sends the head of a request, and waits until the service has it on a new connection. */
-    open: async (method: string, fields?: SentFields, path?: string) => {
+    open: async (method: string, fields?: SentHeaders, path?: string) => {
       const exchange = send(method, fields, path)
       const peer = await service.connection()
       return { client: exchange, peer, ...(await peer.head()) }

@@ -67,7 +67,7 @@ export async function responseOf(stream: ClientHttp2Stream): Promise<Http2Respon
 }
 
 /** Sends a request and waits for the whole response. */
-export async function askHttp2(
+export async function sendHttp2(
   session: ClientHttp2Session,
   headers: OutgoingHttpHeaders = {},
   body?: string | Buffer,

@@ -5,7 +5,7 @@ import { startMember, type ClusterMember } from '../piko/cluster.ts'
  * Flags of nodes that stop as in production: time for the load balancer, then for requests in
  * flight. Event streams never end by themselves: they are cut after `grace`.
  */
-export function stopsInOrder(grace: string): readonly string[] {
+export function gracefulShutdownFlags(grace: string): readonly string[] {
   return ['--shutdown.delay', '500ms', '--grace-period', grace]
 }
 

@@ -8,7 +8,7 @@ const CHUNK_BYTES = 64 * 1024
  * Writes bytes that differ from chunk to chunk, as the socket takes them, and ends. Resolves with
  * their SHA-256.
  */
-export async function pour(socket: Socket, byteCount: number): Promise<string> {
+export async function sendAndHash(socket: Socket, byteCount: number): Promise<string> {
   const hash = createHash('sha256')
   for (let left = byteCount, i = 0; left > 0; left -= CHUNK_BYTES, i++) {
     const chunk = Buffer.alloc(Math.min(left, CHUNK_BYTES), `chunk ${i} of the stream `)
@@ -20,7 +20,7 @@ export async function pour(socket: Socket, byteCount: number): Promise<string> {
 }
 
 /** Resolves with the SHA-256 of all bytes until the end. */
-export async function drink(socket: Socket): Promise<string> {
+export async function receiveAndHash(socket: Socket): Promise<string> {
   const hash = createHash('sha256')
   socket.on('data', (chunk: Buffer) => hash.update(chunk))
   await once(socket, 'end')

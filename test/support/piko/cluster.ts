@@ -108,7 +108,7 @@ export async function workersOf({ program }: NodeProcess): Promise<[number, numb
 }
 
 /** Resolves when `node` knows that the endpoint has `upstreams` upstreams on the node `ownerId`. */
-export async function knowsEndpoint(
+export async function waitForEndpoint(
   node: RunningServer,
   ownerId: string,
   { endpointId = ENDPOINT, upstreams = 1 }: { endpointId?: string; upstreams?: number } = {},

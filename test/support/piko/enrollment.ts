@@ -3,7 +3,7 @@ import { formatHostPort } from '../../../src/std/host-port.ts'
 import { ApiClient } from '../admin/api-client.ts'
 import { type ClusterMember, startMember } from './cluster.ts'
 import { eventually } from '../runner/eventually.ts'
-import { stateFolder } from './state-directory.ts'
+import { makeStateDir } from './state-directory.ts'
 
 /** Signs the ordinary tokens of the upstream port. */
 export const UPSTREAM_SECRET = 'a-key-of-at-least-thirty-two-bytes'
@@ -26,7 +26,11 @@ export async function startEnrollingNode(
   flags: readonly string[] = [],
   yaml = '',
 ): Promise<EnrollingNode> {
-  const node = await startMember(id, [...ENROLLING, `--state-dir=${stateFolder()}`, ...flags], yaml)
+  const node = await startMember(
+    id,
+    [...ENROLLING, `--state-dir=${makeStateDir()}`, ...flags],
+    yaml,
+  )
   const url = `http://127.0.0.1:${node.addresses.upstream.port}`
   return { ...node, url, api: new ApiClient(node) }
 }
@@ -42,7 +46,7 @@ export function enrollAt(
   url: string,
   name: string,
   joinKey = '',
-  stateDir = stateFolder(),
+  stateDir = makeStateDir(),
 ): Enrollment {
   return enroll({ url, name, joinKey, stateDir })
 }

@@ -1,6 +1,6 @@
 import { onTestFinished } from 'vitest'
 import type { HostPort } from '../../../src/std/host-port.ts'
-import { knowsEndpoint, startCluster } from './cluster.ts'
+import { waitForEndpoint, startCluster } from './cluster.ts'
 import type { ClusterMember } from './cluster.ts'
 import { dialPort, startAgent, startServer } from './piko.ts'
 import { RawService } from '../http/raw-service.ts'
@@ -8,7 +8,7 @@ import { startListener, startNode } from './sdk.ts'
 import type { Wire } from '../http/wire.ts'
 
 /** The ways from a client to a service: each function starts one and returns its proxy port. */
-export const WAYS: readonly (readonly [string, (service: RawService) => Promise<HostPort>])[] = [
+export const ROUTES: readonly (readonly [string, (service: RawService) => Promise<HostPort>])[] = [
   [
     'local node',
     async (service) => {
@@ -23,7 +23,7 @@ export const WAYS: readonly (readonly [string, (service: RawService) => Promise<
     async (service) => {
       const [owner, other] = (await startCluster(2)) as [ClusterMember, ClusterMember]
       await startAgent(owner.addresses.upstream, service)
-      await knowsEndpoint(other, 'n1')
+      await waitForEndpoint(other, 'n1')
       return other.addresses.proxy
     },
   ],
@@ -39,7 +39,7 @@ export const WAYS: readonly (readonly [string, (service: RawService) => Promise<
 ]
 
 /** Starts a service and a way to it, and connects a client. */
-export async function startWay(
+export async function startRoute(
   start: (service: RawService) => Promise<HostPort>,
 ): Promise<{ client: Wire; service: RawService; proxy: HostPort }> {
   const service = await RawService.start()

@@ -3,7 +3,7 @@ import { run } from '../../../src/cli/run.ts'
 import type { HostPort } from '../../../src/std/host-port.ts'
 
 /** The exit code and the output of a command. */
-export interface CommandEnd {
+export interface CommandResult {
   readonly code: number
   readonly stdout: string
   readonly stderr: string
@@ -18,7 +18,7 @@ export interface CommandEnd {
 export async function runPiko(
   line: string | readonly string[],
   context: Partial<CommandContext> = {},
-): Promise<CommandEnd> {
+): Promise<CommandResult> {
   let stdout = ''
   let stderr = ''
   const code = await run(typeof line === 'string' ? line.split(' ') : line, {

@@ -9,7 +9,7 @@ import { onTestFinished } from 'vitest'
 export const BUNDLE = 'build/piko.cjs'
 
 /** The exit status and the output of a program. */
-export interface ProgramEnd {
+export interface ProgramResult {
   readonly code: number | null
   readonly signal: string | null
   readonly stdout: string
@@ -20,7 +20,7 @@ export interface ProgramEnd {
 export class RunningProgram {
   readonly child: ChildProcess
   /** Resolves when the program has ended and all of its output has been read. */
-  readonly ended: Promise<ProgramEnd>
+  readonly ended: Promise<ProgramResult>
   private readonly lines: string[] = []
   private readonly news = new EventEmitter<{ line: [] }>()
   private readonly output = { stdout: '', stderr: '' }
@@ -57,7 +57,7 @@ export class RunningProgram {
   }
 
   /** Sends a signal and resolves when the program has ended. */
-  async stop(signal: NodeJS.Signals): Promise<ProgramEnd> {
+  async stop(signal: NodeJS.Signals): Promise<ProgramResult> {
     this.child.kill(signal)
     return this.ended
   }
@@ -93,7 +93,7 @@ export class RunningProgram {
     })
   }
 
-  private async waitForExit(): Promise<ProgramEnd> {
+  private async waitForExit(): Promise<ProgramResult> {
     const [code, signal] = (await once(this.child, 'close')) as [number | null, string | null]
     return { code, signal, ...this.output }
   }

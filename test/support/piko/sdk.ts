@@ -19,7 +19,7 @@ export async function startListener(url: string, options: ListenOptions = {}): P
 
 /** Starts a listener for any endpoint. Closed after the test. */
 export async function listenOn(endpointId: string, options: ListenOptions): Promise<Listener> {
-  return kept(await listen(endpointId, options))
+  return closeAfterTest(await listen(endpointId, options))
 }
 
 /** Serves the endpoint with a fetch handler. Closed after the test. */
@@ -28,11 +28,11 @@ export async function startServing(
   handler: FetchHandler,
   options: ServeOptions = {},
 ): Promise<Listener> {
-  return kept(await serve(ENDPOINT, handler, { url, ...options }))
+  return closeAfterTest(await serve(ENDPOINT, handler, { url, ...options }))
 }
 
 /** Sends a request for a path to the endpoint. */
-export async function ask(
+export async function fetchEndpoint(
   node: RunningServer,
   path = '/',
   init: RequestInit = {},
@@ -43,7 +43,7 @@ export async function ask(
   return fetch(url, { ...init, headers })
 }
 
-function kept(listener: Listener): Listener {
+function closeAfterTest(listener: Listener): Listener {
   onTestFinished(async () => listener.shutdown())
   return listener
 }

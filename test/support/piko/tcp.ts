@@ -8,7 +8,7 @@ import { Forward } from '../../../src/forward/forward.ts'
 import { errorCode } from '../../../src/std/errors.ts'
 import type { HostPort } from '../../../src/std/host-port.ts'
 import { LogWatch } from './log-watch.ts'
-import { knowsEndpoint, startCluster } from './cluster.ts'
+import { waitForEndpoint, startCluster } from './cluster.ts'
 import { dialPort, ENDPOINT, lastWins, startServer, startTcpAgent } from './piko.ts'
 import type { AgentOptions, RunningAgent, RunningServer } from './piko.ts'
 import { RawService } from '../http/raw-service.ts'
@@ -48,7 +48,7 @@ export async function startTcpEdge(
     ClusterMember,
   ]
   const agent = await startTcpAgent(owner.addresses.upstream, service, { flags: agentFlags })
-  await knowsEndpoint(edge, 'n1')
+  await waitForEndpoint(edge, 'n1')
   return { edge, owner, agent }
 }
 

@@ -32,7 +32,7 @@ export function whyNoRedis(): string | undefined {
 
 /** The reason why this machine cannot run PostgreSQL; undefined when it can. */
 export function whyNoPostgres(): string | undefined {
-  if (postgresFolder() === undefined)
+  if (findPostgresBinDir() === undefined)
     return 'PostgreSQL is not installed (apt-get install postgresql)'
   return process.getuid?.() === 0 && !commandExists('setpriv')
     ? 'PostgreSQL does not run as root, and setpriv is not installed (apt-get install util-linux)'
@@ -80,7 +80,7 @@ export async function startPostgres(
 ): Promise<Postgres> {
   const folder = openFolder()
   const data = join(folder, 'data')
-  const bin = postgresFolder() as string
+  const bin = findPostgresBinDir() as string
   await promisify(execFile)('cp', ['-a', await (emptyData ??= initializeData()), data])
   const { port } = await freePorts('port')
   const flags = ['-D', data, '-p', `${port}`, '-h', '127.0.0.1', '-k', folder, '-F']
@@ -139,7 +139,7 @@ async function initializeData(): Promise<string> {
   chmodSync(folder, 0o777)
   const data = join(folder, 'data')
   const flags = `-D ${data} -U postgres -A trust -E UTF8 -N --wal-segsize=1`.split(' ')
-  const initdb = unprivileged(join(postgresFolder() as string, 'initdb'), flags)
+  const initdb = unprivileged(join(findPostgresBinDir() as string, 'initdb'), flags)
   await promisify(execFile)(...initdb, { cwd: folder })
   return data
 }
@@ -177,7 +177,7 @@ export function unprivileged(program: string, args: readonly string[]): [string,
 }
 
 /** The folder of PostgreSQL's programs, which Debian does not put on the PATH. */
-export function postgresFolder(): string | undefined {
+export function findPostgresBinDir(): string | undefined {
   const root = '/usr/lib/postgresql'
   const versions = existsSync(root) ? readdirSync(root) : []
   const folders = [

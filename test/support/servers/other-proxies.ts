@@ -10,7 +10,7 @@ import type { HostPort } from '../../../src/std/host-port.ts'
 import { dial } from '../http/wire.ts'
 
 /** Why the program cannot be used; undefined if it can. */
-export function whyNot(program: 'haproxy' | 'nginx'): string | undefined {
+export function whyNoProgram(program: 'haproxy' | 'nginx'): string | undefined {
   const { error } = spawnSync(program, ['-v'])
   return error === undefined
     ? undefined

@@ -5,7 +5,7 @@ import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { onTestFinished } from 'vitest'
 import { BUNDLE } from '../piko/running-program.ts'
-import { stateFolder } from '../piko/state-directory.ts'
+import { makeStateDir } from '../piko/state-directory.ts'
 
 const SSHD = '/usr/sbin/sshd'
 
@@ -15,7 +15,7 @@ export function whyNoSshd(): string | undefined {
 
 /** Starts an sshd for each connection, as inetd does. Host and user have the same key. */
 export async function startSshd() {
-  const folder = stateFolder()
+  const folder = makeStateDir()
   const [key, config] = [join(folder, 'key'), join(folder, 'sshd_config')]
   execFileSync('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-f', key])
   writeFileSync(config, `HostKey ${key}\nAuthorizedKeysFile ${key}.pub\nStrictModes no\n`)

@@ -33,7 +33,7 @@ const endingIn = (days: number) => ({
 const IN_2020 = { from: new Date('2020-01-01'), until: new Date('2020-01-02') }
 
 /** A certificate authority for tests. Its directory is removed at the end of the run. */
-export class TestAuthority {
+export class TestCa {
   /** The path of the authority's own certificate. */
   readonly cert: string
   /** The same certificate as text. */

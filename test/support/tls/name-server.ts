@@ -12,7 +12,7 @@ import { reservedPort } from './pebble.ts'
 const NAMED = '/usr/sbin/named'
 
 /** For `skipTestsIf`. */
-export const BIND_OBSTACLE = existsSync(NAMED) ? undefined : 'BIND is missing: apt install bind9'
+export const BIND_SKIP_REASON = existsSync(NAMED) ? undefined : 'BIND is missing: apt install bind9'
 
 export const KEY_ALGORITHMS = ['hmac-sha256', 'hmac-sha384', 'hmac-sha512'] as const
 

@@ -8,7 +8,7 @@ import { createServer, type AddressInfo } from 'node:net'
 import { homedir, tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
 import { buffer, text } from 'node:stream/consumers'
-import { readCertificate, TestAuthority } from './certificates.ts'
+import { readCertificate, TestCa } from './certificates.ts'
 import { cleanUp } from '../runner/clean-up.ts'
 import { eventually } from '../runner/eventually.ts'
 
@@ -19,7 +19,7 @@ const FOLDER = FOLDERS.find((folder) => existsSync(join(folder, 'pebble-challtes
 export { FOLDER as PEBBLE_FOLDER }
 
 /** For `skipTestsIf`. */
-export const PEBBLE_OBSTACLE =
+export const PEBBLE_SKIP_REASON =
   FOLDER === undefined
     ? 'Pebble is missing: go install github.com/letsencrypt/pebble/v2/cmd/...@v2.10.3'
     : undefined
@@ -47,7 +47,7 @@ export interface PebbleOptions {
 }
 
 /** A request of a client. */
-export interface AuthorityRequest {
+export interface CaRequest {
   /** The first segment of the path: `dir`, `order-plz`, `authZ`, `chalZ`, `finalize-order`, … */
   readonly resource: string
   readonly path: string
@@ -56,7 +56,7 @@ export interface AuthorityRequest {
   readonly timeMs: number
 }
 
-export interface AuthorityResponse {
+export interface CaResponse {
   readonly status: number
   readonly headers?: Record<string, string | string[] | undefined>
   readonly body?: string | Buffer
@@ -64,9 +64,9 @@ export interface AuthorityResponse {
 
 /** Stands between the clients and Pebble. `pass` asks Pebble; `'drop'` closes the connection. */
 export type Interceptor = (
-  request: AuthorityRequest,
-  pass: () => Promise<AuthorityResponse>,
-) => Promise<AuthorityResponse | 'drop'> | AuthorityResponse | 'drop'
+  request: CaRequest,
+  pass: () => Promise<CaResponse>,
+) => Promise<CaResponse | 'drop'> | CaResponse | 'drop'
 
 /**
  * Let's Encrypt's ACME server for tests, on loopback, with a DNS server in which every name has the
@@ -87,12 +87,12 @@ export class Pebble {
   /** A program for `acme.dns.hook` that writes to this DNS server. */
   readonly hook: string
   readonly binding = { keyId: 'piko', hmacKey: randomBytes(32).toString('base64url') }
-  readonly requests: AuthorityRequest[] = []
+  readonly requests: CaRequest[] = []
   /** The orders that Pebble created. */
   readonly orders: { names: string[]; replaces: string | undefined; timeMs: number }[] = []
   intercept: Interceptor | undefined
   private readonly folder = mkdtempSync(join(tmpdir(), 'piko-pebble-'))
-  private readonly authority = new TestAuthority('Directory CA')
+  private readonly authority = new TestCa('Directory CA')
   private readonly files = this.authority.issue()
   private readonly agent = new Agent({ ca: this.authority.pem, keepAlive: true })
   private port = 0
@@ -227,7 +227,7 @@ export class Pebble {
     port: number,
     { method, url: path, headers }: Pick<IncomingMessage, 'method' | 'url' | 'headers'>,
     body = '',
-  ): Promise<AuthorityResponse> {
+  ): Promise<CaResponse> {
     const trust = { servername: 'localhost', agent: this.agent }
     const sent = request({ host: '127.0.0.1', port, method, path, headers, ...trust }).end(body)
     const [reply] = (await once(sent, 'response')) as [IncomingMessage]
@@ -239,7 +239,7 @@ export class Pebble {
 export function problem(
   status: number,
   { type, detail, retryAfter }: { type: string; detail: string; retryAfter?: string },
-): AuthorityResponse {
+): CaResponse {
   const headers = {
     'content-type': 'application/problem+json',
     ...(retryAfter !== undefined && { 'retry-after': retryAfter }),

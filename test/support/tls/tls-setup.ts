@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import type { ConnectionOptions } from 'node:tls'
-import { readCertificate, TestAuthority } from './certificates.ts'
+import { readCertificate, TestCa } from './certificates.ts'
 import type { CertificateFiles } from './certificates.ts'
 
 /** The secret of all nodes that a TlsSetup configures. */
@@ -13,13 +13,13 @@ export type TlsMode = 'plain' | 'TLS' | 'mTLS'
 export class TlsSetup {
   readonly mode: TlsMode
   readonly scheme: 'http' | 'https'
-  readonly authority: TestAuthority
+  readonly authority: TestCa
   readonly server: CertificateFiles
   readonly client: CertificateFiles
 
   /** The files are below `folder`, if it is given. */
   constructor(mode: TlsMode, folder?: string) {
-    this.authority = new TestAuthority(undefined, folder)
+    this.authority = new TestCa(undefined, folder)
     this.server = this.authority.issue()
     this.client = this.authority.issue({ names: ['DNS:client'] })
     this.mode = mode

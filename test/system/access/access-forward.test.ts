@@ -5,9 +5,9 @@ import { createServer } from 'node:https'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { loadConfig } from '../../../src/config/read/load-config.ts'
 import { serverConfig } from '../../../src/server/settings.ts'
-import { readCertificate, TestAuthority } from '../../support/tls/certificates.ts'
+import { readCertificate, TestCa } from '../../support/tls/certificates.ts'
 import { send } from '../../support/http/http-client.ts'
-import { askHttp2, connectHttp2 } from '../../support/http2/http2-client.ts'
+import { sendHttp2, connectHttp2 } from '../../support/http2/http2-client.ts'
 import { HttpService } from '../../support/http/http-service.ts'
 import { ENDPOINT, settingsFile, startAgentOf, startServer } from '../../support/piko/piko.ts'
 
@@ -165,7 +165,7 @@ test('headers up to max_header_bytes pass to and from the forward auth server', 
     expect([response.status, response.headers['set-cookie']?.length]).toEqual([status, 24])
     expect(asked.at(-1).cookie).toBe(large)
     const headers = { 'x-piko-endpoint': ENDPOINT, 'x-status': status, 'x-count': 12 }
-    const second = await askHttp2(await connectHttp2(proxy), headers)
+    const second = await sendHttp2(await connectHttp2(proxy), headers)
     expect([second.status, second.headers['set-cookie']?.length]).toEqual([status, 12])
   }
   const { status, body } = await ask(200, 25)
@@ -173,7 +173,7 @@ test('headers up to max_header_bytes pass to and from the forward auth server', 
 })
 
 test('changes to proxy.forward.tls apply to the next auth request, despite keep-alive connections', async () => {
-  const [authority, other, trusted] = ['A', 'B', 'C'].map((name) => new TestAuthority(name))
+  const [authority, other, trusted] = ['A', 'B', 'C'].map((name) => new TestCa(name))
   const names = []
   const own = readCertificate(authority.issue({ names: ['DNS:auth.test'] }))
   const options = { ...own, ca: authority.pem, requestCert: true }

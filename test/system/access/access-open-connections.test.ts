@@ -6,7 +6,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { WebSocket, WebSocketServer } from 'ws'
 import { Sessions } from '../../../src/server/features/login/sessions.ts'
 import { ApiClient } from '../../support/admin/api-client.ts'
-import { readCertificate, TestAuthority } from '../../support/tls/certificates.ts'
+import { readCertificate, TestCa } from '../../support/tls/certificates.ts'
 import { metricOf, startCluster, startNodeProcess } from '../../support/piko/cluster.ts'
 import { eventually } from '../../support/runner/eventually.ts'
 import { basic, HTPASSWD } from '../../support/auth/htpasswd.ts'
@@ -23,7 +23,7 @@ import { makeSigningKey, secondsFromNow, signToken } from '../../support/auth/to
 
 const key = makeSigningKey('HS256')
 const providerKey = makeSigningKey('RS256')
-const certificate = readCertificate(new TestAuthority().issue({ names: ['DNS:*.piko.test'] }))
+const certificate = readCertificate(new TestCa().issue({ names: ['DNS:*.piko.test'] }))
 
 const bearer = async (claims, signer = key, keyId) => ({
   authorization: `Bearer ${await signToken(signer, claims, keyId)}`,

@@ -3,7 +3,7 @@ import { createServer } from 'node:https'
 import { expect, onTestFinished, test } from 'vitest'
 import { freePorts } from '../../../benchmarks/free-ports.ts'
 import { ApiClient } from '../../support/admin/api-client.ts'
-import { readCertificate, TestAuthority } from '../../support/tls/certificates.ts'
+import { readCertificate, TestCa } from '../../support/tls/certificates.ts'
 import { startCrowdedNode } from '../../support/piko/crowded-node.ts'
 import { send } from '../../support/http/http-client.ts'
 import { HttpService } from '../../support/http/http-service.ts'
@@ -36,7 +36,7 @@ async function start(config) {
   return { ...node.addresses, service, api, overview }
 }
 
-const authority = new TestAuthority()
+const authority = new TestCa()
 const certificate = authority.issue()
 const RULES = [
   open('WWW'),

@@ -4,8 +4,8 @@ import { type ClusterMember, startCluster } from '../../support/piko/cluster.ts'
 import { send } from '../../support/http/http-client.ts'
 import { ENDPOINT, startServer } from '../../support/piko/piko.ts'
 import { atNode, runPiko } from '../../support/piko/run-piko.ts'
-import { ask, startServing } from '../../support/piko/sdk.ts'
-import { stateFolder } from '../../support/piko/state-directory.ts'
+import { fetchEndpoint, startServing } from '../../support/piko/sdk.ts'
+import { makeStateDir } from '../../support/piko/state-directory.ts'
 
 const SECRET = ['--cluster.secret', 'a-secret-of-at-least-thirty-two-bytes']
 
@@ -20,11 +20,11 @@ test('an access rule created on one node is enforced on another until it is dele
   ]
   const url = `http://127.0.0.1:${first.addresses.upstream.port}`
   await startServing(url, () => new Response('ok'), { tunnels: 1 })
-  const status = async () => (await ask(second)).status
+  const status = async () => (await fetchEndpoint(second)).status
   await expect.poll(status).toBe(200)
   const api = new ApiClient(first)
   await api.get('putAccessRule', { params: { name: 'z' }, body: { endpoint: '*', allow: [] } })
-  expect((await ask(first)).status).toBe(403)
+  expect((await fetchEndpoint(first)).status).toBe(403)
   await expect.poll(status).toBe(403)
 
   const params = { name: 'a' }
@@ -89,7 +89,7 @@ test('explainAccess lists the access rules that apply to a URL, and whom they al
 })
 
 test('a restarted node enforces its stored access rules from the first request', async () => {
-  const flags = ['--state-dir', stateFolder()]
+  const flags = ['--state-dir', makeStateDir()]
   const before = await startServer(flags)
   const rule = { params: { name: 'a' }, body: { endpoint: ENDPOINT, allow: [] } }
   expect(await new ApiClient(before).get('putAccessRule', rule)).toMatchObject({ durable: true })

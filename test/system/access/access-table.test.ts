@@ -8,17 +8,17 @@ import { encodeProxyHeader, UNKNOWN_CLIENT_HEADER } from '../../../src/first-byt
 import { joinSockets } from '../../../src/net/socket/join-sockets.ts'
 import type { HostPort } from '../../../src/std/host-port.ts'
 import { type AccessRow, accessTable, PROXIES } from '../../support/auth/access-rows.ts'
-import { readCertificate, TestAuthority } from '../../support/tls/certificates.ts'
+import { readCertificate, TestCa } from '../../support/tls/certificates.ts'
 import { startCluster, startNodeProcess } from '../../support/piko/cluster.ts'
 import { send } from '../../support/http/http-client.ts'
 import { HttpService } from '../../support/http/http-service.ts'
-import { askHttp2, connectHttp2 } from '../../support/http2/http2-client.ts'
+import { sendHttp2, connectHttp2 } from '../../support/http2/http2-client.ts'
 import { settingsFile, startAgentOf } from '../../support/piko/piko.ts'
 import { skipWithout } from '../../support/runner/skip-without.ts'
 
 /** Each kind of rule, over each protocol and way through a cluster, behind 0 to 2 proxies. */
 
-const certificate = readCertificate(new TestAuthority().issue({ names: ['DNS:*.piko.test'] }))
+const certificate = readCertificate(new TestCa().issue({ names: ['DNS:*.piko.test'] }))
 
 interface Ports {
   readonly proxy: HostPort
@@ -61,7 +61,7 @@ const PROTOCOLS: Record<string, (one: Try) => Promise<number | 'alert'>> = {
     (await send(proxy, { path: target, headers: { ...headers, 'x-piko-endpoint': '' } })).status,
   http2: async ({ proxy, target, headers: { host, ...others } }) => {
     const headers = { ...others, ':authority': host, ':path': target, 'x-piko-endpoint': '' }
-    return (await askHttp2(await connectHttp2(proxy), headers)).status
+    return (await sendHttp2(await connectHttp2(proxy), headers)).status
   },
   websocket: async (one) => viaWebSocket(one, one.target),
   // The listener is one for HTTP, which takes these bytes as a request.

@@ -7,18 +7,18 @@ import {
   fetchLoginInfo,
 } from '../../../src/sdk/connect/node-queries.ts'
 import { serve } from '../../../src/sdk/index.ts'
-import { knowsEndpoint } from '../../support/piko/cluster.ts'
+import { waitForEndpoint } from '../../support/piko/cluster.ts'
 import {
   enrollAt,
   makeJoinKey,
   startEnrollingNode,
   UPSTREAM_SECRET,
 } from '../../support/piko/enrollment.ts'
-import { knock } from '../../support/auth/try-access.ts'
+import { tryAccess } from '../../support/auth/try-access.ts'
 import { reload } from '../../support/piko/piko.ts'
 import { atNode, runPiko } from '../../support/piko/run-piko.ts'
 import { startNode } from '../../support/piko/sdk.ts'
-import { stateFolder } from '../../support/piko/state-directory.ts'
+import { makeStateDir } from '../../support/piko/state-directory.ts'
 import { makeSigningKey, publicJwk } from '../../support/auth/token-keys.ts'
 
 const AUTH = [`--proxy.auth.hmac-secret-key=${UPSTREAM_SECRET}`]
@@ -52,7 +52,7 @@ async function visit(node, endpointId, { token, ...options } = {}) {
     host: `${endpointId}.example.com`,
     ...(token && { authorization: `Bearer ${token}` }),
   }
-  return knock(node.addresses.proxy, { fields, ...options })
+  return tryAccess(node.addresses.proxy, { fields, ...options })
 }
 
 const getStatus = async (...args) => (await visit(...args)).status
@@ -177,7 +177,7 @@ test('reserved names are not routed to a node that lacks the reservation', async
     ['public-ann--weighted', { weight: 5 }],
   ]) {
     await share(second, endpointId, ann, options)
-    await knowsEndpoint(first, 'n2', { endpointId })
+    await waitForEndpoint(first, 'n2', { endpointId })
     expect(await getStatus(first, endpointId)).toBe(502)
   }
   await expect
@@ -196,7 +196,7 @@ test('the queries work through the shared proxy port', async () => {
     client_id: 'cli',
     scopes: ['openid'],
   }
-  const keys = `${stateFolder()}/jwks.json`
+  const keys = `${makeStateDir()}/jwks.json`
   writeFileSync(keys, JSON.stringify({ keys: [publicJwk(makeSigningKey('ES256'))] }))
   const issuers = [
     {

@@ -6,7 +6,7 @@ import { ApiClient } from '../../support/admin/api-client.ts'
 import { startCluster, startMember } from '../../support/piko/cluster.ts'
 import type { ClusterMember } from '../../support/piko/cluster.ts'
 import { KeyServer } from '../../support/auth/key-server.ts'
-import { knock } from '../../support/auth/try-access.ts'
+import { tryAccess } from '../../support/auth/try-access.ts'
 import { startServer } from '../../support/piko/piko.ts'
 import type { RunningServer } from '../../support/piko/piko.ts'
 import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
@@ -60,7 +60,7 @@ describe.each([
     expect(await answerTo(node, 'read')).toBe('200')
     expect(await answerTo(node, 'write')).toBe('200')
     expect(node.log.fieldsOf(WARNING)).toEqual([{ 'shared-with': name }])
-    expect((await knock(node.addresses.admin, { path: '/health' })).status).toBe(200)
+    expect((await tryAccess(node.addresses.admin, { path: '/health' })).status).toBe(200)
   })
 })
 
@@ -118,7 +118,7 @@ test('a JWKS used by two ports counts as shared, unless the ports have different
   const second = await startServer([jwks('admin'), jwks('proxy'), ...apart])
   const token = await signToken(own, { aud: 'operators' }, 'a')
   const fields = { authorization: `Bearer ${token}` }
-  expect((await knock(second.addresses.admin, { path: STATUS, fields })).status).toBe(200)
+  expect((await tryAccess(second.addresses.admin, { path: STATUS, fields })).status).toBe(200)
   expect(second.log.count(WARNING)).toBe(0)
 })
 
@@ -146,8 +146,10 @@ test('token create --admin read creates a token that can read the admin API but 
   const { stdout: minted } = await runPiko(argv)
   const node = await startServer([HMAC('admin'), HMAC('proxy')])
   const fields = { authorization: `Bearer ${minted.trim()}`, 'x-piko-endpoint': 'orders' }
-  expect((await knock(node.addresses.admin, { path: STATUS, fields })).status).toBe(200)
-  expect((await knock(node.addresses.proxy, { fields })).body).toContain('endpoint not permitted')
+  expect((await tryAccess(node.addresses.admin, { path: STATUS, fields })).status).toBe(200)
+  expect((await tryAccess(node.addresses.proxy, { fields })).body).toContain(
+    'endpoint not permitted',
+  )
 })
 
 test("an event stream is closed when its reader's token is revoked", async () => {

@@ -5,11 +5,11 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { ApiClient } from '../../support/admin/api-client.ts'
-import { readCertificate, TestAuthority } from '../../support/tls/certificates.ts'
+import { readCertificate, TestCa } from '../../support/tls/certificates.ts'
 import { send } from '../../support/http/http-client.ts'
 import { HttpService } from '../../support/http/http-service.ts'
 import { KeyServer } from '../../support/auth/key-server.ts'
-import { knock } from '../../support/auth/try-access.ts'
+import { tryAccess } from '../../support/auth/try-access.ts'
 import { ENDPOINT, type RunningServer, startAgent, startServer } from '../../support/piko/piko.ts'
 import { startListener, startNode } from '../../support/piko/sdk.ts'
 import {
@@ -21,7 +21,7 @@ import {
 
 /** Tokens of Kubernetes and CI services, whose permissions come from mappings. */
 
-const authority = new TestAuthority()
+const authority = new TestCa()
 const SUB = 'system:serviceaccount:shop:cart'
 const ACCOUNT = { sub: 'system:serviceaccount:{ns}:{name}' }
 const MAPPINGS = [
@@ -56,7 +56,7 @@ function onAllPorts(auth: object): string {
 async function listenStatus(node: RunningServer, token: string, id = 'shop--cart', more = {}) {
   const fields = { authorization: `Bearer ${token}`, ...more }
   const path = `/piko/v1/upstream/${id}`
-  return (await knock(node.addresses.upstream, { fields, upgrade: true, path })).status
+  return (await tryAccess(node.addresses.upstream, { fields, upgrade: true, path })).status
 }
 
 /** What the token gets on the upstream, proxy and admin port. 502: admitted, no listener. */
@@ -64,8 +64,8 @@ async function statusesOf(node: RunningServer, token: string, namespace = 'shop'
   const fields = { authorization: `Bearer ${token}`, 'x-piko-endpoint': `${namespace}--none` }
   return [
     await listenStatus(node, token, `${namespace}--cart`),
-    (await knock(node.addresses.proxy, { fields })).status,
-    (await knock(node.addresses.admin, { fields, path: '/status/upstream/endpoints' })).status,
+    (await tryAccess(node.addresses.proxy, { fields })).status,
+    (await tryAccess(node.addresses.admin, { fields, path: '/status/upstream/endpoints' })).status,
   ]
 }
 
@@ -115,7 +115,7 @@ test("a public endpoint accepts the service's own bearer tokens when issuers are
   const access = [{ endpoint: 'www', allow: ['public'] }]
   const node = await startServer([], JSON.stringify({ proxy: { auth, access } }))
   const fields = { authorization: 'Bearer of-the-service', 'x-piko-endpoint': 'www' }
-  expect((await knock(node.addresses.proxy, { fields })).status).toBe(502)
+  expect((await tryAccess(node.addresses.proxy, { fields })).status).toBe(502)
 })
 
 test("an issuer's token_file is reread for each fetch, and its token is not sent to another origin", async () => {
@@ -190,7 +190,7 @@ test('tenants can have their own issuers, and a mapping binds a token to one ten
   const statuses = async (tenant: string) => {
     const named = { 'x-piko-tenant-id': tenant }
     const fields = { ...named, authorization: `Bearer ${token}`, 'x-piko-endpoint': 'none' }
-    const { status } = await knock(node.addresses.proxy, { fields })
+    const { status } = await tryAccess(node.addresses.proxy, { fields })
     return [await listenStatus(node, token, 'cart', named), status]
   }
   expect(await statuses('shop')).toEqual([101, 502])

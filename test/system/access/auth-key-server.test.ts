@@ -1,9 +1,9 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { knowsEndpoint, metricOf, startCluster } from '../../support/piko/cluster.ts'
+import { waitForEndpoint, metricOf, startCluster } from '../../support/piko/cluster.ts'
 import type { ClusterMember } from '../../support/piko/cluster.ts'
 import { HttpService } from '../../support/http/http-service.ts'
 import { KeyServer } from '../../support/auth/key-server.ts'
-import { knock } from '../../support/auth/try-access.ts'
+import { tryAccess } from '../../support/auth/try-access.ts'
 import { ENDPOINT, startAgent } from '../../support/piko/piko.ts'
 import { makeSigningKey, secondsFromNow, signToken } from '../../support/auth/token-keys.ts'
 
@@ -25,10 +25,10 @@ async function statusesOf([owner, other]: readonly ClusterMember[], id: KeyId) {
   const register = { fields, upgrade: true, path: '/piko/v1/upstream/another' }
   const status = { fields, path: '/status/upstream/endpoints' }
   const answers = [
-    await knock(owner!.addresses.proxy, { fields }),
-    await knock(other!.addresses.proxy, { fields }),
-    await knock(owner!.addresses.upstream, register),
-    await knock(owner!.addresses.admin, status),
+    await tryAccess(owner!.addresses.proxy, { fields }),
+    await tryAccess(other!.addresses.proxy, { fields }),
+    await tryAccess(owner!.addresses.upstream, register),
+    await tryAccess(owner!.addresses.admin, status),
   ]
   return answers.map((answer) => answer.status)
 }
@@ -51,7 +51,7 @@ async function cluster(server: KeyServer): Promise<readonly ClusterMember[]> {
   await startAgent(owner.addresses.upstream, service, {
     flags: ['--connect.token', await tokenOf('a')],
   })
-  await knowsEndpoint(other, owner.id)
+  await waitForEndpoint(other, owner.id)
   return nodes
 }
 

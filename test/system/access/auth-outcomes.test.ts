@@ -5,12 +5,12 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type { JWTPayload } from 'jose'
 import { expect, onTestFinished, test } from 'vitest'
-import { adminPage, knowsEndpoint, startCluster } from '../../support/piko/cluster.ts'
+import { adminPage, waitForEndpoint, startCluster } from '../../support/piko/cluster.ts'
 import type { ClusterMember } from '../../support/piko/cluster.ts'
 import { HttpService } from '../../support/http/http-service.ts'
 import { KeyServer } from '../../support/auth/key-server.ts'
-import { knock } from '../../support/auth/try-access.ts'
-import type { Knock } from '../../support/auth/try-access.ts'
+import { tryAccess } from '../../support/auth/try-access.ts'
+import type { AccessResult } from '../../support/auth/try-access.ts'
 import { ENDPOINT, startAgent } from '../../support/piko/piko.ts'
 import {
   makeSigningKey,
@@ -185,7 +185,7 @@ const OUTCOMES: readonly (readonly [string, MakeFields, Expected])[] = [
 ]
 
 /** The answer as one word; the form of a refusal is part of the contract. */
-function outcome({ status, type, body }: Knock, success: number): unknown {
+function outcome({ status, type, body }: AccessResult, success: number): unknown {
   if (status === success) return 'in'
   const isRefused = status === 401 || status === 403
   if (!isRefused || type !== 'application/json; charset=utf-8') return { status, type, body }
@@ -198,12 +198,12 @@ async function outcomesOf(owner: ClusterMember, other: ClusterMember, fields: Fi
   const status = { fields, path: '/status/upstream/endpoints' }
   const through = { fields, path: `/status/upstream/endpoints?forward=${owner.id}` }
   return {
-    proxy: outcome(await knock(owner.addresses.proxy, asked), 200),
-    relayed: outcome(await knock(other.addresses.proxy, asked), 200),
-    upgrade: outcome(await knock(other.addresses.proxy, { ...asked, upgrade: true }), 101),
-    upstream: outcome(await knock(other.addresses.upstream, register), 101),
-    admin: outcome(await knock(owner.addresses.admin, status), 200),
-    forwarded: outcome(await knock(other.addresses.admin, through), 200),
+    proxy: outcome(await tryAccess(owner.addresses.proxy, asked), 200),
+    relayed: outcome(await tryAccess(other.addresses.proxy, asked), 200),
+    upgrade: outcome(await tryAccess(other.addresses.proxy, { ...asked, upgrade: true }), 101),
+    upstream: outcome(await tryAccess(other.addresses.upstream, register), 101),
+    admin: outcome(await tryAccess(owner.addresses.admin, status), 200),
+    forwarded: outcome(await tryAccess(other.addresses.admin, through), 200),
   }
 }
 
@@ -270,7 +270,7 @@ test.each(KINDS)(
     const service = await echoService()
     const token = await signToken(key, goodClaims())
     await startAgent(owner.addresses.upstream, service, { flags: ['--connect.token', token] })
-    await knowsEndpoint(other, owner.id)
+    await waitForEndpoint(other, owner.id)
 
     // The size of the hash matters to signatures only.
     const rows = OUTCOMES.filter(([name]) => algorithm.endsWith('256') || OF_SIGNATURES.test(name))

@@ -1,11 +1,11 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { adminPage, knowsEndpoint, metricOf, startCluster } from '../../support/piko/cluster.ts'
+import { adminPage, waitForEndpoint, metricOf, startCluster } from '../../support/piko/cluster.ts'
 import type { ClusterMember } from '../../support/piko/cluster.ts'
 import { eventually } from '../../support/runner/eventually.ts'
 import { send } from '../../support/http/http-client.ts'
 import { HttpService } from '../../support/http/http-service.ts'
-import { knock } from '../../support/auth/try-access.ts'
-import type { KnockOptions } from '../../support/auth/try-access.ts'
+import { tryAccess } from '../../support/auth/try-access.ts'
+import type { AccessAttempt } from '../../support/auth/try-access.ts'
 import { startAgent, WORKERS } from '../../support/piko/piko.ts'
 import { makeSigningKey, secondsFromNow, signToken } from '../../support/auth/token-keys.ts'
 import type { SigningKey } from '../../support/auth/token-keys.ts'
@@ -55,16 +55,16 @@ async function tenants(yaml: string): Promise<[ClusterMember, ClusterMember]> {
   await listen(nodes[0], { tenant: 'acme', key: acme })
   await listen(nodes[0], { tenant: 'globex', key: globex })
   for (const tenant of ['acme', 'globex']) {
-    await knowsEndpoint(nodes[1], 'n1', { endpointId: `${tenant}\u001forders` })
+    await waitForEndpoint(nodes[1], 'n1', { endpointId: `${tenant}\u001forders` })
   }
   return nodes
 }
 
 /** What comes back from both nodes, which must be the same: a body or the text of an error. */
-async function reached(nodes: readonly ClusterMember[], options: KnockOptions): Promise<string> {
+async function reached(nodes: readonly ClusterMember[], options: AccessAttempt): Promise<string> {
   const said = new Set<string>()
   for (const { addresses } of nodes) {
-    const { status, body } = await knock(addresses.proxy, options)
+    const { status, body } = await tryAccess(addresses.proxy, options)
     said.add(status === 200 ? body : (JSON.parse(body) as { error: string }).error)
   }
   return [...said].join(' or ')
@@ -116,7 +116,7 @@ test("with proxy auth, a token must name the tenant or be signed with the tenant
 test("a listener must name its tenant and present a token signed with that tenant's key", async () => {
   const [node] = (await startCluster(1, { yaml: settings() })) as [ClusterMember]
   const outcome = async (tenant: string | undefined, token: string | undefined) => {
-    const { status, body } = await knock(node.addresses.upstream, {
+    const { status, body } = await tryAccess(node.addresses.upstream, {
       path: '/piko/v1/upstream/orders',
       upgrade: true,
       fields: {
@@ -144,7 +144,7 @@ test('the status API shows endpoints with their tenant, and a request cannot sel
   expect(JSON.parse(seen.text)).toMatchObject({ endpoints })
   for (const id of ['acme%1Forders', 'acme%00orders', 'a%7Fb', '%C2%85']) {
     const path = `/_piko/v1/tcp/${id}`
-    const { status, body } = await knock(owner.addresses.proxy, { path, upgrade: true })
+    const { status, body } = await tryAccess(owner.addresses.proxy, { path, upgrade: true })
     expect([id, status, body]).toEqual([id, 400, '{"error":"endpoint id has control characters"}'])
   }
   const slashed = { 'x-piko-endpoint': 'acme/orders' }
@@ -184,7 +184,7 @@ test("a tenant's endpoint, connection and request limits are enforced without af
   const register = async (endpointId: string) => {
     const fields = { 'x-piko-tenant-id': 'acme', authorization: `Bearer ${await tokenOf(acme)}` }
     const path = `/piko/v1/upstream/${endpointId}`
-    return (await knock(node.addresses.upstream, { path, upgrade: true, fields })).body
+    return (await tryAccess(node.addresses.upstream, { path, upgrade: true, fields })).body
   }
   await onceShared(async () => {
     expect(await register('bills')).toBe('{"error":"too many endpoints of the tenant"}')
@@ -199,7 +199,7 @@ test("a tenant's endpoint, connection and request limits are enforced without af
   let refused = 0
   const ask = async (tenant: string, path = '/') => {
     const fields = { 'x-piko-endpoint': 'orders', 'x-piko-tenant-id': tenant }
-    const response = await knock(node.addresses.proxy, { path, fields })
+    const response = await tryAccess(node.addresses.proxy, { path, fields })
     if (response.status === 429) refused += 1
     return response
   }

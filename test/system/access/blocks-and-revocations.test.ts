@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { ApiClient } from '../../support/admin/api-client.ts'
 import { type ClusterMember, metricOf, startCluster } from '../../support/piko/cluster.ts'
 import { ENDPOINT } from '../../support/piko/piko.ts'
-import { ask, startListener, startServing } from '../../support/piko/sdk.ts'
+import { fetchEndpoint, startListener, startServing } from '../../support/piko/sdk.ts'
 import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
 
 /** What an operator does on one node is in force on all of them. */
@@ -24,7 +24,7 @@ async function threeNodes(flags: readonly string[] = []) {
 test('a blocked endpoint returns 403 on other nodes and loses its tunnel, and works again once unblocked', async () => {
   const [first, second, third] = await threeNodes()
   await startServing(urlOf(third), () => new Response('ok'), { tunnels: 1 })
-  const status = async () => (await ask(second)).status
+  const status = async () => (await fetchEndpoint(second)).status
   await expect.poll(status).toBe(200)
 
   const api = new ApiClient(first)

@@ -8,7 +8,7 @@ import { startEnrollingNode } from '../../support/piko/enrollment.ts'
 import { eventually } from '../../support/runner/eventually.ts'
 import { send } from '../../support/http/http-client.ts'
 import { HttpService } from '../../support/http/http-service.ts'
-import { startHaproxy, startNginx, whyNot } from '../../support/servers/other-proxies.ts'
+import { startHaproxy, startNginx, whyNoProgram } from '../../support/servers/other-proxies.ts'
 import { ENDPOINT, reload, settingsFile, startAgent, startServer } from '../../support/piko/piko.ts'
 import { startTcpAgent, WORKERS } from '../../support/piko/piko.ts'
 import { RawService } from '../../support/http/raw-service.ts'
@@ -47,7 +47,7 @@ async function addressOf(node, at, headers) {
 
 test('behind HAProxy and nginx, access rules and logs use the real client IP', async ({ skip }) => {
   skipWithout('loopback range')
-  const obstacle = whyNot('haproxy') ?? whyNot('nginx')
+  const obstacle = whyNoProgram('haproxy') ?? whyNoProgram('nginx')
   if (obstacle !== undefined) skip(obstacle)
   const trust = { trusted_proxies: ['127.0.0.8', '127.0.0.9'], trusted_hops: 2 }
   const access = [{ endpoint: '*', allow: ['public'], networks: ['127.0.0.2', '127.0.0.8/31'] }]

@@ -7,9 +7,9 @@ import { dial } from '../../../src/sdk/dial.ts'
 import { listen } from '../../../src/sdk/listen.ts'
 import { IDENTITY_HEADERS } from '../../../src/server/edge/identity-headers.ts'
 import { ApiClient } from '../../support/admin/api-client.ts'
-import { knowsEndpoint, startCluster } from '../../support/piko/cluster.ts'
+import { waitForEndpoint, startCluster } from '../../support/piko/cluster.ts'
 import { HttpService } from '../../support/http/http-service.ts'
-import { startNginx, whyNot } from '../../support/servers/other-proxies.ts'
+import { startNginx, whyNoProgram } from '../../support/servers/other-proxies.ts'
 import {
   dialPort,
   ENDPOINT,
@@ -147,7 +147,7 @@ test('forwarded-headers.md matches the behaviour for relayed requests', async ()
   const [owner, edge] = await startCluster(2)
   if (owner === undefined || edge === undefined) throw new Error('two nodes')
   await startAgent(owner.addresses.upstream, await startFieldService())
-  await knowsEndpoint(edge, 'n1')
+  await waitForEndpoint(edge, 'n1')
   expect(await mismatches(edge.addresses.proxy, 'replace')).toEqual([])
 })
 
@@ -217,7 +217,7 @@ test('strict: a trusted proxy reports only the client IP and the scheme', async 
 test('the recommended nginx.conf removes the common identity headers, and strict removes the rest', async ({
   skip,
 }) => {
-  const obstacle = whyNot('nginx')
+  const obstacle = whyNoProgram('nginx')
   if (obstacle !== undefined) skip(obstacle)
   const trusting = ['--proxy.trusted-proxies', '127.0.0.1']
   const node = await startServer(trusting)
@@ -256,7 +256,7 @@ test('strict: after a reload, local and relayed TCP connections to HTTP listener
   const body = { via: 'site', target, protocol: 'http' }
   await new ApiClient(nodes[0]).get('putService', { params: { id: 'wiki' }, body })
   const endpointIds = [ENDPOINT, 'wiki', 'web', 'sdk-web', 'tcp', 'sdk']
-  for (const endpointId of endpointIds) await knowsEndpoint(edge, 'n1', { endpointId })
+  for (const endpointId of endpointIds) await waitForEndpoint(edge, 'n1', { endpointId })
   const dialAll = async (node) =>
     Promise.all(
       endpointIds.map(async (id) =>

@@ -1,7 +1,11 @@
 import { expect, test } from 'vitest'
 import { ApiClient } from '../../support/admin/api-client.ts'
 import { metricOf } from '../../support/piko/cluster.ts'
-import { ENTRA, type Habits, ImitatedProvider } from '../../support/auth/imitated-provider.ts'
+import {
+  ENTRA,
+  type ProviderQuirks,
+  ImitatedProvider,
+} from '../../support/auth/imitated-provider.ts'
 import { LoginScene, Visitor } from '../../support/auth/login-scene.ts'
 
 /** How Piko finds a provider, and what it makes of one that is unusual or wrong. */
@@ -12,8 +16,8 @@ const ACCESS = [
   { endpoint: 'www', allow: ['oauth'], audiences: ['api'] },
 ]
 
-async function start(habits: Habits = { path: '/realm' }) {
-  const provider = await ImitatedProvider.start(habits)
+async function start(quirks: ProviderQuirks = { path: '/realm' }) {
+  const provider = await ImitatedProvider.start(quirks)
   const scene = await LoginScene.with(provider)
   const visitor = new Visitor(scene)
   const startNode = async (options = {}) => scene.startNode({ access: ACCESS, ...options })
@@ -95,7 +99,7 @@ test('an invalid ID token is rejected, and the error shows the expected and actu
     [{ sub: 'other' }, /sub claim in the userinfo response: expected "other", found "[\w-]{43}"/],
   ]
   for (const [claims, reason] of cases) {
-    provider.habits = { path: '', idToken: () => claims }
+    provider.quirks = { path: '', idToken: () => claims }
     const { status, text } = await callback(scene.url('grafana'))
     expect(text.replaceAll('&#34;', '"')).toMatch(reason)
     expect(status).toBe(502)
@@ -109,9 +113,9 @@ test('an invalid ID token is rejected, and the error shows the expected and actu
 test('a 401 from the userinfo endpoint adds no claims, and a 500 fails the login with 503', async () => {
   const { provider, scene, visitor, startNode, callback } = await start()
   const node = await startNode()
-  provider.habits = { path: '', userinfo: () => 500 }
+  provider.quirks = { path: '', userinfo: () => 500 }
   expect((await callback(scene.url('grafana'))).status).toBe(503)
-  provider.habits = { path: '', userinfo: () => 401 }
+  provider.quirks = { path: '', userinfo: () => 401 }
   expect((await visitor.logIn(scene.url('grafana'), 'alice')).status).toBe(403)
   expect((await node.log.entry('login lacks claims')).reason).toContain('status 401')
 })

@@ -6,7 +6,7 @@ import { guideBlocks } from '../../support/pages/guide-blocks.ts'
 import {
   AD_FS,
   ENTRA,
-  type Habits,
+  type ProviderQuirks,
   ImitatedProvider,
   TENANT_ID,
 } from '../../support/auth/imitated-provider.ts'
@@ -16,9 +16,9 @@ import { CLIENT_SECRET, LoginScene, Visitor } from '../../support/auth/login-sce
 
 const GROUP_RULE = { endpoint: 'wiki', allow: ['login'], claims: { groups: ['staff'] } }
 
-async function start(heading: string, habits: Habits, more = {}) {
+async function start(heading: string, quirks: ProviderQuirks, more = {}) {
   const { proxy } = parse(guideBlocks('docs/manage/identity-providers.md', heading, 'yaml')[0])
-  const provider = await ImitatedProvider.start(habits)
+  const provider = await ImitatedProvider.start(quirks)
   const scene = await LoginScene.with(provider)
   const issuer = provider.origin + new URL(proxy.login.issuer).pathname
   delete proxy.login.client_secret_file

@@ -7,7 +7,7 @@ import { WebSocket } from 'ws'
 import { loadConfig } from '../../../src/config/read/load-config.ts'
 import { serverConfig } from '../../../src/server/settings.ts'
 import { ApiClient } from '../../support/admin/api-client.ts'
-import { TestAuthority } from '../../support/tls/certificates.ts'
+import { TestCa } from '../../support/tls/certificates.ts'
 import { adminPage, metricOf } from '../../support/piko/cluster.ts'
 import { CLIENT_SECRET, CLUSTER_SECRET, LoginScene } from '../../support/auth/login-scene.ts'
 import { NAVIGATION, Visitor, type NodeOptions } from '../../support/auth/login-scene.ts'
@@ -258,7 +258,7 @@ test('login: an active session survives a rotation of cluster.secret', async () 
 
 test('login: TLS passthrough never routes the login callback host to a listener', async () => {
   const { scene, node } = await start({ flags: ['--proxy.tls.passthrough', 'on'] })
-  const { cert, key } = new TestAuthority().issue()
+  const { cert, key } = new TestCa().issue()
   const files = { cert: readFileSync(cert), key: readFileSync(key) }
   const service = createServer(files, (_request, response) => response.end()).listen(0, '127.0.0.1')
   onTestFinished(() => void service.close())

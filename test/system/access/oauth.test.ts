@@ -14,7 +14,7 @@ import { SSEServerTransport } from '@modelcontextprotocol/sdk/server/sse.js'
 import { decodeJwt, SignJWT } from 'jose'
 import { expect, onTestFinished, test } from 'vitest'
 import { ApiClient } from '../../support/admin/api-client.ts'
-import { readCertificate, TestAuthority } from '../../support/tls/certificates.ts'
+import { readCertificate, TestCa } from '../../support/tls/certificates.ts'
 import { startCluster } from '../../support/piko/cluster.ts'
 import { openRequest, responseTo, send } from '../../support/http/http-client.ts'
 import { HttpService } from '../../support/http/http-service.ts'
@@ -416,7 +416,7 @@ test("while the IdP's keys are unavailable, its tokens get 503 and other tokens 
 })
 
 test('the keys of an IdP with a private CA are loaded using proxy.login.tls', async () => {
-  const authority = new TestAuthority()
+  const authority = new TestCa()
   const server = createServer(readCertificate(authority.issue()), (_request, response) => {
     response.end(JSON.stringify({ issuer, jwks_uri: `${issuer}/keys`, keys: [publicJwk(key)] }))
   })

@@ -11,7 +11,7 @@ import { ApiClient } from '../../support/admin/api-client.ts'
 import { metricOf } from '../../support/piko/cluster.ts'
 import { send } from '../../support/http/http-client.ts'
 import { HttpService } from '../../support/http/http-service.ts'
-import { askHttp2, connectHttp2, openStream } from '../../support/http2/http2-client.ts'
+import { sendHttp2, connectHttp2, openStream } from '../../support/http2/http2-client.ts'
 import { dialPort, ENDPOINT, type RunningServer, startAgent } from '../../support/piko/piko.ts'
 import { startServer, startTcpAgent, WORKERS } from '../../support/piko/piko.ts'
 import { RawService } from '../../support/http/raw-service.ts'
@@ -78,11 +78,11 @@ describe.runIf(WORKERS === 1)('request filters', () => {
     const headers = { location: '/login', 'set-cookie': ['a=1', 'b=2'], 'content-length': '4' }
     const whole = { status: 302, headers, body: BYTES }
     expect(await send(node.addresses.proxy)).toMatchObject(whole)
-    expect(await askHttp2(session)).toMatchObject(whole)
-    expect(await askHttp2(session, { ':method': 'POST' }, 'unread')).toMatchObject(whole)
+    expect(await sendHttp2(session)).toMatchObject(whole)
+    expect(await sendHttp2(session, { ':method': 'POST' }, 'unread')).toMatchObject(whole)
     const head = { ...whole, body: Buffer.alloc(0) }
     expect(await send(node.addresses.proxy, { method: 'HEAD' })).toMatchObject(head)
-    expect(await askHttp2(session, { ':method': 'HEAD' })).toMatchObject(head)
+    expect(await sendHttp2(session, { ':method': 'HEAD' })).toMatchObject(head)
     expect([service.requests.length, behind.mock.calls.length]).toEqual([0, 0])
     expect(await metricOf(node, ERRORS)).toBe(0)
   })
@@ -95,7 +95,7 @@ describe.runIf(WORKERS === 1)('request filters', () => {
       expect(start).toBe('HTTP/1.1 204 No Content')
       expect(lines.join()).not.toMatch(/content-length/i)
     }
-    const response = await askHttp2(await connectHttp2(node.addresses.proxy))
+    const response = await sendHttp2(await connectHttp2(node.addresses.proxy))
     expect(response).toMatchObject({ status: 204, headers: { 'x-a': 'b' } })
   })
 

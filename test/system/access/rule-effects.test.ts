@@ -5,7 +5,7 @@ import { ApiClient } from '../../support/admin/api-client.ts'
 import { HTPASSWD } from '../../support/auth/htpasswd.ts'
 import { startServer } from '../../support/piko/piko.ts'
 import { atNode, runPiko } from '../../support/piko/run-piko.ts'
-import { stateFolder } from '../../support/piko/state-directory.ts'
+import { makeStateDir } from '../../support/piko/state-directory.ts'
 
 async function start(proxy) {
   const node = await startServer([], JSON.stringify({ proxy }))
@@ -86,7 +86,7 @@ test('an effect names file rules and proxy.auth, is bounded, and has no secrets'
 })
 
 test('config check and the problem list report ineffective rules until they are fixed', async () => {
-  const directory = stateFolder()
+  const directory = makeStateDir()
   mkdirSync(directory, { recursive: true })
   const [users, file] = [join(directory, 'users'), join(directory, 'server.yaml')]
   const proxy = {

@@ -7,7 +7,7 @@ import { ApiClient } from '../../support/admin/api-client.ts'
 import { HTPASSWD } from '../../support/auth/htpasswd.ts'
 import { send } from '../../support/http/http-client.ts'
 import { HttpService } from '../../support/http/http-service.ts'
-import { askHttp2, connectHttp2 } from '../../support/http2/http2-client.ts'
+import { sendHttp2, connectHttp2 } from '../../support/http2/http2-client.ts'
 import { KeyServer } from '../../support/auth/key-server.ts'
 import { linkToken, openLink, visit } from '../../support/auth/share-links.ts'
 import { settingsFile, startAgentOf, startServer } from '../../support/piko/piko.ts'
@@ -224,9 +224,9 @@ test('share links: a flood of invalid links bans the client, like a flood of inv
   const session = await connectHttp2(proxy)
   const ofPage = { 'sec-fetch-mode': 'navigate', 'sec-fetch-site': 'none' }
   const headers = { ...ofPage, ':path': '/?piko-link=a', 'x-forwarded-for': '203.0.113.7' }
-  const ask = async () => (await askHttp2(session, headers)).status
+  const ask = async () => (await sendHttp2(session, headers)).status
   await expect.poll(async () => Promise.all(Array.from({ length: 150 }, ask))).toContain(429)
-  const banned = await askHttp2(session, { ...headers, ':path': '/%3Fpiko-link=top-secret' })
+  const banned = await sendHttp2(session, { ...headers, ':path': '/%3Fpiko-link=top-secret' })
   expect(banned.status).toBe(429)
   await node.stop()
   expect(JSON.stringify(node.log.everything())).not.toContain('top-secret')

@@ -4,7 +4,7 @@ import { formatHostPort } from '../../../src/std/host-port.ts'
 import { ApiClient } from '../../support/admin/api-client.ts'
 import { type ClusterMember, startCluster, startMember } from '../../support/piko/cluster.ts'
 import { startServer } from '../../support/piko/piko.ts'
-import { ask, startServing } from '../../support/piko/sdk.ts'
+import { fetchEndpoint, startServing } from '../../support/piko/sdk.ts'
 import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
 
 /** Tenants that operators make at run time, beside those of the configuration. */
@@ -34,8 +34,8 @@ test('a tenant created on one node is served by every node until it is deleted',
   // What holds for listeners outside of tenants does not change.
   await listen('of none', '', '')
   const texts = async () => {
-    const named = await ask(first, '/', { headers: { 'x-piko-tenant-id': 'acme' } })
-    return [await named.text(), await (await ask(first)).text()]
+    const named = await fetchEndpoint(first, '/', { headers: { 'x-piko-tenant-id': 'acme' } })
+    return [await named.text(), await (await fetchEndpoint(first)).text()]
   }
   await expect.poll(texts).toEqual(['of acme', 'of none'])
   const foreign = await signToken(other, {})
@@ -56,9 +56,9 @@ test('a tenant created on one node is served by every node until it is deleted',
   await api.get('deleteTenant', { params })
   expect(await failed).toMatchObject([{ message: '401: unknown tenant' }])
   // Its clients do not reach the endpoint of the same name outside of tenants.
-  const gone = await ask(first, '/', { headers: { 'x-piko-tenant-id': 'acme' } })
+  const gone = await fetchEndpoint(first, '/', { headers: { 'x-piko-tenant-id': 'acme' } })
   expect([gone.status, await gone.json()]).toEqual([401, { error: 'unknown tenant' }])
-  expect(await (await ask(first)).text()).toBe('of none')
+  expect(await (await fetchEndpoint(first)).text()).toBe('of none')
 })
 
 /** Two nodes that took their writes apart, and are one cluster from the returned call on. */
@@ -98,7 +98,7 @@ test('a tunnel is closed when its tenant no longer permits its host, and other t
   await put(['kept.acme.com'])
   expect(await failed).toMatchObject([{ message: '403: host not permitted: lost.acme.com' }])
   expect(node.log.fieldsOf('upstream connected')).toHaveLength(2)
-  const kept = await ask(node, '/', { headers: { 'x-piko-tenant-id': 'acme' } })
+  const kept = await fetchEndpoint(node, '/', { headers: { 'x-piko-tenant-id': 'acme' } })
   expect(await kept.text()).toBe('kept.acme.com')
 })
 

@@ -4,9 +4,9 @@ import { formatHostPort } from '../../../src/std/host-port.ts'
 import { ApiClient } from '../../support/admin/api-client.ts'
 import { cleanUp } from '../../support/runner/clean-up.ts'
 import { startMember } from '../../support/piko/cluster.ts'
-import { knock } from '../../support/auth/try-access.ts'
+import { tryAccess } from '../../support/auth/try-access.ts'
 import { ENDPOINT, startServer, type RunningServer } from '../../support/piko/piko.ts'
-import { ask, startNode, startServing } from '../../support/piko/sdk.ts'
+import { fetchEndpoint, startNode, startServing } from '../../support/piko/sdk.ts'
 import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
 
 /** Nodes that know no tenant: they never had one, forgot them, or have not heard of them yet. */
@@ -22,14 +22,16 @@ test('a node without tenants or auth keys rejects requests and listeners that na
   const refused = { status: 401, body: expect.stringContaining('unknown tenant') as string }
   const fields = { ...OF_ACME, 'x-piko-endpoint': ENDPOINT }
 
-  expect(await knock(proxy, { fields })).toMatchObject(refused)
+  expect(await tryAccess(proxy, { fields })).toMatchObject(refused)
   const tcp = { path: `/_piko/v1/tcp/${ENDPOINT}`, upgrade: true, fields: OF_ACME }
-  expect(await knock(proxy, tcp)).toMatchObject(refused)
-  expect(await knock(upstream, LISTENER)).toMatchObject(refused)
+  expect(await tryAccess(proxy, tcp)).toMatchObject(refused)
+  expect(await tryAccess(upstream, LISTENER)).toMatchObject(refused)
 
-  const unnamed = await ask(node, '/', { headers: { 'x-piko-tenant-id': '' } })
+  const unnamed = await fetchEndpoint(node, '/', { headers: { 'x-piko-tenant-id': '' } })
   expect(await unnamed.text()).toBe('of none')
-  expect(await knock(admin, { path: '/metrics', fields: OF_ACME })).toMatchObject({ status: 200 })
+  expect(await tryAccess(admin, { path: '/metrics', fields: OF_ACME })).toMatchObject({
+    status: 200,
+  })
 })
 
 test('a node rejects requests for a host that belongs to a tenant it does not know', async () => {
@@ -44,22 +46,23 @@ test('a node rejects requests for a host that belongs to a tenant it does not kn
   await startServing(urlOf(knowing), () => new Response('of acme'), options)
   // The endpoint of the same name outside of tenants must not get the request either.
   await startServing(urlOf(stranger), () => new Response('of none'), { tunnels: 1 })
-  const visit = async ({ addresses }: RunningServer) => knock(addresses.proxy, { fields: { host } })
+  const visit = async ({ addresses }: RunningServer) =>
+    tryAccess(addresses.proxy, { fields: { host } })
 
   await expect.poll(async () => visit(knowing)).toMatchObject({ status: 200, body: 'of acme' })
   const refused = { status: 401, body: '{"error":"unknown tenant"}' }
   await expect.poll(async () => visit(stranger)).toMatchObject(refused)
-  expect(await knock(stranger.addresses.proxy, { fields: { host }, upgrade: true })).toMatchObject(
-    refused,
-  )
-  expect(await (await ask(stranger)).text()).toBe('of none')
+  expect(
+    await tryAccess(stranger.addresses.proxy, { fields: { host }, upgrade: true }),
+  ).toMatchObject(refused)
+  expect(await (await fetchEndpoint(stranger)).text()).toBe('of none')
 })
 
 test("a tenant's listener gets a retryable 503 from a node that has not synced the cluster's tenants yet", async () => {
   const key = makeSigningKey('HS256')
   const empty = await startMember('n1', [SECRET])
   const { upstream, gossip } = empty.addresses
-  expect(await knock(upstream, LISTENER)).toMatchObject({ status: 503, retryAfter: '1' })
+  expect(await tryAccess(upstream, LISTENER)).toMatchObject({ status: 503, retryAfter: '1' })
 
   // With a token that is no function, a 401 would end the listener.
   const options = { tenantId: 'acme', token: await signToken(key, {}), tunnels: 1 }
@@ -71,5 +74,5 @@ test("a tenant's listener gets a retryable 503 from a node that has not synced t
   cleanUp(async () => listener.shutdown())
 
   const stranger = { ...LISTENER, fields: { 'x-piko-tenant-id': 'globex' } }
-  expect(await knock(upstream, stranger)).toMatchObject({ status: 401 })
+  expect(await tryAccess(upstream, stranger)).toMatchObject({ status: 401 })
 })

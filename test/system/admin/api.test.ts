@@ -6,7 +6,7 @@ import { startCluster } from '../../support/piko/cluster.ts'
 import type { ClusterMember } from '../../support/piko/cluster.ts'
 import { enrollAt, makeJoinKey, startEnrollingNode } from '../../support/piko/enrollment.ts'
 import { send } from '../../support/http/http-client.ts'
-import { knock } from '../../support/auth/try-access.ts'
+import { tryAccess } from '../../support/auth/try-access.ts'
 import { ENDPOINT, startServer } from '../../support/piko/piko.ts'
 import { startListener } from '../../support/piko/sdk.ts'
 import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
@@ -242,7 +242,10 @@ test('the API rejects cross-origin requests and unknown Host headers', async () 
     expect(await new ApiClient(node).call(id, call)).toMatchObject({ status: 403 })
   }
   for (const path of ['/api/v1/cluster', '/api/v1/events']) {
-    const rebound = await knock(node.addresses.admin, { path, fields: { host: 'evil.example' } })
+    const rebound = await tryAccess(node.addresses.admin, {
+      path,
+      fields: { host: 'evil.example' },
+    })
     expect(rebound).toMatchObject({ status: 403 })
   }
 })

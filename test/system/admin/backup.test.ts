@@ -12,7 +12,7 @@ import {
 } from '../../support/piko/enrollment.ts'
 import { type RunningServer, startServer } from '../../support/piko/piko.ts'
 import { listenOn } from '../../support/piko/sdk.ts'
-import { stateFolder } from '../../support/piko/state-directory.ts'
+import { makeStateDir } from '../../support/piko/state-directory.ts'
 import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
 import { atNode, runPiko } from '../../support/piko/run-piko.ts'
 
@@ -29,7 +29,7 @@ async function piko(node: RunningServer, line: string, passphrase = PASSPHRASE) 
   return { code, stderr, result: stdout === '' ? undefined : (JSON.parse(stdout) as unknown) }
 }
 
-const newFile = () => join(stateFolder(), 'piko.backup')
+const newFile = () => join(makeStateDir(), 'piko.backup')
 
 async function backupOf(records: readonly object[]): Promise<string> {
   const file = newFile()
@@ -79,7 +79,7 @@ test('importing a backup restores its records on every node of a new cluster', a
 })
 
 test('an import keeps changes and deletions made since the backup, unless --overwrite is given', async () => {
-  const flags = ['--state-dir', stateFolder()]
+  const flags = ['--state-dir', makeStateDir()]
   const node = await startServer(flags)
   for (const id of ['same', 'changed', 'deleted']) await piko(node, `admin block ${id}`)
   const before = await recordsOf(node)
@@ -153,7 +153,7 @@ test('a paginated export returns each record exactly once, despite concurrent wr
 
 test('restoring a backup closes the tunnels of removed agents, and importing an older backup warns that removed agents may have been restored', async () => {
   const node = await startEnrollingNode()
-  const [joinKey, stateDir] = [await makeJoinKey(node), stateFolder()]
+  const [joinKey, stateDir] = [await makeJoinKey(node), makeStateDir()]
   const token = enrollAt(node.url, 'pump-1', joinKey, stateDir)
   await token()
   const [before, after] = [newFile(), newFile()]
@@ -262,7 +262,7 @@ test('an import stops with an error when a record kind reaches its limit', async
 })
 
 test('an imported record with the maximum version counter does not block later writes', async () => {
-  const flags = ['--state-dir', stateFolder()]
+  const flags = ['--state-dir', makeStateDir()]
   const node = await startServer(flags)
   const file = await backupOf([recordOf('block', 'shop', { counter: Number.MAX_SAFE_INTEGER })])
   expect(await piko(node, `admin import ${file}`)).toMatchObject({ result: { restored: 1 } })

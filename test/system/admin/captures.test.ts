@@ -9,10 +9,10 @@ import {
   type ClusterMember,
   startCluster,
   startMember,
-  knowsEndpoint,
+  waitForEndpoint,
 } from '../../support/piko/cluster.ts'
 import { bodyOf, send } from '../../support/http/http-client.ts'
-import { askHttp2, connectHttp2 } from '../../support/http2/http2-client.ts'
+import { sendHttp2, connectHttp2 } from '../../support/http2/http2-client.ts'
 import { HttpService } from '../../support/http/http-service.ts'
 import { ENDPOINT, startAgent, startServer } from '../../support/piko/piko.ts'
 
@@ -49,7 +49,7 @@ async function twoNodes(flags: readonly string[] = []) {
   })
   onTestFinished(async () => service.close())
   await startAgent(nodes[1].addresses.upstream, service)
-  await knowsEndpoint(nodes[0], 'n2')
+  await waitForEndpoint(nodes[0], 'n2')
   return nodes
 }
 
@@ -85,7 +85,7 @@ test('a capture records every HTTP/1.1 and HTTP/2 request on all nodes, with sec
       ),
     )
     const session = await connectHttp2(addresses.proxy)
-    await askHttp2(session, { ':path': '/h2', ':method': 'POST', ...headers }, 'hello')
+    await sendHttp2(session, { ':path': '/h2', ':method': 'POST', ...headers }, 'hello')
     await send(addresses.proxy, { headers: { 'x-piko-endpoint': 'another' } })
   }
 
@@ -117,7 +117,7 @@ test('with admin.inspector.bodies, a capture records bodies for HTTP/1.1 and HTT
   await capture(nodes)
   const [{ addresses }] = nodes
   await send(addresses.proxy, { path: '/h1', method: 'POST' }, 'hello')
-  await askHttp2(
+  await sendHttp2(
     await connectHttp2(addresses.proxy),
     { ':path': '/h2', ':method': 'POST' },
     'x'.repeat(5_000),

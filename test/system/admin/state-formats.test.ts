@@ -22,7 +22,7 @@ import { ApiClient } from '../../support/admin/api-client.ts'
 import { metricOf, startMember } from '../../support/piko/cluster.ts'
 import { send } from '../../support/http/http-client.ts'
 import { HttpService } from '../../support/http/http-service.ts'
-import { knock } from '../../support/auth/try-access.ts'
+import { tryAccess } from '../../support/auth/try-access.ts'
 import { dialPort, startAgent, startServer } from '../../support/piko/piko.ts'
 import { makeSigningKey, signToken, type SigningKey } from '../../support/auth/token-keys.ts'
 import { TestReceiver } from '../../support/admin/webhook-receiver.ts'
@@ -93,7 +93,7 @@ test('revocations stored in a format 1 state directory are enforced', async () =
   const outcome = async (token: string, tenantId = '') => {
     const fields = { authorization: `Bearer ${token}`, 'x-piko-tenant-id': tenantId }
     const listener = { path: '/piko/v1/upstream/orders', upgrade: true, fields }
-    const { status, body } = await knock(node.addresses.upstream, listener)
+    const { status, body } = await tryAccess(node.addresses.upstream, listener)
     return `${status} ${body}`
   }
   const revoked = /^401 .*revoked token/

@@ -22,8 +22,8 @@ import { HttpService } from '../../support/http/http-service.ts'
 import { startNetworkAgent } from '../../support/piko/piko.ts'
 import { atNode, runPiko } from '../../support/piko/run-piko.ts'
 import { listenOn } from '../../support/piko/sdk.ts'
-import { stateFolder } from '../../support/piko/state-directory.ts'
-import { ask, load } from '../../support/load/steady-load.ts'
+import { makeStateDir } from '../../support/piko/state-directory.ts'
+import { fetchStatusAndBody, startLoad } from '../../support/load/steady-load.ts'
 
 /** Enrolled agents as replicas, and what happens to agents after their enrollment. */
 
@@ -49,14 +49,14 @@ function eventsOf(node) {
 }
 
 async function ordinaryToken(endpointId) {
-  const keyFile = join(stateFolder(), 'key')
+  const keyFile = join(makeStateDir(), 'key')
   writeFileSync(keyFile, UPSTREAM_SECRET)
   return (await runPiko(`token create --key-file ${keyFile} --listen ${endpointId}`)).stdout.trim()
 }
 
 /** The folder of an agent that another cluster has enrolled. */
 async function strayFolder(name, terms = {}) {
-  const [other, stateDir] = [await startEnrollingNode(), stateFolder()]
+  const [other, stateDir] = [await startEnrollingNode(), makeStateDir()]
   await enrollAt(other.url, name, await makeJoinKey(other, terms), stateDir)()
   await other.stop()
   return stateDir
@@ -73,7 +73,7 @@ test('replacing two replicas of a network agent one by one under load fails no r
   const joinKey = await makeJoinKey(nodes[0], { ...REPLICAS, uses: 2, reenroll: 'allow' })
   const body = { id: 'orders', via: 'acme', target, protocol: 'http' }
   await nodes[0].api.get('createService', { body })
-  const folders = [stateFolder(), stateFolder()]
+  const folders = [makeStateDir(), makeStateDir()]
   const start = async (i) => {
     const identity = [`--connect.name=acme-${i}`, `--state-dir=${folders[i]}`]
     const flags = [...identity, `--connect.join-key=${joinKey}`, '--grace-period=30s']
@@ -91,16 +91,16 @@ test('replacing two replicas of a network agent one by one under load fails no r
   }
   const replicas = [await start(0), await start(1)]
   const ports = nodes.map(({ addresses }) => addresses.proxy.port)
-  expect(await ask(ports[0], 'orders')).toBe('200 ok')
+  expect(await fetchStatusAndBody(ports[0], 'orders')).toBe('200 ok')
 
-  const loads = ports.map((port) => load(port, 'orders'))
+  const loads = ports.map((port) => startLoad(port, 'orders'))
   // The second round loses the volumes, too.
   for (const hasVolume of [true, false]) {
     for (const i of [1, 0]) {
       await underLoad()
       await replicas[i].stop()
       await underLoad()
-      if (!hasVolume) folders[i] = stateFolder()
+      if (!hasVolume) folders[i] = makeStateDir()
       replicas[i] = await start(i)
     }
   }
@@ -154,7 +154,7 @@ test.each([
     const { api, url } = node
     const events = eventsOf(node)
     const listener = await listenOn(endpointId, { url, token: await ordinaryToken(endpointId) })
-    const [joinKey, stateDir] = [await makeJoinKey(node, terms), stateFolder()]
+    const [joinKey, stateDir] = [await makeJoinKey(node, terms), makeStateDir()]
     const attempt = async () => askOnce(node, 'pump-api', joinKey, stateDir)
     expect(await attempt()).toBe(`409: another identity serves ${contested}`)
     await eventually(async () => expect(await attempt()).toMatch('waits for the approval'))
@@ -231,7 +231,7 @@ test('an invalid agent update is rejected with a reason, and an update is not in
 
 test('a removal survives a restore with overwrite, unless the agent is deleted first', async () => {
   const node = await startEnrollingNode()
-  const [{ api }, { records }, stateDir] = [node, node.server.components, stateFolder()]
+  const [{ api }, { records }, stateDir] = [node, node.server.components, makeStateDir()]
   await enrollAt(node.url, 'pump-1', await makeJoinKey(node), stateDir)()
   const backup = records.all().filter(({ kind }) => kind === 'agent')
   await api.get('removeAgent', PUMP)
@@ -262,7 +262,7 @@ test('the removal of a forgotten agent takes effect even if it arrives after the
 test('a re-imaged device can reclaim its previous agent name only while the old device is offline', async () => {
   const nodes = await startEnrollingCluster(2)
   const [first, second] = nodes
-  const [events, oldDir] = [eventsOf(first), stateFolder()]
+  const [events, oldDir] = [eventsOf(first), makeStateDir()]
   const joinKey = await makeJoinKey(first, { reenroll: 'allow' })
   const token = await enrollAt(first.url, 'pump-1', joinKey, oldDir)()
   const old = await listenOn('pump-1', { url: second.url, token })
@@ -292,7 +292,7 @@ test('a re-imaged device can reclaim its previous agent name only while the old 
 test('a re-imaged device cannot be approved while the old device is back online', async () => {
   const node = await startEnrollingNode()
   const { api, url } = node
-  const [joinKey, stateDir] = [await makeJoinKey(node, { reenroll: 'approve' }), stateFolder()]
+  const [joinKey, stateDir] = [await makeJoinKey(node, { reenroll: 'approve' }), makeStateDir()]
   const token = await enrollAt(url, 'pump-1', joinKey, stateDir)()
   // The rest of the folder stays, and does not speak for the new key pair.
   rmSync(join(stateDir, 'agent.key'))

@@ -5,7 +5,7 @@ import { enrollAt, makeJoinKey, startEnrollingNode } from '../../support/piko/en
 import { eventually } from '../../support/runner/eventually.ts'
 import { startServer } from '../../support/piko/piko.ts'
 import { listenOn } from '../../support/piko/sdk.ts'
-import { stateFolder } from '../../support/piko/state-directory.ts'
+import { makeStateDir } from '../../support/piko/state-directory.ts'
 import { runPiko } from '../../support/piko/run-piko.ts'
 
 /** The list of agents, and the labels of endpoints, on real nodes. */
@@ -69,7 +69,7 @@ test('agents connected to workers are listed, and marked as gone when their node
 })
 
 test('a disconnected enrolled agent stays listed across a node restart, until an operator clears its record', async () => {
-  const flags = [`--state-dir=${stateFolder()}`]
+  const flags = [`--state-dir=${makeStateDir()}`]
   const before = await startEnrollingNode('n1', flags)
   const joinKey = await makeJoinKey(before, { labels: { site: 'north' } })
   const listener = await listenOn('pump-1--ssh', {

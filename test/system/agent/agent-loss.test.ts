@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest'
 import type { ClusterMember } from '../../support/piko/cluster.ts'
-import { adminPage, knowsEndpoint, startCluster } from '../../support/piko/cluster.ts'
+import { adminPage, waitForEndpoint, startCluster } from '../../support/piko/cluster.ts'
 import { bodyOf, openRequest, responseTo, send } from '../../support/http/http-client.ts'
 import { HttpService } from '../../support/http/http-service.ts'
 import type { ServiceListener } from '../../support/http/http-service.ts'
@@ -40,15 +40,15 @@ test('a stopping agent is taken out of rotation on all nodes, and completes its 
   const quick = await service((_request, response) => void response.end('replica'))
   const flags = ['--grace-period', '20s']
   const leaving = await startAgent(n1.addresses.upstream, slow, { flags })
-  await knowsEndpoint(n3, 'n1')
+  await waitForEndpoint(n3, 'n1')
   const responses = await Promise.all(
     [n1, n3].map(async ({ addresses }) => responseTo(openRequest(addresses.proxy).end())),
   )
   await startAgent(n2.addresses.upstream, quick)
-  await Promise.all([n1, n3].map(async (node) => knowsEndpoint(node, 'n2')))
+  await Promise.all([n1, n3].map(async (node) => waitForEndpoint(node, 'n2')))
 
   const stopped = leaving.stop()
-  await Promise.all([n2, n3].map(async (node) => knowsEndpoint(node, 'n1', { upstreams: 0 })))
+  await Promise.all([n2, n3].map(async (node) => waitForEndpoint(node, 'n1', { upstreams: 0 })))
   const counts = await Promise.all([n1, n2, n3].map(countsAt))
   expect(counts).toEqual([n1, n2, n3].map(() => ({ n1: 0, n2: 1, n3: 0 })))
   for (const { addresses } of [n1, n2, n3]) {
@@ -74,7 +74,7 @@ test('when an agent is killed, in-flight GETs are retried on its replica and POS
   const url = `http://127.0.0.1:${n1.addresses.upstream.port}`
   const listener = ['http', ENDPOINT, String(silent.port), '--connect.tunnels=1']
   const agent = new RunningProgram([BUNDLE, 'agent', ...listener, '--connect.url', url])
-  await Promise.all([n2, n3].map(async (node) => knowsEndpoint(node, 'n1')))
+  await Promise.all([n2, n3].map(async (node) => waitForEndpoint(node, 'n1')))
   const waiting = [n1, n3].flatMap(({ addresses: { proxy } }) => [
     send(proxy),
     send(proxy, { method: 'POST' }, 'order'),
@@ -82,7 +82,7 @@ test('when an agent is killed, in-flight GETs are retried on its replica and POS
   await allHeld
   const replica = await service((_request, response) => void response.end('replica'))
   await startAgent(n2.addresses.upstream, replica)
-  await Promise.all([n1, n3].map(async (node) => knowsEndpoint(node, 'n2')))
+  await Promise.all([n1, n3].map(async (node) => waitForEndpoint(node, 'n2')))
 
   await agent.stop('SIGKILL')
   const answers = await Promise.all(waiting)

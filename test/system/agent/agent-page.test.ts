@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import type { AgentDocument, PastRequestDocument } from '../../../src/agent/agent-document.ts'
 import { post, startInspected } from '../../support/piko/inspected-agent.ts'
 import type { Inspected } from '../../support/piko/inspected-agent.ts'
-import { knock } from '../../support/auth/try-access.ts'
+import { tryAccess } from '../../support/auth/try-access.ts'
 import { ENDPOINT } from '../../support/piko/piko.ts'
 
 /** The page of an agent: what it shows, to whom, and requests that are sent again. */
@@ -40,7 +40,7 @@ test('a request whose body was too large to store cannot be replayed', async () 
 
 test("the agent's page is served only on loopback, and rejects foreign Host and Origin headers", async () => {
   const { port, url } = await startInspected()
-  const rebound = await knock(
+  const rebound = await tryAccess(
     { host: '127.0.0.1', port },
     {
       path: '/ui/state',

@@ -8,19 +8,19 @@ import {
   startEnrollingNode,
 } from '../../support/piko/enrollment.ts'
 import { runPiko } from '../../support/piko/run-piko.ts'
-import { stateFolder } from '../../support/piko/state-directory.ts'
+import { makeStateDir } from '../../support/piko/state-directory.ts'
 
 /** An enrolled agent needs only its folder. */
 
 async function enrolled() {
   const node = await startEnrollingNode()
-  const stateDir = stateFolder()
+  const stateDir = makeStateDir()
   await enrollAt(node.url, 'pump-1', await makeJoinKey(node), stateDir)()
   return { node, stateDir, namePath: join(stateDir, 'agent.name') }
 }
 
 function file(content) {
-  const path = join(stateFolder(), 'file')
+  const path = join(makeStateDir(), 'file')
   writeFileSync(path, content)
   return path
 }
@@ -53,7 +53,7 @@ test('with a missing, empty or corrupt join key, an enrolled agent still gets to
     const known = await enroll(stateDir)
     expect({ flags, ...known }).toMatchObject({ flags, code: 0 })
     expect(subjectOf(known.stdout)).toBe('pump-1')
-    expect((await enroll(stateFolder())).stderr).toContain('enroll with a join key first')
+    expect((await enroll(makeStateDir())).stderr).toContain('enroll with a join key first')
   }
 })
 
@@ -66,7 +66,7 @@ test('piko config check reports a missing join key file only if the agent has no
     return runPiko(`config check agent ${path}`)
   }
   expect(await check(stateDir)).toMatchObject({ code: 0 })
-  expect((await check(stateFolder())).stderr).toContain('has not enrolled yet')
+  expect((await check(makeStateDir())).stderr).toContain('has not enrolled yet')
   expect((await check('')).stderr).toContain('requires state_dir')
 })
 

@@ -9,7 +9,7 @@ import type { ConnectProxy } from '../../support/http/connect-proxy.ts'
 import { LogWatch } from '../../support/piko/log-watch.ts'
 import { dialPort, ENDPOINT, startTcpAgent } from '../../support/piko/piko.ts'
 import { RawService } from '../../support/http/raw-service.ts'
-import { ask, startListener, startNode, startServing } from '../../support/piko/sdk.ts'
+import { fetchEndpoint, startListener, startNode, startServing } from '../../support/piko/sdk.ts'
 import { startForward } from '../../support/piko/tcp.ts'
 import { runPiko } from '../../support/piko/run-piko.ts'
 
@@ -114,7 +114,7 @@ test('the SDK bypasses the proxy for hosts in NO_PROXY', async () => {
   const proxy = await startConnectProxy()
   vi.stubEnv('NO_PROXY', 'localhost, 127.0.0.1')
   await startServing(url, () => new Response('direct'), { proxyUrl: proxy.url })
-  expect(await (await ask(node)).text()).toBe('direct')
+  expect(await (await fetchEndpoint(node)).text()).toBe('direct')
   const socket = await dial(ENDPOINT, { url: dialUrl, proxyUrl: proxy.url })
   socket.destroy()
   expect(proxy.requests).toEqual([])

@@ -11,10 +11,10 @@ import { loadConfig } from '../../../src/config/read/load-config.ts'
 import { renderInstallScript } from '../../../src/server/features/downloads/install-script.ts'
 import { serverConfig } from '../../../src/server/settings.ts'
 import { VERSION } from '../../../src/std/version.ts'
-import { TestAuthority } from '../../support/tls/certificates.ts'
+import { TestCa } from '../../support/tls/certificates.ts'
 import { send } from '../../support/http/http-client.ts'
 import { HttpService } from '../../support/http/http-service.ts'
-import { askHttp2, connectHttp2, headOf, openStream } from '../../support/http2/http2-client.ts'
+import { sendHttp2, connectHttp2, headOf, openStream } from '../../support/http2/http2-client.ts'
 import { reload, settingsFile, startAgent, startServer, WORKERS } from '../../support/piko/piko.ts'
 import { BUNDLE, RunningProgram } from '../../support/piko/running-program.ts'
 import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
@@ -26,7 +26,7 @@ const HOST = '127.0.0.1'
 const SCRIPT = '/piko/v1/install.sh'
 const ARCHIVE = `piko_${VERSION}_linux_x64.tar.gz`
 const FILE = `/piko/v1/download/${ARCHIVE}`
-const authority = new TestAuthority()
+const authority = new TestCa()
 const certificate = authority.issue({ names: [`IP:${HOST}`, 'DNS:other.example'] })
 const tls = { ca: authority.pem }
 const TRUST = ['--connect.tls.root-cas', authority.cert]
@@ -101,7 +101,7 @@ test.each(['proxy', 'upstream'])(
 test('the install script and release files are also served over HTTP/2', async () => {
   const { dir, bytes } = release(300_000)
   const session = await connectHttp2((await start(settings(dir))).addresses.proxy, tls)
-  const ask = async (path) => askHttp2(session, { ':authority': HOST, ':path': path })
+  const ask = async (path) => sendHttp2(session, { ':authority': HOST, ':path': path })
   expect(String((await ask(SCRIPT)).body)).toMatch(/^#!\/bin\/sh\n/)
   expect(sha256((await ask(FILE)).body)).toBe(sha256(bytes))
 })

@@ -12,12 +12,12 @@ import {
 import { eventually } from '../../support/runner/eventually.ts'
 import { listenOn } from '../../support/piko/sdk.ts'
 import { StallingLink } from '../../support/network/stalling-link.ts'
-import { stateFolder } from '../../support/piko/state-directory.ts'
+import { makeStateDir } from '../../support/piko/state-directory.ts'
 
 /** Key pairs that are in use on several machines. */
 
 function copyOf(stateDir) {
-  const copy = stateFolder()
+  const copy = makeStateDir()
   cpSync(stateDir, copy, { recursive: true })
   return copy
 }
@@ -48,7 +48,7 @@ test('every node flags cloned agents as duplicated without false positives, and 
   const run = async (url, endpointId, stateDir) =>
     listenOn(endpointId, { url, tunnels: 1, token: enrollAt(url, '', '', stateDir) })
   const enrolled = async (name, url = here.url) => {
-    const stateDir = stateFolder()
+    const stateDir = makeStateDir()
     await outcomeOf(enrollAt(here.url, name, joinKey, stateDir))
     return { stateDir, listener: await run(url, name, stateDir) }
   }

@@ -3,7 +3,7 @@ import { startBalancer } from '../../support/piko/cluster.ts'
 import { enrollAt, makeJoinKey, startEnrollingNode } from '../../support/piko/enrollment.ts'
 import { startAgent } from '../../support/piko/piko.ts'
 import { listenOn } from '../../support/piko/sdk.ts'
-import { stateFolder } from '../../support/piko/state-directory.ts'
+import { makeStateDir } from '../../support/piko/state-directory.ts'
 
 /** How often an enrolled agent connects while it waits, is refused or renews its token. */
 
@@ -41,7 +41,7 @@ test('an agent that waits for approval asks often at first, and then less than t
 
 test('with connect.retry_refused, a removed agent keeps running and recovers when it is admitted', async () => {
   const node = await startEnrollingNode()
-  const [joinKey, stateDir] = [await makeJoinKey(node, { uses: 2 }), stateFolder()]
+  const [joinKey, stateDir] = [await makeJoinKey(node, { uses: 2 }), makeStateDir()]
   await enrollAt(node.url, 'pump-1', joinKey, stateDir)()
   await node.api.get('removeAgent', PUMP)
   const flags = [

@@ -21,10 +21,10 @@ import {
 import { eventually } from '../../support/runner/eventually.ts'
 import { send } from '../../support/http/http-client.ts'
 import { HttpService } from '../../support/http/http-service.ts'
-import { knock } from '../../support/auth/try-access.ts'
+import { tryAccess } from '../../support/auth/try-access.ts'
 import { startAgent, startServer } from '../../support/piko/piko.ts'
 import { listenOn } from '../../support/piko/sdk.ts'
-import { stateFolder } from '../../support/piko/state-directory.ts'
+import { makeStateDir } from '../../support/piko/state-directory.ts'
 import { runPiko } from '../../support/piko/run-piko.ts'
 
 /** Settings for agents that enroll with a join key. */
@@ -53,7 +53,7 @@ function foreignAgent(url, joinKey) {
 }
 
 test('an agent enrolls once, and needs no join key after both agent and node restart', async () => {
-  const [nodeDir, agentDir] = [stateFolder(), stateFolder()]
+  const [nodeDir, agentDir] = [makeStateDir(), makeStateDir()]
   const service = await HttpService.start((_, response) => response.end('ok'))
   onTestFinished(async () => service.close())
   const run = async (node, ...more) => {
@@ -94,8 +94,8 @@ test("an enrolled agent's token only permits listening on that agent's endpoints
 test("enrollment rejects names outside the join key's pattern, names in use, overlapping endpoints and keys with no uses left", async () => {
   const node = await startEnrollingNode()
   const joinKey = await makeJoinKey(node, { uses: 2, listen: ['{name}*'] })
-  const stateDir = stateFolder()
-  const attempt = async (name, key = joinKey, folder = stateFolder()) =>
+  const stateDir = makeStateDir()
+  const attempt = async (name, key = joinKey, folder = makeStateDir()) =>
     outcomeOf(enrollAt(node.url, name, key, folder))
   expect(await attempt('pump-1', joinKey, stateDir)).toBe('enrolled')
   expect(await attempt('pump-1', joinKey, stateDir)).toBe('enrolled')
@@ -149,7 +149,7 @@ test.each(['n1', 'n2'])(
 test('an agent connects only after approval, and removing it closes its tunnels on all nodes', async () => {
   const nodes = await startEnrollingCluster(2)
   const [{ api }, { url }] = nodes
-  const [joinKey, stateDir] = [await makeJoinKey(nodes[0], { approve: true }), stateFolder()]
+  const [joinKey, stateDir] = [await makeJoinKey(nodes[0], { approve: true }), makeStateDir()]
   const token = enrollAt(url, 'pump-1', joinKey, stateDir)
   const listening = nodes.map(async (node) =>
     listenOn('pump-1', { url: node.url, token, tunnels: 1, backoff: { maxMs: 500 } }),
@@ -179,7 +179,7 @@ test("an agent belongs to its join key's tenant, and does not carry over to a re
   const { api, url } = node
   const tenant = { body: { id: 'acme', auth: { hmac_secret_key: `${UPSTREAM_SECRET}-acme` } } }
   await api.get('createTenant', tenant)
-  const [joinKey, stateDir] = [await makeJoinKey(node, { tenant: 'acme', uses: 2 }), stateFolder()]
+  const [joinKey, stateDir] = [await makeJoinKey(node, { tenant: 'acme', uses: 2 }), makeStateDir()]
   const token = await enrollAt(url, 'pump-1', joinKey, stateDir)()
   const listener = await listenOn('pump-1', { url, token })
   expect(await node.log.entry('upstream connected', () => true)).toMatchObject({
@@ -193,7 +193,7 @@ test("an agent belongs to its join key's tenant, and does not carry over to a re
   await api.get('createTenant', tenant)
   const fields = { authorization: `Bearer ${token}` }
   const handshake = { path: '/piko/v1/upstream/pump-1', fields, upgrade: true }
-  expect(await knock(node.addresses.upstream, handshake)).toMatchObject({ status: 401 })
+  expect(await tryAccess(node.addresses.upstream, handshake)).toMatchObject({ status: 401 })
   expect(
     await api.call('getAgent', { ...PUMP, query: { tenant: 'acme', enrolled: true } }),
   ).toMatchObject({ status: 404 })
@@ -253,7 +253,7 @@ test('creating a join key fails with a reason if its options are invalid or the 
   const create = async (node, body = {}) =>
     (await new ApiClient(node).call('createJoinKey', { body: { names: 'pump-*', ...body } })).body
   expect((await create(await startServer(ENROLLING))).error).toMatch('needs state_dir or state_url')
-  const open = await startServer([`--state-dir=${stateFolder()}`])
+  const open = await startServer([`--state-dir=${makeStateDir()}`])
   expect((await create(open)).error).toMatch('needs keys in upstream.auth')
   const node = await startEnrollingNode()
   for (const [body, error] of [
@@ -283,7 +283,7 @@ test('the CLI creates a join key, enrolls with it, lists it and removes the agen
   }
   const piko = async (line, env = {}) => runPiko(line, { env: { ...ports, ...env } })
   const made = await piko('admin join-key create --names pump-* --listen {name} --listen {name}.db')
-  const enroll = `enroll --state-dir ${stateFolder()} --connect.name pump-1`
+  const enroll = `enroll --state-dir ${makeStateDir()} --connect.name pump-1`
   const { stdout: token } = await piko(enroll, { PIKO_JOIN_KEY: made.stdout })
   await (await listenOn('pump-1.db', { url: node.url, token })).shutdown()
   expect((await piko('admin join-key list --output table')).stdout).toMatch(/pump-\* +- +1 +1 /)

@@ -11,7 +11,7 @@ import { ApiClient } from '../../support/admin/api-client.ts'
 import {
   adminPage,
   freeAddress,
-  knowsEndpoint,
+  waitForEndpoint,
   metricOf,
   startCluster,
 } from '../../support/piko/cluster.ts'
@@ -53,7 +53,7 @@ async function startNodes(placement, startAgent, options = {}) {
   const nodes = await startCluster(placement === 'one node' ? 1 : 2, options)
   const [owner, entry] = [nodes[0], nodes.at(-1)]
   const agent = await startAgent(owner.addresses.upstream)
-  if (entry !== owner) await knowsEndpoint(entry, 'n1')
+  if (entry !== owner) await waitForEndpoint(entry, 'n1')
   else await owner.log.logged('upstream connected')
   const url = urlOf(entry.addresses.proxy)
   const open = async (target, more = {}) =>

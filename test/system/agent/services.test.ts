@@ -7,7 +7,7 @@ import { describe, expect, onTestFinished, test } from 'vitest'
 import { WebSocket, WebSocketServer } from 'ws'
 import { dial, listen } from '../../../src/sdk/index.ts'
 import { ApiClient } from '../../support/admin/api-client.ts'
-import { readCertificate, TestAuthority } from '../../support/tls/certificates.ts'
+import { readCertificate, TestCa } from '../../support/tls/certificates.ts'
 import { freeAddress, metricOf, startCluster } from '../../support/piko/cluster.ts'
 import { send } from '../../support/http/http-client.ts'
 import { HttpService } from '../../support/http/http-service.ts'
@@ -19,7 +19,7 @@ import {
   startServer,
   startTcpAgent,
 } from '../../support/piko/piko.ts'
-import { stateFolder } from '../../support/piko/state-directory.ts'
+import { makeStateDir } from '../../support/piko/state-directory.ts'
 import { atNode, runPiko } from '../../support/piko/run-piko.ts'
 
 /** A target in the network of an agent is an endpoint like any other. */
@@ -28,7 +28,7 @@ const SECRET = ['--cluster.secret', 'a-secret-of-at-least-thirty-two-bytes']
 const NO_AGENT = 'offline: the network agent is not connected'
 const LOOPBACK = ['127.0.0.1:*']
 
-const CA = new TestAuthority()
+const CA = new TestCa()
 const SERVED = readCertificate(CA.issue({ names: ['DNS:api.test'] }))
 
 const urlOf = ({ port }) => `http://127.0.0.1:${port}`
@@ -318,7 +318,7 @@ test('when several nodes create the same service name concurrently, exactly one 
 })
 
 test('a service survives a restart of its node', async () => {
-  const flags = ['--state-dir', stateFolder()]
+  const flags = ['--state-dir', makeStateDir()]
   const wiki = await startWeb('wiki')
   const before = await startServer(flags)
   await clientOf(before).put('wiki', wiki)

@@ -4,7 +4,7 @@ import { startCluster, startNodeProcess, type ClusterMember } from '../../suppor
 import { send } from '../../support/http/http-client.ts'
 import { ENDPOINT, startServer, type RunningServer } from '../../support/piko/piko.ts'
 import { startListener } from '../../support/piko/sdk.ts'
-import { stateFolder } from '../../support/piko/state-directory.ts'
+import { makeStateDir } from '../../support/piko/state-directory.ts'
 import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
 import { atNode, runPiko } from '../../support/piko/run-piko.ts'
 
@@ -71,14 +71,14 @@ test('piko admin commands act on any node of a cluster, and piko status shows th
 })
 
 test('piko admin prints no durability warning for a change that was persisted', async () => {
-  const node = await startServer(['--state-dir', stateFolder()])
+  const node = await startServer(['--state-dir', makeStateDir()])
   const blocked = { code: 0, stderr: NEVER_SEEN, result: { durable: true } }
   expect(await piko(node, 'admin block shop')).toMatchObject(blocked)
 })
 
 test('piko admin warns about nodes that have not received a change', async () => {
   const secret = '--cluster.secret=a-secret-of-at-least-thirty-two-bytes'
-  const n1 = await startServer([secret, '--state-dir', stateFolder()])
+  const n1 = await startServer([secret, '--state-dir', makeStateDir()])
   const join = `--cluster.join=${formatHostPort(n1.addresses.gossip)}`
   const victim = await startNodeProcess('victim', [secret, join])
   await n1.log.entry('node advertised an address', (fields) => fields['node-id'] === 'victim')

@@ -11,7 +11,7 @@ import { eventually } from '../../support/runner/eventually.ts'
 import { startServer } from '../../support/piko/piko.ts'
 import { RawService } from '../../support/http/raw-service.ts'
 import { runPiko } from '../../support/piko/run-piko.ts'
-import { stateFolder } from '../../support/piko/state-directory.ts'
+import { makeStateDir } from '../../support/piko/state-directory.ts'
 
 /** `piko doctor` with the files of enrolled agents and of networks. */
 
@@ -19,7 +19,7 @@ const PUMP = { params: { name: 'pump-1' } }
 
 /** Resolves with a line for each check: `ok enrollment: enrolled as pump-1`. */
 async function doctor(settings, args = []) {
-  const path = join(stateFolder(), 'agent.yaml')
+  const path = join(makeStateDir(), 'agent.yaml')
   writeFileSync(path, JSON.stringify(settings))
   const argv = ['doctor', ...args, '--config.path', path, '--output', 'json']
   const { stdout, stderr } = await runPiko(argv)
@@ -38,7 +38,7 @@ test('piko doctor reports each enrollment state of an agent, without changing an
   const node = await startEnrollingNode()
   const { api, url } = node
   const joinKey = await makeJoinKey(node, { approve: true, reenroll: 'approve', uses: 5 })
-  const stateDir = stateFolder()
+  const stateDir = makeStateDir()
   const examine = async (folder = stateDir, endpointIds = ['pump-1']) => {
     const state = async () => [
       filesOf(folder),
@@ -67,7 +67,7 @@ test('piko doctor reports each enrollment state of an agent, without changing an
   expect(await examine(stateDir, ['pump-1', 'shop'])).toMatch(/error token: .*not permitted/)
   expect(node.log.count('upstream connected')).toBe(0)
 
-  const reimaged = stateFolder()
+  const reimaged = makeStateDir()
   await waits(enrollAt(url, 'pump-1', joinKey, reimaged))
   expect(await examine(reimaged)).toMatch(/error enrollment: waiting: .* it is reimaged/)
   await api.get('approveAgent', PUMP)
@@ -80,7 +80,7 @@ test('piko doctor reports each enrollment state of an agent, without changing an
 
 test('piko doctor reports that an agent whose record the cluster has lost needs approval, but does not add it to the pending list', async () => {
   const [before, { url, api }] = await Promise.all([startEnrollingNode(), startEnrollingNode('n2')])
-  const stateDir = stateFolder()
+  const stateDir = makeStateDir()
   await enrollAt(before.url, 'pump-1', await makeJoinKey(before), stateDir)()
   await makeJoinKey({ api })
   const settings = { allow: ['127.0.0.1:1'], connect: { url }, state_dir: stateDir }

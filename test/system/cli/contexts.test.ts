@@ -6,10 +6,10 @@ import { warnIfContextIgnored, withAdminContext } from '../../../src/cli/context
 import { getContextPath } from '../../../src/cli/contexts/context-file.ts'
 import { apiConfig } from '../../../src/cli/api/settings.ts'
 import { loadCommand } from '../../../src/config/read/load-config.ts'
-import { TestAuthority } from '../../support/tls/certificates.ts'
+import { TestCa } from '../../support/tls/certificates.ts'
 import { startServer } from '../../support/piko/piko.ts'
 import { runPiko } from '../../support/piko/run-piko.ts'
-import { stateFolder } from '../../support/piko/state-directory.ts'
+import { makeStateDir } from '../../support/piko/state-directory.ts'
 import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
 
 const [ADMIN_KEY, AGENT_KEY] = [makeSigningKey('HS256'), makeSigningKey('HS256')]
@@ -19,7 +19,7 @@ const toUrl = ({ port }) => `http://127.0.0.1:${port}`
 const failure = (text, code = 1) => ({ code, stdout: '', stderr: expect.stringContaining(text) })
 
 function save(content) {
-  const path = join(stateFolder(), 'file')
+  const path = join(makeStateDir(), 'file')
   writeFileSync(path, content)
   return path
 }
@@ -27,7 +27,7 @@ function save(content) {
 const tokenFlag = async (key, claims = {}) => `--token-file ${save(await signToken(key, claims))}`
 
 function createUser() {
-  const env = { HOME: stateFolder() }
+  const env = { HOME: makeStateDir() }
   const piko = async (line, more = {}) => runPiko(line, { env: { ...env, ...more } })
   const list = async () => JSON.parse((await piko('context list --output json')).stdout)
   function invoke(argv = [], more = {}) {
@@ -79,7 +79,7 @@ test('login saves only verified tokens, which the doctors and status commands us
 })
 
 test('a login keeps its CA and tenant, and is never mixed with another URL or token', async () => {
-  const ca = new TestAuthority()
+  const ca = new TestCa()
   const { cert, key } = ca.issue()
   const { addresses } = await startServer(
     [ADMIN_AUTH, `--admin.tls.cert=${cert}`, `--admin.tls.key=${key}`],
@@ -139,7 +139,7 @@ test('contexts can be switched and deleted, and a damaged file is left as it is'
 test('parallel logins are all saved, through a symlink whose target is new', async () => {
   const login = `login ${toUrl((await startServer()).addresses.admin)}`
   const { piko, path } = createUser()
-  const target = join(stateFolder(), 'target.json')
+  const target = join(makeStateDir(), 'target.json')
   await piko(login)
   rmSync(path)
   symlinkSync(target, path)

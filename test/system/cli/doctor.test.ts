@@ -3,7 +3,7 @@ import { createServer, type RequestListener } from 'node:http'
 import { connect, createServer as createTcpServer, type AddressInfo, type Server } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
 import { ApiClient } from '../../support/admin/api-client.ts'
-import { TestAuthority } from '../../support/tls/certificates.ts'
+import { TestCa } from '../../support/tls/certificates.ts'
 import { startServer, type RunningServer } from '../../support/piko/piko.ts'
 import { RawService } from '../../support/http/raw-service.ts'
 import { makeSigningKey, secondsFromNow, signToken } from '../../support/auth/token-keys.ts'
@@ -123,7 +123,7 @@ test('piko doctor detects an HTTP proxy that rejects CONNECT', async () => {
 })
 
 test('piko doctor detects a certificate signed by an unknown CA', async () => {
-  const { cert, key } = new TestAuthority().issue()
+  const { cert, key } = new TestCa().issue()
   const { node } = await nodeWith(['--upstream.tls.cert', cert, '--upstream.tls.key', key])
   const url = urlOf(node.addresses.upstream.port, 'https')
   const check = { check: 'tls', detail: /authority that is not trusted/, advice: /connect\.tls/ }
@@ -131,7 +131,7 @@ test('piko doctor detects a certificate signed by an unknown CA', async () => {
 })
 
 test('piko doctor detects an expired certificate', async () => {
-  const authority = new TestAuthority()
+  const authority = new TestCa()
   const { cert, key } = authority.issue({ expired: true })
   const { node } = await nodeWith(['--upstream.tls.cert', cert, '--upstream.tls.key', key])
   const url = urlOf(node.addresses.upstream.port, 'https')
@@ -142,7 +142,7 @@ test('piko doctor detects an expired certificate', async () => {
 })
 
 test('piko doctor accepts a newly issued certificate with a two-day lifetime', async () => {
-  const authority = new TestAuthority()
+  const authority = new TestCa()
   const { cert, key } = authority.issue()
   const { node } = await nodeWith(['--upstream.tls.cert', cert, '--upstream.tls.key', key])
   const url = urlOf(node.addresses.upstream.port, 'https')

@@ -8,7 +8,7 @@ import { loadConfig } from '../../../src/config/read/load-config.ts'
 import { formatDevSummary } from '../../../src/server/node/dev-summary.ts'
 import { Server } from '../../../src/server/server.ts'
 import { serverConfig } from '../../../src/server/settings.ts'
-import { TestAuthority } from '../../support/tls/certificates.ts'
+import { TestCa } from '../../support/tls/certificates.ts'
 import { responseTo } from '../../support/http/http-client.ts'
 import { LogWatch } from '../../support/piko/log-watch.ts'
 import { startServer } from '../../support/piko/piko.ts'
@@ -104,7 +104,7 @@ test.each([
   // The unauthenticated admin port would reject this name.
   ['DNS:piko.example', 'localhost'],
 ])('with a certificate for %s, links use HTTPS and the dashboard is at %s', async (name, host) => {
-  const { cert, key } = new TestAuthority().issue({ names: [name] })
+  const { cert, key } = new TestCa().issue({ names: [name] })
   const flags = ['admin', 'proxy'].flatMap((port) => [
     `--${port}.tls.cert=${cert}`,
     `--${port}.tls.key=${key}`,

@@ -11,7 +11,7 @@ import {
 import { send } from '../../support/http/http-client.ts'
 import { startAgentOf } from '../../support/piko/piko.ts'
 import { atNode, runPiko } from '../../support/piko/run-piko.ts'
-import { stateFolder } from '../../support/piko/state-directory.ts'
+import { makeStateDir } from '../../support/piko/state-directory.ts'
 
 /** `piko <noun> <verb>` against a real node, on a terminal of 80 columns. */
 
@@ -174,7 +174,7 @@ test('an unknown name gets a near match or a command, never an API route', async
 
 test('a tenant takes its settings from flags or a file, and a write shows no secret', async () => {
   const { node, run, piko, json } = await start()
-  const [secret, directory] = ['t'.repeat(32), stateFolder()]
+  const [secret, directory] = ['t'.repeat(32), makeStateDir()]
   const [keyFile, file] = [`${directory}.key`, `${directory}.yaml`]
   writeFileSync(keyFile, `${secret}\n`)
   writeFileSync(file, `auth: { hmac_secret_key: ${secret}, leeway: 5s }\nlimits: { endpoints: 3 }`)

@@ -3,10 +3,10 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
 import { ApiClient } from '../../support/admin/api-client.ts'
-import { TestAuthority } from '../../support/tls/certificates.ts'
+import { TestCa } from '../../support/tls/certificates.ts'
 import { freeAddress, startNodeProcess } from '../../support/piko/cluster.ts'
 import { startServer, type RunningServer } from '../../support/piko/piko.ts'
-import { stateFolder } from '../../support/piko/state-directory.ts'
+import { makeStateDir } from '../../support/piko/state-directory.ts'
 import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
 import { formatHostPort } from '../../../src/std/host-port.ts'
 import { runPiko } from '../../support/piko/run-piko.ts'
@@ -25,7 +25,7 @@ async function findings(
 
 /** A node with lasting storage. */
 async function startLasting(flags: readonly string[]): Promise<RunningServer> {
-  return startServer([...flags, '--state-dir', stateFolder()])
+  return startServer([...flags, '--state-dir', makeStateDir()])
 }
 
 /** Two such nodes; resolves with the first when it knows the second. */
@@ -106,7 +106,7 @@ test('piko server doctor detects security gaps in access rules and tenants creat
 })
 
 test('piko server doctor detects expiring and expired certificates', async () => {
-  const authority = new TestAuthority()
+  const authority = new TestCa()
   for (const expired of [false, true]) {
     const { cert, key } = authority.issue({ expired, daysLeft: 2 })
     const node = await startLasting(['--proxy.tls.cert', cert, '--proxy.tls.key', key])

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { knowsEndpoint, startCluster } from '../../support/piko/cluster.ts'
+import { waitForEndpoint, startCluster } from '../../support/piko/cluster.ts'
 import type { ClusterMember } from '../../support/piko/cluster.ts'
 import { startAgent } from '../../support/piko/piko.ts'
 import { atNode, runPiko } from '../../support/piko/run-piko.ts'
@@ -22,7 +22,7 @@ async function startShop(): Promise<[ClusterMember, ClusterMember]> {
   // Nothing is asked of the service.
   await startAgent(n1.addresses.upstream, { port: 9 }, { endpointId: 'shop' })
   await n1.log.logged('upstream connected')
-  await knowsEndpoint(n2, 'n1', { endpointId: 'shop' })
+  await waitForEndpoint(n2, 'n1', { endpointId: 'shop' })
   return [n1, n2]
 }
 

@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test } from 'vitest'
 import { formatHostPort } from '../../../src/std/host-port.ts'
 import {
-  knowsEndpoint,
+  waitForEndpoint,
   startCluster,
   startMember,
   startNodeProcess,
@@ -42,7 +42,7 @@ async function answered(node: ClusterMember): Promise<number> {
 async function ownerAndOther(): Promise<[owner: ClusterMember, other: ClusterMember]> {
   const [other, owner] = (await startCluster(2)) as [ClusterMember, ClusterMember]
   await startAgent(owner.addresses.upstream, await echoService())
-  await knowsEndpoint(other, owner.id)
+  await waitForEndpoint(other, owner.id)
   return [owner, other]
 }
 

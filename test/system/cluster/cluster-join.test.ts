@@ -3,7 +3,7 @@ import { formatHostPort } from '../../../src/std/host-port.ts'
 import {
   adminPage,
   freeAddress,
-  knowsEndpoint,
+  waitForEndpoint,
   startCluster,
   startMember,
 } from '../../support/piko/cluster.ts'
@@ -48,7 +48,7 @@ async function answersAcross(a: ClusterMember, b: ClusterMember): Promise<string
   ] as const) {
     const endpointId = `at-${owner.id}`
     await startAgent(owner.addresses.upstream, service, { endpointId })
-    await knowsEndpoint(edge, owner.id, { endpointId })
+    await waitForEndpoint(edge, owner.id, { endpointId })
     const answer = await send(edge.addresses.proxy, { headers: { 'x-piko-endpoint': endpointId } })
     answers.push(answer.body.toString())
   }

@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { expect, onTestFinished, test } from 'vitest'
 import { WebSocket, WebSocketServer } from 'ws'
 import type { ClusterMember } from '../../support/piko/cluster.ts'
-import { knowsEndpoint, metricOf, startCluster } from '../../support/piko/cluster.ts'
+import { waitForEndpoint, metricOf, startCluster } from '../../support/piko/cluster.ts'
 import { countConnections } from '../../support/piko/counted-connections.ts'
 import { bodyOf, openRequest, responseTo, send } from '../../support/http/http-client.ts'
 import { HttpService } from '../../support/http/http-service.ts'
@@ -29,7 +29,7 @@ async function relaying<Service extends { readonly port: number; close(): Promis
   const nodes = await startCluster(2)
   const [owner, edge] = nodes as [ClusterMember, ClusterMember]
   await startAgent(owner.addresses.upstream, service)
-  await knowsEndpoint(edge, 'n1')
+  await waitForEndpoint(edge, 'n1')
   return { service, nodes, owner, edge }
 }
 

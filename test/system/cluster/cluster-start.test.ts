@@ -5,7 +5,7 @@ import { formatHostPort, type HostPort } from '../../../src/std/host-port.ts'
 import { ApiClient } from '../../support/admin/api-client.ts'
 import { adminPage, freeAddress, metricOf, startMember } from '../../support/piko/cluster.ts'
 import { cleanUp } from '../../support/runner/clean-up.ts'
-import { knock } from '../../support/auth/try-access.ts'
+import { tryAccess } from '../../support/auth/try-access.ts'
 import { beginServer, ENDPOINT } from '../../support/piko/piko.ts'
 import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
 
@@ -46,7 +46,7 @@ test('nodes that start simultaneously reject a revoked token as soon as they ser
   const statuses = young.map(async (own, i) => {
     const { upstream } = (await startMember(`n${i}`, flagsOf(own, list))).addresses
     const path = `/piko/v1/upstream/${ENDPOINT}`
-    return (await knock(upstream, { path, upgrade: true, fields })).status
+    return (await tryAccess(upstream, { path, upgrade: true, fields })).status
   })
   expect(await Promise.all(statuses)).toEqual([401, 401, 401])
 })

@@ -18,7 +18,7 @@ import {
 } from '../../support/piko/piko.ts'
 import type { Piko } from '../../support/piko/piko.ts'
 import { RawService } from '../../support/http/raw-service.ts'
-import { stateFolder } from '../../support/piko/state-directory.ts'
+import { makeStateDir } from '../../support/piko/state-directory.ts'
 
 /** The gossip port of a node whose other ports ask for keys. */
 
@@ -192,7 +192,7 @@ test.each([1, 2])(
 )
 
 test('without a cluster secret, a node that starts with a stored access rule rejects traffic on its gossip port', async () => {
-  const flags = [...OPEN, `--state-dir=${stateFolder()}`]
+  const flags = [...OPEN, `--state-dir=${makeStateDir()}`]
   const first = await startServer(flags)
   await new ApiClient(first).get('putAccessRule', { params: { name: 'a' }, body: RULE })
   await first.stop()

@@ -13,7 +13,7 @@ import {
 } from '../../support/piko/enrollment.ts'
 import { atNode, runPiko } from '../../support/piko/run-piko.ts'
 import { BUNDLE, RunningProgram } from '../../support/piko/running-program.ts'
-import { stateFolder } from '../../support/piko/state-directory.ts'
+import { makeStateDir } from '../../support/piko/state-directory.ts'
 
 /** Who counts for a majority. Partitions are in test/long-running/sim and test/infrastructure. */
 
@@ -30,13 +30,13 @@ test('a cluster that is scaled down from three nodes to one can still enroll age
 })
 
 test('a restarted node without quorum can renew tokens and remove agents, but cannot enroll agents until forget-members drops the absent voters', async () => {
-  const first = await startNodeProcess('n1', [...ENROLLING, `--state-dir=${stateFolder()}`])
-  const stateDir = `--state-dir=${stateFolder()}`
+  const first = await startNodeProcess('n1', [...ENROLLING, `--state-dir=${makeStateDir()}`])
+  const stateDir = `--state-dir=${makeStateDir()}`
   const before = await startEnrollingNode('n2', [
     stateDir,
     `--cluster.join=${formatHostPort(first.gossip)}`,
   ])
-  const [joinKey, agentDir] = [await makeJoinKey(before, { uses: 2 }), stateFolder()]
+  const [joinKey, agentDir] = [await makeJoinKey(before, { uses: 2 }), makeStateDir()]
   expect(await outcomeOf(enrollAt(before.url, 'pump-1', joinKey, agentDir))).toBe('enrolled')
   await first.program.stop('SIGKILL')
   await before.stop()
@@ -62,7 +62,7 @@ test('a restarted node without quorum can renew tokens and remove agents, but ca
 test('a node that replaces another at the same address also replaces it as a voter', async () => {
   const first = await startEnrollingNode('n1')
   const joining = `--cluster.join=${formatHostPort(first.addresses.gossip)}`
-  const flags = [...ENROLLING, `--state-dir=${stateFolder()}`, joining]
+  const flags = [...ENROLLING, `--state-dir=${makeStateDir()}`, joining]
   const crashed = await startNodeProcess('n2', flags)
   await crashed.program.stop('SIGKILL')
   const address = `--cluster.gossip.bind-addr=${formatHostPort(crashed.gossip)}`
@@ -82,7 +82,7 @@ test('a node with cluster.join has no quorum until it has reached a peer', async
 })
 
 test('a corrupt members.json fails startup with an error that names the file', async () => {
-  const folder = stateFolder()
+  const folder = makeStateDir()
   writeFileSync(join(folder, 'members.json'), '{"ids":[7]}')
   const ports = ['proxy', 'upstream', 'admin', 'cluster.gossip']
   const flags = ports.map((port) => `--${port}.bind-addr=127.0.0.1:0`)

@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest'
 import type { HostPort } from '../../../src/std/host-port.ts'
-import { adminPage, knowsEndpoint, metricOf, startCluster } from '../../support/piko/cluster.ts'
+import { adminPage, waitForEndpoint, metricOf, startCluster } from '../../support/piko/cluster.ts'
 import type { ClusterMember } from '../../support/piko/cluster.ts'
 import { send } from '../../support/http/http-client.ts'
 import { HttpService } from '../../support/http/http-service.ts'
@@ -98,7 +98,7 @@ async function startPlaces() {
   const { service, counts } = await startService()
   const [own, other] = (await startCluster(2)) as [ClusterMember, ClusterMember]
   await startAgent(own.addresses.upstream, service)
-  await knowsEndpoint(other, own.id)
+  await waitForEndpoint(other, own.id)
   return { counts, own: own.addresses.proxy, relayed: other.addresses.proxy }
 }
 

@@ -2,7 +2,7 @@ import { execFile, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
-import { adminPage, knowsEndpoint, startCluster } from '../../support/piko/cluster.ts'
+import { adminPage, waitForEndpoint, startCluster } from '../../support/piko/cluster.ts'
 import { NtlmService, ntlmMessage } from '../../support/auth/ntlm-service.ts'
 import { dialPort, ENDPOINT, startAgent, startServer } from '../../support/piko/piko.ts'
 import type { Wire } from '../../support/http/wire.ts'
@@ -93,12 +93,12 @@ test("when a relayed NTLM login loses its tunnel, the client's next request clos
   const service = await NtlmService.start()
   const [owner, edge] = await startCluster(2)
   const agent = await startAgent(owner!.addresses.upstream, service)
-  await knowsEndpoint(edge!, 'n1')
+  await waitForEndpoint(edge!, 'n1')
   const client = await dialPort(edge!.addresses.proxy)
   expect(await logIn(client, 'alice')).toBe(alice)
   // The second is known before the first is gone, so that the endpoint never disappears.
   await startAgent(owner!.addresses.upstream, service)
-  await knowsEndpoint(edge!, 'n1', { upstreams: 2 })
+  await waitForEndpoint(edge!, 'n1', { upstreams: 2 })
   await agent.stop()
   client.send(`GET / HTTP/1.1\r\nHost: a\r\nx-piko-endpoint: ${ENDPOINT}\r\n\r\n`)
   expect(await client.rest()).toBe('')
@@ -109,7 +109,7 @@ test('when a client disconnects, its NTLM-authenticated service connection is cl
   const service = await NtlmService.start()
   const [owner, edge] = await startCluster(2)
   await startAgent(owner!.addresses.upstream, service)
-  await knowsEndpoint(edge!, 'n1')
+  await waitForEndpoint(edge!, 'n1')
   for (const { addresses } of [owner!, edge!]) {
     const client = await dialPort(addresses.proxy)
     expect(await logIn(client, 'alice')).toBe(alice)
@@ -130,7 +130,7 @@ test('curl authenticates with NTLM, both directly and through a relay', async ({
   const [owner, edge] = await startCluster(2)
   await startAgent(owner!.addresses.upstream, service)
   await startAgent(owner!.addresses.upstream, service)
-  await knowsEndpoint(edge!, 'n1', { upstreams: 2 })
+  await waitForEndpoint(edge!, 'n1', { upstreams: 2 })
   for (const { addresses } of [owner!, edge!]) {
     const url = `http://127.0.0.1:${addresses.proxy.port}/`
     const curl = async (...args: string[]): Promise<string> => {

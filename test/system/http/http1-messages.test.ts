@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { ENDPOINT, pikoWithRawService } from '../../support/piko/piko.ts'
-import { startWay, WAYS } from '../../support/piko/routes.ts'
+import { startRoute, ROUTES } from '../../support/piko/routes.ts'
 import { lineValue } from '../../support/http/wire.ts'
 
 /** Only in HTTP/1: reason phrases, the case of names, HTTP/1.0, and a body that is still owed. */
@@ -51,22 +51,25 @@ test.each([417, 413])(
   },
 )
 
-test.each(WAYS)('%s: reason phrases and header name casing are preserved', async (_way, start) => {
-  const { client, service } = await startWay(start)
-  const chunked = 'Transfer-Encoding: chunked\r\n\r\n1\r\na\r\n0\r\nX-Sum: 1\r\n\r\n'
-  client.send(`POST / HTTP/1.1\r\n${TO}${chunked}`)
-  const peer = await service.connection()
-  expect((await peer.message()).trailers).toEqual(['X-Sum: 1'])
-  peer.send('HTTP/1.1 103 Early Hints\r\nLink: x\r\n\r\n')
-  expect((await client.message()).lines).toEqual(['Link: x'])
-  peer.send(`HTTP/1.1 200 \xe9\r\nConnection: close\r\n${chunked}`)
-  expect(await client.message()).toMatchObject({
-    start: 'HTTP/1.1 200 \xe9',
-    trailers: ['X-Sum: 1'],
-  })
-  client.send(`GET / HTTP/1.1\r\n${TO}Connection: Upgrade\r\nUpgrade: chat\r\n\r\n`)
-  const switching = await service.connection()
-  expect(lineValue((await switching.head()).lines, 'upgrade')).toBe('chat')
-  switching.send('HTTP/1.1 101 Yes\nConnection: Upgrade\nUpgrade: chat\n\n')
-  expect((await client.head()).start).toBe('HTTP/1.1 101 Yes')
-})
+test.each(ROUTES)(
+  '%s: reason phrases and header name casing are preserved',
+  async (_way, start) => {
+    const { client, service } = await startRoute(start)
+    const chunked = 'Transfer-Encoding: chunked\r\n\r\n1\r\na\r\n0\r\nX-Sum: 1\r\n\r\n'
+    client.send(`POST / HTTP/1.1\r\n${TO}${chunked}`)
+    const peer = await service.connection()
+    expect((await peer.message()).trailers).toEqual(['X-Sum: 1'])
+    peer.send('HTTP/1.1 103 Early Hints\r\nLink: x\r\n\r\n')
+    expect((await client.message()).lines).toEqual(['Link: x'])
+    peer.send(`HTTP/1.1 200 \xe9\r\nConnection: close\r\n${chunked}`)
+    expect(await client.message()).toMatchObject({
+      start: 'HTTP/1.1 200 \xe9',
+      trailers: ['X-Sum: 1'],
+    })
+    client.send(`GET / HTTP/1.1\r\n${TO}Connection: Upgrade\r\nUpgrade: chat\r\n\r\n`)
+    const switching = await service.connection()
+    expect(lineValue((await switching.head()).lines, 'upgrade')).toBe('chat')
+    switching.send('HTTP/1.1 101 Yes\nConnection: Upgrade\nUpgrade: chat\n\n')
+    expect((await client.head()).start).toBe('HTTP/1.1 101 Yes')
+  },
+)

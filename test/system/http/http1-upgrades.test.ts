@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { knowsEndpoint, startCluster } from '../../support/piko/cluster.ts'
+import { waitForEndpoint, startCluster } from '../../support/piko/cluster.ts'
 import type { ClusterMember } from '../../support/piko/cluster.ts'
 import {
   opened,
@@ -86,7 +86,7 @@ test('a Docker exec attach that half-closes stdin works directly and through a r
   const service = await RawService.start()
   onTestFinished(async () => service.close())
   await startAgent(owner.addresses.upstream, service)
-  await knowsEndpoint(edge, 'n1')
+  await waitForEndpoint(edge, 'n1')
   for (const { addresses } of [owner, edge]) {
     const client = await dialPort(addresses.proxy)
     client.send(

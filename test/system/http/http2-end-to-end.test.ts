@@ -11,15 +11,15 @@ import {
 import type { AddressInfo } from 'node:net'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import type { HostPort } from '../../../src/std/host-port.ts'
-import { type ClusterMember, knowsEndpoint, startCluster } from '../../support/piko/cluster.ts'
+import { type ClusterMember, waitForEndpoint, startCluster } from '../../support/piko/cluster.ts'
 import { send } from '../../support/http/http-client.ts'
 import { frames } from '../../support/http2/http2-frames.ts'
-import { askHttp2, connectHttp2, headOf, responseOf } from '../../support/http2/http2-client.ts'
+import { sendHttp2, connectHttp2, headOf, responseOf } from '../../support/http2/http2-client.ts'
 import { Http2Peer } from '../../support/http2/http2-peer.ts'
 import { ENDPOINT, startAgent, startServer } from '../../support/piko/piko.ts'
 import { RawService } from '../../support/http/raw-service.ts'
 import { startListener } from '../../support/piko/sdk.ts'
-import { WAYS } from '../../support/piko/routes.ts'
+import { ROUTES } from '../../support/piko/routes.ts'
 
 /** What HTTP/2 can say and HTTP/1.1 cannot, between clients and services across the tunnel. */
 
@@ -44,7 +44,7 @@ async function ownNode(service: { port: number }): Promise<HostPort> {
 async function relayed(service: { port: number }): Promise<HostPort> {
   const [owner, other] = (await startCluster(2)) as [ClusterMember, ClusterMember]
   await startAgent(owner.addresses.upstream, service, h2c)
-  await knowsEndpoint(other, 'n1')
+  await waitForEndpoint(other, 'n1')
   return other.addresses.proxy
 }
 
@@ -117,7 +117,7 @@ describe.each([
       expect(headers).toMatchObject({ 'content-length': length, 'x-length': length })
       expect([body.equals(sent), trailers['x-sum']]).toEqual([true, length])
     }
-    const plain = await askHttp2(session, { ...POST, 'content-length': 2 }, 'hi')
+    const plain = await sendHttp2(session, { ...POST, 'content-length': 2 }, 'hi')
     expect([String(plain.body), plain.trailers['x-sum']]).toEqual(['hi', 'none'])
     const { headers } = await send(proxy, { method: 'POST' }, 'hi')
     expect(headers['content-length']).toBe('2')
@@ -227,11 +227,11 @@ async function relayedToSdk(service: RawService): Promise<HostPort> {
   const [owner, other] = (await startCluster(2)) as [ClusterMember, ClusterMember]
   const listener = await startListener(`http://127.0.0.1:${owner.addresses.upstream.port}`)
   listener.forwardTo(service.port)
-  await knowsEndpoint(other, 'n1')
+  await waitForEndpoint(other, 'n1')
   return other.addresses.proxy
 }
 
-test.each([...WAYS, ['relayed to an SDK listener', relayedToSdk]])(
+test.each([...ROUTES, ['relayed to an SDK listener', relayedToSdk]])(
   "%s: an HTTP/1.1 service gets Content-Length, without the tunnel's trailer framing",
   async (_, start) => {
     const service = await RawService.start()

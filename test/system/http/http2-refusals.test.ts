@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest'
 import type { HostPort } from '../../../src/std/host-port.ts'
-import { knowsEndpoint, startCluster } from '../../support/piko/cluster.ts'
+import { waitForEndpoint, startCluster } from '../../support/piko/cluster.ts'
 import type { ClusterMember } from '../../support/piko/cluster.ts'
 import { send } from '../../support/http/http-client.ts'
 import { HttpService } from '../../support/http/http-service.ts'
@@ -100,7 +100,7 @@ test(
     const { service, counts } = await startService()
     const [own, other] = (await startCluster(2)) as [ClusterMember, ClusterMember]
     await startAgent(own.addresses.upstream, service)
-    await knowsEndpoint(other, own.id)
+    await waitForEndpoint(other, own.id)
     for (const paths of POSITIONS) {
       expect(await tryTable(own.addresses.proxy, counts, paths)).toEqual([])
       expect(await tryTable(other.addresses.proxy, counts, paths)).toEqual([])

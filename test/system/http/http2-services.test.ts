@@ -9,13 +9,13 @@ import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { expect, onTestFinished, test } from 'vitest'
-import { readCertificate, TestAuthority } from '../../support/tls/certificates.ts'
+import { readCertificate, TestCa } from '../../support/tls/certificates.ts'
 import { send } from '../../support/http/http-client.ts'
 import { dialPort, ENDPOINT, startAgent, startServer } from '../../support/piko/piko.ts'
 
 /** Which version of HTTP an agent speaks to a TLS service. */
 
-const authority = new TestAuthority()
+const authority = new TestCa()
 const certificate = readCertificate(authority.issue())
 
 /** Responds with the version of the request. */

@@ -3,7 +3,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { constants } from 'node:http2'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { addPeer, metricOf } from '../../support/piko/cluster.ts'
-import { askHttp2, connectHttp2, openStream } from '../../support/http2/http2-client.ts'
+import { sendHttp2, connectHttp2, openStream } from '../../support/http2/http2-client.ts'
 import { frames } from '../../support/http2/http2-frames.ts'
 import { dialHttp2 } from '../../support/http2/http2-wire.ts'
 import { HttpService } from '../../support/http/http-service.ts'
@@ -114,7 +114,7 @@ test('HTTP/2: a request that is cancelled immediately reaches no upstream', asyn
 test("HTTP/2: Piko's own errors reach gRPC clients as grpc-status and grpc-message", async () => {
   const node = await startServer()
   const session = await connectHttp2(node.addresses.proxy)
-  const grpc = await askHttp2(session, {
+  const grpc = await sendHttp2(session, {
     ':method': 'POST',
     'content-type': 'application/grpc+proto',
   })
@@ -131,7 +131,7 @@ test('HTTP/2: WebSockets (extended CONNECT) are only advertised with proxy.http2
   for (const flags of [[], ['--proxy.http2.websocket=true']]) {
     const node = await startServer(flags)
     const session = await connectHttp2(node.addresses.proxy)
-    expect((await askHttp2(session)).status).toBe(502)
+    expect((await sendHttp2(session)).status).toBe(502)
     expect(session.remoteSettings.enableConnectProtocol).toBe(flags.length > 0)
   }
 })
@@ -143,7 +143,7 @@ test('HTTP/2: a draining node sends GOAWAY and completes in-flight requests', as
     ['--grace-period', '10s'],
   )
   await addPeer(node)
-  const response = askHttp2(session)
+  const response = sendHttp2(session)
   await expect.poll(() => waiting.length).toBe(1)
   const told = once(session, 'goaway')
   const stopped = node.stop()

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { knowsEndpoint, startBalancer, startCluster } from '../../support/piko/cluster.ts'
+import { waitForEndpoint, startBalancer, startCluster } from '../../support/piko/cluster.ts'
 import { INVALID_HOST_LABEL_WARNING } from '../../../src/std/host-label.ts'
 import type { HostPort } from '../../../src/std/host-port.ts'
 import type { ClusterMember } from '../../support/piko/cluster.ts'
@@ -130,7 +130,7 @@ test.each([
   async (first, second, shown) => {
     const [owner, other] = (await startCluster(2)) as [ClusterMember, ClusterMember]
     await register(owner, first)
-    await knowsEndpoint(other, 'n1', { endpointId: first })
+    await waitForEndpoint(other, 'n1', { endpointId: first })
     // Both nodes say so, at each tunnel; the agent says it once.
     const balanced = await startBalancer(() => [owner.addresses.upstream, other.addresses.upstream])
     const agent = await startWatched(balanced, second)

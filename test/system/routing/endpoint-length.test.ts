@@ -1,10 +1,10 @@
 import { onTestFinished, expect, test } from 'vitest'
 import { dial as dialEndpoint, listen } from '../../../src/sdk/index.ts'
-import { knowsEndpoint, startCluster } from '../../support/piko/cluster.ts'
+import { waitForEndpoint, startCluster } from '../../support/piko/cluster.ts'
 import type { ClusterMember } from '../../support/piko/cluster.ts'
 import { send } from '../../support/http/http-client.ts'
 import { HttpService } from '../../support/http/http-service.ts'
-import { knock } from '../../support/auth/try-access.ts'
+import { tryAccess } from '../../support/auth/try-access.ts'
 import { startAgent } from '../../support/piko/piko.ts'
 import { makeSigningKey, secondsFromNow, signToken } from '../../support/auth/token-keys.ts'
 
@@ -37,7 +37,7 @@ test.each([
 ])('an endpoint id of %s works directly and through a relay', async (_what, endpointId) => {
   const [owner, other] = await twoNodes()
   await startAgent(owner.addresses.upstream, await service(), { endpointId })
-  await knowsEndpoint(other, 'n1', { endpointId })
+  await waitForEndpoint(other, 'n1', { endpointId })
   const headers = { 'x-piko-endpoint': Buffer.from(endpointId).toString('latin1') }
   for (const { addresses } of [owner, other]) {
     expect((await send(addresses.proxy, { headers })).status).toBe(200)
@@ -57,11 +57,11 @@ test.each([
     const refused = { status: 400, body: expect.stringContaining(error) }
     for (const { addresses } of nodes) {
       const route = { path: `/piko/v1/upstream/${inPath}`, upgrade: true }
-      expect(await knock(addresses.upstream, route)).toMatchObject(refused)
+      expect(await tryAccess(addresses.upstream, route)).toMatchObject(refused)
       const fields = { 'x-piko-endpoint': Buffer.from(id).toString('latin1') }
-      expect(await knock(addresses.proxy, { fields })).toMatchObject(refused)
+      expect(await tryAccess(addresses.proxy, { fields })).toMatchObject(refused)
       const tcp = { path: `/_piko/v1/tcp/${inPath}`, upgrade: true }
-      expect(await knock(addresses.proxy, tcp)).toMatchObject(refused)
+      expect(await tryAccess(addresses.proxy, tcp)).toMatchObject(refused)
     }
     const [{ addresses }] = nodes
     const url = `http://127.0.0.1:${addresses.upstream.port}`
@@ -78,7 +78,7 @@ test("a tenant's id counts towards the length limit of its endpoint ids", async 
   const endpointId = 'x'.repeat(250)
   const flags = ['--connect.tenant-id', 'acme', '--connect.token', token]
   await startAgent(owner.addresses.upstream, await service(), { endpointId, flags })
-  await knowsEndpoint(other, 'n1', { endpointId: `acme\u001f${endpointId}` })
+  await waitForEndpoint(other, 'n1', { endpointId: `acme\u001f${endpointId}` })
   const tenant = { 'x-piko-tenant-id': 'acme', 'x-piko-authorization': `Bearer ${token}` }
   const error = 'endpoint id is longer than 250 bytes, the limit for tenant acme'
   const refused = { status: 400, body: expect.stringContaining(JSON.stringify({ error })) }
@@ -86,10 +86,10 @@ test("a tenant's id counts towards the length limit of its endpoint ids", async 
     const headers = { ...tenant, 'x-piko-endpoint': endpointId }
     expect((await send(addresses.proxy, { headers })).status).toBe(200)
     const fields = { ...tenant, 'x-piko-endpoint': `${endpointId}x` }
-    expect(await knock(addresses.proxy, { fields })).toMatchObject(refused)
+    expect(await tryAccess(addresses.proxy, { fields })).toMatchObject(refused)
     const tcp = { path: `/_piko/v1/tcp/${endpointId}x`, fields: tenant, upgrade: true }
-    expect(await knock(addresses.proxy, tcp)).toMatchObject(refused)
+    expect(await tryAccess(addresses.proxy, tcp)).toMatchObject(refused)
     const route = { path: `/piko/v1/upstream/${endpointId}x`, fields: tenant, upgrade: true }
-    expect(await knock(addresses.upstream, route)).toMatchObject(refused)
+    expect(await tryAccess(addresses.upstream, route)).toMatchObject(refused)
   }
 })

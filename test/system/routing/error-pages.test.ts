@@ -7,7 +7,7 @@ import { eventually } from '../../support/runner/eventually.ts'
 import { basic } from '../../support/auth/htpasswd.ts'
 import { send } from '../../support/http/http-client.ts'
 import { HttpService } from '../../support/http/http-service.ts'
-import { askHttp2, connectHttp2 } from '../../support/http2/http2-client.ts'
+import { sendHttp2, connectHttp2 } from '../../support/http2/http2-client.ts'
 import { settingsFile, startAgentOf, startServer } from '../../support/piko/piko.ts'
 
 const BROWSER = { accept: 'text/html,*/*;q=0.8', 'upgrade-insecure-requests': '1' }
@@ -50,7 +50,7 @@ test('browsers get a page for errors of the node and the agent, and programs get
     async (host, path, headers, method) =>
       send(proxy, { method, path, headers: { ...headers, host } }),
     async (host, path, headers, method) =>
-      askHttp2(session, { ...headers, ':authority': host, ':path': path, ':method': method }),
+      sendHttp2(session, { ...headers, ':authority': host, ':path': path, ':method': method }),
   ]
   for (const client of clients) {
     const ask = async (name, path, headers, method = 'GET') =>

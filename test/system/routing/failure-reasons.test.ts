@@ -1,10 +1,10 @@
 import { createServer as createTlsServer } from 'node:tls'
 import { createServer, type AddressInfo, type Server, type Socket } from 'node:net'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { TestAuthority, readCertificate } from '../../support/tls/certificates.ts'
+import { TestCa, readCertificate } from '../../support/tls/certificates.ts'
 import {
   type ClusterMember,
-  knowsEndpoint,
+  waitForEndpoint,
   metricOf,
   startCluster,
 } from '../../support/piko/cluster.ts'
@@ -53,7 +53,7 @@ const FAILURES: readonly Failure[] = [
   {
     name: 'untrusted certificate',
     service: async () => {
-      const certificate = readCertificate(new TestAuthority().issue())
+      const certificate = readCertificate(new TestCa().issue())
       const port = await listening(createTlsServer(certificate, (socket) => socket.end()))
       return `https://127.0.0.1:${port}`
     },
@@ -184,7 +184,7 @@ describe.each(FAILURES)('service failure: $name', (failure) => {
       ClusterMember,
     ]
     await startFailingAgent(owner, failure)
-    await knowsEndpoint(edge, owner.id)
+    await waitForEndpoint(edge, owner.id)
     await expectFailure(edge, failure, failure.agent)
     expect(await metricOf(edge, 'piko_upstreams_remote_requests_total')).toBeGreaterThan(0)
   })

@@ -8,7 +8,7 @@ import { ApiClient } from '../../support/admin/api-client.ts'
 import { startCluster, startNodeProcess } from '../../support/piko/cluster.ts'
 import { send } from '../../support/http/http-client.ts'
 import { HttpService } from '../../support/http/http-service.ts'
-import { askHttp2, connectHttp2 } from '../../support/http2/http2-client.ts'
+import { sendHttp2, connectHttp2 } from '../../support/http2/http2-client.ts'
 import { LoginScene, Visitor } from '../../support/auth/login-scene.ts'
 import { reload, settingsFile, startAgentOf, startServer } from '../../support/piko/piko.ts'
 
@@ -106,7 +106,7 @@ test.each(Object.keys(WAYS))(
     )
     const session = await connectHttp2(proxy)
     const overHttp2 = async (path: string) =>
-      askHttp2(session, { ':authority': HOST, ':path': path, 'x-piko-endpoint': '' })
+      sendHttp2(session, { ':authority': HOST, ':path': path, 'x-piko-endpoint': '' })
     expect((await overHttp2('/api/x')).headers.location).toBe('/api/next')
     expect((await overHttp2('/x')).headers.location).toBe('/next')
     reached.length = 0

@@ -9,7 +9,7 @@ import { HttpService } from '../../support/http/http-service.ts'
 import { startAgent, startServer } from '../../support/piko/piko.ts'
 import { cleanUp } from '../../support/runner/clean-up.ts'
 import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
-import { knock } from '../../support/auth/try-access.ts'
+import { tryAccess } from '../../support/auth/try-access.ts'
 
 /** A name means the same however an operator writes it, and however a client sends it. */
 
@@ -94,7 +94,7 @@ test('an allowed origin written in Unicode matches its Punycode form', async () 
   const { addresses } = await startServer(flags)
   const statusFor = async (origin: string) => {
     const listener = { path: '/piko/v1/upstream/shop', upgrade: true, fields: { origin } }
-    return (await knock(addresses.upstream, listener)).status
+    return (await tryAccess(addresses.upstream, listener)).status
   }
   expect(await statusFor('https://xn--bcher-kva.example')).toBe(101)
   expect(await statusFor('https://other.example')).toBe(403)

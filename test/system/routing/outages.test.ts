@@ -3,7 +3,7 @@ import { listen } from '../../../src/sdk/index.ts'
 import { YamuxError } from '../../../src/yamux/errors.ts'
 import { Session } from '../../../src/yamux/session.ts'
 import { ApiClient } from '../../support/admin/api-client.ts'
-import { knowsEndpoint, metricOf, startCluster } from '../../support/piko/cluster.ts'
+import { waitForEndpoint, metricOf, startCluster } from '../../support/piko/cluster.ts'
 import { LogWatch } from '../../support/piko/log-watch.ts'
 import { dialPort, ENDPOINT, startAgent, startServer, WORKERS } from '../../support/piko/piko.ts'
 import type { RunningServer } from '../../support/piko/piko.ts'
@@ -143,7 +143,7 @@ describe('a tunnel that cannot recover', () => {
     const link = await StallingLink.to(node.addresses.upstream)
     const listener = await startListener(`http://127.0.0.1:${link.address.port}`, { tunnels: 1 })
     listener.forwardTo(service.port)
-    await knowsEndpoint(other, node.id)
+    await waitForEndpoint(other, node.id)
     await beginDownload(node, service)
     link.route = other.addresses.upstream
     link.stall()
@@ -401,7 +401,7 @@ describe('an unresponsive (silent) tunnel', () => {
       const [owner, edge] = [nodes[0], nodes[entry]]
       const link = await StallingLink.to(owner.addresses.upstream)
       await startAgent(link.address, service)
-      await knowsEndpoint(nodes[1], 'n1')
+      await waitForEndpoint(nodes[1], 'n1')
       // A session that has never heard its peer keeps nothing.
       await expect.poll(async () => (await tunnelsOf(owner))[0]?.rtt_ms).toBeDefined()
       link.stall()

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import {
   adminPage,
-  knowsEndpoint,
+  waitForEndpoint,
   metricOf,
   startCluster,
   startMember,
@@ -22,7 +22,7 @@ import {
 } from '../../support/piko/piko.ts'
 import { BUNDLE, RunningProgram } from '../../support/piko/running-program.ts'
 import { RawService } from '../../support/http/raw-service.ts'
-import { stateFolder } from '../../support/piko/state-directory.ts'
+import { makeStateDir } from '../../support/piko/state-directory.ts'
 import { TcpRouteClient } from '../../support/piko/tcp.ts'
 import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
 
@@ -156,7 +156,7 @@ test('a stopping agent takes no more requests once a replacement has connected',
 })
 
 test('a restarted node holds requests for a claimed host, and does not route them by first label', async () => {
-  const flags = ['--state-dir', stateFolder(), ...SHORT_HOLD]
+  const flags = ['--state-dir', makeStateDir(), ...SHORT_HOLD]
   const previous = await startServer(flags)
   const agent = await startAgent(previous.addresses.upstream, await startService('shop'), SHOP)
   await expect.poll(async () => get(previous, 'app.customer.com')).toBe('shop')
@@ -179,7 +179,7 @@ test.each([
 ])(
   'a node starts, and checks access before it holds a request, with the saved routes %s',
   async (text) => {
-    const stateDir = stateFolder()
+    const stateDir = makeStateDir()
     writeFileSync(join(stateDir, 'routes.json'), text)
     const node = await startServer([
       '--state-dir',
@@ -194,9 +194,9 @@ test.each([
 test('every node of a cluster holds the requests of a restarting agent', async () => {
   const [edge, owner] = await startCluster(2, { flags: SHORT_HOLD })
   const agent = await startAgent(owner.addresses.upstream, await startService('shop'), SHOP)
-  await knowsEndpoint(edge, owner.id, { endpointId: 'shop' })
+  await waitForEndpoint(edge, owner.id, { endpointId: 'shop' })
   await agent.stop(SIGTERM)
-  await knowsEndpoint(edge, owner.id, { endpointId: 'shop', upstreams: 0 })
+  await waitForEndpoint(edge, owner.id, { endpointId: 'shop', upstreams: 0 })
   expect(await getAcrossRestart(edge, owner)).toBe('shop')
 })
 
@@ -222,7 +222,7 @@ test.each([1, 2])('two replicas on %i nodes that stop together keep serving', as
   const nodes = await startCluster(count)
   const [first, last] = [nodes[0], nodes.at(-1)]
   const agents = [await startBusyAgent(first, 'a'), await startBusyAgent(last, 'b')]
-  if (count === 2) await Promise.all([knowsEndpoint(first, 'n2'), knowsEndpoint(last, 'n1')])
+  if (count === 2) await Promise.all([waitForEndpoint(first, 'n2'), waitForEndpoint(last, 'n1')])
   const stopped = Promise.all(agents.map(async (agent) => agent.stop(SIGTERM)))
   for (let i = 0; i < 20; i++) expect(await get(nodes[i % count])).toMatch(/^[ab]$/)
   for (const agent of agents) await agent.finish()
@@ -253,7 +253,7 @@ test.each(['together', 'one after the other'])(
     })
     const service = await startService('ok')
     await startAgent(owner.addresses.upstream, service)
-    await knowsEndpoint(edge, owner.id)
+    await waitForEndpoint(edge, owner.id)
     const download = await openStream(edge, '/download')
     const edgeStopped = edge.stop(SIGINT)
     if (order !== 'together') await owner.log.logged('node is leaving')
@@ -273,7 +273,7 @@ test('when all nodes restart, the one with the lowest ID serves until another is
   const flags = [...LONG_GRACE, '--cluster.join', `127.0.0.1:${first.addresses.gossip.port}`]
   const second = await startMember('n2', flags)
   const agent = await startAgent(first.addresses.upstream, await startService('ok'))
-  await knowsEndpoint(second, first.id)
+  await waitForEndpoint(second, first.id)
   const firstStopped = first.stop(SIGTERM)
   await second.stop(SIGTERM)
   await first.log.logged('still serving until another node has restarted')
@@ -297,7 +297,7 @@ test('a node that has closed its proxy port stops waiting for idle streams when 
 })
 
 test('after all nodes have restarted, each holds the requests of endpoints from any node', async () => {
-  const flags = ['--state-dir', stateFolder(), ...SHORT_HOLD, ...LONG_GRACE]
+  const flags = ['--state-dir', makeStateDir(), ...SHORT_HOLD, ...LONG_GRACE]
   const owner = await startMember('n1', [...SHORT_HOLD, ...LONG_GRACE])
   const joinFlags = ({ addresses }) => ['--cluster.join', `127.0.0.1:${addresses.gossip.port}`]
   const edge = await startMember('n2', [...flags, ...joinFlags(owner)])

@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { expect, test } from 'vitest'
 import { loadConfig } from '../../../src/config/read/load-config.ts'
 import { serverConfig } from '../../../src/server/settings.ts'
-import { TestAuthority } from '../../support/tls/certificates.ts'
+import { TestCa } from '../../support/tls/certificates.ts'
 import { eventually } from '../../support/runner/eventually.ts'
 import { send } from '../../support/http/http-client.ts'
 import { HttpService } from '../../support/http/http-service.ts'
@@ -15,7 +15,7 @@ import {
 } from '../../support/piko/piko.ts'
 import { startTcpAgent, WORKERS } from '../../support/piko/piko.ts'
 import { runPiko } from '../../support/piko/run-piko.ts'
-import { stateFolder } from '../../support/piko/state-directory.ts'
+import { makeStateDir } from '../../support/piko/state-directory.ts'
 import { startForward } from '../../support/piko/tcp.ts'
 import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
 
@@ -65,14 +65,14 @@ test.each([
     const { address } = await startForward(proxy, { endpointId: 'raw' })
     expect(String((await send(address, { path: '/b' })).body)).toBe('/b')
     const login = `login http://127.0.0.1:${proxy.port} --token-file ${settingsFile(TOKEN)}`
-    expect(await runPiko(login, { env: { XDG_CONFIG_HOME: stateFolder() } })).toMatchObject({
+    expect(await runPiko(login, { env: { XDG_CONFIG_HOME: makeStateDir() } })).toMatchObject({
       code: 0,
     })
   },
 )
 
 test('an idle tunnel on a shared TLS port does not delay the shutdown of a single node', async () => {
-  const authority = new TestAuthority()
+  const authority = new TestCa()
   const { cert, key } = authority.issue({ names: ['IP:127.0.0.1'] })
   const tls = [`--proxy.tls.cert=${cert}`, `--proxy.tls.key=${key}`]
   const node = await startServer([...shared('127.0.0.1'), ...tls, '--grace-period', '1h'])
@@ -113,7 +113,7 @@ test('the host that agents connect to routes to no endpoint, and on other hosts 
 })
 
 test('a TLS passthrough listener cannot take over the shared host', async () => {
-  const authority = new TestAuthority()
+  const authority = new TestCa()
   const { cert, key } = authority.issue({ names: [`DNS:${HOST}`] })
   const tls = [`--proxy.tls.cert=${cert}`, `--proxy.tls.key=${key}`, '--proxy.tls.passthrough=on']
   const node = await startServer([...shared(HOST), ...tls])
@@ -197,7 +197,7 @@ test.each([
 })
 
 test('share_proxy_port cannot be combined with upstream.tls.client_cas', () => {
-  const { cert, key } = new TestAuthority().issue({ names: [`DNS:${HOST}`] })
+  const { cert, key } = new TestCa().issue({ names: [`DNS:${HOST}`] })
   const files = [`cert=${cert}`, `key=${key}`, `client-cas=${cert}`]
   const argv = [...shared(HOST), ...files.map((file) => `--upstream.tls.${file}`)]
   expect(() => loadConfig(serverConfig, { argv })).toThrow('upstream.tls.client_cas')

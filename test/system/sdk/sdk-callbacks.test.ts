@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { dial } from '../../../src/sdk/index.ts'
 import type { ClientLogger } from '../../../src/sdk/index.ts'
 import { ENDPOINT } from '../../support/piko/piko.ts'
-import { ask, startListener, startNode, startServing } from '../../support/piko/sdk.ts'
+import { fetchEndpoint, startListener, startNode, startServing } from '../../support/piko/sdk.ts'
 import { uncaughtErrors } from '../../support/runner/uncaught-errors.ts'
 
 /** Exceptions in callbacks of the program: they surface as uncaught, and do not affect Piko. */
@@ -22,7 +22,7 @@ test('when the logger throws, the listener still opens one tunnel, serves and cl
   const logger: ClientLogger = { debug: fail, info: fail, warn: fail, error: fail }
   const listener = await startListener(url, { logger })
   listener.on('connection', (connection) => connection.end(OK))
-  expect(await (await ask(node)).text()).toBe('hi')
+  expect(await (await fetchEndpoint(node)).text()).toBe('hi')
   await listener.close()
   await node.log.logged('upstream disconnected')
   expect(node.log.count('upstream connected')).toBe(1)
@@ -65,7 +65,7 @@ test('when a "connected" handler throws, the listener still serves after a recon
   await node.stop()
   const next = await startNode(['--upstream.bind-addr', `127.0.0.1:${port}`])
   await handled
-  expect(await (await ask(next.node)).text()).toBe('hi')
+  expect(await (await fetchEndpoint(next.node)).text()).toBe('hi')
   expect(errors).toEqual([BUG])
   expect(next.node.log.count('upstream connected')).toBe(1)
 })
@@ -75,9 +75,9 @@ test('when a "connection" handler throws, that client is reset and later ones ar
   const { node, url } = await startNode(['--proxy.hold', '0s'])
   const listener = await startListener(url)
   listener.on('connection', fail)
-  expect((await ask(node, '/', { method: 'POST', body: 'x' })).status).toBe(502)
+  expect((await fetchEndpoint(node, '/', { method: 'POST', body: 'x' })).status).toBe(502)
   listener.off('connection', fail).on('connection', (connection) => connection.end(OK))
-  expect((await ask(node)).status).toBe(200)
+  expect((await fetchEndpoint(node)).status).toBe(200)
   expect(new Set(errors)).toEqual(new Set([BUG]))
 })
 
@@ -124,6 +124,6 @@ test('when onError throws, the client still gets a 500', async () => {
   const errors = uncaughtErrors()
   const { node, url } = await startNode()
   await startServing(url, fail, { onError: fail })
-  expect((await ask(node)).status).toBe(500)
+  expect((await fetchEndpoint(node)).status).toBe(500)
   expect(errors).toEqual([BUG])
 })

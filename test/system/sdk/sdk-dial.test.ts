@@ -8,7 +8,7 @@ import { createServer as createTlsServer } from 'node:tls'
 import { Agent, fetch } from 'undici'
 import { expect, onTestFinished, test } from 'vitest'
 import { dial, EndpointAgent, endpointConnector } from '../../../src/sdk/index.ts'
-import { readCertificate, TestAuthority } from '../../support/tls/certificates.ts'
+import { readCertificate, TestCa } from '../../support/tls/certificates.ts'
 import { LogWatch } from '../../support/piko/log-watch.ts'
 import { ENDPOINT, pikoWithHttpService } from '../../support/piko/piko.ts'
 import { startListener, startNode } from '../../support/piko/sdk.ts'
@@ -151,7 +151,7 @@ test('forwardTo forwards connections to a service, and logs when the service is 
 
 test('forwardTo forwards connections to a TLS service', async () => {
   const { url, dialUrl } = await startNode()
-  const authority = new TestAuthority()
+  const authority = new TestCa()
   const certificate = readCertificate(authority.issue())
   const service = createTlsServer({ ...certificate, allowHalfOpen: true }, (socket) =>
     socket.pipe(socket),

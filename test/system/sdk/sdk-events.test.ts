@@ -5,7 +5,7 @@ import type { ClusterMember } from '../../support/piko/cluster.ts'
 import { startBalancer, startCluster } from '../../support/piko/cluster.ts'
 import { startServer } from '../../support/piko/piko.ts'
 import type { RunningServer } from '../../support/piko/piko.ts'
-import { ask, startListener } from '../../support/piko/sdk.ts'
+import { fetchEndpoint, startListener } from '../../support/piko/sdk.ts'
 import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
 
 /** What a listener of the SDK says of its tunnels. */
@@ -91,7 +91,7 @@ test('with ready: "cluster", listen resolves only when both nodes serve the endp
   listener.on('connection', (connection) => {
     connection.end('HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n')
   })
-  const statuses = await Promise.all(nodes.map(async (node) => (await ask(node)).status))
+  const statuses = await Promise.all(nodes.map(async (node) => (await fetchEndpoint(node)).status))
   expect([statuses, [...listener.nodes].toSorted()]).toEqual([
     [200, 200],
     ['n1', 'n2'],

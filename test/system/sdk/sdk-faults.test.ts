@@ -7,7 +7,7 @@ import { dial, listen } from '../../../src/sdk/index.ts'
 import type { HandlerFacts, ListenOptions } from '../../../src/sdk/index.ts'
 import { LogWatch } from '../../support/piko/log-watch.ts'
 import { ENDPOINT, startServer } from '../../support/piko/piko.ts'
-import { ask, startListener, startNode, startServing } from '../../support/piko/sdk.ts'
+import { fetchEndpoint, startListener, startNode, startServing } from '../../support/piko/sdk.ts'
 import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
 import { uncaughtErrors } from '../../support/runner/uncaught-errors.ts'
 
@@ -84,7 +84,7 @@ test('a connectTimeoutMs of Infinity disables the timeout', async () => {
   const { node, url, dialUrl } = await startNode()
   const listener = await startListener(url, { connectTimeoutMs: Infinity })
   listener.on('connection', (connection) => connection.end(OK))
-  expect((await ask(node)).status).toBe(200)
+  expect((await fetchEndpoint(node)).status).toBe(200)
   const connection = await dial(ENDPOINT, { url: dialUrl, connectTimeoutMs: Infinity })
   connection.destroy()
 })
@@ -184,9 +184,12 @@ test("a request's remote address is that of the peer that connected to the node"
   app.get('/', (request, response) => void response.json([request.ip, request.socket.remoteFamily]))
   listener.serve(createServer(app))
   const headers = { 'x-forwarded-for': '192.0.2.7, 198.51.100.3' }
-  expect(await (await ask(node, '/', { headers })).json()).toEqual(['127.0.0.1', 'IPv4'])
+  expect(await (await fetchEndpoint(node, '/', { headers })).json()).toEqual(['127.0.0.1', 'IPv4'])
   app.set('trust proxy', 2)
-  expect(await (await ask(node, '/', { headers })).json()).toEqual(['198.51.100.3', 'IPv4'])
+  expect(await (await fetchEndpoint(node, '/', { headers })).json()).toEqual([
+    '198.51.100.3',
+    'IPv4',
+  ])
 })
 
 test('a TCP client cannot spoof its address with X-Forwarded-For', async () => {
@@ -206,5 +209,5 @@ test('a Hono handler can read the client address where getConnInfo expects it', 
   // What the helper reads.
   app.get('/', ({ env, text }) => text(String(env.incoming.socket.remoteAddress)))
   await startServing(url, app.fetch)
-  expect(await (await ask(node)).text()).toBe('127.0.0.1')
+  expect(await (await fetchEndpoint(node)).text()).toBe('127.0.0.1')
 })

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { GrpcClient } from '../../support/http2/grpc-client.ts'
 import { GrpcService } from '../../support/http2/grpc-service.ts'
 import { send } from '../../support/http/http-client.ts'
-import { ask, startListener, startNode } from '../../support/piko/sdk.ts'
+import { fetchEndpoint, startListener, startNode } from '../../support/piko/sdk.ts'
 
 /** HTTP/2 servers of a program as upstreams: `listener.serve`. */
 
@@ -47,7 +47,7 @@ test('listener.serve: a truncated response from an HTTP/2 server is an error for
     stream.on('error', () => {}).respond({})
     stream.write('part', () => stream.session?.destroy())
   })
-  const response = await ask(node)
+  const response = await fetchEndpoint(node)
   expect(response.status).toBe(200)
   await expect(response.text()).rejects.toThrow('terminated')
 })

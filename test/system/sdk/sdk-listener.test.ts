@@ -6,7 +6,7 @@ import { describeRequest, dial, listen } from '../../../src/sdk/index.ts'
 import type { Connection } from '../../../src/sdk/index.ts'
 import { dialPort, ENDPOINT, startServer } from '../../support/piko/piko.ts'
 import { LogWatch } from '../../support/piko/log-watch.ts'
-import { ask, startListener, startNode } from '../../support/piko/sdk.ts'
+import { fetchEndpoint, startListener, startNode } from '../../support/piko/sdk.ts'
 
 /** Programs that are upstreams by themselves: listeners of the SDK at a real node. */
 
@@ -20,7 +20,9 @@ test('listener.serve passes requests to an HTTP server that listens on no port',
   })
   listener.serve(server)
 
-  const response = await ask(node, '/path', { headers: { 'x-forwarded-for': '192.0.2.7' } })
+  const response = await fetchEndpoint(node, '/path', {
+    headers: { 'x-forwarded-for': '192.0.2.7' },
+  })
   expect(await response.json()).toEqual({
     url: '/path',
     endpoint: ENDPOINT,
@@ -39,7 +41,7 @@ test('listener.serve serves an Express app, including large bodies', async () =>
 
   const body = Buffer.alloc(1024 * 1024, 'piko ')
   const answers = Array.from({ length: 8 }, async () => {
-    const response = await ask(node, '/echo', { method: 'POST', body })
+    const response = await fetchEndpoint(node, '/echo', { method: 'POST', body })
     return Buffer.from(await response.arrayBuffer()).equals(body)
   })
   expect(await Promise.all(answers)).toEqual(answers.map(() => true))
@@ -49,7 +51,7 @@ test('listener.serve serves an Express app, including large bodies', async () =>
 test('connections are queued until the program accepts them, by event or by iteration', async () => {
   const { node, url } = await startNode()
   const listener = await startListener(url)
-  const early = ask(node)
+  const early = fetchEndpoint(node)
   await node.log.logged('upstream connected')
   const iterator = listener[Symbol.asyncIterator]()
   const { value: first } = await iterator.next()
@@ -57,7 +59,7 @@ test('connections are queued until the program accepts them, by event or by iter
   expect(await (await early).text()).toBe('hi')
 
   listener.on('connection', (connection) => connection.end(OK))
-  expect(await (await ask(node)).text()).toBe('hi')
+  expect(await (await fetchEndpoint(node)).text()).toBe('hi')
 })
 
 test('a connection that is reset before the program accepts it is removed from the queue', async () => {
@@ -107,20 +109,20 @@ test('iteration ends when the listener is closed', async () => {
 test('close() stops accepting connections and lets open ones finish', async () => {
   const { node, url } = await startNode()
   const listener = await startListener(url)
-  const asked = ask(node)
+  const asked = fetchEndpoint(node)
   const [connection] = await once(listener, 'connection')
   const closed = listener.close()
   await node.log.logged('upstream disconnected', 0)
   connection.end(OK)
   expect(await (await asked).text()).toBe('hi')
   await closed
-  expect((await ask(node)).status).toBe(502)
+  expect((await fetchEndpoint(node)).status).toBe(502)
 })
 
 test('shutdown() aborts open connections', async () => {
   const { node, url } = await startNode(['--proxy.hold', '0s'])
   const listener = await startListener(url)
-  const asked = ask(node, '/', { method: 'POST', body: 'x' })
+  const asked = fetchEndpoint(node, '/', { method: 'POST', body: 'x' })
   const [connection] = await once(listener, 'connection')
   connection.resume()
   await listener.shutdown()
@@ -154,7 +156,7 @@ test('a listener emits "reconnecting" when it loses its tunnel, and "connected" 
   const second = await startServer(['--upstream.bind-addr', `127.0.0.1:${port}`])
   await connected
   listener.on('connection', (connection) => connection.end(OK))
-  expect(await (await ask(second)).text()).toBe('hi')
+  expect(await (await fetchEndpoint(second)).text()).toBe('hi')
 })
 
 test('aborting the signal cancels a listen() that is waiting for the server', async () => {

@@ -5,7 +5,7 @@ import { expect, test } from 'vitest'
 import { HttpService } from '../../support/http/http-service.ts'
 import { LogWatch } from '../../support/piko/log-watch.ts'
 import { dialPort, ENDPOINT } from '../../support/piko/piko.ts'
-import { ask, startNode, startServing } from '../../support/piko/sdk.ts'
+import { fetchEndpoint, startNode, startServing } from '../../support/piko/sdk.ts'
 
 /** Fetch handlers as upstreams: `serve`. */
 
@@ -16,7 +16,7 @@ test("a handler receives the client's method, URL, headers and body", async () =
     const body = await request.text()
     return Response.json({ method, asked, field: headers.get('x-field'), body, ...facts })
   })
-  const response = await ask(node, '/a/b?c=d', {
+  const response = await fetchEndpoint(node, '/a/b?c=d', {
     method: 'PUT',
     body: 'text',
     headers: { 'x-field': 'value', 'x-request-id': 'r-1' },
@@ -41,7 +41,7 @@ test("a handler's status, headers and each Set-Cookie reach the client", async (
     headers.append('set-cookie', 'b=2')
     return new Response(null, { status: 207, headers })
   })
-  const response = await ask(node)
+  const response = await fetchEndpoint(node)
   expect(response.status).toBe(207)
   expect(response.headers.get('x-one')).toBe('1')
   expect(response.headers.getSetCookie()).toEqual(['a=1; Path=/', 'b=2'])
@@ -52,7 +52,7 @@ test('a Hono app works as a handler', async () => {
   const app = new Hono()
   app.get('/hello/:name', (context) => context.text(`hello ${context.req.param('name')}`))
   await startServing(url, (request) => app.fetch(request))
-  expect(await (await ask(node, '/hello/you')).text()).toBe('hello you')
+  expect(await (await fetchEndpoint(node, '/hello/you')).text()).toBe('hello you')
 })
 
 test('request and response bodies are both streamed', async () => {
@@ -81,7 +81,7 @@ test("the request's signal is aborted when the client disconnects", async () => 
     return new Response('too late')
   })
   const client = new AbortController()
-  const asked = ask(node, '/', { signal: client.signal })
+  const asked = fetchEndpoint(node, '/', { signal: client.signal })
   while (handled.length === 0) await new Promise(setImmediate)
   const signal = handled[0] as AbortSignal
   expect(signal.aborted).toBe(false)
@@ -100,7 +100,7 @@ test('a handler that throws results in a 500, and the error is logged', async ()
     },
     { logger },
   )
-  const response = await ask(node)
+  const response = await fetchEndpoint(node)
   expect(response.status).toBe(500)
   expect(await response.text()).toBe('Internal Server Error\n')
   expect(logger.fieldsOf('request handler failed')).toMatchObject([
@@ -141,7 +141,7 @@ test('a response body that fails midway reaches the client as an error, not as a
     },
     { logger },
   )
-  const response = await ask(node)
+  const response = await fetchEndpoint(node)
   fail()
   await expect(response.text()).rejects.toThrow('terminated')
   expect(logger.fieldsOf('request handler failed')).toMatchObject([{ reason: 'disk is gone' }])
@@ -171,7 +171,7 @@ test.each([
     const { node, url } = await startNode()
     const service = await encodingService(encoding, body)
     await startServing(url, async (request) => fetch(service, { headers: request.headers }))
-    const response = await ask(node, '/', { headers: { 'accept-encoding': encoding } })
+    const response = await fetchEndpoint(node, '/', { headers: { 'accept-encoding': encoding } })
     expect(response.headers.get('content-encoding')).toBe(null)
     expect(await response.text()).toBe(TEXT)
   },
@@ -181,7 +181,7 @@ test('a proxied response that fetch cannot decode keeps its Content-Encoding', a
   const { node, url } = await startNode()
   const service = await encodingService('x-own', Buffer.from(TEXT))
   await startServing(url, async () => fetch(service))
-  const response = await ask(node)
+  const response = await fetchEndpoint(node)
   expect(response.headers.get('content-encoding')).toBe('x-own')
   expect(response.headers.get('content-length')).toBe(String(TEXT.length))
   expect(await response.text()).toBe(TEXT)
@@ -192,7 +192,7 @@ test('a proxied HEAD response keeps its Content-Encoding and Content-Length', as
   const body = gzipSync(TEXT)
   const service = await encodingService('gzip', body)
   await startServing(url, async ({ method }) => fetch(service, { method }))
-  const response = await ask(node, '/', { method: 'HEAD' })
+  const response = await fetchEndpoint(node, '/', { method: 'HEAD' })
   expect(response.headers.get('content-encoding')).toBe('gzip')
   expect(response.headers.get('content-length')).toBe(String(body.length))
 })
@@ -214,7 +214,7 @@ test.each([
   const logger = new LogWatch()
   const headers = { 'content-length': length }
   await startServing(url, () => new Response('four', { headers }), { logger })
-  await expect(ask(node).then(async (response) => response.text())).rejects.toThrow(
+  await expect(fetchEndpoint(node).then(async (response) => response.text())).rejects.toThrow(
     /fetch failed|terminated/,
   )
   const [{ reason } = { reason: undefined }] = logger.fieldsOf('request handler failed')

@@ -1,7 +1,7 @@
 import { spawn, spawnSync } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import { expect, onTestFinished, test } from 'vitest'
-import { TestAuthority } from '../../support/tls/certificates.ts'
+import { TestCa } from '../../support/tls/certificates.ts'
 import { freeAddress } from '../../support/piko/cluster.ts'
 import {
   ENDPOINT,
@@ -20,7 +20,7 @@ const canRun = process.platform === 'linux' && spawnSync('python3', ['-V']).stat
 skipTestsIf(canRun ? undefined : 'the aborted transfer tests need Linux and python3')
 
 const COUNT = 8
-const { cert, key } = new TestAuthority().issue()
+const { cert, key } = new TestCa().issue()
 const PROXY_TLS = [`--proxy.tls.cert=${cert}`, `--proxy.tls.key=${key}`]
 const TLS_CLIENT = { serverName: 'localhost' }
 const TLS_SERVICE = { scheme: 'https://', flags: ['--tls.insecure-skip-verify=true'] }

@@ -10,7 +10,7 @@ import type { LogFields } from '../../../src/log/logger.ts'
 import type { Piko } from '../../support/piko/piko.ts'
 import type { RawService } from '../../support/http/raw-service.ts'
 import { TlsSetup } from '../../support/tls/tls-setup.ts'
-import { startWay, WAYS } from '../../support/piko/routes.ts'
+import { startRoute, ROUTES } from '../../support/piko/routes.ts'
 import { lineValue, Wire } from '../../support/http/wire.ts'
 
 /**
@@ -54,9 +54,9 @@ const DAMAGED_ENDS = [
   '',
 ]
 
-for (const [way, start] of WAYS) {
+for (const [way, start] of ROUTES) {
   test(`${way}: a truncated chunked body gets a 400, as the first request or pipelined after another`, async () => {
-    const { client: first, service, proxy } = await startWay(start)
+    const { client: first, service, proxy } = await startRoute(start)
     void answerPaths(service, async () => {})
     const put = `PUT /cut HTTP/1.1\r\n${TO}Transfer-Encoding: chunked\r\n\r\n`
     for (const front of ['', get('/whole')]) {
@@ -73,7 +73,7 @@ for (const [way, start] of WAYS) {
   })
 
   test(`${way}: a client that half-closes after its request still gets the response`, async () => {
-    const { client, service, proxy } = await startWay(start)
+    const { client, service, proxy } = await startRoute(start)
     client.send(get('/'))
     client.finish()
     const peer = await service.connection()
@@ -87,7 +87,7 @@ for (const [way, start] of WAYS) {
   })
 
   test(`${way}: a client that half-closes after pipelining requests gets every response`, async () => {
-    const { client, service, proxy } = await startWay(start)
+    const { client, service, proxy } = await startRoute(start)
     void answerPaths(service, async () => noticed(proxy))
     client.send(['/1', '/2', '/3'].map(get).join(''))
     client.finish()
@@ -100,7 +100,7 @@ for (const [way, start] of WAYS) {
   })
 
   test(`${way}: a response in progress continues when the client half-closes after its upload`, async () => {
-    const { client, service, proxy } = await startWay(start)
+    const { client, service, proxy } = await startRoute(start)
     client.send(`POST / HTTP/1.1\r\n${TO}Transfer-Encoding: chunked\r\n\r\n2\r\nup\r\n`)
     const peer = await service.connection()
     await peer.until('up')
@@ -116,7 +116,7 @@ for (const [way, start] of WAYS) {
   })
 
   test(`${way}: a client reset after a half-close closes the service's connection`, async () => {
-    const { client, service, proxy } = await startWay(start)
+    const { client, service, proxy } = await startRoute(start)
     client.send(get('/'))
     client.finish()
     const peer = await service.connection()
@@ -127,7 +127,7 @@ for (const [way, start] of WAYS) {
   })
 
   test(`${way}: a client that fully closes before the response closes the service's connection`, async () => {
-    const { client, service } = await startWay(start)
+    const { client, service } = await startRoute(start)
     client.send(get('/'))
     const peer = await service.connection()
     await peer.head()

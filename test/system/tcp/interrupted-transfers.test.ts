@@ -3,7 +3,7 @@ import { connect as connectTls } from 'node:tls'
 import { expect, onTestFinished, test } from 'vitest'
 import { detectResets } from '../../../src/net/socket/detect-resets.ts'
 import { ApiClient } from '../../support/admin/api-client.ts'
-import { TestAuthority } from '../../support/tls/certificates.ts'
+import { TestCa } from '../../support/tls/certificates.ts'
 import { dialPort, ENDPOINT, startAgent, startServer } from '../../support/piko/piko.ts'
 import { RawService } from '../../support/http/raw-service.ts'
 import { BUNDLE, RunningProgram } from '../../support/piko/running-program.ts'
@@ -13,7 +13,7 @@ import { Wire } from '../../support/http/wire.ts'
 
 /** When Piko itself interrupts a transfer that only EOF delimits, both ends see a reset. */
 
-const { cert, key } = new TestAuthority().issue()
+const { cert, key } = new TestCa().issue()
 const HEADERS = `Host: localhost\r\nx-piko-endpoint: ${ENDPOINT}\r\n`
 const UPGRADE = 'Connection: Upgrade\r\nUpgrade: raw\r\n'
 const UPGRADE_REQUEST = `GET / HTTP/1.1\r\n${HEADERS}${UPGRADE}\r\n`

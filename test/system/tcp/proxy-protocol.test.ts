@@ -7,11 +7,11 @@ import {
   readProxyHeader,
   UNKNOWN_CLIENT_HEADER,
 } from '../../../src/first-bytes/proxy-header.ts'
-import { readCertificate, TestAuthority } from '../../support/tls/certificates.ts'
-import { knowsEndpoint, metricOf, startCluster } from '../../support/piko/cluster.ts'
+import { readCertificate, TestCa } from '../../support/tls/certificates.ts'
+import { waitForEndpoint, metricOf, startCluster } from '../../support/piko/cluster.ts'
 import { send } from '../../support/http/http-client.ts'
 import { HttpService } from '../../support/http/http-service.ts'
-import { startHaproxy, startNginx, whyNot } from '../../support/servers/other-proxies.ts'
+import { startHaproxy, startNginx, whyNoProgram } from '../../support/servers/other-proxies.ts'
 import {
   dialPort,
   ENDPOINT,
@@ -59,7 +59,7 @@ test.for(['send-proxy', 'send-proxy-v2', 'send-proxy-v2-ssl'])(
   "services see the client IP from HAProxy's %s, with and without TLS",
   async (option, { skip }) => {
     skipWithout('loopback range')
-    const obstacle = whyNot('haproxy')
+    const obstacle = whyNoProgram('haproxy')
     if (obstacle !== undefined) skip(obstacle)
     const { cert, key } = authority.issue()
     const secure = ['--proxy.tls.cert', cert, '--proxy.tls.key', key]
@@ -169,7 +169,7 @@ const SERVICES = {
 } as const
 
 const PROXIED = ['--proxy-protocol', 'v2']
-const authority = new TestAuthority()
+const authority = new TestCa()
 const HOST = `${ENDPOINT}.piko.example.com`
 
 /** A certificate and its key in one file. */
@@ -185,7 +185,7 @@ describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
     "%s behind an agent gets the client's address through the PROXY protocol",
     async (program, { skip }) => {
       skipWithout('loopback range')
-      const obstacle = whyNot(program)
+      const obstacle = whyNoProgram(program)
       if (obstacle !== undefined) skip(obstacle)
       const nodes = await startCluster(placement === 'one node' ? 1 : 2, {
         flags: ['--proxy.tls.passthrough=on'],
@@ -194,7 +194,7 @@ describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
       const service = await SERVICES[program](pemFile())
       const options = { protocol: 'tls', flags: PROXIED } as const
       await startTcpAgent(owner.addresses.upstream, service, options)
-      await (edge === owner ? edge.log.logged('upstream connected') : knowsEndpoint(edge, 'n1'))
+      await (edge === owner ? edge.log.logged('upstream connected') : waitForEndpoint(edge, 'n1'))
       const { port } = edge.addresses.proxy
       const raw = connect({ host: '127.0.0.1', port, localAddress: '127.0.0.2' })
       const client = new Wire(connectTls({ socket: raw, servername: HOST, ca: authority.pem }))

@@ -8,7 +8,7 @@ import { ApiClient } from '../../support/admin/api-client.ts'
 import { cleanUp } from '../../support/runner/clean-up.ts'
 import {
   freeAddress,
-  knowsEndpoint,
+  waitForEndpoint,
   metricOf,
   startBalancer,
   startCluster,
@@ -54,7 +54,7 @@ async function startScene({
   const agentLink = await StallingLink.to(nodes[0].addresses.upstream)
   const clientLink = await StallingLink.to(entry.addresses.proxy)
   const agent = await start(agentLink.address, service, { flags: agentFlags })
-  await (nodeCount === 1 ? entry.log.logged('upstream connected') : knowsEndpoint(entry, 'n1'))
+  await (nodeCount === 1 ? entry.log.logged('upstream connected') : waitForEndpoint(entry, 'n1'))
   return { service, entry, agent, agentLink, clientLink }
 }
 
@@ -310,7 +310,7 @@ describe('a detached connection ends at the agent', () => {
     const scene = await startKeyed()
     const { client, server, log } = await connectAsEve(scene, kind)
     scene.agentLink.takeDown()
-    await knowsEndpoint(scene.entry, 'n1', { upstreams: 0 })
+    await waitForEndpoint(scene.entry, 'n1', { upstreams: 0 })
     await log?.logged('waiting to resume a connection')
     if (event === 'resets') client.reset()
     else await Promise.all([revoke(scene), expect(client.ending()).resolves.toBe('reset')])

@@ -1,5 +1,5 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { knowsEndpoint, startBalancer, startCluster } from '../../support/piko/cluster.ts'
+import { waitForEndpoint, startBalancer, startCluster } from '../../support/piko/cluster.ts'
 import type { ClusterMember } from '../../support/piko/cluster.ts'
 import type { LogWatch } from '../../support/piko/log-watch.ts'
 import { dialPort, ENDPOINT, startAgent, startTcpAgent } from '../../support/piko/piko.ts'
@@ -55,7 +55,7 @@ test('a stopping node does not wait for an idle relayed TCP connection whose cli
   let listenerNode = owner
   const upstream = await startBalancer(() => [listenerNode.addresses.upstream])
   await startTcpAgent(upstream, service)
-  await knowsEndpoint(edge, 'n1')
+  await waitForEndpoint(edge, 'n1')
   await comeAndGo(edge.addresses, service)
   // The agent moves there.
   listenerNode = edge
@@ -78,7 +78,7 @@ describe.each(PLACEMENTS)('an upgraded connection whose client has closed, on %s
       const upstream = await startBalancer(() => [listenerNode.addresses.upstream])
       const agent = await startAgent(upstream, service, { flags: ['--grace-period', '1m'] })
       await owner.log.logged('upstream connected')
-      if (edge !== owner) await knowsEndpoint(edge, owner.id)
+      if (edge !== owner) await waitForEndpoint(edge, owner.id)
       const client = await dialPort(edge.addresses.proxy)
       client.send(ASK + UPGRADE)
       const peer = await service.connection()

@@ -7,7 +7,7 @@ import { forwardTcpConfig } from '../../../src/forward/settings.ts'
 import { Forward } from '../../../src/forward/forward.ts'
 import { LogWatch } from '../../support/piko/log-watch.ts'
 import { dialPort, ENDPOINT, startServer } from '../../support/piko/piko.ts'
-import { drink, pour } from '../../support/network/bulk-transfer.ts'
+import { receiveAndHash, sendAndHash } from '../../support/network/bulk-transfer.ts'
 import { endAt, PLACEMENTS, startForward, startTcpEdge, tcpPiko } from '../../support/piko/tcp.ts'
 import type { Placement } from '../../support/piko/tcp.ts'
 import { makeSigningKey, secondsFromNow, signToken } from '../../support/auth/token-keys.ts'
@@ -31,7 +31,7 @@ async function forwarded(placement: Placement) {
 async function pouringService(byteCount: number) {
   const sums: Promise<readonly [poured: string, drunk: string]>[] = []
   const server = createServer({ allowHalfOpen: true }, (socket) => {
-    sums.push(Promise.all([pour(socket, byteCount), drink(socket)]))
+    sums.push(Promise.all([sendAndHash(socket, byteCount), receiveAndHash(socket)]))
   })
   server.listen(0, '127.0.0.1')
   await once(server, 'listening')
@@ -46,7 +46,10 @@ describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
     const { edge } = await startTcpEdge(placement, { port })
     const { address } = await startForward(edge.addresses.proxy)
     const socket = connect({ ...address, allowHalfOpen: true })
-    const [poured, drunk] = await Promise.all([pour(socket, byteCount), drink(socket)])
+    const [poured, drunk] = await Promise.all([
+      sendAndHash(socket, byteCount),
+      receiveAndHash(socket),
+    ])
     expect(await sums[0]).toEqual([drunk, poured])
   })
 

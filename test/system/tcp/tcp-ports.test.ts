@@ -5,8 +5,8 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { encodeProxyHeader } from '../../../src/first-bytes/proxy-header.ts'
 import { COOLDOWN_MS } from '../../../src/server/features/ports/port-operations.ts'
 import { ApiClient } from '../../support/admin/api-client.ts'
-import { TestAuthority } from '../../support/tls/certificates.ts'
-import { knowsEndpoint, startMember, startNodeProcess } from '../../support/piko/cluster.ts'
+import { TestCa } from '../../support/tls/certificates.ts'
+import { waitForEndpoint, startMember, startNodeProcess } from '../../support/piko/cluster.ts'
 import { eventually } from '../../support/runner/eventually.ts'
 import {
   ENDPOINT,
@@ -21,7 +21,7 @@ import { RawService } from '../../support/http/raw-service.ts'
 import { atNode, runPiko } from '../../support/piko/run-piko.ts'
 import { BUNDLE, RunningProgram } from '../../support/piko/running-program.ts'
 import { HAS_LOOPBACK_RANGE, skipWithout } from '../../support/runner/skip-without.ts'
-import { stateFolder } from '../../support/piko/state-directory.ts'
+import { makeStateDir } from '../../support/piko/state-directory.ts'
 import { signToken } from '../../support/auth/token-keys.ts'
 import { Wire } from '../../support/http/wire.ts'
 
@@ -104,7 +104,7 @@ const WAYS = {
   relayed: async (proxy) => {
     const [owner, piko] = await startPair(proxy)
     const service = await serve(owner)
-    await knowsEndpoint(piko.node, 'n1')
+    await waitForEndpoint(piko.node, 'n1')
     return { piko, service }
   },
   workers: async (proxy) => {
@@ -361,7 +361,7 @@ test('static TCP ports are updated on config reload, and a port that is in use i
 })
 
 test("a TCP port does not implicitly bypass the proxy port's client certificate requirement", async () => {
-  const authority = new TestAuthority()
+  const authority = new TestCa()
   const tls = { ...authority.issue({ names: ['DNS:piko.test'] }), client_cas: authority.cert }
   const piko = await start({ tls, tcp_ports: [{ bind_addr: ':0', endpoint: ENDPOINT }] })
   expect(await piko.refusal({})).toMatch(/need a certificate/)
@@ -373,7 +373,7 @@ test("a TCP port does not implicitly bypass the proxy port's client certificate 
 test('TCP ports opened concurrently on two nodes get distinct numbers, and both nodes listen on them', async () => {
   const pair = await startPair({ tcp_port_range: '20000-20007' })
   const service = await serve(pair[0])
-  await knowsEndpoint(pair[1].node, 'n1')
+  await waitForEndpoint(pair[1].node, 'n1')
   const numbers = await Promise.all(Array.from({ length: 6 }, async (_, i) => pair[i % 2].open()))
   expect(new Set(numbers).size).toBe(6)
   for (const piko of pair) await greeted(service, piko.dial(numbers[0]))
@@ -381,7 +381,7 @@ test('TCP ports opened concurrently on two nodes get distinct numbers, and both 
 
 test('a restart keeps open TCP ports and the reuse cooldown of closed port numbers, and backups include TCP ports', async () => {
   skipWithout('loopback range')
-  const [own, state] = [ownHost(), ['--state-dir', stateFolder()]]
+  const [own, state] = [ownHost(), ['--state-dir', makeStateDir()]]
   const proxy = { tcp_port_range: '20000-20001', public_url: 'https://*.piko.test' }
   const before = await start(proxy, state, own)
   const command = async (line) => (await runPiko(`${line} ${atNode(before.node)}`)).stdout

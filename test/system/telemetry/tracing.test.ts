@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { type ClusterMember, knowsEndpoint, startCluster } from '../../support/piko/cluster.ts'
+import { type ClusterMember, waitForEndpoint, startCluster } from '../../support/piko/cluster.ts'
 import { HttpService } from '../../support/http/http-service.ts'
 import { type CollectedSpan, OtlpCollector } from '../../support/monitoring/otlp-collector.ts'
 import { ENDPOINT, pikoWithHttpService, startAgent } from '../../support/piko/piko.ts'
@@ -73,7 +73,7 @@ test('tracing: a relayed request is one trace across two nodes and an agent that
     ClusterMember,
   ]
   await startAgent(owner.addresses.upstream, service)
-  await knowsEndpoint(other, owner.id)
+  await waitForEndpoint(other, owner.id)
   const response = await fetch(`http://127.0.0.1:${other.addresses.proxy.port}/`, {
     headers: { 'x-piko-endpoint': ENDPOINT },
   })

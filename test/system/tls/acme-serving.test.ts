@@ -10,17 +10,17 @@ import {
   getChallengeRecordKey,
 } from '../../../src/server/features/acme/records.ts'
 import { serverConfig } from '../../../src/server/settings.ts'
-import { readCertificate, TestAuthority } from '../../support/tls/certificates.ts'
+import { readCertificate, TestCa } from '../../support/tls/certificates.ts'
 import { eventually } from '../../support/runner/eventually.ts'
 import { send } from '../../support/http/http-client.ts'
 import { HttpService } from '../../support/http/http-service.ts'
 import { dialPort, startAgent, startServer } from '../../support/piko/piko.ts'
-import { stateFolder } from '../../support/piko/state-directory.ts'
+import { makeStateDir } from '../../support/piko/state-directory.ts'
 import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
 
 /** What the ports make of the records of certificates and challenges, whoever wrote them. */
 
-const authority = new TestAuthority()
+const authority = new TestCa()
 const NAME = 'shop.example.com'
 const REDIRECT = '--proxy.redirect-addr=127.0.0.1:0'
 const BALANCED = ['--proxy.proxy-protocol', '--proxy.trusted-proxies=127.0.0.1']
@@ -33,7 +33,7 @@ async function startNode(flags = []) {
   await once(silent, 'listening')
   onTestFinished(() => void silent.close())
   const directory = `https://127.0.0.1:${silent.address().port}/dir`
-  const own = ['--proxy.tls.acme', `--state-dir=${stateFolder()}`, `--acme.directory=${directory}`]
+  const own = ['--proxy.tls.acme', `--state-dir=${makeStateDir()}`, `--acme.directory=${directory}`]
   const node = await startServer([...own, '--acme.email=ops@example.com', ...flags])
   const { records } = node.server.components
   return {
@@ -186,7 +186,7 @@ test('client_cas is enforced with ACME certificates', async () => {
   const tls = { ca: authority.pem, servername: NAME }
   const ask = async (client) => send(addresses.proxy, { tls: { ...tls, ...client } })
   expect((await ask(readCertificate(authority.issue()))).status).toBe(502)
-  for (const client of [{}, readCertificate(new TestAuthority('Other').issue())]) {
+  for (const client of [{}, readCertificate(new TestCa('Other').issue())]) {
     await expect(ask(client)).rejects.toThrow(/certificate required|ECONNRESET|hang up/)
   }
 })

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
-import { TestAuthority } from '../../support/tls/certificates.ts'
+import { TestCa } from '../../support/tls/certificates.ts'
 import { startAgent, startServer } from '../../support/piko/piko.ts'
 
 test("a client's rejection of the server certificate is logged as a rejection, not as a timeout", async () => {
-  const { cert, key } = new TestAuthority().issue()
+  const { cert, key } = new TestCa().issue()
   const node = await startServer(['--upstream.tls.cert', cert, '--upstream.tls.key', key])
   const { upstream } = node.addresses
   const url = `https://localhost:${upstream.port}`

@@ -1,7 +1,7 @@
 import { createServer as createHttpsServer } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { readCertificate, TestAuthority } from '../../support/tls/certificates.ts'
+import { readCertificate, TestCa } from '../../support/tls/certificates.ts'
 import { startMember } from '../../support/piko/cluster.ts'
 import { send } from '../../support/http/http-client.ts'
 import { pikoWithHttpService, startAgent, startServer } from '../../support/piko/piko.ts'
@@ -41,11 +41,7 @@ describe.each(PORTS)('mTLS on the %s port', (port) => {
 
   test.each([
     ['expired', setup.authority.issue({ expired: true }), 'CERT_HAS_EXPIRED'],
-    [
-      'from an unknown CA',
-      new TestAuthority('Stranger').issue(),
-      'UNABLE_TO_VERIFY_LEAF_SIGNATURE',
-    ],
+    ['from an unknown CA', new TestCa('Stranger').issue(), 'UNABLE_TO_VERIFY_LEAF_SIGNATURE'],
   ])(
     'a client certificate that is %s is rejected, and the reason is logged',
     async (_name, files, reason) => {

@@ -10,7 +10,7 @@ import { dial } from '../../../src/sdk/dial.ts'
 import { listen } from '../../../src/sdk/listen.ts'
 import type { ClientTlsOptions } from '../../../src/net/tls/client-tls.ts'
 import type { HostPort } from '../../../src/std/host-port.ts'
-import { knowsEndpoint, startCluster, startMember } from '../../support/piko/cluster.ts'
+import { waitForEndpoint, startCluster, startMember } from '../../support/piko/cluster.ts'
 import type { ClusterMember } from '../../support/piko/cluster.ts'
 import { send } from '../../support/http/http-client.ts'
 import { HttpService } from '../../support/http/http-service.ts'
@@ -22,7 +22,7 @@ import { cleanUp, startShared } from '../../support/runner/clean-up.ts'
 import { createRequest, directConnection } from '../../../src/net/outbound/http-connection.ts'
 import { SocketDialer } from '../../../src/net/socket/socket-dialer.ts'
 import { readCertificate } from '../../support/tls/certificates.ts'
-import { PATIENCE_MS } from '../../support/runner/eventually.ts'
+import { WAIT_TIMEOUT_MS } from '../../support/runner/eventually.ts'
 
 const sha256 = (bytes: Uint8Array) => createHash('sha256').update(bytes).digest('hex')
 
@@ -57,7 +57,7 @@ async function start(
   const nodes = await startCluster(2, { flags: setup.serverFlags })
   const [owner, other] = nodes as [ClusterMember, ClusterMember]
   await register(owner.addresses.upstream, setup)
-  await knowsEndpoint(other, owner.id)
+  await waitForEndpoint(other, owner.id)
   return nodes
 }
 
@@ -183,7 +183,7 @@ test('a cluster keeps serving while it is migrated to TLS node by node', async (
   const join = `--cluster.join=127.0.0.1:${first.addresses.gossip.port}`
   const second = await startMember('n2', [...after.serverFlags, join])
   await registerEcho(first.addresses.upstream, before)
-  await knowsEndpoint(second, 'n1')
+  await waitForEndpoint(second, 'n1')
   await second.log.logged('node advertised an address', 2)
   await first.log.logged('node advertised an address', 2)
   const ways = [
@@ -225,7 +225,7 @@ test('an outbound HTTPS request works when the server answers the handshake befo
   const request = createRequest(url, {
     createConnection: (options, created) =>
       direct.createConnection(options, (error, socket) => {
-        Atomics.wait(answered, 0, 0, PATIENCE_MS)
+        Atomics.wait(answered, 0, 0, WAIT_TIMEOUT_MS)
         created(error, socket)
       }),
   })

@@ -8,8 +8,8 @@ import { describe, expect, onTestFinished, test } from 'vitest'
 import { listen } from '../../../src/sdk/listen.ts'
 import { errorCode, toError } from '../../../src/std/errors.ts'
 import { ApiClient } from '../../support/admin/api-client.ts'
-import { readCertificate, TestAuthority } from '../../support/tls/certificates.ts'
-import { knowsEndpoint, metricOf, startCluster } from '../../support/piko/cluster.ts'
+import { readCertificate, TestCa } from '../../support/tls/certificates.ts'
+import { waitForEndpoint, metricOf, startCluster } from '../../support/piko/cluster.ts'
 import { send } from '../../support/http/http-client.ts'
 import { HttpService } from '../../support/http/http-service.ts'
 import {
@@ -20,7 +20,7 @@ import {
   startTcpAgent,
 } from '../../support/piko/piko.ts'
 import type { RunningAgent, RunningServer } from '../../support/piko/piko.ts'
-import { drink, pour } from '../../support/network/bulk-transfer.ts'
+import { receiveAndHash, sendAndHash } from '../../support/network/bulk-transfer.ts'
 import { PLACEMENTS, startForward, type Placement } from '../../support/piko/tcp.ts'
 import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
 import { Wire } from '../../support/http/wire.ts'
@@ -28,7 +28,7 @@ import { Wire } from '../../support/http/wire.ts'
 /** TLS connections that pass through to services with certificates of their own. */
 
 const HOST = `${ENDPOINT}.piko.example.com`
-const authority = new TestAuthority()
+const authority = new TestCa()
 const ofService = readCertificate(authority.issue({ names: [`DNS:${HOST}`, 'DNS:app.example'] }))
 const ofNode = authority.issue({ names: ['DNS:*.piko.example.com'] })
 const KEY = makeSigningKey('HS256')
@@ -52,7 +52,7 @@ async function startNodes(
   const nodes = await startCluster(count, { flags })
   const [owner, edge] = [nodes[0] as RunningServer, nodes.at(-1) as RunningServer]
   const agent = await startTcpAgent(owner.addresses.upstream, { port }, { protocol: 'tls' })
-  await (count === 1 ? edge.log.logged('upstream connected') : knowsEndpoint(edge, 'n1'))
+  await (count === 1 ? edge.log.logged('upstream connected') : waitForEndpoint(edge, 'n1'))
   return { edge, agent }
 }
 
@@ -124,10 +124,10 @@ describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
     const client = await dialTls(edge)
     const [peer] = await accepted
     const [up, down, received, sent] = await Promise.all([
-      pour(client, byteCount),
-      drink(client),
-      drink(peer),
-      pour(peer, byteCount),
+      sendAndHash(client, byteCount),
+      receiveAndHash(client),
+      receiveAndHash(peer),
+      sendAndHash(peer, byteCount),
     ])
     expect([received, down]).toEqual([up, sent])
   })

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import type { Stream } from '../../../src/yamux/session.ts'
 import {
-  knowsEndpoint,
+  waitForEndpoint,
   metricOf,
   startCluster,
   type ClusterMember,
@@ -27,7 +27,7 @@ async function startSaying(text: string, placement: Placement) {
   const edge = nodes.at(-1) as ClusterMember
   await GoListener.start(owner.addresses.upstream, (stream) => say(stream, text))
   await owner.log.logged('upstream connected')
-  if (edge !== owner) await knowsEndpoint(edge, owner.id)
+  if (edge !== owner) await waitForEndpoint(edge, owner.id)
   return { owner, edge }
 }
 

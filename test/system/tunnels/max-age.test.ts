@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { startBalancer, startCluster } from '../../support/piko/cluster.ts'
 import { LogWatch } from '../../support/piko/log-watch.ts'
 import { WORKERS } from '../../support/piko/piko.ts'
-import { ask, startServing } from '../../support/piko/sdk.ts'
+import { fetchEndpoint, startServing } from '../../support/piko/sdk.ts'
 
 const LIMIT = ['--upstream.limits.max-tunnels', String(WORKERS)]
 
@@ -28,7 +28,7 @@ test.each([
   const owner = await Promise.any(
     nodes.map(async (node) => node.log.logged('upstream connected').then(() => node)),
   )
-  const pending = ask(owner, '/', { method: 'POST', body: 'once' })
+  const pending = fetchEndpoint(owner, '/', { method: 'POST', body: 'once' })
   await expect.poll(() => countLines('upstream connected')).toBeGreaterThan(1)
   // A second retired tunnel would not free its slot, so the listener keeps the current one.
   if (flags === LIMIT && WORKERS === 1)
@@ -36,7 +36,7 @@ test.each([
   finish('done')
   expect((await pending).status).toBe(200)
   await owner.log.logged('upstream disconnected')
-  expect((await ask(owner)).status).toBe(200)
+  expect((await fetchEndpoint(owner)).status).toBe(200)
   expect(logger.count('disconnected')).toBe(0)
   if (flags !== LIMIT)
     expect([...events.values()].filter((type) => type.startsWith('tunnel.'))).toEqual([

@@ -4,7 +4,7 @@ import { formatHostPort } from '../../../src/std/host-port.ts'
 import { startBalancer, startCluster, startMember } from '../../support/piko/cluster.ts'
 import { LogWatch } from '../../support/piko/log-watch.ts'
 import { startAgentOf, startServer } from '../../support/piko/piko.ts'
-import { ask, startServing } from '../../support/piko/sdk.ts'
+import { fetchEndpoint, startServing } from '../../support/piko/sdk.ts'
 
 const respond = () => new Response('here')
 
@@ -16,7 +16,7 @@ test("a node caps a listener's keep-alive interval, and the listener logs that",
   expect(logger.count('notice of a node')).toBe(0)
   await startServing(url, respond, { keepAliveMs: 120_000, logger })
   await logger.entry('notice of a node', ({ notice }) => /max_keep_alive.* 45s$/.test(notice))
-  expect((await ask(node)).status).toBe(200)
+  expect((await fetchEndpoint(node)).status).toBe(200)
 })
 
 test.each([0, 4_999, 3_600_001, Number.NaN, '1m'])('keepAliveMs %s is rejected', async (value) => {

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { KeyServer } from '../../support/auth/key-server.ts'
-import { knock } from '../../support/auth/try-access.ts'
+import { tryAccess } from '../../support/auth/try-access.ts'
 import { startAgent, startServer } from '../../support/piko/piko.ts'
 import { makeSigningKey, secondsFromNow, signToken } from '../../support/auth/token-keys.ts'
 
@@ -97,7 +97,7 @@ test("a token signed with the port's key is accepted while its tenant's JWKS is 
   for (const jti of ['a', 'b']) {
     const token = await signToken(signer, { jti, piko: { tenant_id: 'acme' } }, 'of-port')
     const fields = { authorization: `Bearer ${token}`, 'x-piko-tenant-id': 'acme', host: 'a.test' }
-    expect((await knock(addresses.proxy, { fields })).body).toContain('no available upstreams')
+    expect((await tryAccess(addresses.proxy, { fields })).body).toContain('no available upstreams')
   }
 })
 

@@ -2,7 +2,7 @@ import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:f
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { RecordingLogger } from '../../../../test/support/piko/recording-logger.ts'
-import { stateFolder } from '../../../../test/support/piko/state-directory.ts'
+import { makeStateDir } from '../../../../test/support/piko/state-directory.ts'
 import { RecordFiles } from './record-files.ts'
 import { parseRecord } from '../store/record.ts'
 
@@ -16,7 +16,7 @@ const content = (savedAtMs, sinceMs) => ({
 
 /** A snapshot with the record a, and a log with b, c and d. */
 async function written(savedAtMs = 1_000) {
-  const folder = stateFolder()
+  const folder = makeStateDir()
   const files = new RecordFiles(folder, new RecordingLogger())
   await files.replace(content(savedAtMs, 0))
   for (const [index, key] of ['b', 'c', 'd'].entries()) {
@@ -35,7 +35,7 @@ const edit = (path, change) => writeFileSync(path, change(readFileSync(path, 'ut
 test.each([0, 250, 251, 500, 501])(
   'RecordFiles: %i records round-trip through a write and a read',
   async (length) => {
-    const files = new RecordFiles(stateFolder(), new RecordingLogger())
+    const files = new RecordFiles(makeStateDir(), new RecordingLogger())
     const records = Array.from({ length }, (_, index) => record(`😀${index}`))
     await files.replace({ ...content(1_000, 0), records })
     expect((await files.read(parseRecord)).records).toEqual(records)

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { readCertificate, TestAuthority } from '../../../../../test/support/tls/certificates.ts'
+import { readCertificate, TestCa } from '../../../../../test/support/tls/certificates.ts'
 import { parseIssuedCertificate } from './issued-certificate.ts'
 
-const authority = new TestAuthority()
+const authority = new TestCa()
 const issue = (options = {}) =>
   readCertificate(authority.issue({ names: ['DNS:*.a.test'], ...options }))
 const good = issue()
@@ -19,7 +19,7 @@ test.each([
   ['does not match the private key', good.cert, expired.key, '*.a.test'],
   ['does not cover b.a.test', good.cert, good.key, 'b.a.test'],
   ['expired on', expired.cert, expired.key, '*.a.test'],
-  ['is not signed by the next', good.cert + new TestAuthority().pem, good.key, '*.a.test'],
+  ['is not signed by the next', good.cert + new TestCa().pem, good.key, '*.a.test'],
   ['has a chain that is too long', good.cert + authority.pem.repeat(6), good.key, '*.a.test'],
 ])('parseIssuedCertificate: rejects a certificate that %s', (why, text, key, name) => {
   expect(() => parseIssuedCertificate(text, { names: [name], key })).toThrow(why)
