@@ -17,12 +17,13 @@ import { WorkerComponents } from './node/worker-components.ts'
 import { deserializeSettings } from '../workers/serialize-settings.ts'
 import { ClosedConnectionReporter } from './workers/closed-connection-reporter.ts'
 import { type ChannelPort, WorkerChannel } from '../workers/worker-channel.ts'
-import type {
-  ConnectionHandoff,
-  PrimaryMethods,
-  TableChange,
-  WorkerMethods,
-  WorkerStartOptions,
+import {
+  WIRE_NAMES,
+  type ConnectionHandoff,
+  type PrimaryMethods,
+  type TableChange,
+  type WorkerMethods,
+  type WorkerStartOptions,
 } from './workers/worker-messages.ts'
 
 /**
@@ -53,7 +54,11 @@ export class Worker {
     this.ended = new Promise((resolve) => {
       this.resolveEnded = resolve
     })
-    this.primary = new WorkerChannel<PrimaryMethods, WorkerMethods>(port, this.buildIpcMethods())
+    this.primary = new WorkerChannel<PrimaryMethods, WorkerMethods>(
+      port,
+      this.buildIpcMethods(),
+      WIRE_NAMES,
+    )
     this.closedConnections = new ClosedConnectionReporter((ids) =>
       this.primary.notify('ended', ids),
     )
@@ -101,18 +106,19 @@ export class Worker {
         await this.components.traffic.waitForExistingWork(limits)
       },
       startFinalDrain: () => this.components.traffic.startFinalDrain(),
-      leave: () => {
+      startDraining: () => {
         this.components.traffic.startDraining()
         // Report the load now, since the primary logs what is still in flight during the drain.
         this.reportLoad()
       },
-      stay: () => this.components.traffic.stopDraining(),
+      stopDraining: () => this.components.traffic.stopDraining(),
       redial: (redialRequest) => this.components.upstream.tunnels.redial(redialRequest),
-      moveListeners: (shutdownOptions) => this.components.traffic.migrateListeners(shutdownOptions),
+      migrateListeners: (shutdownOptions) =>
+        this.components.traffic.migrateListeners(shutdownOptions),
       finishRequests: async () => this.components.traffic.finishRequests(),
-      sendListenersAway: async (shutdownOptions) =>
+      drainTunnels: async (shutdownOptions) =>
         this.components.traffic.drainTunnels(shutdownOptions),
-      cut: () => this.components.traffic.abort(),
+      abort: () => this.components.traffic.abort(),
       close: async () => this.components.traffic.close(),
       end: () => void this.components.traffic.end().then(this.resolveEnded),
     }

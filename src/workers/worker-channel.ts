@@ -28,6 +28,9 @@ export type Api<Methods> = {
   readonly [Name in keyof Methods]: (body: never, socket?: Socket) => unknown
 }
 
+/** Maps method names to the names that are sent for them, where the two differ. */
+export type WireNames = Readonly<Record<string, string>>
+
 type Body<Method> = Method extends (body: infer Argument) => unknown ? Argument : never
 type Result<Method> = Method extends (body: never) => infer Value ? Awaited<Value> : never
 
@@ -61,14 +64,18 @@ interface PendingCall {
 export class WorkerChannel<Remote extends Api<Remote>, Local extends Api<Local>> {
   private readonly port: ChannelPort
   private readonly methods: Local
+  private readonly wireNames: WireNames
+  private readonly methodNames: ReadonlyMap<string, string>
   private readonly pendingCalls = new Map<number, PendingCall>()
   private lastId = 0
   private isClosed = false
 
   /** `methods` are the local methods that the other process may call. */
-  constructor(port: ChannelPort, methods: Local) {
+  constructor(port: ChannelPort, methods: Local, wireNames: WireNames = {}) {
     this.port = port
     this.methods = methods
+    this.wireNames = wireNames
+    this.methodNames = new Map(Object.entries(wireNames).map(([name, sent]) => [sent, name]))
     port.onMessage((message, socket) => this.onMessage(message as Request | Response, socket))
   }
 
@@ -78,7 +85,8 @@ export class WorkerChannel<Remote extends Api<Remote>, Local extends Api<Local>>
     body: Body<Remote[Name]>,
     socket?: Socket,
   ): void {
-    if (!this.isClosed) this.port.send({ call: method, body } satisfies Request, socket)
+    const call = this.wireNames[method] ?? method
+    if (!this.isClosed) this.port.send({ call, body } satisfies Request, socket)
   }
 
   /** Sends a liveness ping: a call with no method name, whose response is not awaited. */
@@ -108,7 +116,7 @@ export class WorkerChannel<Remote extends Api<Remote>, Local extends Api<Local>>
     const response = new Promise((resolve, reject) =>
       this.pendingCalls.set(id, { resolve, reject }),
     )
-    this.port.send({ call: method, body, id } satisfies Request)
+    this.port.send({ call: this.wireNames[method] ?? method, body, id } satisfies Request)
     const onCallTimeout = (): void => {
       this.pendingCalls
         .get(id)
@@ -140,7 +148,8 @@ export class WorkerChannel<Remote extends Api<Remote>, Local extends Api<Local>>
   }
 
   private async handleCall({ call, body, id }: Request, socket?: Socket): Promise<void> {
-    const method = (this.methods as unknown as Readonly<Record<string, AnyMethod>>)[call]
+    const name = this.methodNames.get(call) ?? call
+    const method = (this.methods as unknown as Readonly<Record<string, AnyMethod>>)[name]
     if (id === undefined) return void method?.call(this.methods, body, socket)
     const response = await runAndBuildResponse(id, async () => method?.call(this.methods, body))
     if (!this.isClosed) this.port.send(response)

@@ -1,7 +1,7 @@
 import { spawn, type ChildProcess } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import type { Socket } from 'node:net'
-import { WorkerChannel, type Api } from './worker-channel.ts'
+import { WorkerChannel, type Api, type WireNames } from './worker-channel.ts'
 
 /** The command that starts a worker process. */
 export interface WorkerProgram {
@@ -34,6 +34,7 @@ export class WorkerProcess<Remote extends Api<Remote>, Local extends Api<Local>>
     { file, args, env }: WorkerProgram,
     methods: Local,
     writeLines: (lines: Uint8Array) => void,
+    wireNames?: WireNames,
   ) {
     const child = spawn(file, args, {
       env,
@@ -55,6 +56,7 @@ export class WorkerProcess<Remote extends Api<Remote>, Local extends Api<Local>>
         },
       },
       methods,
+      wireNames,
     )
     child.on('message', () => this.watchdog.recordMessage())
     const pingTimer = setInterval(() => this.checkLiveness(), PING_INTERVAL_MS).unref()

@@ -105,17 +105,17 @@ export class PoolTraffic implements Traffic {
   startDraining(): void {
     this.isDraining = true
     this.localTraffic.startDraining()
-    this.pool.workers.notify('leave', null)
+    this.pool.workers.notify('startDraining', null)
   }
 
   stopDraining(): void {
     this.isDraining = false
     this.localTraffic.stopDraining()
-    this.pool.workers.notify('stay', null)
+    this.pool.workers.notify('stopDraining', null)
   }
 
   migrateListeners(options: ShutdownOptions): void {
-    this.pool.workers.notify('moveListeners', options)
+    this.pool.workers.notify('migrateListeners', options)
   }
 
   async finishRequests(): Promise<void> {
@@ -127,7 +127,7 @@ export class PoolTraffic implements Traffic {
   }
 
   async drainTunnels(options: ShutdownOptions): Promise<void> {
-    await this.pool.workers.request('sendListenersAway', options)
+    await this.pool.workers.request('drainTunnels', options)
   }
 
   abort(): void {

@@ -113,21 +113,30 @@ export interface WorkerMethods {
   holdEndpoints(routes: readonly EndpointRoute[]): void
   waitForExistingWork(limits: ServingDrainLimits): Promise<void>
   startFinalDrain(body: null): void
-  /**
-   * `leave` maps to `startDraining`, `stay` to `stopDraining`, `moveListeners` to
-   * `migrateListeners`, `sendListenersAway` to `drainTunnels`, and `cut` to `abort`.
-   */
-  leave(body: null): void
-  stay(body: null): void
+  startDraining(body: null): void
+  stopDraining(body: null): void
   redial(request: NodeRedialRequest): void
-  moveListeners(options: WorkerShutdownOptions): void
+  migrateListeners(options: WorkerShutdownOptions): void
   finishRequests(body: null): Promise<void>
-  sendListenersAway(options: WorkerShutdownOptions): Promise<void>
-  cut(body: null): void
+  drainTunnels(options: WorkerShutdownOptions): Promise<void>
+  abort(body: null): void
   close(body: null): Promise<void>
   /** Exits the worker process. */
   end(body: null): void
 }
+
+/**
+ * The names under which these methods are sent. Do not change them, or the name of any other
+ * method: workers are spawned from the program on disk, so after an in-place upgrade an old primary
+ * process can start a new worker, and a worker ignores methods that it does not know.
+ */
+export const WIRE_NAMES = {
+  startDraining: 'leave',
+  stopDraining: 'stay',
+  migrateListeners: 'moveListeners',
+  drainTunnels: 'sendListenersAway',
+  abort: 'cut',
+} satisfies Partial<Record<keyof WorkerMethods, string>>
 
 /** The IPC methods that a worker calls on the primary process. */
 export interface PrimaryMethods {

@@ -19,7 +19,13 @@ import { MergedKeys } from './merged-keys.ts'
 import { QuotaUsage } from './quota-usage.ts'
 import { createSocketDir } from './socket-dir.ts'
 import { NO_LOAD, WorkerGroup, type Worker } from './worker-group.ts'
-import type { KeyChange, PrimaryMethods, TableChange, WorkerMethods } from './worker-messages.ts'
+import {
+  WIRE_NAMES,
+  type KeyChange,
+  type PrimaryMethods,
+  type TableChange,
+  type WorkerMethods,
+} from './worker-messages.ts'
 import { RollingRestart } from './rolling-restart.ts'
 
 export interface WorkerPoolOptions {
@@ -157,7 +163,7 @@ export class WorkerPool {
    */
   abort(): void {
     for (const { process } of this.workers.all()) {
-      process.channel.request('cut', null, ABORT_TIMEOUT_MS).catch(() => process.kill())
+      process.channel.request('abort', null, ABORT_TIMEOUT_MS).catch(() => process.kill())
     }
     this.dispatcher.close()
   }
@@ -192,6 +198,7 @@ export class WorkerPool {
       program,
       this.buildIpcMethods(id, node),
       (lines) => logger.writeLines(lines),
+      WIRE_NAMES,
     )
     const { channel } = process
     const receiver: ConnectionReceiver = {
