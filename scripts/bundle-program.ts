@@ -5,7 +5,6 @@ import type { BuiltPages } from '../src/built-pages.ts'
 import { getBuildCommit } from './build-commit.ts'
 import { buildPages } from './build-pages.ts'
 import { joinChunks } from './bundle-chunks.ts'
-import { DECLARE_READONLY_FIELDS } from './class-fields.ts'
 import { collectBundleLicences, LICENCES_FILE } from './release/licences.ts'
 
 const BUNDLE_FILE = 'piko.cjs'
@@ -50,7 +49,7 @@ export async function bundleProgram(directory: string): Promise<BuiltPages> {
   const { pages, inputs: pageInputs } = await buildPages()
   const { metafile, outputFiles } = await build({
     entryPoints: { main: 'src/main.ts', yaml: 'yaml' },
-    plugins: [LAZY_YAML, DECLARE_READONLY_FIELDS],
+    plugins: [LAZY_YAML],
     outdir: 'chunks',
     write: false,
     splitting: true,

@@ -27,7 +27,7 @@ export class AgentWorker {
   /** Resolves when the agent has shut down. */
   readonly ended: Promise<void>
   private resolveEnded: () => void = () => {}
-  private runningWorker: { readonly agent: Agent; readonly log: ProcessLog } | undefined
+  private runningWorker: { readonly agent: Agent; readonly log: ProcessLog } | undefined = undefined
 
   constructor(port: ChannelPort) {
     this.ended = new Promise((resolve) => {

@@ -99,7 +99,7 @@ export class ListenerSet {
   /** Removed listeners that are still draining, mapped to their endpoint IDs. */
   private readonly drainingListeners = new Map<AgentListener, string>()
   private readonly retryBackoff = new Backoff(REFUSED_AGENT_BACKOFF, Math.random)
-  private retryTimer: NodeJS.Timeout | undefined
+  private retryTimer: NodeJS.Timeout | undefined = undefined
   private isStopping = false
 
   constructor(options: ListenerSetOptions) {

@@ -58,7 +58,7 @@ export class Authentication {
    * Detects admin keys that other ports or tenants also use. Undefined until all keys are loaded,
    * or if the admin port requires no token.
    */
-  private keySharing: KeySharing | undefined
+  private keySharing: KeySharing | undefined = undefined
 
   constructor(options: AuthenticationOptions) {
     this.options = options

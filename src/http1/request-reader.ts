@@ -39,15 +39,15 @@ export class RequestReader {
   private readonly options: RequestReaderOptions
   private readonly headReader: HeadReader
   private state: 'head' | 'body' | 'done' | 'stopped' = 'head'
-  private body: BodyDecoder | undefined
+  private body: BodyDecoder | undefined = undefined
   /** True while a head has been partially received. */
   hasPartialHead = false
   /** The head of the request that is being read or was rejected. */
-  lastHead: RequestHead | undefined
+  lastHead: RequestHead | undefined = undefined
   /**
    * The protocol violation that stopped the reader. Undefined if it was stopped by calling `stop`.
    */
-  violation: HttpViolation | undefined
+  violation: HttpViolation | undefined = undefined
   /** During `push`, the number of bytes in the chunk after the head (body or pipelined data). */
   unreadBytes = 0
 

@@ -46,7 +46,7 @@ export type GaugeReading = number | readonly Sample[]
 export class Metrics {
   private readonly registry = new Registry()
   private hasExemplars = false
-  private mergedMetrics: MergedMetrics | undefined
+  private mergedMetrics: MergedMetrics | undefined = undefined
 
   /** Adds process metrics: build info, memory, CPU, event loop and garbage collection. */
   withProcessMetrics(): this {

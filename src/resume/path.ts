@@ -32,7 +32,7 @@ export class Path implements StreamHandler {
   private readonly decoder: FrameDecoder
   private handler: PathHandler | undefined
   private ping = 0
-  private pingSentAtMs: number | undefined
+  private pingSentAtMs: number | undefined = undefined
 
   constructor(stream: Stream, handler: PathHandler, isFirst: boolean) {
     this.stream = stream

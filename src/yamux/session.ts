@@ -90,9 +90,10 @@ export class Session {
   private readonly floodGuard = new FloodGuard()
   private readonly acceptsStreams: boolean
   /** The stream that receives the current payload, or undefined if the payload is dropped. */
-  private receivingStream: MuxStream | undefined
+  private receivingStream: MuxStream | undefined = undefined
   /** An RST whose reason string is still arriving. The stream is reset once it is complete. */
-  private pendingReset: ResetTextReader<{ stream: MuxStream; hasAck: boolean }> | undefined
+  private pendingReset: ResetTextReader<{ stream: MuxStream; hasAck: boolean }> | undefined =
+    undefined
   private isReceiving = false
   private hasClosed = false
   private isPeerGoingAway = false
@@ -101,7 +102,7 @@ export class Session {
   private hasReceivedData = false
   private outageTimeoutMs: number
   /** When the peer became unresponsive. Undefined while it is responsive. */
-  private unresponsiveSinceMs: number | undefined
+  private unresponsiveSinceMs: number | undefined = undefined
   private resumedAtMs = Number.NEGATIVE_INFINITY
   private readonly rttIntervalMs: number
   /** Total bytes sent as of the last tick. */

@@ -27,7 +27,7 @@ export class AgentTunnels extends TunnelGroup {
   private readonly table: ResumeTable
   private readonly timer: CoarseTimer
   private readonly migratingPaths = new WeakSet<Stream>()
-  private stopTicking: (() => void) | undefined
+  private stopTicking: (() => void) | undefined = undefined
 
   constructor(options: AgentTunnelsOptions, handler: TunnelGroupHandler) {
     const table = createTable(options)

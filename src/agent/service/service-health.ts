@@ -33,10 +33,10 @@ export class ServiceHealth {
   private readonly options: ServiceHealthOptions
   private readonly dialer = new SocketDialer()
   private state: 'unknown' | 'up' | 'down' = 'unknown'
-  private timer: NodeJS.Timeout | undefined
+  private timer: NodeJS.Timeout | undefined = undefined
   private isChecking = false
   /** Why the last check failed. Undefined while the service is up. */
-  checkError: Error | undefined
+  checkError: Error | undefined = undefined
   private cancelCheck = (): void => {}
 
   constructor(options: ServiceHealthOptions) {

@@ -45,16 +45,16 @@ export class ServiceResponse implements ResponseHandler {
   /** Whether the stream accepted the last write without queueing it. */
   writable = true
   /** The request's trace, or undefined if the request is not sampled. */
-  trace: ServiceTrace | undefined
+  trace: ServiceTrace | undefined = undefined
   /** Set if the listener requires a password. */
-  admission: PasswordAdmission | undefined
+  admission: PasswordAdmission | undefined = undefined
   /** Rewrites the headers sent to the client. `headers` keeps the service's originals. */
-  rewrite: ((headers: RawHeaders) => RawHeaders) | undefined
+  rewrite: ((headers: RawHeaders) => RawHeaders) | undefined = undefined
   /** Set if the paths in a WebDAV listing must be rewritten. */
-  listingMapper: PathMapper | undefined
+  listingMapper: PathMapper | undefined = undefined
   /** Receives the body as the service sent it. */
-  bodyCopy: BodyHandler | undefined
-  private listing: MultiStatusRewriter | undefined
+  bodyCopy: BodyHandler | undefined = undefined
+  private listing: MultiStatusRewriter | undefined = undefined
 
   constructor(stream: Stream, onComplete: () => void) {
     this.stream = stream

@@ -61,7 +61,7 @@ export class Http2Stream implements Stream, SenderHandler, BufferHolder {
   readonly id: number
   readonly sender: StreamSender
   state: StreamState = 'open'
-  cause: CloseCause | undefined
+  cause: CloseCause | undefined = undefined
   /** Whether the peer's head has arrived. A 1xx response does not count. */
   hasHead: boolean
   client = ''
@@ -72,7 +72,7 @@ export class Http2Stream implements Stream, SenderHandler, BufferHolder {
   private readonly method: string
   private readonly window: ReceiveWindow
   private readonly coalescer = new ChunkCoalescer(SMALL_CHUNK_BYTES, SMALL_CHUNKS_MAX)
-  private handler: StreamHandler | undefined
+  private handler: StreamHandler | undefined = undefined
   private hasSentHead: boolean
   /** Whether the server has sent any head, which means that it started processing the request. */
   private hasResponseStarted = false

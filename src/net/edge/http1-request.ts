@@ -26,7 +26,7 @@ interface RequestConnection extends WritableConnection {
 export class Http1Request implements ClientRequest {
   private readonly connection: RequestConnection
   private readonly connectionOptions: ConnectionOptions
-  private inFlightHandler: InFlightHandler | undefined
+  private inFlightHandler: InFlightHandler | undefined = undefined
   readonly head: ReceivedHead
   readonly expectation: Expectation
   readonly hasBody: boolean
@@ -125,10 +125,10 @@ const LINGER_MS = 5_000
  */
 class Http1RequestBody implements RequestBody, BodyHandler {
   private readonly socket: Socket
-  private handler: BodyHandler | undefined
+  private handler: BodyHandler | undefined = undefined
   /** Data that arrived before a handler was attached. */
   private bufferedChunks: Uint8Array[] = []
-  private trailers: RawHeaders | undefined
+  private trailers: RawHeaders | undefined = undefined
   private isDiscarded = false
   isPaused = false
   isComplete: boolean

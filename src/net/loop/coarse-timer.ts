@@ -23,7 +23,7 @@ export class CoarseTimer {
   private nextSlice = 0
   private tickIndex = 0
   private size = 0
-  private timer: NodeJS.Timeout | undefined
+  private timer: NodeJS.Timeout | undefined = undefined
 
   /** Registers an object to be ticked. Returns a function that unregisters it. */
   add(tickable: Tickable): () => void {

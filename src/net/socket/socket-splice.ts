@@ -49,9 +49,9 @@ export class SocketSplice implements StreamHandler, TrackedConnection {
   private isFinished = false
   private readonly supportsHalfClose: boolean
   /** The reason that the peer gave for resetting the stream, if any. */
-  peerResetReason: string | undefined
+  peerResetReason: string | undefined = undefined
   /** Called with the size of each chunk in either direction. */
-  onBytes: ((byteCount: number) => void) | undefined
+  onBytes: ((byteCount: number) => void) | undefined = undefined
 
   /** `onClosed` is called once the socket has closed. */
   constructor(

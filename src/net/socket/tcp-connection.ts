@@ -60,10 +60,10 @@ export class TcpConnection implements StreamHandler, TrackedConnection {
   private readonly earlyData: Uint8Array[] = []
   private hasEnded = false
   /** Set if the client ended both directions before the service accepted the connection. */
-  private earlyCloseError: YamuxError | undefined
+  private earlyCloseError: YamuxError | undefined = undefined
   private isClosed = false
-  private socket: Socket | undefined
-  private splice: SocketSplice | undefined
+  private socket: Socket | undefined = undefined
+  private splice: SocketSplice | undefined = undefined
 
   constructor(stream: SplicedStream, options: TcpConnectionOptions) {
     this.stream = stream

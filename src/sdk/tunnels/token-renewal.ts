@@ -41,14 +41,14 @@ export type TokenRenewalOptions = Pick<
  */
 export class TokenRenewal {
   /** Why the token could not be renewed, or undefined if renewal is working. */
-  lastError: string | undefined
+  lastError: string | undefined = undefined
   private readonly conn: MuxConnection
   private readonly options: TokenRenewalOptions
   private readonly nodeIssuesTokens: boolean
   private readonly stopController = new AbortController()
-  private timer: NodeJS.Timeout | undefined
+  private timer: NodeJS.Timeout | undefined = undefined
   /** When the token function started failing, as a `performance.now()` timestamp. */
-  private failingSinceMs: number | undefined
+  private failingSinceMs: number | undefined = undefined
 
   constructor(conn: MuxConnection, options: TokenRenewalOptions, nodeIssuesTokens = false) {
     this.nodeIssuesTokens = nodeIssuesTokens

@@ -76,7 +76,7 @@ export class RelayedRequest implements StreamHandler {
   private readonly dependencies: RelayDependencies
   private buffered = Buffer.alloc(0)
   /** Set while waiting for the first bytes of the request that follows the preamble. */
-  private preamble: RelayPreamble | undefined
+  private preamble: RelayPreamble | undefined = undefined
 
   constructor(relayStream: Stream, dependencies: RelayDependencies) {
     this.relayStream = relayStream

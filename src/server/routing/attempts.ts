@@ -147,11 +147,11 @@ export class Attempts implements WithDeadline, WorkProgress {
   private readonly options: AttemptsOptions
   private readonly startedMs: number
   private state: AttemptState = 'searching'
-  private route: Route | undefined
+  private route: Route | undefined = undefined
   /** The current attempt's stream. Undefined while searching. */
-  stream: Stream | undefined
+  stream: Stream | undefined = undefined
   /** The upstream of the latest attempt. */
-  private upstream: Upstream | undefined
+  private upstream: Upstream | undefined = undefined
   private attemptCount = 0
   /** True while every failed attempt is known to have failed before a service processed it. */
   private isUnprocessed = true
@@ -159,15 +159,15 @@ export class Attempts implements WithDeadline, WorkProgress {
    * When to stop waiting for the endpoint to reconnect. Undefined until the request first has to
    * wait.
    */
-  private holdDeadlineMs: number | undefined
+  private holdDeadlineMs: number | undefined = undefined
   /**
    * The rejection to send instead of retrying. Set if access was revoked while the request was in
    * flight.
    */
-  private rejection: LocalReply | undefined
-  private reason: string | undefined
-  private localReply: LocalReply | undefined
-  private cause: ErrorCause | undefined
+  private rejection: LocalReply | undefined = undefined
+  private reason: string | undefined = undefined
+  private localReply: LocalReply | undefined = undefined
+  private cause: ErrorCause | undefined = undefined
   /**
    * When the response timeout expires. The timer (`deadlineMs`) may fire earlier, to check whether
    * the request is still being sent.

@@ -117,8 +117,8 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
   private release: Release
   private isDraining = false
   private unregister = (): void => {}
-  private releasePresence: (() => void) | undefined
-  private reportClose: ((closeInfo: TunnelCloseInfo) => void) | undefined
+  private releasePresence: (() => void) | undefined = undefined
+  private reportClose: ((closeInfo: TunnelCloseInfo) => void) | undefined = undefined
   private isRenewing = false
   private hasExpired = false
 

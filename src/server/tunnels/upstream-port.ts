@@ -173,9 +173,9 @@ const LOGGED_LENGTH_MAX = 100
 export class UpstreamPort {
   readonly tunnels: TunnelSet
   readonly tunnelKeys: TunnelKeys
-  enrollment: EnrollmentRoute | undefined
-  downloads: DownloadRoute | undefined
-  queries: QueryRoutes | undefined
+  enrollment: EnrollmentRoute | undefined = undefined
+  downloads: DownloadRoute | undefined = undefined
+  queries: QueryRoutes | undefined = undefined
   /** The program downloads in progress. */
   readonly activeDownloads = new Set<InFlightWork>()
   readonly proxies: TrustedProxies

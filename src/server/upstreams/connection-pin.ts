@@ -93,7 +93,7 @@ export class PinnedRequest {
   readonly pin: ConnectionPin | undefined
   private readonly routeKey: RouteKey
   /** The pin to create once the selected upstream has accepted the request. */
-  pendingPin: ConnectionPin | undefined
+  pendingPin: ConnectionPin | undefined = undefined
   /** Whether the selected upstream expects the connection id in the head. */
   sendsConnectionId = false
 

@@ -29,7 +29,7 @@ export class AccessRules {
   /** The problems to report to the operator: one for each invalid stored rule. */
   problems: readonly ProblemDetails[] = []
   /** The rule that `sharing.enabled` adds. It comes last, so any other rule overrides it. */
-  sharingRule: AccessRule | undefined
+  sharingRule: AccessRule | undefined = undefined
   private fileRules: readonly AccessRule[]
   private rules: readonly AccessRule[] = []
   /** The rules without a wildcard, by lowercase endpoint id. */
