@@ -1,6 +1,10 @@
-import type { Transform } from 'node:stream'
-import { constants, createBrotliDecompress, createUnzip } from 'node:zlib'
-import { headerListItems, type RawHeaders } from '../../http/headers.ts'
+import type { RawHeaders } from '../../http/headers.ts'
+import {
+  decompress,
+  getContentCoding,
+  type RecordedBody,
+  toTextOrBase64,
+} from '../../net/http/body-decoding.ts'
 import { BODY_BYTES_MAX, type BodyCopy } from './body-copy.ts'
 
 const DECODED_BYTES_MAX = 1024 * 1024
@@ -14,9 +18,7 @@ export interface BodyDocument {
   readonly notes: readonly string[]
 }
 
-interface Content {
-  readonly bytes: Buffer
-  readonly isTruncated: boolean
+interface Content extends RecordedBody {
   readonly notes: readonly string[]
 }
 
@@ -31,53 +33,21 @@ export async function toBodyDocument(
     gaps.push(`Only the first ${BODY_BYTES_MAX} of ${body.byteCount} bytes were recorded.`)
   if (body.trailers === undefined) gaps.push('The transfer stopped before the end of the body.')
   const recorded = { bytes: body.bytes, isTruncated: gaps.length > 0, notes: gaps }
-  const coding = headerListItems(headers, 'content-encoding')
-    .filter((item) => item !== 'identity')
-    .join(', ')
-  const content = coding === '' ? recorded : await decompress(recorded, coding)
-  const text = decodeText(content)
+  const coding = getContentCoding(headers)
+  const content = coding === '' ? recorded : await decompressWithNote(recorded, coding)
   return {
-    ...(text === undefined ? { base64: content.bytes.toString('base64') } : { text }),
+    ...toTextOrBase64(content, 'exact'),
     truncated: content.isTruncated,
     notes: content.notes,
   }
 }
 
-async function decompress(content: Content, coding: string): Promise<Content> {
+async function decompressWithNote(content: Content, coding: string): Promise<Content> {
   const withNote = (note: string): Content => ({ ...content, notes: [...content.notes, note] })
-  const decoder = createDecoder(coding, content.isTruncated)
-  if (decoder === undefined) return withNote('Not decoded: unsupported Content-Encoding.')
-  const chunks: Buffer[] = []
-  let byteCount = 0
-  try {
-    for await (const chunk of decoder.end(content.bytes) as AsyncIterable<Buffer>) {
-      chunks.push(chunk)
-      byteCount += chunk.length
-      if (byteCount <= DECODED_BYTES_MAX) continue
-      const bytes = Buffer.concat(chunks, DECODED_BYTES_MAX)
-      return { ...withNote(`Decoded from ${coding}, up to 1 MiB.`), bytes, isTruncated: true }
-    }
-  } catch {
-    return withNote(`Not decoded: invalid ${coding} data.`)
-  }
-  return { ...withNote(`Decoded from ${coding}.`), bytes: Buffer.concat(chunks) }
-}
-
-/** With `finishFlush`, a decoder returns what it can of truncated input instead of failing. */
-function createDecoder(coding: string, isTruncated: boolean): Transform | undefined {
-  const options = (finishFlush: number) => (isTruncated ? { finishFlush } : {})
-  if (coding === 'br') return createBrotliDecompress(options(constants.BROTLI_OPERATION_FLUSH))
-  const isZlib = ['gzip', 'x-gzip', 'deflate'].includes(coding)
-  return isZlib ? createUnzip(options(constants.Z_SYNC_FLUSH)) : undefined
-}
-
-/** Returns undefined for binary content. Truncated text may end in the middle of a character. */
-function decodeText({ bytes, isTruncated }: Content): string | undefined {
-  if (bytes.includes(0)) return undefined
-  const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
-  try {
-    return decoder.decode(bytes, { stream: isTruncated })
-  } catch {
-    return undefined
-  }
+  const result = await decompress(content, coding, DECODED_BYTES_MAX)
+  if (result === 'unsupported') return withNote('Not decoded: unsupported Content-Encoding.')
+  if (result === 'invalid') return withNote(`Not decoded: invalid ${coding} data.`)
+  const { bytes, isOverLimit } = result
+  if (!isOverLimit) return { ...withNote(`Decoded from ${coding}.`), bytes }
+  return { ...withNote(`Decoded from ${coding}, up to 1 MiB.`), bytes, isTruncated: true }
 }

@@ -1,6 +1,10 @@
-import { brotliDecompressSync, constants, gunzipSync, inflateSync } from 'node:zlib'
 import type { RouteKey } from '../../../cluster/route-key.ts'
-import { type RawHeaders, headerValue } from '../../../http/headers.ts'
+import type { RawHeaders } from '../../../http/headers.ts'
+import {
+  decompressSync,
+  getContentCoding,
+  toTextOrBase64,
+} from '../../../net/http/body-decoding.ts'
 import type { EdgeRequest } from '../../edge/edge-request.ts'
 import type { RequestUsage, RequestWatcher } from '../../proxy/request-telemetry.ts'
 import type { BodyObserver, Outcome } from '../../routing/client-exchange.ts'
@@ -147,29 +151,6 @@ export const BODY_BYTES_MAX = 4_096
 /** The maximum decompressed size of a body excerpt. A larger excerpt is shown undecoded. */
 const DECODED_BYTES_MAX = 256 * 1024
 
-/** Decompressors that tolerate truncated input, since only the start of a body is kept. */
-const DECODERS: Readonly<Record<string, (bytes: Uint8Array) => Uint8Array>> = {
-  gzip: (bytes) =>
-    gunzipSync(bytes, {
-      finishFlush: constants.Z_SYNC_FLUSH,
-      maxOutputLength: DECODED_BYTES_MAX,
-    }),
-  deflate: (bytes) =>
-    inflateSync(bytes, {
-      finishFlush: constants.Z_SYNC_FLUSH,
-      maxOutputLength: DECODED_BYTES_MAX,
-    }),
-  br: (bytes) =>
-    brotliDecompressSync(bytes, {
-      finishFlush: constants.BROTLI_OPERATION_FLUSH,
-      maxOutputLength: DECODED_BYTES_MAX,
-    }),
-}
-
-/** Control characters that do not occur in text. */
-// oxlint-disable-next-line no-control-regex -- the pattern is meant to match them
-const BINARY_CHARACTERS = /[\x00-\x08\x0b\x0c\x0e-\x1f\x7f]/
-
 /** Keeps the first BODY_BYTES_MAX bytes of a body. */
 export class BodyExcerpt {
   private readonly chunks: Uint8Array[] = []
@@ -192,33 +173,11 @@ export class BodyExcerpt {
   toDocument(headers: Readonly<RawHeaders>): CapturedBodyDocument | undefined {
     if (this.keptBytes === 0) return undefined
     const rawBody = Buffer.concat(this.chunks)
-    const contentEncoding = headerValue(headers, 'content-encoding')?.trim().toLowerCase() ?? ''
-    const decodedBody = decode(rawBody, contentEncoding)
-    const excerpt = decodedBody.subarray(0, BODY_BYTES_MAX)
-    return {
-      ...(decodeText(excerpt) ?? { base64: Buffer.from(excerpt).toString('base64') }),
-      truncated: this.isTruncated || excerpt.length < decodedBody.length,
-    }
-  }
-}
-
-function decode(bytes: Uint8Array, contentEncoding: string): Uint8Array {
-  const decoder = Object.hasOwn(DECODERS, contentEncoding) ? DECODERS[contentEncoding] : undefined
-  try {
-    return decoder?.(bytes) ?? bytes
-  } catch {
-    // The body is malformed or a decompression bomb.
-    return bytes
-  }
-}
-
-/** Decodes UTF-8 text. Returns undefined if the bytes are binary. */
-function decodeText(bytes: Uint8Array): { readonly text: string } | undefined {
-  try {
-    // Use stream mode, because the last character may be truncated.
-    const text = new TextDecoder('utf-8', { fatal: true }).decode(bytes, { stream: true })
-    return BINARY_CHARACTERS.test(text) ? undefined : { text }
-  } catch {
-    return undefined
+    // Any body may be incomplete, because the excerpt is not notified of an aborted transfer.
+    const recorded = { bytes: rawBody, isTruncated: true }
+    const body = decompressSync(recorded, getContentCoding(headers), DECODED_BYTES_MAX) ?? rawBody
+    const bytes = body.subarray(0, BODY_BYTES_MAX)
+    const isTruncated = this.isTruncated || bytes.length < body.length
+    return { ...toTextOrBase64({ bytes, isTruncated }, 'printable'), truncated: isTruncated }
   }
 }
