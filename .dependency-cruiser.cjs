@@ -2,7 +2,7 @@
 
 const CORES = 'yamux|resume|gossip|consensus|cluster|http|http1|http2|protocol|first-bytes'
 const BASE_CORES = { http1: 'http', http2: 'http', resume: 'yamux' }
-const SHELL = 'net|mux|websocket|config|log|metrics|auth|tracing|workers'
+const SHELL = 'files|net|mux|websocket|config|log|metrics|auth|tracing|workers'
 
 /** Directory lists, lowest layer first. A directory must not import a later one in its list. */
 const STACKS = [
@@ -119,7 +119,7 @@ module.exports = {
       'sdk-is-light',
       'Importing the SDK must not load server code or the configuration library.',
       { path: inside('sdk') },
-      { path: '^src/(?!sdk/|net/|mux/|websocket/|yamux/|resume/|protocol/|std/)' },
+      { path: '^src/(?!sdk/|files/|net/|mux/|websocket/|yamux/|resume/|protocol/|std/)' },
     ),
     forbid(
       'sdk-without-http2',

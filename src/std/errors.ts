@@ -43,11 +43,3 @@ function getMessage(error: unknown): string {
   }
   return toError(error).message
 }
-
-/**
- * Whether a directory's fsync failed only because the file system does not support it, as on some
- * network and FUSE mounts. PostgreSQL ignores EINVAL and EBADF for the same reason.
- */
-export function isDirectorySyncUnsupported(error: unknown): boolean {
-  return ['EINVAL', 'EBADF', 'ENOTSUP'].includes(errorCode(error) ?? '')
-}

@@ -1,11 +1,10 @@
-import { randomBytes } from 'node:crypto'
 import { existsSync, readFileSync } from 'node:fs'
-import { open, rename, rm, writeFile } from 'node:fs/promises'
 import { path } from '../../config/schema/file-fields.ts'
 import { flag } from '../../config/schema/number-fields.ts'
 import { readText } from '../../config/schema/read-text.ts'
 import { section } from '../../config/schema/section.ts'
 import { describeStrayCharacters } from '../../config/schema/text-fields.ts'
+import { writeAtomically } from '../../files/atomic-write.ts'
 import type {
   ExportedDocument,
   ImportedDocument,
@@ -63,10 +62,13 @@ const exportCommand = customCommand({
         `the passphrase must be at least ${PASSPHRASE_CHARACTERS_MIN} characters long`,
       )
     }
-    if (existsSync(file)) throw new UsageError(`${file} already exists and will not be overwritten`)
+    const existsMessage = `${file} already exists and will not be overwritten`
+    if (existsSync(file)) throw new UsageError(existsMessage)
     const summary = { file, records: 0 }
     const pages = exportPages(config, (count) => (summary.records += count))
-    await writeAtomically(file, encryptBackup(pages, passphrase))
+    const content = encryptBackup(pages, passphrase)
+    const isWritten = await writeAtomically(file, content, { keepsExisting: true })
+    if (!isWritten) throw new Error(existsMessage)
     output.written('backup created', summary)
   },
 })
@@ -163,27 +165,6 @@ async function* exportPages(
     yield records
     cursor = page.next
   } while (cursor !== undefined)
-}
-
-/**
- * Writes to a temporary file and then renames it, so that a partial file is never mistaken for a
- * backup.
- */
-async function writeAtomically(file: string, content: AsyncIterable<Buffer>): Promise<void> {
-  const tempPath = `${file}.${randomBytes(4).toString('hex')}.partial`
-  const handle = await open(tempPath, 'wx', 0o600)
-  try {
-    await writeFile(handle, content)
-    await handle.sync()
-    await handle.close()
-    // Create the target exclusively first. A plain rename would overwrite a file created in the
-    // meantime.
-    await writeFile(file, '', { flag: 'wx', mode: 0o600 })
-    await rename(tempPath, file)
-  } finally {
-    await handle.close()
-    await rm(tempPath, { force: true })
-  }
 }
 
 async function readBackup(file: string, passphrase: string): Promise<DecryptedBackup> {

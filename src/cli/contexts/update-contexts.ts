@@ -1,7 +1,7 @@
-import { lstatSync, mkdirSync, readlinkSync, realpathSync, renameSync, statSync } from 'node:fs'
+import { lstatSync, mkdirSync, readlinkSync, realpathSync, statSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import type { Environment } from '../../config/read/expand-env.ts'
-import { writeAtomically } from '../../sdk/enrollment/state-dir.ts'
+import { writeAtomicallySync } from '../../files/atomic-write.ts'
 import { StateDirLock } from '../state-dir-lock.ts'
 import { UsageError } from '../usage.ts'
 import { type ContextFile, getContextPath, readContexts } from './context-file.ts'
@@ -22,9 +22,7 @@ export async function updateContexts(
   })
   try {
     const file = change(readContexts(env))
-    const target = followSymlinks(path)
-    const json = `${JSON.stringify(file, undefined, 2)}\n`
-    writeAtomically(target, json, (tempPath) => renameSync(tempPath, target))
+    writeAtomicallySync(followSymlinks(path), `${JSON.stringify(file, undefined, 2)}\n`)
     return file
   } finally {
     lock.release()

@@ -1,6 +1,7 @@
 import { spawnSync } from 'node:child_process'
-import { existsSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { setTimeout as wait } from 'node:timers/promises'
+import { writeAtomicallySync } from '../../files/atomic-write.ts'
 import { shellQuote } from '../../std/shell-quote.ts'
 import { parseSystemdVersion } from '../notify-command.ts'
 import { formatSudoCommand } from '../own-command.ts'
@@ -69,14 +70,8 @@ export function formatSteps(steps: readonly Step[]): string {
 export function applySteps(steps: readonly Step[]): void {
   process.umask(0o022)
   for (const step of steps) {
-    if ('command' in step) {
-      runCommand(step.command)
-      continue
-    }
-    const tempPath = `${step.file}.new`
-    rmSync(tempPath, { force: true })
-    writeFileSync(tempPath, step.content, { mode: step.mode, flag: 'wx', flush: true })
-    renameSync(tempPath, step.file)
+    if ('command' in step) runCommand(step.command)
+    else writeAtomicallySync(step.file, step.content, { mode: step.mode })
   }
 }
 

@@ -1,19 +1,8 @@
-import { createPrivateKey, generateKeyPairSync, type KeyObject, randomUUID } from 'node:crypto'
-import {
-  closeSync,
-  existsSync,
-  fsyncSync,
-  linkSync,
-  mkdirSync,
-  openSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs'
+import { createPrivateKey, generateKeyPairSync, type KeyObject } from 'node:crypto'
+import { existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { writeAtomicallySync } from '../../files/atomic-write.ts'
 import { isAgentName } from '../../protocol/enrollment.ts'
-import { isDirectorySyncUnsupported } from '../../std/errors.ts'
 import { isObject, tryParseJson } from '../../std/shape.ts'
 import { PikoError } from '../connect/piko-error.ts'
 
@@ -100,7 +89,7 @@ export function saveReceipt(stateDir: string, receipt: object): void {
 
 function tryWriteLine(path: string, line: string): void {
   try {
-    writeAtomically(path, `${line}\n`, (tempPath) => renameSync(tempPath, path))
+    writeAtomicallySync(path, `${line}\n`)
   } catch {
     // Ignore the error. The write is retried when the next token is fetched.
   }
@@ -112,44 +101,6 @@ function createKey(path: string): void {
   mkdirSync(dirname(path), { recursive: true, mode: 0o700 })
   // A leftover receipt would make the new key pair look previously enrolled.
   rmSync(join(dirname(path), RECEIPT_FILE), { force: true })
-  writeAtomically(path, privateKey.export({ type: 'pkcs8', format: 'pem' }), (tempPath) => {
-    try {
-      linkSync(tempPath, path)
-    } catch {
-      // Some file systems do not support hard links.
-      if (!existsSync(path)) renameSync(tempPath, path)
-    }
-  })
-}
-
-/**
- * Writes and fsyncs a temporary file next to `path`, then calls `publish` to move it into place.
- */
-export function writeAtomically(
-  path: string,
-  content: string | Buffer,
-  commitFile: (tempPath: string) => void,
-): void {
-  const tempPath = `${path}.${randomUUID()}`
-  try {
-    writeFileSync(tempPath, content, { mode: 0o600, flag: 'wx' })
-    fsyncPath(tempPath, 'r+')
-    commitFile(tempPath)
-  } finally {
-    rmSync(tempPath, { force: true })
-  }
-  try {
-    if (process.platform !== 'win32') fsyncPath(dirname(path), 'r')
-  } catch (error) {
-    if (!isDirectorySyncUnsupported(error)) throw error
-  }
-}
-
-function fsyncPath(path: string, flags: string): void {
-  const descriptor = openSync(path, flags)
-  try {
-    fsyncSync(descriptor)
-  } finally {
-    closeSync(descriptor)
-  }
+  const pem = privateKey.export({ type: 'pkcs8', format: 'pem' })
+  writeAtomicallySync(path, pem, { keepsExisting: true })
 }

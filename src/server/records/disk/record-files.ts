@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { open, rm, stat, writeFile } from 'node:fs/promises'
 import { constants } from 'node:fs'
 import { join } from 'node:path'
+import { syncParentDirectory } from '../../../files/atomic-write.ts'
 import type { Logger } from '../../../log/logger.ts'
 import { errorCode } from '../../../std/errors.ts'
 import { tryParseJson, shapeValidator } from '../../../std/shape.ts'
@@ -10,7 +11,7 @@ import { type History, parseHistory } from '../replication/history.ts'
 import type { RecordStorage, SavedRecords } from './record-saver.ts'
 import { TOMBSTONE_TTL_MS } from '../store/record-set.ts'
 import type { RecordParser, SharedRecord } from '../store/record.ts'
-import { StateFile, OWNER_ONLY_MODES, syncParentDirectory } from './state-file.ts'
+import { StateFile, OWNER_ONLY_MODES } from './state-file.ts'
 
 /** The minimum size of the write-ahead log before it is compacted. */
 const COMPACTION_THRESHOLD_BYTES_MIN = 1024 * 1024

@@ -1,6 +1,7 @@
-import { type FileHandle, mkdir, open, readFile, rename, rm, writeFile } from 'node:fs/promises'
+import { mkdir, readFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
-import { CodedError, errorCode, isDirectorySyncUnsupported } from '../../../std/errors.ts'
+import { writeAtomically } from '../../../files/atomic-write.ts'
+import { CodedError, errorCode } from '../../../std/errors.ts'
 import { CoalescedWrites } from '../../../std/serial-queue.ts'
 import { tryParseJson } from '../../../std/shape.ts'
 import { streamWithChecksum, hasValidChecksum } from './checksum.ts'
@@ -31,9 +32,8 @@ interface StateFileOptions {
 }
 
 /**
- * A JSON file in `state_dir` that is replaced atomically: the new content is written to a temporary
- * file, fsynced and renamed. After a crash or on a full disk, the file therefore has either its old
- * or its new content, never a mix. Writes that arrive during a write are batched into the next one.
+ * A JSON file in `state_dir` that is replaced atomically. Writes that arrive during a write are
+ * batched into the next one.
  *
  * Only one StateFile may write a given file. Other processes are excluded by the directory lock
  * (see cli/state-dir-lock.ts).
@@ -97,7 +97,8 @@ export class StateFile {
     return this.writes.run(async () => {
       const chunks = serializeInChunks({ ...getContent(), format: STATE_FORMAT })
       const { hasChecksum = false } = this.options
-      return this.replace(hasChecksum ? streamWithChecksum(chunks) : [...chunks, '}'])
+      const content = hasChecksum ? streamWithChecksum(chunks) : [...chunks, '}']
+      await writeAtomically(this.path, content, { mode: OWNER_ONLY_MODES.file, isOnlyWriter: true })
     })
   }
 
@@ -123,25 +124,6 @@ export class StateFile {
       })
     }
   }
-
-  private async replace(chunks: Iterable<string>): Promise<void> {
-    const temporaryPath = `${this.path}.new`
-    try {
-      const file = await open(temporaryPath, 'w', OWNER_ONLY_MODES.file)
-      try {
-        await writeFile(file, chunks)
-      } finally {
-        await syncAndClose(file)
-      }
-      await rename(temporaryPath, this.path)
-    } catch (error) {
-      // Remove the partial temporary file, which would otherwise use up the remaining space on a
-      // full disk.
-      await rm(temporaryPath, { force: true }).catch(() => {})
-      throw error
-    }
-    await syncParentDirectory(this.path)
-  }
 }
 
 /**
@@ -164,21 +146,4 @@ function* serializeInChunks(content: object): Generator<string> {
     text = ']'
   }
   yield text
-}
-
-/** Fsyncs a file's parent directory, so that the directory entry survives a power loss. */
-export async function syncParentDirectory(path: string): Promise<void> {
-  // Windows cannot open directories and does not need this step.
-  if (process.platform === 'win32') return
-  await syncAndClose(await open(dirname(path))).catch((error: unknown) => {
-    if (!isDirectorySyncUnsupported(error)) throw error
-  })
-}
-
-async function syncAndClose(file: FileHandle): Promise<void> {
-  try {
-    await file.sync()
-  } finally {
-    await file.close()
-  }
 }
