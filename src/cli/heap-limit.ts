@@ -1,7 +1,8 @@
+import { execFileSync, spawn } from 'node:child_process'
 import { isSea } from 'node:sea'
 import { getHeapStatistics } from 'node:v8'
 import { getInheritedDescriptors } from '../net/socket/inherited-sockets.ts'
-import { replaceMainProcess } from './replace-main-process.ts'
+import { getNotifyCommand } from './notify-command.ts'
 
 const MIB = 1_048_576
 
@@ -68,4 +69,19 @@ export function fitHeapToContainer(): void {
   const newEnv = { ...env, NODE_OPTIONS: options }
   if (getInheritedDescriptors().length > 0) replaceMainProcess([execPath, ...args], newEnv)
   else execve(execPath, [execPath, ...args], newEnv)
+}
+
+/**
+ * Replaces the main process of a systemd service with `command`, which inherits the activated
+ * sockets. execve would close them, because Node marks inherited descriptors close-on-exec and has
+ * no call to undo that. Returns only if the service cannot name a new main process.
+ */
+function replaceMainProcess(command: readonly string[], env: NodeJS.ProcessEnv): void {
+  if (env['NOTIFY_SOCKET'] === undefined) return
+  const child = spawn('/bin/sh', ['-c', 'export LISTEN_PID=$$; exec "$@"', 'sh', ...command], {
+    env,
+    stdio: [0, 1, 2, ...getInheritedDescriptors()],
+  })
+  execFileSync(...getNotifyCommand([`MAINPID=${child.pid}`]))
+  process.exit(0)
 }

@@ -16,6 +16,7 @@ import { walkLeaves, type Section, section } from '../../config/schema/section.t
 import { parseBoolean } from '../../config/schema/number-fields.ts'
 import { parseUnixPath } from '../../net/socket/socket-dialer.ts'
 import { DatabaseUrl } from '../../server/database/database-url.ts'
+import { type ParameterRule, PARAMETERS } from '../../server/database/url-parameters.ts'
 import { type ServerConfig, serverConfig } from '../../server/settings.ts'
 import { maskUrls } from '../../std/mask-url.ts'
 import { getActivatedAddresses } from '../activated-addresses.ts'
@@ -31,7 +32,6 @@ import {
   type ServiceNames,
 } from './service-names.ts'
 import type { Service } from './service-plan.ts'
-import { classifyVariable } from './service-variables.ts'
 import { isClusterNode } from './socket-units.ts'
 
 /**
@@ -60,6 +60,11 @@ export const RETRY_REFUSED_FLAG = '--connect.retry-refused'
 
 const SUDO_DATABASE_NOTE =
   'the service gets no PG* variables. sudo removes them; if state_url relies on any, use sudo -E'
+
+const VALUE_VARIABLES =
+  /^(PIKO_(URL|TOKEN|JOIN_KEY)|(HTTPS?|ALL|NO)_PROXY|(https?|all|no)_proxy|OTEL_\w+)$/
+const FILE_VARIABLES = /^(NODE_EXTRA_CA_CERTS|SSL_CERT_FILE|OTEL_\w+_(CERTIFICATE|CLIENT_KEY))$/
+const DATABASE_FILE_VARIABLES = /^PG(SSL(ROOTCERT|CRL|CERT|KEY)|PASSFILE)$/
 
 /** The settings that an install plan needs. The full schema differs between commands. */
 export interface Settings {
@@ -245,6 +250,24 @@ function readVariables(
     else if (kind === 'value' || isExpanded) variables.set(name, value)
   }
   return variables
+}
+
+/**
+ * Returns how an environment variable is passed on to a service: by value, as a copy of the file
+ * that it names, or not at all.
+ */
+function classifyVariable(
+  name: string,
+  value: string,
+  usesDatabase: boolean,
+): 'value' | 'file' | undefined {
+  if (FILE_VARIABLES.test(name)) return 'file'
+  if (VALUE_VARIABLES.test(name)) return 'value'
+  if (!usesDatabase) return undefined
+  if (name === 'PGSSLROOTCERT' && value === 'system') return 'value'
+  if (DATABASE_FILE_VARIABLES.test(name)) return 'file'
+  const rules = Object.values<ParameterRule>(PARAMETERS)
+  return rules.some(({ variable }) => variable === name) ? 'value' : undefined
 }
 
 /** Lists the files in a database URL. Files named by variables are copied instead. */

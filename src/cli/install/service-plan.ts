@@ -1,19 +1,24 @@
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { formatHostPort, type HostPort } from '../../std/host-port.ts'
 import { UsageError } from '../usage.ts'
-import { type FileAccess, planFileAccess } from './file-access.ts'
+import { type FileAccess, planFileAccess, lookUpId } from './file-access.ts'
 import {
   getSlots,
   getTemplatePath,
   type Installation,
   readInstallation,
   type Slot,
+  listAgentNames,
 } from './installation.ts'
 import { LISTENER_CONFIG_FILE } from './listener-files.ts'
 import { commandStep, type Machine, type Step } from './machine.ts'
 import { planProgramCopy, planSharedProgram, type ProgramFiles } from './program-plan.ts'
-import { defaultStateDir, type ServiceNames } from './service-names.ts'
-import { checkStateDirUnshared } from './state-dir-owner.ts'
+import {
+  defaultStateDir,
+  type ServiceNames,
+  getAgentServiceNames,
+  SERVER_SERVICE_NAMES,
+} from './service-names.ts'
 import { getSocketUnit, SOCKET_TEMPLATE, SOCKET_TEMPLATE_NAME } from './socket-units.ts'
 import {
   formatVariable,
@@ -288,6 +293,33 @@ function checkSecretsPreserved(
   throw new UsageError(
     `${unit} was installed with ${[...new Set(lostSecrets)].join(', ')}; pass the same flags and ` +
       `variables again (sudo -E preserves variables), or run "piko uninstall ${program}" first`,
+  )
+}
+
+interface StateOwner {
+  readonly names: ServiceNames
+  readonly cwd: string
+  readonly stateDir: string
+}
+
+/** Rejects another service's state directory, since the change of owner would lock that one out. */
+function checkStateDirUnshared({ names, cwd, stateDir }: StateOwner, machine: Machine): void {
+  if (stateDir === '') return
+  const path = machine.realPath(resolve(cwd, stateDir))
+  const owner = [SERVER_SERVICE_NAMES, ...listAgentNames(machine).map(getAgentServiceNames)]
+    .filter((other) => other.unit !== names.unit && readInstallation(other, machine) !== undefined)
+    .find(
+      (other) =>
+        machine.realPath(defaultStateDir(other)) === path ||
+        machine.stat(path)?.uid === lookUpId(other.user, '/etc/passwd', machine),
+    )
+  if (owner === undefined) return
+  const hint =
+    names.program === 'agent' && owner.program === 'agent'
+      ? 'to add a listener to that agent, use its URL and omit --name'
+      : 'use another directory'
+  throw new UsageError(
+    `state_dir ${stateDir} belongs to ${owner.unit}, and services cannot share one; ${hint}`,
   )
 }
 

@@ -1,11 +1,19 @@
+import { createServer } from 'node:http'
 import * as openId from 'openid-client'
 import { toProviderFailure } from '../../auth/provider-failure.ts'
+import { listen } from '../../net/socket/listen.ts'
+import { formatDuration } from '../../std/duration.ts'
 import type { CommandContext } from '../command.ts'
 import type { Login, ProviderSettings } from '../contexts/context-file.ts'
-import { listenForRedirect } from './loopback-redirect.ts'
 import { getBrowserCommands, openBrowser } from './open-browser.ts'
 import { discoverProvider, getAudienceParameters, requireSecureUrl } from './provider-client.ts'
 import { selectToken } from './select-token.ts'
+
+const LOGIN_TIMEOUT_MS = 600_000
+const CALLBACK_HEADERS = {
+  'content-type': 'text/plain; charset=utf-8',
+  'cache-control': 'no-store',
+}
 
 export interface ProviderLoginOptions {
   readonly nodeUrl: string
@@ -90,6 +98,44 @@ async function runBrowserFlow(
   } finally {
     redirect.close()
   }
+}
+
+interface LoopbackRedirect {
+  readonly uri: string
+  /** Resolves with the URL that the provider redirected the browser to. */
+  readonly received: Promise<URL>
+  close(): void
+}
+
+/**
+ * Listens for the provider's redirect (RFC 8252 §7.3). Requests without this login's `state` get
+ * 404, so that another site can neither complete nor cancel the login.
+ */
+async function listenForRedirect(port: number, state: string): Promise<LoopbackRedirect> {
+  const server = createServer()
+  const address = await listen(server, { host: '127.0.0.1', port }, 'login callback')
+  const uri = `http://127.0.0.1:${address.port}/callback`
+  let timer: NodeJS.Timeout | undefined
+  const received = new Promise<URL>((resolve, reject) => {
+    const timeoutMessage = `the login was not completed within ${formatDuration(LOGIN_TIMEOUT_MS)}`
+    timer = setTimeout(() => reject(new Error(timeoutMessage)), LOGIN_TIMEOUT_MS)
+    server.on('request', (request, response) => {
+      const url = new URL(uri)
+      url.search = /^\/callback(\?.*)/.exec(request.url ?? '')?.[1] ?? ''
+      if (url.searchParams.get('state') === state) {
+        response.once('close', () => resolve(url))
+        response
+          .writeHead(200, CALLBACK_HEADERS)
+          .end('Close this tab. Your terminal shows the result.\n')
+      } else
+        response.writeHead(404, CALLBACK_HEADERS).end('This is not the login that Piko started.\n')
+    })
+  })
+  const close = (): void => {
+    clearTimeout(timer)
+    server.close().closeAllConnections()
+  }
+  return { uri, received, close }
 }
 
 /** Runs the device authorization flow (RFC 8628). Polling ends when the code expires. */
