@@ -2,12 +2,18 @@ import { ForwardedPort } from '../sdk/forwarded-port.ts'
 import type { Reloadable } from '../config/reload/config-reload.ts'
 import type { Logger } from '../log/logger.ts'
 import { getHint } from '../sdk/connect/connect-advice.ts'
-import { isRevokedToken } from '../sdk/connect/connect-error.ts'
+import { isRevokedToken, toConnectError } from '../sdk/connect/connect-error.ts'
 import { YoungGenerationGc } from '../net/loop/young-generation-gc.ts'
+import { readDialError } from '../net/outbound/dial-error.ts'
+import { sendRequest } from '../net/outbound/http-request.ts'
 import { ClientTlsFiles } from '../net/tls/client-tls-files.ts'
+import { TENANT_HEADER } from '../protocol/piko-headers.ts'
+import { buildAuthorizationHeaders } from '../sdk/connect/authorization-headers.ts'
+import type { PikoError } from '../sdk/connect/piko-error.ts'
+import { buildHttpUrl } from '../sdk/connect/piko-url.ts'
+import type { DialStreamOptions } from '../sdk/dial-stream.ts'
 import { assert } from '../std/assert.ts'
 import { formatHostPort, type HostPort } from '../std/host-port.ts'
-import { checkAccess } from './check-access.ts'
 import { buildDialPlan } from './dial-plan.ts'
 import { discardIfRevoked, type ForwardLogin, getLoginHint, isLoginGone } from './forward-login.ts'
 import { readProxyRequest } from './proxy-request.ts'
@@ -19,6 +25,8 @@ import { parseLocalAddress } from './local-address.ts'
  * GCs. The heap is tiny, and must have room for that many buffers without a full GC.
  */
 const GC_TUNING = { intervalBytes: 16 * 1024 * 1024, growthPercent: 600 }
+
+const ACCESS_CHECK_TIMEOUT_MS = 3_000
 
 /** `piko forward`: opens local ports and forwards their connections to TCP endpoints. */
 export class Forward implements Reloadable<ForwardConfig> {
@@ -124,4 +132,27 @@ export class Forward implements Reloadable<ForwardConfig> {
       logger: this.logger.child('forward'),
     })
   }
+}
+
+/**
+ * Returns the error if the token may not connect to the endpoint. The TCP route checks access
+ * first, so a WebSocket handshake with no key finds out without dialling the service. Other
+ * failures may be temporary, and are left for each connection to report.
+ */
+async function checkAccess(plan: DialStreamOptions): Promise<PikoError | undefined> {
+  const error = toConnectError(await probeTcpRoute(plan).catch((failure: unknown) => failure))
+  return error.code === 'unauthorized' ? error : undefined
+}
+
+async function probeTcpRoute(plan: DialStreamOptions): Promise<Error> {
+  const { token, tenantId, proxyUrl, connectTimeoutMs: timeoutMs } = plan
+  const url = buildHttpUrl(plan.url, `/_piko/v1/tcp/${encodeURIComponent(plan.endpointId)}`)
+  const signal = AbortSignal.timeout(ACCESS_CHECK_TIMEOUT_MS)
+  const headers = {
+    connection: 'Upgrade',
+    upgrade: 'websocket',
+    ...(await buildAuthorizationHeaders(token, { timeoutMs, signal })),
+    ...(tenantId !== undefined && { [TENANT_HEADER]: tenantId }),
+  }
+  return readDialError(await sendRequest({ url, tls: plan.tls?.(), proxyUrl, headers, signal }))
 }

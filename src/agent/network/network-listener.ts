@@ -1,5 +1,10 @@
 import { Socket } from 'node:net'
-import type { NetworkHeader, ServiceDefinition } from '../../protocol/network-header.ts'
+import { decodeLatin1 } from '../../net/http/latin1.ts'
+import {
+  type NetworkHeader,
+  type ServiceDefinition,
+  decodeNetworkHeader,
+} from '../../protocol/network-header.ts'
 import type { TargetHeader } from '../../protocol/target-header.ts'
 import { HandshakeQueue } from '../../net/pool/handshake-queue.ts'
 import { type ServiceDialer, SocketDialer } from '../../net/socket/socket-dialer.ts'
@@ -8,7 +13,6 @@ import { ResumableStream } from '../../resume/resumable-stream.ts'
 import { formatHostPort, type HostPort } from '../../std/host-port.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 import { ConnectionListener, type ConnectionListenerOptions } from '../connection-listener.ts'
-import { awaitHeader } from './await-header.ts'
 import { NetworkDialer, type NetworkResolvers } from './network-dialer.ts'
 import { NetworkGate, type AllowlistSettings } from './network-gate.ts'
 import type { NetworkService } from './network-service.ts'
@@ -175,6 +179,34 @@ export class NetworkListener extends ConnectionListener {
     this.logAccess('connection opened', { ...logFields, address: socket.remoteAddress })
     socket.once('close', () => this.recordClosed(byteCounts, startedMs, logFields))
   }
+}
+
+/**
+ * Reads the header at the start of each stream of a network listener. `onHeader` must either end
+ * the stream, or attach a handler and return it. The handler receives any bytes that followed the
+ * header.
+ */
+function awaitHeader(
+  stream: Stream,
+  onHeader: (header: NetworkHeader) => StreamHandler | undefined,
+): void {
+  let bufferedBytes: Uint8Array | undefined
+  const resetStream = (): void => stream.reset('the stream header has no valid target')
+  stream.attach({
+    data: (bytes) => {
+      bufferedBytes = bufferedBytes === undefined ? bytes : Buffer.concat([bufferedBytes, bytes])
+      const result = decodeNetworkHeader(bufferedBytes, decodeLatin1)
+      if (result.kind === 'violation') resetStream()
+      if (result.kind !== 'header') return
+      const { header, byteLength } = result
+      stream.consumed(byteLength)
+      const handler = onHeader(header)
+      if (bufferedBytes.length > byteLength) handler?.data(bufferedBytes.subarray(byteLength))
+    },
+    end: resetStream,
+    drain: () => {},
+    reset: () => {},
+  })
 }
 
 function toLogFields({ target, caller }: TargetHeader): { target: string; caller: string } {
