@@ -1,10 +1,10 @@
 import type { JSX } from 'preact'
 import type { CapturedRequestDocument } from '../../src/server/features/inspector/capture-operations.ts'
-import { formatStatus } from '../../src/server/proxy/request-status.ts'
 import {
   FAILURE_OUTCOMES,
   formatOutcome,
   shortenReason,
+  formatStatus,
 } from '../../src/server/proxy/request-outcome.ts'
 import { CapturedBodies } from '../parts/captured-bodies.tsx'
 import { PropertyList } from '../parts/property-list.tsx'

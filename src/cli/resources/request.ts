@@ -6,8 +6,11 @@ import type {
   RequestDocument,
   RequestsDocument,
 } from '../../server/features/inspector/request-operations.ts'
-import { formatStatus } from '../../server/proxy/request-status.ts'
-import { formatOutcome, REQUEST_OUTCOMES } from '../../server/proxy/request-outcome.ts'
+import {
+  formatOutcome,
+  REQUEST_OUTCOMES,
+  formatStatus,
+} from '../../server/proxy/request-outcome.ts'
 import { customCommand, type ApiInvocation } from '../api/api-command.ts'
 import { formatClock } from '../api/api-output.ts'
 import { omitEmpty } from '../api/api-session.ts'

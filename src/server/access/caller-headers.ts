@@ -1,10 +1,13 @@
 import { type RawHeaders, headerValue, headerValues } from '../../http/headers.ts'
 import { PATH_OVERRIDE_HEADERS } from '../../http/path-headers.ts'
-import { isHeaderVariant } from '../edge/identity-headers.ts'
+import {
+  isHeaderVariant,
+  FORWARD_AUTH_CONVENTIONS,
+  isForwardAuthHeader,
+} from '../edge/identity-headers.ts'
 import type { Caller } from './caller.ts'
 import { hasPath } from './rules/rule-selection.ts'
 import type { AccessRule } from './rules/settings.ts'
-import { FORWARD_AUTH_CONVENTIONS, isForwardAuthHeader } from '../edge/forward-auth-headers.ts'
 
 /** On an endpoint with access rules, only Piko may set these headers. */
 const PIKO_IDENTITY_HEADERS = ['x-forwarded-user', 'x-forwarded-email', 'x-forwarded-groups']

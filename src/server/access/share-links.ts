@@ -1,3 +1,4 @@
+import { hash } from 'node:crypto'
 import { findCredentials } from '../../auth/credentials.ts'
 import { DENIALS, type Denied } from '../../auth/denial.ts'
 import { SHARE_LINK_CHARACTERS_MAX } from '../../auth/link-claim.ts'
@@ -16,8 +17,8 @@ import { normalizeHost } from '../../std/host-name.ts'
 import type { EdgeRequest } from '../edge/edge-request.ts'
 import type { AccessCheck, ShareLinkRejection } from './access-check.ts'
 import type { Verdict } from './access-request.ts'
+import { Cookie } from './cookies.ts'
 import { isCrossOrigin } from './cross-origin.ts'
-import { readLinkCookies, toLinkCookies } from './link-cookies.ts'
 import { getGrant, hasPikoToken } from './proxy-token-auth.ts'
 import {
   isWorkerScriptRequest,
@@ -27,6 +28,9 @@ import {
 
 /** How long the cookie outlives its token, so that the user can be told why access is denied. */
 const COOKIE_GRACE_MS = DAY_MS
+
+/** Marks a cookie value as a reference to another cookie. No JWT starts with this character. */
+const REFERENCE_PREFIX = '~'
 
 const EXPIRED_PAGE = {
   title: 'This link is no longer valid',
@@ -241,4 +245,36 @@ function toRejection(denied: Denied, { method, headers }: EdgeRequest): ShareLin
     ? placeholderWorkerReply('')
     : { ...denial, page: EXPIRED_PAGE }
   return { denied, reply, isAuthentic: true }
+}
+
+/**
+ * Returns the cookies and values that store a share link's token. Each endpoint has its own cookie,
+ * because several endpoints may share a host. A token for several endpoints is stored once, to keep
+ * the Cookie header small, and the endpoints' cookies refer to it:
+ *
+ *     one endpoint    link-<shop>=<token>
+ *     several         link-<shop>=~set-<id>; link-<api>=~set-<id>; link-set-<id>=<token>
+ */
+function toLinkCookies(token: string, endpointIds: readonly string[]): [Cookie, string][] {
+  const cookies = endpointIds.map((id) => getLinkCookie(digest(id)))
+  if (cookies.length === 1) return cookies.map((cookie) => [cookie, token])
+  const setId = `set-${digest(JSON.stringify(endpointIds.toSorted()))}`
+  const references = cookies.map((cookie): [Cookie, string] => [cookie, REFERENCE_PREFIX + setId])
+  return [[getLinkCookie(setId), token], ...references]
+}
+
+/** Returns the endpoint's unverified token from a request's share link cookies. */
+function readLinkCookies(cookies: readonly string[], endpointId: string): string | undefined {
+  const value = getLinkCookie(digest(endpointId)).findNewest(cookies)
+  return value?.startsWith(REFERENCE_PREFIX) === true
+    ? getLinkCookie(value.slice(REFERENCE_PREFIX.length)).findNewest(cookies)
+    : value
+}
+
+function getLinkCookie(id: string): Cookie {
+  return new Cookie(`link-${id}`)
+}
+
+function digest(name: string): string {
+  return hash('sha256', name.toLowerCase(), 'hex').slice(0, 16)
 }

@@ -1,8 +1,20 @@
-import { ENDPOINT_HEADER, LEGACY_ENDPOINT_HEADER } from '../../protocol/piko-headers.ts'
+import {
+  ENDPOINT_HEADER,
+  LEGACY_ENDPOINT_HEADER,
+  RESUME_ENDPOINT_SUFFIX,
+  RESUME_HEADER,
+  RESUME_TICKET_HEADER,
+} from '../../protocol/piko-headers.ts'
 import type { Grant } from '../../auth/grant.ts'
 import type { Revocable } from '../../auth/revoked-tokens.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
-import { headerValue, isHeader, headerListItems, type RawHeaders } from '../../http/headers.ts'
+import {
+  headerValue,
+  isHeader,
+  headerListItems,
+  type RawHeaders,
+  withoutHeader,
+} from '../../http/headers.ts'
 import {
   FramingAndHostHeaders,
   toOriginForm,
@@ -22,7 +34,7 @@ import {
 import { isDownloadPath, isListenerPath } from '../../net/http/port-routes.ts'
 import { normalizeHost } from '../../std/host-name.ts'
 import { isIpAddress } from '../../std/host-port.ts'
-import type { ResumeAttempt } from '../../mux/resume/path-request.ts'
+import { type ResumeAttempt, parseAttempt } from '../../mux/resume/path-request.ts'
 
 /**
  * What a client asks Piko to carry. Every kind other than `http` is an opaque byte stream.
@@ -203,6 +215,32 @@ export function isTunnelRequest(request: EdgeRequest, { agentHosts }: EdgeSettin
 export function isDownload(request: EdgeRequest, { agentHosts }: EdgeSettings): boolean {
   if (request.isRoutedByHost) return false
   return isAgentHost(request.host, agentHosts) && isDownloadPath(request.target)
+}
+
+/** Whether the client resumes connections by itself, as `piko forward` does. */
+export function supportsResume({ kind, resume, headers }: EdgeRequest): boolean {
+  return (
+    kind === 'tcp-websocket' &&
+    (resume !== undefined || headerValue(headers, RESUME_HEADER) === 'true')
+  )
+}
+
+/**
+ * If a TCP request is a resume, moves its ticket to `resume`. Access control then sees the same
+ * request that opened the connection.
+ */
+export function withResumeAttempt(request: EdgeRequest): EdgeRequest {
+  const { kind, endpointId = '', headers, target } = request
+  if (kind !== 'tcp-websocket' || !endpointId.endsWith(RESUME_ENDPOINT_SUFFIX)) return request
+  const resume = parseAttempt(headerValue(headers, RESUME_TICKET_HEADER) ?? '')
+  if (resume === undefined) return request
+  return {
+    ...request,
+    resume,
+    endpointId: endpointId.slice(0, -RESUME_ENDPOINT_SUFFIX.length),
+    target: target.replace(RESUME_ENDPOINT_SUFFIX, ''),
+    headers: withoutHeader(headers, RESUME_TICKET_HEADER),
+  }
 }
 
 function withSingleRequestId(headers: Readonly<RawHeaders>, id: string | undefined): RawHeaders {

@@ -7,10 +7,9 @@ import {
   formatUpgradeLines,
 } from '../../http1/head/head-writer.ts'
 import { withoutHopByHop } from '../../http/hop-by-hop.ts'
-import { isAuthProxyHeader } from './forward-auth-headers.ts'
 import { type EdgeRequest, LOOP_HEADER } from './edge-request.ts'
-import { getHeaderKind } from './identity-headers.ts'
-import type { ForwardedPolicy } from '../upstreams/forwarded-policy.ts'
+import { getHeaderKind, isAuthProxyHeader } from './identity-headers.ts'
+import type { ForwardedPolicy } from '../upstreams/upstream.ts'
 
 const LOOP_LINE = formatFieldLines(LOOP_HEADER)
 

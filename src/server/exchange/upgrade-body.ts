@@ -4,7 +4,7 @@ import type { InFlightHandler } from '../../net/edge/client-request.ts'
 import { encodeChunk, encodeLastChunk } from '../../net/http/chunked-body.ts'
 import { ERROR_REPLIES, type LocalReply } from '../../net/http/local-reply.ts'
 import type { EdgeRequest } from '../edge/edge-request.ts'
-import { filterTrailers } from './forwarded-trailers.ts'
+import { filterTrailers } from './upload.ts'
 import type { Http1Request } from '../../net/edge/http1-request.ts'
 
 /**

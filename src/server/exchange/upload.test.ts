@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import type { Stream } from '../../yamux/session.ts'
 import type { RequestBody } from '../../net/edge/client-request.ts'
-import { Upload } from './upload.ts'
+import { Upload, filterTrailers } from './upload.ts'
 
 const BODY: RequestBody = {
   isComplete: false,
@@ -36,4 +36,16 @@ test.each([
   const pieces: Uint8Array[] = []
   upload.replayTo(streamInto(pieces), next)
   expect(Buffer.concat(pieces).toString()).toBe(text)
+})
+
+test('filterTrailers: keeps only headers that are allowed as trailers', () => {
+  const names = ['Host', 'Trailer', 'x-piko-forward', 'Transfer-Encoding', 'X-Real-IP', 'X_Host']
+  const refused = [
+    ...names,
+    'Authorization',
+    'Content-Length',
+    'Remote_Groups',
+    'X-Auth-Request-User',
+  ].flatMap((name) => [name, 'x'])
+  expect(filterTrailers(['X-Sum', '1', ...refused, 'b', '2'])).toEqual(['X-Sum', '1', 'b', '2'])
 })

@@ -1,11 +1,12 @@
 import type { BodyHandler } from '../../http1/body/body-decoder.ts'
 import type { RawHeaders } from '../../http/headers.ts'
 import { RETRY_BUFFER_BYTES_MAX } from '../../http/idempotent.ts'
+import { isAllowedTrailer } from '../../http1/body/trailers.ts'
 import { encodeChunk, encodeLastChunk, encodeTrailers } from '../../net/http/chunked-body.ts'
 import { assert } from '../../std/assert.ts'
 import type { Stream } from '../../yamux/session.ts'
 import type { RequestBody } from '../../net/edge/client-request.ts'
-import { filterTrailers } from './forwarded-trailers.ts'
+import { getHeaderKind, isAuthProxyHeader } from '../edge/identity-headers.ts'
 
 /** How the upstream detects the end of the body. With `until-end`, it ends when the stream does. */
 export type UploadFraming = 'length' | 'length-and-trailers' | 'chunked' | 'until-end'
@@ -123,4 +124,19 @@ export class Upload implements BodyHandler {
     this.replayBuffer?.push(chunk)
     return this.stream.write(chunk)
   }
+}
+
+/**
+ * Filters a client's trailers, removing identity headers and those that are not allowed as
+ * trailers.
+ */
+export function filterTrailers(trailers: Readonly<RawHeaders>): RawHeaders {
+  const keptTrailers: RawHeaders = []
+  for (let i = 0; i < trailers.length; i += 2) {
+    const name = trailers[i] as string
+    const isOrdinary = getHeaderKind(name) === 'ordinary' && !isAuthProxyHeader(name)
+    if (isOrdinary && isAllowedTrailer(name.toLowerCase()))
+      keptTrailers.push(name, trailers[i + 1] as string)
+  }
+  return keptTrailers
 }

@@ -31,8 +31,9 @@ import {
   findRejection,
   type EdgeRequest,
   type EdgeSettings,
+  supportsResume,
+  withResumeAttempt,
 } from '../edge/edge-request.ts'
-import { supportsResume, withResumeAttempt } from '../edge/resume-request.ts'
 import type { SlowBodyMonitor } from '../edge/slow-body-monitor.ts'
 import { bodyPreventsUpgrade, UpgradeBody } from '../exchange/upgrade-body.ts'
 import {

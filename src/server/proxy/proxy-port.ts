@@ -35,14 +35,13 @@ import { PinnedConnections } from './pinned-connections.ts'
 import { ProxyDispatcher } from './dispatch.ts'
 import { negotiateErrorPage } from './error-page.ts'
 import { RequestIdGenerator } from '../edge/request-ids.ts'
-import { ProxyProtocol } from './proxy-protocol.ts'
+import { ProxyProtocol, warnOnUnexpectedHeader } from './proxy-protocol.ts'
 import { RefusedRequests } from './refused-requests.ts'
 import type { RequestTelemetry } from './request-telemetry.ts'
 import { RequestRoutes } from './request-routes.ts'
 import type { ProxyConfig } from './settings.ts'
 import { TcpPorts } from './tcp-ports.ts'
 import { TlsPassthrough } from './tls-passthrough.ts'
-import { warnOnUnexpectedHeader } from './unexpected-proxy-header.ts'
 
 const SHUTDOWN_REPLY: LocalReply = {
   ...ERROR_REPLIES.unreachable,

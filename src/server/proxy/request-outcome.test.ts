@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { ERROR_REPLIES, requestError } from '../../net/http/local-reply.ts'
 import { YamuxError } from '../../yamux/errors.ts'
 import { EVICTED_RESPONSE, lostStreamReply, TRUNCATED_RESPONSE } from '../routing/failure.ts'
-import { classifyOutcome } from './request-outcome.ts'
+import { classifyOutcome, formatStatus } from './request-outcome.ts'
 
 test.each([
   ['a forwarding loop', 'denied', ERROR_REPLIES.loop],
@@ -20,4 +20,16 @@ test.each([
 test('losing the tunnel fails a response, but not a connection that was already counted', () => {
   expect(classifyOutcome({ status: 200, cause: 'tunnel_lost' })).toBe('no_agent')
   expect(classifyOutcome({ status: 101, cause: 'tunnel_lost' })).toBe('succeeded')
+})
+
+test.each([
+  [{}, 'WebSocket'],
+  [{ request_headers: { Upgrade: ['SPDY/3.1'] } }, 'Upgrade'],
+  [{ path: '/_piko/v1/tcp/db' }, 'TCP'],
+  [{ protocol: 'TCP' }, 'TCP'],
+  [{ protocol: 'TLS' }, 'TLS'],
+  [{ protocol: 'TCP', status: 502 }, '502'],
+])('%j is shown as %s', (fields, text) => {
+  const upgrade = { status: 101, path: '/', request_headers: { Upgrade: ['WebSocket'] } }
+  expect(formatStatus({ ...upgrade, ...fields })).toBe(text)
 })

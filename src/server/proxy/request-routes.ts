@@ -5,7 +5,7 @@ import { buildProxyHeader } from '../../net/socket/peer-address.ts'
 import type { ListenerSelector } from '../balancing/listener-selector.ts'
 import type { ListenerSelectors } from '../balancing/listener-selectors.ts'
 import { withoutMcpTag } from '../balancing/session-headers.ts'
-import type { EdgeRequest } from '../edge/edge-request.ts'
+import { type EdgeRequest, supportsResume } from '../edge/edge-request.ts'
 import { buildForwardedHead, getEffectivePolicy } from '../edge/forwarded-head.ts'
 import { type Mount, toMountedRequest } from '../hosts/host-paths.ts'
 import {
@@ -18,7 +18,6 @@ import type { AccessDecision } from '../access/access-control.ts'
 import { type Client, clientUsesTls, type TrustedProxies } from '../access/client-address.ts'
 import type { PinnedConnections } from './pinned-connections.ts'
 import type { ProxyConfig } from './settings.ts'
-import { supportsResume } from '../edge/resume-request.ts'
 import type { Resumption } from '../routing/resumption.ts'
 
 type AllowedDecision = Extract<AccessDecision, { readonly check: unknown }>

@@ -9,11 +9,10 @@ import { formatTraceparent, type SpanContext, withHeader } from '../../tracing/t
 import type { ClusterNode } from '../../cluster/node.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
-import type { ForwardedPolicy } from '../upstreams/forwarded-policy.ts'
 import type { EndpointRegistry } from '../upstreams/registry.ts'
 import { withConnectionId } from '../upstreams/connection-pin.ts'
 import { openStream } from '../upstreams/open-stream.ts'
-import type { LocalUpstream, Upstream } from '../upstreams/upstream.ts'
+import type { LocalUpstream, Upstream, ForwardedPolicy } from '../upstreams/upstream.ts'
 import type { CallHandlers } from '../rpc/call-handlers.ts'
 import { FirstResponseHandler, refuse } from './first-response.ts'
 import {
@@ -25,8 +24,8 @@ import {
 } from './preamble.ts'
 import type { RelayTracer } from './relay-span.ts'
 import type { RelayedPins } from './relayed-pins.ts'
-import { relayResume } from './relayed-resume.ts'
-import type { ResumeOffer } from '../../mux/resume/path-request.ts'
+import type { ResumeOffer, ResumeRequest } from '../../mux/resume/path-request.ts'
+import { racePaths } from '../upstreams/race-paths.ts'
 
 /** The node components needed to serve relayed requests. */
 export interface RelayDependencies {
@@ -266,6 +265,31 @@ export class RelayedRequest implements StreamHandler {
     this.relayStream.consumed(lineEnd)
     return buffered.subarray(lineEnd)
   }
+}
+
+/** Handles a peer's request to resume a connection through this node's tunnels or workers. */
+async function relayResume(
+  relayStream: Stream,
+  request: ResumeRequest,
+  upstreams: readonly Upstream[],
+): Promise<void> {
+  const controller = new AbortController()
+  const cancel = (): void => controller.abort()
+  relayStream.attach({ data: cancel, end: cancel, drain: () => {}, reset: cancel })
+  const { signal } = controller
+  const result = await racePaths(upstreams, { request, clientIp: relayStream.client, signal })
+  if ('refused' in result) {
+    if (result.refused === 'unavailable') return relayStream.reset()
+    const verdict = result.refused === 'denied' ? RelayVerdict.forbidden : RelayVerdict.refused
+    return refuse(relayStream, verdict, result.reason)
+  }
+  if (signal.aborted || result.stream.isClosed) {
+    result.stream.reset()
+    return relayStream.reset()
+  }
+  relayStream.isResumePath = true
+  relayStream.write(Uint8Array.of(RelayVerdict.path))
+  spliceStreams(relayStream, result.stream)
 }
 
 interface AgentHeaders {

@@ -11,7 +11,12 @@ import { createBlockFilter } from '../features/blocks/blocks.ts'
 import { TenantQuotas } from '../tenants/quotas.ts'
 import { TenantDirectory } from '../tenants/tenant-directory.ts'
 import { AgentAnnouncements } from './agent-announcements.ts'
-import { Handshake, type AuthorizedListener, type Registration } from './handshake.ts'
+import {
+  Handshake,
+  type AuthorizedListener,
+  type Registration,
+  getObservedIp,
+} from './handshake.ts'
 import { Placement } from './placement.ts'
 import { TunnelLimits } from './tunnel-limits.ts'
 import type { TunnelSet } from './tunnel-set.ts'
@@ -302,4 +307,14 @@ test("Handshake: enforces a tenant's endpoint and tunnel limits", async () => {
 test('Handshake: returns a retryable 503 for a blocked endpoint', async () => {
   const refusal = await new World().register('/piko/v1/upstream/blocked')
   expect(refusal).toEqual({ status: 503, error: 'endpoint is blocked', kind: 'request' })
+})
+
+test.each([
+  ['an untrusted proxy', '192.0.2.1, 203.0.113.9', '10.0.0.1', '203.0.113.9'],
+  ['two trusted proxies', '203.0.113.9, 10.0.0.2', '203.0.113.9', '203.0.113.9'],
+  ['a proxy that hides the address', 'unknown', '10.0.0.1', '10.0.0.1'],
+])("an agent's observed IP behind %s", (_name, forwardedFor, clientIp, expected) => {
+  const socket = { remoteAddress: '10.0.0.1' }
+  const rawHeaders = ['X-Forwarded-For', forwardedFor]
+  expect(getObservedIp({ socket, rawHeaders }, clientIp)).toBe(expected)
 })

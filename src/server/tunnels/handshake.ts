@@ -1,3 +1,4 @@
+import { isIP } from 'node:net'
 import type { AgentAnnouncement } from '../../protocol/agent-announcement.ts'
 import { parseHosts } from '../../protocol/claimed-hosts.ts'
 import { HOSTS_HEADER, KEEP_ALIVE_HEADER, RESUME_KEY_HEADER } from '../../protocol/piko-headers.ts'
@@ -7,10 +8,11 @@ import { allowsEndpoint } from '../../auth/grant.ts'
 import { ANY_HOST, coversHost } from '../../auth/host-grant.ts'
 import { whenResolved, type Identity, type PortGate } from '../../auth/port-gate.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
+import { headerListItems } from '../../http/headers.ts'
 import type { LocalRequest } from '../../net/edge/local-request.ts'
 import type { OriginCheck } from '../../net/http/origin-check.ts'
 import { wrongPortResponse } from '../../net/http/port-routes.ts'
-import { withPeerPort } from '../../net/socket/peer-address.ts'
+import { withPeerPort, peerAddress } from '../../net/socket/peer-address.ts'
 import { clientNetwork } from '../../std/client-network.ts'
 import type { EndpointPolicies } from '../access/endpoint-policy.ts'
 import type { Release, TenantQuotas } from '../tenants/quotas.ts'
@@ -298,4 +300,15 @@ export function decodeEndpointId(segment: string, namespace: string): string | U
   } catch {
     return { status: 400, error: 'endpoint id is not valid percent-encoding' }
   }
+}
+
+/**
+ * Returns the IP address by which an agent detects that it has moved. An untrusted proxy's
+ * X-Forwarded-For counts too, since a forged one misleads only its sender. Otherwise a load
+ * balancer with several source addresses would make every outage look like a move.
+ */
+export function getObservedIp({ socket, rawHeaders }: LocalRequest, clientIp: string): string {
+  if (clientIp !== peerAddress(socket)) return clientIp
+  const forwardedIp = headerListItems(rawHeaders, 'x-forwarded-for').at(-1) ?? ''
+  return isIP(forwardedIp) === 0 ? clientIp : forwardedIp
 }

@@ -50,7 +50,7 @@ import type { ClaimedHosts } from './claimed-hosts.ts'
 import { DialLoadShedder, SHED_ERROR } from './dial-load-shedder.ts'
 import { EndpointMachines } from './endpoint-machines.ts'
 import { EndpointNameWarnings, type CaseVariantFinder } from './endpoint-name-warnings.ts'
-import { Handshake, type AuthorizedListener } from './handshake.ts'
+import { Handshake, type AuthorizedListener, getObservedIp } from './handshake.ts'
 import type { Placement } from './placement.ts'
 import type { PublicUrls } from './public-urls.ts'
 import type { UpstreamLimits } from './settings.ts'
@@ -64,7 +64,6 @@ import { TunnelSet, type DrainOptions } from './tunnel-set.ts'
 import type { Calls } from '../rpc/call.ts'
 import type { UpstreamError } from './upstream-errors.ts'
 import type { RestartHolds } from './restart-holds.ts'
-import { getObservedIp } from './observed-ip.ts'
 
 export interface UpstreamPortOptions {
   /** Set if the port terminates TLS. */

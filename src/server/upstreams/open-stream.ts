@@ -1,9 +1,8 @@
 import { UNKNOWN_CLIENT_HEADER } from '../../first-bytes/proxy-header.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
-import type { ForwardedPolicy } from './forwarded-policy.ts'
 import { ThrottledUpstream } from './throttled-upstream.ts'
 import type { BandwidthLimiter } from './bandwidth-limiter.ts'
-import type { Upstream, UpstreamSearch } from './upstream.ts'
+import type { Upstream, UpstreamSearch, ForwardedPolicy } from './upstream.ts'
 import { encodePathRequest } from '../../mux/resume/path-request.ts'
 
 /** The maximum number of upstreams to try before giving up on opening a stream. */

@@ -77,6 +77,13 @@ export type TrafficKind = 'request' | 'connection'
  */
 export type StreamKind = TrafficKind | 'message' | 'resume'
 
+/**
+ * Which client identity headers are forwarded to the service (`proxy.forwarded`): none (`replace`),
+ * only X-Forwarded-For (`append`), or all of them (`trust`). Trusted proxies may send all of them,
+ * except under `strict`, where they only report the client IP and the scheme.
+ */
+export type ForwardedPolicy = 'replace' | 'append' | 'trust' | 'strict'
+
 /** The request attributes that determine which upstreams can serve it. */
 export interface UpstreamSearch {
   readonly routeKey: RouteKey

@@ -1,6 +1,11 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { GrpcMessageBuffer, BUFFERED_MESSAGE_BYTES_MAX } from './grpc-response-writer.ts'
+import { headerValue } from '../../../http/headers.ts'
+import {
+  GrpcMessageBuffer,
+  BUFFERED_MESSAGE_BYTES_MAX,
+  buildGrpcErrorHeaders,
+} from './grpc-response-writer.ts'
 
 const LONGEST = BUFFERED_MESSAGE_BYTES_MAX - 5
 
@@ -54,4 +59,16 @@ test('streams a body that is not gRPC-framed without buffering', () => {
   const filter = new GrpcMessageBuffer((bytes) => (passed += String(Buffer.from(bytes))))
   for (const piece of ['hel', 'lo', '\0', '\0']) filter.push(Buffer.from(piece))
   expect(passed).toBe('hello\0\0')
+})
+
+test.each([
+  [502, '14'],
+  [401, '16'],
+  [429, '8'],
+  [504, '4'],
+  [421, '2'],
+])('buildGrpcErrorHeaders: maps HTTP status %i to grpc-status %s', (status, grpcStatus) => {
+  const headers = buildGrpcErrorHeaders({ status, error: '100 % voll: ä', kind: 'request' })
+  expect(headerValue(headers, 'grpc-status')).toBe(grpcStatus)
+  expect(headerValue(headers, 'grpc-message')).toBe('100 %25 voll: %C3%A4')
 })

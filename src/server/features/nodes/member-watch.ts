@@ -6,10 +6,13 @@ import type { NodeOrder } from '../../rpc/node-order.ts'
 import type { ProblemDetails } from '../../problems/problem-list.ts'
 import type { PollResult } from '../../../consensus/poll.ts'
 import type { Consensus } from '../../records/consensus/consensus.ts'
-import { hasWritableQuorum } from '../../records/consensus/quorum-health.ts'
+import {
+  hasWritableQuorum,
+  describeVoters,
+  isQuorumAtRisk,
+} from '../../records/consensus/quorum-health.ts'
 import { createDiskProblem } from '../../records/disk/record-saver.ts'
 import type { VoterFile } from '../../records/consensus/voter.ts'
-import { findQuorumProblem } from './quorum-problem.ts'
 
 const TICK_MS = 250
 /** The poll intervals: in a healthy cluster, and while the voter set is unhealthy or changing. */
@@ -21,6 +24,9 @@ const PROBLEM_GRACE_MS = 15_000
 const LEAVE_TIMEOUT_MS = 5_000
 const LEAVE_ATTEMPTS = 3
 const RECONCILE_TIMEOUT_MS = 10_000
+
+const QUORUM_LOSS_EFFECT =
+  'enrolling or changing agents and creating TCP ports or network services fails'
 
 /** Asks a node to reconcile the voter set (see `Consensus.reconcile`). */
 const RECONCILE_CALL = defineCall<null, void>({
@@ -183,4 +189,40 @@ export class MemberWatch {
     this.lastCheck = { voters, atMs: timers.nowMs() }
     return poll
   }
+}
+
+/** Returns what a poll shows to be wrong with the writes that go through `coordinatorId`. */
+function findQuorumProblem(poll: PollResult, coordinatorId: string): ProblemDetails | undefined {
+  if (!hasWritableQuorum(poll)) {
+    const text = `no quorum, so ${QUORUM_LOSS_EFFECT}: ${describeVoters(poll)}`
+    return { code: 'minority', text, remedy: describeRemedy(poll) }
+  }
+  const vote = poll.votes.find(({ nodeId }) => nodeId === coordinatorId)
+  const reason = vote === undefined ? 'it does not respond' : vote.commitError
+  if (reason !== undefined) {
+    return {
+      code: 'minority',
+      text: `the coordinator ${coordinatorId} cannot commit, so ${QUORUM_LOSS_EFFECT}: ${reason}`,
+      remedy:
+        "check the nodes' disks and the TCP connections between their gossip ports with " +
+        `"piko server doctor", or restart ${coordinatorId} so that another node takes over`,
+    }
+  }
+  if (!isQuorumAtRisk(poll)) return undefined
+  const text = `one more failure would lose the quorum: ${describeVoters(poll)}`
+  return { code: 'quorum-at-risk', text, remedy: describeRemedy(poll) }
+}
+
+function describeRemedy({ hasQuorum, votes }: PollResult): string {
+  const forget = 'run "piko cluster forget-members"'
+  if (!hasQuorum) {
+    return (
+      'restart the missing nodes with their state_dir, or restore network connectivity; if they ' +
+      `or their state are permanently gone, ${forget}`
+    )
+  }
+  if (votes.some(({ diskError }) => diskError !== undefined)) {
+    return `repair the failed disks; if that is impossible, stop those nodes and ${forget}`
+  }
+  return `restart or replace the missing node; to shrink the cluster instead, ${forget}`
 }
