@@ -47,10 +47,10 @@ export interface ClientConnectionsOptions {
 
 /** The proxy port's open HTTP/1.1 and HTTP/2 connections. */
 export class ClientConnections implements Tickable {
+  readonly http1: Http1Connections
+  readonly http2: Http2Connections
   private settings: ConnectionSettings
   private readonly uploadMemory: UploadMemoryLimits
-  private readonly http1: Http1Connections
-  private readonly http2: Http2Connections
 
   constructor({
     settings,
@@ -99,40 +99,9 @@ export class ClientConnections implements Tickable {
     this.http2.configure(toHttp2Limits(settings, this.uploadMemory))
   }
 
-  readonly acceptHttp1 = (socket: Socket): void => this.http1.accept(socket)
-  readonly acceptHttp2 = (socket: Socket): void => this.http2.accept(socket)
-
   /** The number of in-flight requests and upgraded connections. */
   get requestCount(): number {
     return this.http1.requestCount + this.http2.requestCount
-  }
-
-  /** Returns the sockets of HTTP/1.1 clients that are waiting for a response. */
-  respondingSockets(): Iterable<Socket> {
-    return this.http1.respondingSockets()
-  }
-
-  /** Whether a request is in flight on an HTTP/1.1 connection. */
-  isBusy(socket: Socket): boolean {
-    return this.http1.isBusy(socket)
-  }
-
-  /**
-   * Starts draining: sends GOAWAY to HTTP/2 clients so that they reconnect, and keeps serving
-   * requests.
-   */
-  startDraining(): void {
-    this.http2.startDraining()
-  }
-
-  /** Cancels draining: new HTTP/2 connections no longer receive a GOAWAY. */
-  stopDraining(): void {
-    this.http2.stopDraining()
-  }
-
-  /** Hands an HTTP/1.1 connection with an in-flight request over to the caller. */
-  remove(socket: Socket): Http1Connection {
-    return this.http1.remove(socket)
   }
 
   /** Closes each connection once its in-flight requests have completed. */

@@ -10,8 +10,8 @@ import type { BodyObserver } from '../routing/client-exchange.ts'
 import { parseReportedFailure } from '../routing/failure.ts'
 
 export interface ClientResponseHandler {
-  /** Called when the agent reports that its service did not respond. */
-  onFailed(reply: LocalReply): void
+  /** Answers with an error, when the agent reports that its service did not respond. */
+  reply(reply: LocalReply): void
   /** Called when the response starts. Returns the headers to send to the client. */
   onResponseStart(head: ResponseHead): RawHeaders
   /** Called when the client can accept more data. */
@@ -56,7 +56,7 @@ export class ClientResponse implements ResponseHandler, ResponseWriterHandler {
     const failure = parseReportedFailure(head)
     if (failure !== undefined) {
       this.isReplacedByError = true
-      return this.handler.onFailed(failure)
+      return this.handler.reply(failure)
     }
     this.status = head.status
     this.headers = this.handler.onResponseStart(head)

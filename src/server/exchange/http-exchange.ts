@@ -212,10 +212,6 @@ export class HttpExchange
 
   // Called by ClientResponse.
 
-  onFailed(reply: LocalReply): void {
-    this.reply(reply)
-  }
-
   onResponseStart(head: ResponseHead): RawHeaders {
     const { attempts, reader } = this
     const headers = attempts.onResponseHead(head)

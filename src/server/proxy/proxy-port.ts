@@ -118,11 +118,11 @@ export class ProxyPort {
     const { connections } = this
     this.stopTickCallbacks = [timer.add(connections), timer.add(options.openConnections)]
     this.timeouts = new ClientTimeouts(config.http, {
-      connections,
+      connections: connections.http1,
       timer,
       onLimitExceeded: (limit) => exceededLimits.record(`proxy.http.${limit}`),
     })
-    this.pins = new PinnedConnections(connections, upstreams, config.connectionAuth)
+    this.pins = new PinnedConnections(connections.http1, upstreams, config.connectionAuth)
     this.routes = new RequestRoutes(
       {
         scheme: security ? 'https' : 'http',
@@ -137,8 +137,8 @@ export class ProxyPort {
     this.server = createSocketServer({
       security,
       handshakeTimeoutMs: config.http.readHeaderTimeoutMs,
-      acceptHttp1: connections.acceptHttp1,
-      acceptHttp2: config.http2.enabled ? connections.acceptHttp2 : undefined,
+      acceptHttp1: (socket) => connections.http1.accept(socket),
+      acceptHttp2: config.http2.enabled ? (socket) => connections.http2.accept(socket) : undefined,
     })
     const getHeaderTimeoutMs = (): number => this.config.http.readHeaderTimeoutMs
     if (config.tls.passthrough !== 'off') {
@@ -215,7 +215,7 @@ export class ProxyPort {
    */
   startDraining(): void {
     this.isDraining = true
-    this.connections.startDraining()
+    this.connections.http2.startDraining()
   }
 
   /** Returns the requests and connections that are being proxied and cannot be handed off. */
@@ -237,7 +237,7 @@ export class ProxyPort {
   /** Cancels draining: connections are kept alive again. */
   stopDraining(): void {
     this.isDraining = false
-    this.connections.stopDraining()
+    this.connections.http2.stopDraining()
   }
 
   /** Stops accepting connections. Resolves once all in-flight requests have completed. */
@@ -339,7 +339,7 @@ export class ProxyPort {
       getEdgeSettings: () => this.edgeSettings,
       onTunnelRequest: (request) =>
         this.options.upstreamPort.takeOver(
-          this.connections.remove(request.socket),
+          this.connections.http1.remove(request.socket),
           request,
           this.proxies,
         ),

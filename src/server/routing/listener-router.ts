@@ -93,9 +93,11 @@ export class ListenerRouter {
     return this.choose({ search, selector, listeners }, 'moved')
   }
 
-  /** Records that no listener can serve the request. */
-  recordNoListenerAvailable(selector: ListenerSelector): void {
-    this.recordOutcome(selector, 'lost')
+  /** Counts a selection. The outcome is `lost` if no listener can serve the request. */
+  recordOutcome({ mode }: ListenerSelector, decision: SelectionOutcome): void {
+    const counters = (this.counters[mode.kind] ??= {})
+    const counter = (counters[decision] ??= this.decisionCounters.withLabels(mode.kind, decision))
+    counter.inc()
   }
 
   /**
@@ -210,12 +212,6 @@ export class ListenerRouter {
         ? node
         : leastBusy
     }, undefined)
-  }
-
-  private recordOutcome({ mode }: ListenerSelector, decision: SelectionOutcome): void {
-    const counters = (this.counters[mode.kind] ??= {})
-    const counter = (counters[decision] ??= this.decisionCounters.withLabels(mode.kind, decision))
-    counter.inc()
   }
 }
 

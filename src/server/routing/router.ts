@@ -108,7 +108,7 @@ export class Router {
     if (!this.isServed(routeKey)) return ERROR_REPLIES.noUpstream
     if (pinning !== undefined) return ERROR_REPLIES.sharedLogin
     if (selector?.requiresSessionListener !== true) return ERROR_REPLIES.noUpstream
-    this.listenerRouter.recordNoListenerAvailable(selector)
+    this.listenerRouter.recordOutcome(selector, 'lost')
     return SESSION_GONE
   }
 
