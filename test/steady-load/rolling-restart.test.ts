@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { whyNoHaproxy } from '../long-running/soak/balancer.ts'
+import { whyNoHaproxy } from '../long-running/cluster/haproxy.ts'
 import { runCampaign } from '../long-running/soak/campaign.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 

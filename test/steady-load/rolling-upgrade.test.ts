@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { whyNoHaproxy } from '../long-running/soak/balancer.ts'
+import { whyNoHaproxy } from '../long-running/cluster/haproxy.ts'
 import { runUpgrade } from '../long-running/soak/campaign.ts'
 import { Build } from '../releases/build.ts'
 import { PREVIOUS_RELEASES, whyNoPreviousRelease } from '../support/piko/previous-release.ts'

@@ -1,17 +1,16 @@
 import { randomBytes } from 'node:crypto'
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { loadavg, tmpdir } from 'node:os'
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { loadavg } from 'node:os'
 import { join } from 'node:path'
-import { chromium } from 'playwright-core'
-import { PikoProcess } from '../../../src/cli/test-cluster/piko-process.ts'
 import { listen } from '../../../src/sdk/index.ts'
 import { AGENT_RECORD } from '../../../src/server/features/agents/agent-record.ts'
 import {
   LAST_SEEN,
   encodeListener,
 } from '../../../src/server/features/agents/directory/last-seen.ts'
+import { launchChromium } from '../../support/pages/browser.ts'
 import type { CampaignCommand, Flags } from '../command.ts'
-import { PIKO } from '../soak/fleet.ts'
+import { ProcessCluster, SECRET, type ServerNode } from '../cluster/process-cluster.ts'
 
 const SEARCH_MAX_MS = 200
 const PAINT_MAX_MS = 1_000
@@ -40,23 +39,17 @@ export const AGENTS: CampaignCommand = {
   run,
 }
 
-interface Node {
-  readonly program: PikoProcess
-  readonly ports: Readonly<Record<string, number>>
-  readonly url: string
-}
-
 async function run(flags: Flags): Promise<boolean> {
-  const folder = mkdtempSync(join(tmpdir(), 'piko-agents-'))
-  const nodes: Node[] = []
+  const cluster = new ProcessCluster({
+    nodeFlags: ({ stateDir }) => [`--cluster.secret=${SECRET}`, `--state-dir=${stateDir}`],
+  })
   try {
-    stock(join(folder, 'n1'), flags.number('enrolled'))
-    const first = await startNode(folder, 'n1', [])
-    nodes.push(first)
-    const joins = `cluster.join=127.0.0.1:${first.ports['gossip-port']}`
-    const second = await startNode(folder, 'n2', [joins])
-    nodes.push(second)
-    const url = `http://127.0.0.1:${second.ports['upstream-port']}`
+    const first = await cluster.createNode()
+    stock(first.stateDir, flags.number('enrolled'))
+    await timeStart(first)
+    const second = await cluster.createNode()
+    await timeStart(second)
+    const url = second.url('upstream')
     for (let i = 0; i < flags.number('online'); i++) {
       await listen(`vm-${i}`, {
         url,
@@ -72,8 +65,7 @@ async function run(flags: Flags): Promise<boolean> {
     console.log(`load of the machine: ${loadavg()[0]?.toFixed(1)}`)
     return Math.max(...searchMs) <= SEARCH_MAX_MS && paintMs <= PAINT_MAX_MS
   } finally {
-    await Promise.all(nodes.map(async ({ program }) => program.stop()))
-    rmSync(folder, { recursive: true })
+    await cluster.stop()
   }
 }
 
@@ -108,36 +100,24 @@ function stock(folder: string, count: number): void {
   writeFileSync(join(folder, 'records.json'), content, { mode: 0o600 })
 }
 
-async function startNode(folder: string, id: string, more: readonly string[]): Promise<Node> {
-  const flags = [
-    ...['proxy', 'upstream', 'admin', 'cluster.gossip'].map((p) => `${p}.bind-addr=127.0.0.1:0`),
-    'cluster.secret=a-secret-of-at-least-thirty-two-bytes',
-    `cluster.node-id=${id}`,
-    `state-dir=${join(folder, id)}`,
-    'log.format=json',
-    'shutdown.delay=0',
-    ...more,
-  ].map((flag) => `--${flag}`)
+async function timeStart(node: ServerNode): Promise<void> {
   const startMs = performance.now()
-  const program = new PikoProcess(id, [process.execPath, PIKO, 'server', ...flags])
-  const ports = (await program.waitForMessage('node started')).fields as Record<string, number>
-  const node = { program, ports, url: `http://127.0.0.1:${ports['admin-port']}` }
+  await node.start()
   const seconds = ((performance.now() - startMs) / 1_000).toFixed(1)
-  console.log(`${id} is ready after ${seconds} s, with ${await memoryText(node)}`)
-  return node
+  console.log(`${node.name} is ready after ${seconds} s, with ${await memoryText(node)}`)
 }
 
 /** Prints the times of a search, and how long other requests waited. Returns the median. */
-async function timeSearch(node: Node, search: string): Promise<number> {
+async function timeSearch(node: ServerNode, search: string): Promise<number> {
   const cpuBefore = await metric(node, 'process_cpu_seconds_total')
   const times: number[] = []
-  for (let i = 0; i < ROUNDS; i++) times.push(await timeOf(`${node.url}/api/v1/${search}`))
+  for (let i = 0; i < ROUNDS; i++) times.push(await timeOf(`${node.url('admin')}/api/v1/${search}`))
   const cpuMs = ((await metric(node, 'process_cpu_seconds_total')) - cpuBefore) * 1_000
   const waits: number[] = []
   for (let i = 0; i < ROUNDS; i++) {
     const [, waitMs] = await Promise.all([
-      timeOf(`${node.url}/api/v1/${search}`),
-      timeOf(`${node.url}/health`),
+      timeOf(`${node.url('admin')}/api/v1/${search}`),
+      timeOf(`${node.url('admin')}/health`),
     ])
     waits.push(waitMs)
   }
@@ -147,11 +127,8 @@ async function timeSearch(node: Node, search: string): Promise<number> {
 }
 
 /** The time until the first rows are painted, each time with an empty cache. */
-async function timePage({ url }: Node): Promise<number> {
-  const browser = await chromium.launch({
-    executablePath: '/usr/bin/chromium',
-    args: ['--disable-gpu', '--disable-background-networking'],
-  })
+async function timePage(node: ServerNode): Promise<number> {
+  const browser = await launchChromium('')
   const times: number[] = []
   for (let i = 0; i < 5; i++) {
     const page = await browser.newPage()
@@ -160,7 +137,7 @@ async function timePage({ url }: Node): Promise<number> {
         ? requestAnimationFrame(look) : requestAnimationFrame(() => resolve(performance.now()))
       look()
     })`)
-    await page.goto(`${url}/ui/#/agents`)
+    await page.goto(`${node.url('admin')}/ui/#/agents`)
     times.push(await page.evaluate<number>('window.painted'))
     await page.close()
   }
@@ -177,12 +154,12 @@ async function timeOf(url: string): Promise<number> {
   return performance.now() - startMs
 }
 
-async function memoryText(node: Node): Promise<string> {
+async function memoryText(node: ServerNode): Promise<string> {
   return `${Math.round((await metric(node, 'process_resident_memory_bytes')) / 1e6)} MB`
 }
 
-async function metric({ url }: Node, name: string): Promise<number> {
-  const text = await (await fetch(`${url}/metrics`)).text()
+async function metric(node: ServerNode, name: string): Promise<number> {
+  const text = await (await fetch(`${node.url('admin')}/metrics`)).text()
   return Number(new RegExp(`^${name} (.+)$`, 'm').exec(text)?.[1])
 }
 

@@ -1,9 +1,6 @@
-import { randomUUID } from 'node:crypto'
-import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { hashSync } from 'bcryptjs'
 import { withDescendants } from '../../../benchmarks/process-usage.ts'
-import { PikoProcess } from '../../../src/cli/test-cluster/piko-process.ts'
+import { ProcessCluster, SECRET } from '../cluster/process-cluster.ts'
 import { ADDRESSES, BUFFERED_MAX_BYTES, USER } from './layout.ts'
 import { LISTED_NAME } from './name-server.ts'
 import type { Services } from './services.ts'
@@ -12,10 +9,6 @@ import type { Services } from './services.ts'
 export const WAYS = ['own', 'relayed', 'workers'] as const
 
 export type Way = (typeof WAYS)[number]
-
-type Command = readonly [string, ...string[]]
-
-const BUNDLE = fileURLToPath(new URL('../../../build/piko.cjs', import.meta.url))
 
 /** A list of exempt addresses replaces the default, which has the loopback. */
 const LIMITS = { exempt: ['192.0.2.1'] }
@@ -31,19 +24,37 @@ export class Stage {
   readonly services: Services
   /** The median of quiet clients without a noisy party, by what they ask for. */
   readonly quietMs = new Map<string, number>()
-  private readonly piko: Command
-  private readonly nodes: PikoProcess[] = []
-  private readonly agents: PikoProcess[] = []
+  private readonly cluster: ProcessCluster
   private readonly harm = new Set<string>()
 
-  private constructor(services: Services, piko: Command) {
+  private constructor(services: Services, way: Way, program?: string) {
     this.services = services
-    this.piko = piko
+    const users = services.file('users', `${USER.name}:${hashSync(USER.password, BCRYPT_COST)}\n`)
+    const config = {
+      workers: way === 'workers' ? 2 : 1,
+      proxy: {
+        limits: LIMITS,
+        access_log: { disable: true },
+        trusted_proxies: [ADDRESSES.trustedProxy],
+        access: [{ endpoint: 'guarded', allow: ['basic'], users_file: users }],
+      },
+      upstream: { limits: LIMITS },
+      admin: { limits: LIMITS },
+      cluster: { secret: SECRET },
+      limits: { max_buffered_bytes: BUFFERED_MAX_BYTES },
+    }
+    this.cluster = new ProcessCluster({
+      program,
+      nodeFlags: ({ name, stateDir }) => [
+        this.cluster.configFlag(name, config),
+        `--state-dir=${stateDir}`,
+      ],
+    })
   }
 
   /** `program` is `piko`; the bundle of this checkout by default. */
   static async start(services: Services, way: Way, program?: string): Promise<Stage> {
-    const stage = new Stage(services, program ? [program] : [process.execPath, BUNDLE])
+    const stage = new Stage(services, way, program)
     await stage.startNodes(way)
     await stage.startAgents()
     return stage
@@ -51,57 +62,30 @@ export class Stage {
 
   /** The processes of the nodes, with their workers. */
   pids(): number[] {
-    return withDescendants(this.nodes.map(({ pid }) => pid as number))
+    return withDescendants(this.cluster.nodes.flatMap((node) => node.process?.pid ?? []))
   }
 
   /** The lost tunnels and ended processes so far, and the bans of others than noisy parties. */
   async harmDone(): Promise<string[]> {
     const response = await this.api('limits').catch(() => undefined)
-    if (response?.ok !== true) return [...this.harm, 'the node does not list its bans']
+    const harm = [...this.harm, ...this.cluster.failures]
+    if (response?.ok !== true) return [...harm, 'the node does not list its bans']
     const { nodes } = (await response.json()) as LimitList
     const banned = new Set(nodes.flatMap(({ bans }) => bans.map(({ address }) => address)))
     const parties = Object.entries({ ...ADDRESSES, node: '127.0.0.1' })
     const bans = parties.filter(([, address]) => banned.has(address))
-    return [...this.harm, ...bans.map(([party]) => `${party} is banned`)]
+    return [...harm, ...bans.map(([party]) => `${party} is banned`)]
   }
 
   async stop(): Promise<void> {
-    await Promise.all([...this.agents, ...this.nodes].map(async (program) => program.stop()))
+    await this.cluster.stop()
   }
 
   private async startNodes(way: Way): Promise<void> {
     const { proxy, upstream, admin, gossip } = this.services.ports
-    if (way !== 'relayed') return this.startNode({ proxy, upstream, admin, gossip }, way)
-    await this.startNode({ proxy, admin, gossip }, way)
-    await this.startNode({ upstream, seed: gossip }, way)
-  }
-
-  private async startNode(ports: Readonly<Record<string, number>>, way: Way): Promise<void> {
-    const { services } = this
-    const at = (name: string) => ({ bind_addr: `127.0.0.1:${ports[name] ?? 0}` })
-    const users = services.file('users', `${USER.name}:${hashSync(USER.password, BCRYPT_COST)}\n`)
-    const node = this.run('server', this.piko, ['server'], {
-      workers: way === 'workers' ? 2 : 1,
-      state_dir: join(services.folder, randomUUID()),
-      proxy: {
-        ...at('proxy'),
-        limits: LIMITS,
-        access_log: { disable: true },
-        trusted_proxies: [ADDRESSES.trustedProxy],
-        access: [{ endpoint: 'guarded', allow: ['basic'], users_file: users }],
-      },
-      upstream: { ...at('upstream'), limits: LIMITS },
-      admin: { ...at('admin'), limits: LIMITS },
-      cluster: {
-        gossip: at('gossip'),
-        secret: 'the secret of the table of neighbours',
-        join: 'seed' in ports ? [`127.0.0.1:${ports['seed']}`] : [],
-      },
-      limits: { max_buffered_bytes: BUFFERED_MAX_BYTES },
-      shutdown: { delay: '0s' },
-    })
-    this.nodes.push(node)
-    await node.waitForMessage('node started')
+    const isRelayed = way === 'relayed'
+    await this.cluster.addNode({ ports: { proxy, admin, gossip, ...(!isRelayed && { upstream }) } })
+    if (isRelayed) await this.cluster.addNode({ ports: { upstream } })
   }
 
   private async startAgents(): Promise<void> {
@@ -129,7 +113,7 @@ export class Stage {
     const target = `${LISTED_NAME}:${ports.plain}`
     const allow = [target, `127.0.0.1:${ports.plain}`]
     const listener = { endpoint_id: 'network', protocol: 'network', allow }
-    await this.startAgent('networkAgent', [listener], [...names.prefix, ...this.piko])
+    await this.startAgent('networkAgent', [listener], names.prefix)
     const response = await this.api('services', {
       id: 'listed',
       via: 'network',
@@ -142,25 +126,16 @@ export class Stage {
   private async startAgent(
     name: 'agent' | 'otherAgent' | 'networkAgent',
     listeners: readonly object[],
-    piko = this.piko,
+    prefix: readonly string[] = [],
   ): Promise<void> {
     const connect = { url: `http://127.0.0.1:${this.services.ports[name]}`, tunnels: 1 }
-    const agent = this.run(name, piko, ['agent', 'start'], { listeners, connect })
-    this.agents.push(agent)
+    const agent = this.cluster.spawnAgent(name, { listeners, connect }, { prefix })
     await agent.waitForMessage('connected', listeners.length)
     agent.onLine(({ fields: { msg, reason } }) => {
       if (msg === 'disconnected') this.harm.add(`${name} lost a tunnel: ${String(reason)}`)
       // A tunnel that ended in an orderly way shows only by its successor.
       if (msg === 'connected') this.harm.add(`${name} connected again`)
     })
-  }
-
-  private run(name: string, piko: Command, words: string[], settings: object): PikoProcess {
-    const text = JSON.stringify({ ...settings, grace_period: '100ms' })
-    const file = this.services.file(`${randomUUID()}.yaml`, text)
-    const program = new PikoProcess(name, [...piko, ...words, '--config.path', file])
-    void program.ended.then(({ message }) => this.harm.add(message))
-    return program
   }
 
   private async api(path: string, body?: object): Promise<Response> {

@@ -7,7 +7,7 @@ import { createInterface } from 'node:readline'
 import { connect, createSecureContext, type SecureContext } from 'node:tls'
 import { CERTIFICATE_RECORD } from '../../../src/server/features/acme/records.ts'
 import { readCertificate, type TestCa } from '../../support/tls/certificates.ts'
-import { PIKO } from '../soak/fleet.ts'
+import { PIKO } from '../cluster/process-cluster.ts'
 
 const CLIENTS = 4
 const LIFETIME_MS = 2 * 86_400_000

@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import { enroll, listen } from '../../../src/sdk/index.ts'
-import { Ticker } from '../soak/ticker.ts'
+import { Ticker } from '../ticker.ts'
 
 /**
  * A process of the campaign: one SDK listener for each name, each with a key pair of its own. They

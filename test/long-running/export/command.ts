@@ -8,8 +8,8 @@ import { PikoProcess } from '../../../src/cli/test-cluster/piko-process.ts'
 import { encodeListener } from '../../../src/server/features/agents/directory/last-seen.ts'
 import { sealBackup } from '../../support/admin/backup-file.ts'
 import type { CampaignCommand, Flags } from '../command.ts'
-import { PIKO } from '../soak/fleet.ts'
-import { Ticker } from '../soak/ticker.ts'
+import { PIKO } from '../cluster/process-cluster.ts'
+import { Ticker } from '../ticker.ts'
 
 const RATIO_MAX = 1.5
 /** V8 gives memory back in the background, some time after a collection. */

@@ -10,7 +10,7 @@ import { guideBlocks } from '../../support/pages/guide-blocks.ts'
 import type { HttpService } from '../../support/http/http-service.ts'
 import { OpenIdProvider } from '../../support/auth/openid-provider.ts'
 import { startGuideNode, startHeaderService, type Trial } from '../guide-trial.ts'
-import { Ticker } from '../soak/ticker.ts'
+import { Ticker } from '../ticker.ts'
 
 /** The programs of the guide's section, all on loopback. The log is that of oauth2-proxy. */
 export interface GuideSetup extends Trial {

@@ -1,17 +1,12 @@
 import { once } from 'node:events'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { Agent as HttpAgent, get, request, type IncomingMessage } from 'node:http'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
-import { freePorts } from '../../../benchmarks/free-ports.ts'
-import { PikoProcess } from '../../../src/cli/test-cluster/piko-process.ts'
 import { TcpBalancer } from '../../../src/cli/test-cluster/tcp-balancer.ts'
 import { listen, serve, type Listener } from '../../../src/sdk/index.ts'
-import { PIKO } from '../soak/fleet.ts'
-import { Ticker } from '../soak/ticker.ts'
+import { ProcessCluster, SECRET, type ServerNode } from '../cluster/process-cluster.ts'
+import { Ticker } from '../ticker.ts'
 
-const NODE_IDS = ['n1', 'n2', 'n3'] as const
+const NODES = 3
 const TUNNELS = 2
 /** Listeners that connect at the same time. */
 const DIALS = 50
@@ -20,9 +15,9 @@ const PROBES = 20
 const SEARCHES = 500
 /** Nodes may learn of an endpoint so much later than others. */
 const GOSSIP_MS = 1_000
-const PATIENCE_MS = 60_000
-/** Between two looks at a node: without a pause they would keep it busy. */
-const LOOK_MS = 50
+const TIMEOUT_MS = 60_000
+/** The polling interval. Polling without a pause would keep a node busy. */
+const POLL_MS = 50
 
 export interface PresenceOptions {
   readonly agents: number
@@ -61,12 +56,6 @@ interface Listing {
   readonly next?: string
 }
 
-interface Node {
-  readonly id: string
-  readonly ports: Readonly<Record<'proxy' | 'upstream' | 'admin' | 'gossip', number>>
-  process: PikoProcess
-}
-
 /** Measures on a real cluster how soon and how fast the API tells which endpoints are connected. */
 export async function runPresence(options: PresenceOptions): Promise<PresenceFigures> {
   const trial = new PresenceTrial(options)
@@ -79,10 +68,11 @@ export async function runPresence(options: PresenceOptions): Promise<PresenceFig
 
 class PresenceTrial {
   private readonly options: PresenceOptions
-  private readonly nodes: Node[] = []
+  private readonly cluster = new ProcessCluster({
+    nodeFlags: () => [`--cluster.secret=${SECRET}`, '--proxy.access-log.disable'],
+  })
+  private readonly nodes = this.cluster.nodes
   private readonly listeners: Listener[] = []
-  private readonly agents: PikoProcess[] = []
-  private readonly folder = mkdtempSync(join(tmpdir(), 'piko-presence-'))
   private readonly ticker = new Ticker()
   private readonly balancer = new TcpBalancer(() =>
     this.nodes.map(({ ports }) => ({ host: '127.0.0.1', port: ports.upstream })),
@@ -94,7 +84,7 @@ class PresenceTrial {
 
   async run(): Promise<PresenceFigures> {
     const { agents, listenersPerAgent, endpoints, say } = this.options
-    await this.startNodes()
+    while (this.nodes.length < NODES) await this.cluster.addNode()
     const { port } = await this.balancer.listen({ host: '127.0.0.1', port: 0 }, 'upstream')
     const url = `http://127.0.0.1:${port}`
     const served = agents * listenersPerAgent
@@ -120,39 +110,10 @@ class PresenceTrial {
 
   async stop(): Promise<void> {
     const closing = this.listeners.map(async (listener) => listener.close())
-    const processes = [...this.agents, ...this.nodes.map(({ process: node }) => node)]
-    await Promise.all(processes.map(async (program) => program.stop()))
+    await this.cluster.stop()
     await Promise.allSettled(closing)
     await this.balancer.close()
     this.ticker.stop()
-    rmSync(this.folder, { recursive: true })
-  }
-
-  private async startNodes(): Promise<void> {
-    for (const id of NODE_IDS) {
-      const ports = await freePorts('proxy', 'upstream', 'admin', 'gossip')
-      this.nodes.push({ id, ports, process: this.spawn(id, ports) })
-    }
-    await Promise.all(this.nodes.map(async (node) => node.process.waitForMessage('node started')))
-  }
-
-  private spawn(id: string, ports: Node['ports']): PikoProcess {
-    const [first] = this.nodes
-    const addresses = Object.entries(ports).map(([name, port]) => {
-      const section = name === 'gossip' ? 'cluster.gossip' : name
-      return `--${section}.bind-addr=127.0.0.1:${port}`
-    })
-    return new PikoProcess(id, [
-      process.execPath,
-      PIKO,
-      'server',
-      `--cluster.node-id=${id}`,
-      '--cluster.secret=a-secret-of-at-least-thirty-two-bytes',
-      '--log.format=json',
-      '--proxy.access-log.disable',
-      ...addresses,
-      ...(first === undefined ? [] : [`--cluster.join=127.0.0.1:${first.ports.gossip}`]),
-    ])
   }
 
   /**
@@ -160,27 +121,15 @@ class PresenceTrial {
    * their own: when a node is killed, thousands of listeners dial again, and this process measures.
    */
   private startSingles(count: number): void {
-    for (const [n, { id, ports }] of this.nodes.entries()) {
+    for (const [n, node] of this.nodes.entries()) {
       const size = Math.ceil((count - n) / this.nodes.length)
       // No request is sent to them.
       const listeners = Array.from({ length: size }, (_, i) => ({
-        endpoint_id: `single-${id}-${i}`,
+        endpoint_id: `single-${node.name}-${i}`,
         addr: '127.0.0.1:1',
       }))
-      const file = join(this.folder, `${id}.json`)
-      writeFileSync(file, JSON.stringify({ listeners }))
-      this.agents.push(
-        new PikoProcess(`agent of ${id}`, [
-          process.execPath,
-          PIKO,
-          'agent',
-          'start',
-          `--config.path=${file}`,
-          `--connect.url=http://127.0.0.1:${ports.upstream}`,
-          '--connect.tunnels=1',
-          '--log.level=warn',
-        ]),
-      )
+      const connect = { url: node.url('upstream'), tunnels: 1 }
+      this.cluster.spawnAgent(`agent-${node.name}`, { listeners, connect, log: { level: 'warn' } })
     }
   }
 
@@ -205,13 +154,13 @@ class PresenceTrial {
     served: number,
   ): Promise<Pick<PresenceFigures, 'searchP50Ms' | 'searchP95Ms' | 'failedRequests'>> {
     const load = new RequestLoad(this.options.rate, (i) => ({
-      port: (this.nodes[i % this.nodes.length] as Node).ports.proxy,
+      port: this.nodes[i % this.nodes.length].ports.proxy,
       endpointId: `served-${i % served}`,
     }))
     const times: number[] = []
     for (let i = 0; i < SEARCHES; i++) {
       const startedMs = performance.now()
-      await this.ask(this.nodes[i % this.nodes.length] as Node, `endpoints?q=${i}&sort=recent`)
+      await this.query(this.nodes[i % this.nodes.length], `endpoints?q=${i}&sort=recent`)
       times.push(performance.now() - startedMs)
     }
     times.sort((a, b) => a - b)
@@ -221,21 +170,20 @@ class PresenceTrial {
 
   /** Kills the last node. Its endpoints with a single tunnel cannot move. */
   private async timeKill(): Promise<number> {
-    const victim = this.nodes.at(-1) as Node
+    const victim = this.nodes.at(-1)
     const [{ total: gone }, { total: own }] = await Promise.all([
-      this.ask(this.nodes[0] as Node, 'endpoints?state=gone&limit=1'),
-      this.ask(this.nodes[0] as Node, `endpoints?q=single&node=${victim.id}&limit=1`),
+      this.query(this.nodes[0], 'endpoints?state=gone&limit=1'),
+      this.query(this.nodes[0], `endpoints?q=single&node=${victim.name}&limit=1`),
     ])
-    process.kill(victim.process.pid as number, 'SIGKILL')
+    void victim.stop('SIGKILL')
     const others = this.nodes.slice(0, -1)
     return this.untilTotal('endpoints?state=gone&limit=1', gone + own, others)
   }
 
   /** Starts the killed node again, and counts what the first node knows and it does not. */
   private async restart(): Promise<number> {
-    const [first, node] = [this.nodes[0] as Node, this.nodes.at(-1) as Node]
-    node.process = this.spawn(node.id, node.ports)
-    await node.process.waitForMessage('node started')
+    const [first, node] = [this.nodes[0], this.nodes.at(-1)]
+    await node.restart('SIGKILL')
     await this.untilTotal('endpoints?state=online&limit=1', this.options.endpoints)
     const [known, again] = await Promise.all([this.history(first), this.history(node)])
     const isForgotten = (id: string, firstSeen: string): boolean => {
@@ -246,11 +194,11 @@ class PresenceTrial {
   }
 
   /** When each endpoint, gone or not, was first seen. */
-  private async history(node: Node): Promise<Map<string, string>> {
+  private async history(node: ServerNode): Promise<Map<string, string>> {
     const seen = new Map<string, string>()
     let cursor = ''
     do {
-      const page = await this.ask(node, `endpoints?state=all&limit=1000${cursor}`)
+      const page = await this.query(node, `endpoints?state=all&limit=1000${cursor}`)
       for (const { id, first_seen: firstSeen } of page.endpoints) seen.set(id, firstSeen)
       cursor = page.next === undefined ? '' : `&cursor=${encodeURIComponent(page.next)}`
     } while (cursor !== '')
@@ -262,19 +210,19 @@ class PresenceTrial {
     const startedMs = performance.now()
     const times = nodes.map(async (node) => {
       for (;;) {
-        const found = await this.ask(node, path)
+        const found = await this.query(node, path)
         const elapsedMs = performance.now() - startedMs
         if (found.total === total) return elapsedMs
-        if (elapsedMs > PATIENCE_MS) {
-          throw new Error(`${node.id}: ${path} has ${found.total} items, not ${total}`)
+        if (elapsedMs > TIMEOUT_MS) {
+          throw new Error(`${node.name}: ${path} has ${found.total} items, not ${total}`)
         }
-        await this.ticker.after(LOOK_MS)
+        await this.ticker.after(POLL_MS)
       }
     })
     return Math.max(...(await Promise.all(times)))
   }
 
-  private async ask({ ports }: Node, path: string): Promise<Listing> {
+  private async query({ ports }: ServerNode, path: string): Promise<Listing> {
     // A new connection each time: the node closes those that are idle, perhaps just now.
     const call = get({
       host: '127.0.0.1',

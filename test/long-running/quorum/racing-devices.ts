@@ -1,7 +1,8 @@
 import { randomInt } from 'node:crypto'
 import { join } from 'node:path'
 import { enroll } from '../../../src/sdk/index.ts'
-import type { ProcessCluster, ServerNode } from './process-cluster.ts'
+import type { ServerNode } from '../cluster/process-cluster.ts'
+import type { QuorumCluster } from './quorum-cluster.ts'
 
 const RACE_INTERVAL_MS = 400
 const RACES_IN_FLIGHT_MAX = 4
@@ -9,7 +10,7 @@ const RETRY_MS = 500
 
 /** Keeps creating single-use join keys, and races three devices for each at different nodes. */
 export class RacingDevices {
-  private readonly cluster: ProcessCluster
+  private readonly cluster: QuorumCluster
   private readonly admitted: string[] = []
   /** Counts the attempts that devices had to repeat, by error. */
   private readonly retries: Record<string, number> = {}
@@ -18,7 +19,7 @@ export class RacingDevices {
   private racesInFlight = 0
   private slowestMs = 0
 
-  constructor(cluster: ProcessCluster) {
+  constructor(cluster: QuorumCluster) {
     this.cluster = cluster
   }
 
@@ -80,7 +81,7 @@ export class RacingDevices {
   }
 
   private pickNode(index: number): ServerNode {
-    const ready = this.cluster.nodes.filter(({ isReady }) => isReady)
+    const ready = this.cluster.readyNodes
     return ready[index % ready.length] ?? this.cluster.nodes[0]
   }
 
@@ -94,7 +95,7 @@ export class RacingDevices {
   private async attempt(node: ServerNode, name: string, joinKey: string) {
     const stateDir = join(this.cluster.directory, 'devices', name)
     try {
-      await enroll({ url: `http://${node.address('upstream')}`, name, joinKey, stateDir })()
+      await enroll({ url: node.url('upstream'), name, joinKey, stateDir })()
       this.admitted.push(name)
       return 'enrolled'
     } catch (error) {

@@ -2,7 +2,8 @@ import { execFileSync } from 'node:child_process'
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { randomBelow, seededRandom } from '../../../src/std/prng.ts'
-import { ProcessCluster, type ServerNode } from './process-cluster.ts'
+import type { ServerNode } from '../cluster/process-cluster.ts'
+import { QuorumCluster } from './quorum-cluster.ts'
 import { ServiceClients } from './service-clients.ts'
 
 /**
@@ -11,7 +12,7 @@ import { ServiceClients } from './service-clients.ts'
  */
 const { hosts, program, directory, seed, minutes } = JSON.parse(process.argv[2])
 const random = seededRandom(seed)
-const cluster = new ProcessCluster(program, directory)
+const cluster = new QuorumCluster(program, directory)
 const clients = new ServiceClients(cluster)
 const { nodes, ticker } = cluster
 
@@ -19,12 +20,12 @@ const { nodes, ticker } = cluster
 const FAULTS = {
   'kill -9': async (node: ServerNode) => {
     await node.stop('SIGKILL')
-    return () => cluster.start(node)
+    return () => node.spawn()
   },
   'lost state_dir': async (node: ServerNode) => {
     await node.stop('SIGKILL')
     rmSync(node.stateDir, { recursive: true })
-    return () => cluster.start(node)
+    return () => node.spawn()
   },
   SIGSTOP: (node: ServerNode) => {
     node.signal('SIGSTOP')

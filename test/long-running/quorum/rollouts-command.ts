@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { Build } from '../../releases/build.ts'
 import { releases } from '../../releases/releases.ts'
 import { type CampaignCommand, UsageError } from '../command.ts'
-import { ProcessCluster } from './process-cluster.ts'
+import { QuorumCluster } from './quorum-cluster.ts'
 import { Rollouts } from './rollouts.ts'
 
 type Scenario = (rollouts: Rollouts, options: { times: number; old: string }) => Promise<void>
@@ -38,7 +38,7 @@ export const QUORUM_ROLLOUTS: CampaignCommand = {
     for (const name of names) {
       const directory = mkdtempSync(join(tmpdir(), 'piko-quorum-'))
       console.log(`\n${name}; a failed run leaves its logs in ${directory}`)
-      const cluster = new ProcessCluster(flags.text('piko'), directory)
+      const cluster = new QuorumCluster(flags.text('piko'), directory)
       const rollouts = new Rollouts(cluster)
       const hasPassed = await cluster.run(async () => {
         const scenario = SCENARIOS[name](rollouts, { times, old: build?.program })

@@ -1,4 +1,4 @@
-import type { ProcessCluster } from './process-cluster.ts'
+import type { QuorumCluster } from './quorum-cluster.ts'
 import { RacingDevices } from './racing-devices.ts'
 
 /** The time within which every node must report a lost quorum. */
@@ -9,9 +9,9 @@ const UPGRADE_PAUSE_MS = 2_000
 /** Ways to replace the nodes of a three-node cluster while devices enroll. */
 export class Rollouts {
   readonly devices: RacingDevices
-  private readonly cluster: ProcessCluster
+  private readonly cluster: QuorumCluster
 
-  constructor(cluster: ProcessCluster) {
+  constructor(cluster: QuorumCluster) {
     this.cluster = cluster
     this.devices = new RacingDevices(cluster)
   }
@@ -22,7 +22,7 @@ export class Rollouts {
     for (let step = 0; step < times; step++) {
       const [oldest] = cluster.nodes
       if (order === 'surge') await cluster.add()
-      await cluster.remove(oldest, 'SIGKILL')
+      await cluster.removeNode(oldest, 'SIGKILL')
       if (order === 'kill-first') await cluster.add()
       await this.expectEnrollment(`replaced ${oldest.name}`)
     }
@@ -38,7 +38,7 @@ export class Rollouts {
     await this.start()
     const blue = [...cluster.nodes]
     await Promise.all(blue.map(async () => cluster.add()))
-    await Promise.all(blue.map(async (node) => cluster.remove(node, signal)))
+    await Promise.all(blue.map(async (node) => cluster.removeNode(node, signal)))
     if (signal === 'SIGKILL') {
       const elapsed = await cluster.waitUntil(
         'every node enrolls or reports the lost quorum',
@@ -62,7 +62,7 @@ export class Rollouts {
     for (const program of [undefined, oldProgram, undefined]) {
       for (const node of cluster.nodes) {
         await node.stop('SIGTERM')
-        cluster.start(node, program)
+        node.spawn(program ?? cluster.options.program)
         await cluster.waitUntilReady(node)
         await this.expectEnrollment(`${program ? 'rolled back' : 'upgraded'} ${node.name}`)
         await cluster.ticker.after(UPGRADE_PAUSE_MS)
@@ -83,7 +83,7 @@ export class Rollouts {
     const [oldest] = cluster.nodes
     const elapsed = await cluster.waitForVoters()
     cluster.log(`only the running nodes vote after ${elapsed}`)
-    await cluster.remove(oldest, 'SIGKILL')
+    await cluster.removeNode(oldest, 'SIGKILL')
     await this.expectEnrollment(`killed ${oldest.name}`)
   }
 

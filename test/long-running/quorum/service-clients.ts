@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Operation } from '../linearizability/porcupine.ts'
-import type { ProcessCluster, ServerNode } from './process-cluster.ts'
+import type { ServerNode } from '../cluster/process-cluster.ts'
+import type { QuorumCluster } from './quorum-cluster.ts'
 
 const ROUND_MS = 300
 /** Keeps each network below its limit on services. */
@@ -13,13 +14,13 @@ const NETWORKS = 100
  */
 export class ServiceClients {
   readonly history: Operation[] = []
-  private readonly cluster: ProcessCluster
+  private readonly cluster: QuorumCluster
   private readonly inFlight = new Set<Promise<unknown>>()
   private timer: NodeJS.Timeout | undefined
   private clock = 0
   private round = 0
 
-  constructor(cluster: ProcessCluster) {
+  constructor(cluster: QuorumCluster) {
     this.cluster = cluster
   }
 

@@ -1,4 +1,4 @@
-import type { Cluster, Layout } from './cluster.ts'
+import type { Deployment, Layout } from './deployment.ts'
 import type { Testbed } from './testbed.ts'
 import { prepareEcho, preparePsql, prepareRsync, prepareSsh, type Workload } from './workloads.ts'
 
@@ -6,7 +6,7 @@ const STALL_MS_MAX = { graceful: 2_000, abrupt: 15_000 }
 
 interface EventContext {
   readonly testbed: Testbed
-  readonly cluster: Cluster
+  readonly deployment: Deployment
   /** The nodes with tunnels. Disrupting all of them in turn hits every connection. */
   readonly nodes: readonly number[]
   /** Resolves once all clients make progress again. */
@@ -28,12 +28,12 @@ function restartNodes(signal: NodeJS.Signals): Disruption {
   return {
     name: `${signal} and restart of each node`,
     stallMsMax: signal === 'SIGTERM' ? STALL_MS_MAX.graceful : STALL_MS_MAX.abrupt,
-    async run({ cluster, nodes, recover }) {
+    async run({ deployment, nodes, recover }) {
       for (const index of nodes) {
-        await cluster.stopNode(index, signal)
+        await deployment.stopNode(index, signal)
         // In a cluster, connections must resume while the node is still down.
         if (nodes.length > 1) await recover()
-        await cluster.startNode(index)
+        await deployment.startNode(index)
         await recover()
       }
     },
@@ -54,8 +54,8 @@ function changeAddress(end: 'agent' | 'client'): Disruption {
 const KILL_WORKERS: Disruption = {
   name: 'SIGKILL of each worker',
   stallMsMax: STALL_MS_MAX.abrupt,
-  async run({ cluster, nodes, recover }) {
-    for (const pid of nodes.flatMap((index) => cluster.getWorkerPids(index))) {
+  async run({ deployment, nodes, recover }) {
+    for (const pid of nodes.flatMap((index) => deployment.getWorkerPids(index))) {
       process.kill(pid, 'SIGKILL')
       await recover()
     }
@@ -65,8 +65,8 @@ const KILL_WORKERS: Disruption = {
 const RESTART_BALANCER: Disruption = {
   name: 'restart of haproxy',
   stallMsMax: STALL_MS_MAX.graceful,
-  async run({ cluster, recover }) {
-    await cluster.restartBalancer()
+  async run({ deployment, recover }) {
+    await deployment.restartBalancer()
     await recover()
   },
 }

@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { TwoSwitchNetwork, type Host } from '../../support/network/network-namespaces.ts'
-import { PIKO } from '../soak/fleet.ts'
-import { Ticker } from '../soak/ticker.ts'
+import { PIKO } from '../cluster/process-cluster.ts'
+import { Ticker } from '../ticker.ts'
 
 /** Polls until `isDone` returns true. Throws after the timeout. */
 export async function waitUntil(what: string, isDone: () => boolean, timeoutMs = 90_000) {

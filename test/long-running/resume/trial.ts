@@ -1,5 +1,5 @@
 import { loadavg } from 'node:os'
-import { Cluster, PORTS } from './cluster.ts'
+import { Deployment, PORTS } from './deployment.ts'
 import type { Scenario } from './scenarios.ts'
 import { waitUntil, type Program, type Testbed } from './testbed.ts'
 import type { Client, Workload } from './workloads.ts'
@@ -12,8 +12,11 @@ type Connection = Workload & Client
 
 /** Keeps one connection per client open through all events. Returns whether all checks passed. */
 export async function runTrial(testbed: Testbed, scenario: Scenario): Promise<boolean> {
-  const cluster = new Cluster(testbed, scenario)
-  const [workloads] = await Promise.all([Promise.all(scenario.prepare(testbed)), cluster.start()])
+  const deployment = new Deployment(testbed, scenario)
+  const [workloads] = await Promise.all([
+    Promise.all(scenario.prepare(testbed)),
+    deployment.start(),
+  ])
   const agent = await startEnds(testbed, workloads)
   const connections = workloads.map((workload) => Object.assign(workload.startClient(), workload))
   const recover = async () => waitForProgress(connections)
@@ -23,7 +26,7 @@ export async function runTrial(testbed: Testbed, scenario: Scenario): Promise<bo
   for (const event of scenario.events) {
     testbed.log('test', event.name)
     const previousResumes = agent.count('connection resumed')
-    await event.run({ testbed, cluster, nodes: scenario.tunnelNodes, recover })
+    await event.run({ testbed, deployment, nodes: scenario.tunnelNodes, recover })
     const resumes = agent.count('connection resumed') - previousResumes
     const stallsMs = connections.map(({ probe }) => probe.takeStallMs())
     const stalls = connections.map(({ endpoint }, i) => `${endpoint} ${seconds(stallsMs[i])}`)
@@ -34,9 +37,10 @@ export async function runTrial(testbed: Testbed, scenario: Scenario): Promise<bo
       ),
     )
   }
-  if (cluster.stopTimesMs.length > 0)
-    console.log(`       node shutdown: ${cluster.stopTimesMs.map(seconds).join(', ')}`)
+  if (deployment.stopTimesMs.length > 0)
+    console.log(`       node shutdown: ${deployment.stopTimesMs.map(seconds).join(', ')}`)
   results.push(...(await Promise.all(connections.map(verify))))
+  await deployment.stop()
   return results.every(Boolean)
 }
 

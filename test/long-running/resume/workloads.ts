@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { findPostgresBinDir, unprivileged } from '../../support/servers/database-server.ts'
 import { getSshFlags } from '../../support/servers/sshd.ts'
-import { PORTS } from './cluster.ts'
+import { PORTS } from './deployment.ts'
 import { Probe, startDialogue } from './probes.ts'
 import type { Testbed } from './testbed.ts'
 

@@ -1,11 +1,12 @@
 import { areSpread, countsAgree } from './agreement.ts'
-import { Fleet, PIKO } from './fleet.ts'
+import { PIKO, type RestartableProcess } from '../cluster/process-cluster.ts'
+import { Fleet } from './fleet.ts'
 import type { AgentOfFleet } from './fleet.ts'
 import { Ledger } from './ledger.ts'
 import type { LoadKind, PhaseReport } from './ledger.ts'
 import { Loads, TCP_ENDPOINT } from './loads.ts'
 import { OrderService } from './order-service.ts'
-import { Ticker } from './ticker.ts'
+import { Ticker } from '../ticker.ts'
 
 /** Options of all campaigns with a fleet under load. */
 export interface LoadedFleetOptions {
@@ -205,7 +206,7 @@ class Steps {
   }
 
   private async restart(
-    member: Fleet['nodes'][number],
+    member: RestartableProcess,
     signal: 'SIGTERM' | 'SIGKILL',
     program?: string,
   ): Promise<void> {

@@ -1,5 +1,5 @@
 import type { CampaignCommand, Flags } from '../command.ts'
-import { whyNoHaproxy } from './balancer.ts'
+import { whyNoHaproxy } from '../cluster/haproxy.ts'
 import { runCampaign } from './campaign.ts'
 import type { PhaseReport } from './ledger.ts'
 

@@ -1,5 +1,5 @@
-import type { Balancer } from './balancer.ts'
-import type { Ticker } from './ticker.ts'
+import type { Balancer } from '../cluster/haproxy.ts'
+import type { Ticker } from '../ticker.ts'
 
 /** The dials at a balancer. */
 export interface Dials {

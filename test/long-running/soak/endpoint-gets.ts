@@ -1,7 +1,7 @@
 import { Agent, request as openRequest } from 'node:http'
 import type { IncomingMessage } from 'node:http'
 import { causeOf } from './loads.ts'
-import type { Ticker } from './ticker.ts'
+import type { Ticker } from '../ticker.ts'
 
 /** A GET without a 200. */
 export interface FailedGet {

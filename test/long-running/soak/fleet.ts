@@ -1,26 +1,13 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join as joinPath } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { freePorts } from '../../../benchmarks/free-ports.ts'
-import { PikoProcess } from '../../../src/cli/test-cluster/piko-process.ts'
 import { formatDuration } from '../../../src/std/duration.ts'
+import { Balancer, type Balance } from '../cluster/haproxy.ts'
+import { ProcessCluster } from '../cluster/process-cluster.ts'
+import { Ticker } from '../ticker.ts'
 import { countsAgree } from './agreement.ts'
-import { Balancer } from './balancer.ts'
-import type { Balance } from './balancer.ts'
-import { Ticker } from './ticker.ts'
 
-/** The program of this build. */
-export const PIKO = fileURLToPath(new URL('../../../build/piko.cjs', import.meta.url))
 const NODES = 3
-
-/** The ports of a node on the loopback. */
-interface NodePorts {
-  readonly proxy: number
-  readonly upstream: number
-  readonly admin: number
-  readonly gossip: number
-}
+/** The tolerance between the clocks of this process and of the stopped ones. */
+const EARLY_MS = 300
 
 /** One program with a listener for each endpoint. */
 export interface AgentOfFleet {
@@ -43,86 +30,10 @@ export interface FleetOptions {
   readonly workers?: number | undefined
 }
 
-interface FleetPorts {
-  readonly nodePorts: readonly NodePorts[]
-  /** The metrics port of each agent. */
-  readonly agentMetrics: readonly number[]
-}
-
 /** One haproxy for clients and one for listeners, so that each can be restarted separately. */
 interface Balancers {
   readonly clients: Balancer
   readonly listeners: Balancer
-}
-
-/** A process of the fleet, which can be restarted with the same arguments. */
-export class Member {
-  readonly name: string
-  private readonly args: readonly string[]
-  private readonly started: string
-  private program: string
-  private running: PikoProcess
-  /** When it was told to stop; undefined while it runs. */
-  stoppedMs: number | undefined
-
-  /** `started` is the log message when it is ready. */
-  constructor(
-    name: string,
-    {
-      program = PIKO,
-      args,
-      started,
-    }: { program?: string | undefined; args: readonly string[]; started: string },
-  ) {
-    this.name = name
-    this.program = program
-    this.args = args
-    this.started = started
-    this.running = this.spawn()
-  }
-
-  /** Resolves when it is ready. Rejects if it exits before. */
-  async ready(): Promise<void> {
-    await this.running.waitForMessage(this.started)
-  }
-
-  /** Sends a signal, waits for the exit, and starts it again, or another program in its place. */
-  async restart(signal: 'SIGTERM' | 'SIGKILL', program = this.program): Promise<void> {
-    this.program = program
-    await this.stop(signal)
-    await this.start()
-  }
-
-  /** Sends a signal and waits for the exit. */
-  async stop(signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
-    this.stoppedMs = performance.now()
-    this.signal(signal)
-    await this.running.ended
-  }
-
-  /** Starts it again and waits until it is ready. */
-  async start(): Promise<void> {
-    this.running = this.spawn()
-    await this.ready()
-    this.stoppedMs = undefined
-  }
-
-  /** Suspends it until `resume`. Its connections stay open. */
-  pause(): void {
-    this.signal('SIGSTOP')
-  }
-
-  resume(): void {
-    this.signal('SIGCONT')
-  }
-
-  private signal(signal: NodeJS.Signals): void {
-    if (this.running.pid !== undefined) process.kill(this.running.pid, signal)
-  }
-
-  private spawn(): PikoProcess {
-    return new PikoProcess(this.name, [process.execPath, this.program, ...this.args])
-  }
 }
 
 /**
@@ -130,139 +41,90 @@ export class Member {
  *
  *     clients ──▶ haproxy ──▶ n1  n2  n3 ◀── haproxy ◀── agents ──▶ service
  */
-export class Fleet {
-  readonly nodes: readonly Member[]
-  readonly agents: Member[] = []
-  readonly balancers: Balancers
-  readonly admins: readonly number[]
-  readonly agentMetrics: readonly number[]
+export class Fleet extends ProcessCluster {
+  balancers: Balancers
+  /** The metrics port of each agent. */
+  readonly agentMetrics: number[] = []
   private readonly gracePeriodMs: number
-  private readonly folder = mkdtempSync(joinPath(tmpdir(), 'piko-fleet-'))
 
-  private constructor(
-    options: FleetOptions,
-    { nodePorts, agentMetrics }: FleetPorts,
-    balancers: Balancers,
-  ) {
-    this.agentMetrics = agentMetrics
-    this.gracePeriodMs = options.gracePeriodMs
-    this.balancers = balancers
-    this.admins = nodePorts.map(({ admin }) => admin)
-    const join = nodePorts.map(({ gossip }) => `127.0.0.1:${gossip}`).join(',')
-    this.nodes = nodePorts.map((ports, i) => {
-      const args = nodeArgs(`n${i + 1}`, ports, join, options)
-      return new Member(`n${i + 1}`, { program: options.program, args, started: 'node started' })
+  private constructor({ shutdownDelayMs, gracePeriodMs, workers = 1, program }: FleetOptions) {
+    super({
+      program,
+      nodeFlags: () => [
+        '--no-cluster.abort-if-join-fails',
+        '--cluster.join-timeout=2s',
+        `--shutdown.delay=${formatDuration(shutdownDelayMs)}`,
+        `--grace-period=${formatDuration(gracePeriodMs)}`,
+        // Nodes of earlier builds do not know these flags.
+        ...(program === undefined ? ['--proxy.error-detail'] : []),
+        ...(workers > 1 ? [`--workers=${workers}`] : []),
+        '--proxy.access-log.disable',
+      ],
     })
+    this.gracePeriodMs = gracePeriodMs
   }
 
   /** Starts all processes and waits until they are connected. */
   static async start(options: FleetOptions): Promise<Fleet> {
-    const portCount = NODES * 4 + 4 + options.agents.length
-    const ports = await freePorts(...Array.from({ length: portCount }, (_, i) => `p${i}`))
-    let taken = 0
-    const take = (): number => ports[`p${taken++}`] as number
-    const nodePorts = Array.from({ length: NODES }, () => ({
-      proxy: take(),
-      upstream: take(),
-      admin: take(),
-      gossip: take(),
-    }))
-    const agentMetrics = options.agents.map(take)
-    const balancerOf = (name: 'proxy' | 'upstream'): Balancer =>
+    const fleet = new Fleet(options)
+    while (fleet.nodes.length < NODES) await fleet.createNode()
+    await Promise.all(fleet.nodes.map(async (node) => node.start()))
+    const names = Array.from({ length: 4 + options.agents.length }, (_, i) => `p${i}`)
+    const free = Object.values(await freePorts(...names))
+    const startBalancer = (name: 'proxy' | 'upstream'): Balancer =>
       new Balancer({
         balance: options.balance ?? 'roundrobin',
-        port: take(),
-        statsPort: take(),
-        nodes: nodePorts.map((node) => ({ port: node[name], admin: node.admin })),
+        port: free.pop(),
+        statsPort: free.pop(),
+        nodes: fleet.nodes.map(({ ports }) => ({ port: ports[name], admin: ports.admin })),
       })
-    const balancers = { clients: balancerOf('proxy'), listeners: balancerOf('upstream') }
-    const fleet = new Fleet(options, { nodePorts, agentMetrics }, balancers)
-    const { clients, listeners } = balancers
-    await Promise.race([fleet.connect(options.agents), clients.failed, listeners.failed])
+    const [clients, listeners] = [startBalancer('proxy'), startBalancer('upstream')]
+    fleet.balancers = { clients, listeners }
+    fleet.agentMetrics.push(...free)
+    await Promise.race([fleet.connectAgents(options.agents), clients.failed, listeners.failed])
     return fleet
+  }
+
+  /** The admin port of each node. */
+  get admins(): number[] {
+    return this.nodes.map(({ ports }) => ports.admin)
   }
 
   /** Whether the grace period of a stopping program has ended. */
   isGraceOver(): boolean {
     const nowMs = performance.now()
-    return [...this.nodes, ...this.agents].some(({ stoppedMs }) => {
-      return stoppedMs !== undefined && nowMs - stoppedMs > this.gracePeriodMs - EARLY_MS
+    return [...this.nodes, ...this.agents].some(({ stoppedAtMs }) => {
+      return stoppedAtMs !== undefined && nowMs - stoppedAtMs > this.gracePeriodMs - EARLY_MS
     })
   }
 
-  async stop(): Promise<void> {
-    const members = [...this.nodes, ...this.agents]
-    await Promise.all(members.map(async (member) => member.stop('SIGKILL')))
+  override async stop(): Promise<void> {
+    await super.stop()
     await Promise.all(Object.values(this.balancers).map(async (one: Balancer) => one.stop()))
-    rmSync(this.folder, { recursive: true })
   }
 
   /**
-   * The agents start when the nodes have met. A node of 0.2.0 that began alone may leave listeners
-   * with one tunnel for good.
+   * Starts the agents once the nodes know each other. A 0.2.0 node that started alone may otherwise
+   * leave listeners with one tunnel permanently.
    */
-  private async connect(agents: readonly AgentOfFleet[]): Promise<void> {
-    await Promise.all(this.nodes.map(async (node) => node.ready()))
+  private async connectAgents(agents: readonly AgentOfFleet[]): Promise<void> {
     const ticker = new Ticker()
     while (!(await countsAgree(this.admins, 0))) await ticker.after(20)
     ticker.stop()
-    for (const [i, agent] of agents.entries()) {
-      const name = `agent-${i + 1}`
-      const args = this.agentArgs(name, agent, this.agentMetrics[i] as number)
-      this.agents.push(new Member(name, { program: agent.program, args, started: 'connected' }))
-    }
-    await Promise.all(this.agents.map(async (agent) => agent.ready()))
+    const connected = agents.map(async ({ protocol, endpoints, servicePort, program }, i) => {
+      const config = {
+        listeners: endpoints.map((endpoint) => ({
+          endpoint_id: endpoint,
+          addr: `127.0.0.1:${servicePort}`,
+          protocol,
+          access_log: { disable: true },
+        })),
+        connect: { url: `http://127.0.0.1:${this.balancers.listeners.port}` },
+        server: { enabled: true, bind_addr: `127.0.0.1:${this.agentMetrics[i]}` },
+        grace_period: formatDuration(this.gracePeriodMs),
+      }
+      await this.spawnAgent(`agent-${i + 1}`, config, { program }).waitForMessage('connected')
+    })
+    await Promise.all(connected)
   }
-
-  private agentArgs(
-    name: string,
-    { protocol, endpoints, servicePort }: AgentOfFleet,
-    metricsPort: number,
-  ): string[] {
-    const file = joinPath(this.folder, `${name}.json`)
-    const listeners = endpoints.map((endpoint) => ({
-      endpoint_id: endpoint,
-      addr: `127.0.0.1:${servicePort}`,
-      protocol,
-      access_log: { disable: true },
-    }))
-    writeFileSync(file, JSON.stringify({ listeners }))
-    return [
-      'agent',
-      'start',
-      `--config.path=${file}`,
-      `--connect.url=http://127.0.0.1:${this.balancers.listeners.port}`,
-      '--server.enabled',
-      `--server.bind-addr=127.0.0.1:${metricsPort}`,
-      `--grace-period=${formatDuration(this.gracePeriodMs)}`,
-    ]
-  }
-}
-
-/** The tolerance between the clocks of this process and of the stopped ones. */
-const EARLY_MS = 300
-
-function nodeArgs(
-  id: string,
-  ports: NodePorts,
-  join: string,
-  { shutdownDelayMs, gracePeriodMs, workers = 1, program }: FleetOptions,
-): string[] {
-  return [
-    'server',
-    `--cluster.node-id=${id}`,
-    `--cluster.join=${join}`,
-    '--no-cluster.abort-if-join-fails',
-    '--cluster.join-timeout=2s',
-    `--proxy.bind-addr=127.0.0.1:${ports.proxy}`,
-    `--upstream.bind-addr=127.0.0.1:${ports.upstream}`,
-    `--admin.bind-addr=127.0.0.1:${ports.admin}`,
-    `--cluster.gossip.bind-addr=127.0.0.1:${ports.gossip}`,
-    `--shutdown.delay=${formatDuration(shutdownDelayMs)}`,
-    `--grace-period=${formatDuration(gracePeriodMs)}`,
-    // Nodes of earlier builds do not know these flags.
-    ...(program === undefined ? ['--proxy.error-detail'] : []),
-    ...(workers > 1 ? [`--workers=${workers}`] : []),
-    '--proxy.access-log.disable',
-  ]
 }

@@ -7,7 +7,7 @@ import { buffer } from 'node:stream/consumers'
 import { createWebSocketStream, WebSocket } from 'ws'
 import type { Ledger, LoadKind } from './ledger.ts'
 import { DOWNLOAD_BYTES } from './order-service.ts'
-import type { Ticker } from './ticker.ts'
+import type { Ticker } from '../ticker.ts'
 
 /** The endpoint for TCP connections. */
 export const TCP_ENDPOINT = 'echo'

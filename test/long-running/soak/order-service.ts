@@ -4,7 +4,7 @@ import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import { createServer as createTcpServer } from 'node:net'
 import type { AddressInfo, Server as TcpServer, Socket } from 'node:net'
 import { text } from 'node:stream/consumers'
-import type { Ticker } from './ticker.ts'
+import type { Ticker } from '../ticker.ts'
 
 /** The duration of a slow response. */
 export const SLOW_MS = 2_000

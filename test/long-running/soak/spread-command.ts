@@ -1,5 +1,5 @@
 import type { CampaignCommand, Flags } from '../command.ts'
-import { BALANCE, whyNoHaproxy, type Balance } from './balancer.ts'
+import { BALANCE, whyNoHaproxy, type Balance } from '../cluster/haproxy.ts'
 import { runSpread, SPREAD_EVENTS, type SpreadEvent, type SpreadOutcome } from './spread-trial.ts'
 
 export const SOAK_SPREAD: CampaignCommand = {

@@ -1,11 +1,12 @@
-import type { Balance } from './balancer.ts'
+import type { Balance } from '../cluster/haproxy.ts'
 import type { Dials } from './dial-rate.ts'
 import { DialRate } from './dial-rate.ts'
 import { EndpointGets } from './endpoint-gets.ts'
 import type { FailedGet } from './endpoint-gets.ts'
-import { Fleet, PIKO } from './fleet.ts'
+import { PIKO, type RestartableProcess } from '../cluster/process-cluster.ts'
+import { Fleet } from './fleet.ts'
 import { OrderService } from './order-service.ts'
-import { Ticker } from './ticker.ts'
+import { Ticker } from '../ticker.ts'
 
 /**
  * The start of an event and the time at which everything ran again, on the clock of
@@ -275,10 +276,10 @@ class SpreadTrial {
   }
 }
 
-async function pause(member: Fleet['nodes'][number] | undefined, ticker: Ticker): Promise<void> {
-  member?.pause()
+async function pause(member: RestartableProcess | undefined, ticker: Ticker): Promise<void> {
+  member?.signal('SIGSTOP')
   await ticker.after(PAUSE_MS)
-  member?.resume()
+  member?.signal('SIGCONT')
 }
 
 function describe(outcome: SpreadOutcome, tookMs: number): string {

@@ -1,6 +1,6 @@
 import type { CampaignCommand, Flags } from '../command.ts'
-import { whyNoHaproxy } from '../soak/balancer.ts'
-import { PIKO } from '../soak/fleet.ts'
+import { whyNoHaproxy } from '../cluster/haproxy.ts'
+import { PIKO } from '../cluster/process-cluster.ts'
 import { runStorm } from './storm-trial.ts'
 
 export const STORM: CampaignCommand = {

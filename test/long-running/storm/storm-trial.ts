@@ -1,7 +1,6 @@
 import type { LogLine } from '../../../src/cli/test-cluster/log-line.ts'
-import type { PikoProcess } from '../../../src/cli/test-cluster/piko-process.ts'
-import { Ticker } from '../soak/ticker.ts'
-import { cpuSeconds, kill, StormFleet, type StormFleetOptions } from './storm-fleet.ts'
+import { Ticker } from '../ticker.ts'
+import { cpuSeconds, StormFleet, type StormFleetOptions } from './storm-fleet.ts'
 import { TunnelCensus } from './tunnel-census.ts'
 
 const LOOK_MS = 500
@@ -52,17 +51,18 @@ class StormTrial {
     this.ticker = ticker
     this.fleet = fleet
     this.options = options
-    for (const node of fleet.nodes) node.onLine((line) => this.census.heard(node.name, line))
+    for (const node of fleet.nodes)
+      node.process.onLine((line) => this.census.heard(node.name, line))
     for (const one of [...fleet.nodes, ...fleet.agents])
-      one.onLine((line) => this.noteWarning(line))
+      one.process.onLine((line) => this.noteWarning(line))
   }
 
   async run(): Promise<readonly StormPhase[]> {
     const start = await this.phase('start')
     if (start.completeMs === undefined) return [start]
-    const oldest = this.fleet.nodes[0] as PikoProcess
+    const [oldest] = this.fleet.nodes
     this.census.kill(oldest.name)
-    const [killed] = await Promise.all([this.phase('kill -9'), kill(oldest)])
+    const [killed] = await Promise.all([this.phase('kill -9'), oldest.stop('SIGKILL')])
     return [start, killed]
   }
 

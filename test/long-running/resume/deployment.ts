@@ -1,7 +1,9 @@
 import { execFileSync } from 'node:child_process'
+import { ProcessCluster, type ServerNode } from '../cluster/process-cluster.ts'
 import type { Program, Testbed } from './testbed.ts'
 
-export const PORTS = { proxy: 8000, upstream: 8001, admin: 8002, gossip: 8003, tcp: 9000 }
+const NODE_PORTS = { proxy: 8000, upstream: 8001, admin: 8002, gossip: 8003 }
+export const PORTS = { ...NODE_PORTS, tcp: 9000 }
 const WORKERS = 2
 
 /** The indexes of the nodes to which haproxy sends clients and tunnels. */
@@ -11,11 +13,12 @@ export interface Layout {
 }
 
 /** Nodes with workers and default timeouts, behind haproxy. */
-export class Cluster {
+export class Deployment {
   readonly indexes: readonly number[]
   /** How long each graceful shutdown took. */
   readonly stopTimesMs: number[] = []
-  private readonly nodes: Program[] = []
+  private readonly cluster: ProcessCluster
+  private readonly nodes: ServerNode[] = []
   private readonly testbed: Testbed
   private readonly layout: Layout
   private balancer: Program | undefined
@@ -24,31 +27,37 @@ export class Cluster {
     this.testbed = testbed
     this.layout = layout
     this.indexes = [...new Set([...layout.entryNodes, ...layout.tunnelNodes])]
+    this.cluster = new ProcessCluster({
+      directory: testbed.directory,
+      nodeFlags: ({ name, host }) => {
+        const port = {
+          bind_addr: `${host.address}:${PORTS.tcp}`,
+          endpoint: 'tcp-port',
+          public: true,
+        }
+        return [this.cluster.configFlag(name, { workers: WORKERS, proxy: { tcp_ports: [port] } })]
+      },
+      onLine: (name, { text }) => testbed.log(name, text),
+    })
+    this.cluster.hasRandomIds = true
   }
 
   async start(): Promise<void> {
+    for (const index of this.indexes) {
+      const host = this.testbed.nodeHosts[index]
+      this.nodes[index] = await this.cluster.createNode({ host, ports: NODE_PORTS })
+    }
     await Promise.all(this.indexes.map(async (index) => this.startNode(index)))
     await this.restartBalancer()
   }
 
+  /** Kills the nodes. The testbed kills haproxy. */
+  async stop(): Promise<void> {
+    await this.cluster.stop()
+  }
+
   async startNode(index: number): Promise<void> {
-    const { nodeHosts } = this.testbed
-    const bind = (port: number) => ({ bind_addr: `${nodeHosts[index].address}:${port}` })
-    const peers = this.indexes.filter((other) => other !== index)
-    this.nodes[index] = this.testbed.runPiko(`n${index + 1}`, nodeHosts[index], ['server'], {
-      workers: WORKERS,
-      proxy: {
-        ...bind(PORTS.proxy),
-        tcp_ports: [{ ...bind(PORTS.tcp), endpoint: 'tcp-port', public: true }],
-      },
-      upstream: bind(PORTS.upstream),
-      admin: bind(PORTS.admin),
-      cluster: {
-        gossip: bind(PORTS.gossip),
-        join: peers.map((peer) => `${nodeHosts[peer].address}:${PORTS.gossip}`),
-      },
-    })
-    await this.nodes[index].waitForLine('node started')
+    await this.nodes[index].start()
   }
 
   async stopNode(index: number, signal: NodeJS.Signals): Promise<void> {
@@ -59,7 +68,7 @@ export class Cluster {
   }
 
   getWorkerPids(index: number): number[] {
-    const { pid } = this.nodes[index].child
+    const { pid } = this.nodes[index].process
     const children = execFileSync('pgrep', ['-P', String(pid)], { encoding: 'utf8' })
     return children.split('\n').filter(Boolean).map(Number)
   }
