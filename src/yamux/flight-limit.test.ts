@@ -213,7 +213,7 @@ test('InFlightLimit: small requests that saturate the link do not starve a bulk 
   link.node.pour()
   link.run(5_000)
   let answers = 0
-  const ask = (): void => link.node.ask(() => (answers++, ask()))
+  const ask = (): void => link.node.measureLatency(() => (answers++, ask()))
   for (let i = 0; i < 250; i++) ask()
   link.run(10_000)
   const before = link.agent.receivedBytes - answers
@@ -249,7 +249,7 @@ test('Session: a stream is reset if the peer keeps sending but never answers pin
   link.node.delayMs = Infinity
   link.node.pour()
   for (let i = 0; i < 70; i++) {
-    link.agent.ask(() => {})
+    link.agent.measureLatency(() => {})
     link.run(1_000)
   }
   expect(link.node.errors).toEqual(['write-stalled'])

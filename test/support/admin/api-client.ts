@@ -15,7 +15,7 @@ interface OperationJson {
 }
 
 export interface ApiCall {
-  /** The names in the path. */
+  /** The path parameters. */
   readonly params?: Readonly<Record<string, string>>
   readonly query?: Readonly<Record<string, string>>
   readonly body?: unknown
@@ -44,7 +44,7 @@ const ajv = new Ajv2020({ strict: false, allErrors: true })
 formats.default(ajv)
 ajv.addSchema(strict({ $id: 'api', ...document }))
 
-/** A schema that allows only the members that it names: those of responses are documented. */
+/** Makes a schema reject unlisted properties, since every response property must be documented. */
 function strict(schema: object): object {
   const parts = Object.entries(schema).map(([name, part]: [string, unknown]) => [
     name,
@@ -54,7 +54,7 @@ function strict(schema: object): object {
   return { ...Object.fromEntries(parts), ...(isClosed && { additionalProperties: false }) }
 }
 
-/** The check of a response by the OpenAPI document. */
+/** Validates a response against the OpenAPI document. */
 function schemaAt(path: readonly string[]): ValidateFunction {
   const pointer = path.map((part) => part.replaceAll('~', '~0').replaceAll('/', '~1'))
   const validate = ajv.getSchema(`api#/${pointer.map(encodeURIComponent).join('/')}`)
@@ -68,7 +68,7 @@ export class ApiClient {
   private readonly headers: Readonly<Record<string, string>>
   /** The operations that responded with a result. */
   readonly called = new Set<string>()
-  /** What a client that connects again sends as `Last-Event-ID`. */
+  /** The value that a reconnecting client sends as `Last-Event-ID`. */
   lastEventId = ''
 
   constructor(node: RunningServer, headers: Readonly<Record<string, string>> = {}) {

@@ -52,13 +52,17 @@ const ODD_CHARACTERS = ['\ud800', '\udc00', '😀', ...'\0\n\u2028"\\%/* '.split
 const ODD_WORDS = ['', '__proto__', 'constructor', 'toJSON', 'checksum', '1', 'NaN', '1e400s']
 
 /**
- * Makes plain requests, and odd variations of those that were accepted. The only address in any
- * value is `localAddress`, a server of the test, so no request sends a node elsewhere.
+ * Generates simple requests, and mutations of those that were accepted. The only address in any
+ * value is `localAddress`, a server that the test owns, so no request makes a node connect
+ * elsewhere.
  */
 export class RequestGenerator {
-  /** Records that the node has: their keys name things, and they fit where a schema is open. */
+  /**
+   * The node's records. Their keys are used as names, and their values where a schema allows
+   * anything.
+   */
   records = []
-  /** Its own, because nodes in the test's process draw from `Math.random` at any time. */
+  /** A separate generator, because nodes in the test's process call `Math.random` at any time. */
   private readonly random = seededRandom(Math.random() * 2 ** 32)
   private readonly ownUrl: string
   private readonly localAddress: string
@@ -76,7 +80,7 @@ export class RequestGenerator {
     return request
   }
 
-  /** One of these requests with one member replaced or added. */
+  /** Returns one of these requests with one property replaced or added. */
   varied(operation, requests) {
     const request = this.pick(requests)
     const isElsewhere = this.random() < 0.5
@@ -117,7 +121,8 @@ export class RequestGenerator {
     }
     const known = Object.keys(schema.properties ?? {})
     const names = schema.properties ? known : [...Object.keys(value), this.text({}, true)]
-    // Most members of a request are in its body, and most of a record in its value.
+    // Most properties of a request are in its body, and most properties of a record are in its
+    // value.
     const main = names.find((name) => ['body', 'records', 'value'].includes(name))
     const name = main !== undefined && this.random() < 0.6 ? main : this.pick(names)
     if (name === undefined) return value
@@ -179,7 +184,7 @@ export class RequestGenerator {
   }
 }
 
-/** A URL cannot carry a lone surrogate, and a head has a limit of its own. */
+/** A URL cannot contain a lone surrogate, and request headers have a size limit. */
 const encoded = (value) => encodeURIComponent(Buffer.from(String(value).slice(0, 600)).toString())
 
 /** Sends a generated request. Its values need not fit the schemas. */

@@ -6,11 +6,11 @@ import type { EventDocument } from '../../../src/server/events/event.ts'
 import { bodyOf } from '../http/http-client.ts'
 import { HttpService } from '../http/http-service.ts'
 
-/** A receiver of webhooks that records what it accepts. */
+/** A webhook receiver that records the events that it accepts. */
 export class TestReceiver {
   readonly secret = `whsec_${randomBytes(32).toString('base64')}`
   readonly events: EventDocument[] = []
-  /** What it did not accept. */
+  /** The deliveries that it rejected. */
   readonly refused: EventDocument[] = []
   /** While it is down, it responds 503. */
   isUp = true

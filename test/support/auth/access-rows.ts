@@ -8,7 +8,7 @@ import { OpenIdProvider } from './openid-provider.ts'
 import { settingsFile } from '../piko/piko.ts'
 import { makeSigningKey, secondsFromNow, signToken } from './token-keys.ts'
 
-/** A caller at an endpoint, and what it gets over each protocol. */
+/** A caller of an endpoint, and the expected result for each protocol. */
 export interface AccessRow {
   readonly endpoint: string
   readonly name: string
@@ -21,7 +21,7 @@ export interface AccessRow {
   /** On the TCP route, if it differs. */
   readonly tcp?: number
   readonly passesTls?: boolean
-  /** The status is that after the first few requests. */
+  /** The expected status applies only after the first few requests. */
   readonly usesUpRate?: boolean
 }
 
@@ -37,7 +37,7 @@ const bearer = async (claims: Record<string, unknown>) => ({
   authorization: `Bearer ${await signToken(key, claims)}`,
 })
 
-/** The rules of each endpoint. Its twin `tls-<endpoint>` has the same. */
+/** The access rules of each endpoint. `tls-<endpoint>` has the same rules. */
 function rulesByEndpoint(forwardUrl: string): Record<string, readonly object[]> {
   return {
     public: [{ allow: ['public'] }],

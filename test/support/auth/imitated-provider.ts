@@ -17,7 +17,7 @@ interface Account {
   readonly roles?: readonly string[]
 }
 
-/** What a token is made for. */
+/** The user and request for which a token is issued. */
 interface Occasion {
   readonly account: Account
   readonly scopes: readonly string[]
@@ -32,7 +32,7 @@ export interface ProviderQuirks {
   /** Claims besides those that OpenID Connect Core §2 requires. */
   readonly idToken?: (occasion: Occasion) => Claims
   readonly accessToken?: (occasion: Occasion) => Claims
-  /** Claims besides `sub`, or the status of a refusal. */
+  /** Claims besides `sub`, or an error status. */
   readonly userinfo?: (occasion: Occasion) => Claims | number
 }
 
@@ -91,8 +91,8 @@ function adFsClaims({ account: { upn, groups = [] }, scopes }: Occasion): Claims
 let key: SigningKey | undefined
 
 /**
- * A provider with the quirks of one that cannot run here, or with faults that `oidc-provider` does
- * not make. It checks neither the client nor PKCE.
+ * Imitates the quirks of a provider that cannot run here, or bugs that `oidc-provider` does not
+ * have. It verifies neither the client nor PKCE.
  */
 export class ImitatedProvider {
   /** A test may change all of these. */
@@ -105,7 +105,7 @@ export class ImitatedProvider {
   metadata: Claims = {}
   /** How far its clock is ahead. */
   aheadS = 0
-  /** The age of the user's session at the provider, unless a login asks anew. */
+  /** The age of the user's session at the provider, unless a login forces reauthentication. */
   sessionAgeS = 3_600
   ignoresPrompt = false
   readonly asked: string[] = []
@@ -158,7 +158,7 @@ export class ImitatedProvider {
     return new URL(`${query.get('redirect_uri')}?${back.toString()}`)
   }
 
-  /** Pairwise: another one for each client, and nothing that a person could read. */
+  /** A pairwise subject identifier: opaque, and different for each client. */
   subjectOf(user: string, clientId = 'piko'): string {
     return hash('sha256', `${clientId} ${user}`, 'base64url')
   }

@@ -5,7 +5,7 @@ import { onTestFinished } from 'vitest'
 import { publicJwk } from './token-keys.ts'
 import type { SigningKey } from './token-keys.ts'
 
-/** A server of key sets whose response a test can change. It counts the requests. */
+/** A JWKS server whose response a test can change. It counts requests. */
 export class KeyServer {
   url = new URL('http://127.0.0.1')
   asked = 0

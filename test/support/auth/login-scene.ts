@@ -27,8 +27,9 @@ export interface NodeOptions {
 }
 
 /**
- * A provider, and a service behind the endpoints `grafana`, `wiki` and `www`. Balancers lead to the
- * `nodes`; their hosts end in `.piko.localhost`, which browsers take as secure and as one site.
+ * A provider, and a service behind the endpoints `grafana`, `wiki` and `www`. Load balancers
+ * forward to `nodes`. Their hosts end in `.piko.localhost`, which browsers treat as secure and
+ * same-site.
  */
 export class LoginScene {
   nodes: ClusterMember[] = []
@@ -36,7 +37,7 @@ export class LoginScene {
   service: HttpService
   proxy: HostPort
   admin: HostPort
-  /** Scripts that the service has, by their paths. */
+  /** The scripts that the service serves, by path. */
   readonly scripts = new Map<string, string>()
   private started = 0
 
@@ -65,7 +66,7 @@ export class LoginScene {
     return `http://admin.piko.localhost:${this.admin.port}`
   }
 
-  /** `admin.login`, by which alice writes and bob reads. */
+  /** An `admin.login` config that gives alice write access and bob read access. */
   get adminLogin() {
     const claims = { read: { groups: ['staff'] }, write: { groups: ['ops'] } }
     return { ...this.client, url: this.adminUrl, ...claims }
@@ -95,7 +96,7 @@ export class LoginScene {
   }
 }
 
-/** It names the user, echoes in WebSockets, and sends the fields that the query names. */
+/** The service shows the user's name, echoes on WebSockets, and sends the headers in the query. */
 async function startService(scripts: Map<string, string>): Promise<HttpService> {
   const service = await HttpService.start(({ headers, url = '' }, response) => {
     if (scripts.has(url)) {
@@ -115,7 +116,7 @@ async function startService(scripts: Map<string, string>): Promise<HttpService> 
 
 export const NAVIGATION = { 'sec-fetch-mode': 'navigate', 'sec-fetch-site': 'none' }
 
-/** A client that keeps cookies by host as a browser does, and follows no redirect by itself. */
+/** A client that stores cookies by host like a browser, and does not follow redirects. */
 export class Visitor {
   readonly cookies = new Map<string, Map<string, string>>()
   private readonly provider: OpenIdProvider
@@ -128,7 +129,7 @@ export class Visitor {
     return [...(this.cookies.get(new URL(url).hostname)?.values() ?? [])].join('; ')
   }
 
-  async ask(url: string | URL, headers: object = NAVIGATION, options = {}) {
+  async request(url: string | URL, headers: object = NAVIGATION, options = {}) {
     const { host, hostname, port, pathname, search } = new URL(url)
     const response = await send(
       { host: '127.0.0.1', port: Number(port) },
@@ -149,15 +150,15 @@ export class Visitor {
 
   /** Logs in at the provider; resolves with the URL of the callback. */
   async callbackUrl(url: string, user: string, options = {}): Promise<URL> {
-    return this.provider.logIn((await this.ask(url, NAVIGATION, options)).next, user)
+    return this.provider.logIn((await this.request(url, NAVIGATION, options)).next, user)
   }
 
   async handOffUrl(url: string, user: string, options = {}): Promise<string> {
-    return (await this.ask(await this.callbackUrl(url, user, options))).next
+    return (await this.request(await this.callbackUrl(url, user, options))).next
   }
 
   /** Resolves with the response of the page to which the login returns. */
   async logIn(url: string, user: string) {
-    return this.ask((await this.ask(await this.handOffUrl(url, user))).next)
+    return this.request((await this.request(await this.handOffUrl(url, user))).next)
   }
 }

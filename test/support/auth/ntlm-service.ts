@@ -29,7 +29,7 @@ export function ntlmMessage(type: 1 | 2 | 3, user = ''): string {
 
 const FIXED_BYTES = { 1: 32, 2: 48, 3: 64 } as const
 const FLAGS_AT = { 1: 12, 2: 20, 3: 60 } as const
-/** Length, room and offset of the user's name in the third message. */
+/** The length, allocated size and offset of the user name in the third message. */
 const USER_AT = 36
 
 function readMessage(credentials: string): { type: number; user: string } | undefined {

@@ -19,7 +19,9 @@ export const USERS: Users = {
 const FORM = `<!doctype html><html lang="en"><title>Provider</title><h1>Provider</h1>
 <form method="post"><label>User <input name="user"></label> <button>Continue</button></form>`
 
-/** An RSA key costs more than most tests. Providers take turns, so that two of one test differ. */
+/**
+ * Generating an RSA key is slow, so providers rotate through shared keys. Two in one test differ.
+ */
 const KEYS: SigningKey[] = []
 let providerCount = 0
 
@@ -30,7 +32,7 @@ const HOUR_S = 3_600
  * consents to everything. By default only its userinfo has claims besides `sub`.
  */
 export class OpenIdProvider {
-  /** A test may change them. */
+  /** A test may modify the users. */
   readonly users: Users = structuredClone(USERS)
   /** The paths of all requests. */
   readonly asked: string[] = []

@@ -46,7 +46,7 @@ export async function signToken(
   return new SignJWT(claims).setProtectedHeader(header).sign(privateKey)
 }
 
-/** The key as a member of a key set. */
+/** Returns the public key as an entry of a JWKS. */
 export function publicJwk({ verifier }: SigningKey, fields: JsonWebKey = {}): JsonWebKey {
   return { ...createPublicKey(verifier).export({ format: 'jwk' }), ...fields }
 }

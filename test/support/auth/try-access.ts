@@ -3,7 +3,7 @@ import type { IncomingMessage } from 'node:http'
 import type { HostPort } from '../../../src/std/host-port.ts'
 import { bodyOf } from '../http/http-client.ts'
 
-/** The response of a port to a client that may lack permission. */
+/** The response to a client that may not be authorized. */
 export interface AccessResult {
   readonly status: number
   readonly type: string | undefined

@@ -21,7 +21,7 @@ const FRAMINGS = [
   { head: 'HTTP/1.0 200 OK\r\n\r\n', piece: (text: string) => text, last: '' },
 ]
 
-/** Method, status, the service's fields, and the Content-Length that the client gets. */
+/** The method, status, service's headers, and the Content-Length that the client receives. */
 const BODILESS_RESPONSES = [
   ['HEAD', 200, 'Content-Length: 12\r\n', '12'],
   ['HEAD', 200, 'Transfer-Encoding: chunked\r\n', undefined],

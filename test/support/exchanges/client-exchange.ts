@@ -14,7 +14,7 @@ export interface Sender {
   write(piece: string | Buffer): boolean
   /** Ends the body. */
   end(trailers?: Record<string, string>): void
-  /** Gives the request up. */
+  /** Aborts the request. */
   cancel(): void
 }
 
@@ -40,12 +40,12 @@ export class ClientExchange {
     return this.heads.shift() as ResponseHead
   }
 
-  /** Waits for a text in the body. */
+  /** Waits until the body contains this string. */
   async text(text: string): Promise<void> {
     await this.until(() => this.body.includes(text))
   }
 
-  /** Waits for so many bytes of the body, and removes them from it. */
+  /** Waits for this many body bytes, and consumes them. */
   async take(count: number): Promise<string> {
     await this.until(() => this.body.length >= count)
     const taken = this.body.slice(0, count)

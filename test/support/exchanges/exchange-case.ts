@@ -5,7 +5,7 @@ import type { Wire } from '../http/wire.ts'
 import type { ClientExchange } from './client-exchange.ts'
 import type { Scene } from './scene.ts'
 
-/** A test that is written once, and runs for each protocol and place. */
+/** A test that is written once, and runs for each protocol and route. */
 export type ExchangeCase = (scene: Scene) => Promise<void>
 
 /** Cases by their names. */
@@ -16,11 +16,11 @@ export const EMPTY = `${OK}Content-Length: 0\r\n\r\n`
 export const CHUNKED = `${OK}Transfer-Encoding: chunked\r\n\r\n`
 export const chunk = (text: string) => `${text.length.toString(16)}\r\n${text}\r\n`
 
-/** A response behind which the service keeps its connection. */
+/** A response after which the service keeps its connection open. */
 export const ok = (body: string) =>
   `HTTP/1.1 200 OK\r\nContent-Length: ${body.length}\r\n\r\n${body}`
 
-/** The ways in which a service leaves a connection. */
+/** The ways in which a service can close a connection. */
 export const LEAVES = ['finish', 'reset'] as const
 
 /** An error response of Piko, as a client receives it. */
@@ -43,7 +43,7 @@ export async function responds(
   return client.response()
 }
 
-/** Waits until the response has broken off. Returns its body. */
+/** Waits until the response is aborted, and returns the partial body. */
 export async function breaksOff({ protocol }: Scene, client: ClientExchange): Promise<string> {
   const { ending, body } = await client.rest()
   expect(ending).toBe('cut')

@@ -9,10 +9,10 @@ import { ClientExchange, type Sender } from './client-exchange.ts'
 export const PROTOCOLS = ['HTTP/1.1', 'HTTP/2'] as const
 export type Protocol = (typeof PROTOCOLS)[number]
 
-/** In place of a method: an upgrade in HTTP/1.1, an extended CONNECT in HTTP/2 (RFC 8441). */
+/** A pseudo-method: an upgrade in HTTP/1.1, an extended CONNECT in HTTP/2 (RFC 8441). */
 export const WEBSOCKET = 'a WebSocket'
 
-/** The fields of a request; `host` is the authority. A field that is undefined is left out. */
+/** Request headers. `host` is the authority. Undefined values are omitted. */
 export type SentHeaders = Readonly<Record<string, string | string[] | undefined>>
 
 interface SentHead {
@@ -25,7 +25,7 @@ interface SentHead {
 export interface ExchangeClient {
   /** All connections that it has opened. HTTP/1.1 opens one whenever none is idle. */
   readonly sockets: readonly Socket[]
-  /** Sends the head of a request. A body may follow, except behind GET and HEAD. */
+  /** Sends the head of a request. A body may follow, except for GET and HEAD. */
   send(head: SentHead): ClientExchange
 }
 
@@ -88,7 +88,7 @@ function sendHttp1(to: ClientExchange, agent: Agent, { path, ...head }: SentHead
       request.addTrailers(trailers)
       body().end()
     },
-    // A plain close looks like the end of the client's side, behind which it waits for a response.
+    // A plain close looks like a half-close, after which the client still expects a response.
     cancel: () => void request.socket?.resetAndDestroy(),
   }
 }
@@ -98,7 +98,7 @@ function receiveHttp1(to: ClientExchange, request: ClientRequest): void {
   request.on('response', (response) => {
     to.receivedHead(response.statusCode as number, response.headers)
     to.receivesBody(response)
-    // By itself node:http closes behind a response to HEAD that has no length.
+    // By default, node:http closes the connection after a HEAD response that has no length.
     request.shouldKeepAlive = response.headers.connection !== 'close'
     response.once('close', () => {
       to.receivedTrailers(response.trailers)

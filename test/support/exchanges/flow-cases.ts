@@ -4,7 +4,7 @@ import { expect } from 'vitest'
 import { OK, ok, type ExchangeCases } from './exchange-case.ts'
 import type { Scene } from './scene.ts'
 
-/** Large enough that no kernel buffer on the way could hold it. Pieces differ: 251 is prime. */
+/** Too large for any kernel buffer on the path. Chunks differ, because 251 is prime. */
 const LARGE_BYTES = 32 * 1024 * 1024
 const PATTERN = Uint8Array.from({ length: 251 }, (_, i) => i)
 const PIECE_BYTES = 64 * 1024
@@ -16,7 +16,7 @@ const ON_THE_WAY_BYTES_MAX = 24 * 1024 * 1024
 const pieceAt = (offset: number, length: number) =>
   PATTERNS.subarray(offset % PATTERN.length).subarray(0, length)
 
-/** Writes the large body as fast as the sink takes it, and counts. */
+/** Writes the large body as fast as backpressure allows, and counts the bytes. */
 class LargeSource {
   writtenBytes = 0
 
@@ -42,7 +42,7 @@ async function readLarge(source: Readable): Promise<void> {
   })
 }
 
-/** Resolves when `progress` has stood still while many other requests were served. */
+/** Resolves once `progress` has not changed while many other requests were served. */
 async function stuck({ open, send }: Scene, progress: () => number): Promise<void> {
   const opened = await open('GET')
   let { client } = opened
@@ -58,7 +58,7 @@ async function stuck({ open, send }: Scene, progress: () => number): Promise<voi
   client.sender.cancel()
 }
 
-/** A slow reader holds back its own sender only. */
+/** A slow reader applies backpressure only to its own sender. */
 export const FLOW_CASES: ExchangeCases = {
   'backpressure stalls only the sender, and 32 MiB then arrive each way': async (scene) => {
     const { client, peer } = await scene.open('PUT', { 'content-length': String(LARGE_BYTES) })

@@ -27,7 +27,7 @@ const LINES = [
   'OPTIONS //a/../b%2F?c=%zz&&',
 ]
 
-/** Old forms of responses that have one reading. Bodies say `hi`. */
+/** Obsolete but unambiguous response forms. Each body is `hi`. */
 const MENDED: readonly (readonly [string, string])[] = [
   ['bare LF line endings', 'HTTP/1.1 200 OK\nX-Old: a b\nContent-Length: 2\n\nhi'],
   ['mixed LF and CRLF line endings', 'HTTP/1.1 200 OK\r\nX-Old: a b\nContent-Length: 2\r\n\nhi'],
@@ -80,14 +80,14 @@ const REFUSED: readonly (readonly [string, string])[] = [
   ['a 101 without a requested upgrade', 'HTTP/1.1 101 Switching Protocols\r\nUpgrade: x\r\n\r\n'],
 ]
 
-/** Fields that belong into a head. An HTTP/2 request with one of them as a trailer is malformed. */
+/** Headers that are not allowed as trailers. They make an HTTP/2 request malformed. */
 const FRAMING_FIELDS = {
   'Content-Length': '3',
   'Transfer-Encoding': 'chunked',
   Connection: 'close',
 }
 
-/** Other fields that belong into a head. */
+/** Other headers that are not allowed as trailers. */
 const HEAD_FIELDS = {
   Host: 'b',
   Trailer: 'X-Sum',
@@ -100,8 +100,8 @@ const HEAD_FIELDS = {
 }
 
 /**
- * Unusual forms of messages. A form with one reading passes, in the form of RFC 9112. A form that
- * a reader behind Piko could take for another message does not.
+ * Unusual message forms. An unambiguous form is normalized to RFC 9112 and forwarded. A form that a
+ * parser behind Piko could read as a different message is rejected.
  */
 export const FORM_CASES: ExchangeCases = {
   'any method and request target reach the service unchanged': async ({ open, service }) => {

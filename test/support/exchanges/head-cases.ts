@@ -9,7 +9,7 @@ const numbered = (count: number) => Array.from({ length: count }, (_, i) => `x-$
 const fieldsOf = (count: number) => Object.fromEntries(numbered(count).map((name) => [name, 'y']))
 const responseWith = (count: number) => `${OK}${numbered(count).join(': y\r\n')}: y\r\n\r\n`
 
-/** The case that the service sees these X-Forwarded-For, -Host and -Proto. */
+/** Builds a case in which the service sees these X-Forwarded-For, -Host and -Proto headers. */
 export function forwardsAs(...values: readonly string[]): ExchangeCase {
   return async ({ open }) => {
     const claims = {
@@ -23,7 +23,7 @@ export function forwardsAs(...values: readonly string[]): ExchangeCase {
   }
 }
 
-/** Methods, statuses, fields and their limits. */
+/** Methods, statuses, headers and their limits. */
 export const HEAD_CASES: ExchangeCases = {
   'every method reaches the service unchanged': async ({ open }) => {
     for (const method of METHODS.filter((name) => name !== 'CONNECT')) {

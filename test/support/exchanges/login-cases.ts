@@ -18,20 +18,22 @@ const step = (type: 1 | 3, user = '', scheme = 'NTLM') => ({
 })
 
 /** The response that a client gets: `200 user=alice`, `401 NTLM`, … */
-async function ask({ get }: SceneClient, fields: SentHeaders = {}): Promise<string> {
+async function getLoginState({ get }: SceneClient, fields: SentHeaders = {}): Promise<string> {
   const { status, body, headers } = await get(fields)
   return `${status} ${body || headers['www-authenticate']}`
 }
 
 /** The whole handshake over one connection. Returns the last response. */
 async function logIn(client: SceneClient, user: string, fields: SentHeaders = {}, scheme = 'NTLM') {
-  expect(await ask(client, fields)).toBe(LOGGED_OUT)
-  expect(await ask(client, { ...fields, ...step(1, '', scheme) })).toMatch(/^401/)
-  const last = await ask(client, { ...fields, ...step(3, user, scheme) })
+  expect(await getLoginState(client, fields)).toBe(LOGGED_OUT)
+  expect(await getLoginState(client, { ...fields, ...step(1, '', scheme) })).toMatch(/^401/)
+  const last = await getLoginState(client, { ...fields, ...step(3, user, scheme) })
   return last.replace(scheme, 'NTLM')
 }
 
-/** The response behind a login. An HTTP/2 connection may carry several users, and keeps none. */
+/**
+ * The response after a login. An HTTP/2 connection may carry several users, so it keeps no login.
+ */
 const loggedIn = ({ protocol }: Scene, user: string) =>
   protocol === 'HTTP/2' ? LOGGED_OUT : `200 user=${user}`
 
@@ -41,15 +43,16 @@ type Binding = 'bound' | 'unbound'
 async function tryLogin(scene: Scene, binding: Binding, fields: SentHeaders = {}, scheme = 'NTLM') {
   const own = binding === 'bound' ? loggedIn(scene, 'alice') : LOGGED_OUT
   const alice = await scene.connect()
-  expect([await logIn(alice, 'alice', fields, scheme), await ask(alice, fields)]).toEqual([
-    own,
-    own,
-  ])
-  const others = Array.from({ length: 4 }, async () => ask(await scene.connect(), fields))
+  expect([await logIn(alice, 'alice', fields, scheme), await getLoginState(alice, fields)]).toEqual(
+    [own, own],
+  )
+  const others = Array.from({ length: 4 }, async () => getLoginState(await scene.connect(), fields))
   expect(new Set(await Promise.all(others))).toEqual(new Set([LOGGED_OUT]))
 }
 
-/** The case that a login with each set of fields is bound to its connection, or is not. */
+/**
+ * Builds a case that checks whether a login with each set of headers is bound to its connection.
+ */
 export function loginIs(binding: Binding, ...sets: readonly SentHeaders[]): ExchangeCase {
   return async (scene) => {
     const service = await NtlmService.start()
@@ -59,7 +62,7 @@ export function loginIs(binding: Binding, ...sets: readonly SentHeaders[]): Exch
   }
 }
 
-/** Logins that belong to a TCP connection, NTLM's and Negotiate's, never reach another client. */
+/** Connection-bound logins (NTLM and Negotiate) never leak to another client. */
 export const LOGIN_CASES: ExchangeCases = {
   'an NTLM or Negotiate login applies only to its own connection': async (scene) => {
     const service = await NtlmService.start()
@@ -78,7 +81,7 @@ export const LOGIN_CASES: ExchangeCases = {
       const client = await scene.connect(i % 2 === 0 ? scene.owner : scene.node)
       const isAnonymous = i % 4 === 0
       const seen = new Set(isAnonymous ? [] : [await logIn(client, `user-${i}`)])
-      for (let asked = 0; asked < 5; asked++) seen.add(await ask(client))
+      for (let asked = 0; asked < 5; asked++) seen.add(await getLoginState(client))
       expect([...seen]).toEqual([isAnonymous ? LOGGED_OUT : loggedIn(scene, `user-${i}`)])
     })
     await Promise.all(users)
@@ -89,8 +92,8 @@ export const LOGIN_CASES: ExchangeCases = {
     const alice = await scene.connect(scene.node, 'HTTP/1.1')
     expect(await logIn(alice, 'alice')).toBe('200 user=alice')
     const bob = loggedIn(scene, 'bob')
-    expect([await logIn(scene, 'bob'), await ask(scene)]).toEqual([bob, bob])
-    expect(await ask(alice)).toBe('200 user=alice')
+    expect([await logIn(scene, 'bob'), await getLoginState(scene)]).toEqual([bob, bob])
+    expect(await getLoginState(alice)).toBe('200 user=alice')
   },
 
   'a login through another proxy is not pinned': loginIs(

@@ -6,7 +6,7 @@ import { EMPTY, responds, type ExchangeCases } from './exchange-case.ts'
 import { WEBSOCKET } from './exchange-client.ts'
 import { idle, type Scene } from './scene.ts'
 
-/** A path by which a request is found in logs that other cases share. */
+/** Returns a unique path, which identifies a request in logs that other cases share. */
 const newPath = () => `/${randomUUID()}`
 
 /** Waits for the one line of the access log with this path. */

@@ -27,7 +27,7 @@ async function servesNext({ send }: Scene, peer: Wire, response = ok('hi')): Pro
   expect((await client.response()).body).toBe('hi')
 }
 
-/** The case that a request that meets the end of a kept connection is a 502. */
+/** Builds a case in which a request gets a 502 because its reused connection closes. */
 function isSentOnce(method: string): ExchangeCase {
   return async (scene) => {
     // An agent that has seen the service close idle connections would take a new one.
@@ -41,7 +41,7 @@ function isSentOnce(method: string): ExchangeCase {
   }
 }
 
-/** Responses behind which the agent closes the connection, with their bodies. */
+/** Responses after which the agent closes the connection, with their bodies. */
 const LAST_RESPONSES = [
   [`${OK}Content-Length: 2\r\n\r\nhi`, 'hi'],
   ['HTTP/1.0 200 OK\r\nContent-Length: 2\r\n\r\nhi', 'hi'],
@@ -52,11 +52,11 @@ const LAST_RESPONSES = [
       `${chunk('hi')}0\r\n\r\n`,
     'hi',
   ],
-  // The service may still believe that a body is due.
+  // The service may still expect a body.
   ['HTTP/1.1 204 No Content\r\nContent-Length: 5\r\n\r\n', ''],
 ] as const
 
-/** Connections to a service: when they are kept, and when a request is sent again. */
+/** Connections to a service: when they are reused, and when a request is retried. */
 export const REUSE_CASES: ExchangeCases = {
   'consecutive requests reuse one connection to the service': async (scene) => {
     const peer = await keptConnection(scene)

@@ -7,7 +7,7 @@ export const UNUSUAL_ENDPOINTS = ['__proto__', 'a/b c?d', 'münchen']
 
 const to = (host: string, endpoint?: string) => ({ host, 'x-piko-endpoint': endpoint })
 
-/** A service that says its name. */
+/** A service that responds with its name. */
 const named = async (name: string) => startService((_request, response) => void response.end(name))
 
 /** The upstream that a request goes to, and the error response when there is none. */

@@ -11,7 +11,7 @@ import type { ExchangeClient, Protocol, SentHeaders } from './exchange-client.ts
 import { eventually } from '../runner/eventually.ts'
 
 /**
- * The way of a request to the service:
+ * The routes from a client to the service:
  *
  *     local node    client ──────────▶ owner ─▶ agent ────▶ service
  *     relayed       client ─▶ other ─▶ owner ─▶ agent ────▶ service
@@ -28,7 +28,7 @@ export interface SiteOptions {
   readonly endpointIds?: readonly string[]
 }
 
-/** The programs that the cases of a group share. */
+/** The nodes, agents and service that a group of cases shares. */
 export interface Site {
   readonly owner: ClusterMember
   readonly other: ClusterMember
@@ -64,7 +64,7 @@ export async function idle({ owner, other }: Site): Promise<void> {
   for (const node of [owner, other]) await reaches(node, 'piko_proxy_requests_in_flight', 0)
 }
 
-/** All that one run of a case works with: the site, and a client of its protocol at its place. */
+/** The fixture of one run of a case: the site, and a client for the run's protocol and route. */
 export type Scene = Awaited<ReturnType<typeof startScene>>
 export type SceneClient = ReturnType<typeof sceneClient>
 
@@ -87,7 +87,7 @@ export async function startScene(
     return connected
   }
 
-  /** Adds an agent to an endpoint of this case alone, which its requests go to from then on. */
+  /** Starts an agent for an endpoint that only this case uses, and sends later requests there. */
   const serve = async (
     target: { readonly port: number },
     flags: readonly string[] = [],

@@ -4,7 +4,9 @@ import { errorResponse, startService, type ExchangeCases } from './exchange-case
 import { WEBSOCKET } from './exchange-client.ts'
 import { echoes, withEcho } from './websocket-cases.ts'
 
-/** On a busy machine it may pass before the service has the request: no case waits for that. */
+/**
+ * On a busy machine this may expire before the service gets the request, so no case waits for that.
+ */
 export const SHORT = '50ms'
 
 const TIMEOUT = errorResponse(504, 'upstream timeout')

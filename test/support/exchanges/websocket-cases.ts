@@ -42,7 +42,7 @@ export async function echoes(client: ClientExchange, payload: string, type = TEX
   expect(await client.take(echo.length)).toBe(echo)
 }
 
-/** Lets the service accept WebSockets, and send their messages back. */
+/** Makes the service accept WebSockets and echo their messages. */
 export function withEcho(service: HttpService): HttpService {
   new WebSocketServer({ server: service.server }).on('connection', (socket) => {
     socket.on('message', (data, isBinary) => socket.send(data, { binary: isBinary }))
@@ -57,7 +57,7 @@ async function switched({ open }: Scene) {
   return opened
 }
 
-/** WebSockets: bytes both ways, untouched, with an end for each way. */
+/** WebSockets: bytes pass unchanged in both directions, and each direction closes separately. */
 export const WEBSOCKET_CASES: ExchangeCases = {
   'a WebSocket carries 100 messages and a close code alongside other requests': async (scene) => {
     await scene.serve(

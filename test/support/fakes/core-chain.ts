@@ -9,7 +9,7 @@ import { Session } from '../../../src/yamux/session.ts'
 import { header } from './yamux-world.ts'
 
 /*
- * The real cores of a request's way, in virtual time:
+ * The real protocol cores on a request's path, in virtual time:
  *
  *     proxy ══HTTP/2══ node ══yamux══ agent ══HTTP/2══ service
  *
@@ -25,7 +25,7 @@ const OK = { status: 200, headers: [] }
 /** What the node's tunnel may hold. */
 export const HELD_BYTES_MAX = 8 * 1024 * 1024
 
-/** One direction of a connection: messages arrive so many turns after they were sent. */
+/** One direction of a connection. Messages arrive a fixed number of steps after they are sent. */
 class Wire {
   private readonly turns = []
   sent = []
@@ -139,7 +139,7 @@ export class CoreChain {
     if (this.nowMs % 1_000 === 0) for (const core of this.cores) core.tick(this.nowMs)
   }
 
-  /** Only the node guards itself: the service is no part of Piko. */
+  /** Only the node enforces limits, because the service is not part of Piko. */
   private http2(request, isNode) {
     const up = new Wire(0, (bytes) => server.receive(bytes, this.nowMs))
     const down = new Wire(0, (bytes) => client.receive(bytes, this.nowMs))

@@ -1,7 +1,7 @@
 import type { CallHandler, Calls } from '../../../src/server/rpc/call.ts'
 import { NodeCallError } from '../../../src/server/rpc/node-calls.ts'
 
-/** Nodes whose calls arrive at once, and travel as JSON. */
+/** An in-memory RPC network. Calls are serialized as JSON and delivered immediately. */
 export class FakeCalls {
   /** Calls from one node to another. */
   count = 0

@@ -24,7 +24,7 @@ export class FakeSocket extends Duplex {
     super({ allowHalfOpen: true, writableHighWaterMark: 16_384 })
   }
 
-  /** The object with the type that the code under test needs. */
+  /** This object, cast to the type that the code under test needs. */
   get asSocket(): Socket {
     return this as unknown as Socket
   }

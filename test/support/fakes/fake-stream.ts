@@ -7,12 +7,12 @@ export class FakeStream implements Stream {
   peerEnded = false
   readonly receivedBytes = 0
   readonly queuedBytes = 0
-  /** What was done to it, in order; written bytes as text. */
+  /** The calls on the stream, in order. Written bytes appear as strings. */
   readonly calls: string[] = []
   consumedBytes = 0
   takes = true
   peerSupportsResetCodes = false
-  /** Of its reset. */
+  /** The code with which it was reset. */
   resetCode: number | undefined
 
   attach(): void {}

@@ -22,7 +22,7 @@ export interface FakeStream extends Stream {
   send(text: string): void
   /** The peer sends FIN. */
   sendEnd(): void
-  /** The peer has room again. */
+  /** The peer reopens the flow control window. */
   drained(): void
   /** The peer accepted the stream. */
   opened(): void
@@ -101,7 +101,7 @@ export interface FakeUpstream extends Upstream {
 
 /**
  * With `confirms`, its streams report when the service was reached. With `supportsHalfClose`, each
- * direction of a stream ends by itself.
+ * direction of a stream closes independently.
  */
 export function fakeUpstream({ confirms = false, supportsHalfClose = true } = {}): FakeUpstream {
   const streams: FakeStream[] = []
@@ -124,7 +124,7 @@ export function fakeUpstream({ confirms = false, supportsHalfClose = true } = {}
   }
 }
 
-/** The longest wait of a request for its endpoint. */
+/** The longest time for which a request waits for its endpoint. */
 export const HOLD_MS = 2_000
 
 /** The environment of Attempts: it returns given upstreams in order and records the outcomes. */

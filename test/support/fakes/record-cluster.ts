@@ -23,14 +23,14 @@ interface NodeOptions extends Partial<RecordStoreOptions> {
   readonly folder?: string
   /** Gets a line for each change. */
   readonly changes?: string[]
-  /** As 0.2.0: it takes no pushed records, and tells nothing of later kinds. */
+  /** Behaves like 0.2.0: it accepts no pushed records, and does not advertise newer kinds. */
   readonly isOlder?: boolean
   readonly kinds?: typeof KINDS
   /** A test may change it while the node runs. */
   readonly clock?: { aheadMs: number }
 }
 
-/** Nodes whose gossip and calls arrive at once, unless they are cut off. */
+/** Nodes whose gossip and RPCs arrive immediately, unless they are partitioned. */
 export class FakeCluster {
   readonly calls = new FakeCalls()
   private readonly members = new Map<string, { table: ClusterTable; keys: Map<string, string> }>()
@@ -86,7 +86,7 @@ export class FakeCluster {
     return records
   }
 
-  /** A node that has read its folder, and shares. */
+  /** Adds a node that has loaded its state directory and is replicating. */
   async start(nodeId: string, options?: NodeOptions): Promise<RecordStore> {
     const records = this.add(nodeId, options)
     await records.load()

@@ -55,7 +55,7 @@ export class LinkEnd extends Wire implements SessionOwner {
     queue.schedule(1_000, tick)
   }
 
-  /** Opens a stream that sends without end, as fast as it may. */
+  /** Opens a stream that sends endlessly, as fast as flow control allows. */
   pour(): void {
     const drain = (): void => {
       while (stream?.write(CHUNK) === true);
@@ -66,7 +66,7 @@ export class LinkEnd extends Wire implements SessionOwner {
   }
 
   /** Sends one byte on a new stream, and reports the time until one comes back. */
-  ask(answered: (tookMs: number) => void): void {
+  measureLatency(answered: (tookMs: number) => void): void {
     const startMs = this.queue.nowMs
     const data = () => answered(this.queue.nowMs - startMs)
     const stream = this.session.open({ ...IGNORED, data }, startMs)
@@ -146,13 +146,15 @@ export class SimulatedLink {
     this.queue.runUntil(this.queue.nowMs + durationMs)
   }
 
-  /** Runs, and returns the used share of each direction and the median time of small requests. */
+  /**
+   * Runs the link. Returns each direction's utilization and the median latency of small requests.
+   */
   measure(durationMs: number): { toNode: number; toAgent: number; requestMs: number } {
     const { node, agent } = this
     const [atNode, atAgent] = [node.receivedBytes, agent.receivedBytes]
     const timesMs = Array.from({ length: 21 }, () => Infinity)
     for (const i of timesMs.keys()) {
-      node.ask((tookMs) => (timesMs[i] = tookMs))
+      node.measureLatency((tookMs) => (timesMs[i] = tookMs))
       this.run(durationMs / timesMs.length)
     }
     const seconds = durationMs / 1_000

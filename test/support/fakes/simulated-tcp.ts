@@ -12,16 +12,16 @@ export interface WireShape {
   readonly rttMs: number
   /** The length of the queue in front of the wire, which drops what does not fit. */
   readonly queueMs?: number
-  /** Each direction adds up to so much delay, drawn anew about 16 times a second. */
+  /** The maximum jitter in each direction, resampled about 16 times a second. */
   readonly jitterMs?: number
-  /** The share of packets that get lost. */
+  /** The fraction of packets that are lost. */
   readonly loss?: number
 }
 
 /** One direction of a link: a queue, a rate and a delay. It keeps the order of packets. */
 export class Wire {
   bytesPerSecond: number
-  /** The time on the way, behind the queue. */
+  /** The propagation delay, excluding time in the queue. */
   delayMs: number
   readonly queue: EventQueue
   private readonly shape: WireShape
@@ -70,7 +70,7 @@ interface Segment {
  */
 export class TcpFlow {
   deliveredBytes = 0
-  /** Whether the congestion window holds it back, and not a lack of bytes. */
+  /** Whether the sender is limited by the congestion window rather than by the application. */
   isWindowFull = false
   private readonly out: Wire
   private readonly back: Wire
@@ -97,7 +97,7 @@ export class TcpFlow {
     this.unsentBytes += byteCount
     this.writtenBytes += byteCount
     this.waiting.push({ endBytes: this.writtenBytes, delivered })
-    // What is written together leaves together.
+    // Bytes written in the same tick are sent together.
     this.out.queue.schedule(0, () => this.pump())
   }
 

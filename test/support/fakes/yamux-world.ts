@@ -126,7 +126,7 @@ export class World implements SessionOwner {
     return opened
   }
 
-  /** Advances the clock, with one turn per second. */
+  /** Advances the clock one second at a time. */
   pass(durationMs: number): void {
     for (const endMs = this.nowMs + durationMs; this.nowMs < endMs;) {
       this.nowMs += 1_000

@@ -1,7 +1,7 @@
 import { onTestFinished } from 'vitest'
 import { HttpService } from './http-service.ts'
 
-/** A service whose responses come when the test wants: `/slow` waits for `release`. */
+/** Starts a service that holds its response to `/slow` until the test calls `release`. */
 export async function startHeldService(): Promise<{ service: HttpService; release: () => void }> {
   let release = (): void => {}
   const released = new Promise<void>((resolve) => (release = resolve))

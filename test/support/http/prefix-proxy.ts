@@ -6,14 +6,11 @@ import { onTestFinished } from 'vitest'
 export interface PrefixProxy {
   /** Ends with the path. */
   readonly url: string
-  /** Cuts all connections; new ones are accepted. */
+  /** Closes all open connections, and keeps accepting new ones. */
   cut(): void
 }
 
-/**
- * Starts a proxy that serves a port of this machine below a path, as a proxy of a company does. It
- * is closed after the test.
- */
+/** Starts a reverse proxy that serves a local port under a path prefix. Closed after the test. */
 export async function startPrefixProxy(port: number, prefix: string): Promise<PrefixProxy> {
   const server = createServer((incoming, response) => {
     const { method, headers, url = '' } = incoming

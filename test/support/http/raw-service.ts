@@ -5,9 +5,9 @@ import type { AddressInfo, Server } from 'node:net'
 import { Wire } from './wire.ts'
 
 /**
- * Linux draws port 0 from only 7,000 ports, so a new listener often gets that of a node that has
- * just stopped. Its peers in other tests still dial it, and this service would take them for its
- * client. So it draws a free port from below the system's range.
+ * Linux assigns port 0 from only 7,000 ports, so a new listener often gets the port of a node that
+ * has just stopped. That node's peers in other tests still dial it, and this service would mistake
+ * them for its client. It therefore picks a free port below the ephemeral range.
  */
 const PORTS = [20_000, 32_000] as const
 

@@ -1,6 +1,6 @@
 import { ENDPOINT } from '../piko/endpoint.ts'
 
-/** The fields that name the tests' endpoint. */
+/** The headers that select the test endpoint. */
 export const TO = `Host: a.example\r\nx-piko-endpoint: ${ENDPOINT}\r\n`
 
 /** A message after which the node must not process any more bytes of the client's connection. */
@@ -95,7 +95,7 @@ export const REFUSED_MESSAGES: readonly LastMessage[] = [
   },
 ]
 
-/** The refused requests, and the messages after whose response the node closes the connection. */
+/** The rejected requests, and other messages after which the node closes the connection. */
 export const LAST_MESSAGES: readonly LastMessage[] = [
   ...REFUSED_MESSAGES,
   {

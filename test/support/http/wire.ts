@@ -25,7 +25,7 @@ export class Wire {
   readonly socket: Socket
   /** Bytes that were received and not read yet. */
   private received = Buffer.alloc(0)
-  /** Ends with `received` and so many free bytes: a large message is not copied for each chunk. */
+  /** Holds `received` plus spare capacity, so that a large message is not copied for each chunk. */
   private store = Buffer.alloc(0)
   private freeBytes = 0
   private end: WireEnd | undefined

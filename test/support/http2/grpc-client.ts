@@ -85,7 +85,7 @@ export class GrpcCall {
     return (await this.message()).toString()
   }
 
-  /** Waits for the end, behind the last message. */
+  /** Waits for the status, which follows the last message. */
   async ending(): Promise<{ code: number; details: string; trailing: unknown }> {
     this.stream.resume()
     const { code, details, metadata } = await this.status

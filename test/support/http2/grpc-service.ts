@@ -48,7 +48,7 @@ export const ECHO = {
   Chat: method('Chat', true, true),
 } satisfies ServiceDefinition
 
-/** A gRPC service in this process. It ends with the test. */
+/** An in-process gRPC service. Closed after the test. */
 export class GrpcService {
   port = 0
   private readonly credentials: ServerCredentials
@@ -79,7 +79,7 @@ export class GrpcService {
     return service
   }
 
-  /** Ends every connection at once, and serves again at the same port. */
+  /** Closes every connection, and listens again on the same port. */
   async restart(): Promise<void> {
     this.server.forceShutdown()
     await this.listenOn(this.port)
@@ -89,7 +89,7 @@ export class GrpcService {
     return serverPings(this.server)
   }
 
-  /** Takes connections without a port. */
+  /** Accepts connections that are injected directly, without a port. */
   injector(): { injectConnection(connection: Duplex): void } {
     return this.server.createConnectionInjector(this.credentials)
   }
@@ -150,7 +150,7 @@ export class GrpcService {
     call.on('end', () => call.end())
   }
 
-  /** grpc-js emits `cancelled` for every call, also behind its status. */
+  /** grpc-js emits `cancelled` for every call, even after its status was sent. */
   private seen(call: AnyCall): void {
     this.callCount += 1
     this.peers.add(call.getPeer())

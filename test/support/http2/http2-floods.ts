@@ -5,7 +5,7 @@ import type { Http2Field } from './http2-frames.ts'
 /** Frames that cost a node more than their sender. */
 export interface Http2Flood {
   readonly name: string
-  /** Sent once, behind the preface. */
+  /** Sent once, after the preface. */
   readonly first: Uint8Array
   /** Sent next, endlessly. `index` counts from 0. */
   readonly next: (index: number) => Uint8Array
@@ -44,7 +44,7 @@ function onNewStreams(request: readonly Uint8Array[]): Http2Flood['next'] {
   }
 }
 
-/** A head that puts a field of 3,000 bytes into the table of HPACK, and names it 19 times more. */
+/** A header block that adds a 3,000-byte field to the HPACK table, and references it 19 times. */
 function expanding(head: readonly Http2Field[]): Uint8Array {
   const first = frames.head(1, head)
   const frame = Buffer.concat([
@@ -57,8 +57,8 @@ function expanding(head: readonly Http2Field[]): Uint8Array {
 }
 
 /**
- * Valid GETs, one in each chunk, that name one field `times` times. The first head puts the field
- * into the table of HPACK; in later ones it takes a byte each time (RFC 7541 §6.1).
+ * Valid GETs, one per chunk, that reference one field `times` times. The first request adds the
+ * field to the HPACK table. In later ones, each reference takes one byte (RFC 7541 §6.1).
  */
 export function repeatedField(endpoint: string, field: Http2Field, times: number): Http2Flood {
   const head = fields('GET', endpoint)
@@ -79,7 +79,7 @@ export function openingOf({ first }: Http2Flood): Uint8Array {
   return Buffer.concat([PREFACE, frames.settings(), first])
 }
 
-/** The floods of HTTP/2 that are known, against an endpoint that responds. */
+/** The known HTTP/2 floods, for an endpoint that responds. */
 export function http2Floods(endpoint = ENDPOINT): readonly Http2Flood[] {
   const post = fields('POST', endpoint)
   const open = frames.head(1, post)

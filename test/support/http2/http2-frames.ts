@@ -54,12 +54,12 @@ export const frames = {
 export interface ReceivedFrame {
   readonly type: number
   readonly flags: number
-  /** Of the stream. */
+  /** The stream ID. */
   readonly id: number
   readonly payload: Buffer
 }
 
-/** The first frame in `bytes` and the bytes behind it; undefined when it is not whole. */
+/** Returns the first frame in `bytes` and the remaining bytes, or undefined if it is incomplete. */
 export function readFrame(bytes: Buffer): { frame: ReceivedFrame; rest: Buffer } | undefined {
   if (bytes.length < FRAME_HEAD_BYTES) return undefined
   const end = FRAME_HEAD_BYTES + bytes.readUIntBE(0, 3)
@@ -100,7 +100,7 @@ function fieldBlock(fields: readonly Http2Field[]): Buffer {
   )
 }
 
-/** The length of a text, as an integer with a prefix of 7 bits (RFC 7541 §5.1). */
+/** Encodes a string length as an integer with a 7-bit prefix (RFC 7541 §5.1). */
 function length(value: number): Buffer {
   if (value < 127) return Buffer.of(value)
   const bytes = [127]

@@ -5,14 +5,17 @@ import { frames, FrameType, PREFACE, readFrame } from './http2-frames.ts'
 import type { ReceivedFrame } from './http2-frames.ts'
 
 export interface Http2Request {
-  /** Of its stream. */
+  /** The stream ID. */
   readonly id: number
   /** 0 for the first connection. */
   readonly connection: number
   readonly socket: Socket
 }
 
-/** An HTTP/2 service that sends what the test writes, valid or not. It ends with the test. */
+/**
+ * An HTTP/2 service that sends the frames that the test writes, valid or not. Closed after the
+ * test.
+ */
 export class Http2Peer {
   port = 0
   readonly requests: Http2Request[] = []

@@ -30,7 +30,7 @@ const causeText = (cause: CloseCause | undefined) =>
     ? 'in order'
     : `${cause.kind} ${cause.code}${cause.isUnprocessed ? ' unprocessed' : ''}`
 
-/** The owner of a connection of the core, and its peer, which sends what a test scripts. */
+/** An HTTP/2 connection under test. It records the connection's events and scripts its peer. */
 abstract class Script {
   abstract readonly connection: ServerConnection | ClientConnection
   readonly streams = new Map<number, Stream>()

@@ -16,10 +16,10 @@ export class Http2Wire {
   readonly socket: Socket
   readonly received: ReceivedFrame[] = []
   private bytes: Buffer = Buffer.alloc(0)
-  /** Those that wait for a frame. */
+  /** Callbacks that are waiting for a frame. */
   private readonly waiting: (() => void)[] = []
   private readonly decoder = new HeaderDecoder(4_096)
-  /** The fragments of a head, until it ends. */
+  /** The fragments of an incomplete header block. */
   private readonly block: Buffer[] = []
   /** The status of each stream's first head. */
   private readonly statuses = new Map<number, string>()
@@ -35,7 +35,7 @@ export class Http2Wire {
       this.isOver = true
       this.wake()
     })
-    // The client takes any number of bytes.
+    // The client accepts any number of bytes.
     const windows = [frames.settings([[4, WINDOW_BYTES]]), frames.windowUpdate(0, WINDOW_BYTES)]
     this.send(PREFACE, ...windows)
   }
@@ -53,7 +53,7 @@ export class Http2Wire {
     }
   }
 
-  /** Resolves when the node has read all that was sent and carried it out as far as it will. */
+  /** Resolves once the node has read and processed everything that was sent. */
   async settled(): Promise<void> {
     this.pingCount += 1
     const { pingCount } = this
@@ -73,7 +73,7 @@ export class Http2Wire {
         (id === streamId && (type === FrameType.reset || isEnd(type, flags))) ||
         type === FrameType.goAway,
     )
-    // A head may go on behind the frame that ends its stream.
+    // A header block may continue after the frame that ends its stream.
     await this.first(() => this.block.length === 0)
     const ofStream = this.received.filter(({ id }) => id === streamId)
     const bodies = ofStream.filter(({ type }) => type === FrameType.data)

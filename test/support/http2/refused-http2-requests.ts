@@ -22,7 +22,7 @@ const PATH: Http2Field = [':path', '/path']
 const AUTHORITY: Http2Field = [':authority', 'a.example']
 const TO: Http2Field = ['x-piko-endpoint', ENDPOINT]
 
-/** A service carries it out if these bytes reach it by themselves. */
+/** A smuggled request, which a service would execute if these bytes reached it unframed. */
 const INSIDE = 'GET /inside HTTP/1.1\r\nHost: a.example\r\n\r\n'
 const PROTOCOL_ERROR = 'reset 1'
 
@@ -30,7 +30,7 @@ const post = (...more: readonly Http2Field[]) => [METHOD, SCHEME, PATH, AUTHORIT
 const to = (path: string) => [METHOD, SCHEME, [':path', path], AUTHORITY, TO] as const
 const at = (authority: string) => [METHOD, SCHEME, PATH, [':authority', authority], TO] as const
 
-/** Heads that get a 400, and whose stream is reset behind it. */
+/** Headers that get a 400, followed by a stream reset. */
 const MALFORMED: readonly Head[] = [
   [
     'Content-Length with Transfer-Encoding',
@@ -69,7 +69,7 @@ const MALFORMED: readonly Head[] = [
   ['TE: chunked with a leading space', post(['te', ' chunked'])],
 ]
 
-/** Heads that are served without their blanks. */
+/** Headers that are served with their whitespace trimmed. */
 const TRIMMED: readonly Head[] = [
   ['whitespace before a value', post(['if-match', ' "a"'])],
   ['whitespace after a value', post(['if-match', '"a"\t'])],
@@ -170,7 +170,7 @@ function withPath(fields: readonly Http2Field[], path: string): readonly Http2Fi
   return fields.map(([name, value]) => [name, value.replace('/path', path)])
 }
 
-/** The head of a request that nothing is wrong with. */
+/** Returns the headers of a valid request. */
 export function http2Head(method: string, path: string): readonly Http2Field[] {
   return [[':method', method], SCHEME, [':path', path], AUTHORITY, TO]
 }

@@ -2,8 +2,8 @@ import { formatHostPort } from '../../../src/std/host-port.ts'
 import { startMember, type ClusterMember } from '../piko/cluster.ts'
 
 /**
- * Flags of nodes that stop as in production: time for the load balancer, then for requests in
- * flight. Event streams never end by themselves: they are cut after `grace`.
+ * Returns flags for a production-like shutdown: a delay for the load balancer, then a grace period
+ * for in-flight requests. Event streams never finish, so they are aborted after `grace`.
  */
 export function gracefulShutdownFlags(grace: string): readonly string[] {
   return ['--shutdown.delay', '500ms', '--grace-period', grace]

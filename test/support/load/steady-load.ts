@@ -1,14 +1,17 @@
-/** Asks an endpoint; resolves with the answer's status and text. */
+/** Sends a GET to an endpoint, and resolves with the status and body as one string. */
 export async function fetchStatusAndBody(proxyPort: number, endpoint: string, path = '/') {
   const headers = { 'x-piko-endpoint': endpoint }
   const response = await fetch(`http://127.0.0.1:${proxyPort}${path}`, { headers })
   return `${response.status} ${await response.text()}`
 }
 
-/** How many requests a load has at least. */
+/** The minimum number of requests that `startLoad` sends. */
 const REQUESTS_MIN = 200
 
-/** Asks without a pause, several at a time, until it is told to stop; then says what it got. */
+/**
+ * Sends requests back to back from several clients. The returned function stops them, and resolves
+ * with the count of each distinct response.
+ */
 export function startLoad(
   proxyPort: number,
   endpoint: string,

@@ -4,7 +4,7 @@ type Series = Readonly<Record<string, string>>
 export interface AlertCase {
   /** The alert fires after two hours of these. */
   readonly fires: Series
-  /** It does not after two hours of these, which are nearly the same. */
+  /** The alert does not fire after two hours of these similar series. */
   readonly silent: Series
   /** The labels of the alert, without its severity. */
   readonly labels: Readonly<Record<string, string>>
@@ -18,7 +18,7 @@ const OF_ACME = `${OF_NODE}, port="proxy", source="acme"`
 const AGENT = { job: 'agents', instance: 'a1' }
 const OF_AGENT = 'job="agents", instance="a1"'
 
-/** Grows by so much each minute. */
+/** A counter that grows by this much each minute. */
 const growing = (step: number) => `0+${step}x120`
 const constant = (value: number) => `${value}x120`
 
@@ -187,7 +187,7 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
     },
     silent: {
       [`piko_tls_certificate_expiry_timestamp_seconds{${OF_NODE}, port="proxy"}`]: constant(2e6),
-      // It lasts six days, and is renewed when one is left at the latest.
+      // The certificate is valid for six days, and is renewed at least one day before it expires.
       [`piko_tls_certificate_expiry_timestamp_seconds{${OF_ACME}}`]: constant(93_600),
       [`piko_tls_certificate_lifetime_seconds{${OF_ACME}}`]: constant(518_400),
     },

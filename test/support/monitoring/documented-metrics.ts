@@ -4,7 +4,7 @@ import { selectorsOf } from './promql.ts'
 /** Metrics of Prometheus and of the process: docs/reference/metrics.md does not list them. */
 const OTHERS = /^(up$|process_|nodejs_)/
 
-/** The metrics in these expressions that Piko does not have, as far as its documentation says. */
+/** Returns the metrics in these expressions that Piko's documentation does not list. */
 export function unknownMetrics(expressions: readonly string[]): string[] {
   const page = readFileSync('docs/reference/metrics.md', 'utf8')
   const metrics = expressions

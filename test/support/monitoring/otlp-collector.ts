@@ -14,7 +14,7 @@ export interface CollectedSpan {
   readonly endNs: bigint
   readonly error: string | undefined
   readonly attributes: Readonly<Record<string, unknown>>
-  /** Of the program that sent it. */
+  /** The resource attributes of the sender. */
   readonly resource: Readonly<Record<string, unknown>>
 }
 
@@ -57,14 +57,14 @@ interface Attribute {
   readonly value: Readonly<Record<string, unknown>>
 }
 
-/** Takes spans by OTLP over HTTP, and checks them against the published schema. */
+/** Receives spans over OTLP/HTTP, and validates them against the published schema. */
 export class OtlpCollector {
   readonly spans: CollectedSpan[] = []
-  /** Of each request. */
+  /** One entry for each request. */
   readonly headers: Readonly<Record<string, unknown>>[] = []
   private service: HttpService | undefined
 
-  /** Starts one; it is gone with the test. */
+  /** Starts a collector. Closed after the test. */
   static async start(): Promise<OtlpCollector> {
     const collector = new OtlpCollector()
     const service = await HttpService.start((request, response) => {
@@ -86,7 +86,7 @@ export class OtlpCollector {
     return `http://127.0.0.1:${this.service?.port}`
   }
 
-  /** The spans with this name, by their start. */
+  /** Returns the spans with this name, sorted by start time. */
   named(name: string): CollectedSpan[] {
     return this.spans.filter((span) => span.name === name).toSorted(byStart)
   }

@@ -8,7 +8,7 @@ import { onTestFinished } from 'vitest'
 import { freePorts } from '../../../benchmarks/free-ports.ts'
 import { formatHostPort, type HostPort } from '../../../src/std/host-port.ts'
 
-/** What tests of rules and queries are skipped for; undefined where Prometheus is installed. */
+/** Returns the reason to skip tests that need Prometheus, or undefined if it is installed. */
 export function whyNoPrometheus(): string | undefined {
   try {
     for (const program of ['prometheus', 'promtool']) {
@@ -21,14 +21,14 @@ export function whyNoPrometheus(): string | undefined {
 }
 
 export interface PrometheusOptions {
-  /** What it scrapes every second, by the name of the job. */
+  /** The targets that it scrapes every second, by job name. */
   readonly jobs: Readonly<Record<string, readonly HostPort[]>>
   /** Further entries of `scrape_configs`. */
   readonly scrapeConfigs?: readonly object[]
   readonly ruleFiles: readonly string[]
 }
 
-/** A Prometheus that ends with the test. */
+/** A Prometheus server. Stopped after the test. */
 export class Prometheus {
   private readonly url: string
 

@@ -39,8 +39,8 @@ export function selectorsOf(expression: string): Selector[] {
 }
 
 /**
- * What an expression compares, which has a value whether the comparison is true or not:
- * `rate(a[5m]) > 1 and b == 0` compares `rate(a[5m])` and `b`.
+ * Returns the operands that an expression compares, which have values even if the comparison is
+ * false. For `rate(a[5m]) > 1 and b == 0`, they are `rate(a[5m])` and `b`.
  */
 export function comparedBy(expression: string): string[] {
   const compared = (node: SyntaxNode): SyntaxNode[] => {

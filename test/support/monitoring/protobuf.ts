@@ -8,7 +8,7 @@ type FieldType =
   | 'double'
   | (() => MessageSchema)
 
-/** The fields of a message by their numbers; `[]` behind a name: it repeats. */
+/** The fields of a message, by field number. A `[]` suffix marks a repeated field. */
 export type MessageSchema = Readonly<Record<number, readonly [name: string, type: FieldType]>>
 
 type Message = Record<string, unknown>

@@ -5,8 +5,8 @@ import type { Socket } from 'node:net'
 const CHUNK_BYTES = 64 * 1024
 
 /**
- * Writes bytes that differ from chunk to chunk, as the socket takes them, and ends. Resolves with
- * their SHA-256.
+ * Writes `byteCount` bytes in distinct chunks, respecting backpressure, and half-closes the socket.
+ * Resolves with their SHA-256.
  */
 export async function sendAndHash(socket: Socket, byteCount: number): Promise<string> {
   const hash = createHash('sha256')
@@ -19,7 +19,7 @@ export async function sendAndHash(socket: Socket, byteCount: number): Promise<st
   return hash.digest('hex')
 }
 
-/** Resolves with the SHA-256 of all bytes until the end. */
+/** Reads until EOF, and resolves with the SHA-256 of the data. */
 export async function receiveAndHash(socket: Socket): Promise<string> {
   const hash = createHash('sha256')
   socket.on('data', (chunk: Buffer) => hash.update(chunk))

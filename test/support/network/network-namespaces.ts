@@ -64,7 +64,7 @@ export class TwoSwitchNetwork {
     return ['ip', 'netns', 'exec', host.namespace]
   }
 
-  /** Gives a host further addresses, such as `10.0.0.7/24`. */
+  /** Adds addresses to a host, such as `10.0.0.7/24`. */
   addAddresses({ namespace }: Host, ...networks: readonly string[]): void {
     for (const network of networks) ip('-n', namespace, 'address', 'add', network, 'dev', 'eth0')
   }
@@ -75,7 +75,7 @@ export class TwoSwitchNetwork {
     this.addAddresses(host, network)
   }
 
-  /** Programs that start on the host from now on ask a name server on its own loopback. */
+  /** Makes programs that start on the host from now on use a DNS server on its loopback address. */
   useOwnNameServer({ namespace }: Host, furtherLines = ''): void {
     writeFileSync(`${etcOf(namespace)}/resolv.conf`, `nameserver 127.0.0.1\n${furtherLines}`)
   }
@@ -136,7 +136,7 @@ export class TwoSwitchNetwork {
   }
 }
 
-/** Two hosts at the ends of a cable, with addresses of any network. No other host is reached. */
+/** Two directly connected hosts, with arbitrary addresses and no route to any other host. */
 export class HostPair {
   readonly hosts: readonly [Host, Host]
 

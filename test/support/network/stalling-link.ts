@@ -4,7 +4,7 @@ import { onTestFinished } from 'vitest'
 import { listen } from '../../../src/net/socket/listen.ts'
 import type { HostPort } from '../../../src/std/host-port.ts'
 
-/** A TCP proxy whose connections can stand still without losing a byte, as in an outage. */
+/** A TCP proxy that can stall its connections without losing data, as in a network outage. */
 export class StallingLink {
   address: HostPort = { host: '127.0.0.1', port: 0 }
   /** Where new connections go, and the address that they come from. */
@@ -34,7 +34,7 @@ export class StallingLink {
     return link
   }
 
-  /** Stops the connections that are open now. Later ones pass. */
+  /** Stalls the connections that are open now. Later connections are not affected. */
   stall(): void {
     this.stalled = [...this.pipes]
     for (const [from, to] of this.stalled) from.unpipe(to).pause()

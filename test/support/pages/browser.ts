@@ -6,7 +6,7 @@ import { chromium } from 'playwright-core'
 import type { Browser, Page } from 'playwright-core'
 import { onTestFinished } from 'vitest'
 
-/** The headless shell is Chromium without its windows, which cost more than most tests. */
+/** Prefers the headless shell, because full Chromium takes longer to start than most tests run. */
 const CHROMIUM = ['/usr/bin/chromium-headless-shell', '/usr/bin/chromium'].find(existsSync)
 
 /** The reason why this machine cannot run tests in a browser; undefined when it can. */
@@ -22,7 +22,7 @@ const OTHER_SITE = 'evil.example'
 /** The browser of this worker. Playwright ends it with the process. */
 let browser: Promise<Browser> | undefined
 
-/** Starts Chromium. `hostRules` say where names lead: `MAP *.example.com 127.0.0.1:8443`. */
+/** Starts Chromium. `hostRules` override DNS: `MAP *.example.com 127.0.0.1:8443`. */
 export async function launchChromium(hostRules: string): Promise<Browser> {
   return chromium.launch({
     executablePath: CHROMIUM,

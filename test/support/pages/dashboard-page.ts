@@ -27,7 +27,7 @@ interface AxeResult {
 /** The dashboard in a browser. */
 export interface DashboardPage {
   readonly page: Page
-  /** What a dashboard must not do: errors, requests to elsewhere, violations of its own policy. */
+  /** Errors, requests to other origins, and Content Security Policy violations. */
   readonly faults: readonly string[]
   /** The serious and critical findings of axe on the page as it is. */
   findAccessibilityFaults(): Promise<readonly string[]>

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 
-/** The blocks in one language below a `## heading` of a page of the manual; at least one. */
+/** Returns the code blocks in one language under a `## heading` of a manual page; at least one. */
 export function guideBlocks(page: string, heading: string, language: string): string[] {
   const section = readFileSync(page, 'utf8').split(`\n## ${heading}\n`)[1]?.split('\n## ')[0] ?? ''
   const blocks = [...section.matchAll(new RegExp(`^\`\`\`${language}\\n([^]*?)^\`\`\`$`, 'gm'))]

@@ -2,12 +2,12 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { join, resolve } from 'node:path'
 import { onTestFinished } from 'vitest'
 
-/** Inside of this package, so that the programs find it and those that it has installed. */
+/** Inside this package, so that the programs can import it and its dependencies. */
 const FOLDER = 'build/pages'
 
 /**
- * Writes a program of a documentation page to a file, and returns its path. `name` stands in the
- * text above the program: `server.mjs`.
+ * Writes a program from a documentation page to a file, and returns its path. `name` is the file
+ * name that the page gives above the program, such as `server.mjs`.
  */
 export function pageProgram(page: string, name: string): string {
   const text = readFileSync(page, 'utf8')

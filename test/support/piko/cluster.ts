@@ -136,7 +136,7 @@ export async function metricOf(node: RunningServer, line: string): Promise<numbe
   return metricIn((await adminPage(node, '/metrics')).text, line)
 }
 
-/** The same in a page of metrics that was read before. */
+/** Like `metricOf`, for a metrics page that has already been fetched. */
 export function metricIn(text: string, line: string): number {
   const found = text.split('\n').find((candidate) => candidate.startsWith(line))
   return Number(found?.split(' ').at(-1) ?? 0)

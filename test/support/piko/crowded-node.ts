@@ -8,8 +8,8 @@ import { formatHostPort, type HostPort } from '../../../src/std/host-port.ts'
 import { LogWatch } from './log-watch.ts'
 
 /**
- * Joins a node that has this many endpoints, `device-0`, `device-1`, …, as far as the other nodes
- * know: it takes part in gossip only. It is closed after the test.
+ * Adds a gossip-only node that advertises this many endpoints: `device-0`, `device-1`, …. Closed
+ * after the test.
  */
 export async function startCrowdedNode(peer: HostPort, endpoints: number): Promise<void> {
   const argv = ['--cluster.node-id', 'crowd', '--cluster.join', formatHostPort(peer)]

@@ -14,7 +14,7 @@ export function startDemo(ports: { proxy?: number } = {}): RunningProgram {
     '--upstream-port=0',
     '--admin-port=0',
   ])
-  // Asked first: killed on the spot it could not end its own processes.
+  // Stop it gracefully first. If it were killed, it could not stop its child processes.
   onTestFinished(async () => void (await demo.stop('SIGTERM')))
   return demo
 }

@@ -15,7 +15,7 @@ export const ENROLLING = [
 ]
 
 export interface EnrollingNode extends ClusterMember {
-  /** Of the upstream port. */
+  /** The URL of the upstream port. */
   readonly url: string
   readonly api: ApiClient
 }
@@ -41,7 +41,7 @@ export async function makeJoinKey({ api }: Pick<EnrollingNode, 'api'>, terms: ob
   return (await api.get<{ key: string }>('createJoinKey', { body })).key
 }
 
-/** The token function of a program, by default with a new key pair. */
+/** Returns an SDK token function that enrolls, by default with a new key pair. */
 export function enrollAt(
   url: string,
   name: string,
@@ -64,7 +64,7 @@ export async function startEnrollingCluster(count: number, flags: readonly strin
   return nodes
 }
 
-/** Asks again after a passing refusal, as listeners do: `enrolled`, or the final refusal. */
+/** Retries temporary errors, as listeners do. Resolves with `enrolled` or the permanent error. */
 export async function outcomeOf(enrollment: Enrollment): Promise<string> {
   return eventually(async () =>
     enrollment().then(
@@ -77,7 +77,9 @@ export async function outcomeOf(enrollment: Enrollment): Promise<string> {
   )
 }
 
-/** Lets agents with these names enroll at once, at the nodes in turn. Counts their outcomes. */
+/**
+ * Enrolls agents with these names concurrently, round-robin across the nodes. Counts the outcomes.
+ */
 export async function race(nodes: readonly EnrollingNode[], joinKey: string, names: string[]) {
   const agents = names.map((name, i) => enrollAt(nodes[i % nodes.length]?.url ?? '', name, joinKey))
   const counts: Record<string, number> = {}

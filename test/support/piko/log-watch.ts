@@ -54,7 +54,7 @@ export class LogWatch implements Logger {
     return true
   }
 
-  /** The texts of all messages, in order. */
+  /** All messages, in order. */
   get messages(): string[] {
     return this.root.messages.map(({ message }) => message)
   }
@@ -98,7 +98,7 @@ export class LogWatch implements Logger {
     await this.until(() => this.root.messages.find((entry) => JSON.stringify(entry).includes(text)))
   }
 
-  /** Looks now and after each new entry, and resolves with the first thing that it finds. */
+  /** Calls the function now and after each new entry, and resolves with its first result. */
   private async until<Found>(look: () => Found | undefined): Promise<Found> {
     for (;;) {
       const found = look()

@@ -34,7 +34,7 @@ export { ENDPOINT }
 export interface RunningServer {
   readonly addresses: ServerAddresses
   readonly log: LogWatch
-  /** The node itself, for records that no operation of the API writes. */
+  /** The server object, for writing records that no API operation writes. */
   readonly server?: Server
   /** Shuts it down, once. */
   stop(options?: StopOptions): Promise<void>
@@ -72,7 +72,9 @@ const ONE_TUNNEL = ['--connect.tunnels', '1']
 /** Tests have no load balancer that must notice a node's shutdown. */
 const AT_ONCE = ['--shutdown.delay', '0']
 
-/** The upstream ports of nodes in this process. Each answers a dial, unlike some made by tests. */
+/**
+ * The upstream ports of in-process nodes. Unlike some fake ports, these always respond to a dial.
+ */
 const UPSTREAM_PORTS = new WeakSet<HostPort>()
 const DIAL_OUTCOMES = ['connected', 'disconnected', 'refused by the server; giving up']
 
@@ -105,7 +107,7 @@ export function beginServer(
   return { started, log, stop, server }
 }
 
-/** Gives a node a changed file with these settings. `flags` are those of its start. */
+/** Reloads a node with these settings. `flags` are the flags that it was started with. */
 export async function reload(
   { server }: RunningServer,
   settings: object,
@@ -128,7 +130,7 @@ function testWorkers(logger: LogWatch, count: number): WorkerPool | undefined {
 
 export interface AgentOptions {
   readonly endpointId?: string
-  /** What the address of the service begins with: `https://`. */
+  /** The scheme prefix of the service's address, such as `https://`. */
   readonly scheme?: string
   readonly flags?: readonly string[]
 }
@@ -161,7 +163,7 @@ export async function startAgentOf(
   return runAgent(agentOfConfig(upstream, service, options), upstream)
 }
 
-/** The configuration of such an agent, to start or to reload one. */
+/** Returns the config of `startAgentOf`, for starting or reloading an agent. */
 export function agentOfConfig(
   upstream: HostPort,
   service: { readonly port: number },
@@ -199,7 +201,7 @@ export async function startNetworkAgent(
   return runAgent(networkConfig(upstream, allow, options), upstream)
 }
 
-/** The configuration of such an agent, to start or to reload one. */
+/** Returns the config of `startNetworkAgent`, for starting or reloading an agent. */
 export function networkConfig(
   upstream: HostPort,
   allow: readonly string[],
@@ -214,7 +216,7 @@ function agentArguments(upstream: HostPort, flags: readonly string[]): string[] 
   return lastWins([...url, ...ONE_TUNNEL, ...GRACE, ...flags])
 }
 
-/** With a node of this process, resolves when the first dial has its answer. */
+/** If the node is in this process, resolves once the first dial has succeeded or failed. */
 async function runAgent(config: AgentConfig, upstream: HostPort): Promise<RunningAgent> {
   const log = new LogWatch()
   const agent = new Agent(config, log)

@@ -20,7 +20,7 @@ export class RecordingLogger implements Logger {
     this.fields = fields
   }
 
-  /** The texts of all messages, in order. */
+  /** All messages, in order. */
   get messages(): string[] {
     return this.entries.map(({ message }) => message)
   }

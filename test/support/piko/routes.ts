@@ -7,7 +7,9 @@ import { RawService } from '../http/raw-service.ts'
 import { startListener, startNode } from './sdk.ts'
 import type { Wire } from '../http/wire.ts'
 
-/** The ways from a client to a service: each function starts one and returns its proxy port. */
+/**
+ * The routes from a client to a service. Each function starts one and returns its proxy address.
+ */
 export const ROUTES: readonly (readonly [string, (service: RawService) => Promise<HostPort>])[] = [
   [
     'local node',
@@ -38,7 +40,7 @@ export const ROUTES: readonly (readonly [string, (service: RawService) => Promis
   ],
 ]
 
-/** Starts a service and a way to it, and connects a client. */
+/** Starts a service and a route to it, and connects a client. */
 export async function startRoute(
   start: (service: RawService) => Promise<HostPort>,
 ): Promise<{ client: Wire; service: RawService; proxy: HostPort }> {

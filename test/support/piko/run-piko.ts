@@ -30,7 +30,7 @@ export async function runPiko(
   return { code, stdout, stderr }
 }
 
-/** The flag that sends a command to a node of this machine. */
+/** Returns the flag that points a command at a local node. */
 export function atNode({ addresses }: { addresses: { admin: Pick<HostPort, 'port'> } }): string {
   return `--server.url=http://127.0.0.1:${addresses.admin.port}`
 }

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { onTestFinished } from 'vitest'
 
-/** An empty folder for `state_dir`; it is gone with the test. */
+/** Creates an empty directory for `state_dir`. Removed after the test. */
 export function makeStateDir(): string {
   const folder = mkdtempSync(join(tmpdir(), 'piko-state-'))
   onTestFinished(() => rmSync(folder, { recursive: true }))

@@ -70,7 +70,7 @@ export interface RunningForward {
   readonly forward: Forward
 }
 
-/** Opens a free port that leads to the endpoint through this proxy port. Closed after the test. */
+/** Forwards a free port to the endpoint through this proxy port. Closed after the test. */
 export async function startForward(
   { port }: HostPort,
   { endpointId = ENDPOINT, flags = [] }: AgentOptions = {},

@@ -2,10 +2,10 @@ import { onTestFinished } from 'vitest'
 
 type CleanUp = () => Promise<void>
 
-/** The actions of the `startShared` that is running. */
+/** The cleanup actions of the current `startShared` call. */
 let shared: CleanUp[] | undefined
 
-/** Runs the action after the test, or leaves it to the `startShared` that is running. */
+/** Runs the action after the test or, inside `startShared`, when the shared fixtures stop. */
 export function cleanUp(action: CleanUp): void {
   if (shared === undefined) onTestFinished(action)
   else shared.push(action)

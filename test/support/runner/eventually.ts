@@ -1,6 +1,6 @@
 import { vi } from 'vitest'
 
-/** How long a test waits for a state. It only ends tests that hang; a busy machine is just slow. */
+/** The timeout for waiting for a state. It is long, so that only hung tests reach it. */
 export const WAIT_TIMEOUT_MS = 60_000
 
 /** Repeats a check until it does not throw, for states that no event announces. */

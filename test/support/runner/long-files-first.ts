@@ -1,6 +1,6 @@
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
 
-/** The head of the list of slowest files. */
+/** The slowest test files. */
 const LONG = [
   'consumers/install',
   'consumers/consumers',

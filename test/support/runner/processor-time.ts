@@ -9,7 +9,7 @@ afterAll(({}, file) => {
   Object.assign(file.meta, { processorSeconds: processorSeconds() - before })
 })
 
-/** Of this process and, on Linux, of the programs that it started and that have ended. */
+/** The CPU time of this process and, on Linux, of its child processes that have exited. */
 function processorSeconds(): number {
   const { user, system } = process.cpuUsage()
   const own = (user + system) / 1e6

@@ -10,7 +10,7 @@ let current = seededRandom(SEED)
 /** `Math.random` of tests. It stays the same function, since modules keep references to it. */
 export const testRandom: Random = () => current()
 
-/** Begins the numbers of a file or test: they do not depend on which others ran before it. */
+/** Reseeds for a file or test, so that its numbers do not depend on which tests ran before. */
 export function restartRandom(name: string): void {
   current = seededRandom(createHash('sha256').update(`${SEED} ${name}`).digest().readUInt32BE())
 }

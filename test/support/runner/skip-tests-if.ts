@@ -1,13 +1,13 @@
 import { beforeEach } from 'vitest'
 
 /**
- * Skips every test of the file, or of the `describe` block that calls it, when the machine lacks a
- * tool. `obstacle` names the tool and the command that installs it; undefined runs the tests. The
- * end of a run lists the skipped tests by these texts.
+ * Skips every test of the file, or of the calling `describe` block, when the machine lacks a tool.
+ * `reason` names the tool and the command that installs it. If it is undefined, the tests run. The
+ * summary of a run groups skipped tests by reason.
  */
-export function skipTestsIf(obstacle: string | undefined): void {
+export function skipTestsIf(reason: string | undefined): void {
   beforeEach(({ skip }) => {
-    if (obstacle !== undefined) skip(obstacle)
+    if (reason !== undefined) skip(reason)
   })
 }
 

@@ -55,7 +55,7 @@ export function whyNoPooler(): string | undefined {
 
 export interface Postgres {
   readonly port: number
-  /** Of the database `postgres`. */
+  /** The URL of the database `postgres`. */
   readonly url: string
   query(text: string): Promise<Record<string, unknown>[]>
   /** The directory of its Unix socket, and that of its data. */
@@ -63,9 +63,9 @@ export interface Postgres {
   readonly data: string
   /** Runs `psql`, `pg_dump` or `pg_restore`, and resolves with its output, also if it fails. */
   tool(name: string, ...args: string[]): Promise<string>
-  /** As a crash. */
+  /** Kills the server, as in a crash. */
   stop(): Promise<void>
-  /** Again, at the same port. */
+  /** Starts the server again on the same port. */
   start(): Promise<void>
 }
 
@@ -144,7 +144,7 @@ async function initializeData(): Promise<string> {
   return data
 }
 
-/** Starts a PgBouncer that gives each transaction to any of its sessions. Resolves with its URL. */
+/** Starts PgBouncer in transaction pooling mode, and resolves with its URL. */
 export async function startPooler(postgres: Postgres): Promise<string> {
   const folder = openFolder()
   const { port } = await freePorts('port')
@@ -164,7 +164,9 @@ ignore_startup_parameters = options
   return `postgres://postgres@127.0.0.1:${port}/postgres`
 }
 
-/** PostgreSQL refuses to run as root: the unprivileged user needs write access to the folder. */
+/**
+ * PostgreSQL refuses to run as root, so an unprivileged user needs write access to the directory.
+ */
 function openFolder(): string {
   const folder = temporaryFolder()
   chmodSync(folder, 0o777)
@@ -176,7 +178,7 @@ export function unprivileged(program: string, args: readonly string[]): [string,
   return ['setpriv', ['--reuid=65534', '--regid=65534', '--clear-groups', program, ...args]]
 }
 
-/** The folder of PostgreSQL's programs, which Debian does not put on the PATH. */
+/** Returns the directory of PostgreSQL's programs, which Debian does not put on the PATH. */
 export function findPostgresBinDir(): string | undefined {
   const root = '/usr/lib/postgresql'
   const versions = existsSync(root) ? readdirSync(root) : []
@@ -197,7 +199,10 @@ function temporaryFolder(): string {
   return folder
 }
 
-/** Resolves with the way to end a server when it logs that it is ready. It ends with the test. */
+/**
+ * Once the server logs that it is ready, resolves with a function that stops it. Stopped after the
+ * test at the latest.
+ */
 async function running(
   child: ChildProcess,
   signal: NodeJS.Signals = 'SIGKILL',

@@ -18,7 +18,7 @@ export function whyNoProgram(program: 'haproxy' | 'nginx'): string | undefined {
 }
 
 /**
- * Starts haproxy with `lines` behind `bind 127.0.0.1:<port>`, and resolves when it listens. Killed
+ * Starts haproxy with `lines` after `bind 127.0.0.1:<port>`, and resolves when it listens. Killed
  * after the test.
  */
 export async function startHaproxy(bind: string, lines: readonly string[]): Promise<HostPort> {
@@ -30,7 +30,7 @@ export async function startHaproxy(bind: string, lines: readonly string[]): Prom
   })
 }
 
-/** The same for nginx, with a server for each list of lines, behind `listen 127.0.0.1:<port>`. */
+/** Starts nginx with a server block for each list of lines, after `listen 127.0.0.1:<port>`. */
 export async function startNginx(
   listen: string,
   ...servers: readonly (readonly string[])[]

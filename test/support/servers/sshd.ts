@@ -19,7 +19,7 @@ export async function startSshd() {
   const [key, config] = [join(folder, 'key'), join(folder, 'sshd_config')]
   execFileSync('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-f', key])
   writeFileSync(config, `HostKey ${key}\nAuthorizedKeysFile ${key}.pub\nStrictModes no\n`)
-  // As root it needs this empty folder, which its service would make.
+  // As root, sshd needs this empty directory, which its systemd service would create.
   if (process.getuid?.() === 0) mkdirSync('/run/sshd', { recursive: true })
   const server = createServer({ pauseOnConnect: true }, (socket) => {
     spawn(SSHD, ['-i', '-e', '-f', config], { stdio: [socket, socket, 'ignore'] })

@@ -16,7 +16,7 @@ export interface CertificateOptions {
   readonly names?: readonly string[]
   /** The certificate expired in 2020. */
   readonly expired?: boolean
-  /** It lasts 90 days, of which so many are left. By default it begins now and lasts two. */
+  /** Days left of a 90-day validity. By default, a certificate is valid for two days from now. */
   readonly daysLeft?: number
 }
 
@@ -34,9 +34,9 @@ const IN_2020 = { from: new Date('2020-01-01'), until: new Date('2020-01-02') }
 
 /** A certificate authority for tests. Its directory is removed at the end of the run. */
 export class TestCa {
-  /** The path of the authority's own certificate. */
+  /** The path of the CA certificate. */
   readonly cert: string
-  /** The same certificate as text. */
+  /** The CA certificate as PEM. */
   readonly pem: string
   private readonly directory: string
   private readonly signer: { issuer: string; issuerKey: KeyObject }
@@ -70,7 +70,7 @@ export class TestCa {
   }
 }
 
-/** The texts of the files. */
+/** Returns the contents of the certificate and key files. */
 export function readCertificate({ cert, key }: CertificateFiles): CertificateFiles {
   return { cert: readFileSync(cert, 'utf8'), key: readFileSync(key, 'utf8') }
 }

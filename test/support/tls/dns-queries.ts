@@ -16,7 +16,7 @@ export function edns({ size = 1_232, version = 0, flags = 0, data = Buffer.of() 
   return Buffer.concat([Buffer.of(0), numbers(41, size, version, flags, data.length), data])
 }
 
-/** A query with the id 7, written without the program's code. By default it asks for TXT. */
+/** Builds a query with ID 7, independently of Piko's DNS code. The default type is TXT. */
 export function dnsQuery({
   labels = ZONE.split('.'),
   type = 16,
@@ -30,7 +30,7 @@ export function dnsQuery({
   return Buffer.concat([header, ...name, Buffer.of(0), numbers(type, 1), ...additional])
 }
 
-/** A message as it travels over TCP. */
+/** Adds the length prefix of DNS over TCP. */
 export function framed(message: Buffer): Buffer {
   return Buffer.concat([numbers(message.length), message])
 }

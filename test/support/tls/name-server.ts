@@ -11,7 +11,7 @@ import { reservedPort } from './pebble.ts'
 
 const NAMED = '/usr/sbin/named'
 
-/** For `skipTestsIf`. */
+/** The reason to skip tests that need BIND, or undefined if it is installed. */
 export const BIND_SKIP_REASON = existsSync(NAMED) ? undefined : 'BIND is missing: apt install bind9'
 
 export const KEY_ALGORITHMS = ['hmac-sha256', 'hmac-sha384', 'hmac-sha512'] as const

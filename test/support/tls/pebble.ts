@@ -18,7 +18,7 @@ const FOLDER = FOLDERS.find((folder) => existsSync(join(folder, 'pebble-challtes
 
 export { FOLDER as PEBBLE_FOLDER }
 
-/** For `skipTestsIf`. */
+/** The reason to skip tests that need Pebble, or undefined if it is installed. */
 export const PEBBLE_SKIP_REASON =
   FOLDER === undefined
     ? 'Pebble is missing: go install github.com/letsencrypt/pebble/v2/cmd/...@v2.10.3'
@@ -32,17 +32,19 @@ export interface PebbleOptions {
   readonly tlsPort?: number
   /** The address of the directory, for clients in other network namespaces of the test. */
   readonly address?: string
-  /** A DNS server of the test that it asks in place of its own. */
+  /** A DNS server that Pebble queries instead of its own. */
   readonly dnsServer?: string
   /** Accounts need `binding`. */
   readonly requiresBinding?: boolean
-  /** The share of good nonces that it refuses; 5 by default. */
+  /** The percentage of valid nonces that it rejects; 5 by default. */
   readonly badNoncePercent?: number
-  /** Whether a new order takes over valid authorizations. By default each is validated anew. */
+  /** Whether a new order reuses valid authorizations. By default, each is validated again. */
   readonly reusesAuthorizations?: boolean
-  /** Lifetimes in seconds by further profiles. An order that names none gets any of them. */
+  /**
+   * Additional profiles, with lifetimes in seconds. An order without a profile gets any of them.
+   */
   readonly profiles?: Readonly<Record<string, number>>
-  /** How many further chains each certificate has. */
+  /** The number of alternate chains of each certificate. */
   readonly alternateRoots?: number
 }
 
@@ -62,7 +64,7 @@ export interface CaResponse {
   readonly body?: string | Buffer
 }
 
-/** Stands between the clients and Pebble. `pass` asks Pebble; `'drop'` closes the connection. */
+/** Intercepts a request to Pebble. `pass` forwards it, and `'drop'` closes the connection. */
 export type Interceptor = (
   request: CaRequest,
   pass: () => Promise<CaResponse>,
@@ -75,7 +77,7 @@ export type Interceptor = (
 export class Pebble {
   /** The URL of the directory. */
   directory = ''
-  /** The file of the authority that signed the directory's own certificate: `acme.root_cas`. */
+  /** The file of the CA that signed the ACME directory's certificate, for `acme.root_cas`. */
   readonly directoryCa: string
   /** The root of issued certificates, as a file and as text. */
   readonly rootFile: string
@@ -120,19 +122,19 @@ export class Pebble {
     return this.orders.filter(({ names }) => name === undefined || names.includes(name)).length
   }
 
-  /** Sets what ARI says of a certificate. */
+  /** Sets the ARI response for a certificate. */
   async setRenewalWindow(chain: string, start: Date, end: Date): Promise<void> {
     const ARIResponse = JSON.stringify({ suggestedWindow: { start, end } })
     const body = JSON.stringify({ Certificate: chain, ARIResponse })
     const target = { method: 'POST', url: '/set-renewal-info/', headers: { 'user-agent': 'test' } }
-    const reply = await this.ask(this.managementPort, target, body)
+    const reply = await this.request(this.managementPort, target, body)
     if (reply.status !== 200) throw new Error(`Pebble refused: ${String(reply.body)}`)
   }
 
   /** The root of the default chain (0), or of an alternate one, as PEM. */
   async root(index: number): Promise<string> {
     const target = { method: 'GET', url: `/roots/${index}`, headers: { 'user-agent': 'test' } }
-    return String((await this.ask(this.managementPort, target)).body)
+    return String((await this.request(this.managementPort, target)).body)
   }
 
   private async startDns(): Promise<string> {
@@ -182,7 +184,7 @@ export class Pebble {
     })
     const get = (port: number, url: string) =>
       eventually(() =>
-        this.ask(port, { method: 'GET', url, headers: { 'user-agent': 'test' } }).catch(() => {
+        this.request(port, { method: 'GET', url, headers: { 'user-agent': 'test' } }).catch(() => {
           throw new Error(output())
         }),
       )
@@ -209,7 +211,7 @@ export class Pebble {
     const seen = { resource: path.split('/')[1]!, path, payload, timeMs: Date.now() }
     this.requests.push(seen)
     const pass = async () => {
-      const reply = await this.ask(this.port, incoming, body)
+      const reply = await this.request(this.port, incoming, body)
       if (seen.resource === 'order-plz' && reply.status === 201) {
         const names = payload.identifiers.map(({ value }: { value: string }) => value)
         this.orders.push({ names, replaces: payload.replaces, timeMs: seen.timeMs })
@@ -223,7 +225,7 @@ export class Pebble {
   }
 
   /** Pebble builds its URLs from `Host`, so they lead to the proxy. */
-  private async ask(
+  private async request(
     port: number,
     { method, url: path, headers }: Pick<IncomingMessage, 'method' | 'url' | 'headers'>,
     body = '',
@@ -235,7 +237,7 @@ export class Pebble {
   }
 }
 
-/** A refusal of an authority (RFC 8555 §6.7), for an interceptor. */
+/** Builds an ACME error response (RFC 8555 §6.7), for an interceptor. */
 export function problem(
   status: number,
   { type, detail, retryAfter }: { type: string; detail: string; retryAfter?: string },
@@ -249,8 +251,8 @@ export function problem(
 }
 
 /**
- * A free port for a program that cannot report the one it got. It lies below the range from which
- * the system serves port 0 and outgoing connections, so those do not take it meanwhile.
+ * Finds a free port for a program that cannot report the port that it bound. The port is below the
+ * ephemeral range, so port 0 and outgoing connections cannot take it in the meantime.
  */
 export async function reservedPort(): Promise<number> {
   for (;;) {
@@ -263,7 +265,7 @@ export async function reservedPort(): Promise<number> {
   }
 }
 
-/** Starts a program of Pebble. The result gives the end of its output. */
+/** Starts one of Pebble's programs. The result gives the tail of its output. */
 function run(program: string, args: string[], env: Record<string, string> = {}): () => string {
   const child = spawn(join(FOLDER!, program), args, { env, stdio: ['ignore', 'pipe', 'pipe'] })
   let output = ''

@@ -17,7 +17,7 @@ export class TlsSetup {
   readonly server: CertificateFiles
   readonly client: CertificateFiles
 
-  /** The files are below `folder`, if it is given. */
+  /** The files are created in `folder`, if it is given. */
   constructor(mode: TlsMode, folder?: string) {
     this.authority = new TestCa(undefined, folder)
     this.server = this.authority.issue()

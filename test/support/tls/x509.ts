@@ -10,7 +10,7 @@ export interface CertificateContent {
   readonly issuerKey: KeyObject
   readonly from: Date
   readonly until: Date
-  /** Subject alternative names, `DNS:localhost` or `IP:127.0.0.1`. An authority has none. */
+  /** Subject alternative names, such as `DNS:localhost` or `IP:127.0.0.1`. A CA has none. */
   readonly names?: readonly string[]
 }
 

@@ -23,10 +23,10 @@ async function start(quirks: ProviderQuirks = { path: '/realm' }) {
   const startNode = async (options = {}) => scene.startNode({ access: ACCESS, ...options })
   /** The response of the callback host. */
   const callback = async (url = scene.url('wiki')) =>
-    visitor.ask(await visitor.callbackUrl(url, 'alice'))
+    visitor.request(await visitor.callbackUrl(url, 'alice'))
   const withToken = async (url: string, claims = {}) => {
     const authorization = `Bearer ${await provider.accessToken('alice', 'api', claims)}`
-    return (await new Visitor(scene).ask(url, { authorization })).status
+    return (await new Visitor(scene).request(url, { authorization })).status
   }
   return { provider, scene, visitor, startNode, callback, withToken }
 }
@@ -52,11 +52,11 @@ test.each([
     expect((await visitor.logIn(scene.url('wiki'), 'alice')).status).toBe(200)
     await visitor.logIn(`${scene.adminUrl}/_piko/login`, 'alice')
     const api = `${scene.adminUrl}/api/v1/cluster`
-    expect((await visitor.ask(api, {})).status).toBe(200)
+    expect((await visitor.request(api, {})).status).toBe(200)
     for (const url of [api, scene.url('www')]) {
       expect([await withToken(url), await withToken(url, { iss: issuer })]).toEqual([200, 401])
     }
-    const { text } = await visitor.ask(
+    const { text } = await visitor.request(
       scene.url('www', '/.well-known/oauth-protected-resource'),
       {},
     )
@@ -70,7 +70,7 @@ test('metadata with a mismatched issuer is rejected, and the issuer URL appears 
   provider.metadata.issuer = `${provider.origin}/{tenantid}/v2.0`
   const issuer = `${provider.origin}/common/v2.0`
   const node = await startNode({ login: { issuer } })
-  const { status, text } = await visitor.ask(scene.url('wiki'))
+  const { status, text } = await visitor.request(scene.url('wiki'))
   expect([status, text.includes('issuer does not match'), text.includes(provider.origin)]).toEqual([
     502,
     true,
@@ -143,11 +143,11 @@ test('after a logout, the IdP must reauthenticate the user, regardless of its cl
   const { provider, scene, visitor, startNode, callback } = await start()
   await startNode({ flags: ['--proxy.auth.leeway=10m'] })
   const wiki = scene.url('wiki')
-  await visitor.ask(`${wiki}/_piko/logout`)
+  await visitor.request(`${wiki}/_piko/logout`)
   for (const stripped of [['prompt'], ['prompt', 'max_age']]) {
-    const url = new URL((await visitor.ask(wiki)).next)
+    const url = new URL((await visitor.request(wiki)).next)
     for (const name of stripped) url.searchParams.delete(name)
-    const { status, text } = await visitor.ask(await provider.logIn(url, 'alice'))
+    const { status, text } = await visitor.request(await provider.logIn(url, 'alice'))
     expect([status, /auth_time claim of the ID token: expected after/.test(text)]).toEqual([
       403,
       true,
@@ -166,7 +166,7 @@ test('an IdP that does not support auth_time can still log users in after a logo
   })
   provider.metadata.claims_supported = ['sub']
   const node = await startNode()
-  await visitor.ask(scene.url('wiki', '/_piko/logout'))
+  await visitor.request(scene.url('wiki', '/_piko/logout'))
   expect((await visitor.logIn(scene.url('wiki'), 'alice')).status).toBe(200)
   await node.log.logged('login not checked')
 })
@@ -178,9 +178,9 @@ test('a revoked user must reauthenticate at the IdP, even in a browser without t
   const { next: again } = await callback()
   expect(again).toContain('prompt=login')
   provider.ignoresPrompt = true
-  expect((await visitor.ask(await provider.logIn(again, 'alice'))).status).toBe(403)
+  expect((await visitor.request(await provider.logIn(again, 'alice'))).status).toBe(403)
   provider.ignoresPrompt = false
-  const { next: handOff } = await visitor.ask(await provider.logIn(again, 'alice'))
-  expect((await visitor.ask((await visitor.ask(handOff)).next)).status).toBe(200)
+  const { next: handOff } = await visitor.request(await provider.logIn(again, 'alice'))
+  expect((await visitor.request((await visitor.request(handOff)).next)).status).toBe(200)
   expect((await new Visitor(scene).logIn(scene.url('wiki'), 'bob')).status).toBe(200)
 })

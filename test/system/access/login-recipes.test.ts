@@ -36,7 +36,7 @@ async function start(heading: string, quirks: ProviderQuirks, more = {}) {
     outcome(await new Visitor(scene).logIn(scene.url(endpoint), user))
   const call = async (token: Promise<string>) =>
     outcome(
-      await new Visitor(scene).ask(scene.url('www', '/mcp'), {
+      await new Visitor(scene).request(scene.url('www', '/mcp'), {
         authorization: `Bearer ${await token}`,
       }),
     )
@@ -80,7 +80,7 @@ test('Entra: revoking a username invalidates both sessions and access tokens, al
   expect((await visitor.logIn(scene.url('grafana'), 'alice')).status).toBe(200)
   const token = provider.accessToken('alice', clientId, { sub: provider.subjectOf('alice', 'api') })
   await new ApiClient(node).call('revokeTokens', { body: { sub: 'alice@example.com' } })
-  expect((await visitor.ask(scene.url('grafana'), {})).status).toBe(401)
+  expect((await visitor.request(scene.url('grafana'), {})).status).toBe(401)
   expect(await call(token)).toEqual([401])
   expect((await visitor.logIn(scene.url('grafana'), 'alice')).status).toBe(200)
 })
@@ -122,7 +122,7 @@ test('AD FS: access tokens must carry the access token issuer, not the ID token 
   const token = async (more = {}) => provider.accessToken('alice', scene.url('www', '/mcp'), more)
   expect(await call(token())).toEqual([200, 'alice@example.com', undefined, 'ops,staff'])
   expect(await call(token({ iss: provider.issuer }))).toEqual([401])
-  const { text } = await new Visitor(scene).ask(
+  const { text } = await new Visitor(scene).request(
     scene.url('www', '/.well-known/oauth-protected-resource'),
     {},
   )

@@ -34,8 +34,8 @@ const POST = { method: 'POST' }
 test("login: the service gets the user's identity headers, but never Piko's cookies", async () => {
   const { scene, node, visitor, seen } = await start()
   const url = scene.url('grafana', '/d/1?x=%20y')
-  expect((await visitor.ask(url, { accept: 'text/html' })).status).toBe(401)
-  expect((await visitor.ask(url, NAVIGATION, POST)).status).toBe(401)
+  expect((await visitor.request(url, { accept: 'text/html' })).status).toBe(401)
+  expect((await visitor.request(url, NAVIGATION, POST)).status).toBe(401)
   expect(seen).toEqual([])
   expect((await visitor.logIn(url, 'alice')).status).toBe(200)
   expect(seen[0]).toMatchObject({
@@ -43,9 +43,9 @@ test("login: the service gets the user's identity headers, but never Piko's cook
     headers: { 'x-forwarded-email': 'alice@example.com', 'x-forwarded-groups': 'ops,staff' },
   })
   const cookie = `a=1; ${visitor.cookieFor(url)}; b=2`
-  await visitor.ask(url, { cookie })
-  await visitor.ask(scene.url('grafana', '/open'), { cookie })
-  await visitor.ask(url, { cookie, 'x-piko-endpoint': 'www' })
+  await visitor.request(url, { cookie })
+  await visitor.request(scene.url('grafana', '/open'), { cookie })
+  await visitor.request(url, { cookie, 'x-piko-endpoint': 'www' })
   expect(seen.slice(1).map(({ headers }) => headers.cookie)).toEqual(Array(3).fill('a=1; b=2'))
   expect(await metricOf(node, 'piko_logins_total{port="proxy",outcome="done"}')).toBe(1)
   expect((await adminPage(node, '/api/v1/config')).text).not.toContain(CLIENT_SECRET)
@@ -55,8 +55,8 @@ test('login: a session cookie is bound to one host and endpoint, and cannot be s
   const { scene, visitor, seen } = await start()
   const wiki = scene.url('wiki')
   const callback = await visitor.callbackUrl(wiki, 'alice')
-  const handOff = new URL((await visitor.ask(callback)).next)
-  await visitor.ask(handOff)
+  const handOff = new URL((await visitor.request(callback)).next)
+  await visitor.request(handOff)
   const cookie = visitor.cookieFor(wiki)
   const [, session] = /session=([^;]+)/.exec(cookie) ?? []
   const [state, ticket] = [callback.searchParams.get('state'), handOff.searchParams.get('ticket')]
@@ -67,7 +67,7 @@ test('login: a session cookie is bound to one host and endpoint, and cannot be s
     [wiki, { cookie: `__Host-piko-proxy-session=${ticket}` }],
     [wiki, { cookie: `__Host-piko-proxy-session=${state}` }],
   ]) {
-    expect((await visitor.ask(url, headers)).status).toBe(401)
+    expect((await visitor.request(url, headers)).status).toBe(401)
   }
   for (const url of [
     `${wiki}/_piko/signed-in?ticket=${session}`,
@@ -75,9 +75,9 @@ test('login: a session cookie is bound to one host and endpoint, and cannot be s
     scene.url('grafana', `/_piko/signed-in?ticket=${ticket}`),
     scene.url('piko-login', `/_piko/callback?code=x&state=${ticket}`),
   ]) {
-    expect((await visitor.ask(url)).status).toBe(400)
+    expect((await visitor.request(url)).status).toBe(400)
   }
-  expect((await visitor.ask(scene.url('piko-login', '/'))).status).toBe(404)
+  expect((await visitor.request(scene.url('piko-login', '/'))).status).toBe(404)
   expect(seen).toEqual([])
 })
 
@@ -85,16 +85,19 @@ test('login: starts only on configured hosts, and never redirects back to anothe
   const { scene, visitor } = await start()
   const wiki = scene.url('wiki')
   for (const headers of [{ host: 'wiki.other.example' }, { 'x-piko-endpoint': 'grafana' }]) {
-    expect((await visitor.ask(wiki, { ...NAVIGATION, ...headers })).status).toBe(401)
+    expect((await visitor.request(wiki, { ...NAVIGATION, ...headers })).status).toBe(401)
   }
   for (const [path, back = path] of [
     ['//other.example/'],
     [String.raw`/\other.example/`],
     [`/long?${'x'.repeat(2_000)}`, '/long'],
   ]) {
-    const { next } = await new Visitor(scene).ask(await visitor.handOffUrl(wiki, 'bob', { path }), {
-      cookie: visitor.cookieFor(wiki),
-    })
+    const { next } = await new Visitor(scene).request(
+      await visitor.handOffUrl(wiki, 'bob', { path }),
+      {
+        cookie: visitor.cookieFor(wiki),
+      },
+    )
     expect(next).toBe(wiki + back)
   }
   expect(visitor.cookieFor(wiki).split('; ')).toHaveLength(1)
@@ -111,7 +114,7 @@ test('login: the return parameter of /_piko/login can only redirect within the s
     ['/a\r\nb: c', '/a%0d%0ab:%20c'],
   ]) {
     const url = `${wiki}/_piko/login?return=${encodeURIComponent(path)}`
-    expect((await visitor.ask(await visitor.handOffUrl(url, 'bob'))).next).toBe(wiki + back)
+    expect((await visitor.request(await visitor.handOffUrl(url, 'bob'))).next).toBe(wiki + back)
   }
 })
 
@@ -119,22 +122,22 @@ test('login: a hand-off ticket works only in the browser that started the login,
   const { scene, visitor } = await start()
   const wiki = scene.url('wiki', '/')
   const callback = await visitor.callbackUrl(wiki, 'alice')
-  const { next: handOff } = await visitor.ask(callback)
+  const { next: handOff } = await visitor.request(callback)
   const other = new Visitor(scene)
-  expect((await other.ask(handOff)).text).toContain('Sign-in requires cookies')
-  await other.ask(wiki)
-  expect((await other.ask(handOff)).next).toBe(wiki)
-  expect((await other.ask(wiki, {})).status).toBe(401)
-  expect((await visitor.ask(callback)).text).toContain('invalid_grant')
+  expect((await other.request(handOff)).text).toContain('Sign-in requires cookies')
+  await other.request(wiki)
+  expect((await other.request(handOff)).next).toBe(wiki)
+  expect((await other.request(wiki, {})).status).toBe(401)
+  expect((await visitor.request(callback)).text).toContain('invalid_grant')
 })
 
 test('login: an authorization code from another login attempt is rejected, even if the IdP ignores PKCE', async () => {
   const { scene, visitor: thief } = await start()
-  const stolen = new URL((await new Visitor(scene).ask(scene.url('wiki'))).next)
-  const own = new URL((await thief.ask(scene.url('wiki'))).next).searchParams
+  const stolen = new URL((await new Visitor(scene).request(scene.url('wiki'))).next)
+  const own = new URL((await thief.request(scene.url('wiki'))).next).searchParams
   // Only the nonce stays the victim's, as at a provider that ignores PKCE.
   for (const name of ['state', 'code_challenge']) stolen.searchParams.set(name, own.get(name))
-  const { status, next } = await thief.ask(await scene.provider.logIn(stolen, 'alice'))
+  const { status, next } = await thief.request(await scene.provider.logIn(stolen, 'alice'))
   expect(scene.provider.asked).toContain('/token')
   expect([status, next]).toEqual([502, ''])
 })
@@ -155,17 +158,17 @@ test.skipIf(WORKERS > 1)(
     ])
     const cookie = visitor.cookieFor(wiki)
     later(61_000)
-    expect((await visitor.ask(handOff)).text).toContain('Sign-in expired')
+    expect((await visitor.request(handOff)).text).toContain('Sign-in expired')
     later(50 * 60_000)
-    expect((await visitor.ask(callback)).text).toContain('Sign-in expired')
-    const { headers: renewed } = await visitor.ask(wiki)
+    expect((await visitor.request(callback)).text).toContain('Sign-in expired')
+    const { headers: renewed } = await visitor.request(wiki)
     expect(renewed['set-cookie']).toHaveLength(1)
     expect(renewed['cache-control']).toMatch(/^private(?!.*public)/)
     later(50 * 60_000)
-    expect((await visitor.ask(wiki, { cookie })).status).toBe(401)
-    expect((await visitor.ask(wiki, {})).status).toBe(200)
+    expect((await visitor.request(wiki, { cookie })).status).toBe(401)
+    expect((await visitor.request(wiki, {})).status).toBe(200)
     later(20 * 60_000)
-    expect((await visitor.ask(wiki, {})).status).toBe(401)
+    expect((await visitor.request(wiki, {})).status).toBe(401)
   },
 )
 
@@ -174,7 +177,7 @@ test("login: a service cannot set Piko's session cookie, even on an endpoint wit
   const query = '/?Set-Cookie=__Host-piko-proxy-session%3Dx&Set-Cookie=own%3D1'
   await visitor.logIn(scene.url('wiki'), 'bob')
   for (const id of ['wiki', 'www']) {
-    expect((await visitor.ask(scene.url(id, query))).headers['set-cookie']).toEqual(['own=1'])
+    expect((await visitor.request(scene.url(id, query))).headers['set-cookie']).toEqual(['own=1'])
   }
 })
 
@@ -189,9 +192,9 @@ test('login: cross-origin requests cannot use a session, and a revocation invali
     [{ origin: wiki }, 200],
     [{ origin: 'null', 'sec-fetch-site': 'same-origin' }, 200],
   ]) {
-    expect((await visitor.ask(wiki, headers, POST)).status).toBe(status)
+    expect((await visitor.request(wiki, headers, POST)).status).toBe(status)
   }
-  await visitor.ask(`${wiki}/_piko/logout`, { ...NAVIGATION, 'sec-fetch-site': 'same-site' })
+  await visitor.request(`${wiki}/_piko/logout`, { ...NAVIGATION, 'sec-fetch-site': 'same-site' })
   const headers = { host: new URL(wiki).host, cookie: visitor.cookieFor(wiki) }
   const open = (origin) => new WebSocket(`ws://127.0.0.1:${scene.proxy.port}`, { origin, headers })
   await expect(once(open(sibling), 'open')).rejects.toThrow('403')
@@ -201,8 +204,8 @@ test('login: cross-origin requests cannot use a session, and a revocation invali
   const revoked = await new ApiClient(node).call('revokeTokens', { body: { sub: 'bob' } })
   expect(revoked.body).toMatchObject({ websockets: 1 })
   await closed
-  expect((await visitor.ask(wiki, {})).status).toBe(401)
-  expect((await visitor.ask(wiki)).next).toContain('prompt=login')
+  expect((await visitor.request(wiki, {})).status).toBe(401)
+  expect((await visitor.request(wiki)).next).toContain('prompt=login')
 })
 
 test('login: an old session cookie that is set again after logout does not restore the session', async () => {
@@ -210,9 +213,9 @@ test('login: an old session cookie that is set again after logout does not resto
   const wiki = scene.url('wiki')
   await visitor.logIn(wiki, 'bob')
   const before = visitor.cookieFor(wiki)
-  expect((await visitor.ask(`${wiki}/_piko/logout`)).status).toBe(200)
+  expect((await visitor.request(`${wiki}/_piko/logout`)).status).toBe(200)
   const cookie = `${before}; ${visitor.cookieFor(wiki)}`
-  expect((await visitor.ask(wiki, { cookie })).status).toBe(401)
+  expect((await visitor.request(wiki, { cookie })).status).toBe(401)
   expect((await visitor.logIn(wiki, 'alice')).text).toContain('Hello alice')
 })
 
@@ -239,7 +242,7 @@ test('login: a rule that requires a new claim forces one new login before access
   await alice.logIn(wiki, 'alice')
   await bob.logIn(wiki, 'bob')
   await scene.startNode({ access: [{ endpoint: '*', allow: ['login'], claims: { team: 'red' } }] })
-  expect((await alice.ask(wiki, {})).status).toBe(401)
+  expect((await alice.request(wiki, {})).status).toBe(401)
   expect((await alice.logIn(wiki, 'alice')).status).toBe(200)
   expect((await bob.logIn(wiki, 'bob')).status).toBe(403)
 })
@@ -250,10 +253,10 @@ test('login: an active session survives a rotation of cluster.secret', async () 
   await visitor.logIn(wiki, 'bob')
   const cookie = visitor.cookieFor(wiki)
   await scene.startNode({ cluster: { secret, previous_secrets: [CLUSTER_SECRET] } })
-  expect((await visitor.ask(wiki, {})).status).toBe(200)
+  expect((await visitor.request(wiki, {})).status).toBe(200)
   await scene.startNode({ cluster: { secret } })
-  expect((await visitor.ask(wiki, {})).status).toBe(200)
-  expect((await visitor.ask(wiki, { cookie })).status).toBe(401)
+  expect((await visitor.request(wiki, {})).status).toBe(200)
+  expect((await visitor.request(wiki, { cookie })).status).toBe(401)
 })
 
 test('login: TLS passthrough never routes the login callback host to a listener', async () => {
@@ -281,14 +284,14 @@ test('login: while the IdP is down, existing sessions work and only new logins f
   const callback = await stranger.callbackUrl(wiki, 'alice')
   scene.provider.isDown = true
   const polled = { timeout: 20_000 }
-  await expect.poll(async () => (await stranger.ask(wiki)).status, polled).toBe(503)
+  await expect.poll(async () => (await stranger.request(wiki)).status, polled).toBe(503)
   const node = await scene.startNode()
   expect((await adminPage(node, '/ready')).status).toBe(200)
-  expect((await stranger.ask(callback)).text).toContain('Sign-in not available')
-  expect((await visitor.ask(wiki)).status).toBe(200)
-  expect((await stranger.ask(scene.url('www'))).status).toBe(200)
+  expect((await stranger.request(callback)).text).toContain('Sign-in not available')
+  expect((await visitor.request(wiki)).status).toBe(200)
+  expect((await stranger.request(scene.url('www'))).status).toBe(200)
   scene.provider.isDown = false
-  await expect.poll(async () => (await stranger.ask(wiki)).status, polled).toBe(302)
+  await expect.poll(async () => (await stranger.request(wiki)).status, polled).toBe(302)
 })
 
 test.skipIf(WORKERS > 1)(
@@ -300,7 +303,7 @@ test.skipIf(WORKERS > 1)(
     const forged = new URL(own)
     forged.searchParams.set('code', 'forged')
     const from = async (client, url) =>
-      (await visitor.ask(url, { 'x-forwarded-for': client })).status
+      (await visitor.request(url, { 'x-forwarded-for': client })).status
     scene.provider.ignoresTokenRequests = true
     const flood = Array.from({ length: 120 }, async (_, i) => from(`2001:db8::${i + 1}`, forged))
     expect(await Promise.race(flood)).toBe(503)
@@ -315,10 +318,10 @@ test.skipIf(WORKERS > 1)(
 
 test('login: IdP error messages are HTML-escaped, and a wrong client secret is logged as invalid_client', async () => {
   const { scene, node, visitor } = await start({ login: { client_secret: 'not the right one' } })
-  const denied = await visitor.ask(await visitor.callbackUrl(scene.url('wiki'), '<b>eve</b>'))
+  const denied = await visitor.request(await visitor.callbackUrl(scene.url('wiki'), '<b>eve</b>'))
   expect([denied.status, denied.text.includes('<b>')]).toEqual([403, false])
   expect(denied.text).toContain('eve')
-  const refused = await visitor.ask(await visitor.callbackUrl(scene.url('wiki'), 'bob'))
+  const refused = await visitor.request(await visitor.callbackUrl(scene.url('wiki'), 'bob'))
   expect(refused.status).toBe(502)
   await node.log.entry('login failed', ({ reason }) => reason.startsWith('invalid_client'))
   expect(refused.text).not.toContain('not the right one')
@@ -331,9 +334,10 @@ test('admin.login: claims grant read or write access, and everyone else is denie
   scene.provider.users.carol = { groups: ['guests'] }
   const json = { 'content-type': 'application/json' }
   const statuses = async (visitor: Visitor, headers = {}) => [
-    (await visitor.ask(`${url}/api/v1/cluster`, headers)).status,
-    (await visitor.ask(`${url}/status/cluster/nodes?forward=n1`, headers)).status,
-    (await visitor.ask(`${url}/api/v1/endpoints/x/block`, { ...json, ...headers }, POST)).status,
+    (await visitor.request(`${url}/api/v1/cluster`, headers)).status,
+    (await visitor.request(`${url}/status/cluster/nodes?forward=n1`, headers)).status,
+    (await visitor.request(`${url}/api/v1/endpoints/x/block`, { ...json, ...headers }, POST))
+      .status,
   ]
   const [alice, bob, carol, stranger] = Array.from({ length: 4 }, () => new Visitor(scene))
   for (const [name, visitor] of Object.entries({ alice, bob, carol })) {

@@ -93,7 +93,7 @@ test("rejections count for a tenant's endpoint and a TCP port, but not for made-
 test('a redirect to sign in is a denial', async () => {
   const scene = await LoginScene.start()
   const node = await scene.startNode()
-  expect((await new Visitor(scene).ask(scene.url('wiki'))).status).toBe(302)
+  expect((await new Visitor(scene).request(scene.url('wiki'))).status).toBe(302)
   await expect
     .poll(
       async () =>

@@ -174,15 +174,15 @@ test('endpoints at different paths of one host have separate login sessions', as
   const [wiki, grafana] = [scene.url('app', '/'), scene.url('app', '/grafana/d?a=1')]
   expect((await visitor.logIn(grafana, 'alice')).text).toContain('Hello alice')
   expect(scene.service.requests.at(-1)).toMatchObject({ url: '/d?a=1' })
-  expect((await visitor.ask(wiki)).status).toBe(302)
+  expect((await visitor.request(wiki)).status).toBe(302)
   expect((await visitor.logIn(wiki, 'bob')).text).toContain('Hello bob')
-  const post = await visitor.ask(grafana, { origin: scene.url('app') }, { method: 'POST' })
+  const post = await visitor.request(grafana, { origin: scene.url('app') }, { method: 'POST' })
   expect(post.text).toContain('Hello alice')
-  await visitor.ask(scene.url('app', '/grafana/_piko/logout'))
-  expect(JSON.parse((await visitor.ask(grafana, {})).text)).toMatchObject({
+  await visitor.request(scene.url('app', '/grafana/_piko/logout'))
+  expect(JSON.parse((await visitor.request(grafana, {})).text)).toMatchObject({
     login_url: scene.url('app', '/grafana/_piko/login'),
   })
-  expect((await visitor.ask(wiki)).text).toContain('Hello bob')
+  expect((await visitor.request(wiki)).text).toContain('Hello bob')
 })
 
 test('a public endpoint on the same host as a login endpoint requires share_origin, even for rules added at run time', async () => {
@@ -201,7 +201,7 @@ test('a public endpoint on the same host as a login endpoint requires share_orig
   const body = { endpoint: 'www', allow: ['public'] }
   await new ApiClient(node).get('putAccessRule', { params: { name: 'a' }, body })
   await closed
-  expect(await visitor.ask(url, {})).toMatchObject({
+  expect(await visitor.request(url, {})).toMatchObject({
     status: 403,
     text: expect.stringContaining('share_origin'),
   })
