@@ -211,7 +211,7 @@ export class Worker {
 
   /**
    * Drains this worker before it is replaced. Its clients and listeners reconnect to the node's
-   * other workers. Follows the same steps as Server.shutdown.
+   * other workers. Follows the same DrainSteps as a node.
    */
   private async retire(withinMs: number): Promise<void> {
     const { traffic } = this.components

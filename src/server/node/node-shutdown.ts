@@ -3,8 +3,8 @@ import { FINAL_DRAIN_MS, type StopOptions } from '../../net/loop/serving-drain.t
 import { SYSTEM_TIMERS } from '../../net/loop/timers.ts'
 import { formatDuration } from '../../std/duration.ts'
 import type { ServerConfig } from '../settings.ts'
+import type { ShutdownOptions } from '../workers/drain-steps.ts'
 import { waitForBalancers } from './balancer-wait.ts'
-import type { ShutdownOptions } from './node-traffic.ts'
 import type { PrimaryComponents } from './primary-components.ts'
 
 /** How many gossip intervals a node allows for learning that its peers are stopping too. */

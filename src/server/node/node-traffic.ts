@@ -6,6 +6,7 @@ import {
 import type { ServerConfig } from '../settings.ts'
 import { getAgentHosts } from '../tunnels/agent-host.ts'
 import type { DrainOptions } from '../tunnels/tunnel-set.ts'
+import type { DrainSteps, ShutdownOptions } from '../workers/drain-steps.ts'
 import type { ProcessComponents } from './process-components.ts'
 import type { EndpointRoute } from '../tunnels/restart-holds.ts'
 
@@ -15,19 +16,6 @@ import type { EndpointRoute } from '../tunnels/restart-holds.ts'
  */
 const REDIAL_SPREAD_MS = { min: 300, max: 5_000 } as const
 
-/** Options for draining a node or worker. */
-export interface ShutdownOptions {
-  /** Whether there are other nodes that listeners can reconnect to. */
-  readonly hasOthers: boolean
-  /**
-   * True if only this worker is shutting down. Listeners can then reconnect to the node's other
-   * workers.
-   */
-  readonly isWorker?: boolean
-  /** Time allowed for in-flight requests to finish. */
-  readonly withinMs: number
-}
-
 /** Counts of a node's in-flight requests and streams. */
 export interface TrafficLoad {
   /** Number of client requests and connections. */
@@ -36,16 +24,8 @@ export interface TrafficLoad {
   readonly streams: number
 }
 
-/**
- * Controls all of a node's client and listener traffic. Applies configuration reloads, and shuts
- * down in these steps:
- *
- *     startDraining ──▶ finishRequests ──▶ drainTunnels ──▶ close ──▶ end
- *
- * A node without an active peer first calls `waitForExistingWork` and `startFinalDrain` (see
- * NodeShutdown).
- */
-export interface Traffic {
+/** Controls all of a node's client and listener traffic. After the drain steps, call `end`. */
+export interface Traffic extends DrainSteps {
   readonly load: TrafficLoad
   /** Starts the workers, if any. Resolves when connections can be served. */
   start?(): Promise<void>
@@ -53,33 +33,6 @@ export interface Traffic {
   reload(config: ServerConfig, options: { readonly isStopping: boolean }): void | Promise<void>
   /** Holds requests for the endpoints that were online before this node restarted. */
   holdEndpoints(routes: readonly EndpointRoute[]): void | Promise<void>
-  /** Waits for the requests and connections now in flight, while new ones are still served. */
-  waitForExistingWork(limits: ServingDrainLimits): Promise<void>
-  /** Closes long-lived connections, and tells listeners to redial quickly. */
-  startFinalDrain(): void
-  /**
-   * Starts draining. Clients and listeners are told to reconnect to other nodes, but existing
-   * traffic is still served.
-   */
-  startDraining(): void
-  /** Cancels draining: new connections are served again. */
-  stopDraining(): void
-  /** Asks listeners that support make-before-break to open their replacement tunnel now. */
-  migrateListeners(options: ShutdownOptions): void
-  /** Stops accepting clients. Resolves when all in-flight requests have completed. */
-  finishRequests(): Promise<void>
-  /**
-   * Asks listeners to disconnect and reconnect to another node. Resolves when all tunnels have
-   * closed.
-   */
-  drainTunnels(options: ShutdownOptions): Promise<void>
-  /** Aborts all in-flight requests and streams. */
-  abort(): void
-  /**
-   * Waits for all in-flight requests, including those relayed from other nodes, and closes the
-   * upstream port.
-   */
-  close(): Promise<void>
   /**
    * Closes the relay sessions with other nodes. After this, peers can no longer send RPCs to this
    * node.

@@ -9,13 +9,9 @@ import { serverConfig, type ServerConfig } from '../settings.ts'
 import type { SheddableUpstreams, NodeTunnels } from '../tunnels/rebalancer.ts'
 import type { NodeRedialRequest } from '../tunnels/tunnel-set.ts'
 import type { HandshakeObservations } from '../tunnels/upstream-demand.ts'
+import type { ShutdownOptions } from '../workers/drain-steps.ts'
 import type { WorkerPool } from '../workers/worker-pool.ts'
-import {
-  type ShutdownOptions,
-  NodeTraffic,
-  type Traffic,
-  type TrafficLoad,
-} from './node-traffic.ts'
+import { NodeTraffic, type Traffic, type TrafficLoad } from './node-traffic.ts'
 import type { ProcessComponents } from './process-components.ts'
 import type { ServingDrainLimits } from '../../net/loop/serving-drain.ts'
 import type { EndpointRoute } from '../tunnels/restart-holds.ts'
@@ -99,19 +95,19 @@ export class PoolTraffic implements Traffic {
   }
 
   startFinalDrain(): void {
-    this.pool.workers.notify('startFinalDrain', null)
+    this.pool.workers.notify('startFinalDrain', undefined)
   }
 
   startDraining(): void {
     this.isDraining = true
     this.localTraffic.startDraining()
-    this.pool.workers.notify('startDraining', null)
+    this.pool.workers.notify('startDraining', undefined)
   }
 
   stopDraining(): void {
     this.isDraining = false
     this.localTraffic.stopDraining()
-    this.pool.workers.notify('stopDraining', null)
+    this.pool.workers.notify('stopDraining', undefined)
   }
 
   migrateListeners(options: ShutdownOptions): void {
@@ -122,7 +118,7 @@ export class PoolTraffic implements Traffic {
     this.pool.beginShutdown()
     await Promise.all([
       this.localTraffic.finishRequests(),
-      this.pool.workers.request('finishRequests', null),
+      this.pool.workers.request('finishRequests', undefined),
     ])
   }
 
@@ -136,7 +132,7 @@ export class PoolTraffic implements Traffic {
   }
 
   async close(): Promise<void> {
-    await this.pool.workers.request('close', null)
+    await this.pool.workers.request('close', undefined)
     await this.localTraffic.close()
   }
 

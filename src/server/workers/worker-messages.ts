@@ -7,8 +7,8 @@ import type { CallResponse, CallPreamble } from '../rpc/call-handlers.ts'
 import type { ProcessUsage } from '../tenants/quotas.ts'
 import type { ListenerRef } from '../tunnels/expected-listeners.ts'
 import type { NodeRedialRequest } from '../tunnels/tunnel-set.ts'
-import type { ServingDrainLimits } from '../../net/loop/serving-drain.ts'
 import type { EndpointRoute } from '../tunnels/restart-holds.ts'
+import type { DrainSteps } from './drain-steps.ts'
 
 /** A change to a gossip key that a worker advertises. An undefined value withdraws the key. */
 export interface KeyChange {
@@ -78,13 +78,8 @@ interface ProcessCall {
   readonly body: unknown
 }
 
-export interface WorkerShutdownOptions {
-  readonly hasOthers: boolean
-  readonly withinMs: number
-}
-
 /** The IPC methods that the primary process calls on a worker. */
-export interface WorkerMethods {
+export interface WorkerMethods extends DrainSteps {
   /** Initializes the worker. The worker is ready for connections once this resolves. */
   begin(options: WorkerStartOptions): Promise<void>
   /** Hands over a connection. The socket is attached unless the client has already disconnected. */
@@ -109,18 +104,8 @@ export interface WorkerMethods {
   /** Returns this worker's part of an RPC result (see `merge` in rpc/call.ts). */
   call(call: ProcessCall): Promise<unknown>
   metrics(body: null): Promise<MetricValues>
-  // The remaining methods are those of `Traffic`.
   holdEndpoints(routes: readonly EndpointRoute[]): void
-  waitForExistingWork(limits: ServingDrainLimits): Promise<void>
-  startFinalDrain(body: null): void
-  startDraining(body: null): void
-  stopDraining(body: null): void
   redial(request: NodeRedialRequest): void
-  migrateListeners(options: WorkerShutdownOptions): void
-  finishRequests(body: null): Promise<void>
-  drainTunnels(options: WorkerShutdownOptions): Promise<void>
-  abort(body: null): void
-  close(body: null): Promise<void>
   /** Exits the worker process. */
   end(body: null): void
 }

@@ -82,7 +82,7 @@ test('WorkerPool: kills an unresponsive worker when the grace period expires', a
   const { pool } = poolOf(beginning('setInterval(() => process.send({ id: 0 }), 100)'))
   await pool.start(NODE)
   pool.beginShutdown()
-  const closed = pool.workers.request('close', null)
+  const closed = pool.workers.request('close', undefined)
   pool.abort()
   expect(await closed).toEqual([])
 })

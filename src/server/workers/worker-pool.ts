@@ -163,7 +163,7 @@ export class WorkerPool {
    */
   abort(): void {
     for (const { process } of this.workers.all()) {
-      process.channel.request('abort', null, ABORT_TIMEOUT_MS).catch(() => process.kill())
+      process.channel.request('abort', undefined, ABORT_TIMEOUT_MS).catch(() => process.kill())
     }
     this.dispatcher.close()
   }
