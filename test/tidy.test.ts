@@ -102,6 +102,15 @@ test.each(BANNED)('the source never contains the banned pattern %s: %s', (patter
   expect(placesOf(pattern)).toEqual([])
 })
 
+test('only src/protocol/error-strings.ts searches the text of an error for words', () => {
+  const search =
+    /\b(?:message|error|reason)\.(?:includes|startsWith|endsWith|split)\(['`][^'`]*\w \w/
+  const isSource = (path) => /^(src|dashboard)\//.test(path) && !isTest(path)
+  // The YAML library's errors have no code that is specific enough.
+  const places = placesOf(search, isSource).filter((place) => !place.includes('parse-yaml.ts'))
+  expect(places).toEqual([])
+})
+
 test('tests do not sleep, and do not use .skip, .only or .todo', () => {
   expect(
     placesOf(/\bsleep\(|(?<!socket\.)setTimeout\(|timers\/promises|\.(skip|only|todo)\(/, isTest),

@@ -1,4 +1,5 @@
 import { signal } from '@preact/signals'
+import { readServerError, type ServerErrorCode } from '../../src/protocol/error-strings.ts'
 import type { WriteResult } from '../../src/server/records/record-backend.ts'
 
 const TOKEN_STORAGE_KEY = 'piko-token'
@@ -13,10 +14,17 @@ export class ApiFailure extends Error {
   override readonly name = 'ApiFailure'
   /** The HTTP status, or 0 if there was no response. */
   readonly status: number
+  /** The code of the node's error, if it is known. */
+  readonly code: ServerErrorCode | undefined
 
-  constructor(status: number, message: string, options?: ErrorOptions) {
+  constructor(
+    status: number,
+    message: string,
+    options?: ErrorOptions & { code?: ServerErrorCode | undefined },
+  ) {
     super(message, options)
     this.status = status
+    this.code = options?.code
   }
 }
 
@@ -101,7 +109,7 @@ export class ApiClient {
     const date = Date.parse(response.headers.get('date') ?? '')
     if (!Number.isNaN(date)) this.updateClockSkew(date)
     if (response.ok) return response
-    throw new ApiFailure(response.status, await readErrorMessage(response))
+    throw await readFailure(response)
   }
 
   /**
@@ -114,16 +122,10 @@ export class ApiClient {
   }
 }
 
-/**
- * Returns the `error` property of the JSON body. Falls back to the HTTP status, for example for a
- * reverse proxy's error page.
- */
-async function readErrorMessage(response: Response): Promise<string> {
-  try {
-    const { error } = (await response.json()) as { error?: unknown }
-    if (typeof error === 'string') return error
-  } catch {
-    // The body is not JSON, so fall back to the status.
-  }
-  return `status ${response.status} ${response.statusText}`.trim()
+/** Reads an error response. Without a JSON body, as from a reverse proxy, reports the status. */
+async function readFailure(response: Response): Promise<ApiFailure> {
+  const { status, statusText } = response
+  const error = readServerError(await response.json().catch(() => undefined))
+  const message = error?.message ?? `status ${status} ${statusText}`.trim()
+  return new ApiFailure(status, message, { code: error?.code })
 }

@@ -119,7 +119,7 @@ async function previewRule(api: ApiClient, { method, url, body }: FormRequest): 
   const { name, effect } = await api
     .call<RuleWrittenDocument>(method, `${url}dry_run=true`, body)
     .catch((error: unknown) => {
-      if (!(error instanceof ApiFailure) || error.status !== 409) throw error
+      if (!(error instanceof ApiFailure) || error.code !== 'rule-shadowed') throw error
       const order = 'Rules from the config file come first, then the others in name order'
       throw new Error(`${error.message}. ${order}`, { cause: error })
     })

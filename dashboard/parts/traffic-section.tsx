@@ -1,4 +1,5 @@
 import type { JSX } from 'preact'
+import { identifyError } from '../../src/protocol/error-strings.ts'
 import type { TrafficDocument } from '../../src/server/features/traffic/traffic-operations.ts'
 import {
   formatOutcome,
@@ -74,7 +75,8 @@ export function TrafficSection({
             <li key={`${outcome} ${reason}`}>
               <span>
                 <b>{capitalize(formatOutcome(outcome))}:</b> {shortenReason(reason)}
-                {reason === 'missing authorization' && ' (the caller sent no credentials)'}
+                {identifyError(reason).code === 'missing-authorization' &&
+                  ' (the caller sent no credentials)'}
               </span>
               <OutcomeLink count={count} outcomes={[outcome]} endpoint={endpoint} />
             </li>

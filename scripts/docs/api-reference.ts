@@ -1,4 +1,5 @@
 import { escapeTableCell } from './escape-table-cell.ts'
+import { API_ERROR_CODES } from '../../src/protocol/api-error-codes.ts'
 import { API_PREFIX } from '../../src/server/admin/api/api-routes.ts'
 import type { Scope, DescribedOperation } from '../../src/server/admin/api/operation.ts'
 import { OPERATIONS } from '../../src/server/node/features.ts'
@@ -28,9 +29,26 @@ export function renderApiReference(): string {
       ]),
     ),
     '',
+    ...renderErrorCodes(),
     ...OPERATIONS.flatMap(renderOperation),
     ...[...schemas].sort(([a], [b]) => (a < b ? -1 : 1)).flatMap(renderSchema),
   ].join('\n')
+}
+
+function renderErrorCodes(): string[] {
+  const rows = Object.entries(API_ERROR_CODES).map(([code, [status, meaning]]) => [
+    `\`${code}\``,
+    String(status),
+    meaning,
+  ])
+  return [
+    '## Error codes',
+    '',
+    'Every [error response](../manage/api.md#handle-errors) has one of these codes.',
+    '',
+    ...renderTable(['code', 'status', 'meaning'], rows),
+    '',
+  ]
 }
 
 function renderOperation(operation: DescribedOperation): string[] {

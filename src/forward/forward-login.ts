@@ -1,4 +1,4 @@
-import { isRevokedToken } from '../sdk/connect/connect-error.ts'
+import { hasServerCode } from '../sdk/connect/connect-error.ts'
 import { PikoError } from '../sdk/connect/piko-error.ts'
 
 /** A login from `piko login`, used instead of `connect.token`. */
@@ -13,7 +13,7 @@ export async function discardIfRevoked(
   login: ForwardLogin | undefined,
   error: unknown,
 ): Promise<void> {
-  if (isRevokedToken(error)) await login?.discard().catch(() => {})
+  if (hasServerCode(error, 'revoked-token')) await login?.discard().catch(() => {})
 }
 
 /** Whether the login had no token to give, for example because another process discarded it. */
@@ -24,7 +24,7 @@ export function isLoginGone(error: unknown): boolean {
 /** Tells the user how to fix a dial that the node rejected. */
 export function getLoginHint({ url }: ForwardLogin, error: PikoError): string | undefined {
   if (error.status !== 401) return undefined
-  return error.message.endsWith(': endpoint not permitted')
+  return hasServerCode(error, 'endpoint-not-permitted')
     ? 'check the name, or ask the operator to let your account connect to it'
     : `run piko login ${url}`
 }

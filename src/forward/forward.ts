@@ -2,7 +2,7 @@ import { ForwardedPort } from '../sdk/forwarded-port.ts'
 import type { Reloadable } from '../config/reload/config-reload.ts'
 import type { Logger } from '../log/logger.ts'
 import { getHint } from '../sdk/connect/connect-advice.ts'
-import { isRevokedToken, toConnectError } from '../sdk/connect/connect-error.ts'
+import { hasServerCode, toConnectError } from '../sdk/connect/connect-error.ts'
 import { YoungGenerationGc } from '../net/loop/young-generation-gc.ts'
 import { readDialError } from '../net/outbound/dial-error.ts'
 import { sendRequest } from '../net/outbound/http-request.ts'
@@ -104,7 +104,7 @@ export class Forward implements Reloadable<ForwardConfig> {
   private async onDialFailed(error: unknown): Promise<void> {
     if (this.login === undefined) return
     await discardIfRevoked(this.login, error)
-    if (isRevokedToken(error) || isLoginGone(error))
+    if (hasServerCode(error, 'revoked-token') || isLoginGone(error))
       this.fail?.(new Error(`your login is no longer valid; run piko login ${this.login.url}`))
   }
 

@@ -30,30 +30,6 @@ export function buildSignedMessage({ challenge, name, machine = '' }: Enrollment
   return `piko-enroll-v1\n${challenge}\n${name}\n${machine}`
 }
 
-/**
- * Formats the 409 error for a key pair that is already enrolled under another name. Agents parse
- * the name from this message.
- */
-export function formatEnrolledAs(name: string): string {
-  return `this key pair is enrolled as ${name}`
-}
-
-/**
- * Extracts the agent name from an error built by `formatEnrolledAs`. Returns undefined for any
- * other message.
- */
-export function parseEnrolledAs(message: string): string | undefined {
-  const name = /\bthis key pair is enrolled as ([a-z\d-]+)/.exec(message)?.[1]
-  return name !== undefined && isAgentName(name) ? name : undefined
-}
-
-/**
- * Prefixes of the 403 errors for pending and removed agents. They must not change, because
- * `piko doctor` matches on them.
- */
-export const PENDING_APPROVAL_MESSAGE = 'the agent waits for the approval of an operator'
-export const AGENT_REMOVED_MESSAGE = 'an operator has removed the agent'
-
 export const AGENT_NAME_RULE =
   'up to 63 lower-case letters, digits and single hyphens, with no hyphen at either end'
 

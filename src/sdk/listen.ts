@@ -159,7 +159,11 @@ function warnAboutRetries({ endpointId, url }: TunnelGroupOptions, reason: PikoE
 
 function createStartTimeoutError(timeoutMs: number, cause: PikoError | undefined): PikoError {
   const text = `the listener did not connect within ${timeoutMs} ms`
-  return new PikoError(cause?.code ?? 'unreachable', text, { status: cause?.status, cause })
+  return new PikoError(cause?.code ?? 'unreachable', text, {
+    status: cause?.status,
+    serverCode: cause?.serverCode,
+    cause,
+  })
 }
 
 function buildTunnelOptions(endpoint: string, options: ListenOptions): TunnelGroupOptions {

@@ -186,7 +186,7 @@ test('tenants and network services are created, changed and deleted', async () =
   await fill('Public key', '')
   await fill('Domains', 'acme.test')
   await press('Create tenant')
-  await dialog.getByText('The tenant "fixed" exists.').waitFor()
+  await dialog.getByText('The tenant "fixed" already exists.').waitFor()
   await fill('Tenant name', 'acme')
   const createCommand = await command()
   await press('Create tenant')

@@ -1,7 +1,11 @@
 import { AdminClient, type AdminRequest, type AdminResponse } from '../../sdk/admin/admin-port.ts'
 import { CodedError, describeError, errorCode, toError } from '../../std/errors.ts'
 import { inferPortFromError, describePort } from '../../net/http/port-routes.ts'
-import { parseErrorBody } from '../../net/outbound/dial-error.ts'
+import {
+  readServerError,
+  type ServerError,
+  type ServerErrorCode,
+} from '../../protocol/error-strings.ts'
 import { formatDuration } from '../../std/duration.ts'
 import { tryParseJson } from '../../std/shape.ts'
 import { loadClientTls } from '../../net/tls/client-tls-files.ts'
@@ -11,17 +15,6 @@ import type { AdminConfig, StatusTarget } from './settings.ts'
 
 const TIMEOUT_MS = 15_000
 
-/** The API's error strings never change. These make them name today's commands and flags. */
-const REWORDINGS: readonly (readonly [pattern: RegExp | string, wording: string])[] = [
-  [/piko (?:status|admin) ((?:forget-)?members)/, 'piko cluster $1'],
-  ['; piko status certificates lists all', ''],
-  [/piko.admin must be write.*/, '$&; this token is read-only'],
-  [/.*; GET \/api\/v1\/openapi.json.*/, 'the node is too old for this command'],
-  [/^types\[0\] must be (?!.*admin\.action).*/, '$&; this node is too old for admin.action'],
-  ['needs networks or public', 'needs --networks or --public'],
-  ['no other node can take its tunnels', '$&; a single node can be restarted without a drain'],
-]
-
 /**
  * Thrown when an admin request is rejected or gets no response. The message names the setting to
  * check.
@@ -30,10 +23,16 @@ export class AdminError extends CodedError<'request'> {
   override readonly name = 'AdminError'
   /** The status of the response, if there was one. */
   readonly status: number | undefined
+  /** The code of the node's error, if it is known. */
+  readonly serverCode: ServerErrorCode | undefined
 
-  constructor(message: string, options?: ErrorOptions & { readonly status?: number | undefined }) {
+  constructor(
+    message: string,
+    options?: ErrorOptions & Partial<Pick<AdminError, 'status' | 'serverCode'>>,
+  ) {
     super('request', message, options)
     this.status = options?.status
+    this.serverCode = options?.serverCode
   }
 }
 
@@ -109,13 +108,13 @@ export async function callApi(config: AdminConfig, call: ApiCall): Promise<unkno
     headers,
     ...(method !== 'GET' && { body }),
   }
-  const createError = (reason: string, status?: number) =>
-    new AdminError(`failed to ${operation}: ${reason}`, { status })
+  const createError = (reason: string, status?: number, serverCode?: ServerErrorCode) =>
+    new AdminError(`failed to ${operation}: ${reason}`, { status, serverCode })
   const response = await sendAdminRequest(config, request, createError)
   const parsedBody = tryParseJson(response.text)
   if (response.status === 200 && parsedBody !== undefined) return parsedBody
   const reason = explainRefusal(response, config)
-  if (reason !== '') throw createError(reason, response.status)
+  if (reason !== '') throw createError(reason, response.status, parseError(response.text)?.code)
   const hint = 'either the node runs an older version, or this is not an admin port'
   throw createError(`${config.server.url} has no admin API (status ${response.status}): ${hint}`)
 }
@@ -193,7 +192,7 @@ export function getFailureCode(cause: unknown): string | undefined {
  * Returns an explanation if the response came from a node's non-admin port, otherwise undefined.
  */
 export function explainWrongPort(response: AdminResponse, url: string): string | undefined {
-  const port = inferPortFromError({ ...response, error: parseErrorMessage(response.text) })
+  const port = inferPortFromError({ ...response, error: parseError(response.text) })
   if (port === undefined) return undefined
   const hint = `set --server.url to its ${describePort('admin')}`
   return `${url} is the ${port} port of a Piko node; ${hint}`
@@ -214,22 +213,19 @@ function explainStatus(
  * neither.
  */
 function explainRefusal({ status, text }: AdminResponse, { token }: AdminConfig): string {
-  const reason = REWORDINGS.reduce(
-    (message, [pattern, wording]) => message.replace(pattern, wording),
-    parseErrorMessage(text),
-  )
   const needsToken = status === 401 && !token.isSet
   const hint = needsToken ? 'set PIKO_ADMIN_TOKEN, or pass a token with --token-file' : ''
-  return [reason, hint].filter((part) => part !== '').join('; ')
+  return [parseError(text)?.message, hint].filter(Boolean).join('; ')
 }
 
 /** Maximum length of a server error message to show. A longer one cannot have come from Piko. */
 const ERROR_CHARACTERS_MAX = 1_000
 
-/** Extracts the `error` property of a JSON error response. Returns '' if there is none. */
-function parseErrorMessage(text: string): string {
-  const error = parseErrorBody(text) ?? ''
-  return error.length <= ERROR_CHARACTERS_MAX ? error.replaceAll(/\p{Cc}/gu, '') : ''
+/** Parses the body of an error response, and makes its message safe to print. */
+function parseError(text: string): ServerError | undefined {
+  const error = readServerError(tryParseJson(text))
+  if (error === undefined || error.message.length > ERROR_CHARACTERS_MAX) return undefined
+  return { ...error, message: error.message.replaceAll(/\p{Cc}/gu, '') }
 }
 
 function explain404({ forward }: StatusTarget, { notFound: notFoundHint }: StatusRequest): string {

@@ -183,15 +183,13 @@ function defineForm<Item, Flags extends Section>(
         .catch(async (error: unknown) => {
           if (usesContext && error instanceof AdminError && error.status === 401)
             throw new AdminError(`${error.message}; "piko login" saves a token`)
-          if (!isNotFound(error)) throw error
-          // Replace the node's hint, which names an API route.
-          const [message, route] = error.message.split('; GET /api/v1/')
-          const isUnknownTenant =
-            spec.of?.key !== 'tenants' && route?.startsWith('tenants') === true
-          const hint = isUnknownTenant
+          if (!isNotFound(error) || error.serverCode === 'unknown-operation') throw error
+          const isOtherTenant =
+            error.serverCode === 'tenant-not-found' && spec.of?.key !== 'tenants'
+          const hint = isOtherTenant
             ? 'see "piko tenant list"'
             : spec.of && (await api.suggest(spec.of))
-          throw new AdminError([message, hint].filter(Boolean).join('; '))
+          throw new AdminError([error.message, hint].filter(Boolean).join('; '))
         })
       return ExitCode.ok
     },

@@ -1,6 +1,6 @@
 import { setTimeout as wait } from 'node:timers/promises'
 import type { ConnectTarget } from '../../sdk/connect/connect.ts'
-import { isRevokedToken } from '../../sdk/connect/connect-error.ts'
+import { hasServerCode } from '../../sdk/connect/connect-error.ts'
 import { PikoError } from '../../sdk/connect/piko-error.ts'
 import { describeError } from '../../std/errors.ts'
 import { StateDirLock } from '../state-dir-lock.ts'
@@ -51,7 +51,7 @@ export async function getFreshToken(saved: SavedLogin, route: NodeRoute): Promis
     try {
       await tryRefresh(saved, token, route)
     } catch (error) {
-      if (isRevokedToken(error)) throw error
+      if (hasServerCode(error, 'revoked-token')) throw error
       failureCount += 1
       reason = describeError(error)
     }
@@ -78,7 +78,7 @@ async function tryRefresh(saved: SavedLogin, token: string, route: NodeRoute): P
     // A node accepts tokens issued after a revocation, so refreshing would undo the revocation.
     const { fetchAccountInfo } = await import('../../sdk/connect/node-queries.ts')
     await fetchAccountInfo({ ...toQueryTarget(login), ...route }).catch(async (error: unknown) => {
-      if (isRevokedToken(error)) await saved.replace(token, undefined)
+      if (hasServerCode(error, 'revoked-token')) await saved.replace(token, undefined)
       else if (error instanceof PikoError && error.status === 401) return
       throw error
     })

@@ -1,5 +1,4 @@
 import type { IncomingMessage } from 'node:http'
-import { DENIALS } from '../../auth/denial.ts'
 import { describePort, inferPortFromError } from '../../net/http/port-routes.ts'
 import { type DialError, readDialError } from '../../net/outbound/dial-error.ts'
 import { readText, sendRequest } from '../../net/outbound/http-request.ts'
@@ -66,7 +65,7 @@ function detectKind(response: DialError, url: string): LoginKind {
 
 /** A node checks the endpoint only after it has verified the token. */
 function isAccepted({ status, error }: DialError): boolean {
-  return status === 200 || status === 426 || error === DENIALS['endpoint-not-permitted'].error
+  return status === 200 || status === 426 || error?.code === 'endpoint-not-permitted'
 }
 
 function getHint({ status }: DialError, { token, oidc }: Login, kind: LoginKind): string {

@@ -1,4 +1,4 @@
-import { AGENT_REMOVED_MESSAGE, PENDING_APPROVAL_MESSAGE } from '../../protocol/enrollment.ts'
+import { hasServerCode } from '../../sdk/connect/connect-error.ts'
 import { PikoError } from '../../sdk/connect/piko-error.ts'
 import { hasIdentityKey, loadName } from '../../sdk/enrollment/state-dir.ts'
 import { EnrolledAgent } from '../../sdk/enrollment/enrolled-agent.ts'
@@ -37,10 +37,10 @@ export async function checkEnrollment(
   const token = await agent.enrollment().catch((error: unknown) => {
     if (!(error instanceof PikoError) || error.status !== 403) throw error
     const text = error.message.replace(/^403: /, '')
-    if (text.startsWith(PENDING_APPROVAL_MESSAGE)) {
+    if (hasServerCode(error, 'approval-pending')) {
       throw new CheckError(`waiting: ${text}`, 'ask an operator to run piko device approve')
     }
-    if (text === AGENT_REMOVED_MESSAGE) {
+    if (hasServerCode(error, 'agent-removed')) {
       const advice = 'ask an operator to run piko device delete, then enroll with a new join key'
       throw new CheckError(`removed: ${text}`, advice)
     }

@@ -1,5 +1,6 @@
 import { lookup } from 'node:dns/promises'
 import { CidrSet } from '../../net/limits/cidr-set.ts'
+import { identifyError } from '../../protocol/error-strings.ts'
 import type { CertificatesDocument } from '../../server/features/acme/certificate-documents.ts'
 import type { AddressesDocument } from '../../server/features/nodes/addresses.ts'
 import { describeError, errorCode } from '../../std/errors.ts'
@@ -116,9 +117,10 @@ export function checkAcmeCertificates({ directory, certificates }: CertificatesD
       ? `check that the TXT records of _acme-challenge.${name.slice(2)} resolve publicly`
       : 'check that the name resolves to the nodes, and that port 443 is reachable from the ' +
         'Internet'
-    const failureHint = /validat|challenge/.test(error ?? '')
-      ? challengeHint
-      : `check that the nodes can reach ${directory}, and read the CA's error`
+    const failureHint =
+      identifyError(error ?? '').code === 'acme-challenge-failed'
+        ? challengeHint
+        : `check that the nodes can reach ${directory}, and read the CA's error`
     const remedy =
       state === 'deferred'
         ? 'set acme.dns to use one wildcard certificate for all endpoints'

@@ -7,7 +7,7 @@ import { readTokenIdentity } from '../../auth/grant.ts'
 import { unverifiedClaims } from '../../net/http/token-claims.ts'
 import { NODE_HEADER, TENANT_HEADER } from '../../protocol/piko-headers.ts'
 import { getHint } from '../../sdk/connect/connect-advice.ts'
-import { PikoError } from '../../sdk/connect/piko-error.ts'
+import { toConnectError } from '../../sdk/connect/connect-error.ts'
 import { buildListenerUrl } from '../../sdk/connect/piko-url.ts'
 import { explainWrongPort } from '../../sdk/connect/wrong-port.ts'
 import { explainSystemError } from '../../net/socket/dial-failure.ts'
@@ -227,5 +227,5 @@ function checkToken(rejection: DialError, target: PikoTarget): string {
   if (status !== 401 && status !== 403) {
     return target.token === '' ? 'no token is required' : 'accepted for the endpoint'
   }
-  throw new CheckError(message, getHint(new PikoError('unauthorized', message), target))
+  throw new CheckError(message, getHint(toConnectError(rejection), target))
 }

@@ -19,12 +19,10 @@ export async function writeRule(
   body?: Record<string, unknown>,
 ): Promise<void> {
   const send = async (isDryRun: boolean): Promise<Partial<RuleWrittenDocument>> =>
-    api
-      .call<RuleWrittenDocument>(`${method} /access/rules/{name}`, {
-        body,
-        query: isDryRun ? { dry_run: 'true' } : {},
-      })
-      .catch(addRemedy)
+    api.call<RuleWrittenDocument>(`${method} /access/rules/{name}`, {
+      body,
+      query: isDryRun ? { dry_run: 'true' } : {},
+    })
   const report = (effect: EffectDocument | undefined): void =>
     effect && context.warn(renderRuleEffect(name, effect))
   if (flags.dryRun) {
@@ -54,16 +52,4 @@ export async function writeRule(
     isOldForm ? result : { ...result, effect },
   )
   if (!mustConfirm) report(effect)
-}
-
-function addRemedy(error: unknown): never {
-  if (!(error instanceof AdminError)) throw error
-  if (error.message.includes('never apply'))
-    throw new AdminError(
-      `${error.message}; narrow that rule (see "piko rule list"), or use a name that sorts first`,
-    )
-  if (!error.message.includes('dry_run')) throw error
-  throw new AdminError(
-    'the node is too old to preview a change; upgrade it, or skip the preview with --yes',
-  )
 }

@@ -1,6 +1,6 @@
 import { wrapText } from '../../config/describe/wrap.ts'
 import { openLog } from '../../log/json-logger.ts'
-import { isRevokedToken } from '../../sdk/connect/connect-error.ts'
+import { hasServerCode } from '../../sdk/connect/connect-error.ts'
 import { PikoError } from '../../sdk/connect/piko-error.ts'
 import { describeError } from '../../std/errors.ts'
 import { maskUrls } from '../../std/mask-url.ts'
@@ -34,7 +34,7 @@ export async function runShare(
     return ExitCode.ok
   } catch (error) {
     if (!(error instanceof PikoError || error instanceof ShareError)) throw error
-    if (isRevokedToken(error)) await login?.discard()
+    if (hasServerCode(error, 'revoked-token')) await login?.discard()
     const hasUrl =
       Boolean(context.env['PIKO_URL']) ||
       invocation.source.valueSources.get('connect.url') !== 'default'
@@ -70,6 +70,7 @@ function explainFailure(
     return config.connect.token.isSet || !needsLogin
       ? reason
       : `you are not logged in${localNote}.\n\n${LOGIN_HELP}\n\nCause: ${reason}`
-  if (isRevokedToken(error)) return `your access to ${url} was revoked, so the login was discarded`
+  if (hasServerCode(error, 'revoked-token'))
+    return `your access to ${url} was revoked, so the login was discarded`
   return error.status === 401 ? `${reason}\nLog in again:\n  piko login ${url}` : reason
 }

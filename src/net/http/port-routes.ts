@@ -1,3 +1,4 @@
+import type { ServerError, ServerErrorCode } from '../../protocol/error-strings.ts'
 import { isNodeQueryPath } from '../../protocol/node-queries.ts'
 import { PORT_HEADER } from '../../protocol/piko-headers.ts'
 import type { LocalReply } from './local-reply.ts'
@@ -66,14 +67,11 @@ export const GOSSIP_PORT_RESPONSE: LocalReply = {
   kind: 'request',
 }
 
-/**
- * Error messages that only a node's proxy port returns, in both this implementation and the Go
- * Piko.
- */
-const PROXY_ERRORS: ReadonlySet<string> = new Set([
-  'missing endpoint id',
-  'no available upstreams',
-  'ambiguous endpoint',
+/** Errors that only a node's proxy port returns, in both this implementation and the Go Piko. */
+const PROXY_ERRORS: ReadonlySet<ServerErrorCode | undefined> = new Set([
+  'missing-endpoint',
+  'no-upstream',
+  'ambiguous-endpoint',
 ])
 
 /**
@@ -83,10 +81,9 @@ export function inferPortFromError({
   error,
   isFromProxyPort = false,
 }: {
-  readonly error: string | undefined
+  readonly error: ServerError | undefined
   readonly isFromProxyPort?: boolean
 }): PortName | undefined {
-  const namedPort = /^this is the (proxy|upstream|admin|gossip) port;/.exec(error ?? '')?.[1]
-  if (namedPort !== undefined) return namedPort as PortName
-  return isFromProxyPort || PROXY_ERRORS.has(error ?? '') ? 'proxy' : undefined
+  if (error?.code === 'wrong-port') return error.subject as PortName | undefined
+  return isFromProxyPort || PROXY_ERRORS.has(error?.code) ? 'proxy' : undefined
 }

@@ -1,7 +1,8 @@
 import type { IncomingMessage } from 'node:http'
+import { readServerError, type ServerError } from '../../protocol/error-strings.ts'
 import { NODE_HEADER, PORT_HEADER } from '../../protocol/piko-headers.ts'
 import { CodedError } from '../../std/errors.ts'
-import { isObject, tryParseJson } from '../../std/shape.ts'
+import { tryParseJson } from '../../std/shape.ts'
 
 /**
  * Why a dial failed:
@@ -20,8 +21,8 @@ export interface DialResponse {
   readonly isFromNode?: boolean
   /** Whether the response identifies a node's proxy port. */
   readonly isFromProxyPort?: boolean
-  /** The `error` property of the JSON body, if any. */
-  readonly error?: string | undefined
+  /** The error in the JSON body, if any. */
+  readonly error?: ServerError | undefined
 }
 
 /** A failed dial, with the response's `status` and `error` if there was a response. */
@@ -30,7 +31,7 @@ export class DialError extends CodedError<DialErrorCode> {
   readonly status: number | undefined
   readonly isFromNode: boolean
   readonly isFromProxyPort: boolean
-  readonly error: string | undefined
+  readonly error: ServerError | undefined
 
   constructor(
     code: DialErrorCode,
@@ -69,19 +70,11 @@ export async function readDialError(response: IncomingMessage): Promise<DialErro
   } finally {
     socket.destroy()
   }
-  const error = parseErrorBody(body)
+  const error = readServerError(tryParseJson(body))
   const details = { status, isFromNode, isFromProxyPort: isProxyPortResponse(response), error }
-  return new DialError('status', `${status}: ${error ?? response.statusMessage}`, details)
+  return new DialError('status', `${status}: ${error?.message ?? response.statusMessage}`, details)
 }
 
 export function isProxyPortResponse({ headers }: IncomingMessage): boolean {
   return headers[PORT_HEADER] === 'proxy'
-}
-
-/** Extracts the `error` property from the JSON body of a Piko error response. */
-export function parseErrorBody(body: string): string | undefined {
-  const parsedBody = tryParseJson(body)
-  return isObject(parsedBody) && typeof parsedBody['error'] === 'string'
-    ? parsedBody['error']
-    : undefined
 }

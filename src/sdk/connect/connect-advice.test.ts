@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { identifyError } from '../../protocol/error-strings.ts'
 import { getHint } from './connect-advice.ts'
 import { PikoError } from './piko-error.ts'
 
@@ -25,7 +26,9 @@ test.each([
   ],
   ['503: node is leaving', ORDERS, undefined],
 ])('getHint: %s', (message, credential, expected) => {
-  const reason = new PikoError('unauthorized', message)
+  const reason = new PikoError('unauthorized', message, {
+    serverCode: identifyError(message.replace(/^\d+: /, '')).code,
+  })
   const advice = getHint(reason, {
     token: credential,
     tenantId: 'umbrella',

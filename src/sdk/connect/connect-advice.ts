@@ -1,4 +1,5 @@
 import { unverifiedClaims } from '../../net/http/token-claims.ts'
+import type { ServerErrorCode } from '../../protocol/error-strings.ts'
 import type { PikoError } from './piko-error.ts'
 
 /** The client settings that can cause Piko to reject a connection. */
@@ -48,37 +49,39 @@ export function toHintField(
 export function getHint(reason: PikoError, credentials: Credentials): string | undefined {
   const { token, tenantId, endpointId } = credentials
   const claims: UnverifiedClaims = unverifiedClaims(token)
-  const text = reason.message.replace(/^\d+: /, '')
-  if (credentials.isEnrolled === true && text !== 'unknown tenant') {
-    if (text !== 'endpoint not permitted') return undefined
+  const code = reason.serverCode as ServerErrorCode | undefined
+  if (credentials.isEnrolled === true && code !== 'unknown-tenant') {
+    if (code !== 'endpoint-not-permitted') return undefined
     // Do not quote the token's endpoint patterns: an operator may have changed the agent's
     // permissions since the token was issued.
     const fixHint = 'an operator can allow it with "piko device update --listen"'
     return `the enrollment does not permit the endpoint ${JSON.stringify(endpointId)}; ${fixHint}`
   }
-  switch (text) {
-    case 'missing authorization':
+  switch (code) {
+    case 'missing-authorization':
       return 'set connect.token or connect.token_file'
-    case 'invalid token':
+    case 'invalid-token':
       return explainInvalidToken(claims)
-    case 'revoked token':
+    case 'revoked-token':
       return 'an operator has revoked connect.token; replace it'
-    case 'no mapping matches the token':
+    case 'unmapped-token':
       return 'no mapping matches the claims of connect.token; add one to auth.issuers on the server'
-    case 'expired token':
+    case 'expired-token':
       return `connect.token expired${formatClaimTime(' at ', claims.exp)}; replace it`
-    case 'unknown tenant':
+    case 'unknown-tenant':
       return tenantId === ''
         ? 'set connect.tenant_id: the server requires a tenant'
         : `connect.tenant_id is ${JSON.stringify(tenantId)}, which the server does not recognize` +
             describeTokenTenant(claims)
-    case 'endpoint not permitted':
+    case 'endpoint-not-permitted':
       return (
         'connect.token does not permit ' +
         `${JSON.stringify(endpointId)}${describePermissions(claims)}`
       )
+    case 'host-not-permitted':
+      return HOST_HINT
     default:
-      return text.startsWith('host not permitted') ? HOST_HINT : undefined
+      return undefined
   }
 }
 

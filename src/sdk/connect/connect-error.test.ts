@@ -1,11 +1,12 @@
 import { expect, test } from 'vitest'
 import { DialError } from '../../net/outbound/dial-error.ts'
+import { identifyError } from '../../protocol/error-strings.ts'
 import { toConnectError } from './connect-error.ts'
 import { PikoError } from './piko-error.ts'
 
 const STATUSES = Array.from({ length: 500 }, (_, i) => 100 + i)
 
-function finalStatuses(origin: { isFromNode: boolean; error?: string }): number[] {
+function finalStatuses(origin: { isFromNode: boolean; error?: object }): number[] {
   return STATUSES.filter((status) => {
     const error = new DialError('status', 'text', { status, ...origin })
     return !toConnectError(error).retryable
@@ -17,13 +18,13 @@ test('toConnectError: only 400, 401, 403, 404 and 409 responses from a Piko node
 })
 
 test('toConnectError: non-retryable statuses are recognized when the error body comes from Go Piko', () => {
-  const origin = { isFromNode: false, error: 'endpoint not permitted' }
+  const origin = { isFromNode: false, error: identifyError('endpoint not permitted') }
   expect(finalStatuses(origin)).toEqual([400, 401, 403, 404, 409])
 })
 
 test('toConnectError: every status from a proxy in front of Piko is retryable', () => {
   expect(finalStatuses({ isFromNode: false })).toEqual([])
-  expect(finalStatuses({ isFromNode: false, error: 'log in first' })).toEqual([])
+  expect(finalStatuses({ isFromNode: false, error: identifyError('log in first') })).toEqual([])
 })
 
 test("toConnectError: a rejection keeps the server's status and message", () => {

@@ -1,4 +1,5 @@
 import { DialError } from '../../net/outbound/dial-error.ts'
+import type { ServerErrorCode } from '../../protocol/error-strings.ts'
 import { toError } from '../../std/errors.ts'
 import { PIKO_ERRORS, PikoError } from './piko-error.ts'
 import type { PikoErrorCode } from './piko-error.ts'
@@ -15,17 +16,18 @@ export function toConnectError(caughtError: unknown, url?: URL): PikoError {
     return new PikoError('unreachable', undefined, { cause: error })
   const { status, message, cause } = error
   const code = classifyDialError(error)
+  const options = { status, serverCode: error.error?.code, cause }
   const wrongPortHint = url && explainWrongPort(error, url)
   if (wrongPortHint !== undefined) {
     // A wrong port is normally a permanent error (`rejected`). But the URL may deliberately lead
     // through another Piko's proxy port. That Piko may require a token or still be waiting for its
     // upstream, so those errors keep their codes.
     const wrongPortCode = CODES_KEPT_ON_WRONG_PORT.has(code) ? code : 'rejected'
-    return new PikoError(wrongPortCode, wrongPortHint, { status, cause })
+    return new PikoError(wrongPortCode, wrongPortHint, options)
   }
   const isNotPiko = code === 'not-piko'
   const text = isNotPiko ? `${message}; ${PIKO_ERRORS[code].text}` : message
-  return new PikoError(code, text, { status, cause })
+  return new PikoError(code, text, options)
 }
 
 const CODES_KEPT_ON_WRONG_PORT: ReadonlySet<PikoErrorCode> = new Set([
@@ -34,19 +36,12 @@ const CODES_KEPT_ON_WRONG_PORT: ReadonlySet<PikoErrorCode> = new Set([
   'unauthorized',
 ])
 
-/**
- * Returns true if the token was rejected as expired. Matching on the message is safe: it is stable,
- * and the Go Piko uses it too.
- */
-export function isExpiredToken({ status, message }: PikoError): boolean {
-  return status === 401 && message.endsWith(': expired token')
-}
-
-/** Returns true if a node rejected the token as revoked. */
-export function isRevokedToken(error: unknown): boolean {
-  return (
-    error instanceof PikoError && error.status === 401 && error.message.endsWith(': revoked token')
-  )
+/** Whether a node rejected the request with this error. */
+export function hasServerCode(
+  error: unknown,
+  code: ServerErrorCode,
+): error is PikoError & { readonly serverCode: ServerErrorCode } {
+  return error instanceof PikoError && error.serverCode === code
 }
 
 function classifyDialError({
@@ -58,7 +53,7 @@ function classifyDialError({
 }: DialError): PikoErrorCode {
   if (code !== 'status') return ERROR_CODES[code]
   const permanentCode = PERMANENT_STATUSES.get(status)
-  const isFromPiko = isFromNode || isFromProxyPort || PIKO_MESSAGES.has(error ?? '')
+  const isFromPiko = isFromNode || isFromProxyPort || PIKO_ERROR_CODES.has(error?.code)
   if (permanentCode !== undefined && isFromPiko) return permanentCode
   return RETRYABLE_STATUSES.get(status) ?? (isFromPiko ? 'unavailable' : 'not-piko')
 }
@@ -79,20 +74,19 @@ const PERMANENT_STATUSES: ReadonlyMap<number | undefined, PikoErrorCode> = new M
 ])
 
 /**
- * Error messages that identify a response as coming from Piko even without `x-piko-node`. The Go
- * Piko, older nodes and TLS ports omit that header.
+ * Errors that identify a response as coming from Piko even without `x-piko-node`. The Go Piko,
+ * older nodes and TLS ports omit that header.
  */
-const PIKO_MESSAGES: ReadonlySet<string> = new Set([
-  'missing authorization',
-  'invalid authorization',
-  'unsupported auth type',
-  'invalid token',
-  'expired token',
-  'revoked token',
-  'unknown tenant',
-  'endpoint not permitted',
-  'missing endpoint id',
-  'this port speaks TLS: use https',
+const PIKO_ERROR_CODES: ReadonlySet<ServerErrorCode | undefined> = new Set([
+  'missing-authorization',
+  'invalid-authorization',
+  'invalid-token',
+  'expired-token',
+  'revoked-token',
+  'unknown-tenant',
+  'endpoint-not-permitted',
+  'missing-endpoint',
+  'tls-required',
 ])
 
 /** Retryable statuses, whether they come from a node or from a proxy in front of it. */

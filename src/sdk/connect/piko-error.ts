@@ -59,16 +59,22 @@ export class PikoError extends CodedError<PikoErrorCode> {
   override readonly name = 'PikoError'
   /** The HTTP status of the server's or the proxy's response, if there was one. */
   readonly status: number | undefined
+  /**
+   * Why a node rejected the request, such as `expired-token` or `tenant-not-found`, if that is
+   * known. It is more specific than `code`.
+   */
+  readonly serverCode: string | undefined
 
   /** `message` defaults to the code's message in PIKO_ERRORS. */
   constructor(
     code: PikoErrorCode,
     message?: string,
-    options: { status?: number | undefined; cause?: unknown } = {},
+    options: { status?: number | undefined; serverCode?: string | undefined; cause?: unknown } = {},
   ) {
-    const { status, ...errorOptions } = options
+    const { status, serverCode, ...errorOptions } = options
     super(code, message ?? PIKO_ERRORS[code].text, errorOptions)
     this.status = status
+    this.serverCode = serverCode
   }
 
   /** Whether the same call may succeed later without any change by the caller. */

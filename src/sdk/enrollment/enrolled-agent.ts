@@ -1,14 +1,11 @@
 import { createPublicKey, type KeyObject, sign } from 'node:crypto'
-import {
-  AGENT_NAME_RULE,
-  parseEnrolledAs,
-  isAgentName,
-  buildSignedMessage,
-} from '../../protocol/enrollment.ts'
+import { AGENT_NAME_RULE, isAgentName, buildSignedMessage } from '../../protocol/enrollment.ts'
+import { identifyError } from '../../protocol/error-strings.ts'
 import { createKeepAliveAgent } from '../../net/outbound/http-request.ts'
 import { Backoff, REFUSED_AGENT_BACKOFF } from '../../std/backoff.ts'
 import { shapeValidator } from '../../std/shape.ts'
 import type { ConnectTarget } from '../connect/connect.ts'
+import { hasServerCode } from '../connect/connect-error.ts'
 import type { Enrollment } from '../connect/connect-options.ts'
 import { PikoError } from '../connect/piko-error.ts'
 import { buildEnrollmentUrl } from '../connect/piko-url.ts'
@@ -124,8 +121,8 @@ export class EnrolledAgent {
     })
   }
 
-  private onRejected({ status, message }: PikoError): boolean {
-    if (status !== 401 || message.endsWith(': endpoint not permitted')) return false
+  private onRejected(error: PikoError): boolean {
+    if (error.status !== 401 || hasServerCode(error, 'endpoint-not-permitted')) return false
     this.cachedToken = undefined
     return true
   }
@@ -164,9 +161,9 @@ export class EnrolledAgent {
    * configured name is never overridden.
    */
   private async retryWithEnrolledName(error: unknown): Promise<string> {
-    if (!(error instanceof PikoError) || error.status !== 409) throw error
-    const name = parseEnrolledAs(error.message)
-    if (name === undefined) throw error
+    if (!hasServerCode(error, 'enrolled-under-other-name')) throw error
+    const name = identifyError(error.message).subject ?? ''
+    if (!isAgentName(name)) throw error
     if (this.options.name !== '') {
       const hint = `use that name, omit the name, or use another state directory for ${this.name}`
       throw new PikoError(error.code, `${error.message}; ${hint}`, { status: error.status })

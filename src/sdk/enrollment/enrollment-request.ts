@@ -65,13 +65,14 @@ async function toEnrollmentError(
 ): Promise<PikoError> {
   const error = await readDialError(response)
   const { status, message, isFromNode } = error
+  const options = { status, serverCode: error.error?.code }
   if (isFromNode) onRefused()
   if (isFromNode && status === 404) {
     return new PikoError('unavailable', '404: the node is too old for enrollment', { status })
   }
   if (isFromNode && response.headers['retry-after'] !== undefined) {
-    return new PikoError('unavailable', message, { status })
+    return new PikoError('unavailable', message, options)
   }
   const isDenied = isFromNode && status === 403
-  return isDenied ? new PikoError('unauthorized', message, { status }) : toConnectError(error, url)
+  return isDenied ? new PikoError('unauthorized', message, options) : toConnectError(error, url)
 }

@@ -10,7 +10,7 @@ import type { YamuxError } from '../../yamux/errors.ts'
 import type { WebSocketTransport } from '../../websocket/transport.ts'
 import { isEnrollment } from '../connect/authorization-headers.ts'
 import { connect } from '../connect/connect.ts'
-import { toConnectError, isExpiredToken } from '../connect/connect-error.ts'
+import { toConnectError, hasServerCode } from '../connect/connect-error.ts'
 import { HandshakeHeaders } from './handshake-headers.ts'
 import { DialQueue, type QueuedDial } from './dial-queue.ts'
 import { DisconnectLog } from './disconnect-log.ts'
@@ -557,7 +557,8 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     const { token, hasTokenFile = false } = this.options
     if (isEnrollment(token) && token.refused(reason)) return false
     const { code, retryable } = reason
-    const isTemporary = result.retryAfterMs > 0 || (hasTokenFile && isExpiredToken(reason))
+    const isTemporary =
+      result.retryAfterMs > 0 || (hasTokenFile && hasServerCode(reason, 'expired-token'))
     if (code === 'unauthorized' && isTemporary) return false
     const mayRecover = typeof token === 'function' && this.hasConnected
     return !retryable && !(mayRecover && (code === 'unauthorized' || code === 'invalid-option'))

@@ -2,6 +2,7 @@ import type { AdminScope } from '../../auth/grant.ts'
 import type { Identity } from '../../auth/port-gate.ts'
 import type { LocalRequest } from '../../net/edge/local-request.ts'
 import type { LocalReply } from '../../net/http/local-reply.ts'
+import type { ApiError } from './api/api-error.ts'
 
 /** Path of the document that tells the dashboard how to sign in. Requires no token. */
 export const SIGN_IN_PATH = '/ui/sign-in.json'
@@ -38,6 +39,6 @@ export interface AdminLogin {
   /**
    * Authorizes a request using its login session. Returns undefined if the request has no session.
    */
-  admit(request: LocalRequest, scope: AdminScope): AdminSession | LocalReply | undefined
+  admit(request: LocalRequest, scope: AdminScope): AdminSession | ApiError | undefined
   describe(request: LocalRequest): LoginDocument
 }

@@ -22,7 +22,9 @@ import { explainTlsFailure } from '../../net/tls/explain-failure.ts'
 import { describeError } from '../../std/errors.ts'
 import type { HostPort } from '../../std/host-port.ts'
 import { SIGN_IN_PATH, type AdminLogin, type SignInDocument } from './admin-login.ts'
+import { ApiError } from './api/api-error.ts'
 import { type ApiOptions, Api } from './api/api.ts'
+import { toApiDenial } from './api/denials.ts'
 import type { BoundOperation } from './api/operation.ts'
 import { optionalProxyProtocol, type LoadBalancerSettings } from './optional-proxy-protocol.ts'
 import { serializeStatus, getStatusPage, type StatusSource } from './status-source.ts'
@@ -71,8 +73,12 @@ interface AdminPortGuard extends ConnectionGuard {
 
 const NOT_FOUND = localReply(404)
 const METHOD_NOT_ALLOWED = localReply(405)
-const MISDIRECTED = requestError(421, 'the request is for another node')
-const LOGIN_REQUIRED = requestError(401, 'login required; tokens need admin.auth')
+const MISDIRECTED = new ApiError('misdirected-request', 'the request is for another node')
+const LOGIN_REQUIRED = new ApiError(
+  'login-required',
+  'sign in to the dashboard first; this port accepts no tokens, because admin.auth is not set',
+  'login required; tokens need admin.auth',
+)
 
 /** Read timeout, applied separately to the request head and the request body. */
 const REQUEST_TIMEOUT_MS = 10_000
@@ -171,31 +177,35 @@ export class AdminServer {
     const url = new URL(request.url, BASE_URL)
     const wrongPortReply = wrongPortResponse('admin', url.pathname)
     if (wrongPortReply !== undefined) return wrongPortReply
-    if (isForOtherNode(request, this.options.nodeId)) return MISDIRECTED
+    // Only the API has error codes. The other routes keep the error bodies of the Go Piko.
+    const isApi = Api.isApiPath(url.pathname)
+    const reject = (error: ApiError): Reply =>
+      isApi ? error.toReply() : requestError(error.status, error.error)
+    if (isForOtherNode(request, this.options.nodeId)) return reject(MISDIRECTED)
     // Health probes never use `?forward`, so a request with that parameter always requires
     // authentication.
     const isProbe = !url.searchParams.has('forward') && this.publicPaths.has(url.pathname)
     if (isProbe) return this.serveProbeOrStatus(request, url)
     const { host = '' } = request.headers
-    if (this.isAuthDisabled && !isAllowedHost(host)) return unknownHostResponse(host)
+    if (this.isAuthDisabled && !isAllowedHost(host)) return reject(unknownHostError(host))
     const publicReply =
       login?.serveLoginPath(request, url) ?? this.serveDashboardFile(request, url.pathname)
     if (publicReply !== undefined) return publicReply
     const scope = isReadRequest(request) ? 'read' : 'write'
     const session = login?.admit(request, scope)
     if (session !== undefined) {
-      if ('error' in session) return session
+      if (session instanceof ApiError) return reject(session)
       const reply = closeStreamWhen(
         session.hasExpired,
         await this.serve(request, url, session.identity),
       )
       return { ...reply, headers: { ...reply.headers, ...session.responseHeaders } } as Reply
     }
-    if (login !== undefined && gate.isAuthDisabled) return LOGIN_REQUIRED
+    if (login !== undefined && gate.isAuthDisabled) return reject(LOGIN_REQUIRED)
     const credentials = findCredentials(request.rawHeaders, peerAddress(request.socket))
     const identity = await gate.admit(credentials, scope)
     if ('refused' in identity) {
-      const denial = DENIALS[identity.refused]
+      const denial = isApi ? toApiDenial(identity.refused) : DENIALS[identity.refused]
       return guard.closeIfBadTokenFlood(request.socket, denial) ? undefined : denial
     }
     return closeStreamWhen(() => gate.isRevoked(identity), await this.serve(request, url, identity))
@@ -275,11 +285,14 @@ function closeStreamWhen(hasExpired: () => boolean, reply: Reply): Reply {
   return reply
 }
 
-function unknownHostResponse(host: string): Reply {
-  const error =
-    `host ${JSON.stringify(host.slice(0, ECHOED_HOST_LENGTH_MAX))} is not a name of this port: ` +
-    'list it in admin.hosts, or set admin.auth'
-  return requestError(403, error)
+function unknownHostError(host: string): ApiError {
+  const quotedHost = JSON.stringify(host.slice(0, ECHOED_HOST_LENGTH_MAX))
+  const remedy = 'list it in admin.hosts, or set admin.auth'
+  return new ApiError(
+    'host-not-allowed',
+    `the admin port does not accept the Host header ${quotedHost}; ${remedy}`,
+    `host ${quotedHost} is not a name of this port: ${remedy}`,
+  )
 }
 
 /**

@@ -1,4 +1,5 @@
 import type { ErrorCause, LocalReply } from '../../net/http/local-reply.ts'
+import { identifyError } from '../../protocol/error-strings.ts'
 
 /**
  * How a request or connection ended. The API, the dashboard, the CLI and the metrics share these
@@ -67,7 +68,8 @@ export function formatOutcome(outcome: RequestOutcome): string {
 
 /** Removes the prefix of a reason that only repeats the outcome. */
 export function shortenReason(reason: string): string {
-  return reason.replace(/^upstream unreachable: /, '')
+  const { code, subject = reason } = identifyError(reason)
+  return code === 'upstream-unreachable' ? subject : reason
 }
 
 interface RequestSummary {

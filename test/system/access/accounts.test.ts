@@ -74,7 +74,7 @@ test('only an account can listen on its names, until it is revoked', async () =>
   ])
     await expect(share(node, endpointId, token)).rejects.toThrow(RESERVED)
   const service = await runPiko(`service create ${PUBLIC} --via lan --target db:80 ${atNode(node)}`)
-  expect(service.stderr).toContain('reserved for an account')
+  expect(service.stderr).toContain('is reserved for a user')
 
   await share(node, 'public-api', broad, { hosts: ['*.example.com', `${PUBLIC}.example.com`] })
   const listener = await share(node, PUBLIC, ann)

@@ -97,12 +97,15 @@ test('a revocation requires cluster.secret and either a jti or a sub, and a bloc
     body: { error: expect.stringContaining('cluster.secret') as string },
   })
   const neither = await new ApiClient(second).call('revokeTokens')
-  expect(neither).toEqual({ status: 400, body: { error: 'the body needs either jti or sub' } })
+  expect(neither).toMatchObject({
+    status: 400,
+    body: { error: 'the body needs either jti or sub' },
+  })
   const foreign = await new ApiClient(second).call('blockEndpoint', {
     params: { id: ENDPOINT },
     query: { tenant: 'acme' },
   })
-  expect(foreign).toEqual({
+  expect(foreign).toMatchObject({
     status: 404,
     body: { error: 'no tenant "acme"; GET /api/v1/tenants lists all' },
   })

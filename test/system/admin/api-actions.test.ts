@@ -158,7 +158,7 @@ test('each admin action is logged with its caller, and is denied without the wri
   expect(n1.log.count('admin action')).toBe(0)
   const writer = await as('write')
   expect(await writer.get('rebalanceNode', call)).toEqual({ id: 'n1', moving: 0 })
-  expect(await writer.call('drainNode', call)).toEqual({
+  expect(await writer.call('drainNode', call)).toMatchObject({
     status: 409,
     body: { error: 'no other node can take its tunnels' },
   })

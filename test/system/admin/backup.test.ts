@@ -215,7 +215,7 @@ test('export and import need the write scope, and are audited', async () => {
   const file = newFile()
   for (const word of ['export', 'import']) {
     const { stderr } = await piko(node, `admin ${word} ${file} --token ${reader}`)
-    expect(stderr).toContain('piko.admin must be write')
+    expect(stderr).toContain('this token is read-only')
     expect(await piko(node, `admin ${word} ${file} --token ${writer}`)).toMatchObject({ code: 0 })
     await node.log.entry(
       'admin action',

@@ -193,7 +193,7 @@ test('an expired or stopped capture keeps its recorded requests until the captur
 
   await api.get('startCapture', { params })
   expect(await read()).toMatchObject({ running: true, requests: [] })
-  expect(await api.call('startCapture', { params })).toEqual({
+  expect(await api.call('startCapture', { params })).toMatchObject({
     status: 409,
     body: { error: 'the endpoint is being captured; stop that capture first' },
   })
@@ -224,7 +224,7 @@ test('a fifth capture is rejected until another is deleted', async () => {
   const api = new ApiClient(await startServer())
   const start = async (id: string) => api.call('startCapture', { params: { id } })
   for (const id of ['a', 'b', 'c', 'd']) expect(await start(id)).toMatchObject({ status: 200 })
-  expect(await start('e')).toEqual({
+  expect(await start('e')).toMatchObject({
     status: 409,
     body: { error: 'there are 4 captures already; delete one of "a", "b", "c", "d"' },
   })

@@ -387,7 +387,7 @@ test('piko admin service creates, replaces and deletes a service', async () => {
   }
   const create = 'admin service create db --via site-a --protocol tcp --target'
   expect(await said(`${create} 10.0.0.7:5432`)).toMatch(/id: db/)
-  expect(await said(`${create} DB.corp:5432`)).toMatch(/the service "db" exists/)
+  expect(await said(`${create} DB.corp:5432`)).toMatch(/the service "db" already exists/)
   expect(await said(`${create} DB.corp:5432 --replace`)).toMatch(/id: db/)
   expect(await said('status services --output table')).toMatch(
     /db .*offline +site-a +db\.corp:5432 +tcp/,

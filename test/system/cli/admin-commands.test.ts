@@ -107,13 +107,13 @@ test('piko admin explains why an action failed', async () => {
   const reader = await signToken(key, { piko: { admin: 'read' } })
   expect(await failure(`admin unblock shop --token ${reader}`)).toEqual([
     1,
-    'piko: failed to unblock endpoint "shop": admin scope required: piko.admin must be write; ' +
-      'this token is read-only\n',
+    'piko: failed to unblock endpoint "shop": this token is read-only or not an admin token; ' +
+      'changes need a token from "piko token create --admin write"\n',
   ])
   const token = await signToken(key, { piko: { admin: 'write' } })
   expect(await failure(`admin drain n9 --token ${token}`)).toEqual([
     1,
-    'piko: failed to drain node "n9": no node "n9"; see "piko node list"\n',
+    'piko: failed to drain node "n9": no node "n9" is in the cluster; see "piko node list"\n',
   ])
   expect(await failure('admin revoke')).toEqual([
     2,

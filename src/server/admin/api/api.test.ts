@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import { authorizeCaller, readParameters } from './api.ts'
-import { type Scope, ApiError } from './operation.ts'
+import { ApiError } from './api-error.ts'
+import type { Scope } from './operation.ts'
 import { flag, integer, list, optional, text, stringEnum } from './schema.ts'
 
 /** The status of the refusal of a request with these fields; 200 for none. */
@@ -109,5 +110,8 @@ test.each([
 
 test('readParameters: a parameter without a default is required', () => {
   const values = readParameters({ jti: text('') }, [], 'the query')
-  expect(values).toEqual(new ApiError(400, 'the query needs jti'))
+  expect(values).toMatchObject({
+    error: 'the query needs jti',
+    message: 'the query lacks the required field "jti"',
+  })
 })

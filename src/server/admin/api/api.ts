@@ -2,7 +2,7 @@ import { PassThrough } from 'node:stream'
 import type { Identity } from '../../../auth/port-gate.ts'
 import type { Logger } from '../../../log/logger.ts'
 import type { LocalRequest, Reply } from '../../../net/edge/local-request.ts'
-import { ERROR_REPLIES, jsonReply, requestError } from '../../../net/http/local-reply.ts'
+import { ERROR_REPLIES, jsonReply } from '../../../net/http/local-reply.ts'
 import {
   isLocalRequest,
   isCrossOriginRequest,
@@ -17,13 +17,8 @@ import { API_PREFIX, ApiRoutes, type RouteMatch } from './api-routes.ts'
 import { toAuditChanges } from './audit-changes.ts'
 import { audit } from './audit.ts'
 import { EVENT_STREAM_HEADERS, EventStream } from './event-stream.ts'
-import {
-  ApiError,
-  type ApiRequest,
-  type BoundOperation,
-  type DescribedOperation,
-  type Scope,
-} from './operation.ts'
+import { ApiError } from './api-error.ts'
+import type { ApiRequest, BoundOperation, DescribedOperation, Scope } from './operation.ts'
 import { buildObjectSchema, type JsonSchema, type PropertySchemas } from './schema.ts'
 import { validateValue } from './validate-value.ts'
 
@@ -85,7 +80,7 @@ export class Api {
     const result = await (match.operation.scope === 'write'
       ? this.executeAudited(match, authenticatedRequest)
       : this.execute(match, authenticatedRequest))
-    if (result instanceof ApiError) return requestError(result.status, result.error)
+    if (result instanceof ApiError) return result.toReply()
     return 'document' in result ? jsonReply(result.document) : result
   }
 
@@ -137,7 +132,11 @@ export class Api {
         operation: operation.id,
         reason: describeError(error),
       })
-      return new ApiError(500, 'internal error; the log of the node has the reason')
+      return new ApiError(
+        'internal-error',
+        `internal error; this is a bug, and the node's log has the details`,
+        'internal error; the log of the node has the reason',
+      )
     }
   }
 }
@@ -174,8 +173,7 @@ async function readValidatedBody(
   if (scope !== 'write' && body === undefined) return undefined
   const value = await readJson(request)
   if (value instanceof ApiError || body === undefined) return value
-  const error = validateValue(body.json, value, 'the body')
-  return error === undefined ? value : new ApiError(400, error)
+  return validateValue(body.json, value, 'the body') ?? value
 }
 
 /**
@@ -184,18 +182,25 @@ async function readValidatedBody(
  */
 async function readJson(request: LocalRequest): Promise<unknown> {
   if (!/^application\/json\s*(?:;|$)/i.test(request.headers['content-type'] ?? '')) {
-    return new ApiError(415, 'send JSON with content-type: application/json')
+    return new ApiError(
+      'unsupported-media-type',
+      'the request must have the header Content-Type: application/json',
+      'send JSON with content-type: application/json',
+    )
   }
   const body = await request.readBody(BODY_BYTES_MAX)
-  if (body === 'cut') return new ApiError(400, ERROR_REPLIES.cutBody.error)
+  if (body === 'cut') return new ApiError('invalid-request', ERROR_REPLIES.cutBody.error)
   if (body === 'too-large') {
-    return new ApiError(413, `the body is longer than ${BODY_BYTES_MAX} bytes`)
+    return new ApiError('too-large', `the body is longer than ${BODY_BYTES_MAX} bytes`)
   }
   const text = body.toString()
   const value = text.trim() === '' ? {} : tryParseJson(text)
-  if (value === undefined) return new ApiError(400, 'the body is not valid JSON')
+  if (value === undefined) return new ApiError('invalid-request', 'the body is not valid JSON')
   if (!exceedsDepth(value, BODY_DEPTH_MAX)) return value
-  return new ApiError(400, `the body is nested more than ${BODY_DEPTH_MAX} levels deep`)
+  return new ApiError(
+    'invalid-request',
+    `the body is nested more than ${BODY_DEPTH_MAX} levels deep`,
+  )
 }
 
 function exceedsDepth(value: unknown, maxDepth: number): boolean {
@@ -205,13 +210,22 @@ function exceedsDepth(value: unknown, maxDepth: number): boolean {
 
 function routeErrorReply(requestLine: string, methods: readonly string[]): Reply {
   const hint = `GET ${API_PREFIX}/openapi.json lists all operations`
-  if (methods.length === 0)
-    return requestError(404, `no operation ${requestLine.slice(0, 200)}; ${hint}`)
-  const allowHeader = methods.join(', ')
-  return {
-    ...requestError(405, `this path has ${allowHeader} only; ${hint}`),
-    headers: { Allow: allowHeader },
+  const operation = requestLine.slice(0, 200)
+  const message = `this node has no operation ${operation}`
+  if (methods.length === 0) {
+    return new ApiError(
+      'unknown-operation',
+      `${message}: the path is wrong, or the node is too old for it; ${hint}`,
+      `no operation ${operation}; ${hint}`,
+    ).toReply()
   }
+  const allowHeader = methods.join(', ')
+  const error = new ApiError(
+    'method-not-allowed',
+    `${message}; this path allows only ${allowHeader}`,
+    `this path has ${allowHeader} only; ${hint}`,
+  )
+  return { ...error.toReply(), headers: { Allow: allowHeader } }
 }
 
 interface CallerRules {
@@ -221,12 +235,21 @@ interface CallerRules {
   readonly isLoopbackPort: boolean
 }
 
+const CROSS_SITE_MESSAGE =
+  'cross-origin requests to the API are not allowed; if a reverse proxy is in front of the admin ' +
+  'port, make it preserve the Host header'
 const CROSS_SITE_ERROR =
   'pages of other sites may not use the API; a proxy before this port has to keep Host'
 
 const OPEN_PORT_ERROR =
   'the admin port has no admin.auth and is open to other machines, so it refuses this to every ' +
   'caller, also on its own machine: set admin.bind_addr to a loopback address'
+const OPEN_PORT_MESSAGE =
+  'this operation is disabled, because the admin port has no authentication and is reachable ' +
+  'from other machines; set admin.auth, or set admin.bind_addr to a loopback address'
+const INDIRECT_REQUEST_MESSAGE =
+  'the admin port has no authentication, so this operation needs a direct request to localhost ' +
+  'or 127.0.0.1, without a proxy; change the URL, or set admin.auth'
 const INDIRECT_REQUEST_ERROR =
   'without admin.auth this needs a direct request, and this one came through a proxy or by ' +
   'another name than localhost: use localhost or 127.0.0.1 in the URL'
@@ -242,12 +265,17 @@ export function authorizeCaller(
   scope: Scope,
   { isAuthDisabled, isLoopbackPort }: CallerRules,
 ): ApiError | undefined {
-  if (isCrossOriginRequest(request)) return new ApiError(403, CROSS_SITE_ERROR)
+  if (isCrossOriginRequest(request))
+    return new ApiError('cross-origin', CROSS_SITE_MESSAGE, CROSS_SITE_ERROR)
   if (scope === 'read' || !isAuthDisabled || (isLoopbackPort && isLocalRequest(request)))
     return undefined
   const tokenRequirement = scope === 'write' ? 'with the claim piko.admin: write' : 'that reads'
   const cause = isLoopbackPort ? INDIRECT_REQUEST_ERROR : OPEN_PORT_ERROR
-  return new ApiError(403, `${cause}, or set admin.auth and send a token ${tokenRequirement}`)
+  return new ApiError(
+    'local-only',
+    isLoopbackPort ? INDIRECT_REQUEST_MESSAGE : OPEN_PORT_MESSAGE,
+    `${cause}, or set admin.auth and send a token ${tokenRequirement}`,
+  )
 }
 
 type ParameterValues = Readonly<Record<string, unknown>>
@@ -274,8 +302,7 @@ export function readParameters(
       configurable: true,
     })
   }
-  const error = validateValue(buildObjectSchema(schemas), values, location)
-  return error === undefined ? values : new ApiError(400, error)
+  return validateValue(buildObjectSchema(schemas), values, location) ?? values
 }
 
 function parseParameter({ type, items = {} }: JsonSchema, text: string): unknown {

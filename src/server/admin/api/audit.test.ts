@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { EventBus } from '../../events/event-bus.ts'
 import { audit } from './audit.ts'
-import { ApiError } from './operation.ts'
+import { ApiError } from './api-error.ts'
 
 function run(action) {
   const [lines, emitted, events] = [[], [], new EventBus('n1')]
@@ -21,7 +21,7 @@ test('a dry run is logged as such, and emits no event', () => {
 
 test('a failed call that wrote a record emits an event, with values redacted by default', () => {
   const writes = [{ kind: 'new', key: 'k', auditedFields: [], after: { value: { a: { b: 1 } } } }]
-  expect(run({ writes, error: new ApiError(503, 'not saved') }).emitted).toMatchObject([
+  expect(run({ writes, error: new ApiError('not-saved', 'not saved') }).emitted).toMatchObject([
     { status: 503, changes: [{ before: null, after: { a: '[redacted]' } }] },
   ])
 })

@@ -1,6 +1,7 @@
+import { API_ERROR_CODES } from '../../../protocol/api-error-codes.ts'
 import { API_PREFIX } from './api-routes.ts'
 import type { Scope, DescribedOperation } from './operation.ts'
-import { object, text, type JsonSchema, type PropertySchemas } from './schema.ts'
+import { object, stringEnum, text, type JsonSchema, type PropertySchemas } from './schema.ts'
 
 type Json = Readonly<Record<string, unknown>>
 
@@ -16,8 +17,18 @@ const SCOPE_DESCRIPTIONS: Readonly<Record<Scope, string>> = {
     'as the node, and `admin.bind_addr` must be a loopback address.',
 }
 
+const CODE_LIST = Object.entries(API_ERROR_CODES)
+  .map(([code, [status, meaning]]) => `- \`${code}\` (${status}): ${meaning}`)
+  .join('\n')
+
 const errorSchema = object('Error', 'Describes why a request was rejected.', {
-  error: text('What went wrong and how to fix it.'),
+  code: stringEnum(
+    'Identifies the error for programs. Later versions may add codes; handle an unknown one by ' +
+      `its HTTP status.\n\n${CODE_LIST}`,
+    Object.keys(API_ERROR_CODES),
+  ),
+  message: text('What went wrong and how to fix it, for people. The wording may change.'),
+  error: text('The text that clients written before `code` existed match on. It never changes.'),
 })
 
 /** Builds the OpenAPI 3.1 document for the operations. */

@@ -1,7 +1,4 @@
-import type { NodeFeature } from '../../../protocol/features.ts'
-import type { ClusterTable } from '../../../cluster/cluster-table.ts'
-import { NodeCallError } from '../../rpc/node-calls.ts'
-import { type RecordErrorCode, RecordError } from '../../records/store/record-set.ts'
+import { type ApiError, toApiError } from './api-error.ts'
 import type { EventStream } from './event-stream.ts'
 import type {
   InputSchema,
@@ -36,17 +33,6 @@ export interface ApiRequest<
   readonly canReadPrivate: boolean
   /** Aborted when the client disconnects. */
   readonly signal: AbortSignal
-}
-
-/** An operation's error result, with the HTTP status and error message of the response. */
-export class ApiError {
-  readonly status: number
-  readonly error: string
-
-  constructor(status: number, error: string) {
-    this.status = status
-    this.error = error
-  }
 }
 
 /** The metadata of an operation, used for routing and for the OpenAPI document. */
@@ -171,44 +157,4 @@ export function eventOperation<
         definition.stream(context, request as ApiRequest<Params, Query, undefined>, events),
     }),
   }
-}
-
-const RECORD_ERROR_STATUS = {
-  'invalid-key': 400,
-  'invalid-value': 400,
-  'too-large': 413,
-  'too-many': 507,
-  'needs-secret': 409,
-  'not-saved': 503,
-  'not-confirmed': 503,
-  'wrong-clock': 503,
-  minority: 503,
-} as const satisfies Record<RecordErrorCode, number>
-
-/** Converts a failed record write or RPC to an ApiError. Rethrows any other error. */
-function toApiError(error: unknown): ApiError {
-  if (error instanceof RecordError)
-    return new ApiError(RECORD_ERROR_STATUS[error.code], error.message)
-  if (!(error instanceof NodeCallError)) throw error
-  // The code `failed` means that the remote node responded with an error.
-  return new ApiError(error.code === 'failed' ? 409 : 502, error.message)
-}
-
-/**
- * Returns a 409 error if a reachable peer does not support `feature`. Call this before a write that
- * older nodes would misinterpret.
- */
-export function checkPeersSupport(
-  table: ClusterTable,
-  feature: NodeFeature,
-  featureLabel: string,
-): ApiError | undefined {
-  for (const { id, status, features } of table.nodes()) {
-    if (id === table.localNode.id || status !== 'reachable' || features.has(feature)) continue
-    return new ApiError(
-      409,
-      `the node ${id} is too old for ${featureLabel}: upgrade all nodes first`,
-    )
-  }
-  return undefined
 }

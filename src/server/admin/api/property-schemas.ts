@@ -1,6 +1,6 @@
 import { validateEndpointId } from '../../../net/endpoint-id.ts'
 import type { TenantDirectory } from '../../tenants/tenant-directory.ts'
-import { ApiError } from './operation.ts'
+import { ApiError } from './api-error.ts'
 import { flag, integer, list, mayBeEmpty, object, optional, text } from './schema.ts'
 
 /** Response properties and parameters shared by the operations of several features. */
@@ -59,7 +59,11 @@ export const ENDPOINT_PARAMETERS = {
 }
 
 export function unknownTenantError(id: string): ApiError {
-  return new ApiError(404, `no tenant ${JSON.stringify(id)}; GET /api/v1/tenants lists all`)
+  return new ApiError(
+    'tenant-not-found',
+    `no tenant ${JSON.stringify(id)} exists`,
+    `no tenant ${JSON.stringify(id)}; GET /api/v1/tenants lists all`,
+  )
 }
 
 /** Returns an error if the tenant is unknown or the endpoint id is invalid, otherwise undefined. */
@@ -70,5 +74,5 @@ export function validateEndpoint(
 ): ApiError | undefined {
   if (tenantId !== '' && tenants.get(tenantId) === undefined) return unknownTenantError(tenantId)
   const error = validateEndpointId(endpointId, tenants.getNamespace(tenantId))
-  return error === undefined ? undefined : new ApiError(400, error)
+  return error === undefined ? undefined : new ApiError('invalid-request', error)
 }

@@ -1,6 +1,7 @@
 import { isAuthEnabled } from '../../../auth/settings.ts'
 import { WRITE_RESULT_PROPERTIES } from '../../admin/api/property-schemas.ts'
-import { ApiError, operation } from '../../admin/api/operation.ts'
+import { ApiError } from '../../admin/api/api-error.ts'
+import { operation } from '../../admin/api/operation.ts'
 import {
   flag,
   integer,
@@ -154,7 +155,12 @@ const updateAccessRule = operation({
   respond: async (context: RuleContext, { params: { name }, query, body }) => {
     const { set = {}, unset = [] } = body
     const conflict = unset.find((setting) => setting in set)
-    if (conflict !== undefined) return new ApiError(400, `${conflict} is in both set and unset`)
+    if (conflict !== undefined)
+      return new ApiError(
+        'invalid-request',
+        `${conflict} cannot be both set and unset in one request`,
+        `${conflict} is in both set and unset`,
+      )
     // The write is conditional, so it cannot undo a concurrent one. Like PUT, it needs no quorum.
     const { records } = context.node
     const { value, swap } = await records.beginCompareAndSet(ACCESS_RULE, name, 'best-effort')
@@ -168,7 +174,8 @@ const updateAccessRule = operation({
     if (effect instanceof ApiError) return effect
     if (query.dry_run === true) return { name, durable: false, dry_run: true, effect }
     const result = await swap({ value: updated })
-    if (result === undefined) return new ApiError(409, 'the rule changed concurrently; try again')
+    if (result === undefined)
+      return new ApiError('concurrent-change', 'the rule changed concurrently; try again')
     return { name, ...result, effect }
   },
 })
@@ -215,7 +222,7 @@ const explainAccess = operation({
   response: explanationSchema,
   respond: (context: RuleContext, { query }) => {
     const result = explain(context.node, query)
-    if (typeof result === 'string') return new ApiError(400, result)
+    if (typeof result === 'string') return ApiError.fromText('invalid-request', result)
     return {
       endpoint_id: result.endpointId,
       tenant_id: result.tenantId,
@@ -241,7 +248,11 @@ export const RULE_OPERATIONS = [
 
 function ruleNotFound(name: string): ApiError {
   const hint = 'GET /api/v1/access/rules lists all'
-  return new ApiError(404, `there is no rule ${JSON.stringify(name)}; ${hint}`)
+  return new ApiError(
+    'not-found',
+    `there is no rule ${JSON.stringify(name)}`,
+    `there is no rule ${JSON.stringify(name)}; ${hint}`,
+  )
 }
 
 /** Validates a rule's complete settings, and returns the effect that writing them would have. */
@@ -252,17 +263,26 @@ function validateWrite(
 ): EffectDocument | ApiError {
   const { node, ruleRecords } = context
   const rule = parseRule(settings)
-  if (typeof rule === 'string') return new ApiError(400, rule)
+  if (typeof rule === 'string') return ApiError.fromText('invalid-request', rule)
   const missingMethod = rule.allow.find((method) => !isMethodConfigured(node, method))
   if (missingMethod !== undefined) {
     const requirement = missingMethod === 'token' ? 'keys in proxy.auth' : 'proxy.login'
-    return new ApiError(400, `${missingMethod} needs ${requirement} in the configuration`)
+    return new ApiError(
+      'invalid-request',
+      `the rule allows "${missingMethod}", which needs ${requirement} in the node's configuration`,
+      `${missingMethod} needs ${requirement} in the configuration`,
+    )
   }
   const write = ruleRecords.planWrite(name, rule)
   const shadowingRule = new CoverageIndex([...write.earlier, rule]).findShadowing(rule)
   if (shadowingRule !== undefined) {
     const number = node.accessRules.all.indexOf(shadowingRule) + 1
-    return new ApiError(409, `it would never apply: rule ${number} overrides it`)
+    return new ApiError(
+      'rule-shadowed',
+      `the rule would never apply: rule ${number} overrides it; narrow that rule ` +
+        '(see "piko rule list"), or use a name that sorts first',
+      `it would never apply: rule ${number} overrides it`,
+    )
   }
   return describeEffect(context, write)
 }

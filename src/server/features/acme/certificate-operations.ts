@@ -1,4 +1,5 @@
-import { ApiError, operation } from '../../admin/api/operation.ts'
+import { ApiError } from '../../admin/api/api-error.ts'
+import { operation } from '../../admin/api/operation.ts'
 import { object, optional, text, stringEnum } from '../../admin/api/schema.ts'
 import {
   acmeAccountSchema,
@@ -17,7 +18,11 @@ interface CertificateContext {
   getAdminActions(): CertificateAdmin | undefined
 }
 
-const ACME_DISABLED_ERROR = new ApiError(409, 'no port of this node has tls.acme')
+const ACME_DISABLED_ERROR = new ApiError(
+  'not-configured',
+  'automatic certificates are disabled on this node; enable tls.acme on one of its ports',
+  'no port of this node has tls.acme',
+)
 
 const params = {
   name: text('The host name or wildcard, as shown in the certificate list.', { maxLength: 253 }),

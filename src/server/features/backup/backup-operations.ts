@@ -1,5 +1,6 @@
 import { WRITE_RESULT_PROPERTIES } from '../../admin/api/property-schemas.ts'
-import { type ApiError, operation } from '../../admin/api/operation.ts'
+import type { ApiError } from '../../admin/api/api-error.ts'
+import { operation } from '../../admin/api/operation.ts'
 import {
   flag,
   integer,

@@ -1,5 +1,5 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import { ApiError } from '../../admin/api/operation.ts'
+import { ApiError } from '../../admin/api/api-error.ts'
 import { RECORD_BYTES_MAX } from '../../records/store/record-set.ts'
 import { formatRecordId, type SharedRecord } from '../../records/store/record.ts'
 import { encryptRecords } from '../../records/store/sealed-records.ts'
@@ -56,7 +56,7 @@ class Backup {
    * writes never cause other records to be skipped, and any node can serve the next page.
    */
   async exportPage(afterCursor = '', encryptionKey?: string): Promise<ExportedDocument | ApiError> {
-    if (!this.hasJoined) return new ApiError(503, STARTING_MESSAGE)
+    if (!this.hasJoined) return new ApiError('unavailable', STARTING_MESSAGE)
     const records: SharedRecord[] = []
     let [byteLength, count] = [0, 0]
     for (const id of (await this.getSortedIds()).iterateAfter(afterCursor)) {
@@ -76,7 +76,7 @@ class Backup {
     rawRecords: readonly unknown[],
     shouldOverwrite: boolean,
   ): Promise<ImportedDocument | ApiError> {
-    if (!this.hasJoined) return new ApiError(503, STARTING_MESSAGE)
+    if (!this.hasJoined) return new ApiError('unavailable', STARTING_MESSAGE)
     const { records: store } = this.node
     // Cap each record's version counter at the current Unix time in ms. Later writes increment the
     // highest counter, so a huge counter in a backup file could otherwise cause an overflow.
@@ -135,9 +135,13 @@ class Backup {
     const records: SharedRecord[] = []
     for (const [index, item] of rawRecords.entries()) {
       const record = this.node.records.parse(item)
-      if (record?.value === undefined) return new ApiError(400, `records[${index}] is malformed`)
+      if (record?.value === undefined)
+        return new ApiError('invalid-request', `records[${index}] is malformed`)
       if (Buffer.byteLength(JSON.stringify(record.value)) > RECORD_BYTES_MAX) {
-        return new ApiError(413, `records[${index}] has more than ${RECORD_BYTES_MAX} bytes`)
+        return new ApiError(
+          'too-large',
+          `records[${index}] has more than ${RECORD_BYTES_MAX} bytes`,
+        )
       }
       records.push({ ...record, counter: Math.min(record.counter, counterMax) })
     }

@@ -6,7 +6,8 @@ import {
   ENDPOINT_PARAMETERS,
   validateEndpoint,
 } from '../../admin/api/property-schemas.ts'
-import { operation, ApiError } from '../../admin/api/operation.ts'
+import { ApiError, invalidDurationError } from '../../admin/api/api-error.ts'
+import { operation } from '../../admin/api/operation.ts'
 import {
   list,
   mayBeEmpty,
@@ -105,7 +106,11 @@ const blockEndpoint = operation({
   ) => {
     const durationMs = parseDuration(body.for ?? '1h')
     if (durationMs === undefined || durationMs <= 0 || durationMs > BLOCK_DURATION_MS_MAX) {
-      return new ApiError(400, 'for must be a duration above 0 of at most a year: 1h')
+      return invalidDurationError(
+        'for',
+        'above 0 and up to a year',
+        'for must be a duration above 0 of at most a year: 1h',
+      )
     }
     const error = validateEndpoint(tenants, tenant, id)
     if (error !== undefined) return error
@@ -130,7 +135,11 @@ const unblockEndpoint = operation({
     const routeKey = tenants.toRouteKey(tenant, id)
     if (records.get(BLOCK, routeKey) !== undefined) return records.delete(BLOCK, routeKey)
     const hint = 'GET /api/v1/blocks lists all'
-    return new ApiError(404, `endpoint ${JSON.stringify(id)} is not blocked; ${hint}`)
+    return new ApiError(
+      'not-found',
+      `endpoint ${JSON.stringify(id)} is not blocked`,
+      `endpoint ${JSON.stringify(id)} is not blocked; ${hint}`,
+    )
   },
 })
 

@@ -5,7 +5,8 @@ import {
   type EndpointName,
   ENDPOINT_PARAMETERS,
 } from '../../admin/api/property-schemas.ts'
-import { ApiError, operation } from '../../admin/api/operation.ts'
+import { ApiError, invalidDurationError } from '../../admin/api/api-error.ts'
+import { operation } from '../../admin/api/operation.ts'
 import { requestProperties } from './request-operations.ts'
 import {
   flag,
@@ -128,7 +129,11 @@ const startCapture = operation({
   ) => {
     const durationMs = parseDuration(requestBody.for ?? '1m')
     if (durationMs === undefined || durationMs <= 0 || durationMs > DURATION_MAX_MS) {
-      return new ApiError(400, 'for must be a duration above 0 of at most 5m: 1m')
+      return invalidDurationError(
+        'for',
+        'above 0 and up to 5m',
+        'for must be a duration above 0 of at most 5m: 1m',
+      )
     }
     return store.begin({ id, tenant }, durationMs)
   },
@@ -179,7 +184,11 @@ const readCapture = operation({
 
 function createNoCaptureError(id: string): ApiError {
   const quotedId = JSON.stringify(id.slice(0, 100))
-  return new ApiError(404, `endpoint ${quotedId} has no capture; GET /api/v1/captures lists all`)
+  return new ApiError(
+    'not-found',
+    `endpoint ${quotedId} has no capture`,
+    `endpoint ${quotedId} has no capture; GET /api/v1/captures lists all`,
+  )
 }
 
 export const CAPTURE_OPERATIONS = [

@@ -14,7 +14,7 @@ import {
   type CaptureStore,
   CAPTURE_OPERATIONS,
 } from './capture-operations.ts'
-import { ApiError } from '../../admin/api/operation.ts'
+import { ApiError } from '../../admin/api/api-error.ts'
 import { gather, reachableIds } from '../../rpc/gather.ts'
 import { splitRouteKey } from '../../tenants/route-key.ts'
 import { type CapturePage, mergePages } from './capture-log.ts'
@@ -101,11 +101,18 @@ class EndpointCaptures implements CaptureStore {
     const allCaptures = this.list().captures
     const existingCapture = this.find(name)
     if (existingCapture !== undefined && toCaptureDocument(existingCapture).running) {
-      return new ApiError(409, 'the endpoint is being captured; stop that capture first')
+      return new ApiError(
+        'already-exists',
+        'a capture of this endpoint is already running; stop it first with "piko capture stop"',
+        'the endpoint is being captured; stop that capture first',
+      )
     }
     if (existingCapture === undefined && allCaptures.length >= CAPTURES_MAX) {
       const ids = allCaptures.map(({ endpoint_id: id }) => JSON.stringify(id)).join(', ')
-      return new ApiError(409, `there are ${CAPTURES_MAX} captures already; delete one of ${ids}`)
+      return new ApiError(
+        'limit-reached',
+        `there are ${CAPTURES_MAX} captures already; delete one of ${ids}`,
+      )
     }
     const sinceMs = Date.now()
     const untilMs = Math.ceil(sinceMs + durationMs)

@@ -1,6 +1,7 @@
 import type { AdminScope, Grant } from '../../../auth/grant.ts'
 import type { LocalRequest } from '../../../net/edge/local-request.ts'
-import { requestError, type LocalReply } from '../../../net/http/local-reply.ts'
+import type { LocalReply } from '../../../net/http/local-reply.ts'
+import { ApiError } from '../../admin/api/api-error.ts'
 import { PAGES_PATH } from '../../../net/http/static-pages.ts'
 import { peerAddress } from '../../../net/socket/peer-address.ts'
 import type { AdminLogin, AdminSession, LoginDocument } from '../../admin/admin-login.ts'
@@ -19,10 +20,19 @@ import { canChangeState, isCrossOrigin, CROSS_ORIGIN_DENIED } from '../../access
 import type { Session } from './sessions.ts'
 import { ClaimRequirements } from './user.ts'
 
-const MISSING_CLAIMS_REPLIES = {
-  read: requestError(403, 'you lack the claims of admin.login.read'),
-  write: requestError(403, 'you lack the claims of admin.login.write'),
-} as const
+const CROSS_ORIGIN_ERROR = new ApiError(
+  'cross-origin',
+  'a page of another origin cannot make changes with your dashboard login',
+  CROSS_ORIGIN_DENIED.error,
+)
+
+function missingClaimsError(scope: AdminScope): ApiError {
+  return new ApiError(
+    'insufficient-scope',
+    `your account has no ${scope} access: it lacks the claims that admin.login.${scope} requires`,
+    `you lack the claims of admin.login.${scope}`,
+  )
+}
 
 /**
  * OIDC login for the dashboard (`admin.login`). The admin port also serves the OIDC redirect URI.
@@ -73,15 +83,15 @@ export class DashboardLogin implements AdminLogin {
     }
   }
 
-  admit(request: LocalRequest, scope: AdminScope): AdminSession | LocalReply | undefined {
+  admit(request: LocalRequest, scope: AdminScope): AdminSession | ApiError | undefined {
     const { method, rawHeaders } = request
     const session = this.findSession(request)
     if (session === undefined) return undefined
     const { origin } = new URL(this.site.url)
     if (canChangeState(method, rawHeaders) && isCrossOrigin(rawHeaders, origin))
-      return CROSS_ORIGIN_DENIED
+      return CROSS_ORIGIN_ERROR
     const adminScope = this.getAdminScope(session)
-    if (adminScope !== 'write' && adminScope !== scope) return MISSING_CLAIMS_REPLIES[scope]
+    if (adminScope !== 'write' && adminScope !== scope) return missingClaimsError(scope)
     const { sessions } = this.flow
     const cookie = sessions.renewIfDue(session, getSiteId(this.site), Date.now())
     return {

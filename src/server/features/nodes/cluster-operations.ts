@@ -1,4 +1,5 @@
-import { ApiError, operation } from '../../admin/api/operation.ts'
+import { ApiError } from '../../admin/api/api-error.ts'
+import { operation } from '../../admin/api/operation.ts'
 import {
   flag,
   integer,
@@ -142,7 +143,8 @@ const getNode = operation({
 /** Returns the 404 error for an unknown node ID. */
 export function unknownNodeError(id: string): ApiError {
   return new ApiError(
-    404,
+    'not-found',
+    `no node ${JSON.stringify(id.slice(0, 100))} is in the cluster`,
     `no node ${JSON.stringify(id.slice(0, 100))}; GET /api/v1/nodes lists all`,
   )
 }

@@ -2,7 +2,8 @@ import { join } from 'node:path'
 import { toNodeId } from '../../../consensus/messages.ts'
 import { findMemberId } from '../../../consensus/quorum.ts'
 import { SYSTEM_TIMERS } from '../../../net/loop/timers.ts'
-import { ApiError, operation } from '../../admin/api/operation.ts'
+import { ApiError } from '../../admin/api/api-error.ts'
+import { operation } from '../../admin/api/operation.ts'
 import {
   flag,
   list,
@@ -94,8 +95,18 @@ const forgetMembers = operation({
     members: list('The current members.', text('A node ID.')),
   }),
   respond: async ({ consensus, hasJoined }: MemberServices) => {
-    if (consensus === undefined) return new ApiError(409, 'the database decides; no node counts')
-    if (!hasJoined()) return new ApiError(503, 'the node is starting or stopping; ask another one')
+    if (consensus === undefined)
+      return new ApiError(
+        'conflict',
+        'this cluster stores its state in PostgreSQL, so it has no quorum members to remove',
+        'the database decides; no node counts',
+      )
+    if (!hasJoined())
+      return new ApiError(
+        'unavailable',
+        'the node is starting or stopping; send the request to another node',
+        'the node is starting or stopping; ask another one',
+      )
     return { forgotten: await consensus.removeAbsentMembers(), members: consensus.members }
   },
 })

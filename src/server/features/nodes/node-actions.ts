@@ -3,7 +3,8 @@ import { parseNoBody, defineCall, createCallHandler, type Call } from '../../rpc
 import { getAvailablePeers } from '../../tunnels/rebalancer.ts'
 import { type NodeServices, type PrimaryServices, definePrimaryFeature } from '../feature.ts'
 import { unknownNodeError } from './cluster-operations.ts'
-import { operation, type ApiError } from '../../admin/api/operation.ts'
+import type { ApiError } from '../../admin/api/api-error.ts'
+import { operation } from '../../admin/api/operation.ts'
 import { flag, integer, object, text, type InferValue } from '../../admin/api/schema.ts'
 
 const drainSchema = object('Drain', 'The drain status of a node.', {

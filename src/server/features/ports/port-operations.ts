@@ -9,7 +9,9 @@ import {
   validateEndpoint,
   WRITE_RESULT_PROPERTIES,
 } from '../../admin/api/property-schemas.ts'
-import { ApiError, operation } from '../../admin/api/operation.ts'
+import { identifyError } from '../../../protocol/error-strings.ts'
+import { ApiError, invalidDurationError } from '../../admin/api/api-error.ts'
+import { operation } from '../../admin/api/operation.ts'
 import {
   flag,
   integer,
@@ -142,14 +144,18 @@ const openPort = operation({
     const { networks = [], public: isPublic = false } = body
     const durationMs = body.for === undefined ? undefined : (parseDuration(body.for) ?? 0)
     const validationError = validatePortRequest(durationMs, { networks, isPublic })
-    if (validationError !== undefined) return new ApiError(400, validationError)
+    if (validationError !== undefined) return validationError
     const error = validateEndpoint(tenants, tenant, id)
     if (error !== undefined) return error
     const incarnation = tenants.getIncarnation(tenant)
     const requestedPort = { endpointId: id, tenantId: tenant, incarnation, networks, isPublic }
     const cause = diagnosePort(context.node, requestedPort)
     if (cause !== undefined)
-      return new ApiError(409, `${JSON.stringify(id)} gets no port: ${cause}`)
+      return new ApiError(
+        'conflict',
+        `cannot open a port for ${JSON.stringify(id)}: ${identifyError(cause).message}`,
+        `${JSON.stringify(id)} gets no port: ${cause}`,
+      )
     // Use a time that is never ahead of the cluster's time, so that a fast local clock can neither
     // extend the port's lifetime nor shorten a cooldown.
     const nowMs = await records.getTrustedTimeMs()
@@ -183,7 +189,11 @@ const closePort = operation({
     // have the port open.
     if (records.has(PORT, port)) return records.delete(PORT, port)
     const hint = 'GET /api/v1/ports lists all'
-    return new ApiError(404, `no port ${JSON.stringify(port)} of the range is open; ${hint}`)
+    return new ApiError(
+      'not-found',
+      `no port ${JSON.stringify(port)} of proxy.tcp_port_range is open`,
+      `no port ${JSON.stringify(port)} of the range is open; ${hint}`,
+    )
   },
 })
 
@@ -210,15 +220,29 @@ export function findCaseMismatch(
 function validatePortRequest(
   durationMs: number | undefined,
   { networks, isPublic }: Pick<TcpPort, 'networks' | 'isPublic'>,
-): string | undefined {
+): ApiError | undefined {
   if (durationMs !== undefined && (durationMs < 1 || durationMs > DURATION_MAX_MS)) {
-    return 'for must be a duration from 1ms to a year: 1h'
+    return invalidDurationError(
+      'for',
+      'from 1ms to a year',
+      'for must be a duration from 1ms to a year: 1h',
+    )
   }
-  if (networks.length > CIDRS_MAX) return `a port has at most ${CIDRS_MAX} networks`
+  if (networks.length > CIDRS_MAX)
+    return new ApiError('invalid-request', `a port has at most ${CIDRS_MAX} networks`)
   const invalidCidr = networks.find((cidr) => !isIpOrCidr(cidr))
-  if (invalidCidr !== undefined)
-    return `networks: ${JSON.stringify(invalidCidr)} is not an address or a network`
-  return isPublic && networks.length > 0 ? PUBLIC_WITH_CIDRS_MESSAGE : undefined
+  if (invalidCidr !== undefined) {
+    const prefix = `networks: ${JSON.stringify(invalidCidr)} is not an`
+    return new ApiError(
+      'invalid-request',
+      `${prefix} IP address or CIDR range`,
+      `${prefix} address or a network`,
+    )
+  }
+  if (!isPublic || networks.length === 0) return undefined
+  const message =
+    '"public" and "networks" cannot be combined, because a public port admits everyone'
+  return new ApiError('invalid-request', message, PUBLIC_WITH_CIDRS_MESSAGE)
 }
 
 /**
@@ -231,7 +255,12 @@ async function allocatePort(
   nowMs: number,
 ): Promise<{ number: number; writeResult: WriteResult } | ApiError> {
   const range = parsePortRange(settings().tcpPortRange)
-  if (range === undefined) return new ApiError(409, 'this node has no proxy.tcp_port_range')
+  if (range === undefined)
+    return new ApiError(
+      'not-configured',
+      'opening ports needs proxy.tcp_port_range, which is not set on this node',
+      'this node has no proxy.tcp_port_range',
+    )
   const getClosedAtMs = (number: number): number => {
     const existingPort = records.get(PORT, String(number))?.value
     return existingPort
@@ -245,21 +274,33 @@ async function allocatePort(
   )
   for (let attempt = 0; attempt < ALLOCATION_ATTEMPTS_MAX; attempt++) {
     if (proxy.tcpPorts.list().filter(({ isFixed }) => !isFixed).length >= TCP_PORTS_MAX) {
-      return new ApiError(409, `at most ${TCP_PORTS_MAX} ports of the range are open at once`)
+      return new ApiError(
+        'limit-reached',
+        `the maximum of ${TCP_PORTS_MAX} ports is open; close one first`,
+        `at most ${TCP_PORTS_MAX} ports of the range are open at once`,
+      )
     }
     const freePorts = portNumbers.filter(hasCooledDown)
     if (freePorts.length === 0) {
-      return new ApiError(409, 'each port of proxy.tcp_port_range is open, or rests for an hour')
+      return new ApiError(
+        'limit-reached',
+        'no port is free in proxy.tcp_port_range, and a closed port is not reused for an hour; ' +
+          'wait, or widen the range',
+        'each port of proxy.tcp_port_range is open, or rests for an hour',
+      )
     }
     const number = await choosePortNumber(proxy.tcpPorts, freePorts, getClosedAtMs)
     if (number === undefined) {
-      return new ApiError(409, 'other programs use all remaining ports of proxy.tcp_port_range')
+      return new ApiError(
+        'limit-reached',
+        'other programs use all remaining ports of proxy.tcp_port_range',
+      )
     }
     const { swap } = await records.beginCompareAndSet(PORT, String(number))
     const writeResult = hasCooledDown(number) ? await swap({ value: port }) : undefined
     if (writeResult !== undefined) return { number, writeResult }
   }
-  return new ApiError(409, 'other requests are opening ports; try again')
+  return new ApiError('concurrent-change', 'other requests are opening ports; try again')
 }
 
 /**

@@ -6,7 +6,8 @@ import {
   pageLimitSchema,
   pageCursorSchema,
 } from '../../admin/api/property-schemas.ts'
-import { ApiError, operation } from '../../admin/api/operation.ts'
+import { ApiError, invalidDurationError } from '../../admin/api/api-error.ts'
+import { operation } from '../../admin/api/operation.ts'
 import {
   integer,
   list,
@@ -152,19 +153,30 @@ const getEndpoint = operation({
     if (query.wait !== undefined) {
       const timeoutMs = parseDuration(query.timeout)
       if (timeoutMs === undefined || timeoutMs > WAIT_MAX_MS) {
-        return new ApiError(400, 'timeout must be a duration of at most 10m: 30s')
+        return invalidDurationError(
+          'timeout',
+          'of up to 10m',
+          'timeout must be a duration of at most 10m: 30s',
+        )
       }
       const waitSignal = AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)])
       if (!(await view.waitUntilOnline(name, waitSignal))) {
         return new ApiError(
-          504,
+          'timeout',
           `${describeEndpoint(params.id)} is not online after ${query.timeout}`,
         )
       }
     }
     const detail = await view.get(name)
     const hint = 'GET /api/v1/endpoints lists those that are'
-    return detail ?? new ApiError(404, `${describeEndpoint(params.id)} is not connected; ${hint}`)
+    return (
+      detail ??
+      new ApiError(
+        'not-found',
+        `${describeEndpoint(params.id)} is not connected`,
+        `${describeEndpoint(params.id)} is not connected; ${hint}`,
+      )
+    )
   },
 })
 

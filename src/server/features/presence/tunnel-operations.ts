@@ -3,7 +3,8 @@ import {
   pageLimitSchema,
   pageCursorSchema,
 } from '../../admin/api/property-schemas.ts'
-import { ApiError, operation } from '../../admin/api/operation.ts'
+import { ApiError } from '../../admin/api/api-error.ts'
+import { operation } from '../../admin/api/operation.ts'
 import {
   flag,
   integer,
@@ -193,7 +194,10 @@ const disconnectTunnel = operation({
 
 function createUnknownTunnelError(id: string): ApiError {
   const quotedId = JSON.stringify(id.slice(0, 100))
-  return new ApiError(404, `no tunnel ${quotedId}: it has closed, or its node does not respond`)
+  return new ApiError(
+    'not-found',
+    `no tunnel ${quotedId}: it has closed, or its node does not respond`,
+  )
 }
 
 export const TUNNEL_OPERATIONS = [listTunnels, getTunnel, disconnectTunnel] as const

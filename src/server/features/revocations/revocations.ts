@@ -1,7 +1,8 @@
 import { revocationKey } from '../../../auth/revoked-tokens.ts'
 import { shapeValidator } from '../../../std/shape.ts'
 import { WRITE_RESULT_PROPERTIES, unknownTenantError } from '../../admin/api/property-schemas.ts'
-import { operation, ApiError } from '../../admin/api/operation.ts'
+import { ApiError } from '../../admin/api/api-error.ts'
+import { operation } from '../../admin/api/operation.ts'
 import {
   integer,
   list,
@@ -128,12 +129,20 @@ const revokeTokens = operation({
     const { jti, sub, tenant: tenantId = '', expires_at: expiresAt } = body
     const value = jti ?? sub ?? ''
     if ((jti === undefined) === (sub === undefined) || value === '') {
-      return new ApiError(400, 'the body needs either jti or sub')
+      return new ApiError(
+        'invalid-request',
+        'give exactly one of "jti" (a token ID) and "sub" (a subject) to revoke',
+        'the body needs either jti or sub',
+      )
     }
     const expiresAtMs = expiresAt === undefined ? undefined : parseTime(expiresAt)
     const { earliestMs, latestMs } = await records.getClusterTime()
     if (expiresAtMs !== undefined && !(expiresAtMs > earliestMs)) {
-      return new ApiError(400, 'expires_at must be a time to come: such tokens have expired')
+      return new ApiError(
+        'invalid-request',
+        'expires_at must be in the future; a token that has already expired needs no revocation',
+        'expires_at must be a time to come: such tokens have expired',
+      )
     }
     const claim = jti === undefined ? 'sub' : 'jti'
     if (tenantId !== '' && tenants.get(tenantId) === undefined) return unknownTenantError(tenantId)
@@ -166,7 +175,11 @@ const restoreTokens = operation({
   response: restoreResultSchema,
   respond: async ({ records }: RevocationContext, { params: { id } }) =>
     records.get(REVOCATION, id) === undefined
-      ? new ApiError(404, 'no such revocation; GET /api/v1/tokens/revocations lists all')
+      ? new ApiError(
+          'not-found',
+          'no such revocation',
+          'no such revocation; GET /api/v1/tokens/revocations lists all',
+        )
       : records.delete(REVOCATION, id),
 })
 

@@ -13,7 +13,8 @@ import {
   pageLimitSchema,
   WRITE_RESULT_PROPERTIES,
 } from '../../admin/api/property-schemas.ts'
-import { ApiError, checkPeersSupport, operation } from '../../admin/api/operation.ts'
+import { ApiError, checkPeersSupport } from '../../admin/api/api-error.ts'
+import { operation } from '../../admin/api/operation.ts'
 import {
   flag,
   list,
@@ -190,7 +191,11 @@ const createService = operation({
   respond: async (context: ServiceContext, { query: { tenant }, body: { id, ...settings } }) => {
     const { records, tenants } = context.node
     const routeKey = tenants.toRouteKey(tenant, id)
-    const existsError = new ApiError(409, `the service ${JSON.stringify(id)} exists`)
+    const existsError = new ApiError(
+      'already-exists',
+      `the service ${JSON.stringify(id)} already exists`,
+      `the service ${JSON.stringify(id)} exists`,
+    )
     if (records.get(SERVICE, routeKey) !== undefined) return existsError
     const value = validateService(context, { id, tenant }, settings)
     if (value instanceof ApiError) return value
@@ -200,7 +205,11 @@ const createService = operation({
       const result = await currentRecord.swap({ value })
       if (result !== undefined) return { id, ...result }
     }
-    return new ApiError(409, `another request is writing the service ${JSON.stringify(id)}`)
+    return new ApiError(
+      'concurrent-change',
+      `another request changed the service ${JSON.stringify(id)} at the same time; try again`,
+      `another request is writing the service ${JSON.stringify(id)}`,
+    )
   },
 })
 
@@ -243,7 +252,11 @@ const deleteService = operation({
       return { id, ...(await records.delete(SERVICE, routeKey)) }
     }
     const hint = 'GET /api/v1/services lists all'
-    return new ApiError(404, `there is no service ${JSON.stringify(id)}; ${hint}`)
+    return new ApiError(
+      'not-found',
+      `there is no service ${JSON.stringify(id)}`,
+      `there is no service ${JSON.stringify(id)}; ${hint}`,
+    )
   },
 })
 
@@ -259,28 +272,48 @@ function validateService(
   const error = validateEndpoint(tenants, tenant, id) ?? validateEndpoint(tenants, tenant, via)
   if (error !== undefined) return error
   const value = parseService(settings)
-  if (typeof value === 'string') return new ApiError(400, value)
+  if (typeof value === 'string') return ApiError.fromText('invalid-request', value)
   const [routeKey, network] = [tenants.toRouteKey(tenant, id), tenants.toRouteKey(tenant, via)]
   if (via === id || records.get(SERVICE, network) !== undefined) {
-    return new ApiError(400, 'via must be the endpoint of a network agent, not a service')
+    return new ApiError(
+      'invalid-request',
+      'via must be the endpoint of a network agent, not a service',
+    )
   }
   if (accessRules.sharingRule !== undefined && routeKey === id && isReservedName(id)) {
-    return new ApiError(409, `${JSON.stringify(id)} is reserved for an account (sharing.enabled)`)
+    return new ApiError(
+      'conflict',
+      `the name ${JSON.stringify(id)} is reserved for a user's shares, because ` +
+        'sharing.enabled is set; choose another name',
+      `${JSON.stringify(id)} is reserved for an account (sharing.enabled)`,
+    )
   }
   const hasListener =
     !table.networkByService.has(routeKey) && table.getServingNodes(routeKey).length > 0
   if (hasListener || upstreams.countServices(routeKey) > 0) {
-    return new ApiError(409, `${JSON.stringify(id)} is the endpoint of a listener`)
+    return new ApiError(
+      'already-exists',
+      `an agent already listens on the endpoint ${JSON.stringify(id)}; choose another name`,
+      `${JSON.stringify(id)} is the endpoint of a listener`,
+    )
   }
   if (
     table.networkByService.get(routeKey) !== network &&
     upstreams.countServices(network) >= SERVICES_PER_NETWORK_MAX
   ) {
-    return new ApiError(409, `a network has at most ${SERVICES_PER_NETWORK_MAX} services`)
+    return new ApiError(
+      'limit-reached',
+      `a network has at most ${SERVICES_PER_NETWORK_MAX} services`,
+    )
   }
   // An older node would ignore `host`, and would treat an https service as offline.
   const versionError = needsHttp(value)
-    ? checkPeersSupport(table, 'services', 'https and host')
+    ? checkPeersSupport(
+        table,
+        'services',
+        'services with the protocol https or a host',
+        'https and host',
+      )
     : undefined
   return versionError ?? value
 }

@@ -8,7 +8,8 @@ import {
 import { DAY_MS } from '../../../std/duration.ts'
 import { shapeValidator } from '../../../std/shape.ts'
 import { WRITE_RESULT_PROPERTIES } from '../../admin/api/property-schemas.ts'
-import { operation, ApiError } from '../../admin/api/operation.ts'
+import { ApiError } from '../../admin/api/api-error.ts'
+import { operation } from '../../admin/api/operation.ts'
 import {
   text,
   list,
@@ -118,7 +119,11 @@ const setListenerShare = operation({
   }),
   respond: async ({ records }: OverrideServices, { params: { id }, body }) => {
     if (body.weight === undefined && body.priority === undefined) {
-      return new ApiError(400, 'the body has neither a weight nor a priority')
+      return new ApiError(
+        'invalid-request',
+        'nothing to change: give a weight, a priority or both',
+        'the body has neither a weight nor a priority',
+      )
     }
     const sinceMs = Date.now()
     const writeResult = await records.put(
@@ -146,7 +151,11 @@ const clearListenerShare = operation({
   respond: async ({ records }: OverrideServices, { params: { id } }) => {
     if (records.get(WEIGHT_OVERRIDE, id) !== undefined) return records.delete(WEIGHT_OVERRIDE, id)
     const hint = 'GET /api/v1/shares lists all'
-    return new ApiError(404, `no share was set for ${JSON.stringify(id)}; ${hint}`)
+    return new ApiError(
+      'not-found',
+      `no weight or priority override is set for ${JSON.stringify(id)}`,
+      `no share was set for ${JSON.stringify(id)}; ${hint}`,
+    )
   },
 })
 

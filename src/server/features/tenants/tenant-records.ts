@@ -12,7 +12,7 @@ import { loadValue } from '../../../config/read/load-config.ts'
 import { oncePerMicrotask } from '../../../net/loop/once-per-microtask.ts'
 import { shapeValidator } from '../../../std/shape.ts'
 import { unknownTenantError } from '../../admin/api/property-schemas.ts'
-import { ApiError } from '../../admin/api/operation.ts'
+import { ApiError } from '../../admin/api/api-error.ts'
 import { formatTimestamp } from '../../admin/api/schema.ts'
 import { defineRecordKind, recordHandler } from '../../records/record-kind.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
@@ -102,7 +102,12 @@ class TenantRecords {
 
   async create(id: string, settings: TenantSettings): WriteOutcome {
     const tenantExists = this.node.tenants.get(id) !== undefined
-    if (tenantExists) return new ApiError(409, `the tenant ${JSON.stringify(id)} exists`)
+    if (tenantExists)
+      return new ApiError(
+        'already-exists',
+        `the tenant ${JSON.stringify(id)} already exists`,
+        `the tenant ${JSON.stringify(id)} exists`,
+      )
     return this.put(id, settings)
   }
 
@@ -127,7 +132,8 @@ class TenantRecords {
     const error = this.validate(id, settings)
     if (error !== undefined) return error
     const result = await swap({ value: { ...value, sinceMs: Date.now(), settings } })
-    if (result === undefined) return new ApiError(409, 'the tenant changed concurrently; try again')
+    if (result === undefined)
+      return new ApiError('concurrent-change', 'the tenant changed concurrently; try again')
     return { id, ...result }
   }
 
@@ -144,23 +150,26 @@ class TenantRecords {
 
   private validate(id: string, settings: TenantSettings): ApiError | undefined {
     const tenant = parseTenant(id, settings)
-    if (typeof tenant === 'string') return new ApiError(400, tenant)
+    if (typeof tenant === 'string') return ApiError.fromText('invalid-request', tenant)
     const validationError = validateTenantDomains(tenant)
-    if (validationError !== undefined) return new ApiError(400, validationError)
-    const conflict = this.findDomainConflict(tenant)
-    if (conflict !== undefined) return new ApiError(409, conflict)
-    return undefined
+    if (validationError !== undefined) return new ApiError('invalid-request', validationError)
+    const domain = this.findTakenDomain(tenant)
+    if (domain === undefined) return undefined
+    return new ApiError(
+      'already-exists',
+      `the domain ${domain} already belongs to another tenant`,
+      `${domain} is defined twice`,
+    )
   }
 
   /**
-   * Returns an error message if another tenant already has one of this tenant's domains. Conflicts
-   * among other tenants are ignored.
+   * Returns a domain of this tenant that another tenant already has. Conflicts among other tenants
+   * are ignored.
    */
-  private findDomainConflict(tenant: TenantConfig): string | undefined {
-    const conflictingDomain = getTenantDomains(tenant).find((domain) =>
+  private findTakenDomain(tenant: TenantConfig): string | undefined {
+    return getTenantDomains(tenant).find((domain) =>
       this.node.authentication.getDomainClaimants(domain).some((id) => id !== tenant.id),
     )
-    return conflictingDomain && `${conflictingDomain} is defined twice`
   }
 
   private onRecordChanged(id: string, value: TenantValue | undefined): void {
@@ -249,7 +258,11 @@ function applyUpdate(
 ): TenantSettings | ApiError {
   const conflict = Object.keys(set).find((name) => unset.includes(prefix + name))
   if (conflict !== undefined)
-    return new ApiError(400, `${prefix}${conflict} is in both set and unset`)
+    return new ApiError(
+      'invalid-request',
+      `${prefix}${conflict} cannot be both set and unset in one request`,
+      `${prefix}${conflict} is in both set and unset`,
+    )
   const kept = Object.entries(stored).filter(([name]) => !unset.includes(prefix + name))
   const settings: Record<string, unknown> = { ...Object.fromEntries(kept), ...set }
   for (const name of ['auth', 'limits'] as const) {
@@ -263,5 +276,9 @@ function applyUpdate(
 }
 
 function configuredTenantError(id: string): ApiError {
-  return new ApiError(409, `the configuration has the tenant ${JSON.stringify(id)}, and wins`)
+  return new ApiError(
+    'defined-in-config',
+    `the tenant ${JSON.stringify(id)} is defined in the config file; change or remove it there`,
+    `the configuration has the tenant ${JSON.stringify(id)}, and wins`,
+  )
 }

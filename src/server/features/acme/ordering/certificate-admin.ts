@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto'
 import type { Logger } from '../../../../log/logger.ts'
 import { DAY_MS } from '../../../../std/duration.ts'
 import { describeError } from '../../../../std/errors.ts'
-import { ApiError } from '../../../admin/api/operation.ts'
+import { ApiError } from '../../../admin/api/api-error.ts'
 import { formatTimestamp } from '../../../admin/api/schema.ts'
 import type { NodeServices } from '../../feature.ts'
 import {
@@ -57,12 +57,18 @@ export class CertificateAdmin {
     if (plannedName !== undefined) return { name, ...(await this.requestOrder(plannedName)) }
     const certificateEntry = plan.toDocuments().find((certificate) => certificate.name === name)
     if (certificateEntry === undefined) return createNoCertificateError(name, plan)
-    const notNeededMessage = `nothing needs ${name} now; it is renewed when its endpoint is online`
+    if (certificateEntry.state === 'ineligible') {
+      const reason = String(certificateEntry.last_error)
+      return new ApiError(
+        'conflict',
+        `no certificate can be ordered for ${name}: ${reason}`,
+        reason,
+      )
+    }
     return new ApiError(
-      409,
-      certificateEntry.state === 'ineligible'
-        ? String(certificateEntry.last_error)
-        : notNeededMessage,
+      'conflict',
+      `the certificate for ${name} is not in use; it will be renewed when its endpoint is online`,
+      `nothing needs ${name} now; it is renewed when its endpoint is online`,
     )
   }
 
@@ -72,7 +78,12 @@ export class CertificateAdmin {
     if (certificate === undefined) return createNoCertificateError(name, getPlan())
     const { chain, key, directory } = certificate
     if (directory !== config.acme.directory) {
-      return new ApiError(409, `another authority has issued the certificate: ${directory}`)
+      return new ApiError(
+        'conflict',
+        `the certificate was issued by ${directory}; only that CA can revoke it, and ` +
+          'acme.directory now names a different one',
+        `another authority has issued the certificate: ${directory}`,
+      )
     }
     const client = await orderRunner.accountManager.getClient()
     const result = await callCa(async (signal) =>
@@ -162,10 +173,12 @@ export function* getRateLimitWarnings(plannedName: PlannedName, nowMs: number): 
 }
 
 function createNoCertificateError(name: string, { names }: OrderPlan): ApiError {
-  if (names.has(name)) return new ApiError(409, `${name} has no certificate yet`)
+  if (names.has(name)) return new ApiError('conflict', `${name} has no certificate yet`)
   const wildcard = name.replace(/^[^.]+/, '*')
-  const hint = names.has(wildcard) ? `${wildcard} covers it` : 'piko status certificates lists all'
-  return new ApiError(404, `no automatic certificate for ${JSON.stringify(name)}; ${hint}`)
+  const message = `no automatic certificate for ${JSON.stringify(name)}`
+  return names.has(wildcard)
+    ? new ApiError('not-found', `${message}; ${wildcard} covers it`)
+    : new ApiError('not-found', message, `${message}; piko status certificates lists all`)
 }
 
 async function callCa<Result>(
@@ -175,8 +188,13 @@ async function callCa<Result>(
   try {
     return await request(signal)
   } catch (error) {
-    if (signal.aborted) return new ApiError(504, 'the authority has not answered in time')
-    if (error instanceof AcmeError) return new ApiError(502, describeError(error))
+    if (signal.aborted)
+      return new ApiError(
+        'timeout',
+        'the CA did not respond in time; try again',
+        'the authority has not answered in time',
+      )
+    if (error instanceof AcmeError) return new ApiError('ca-error', describeError(error))
     throw error
   }
 }

@@ -3,7 +3,8 @@ import {
   pageCursorSchema,
   pageLimitSchema,
 } from '../../../admin/api/property-schemas.ts'
-import { ApiError, operation } from '../../../admin/api/operation.ts'
+import { ApiError } from '../../../admin/api/api-error.ts'
+import { operation } from '../../../admin/api/operation.ts'
 import {
   flag,
   integer,
@@ -217,7 +218,14 @@ const getAgent = operation({
     )
     const hint = 'GET /api/v1/agents lists all'
     const agentDocument = await directory.get(ids)
-    return agentDocument ?? new ApiError(404, `no agent ${JSON.stringify(name)}; ${hint}`)
+    return (
+      agentDocument ??
+      new ApiError(
+        'not-found',
+        `no device ${JSON.stringify(name)} exists`,
+        `no agent ${JSON.stringify(name)}; ${hint}`,
+      )
+    )
   },
 })
 

@@ -1,4 +1,3 @@
-import { PENDING_APPROVAL_MESSAGE } from '../../../../protocol/enrollment.ts'
 import { matchesEndpointPattern } from '../../../../auth/grant.ts'
 import type { LocalReply, ReplyHeaders } from '../../../../net/http/local-reply.ts'
 import {
@@ -281,11 +280,8 @@ export function createAwaitingApprovalRejection({
   const fingerprintClause = `its key fingerprint is ${getKeyFingerprint(publicKey)}`
   return createTemporaryRejection(
     403,
-    `${PENDING_APPROVAL_MESSAGE}: ${CAUSE_MESSAGES[cause]}${conflictClause}; ${fingerprintClause}`,
+    'the agent waits for the approval of an operator: ' +
+      `${CAUSE_MESSAGES[cause]}${conflictClause}; ${fingerprintClause}`,
     2,
   )
-}
-
-export function isAwaitingApprovalRejection({ error }: EnrollmentRejection): boolean {
-  return error.startsWith(PENDING_APPROVAL_MESSAGE)
 }

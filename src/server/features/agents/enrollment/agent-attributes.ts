@@ -1,4 +1,10 @@
-import { isLabel, LABELS_MAX } from '../../../../protocol/agent-announcement.ts'
+import { ApiError } from '../../../admin/api/api-error.ts'
+import {
+  isLabel,
+  LABEL_CHARACTERS_MAX,
+  LABEL_KEY,
+  LABELS_MAX,
+} from '../../../../protocol/agent-announcement.ts'
 import { validateEndpointId } from '../../../../net/endpoint-id.ts'
 
 /**
@@ -20,21 +26,33 @@ interface AgentAttributes {
 export function validateAgentAttributes(
   attributes: AgentAttributes,
   tenantId: string,
-): string | undefined {
+): ApiError | undefined {
   const { listen: listenPatterns = [], labels = {} } = attributes
   if (listenPatterns.length > PATTERNS_MAX) {
-    return `listen must have 1 to ${PATTERNS_MAX} patterns, with the shared ones`
+    return new ApiError(
+      'invalid-request',
+      `listen and shared may have at most ${PATTERNS_MAX} patterns in total`,
+      `listen must have 1 to ${PATTERNS_MAX} patterns, with the shared ones`,
+    )
   }
   for (const pattern of listenPatterns) {
     const longestExpansion = pattern.replaceAll('{name}', 'x'.repeat(63))
-    const error =
-      validateEndpointId(longestExpansion, tenantId) ??
-      (/[{}]|\*./.test(longestExpansion)
-        ? 'only {name}, and * at the end, have a meaning'
-        : undefined)
-    if (error !== undefined) return `listen has ${JSON.stringify(pattern.slice(0, 100))}: ${error}`
+    const error = validateEndpointId(longestExpansion, tenantId)
+    if (error === undefined && !/[{}]|\*./.test(longestExpansion)) continue
+    const quotedPattern = JSON.stringify(pattern.slice(0, 100))
+    const reason = error ?? 'the only placeholders are {name} and a trailing *'
+    return new ApiError(
+      'invalid-request',
+      `the endpoint pattern ${quotedPattern} is invalid: ${reason}`,
+      `listen has ${quotedPattern}: ${error ?? 'only {name}, and * at the end, have a meaning'}`,
+    )
   }
   const pairs = Object.entries(labels)
   if (pairs.length <= LABELS_MAX && pairs.every((pair) => isLabel(...pair))) return undefined
-  return `labels must be at most ${LABELS_MAX}, with names and values as the labels of listeners`
+  return new ApiError(
+    'invalid-request',
+    `a device may have at most ${LABELS_MAX} labels; a key must match ${LABEL_KEY.source}, ` +
+      `and a value is text of up to ${LABEL_CHARACTERS_MAX} characters`,
+    `labels must be at most ${LABELS_MAX}, with names and values as the labels of listeners`,
+  )
 }

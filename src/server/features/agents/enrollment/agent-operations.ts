@@ -1,6 +1,7 @@
 import { DAY_MS } from '../../../../std/duration.ts'
 import { WRITE_RESULT_PROPERTIES } from '../../../admin/api/property-schemas.ts'
-import { ApiError, checkPeersSupport, operation } from '../../../admin/api/operation.ts'
+import { ApiError, checkPeersSupport } from '../../../admin/api/api-error.ts'
+import { operation } from '../../../admin/api/operation.ts'
 import {
   list,
   mayBeEmpty,
@@ -162,11 +163,20 @@ async function approve(node: NodeServices, key: string, fingerprintClause: strin
   // which approves all pending agents cannot let in an unauthenticated client.
   if (agent.waiting?.cause === 'forgotten' && fingerprintClause === undefined) {
     const hint = "approve it with the key fingerprint from the agent's log"
-    return new ApiError(409, `nothing proves that ${key} was enrolled before; ${hint}`)
+    return new ApiError(
+      'conflict',
+      `the cluster has no record of the earlier enrollment of ${key}, so approving it needs ` +
+        "the key fingerprint from the agent's log (--key-fingerprint)",
+      `nothing proves that ${key} was enrolled before; ${hint}`,
+    )
   }
   const actualFingerprint = getKeyFingerprint(agent.publicKey)
   if ((fingerprintClause ?? actualFingerprint) !== actualFingerprint)
-    return new ApiError(409, `${key} has the key fingerprint ${actualFingerprint}`)
+    return new ApiError(
+      'conflict',
+      `the fingerprint does not match: the key of ${key} has the fingerprint ${actualFingerprint}`,
+      `${key} has the key fingerprint ${actualFingerprint}`,
+    )
   if (candidate !== undefined) return approveCandidate(node, key, candidate)
   if (agent.state === 'approved') return { durable: hasDurableStorage(config) }
   const value = { ...agent, state: 'approved', waiting: undefined } as const
@@ -182,9 +192,14 @@ async function approveCandidate(node: NodeServices, key: string, agent: AgentRec
   const { name } = splitAgentKey(key)
   const request = { name, publicKey, address: waiting?.address ?? '', approved: key }
   const outcome = await node.calls.call(node.nodeId, ENROLL_CALL, request, ENROLL_TIMEOUT_MS)
-  if ('error' in outcome) return new ApiError(outcome.status === 503 ? 503 : 409, outcome.error)
+  if ('error' in outcome)
+    return ApiError.fromText(outcome.status === 503 ? 'unavailable' : 'conflict', outcome.error)
   if (outcome.key === key) return { durable: hasDurableStorage(node.config) }
-  return new ApiError(409, `its key pair is enrolled as ${outcome.key}`)
+  return new ApiError(
+    'conflict',
+    `the key pair of ${key} is already enrolled under the name ${outcome.key}`,
+    `its key pair is enrolled as ${outcome.key}`,
+  )
 }
 
 async function applyChange(
@@ -195,14 +210,19 @@ async function applyChange(
   const { records } = node
   const key = agentKey(name)
   if (changes.labels === undefined && changes.listen === undefined) {
-    return new ApiError(400, 'nothing to change: give labels, listen or both')
+    return new ApiError('invalid-request', 'nothing to change: give labels, listen or both')
   }
   const patterns = changes.listen && [
     ...new Set(expandListenPatterns({ listen: changes.listen }, name.name)),
   ]
   const validationError = validateAgentAttributes({ ...changes, listen: patterns }, name.tenantId)
-  if (validationError !== undefined) return new ApiError(400, validationError)
-  const versionError = checkPeersSupport(node.table, 'changes-agents', 'changes of agents')
+  if (validationError !== undefined) return validationError
+  const versionError = checkPeersSupport(
+    node.table,
+    'changes-agents',
+    'updating devices',
+    'changes of agents',
+  )
   if (versionError !== undefined) return versionError
   const { swap } = await records.beginCompareAndSet(AGENT_CHANGE_RECORD, key)
   const agent = getAgentRecord(records, key)
@@ -214,8 +234,7 @@ async function applyChange(
     key,
     agent: { ...agent, listen: addedPatterns },
   })
-  if (overlapRejection !== undefined)
-    return new ApiError(overlapRejection.status, overlapRejection.error)
+  if (overlapRejection !== undefined) return ApiError.fromText('conflict', overlapRejection.error)
   const value = { labels, listen: listenPatterns, enrolledAtMs: agent.enrolledAtMs }
   return (await swap({ value })) ?? conflictError(key)
 }
@@ -292,13 +311,25 @@ async function clear({ records }: NodeServices, key: string): Promise<WriteResul
 }
 
 function agentRemovedError(key: string): ApiError {
-  return new ApiError(409, `${key} was removed; clear it, and let it enroll again`)
+  return new ApiError(
+    'conflict',
+    `${key} has been revoked; to use it again, run "piko device delete" and enroll it again`,
+    `${key} was removed; clear it, and let it enroll again`,
+  )
 }
 
 function conflictError(key: string): ApiError {
-  return new ApiError(409, `${key} was changed at the same time; try again`)
+  return new ApiError(
+    'concurrent-change',
+    `another request changed ${key} at the same time; try again`,
+    `${key} was changed at the same time; try again`,
+  )
 }
 
 function notEnrolledError(key: string): ApiError {
-  return new ApiError(404, `no agent is enrolled as ${JSON.stringify(key)}`)
+  return new ApiError(
+    'not-found',
+    `no device is enrolled as ${JSON.stringify(key)}`,
+    `no agent is enrolled as ${JSON.stringify(key)}`,
+  )
 }

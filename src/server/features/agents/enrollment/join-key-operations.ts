@@ -2,7 +2,8 @@ import { AGENT_NAME_RULE, isAgentName } from '../../../../protocol/enrollment.ts
 import { isAuthEnabled } from '../../../../auth/settings.ts'
 import { DAY_MS, parseDuration } from '../../../../std/duration.ts'
 import { unknownTenantError, WRITE_RESULT_PROPERTIES } from '../../../admin/api/property-schemas.ts'
-import { ApiError, checkPeersSupport, operation } from '../../../admin/api/operation.ts'
+import { ApiError, checkPeersSupport, invalidDurationError } from '../../../admin/api/api-error.ts'
+import { operation } from '../../../admin/api/operation.ts'
 import {
   flag,
   integer,
@@ -167,7 +168,11 @@ const createJoinKey = operation({
     } = body
     const lifetimeMs = Math.ceil(parseDuration(body.expires_in ?? '24h') ?? 0)
     if (lifetimeMs <= 0 || lifetimeMs > LIFETIME_MAX_MS) {
-      return new ApiError(400, 'expires_in must be a duration above 0 of at most 3660d: 7d')
+      return invalidDurationError(
+        'expires_in',
+        'above 0 and up to 3660d',
+        'expires_in must be a duration above 0 of at most 3660d: 7d',
+      )
     }
     const [key, createdAtMs] = [generateJoinKey(), Date.now()]
     const {
@@ -195,13 +200,18 @@ const createJoinKey = operation({
       endsAtMs: expiresAtMs,
     }
     const validationError = validateJoinKey(value)
-    if (validationError !== undefined) return new ApiError(400, validationError)
+    if (validationError !== undefined) return validationError
     const worksOnOlderNodes = sharedPatterns.length === 0 && reenrollPolicy === 'never'
     const preconditionError =
       checkPreconditions(context.node, tenantId) ??
       (worksOnOlderNodes
         ? undefined
-        : checkPeersSupport(context.node.table, 'changes-agents', 'shared and reenroll'))
+        : checkPeersSupport(
+            context.node.table,
+            'changes-agents',
+            'the join key options shared and reenroll',
+            'shared and reenroll',
+          ))
     if (preconditionError !== undefined) return preconditionError
     await context.rotate()
     const id = joinKeyId(value.hash)
@@ -229,7 +239,11 @@ const deleteJoinKey = operation({
   ),
   respond: async ({ node: { records } }: JoinKeyContext, { params: { id } }) =>
     records.get(JOIN_KEY, id) === undefined
-      ? new ApiError(404, 'no such join key; GET /api/v1/join-keys lists all')
+      ? new ApiError(
+          'not-found',
+          'no such join key',
+          'no such join key; GET /api/v1/join-keys lists all',
+        )
       : records.delete(JOIN_KEY, id),
 })
 
@@ -254,11 +268,15 @@ function toJoinKeyDocument(key: JoinKey, usedCount: number): JoinKeyDocument {
 }
 
 /** Returns a validation error for the requested join key, or undefined if it is valid. */
-function validateJoinKey(key: JoinKey): string | undefined {
+function validateJoinKey(key: JoinKey): ApiError | undefined {
   const { names, listen: listenPatterns, shared: sharedPatterns = [], uses, tenantId, labels } = key
   const name = names.replace(/\*$/, 'x')
   if (!isAgentName(name)) {
-    return `names must be a name, or its beginning and *; a name has ${AGENT_NAME_RULE}`
+    return new ApiError(
+      'invalid-request',
+      `"names" must be a device name, or a prefix followed by *; a name has ${AGENT_NAME_RULE}`,
+      `names must be a name, or its beginning and *; a name has ${AGENT_NAME_RULE}`,
+    )
   }
   const validationError = validateAgentAttributes(
     { listen: [...listenPatterns, ...sharedPatterns], labels },
@@ -268,7 +286,13 @@ function validateJoinKey(key: JoinKey): string | undefined {
   const fixedPattern = listenPatterns.find((pattern) => uses > 1 && !pattern.includes('{name}'))
   if (fixedPattern !== undefined) {
     const hint = 'add {name}, or move it to shared'
-    return `listen has ${JSON.stringify(fixedPattern)}: agents cannot share it; ${hint}`
+    const quotedPattern = JSON.stringify(fixedPattern)
+    return new ApiError(
+      'invalid-request',
+      `every device of this key would get the same endpoint ${quotedPattern}; put {name} in ` +
+        'the "listen" pattern, or list it in "shared" if the devices are replicas',
+      `listen has ${quotedPattern}: agents cannot share it; ${hint}`,
+    )
   }
   const listenClaims = new EndpointClaims()
   for (const pattern of expandListenPatterns(key, name)) listenClaims.add(pattern)
@@ -276,9 +300,11 @@ function validateJoinKey(key: JoinKey): string | undefined {
     (pattern) => pattern.includes('{name}') || listenClaims.overlaps(pattern),
   )
   if (invalidSharedPattern === undefined) return undefined
-  return (
-    `shared has ${JSON.stringify(invalidSharedPattern)}: it must ` +
-    'have no {name}, and not overlap listen'
+  const quotedPattern = JSON.stringify(invalidSharedPattern)
+  return new ApiError(
+    'invalid-request',
+    `the shared endpoint ${quotedPattern} must not contain {name} or overlap a "listen" pattern`,
+    `shared has ${quotedPattern}: it must have no {name}, and not overlap listen`,
   )
 }
 
@@ -287,12 +313,16 @@ function checkPreconditions(
   { config, tenants }: NodeServices,
   tenantId: string,
 ): ApiError | undefined {
-  if (!hasDurableStorage(config)) return new ApiError(409, NEEDS_STORAGE_MESSAGE)
+  if (!hasDurableStorage(config)) return new ApiError('not-configured', NEEDS_STORAGE_MESSAGE)
   if (tenantId !== '') return tenants.get(tenantId) ? undefined : unknownTenantError(tenantId)
   if (config.upstream.tenants.length > 0) {
-    return new ApiError(400, 'the upstream port requires a tenant: name one for the join key')
+    return new ApiError(
+      'invalid-request',
+      'the join key needs a tenant (--tenant), because upstream.tenants is configured',
+      'the upstream port requires a tenant: name one for the join key',
+    )
   }
   if (isAuthEnabled(config.upstream.auth)) return undefined
   const reason = 'without them, anybody can listen on the endpoints of an enrolled agent'
-  return new ApiError(409, `enrollment needs keys in upstream.auth: ${reason}`)
+  return new ApiError('not-configured', `enrollment needs keys in upstream.auth: ${reason}`)
 }

@@ -1,12 +1,11 @@
 import { createPublicKey, verify } from 'node:crypto'
 import {
   AGENT_NAME_RULE,
-  formatEnrolledAs,
   ENROLLMENT_BYTES_MAX,
   isAgentName,
-  AGENT_REMOVED_MESSAGE,
   buildSignedMessage,
 } from '../../../../protocol/enrollment.ts'
+import { identifyError } from '../../../../protocol/error-strings.ts'
 import type { LocalRequest } from '../../../../net/edge/local-request.ts'
 import { type LocalReply, jsonReply } from '../../../../net/http/local-reply.ts'
 import { BoundedMap } from '../../../../std/bounded-map.ts'
@@ -19,7 +18,6 @@ import { splitAgentKey } from '../agent-record.ts'
 import { signAgentToken } from './agent-token.ts'
 import {
   forbidden,
-  isAwaitingApprovalRejection,
   createTemporaryRejection,
   type EnrollmentRejection,
   createAwaitingApprovalRejection,
@@ -35,7 +33,7 @@ const RATE_LIMITED_REFUSAL = createTemporaryRejection(
   429,
   'too many failed enrollments from this address',
 )
-const REMOVED_REFUSAL = forbidden(AGENT_REMOVED_MESSAGE)
+const REMOVED_REFUSAL = forbidden('an operator has removed the agent')
 
 const RESULT_LABELS = ['issued', 'pending', 'refused', 'limited', 'unavailable'] as const
 
@@ -189,12 +187,12 @@ function checkEnrolledAgent(
   requestedName: string,
 ): EnrollmentRejection | undefined {
   const { name } = splitAgentKey(key)
-  if (name !== requestedName) return { status: 409, error: formatEnrolledAs(name) }
+  if (name !== requestedName) return { status: 409, error: `this key pair is enrolled as ${name}` }
   return agent.state === 'pending' ? createAwaitingApprovalRejection(agent) : undefined
 }
 
 function toResultLabel(refusal: EnrollmentRejection): (typeof RESULT_LABELS)[number] {
-  if (isAwaitingApprovalRejection(refusal)) return 'pending'
+  if (identifyError(refusal.error).code === 'approval-pending') return 'pending'
   if (refusal === RATE_LIMITED_REFUSAL) return 'limited'
   return refusal.status === 503 ? 'unavailable' : 'refused'
 }

@@ -1,0 +1,67 @@
+import { expect, test } from 'vitest'
+import { DENIALS } from '../auth/denial.ts'
+import { ERROR_REPLIES } from '../net/http/local-reply.ts'
+import { GOSSIP_PORT_RESPONSE, wrongPortResponse } from '../net/http/port-routes.ts'
+import { identifyError, readServerError } from './error-strings.ts'
+
+test.each([
+  [DENIALS['missing-authorization'], 'missing-authorization'],
+  [DENIALS['invalid-authorization'], 'invalid-authorization'],
+  [DENIALS['unsupported-auth-type'], 'invalid-authorization'],
+  [DENIALS['invalid-token'], 'invalid-token'],
+  [DENIALS['expired-token'], 'expired-token'],
+  [DENIALS['revoked-token'], 'revoked-token'],
+  [DENIALS['unmapped-token'], 'unmapped-token'],
+  [DENIALS['unknown-tenant'], 'unknown-tenant'],
+  [DENIALS['no-tenants-yet'], undefined],
+  [DENIALS['endpoint-not-permitted'], 'endpoint-not-permitted'],
+  [ERROR_REPLIES.missingEndpoint, 'missing-endpoint'],
+  [ERROR_REPLIES.noUpstream, 'no-upstream'],
+  [ERROR_REPLIES.ambiguous, 'ambiguous-endpoint'],
+  [ERROR_REPLIES.unreachable, 'upstream-unreachable'],
+  [GOSSIP_PORT_RESPONSE, 'wrong-port'],
+])(
+  'identifyError: the response $0.error has the code $1, and keeps its text',
+  ({ error }, code) => {
+    expect(identifyError(error)).toMatchObject({ code, message: error })
+  },
+)
+
+test('identifyError: extracts the port and the enrolled name', () => {
+  expect(identifyError(wrongPortResponse('upstream', '/api/v1/nodes').error).subject).toBe(
+    'upstream',
+  )
+  expect(identifyError('this key pair is enrolled as pump-7').subject).toBe('pump-7')
+})
+
+test.each([
+  ['no tenant "x"; GET /api/v1/tenants lists all', 'tenant-not-found', 'no tenant "x"'],
+  ['no node "$&"; GET /api/v1/nodes lists all', 'not-found', 'no node "$&"'],
+  [
+    'endpoint "challenge" is not connected; GET /api/v1/endpoints lists those that are',
+    'not-found',
+    'endpoint "challenge" is not connected',
+  ],
+  [
+    'no operation GET /api/v1/usage; GET /api/v1/openapi.json lists all operations',
+    'unknown-operation',
+    'the node is too old for this command',
+  ],
+  [
+    'the node has not found all of its cluster; ask another node, or see "piko status members"',
+    'no-quorum',
+    'the node has not found all of its cluster; ask another node, or see "piko cluster members"',
+  ],
+])("readServerError: maps an older node's %j", (error, code, message) => {
+  expect(readServerError({ error })).toMatchObject({ code, message })
+})
+
+test("readServerError: the node's own code and message win over the table", () => {
+  const body = { error: 'invalid token', code: 'from-a-newer-node', message: 'explained' }
+  expect(readServerError(body)).toEqual({ code: 'from-a-newer-node', message: 'explained' })
+})
+
+test.each([undefined, null, 'text', [], {}, { error: 1 }, { code: 'x', message: 'y' }])(
+  'readServerError: %j is not an error of Piko',
+  (body) => expect(readServerError(body)).toBeUndefined(),
+)

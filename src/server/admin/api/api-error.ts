@@ -1,0 +1,103 @@
+import type { ClusterTable } from '../../../cluster/cluster-table.ts'
+import type { LocalReply } from '../../../net/http/local-reply.ts'
+import { API_ERROR_CODES, type ApiErrorCode } from '../../../protocol/api-error-codes.ts'
+import { identifyError } from '../../../protocol/error-strings.ts'
+import type { NodeFeature } from '../../../protocol/features.ts'
+import { type RecordErrorCode, RecordError } from '../../records/store/record-set.ts'
+import { NodeCallError } from '../../rpc/node-calls.ts'
+
+/** An operation's error result. Programs act on `code`, and people read `message`. */
+export class ApiError {
+  readonly code: ApiErrorCode
+  /** Says what went wrong and how to fix it. It may be reworded at any time. */
+  readonly message: string
+  /** The string that programs written before `code` existed match on. It never changes. */
+  readonly error: string
+
+  /** Pass `error` only if a release has sent this error with different wording. */
+  constructor(code: ApiErrorCode, message: string, error = message) {
+    this.code = code
+    this.message = message
+    this.error = error
+  }
+
+  /** Creates an error from the text of a shared validator or of an RPC, which must not change. */
+  static fromText(code: ApiErrorCode, text: string): ApiError {
+    return new ApiError(code, identifyError(text).message, text)
+  }
+
+  get status(): number {
+    return API_ERROR_CODES[this.code][0]
+  }
+
+  toReply(): LocalReply {
+    const { status, error, code, message } = this
+    return { status, error, kind: 'request', json: { error, code, message } }
+  }
+}
+
+/** The error for a `for` or `timeout` value that is not a duration in the allowed range. */
+export function invalidDurationError(name: string, range: string, error: string): ApiError {
+  const message = `"${name}" must be a duration ${range}, with a unit, as in 30s or 1m`
+  return new ApiError('invalid-request', message, error)
+}
+
+/** The code of each failed record write, and a function that explains the store's message. */
+const RECORD_ERRORS: Record<RecordErrorCode, [ApiErrorCode, (text: string) => string]> = {
+  'invalid-key': ['invalid-request', (text) => text],
+  'invalid-value': ['invalid-request', (text) => text],
+  'too-large': ['too-large', (text) => `too large to store: ${text}`],
+  'too-many': ['storage-full', (text) => `${text}; delete some that are no longer needed`],
+  'needs-secret': [
+    'not-configured',
+    () =>
+      'this record is replicated only in a cluster with a secret; set the same ' +
+      'cluster.secret on all nodes',
+  ],
+  'not-saved': [
+    'not-saved',
+    () =>
+      'the change is in effect, but no node has saved it to disk, so a restart could lose ' +
+      "it; the node keeps retrying, and its log has the disk's error",
+  ],
+  'not-confirmed': ['not-confirmed', (text) => `the change may or may not be in effect: ${text}`],
+  'wrong-clock': ['clock-skew', (text) => `the node's clock is wrong: ${text}`],
+  minority: [
+    'no-quorum',
+    (text) => `the change needs a quorum of nodes and was not made: ${identifyError(text).message}`,
+  ],
+}
+
+/** Converts a failed record write or RPC to an ApiError. Rethrows any other error. */
+export function toApiError(error: unknown): ApiError {
+  if (error instanceof RecordError) {
+    const [code, explain] = RECORD_ERRORS[error.code]
+    return new ApiError(code, explain(error.message), error.message)
+  }
+  if (!(error instanceof NodeCallError)) throw error
+  // The code `failed` means that the remote node responded with an error.
+  if (error.code === 'failed') return ApiError.fromText('conflict', error.message)
+  const message = `the call to another node failed: ${error.message}; see "piko node list"`
+  return new ApiError('node-unreachable', message, error.message)
+}
+
+/**
+ * Returns an error if a reachable peer does not support `feature`. Call this before a write that
+ * older nodes would misinterpret. `label` is the released wording of `description`, if it differs.
+ */
+export function checkPeersSupport(
+  table: ClusterTable,
+  feature: NodeFeature,
+  description: string,
+  label = description,
+): ApiError | undefined {
+  for (const { id, status, features } of table.nodes()) {
+    if (id === table.localNode.id || status !== 'reachable' || features.has(feature)) continue
+    return new ApiError(
+      'node-too-old',
+      `node ${id} runs a version that does not support ${description}; upgrade all nodes first`,
+      `the node ${id} is too old for ${label}: upgrade all nodes first`,
+    )
+  }
+  return undefined
+}
