@@ -1,4 +1,4 @@
-import { ApiError } from '../../../../src/server/admin/api/operation.ts'
+import { ApiError } from '../../../../src/server/admin/api/api-error.ts'
 import { createCallHandler } from '../../../../src/server/rpc/call.ts'
 import {
   type AgentRecord,
