@@ -120,6 +120,12 @@ const ERROR_STRINGS: readonly (readonly [RegExp, ServerErrorCode, replacement?: 
   ],
   [/^tenant auth disabled$/, 'invalid-request', 'the tenant needs a key, a JWKS or an issuer'],
   [/^endpoint is no list: /, 'invalid-request', '"endpoint" must not be a list; '],
+  [
+    /^endpoint is a URL: .*/,
+    'invalid-request',
+    '"endpoint" must be an endpoint ID, such as wiki, not a URL; a path belongs in "path"',
+  ],
+  [/^the rule of the endpoint /, 'conflict', "the endpoint's access rule "],
   [/^tenant matches nothing: /, 'invalid-request', '"tenant" is not a valid tenant ID; '],
   [/not an address or a network/, 'invalid-request', 'an item is not an IP address or CIDR range'],
   [/^allow: (\w+) needs (\w+)$/, 'invalid-request', 'a rule that allows "$1" must also set "$2"'],

@@ -45,13 +45,13 @@ export function invalidDurationError(name: string, range: string, error: string)
 /** The code of each failed record write, and a function that explains the store's message. */
 const RECORD_ERRORS: Record<RecordErrorCode, [ApiErrorCode, (text: string) => string]> = {
   'invalid-key': ['invalid-request', (text) => text],
-  'invalid-value': ['invalid-request', (text) => text],
+  'invalid-value': ['invalid-request', (text) => `invalid record: ${text}`],
   'too-large': ['too-large', (text) => `too large to store: ${text}`],
   'too-many': ['storage-full', (text) => `${text}; delete some that are no longer needed`],
   'needs-secret': [
     'not-configured',
     () =>
-      'this record is replicated only in a cluster with a secret; set the same ' +
+      'nothing was changed, because changes that affect other nodes need a secret; set the same ' +
       'cluster.secret on all nodes',
   ],
   'not-saved': [

@@ -153,7 +153,7 @@ const clearListenerShare = operation({
     const hint = 'GET /api/v1/shares lists all'
     return new ApiError(
       'not-found',
-      `no weight or priority override is set for ${JSON.stringify(id)}`,
+      `no weight or priority override is set for the listener ${JSON.stringify(id)}`,
       `no share was set for ${JSON.stringify(id)}; ${hint}`,
     )
   },

@@ -40,7 +40,7 @@ export function validateAgentAttributes(
     const error = validateEndpointId(longestExpansion, tenantId)
     if (error === undefined && !/[{}]|\*./.test(longestExpansion)) continue
     const quotedPattern = JSON.stringify(pattern.slice(0, 100))
-    const reason = error ?? 'the only placeholders are {name} and a trailing *'
+    const reason = error ?? '* is allowed only at the end, and braces only in {name}'
     return new ApiError(
       'invalid-request',
       `the endpoint pattern ${quotedPattern} is invalid: ${reason}`,
