@@ -1,6 +1,7 @@
 import { escapeTableCell } from './escape-table-cell.ts'
 import { API_ERROR_CODES } from '../../src/protocol/api-error-codes.ts'
 import { API_PREFIX } from '../../src/server/admin/api/api-routes.ts'
+import { acceptsBoundTokens, getAdminScope } from '../../src/server/admin/api/open-api.ts'
 import type { Scope, DescribedOperation } from '../../src/server/admin/api/operation.ts'
 import { OPERATIONS } from '../../src/server/node/features.ts'
 import type { JsonSchema, PropertySchemas } from '../../src/server/admin/api/schema.ts'
@@ -21,11 +22,13 @@ export function renderApiReference(): string {
     '# API',
     '',
     ...renderTable(
-      ['request', 'description', 'scope'],
-      OPERATIONS.map(({ id, method, path, summary, scope }) => [
-        `[${method} ${path}](#${id.toLowerCase()})`,
-        summary,
-        SCOPES[scope],
+      ['request', 'description', 'access', 'admin scope', "with a tenant's token"],
+      OPERATIONS.map((operation) => [
+        `[${operation.method} ${operation.path}](#${operation.id.toLowerCase()})`,
+        operation.summary,
+        SCOPES[operation.scope],
+        getAdminScope(operation),
+        acceptsBoundTokens(operation) ? 'yes' : 'no',
       ]),
     ),
     '',

@@ -69,7 +69,8 @@ export class AdminGate {
       if ('refused' in identity || identity.grant === undefined) return identity
       const { grant } = identity
       const isSharedKey = this.getKeySharing()?.isShared(grant.keyFingerprint) === true
-      const denial = checkAdminScope(grant, scope, isSharedKey)
+      // The admin server checks a scoped token against each operation and route.
+      const denial = grant.adminScopes ? undefined : checkAdminScope(grant, scope, isSharedKey)
       if (denial !== undefined) return this.gate.refuse(denial)
       this.expiringTokens.record(grant, identity.tenantId)
       return identity

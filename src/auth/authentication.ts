@@ -113,7 +113,14 @@ export class Authentication {
       expiryExemptTenants,
     })
     const verifier = this.createVerifierIfEnabled(options.admin)
-    const gate = new PortGate({ port: 'admin', verifier, refusals, logger, revokedTokens })
+    const gate = new PortGate({
+      port: 'admin',
+      isAdminPort: true,
+      verifier,
+      refusals,
+      logger,
+      revokedTokens,
+    })
     this.adminGate = new AdminGate(gate, () => this.keySharing)
   }
 

@@ -17,7 +17,7 @@ import { parseCondition, type MappingConfig } from './issuer-settings.ts'
 /** The part of a grant that describes what the token may do. */
 export type Permissions = Pick<
   Grant,
-  'listen' | 'connect' | 'hosts' | 'admin' | 'tenantId' | 'accountPatterns'
+  'listen' | 'connect' | 'hosts' | 'admin' | 'adminScopes' | 'tenantId' | 'accountPatterns'
 >
 
 /**
@@ -44,12 +44,13 @@ export class ClaimMapping {
   private readonly hosts: readonly ClaimTemplate[]
   private readonly tenant: ClaimTemplate
   private readonly admin: Grant['admin']
+  private readonly adminScopes: readonly string[]
   /** The placeholder names and separators used in all permission templates. */
   private readonly placeholderNames: readonly string[]
   private readonly separators: readonly string[]
 
   constructor(
-    { claims, account, listen, connect, hosts, tenant, admin }: MappingConfig,
+    { claims, account, listen, connect, hosts, tenant, admin, adminScopes }: MappingConfig,
     callerSettings: CallerSettings,
   ) {
     this.accountClaim = account
@@ -63,6 +64,7 @@ export class ClaimMapping {
     this.hosts = hosts.map(parseTemplate)
     this.tenant = parseTemplate(tenant)
     this.admin = admin === 'none' ? undefined : admin
+    this.adminScopes = adminScopes
     const templates = [...this.listen, ...this.connect, ...this.hosts, this.tenant]
     this.placeholderNames = templates.flatMap(({ names: placeholderNames }) => placeholderNames)
     this.separators = templates.flatMap(getSeparators)
@@ -92,6 +94,7 @@ export class ClaimMapping {
       ...(accountPatterns.length > 0 && { accountPatterns }),
       hosts: readHosts(expand(this.hosts)),
       admin: this.admin,
+      ...(this.adminScopes.length > 0 && { adminScopes: this.adminScopes }),
       tenantId: tenantId === '' ? undefined : tenantId,
     }
   }

@@ -1,4 +1,5 @@
 import { isObject, isStringArray } from '../std/shape.ts'
+import { isScopedAdminToken, readScopedAdminClaim } from './admin-scopes.ts'
 import type { CallerSettings } from './caller-settings.ts'
 import { getAliases, type Claims } from './claims.ts'
 import { readHosts } from './host-grant.ts'
@@ -24,6 +25,11 @@ export interface Grant {
    * AdminGate applies the default.
    */
   readonly admin: AdminScope | undefined
+  /**
+   * For a scoped admin token, the only admin operations that it permits, such as `device:read`.
+   * `admin` is then undefined, and `tenantId` confines the token to that tenant's objects.
+   */
+  readonly adminScopes?: readonly string[]
   /**
    * For a share link token, the host that it gives access to. Only
    * `ProxyGate.authenticateShareLink` accepts these tokens.
@@ -91,6 +97,7 @@ export interface GrantContext {
  */
 export function readGrant(claims: Claims, context: GrantContext): Grant | undefined {
   if (isShareLink(claims)) return readShareLinkGrant(claims, context)
+  if (isScopedAdminToken(claims)) return readScopedAdminGrant(claims, context)
   const { piko: pikoClaim = {} } = claims
   if (!isObject(pikoClaim)) return undefined
   const { endpoints, listen, connect, hosts, targets, admin, tenant_id: tenantId } = pikoClaim
@@ -121,6 +128,14 @@ function readShareLinkGrant(claims: Claims, context: GrantContext): Grant | unde
   const noOtherPermissions = { listen: [], hosts: [], targets: [], admin: undefined }
   const identity = readTokenIdentity(claims, context)
   return { link: host, connect: endpointIds, tenantId, ...noOtherPermissions, ...identity }
+}
+
+function readScopedAdminGrant(claims: Claims, context: GrantContext): Grant | undefined {
+  const scopedClaim = readScopedAdminClaim(claims)
+  const noOtherPermissions = { listen: [], connect: [], hosts: [], targets: [], admin: undefined }
+  return (
+    scopedClaim && { ...scopedClaim, ...noOtherPermissions, ...readTokenIdentity(claims, context) }
+  )
 }
 
 /** Extracts the part of a grant that identifies the token and its lifetime. */

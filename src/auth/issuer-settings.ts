@@ -5,6 +5,7 @@ import { parseHostPattern } from '../net/http/host-pattern.ts'
 import { checkCaFile } from '../net/tls/settings.ts'
 import { callerFields, validateCallerSettings } from './caller-settings.ts'
 import { fillTemplate, parseTemplate, validateTemplate } from './claim-template.ts'
+import { validateAdminScope } from './admin-scopes.ts'
 
 const ISSUERS_MAX = 100
 
@@ -41,6 +42,13 @@ const mappingSection = section(
     admin: choice(['none', 'read', 'write'], {
       help: 'The level of access that the token has on the admin port.',
     }),
+    adminScopes: list({
+      ifEmpty: 'harmless',
+      of: text({ ifEmpty: 'harmless', check: validateAdminScope, help: 'A scope.' }),
+      help:
+        'Scopes that the token has on the admin port, such as device:read. With tenant, they ' +
+        "apply only to that tenant's objects. Cannot be combined with admin.",
+    }),
     tenant: text({
       ifEmpty: 'deliberate',
       help:
@@ -49,7 +57,9 @@ const mappingSection = section(
     }),
   },
   {
-    *check({ claims, listen, connect, hosts, tenant }) {
+    *check({ claims, listen, connect, hosts, tenant, admin, adminScopes }) {
+      if (admin !== 'none' && adminScopes.length > 0)
+        yield { at: 'admin_scopes', text: 'set either admin or admin_scopes, not both' }
       if (claims.length === 0) yield { at: 'claims', text: "missing claims; sub: '*' matches all" }
       const patterns = claims.map((pair) => parseCondition(pair)[1])
       if (claims.some((pair) => parseCondition(pair).includes(''))) {

@@ -4,6 +4,7 @@ import { clientNetwork } from '../std/client-network.ts'
 import { describeError, errorCode } from '../std/errors.ts'
 import type { Denied, RefusalReason } from './denial.ts'
 import { FairQueue } from '../std/fair-queue.ts'
+import { isScopedAdminToken, SCOPED_TOKEN_FORMAT_HINT } from './admin-scopes.ts'
 import type { Claims } from './claims.ts'
 import { type Grant, type GrantContext, readGrant } from './grant.ts'
 import type { KeySource, RefreshOutcome } from './key-source.ts'
@@ -384,6 +385,8 @@ function denyClaim(
   }
   if (claim === 'piko' && isShareLink(claims))
     return buildDenial('invalid-token', value, SHARE_LINK_FORMAT_HINT)
+  if (claim === 'piko' && isScopedAdminToken(claims))
+    return buildDenial('invalid-token', value, SCOPED_TOKEN_FORMAT_HINT)
   if (claim === 'piko')
     return buildDenial('invalid-token', value, 'an object with arrays of strings')
   if (typeof value !== 'number') return buildDenial('invalid-token', value, 'a number of seconds')

@@ -40,6 +40,8 @@ export interface PortGateOptions {
    * with the port's keys.
    */
   readonly requiresTenant?: boolean
+  /** Whether a scoped admin token's tenant claim selects the caller's tenant. */
+  readonly isAdminPort?: boolean
   readonly refusals: RefusalCounts
   readonly logger: Logger
   readonly revokedTokens: RevokedTokens
@@ -97,9 +99,9 @@ export class PortGate {
       // The tenant may have been deleted or replaced while its token was verified.
       if (!isTenantless && tenants?.get(tenantId) !== selectedVerifier)
         return this.admit(credentials)
-      return this.refuse(
-        this.denyIfRevoked(denyIfShareLink(toIdentity(verdict, { tokenHeader, tenantId }))),
-      )
+      const isScopedAdmin = this.options.isAdminPort === true && 'adminScopes' in verdict
+      const caller = { tokenHeader, tenantId: isScopedAdmin ? (verdict.tenantId ?? '') : tenantId }
+      return this.refuse(this.denyIfRevoked(denyIfShareLink(toIdentity(verdict, caller))))
     })
   }
 

@@ -117,6 +117,12 @@ export function ignoreNotFound(error: unknown): undefined {
   if (!isNotFound(error)) throw error
 }
 
+/** A rejection handler for details that an older node lacks or a scoped token may not read. */
+export function ignoreUnavailable(error: unknown): undefined {
+  if (!(error instanceof AdminError && error.serverCode === 'insufficient-scope'))
+    ignoreNotFound(error)
+}
+
 /** Drops the properties that no flag has set. Older nodes reject properties they do not know. */
 export function omitEmpty(properties: object): Record<string, unknown> {
   const isEmpty = (value: unknown): boolean =>

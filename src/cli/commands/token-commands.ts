@@ -6,6 +6,7 @@ import {
   SHARE_LINK_PARAMETER,
   readLink,
 } from '../../auth/link-claim.ts'
+import { buildScopedAdminClaim, validateAdminScope } from '../../auth/admin-scopes.ts'
 import { withFileVariant } from '../../config/schema/file-fields.ts'
 import { duration } from '../../config/schema/number-fields.ts'
 import { readValueFile } from '../../config/schema/secret-file.ts'
@@ -72,7 +73,12 @@ const tokenFlags = section({
     ifEmpty: 'refused',
     help: "Restrict the token to these targets in an agent's network. By default, all are allowed.",
   }),
-  admin: choice(['none', 'read', 'write'], { help: 'Access to the admin port.' }),
+  admin: list({
+    ifEmpty: 'refused',
+    help:
+      'Access to the admin port: read, write, or scopes such as join-key:write,device:read. ' +
+      "With --tenant, the scopes apply only to that tenant's objects.",
+  }),
   tenant: text({ ifEmpty: 'refused', help: 'Restrict the token to this tenant.' }),
   audience: text({ ifEmpty: 'harmless', help: 'The aud claim, for ports with auth.audience.' }),
   issuer: text({ ifEmpty: 'harmless', help: 'The iss claim, for ports with auth.issuer.' }),
@@ -93,6 +99,7 @@ const tokenCreateCommand = definePlainCommand({
     'piko token create --key-file signing.pem --user ann --expires-in 2160h',
     'piko token create --key-file signing.pem --sub device-17 --endpoints orders',
     'piko token create --key-file admin.key --admin read --expires-in 1h',
+    'piko token create --key-file admin.key --admin join-key:write,device:read --tenant acme',
     'piko token create --key-file signing.pem --connect shop --link https://shop.piko.example.com/',
   ],
   flags: tokenFlags,
@@ -106,6 +113,8 @@ const tokenCreateCommand = definePlainCommand({
     const key = await readSigningKey(flags.key.reveal())
     warnAboutSecret(flags.key.reveal(), context)
     const claims = buildClaims(applyUserPreset(flags), Date.now())
+    const adminWarning = findAdminWarning(flags)
+    if (adminWarning !== undefined) context.warn(`piko: warning: ${adminWarning}\n`)
     if (flags.link === '') context.print(`${await signToken(claims, key)}\n`)
     else {
       const url = parseShareLinkUrl(flags.link)
@@ -139,23 +148,52 @@ function applyUserPreset(flags: ConfigOf<typeof tokenFlags>): ConfigOf<typeof to
 /** Builds the claims in RFC 7519 order, omitting empty ones. */
 function buildClaims(flags: ConfigOf<typeof tokenFlags>, nowMs: number) {
   const issuedAt = Math.floor(nowMs / 1_000)
-  const { endpoints, listen, connect, hosts, targets, tenant, admin, expiresInMs } = flags
-  const pikoClaim = {
-    endpoints,
-    listen,
-    connect,
-    hosts,
-    targets,
-    admin: admin === 'none' ? '' : admin,
-    tenant_id: tenant,
-  }
+  const { expiresInMs } = flags
   return {
     ...omitEmpty({ iss: flags.issuer, sub: flags.sub, aud: flags.audience }),
     ...(expiresInMs > 0 && { exp: issuedAt + Math.ceil(expiresInMs / 1_000) }),
     iat: issuedAt,
     jti: flags.jti === '' ? randomUUID() : flags.jti,
-    ...omitEmpty({ piko: omitEmpty(pikoClaim) }),
+    ...omitEmpty({ piko: buildPikoClaim(flags) }),
   }
+}
+
+const ENDPOINT_FLAGS = ['endpoints', 'listen', 'connect', 'hosts', 'targets'] as const
+
+function buildPikoClaim(flags: ConfigOf<typeof tokenFlags>): object {
+  const { endpoints, listen, connect, hosts, targets, tenant } = flags
+  const admin = parseAdminFlag(flags.admin)
+  if (typeof admin === 'string')
+    return omitEmpty({ endpoints, listen, connect, hosts, targets, admin, tenant_id: tenant })
+  if (ENDPOINT_FLAGS.some((name) => flags[name].length > 0) || flags.link !== '') {
+    throw new UsageError('a token with admin scopes cannot also allow endpoints; create two tokens')
+  }
+  return buildScopedAdminClaim({ adminScopes: admin, tenantId: tenant })
+}
+
+/** Returns the access level of an unscoped token, '' for none, or the scopes. */
+function parseAdminFlag(values: readonly string[]): '' | 'read' | 'write' | readonly string[] {
+  const scopes = [...new Set(values.map((value) => value.toLowerCase()))]
+  const levels = ['none', 'read', 'write'] as const
+  const level = levels.find((name) => name === (scopes[0] ?? 'none'))
+  if (level !== undefined && scopes.length <= 1) return level === 'none' ? '' : level
+  if (levels.some((name) => scopes.includes(name)))
+    throw new UsageError('--admin takes either read, write or a list of scopes, not a mixture')
+  const error = scopes.map(validateAdminScope).find(Boolean)
+  if (error !== undefined) throw new UsageError(`--admin: ${error}`)
+  return scopes
+}
+
+/** Warns of flags that appear to limit an unscoped admin token, but do not. */
+function findAdminWarning(flags: ConfigOf<typeof tokenFlags>): string | undefined {
+  const admin = parseAdminFlag(flags.admin)
+  if (admin !== 'read' && admin !== 'write') return undefined
+  const remedy = `list scopes, as in --admin endpoint:${admin} --tenant <id>`
+  if (flags.tenant !== '')
+    return `the admin port rejects --admin ${admin} with --tenant; instead, ${remedy}`
+  if (flags.user === '' && ENDPOINT_FLAGS.every((name) => flags[name].length === 0))
+    return undefined
+  return `an endpoint list does not limit --admin ${admin}; to limit admin access, ${remedy}`
 }
 
 function parseShareLinkUrl(input: string): URL {

@@ -37,7 +37,8 @@ export async function verifyLogin(login: Login, kind: LoginKind): Promise<{ isRe
       `failed to log in to ${login.url}: ${response.message}${getHint(response, login, kind)}`,
     )
   }
-  return { isReadOnly: kind === 'admin' && (await deniesWrites(login)) }
+  // A scoped token may not read the status route, and `may_write` does not describe it.
+  return { isReadOnly: kind === 'admin' && response.status === 200 && (await deniesWrites(login)) }
 }
 
 const asSummary = shapeValidator({ may_write: 'boolean' })
@@ -63,9 +64,11 @@ function detectKind(response: DialError, url: string): LoginKind {
   )
 }
 
-/** A node checks the endpoint only after it has verified the token. */
+/** A node checks the endpoint or the admin scopes only after it has verified the token. */
 function isAccepted({ status, error }: DialError): boolean {
-  return status === 200 || status === 426 || error?.code === 'endpoint-not-permitted'
+  const isVerified =
+    error?.code === 'endpoint-not-permitted' || error?.code === 'insufficient-scope'
+  return status === 200 || status === 426 || isVerified
 }
 
 function getHint({ status }: DialError, { token, oidc }: Login, kind: LoginKind): string {

@@ -20,7 +20,7 @@ import {
   type ApiSession,
   type Collection,
   FULL_PAGE,
-  ignoreNotFound,
+  ignoreUnavailable,
   isNotFound,
   omitEmpty,
 } from '../api/api-session.ts'
@@ -205,23 +205,22 @@ export async function warnIfUnknownEndpoint({
   context.warn(`piko: warning: endpoint ${JSON.stringify(id)} has never been seen; ${hint}\n`)
 }
 
-async function showEndpoint({
-  api,
-  output,
-  flags: { tenant },
-  id,
-}: EndpointInvocation): Promise<void> {
+async function showEndpoint({ api, output, flags, id }: EndpointInvocation): Promise<void> {
   const detail = await api.call<EndpointDetailDocument>('GET /endpoints/{id}', {
-    query: { tenant },
+    query: { tenant: flags.tenant },
   })
+  // A token that is bound to a tenant needs no --tenant.
+  const tenant = detail.tenant_id
   const [{ health, outcomes, reasons }, access, blocks, certificates, exposure] = await Promise.all(
     [
       fetchOutcomes(api, { endpoint: id, tenant }),
-      api.call<ExplanationDocument>('GET /access/explain', {
-        query: { url: '/', endpoint: id, tenant },
-      }),
+      api
+        .call<ExplanationDocument>('GET /access/explain', {
+          query: { url: '/', endpoint: id, tenant },
+        })
+        .catch(ignoreUnavailable),
       api.list(BLOCKS),
-      findCertificates(api, detail.urls ?? []),
+      findCertificates(api, detail.urls ?? []).catch(ignoreUnavailable),
       fetchExposure(api, detail),
     ],
   )
@@ -245,8 +244,9 @@ async function showEndpoint({
       blocked: block && `expires ${formatAge(block.until)} ${block.reason ?? ''}`.trimEnd(),
       url: detail.urls?.join(' ') || describeRoute(detail),
       access:
+        access &&
         access.admits +
-        (access.rules.some((rule) => rule.path) ? ' (see the rules for paths)' : ''),
+          (access.rules.some((rule) => rule.path) ? ' (see the rules for paths)' : ''),
       open_to: exposure?.openings[0] && formatOpenings(exposure),
       health: formatHealth({ health }),
       requests: outcomes && `${formatOutcomes(outcomes).join(', ') || 'none'} (last 15 minutes)`,
@@ -259,13 +259,13 @@ async function showEndpoint({
             reason,
           }))
         : undefined,
-      rules: access.rules.map((rule) => ({
+      rules: access?.rules.map((rule) => ({
         rule: rule.name ?? `${rule.number} (file)`,
         path: rule.path,
         admits: rule.admits,
       })),
       agents: listAgents(detail),
-      certificates: certificates.length === 0 ? 'none' : certificates,
+      certificates: certificates?.length === 0 ? 'none' : certificates,
     },
   )
 }
@@ -287,7 +287,7 @@ async function fetchExposure(
   if (access === undefined) return undefined
   return api
     .call<EndpointAccessDocument>('GET /endpoints/{id}/access', { query: { tenant } })
-    .catch(ignoreNotFound)
+    .catch(ignoreUnavailable)
 }
 
 function formatOpenings(entry: EndpointAccessDocument | PublicEntryDocument): string {
@@ -311,7 +311,7 @@ async function findCertificates(api: ApiSession, urls: readonly string[]): Promi
       .map((url) => URL.parse(url)?.hostname ?? '')
       .flatMap((host) => [host, host.replace(/^[^.]*/, '*')]),
   )
-  const automatic = (await api.list(CERTIFICATES).catch(ignoreNotFound)) ?? []
+  const automatic = (await api.list(CERTIFICATES).catch(ignoreUnavailable)) ?? []
   const matches = automatic.filter(({ name }) => names.has(name))
   if (matches.length > 0)
     return matches.map(({ name, state, expires, last_error }) => ({

@@ -13,7 +13,7 @@ import {
 } from '../../server/proxy/request-outcome.ts'
 import { customCommand, type ApiInvocation } from '../api/api-command.ts'
 import { formatClock } from '../api/api-output.ts'
-import { omitEmpty } from '../api/api-session.ts'
+import { ignoreUnavailable, omitEmpty } from '../api/api-session.ts'
 import { endpointFilter, filter, tenantFilter } from '../api/scope-flags.ts'
 import type { Command } from '../command.ts'
 import { AdminError, toAdminTarget } from '../api/admin-client.ts'
@@ -38,7 +38,7 @@ export const COMMANDS: readonly Command[] = customCommand({
   async run(invocation) {
     const { api, output } = invocation
     // An ordinary call first, whose errors explain a wrong URL or token.
-    await api.call('GET /cluster')
+    await api.call('GET /cluster').catch(ignoreUnavailable)
     await output.stream(readRequests(invocation), (request) => {
       const { time, method, path, outcome, reason } = request
       const fields = [

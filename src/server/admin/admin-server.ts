@@ -26,10 +26,14 @@ import { ApiError } from './api/api-error.ts'
 import { type ApiOptions, Api } from './api/api.ts'
 import { toApiDenial } from './api/denials.ts'
 import type { BoundOperation } from './api/operation.ts'
+import { checkScopes } from './api/scoped-access.ts'
 import { optionalProxyProtocol, type LoadBalancerSettings } from './optional-proxy-protocol.ts'
 import { serializeStatus, getStatusPage, type StatusSource } from './status-source.ts'
 
-export interface AdminServerOptions extends Pick<ApiOptions, 'events' | 'writeTracker'> {
+export interface AdminServerOptions extends Pick<
+  ApiOptions,
+  'events' | 'writeTracker' | 'tenants'
+> {
   readonly nodeId: string
   readonly status: StatusSource
   readonly operations: readonly BoundOperation[]
@@ -116,6 +120,7 @@ export class AdminServer {
       operations,
       callerRules: { isAuthDisabled: this.isAuthDisabled, isLoopbackPort },
       logger,
+      tenants: options.tenants,
       events: options.events,
       writeTracker: options.writeTracker,
     })
@@ -215,6 +220,9 @@ export class AdminServer {
     const nodeId = url.searchParams.get('forward')
     // The API ignores `?forward`, because every node answers for the whole cluster.
     if (Api.isApiPath(url.pathname)) return this.api.handle({ request, url, identity })
+    const resource = url.pathname === '/metrics' ? 'metrics' : 'unscoped'
+    const denial = checkScopes(identity.grant, { resource, access: 'read' }, this.options.tenants)
+    if (denial !== undefined) return denial.toReply()
     return nodeId === null
       ? this.serveProbeOrStatus(request, url)
       : this.forward(request, url, nodeId)

@@ -95,6 +95,7 @@ const getOpenApi = operation({
   method: 'GET',
   path: '/openapi.json',
   scope: 'read',
+  resource: 'any',
   summary: 'Get this OpenAPI document.',
   response: dictionary('An OpenAPI 3.1 document.', { json: {} }),
   respond: () => buildOpenApiDocument(OPERATIONS),

@@ -175,6 +175,7 @@ export class PrimaryComponents extends ProcessComponents implements PrimaryServi
     return new AdminServer({
       nodeId: this.nodeId,
       operations: this.features.operations,
+      tenants: this.tenants,
       events: this.events,
       writeTracker: this.records.writeTracker,
       status: {

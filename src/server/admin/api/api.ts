@@ -21,10 +21,12 @@ import { ApiError } from './api-error.ts'
 import type { ApiRequest, BoundOperation, DescribedOperation, Scope } from './operation.ts'
 import { buildObjectSchema, type JsonSchema, type PropertySchemas } from './schema.ts'
 import { validateValue } from './validate-value.ts'
+import { checkScopes, getBoundTenantId, resolveTenant, type TenantLookup } from './scoped-access.ts'
 
 export interface ApiOptions {
   readonly operations: readonly BoundOperation[]
   readonly callerRules: CallerRules
+  readonly tenants: TenantLookup
   readonly logger: Logger
   readonly events: EventBus
   readonly writeTracker: WriteTracker
@@ -108,20 +110,34 @@ export class Api {
     { request, url, identity: { grant } }: AuthenticatedRequest,
     onValidated?: (apiRequest: ApiRequest) => void,
   ): Promise<OperationResult> {
-    const denial = authorizeCaller(request, operation.scope, this.options.callerRules)
+    const { callerRules, tenants } = this.options
+    const { resource, confinedBy, scope } = operation
+    const denial =
+      authorizeCaller(request, scope, callerRules) ??
+      checkScopes(
+        grant,
+        { resource, confinedBy, access: scope === 'write' ? 'write' : 'read' },
+        tenants,
+      )
     if (denial !== undefined) return denial
     const params = readParameters(operation.params ?? {}, pathParams, 'the path')
     if (params instanceof ApiError) return params
-    const query = readParameters(operation.query ?? {}, url.searchParams, 'the query')
+    const boundTenantId = getBoundTenantId(grant)
+    const query = readQuery(operation, url, boundTenantId)
     if (query instanceof ApiError) return query
     const body = await readValidatedBody(operation, request)
     if (body instanceof ApiError) return body
     const canWrite =
       (grant === undefined || grant.admin === 'write') &&
-      authorizeCaller(request, 'write', this.options.callerRules) === undefined
-    const canReadPrivate = authorizeCaller(request, 'local', this.options.callerRules) === undefined
-    const { signal } = request
-    const apiRequest: ApiRequest = { params, query, body, canWrite, canReadPrivate, signal }
+      authorizeCaller(request, 'write', callerRules) === undefined
+    const canReadPrivate = authorizeCaller(request, 'local', callerRules) === undefined
+    const caller = {
+      canWrite,
+      canReadPrivate,
+      isScoped: grant?.adminScopes !== undefined,
+      boundTenantId,
+    }
+    const apiRequest: ApiRequest = { params, query, body, ...caller, signal: request.signal }
     onValidated?.(apiRequest)
     try {
       if (operation.isStream) return openEventStream(operation, apiRequest, request)
@@ -139,6 +155,19 @@ export class Api {
       )
     }
   }
+}
+
+/** Reads the query parameters. For a bound token, `tenant` is always that token's tenant. */
+function readQuery(
+  { query: schemas = {} }: DescribedOperation,
+  url: URL,
+  boundTenantId: string | undefined,
+): ParameterValues | ApiError {
+  const query = readParameters(schemas, url.searchParams, 'the query')
+  if (query instanceof ApiError || boundTenantId === undefined || !('tenant' in schemas))
+    return query
+  const tenant = resolveTenant({ boundTenantId }, query['tenant'] as string | undefined)
+  return tenant instanceof ApiError ? tenant : { ...query, tenant }
 }
 
 /** Whether `changes` is among the comma-separated preferences in `Prefer` (RFC 7240). */

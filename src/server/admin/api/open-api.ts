@@ -75,9 +75,11 @@ function buildOperation(operation: DescribedOperation, components: SchemaCompone
   return {
     operationId: id,
     summary,
-    description: [description, SCOPE_DESCRIPTIONS[scope]]
+    description: [description, SCOPE_DESCRIPTIONS[scope], describeAdminScope(operation)]
       .filter((part) => part !== undefined)
       .join('\n\n'),
+    'x-piko-scope': getAdminScope(operation),
+    'x-piko-tenant-tokens': acceptsBoundTokens(operation),
     parameters: [...buildParameters(params, 'path'), ...buildParameters(query, 'query')],
     ...((body !== undefined || scope === 'write') && {
       requestBody: {
@@ -95,6 +97,24 @@ function buildOperation(operation: DescribedOperation, components: SchemaCompone
       default: { $ref: '#/components/responses/Error' },
     },
   }
+}
+
+/** Returns the scope that a scoped admin token needs: `device:read`, `any` or `unscoped`. */
+export function getAdminScope({ resource, scope }: DescribedOperation): string {
+  if (resource === 'any' || resource === 'unscoped') return resource
+  return `${resource}:${scope === 'write' ? 'write' : 'read'}`
+}
+
+export function acceptsBoundTokens({ resource, confinedBy }: DescribedOperation): boolean {
+  return resource === 'any' || confinedBy !== undefined
+}
+
+function describeAdminScope(operation: DescribedOperation): string {
+  if (operation.resource === 'unscoped') return 'Scoped admin tokens are rejected.'
+  if (operation.resource === 'any') return 'Every scoped admin token is accepted.'
+  const tenantClause = acceptsBoundTokens(operation) ? 'may be' : 'must not be'
+  const scope = getAdminScope(operation)
+  return `A scoped admin token needs \`${scope}\`, and ${tenantClause} limited to a tenant.`
 }
 
 function buildParameters(schemas: PropertySchemas, location: 'path' | 'query'): Json[] {

@@ -7,6 +7,7 @@ import type {
   InferProperties,
   Schema,
 } from './schema.ts'
+import type { ScopeRequirement } from './scoped-access.ts'
 
 /**
  * The permission that an operation requires.
@@ -15,6 +16,8 @@ import type {
  *     read    a token with read access               any caller
  *     local   a token with read access               callers on this machine
  *     write   a token with `piko.admin: write`       callers on this machine
+ *
+ * A scoped admin token needs `<resource>:write` for `write`, and `<resource>:read` otherwise.
  */
 export type Scope = 'read' | 'local' | 'write'
 
@@ -31,6 +34,10 @@ export interface ApiRequest<
   readonly canWrite: boolean
   /** Whether the caller may also use operations with the `local` scope. */
   readonly canReadPrivate: boolean
+  /** Whether the caller has a scoped admin token, which must never gain wider rights. */
+  readonly isScoped: boolean
+  /** The only tenant whose objects the caller may see and change. Undefined if it has no limit. */
+  readonly boundTenantId: string | undefined
   /** Aborted when the client disconnects. */
   readonly signal: AbortSignal
 }
@@ -40,7 +47,7 @@ export interface OperationMetadata<
   Params extends PropertySchemas,
   Query extends PropertySchemas,
   Body,
-> {
+> extends ScopeRequirement {
   /** The unique `operationId`, which is also the method name in the generated client. */
   readonly id: string
   readonly method: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE'

@@ -22,6 +22,7 @@ const getAccessOverview = operation({
   method: 'GET',
   path: '/access/overview',
   scope: 'read',
+  resource: 'rule',
   summary: 'Lists what is reachable without credentials, and what each access rule applies to.',
   description:
     "Covers the whole cluster's endpoints, under this node's configuration. The node cannot see " +
@@ -45,6 +46,8 @@ const getEndpointAccess = operation({
   method: 'GET',
   path: '/endpoints/{id}/access',
   scope: 'read',
+  resource: 'rule',
+  confinedBy: 'query',
   summary: 'Reports who can reach an endpoint, which does not have to be online.',
   ...ENDPOINT_PARAMETERS,
   response: endpointAccessSchema,

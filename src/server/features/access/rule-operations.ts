@@ -13,6 +13,7 @@ import {
   text,
   type InferValue,
 } from '../../admin/api/schema.ts'
+import { checkTenantQuota, canAccessTenant } from '../../admin/api/scoped-access.ts'
 import type { AccessRule, AccessMethodName } from '../../access/rules/settings.ts'
 import { CoverageIndex } from '../../access/rules/coverage-index.ts'
 import type { RuleEnvironment } from '../../access/rules/rule-problems.ts'
@@ -22,6 +23,7 @@ import { explain } from './explanation.ts'
 import { RULE_SETTINGS, type RuleDocument, toRuleDocument, ruleSchema } from './rule-documents.ts'
 import type { RuleWrite } from './rule-effect.ts'
 import { ACCESS_RULE, flattenRuleValue, parseRule, type RuleRecords } from './rule-records.ts'
+import { checkScopedRuleChange, type RuleCaller } from './scoped-rules.ts'
 
 export interface RuleContext {
   readonly node: NodeServices
@@ -79,6 +81,8 @@ const listAccessRules = operation({
   method: 'GET',
   path: '/access/rules',
   scope: 'read',
+  resource: 'rule',
+  confinedBy: 'handler',
   summary:
     'Lists the access rules: first those from the configuration, then those created through ' +
     'the API, sorted by name.',
@@ -86,8 +90,11 @@ const listAccessRules = operation({
     invalid: optional(flag('Return only stored rules that fail validation on this node.')),
   },
   response: ruleListSchema,
-  respond: (context: RuleContext, { query }) => {
-    const { all } = context.node.accessRules
+  respond: (context: RuleContext, request) => {
+    const { query } = request
+    const all = context.node.accessRules.all.filter(({ tenant }) =>
+      canAccessTenant(request, tenant),
+    )
     const rules =
       query.invalid === true
         ? all.filter(({ invalid: invalidField }) => invalidField !== undefined)
@@ -101,6 +108,8 @@ const putAccessRule = operation({
   method: 'PUT',
   path: '/access/rules/{name}',
   scope: 'write',
+  resource: 'rule',
+  confinedBy: 'handler',
   summary: 'Creates or replaces an access rule on all nodes.',
   description:
     'Rules from the configuration are evaluated first, then API rules in name order. A rule ' +
@@ -114,8 +123,11 @@ const putAccessRule = operation({
   ),
   auditFields: ({ endpoint, allow }) => ({ 'endpoint-id': endpoint, allow: allow.join(',') }),
   response: writeResultSchema,
-  respond: async (context: RuleContext, { params: { name }, query, body }) => {
-    const effect = validateWrite(context, name, body)
+  respond: async (context: RuleContext, { params: { name }, query, body: given, ...caller }) => {
+    const { boundTenantId } = caller
+    const body =
+      boundTenantId === undefined ? given : { ...given, tenant: given.tenant ?? boundTenantId }
+    const effect = validateWrite(context, name, body, caller)
     if (effect instanceof ApiError) return effect
     if (query.dry_run === true) return { name, durable: false, dry_run: true, effect }
     const { endpoint, tenant = '', ...settings } = body
@@ -133,6 +145,8 @@ const updateAccessRule = operation({
   method: 'PATCH',
   path: '/access/rules/{name}',
   scope: 'write',
+  resource: 'rule',
+  confinedBy: 'handler',
   summary: 'Changes some settings of an access rule that was created through the API.',
   description:
     'The resulting rule is validated as for PUT. Fails with 409 if another write changes the ' +
@@ -152,7 +166,7 @@ const updateAccessRule = operation({
     ),
   }),
   response: writeResultSchema,
-  respond: async (context: RuleContext, { params: { name }, query, body }) => {
+  respond: async (context: RuleContext, { params: { name }, query, body, ...caller }) => {
     const { set = {}, unset = [] } = body
     const conflict = unset.find((setting) => setting in set)
     if (conflict !== undefined)
@@ -164,13 +178,14 @@ const updateAccessRule = operation({
     // The write is conditional, so it cannot undo a concurrent one. Like PUT, it needs no quorum.
     const { records } = context.node
     const { value, swap } = await records.beginCompareAndSet(ACCESS_RULE, name, 'best-effort')
-    if (value === undefined) return ruleNotFound(name)
+    if (value === undefined || !canAccessTenant(caller, value.tenant ?? ''))
+      return ruleNotFound(name)
     const keptTenant = unset.includes('tenant') ? '' : (value.tenant ?? '')
     const keptSettings = Object.entries(value.settings).filter(([key]) => !unset.includes(key))
     const { endpoint = value.endpoint, tenant = keptTenant, ...newSettings } = set
     const settings = { ...Object.fromEntries(keptSettings), ...newSettings }
     const updated = { endpoint, tenant, settings }
-    const effect = validateWrite(context, name, flattenRuleValue(updated))
+    const effect = validateWrite(context, name, flattenRuleValue(updated), caller)
     if (effect instanceof ApiError) return effect
     if (query.dry_run === true) return { name, durable: false, dry_run: true, effect }
     const result = await swap({ value: updated })
@@ -185,20 +200,28 @@ const deleteAccessRule = operation({
   method: 'DELETE',
   path: '/access/rules/{name}',
   scope: 'write',
+  resource: 'rule',
+  confinedBy: 'handler',
   summary: 'Deletes an access rule that was created through the API.',
   description:
     'Requests that matched the rule then fall through to later rules, or to `proxy.auth`.',
   params,
   query: writeQuery,
   response: writeResultSchema,
-  respond: async (context: RuleContext, { params: { name }, query }) => {
-    const { records } = context.node
-    if (records.get(ACCESS_RULE, name) !== undefined) {
-      const effect = describeEffect(context, context.ruleRecords.planWrite(name, undefined))
-      if (query.dry_run === true) return { name, durable: false, dry_run: true, effect }
-      return { name, ...(await records.delete(ACCESS_RULE, name)), effect }
-    }
-    return ruleNotFound(name)
+  respond: async (context: RuleContext, { params: { name }, query, ...caller }) => {
+    const { records, tenants } = context.node
+    const value = records.get(ACCESS_RULE, name)?.value
+    if (value === undefined || !canAccessTenant(caller, value.tenant ?? ''))
+      return ruleNotFound(name)
+    const denial = checkScopedRuleChange(
+      caller,
+      { name, before: flattenRuleValue(value), after: undefined },
+      tenants,
+    )
+    if (denial !== undefined) return denial
+    const effect = describeEffect(context, context.ruleRecords.planWrite(name, undefined), caller)
+    if (query.dry_run === true) return { name, durable: false, dry_run: true, effect }
+    return { name, ...(await records.delete(ACCESS_RULE, name)), effect }
   },
 })
 
@@ -207,6 +230,7 @@ const explainAccess = operation({
   method: 'GET',
   path: '/access/explain',
   scope: 'read',
+  resource: 'rule',
   summary: 'Explains which access rules apply to a request, and why.',
   query: {
     url: mayBeEmpty(
@@ -260,8 +284,16 @@ function validateWrite(
   context: RuleContext,
   name: string,
   settings: Readonly<Record<string, unknown>>,
+  caller: RuleCaller,
 ): EffectDocument | ApiError {
   const { node, ruleRecords } = context
+  const stored = node.records.get(ACCESS_RULE, name)?.value
+  const change = { name, before: stored && flattenRuleValue(stored), after: settings }
+  const listOwners = () => node.records.list(ACCESS_RULE).map(({ value }) => value.tenant)
+  const denial =
+    checkScopedRuleChange(caller, change, node.tenants) ??
+    (stored ? undefined : checkTenantQuota(caller, 'rules', listOwners))
+  if (denial !== undefined) return denial
   const rule = parseRule(settings)
   if (typeof rule === 'string') return ApiError.fromText('invalid-request', rule)
   const missingMethod = rule.allow.find((method) => !isMethodConfigured(node, method))
@@ -284,18 +316,21 @@ function validateWrite(
       `it would never apply: rule ${number} overrides it`,
     )
   }
-  return describeEffect(context, write)
+  return describeEffect(context, write, caller)
 }
 
 function describeEffect(
   { node, ruleRecords, getConfig }: RuleContext,
   write: RuleWrite,
+  { boundTenantId }: RuleCaller,
 ): EffectDocument {
-  return toEffectDocument(write, {
+  const effect = toEffectDocument(write, {
     config: getConfig(),
     ports: node.proxy.tcpPorts.list(),
     getId: (rule) => ruleRecords.getId(rule),
   })
+  // Problems can name the hosts, ports and rules of other tenants.
+  return boundTenantId === undefined ? effect : { ...effect, problems: [] }
 }
 
 function toRuleDocuments(

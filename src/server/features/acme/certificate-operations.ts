@@ -33,6 +33,7 @@ const listCertificates = operation({
   method: 'GET',
   path: '/certificates',
   scope: 'read',
+  resource: 'certificate',
   summary: 'Lists the automatic certificates and the state of their orders.',
   response: certificateListSchema,
   respond: (context: CertificateContext) => context.list(),
@@ -43,6 +44,7 @@ const renewCertificate = operation({
   method: 'POST',
   path: '/certificates/{name}/renew',
   scope: 'write',
+  resource: 'certificate',
   summary: 'Orders a certificate now, with a new key.',
   description:
     'Skips any backoff after a failure, and may exceed `acme.weekly_budget`. `warnings` ' +
@@ -58,6 +60,7 @@ const revokeCertificate = operation({
   method: 'POST',
   path: '/certificates/{name}/revoke',
   scope: 'write',
+  resource: 'certificate',
   summary: 'Revokes a certificate at the CA and replaces it.',
   description: 'The revoked certificate is still served until its replacement has been issued.',
   params,
@@ -81,6 +84,7 @@ const replaceAcmeAccount = operation({
   method: 'POST',
   path: '/acme/account',
   scope: 'write',
+  resource: 'certificate',
   summary: 'Registers a new ACME account to replace the current one.',
   description:
     'Existing certificates stay in use. Failed certificate orders are retried immediately.',

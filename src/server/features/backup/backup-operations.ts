@@ -70,6 +70,7 @@ const exportRecords = operation({
   method: 'POST',
   path: '/records/export',
   scope: 'write',
+  resource: 'unscoped',
   summary: "Exports one page of the cluster's active records, for a backup.",
   description:
     'The response contains tenant keys in plaintext. `piko backup create` encrypts them with ' +
@@ -97,6 +98,7 @@ const importRecords = operation({
   method: 'POST',
   path: '/records/import',
   scope: 'write',
+  resource: 'unscoped',
   summary: 'Restores records from a backup.',
   description:
     'If a record already exists, the newer version wins. Nothing is deleted, and the request ' +

@@ -19,6 +19,7 @@ import {
   formatTimestamp,
   type InferValue,
 } from '../../admin/api/schema.ts'
+import { checkTenantQuota, keepAccessible } from '../../admin/api/scoped-access.ts'
 import type { RequestFilter } from '../../access/request-filter.ts'
 import { defineRecordKind, recordHandler } from '../../records/record-kind.ts'
 import { splitRouteKey } from '../../tenants/route-key.ts'
@@ -67,15 +68,20 @@ const listBlocks = operation({
   method: 'GET',
   path: '/blocks',
   scope: 'read',
+  resource: 'endpoint',
+  confinedBy: 'handler',
   summary: 'Lists the blocked endpoints.',
   response: blockListSchema,
-  respond: ({ records }: BlockServices) => ({
-    blocks: records.list(BLOCK).map(({ key, value: { sinceMs, reason }, expiresAtMs = 0 }) => {
-      const { endpointId, tenantId } = splitRouteKey(asRouteKey(key))
-      const [since, until] = [formatTimestamp(sinceMs), formatTimestamp(expiresAtMs)]
-      return { endpoint_id: endpointId, tenant_id: tenantId, since, until, reason }
-    }),
-  }),
+  respond: ({ records }: BlockServices, request) => {
+    const documents = records
+      .list(BLOCK)
+      .map(({ key, value: { sinceMs, reason }, expiresAtMs = 0 }) => {
+        const { endpointId, tenantId } = splitRouteKey(asRouteKey(key))
+        const [since, until] = [formatTimestamp(sinceMs), formatTimestamp(expiresAtMs)]
+        return { endpoint_id: endpointId, tenant_id: tenantId, since, until, reason }
+      })
+    return { blocks: keepAccessible(request, documents) }
+  },
 })
 
 const blockEndpoint = operation({
@@ -83,6 +89,8 @@ const blockEndpoint = operation({
   method: 'POST',
   path: '/endpoints/{id}/block',
   scope: 'write',
+  resource: 'endpoint',
+  confinedBy: 'query',
   summary: 'Temporarily takes an endpoint out of service.',
   description:
     "Within 2 s, all nodes close the endpoint's tunnels and start responding to its clients " +
@@ -102,7 +110,7 @@ const blockEndpoint = operation({
   response: blockResultSchema,
   respond: async (
     { records, tenants }: BlockServices,
-    { params: { id }, query: { tenant }, body },
+    { params: { id }, query: { tenant }, body, ...caller },
   ) => {
     const durationMs = parseDuration(body.for ?? '1h')
     if (durationMs === undefined || durationMs <= 0 || durationMs > BLOCK_DURATION_MS_MAX) {
@@ -112,7 +120,11 @@ const blockEndpoint = operation({
         'for must be a duration above 0 of at most a year: 1h',
       )
     }
-    const error = validateEndpoint(tenants, tenant, id)
+    const error =
+      validateEndpoint(tenants, tenant, id) ??
+      checkTenantQuota(caller, 'blocks', () =>
+        records.list(BLOCK).map(({ key }) => splitRouteKey(asRouteKey(key)).tenantId),
+      )
     if (error !== undefined) return error
     const { earliestMs, latestMs } = await records.getClusterTime()
     const value = { sinceMs: earliestMs, reason: body.reason }
@@ -127,6 +139,8 @@ const unblockEndpoint = operation({
   method: 'DELETE',
   path: '/endpoints/{id}/block',
   scope: 'write',
+  resource: 'endpoint',
+  confinedBy: 'query',
   summary: 'Unblocks an endpoint.',
   description: "The endpoint's agents reconnect on their next retry, within 10 s.",
   ...ENDPOINT_PARAMETERS,

@@ -79,6 +79,8 @@ const followEvents = eventOperation({
   method: 'GET',
   path: '/events',
   scope: 'read',
+  resource: 'event',
+  confinedBy: 'query',
   summary: "Streams the cluster's events as they happen.",
   description:
     'A client that sends `Last-Event-ID`, as browsers do on reconnect, first receives the ' +
@@ -105,6 +107,8 @@ const listEvents = operation({
   method: 'GET',
   path: '/events/recent',
   scope: 'read',
+  resource: 'event',
+  confinedBy: 'query',
   summary: "Lists the cluster's most recent events.",
   description: 'Each node keeps the last 5,000 events since it started.',
   query: {

@@ -20,6 +20,7 @@ import {
   time,
   type InferValue,
 } from '../../admin/api/schema.ts'
+import { keepAccessible, type TenantBinding } from '../../admin/api/scoped-access.ts'
 
 const captureProperties = {
   endpoint_id: text('The endpoint ID.'),
@@ -88,7 +89,11 @@ export type DeletedCaptureDocument = InferValue<typeof deleteResultSchema>
  */
 export interface CaptureStore {
   list(): CapturesDocument
-  begin(name: EndpointName, durationMs: number): Promise<CaptureDocument | ApiError>
+  begin(
+    name: EndpointName,
+    durationMs: number,
+    caller: TenantBinding,
+  ): Promise<CaptureDocument | ApiError>
   stop(name: EndpointName): Promise<CaptureDocument | undefined>
   delete(name: EndpointName): Promise<DeletedCaptureDocument | undefined>
   read(name: EndpointName, cursor?: string): Promise<CapturedRequestsDocument | undefined>
@@ -101,9 +106,13 @@ const listCaptures = operation({
   method: 'GET',
   path: '/captures',
   scope: 'local',
+  resource: 'capture',
+  confinedBy: 'handler',
   summary: 'Lists the request captures.',
   response: capturesSchema,
-  respond: (store: CaptureStore) => store.list(),
+  respond: (store: CaptureStore, request) => ({
+    captures: keepAccessible(request, store.list().captures),
+  }),
 })
 
 const startCapture = operation({
@@ -111,6 +120,8 @@ const startCapture = operation({
   method: 'POST',
   path: '/endpoints/{id}/capture',
   scope: 'write',
+  resource: 'capture',
+  confinedBy: 'handler',
   summary: "Starts recording all of an endpoint's requests for a limited time.",
   description:
     "Within 2 s, all nodes start recording the endpoint's traffic. A request is recorded " +
@@ -125,7 +136,7 @@ const startCapture = operation({
   response: captureSchema,
   respond: async (
     store: CaptureStore,
-    { params: { id }, query: { tenant }, body: requestBody },
+    { params: { id }, query: { tenant }, body: requestBody, boundTenantId },
   ) => {
     const durationMs = parseDuration(requestBody.for ?? '1m')
     if (durationMs === undefined || durationMs <= 0 || durationMs > DURATION_MAX_MS) {
@@ -135,7 +146,7 @@ const startCapture = operation({
         'for must be a duration above 0 of at most 5m: 1m',
       )
     }
-    return store.begin({ id, tenant }, durationMs)
+    return store.begin({ id, tenant }, durationMs, { boundTenantId })
   },
 })
 
@@ -144,6 +155,8 @@ const stopCapture = operation({
   method: 'POST',
   path: '/endpoints/{id}/capture/stop',
   scope: 'write',
+  resource: 'capture',
+  confinedBy: 'query',
   summary: 'Stops a capture early and keeps its requests.',
   ...ENDPOINT_PARAMETERS,
   response: captureSchema,
@@ -156,6 +169,8 @@ const deleteCapture = operation({
   method: 'DELETE',
   path: '/endpoints/{id}/capture',
   scope: 'write',
+  resource: 'capture',
+  confinedBy: 'query',
   summary: 'Deletes a capture and its requests, even if it is still running.',
   ...ENDPOINT_PARAMETERS,
   response: deleteResultSchema,
@@ -168,6 +183,8 @@ const readCapture = operation({
   method: 'GET',
   path: '/endpoints/{id}/capture',
   scope: 'local',
+  resource: 'capture',
+  confinedBy: 'query',
   summary: "Returns a capture's requests, even while it is running.",
   description:
     'Each node keeps its most recent requests in memory (up to 5,000 requests or 8 MiB) for ' +

@@ -15,6 +15,11 @@ import {
   CAPTURE_OPERATIONS,
 } from './capture-operations.ts'
 import { ApiError } from '../../admin/api/api-error.ts'
+import {
+  checkTenantQuota,
+  keepAccessible,
+  type TenantBinding,
+} from '../../admin/api/scoped-access.ts'
 import { gather, reachableIds } from '../../rpc/gather.ts'
 import { splitRouteKey } from '../../tenants/route-key.ts'
 import { type CapturePage, mergePages } from './capture-log.ts'
@@ -93,7 +98,11 @@ class EndpointCaptures implements CaptureStore {
     return { captures: this.node.records.list(CAPTURE).map(toCaptureDocument) }
   }
 
-  async begin(name: EndpointName, durationMs: number): Promise<CaptureDocument | ApiError> {
+  async begin(
+    name: EndpointName,
+    durationMs: number,
+    caller: TenantBinding,
+  ): Promise<CaptureDocument | ApiError> {
     const { tenants } = this.node
     const error = validateEndpoint(tenants, name.tenant, name.id)
     if (error !== undefined) return error
@@ -107,12 +116,16 @@ class EndpointCaptures implements CaptureStore {
         'the endpoint is being captured; stop that capture first',
       )
     }
+    const quotaError = checkTenantQuota(caller, 'captures', () =>
+      allCaptures.map((capture) => capture.tenant_id),
+    )
+    if (existingCapture === undefined && quotaError !== undefined) return quotaError
     if (existingCapture === undefined && allCaptures.length >= CAPTURES_MAX) {
-      const ids = allCaptures.map(({ endpoint_id: id }) => JSON.stringify(id)).join(', ')
-      return new ApiError(
-        'limit-reached',
-        `there are ${CAPTURES_MAX} captures already; delete one of ${ids}`,
-      )
+      const ids = keepAccessible(caller, allCaptures)
+        .map(({ endpoint_id: id }) => JSON.stringify(id))
+        .join(', ')
+      const remedy = ids === '' ? 'ask an operator to delete one' : `delete one of ${ids}`
+      return new ApiError('limit-reached', `there are ${CAPTURES_MAX} captures already; ${remedy}`)
     }
     const sinceMs = Date.now()
     const untilMs = Math.ceil(sinceMs + durationMs)

@@ -99,6 +99,8 @@ const watchRequests = eventOperation({
   method: 'GET',
   path: '/requests',
   scope: 'local',
+  resource: 'request',
+  confinedBy: 'query',
   summary: 'Streams the requests of all nodes as they complete.',
   description:
     'Sends up to 50 requests per second, without bodies. Each process also keeps a sample of ' +

@@ -124,6 +124,7 @@ const getLimits = operation({
   method: 'GET',
   path: '/limits',
   scope: 'read',
+  resource: 'limit',
   summary:
     "Returns each node's exceeded limits, auth rejections, bans, tenant quotas, certificates " +
     'and key sets.',
@@ -144,6 +145,7 @@ const liftBan = operation({
   method: 'DELETE',
   path: '/bans/{address}',
   scope: 'write',
+  resource: 'ban',
   summary: 'Lifts all bans on an address, on every node and port.',
   params: { address: text('The address that was banned.') },
   response: unbanResultSchema,

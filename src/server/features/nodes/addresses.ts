@@ -30,6 +30,7 @@ const getAddresses = operation({
   method: 'GET',
   path: '/addresses',
   scope: 'read',
+  resource: 'any',
   summary: 'Returns the addresses that agents and clients connect to.',
   response: addressesSchema,
   respond: ({ getAddress, hasDownloads }: AddressProvider) => ({

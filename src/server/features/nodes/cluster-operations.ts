@@ -104,6 +104,7 @@ const getCluster = operation({
   method: 'GET',
   path: '/cluster',
   scope: 'read',
+  resource: 'cluster',
   summary: 'Returns summary statistics for the cluster.',
   response: clusterSummarySchema,
   respond: async (cluster: ClusterInfoProvider, { canWrite }) => ({
@@ -117,6 +118,7 @@ const listNodes = operation({
   method: 'GET',
   path: '/nodes',
   scope: 'read',
+  resource: 'node',
   summary: 'Lists all nodes with their self-reported status.',
   description:
     'If a node does not respond within two seconds, its entry has `error` instead of ' +
@@ -133,6 +135,7 @@ const getNode = operation({
   method: 'GET',
   path: '/nodes/{id}',
   scope: 'read',
+  resource: 'node',
   summary: 'Returns one node.',
   params: { id: text('A node ID, or `local` for the responding node.') },
   response: node,

@@ -40,6 +40,7 @@ const getConfig = operation({
   method: 'GET',
   path: '/config',
   scope: 'local',
+  resource: 'unscoped',
   summary: "Returns the responding node's configuration, with the source of each value.",
   response: config,
   respond: ({ nodeId, configuration }: ConfigServices) => ({

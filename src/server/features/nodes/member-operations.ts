@@ -61,6 +61,7 @@ const listMembers = operation({
   method: 'GET',
   path: '/members',
   scope: 'read',
+  resource: 'cluster',
   summary: 'Lists the voting members and reports whether the responding node has a quorum.',
   response: membersSchema,
   respond: async ({ consensus }: MemberServices): Promise<MembersDocument> => {
@@ -83,6 +84,7 @@ const forgetMembers = operation({
   method: 'POST',
   path: '/members/forget',
   scope: 'write',
+  resource: 'cluster',
   summary:
     'Removes unresponsive members from the voter set. Use this only for nodes that are ' +
     'permanently gone.',

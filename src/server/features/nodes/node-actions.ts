@@ -124,6 +124,7 @@ const drainNode = operation({
   method: 'POST',
   path: '/nodes/{id}/drain',
   scope: 'write',
+  resource: 'node',
   summary: 'Drains a node before maintenance.',
   description:
     'The node keeps serving clients but fails its readiness check, so load balancers choose ' +
@@ -139,6 +140,7 @@ const undoDrain = operation({
   method: 'DELETE',
   path: '/nodes/{id}/drain',
   scope: 'write',
+  resource: 'node',
   summary: 'Returns a drained node to service.',
   params,
   response: drainSchema,
@@ -150,6 +152,7 @@ const rebalanceNode = operation({
   method: 'POST',
   path: '/nodes/{id}/rebalance',
   scope: 'write',
+  resource: 'node',
   summary:
     'Rebalances a node that has more tunnels than the cluster average. The excess tunnels ' +
     'reconnect to other nodes.',

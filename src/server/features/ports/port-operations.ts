@@ -26,6 +26,7 @@ import {
   type InferValue,
   stringEnum,
 } from '../../admin/api/schema.ts'
+import { checkTenantQuota, canAccessTenant } from '../../admin/api/scoped-access.ts'
 import type { ProxyConfig } from '../../proxy/settings.ts'
 import {
   PUBLIC_WITH_CIDRS_MESSAGE,
@@ -91,6 +92,8 @@ const listPorts = operation({
   method: 'GET',
   path: '/ports',
   scope: 'read',
+  resource: 'port',
+  confinedBy: 'query',
   summary: 'Lists the TCP ports, sorted by number.',
   query: {
     endpoint: optional(mayBeEmpty(text('Only ports of this endpoint.'))),
@@ -111,6 +114,8 @@ const openPort = operation({
   method: 'POST',
   path: '/endpoints/{id}/ports',
   scope: 'write',
+  resource: 'port',
+  confinedBy: 'query',
   summary: 'Opens a port from `proxy.tcp_port_range` for an endpoint, on all nodes.',
   description:
     'TCP clients cannot send a token. If the endpoint requires a token, set either ' +
@@ -139,13 +144,17 @@ const openPort = operation({
     ...ADDRESS_PROPERTIES,
     ...WRITE_RESULT_PROPERTIES,
   }),
-  respond: async (context: PortContext, { params: { id }, query: { tenant }, body }) => {
+  respond: async (context: PortContext, { params: { id }, query: { tenant }, body, ...caller }) => {
     const { records, tenants, events, proxy } = context.node
     const { networks = [], public: isPublic = false } = body
     const durationMs = body.for === undefined ? undefined : (parseDuration(body.for) ?? 0)
     const validationError = validatePortRequest(durationMs, { networks, isPublic })
     if (validationError !== undefined) return validationError
-    const error = validateEndpoint(tenants, tenant, id)
+    const error =
+      validateEndpoint(tenants, tenant, id) ??
+      checkTenantQuota(caller, 'ports', () =>
+        proxy.tcpPorts.list().map(({ port }) => port.tenantId),
+      )
     if (error !== undefined) return error
     const incarnation = tenants.getIncarnation(tenant)
     const requestedPort = { endpointId: id, tenantId: tenant, incarnation, networks, isPublic }
@@ -179,15 +188,20 @@ const closePort = operation({
   method: 'DELETE',
   path: '/ports/{port}',
   scope: 'write',
+  resource: 'port',
+  confinedBy: 'handler',
   summary: 'Closes a port that was opened from `proxy.tcp_port_range`.',
   description:
     "The port's connections are closed within 2 s. The port number is not reused for an hour.",
   params: { port: text('The port number.', { maxLength: 5 }) },
   response: object('TcpPortClosed', 'The port is closed.', WRITE_RESULT_PROPERTIES),
-  respond: async ({ node: { records } }: PortContext, { params: { port } }) => {
+  respond: async ({ node: { records } }: PortContext, request) => {
+    const { port } = request.params
+    const tenantId = records.get(PORT, port)?.value.tenantId ?? ''
     // Also delete a port that has expired on this node, since a node with a slower clock may still
     // have the port open.
-    if (records.has(PORT, port)) return records.delete(PORT, port)
+    if (records.has(PORT, port) && canAccessTenant(request, tenantId))
+      return records.delete(PORT, port)
     const hint = 'GET /api/v1/ports lists all'
     return new ApiError(
       'not-found',

@@ -110,6 +110,8 @@ const listEndpoints = operation({
   method: 'GET',
   path: '/endpoints',
   scope: 'read',
+  resource: 'endpoint',
+  confinedBy: 'query',
   summary: "Lists the cluster's endpoints, including those that recently went offline.",
   query: {
     q: optional(
@@ -137,6 +139,8 @@ const getEndpoint = operation({
   method: 'GET',
   path: '/endpoints/{id}',
   scope: 'read',
+  resource: 'endpoint',
+  confinedBy: 'query',
   summary: 'Returns one endpoint with all of its tunnels.',
   description:
     'With `wait=online`, the response is delayed until the endpoint has a tunnel, which is ' +

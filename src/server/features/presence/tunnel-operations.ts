@@ -18,6 +18,7 @@ import {
   time,
   type InferValue,
 } from '../../admin/api/schema.ts'
+import { canAccessTenant, type TenantBinding } from '../../admin/api/scoped-access.ts'
 
 const agentSchema = object(
   'Agent',
@@ -142,6 +143,8 @@ const listTunnels = operation({
   method: 'GET',
   path: '/tunnels',
   scope: 'read',
+  resource: 'tunnel',
+  confinedBy: 'query',
   summary: 'Lists the tunnels of all nodes, with details of their agents.',
   query: {
     q: optional(
@@ -169,11 +172,13 @@ const getTunnel = operation({
   method: 'GET',
   path: '/tunnels/{id}',
   scope: 'read',
+  resource: 'tunnel',
+  confinedBy: 'handler',
   summary: 'Returns one tunnel.',
   params,
   response: tunnel,
-  respond: async (view: TunnelLookup, { params: { id } }) =>
-    (await view.get(id)) ?? createUnknownTunnelError(id),
+  respond: async (view: TunnelLookup, request) =>
+    (await findAccessibleTunnel(view, request)) ?? createUnknownTunnelError(request.params.id),
 })
 
 const disconnectTunnel = operation({
@@ -181,6 +186,8 @@ const disconnectTunnel = operation({
   method: 'POST',
   path: '/tunnels/{id}/disconnect',
   scope: 'write',
+  resource: 'tunnel',
+  confinedBy: 'handler',
   summary: 'Asks an agent to reconnect a tunnel.',
   description:
     'The agent first opens a new tunnel, to a different node if possible. In-flight requests ' +
@@ -188,9 +195,22 @@ const disconnectTunnel = operation({
     'endpoint.',
   params,
   response: disconnectResultSchema,
-  respond: async (view: TunnelLookup, { params: { id } }) =>
-    (await view.disconnect(id)) ?? createUnknownTunnelError(id),
+  respond: async (view: TunnelLookup, request) => {
+    const { id } = request.params
+    const isAllowed =
+      request.boundTenantId === undefined ||
+      (await findAccessibleTunnel(view, request)) !== undefined
+    return (isAllowed ? await view.disconnect(id) : undefined) ?? createUnknownTunnelError(id)
+  },
 })
+
+async function findAccessibleTunnel(
+  view: TunnelLookup,
+  request: TenantBinding & { readonly params: { readonly id: string } },
+): Promise<TunnelDocument | undefined> {
+  const document = await view.get(request.params.id)
+  return document && canAccessTenant(request, document.tenant_id) ? document : undefined
+}
 
 function createUnknownTunnelError(id: string): ApiError {
   const quotedId = JSON.stringify(id.slice(0, 100))

@@ -47,6 +47,7 @@ const listProblems = operation({
   method: 'GET',
   path: '/problems',
   scope: 'read',
+  resource: 'problem',
   summary: 'Lists the current problems of all nodes, and how to fix them.',
   description: 'The cluster is healthy only if `problems` and `missing_nodes` are both empty.',
   response: problemListSchema,

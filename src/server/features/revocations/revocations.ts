@@ -17,6 +17,11 @@ import {
 import { defineRecordKind, recordHandler } from '../../records/record-kind.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
 import { parseTime } from '../../admin/api/parse-time.ts'
+import {
+  checkTenantQuota,
+  resolveTenant,
+  unscopedTokenRequired,
+} from '../../admin/api/scoped-access.ts'
 import { RevokedConnections } from './revoked-connections.ts'
 
 /**
@@ -97,14 +102,19 @@ const listRevocations = operation({
   method: 'GET',
   path: '/tokens/revocations',
   scope: 'read',
+  resource: 'token',
+  confinedBy: 'handler',
   summary: 'Lists the token revocations.',
   response: revocationListSchema,
-  respond: ({ records }: RevocationContext) => ({
-    revocations: records.list(REVOCATION).map(({ key, value, expiresAtMs }) => ({
-      id: key,
-      since: formatTimestamp(value.sinceMs),
-      expires_at: expiresAtMs === undefined ? undefined : formatTimestamp(expiresAtMs),
-    })),
+  respond: ({ records }: RevocationContext, { boundTenantId }) => ({
+    revocations: records
+      .list(REVOCATION)
+      .filter(({ key }) => boundTenantId === undefined || key.startsWith(`${boundTenantId}/`))
+      .map(({ key, value, expiresAtMs }) => ({
+        id: key,
+        since: formatTimestamp(value.sinceMs),
+        expires_at: expiresAtMs === undefined ? undefined : formatTimestamp(expiresAtMs),
+      })),
   }),
 })
 
@@ -113,6 +123,8 @@ const revokeTokens = operation({
   method: 'POST',
   path: '/tokens/revoke',
   scope: 'write',
+  resource: 'token',
+  confinedBy: 'handler',
   summary: 'Revokes a token, or all tokens of a subject.',
   description:
     'Within 2 s, all nodes reject the tokens on every port. They also close every tunnel, ' +
@@ -124,9 +136,14 @@ const revokeTokens = operation({
     ...(tenant !== undefined && { 'revoked-tenant': tenant }),
   }),
   response: revokeResultSchema,
-  respond: async (context: RevocationContext, { body }) => {
+  respond: async (context: RevocationContext, { body, isScoped, boundTenantId }) => {
     const { records, tenants, events, authentication, connections } = context
-    const { jti, sub, tenant: tenantId = '', expires_at: expiresAt } = body
+    const { jti, sub, expires_at: expiresAt } = body
+    const tenantId = resolveTenant({ boundTenantId }, body.tenant)
+    if (tenantId instanceof ApiError) return tenantId
+    // The write replaces any revocation of the same tokens, so an early expiry would lift that one.
+    if (isScoped && expiresAt !== undefined)
+      return unscopedTokenRequired('a revocation with expires_at')
     const value = jti ?? sub ?? ''
     if ((jti === undefined) === (sub === undefined) || value === '') {
       return new ApiError(
@@ -146,6 +163,10 @@ const revokeTokens = operation({
     }
     const claim = jti === undefined ? 'sub' : 'jti'
     if (tenantId !== '' && tenants.get(tenantId) === undefined) return unknownTenantError(tenantId)
+    const quotaError = checkTenantQuota({ boundTenantId }, 'revocations', () =>
+      records.list(REVOCATION).map(({ key }) => key.split('/')[0]),
+    )
+    if (quotaError !== undefined) return quotaError
     const id = revocationKey({ claim, value, tenantId })
     // An expired token is still accepted within the clock skew leeway, so extend the revocation by
     // that leeway.
@@ -170,6 +191,7 @@ const restoreTokens = operation({
   method: 'DELETE',
   path: '/tokens/revocations/{id}',
   scope: 'write',
+  resource: 'unscoped',
   summary: 'Undoes a revocation.',
   params: { id: text('The revocation ID.') },
   response: restoreResultSchema,

@@ -13,6 +13,7 @@ import {
   pageLimitSchema,
   WRITE_RESULT_PROPERTIES,
 } from '../../admin/api/property-schemas.ts'
+import { checkTenantQuota, type TenantBinding } from '../../admin/api/scoped-access.ts'
 import { ApiError, checkPeersSupport } from '../../admin/api/api-error.ts'
 import { operation } from '../../admin/api/operation.ts'
 import {
@@ -142,6 +143,8 @@ const listServices = operation({
   method: 'GET',
   path: '/services',
   scope: 'read',
+  resource: 'service',
+  confinedBy: 'query',
   summary: 'Lists the network services, sorted by name.',
   description:
     'If recent traffic does not show whether a target is reachable, the agents probe it.',
@@ -176,6 +179,8 @@ const createService = operation({
   method: 'POST',
   path: '/services',
   scope: 'write',
+  resource: 'service',
+  confinedBy: 'query',
   summary: "Creates an endpoint on all nodes that forwards to a host in an agent's network.",
   description:
     'The agent does not have to be connected, but its allowlist must permit the target. ' +
@@ -188,7 +193,10 @@ const createService = operation({
   }),
   auditFields: ({ id, via, target }) => ({ 'endpoint-id': id, via, target }),
   response: writeResultSchema,
-  respond: async (context: ServiceContext, { query: { tenant }, body: { id, ...settings } }) => {
+  respond: async (
+    context: ServiceContext,
+    { query: { tenant }, body: { id, ...settings }, ...caller },
+  ) => {
     const { records, tenants } = context.node
     const routeKey = tenants.toRouteKey(tenant, id)
     const existsError = new ApiError(
@@ -197,7 +205,7 @@ const createService = operation({
       `the service ${JSON.stringify(id)} exists`,
     )
     if (records.get(SERVICE, routeKey) !== undefined) return existsError
-    const value = validateService(context, { id, tenant }, settings)
+    const value = validateService(context, { id, tenant }, settings, caller)
     if (value instanceof ApiError) return value
     for (let attempt = 0; attempt < CREATE_ATTEMPTS_MAX; attempt++) {
       const currentRecord = await records.beginCompareAndSet(SERVICE, routeKey)
@@ -218,6 +226,8 @@ const putService = operation({
   method: 'PUT',
   path: '/services/{id}',
   scope: 'write',
+  resource: 'service',
+  confinedBy: 'query',
   summary: 'Creates or replaces a network service.',
   description: "If `via` or `target` changes, the service's open connections are closed.",
   ...ENDPOINT_PARAMETERS,
@@ -228,9 +238,12 @@ const putService = operation({
   ),
   auditFields: ({ via, target }) => ({ via, target }),
   response: writeResultSchema,
-  respond: async (context: ServiceContext, { params: { id }, query: { tenant }, body }) => {
+  respond: async (
+    context: ServiceContext,
+    { params: { id }, query: { tenant }, body, ...caller },
+  ) => {
     const { records, tenants } = context.node
-    const value = validateService(context, { id, tenant }, body)
+    const value = validateService(context, { id, tenant }, body, caller)
     if (value instanceof ApiError) return value
     return { id, ...(await records.put(SERVICE, tenants.toRouteKey(tenant, id), value)) }
   },
@@ -241,6 +254,8 @@ const deleteService = operation({
   method: 'DELETE',
   path: '/services/{id}',
   scope: 'write',
+  resource: 'service',
+  confinedBy: 'query',
   summary: 'Deletes a network service.',
   description: "The service's open connections are closed.",
   ...ENDPOINT_PARAMETERS,
@@ -267,6 +282,7 @@ function validateService(
   { node: { records, tenants, table, accessRules }, upstreams }: ServiceContext,
   { id, tenant }: EndpointName,
   settings: ServiceSettings,
+  caller: TenantBinding,
 ): Service | ApiError {
   const { via } = settings
   const error = validateEndpoint(tenants, tenant, id) ?? validateEndpoint(tenants, tenant, via)
@@ -274,6 +290,10 @@ function validateService(
   const value = parseService(settings)
   if (typeof value === 'string') return ApiError.fromText('invalid-request', value)
   const [routeKey, network] = [tenants.toRouteKey(tenant, id), tenants.toRouteKey(tenant, via)]
+  const quotaError = checkTenantQuota(caller, 'services', () =>
+    records.list(SERVICE).map(({ key }) => splitRouteKey(asRouteKey(key)).tenantId),
+  )
+  if (quotaError !== undefined && !records.has(SERVICE, routeKey)) return quotaError
   if (via === id || records.get(SERVICE, network) !== undefined) {
     return new ApiError(
       'invalid-request',

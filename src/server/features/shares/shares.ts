@@ -79,6 +79,7 @@ const listShares = operation({
   method: 'GET',
   path: '/shares',
   scope: 'read',
+  resource: 'listener',
   summary: 'Lists the weight and priority overrides of listeners.',
   response: object('Shares', 'The weight and priority overrides.', {
     shares: list('The overrides.', overrideSchema),
@@ -99,6 +100,7 @@ const setListenerShare = operation({
   method: 'PUT',
   path: '/listeners/{id}/share',
   scope: 'write',
+  resource: 'listener',
   summary: 'Sets the weight or the priority of a listener.',
   description:
     "Overrides the values in the agent's configuration. The override lasts until the agent " +
@@ -141,6 +143,7 @@ const clearListenerShare = operation({
   method: 'DELETE',
   path: '/listeners/{id}/share',
   scope: 'write',
+  resource: 'listener',
   summary: "Removes the override of a listener's weight and priority.",
   params,
   response: object(

@@ -1,6 +1,6 @@
 import { tenantSection } from '../../../auth/settings.ts'
 import { WRITE_RESULT_PROPERTIES, unknownTenantError } from '../../admin/api/property-schemas.ts'
-import type { ApiError } from '../../admin/api/api-error.ts'
+import { ApiError } from '../../admin/api/api-error.ts'
 import { operation } from '../../admin/api/operation.ts'
 import {
   type InputSchema,
@@ -15,6 +15,7 @@ import {
   stringEnum,
 } from '../../admin/api/schema.ts'
 import { settingsToSchemas } from '../../admin/api/settings-schemas.ts'
+import { canAccessTenant, unscopedTokenRequired } from '../../admin/api/scoped-access.ts'
 
 const { auth: authSection, limits: limitsSection } = tenantSection.fields
 const issuerSection = authSection.fields.issuers.of
@@ -35,7 +36,12 @@ const mappingSchema = object(
   'TenantMapping',
   'A rule that grants permissions to tokens whose claims match.',
   {
-    ...settingsToSchemas(issuerSection.fields.mappings.of, ['account', 'admin', 'tenant']),
+    ...settingsToSchemas(issuerSection.fields.mappings.of, [
+      'account',
+      'admin',
+      'admin_scopes',
+      'tenant',
+    ]),
     claims: nonEmpty(
       list('The claims that a token must have, such as `sub: repo:{ns}/{name}:*`.', text('')),
     ),
@@ -166,9 +172,13 @@ const listTenants = operation({
   method: 'GET',
   path: '/tenants',
   scope: 'read',
+  resource: 'tenant',
+  confinedBy: 'handler',
   summary: 'Lists the tenants from the configuration and those created through the API.',
   response: tenantsSchema,
-  respond: (store: TenantStore) => store.list(),
+  respond: (store: TenantStore, request) => ({
+    tenants: store.list().tenants.filter(({ id }) => canAccessTenant(request, id)),
+  }),
 })
 
 const getTenant = operation({
@@ -176,10 +186,15 @@ const getTenant = operation({
   method: 'GET',
   path: '/tenants/{id}',
   scope: 'read',
+  resource: 'tenant',
+  confinedBy: 'handler',
   summary: 'Returns one tenant.',
   params,
   response: tenantSchema,
-  respond: (store: TenantStore, { params: { id } }) => store.get(id) ?? unknownTenantError(id),
+  respond: (store: TenantStore, request) => {
+    const { id } = request.params
+    return (canAccessTenant(request, id) ? store.get(id) : undefined) ?? unknownTenantError(id)
+  },
 })
 
 const createTenant = operation({
@@ -187,6 +202,7 @@ const createTenant = operation({
   method: 'POST',
   path: '/tenants',
   scope: 'write',
+  resource: 'tenant',
   summary: 'Creates a tenant on all nodes.',
   body: object('NewTenant', 'A tenant, with the same settings as in `upstream.tenants`.', {
     id: nonEmpty(
@@ -198,7 +214,9 @@ const createTenant = operation({
   }),
   auditFields: ({ id }) => ({ 'target-id': id }),
   response: writeResultSchema,
-  respond: async (store: TenantStore, { body: { id, ...rest } }) => store.create(id, rest),
+  respond: async (store: TenantStore, { body: { id, ...rest }, isScoped }) =>
+    (isScoped ? checkScopedWrite(store, id, Object.keys(rest)) : undefined) ??
+    store.create(id, rest),
 })
 
 const putTenant = operation({
@@ -206,6 +224,7 @@ const putTenant = operation({
   method: 'PUT',
   path: '/tenants/{id}',
   scope: 'write',
+  resource: 'unscoped',
   summary: 'Creates a tenant, or replaces all of its settings.',
   description:
     "Changing the tenant's keys does not close existing tunnels; to close them, revoke their " +
@@ -226,6 +245,7 @@ const updateTenant = operation({
   method: 'PATCH',
   path: '/tenants/{id}',
   scope: 'write',
+  resource: 'tenant',
   summary: "Changes a tenant's domains, hosts, limits or static keys, and keeps the rest.",
   description:
     'The resulting tenant is validated as for PUT. Fails with 409 if another write changes the ' +
@@ -233,7 +253,12 @@ const updateTenant = operation({
   params,
   body: updateSchema,
   response: writeResultSchema,
-  respond: async (store: TenantStore, { params: { id }, body }) => store.update(id, body),
+  respond: async (store: TenantStore, { params: { id }, body, isScoped }) => {
+    const settingNames = [...Object.keys(body.set ?? {}), ...(body.unset ?? [])]
+    return (
+      (isScoped ? checkScopedWrite(store, id, settingNames) : undefined) ?? store.update(id, body)
+    )
+  },
 })
 
 const deleteTenant = operation({
@@ -241,14 +266,44 @@ const deleteTenant = operation({
   method: 'DELETE',
   path: '/tenants/{id}',
   scope: 'write',
+  resource: 'tenant',
   summary: 'Deletes a tenant that was created through the API, and closes its tunnels.',
   description:
     "Also deletes the tenant's enrolled agents, join keys and network services. If the " +
     'status is 503, retry the request to complete the deletion.',
   params,
   response: writeResultSchema,
-  respond: async (store: TenantStore, { params: { id } }) => store.delete(id),
+  respond: async (store: TenantStore, { params: { id }, isScoped }) =>
+    (isScoped ? checkScopedWrite(store, id, []) : undefined) ?? store.delete(id),
 })
+
+/**
+ * Checks a scoped token's write. Such a token manages only tenants without keys, and sets only
+ * their limits. Keys, domains and hosts would let it take over the traffic of others.
+ */
+function checkScopedWrite(
+  store: TenantStore,
+  id: string,
+  settingNames: readonly string[],
+): ApiError | undefined {
+  const forbiddenName = settingNames.find((name) => name.split('.')[0] !== 'limits')
+  if (forbiddenName !== undefined)
+    return unscopedTokenRequired(`setting a tenant's ${forbiddenName}`)
+  const tenant = store.get(id)
+  if (tenant !== undefined)
+    return tenant.keys.length > 0
+      ? unscopedTokenRequired('changing a tenant that has its own key')
+      : undefined
+  // Access rules ignore the case of a tenant ID, so the two tenants would share their rules.
+  const twin = store.list().tenants.find((other) => other.id.toLowerCase() === id.toLowerCase())
+  return (
+    twin &&
+    new ApiError(
+      'already-exists',
+      `the tenant ID differs only in case from ${JSON.stringify(twin.id)}`,
+    )
+  )
+}
 
 export const TENANT_OPERATIONS = [
   listTenants,

@@ -14,6 +14,7 @@ import {
   time,
   type InferValue,
 } from '../../admin/api/schema.ts'
+import { outsideTenant, type TenantBinding } from '../../admin/api/scoped-access.ts'
 import { REQUEST_OUTCOMES } from '../../proxy/request-outcome.ts'
 
 export const WINDOW_MINUTES_MAX = 15
@@ -154,7 +155,9 @@ export interface TrafficSearch {
 
 export interface TrafficReader {
   read(search: TrafficSearch, canReadPrivate: boolean): Promise<TrafficDocument>
-  readByEndpoint(canReadPrivate: boolean): Promise<EndpointTrafficDocument>
+  readByEndpoint(
+    caller: TenantBinding & { readonly canReadPrivate: boolean },
+  ): Promise<EndpointTrafficDocument>
 }
 
 const getTraffic = operation({
@@ -162,6 +165,8 @@ const getTraffic = operation({
   method: 'GET',
   path: '/traffic',
   scope: 'read',
+  resource: 'endpoint',
+  confinedBy: 'handler',
   summary: 'Returns the requests, outcomes and latency of the last 15 minutes.',
   description:
     'Each data point covers the requests that completed in a 10-second interval, and appears ' +
@@ -179,8 +184,13 @@ const getTraffic = operation({
     }),
   },
   response: trafficSchema,
-  respond: async (view: TrafficReader, { query, canReadPrivate }) =>
-    view.read(query, canReadPrivate),
+  respond: async (view: TrafficReader, { query, canReadPrivate, boundTenantId }) =>
+    boundTenantId !== undefined && query.endpoint === undefined
+      ? outsideTenant(
+          boundTenantId,
+          'traffic is totalled only per endpoint or cluster; name an endpoint',
+        )
+      : view.read(query, canReadPrivate),
 })
 
 const getEndpointTraffic = operation({
@@ -188,9 +198,11 @@ const getEndpointTraffic = operation({
   method: 'GET',
   path: '/traffic/endpoints',
   scope: 'read',
+  resource: 'endpoint',
+  confinedBy: 'handler',
   summary: "Returns each endpoint's requests and errors in the last minute, and its health.",
   response: endpointTrafficSchema,
-  respond: async (view: TrafficReader, { canReadPrivate }) => view.readByEndpoint(canReadPrivate),
+  respond: async (view: TrafficReader, request) => view.readByEndpoint(request),
 })
 
 export const TRAFFIC_OPERATIONS = [getTraffic, getEndpointTraffic] as const

@@ -26,6 +26,11 @@ import {
   type StepReport,
 } from './traffic-points.ts'
 import { TrafficRecorder } from './traffic-recorder.ts'
+import {
+  canAccessTenant,
+  keepAccessible,
+  type TenantBinding,
+} from '../../admin/api/scoped-access.ts'
 
 /** Selects an endpoint, or all if `routeKey` is null. The caller sets one window for all nodes. */
 interface WindowQuery {
@@ -139,16 +144,21 @@ export class TrafficView implements TrafficReader {
     }
   }
 
-  async readByEndpoint(canReadPrivate: boolean): Promise<EndpointTrafficDocument> {
+  async readByEndpoint(
+    caller: TenantBinding & { readonly canReadPrivate: boolean },
+  ): Promise<EndpointTrafficDocument> {
     const { table, calls } = this.options
     const nodeIds = reachableIds(table)
     const [{ results, missing: missingNodes }, health] = await Promise.all([
       gather(calls, nodeIds, LAST_MINUTE_CALL, null),
-      this.fetchHealth(nodeIds, null, canReadPrivate),
+      this.fetchHealth(nodeIds, null, caller.canReadPrivate),
     ])
+    const reports = results
+      .flat()
+      .filter(({ routeKey }) => canAccessTenant(caller, splitRouteKey(routeKey).tenantId))
     return {
-      endpoints: findBusiest(results.flat()).map(toEndpointDocument),
-      health,
+      endpoints: findBusiest(reports).map(toEndpointDocument),
+      health: keepAccessible(caller, health),
       missing_nodes: missingNodes,
     }
   }

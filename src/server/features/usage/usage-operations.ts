@@ -82,6 +82,8 @@ const getUsage = operation({
   method: 'GET',
   path: '/usage',
   scope: 'read',
+  resource: 'usage',
+  confinedBy: 'query',
   summary:
     'Returns the usage of tenants and endpoints, which is recorded per hour and kept for two ' +
     'weeks.',

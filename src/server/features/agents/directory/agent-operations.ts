@@ -163,6 +163,8 @@ const listAgents = operation({
   method: 'GET',
   path: '/agents',
   scope: 'read',
+  resource: 'device',
+  confinedBy: 'query',
   summary:
     "Lists the cluster's agents, including those that are offline, awaiting approval or removed.",
   description:
@@ -199,6 +201,8 @@ const getAgent = operation({
   method: 'GET',
   path: '/agents/{name}',
   scope: 'read',
+  resource: 'device',
+  confinedBy: 'query',
   summary: 'Returns one agent.',
   params: { name: text('The name of the agent.', { maxLength: 255 }) },
   query: {

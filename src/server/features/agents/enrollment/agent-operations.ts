@@ -59,6 +59,8 @@ const approveAgent = operation({
   method: 'POST',
   path: '/agents/{name}/approve',
   scope: 'write',
+  resource: 'device',
+  confinedBy: 'query',
   summary: 'Approves a pending agent.',
   description: 'Once approved, the agent connects on its next retry.',
   params: AGENT_PARAMETERS.params,
@@ -99,6 +101,8 @@ const changeAgent = operation({
   method: 'PATCH',
   path: '/agents/{name}',
   scope: 'write',
+  resource: 'device',
+  confinedBy: 'query',
   summary: 'Changes the labels or the endpoints of an enrolled agent.',
   description:
     "If an endpoint is removed from `listen`, all nodes close the agent's tunnels for it " +
@@ -124,6 +128,8 @@ const removeAgent = operation({
   method: 'POST',
   path: '/agents/{name}/remove',
   scope: 'write',
+  resource: 'device',
+  confinedBy: 'query',
   summary: "Revokes an enrolled agent's access.",
   description:
     "Within 2 s, all nodes close the agent's tunnels. The agent's name and key pair are " +
@@ -139,6 +145,8 @@ const clearAgent = operation({
   method: 'DELETE',
   path: '/agents/{name}',
   scope: 'write',
+  resource: 'device',
+  confinedBy: 'query',
   summary: 'Deletes an enrolled agent, so that its name and its key pair can enroll again.',
   description:
     "Closes the agent's tunnels. The join key's use count does not decrease. Deleting " +

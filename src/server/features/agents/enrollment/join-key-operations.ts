@@ -19,6 +19,11 @@ import {
   type InferValue,
   stringEnum,
 } from '../../../admin/api/schema.ts'
+import {
+  checkTenantQuota,
+  canAccessTenant,
+  resolveTenant,
+} from '../../../admin/api/scoped-access.ts'
 import type { NodeServices } from '../../feature.ts'
 import { AGENT_RECORD } from '../agent-record.ts'
 import { EndpointClaims } from './endpoint-claims.ts'
@@ -133,12 +138,15 @@ const listJoinKeys = operation({
   method: 'GET',
   path: '/join-keys',
   scope: 'read',
+  resource: 'join-key',
+  confinedBy: 'handler',
   summary: 'Lists the join keys, without their secrets.',
   response: joinKeyListSchema,
-  respond: ({ node: { records }, agentIndex }: JoinKeyContext) => {
+  respond: ({ node: { records }, agentIndex }: JoinKeyContext, request) => {
     const countJoinKeyUses = agentIndex.createUseCounter(records)
     const keys = records
       .list(JOIN_KEY)
+      .filter(({ value }) => canAccessTenant(request, value.tenantId))
       .toSorted((a, b) => b.value.createdAtMs - a.value.createdAtMs)
     return {
       join_keys: keys.map(({ key, value }) => toJoinKeyDocument(value, countJoinKeyUses(key))),
@@ -151,6 +159,8 @@ const createJoinKey = operation({
   method: 'POST',
   path: '/join-keys',
   scope: 'write',
+  resource: 'join-key',
+  confinedBy: 'handler',
   summary: 'Creates a join key for enrolling agents.',
   description:
     'The node must have `state_dir` or `state_url` set, and authentication keys configured ' +
@@ -158,14 +168,11 @@ const createJoinKey = operation({
   body: joinKeyRequestSchema,
   auditFields: ({ names, uses = 1, tenant = '' }) => ({ names, uses: String(uses), tenant }),
   response: createdJoinKeySchema,
-  respond: async (context: JoinKeyContext, { body }) => {
-    const {
-      names,
-      listen: listenPatterns = DEFAULT_LISTEN,
-      uses = 1,
-      tenant: tenantId = '',
-      labels = {},
-    } = body
+  respond: async (context: JoinKeyContext, request) => {
+    const { body } = request
+    const tenantId = resolveTenant(request, body.tenant)
+    if (tenantId instanceof ApiError) return tenantId
+    const { names, listen: listenPatterns = DEFAULT_LISTEN, uses = 1, labels = {} } = body
     const lifetimeMs = Math.ceil(parseDuration(body.expires_in ?? '24h') ?? 0)
     if (lifetimeMs <= 0 || lifetimeMs > LIFETIME_MAX_MS) {
       return invalidDurationError(
@@ -204,6 +211,9 @@ const createJoinKey = operation({
     const worksOnOlderNodes = sharedPatterns.length === 0 && reenrollPolicy === 'never'
     const preconditionError =
       checkPreconditions(context.node, tenantId) ??
+      checkTenantQuota(request, 'join keys', () =>
+        context.node.records.list(JOIN_KEY).map((record) => record.value.tenantId),
+      ) ??
       (worksOnOlderNodes
         ? undefined
         : checkPeersSupport(
@@ -230,6 +240,8 @@ const deleteJoinKey = operation({
   method: 'DELETE',
   path: '/join-keys/{id}',
   scope: 'write',
+  resource: 'join-key',
+  confinedBy: 'handler',
   summary: 'Deletes a join key. Agents that enrolled with it are not affected.',
   params: { id: text('The ID of the join key.') },
   response: object(
@@ -237,14 +249,14 @@ const deleteJoinKey = operation({
     'The result of deleting a join key. The key can no longer be used to enroll.',
     WRITE_RESULT_PROPERTIES,
   ),
-  respond: async ({ node: { records } }: JoinKeyContext, { params: { id } }) =>
-    records.get(JOIN_KEY, id) === undefined
-      ? new ApiError(
-          'not-found',
-          'no such join key',
-          'no such join key; GET /api/v1/join-keys lists all',
-        )
-      : records.delete(JOIN_KEY, id),
+  respond: async ({ node: { records } }: JoinKeyContext, request) => {
+    const { id } = request.params
+    const key = records.get(JOIN_KEY, id)?.value
+    if (key !== undefined && canAccessTenant(request, key.tenantId))
+      return records.delete(JOIN_KEY, id)
+    const message = 'no such join key'
+    return new ApiError('not-found', message, `${message}; GET /api/v1/join-keys lists all`)
+  },
 })
 
 export const JOIN_KEY_OPERATIONS = [listJoinKeys, createJoinKey, deleteJoinKey]
