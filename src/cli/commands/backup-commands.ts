@@ -1,4 +1,5 @@
 import { existsSync, readFileSync } from 'node:fs'
+import { dirname } from 'node:path'
 import { path } from '../../config/schema/file-fields.ts'
 import { flag } from '../../config/schema/number-fields.ts'
 import { readText } from '../../config/schema/read-text.ts'
@@ -64,6 +65,8 @@ const exportCommand = customCommand({
     }
     const existsMessage = `${file} already exists and will not be overwritten`
     if (existsSync(file)) throw new UsageError(existsMessage)
+    if (!existsSync(dirname(file)))
+      throw new UsageError(`the directory ${dirname(file)} does not exist`)
     const summary = { file, records: 0 }
     const pages = exportPages(config, (count) => (summary.records += count))
     const content = encryptBackup(pages, passphrase)

@@ -206,6 +206,7 @@ function checkPort(rejection: DialError, target: PikoTarget): string {
   const { status, isFromNode, error, message } = rejection
   const wrongPortHint = explainWrongPort(rejection, buildListenerUrl(target.url, target.endpointId))
   if (wrongPortHint !== undefined) throw new CheckError(wrongPortHint)
+  if (error?.code === 'tls-required') throw new CheckError(message, 'change the URL to https://')
   if (isFromNode) return 'the upstream port of a Piko node'
   // The Go implementation of Piko does not send NODE_HEADER, so recognize that server by its error
   // responses.

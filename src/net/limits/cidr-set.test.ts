@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { CidrSet, isIpOrCidr } from './cidr-set.ts'
+import { coversAddressFamily, CidrSet, isIpOrCidr } from './cidr-set.ts'
 
 test('matches IPv4 and IPv6 addresses and CIDR ranges', () => {
   const trusted = new CidrSet(['10.0.0.0/8', '192.168.1.7', 'fd00::/8', '::1'])
@@ -29,3 +29,15 @@ test.each(['', '10.0.0.0/33', '::/129', '10.0.0/8', 'a.example', '1.2.3.4/', '1.
     expect(isIpOrCidr(text)).toBe(false)
   },
 )
+
+test.each([
+  ['0.0.0.0/0', true],
+  ['10.0.0.1 ::/0', true],
+  ['128.0.0.0/1 10.0.0.0/8 0.0.0.0/1', true],
+  ['::/1 8000::1/2 c000::/2', true],
+  ['0.0.0.0/1 0.0.0.0/1', false],
+  ['0.0.0.0/1 8000::/1', false],
+  ['0.0.0.0/2 128.0.0.0/1', false],
+])('coversAddressFamily: %s is %s', (cidrs, expected) => {
+  expect(coversAddressFamily(cidrs.split(' '))).toBe(expected)
+})

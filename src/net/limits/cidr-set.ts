@@ -1,5 +1,6 @@
 import { BlockList, isIP } from 'node:net'
 import { BoundedMap } from '../../std/bounded-map.ts'
+import { parseIp } from '../../std/ip-address.ts'
 
 /** Maximum number of cached lookup results. */
 const CACHE_ENTRIES_MAX = 1_024
@@ -63,6 +64,24 @@ export function containsRanges(outer: readonly string[], inner: readonly string[
     return (
       largerRanges.length > 0 && new CidrSet(largerRanges).includes(cidr.split('/')[0] as string)
     )
+  })
+}
+
+/** Whether the ranges together cover all IPv4 addresses or all IPv6 addresses. */
+export function coversAddressFamily(cidrs: readonly string[]): boolean {
+  return [4, 16].some((byteLength) => {
+    const ranges = cidrs.flatMap((cidr) => {
+      const bytes = parseIp(cidr.split('/')[0] as string)
+      if (bytes?.length !== byteLength) return []
+      const address = bytes.reduce((sum, byte) => (sum << 8n) + BigInt(byte), 0n)
+      const size = 1n << BigInt(countHostBits(cidr))
+      return [{ start: address - (address % size), size }]
+    })
+    let firstUncovered = 0n
+    for (const { start, size } of ranges.toSorted((a, b) => Number(a.start - b.start))) {
+      if (start <= firstUncovered && start + size > firstUncovered) firstUncovered = start + size
+    }
+    return firstUncovered === 1n << BigInt(8 * byteLength)
   })
 }
 

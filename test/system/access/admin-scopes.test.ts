@@ -188,7 +188,9 @@ test("a tenant's token neither sees nor changes another tenant", async () => {
     const { records } = await admin.get('exportRecords', { body: {} })
     return records
       .filter((record) => /globex|hidden/.test(JSON.stringify(record)))
-      .filter((record) => !JSON.stringify(record).includes('acme') && record.kind !== 'agent-sighting')
+      .filter(
+        (record) => !JSON.stringify(record).includes('acme') && record.kind !== 'agent-sighting',
+      )
   }
   const before = await exportGlobex()
   const token = await scoped(ADMIN_SCOPES, 'acme')

@@ -1,3 +1,4 @@
+import { coversAddressFamily } from '../../../net/limits/cidr-set.ts'
 import { isAuthEnabled } from '../../../auth/settings.ts'
 import { getPathPrefix, type HostRule, LABEL_PLACEHOLDER } from '../../hosts/host-settings.ts'
 import type { ProblemDetails } from '../../problems/problem-list.ts'
@@ -169,5 +170,5 @@ export function checkUsersFile(path: string, userCount: number | undefined): Pro
 }
 
 export function limitsAddresses(networks: readonly string[]): boolean {
-  return networks.length > 0 && !networks.some((cidr) => cidr.endsWith('/0'))
+  return networks.length > 0 && !coversAddressFamily(networks)
 }

@@ -3,7 +3,7 @@ import type { LocalReply } from '../../../net/http/local-reply.ts'
 import type { ApiErrorCode } from '../../../protocol/api-error-codes.ts'
 import { ApiError } from './api-error.ts'
 
-const NEW_TOKEN_HINT = 'create one with "piko token create --admin read", or "--admin write"'
+const NEW_TOKEN_HINT = 'create one with "piko token create --key-file <admin key> --admin <access>"'
 const BEARER_HINT = 'send the token as "Authorization: Bearer <token>"'
 const INVALID_TOKEN_MESSAGE =
   'invalid token: it is malformed, is not signed with a key in admin.auth, or has the wrong ' +

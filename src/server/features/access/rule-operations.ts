@@ -309,10 +309,13 @@ function validateWrite(
   const shadowingRule = new CoverageIndex([...write.earlier, rule]).findShadowing(rule)
   if (shadowingRule !== undefined) {
     const number = node.accessRules.all.indexOf(shadowingRule) + 1
+    const remedy =
+      ruleRecords.getName(shadowingRule) === undefined
+        ? 'change that rule in the config file, whose rules always come first'
+        : 'narrow that rule (see "piko rule list"), or use a name that sorts first'
     return new ApiError(
       'rule-shadowed',
-      `the rule would never apply: rule ${number} overrides it; narrow that rule ` +
-        '(see "piko rule list"), or use a name that sorts first',
+      `the rule would never apply: rule ${number} overrides it; ${remedy}`,
       `it would never apply: rule ${number} overrides it`,
     )
   }

@@ -162,7 +162,7 @@ const openPort = operation({
     if (cause !== undefined)
       return new ApiError(
         'conflict',
-        `cannot open a port for ${JSON.stringify(id)}: ${identifyError(cause).message}`,
+        identifyError(cause).message,
         `${JSON.stringify(id)} gets no port: ${cause}`,
       )
     // Use a time that is never ahead of the cluster's time, so that a fast local clock can neither
