@@ -24,11 +24,11 @@ export function TunnelTable({ tunnels, onChange }: TunnelTableProps): JSX.Elemen
     title: '',
     cell: (tunnel) => <DisconnectButton tunnel={tunnel} onChange={onChange} />,
   }
-  const hasTokens = tunnels.some(({ token_expires_at: expiresAt }) => expiresAt !== undefined)
+  const hasTokens = tunnels.some(hasToken)
   return (
     <DataTable
       caption="Tunnels"
-      columns={[...COLUMNS, ...(hasTokens ? [TOKEN_COLUMN] : []), actionColumn]}
+      columns={[...COLUMNS, ...(hasTokens ? TOKEN_COLUMNS : []), actionColumn]}
       rows={tunnels.toSorted((a, b) => a.connected_at.localeCompare(b.connected_at))}
       getRowKey={({ id }) => id}
     />
@@ -68,10 +68,32 @@ const COLUMNS: readonly Column<TunnelDocument>[] = [
   },
 ]
 
-const TOKEN_COLUMN: Column<TunnelDocument> = {
-  title: 'Token expires',
-  cell: ({ token_expires_at: expiresAt }) =>
-    expiresAt === undefined ? 'never' : <TimeUntil time={expiresAt} />,
+const TOKEN_COLUMNS: readonly Column<TunnelDocument>[] = [
+  { title: 'Token', cell: (tunnel) => <TokenIdentity tunnel={tunnel} /> },
+  {
+    title: 'Token expires',
+    cell: ({ token_expires_at: expiresAt }) =>
+      expiresAt === undefined ? 'never' : <TimeUntil time={expiresAt} />,
+  },
+]
+
+/** Older nodes report only a token's expiry. */
+function hasToken(tunnel: TunnelDocument): boolean {
+  return (tunnel.token_key_fingerprint ?? tunnel.token_expires_at) !== undefined
+}
+
+function TokenIdentity({ tunnel }: { readonly tunnel: TunnelDocument }): JSX.Element {
+  const { token_subject: subject, token_id: id, token_key_fingerprint: fingerprint } = tunnel
+  if (fingerprint === undefined) return <>–</>
+  return (
+    <div class="token-identity">
+      {subject ?? 'No subject'}
+      {id !== undefined && <span class="detail">ID {id}</span>}
+      <span class="detail" title={tunnel.token_issuer}>
+        key {fingerprint}
+      </span>
+    </div>
+  )
 }
 
 function AgentName({ agent }: Pick<TunnelDocument, 'agent'>): JSX.Element {

@@ -159,6 +159,11 @@ export function readTokenIdentity(
   }
 }
 
+/** Returns the entry of `auth.issuers` that admitted the token, or '' if none did. */
+export function getMappedIssuer({ callerSettings }: Grant): string {
+  return isObject(callerSettings) && 'issuer' in callerSettings ? String(callerSettings.issuer) : ''
+}
+
 /** Whether the grant allows the given scope on the endpoint. */
 export function allowsEndpoint(grant: Grant, scope: Scope, endpointId: string): boolean {
   const patterns = grant[scope]

@@ -22,15 +22,32 @@ export const TUNNELS: Collection<TunnelDocument> = {
     'IN FLIGHT': 'in_flight',
     STATE: ({ silent, moving }) => (silent === true ? 'silent' : moving ? 'moving' : 'serving'),
     TENANT: 'tenant_id',
+    SUBJECT: 'token_subject',
+    'TOKEN ID': 'token_id',
+    EXPIRES: 'token_expires_at',
+    KEY: 'token_key_fingerprint',
   },
-  optional: ['AGENT', 'SINCE', 'ADDRESS', 'IN FLIGHT', 'VERSION', 'NODE'],
+  optional: [
+    'AGENT',
+    'SUBJECT',
+    'SINCE',
+    'EXPIRES',
+    'KEY',
+    'ADDRESS',
+    'IN FLIGHT',
+    'VERSION',
+    'NODE',
+    'TOKEN ID',
+  ],
 }
 
 export const COMMANDS: readonly Command[] = [
   listCommand(TUNNELS, {
     oldName: 'status tunnels',
     summary: 'List tunnels and their agents',
-    description: '--search matches names, addresses, endpoints and labels (region=eu).',
+    description:
+      "--search matches names, addresses, endpoints, labels (region=eu), and the token's subject, " +
+      'ID and key fingerprint. "--output wide" shows all columns.',
     examples: ['', '--endpoint orders --search region=eu'],
     flags: section({
       endpoint: endpointFilter,

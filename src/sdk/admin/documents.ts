@@ -219,6 +219,20 @@ export interface Tunnel {
   /** Bytes sent to the agent. */
   readonly sent_bytes: number
   /**
+   * The `sub` claim of the tunnel's token, or the name of an enrolled agent. After a renewal, all
+   * `token_` properties describe the latest token. Long claims are truncated.
+   */
+  readonly token_subject?: string
+  /** The `jti` claim of the tunnel's token. */
+  readonly token_id?: string
+  /** The entry of `auth.issuers` that admitted the token, if any. */
+  readonly token_issuer?: string
+  /**
+   * The fingerprint of the key that verified the token. Omitted if the tunnel has no token, or if
+   * its node runs an older version.
+   */
+  readonly token_key_fingerprint?: string
+  /**
    * When the tunnel's token expires. The agent renews the token before then. Omitted if the token
    * never expires.
    */

@@ -36,6 +36,8 @@ test("a connection survives the renewal of its tunnel's token, and the tunnel cl
   onTestFinished(() => void client.destroy())
   client.on('error', () => {})
   await node.log.logged('upstream token renewed')
+  const { tunnels } = await new ApiClient(node).get('listTunnels')
+  expect(tunnels).toMatchObject([{ token_subject: 'new' }])
   await revoke(node, 'old')
   client.write('still here')
   expect(String(await once(client, 'data'))).toBe('still here')

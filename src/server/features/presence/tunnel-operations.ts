@@ -82,6 +82,20 @@ export const tunnel = object('Tunnel', 'A connection from a listener to a node.'
   ),
   received_bytes: integer('Bytes received from the agent.'),
   sent_bytes: integer('Bytes sent to the agent.'),
+  token_subject: optional(
+    text(
+      "The `sub` claim of the tunnel's token, or the name of an enrolled agent. After a " +
+        'renewal, all `token_` properties describe the latest token. Long claims are truncated.',
+    ),
+  ),
+  token_id: optional(text("The `jti` claim of the tunnel's token.")),
+  token_issuer: optional(text('The entry of `auth.issuers` that admitted the token, if any.')),
+  token_key_fingerprint: optional(
+    text(
+      'The fingerprint of the key that verified the token. Omitted if the tunnel has no token, ' +
+        'or if its node runs an older version.',
+    ),
+  ),
   token_expires_at: optional(
     time(
       "When the tunnel's token expires. The agent renews the token before then. Omitted if " +
@@ -151,7 +165,8 @@ const listTunnels = operation({
       mayBeEmpty(
         text(
           "Case-insensitive text to search for in the agent's name, address and labels " +
-            '(`region=eu`), and in the endpoint ID.',
+            '(`region=eu`), in the endpoint ID, and in the subject and ID of the token. A ' +
+            'complete key fingerprint matches the tunnels that the key admitted.',
         ),
       ),
     ),

@@ -1,7 +1,10 @@
 import { DEFAULT_ANNOUNCEMENT } from '../../../protocol/agent-announcement.ts'
+import { getMappedIssuer, type Grant } from '../../../auth/grant.ts'
+import { formatKeyFingerprint, isKeyFingerprint } from '../../../auth/key-fingerprint.ts'
 import { asRouteKey } from '../../../cluster/route-key.ts'
 import { shapeValidator } from '../../../std/shape.ts'
 import { compareCodeUnits } from '../../../std/natural-order.ts'
+import { truncate } from '../../../std/truncate.ts'
 import { formatTimestamp } from '../../admin/api/schema.ts'
 import { defineCall, parseTextBody, createCallHandler, type Call } from '../../rpc/call.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
@@ -62,6 +65,9 @@ const SEPARATOR = '.'
  * applies the cursor to its own tunnels.
  */
 const SORT_OPTIONS = { compareStrings: compareCodeUnits }
+
+/** The length of the longest claim that can be revoked. Longer claims are truncated. */
+const CLAIM_LENGTH_MAX = 255
 
 /** The search results from one node. */
 interface LocalSearchResult {
@@ -129,13 +135,12 @@ class TunnelView implements TunnelLookup {
    * thousands of tunnels.
    */
   private searchLocal(search: TunnelSearch): LocalSearchResult {
-    const searchText = search.q?.toLowerCase()
+    const matchesText = search.q === undefined ? undefined : createMatcher(search.q.toLowerCase())
     const matchingTunnels = Array.from(this.node.upstream.tunnels.all()).filter(
       (tunnel) =>
         (search.endpoint === undefined || getEndpointId(tunnel) === search.endpoint) &&
         (search.tenant === undefined || tunnel.tenantId === search.tenant) &&
-        (searchText === undefined ||
-          getSearchableStrings(tunnel).some((text) => text.toLowerCase().includes(searchText))),
+        (matchesText === undefined || matchesText(tunnel)),
     )
     const { items } = paginate(matchingTunnels, {
       ...search,
@@ -207,6 +212,7 @@ class TunnelView implements TunnelLookup {
       declined: tunnelStats.declined,
       received_bytes: tunnelStats.receivedBytes,
       sent_bytes: tunnelStats.sentBytes,
+      ...(tunnel.grant !== undefined && describeToken(tunnel.grant)),
       ...(Number.isFinite(tokenExpiresAtMs) && {
         token_expires_at: formatTimestamp(tokenExpiresAtMs),
       }),
@@ -226,11 +232,41 @@ function toAgentDocument({ announcement }: Tunnel): NonNullable<TunnelDocument['
   return { name, version, platform, listener_id: listenerId, labels: Object.fromEntries(labels) }
 }
 
+function describeToken(grant: Grant): Partial<TunnelDocument> {
+  const { subject, tokenId } = grant
+  const issuer = getMappedIssuer(grant)
+  // Tenants choose their own claims, which end up in the operator's terminal.
+  const sanitize = (claim: string): string =>
+    truncate(claim, CLAIM_LENGTH_MAX).replaceAll(/\p{C}/gu, '?')
+  return {
+    ...(subject && { token_subject: sanitize(subject) }),
+    ...(tokenId && { token_id: sanitize(tokenId) }),
+    ...(issuer && { token_issuer: issuer }),
+    token_key_fingerprint: formatKeyFingerprint(grant.keyFingerprint),
+  }
+}
+
+/** Returns a predicate for the tunnels that match a lowercase search text. */
+function createMatcher(searchText: string): (tunnel: Tunnel) => boolean {
+  const isFingerprint = isKeyFingerprint(searchText)
+  const matchByKey = new Map<string, boolean>()
+  const matchesKey = ({ keyFingerprint }: Grant): boolean => {
+    const isMatch =
+      matchByKey.get(keyFingerprint) ?? formatKeyFingerprint(keyFingerprint) === searchText
+    matchByKey.set(keyFingerprint, isMatch)
+    return isMatch
+  }
+  return (tunnel) =>
+    getSearchableStrings(tunnel).some((text) => text.toLowerCase().includes(searchText)) ||
+    (isFingerprint && tunnel.grant !== undefined && matchesKey(tunnel.grant))
+}
+
 /** Returns the strings that a search matches against. */
 function getSearchableStrings(tunnel: Tunnel): string[] {
   const { announcement, remoteAddress } = tunnel
   const labels = Array.from(announcement.labels, ([name, value]) => `${name}=${value}`)
-  return [getEndpointId(tunnel), remoteAddress, announcement.name, ...labels]
+  const { subject = '', tokenId = '' } = tunnel.grant ?? {}
+  return [getEndpointId(tunnel), remoteAddress, announcement.name, subject, tokenId, ...labels]
 }
 
 function getEndpointId({ routeKey }: Tunnel): string {
