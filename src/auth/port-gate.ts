@@ -7,6 +7,8 @@ import type { Grant } from './grant.ts'
 import type { TokenVerifier, Verdict } from './jwt-verifier.ts'
 import { type Denied, type FailedClaim, denyWrongTenant, denyMisusedShareLink } from './denial.ts'
 import type { RevokedTokens } from './revoked-tokens.ts'
+import { KEYLESS } from './tenant-verifiers.ts'
+import { unverifiedClaims } from '../net/http/token-claims.ts'
 
 /** The identity of an admitted request or listener. */
 export interface Identity {
@@ -61,7 +63,8 @@ const LOGGED_VALUE_LENGTH_MAX = 200
 
 /**
  * Authenticates connections to the upstream and admin ports. A listener that specifies a tenant
- * needs a token signed with that tenant's keys.
+ * needs a token signed with that tenant's keys. For a keyless tenant, the token must be signed with
+ * the port's keys and name the tenant, and the listener need not specify the tenant.
  */
 export class PortGate {
   /** Verifies tokens that nodes issue to enrolled agents. Returns undefined for any other token. */
@@ -85,20 +88,25 @@ export class PortGate {
    */
   admit(credentials: Credentials): Identity | Denied | Promise<Identity | Denied> {
     const { verifier, tenants, requiresTenant = false } = this.options
-    const { token, tokenHeader, tenantId, address } = credentials
+    const { token, tokenHeader, address } = credentials
     const enrolledVerdict =
       typeof token === 'string' ? this.verifyEnrolledAgentToken?.(token) : undefined
     if (enrolledVerdict !== undefined)
       return this.refuse(this.admitEnrolledAgent(enrolledVerdict, credentials))
+    const tenantId = credentials.tenantId || this.findKeylessTenant(token)
     const isTenantless = tenantId === '' && !requiresTenant
     if (verifier === undefined && (isTenantless || tenants === undefined)) return ANONYMOUS_IDENTITY
     const selectedVerifier = isTenantless ? verifier : tenants?.get(tenantId)
     if (selectedVerifier === undefined) return this.refuse(this.denyUnknownTenant())
     if (typeof token !== 'string') return this.refuse(token)
-    return whenResolved(selectedVerifier.verify(token, address), (verdict) => {
+    const isKeyless = selectedVerifier === KEYLESS
+    const tokenVerifier = isKeyless ? (verifier ?? KEYLESS) : selectedVerifier
+    return whenResolved(tokenVerifier.verify(token, address), (verdict) => {
       // The tenant may have been deleted or replaced while its token was verified.
       if (!isTenantless && tenants?.get(tenantId) !== selectedVerifier)
         return this.admit(credentials)
+      if (isKeyless && !('refused' in verdict) && verdict.tenantId !== tenantId)
+        return this.refuse(denyWrongTenant(verdict, tenantId))
       const isScopedAdmin = this.options.isAdminPort === true && 'adminScopes' in verdict
       const caller = { tokenHeader, tenantId: isScopedAdmin ? (verdict.tenantId ?? '') : tenantId }
       return this.refuse(this.denyIfRevoked(denyIfShareLink(toIdentity(verdict, caller))))
@@ -107,8 +115,9 @@ export class PortGate {
 
   /** Returns when a tunnel with this identity must be closed, as Unix time in ms. */
   getExpiryMs({ grant, tenantId }: Identity): number {
-    const neverExpires =
-      grant === undefined || this.options.expiryExemptTenants?.has(tenantId) === true
+    const { tenants, expiryExemptTenants } = this.options
+    const authOwner = tenants?.get(tenantId) === KEYLESS ? '' : tenantId
+    const neverExpires = grant === undefined || expiryExemptTenants?.has(authOwner) === true
     return neverExpires ? Number.POSITIVE_INFINITY : grant.expiresAtMs
   }
 
@@ -147,6 +156,18 @@ export class PortGate {
     return tenantExists
       ? this.denyIfRevoked({ grant: verdict, tokenHeader, tenantId })
       : this.denyUnknownTenant()
+  }
+
+  /**
+   * Returns the keyless tenant that the token claims to belong to, or '' if there is none. The
+   * claim only selects the tenant, like the tenant header. It is verified afterwards.
+   */
+  private findKeylessTenant(token: Credentials['token']): string {
+    const { tenants } = this.options
+    if (typeof token !== 'string' || tenants === undefined || tenants.size === 0) return ''
+    const { piko }: { readonly piko?: { readonly tenant_id?: string } } = unverifiedClaims(token)
+    const tenantId = piko?.tenant_id ?? ''
+    return tenants.get(tenantId) === KEYLESS ? tenantId : ''
   }
 
   private log({ claim, found, expected, subject }: FailedClaim): void {

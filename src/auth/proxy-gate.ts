@@ -12,6 +12,7 @@ import {
 } from './port-gate.ts'
 import { normalizeHost } from '../std/host-name.ts'
 import { type Denied, denyWrongTenant, denyMisusedShareLink, type RefusalReason } from './denial.ts'
+import { KEYLESS } from './tenant-verifiers.ts'
 
 export interface ProxyGateOptions extends PortGateOptions {
   /** Maps domains to tenant ids: `acme.example.com` → `acme`. */
@@ -144,7 +145,8 @@ export class ProxyGate {
     const tenantCredentials = { token, tenantId, tokenHeader, address }
     // If the token is already cached as verified with the port's keys, skip the tenant's keys. This
     // avoids a failed signature check on every request.
-    if (verifier.isCached(token)) return this.verifyWithPortKeys(verifier, tenantCredentials)
+    if (tenantVerifier === KEYLESS || verifier.isCached(token))
+      return this.verifyWithPortKeys(verifier, tenantCredentials)
     return whenResolved(tenantVerifier.verify(token, address), (verdict) => {
       const shouldTryPortKeys = 'refused' in verdict && FALLBACK_REASONS.has(verdict.refused)
       if (!shouldTryPortKeys) return admitAsTenant(verdict, tenantCredentials)

@@ -155,7 +155,13 @@ export const tenantSection = section(
       help: 'Tenant id, which listeners and clients send as x-piko-tenant-id.',
       check: (id) => (isTenantId(id) ? undefined : 'id may have up to 64 of A-Z a-z 0-9 . _ -'),
     }),
-    auth: authSection,
+    auth: section(authFields, {
+      ...authSection.options,
+      isOmitted: (auth) => !isAuthEnabled(auth),
+      help:
+        "The tenant's own keys. If this section is omitted, the tenant's tokens are signed with " +
+        'the keys of upstream.auth and proxy.auth, and must name the tenant in piko.tenant_id.',
+    }),
     domains: list({
       ifEmpty: 'harmless',
       help:
@@ -173,9 +179,11 @@ export const tenantSection = section(
     limits: limitsSection,
   },
   {
-    *check({ id, auth }) {
+    *check({ id, auth }, isPresent) {
       if (id === '') yield { at: 'id', text: 'missing tenant id' }
-      if (!isAuthEnabled(auth)) yield { at: 'auth', text: 'tenant auth disabled' }
+      // A key that came from an unset variable must not yield a tenant without keys.
+      if (isPresent('auth') && !isAuthEnabled(auth))
+        yield { at: 'auth', text: 'tenant auth disabled' }
     },
   },
 )
@@ -186,8 +194,8 @@ export type TenantConfig = ConfigOf<typeof tenantSection>
 export const tenantItems = items(tenantSection, {
   ifEmpty: 'deliberate',
   help:
-    'Tenants. If any are defined, every listener must belong to a tenant and is verified ' +
-    "with that tenant's keys. All nodes must have the same tenants.",
+    'Tenants. If any are defined, every listener must belong to a tenant. All nodes must have ' +
+    'the same tenants.',
 })
 
 /** Checks the tenants for duplicate ids and for duplicate or malformed domains. */

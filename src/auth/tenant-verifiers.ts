@@ -1,5 +1,23 @@
 import type { TokenVerifier } from './jwt-verifier.ts'
-import { type AuthConfig, type TenantConfig, getTenantDomains } from './settings.ts'
+import { type AuthConfig, type TenantConfig, getTenantDomains, isAuthEnabled } from './settings.ts'
+
+/**
+ * The verifier of a keyless tenant. It accepts no token: the gates verify that tenant's tokens with
+ * the port's keys instead, and require the tenant claim.
+ */
+export const KEYLESS: TokenVerifier = {
+  start: async () => {},
+  isCached: () => false,
+  hasKey: () => false,
+  verify: () => ({
+    refused: 'invalid-token',
+    failed: {
+      claim: 'alg',
+      found: 'a token for a tenant without keys',
+      expected: "an enrolled agent's token, because upstream.auth has no keys either",
+    },
+  }),
+}
 
 export interface VerifierFactory {
   open(auth: AuthConfig): TokenVerifier
@@ -54,7 +72,7 @@ export class TenantVerifiers {
   private add(tenant: TenantConfig): void {
     const { id, auth } = tenant
     this.tenants.set(id, tenant)
-    this.verifiers.set(id, this.factory.open(auth))
+    this.verifiers.set(id, isAuthEnabled(auth) ? this.factory.open(auth) : KEYLESS)
     if (auth.disableDisconnectOnExpiry) this.expiryExemptTenants.add(id)
     for (const domain of getTenantDomains(tenant))
       this.setClaimants(domain, [...this.getDomainClaimants(domain), id])
@@ -62,7 +80,7 @@ export class TenantVerifiers {
 
   private remove({ id, auth, domains }: TenantConfig): void {
     this.tenants.delete(id)
-    this.factory.close(auth)
+    if (isAuthEnabled(auth)) this.factory.close(auth)
     this.verifiers.delete(id)
     this.expiryExemptTenants.delete(id)
     for (const domain of getTenantDomains({ domains })) {

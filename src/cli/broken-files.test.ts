@@ -633,12 +633,12 @@ piko.yaml:1:25: upstream: tenants[0]: missing tenant id
     1 | upstream: { tenants: [{ auth: …
       |                         ^^^^
 
-## server: a tenant without keys
-upstream: { tenants: [{ id: acme }] }
+## server: a tenant with an empty auth section
+upstream: { tenants: [{ auth: {}, id: acme }] }
 =>
 piko.yaml:1:25: upstream: tenants[0]: tenant auth disabled
-    1 | upstream: { tenants: [{ id: …
-      |                         ^^
+    1 | upstream: { tenants: [{ auth: …
+      |                         ^^^^
 
 ## server: two tenants with one name
 upstream:

@@ -118,7 +118,11 @@ const ERROR_STRINGS: readonly (readonly [RegExp, ServerErrorCode, replacement?: 
     'conflict',
     'another device is online under the name $1; stop or delete that device first',
   ],
-  [/^tenant auth disabled$/, 'invalid-request', 'the tenant needs a key, a JWKS or an issuer'],
+  [
+    /^tenant auth disabled$/,
+    'invalid-request',
+    'auth needs a key, a JWKS or an issuer; for a tenant without keys, omit auth or unset it',
+  ],
   [/^endpoint is no list: /, 'invalid-request', '"endpoint" must not be a list; '],
   [
     /^endpoint is a URL: .*/,

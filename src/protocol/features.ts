@@ -155,6 +155,9 @@ export const NODE_FEATURES = {
   'binds-destinations':
     "The node resumes connections whose binding includes the target of the endpoint's network " +
     'service.',
+  'keyless-tenants':
+    'The node serves a `tenant` record that has no `auth` settings. It verifies the tokens of ' +
+    "that tenant with the port's keys, and requires the `piko.tenant_id` claim.",
 } as const satisfies Readonly<Record<string, string>>
 
 export type AgentFeature = keyof typeof AGENT_FEATURES

@@ -1,8 +1,8 @@
-import { tenantSection } from '../../auth/settings.ts'
+import { type AuthConfig, isAuthEnabled, tenantSection } from '../../auth/settings.ts'
 import { loadConfig } from '../../config/read/load-config.ts'
 import { flag } from '../../config/schema/number-fields.ts'
 import { path } from '../../config/schema/file-fields.ts'
-import { list, section, type ConfigOf } from '../../config/schema/section.ts'
+import { list, section, type ConfigOf, type Diagnostic } from '../../config/schema/section.ts'
 import type { TenantDocument } from '../../server/features/tenants/tenant-operations.ts'
 import { getCommand, listCommand, writeCommand } from '../api/api-command.ts'
 import { type Collection, omitEmpty } from '../api/api-session.ts'
@@ -30,14 +30,17 @@ const TENANTS: Collection<TenantDocument> = {
 }
 
 const { id: _, ...fields } = tenantSection.fields
-const settings = section(fields)
-const tenantFlags = section({
-  file: path({
-    ifEmpty: 'refused',
-    help: 'YAML file with the settings, as in upstream.tenants but without the id.',
-  }),
-  ...fields,
-})
+const settings = section(fields, { check: rejectEmptyAuth })
+const tenantFlags = section(
+  {
+    file: path({
+      ifEmpty: 'refused',
+      help: 'YAML file with the settings, as in upstream.tenants but without the id.',
+    }),
+    ...fields,
+  },
+  { check: rejectEmptyAuth },
+)
 
 const keyFields = Object.entries(fields.auth.fields).filter(([key]) => /Key(File)?$/.test(key))
 const updateSettings = section({
@@ -58,10 +61,11 @@ const ONE_TENANT = { arguments: '<tenant>', examples: ['acme'], of: TENANTS }
 const WITH_SETTINGS = {
   ...ONE_TENANT,
   description:
-    'A tenant signs its own tokens, so it needs a key. Create one with "piko key generate ' +
-    'acme.pem > acme-public.pem".',
+    'A tenant needs no key: enroll its agents with a join key, or sign its tokens with your own ' +
+    'key and "piko token create --tenant". Give it a key only if it signs its own tokens.',
   examples: [
-    'acme --auth.ecdsa-public-key-file acme-public.pem --limits.endpoints 20',
+    'acme --limits.endpoints 20',
+    'acme --auth.ecdsa-public-key-file acme-public.pem',
     'acme --file acme.yaml',
   ],
   flags: tenantFlags,
@@ -95,7 +99,8 @@ export const COMMANDS: readonly Command[] = [
     ...ONE_TENANT,
     name: 'tenant update',
     summary: 'Change some settings of a tenant, and keep the others',
-    description: 'A new key replaces only the key of its own kind.',
+    description:
+      'A new key replaces only the key of its own kind. "--unset auth" removes all keys.',
     examples: ['acme --limits.endpoints 50', 'acme --unset domains'],
     flags: section({
       ...updateSettings.fields,
@@ -132,10 +137,14 @@ function toSettings({ file, ...flags }: ConfigOf<typeof tenantFlags>): Record<st
   const fromFlags = toRequestBody(settings, flags)
   if (file !== '' && Object.keys(fromFlags).length > 0)
     throw new UsageError('give the settings either in --file or as flags')
-  const body = file === '' ? fromFlags : toRequestBody(settings, loadConfig(settings, { file }))
-  if ('auth' in body) return body
-  throw new UsageError(
-    'a tenant needs a key; run "piko key generate tenant.pem > public.pem", and add ' +
-      '--auth.ecdsa-public-key-file public.pem',
-  )
+  return file === '' ? fromFlags : toRequestBody(settings, loadConfig(settings, { file }))
+}
+
+/** The request omits empty settings, so the server would take an empty `auth` for none. */
+function* rejectEmptyAuth(
+  { auth }: { readonly auth: AuthConfig },
+  isPresent: (name: string) => boolean,
+): Generator<Diagnostic> {
+  if (isPresent('auth') && !isAuthEnabled(auth))
+    yield { at: 'auth', text: 'auth has no key; set one, or omit auth for a tenant without keys' }
 }

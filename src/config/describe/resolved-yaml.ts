@@ -26,7 +26,8 @@ function serializeSection(section: Section, config: unknown): object {
  * or the output could not be loaded again.
  */
 function isForbiddenEmpty(setting: Setting, value: unknown): boolean {
-  if (setting.node === 'section' || setting.options.ifEmpty !== 'refused') return false
+  if (setting.node === 'section') return setting.options.isOmitted?.(value as never) === true
+  if (setting.options.ifEmpty !== 'refused') return false
   return setting.node === 'field' ? setting.isEmpty(value) : (value as unknown[]).length === 0
 }
 

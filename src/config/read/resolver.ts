@@ -125,7 +125,13 @@ export class Resolver {
           diagnostics.reportSection(location, text, origin)
       }
     }
-    if (diagnostics.list.length === errorCountBefore) report(section.options.check?.(config))
+    const isPresent = (name: string): boolean => {
+      const path = [...settingPath.path, name]
+      const isInFile = [...matchedEntries.keys()].some((child) => child.name === name)
+      return isInFile || this.getFlags(path).length > 0 || this.hasFlagsBelow(path)
+    }
+    if (diagnostics.list.length === errorCountBefore)
+      report(section.options.check?.(config, isPresent))
     if (diagnostics.list.length === errorCountBefore && this.files === 'check') {
       report(section.options.checkFiles?.(config))
     }

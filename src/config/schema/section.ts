@@ -87,10 +87,18 @@ export interface SectionOptions<Fields extends Shape = Shape> {
   readonly off?: string
   /** When changes to any setting in this section take effect. */
   readonly reload?: ReloadMode
+  /** Whether `config check` must omit the section, because it would be invalid if present. */
+  isOmitted?(config: ConfigOf<Section<Fields>>): boolean
   /** Returns computed defaults by key, for settings that depend on others in the section. */
   defaults?(config: ConfigOf<Section<Fields>>): Readonly<Record<string, unknown>>
-  /** Cross-field validation. Only called if every field is individually valid. */
-  check?(config: ConfigOf<Section<Fields>>): Iterable<Diagnostic>
+  /**
+   * Cross-field validation. Only called if every field is individually valid. `isPresent` returns
+   * whether the file or a flag mentions the setting with this YAML name, even with an empty value.
+   */
+  check?(
+    config: ConfigOf<Section<Fields>>,
+    isPresent: (name: string) => boolean,
+  ): Iterable<Diagnostic>
   /** For `config check`: validates the files that a valid section refers to, as startup would. */
   checkFiles?(config: ConfigOf<Section<Fields>>): Iterable<Diagnostic>
   /** For `config check`: returns warnings about files that passed `checkFiles`. */

@@ -170,8 +170,8 @@ export function proxyTlsSection(client: ReturnType<typeof clientTlsSection>) {
     { ...fields, passthrough },
     {
       ...options,
-      *check(tls) {
-        yield* options.check?.(tls) ?? []
+      *check(tls, isPresent) {
+        yield* options.check?.(tls, isPresent) ?? []
         if (tls.passthrough === 'on' && tls.clientCas !== '') {
           yield { at: 'passthrough', text: passthroughAuthError('client certificates') }
         }

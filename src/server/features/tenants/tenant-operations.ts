@@ -86,8 +86,9 @@ const updateSchema = object('TenantUpdate', 'The settings to change. All others 
   unset: optional(
     mayBeEmpty(
       list(
-        'The settings to remove.',
+        "The settings to remove. `auth` removes all of the tenant's keys, which makes it keyless.",
         stringEnum('', [
+          'auth',
           ...Object.keys(keyUpdates).map((name) => `auth.${name}`),
           ...Object.keys(settingsToSchemas(tenantSection, ['id'])),
           ...Object.keys(settingsToSchemas(limitsSection)).map((name) => `limits.${name}`),
@@ -101,10 +102,11 @@ export type TenantUpdate = InferValue<typeof updateSchema>
 
 const authSchema = object(
   'TenantAuth',
-  "How the tenant's tokens are verified: with static keys, a JWKS or issuers.",
+  "The tenant's own keys: static keys, a JWKS or issuers. If omitted, the tenant's tokens are " +
+    "signed with the ports' keys and must name the tenant in `piko.tenant_id`.",
   {
     ...settingsToSchemas(authSection),
-    // Accepting empty keys is safe, because validation rejects a tenant that has no key at all.
+    // Accepting empty keys is safe, because validation rejects an `auth` without any key.
     hmac_secret_key: optional(mayBeEmpty(text(authSection.fields.hmacSecretKey.options.help))),
     rsa_public_key: optional(mayBeEmpty(text(authSection.fields.rsaPublicKey.options.help))),
     ecdsa_public_key: optional(mayBeEmpty(text(authSection.fields.ecdsaPublicKey.options.help))),
@@ -116,12 +118,12 @@ const authSchema = object(
 )
 
 const settings = {
-  auth: authSchema,
+  auth: optional(authSchema),
   ...settingsToSchemas(tenantSection, ['id']),
   limits: optional(limitsSchema),
 }
 
-const tenantSchema = object('Tenant', 'A group of endpoints with its own keys and limits.', {
+const tenantSchema = object('Tenant', 'A group of endpoints with its own tokens and limits.', {
   id: text('The tenant ID, which listeners and clients send in `x-piko-tenant-id`.'),
   source: stringEnum(
     'Where the tenant is defined: in the configuration (`file`) or through the API (`api`). ' +
@@ -130,7 +132,7 @@ const tenantSchema = object('Tenant', 'A group of endpoints with its own keys an
   ),
   since: optional(time('When the tenant was created or last changed through the API.')),
   keys: list(
-    "The methods by which the tenant's tokens are verified.",
+    "The kinds of the tenant's own keys. Empty if the ports' keys verify its tokens.",
     stringEnum('', ['hmac', 'rsa', 'ecdsa', 'jwks', 'issuers']),
   ),
   domains: list("The domains whose subdomains map to the tenant's endpoints.", text('')),

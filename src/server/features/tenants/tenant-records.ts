@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto'
 import { coversHost } from '../../../auth/host-grant.ts'
 import {
+  isAuthEnabled,
   isNonEmpty,
   type TenantConfig,
   validateTenantDomains,
@@ -12,7 +13,7 @@ import { loadValue } from '../../../config/read/load-config.ts'
 import { oncePerMicrotask } from '../../../net/loop/once-per-microtask.ts'
 import { shapeValidator } from '../../../std/shape.ts'
 import { unknownTenantError } from '../../admin/api/property-schemas.ts'
-import { ApiError } from '../../admin/api/api-error.ts'
+import { ApiError, checkPeersSupport } from '../../admin/api/api-error.ts'
 import { formatTimestamp } from '../../admin/api/schema.ts'
 import { defineRecordKind, recordHandler } from '../../records/record-kind.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
@@ -28,7 +29,8 @@ import {
 /**
  * A tenant created through the API, keyed by ID. `incarnation` is a random ID assigned at creation,
  * which lets a node distinguish a deleted and recreated tenant from an updated one. 0.2.0 nodes do
- * not write it.
+ * not write it. A keyless tenant has no `settings.auth`. Nodes without the `keyless-tenants`
+ * feature keep its record, but do not serve it.
  */
 const TENANT = defineRecordKind({
   name: 'tenant',
@@ -116,7 +118,14 @@ class TenantRecords {
     if (tenants.isFromFile(id)) return configuredTenantError(id)
     const error = this.validate(id, settings)
     if (error !== undefined) return error
-    const { incarnation } = records.get(TENANT, id)?.value ?? { incarnation: randomUUID() }
+    const previous = records.get(TENANT, id)?.value
+    if (settings['auth'] === undefined && previous?.settings?.['auth'] !== undefined)
+      return new ApiError(
+        'invalid-request',
+        `the tenant ${JSON.stringify(id)} has its own keys; include auth, or remove the keys ` +
+          `first with "piko tenant update ${id} --unset auth"`,
+      )
+    const { incarnation } = previous ?? { incarnation: randomUUID() }
     const value = { sinceMs: Date.now(), settings, ...(incarnation && { incarnation }) }
     return { id, ...(await records.put(TENANT, id, value)) }
   }
@@ -153,6 +162,10 @@ class TenantRecords {
     if (typeof tenant === 'string') return ApiError.fromText('invalid-request', tenant)
     const validationError = validateTenantDomains(tenant)
     if (validationError !== undefined) return new ApiError('invalid-request', validationError)
+    const versionError = isAuthEnabled(tenant.auth)
+      ? undefined
+      : checkPeersSupport(this.node.table, 'keyless-tenants', 'tenants without keys')
+    if (versionError !== undefined) return versionError
     const domain = this.findTakenDomain(tenant)
     if (domain === undefined) return undefined
     return new ApiError(
@@ -175,9 +188,9 @@ class TenantRecords {
   private onRecordChanged(id: string, value: TenantValue | undefined): void {
     const { tenants, authentication, quotas } = this.node
     if (tenants.isFromFile(id)) return
-    const tenant = value && this.parseStoredTenant(id, value.settings ?? {})
+    const tenant = value?.settings && this.parseStoredTenant(id, value.settings)
     const previousIncarnation = tenants.getIncarnation(id)
-    const incarnation = tenant && (value.incarnation ?? '')
+    const incarnation = tenant && (value?.incarnation ?? '')
     tenants.setRuntimeTenant(id, tenant, incarnation)
     authentication.setTenant(id, tenant)
     quotas.setTenant(id, tenant)
