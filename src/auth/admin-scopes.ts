@@ -19,7 +19,15 @@ const WRITABLE_RESOURCES = [
   'token',
   'tunnel',
 ] as const
-const READ_ONLY_RESOURCES = ['event', 'limit', 'metrics', 'problem', 'request', 'usage'] as const
+const READ_ONLY_RESOURCES = [
+  'event',
+  'key',
+  'limit',
+  'metrics',
+  'problem',
+  'request',
+  'usage',
+] as const
 
 export type AdminResource =
   | (typeof WRITABLE_RESOURCES)[number]

@@ -22,7 +22,7 @@ import {
 import type { KeySetStatus } from './jwks-keys.ts'
 import type { KeySource } from './key-source.ts'
 import { type KeySharer, KeySharing } from './key-sharing.ts'
-import { describeTooShort, HMAC_BYTES_MIN } from './verification-key.ts'
+import { describeTooShort, HMAC_BYTES_MIN, type VerificationKey } from './verification-key.ts'
 import { hasFixedKeys, KeySources } from './key-sources.ts'
 import { PortGate, type RefusalCounts } from './port-gate.ts'
 import { ProxyGate } from './proxy-gate.ts'
@@ -40,6 +40,15 @@ export interface AuthenticationOptions {
   readonly metrics: Metrics
 }
 
+/** The keys that a port or tenant has loaded, for its own tokens or those of one of its issuers. */
+export interface LoadedKeys {
+  readonly keys: readonly VerificationKey[]
+  /** The `iss` claim that tokens must have, or empty. */
+  readonly issuer: string
+  /** Whether the keys belong to an entry of `auth.issuers`. */
+  readonly isMapped: boolean
+}
+
 /** Sets up authentication for a node: the keys, the token verifiers, and one gate per port. */
 export class Authentication {
   readonly proxyGate: ProxyGate
@@ -48,6 +57,8 @@ export class Authentication {
   /** Counts rejected requests and listeners. */
   readonly refusals: RefusalCounts
   readonly revokedTokens = new RevokedTokens()
+  /** Lists the IDs of the keys with which nodes sign the tokens of enrolled agents. */
+  listEnrollmentKeyIds: (() => readonly string[]) | undefined = undefined
   private readonly options: AuthenticationOptions
   private readonly keySources: KeySources
   private readonly verifiedTokens: Family<Counter>
@@ -175,6 +186,20 @@ export class Authentication {
   /** Returns the status of each key set (JWKS). */
   keySets(): KeySetStatus[] {
     return this.keySources.keySets()
+  }
+
+  /** Returns the tenants from the configuration and those created at run time. */
+  listTenants(): Iterable<TenantConfig> {
+    return this.tenants.all()
+  }
+
+  /** Returns the keys for the auth section of a port, or of a tenant from `listTenants`. */
+  getLoadedKeys(auth: AuthConfig): LoadedKeys[] {
+    return [auth, ...auth.issuers].map((keyConfig) => ({
+      keys: this.keySourcesByConfig.get(keyConfig)?.keys ?? [],
+      issuer: keyConfig.issuer,
+      isMapped: keyConfig !== auth,
+    }))
   }
 
   close(): void {

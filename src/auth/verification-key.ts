@@ -143,9 +143,14 @@ function createVerificationKey(
   algorithms: readonly string[],
   id?: string,
 ): VerificationKey {
+  return { key, id, algorithms, fingerprint: hashKey(key) }
+}
+
+/** Returns the internal fingerprint of a public or secret key. See `formatKeyFingerprint`. */
+export function hashKey(key: KeyObject): string {
   const keyMaterial =
     key.type === 'secret' ? key.export() : key.export({ type: 'spki', format: 'der' })
-  return { key, id, algorithms, fingerprint: hash('sha256', keyMaterial, 'base64') }
+  return hash('sha256', keyMaterial, 'base64')
 }
 
 function importJwk(jwk: JsonWebKey): KeyObject | undefined {

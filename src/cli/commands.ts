@@ -41,6 +41,7 @@ const COMMAND_MODULES: readonly CommandModule[] = [
   [['status', 'server status'], () => import('./commands/status-commands.ts')],
   [['login', 'logout', 'context'], () => import('./commands/context-commands.ts')],
   [['key'], () => import('./commands/key-commands.ts')],
+  [['key'], () => import('./resources/key.ts')],
   [['token'], () => import('./commands/token-commands.ts')],
   [['token', 'admin', 'status'], () => import('./resources/token.ts')],
   [['health'], () => import('./commands/health-command.ts')],

@@ -15,7 +15,7 @@ export const HELP_GROUPS: Readonly<Record<string, Readonly<Record<string, string
   },
   Access: {
     rule: 'Require a password or login; see rule history',
-    'token, key': 'Create and revoke tokens; generate signing keys',
+    'token, key': 'Create and revoke tokens; manage signing keys',
     'tenant, certificate': 'Manage tenants and TLS certificates',
   },
   Fleet: {

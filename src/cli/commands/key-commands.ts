@@ -1,4 +1,5 @@
 import { writeFileSync } from 'node:fs'
+import { readValueFile } from '../../config/schema/secret-file.ts'
 import { choice } from '../../config/schema/text-fields.ts'
 import { section } from '../../config/schema/section.ts'
 import { errorCode } from '../../std/errors.ts'
@@ -59,4 +60,31 @@ function writeNewFile(path: string, text: string): void {
   }
 }
 
-export const COMMANDS: readonly Command[] = [keyGenerateCommand]
+const keyFingerprintCommand = definePlainCommand({
+  words: ['key', 'fingerprint'],
+  arguments: '<file>',
+  summary: 'Print the fingerprint of each key in a file',
+  description:
+    'Accepts a private key, public keys, a key set (JWKS) or an HMAC secret. A private key has ' +
+    'the fingerprint of its public key, which "piko key list" shows. To find the key that ' +
+    'signed a token, use "piko token inspect" with --key-file.',
+  examples: ['piko key fingerprint signing.pem', 'piko key fingerprint keys.json'],
+  flags: section({}),
+  async run({ positionals, context }) {
+    const content = readValueFile(positionals[0] as string)
+    // The argument is not repeated, because it could be a pasted secret.
+    if ('refused' in content) throw new UsageError(`the key file ${content.refused}`)
+    if (/^\s*eyJ[\w-]+\.eyJ/.test(content.text)) {
+      throw new UsageError(
+        'the file contains a token, not a key; "piko token inspect <file> --key-file <keys>" ' +
+          'shows the fingerprint of the key that signed it',
+      )
+    }
+    const { listFingerprints } = await import('../tokens/token-report.ts')
+    for (const fingerprint of await listFingerprints(content.text))
+      context.print(`${fingerprint}\n`)
+    return ExitCode.ok
+  },
+})
+
+export const COMMANDS: readonly Command[] = [keyGenerateCommand, keyFingerprintCommand]

@@ -88,7 +88,7 @@ test.each([
     writeFileSync(file('public'), made.stdout)
     writeFileSync(file('token'), stdout)
     const inspected = await piko('token', 'inspect', file('token'), '--key-file', file('public'))
-    expect(inspected.stdout).toMatch(/^state: current\nsignature: valid\n/m)
+    expect(inspected.stdout).toMatch(/^state: current\nsignature: valid\nkey_fingerprint: /m)
   },
 )
 

@@ -2,7 +2,8 @@ import { createPublicKey, type KeyObject } from 'node:crypto'
 import { compactVerify, decodeJwt, decodeProtectedHeader, type JWTPayload } from 'jose'
 import { readGrant } from '../../auth/grant.ts'
 import { parseJwks } from '../../auth/jwks-document.ts'
-import { getKeyAlgorithms, splitPublicPems } from '../../auth/verification-key.ts'
+import { formatKeyFingerprint } from '../../auth/key-fingerprint.ts'
+import { getKeyAlgorithms, hashKey, splitPublicPems } from '../../auth/verification-key.ts'
 import { unquote } from '../../std/key-text.ts'
 import { readSigningKey } from './signing-key.ts'
 
@@ -12,6 +13,8 @@ export interface TokenReport {
   readonly key_id?: string
   readonly state: 'current' | 'expired' | 'not yet valid' | 'malformed'
   readonly signature: 'valid' | 'invalid' | 'not checked'
+  /** The fingerprint of the key that the signature is valid for. */
+  readonly key_fingerprint?: string
   readonly issued_at?: string
   readonly expires_at: string
   readonly claims: JWTPayload
@@ -29,11 +32,13 @@ export async function reportToken(
   const { header, claims } = decode(token)
   const { alg = '', kid } = header
   const { iat } = claims
+  const signer = keyText === '' ? undefined : await findSigner(token, { alg, keyText })
   return {
     algorithm: alg,
     ...(kid !== undefined && { key_id: kid }),
     state: getTokenState(claims, nowMs),
-    signature: keyText === '' ? 'not checked' : await checkSignature(token, { alg, keyText }),
+    signature: keyText === '' ? 'not checked' : signer === undefined ? 'invalid' : 'valid',
+    ...(signer !== undefined && { key_fingerprint: formatKeyFingerprint(hashKey(signer)) }),
     ...(iat !== undefined && { issued_at: formatTime(iat) }),
     expires_at: claims.exp === undefined ? 'never' : formatTime(claims.exp),
     claims,
@@ -57,10 +62,11 @@ function getTokenState(claims: JWTPayload, nowMs: number): TokenReport['state'] 
   return nbf * 1_000 > nowMs ? 'not yet valid' : 'current'
 }
 
-async function checkSignature(
+/** Returns the key in `keyText` that verifies the token, if there is one. */
+async function findSigner(
   token: string,
   { alg, keyText }: { readonly alg: string; readonly keyText: string },
-): Promise<TokenReport['signature']> {
+): Promise<KeyObject | undefined> {
   const matchingKeys = (await parseKeys(keyText)).filter((key) =>
     getKeyAlgorithms(key).includes(alg),
   )
@@ -69,9 +75,14 @@ async function checkSignature(
       () => true,
       () => false,
     )
-    if (isValid) return 'valid'
+    if (isValid) return key
   }
-  return 'invalid'
+  return undefined
+}
+
+/** Returns the fingerprint of each key in a text of the kind that `reportToken` accepts. */
+export async function listFingerprints(keyText: string): Promise<string[]> {
+  return (await parseKeys(keyText)).map((key) => formatKeyFingerprint(hashKey(key)))
 }
 
 async function parseKeys(text: string): Promise<readonly KeyObject[]> {

@@ -144,7 +144,10 @@ interface ExclusiveHooks {
   /** Answers the CLI's queries on the upstream port. */
   readonly queries?: QueryRoutes
   /** Issues and verifies agent tokens on the upstream port. */
-  readonly enrollment?: EnrollmentRoute & { readonly verify: PortGate['verifyEnrolledAgentToken'] }
+  readonly enrollment?: EnrollmentRoute & {
+    readonly verify: PortGate['verifyEnrolledAgentToken']
+    readonly listKeyIds: Authentication['listEnrollmentKeyIds']
+  }
 }
 
 /**

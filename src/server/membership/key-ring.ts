@@ -46,6 +46,11 @@ export class KeyRing {
     this.keysById = new Map(keys.map((key) => [key.id.toString('hex'), key]))
   }
 
+  /** Returns the hex-encoded key IDs, starting with the current key's. */
+  listIds(): string[] {
+    return [...this.keysById.keys()]
+  }
+
   /** Returns the key with this ID, or undefined if this node does not have the matching secret. */
   find(id: Buffer): ClusterKey | undefined {
     return this.keysById.get(id.toString('hex'))

@@ -21,6 +21,7 @@ import {
 } from '../features/feature.ts'
 import { captures } from '../features/inspector/endpoint-captures.ts'
 import { requestFeed } from '../features/inspector/request-feed.ts'
+import { keyList } from '../features/keys/key-list.ts'
 import { limits } from '../features/limits/limits.ts'
 import { login } from '../features/login/login.ts'
 import { addresses } from '../features/nodes/addresses.ts'
@@ -77,6 +78,7 @@ const FEATURES: readonly Feature[] = [
   shares,
   sharing,
   tenantRecords,
+  keyList,
   revocations,
   tokenWarnings,
   enrollment,
@@ -156,11 +158,10 @@ export class Features {
     }
     node.upstream.downloads = getExclusiveHook(this.features, 'downloads')
     node.upstream.queries = getExclusiveHook(this.features, 'queries')
-    node.upstream.enrollment = getExclusiveHook(this.features, 'enrollment')
-    node.authentication.upstreamGate.verifyEnrolledAgentToken = getExclusiveHook(
-      this.features,
-      'enrollment',
-    )?.verify
+    const enrollmentHook = getExclusiveHook(this.features, 'enrollment')
+    node.upstream.enrollment = enrollmentHook
+    node.authentication.upstreamGate.verifyEnrolledAgentToken = enrollmentHook?.verify
+    node.authentication.listEnrollmentKeyIds = enrollmentHook?.listKeyIds
     this.adminLogin = getExclusiveHook(this.features, 'adminLogin')
     this.endpointLabels = getExclusiveHook(this.features, 'endpointLabels')
     this.isEventDurable = getExclusiveHook(this.features, 'isEventDurable')

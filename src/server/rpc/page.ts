@@ -61,7 +61,7 @@ function encodeCursor(key: SortKey): string {
 }
 
 /** Decodes a cursor. Returns undefined if it is invalid, which restarts from the first page. */
-function decodeCursor(cursor: string): SortKey | undefined {
+export function decodeCursor(cursor: string): SortKey | undefined {
   const key = tryParseJson(Buffer.from(cursor, 'base64url').toString())
   if (!Array.isArray(key)) return undefined
   const [number, text] = key as unknown[]

@@ -46,6 +46,7 @@ test('every API operation responds as the OpenAPI document specifies, across a t
   expect(await api.get('getNode', { params: { id: 'local' } })).toMatchObject({ id: 'n1' })
 
   expect(await api.get('listProblems')).toEqual({ problems: [], missing_nodes: [] })
+  expect(await api.get('listKeys')).toMatchObject({ missing_nodes: [] })
 
   const { port } = nodes[0].addresses.proxy
   const ports = { proxy: { port, tls: false, needs_token: false }, upstream: { tls: false } }

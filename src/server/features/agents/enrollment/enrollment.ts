@@ -96,6 +96,7 @@ class Enrollment implements FeatureComponents {
       respond: this.tokenExchange.respond.bind(this.tokenExchange),
       respondOnTunnel: this.tokenExchange.respondOnTunnel.bind(this.tokenExchange),
       verify: (token: string) => verifyAgentToken(token, { keys, agentIndex }, Date.now()),
+      listKeyIds: () => node.records.list(SIGNING_KEY).map(({ key }) => key),
     }
   }
 
