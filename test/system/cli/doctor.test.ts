@@ -130,6 +130,13 @@ test('piko doctor detects a certificate signed by an unknown CA', async () => {
   expect(await failureOf(['--connect.url', url])).toEqual(failure(check))
 })
 
+test('piko doctor detects an http URL for a TLS port', async () => {
+  const { cert, key } = new TestCa().issue()
+  const { url } = await nodeWith(['--upstream.tls.cert', cert, '--upstream.tls.key', key])
+  const check = { check: 'port', detail: /speaks TLS/, advice: /https:/ }
+  expect(await failureOf(['--connect.url', url])).toEqual(failure(check))
+})
+
 test('piko doctor detects an expired certificate', async () => {
   const authority = new TestCa()
   const { cert, key } = authority.issue({ expired: true })
