@@ -26,7 +26,7 @@ import { ApiError } from './api/api-error.ts'
 import { type ApiOptions, Api } from './api/api.ts'
 import { toApiDenial } from './api/denials.ts'
 import type { BoundOperation } from './api/operation.ts'
-import { checkScopes } from './api/scoped-access.ts'
+import { checkScopes, watchScopedToken } from './api/scoped-access.ts'
 import { optionalProxyProtocol, type LoadBalancerSettings } from './optional-proxy-protocol.ts'
 import { serializeStatus, getStatusPage, type StatusSource } from './status-source.ts'
 
@@ -213,7 +213,11 @@ export class AdminServer {
       const denial = isApi ? toApiDenial(identity.refused) : DENIALS[identity.refused]
       return guard.closeIfBadTokenFlood(request.socket, denial) ? undefined : denial
     }
-    return closeStreamWhen(() => gate.isRevoked(identity), await this.serve(request, url, identity))
+    const hasScopeEnded = watchScopedToken(identity.grant, this.options.tenants)
+    return closeStreamWhen(
+      () => gate.isRevoked(identity) || hasScopeEnded(),
+      await this.serve(request, url, identity),
+    )
   }
 
   private async serve(request: LocalRequest, url: URL, identity: Identity): Promise<Reply> {

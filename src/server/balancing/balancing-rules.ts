@@ -2,7 +2,7 @@ import { parseAffinityMode, type AffinityMode } from '../../protocol/affinity-mo
 import type { RouteKey } from '../../cluster/route-key.ts'
 import { assert } from '../../std/assert.ts'
 import { splitRouteKey } from '../tenants/route-key.ts'
-import { compileEndpointPattern } from './endpoint-pattern.ts'
+import { coversPattern } from './endpoint-pattern.ts'
 import { type LabelRoute, toLabelRoute } from './label-route.ts'
 import type { AffinityRule, RouteRule } from './settings.ts'
 
@@ -18,7 +18,7 @@ export interface EndpointBalancing {
 }
 
 /** Rules in configuration order, each paired with its endpoint pattern. */
-type PatternRules<Rule> = readonly (readonly [RegExp, Rule])[]
+type PatternRules<Rule> = readonly (readonly [pattern: string, Rule])[]
 
 /** The operator's rules for load balancing across an endpoint's listeners. */
 export class BalancingRules {
@@ -33,12 +33,9 @@ export class BalancingRules {
     this.affinityRules = affinity.map(({ endpoint, mode: text }) => {
       const mode = parseAffinityMode(text)
       assert(mode !== undefined, 'configured affinity modes have already been validated')
-      return [compileEndpointPattern(endpoint), mode]
+      return [endpoint, mode]
     })
-    this.routeRules = routes.map((rule) => [
-      compileEndpointPattern(rule.endpoint),
-      toLabelRoute(rule),
-    ])
+    this.routeRules = routes.map((rule) => [rule.endpoint, toLabelRoute(rule)])
   }
 
   /**
@@ -58,5 +55,5 @@ export class BalancingRules {
 function findMatchingRules<Rule>(rules: PatternRules<Rule>, routeKey: RouteKey): Rule[] {
   if (rules.length === 0) return []
   const { endpointId } = splitRouteKey(routeKey)
-  return rules.filter(([pattern]) => pattern.test(endpointId)).map(([, rule]) => rule)
+  return rules.filter(([pattern]) => coversPattern(pattern, endpointId)).map(([, rule]) => rule)
 }

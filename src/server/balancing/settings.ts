@@ -3,7 +3,7 @@ import { items, section, type ConfigOf, type Diagnostic } from '../../config/sch
 import { keyword, text } from '../../config/schema/text-fields.ts'
 import { isToken } from '../../http/characters.ts'
 import { labelList } from '../../net/label-settings.ts'
-import { compileEndpointPattern } from './endpoint-pattern.ts'
+import { coversPattern } from './endpoint-pattern.ts'
 import { labelsFitInGossip } from '../../cluster/listener-traits.ts'
 
 const affinityRuleSection = section({
@@ -117,7 +117,7 @@ export function* findShadowedRules({ affinity, routes }: BalancingConfig): Gener
  * is covered only by a wildcard in `widerPattern`.
  */
 function isCovered(endpoint: string, widerPattern: string): boolean {
-  return compileEndpointPattern(widerPattern).test(endpoint)
+  return coversPattern(widerPattern, endpoint)
 }
 
 function formatShadowedWarning(

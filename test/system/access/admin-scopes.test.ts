@@ -246,11 +246,11 @@ test('a signup backend manages tenants without keys, and nothing that widens its
     expect(await api.call('updateTenant', { params, body: { set } })).toMatchObject(DENIED)
   }
   const keyed = { params: { id: 'keyed' } }
-  expect(await api.call('updateTenant', { ...keyed, body: { unset: ['limits'] } })).toMatchObject(
-    DENIED,
-  )
+  expect(
+    await api.call('updateTenant', { ...keyed, body: { unset: ['limits.endpoints'] } }),
+  ).toMatchObject(DENIED)
   expect(await api.call('deleteTenant', keyed)).toMatchObject(DENIED)
-  expect(await api.call('createTenant', { body: { id: 'KEYED' } })).toMatchObject({ status: 409 })
+  expect(await api.call('createTenant', { body: { id: 'keyed' } })).toMatchObject({ status: 409 })
   await api.get('deleteTenant', { params })
 })
 
@@ -294,14 +294,34 @@ test("a bound token cannot use up the cluster's limits", async () => {
   await api.get('putAccessRule', rule(99))
 })
 
-test('a bound token is rejected where its tenant is missing or cannot be isolated', async () => {
+test("a bound token's streams are limited, and close when its tenant is deleted", async () => {
+  const { node, addTenant, admin } = await startScene()
+  await addTenant('acme')
+  const headers = bearer(await scoped(['event:read'], 'acme'))
+  const url = `http://127.0.0.1:${node.addresses.admin.port}/api/v1/events`
+  const open = async () => fetch(url, { headers })
+  const streams = await Promise.all(Array.from({ length: 8 }, open))
+  expect(streams.map(({ status }) => status)).toEqual(Array(8).fill(200))
+  expect(await (await open()).json()).toMatchObject({ code: 'limit-reached' })
+  await admin.get('deleteTenant', { params: { id: 'acme' } })
+  await addTenant('acme')
+  await Promise.allSettled(streams.map(async (response) => response.text()))
+  await expect.poll(async () => (await open()).status).toBe(200)
+})
+
+test('a rule with many wildcards does not block the node', async () => {
   const { as, addTenant } = await startScene()
+  await addTenant('acme')
+  const api = await as(['rule:write'], 'acme')
+  const body = { endpoint: `${'*a'.repeat(20)}*b*`, allow: [] }
+  await api.get('putAccessRule', { params: { name: 'acme.x' }, body })
+  await api.get('getEndpointAccess', { params: { id: 'a'.repeat(200) } })
+})
+
+test('a bound token is rejected where its tenant is missing or cannot be isolated', async () => {
+  const { as } = await startScene()
   for (const tenant of ['acme', '*'])
     expect(await (await as(['rule:read'], tenant)).call('listAccessRules')).toMatchObject(DENIED)
-  await addTenant('acme')
-  await addTenant('ACME')
-  const rule = { params: { name: 'ACME.a' }, body: { endpoint: '*', allow: ['public'] } }
-  expect(await (await as(['rule:write'], 'ACME')).call('putAccessRule', rule)).toMatchObject(DENIED)
 
   const shared = await startScene('upstream: {tenant_namespaces: false}')
   await shared.addTenant('acme')

@@ -1,5 +1,5 @@
 import type { RouteKey } from '../../../cluster/route-key.ts'
-import { compileEndpointPattern } from '../../balancing/endpoint-pattern.ts'
+import { coversPattern } from '../../balancing/endpoint-pattern.ts'
 import type { ProblemDetails } from '../../problems/problem-list.ts'
 import { splitRouteKey } from '../../tenants/route-key.ts'
 import type { AccessMethod } from '../access-method.ts'
@@ -10,11 +10,11 @@ import { hasPath } from './rule-selection.ts'
 interface IndexedRule {
   readonly rule: AccessRule
   readonly position: number
-  readonly endpoint: RegExp
+  readonly endpoint: string
   /** The pattern's literal ends, which rule out most ids faster than the expression does. */
   readonly prefix: string
   readonly suffix: string
-  readonly tenant: RegExp | undefined
+  readonly tenant: string | undefined
 }
 
 /**
@@ -90,8 +90,12 @@ export class AccessRules {
       ({ prefix, suffix }) => id.endsWith(suffix) && id.startsWith(prefix),
     )
     const rules = [...(this.byEndpointId.get(id) ?? []), ...candidates]
-      .filter(({ tenant }) => (tenantId === '' ? tenant === undefined : tenant?.test(tenantId)))
-      .filter(({ endpoint }) => endpoint.test(id))
+      .filter(({ tenant }) =>
+        tenantId === ''
+          ? tenant === undefined
+          : tenant !== undefined && coversPattern(tenant, tenantId),
+      )
+      .filter(({ endpoint }) => coversPattern(endpoint, id))
       .toSorted((a, b) => a.position - b.position)
       .map(({ rule }) => rule)
     const catchAllIndex = rules.findIndex((rule) => !hasPath(rule))
@@ -105,7 +109,7 @@ export class AccessRules {
     for (const [position, rule] of this.rules.entries()) {
       for (const scope of getRuleScopes(rule)) {
         const id = scope.endpoint.toLowerCase()
-        const tenant = scope.tenant === '' ? undefined : compileEndpointPattern(scope.tenant)
+        const tenant = scope.tenant === '' ? undefined : scope.tenant
         const [prefix = ''] = id.split('*', 1)
         const suffix = id.slice(id.lastIndexOf('*') + 1)
         const entry = {
@@ -113,7 +117,7 @@ export class AccessRules {
           position,
           prefix,
           suffix,
-          endpoint: compileEndpointPattern(id),
+          endpoint: id,
           tenant,
         }
         if (id.includes('*')) this.patternRules.push(entry)

@@ -1,3 +1,4 @@
+import { coversPattern } from '../../balancing/endpoint-pattern.ts'
 import { type AccessRule, getRuleScopes } from './settings.ts'
 
 /**
@@ -57,21 +58,6 @@ export function intersectPatterns(a: string, b: string): string[] {
     if (prefix.endsWith(suffix.slice(0, length))) candidates.add(prefix + suffix.slice(length))
   }
   return [...candidates].filter((id) => coversPattern(a, id) && coversPattern(b, id))
-}
-
-/** Whether `outer` matches every id that `inner` matches. Only a wildcard covers a wildcard. */
-function coversPattern(outer: string, inner: string): boolean {
-  let start = outer.indexOf('*')
-  if (start < 0) return outer === inner
-  if (!inner.startsWith(outer.slice(0, start))) return false
-  let offset = start++
-  for (let end = outer.indexOf('*', start); end >= 0; end = outer.indexOf('*', start)) {
-    const index = inner.indexOf(outer.slice(start, end), offset)
-    if (index < 0) return false
-    offset = index + end - start
-    start = end + 1
-  }
-  return inner.slice(offset).endsWith(outer.slice(start))
 }
 
 function longer(a = '', b = ''): string {

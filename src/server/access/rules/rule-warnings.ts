@@ -1,6 +1,6 @@
 import type { Diagnostic } from '../../../config/schema/section.ts'
 import { overlaps } from '../../../net/limits/cidr-set.ts'
-import { compileEndpointPattern } from '../../balancing/endpoint-pattern.ts'
+import { coversPattern } from '../../balancing/endpoint-pattern.ts'
 import { CoverageIndex } from './coverage-index.ts'
 import { covers, getRequestSets, type RequestSet } from './rule-coverage.ts'
 import { buildFallbackRule, deniesCaller, isStricter } from './rule-strictness.ts'
@@ -91,8 +91,10 @@ function* findUncoveredTenants(
     const patterns = tenantRules
       .flatMap(getRequestSets)
       .filter((set) => covers({ ...set, tenant: '' }, requests))
-      .map(({ tenant }) => compileEndpointPattern(tenant))
-    const uncoveredIds = tenantIds.filter((id) => !patterns.some((pattern) => pattern.test(id)))
+      .map(({ tenant }) => tenant)
+    const uncoveredIds = tenantIds.filter(
+      (id) => !patterns.some((pattern) => coversPattern(pattern, id)),
+    )
     if (uncoveredIds.length === 0) continue
     yield (
       `${formatRuleName(rule, rules.indexOf(rule))} does not match tenant endpoints, so the ` +

@@ -20,6 +20,7 @@ import { EVENT_STREAM_HEADERS, EventStream } from './event-stream.ts'
 import { ApiError } from './api-error.ts'
 import type { ApiRequest, BoundOperation, DescribedOperation, Scope } from './operation.ts'
 import { buildObjectSchema, type JsonSchema, type PropertySchemas } from './schema.ts'
+import { TenantTokenLimits } from './tenant-token-limits.ts'
 import { validateValue } from './validate-value.ts'
 import { checkScopes, getBoundTenantId, resolveTenant, type TenantLookup } from './scoped-access.ts'
 
@@ -63,6 +64,7 @@ type OperationResult = { readonly document: object } | Reply | ApiError
 export class Api {
   private readonly options: ApiOptions
   private readonly routes: ApiRoutes
+  private readonly tenantLimits = new TenantTokenLimits()
 
   constructor(options: ApiOptions) {
     this.options = options
@@ -139,10 +141,15 @@ export class Api {
     }
     const apiRequest: ApiRequest = { params, query, body, ...caller, signal: request.signal }
     onValidated?.(apiRequest)
+    const limitError = this.checkTenantLimits(operation, apiRequest)
+    if (limitError !== undefined) return limitError
     try {
       if (operation.isStream) return openEventStream(operation, apiRequest, request)
       const result = await operation.respond(apiRequest)
-      return result instanceof ApiError ? result : { document: result as object }
+      if (result instanceof ApiError) return result
+      if (boundTenantId !== undefined && operation.method === 'DELETE' && query['dry_run'] !== true)
+        this.tenantLimits.countDeletion(boundTenantId, resource, performance.now())
+      return { document: result as object }
     } catch (error) {
       this.options.logger.error('api request failed', {
         operation: operation.id,
@@ -154,6 +161,16 @@ export class Api {
         'internal error; the log of the node has the reason',
       )
     }
+  }
+
+  private checkTenantLimits(
+    { isStream, method, resource }: DescribedOperation,
+    { boundTenantId, signal }: ApiRequest,
+  ): ApiError | undefined {
+    if (boundTenantId === undefined) return undefined
+    if (isStream) return this.tenantLimits.admitStream(boundTenantId, signal)
+    if (method !== 'DELETE') return undefined
+    return this.tenantLimits.checkDeletion(boundTenantId, resource, performance.now())
   }
 }
 

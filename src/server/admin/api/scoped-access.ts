@@ -25,7 +25,7 @@ export interface TenantBinding {
   readonly boundTenantId: string | undefined
 }
 
-export type TenantLookup = Pick<TenantDirectory, 'get' | 'getNamespace'>
+export type TenantLookup = Pick<TenantDirectory, 'get' | 'getNamespace' | 'getIncarnation'>
 
 /** Returns the tenant that a scoped admin token is bound to, if any. */
 export function getBoundTenantId(grant: Grant | undefined): string | undefined {
@@ -49,6 +49,17 @@ export function checkScopes(
   return tenants.getNamespace(tenantId) === tenantId
     ? undefined
     : outsideTenant(tenantId, 'tenants share their endpoints (upstream.tenant_namespaces is off)')
+}
+
+/**
+ * Returns a function that tells whether a scoped token has since expired or lost its tenant, even
+ * to a new tenant with the same ID.
+ */
+export function watchScopedToken(grant: Grant | undefined, tenants: TenantLookup): () => boolean {
+  if (grant?.adminScopes === undefined) return () => false
+  const { expiresAtMs, tenantId = '' } = grant
+  const incarnation = tenants.getIncarnation(tenantId)
+  return () => Date.now() >= expiresAtMs || tenants.getIncarnation(tenantId) !== incarnation
 }
 
 /** The error for a request that no scope permits. `action` is the subject of the sentence. */
@@ -97,7 +108,7 @@ const TENANT_QUOTAS = {
   rules: 100,
   'join keys': 100,
   blocks: 1_000,
-  revocations: 1_000,
+  revocations: 10_000,
   services: 1_000,
 } as const
 
@@ -111,5 +122,5 @@ export function checkTenantQuota(
   const quota = TENANT_QUOTAS[kind]
   if (listOwners().filter((tenantId) => tenantId === boundTenantId).length < quota) return undefined
   const message = `the tenant has reached the limit on ${kind} for its own tokens (${quota})`
-  return new ApiError('limit-reached', `${message}; delete one, or ask an operator`)
+  return new ApiError('limit-reached', `${message}; some must be deleted first`)
 }

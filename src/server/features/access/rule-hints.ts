@@ -1,4 +1,4 @@
-import { compileEndpointPattern } from '../../balancing/endpoint-pattern.ts'
+import { coversPattern } from '../../balancing/endpoint-pattern.ts'
 import type { AccessRule } from '../../access/rules/settings.ts'
 import type { HostRule } from '../../hosts/host-settings.ts'
 
@@ -31,11 +31,10 @@ export function* findRuleHints(
     }
   }
   if (!allow.includes('public')) return
-  const pattern = compileEndpointPattern(endpoint.toLowerCase())
   const mount = hosts.find(
     (route) =>
       !route.shareOrigin &&
-      pattern.test(route.endpoint.toLowerCase()) &&
+      coversPattern(endpoint.toLowerCase(), route.endpoint.toLowerCase()) &&
       hosts.some((other) => other.host === route.host && other.endpoint !== route.endpoint),
   )
   if (mount === undefined) return

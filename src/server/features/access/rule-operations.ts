@@ -209,15 +209,15 @@ const deleteAccessRule = operation({
   query: writeQuery,
   response: writeResultSchema,
   respond: async (context: RuleContext, { params: { name }, query, ...caller }) => {
-    const { records, tenants } = context.node
+    const { records } = context.node
     const value = records.get(ACCESS_RULE, name)?.value
     if (value === undefined || !canAccessTenant(caller, value.tenant ?? ''))
       return ruleNotFound(name)
-    const denial = checkScopedRuleChange(
-      caller,
-      { name, before: flattenRuleValue(value), after: undefined },
-      tenants,
-    )
+    const denial = checkScopedRuleChange(caller, {
+      name,
+      before: flattenRuleValue(value),
+      after: undefined,
+    })
     if (denial !== undefined) return denial
     const effect = describeEffect(context, context.ruleRecords.planWrite(name, undefined), caller)
     if (query.dry_run === true) return { name, durable: false, dry_run: true, effect }
@@ -291,7 +291,7 @@ function validateWrite(
   const change = { name, before: stored && flattenRuleValue(stored), after: settings }
   const listOwners = () => node.records.list(ACCESS_RULE).map(({ value }) => value.tenant)
   const denial =
-    checkScopedRuleChange(caller, change, node.tenants) ??
+    checkScopedRuleChange(caller, change) ??
     (stored ? undefined : checkTenantQuota(caller, 'rules', listOwners))
   if (denial !== undefined) return denial
   const rule = parseRule(settings)

@@ -1,7 +1,6 @@
 import type { ApiError } from '../../admin/api/api-error.ts'
 import type { ApiRequest } from '../../admin/api/operation.ts'
 import { outsideTenant, unscopedTokenRequired } from '../../admin/api/scoped-access.ts'
-import type { TenantDirectory } from '../../tenants/tenant-directory.ts'
 
 export type RuleCaller = Pick<ApiRequest, 'isScoped' | 'boundTenantId'>
 
@@ -19,11 +18,9 @@ const NODE_SETTINGS = ['forward_url', 'users_file']
 export function checkScopedRuleChange(
   { isScoped, boundTenantId }: RuleCaller,
   change: RuleChange,
-  tenants: TenantDirectory,
 ): ApiError | undefined {
   if (!isScoped) return undefined
-  const tenantError =
-    boundTenantId === undefined ? undefined : checkTenant(boundTenantId, change, tenants)
+  const tenantError = boundTenantId === undefined ? undefined : checkTenant(boundTenantId, change)
   if (tenantError !== undefined) return tenantError
   const { before, after } = change
   const nodeSetting = NODE_SETTINGS.find((name) =>
@@ -32,23 +29,12 @@ export function checkScopedRuleChange(
   return nodeSetting === undefined ? undefined : unscopedTokenRequired(`a rule with ${nodeSetting}`)
 }
 
-function checkTenant(
-  tenantId: string,
-  { name, before, after }: RuleChange,
-  tenants: TenantDirectory,
-): ApiError | undefined {
+function checkTenant(tenantId: string, { name, before, after }: RuleChange): ApiError | undefined {
   // Rule names are cluster-wide. The prefix keeps a tenant from taking or probing the names of
   // others. Tenant IDs may contain a dot, so it must also be the last one.
   const isOwnName = name.slice(0, Math.max(0, name.lastIndexOf('.'))) === tenantId
   if (before?.['tenant'] !== tenantId && !isOwnName)
     return outsideTenant(tenantId, `the names of its new rules must be like "${tenantId}.api"`)
-  if ([before, after].some((rule) => rule !== undefined && rule['tenant'] !== tenantId))
-    return outsideTenant(tenantId, 'the rule is not for that tenant')
-  const lowercaseId = tenantId.toLowerCase()
-  const hasTwin = tenants
-    .all()
-    .some(({ id }) => id !== tenantId && id.toLowerCase() === lowercaseId)
-  return hasTwin
-    ? outsideTenant(tenantId, 'its rules also apply to a tenant whose ID differs only in case')
-    : undefined
+  const isForOther = [before, after].some((rule) => rule && rule['tenant'] !== tenantId)
+  return isForOther ? outsideTenant(tenantId, 'the rule is not for that tenant') : undefined
 }

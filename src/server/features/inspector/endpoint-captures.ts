@@ -37,6 +37,7 @@ const CAPTURE = defineRecordKind<CaptureRecord>({
   auditedFields: ['id', 'untilMs'],
   parse: shapeValidator({ id: 'text', sinceMs: 'integer', untilMs: 'integer' }),
   budget: 10_000,
+  getTenantId: (key) => splitRouteKey(asRouteKey(key)).tenantId,
 })
 
 /**

@@ -1,6 +1,6 @@
 import { tenantSection } from '../../../auth/settings.ts'
 import { WRITE_RESULT_PROPERTIES, unknownTenantError } from '../../admin/api/property-schemas.ts'
-import { ApiError } from '../../admin/api/api-error.ts'
+import type { ApiError } from '../../admin/api/api-error.ts'
 import { operation } from '../../admin/api/operation.ts'
 import {
   type InputSchema,
@@ -157,14 +157,18 @@ export type TenantSettings = Readonly<Record<string, unknown>>
 
 type WriteOutcome = Promise<TenantWrittenDocument | ApiError>
 
+/**
+ * The writes of a scoped token (`isScoped`) must never affect a tenant that has its own keys. They
+ * are conditional and need a quorum, because this node may not have received the latest record.
+ */
 export interface TenantStore {
   list(): TenantsDocument
   get(id: string): TenantDocument | undefined
   /** Creates a tenant. Fails if the tenant already exists. */
-  create(id: string, settings: TenantSettings): WriteOutcome
+  create(id: string, settings: TenantSettings, isScoped: boolean): WriteOutcome
   put(id: string, settings: TenantSettings): WriteOutcome
-  update(id: string, update: TenantUpdate): WriteOutcome
-  delete(id: string): WriteOutcome
+  update(id: string, update: TenantUpdate, isScoped: boolean): WriteOutcome
+  delete(id: string, isScoped: boolean): WriteOutcome
 }
 
 const params = { id: text('The tenant ID.', { maxLength: 64 }) }
@@ -217,8 +221,7 @@ const createTenant = operation({
   auditFields: ({ id }) => ({ 'target-id': id }),
   response: writeResultSchema,
   respond: async (store: TenantStore, { body: { id, ...rest }, isScoped }) =>
-    (isScoped ? checkScopedWrite(store, id, Object.keys(rest)) : undefined) ??
-    store.create(id, rest),
+    checkScopedSettings(isScoped, Object.keys(rest)) ?? store.create(id, rest, isScoped),
 })
 
 const putTenant = operation({
@@ -257,9 +260,7 @@ const updateTenant = operation({
   response: writeResultSchema,
   respond: async (store: TenantStore, { params: { id }, body, isScoped }) => {
     const settingNames = [...Object.keys(body.set ?? {}), ...(body.unset ?? [])]
-    return (
-      (isScoped ? checkScopedWrite(store, id, settingNames) : undefined) ?? store.update(id, body)
-    )
+    return checkScopedSettings(isScoped, settingNames) ?? store.update(id, body, isScoped)
   },
 })
 
@@ -271,40 +272,22 @@ const deleteTenant = operation({
   resource: 'tenant',
   summary: 'Deletes a tenant that was created through the API, and closes its tunnels.',
   description:
-    "Also deletes the tenant's enrolled agents, join keys and network services. If the " +
+    "Also deletes the tenant's enrolled agents, join keys, network services and captures. " +
+    'If the ' +
     'status is 503, retry the request to complete the deletion.',
   params,
   response: writeResultSchema,
-  respond: async (store: TenantStore, { params: { id }, isScoped }) =>
-    (isScoped ? checkScopedWrite(store, id, []) : undefined) ?? store.delete(id),
+  respond: async (store: TenantStore, { params: { id }, isScoped }) => store.delete(id, isScoped),
 })
 
 /**
- * Checks a scoped token's write. Such a token manages only tenants without keys, and sets only
- * their limits. Keys, domains and hosts would let it take over the traffic of others.
+ * A scoped token may set only a tenant's limits. Keys, domains and hosts would let it take over the
+ * traffic of others.
  */
-function checkScopedWrite(
-  store: TenantStore,
-  id: string,
-  settingNames: readonly string[],
-): ApiError | undefined {
-  const forbiddenName = settingNames.find((name) => name.split('.')[0] !== 'limits')
-  if (forbiddenName !== undefined)
-    return unscopedTokenRequired(`setting a tenant's ${forbiddenName}`)
-  const tenant = store.get(id)
-  if (tenant !== undefined)
-    return tenant.keys.length > 0
-      ? unscopedTokenRequired('changing a tenant that has its own key')
-      : undefined
-  // Access rules ignore the case of a tenant ID, so the two tenants would share their rules.
-  const twin = store.list().tenants.find((other) => other.id.toLowerCase() === id.toLowerCase())
-  return (
-    twin &&
-    new ApiError(
-      'already-exists',
-      `the tenant ID differs only in case from ${JSON.stringify(twin.id)}`,
-    )
-  )
+function checkScopedSettings(isScoped: boolean, names: readonly string[]): ApiError | undefined {
+  const forbiddenName = names.find((name) => name.split('.')[0] !== 'limits')
+  if (!isScoped || forbiddenName === undefined) return undefined
+  return unscopedTokenRequired(`setting a tenant's ${forbiddenName}`)
 }
 
 export const TENANT_OPERATIONS = [

@@ -15,6 +15,8 @@ import { shapeValidator } from '../../../std/shape.ts'
 import { unknownTenantError } from '../../admin/api/property-schemas.ts'
 import { ApiError, checkPeersSupport } from '../../admin/api/api-error.ts'
 import { formatTimestamp } from '../../admin/api/schema.ts'
+import { unscopedTokenRequired } from '../../admin/api/scoped-access.ts'
+import type { WriteResult } from '../../records/record-backend.ts'
 import { defineRecordKind, recordHandler } from '../../records/record-kind.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
 import {
@@ -50,6 +52,16 @@ const TENANT = defineRecordKind({
 })
 
 type TenantValue = NonNullable<ReturnType<typeof TENANT.parse>>
+
+const KEYED_TENANT_ERROR = unscopedTokenRequired('changing a tenant that has its own key')
+const CONCURRENT_CHANGE_ERROR = new ApiError(
+  'concurrent-change',
+  'the tenant changed concurrently; try again',
+)
+
+function hasOwnKeys({ settings }: TenantValue): boolean {
+  return settings?.['auth'] !== undefined
+}
 
 type WriteOutcome = Promise<TenantWrittenDocument | ApiError>
 
@@ -102,15 +114,18 @@ class TenantRecords {
     return tenant === undefined ? undefined : this.toDocument(tenant)
   }
 
-  async create(id: string, settings: TenantSettings): WriteOutcome {
-    const tenantExists = this.node.tenants.get(id) !== undefined
-    if (tenantExists)
-      return new ApiError(
-        'already-exists',
-        `the tenant ${JSON.stringify(id)} already exists`,
-        `the tenant ${JSON.stringify(id)} exists`,
-      )
-    return this.put(id, settings)
+  async create(id: string, settings: TenantSettings, isScoped: boolean): WriteOutcome {
+    const { records, tenants } = this.node
+    const quotedId = JSON.stringify(id)
+    const message = `the tenant ${quotedId} already exists`
+    const existsError = new ApiError('already-exists', message, `the tenant ${quotedId} exists`)
+    if (tenants.get(id) !== undefined) return existsError
+    if (!isScoped) return this.put(id, settings)
+    const error = this.validate(id, settings)
+    if (error !== undefined) return error
+    const created = { value: { sinceMs: Date.now(), settings, incarnation: randomUUID() } }
+    const result = await records.compareAndSet(TENANT, id, (value) => (value ? undefined : created))
+    return result === undefined ? existsError : { id, ...result }
   }
 
   async put(id: string, settings: TenantSettings): WriteOutcome {
@@ -130,31 +145,43 @@ class TenantRecords {
     return { id, ...(await records.put(TENANT, id, value)) }
   }
 
-  async update(id: string, update: TenantUpdate): WriteOutcome {
+  async update(id: string, update: TenantUpdate, isScoped: boolean): WriteOutcome {
     const { records, tenants } = this.node
     if (tenants.isFromFile(id)) return configuredTenantError(id)
     // The write is conditional, so it cannot restore a key that a concurrent write replaced.
-    const { value, swap } = await records.beginCompareAndSet(TENANT, id, 'best-effort')
+    const { value, swap } = await records.beginCompareAndSet(
+      TENANT,
+      id,
+      isScoped ? 'exact' : 'best-effort',
+    )
     if (value === undefined) return unknownTenantError(id)
+    if (isScoped && hasOwnKeys(value)) return KEYED_TENANT_ERROR
     const settings = applyUpdate(value.settings ?? {}, update)
     if (settings instanceof ApiError) return settings
     const error = this.validate(id, settings)
     if (error !== undefined) return error
     const result = await swap({ value: { ...value, sinceMs: Date.now(), settings } })
-    if (result === undefined)
-      return new ApiError('concurrent-change', 'the tenant changed concurrently; try again')
-    return { id, ...result }
+    return result === undefined ? CONCURRENT_CHANGE_ERROR : { id, ...result }
   }
 
-  async delete(id: string): WriteOutcome {
+  async delete(id: string, isScoped: boolean): WriteOutcome {
     const { records, tenants } = this.node
     if (tenants.isFromFile(id)) return configuredTenantError(id)
     // Delete the tenant record first, which revokes all access. If deleting its other records
     // fails, a retry completes the cleanup.
-    const deleteResult = records.get(TENANT, id) && (await records.delete(TENANT, id))
+    const deleteResult = isScoped
+      ? await this.deleteIfKeyless(id)
+      : records.get(TENANT, id) && (await records.delete(TENANT, id))
+    if (deleteResult instanceof ApiError) return deleteResult
     const cleanupResult = await records.deleteTenantRecords(id)
     const writeResult = deleteResult ?? cleanupResult
     return writeResult === undefined ? unknownTenantError(id) : { id, ...writeResult }
+  }
+
+  private async deleteIfKeyless(id: string): Promise<WriteResult | ApiError | undefined> {
+    const { value, swap } = await this.node.records.beginCompareAndSet(TENANT, id)
+    if (value === undefined) return undefined
+    return hasOwnKeys(value) ? KEYED_TENANT_ERROR : ((await swap({})) ?? CONCURRENT_CHANGE_ERROR)
   }
 
   private validate(id: string, settings: TenantSettings): ApiError | undefined {
