@@ -174,7 +174,7 @@ export const agentTcpConfig = section(
   { check: validateEnrollment },
 )
 
-const { url: urlField, tls: tlsSection, proxyUrl } = connectSection.fields
+const { url: urlField, tls: tlsSection, proxyUrl, proxyUrlFile } = connectSection.fields
 
 /** `piko enroll`: the subset of agent settings needed to enroll. */
 export const enrollConfig = section(
@@ -192,6 +192,7 @@ export const enrollConfig = section(
         ...joinKeyFields(true),
         timeoutMs: connectFields('The command does not retry.').timeoutMs,
         proxyUrl,
+        proxyUrlFile,
         tls: tlsSection,
       },
       { help: 'How the command connects to Piko.' },

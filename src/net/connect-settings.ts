@@ -26,13 +26,16 @@ export function connectFields(retryHelp: string) {
       required: true,
       help: `Timeout for each connection attempt. ${retryHelp}`,
     }),
-    proxyUrl: url({
-      ifEmpty: 'harmless',
-      help:
-        'HTTP or HTTPS proxy to tunnel through with CONNECT, such as ' +
-        'http://user:password@proxy:3128. Defaults to the HTTPS_PROXY (for https URLs), ' +
-        'HTTP_PROXY or ALL_PROXY environment variable. Hosts in NO_PROXY bypass the proxy.',
-    }),
+    ...withFileVariant(
+      'proxyUrl',
+      url({
+        ifEmpty: 'harmless',
+        help:
+          'HTTP or HTTPS proxy to tunnel through with CONNECT, such as ' +
+          'http://user:password@proxy:3128. Defaults to the HTTPS_PROXY (for https URLs), ' +
+          'HTTP_PROXY or ALL_PROXY environment variable. Hosts in NO_PROXY bypass the proxy.',
+      }),
+    ),
     tls: clientTlsSection('Piko'),
   }
 }

@@ -1,6 +1,6 @@
-import { writeFileSync } from 'node:fs'
+import { rmSync, writeFileSync } from 'node:fs'
 import { readValueFile } from '../../config/schema/secret-file.ts'
-import { choice } from '../../config/schema/text-fields.ts'
+import { choice, text } from '../../config/schema/text-fields.ts'
 import { section } from '../../config/schema/section.ts'
 import { errorCode } from '../../std/errors.ts'
 import { type Command, definePlainCommand } from '../command.ts'
@@ -15,10 +15,10 @@ const keyGenerateCommand = definePlainCommand({
     'Writes the private key to a file that only you can read, and prints the public key that ' +
     'nodes use to verify tokens (auth.ecdsa_public_key_file, rsa_public_key_file or ' +
     'jwks.endpoint). With HS256, the file is a shared secret that both signs and verifies ' +
-    '(auth.hmac_secret_key_file).',
+    '(auth.hmac_secret_key_file). Existing files are never overwritten.',
   examples: [
-    'piko key generate signing.pem > public.pem',
-    'piko key generate signing.pem --algorithm EdDSA --output jwks > keys.json',
+    'piko key generate signing.pem --public-key-file public.pem',
+    'piko key generate signing.pem --algorithm EdDSA --output jwks --public-key-file keys.json',
     'piko key generate secret.key --algorithm HS256',
   ],
   flags: section({
@@ -26,23 +26,37 @@ const keyGenerateCommand = definePlainCommand({
       help: 'Signing algorithm.',
     }),
     output: choice(['pem', 'jwks'], { help: 'Format of the public key.' }),
+    publicKeyFile: text({
+      ifEmpty: 'refused',
+      help: 'New file to write the public key to, instead of printing it.',
+    }),
   }),
   async run({ flags, positionals, context }) {
-    const { algorithm, output } = flags
+    const { algorithm, output, publicKeyFile } = flags
+    const privateKeyFile = positionals[0] as string
     if (algorithm === 'EdDSA' && output === 'pem') {
       throw new UsageError('nodes only accept EdDSA keys in a key set: add --output jwks')
     }
     if (algorithm === 'HS256' && output === 'jwks') {
       throw new UsageError('HS256 has no public key to put in a key set')
     }
+    if (algorithm === 'HS256' && publicKeyFile !== '') {
+      throw new UsageError('HS256 has no public key to write to --public-key-file')
+    }
     const signingKeyModule = await import('../tokens/signing-key.ts')
-    const text = signingKeyModule.newSigningKey(algorithm)
-    writeNewFile(positionals[0] as string, text)
+    const privateKey = signingKeyModule.newSigningKey(algorithm)
+    writeNewFile(privateKeyFile, privateKey, 0o600)
     if (algorithm === 'HS256') return ExitCode.ok
-    const key = await signingKeyModule.readSigningKey(text)
-    context.print(
-      output === 'pem' ? signingKeyModule.publicPem(key) : signingKeyModule.publicKeySet(key),
-    )
+    const key = await signingKeyModule.readSigningKey(privateKey)
+    const publicKey =
+      output === 'pem' ? signingKeyModule.publicPem(key) : signingKeyModule.publicKeySet(key)
+    try {
+      if (publicKeyFile === '') context.print(publicKey)
+      else writeNewFile(publicKeyFile, publicKey, 0o644)
+    } catch (error) {
+      rmSync(privateKeyFile)
+      throw error
+    }
     return ExitCode.ok
   },
 })
@@ -51,9 +65,9 @@ const keyGenerateCommand = definePlainCommand({
  * Writes a new key file. Never overwrites an existing file, which may hold the key for tokens still
  * in use.
  */
-function writeNewFile(path: string, text: string): void {
+function writeNewFile(path: string, content: string, mode: number): void {
   try {
-    writeFileSync(path, text, { flag: 'wx', mode: 0o600 })
+    writeFileSync(path, content, { flag: 'wx', mode })
   } catch (error) {
     if (errorCode(error) !== 'EEXIST') throw error
     throw new UsageError(`${path} already exists and will not be overwritten`)

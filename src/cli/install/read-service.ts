@@ -319,7 +319,7 @@ export function* buildUnitFlags(
         )
       } else if (field.secret !== true && (field.mask ?? maskUrls)(text) === text) {
         yield `--${flag}=${text}`
-      } else if (leaves.some((leaf) => leaf.flag === `${flag}-file`)) {
+      } else if (setting.node === 'field' && leaves.some((leaf) => leaf.flag === `${flag}-file`)) {
         yield `--${flag}-file=${copy(`${flag}-file`, text)}`
       } else {
         throw new UsageError(

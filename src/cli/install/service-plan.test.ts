@@ -286,7 +286,7 @@ describe.skipIf(process.platform === 'win32')('piko install --dry-run', () => {
     [[...HTTP], { PIKO_TOKEN: 's3cret' }, 'EnvironmentFile='],
     [[...HTTP], { PIKO_JOIN_KEY: 's3cret' }, '--state-dir=/var/lib/piko-agent-planned--ssh'],
     [[...HTTP], { https_proxy: 'http://me:s3cret@proxy' }, 'EnvironmentFile='],
-    [[...HTTP, '--connect.proxy-url', 'http://me:s3cret@proxy'], {}, 'the unit file would expose'],
+    [[...HTTP, '--request-headers.set', 'x-key: s3cret'], {}, 'the unit file would expose'],
     [[...HTTP, '--request-headers.set', 'Authorization: s3cret'], {}, 'the unit file would expose'],
     [[...HTTP, '--join-key-file', file('key', 's3cret')], {}, '--connect.name=planned '],
     [[...HTTP, `--request-headers.set-from-file=A: ${file('a', 's3cret')}`], {}, 'file=A:/etc/'],

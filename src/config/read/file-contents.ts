@@ -1,9 +1,10 @@
 import { findUnexpandedVariable } from './expand-env.ts'
 import type { Field } from '../schema/field.ts'
 import type { Diagnostics, Origin } from '../diagnostics/diagnostics.ts'
+import { readText } from '../schema/read-text.ts'
 import { readValueFile } from '../schema/secret-file.ts'
 import { SecretText } from '../schema/secret-text.ts'
-import type { ChildSetting } from '../schema/section.ts'
+import type { ChildSetting, List } from '../schema/section.ts'
 import { getDisplayName, getKeyOrigin, type SettingPath } from './setting-path.ts'
 
 /** Looks up where each value in a section came from. */
@@ -39,20 +40,26 @@ export function resolveFileContents(
   for (const { file, content, field } of findFileSettingPairs(children)) {
     const path = values[file.key]
     if (typeof path !== 'string' || path === '') continue
-    const winningSource = field.isEmpty(values[content.key])
-      ? 'file'
-      : resolveConflict(file, content, origins)
+    const inlineValue = values[content.key]
+    const isEmpty =
+      field.node === 'list' ? (inlineValue as unknown[]).length === 0 : field.isEmpty(inlineValue)
+    const winningSource = isEmpty ? 'file' : resolveConflict(file, content, origins)
     if (winningSource === 'neither') {
       const message = `${content.name} and ${file.name} cannot both be set`
       diagnostics.report(origins.getSettingPath(file).path, message, getOrigin(file, origins))
     } else if (winningSource === 'content') {
       values[file.key] = ''
+    } else if (field.node === 'list') {
+      values[content.key] = skipFiles
+        ? []
+        : readItems({ path, list: field, file }, diagnostics, origins)
     } else if (skipFiles) {
       values[content.key] =
         field.secret === true ? new SecretText(SKIPPED_FILE_PLACEHOLDER) : SKIPPED_FILE_PLACEHOLDER
       skippedNames.push(content.name)
     } else {
-      const value = readContent({ path, field, file }, diagnostics, origins)
+      const readResult = readValueFile(path)
+      const value = parseContent({ path, field, file, readResult }, diagnostics, origins)
       if (value !== undefined) values[content.key] = value
     }
   }
@@ -69,13 +76,37 @@ function resolveConflict(file: ChildSetting, content: ChildSetting, origins: Sec
   return isFileSetByFlag ? 'file' : 'content'
 }
 
-function readContent(
-  { path, field, file }: { path: string; field: Field<unknown>; file: ChildSetting },
+/** Reads the items of a list, one per line. Blank lines are ignored. */
+function readItems(
+  { path, list, file }: { path: string; list: List<unknown>; file: ChildSetting },
+  diagnostics: Diagnostics,
+  origins: SectionOrigins,
+): unknown[] {
+  const content = readText(path)
+  const lines = 'refused' in content ? [] : content.text.split(/[\r\n]+/)
+  const readResults =
+    'refused' in content
+      ? [content]
+      : lines.filter((line) => line.trim() !== '').map((text) => ({ text }))
+  return readResults.flatMap(
+    (readResult) =>
+      parseContent({ path, field: list.of, file, readResult }, diagnostics, origins) ?? [],
+  )
+}
+
+interface FileContent {
+  readonly path: string
+  readonly field: Field<unknown>
+  readonly file: ChildSetting
+  readonly readResult: ReturnType<typeof readValueFile>
+}
+
+function parseContent(
+  { path, field, file, readResult }: FileContent,
   diagnostics: Diagnostics,
   origins: SectionOrigins,
 ): unknown {
   const settingPath = origins.getSettingPath(file)
-  const readResult = readValueFile(path)
   const variable =
     field.secret === true && 'text' in readResult
       ? findUnexpandedVariable(readResult.text)
@@ -129,7 +160,7 @@ function getOrigin(child: ChildSetting, origins: SectionOrigins): Origin {
 interface FileSettingPair {
   readonly file: ChildSetting
   readonly content: ChildSetting
-  readonly field: Field<unknown>
+  readonly field: Field<unknown> | List<unknown>
 }
 
 function findFileSettingPairs(children: readonly ChildSetting[]): FileSettingPair[] {
@@ -137,7 +168,7 @@ function findFileSettingPairs(children: readonly ChildSetting[]): FileSettingPai
     if (file.setting.node !== 'field' || file.setting.contentOf === undefined) return []
     const { contentOf } = file.setting
     const content = children.find(({ key }) => key === contentOf)
-    if (content?.setting.node !== 'field') return []
+    if (content?.setting.node !== 'field' && content?.setting.node !== 'list') return []
     return [{ file, content, field: content.setting }]
   })
 }

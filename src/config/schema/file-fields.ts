@@ -7,6 +7,7 @@ import {
   type FieldKind,
 } from './field.ts'
 import { toDisplayName, yamlName } from './names.ts'
+import type { List } from './section.ts'
 
 /**
  * Defines a file path setting, empty if unset. A change to the file triggers a reload
@@ -34,7 +35,7 @@ const pathKind: FieldKind<string> = {
 }
 
 /** A setting and its `_file` variant, as defined by `withFileVariant`: `<key>` and `<key>File`. */
-type WithFile<Key extends string, Value> = Readonly<Record<Key, Field<Value>>> &
+type WithFile<Key extends string, Content> = Readonly<Record<Key, Content>> &
   Readonly<Record<`${Key}File`, Field<string>>>
 
 /**
@@ -49,13 +50,14 @@ type WithFile<Key extends string, Value> = Readonly<Record<Key, Field<Value>>> &
  * Setting both is an error, unless one comes from a flag and the other from the configuration file.
  * The flag then wins. The referenced file is read at startup and on every reload, and changing that
  * file triggers a reload. With `followsFile`, a secret's `reveal()` reads the file on every call,
- * so each new connection uses the current token.
+ * so each new connection uses the current token. The file of a list has one item per line, and may
+ * be empty.
  */
-export function withFileVariant<const Key extends string, Value>(
-  key: Key,
-  field: Field<Value>,
-): WithFile<Key, Value> {
-  const displayName = toDisplayName(yamlName(key))
+export function withFileVariant<
+  const Key extends string,
+  Content extends Field<unknown> | List<unknown>,
+>(key: Key, field: Content): WithFile<Key, Content> {
+  const displayName = toDisplayName(yamlName(key)) + (field.node === 'list' ? ', one per line' : '')
   const {
     reload = false,
     basic = false,
@@ -69,9 +71,9 @@ export function withFileVariant<const Key extends string, Value>(
     mayBeErased: isOneTimeSecret,
     help: `File containing the ${displayName}. An alternative to setting it inline.`,
   }
-  const pair: Record<string, Field<Value> | Field<string>> = {
+  const pair: Record<string, Content | Field<string>> = {
     [key]: field,
     [`${key}File`]: defineField({ ...pathKind, contentOf: key }, options),
   }
-  return pair as WithFile<Key, Value>
+  return pair as WithFile<Key, Content>
 }

@@ -88,13 +88,16 @@ export const clusterSection = section(
           'them. Without it, firewall the gossip port so that only nodes can reach it.',
       }),
     ),
-    previousSecrets: list({
-      ifEmpty: 'harmless',
-      of: sharedSecret({ help: 'A secret.', allowed: SECRET_HINT, check: validateSecret }),
-      help:
-        'Additional secrets to accept while rotating the cluster secret, such as the ' +
-        'previous or the next one.',
-    }),
+    ...withFileVariant(
+      'previousSecrets',
+      list({
+        ifEmpty: 'harmless',
+        of: sharedSecret({ help: 'A secret.', allowed: SECRET_HINT, check: validateSecret }),
+        help:
+          'Additional secrets to accept while rotating the cluster secret, such as the ' +
+          'previous or the next one.',
+      }),
+    ),
     insecure: flag({
       help:
         'Whether to allow the gossip port to stay open without cluster.secret when other ' +

@@ -40,6 +40,7 @@ for word in "$@"; do
   case $flag in
     --connect.tls.root-cas) cas=$word ;;
     --connect.proxy-url) export https_proxy="$word" http_proxy="$word" ;;
+    --connect.proxy-url-file) via=$(cat "$word"); export https_proxy="$via" http_proxy="$via" ;;
   esac
   flag=$word
 done
