@@ -22,6 +22,7 @@ import {
 import type { KeySetStatus } from './jwks-keys.ts'
 import type { KeySource } from './key-source.ts'
 import { type KeySharer, KeySharing } from './key-sharing.ts'
+import { KeyTrust, type TrustedKeys } from './key-trust.ts'
 import { describeTooShort, HMAC_BYTES_MIN, type VerificationKey } from './verification-key.ts'
 import { hasFixedKeys, KeySources } from './key-sources.ts'
 import { PortGate, type RefusalCounts } from './port-gate.ts'
@@ -57,6 +58,8 @@ export class Authentication {
   /** Counts rejected requests and listeners. */
   readonly refusals: RefusalCounts
   readonly revokedTokens = new RevokedTokens()
+  /** Called when the operator has removed a key that open connections may use. */
+  onKeysWithdrawn: () => void = () => {}
   /** Lists the IDs of the keys with which nodes sign the tokens of enrolled agents. */
   listEnrollmentKeyIds: (() => readonly string[]) | undefined = undefined
   private readonly options: AuthenticationOptions
@@ -65,6 +68,8 @@ export class Authentication {
   private readonly verifiers = new Map<AuthConfig, TokenVerifier>()
   private readonly tenants: TenantVerifiers
   private readonly keySourcesByConfig = new Map<AuthConfig | IssuerConfig, KeySource>()
+  /** By port or tenant, and then by issuer. The empty issuer stands for the section's own keys. */
+  private readonly trusts = new Map<string, Map<string, KeyTrust>>()
   /**
    * Detects admin keys that other ports or tenants also use. Undefined until all keys are loaded,
    * or if the admin port requires no token.
@@ -96,6 +101,7 @@ export class Authentication {
       logger,
       onLoad: (succeeded) => loadCounter.withLabels(succeeded ? 'loaded' : 'failed').inc(),
       onChange: () => this.keySharing?.update(),
+      onSettled: (source) => this.withdrawMissingKeys(source),
     })
     this.tenants = this.createTenantVerifiers(tenants)
     const { verifiers, domains, expiryExemptTenants } = this.tenants
@@ -103,7 +109,7 @@ export class Authentication {
     if (options.upstream.disableDisconnectOnExpiry) expiryExemptTenants.add('')
     this.proxyGate = new ProxyGate({
       port: 'proxy',
-      verifier: this.createVerifierIfEnabled(options.proxy),
+      verifier: this.createVerifierIfEnabled(options.proxy, 'proxy'),
       tenants: verifiers,
       hasTenants,
       tenantDomains: domains,
@@ -113,7 +119,7 @@ export class Authentication {
     })
     this.upstreamGate = new PortGate({
       port: 'upstream',
-      verifier: this.createVerifierIfEnabled(options.upstream),
+      verifier: this.createVerifierIfEnabled(options.upstream, 'upstream'),
       tenants: verifiers,
       hasTenants,
       replicatesTenants: options.replicatesTenants ?? false,
@@ -123,7 +129,7 @@ export class Authentication {
       revokedTokens,
       expiryExemptTenants,
     })
-    const verifier = this.createVerifierIfEnabled(options.admin)
+    const verifier = this.createVerifierIfEnabled(options.admin, 'admin')
     const gate = new PortGate({
       port: 'admin',
       isAdminPort: true,
@@ -150,6 +156,7 @@ export class Authentication {
     const name = `tenant ${id}`
     this.keySharing?.remove(name)
     this.tenants.set(id, tenant)
+    this.withdrawRemovedIssuers(name, tenant?.auth)
     if (tenant !== undefined) this.keySharing?.add(this.findKeySharers(name, tenant.auth))
   }
 
@@ -285,19 +292,20 @@ export class Authentication {
   }
 
   private createTenantVerifiers(staticTenants: readonly TenantConfig[]): TenantVerifiers {
-    const open = (auth: AuthConfig) => this.createVerifier(auth)
+    const open = (auth: AuthConfig, id: string) => this.createVerifier(auth, `tenant ${id}`)
     return new TenantVerifiers({ open, close: (auth) => this.closeVerifier(auth) }, staticTenants)
   }
 
-  private createVerifierIfEnabled(auth: AuthConfig): TokenVerifier | undefined {
-    return isAuthEnabled(auth) ? this.createVerifier(auth) : undefined
+  private createVerifierIfEnabled(auth: AuthConfig, owner: string): TokenVerifier | undefined {
+    return isAuthEnabled(auth) ? this.createVerifier(auth, owner) : undefined
   }
 
-  private createVerifier(auth: AuthConfig): TokenVerifier {
-    const localVerifier = hasLocalKeys(auth) ? this.createLocalVerifier(auth) : undefined
+  /** `owner` names the port or tenant. */
+  private createVerifier(auth: AuthConfig, owner: string): TokenVerifier {
+    const localVerifier = hasLocalKeys(auth) ? this.createLocalVerifier(auth, owner) : undefined
     const issuerVerifiers = auth.issuers.map(
       (issuerConfig) =>
-        [issuerConfig.issuer, this.createMappingVerifier(issuerConfig, auth)] as const,
+        [issuerConfig.issuer, this.createMappingVerifier(issuerConfig, auth, owner)] as const,
     )
     const verifier =
       localVerifier && issuerVerifiers.length === 0
@@ -307,24 +315,39 @@ export class Authentication {
     return verifier
   }
 
-  private createLocalVerifier(auth: AuthConfig): JwtVerifier {
+  private createLocalVerifier(auth: AuthConfig, owner: string): JwtVerifier {
     const { audience, issuer, leewayMs, requireEndpoints } = auth
     const keySource = this.keySources.add(auth)
     this.keySourcesByConfig.set(auth, keySource)
-    return this.createJwtVerifier({ keySource, audience, issuer, leewayMs, requireEndpoints })
+    const trust = this.updateTrust(owner, '', {
+      source: keySource,
+      issuer,
+      url: auth.jwks.endpoint,
+    })
+    return this.createJwtVerifier({
+      keySource,
+      trust,
+      audience,
+      issuer,
+      leewayMs,
+      requireEndpoints,
+    })
   }
 
   private createMappingVerifier(
     keyConfig: IssuerConfig,
     { jwks, leewayMs }: AuthConfig,
+    owner: string,
   ): JwtVerifier {
     const { audience } = keyConfig
     const keySource = this.keySources.addIssuer(keyConfig, jwks)
     this.keySourcesByConfig.set(keyConfig, keySource)
     const issuer = (): string[] => getAcceptedIssuers(keyConfig.issuer, keySource)
     const readGrant = createMappedGrantReader(keyConfig)
+    const url = getJwksOrMetadataUrl(keyConfig).href
     return this.createJwtVerifier({
       keySource,
+      trust: this.updateTrust(owner, keyConfig.issuer, { source: keySource, issuer: '', url }),
       audience,
       issuer,
       leewayMs,
@@ -342,6 +365,32 @@ export class Authentication {
       logger,
       onVerified: (method) => this.verifiedTokens.withLabels(method).inc(),
     })
+  }
+
+  private updateTrust(owner: string, issuer: string, keys: TrustedKeys): KeyTrust {
+    const trusts = this.trusts.get(owner) ?? new Map<string, KeyTrust>()
+    trusts.get(issuer)?.update(keys)
+    const trust = trusts.get(issuer) ?? new KeyTrust(keys, () => this.onKeysWithdrawn())
+    this.trusts.set(owner, trusts.set(issuer, trust))
+    return trust
+  }
+
+  private withdrawMissingKeys(source: KeySource): void {
+    for (const trusts of this.trusts.values())
+      for (const trust of trusts.values()) if (trust.source === source) trust.withdrawMissingKeys()
+  }
+
+  /** Withdraws the issuers, or the keys of its own, that a tenant no longer has. */
+  private withdrawRemovedIssuers(owner: string, auth: AuthConfig | undefined): void {
+    const trusts = this.trusts.get(owner)
+    const issuers = new Set(auth?.issuers.map(({ issuer }) => issuer))
+    if (auth !== undefined && hasLocalKeys(auth)) issuers.add('')
+    for (const [issuer, trust] of trusts ?? []) {
+      if (issuers.has(issuer)) continue
+      trust.withdrawAll()
+      trusts?.delete(issuer)
+    }
+    if (trusts?.size === 0) this.trusts.delete(owner)
   }
 
   private closeVerifier(auth: AuthConfig): void {

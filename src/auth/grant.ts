@@ -3,6 +3,7 @@ import { isScopedAdminToken, readScopedAdminClaim } from './admin-scopes.ts'
 import type { CallerSettings } from './caller-settings.ts'
 import { getAliases, type Claims } from './claims.ts'
 import { readHosts } from './host-grant.ts'
+import type { KeyLease } from './key-trust.ts'
 import { isShareLink, readLink } from './link-claim.ts'
 
 /** How a token may use an endpoint: listen on it, or send requests to it. */
@@ -69,12 +70,15 @@ export interface Grant {
   readonly expiresAtMs: number
   /** The fingerprint of the key that verified the token. */
   readonly keyFingerprint: string
+  /** Says whether the operator has removed that key. Undefined for an enrolled agent's token. */
+  readonly keyLease?: KeyLease | undefined
 }
 
 /** The settings and key information needed to turn a token's claims into a grant. */
 export interface GrantContext {
   readonly requireEndpoints: boolean
   readonly keyFingerprint: string
+  readonly keyLease?: KeyLease | undefined
   readonly leewayMs?: number
 }
 
@@ -141,7 +145,7 @@ function readScopedAdminGrant(claims: Claims, context: GrantContext): Grant | un
 /** Extracts the part of a grant that identifies the token and its lifetime. */
 export function readTokenIdentity(
   claims: Claims,
-  { keyFingerprint, leewayMs = 0 }: GrantContext,
+  { keyFingerprint, keyLease, leewayMs = 0 }: GrantContext,
   callerSettings?: CallerSettings,
 ) {
   const { exp, iat, sub, jti } = claims
@@ -155,6 +159,7 @@ export function readTokenIdentity(
     tokenId: typeof jti === 'string' ? jti : undefined,
     issuedAtMs: typeof iat === 'number' ? iat * 1_000 : 0,
     keyFingerprint,
+    keyLease,
     expiresAtMs: typeof exp === 'number' ? exp * 1_000 + leewayMs : Number.POSITIVE_INFINITY,
   }
 }

@@ -1,6 +1,6 @@
 import { unverifiedClaims } from '../net/http/token-claims.ts'
 import { ClaimMapping } from './claim-mapping.ts'
-import { type Grant, readTokenIdentity } from './grant.ts'
+import { readTokenIdentity } from './grant.ts'
 import { getIssuerVariants } from './issuer-metadata.ts'
 import type { IssuerConfig } from './issuer-settings.ts'
 import {
@@ -49,10 +49,6 @@ export class IssuerVerifiers implements TokenVerifier {
 
   isCached(token: string): boolean {
     return (this.byIssuerVariant.get(peekIssuer(token)) ?? this.fallback)?.isCached(token) === true
-  }
-
-  hasKey(grant: Grant): boolean {
-    return this.fallback?.hasKey(grant) === true
   }
 
   verify(token: string, address: string): Verdict | Promise<Verdict> {

@@ -124,6 +124,12 @@ export class JwksKeys implements KeySource {
     return this.pendingLoad
   }
 
+  /** Like `load`, but does not join a load in progress, which may have read the previous file. */
+  async reload(): Promise<boolean> {
+    await this.pendingLoad
+    return this.load()
+  }
+
   /** The URL without userinfo and query, which may contain secrets. */
   private get redactedUrl(): string {
     const { protocol, host, pathname } = this.options.url

@@ -8,6 +8,7 @@ import { isScopedAdminToken, SCOPED_TOKEN_FORMAT_HINT } from './admin-scopes.ts'
 import type { Claims } from './claims.ts'
 import { type Grant, type GrantContext, readGrant } from './grant.ts'
 import type { KeySource, RefreshOutcome } from './key-source.ts'
+import type { KeyLease, KeyTrust } from './key-trust.ts'
 import { isShareLink, SHARE_LINK_FORMAT_HINT } from './link-claim.ts'
 import { hashToken, TokenCache } from './token-cache.ts'
 import type { VerificationKey } from './verification-key.ts'
@@ -19,7 +20,7 @@ type Jose = Pick<typeof Library, 'decodeProtectedHeader' | 'jwtVerify'>
 export type Verdict = Grant | Denied
 
 /** The token verifier of a port or tenant. See JwtVerifier for the methods. */
-export type TokenVerifier = Pick<JwtVerifier, 'start' | 'isCached' | 'hasKey' | 'verify'>
+export type TokenVerifier = Pick<JwtVerifier, 'start' | 'isCached' | 'verify'>
 
 /** Derives the grant from a token whose signature is valid. */
 export type GrantReader = (
@@ -30,6 +31,8 @@ export type GrantReader = (
 
 export interface JwtVerifierOptions {
   readonly keySource: KeySource
+  /** Undefined if the operator cannot remove the keys while the node runs. */
+  readonly trust?: Pick<KeyTrust, 'getLease'>
   /**
    * Audience and issuer are checked unless empty. `issuer` may be a function that returns the
    * currently accepted `iss` values.
@@ -133,11 +136,6 @@ export class JwtVerifier {
     return this.cache.get(hashToken(token), this.options.keySource.version) !== undefined
   }
 
-  /** Whether the key that verified this grant's token is still among the current keys. */
-  hasKey({ keyFingerprint }: Grant): boolean {
-    return this.options.keySource.keys.some(({ fingerprint }) => fingerprint === keyFingerprint)
-  }
-
   /**
    * Verifies a token. Returns synchronously if the token is cached; otherwise the token is queued
    * fairly by client subnet. Never rejects.
@@ -219,13 +217,16 @@ export class JwtVerifier {
   }
 
   private async check(jose: Jose, { token, hash, header }: PendingToken): Promise<Verdict> {
-    const { keySource, onVerified } = this.options
+    const { keySource, trust, onVerified } = this.options
     // Read the key version first. If the keys are rotated during verification, the result must not
     // be cached under the new version.
     const { version } = keySource
     onVerified('signature')
-    for (const key of keySource.findCandidates(header.kid, header.alg).slice(0, CANDIDATES_MAX)) {
-      const verdict = await this.verifyWithKey(jose, token, key)
+    const keys = keySource.findCandidates(header.kid, header.alg).slice(0, CANDIDATES_MAX)
+    // Take the leases first too, so that a key that is removed in the meantime withdraws its lease.
+    const leases = keys.map(({ fingerprint }) => trust?.getLease(fingerprint))
+    for (const [index, key] of keys.entries()) {
+      const verdict = await this.verifyWithKey(jose, token, key, leases[index])
       if (verdict === 'other-key') continue
       if (!('refused' in verdict)) this.cache.set(hash, verdict, version)
       return verdict
@@ -237,10 +238,11 @@ export class JwtVerifier {
     jose: Jose,
     token: string,
     verificationKey: VerificationKey,
+    keyLease: KeyLease | undefined,
   ): Promise<Verdict | 'other-key'> {
     const { key, algorithms, fingerprint: keyFingerprint } = verificationKey
     const { audience, issuer, leewayMs = 0, requireEndpoints, readGrant: read } = this.options
-    const context = { requireEndpoints, keyFingerprint, leewayMs }
+    const context = { requireEndpoints, keyFingerprint, keyLease, leewayMs }
     const nowMs = this.now()
     try {
       const { payload, protectedHeader } = await jose.jwtVerify(token, key, {

@@ -7,6 +7,7 @@ import { describeError } from '../std/errors.ts'
 import { getJwksOrMetadataUrl, type IssuerLocation } from './issuer-keys.ts'
 import { JwksKeys, type JwksOptions, type KeySetStatus } from './jwks-keys.ts'
 import { type KeySource, findMatchingKeys, type RefreshOutcome } from './key-source.ts'
+import { KEY_SETTLE_MS } from './key-trust.ts'
 import type { AuthConfig } from './settings.ts'
 import {
   parseEcdsaKeys,
@@ -21,6 +22,9 @@ import {
 const CACHE_TTL_MS = 3_600_000
 const TIMEOUT_MS = 10_000
 
+/** Short, so that a removed key takes effect within 5 s even without file system events. */
+const FILE_POLL_MS = 1_000
+
 type KeySetTimings = Pick<JwksOptions, 'cacheTtlMs' | 'timeoutMs'>
 
 export interface KeySourcesOptions {
@@ -29,6 +33,8 @@ export interface KeySourcesOptions {
   readonly onLoad: (succeeded: boolean) => void
   /** Called when keys may have changed, after a key set is loaded or a key file is re-read. */
   readonly onChange: () => void
+  /** Called when a source's files have changed, are valid, and have stopped changing. */
+  readonly onSettled: (source: KeySource) => void
 }
 
 /**
@@ -45,7 +51,9 @@ export class KeySources {
   private readonly reloadCallbacks = new Map<string, (() => void)[]>()
   private readonly fileWatch = new FileWatch((paths) => {
     for (const path of paths) for (const reload of this.reloadCallbacks.get(path) ?? []) reload()
-  })
+  }, FILE_POLL_MS)
+  /** The timer of each source whose files have changed within KEY_SETTLE_MS. */
+  private readonly settleTimers = new Map<KeySource, NodeJS.Timeout>()
 
   constructor(options: KeySourcesOptions) {
     this.options = options
@@ -99,6 +107,7 @@ export class KeySources {
 
   close(): void {
     this.fileWatch.close()
+    for (const timer of this.settleTimers.values()) clearTimeout(timer)
     for (const source of this.refCounts.keys()) source.close()
   }
 
@@ -106,16 +115,18 @@ export class KeySources {
     const source = new StaticKeys(readConfiguredKeys(auth))
     const { logger } = this.options
     for (const path of getKeyFiles(auth)) {
-      this.onFileChange(path, () => {
+      this.onFileChange(path, source, async () => {
         try {
           source.replace(readConfiguredKeys(auth))
           this.options.onChange()
           logger.info('key file read', { path })
+          return true
         } catch (error) {
           logger.warn('key file not read; the last key stays in use', {
             path,
             reason: describeError(error),
           })
+          return false
         }
       })
     }
@@ -146,29 +157,47 @@ export class KeySources {
       cacheTtlMs: cacheTtlMs || CACHE_TTL_MS,
       timeoutMs: timeoutMs || TIMEOUT_MS,
     })
-    if (url.protocol === 'file:') this.onFileChange(fileURLToPath(url), () => void keySet.load())
+    if (url.protocol === 'file:')
+      this.onFileChange(fileURLToPath(url), keySet, async () => keySet.reload())
     this.keySetsByLocation.set(cacheKey, keySet)
     return keySet
   }
 
-  private onFileChange(path: string, reload: () => void): void {
+  /** `load` resolves with whether the source's files are valid. It must not reject. */
+  private onFileChange(path: string, source: KeySource, load: () => Promise<boolean>): void {
+    const reload = (): void => this.reloadAndSettle(source, load)
     const absolutePath = resolve(path)
     this.reloadCallbacks.set(absolutePath, [
       ...(this.reloadCallbacks.get(absolutePath) ?? []),
       reload,
     ])
   }
+
+  /**
+   * Loads a source's files, and calls `onSettled` unless they change again soon. A file that is cut
+   * off between two keys, or within a secret, is valid, so only time shows that it is complete.
+   */
+  private reloadAndSettle(source: KeySource, load: () => Promise<boolean>): void {
+    const isValid = load()
+    const settle = async (): Promise<void> => {
+      if (!(await isValid)) return
+      this.fileWatch.checkFiles()
+      if (this.settleTimers.get(source) === timer) this.options.onSettled(source)
+    }
+    const timer = setTimeout(() => void settle(), KEY_SETTLE_MS).unref()
+    clearTimeout(this.settleTimers.get(source))
+    this.settleTimers.set(source, timer)
+  }
 }
 
 /** Reads the keys configured inline or in key files. Throws an Error naming any unusable file. */
 function readConfiguredKeys(auth: AuthConfig): readonly VerificationKey[] {
-  const { hmacSecretKey, rsaPublicKey, rsaPublicKeyFile, ecdsaPublicKey, ecdsaPublicKeyFile } = auth
+  const { rsaPublicKey, rsaPublicKeyFile, ecdsaPublicKey, ecdsaPublicKeyFile } = auth
+  const secret = readKeyText(auth.hmacSecretKey.reveal(), auth.hmacSecretKeyFile)
   const rsaPem = readKeyText(rsaPublicKey, rsaPublicKeyFile)
   const ecdsaPem = readKeyText(ecdsaPublicKey, ecdsaPublicKeyFile)
   return [
-    ...(hmacSecretKey.isSet
-      ? [requireMinLength(createHmacKey(hmacSecretKey.reveal()), auth.minKeyBytes)]
-      : []),
+    ...(secret === '' ? [] : [requireMinLength(createHmacKey(secret), auth.minKeyBytes)]),
     ...(rsaPem === '' ? [] : parseRsaKeys(rsaPem)),
     ...(ecdsaPem === '' ? [] : parseEcdsaKeys(ecdsaPem)),
   ]

@@ -98,12 +98,9 @@ export class ProxyGate {
     })
   }
 
-  /** Returns when a share link expires, as Unix time in ms, or 0 if its signing key was removed. */
-  getShareLinkExpiryMs({ grant, tenantId }: Identity): number {
-    const { verifier, tenants } = this.options
-    if (grant === undefined) return 0
-    const hasKey = [verifier, tenants?.get(tenantId)].some((each) => each?.hasKey(grant))
-    return hasKey ? grant.expiresAtMs : 0
+  /** Returns when a share link expires, as Unix time in ms. */
+  getShareLinkExpiryMs({ grant }: Identity): number {
+    return grant?.expiresAtMs ?? 0
   }
 
   /** Returns the id of the tenant that owns the host's domain, or '' if there is none. */
@@ -112,8 +109,8 @@ export class ProxyGate {
   }
 
   /**
-   * Rechecks an earlier authentication result, since the token may have been revoked or the share
-   * link may have expired.
+   * Rechecks an earlier authentication result, since the token may have been revoked, its key may
+   * have been removed, or the share link may have expired.
    */
   recheck(outcome: Identity | Denied): Identity | Denied {
     const isShareLink = 'grant' in outcome && outcome.grant?.link !== undefined
@@ -148,6 +145,9 @@ export class ProxyGate {
     if (tenantVerifier === KEYLESS || verifier.isCached(token))
       return this.verifyWithPortKeys(verifier, tenantCredentials)
     return whenResolved(tenantVerifier.verify(token, address), (verdict) => {
+      // The tenant may have been deleted or given other keys while the token was verified.
+      if (tenants?.get(tenantId) !== tenantVerifier)
+        return this.verifyCredentials(tenantCredentials, host)
       const shouldTryPortKeys = 'refused' in verdict && FALLBACK_REASONS.has(verdict.refused)
       if (!shouldTryPortKeys) return admitAsTenant(verdict, tenantCredentials)
       return whenResolved(this.verifyWithPortKeys(verifier, tenantCredentials), (outcome) =>

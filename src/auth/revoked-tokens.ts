@@ -1,4 +1,5 @@
 import { lowercaseEmail } from './claims.ts'
+import type { KeyLease } from './key-trust.ts'
 
 /** The attributes by which a token, or a caller authenticated by another method, can be revoked. */
 export interface Revocable {
@@ -12,6 +13,7 @@ export interface Revocable {
   readonly tokenId?: string | undefined
   /** Unix time in ms. Revoking a subject only affects tokens issued before the revocation. */
   readonly issuedAtMs?: number | undefined
+  readonly keyLease?: KeyLease | undefined
 }
 
 /** Selects the tokens to revoke, by token id or by subject. */
@@ -51,7 +53,9 @@ export class RevokedTokens {
       this.revocationPeriods.delete(normalizeKey(key))
   }
 
+  /** Whether the token is revoked, or the operator has removed the key that verified it. */
   has(grant: Revocable, tenantId: string, nowMs = Date.now()): boolean {
+    if (grant.keyLease?.isWithdrawn === true) return true
     return this.findRevocationKey(grant, tenantId, nowMs) !== undefined
   }
 

@@ -8,7 +8,6 @@ import { type AuthConfig, type TenantConfig, getTenantDomains, isAuthEnabled } f
 export const KEYLESS: TokenVerifier = {
   start: async () => {},
   isCached: () => false,
-  hasKey: () => false,
   verify: () => ({
     refused: 'invalid-token',
     failed: {
@@ -20,7 +19,7 @@ export const KEYLESS: TokenVerifier = {
 }
 
 export interface VerifierFactory {
-  open(auth: AuthConfig): TokenVerifier
+  open(auth: AuthConfig, tenantId: string): TokenVerifier
   /** Releases the verifier that `open` created for this auth section. */
   close(auth: AuthConfig): void
 }
@@ -72,7 +71,7 @@ export class TenantVerifiers {
   private add(tenant: TenantConfig): void {
     const { id, auth } = tenant
     this.tenants.set(id, tenant)
-    this.verifiers.set(id, isAuthEnabled(auth) ? this.factory.open(auth) : KEYLESS)
+    this.verifiers.set(id, isAuthEnabled(auth) ? this.factory.open(auth, id) : KEYLESS)
     if (auth.disableDisconnectOnExpiry) this.expiryExemptTenants.add(id)
     for (const domain of getTenantDomains(tenant))
       this.setClaimants(domain, [...this.getDomainClaimants(domain), id])

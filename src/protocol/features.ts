@@ -73,6 +73,9 @@ export const AGENT_FEATURES = {
   'outage-reports':
     'On the path of a resumable connection, the agent reads the flag 0x20 of a window update as ' +
     'a report that the client or its node is silent, and starts the outage timeout.',
+  'renews-on-request':
+    'Extends `renews-token`. The agent sends its current token when it gets the signal ' +
+    '`renewToken`, even if the token of the tunnel never expires.',
 } as const satisfies Readonly<Record<string, string>>
 
 /** Features of nodes, announced to agents in `x-piko-features` and to other nodes by gossip. */

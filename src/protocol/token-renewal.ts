@@ -9,7 +9,7 @@
  *
  * An empty stream only queries the time until the next renewal, which corrects for clock drift
  * between the two machines. A listener opens one renewal stream at a time, with a pause between
- * them.
+ * them. A node can also ask for a renewal at any time, with the signal `renewToken`.
  */
 export type RenewalResponse =
   /** `renewInMs` is infinite if the token never needs renewal. */

@@ -16,6 +16,8 @@ export const TunnelSignal = {
   replaced: 4,
   /** A node has joined, and the cluster now has `value` live nodes. */
   nodeJoined: 5,
+  /** The key of the tunnel's token was removed. A listener with `renews-on-request` renews now. */
+  renewToken: 6,
 } as const
 
 export type TunnelSignal = (typeof TunnelSignal)[keyof typeof TunnelSignal]

@@ -22,9 +22,9 @@ export const LINK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'link-outlives-key',
-    file: 'src/auth/proxy-gate.ts',
-    search: 'hasKey ? grant.expiresAtMs : 0',
-    replace: 'grant.expiresAtMs',
+    file: 'src/auth/revoked-tokens.ts',
+    search: 'grant.keyLease?.isWithdrawn === true',
+    replace: 'false',
     why: 'The WebSockets of forged links stay open after the leaked key was removed.',
     tests,
   },

@@ -17,6 +17,7 @@ const DEBOUNCE_MS = 100
  */
 export class FileWatch {
   private readonly onChange: (paths: readonly string[]) => void
+  private readonly pollMs: number
   /** Each file's fingerprint at the last check. */
   private readonly fingerprints = new Map<string, string>()
   private readonly directoryWatchers = new Map<string, FSWatcher>()
@@ -27,8 +28,9 @@ export class FileWatch {
    * `onChange` receives the paths of all files that changed together. Watching does not keep the
    * process alive.
    */
-  constructor(onChange: (paths: readonly string[]) => void) {
+  constructor(onChange: (paths: readonly string[]) => void, pollMs = POLL_MS) {
     this.onChange = onChange
+    this.pollMs = pollMs
   }
 
   /** Replaces the set of watched files. */
@@ -41,7 +43,7 @@ export class FileWatch {
     this.watchDirectories()
     clearInterval(this.pollTimer)
     if (absolutePaths.size > 0)
-      this.pollTimer = setInterval(() => this.checkFiles(), POLL_MS).unref()
+      this.pollTimer = setInterval(() => this.checkFiles(), this.pollMs).unref()
   }
 
   close(): void {
@@ -78,7 +80,8 @@ export class FileWatch {
     this.debounceTimer ??= setTimeout(() => this.checkFiles(), DEBOUNCE_MS).unref()
   }
 
-  private checkFiles(): void {
+  /** Reports changes now, without waiting for an event or the next poll. */
+  checkFiles(): void {
     clearTimeout(this.debounceTimer)
     this.debounceTimer = undefined
     this.watchDirectories()

@@ -18,6 +18,7 @@ const TUNNEL_FEATURES: readonly AgentFeature[] = [
   'renews-token',
   'signals',
   'outage-reports',
+  'renews-on-request',
 ]
 
 export interface AnnouncementOptions {

@@ -452,13 +452,18 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     const { peerAddress } = transport
     transport.setKeepsProcessAlive(this.keepsProcessAlive)
     let renewal: TokenRenewal | undefined
+    const getRenewal = (): TokenRenewal =>
+      (renewal ??= new TokenRenewal(conn, this.options, features.has('issues-tokens')))
     const conn: MuxConnection = new MuxConnection(
       transport,
       {
         onStreamAccepted: (stream) =>
           this.handler.accepted(stream, supportsHalfClose, peerAddress, features),
         peerGoAway: () => this.onGoAway(conn, renewal?.lastError),
-        onSignal: (signal, value) => this.onSignal(signal, value),
+        onSignal: (signal, value) =>
+          signal === TunnelSignal.renewToken
+            ? getRenewal().renewNow()
+            : this.onSignal(signal, value),
         onStreamAborted: (error) => this.onStreamReset(error),
         onUnresponsive: (cause) => {
           this.retiredSessions.addUnresponsive(conn)
@@ -483,9 +488,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
         },
       },
     )
-    if (Number.isFinite(renewInMs))
-      renewal = new TokenRenewal(conn, this.options, features.has('issues-tokens'))
-    renewal?.schedule(renewInMs)
+    if (Number.isFinite(renewInMs)) getRenewal().schedule(renewInMs)
     this.lostSessions.onOpened(conn, result.nodeInfo)
     return conn
   }

@@ -51,6 +51,10 @@ export class TokenRenewal {
   private timer: NodeJS.Timeout | undefined = undefined
   /** When the token function started failing, as a `performance.now()` timestamp. */
   private failingSinceMs: number | undefined = undefined
+  /** True from the start of a renewal until the next one is scheduled, and after a refusal. */
+  private isBusy = false
+  /** True if the node has asked for a renewal that has not started yet. */
+  private isRequested = false
 
   constructor(conn: MuxConnection, options: TokenRenewalOptions, nodeIssuesTokens = false) {
     this.nodeIssuesTokens = nodeIssuesTokens
@@ -58,8 +62,19 @@ export class TokenRenewal {
     this.options = options
   }
 
-  /** Schedules the next renewal. Does nothing if `renewInMs` is infinite. */
-  schedule(renewInMs: number): void {
+  /** Renews as soon as the protocol permits, because the node no longer accepts the token. */
+  renewNow(): void {
+    if (this.isRequested) return
+    this.isRequested = true
+    if (this.isBusy) return
+    clearTimeout(this.timer)
+    this.schedule(0)
+  }
+
+  /** Schedules the next renewal. An infinite delay schedules none. */
+  schedule(delayMs: number): void {
+    this.isBusy = false
+    const renewInMs = this.isRequested ? 0 : delayMs
     const { isClosed, hasReceivedGoAway } = this.conn.session
     if (renewInMs === Number.POSITIVE_INFINITY || isClosed || hasReceivedGoAway) return
     this.timer =
@@ -78,6 +93,8 @@ export class TokenRenewal {
   private async renew(): Promise<void> {
     const { token, connectTimeoutMs: timeoutMs } = this.options
     const { signal } = this.stopController
+    this.isBusy = true
+    this.isRequested = false
     if (this.nodeIssuesTokens && isEnrollment(token) && this.failingSinceMs === undefined) {
       try {
         await token.prefetch?.(async (body) => enrollOnTunnel(this.conn, body))
@@ -107,6 +124,7 @@ export class TokenRenewal {
   }
 
   private send(authorization: string): void {
+    this.isBusy = true
     const stream = this.conn.open(NOOP_HANDLER)
     if (stream === undefined) return this.schedule(RETRY_MS)
     stream.attach(

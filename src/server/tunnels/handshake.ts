@@ -213,7 +213,8 @@ export class Handshake {
       tenantId,
       ...token,
       supportsTokenRenewal:
-        announcement.features.has('renews-token') && Number.isFinite(token.expiresAtMs),
+        (announcement.features.has('renews-token') && Number.isFinite(token.expiresAtMs)) ||
+        (announcement.features.has('renews-on-request') && token.grant?.keyLease !== undefined),
       clientIp,
       clientPort: withPeerPort(request.socket, clientIp).port,
       dialedHost: request.headers.host?.slice(0, HOST_LENGTH_MAX),

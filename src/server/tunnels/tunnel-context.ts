@@ -255,10 +255,16 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
   }
 
   onTokenRenewed({ grant, expiresAtMs }: AdmittedToken): void {
-    const isExpiryExtended = expiresAtMs > this.tunnel.tokenExpiresAtMs
+    const isNewToken =
+      expiresAtMs > this.tunnel.tokenExpiresAtMs ||
+      grant?.keyFingerprint !== this.tunnel.grant?.keyFingerprint
     this.tunnel.grant = grant
     this.tunnel.tokenExpiresAtMs = expiresAtMs
-    if (isExpiryExtended) this.host.options.logger.info('upstream token renewed', this.logFields)
+    if (isNewToken) this.host.options.logger.info('upstream token renewed', this.logFields)
+  }
+
+  onTokenWithdrawn(): boolean {
+    return this.token.withdraw(this.registration.announcement.features.has('renews-on-request'))
   }
 
   onRenewalRefused(reason: string): void {

@@ -251,6 +251,10 @@ export class TunnelSet {
     this.cancelNodeDrain()
   }
 
+  has(tunnel: Tunnel): boolean {
+    return this.tunnels.has(tunnel)
+  }
+
   /** Resolves once all tunnels have closed. */
   async waitUntilEmpty(): Promise<void> {
     if (this.tunnels.size > 0) await new Promise<void>((resolve) => (this.onEmpty = resolve))

@@ -32,7 +32,7 @@ export interface TunnelTokenHandler {
   onTokenRenewed(token: AdmittedToken): void
   /** Called when a renewal is rejected. The tunnel keeps its current token until that expires. */
   onRenewalRefused(reason: string): void
-  /** Called at most once, when the listener must reconnect with a fresh token. */
+  /** Called when the listener must reconnect with a fresh token. */
   onExpiring(): void
   /** Called when the token has expired. Always follows `onExpiring`, and is the last callback. */
   onExpired(): void
@@ -82,6 +82,17 @@ export class TunnelToken {
     stream.attach(
       new ShortMessageReader(stream, RENEWAL_BYTES_MAX, (text) => this.read(stream, text)),
     )
+  }
+
+  /**
+   * Treats the token as about to expire, because its key was removed. Returns true if the listener
+   * should be asked to renew it. Otherwise, or if that renewal is refused, calls `onExpiring`.
+   */
+  withdraw(canRequestRenewal: boolean): boolean {
+    this.isExpiryNoticeDue = true
+    if (canRequestRenewal && this.state !== 'over') return true
+    this.endRenewals()
+    return false
   }
 
   /** Stops the token's timers. Call when the tunnel has closed. */

@@ -56,6 +56,8 @@ export interface TunnelHandler {
   onRestarting(): void
   /** Called when the listener announces that it has opened a replacement for this tunnel. */
   onReplaced(): void
+  /** Called when the key of the token was removed. Returns whether to request a renewal. */
+  onTokenWithdrawn(): boolean
   /** Returns the number of tunnels that the endpoint has in the cluster. */
   countUpstreams(): number
   /** Called when the listener could not deliver a request or connection to its service. */
@@ -368,6 +370,11 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
    */
   renew(): void {
     if (this.isMakeBeforeBreak) this.conn.goAway()
+  }
+
+  /** Asks the listener for another token, by a renewal if possible, or else by reconnecting. */
+  requestToken(): void {
+    if (this.handler.onTokenWithdrawn()) this.conn.session.sendSignal(TunnelSignal.renewToken, 0)
   }
 
   /**

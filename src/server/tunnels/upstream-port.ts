@@ -467,9 +467,10 @@ export class UpstreamPort {
       ...this.publicUrls.buildHeader(registration, uncertifiedHosts),
       ...this.endpointMachines.buildHeader(routeKey, announcement),
       ...(keepAliveMs !== undefined && { [KEEP_ALIVE_HEADER]: String(keepAliveMs) }),
-      ...(registration.supportsTokenRenewal && {
-        [RENEW_IN_HEADER]: String(getRenewalDelayMs(registration)),
-      }),
+      ...(registration.supportsTokenRenewal &&
+        Number.isFinite(registration.expiresAtMs) && {
+          [RENEW_IN_HEADER]: String(getRenewalDelayMs(registration)),
+        }),
     }
     const head = this.server.handOver(request)
     const { messageBytesMax } = this

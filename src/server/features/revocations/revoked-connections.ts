@@ -4,6 +4,7 @@ import { BoundedMap } from '../../../std/bounded-map.ts'
 import { toError } from '../../../std/errors.ts'
 import { defineCall, createCallHandler, parseTextBody } from '../../rpc/call.ts'
 import { type MissingNode, reachableIds } from '../../rpc/gather.ts'
+import type { Tunnel } from '../../tunnels/tunnel.ts'
 import type { NodeServices } from '../feature.ts'
 
 /**
@@ -33,6 +34,12 @@ const CLOSED_COUNTS_CALL = defineCall<string, Partial<ClosedCounts>>({
  */
 const TRACKED_REVOCATIONS_MAX = 1_000
 
+/** How long a listener whose key was removed has to present another token. */
+const TOKEN_GRACE_MS = 1_500
+/** Requests for tokens are spread out, so that the answers do not overflow the verifier's queue. */
+const TOKEN_REQUEST_INTERVAL_MS = 0.25
+const TOKEN_REQUEST_SPREAD_MS_MAX = 750
+
 const SUB_ONLY_WARNING =
   'it runs an earlier release, which compares an address with the claim sub only'
 
@@ -44,7 +51,7 @@ const COUNTER_BY_KIND = {
 
 /**
  * Closes this process's connections that were opened with revoked tokens, and counts them per
- * revocation.
+ * revocation. Also closes those whose key the operator has removed.
  */
 export class RevokedConnections {
   readonly handler = createCallHandler(
@@ -85,8 +92,27 @@ export class RevokedConnections {
     logger.child('auth').info('closed connections that used revoked tokens', logFields)
   })
 
+  /** The withdrawn grant for which each tunnel was last asked for another token. */
+  private readonly withdrawnGrants = new WeakMap<Tunnel, Revocable>()
+
+  private readonly closeWithdrawn = oncePerMicrotask(() => {
+    const { openConnections, upstream } = this.node
+    openConnections.invalidate()
+    this.closeRevoked()
+    const grants = new Map<Tunnel, Revocable>()
+    for (const tunnel of upstream.tunnels.all()) {
+      const { grant } = tunnel
+      if (grant?.keyLease?.isWithdrawn !== true || this.withdrawnGrants.get(tunnel) === grant)
+        continue
+      this.withdrawnGrants.set(tunnel, grant)
+      grants.set(tunnel, grant)
+    }
+    if (grants.size > 0) this.replaceTokens(grants)
+  })
+
   constructor(node: NodeServices) {
     this.node = node
+    node.authentication.onKeysWithdrawn = this.closeWithdrawn
   }
 
   /** Called when a revocation is created or repeated. */
@@ -127,6 +153,27 @@ export class RevokedConnections {
       ),
     )
     return { ended: sumCounts(results), missing: missingNodes }
+  }
+
+  /** Asks these tunnels for new tokens, and closes those that keep their withdrawn grant. */
+  private replaceTokens(grants: ReadonlyMap<Tunnel, Revocable>): void {
+    const { tunnels } = this.node.upstream
+    const logger = this.node.logger.child('auth')
+    const isWithdrawn = (tunnel: Tunnel): boolean =>
+      tunnels.has(tunnel) && tunnel.grant === grants.get(tunnel)
+    logger.info('asking tunnels whose key was removed for new tokens', { tunnels: grants.size })
+    const intervalMs = Math.min(
+      TOKEN_REQUEST_INTERVAL_MS,
+      TOKEN_REQUEST_SPREAD_MS_MAX / grants.size,
+    )
+    for (const [index, tunnel] of [...grants.keys()].entries())
+      setTimeout(() => isWithdrawn(tunnel) && tunnel.requestToken(), index * intervalMs).unref()
+    setTimeout(() => {
+      const remainingTunnels = [...grants.keys()].filter(isWithdrawn)
+      for (const tunnel of remainingTunnels) tunnel.revoke()
+      if (remainingTunnels.length === 0) return
+      logger.info('closed tunnels whose key was removed', { tunnels: remainingTunnels.length })
+    }, TOKEN_GRACE_MS).unref()
   }
 
   /**

@@ -232,8 +232,9 @@ const putTenant = operation({
   resource: 'unscoped',
   summary: 'Creates a tenant, or replaces all of its settings.',
   description:
-    "Changing the tenant's keys does not close existing tunnels; to close them, revoke their " +
-    'tokens. Removing a host from `hosts` closes the tunnels that registered it. A tenant ' +
+    'Replacing or removing a key or an issuer closes the tunnels and connections that it ' +
+    'admitted within 5 s, unless a listener presents a valid token. ' +
+    'Removing a host from `hosts` closes the tunnels that registered it. A tenant ' +
     'defined in the configuration cannot be changed.',
   params: {
     id: text('The tenant ID: up to 64 characters from `A-Z a-z 0-9 . _ -`.', {
