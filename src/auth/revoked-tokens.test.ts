@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 import type { Grant } from './grant.ts'
+import { formatKeyFingerprint } from './key-fingerprint.ts'
 import { revocationKey, RevokedTokens, type Revocation } from './revoked-tokens.ts'
 
 const NOW = 1_000_000
@@ -44,4 +45,11 @@ test('RevokedTokens: a revocation no longer applies once it expires or is delete
   expect(tokens.has(grant({ tokenId: 'a' }), '', NOW + 10)).toBe(false)
   tokens.delete(revocationKey(revocation))
   expect(tokens.has(grant({ tokenId: 'a' }), '', NOW)).toBe(false)
+})
+
+test("RevokedTokens: revoking a key affects all of its tokens, but never an enrolled agent's", () => {
+  const tokens = revoked({ claim: 'key', value: formatKeyFingerprint('k'), tenantId: '' })
+  expect(tokens.has({ keyFingerprint: 'k', issuedAtMs: Number.MAX_VALUE }, 'acme', 0)).toBe(true)
+  expect(tokens.has({ keyFingerprint: 'other' }, '', 0)).toBe(false)
+  expect(tokens.has({ keyFingerprint: 'k', agentPublicKey: 'p' }, '', 0)).toBe(false)
 })

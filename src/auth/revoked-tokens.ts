@@ -1,4 +1,6 @@
+import { BoundedMap } from '../std/bounded-map.ts'
 import { lowercaseEmail } from './claims.ts'
+import { formatKeyFingerprint } from './key-fingerprint.ts'
 import type { KeyLease } from './key-trust.ts'
 
 /** The attributes by which a token, or a caller authenticated by another method, can be revoked. */
@@ -13,12 +15,16 @@ export interface Revocable {
   readonly tokenId?: string | undefined
   /** Unix time in ms. Revoking a subject only affects tokens issued before the revocation. */
   readonly issuedAtMs?: number | undefined
+  /** The internal fingerprint of the key that verified the token. */
+  readonly keyFingerprint?: string | undefined
+  /** Set for an enrolled agent's token. The nodes sign those, so no key revocation applies. */
+  readonly agentPublicKey?: string | undefined
   readonly keyLease?: KeyLease | undefined
 }
 
-/** Selects the tokens to revoke, by token id or by subject. */
+/** Selects the tokens to revoke, by token id, by subject, or by the fingerprint of their key. */
 export interface Revocation {
-  readonly claim: 'jti' | 'sub'
+  readonly claim: 'jti' | 'sub' | 'key'
   readonly value: string
   /** Limits the revocation to this tenant's tokens. Empty applies it to all tokens. */
   readonly tenantId: string
@@ -30,6 +36,8 @@ interface RevocationPeriod {
   readonly expiresAtMs: number
 }
 
+const FORMATTED_FINGERPRINTS_MAX = 10_000
+
 /**
  * The tokens that operators have revoked. They are rejected, and connections opened with them are
  * closed.
@@ -40,6 +48,10 @@ export class RevokedTokens {
    * differ only in case.
    */
   private readonly revocationPeriods = new Map<string, Map<string, RevocationPeriod>>()
+  /** Caches `formatKeyFingerprint`, which is too slow to run for every request. */
+  private readonly formattedFingerprints = new BoundedMap<string, string>(
+    FORMATTED_FINGERPRINTS_MAX,
+  )
 
   set(key: string, period: RevocationPeriod): void {
     const caseVariants =
@@ -63,15 +75,26 @@ export class RevokedTokens {
   findRevocationKey(grant: Revocable, tenantId: string, nowMs = Date.now()): string | undefined {
     if (this.revocationPeriods.size === 0) return undefined
     const { tokenId, subject, name, email, aliases = [], issuedAtMs = 0 } = grant
-    const tokenIdQuery = { nowMs, issuedAtMs: 0 }
+    const fingerprint = this.formatFingerprint(grant)
+    const anyIssueTime = { nowMs, issuedAtMs: 0 }
     const findForTenant = (tenant: string): string | undefined => {
-      let key = this.findActive({ claim: 'jti', value: tokenId, tenantId: tenant }, tokenIdQuery)
+      let key = this.findActive({ claim: 'jti', value: tokenId, tenantId: tenant }, anyIssueTime)
+      key ??= this.findActive({ claim: 'key', value: fingerprint, tenantId: tenant }, anyIssueTime)
       for (const value of [subject, name, email, ...aliases]) {
         key ??= this.findActive({ claim: 'sub', value, tenantId: tenant }, { nowMs, issuedAtMs })
       }
       return key
     }
     return findForTenant('') ?? (tenantId === '' ? undefined : findForTenant(tenantId))
+  }
+
+  private formatFingerprint({ keyFingerprint, agentPublicKey }: Revocable): string | undefined {
+    if (!keyFingerprint || agentPublicKey !== undefined) return undefined
+    const cached = this.formattedFingerprints.get(keyFingerprint)
+    if (cached !== undefined) return cached
+    const fingerprint = formatKeyFingerprint(keyFingerprint)
+    this.formattedFingerprints.set(keyFingerprint, fingerprint)
+    return fingerprint
   }
 
   private findActive(

@@ -161,6 +161,9 @@ export const NODE_FEATURES = {
   'keyless-tenants':
     'The node serves a `tenant` record that has no `auth` settings. It verifies the tokens of ' +
     "that tenant with the port's keys, and requires the `piko.tenant_id` claim.",
+  'revokes-keys':
+    'The node enforces `revocation` records with the key `key:<fingerprint>`, which revoke all ' +
+    'tokens that one key has signed.',
 } as const satisfies Readonly<Record<string, string>>
 
 export type AgentFeature = keyof typeof AGENT_FEATURES

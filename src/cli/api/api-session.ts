@@ -56,8 +56,9 @@ export class ApiSession {
   async call<Result>(
     route: Route,
     request: Pick<ApiCall, 'query' | 'body' | 'headers'> = {},
+    id = this.options.id,
   ): Promise<Result> {
-    const { config, context, id, action } = this.options
+    const { config, context, action } = this.options
     const [method, template] = route.split(' /') as [ApiCall['method'], string]
     // A URL cannot have these as a segment, so the call would reach another operation.
     if (template.includes('{') && /^\.{0,2}$/.test(id))

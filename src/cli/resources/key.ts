@@ -1,7 +1,9 @@
+import { revocationKey } from '../../auth/revoked-tokens.ts'
 import { section } from '../../config/schema/section.ts'
+import { text } from '../../config/schema/text-fields.ts'
 import type { KeyDocument } from '../../server/features/keys/key-list.ts'
-import { listCommand } from '../api/api-command.ts'
-import { type Collection, FULL_PAGE } from '../api/api-session.ts'
+import { customCommand, listCommand, writeCommand } from '../api/api-command.ts'
+import { type Collection, FULL_PAGE, omitEmpty } from '../api/api-session.ts'
 import { tenantFilter } from '../api/scope-flags.ts'
 import type { Command } from '../command.ts'
 
@@ -24,6 +26,8 @@ const KEYS: Collection<KeyDocument> = {
   },
 }
 
+const RESTORE_ROUTE = 'DELETE /tokens/revocations/{id}'
+
 export const COMMANDS: readonly Command[] = [
   listCommand(KEYS, {
     summary: 'List the keys that nodes trust, and their tunnels',
@@ -35,5 +39,38 @@ export const COMMANDS: readonly Command[] = [
     examples: ['', '--tenant acme'],
     flags: section({ tenant: tenantFilter }),
     query: ({ tenant }) => ({ tenant }),
+  }),
+  writeCommand({
+    name: 'key revoke',
+    arguments: '<fingerprint>',
+    summary: 'Revoke all tokens of a signing key',
+    description:
+      'Within 2 s, all nodes reject the tokens on every port, and close the tunnels, connections ' +
+      'and streaming responses that use them. Use this for a key that you cannot remove, such ' +
+      'as one in a provider\'s JWKS. "piko key list" shows the fingerprints.',
+    examples: ['3f9a61c04be27d15'],
+    flags: section({
+      tenant: text({ ifEmpty: 'refused', help: "Only revoke this tenant's tokens." }),
+    }),
+    route: 'POST /tokens/revoke',
+    body: ({ tenant }, key) => ({ key, ...omitEmpty({ tenant }) }),
+    done: 'key %s revoked, and its connections closed',
+  }),
+  customCommand({
+    name: 'key restore',
+    arguments: '<fingerprint>',
+    summary: 'Undo the revocation of a signing key',
+    description: '"piko token list" shows the revoked keys.',
+    examples: ['3f9a61c04be27d15'],
+    flags: section({
+      tenant: text({ ifEmpty: 'refused', help: 'The tenant for which the key was revoked.' }),
+    }),
+    routes: [RESTORE_ROUTE],
+    async run({ api, output, flags, id }) {
+      const revocationId = revocationKey({ claim: 'key', value: id, tenantId: flags.tenant })
+      const request = { headers: { prefer: 'changes' } }
+      const result = await api.call<Record<string, unknown>>(RESTORE_ROUTE, request, revocationId)
+      output.written(`key ${JSON.stringify(id)} restored`, result)
+    },
   }),
 ].flat()

@@ -1,11 +1,13 @@
+import { createPublicKey } from 'node:crypto'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { connect, createServer as createTcpServer, type Socket } from 'node:net'
 import { pathToFileURL } from 'node:url'
-import { setTimeout as wait } from 'node:timers/promises'
 import { expect, onTestFinished, test } from 'vitest'
 import { WebSocket, WebSocketServer } from 'ws'
+import { formatKeyFingerprint } from '../../../src/auth/key-fingerprint.ts'
+import { hashKey } from '../../../src/auth/verification-key.ts'
 import type { HostPort } from '../../../src/std/host-port.ts'
 import { ApiClient } from '../../support/admin/api-client.ts'
 import {
@@ -23,6 +25,7 @@ import {
   startServer,
   startTcpAgent,
 } from '../../support/piko/piko.ts'
+import { atNode, runPiko } from '../../support/piko/run-piko.ts'
 import { startListener } from '../../support/piko/sdk.ts'
 import { startForward } from '../../support/piko/tcp.ts'
 import { eventually } from '../../support/runner/eventually.ts'
@@ -96,7 +99,11 @@ test('on three nodes under load, a planned rotation fails no request, and an eme
   const stop = new AbortController()
   onTestFinished(() => stop.abort())
   const load = [n1, n2, n3].map(async (node) => {
-    while (!stop.signal.aborted) responses.add(await wait(10, node).then(get).catch(String))
+    const send = async (): Promise<boolean> => {
+      responses.add(await get(node).catch(String))
+      return stop.signal.aborted
+    }
+    await expect.poll(send, { interval: 10 }).toBe(true)
   })
   const countLogs = (message: string): number =>
     nodes.reduce((sum, { log }) => sum + log.count(message), 0)
@@ -237,4 +244,46 @@ test('a listener that ignores the request for a token is closed', async () => {
   await put(second)
   await node.log.logged('upstream disconnected')
   expect(node.log.fieldsOf(CLOSED)).toMatchObject([{ tunnels: 1 }])
+})
+
+test("piko key revoke distrusts one key of a provider on all nodes, but not the caller's own key", async () => {
+  const provider = await startService(() => toJwks(first, second))
+  const [n1, n2] = await startCluster(2, {
+    flags: [...SECRET, ...onAllPorts('jwks.endpoint', `http://127.0.0.1:${provider.port}`)],
+  })
+  const [leaked, kept] = await Promise.all(
+    [first, second].map(async (key) =>
+      signToken(key, { iat: secondsFromNow(60), piko: { endpoints: ['*'], admin: 'write' } }),
+    ),
+  )
+  const [leakedKey, keptKey] = [first, second].map(({ verifier }) =>
+    formatKeyFingerprint(hashKey(createPublicKey(verifier))),
+  )
+  await startAgent(n1.addresses.upstream, provider, { flags: ['--connect.token', kept] })
+  const closed = closing(await openSocket(n2.addresses.proxy, leaked))
+  const other = await openSocket(n2.addresses.proxy, kept)
+  const url = `http://127.0.0.1:${n2.addresses.upstream.port}`
+  const failed = once(await startListener(url, { token: leaked, tunnels: 1 }), 'error')
+  const run = async (command: string, token = kept) =>
+    runPiko(`key ${command} ${atNode(n1)} --token ${token} --output json`)
+
+  expect((await run(`revoke ${keptKey}`)).stderr).toContain('would lock you out')
+  expect((await run('revoke public.pem')).stderr).toContain('16 hexadecimal digits')
+  const keyFile = settingsFile(String(second.privateKey.export({ type: 'pkcs8', format: 'pem' })))
+  const scoped = await runPiko(`token create --key-file ${keyFile} --admin token:write`)
+  expect((await run(`revoke ${leakedKey}`, scoped.stdout.trim())).stderr).toContain(
+    'without scopes',
+  )
+
+  expect(JSON.parse((await run(`revoke ${leakedKey}`)).stdout)).toMatchObject({
+    id: `key:${leakedKey}`,
+    tunnels: 1,
+    websockets: 1,
+  })
+  await closed
+  expect(await failed).toMatchObject([{ message: '401: revoked token' }])
+  await expectEcho(other)
+  expect((await run(`restore ${leakedKey}`, leaked)).stderr).toContain('revoked token')
+  await run(`restore ${leakedKey}`)
+  await expectEcho(await openSocket(n2.addresses.proxy, leaked))
 })

@@ -137,6 +137,7 @@ export class Api {
       canWrite,
       canReadPrivate,
       isScoped: grant?.adminScopes !== undefined,
+      keyFingerprint: grant?.keyFingerprint,
       boundTenantId,
     }
     const apiRequest: ApiRequest = { params, query, body, ...caller, signal: request.signal }

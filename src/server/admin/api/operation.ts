@@ -38,6 +38,8 @@ export interface ApiRequest<
   readonly isScoped: boolean
   /** The only tenant whose objects the caller may see and change. Undefined if it has no limit. */
   readonly boundTenantId: string | undefined
+  /** The internal fingerprint of the key that signed the caller's token. Must never be shown. */
+  readonly keyFingerprint: string | undefined
   /** Aborted when the client disconnects. */
   readonly signal: AbortSignal
 }

@@ -257,7 +257,7 @@ function readAccessToken(
   return {
     ...identity,
     ...NO_PERMISSIONS,
-    caller: callerFromClaims(claims, settings),
+    caller: { ...callerFromClaims(claims, settings), keyFingerprint: context.keyFingerprint },
     audiences: getClaimValues(claims, 'aud').map(normalizeAudience),
     scopes: getClaimValues(claims, 'scope' in claims ? 'scope' : 'scp').flatMap((scopes) =>
       scopes.split(' '),

@@ -1,8 +1,9 @@
+import { formatKeyFingerprint, isKeyFingerprint } from '../../../auth/key-fingerprint.ts'
 import { revocationKey } from '../../../auth/revoked-tokens.ts'
 import { shapeValidator } from '../../../std/shape.ts'
 import { WRITE_RESULT_PROPERTIES, unknownTenantError } from '../../admin/api/property-schemas.ts'
-import { ApiError } from '../../admin/api/api-error.ts'
-import { operation } from '../../admin/api/operation.ts'
+import { ApiError, checkPeersSupport } from '../../admin/api/api-error.ts'
+import { type ApiRequest, operation } from '../../admin/api/operation.ts'
 import {
   integer,
   list,
@@ -39,7 +40,9 @@ const revocationSchema = object(
   'Revocation',
   'A revocation of one or more tokens, enforced by all nodes.',
   {
-    id: text('The revocation ID: `sub:device-1`, or `acme/sub:device-1` within a tenant.'),
+    id: text(
+      'The revocation ID: `sub:device-1`, `jti:…` or `key:…`. Within a tenant: `acme/sub:…`.',
+    ),
     since: time(
       'When the tokens were revoked. Tokens issued to the subject after this time are valid.',
     ),
@@ -66,34 +69,55 @@ const restoreResultSchema = object(
   WRITE_RESULT_PROPERTIES,
 )
 
-const request = object('RevokeRequest', 'The tokens to revoke. Set either `jti` or `sub`.', {
-  jti: optional(nonEmpty(text('The ID of a single token (its `jti` claim).', { maxLength: 255 }))),
-  sub: optional(
-    nonEmpty(
-      text(
-        'The subject (`sub` claim), email address or name of a user. All tokens and sessions ' +
-          'issued to that user so far are revoked.',
-        {
-          maxLength: 255,
-        },
+const request = object(
+  'RevokeRequest',
+  'The tokens to revoke. Set one of `jti`, `sub` and `key`.',
+  {
+    jti: optional(
+      nonEmpty(text('The ID of a single token (its `jti` claim).', { maxLength: 255 })),
+    ),
+    sub: optional(
+      nonEmpty(
+        text(
+          'The subject (`sub` claim), email address or name of a user. All tokens and sessions ' +
+            'issued to that user so far are revoked.',
+          {
+            maxLength: 255,
+          },
+        ),
       ),
     ),
-  ),
-  tenant: optional(
-    nonEmpty(text("Revoke only this tenant's tokens. Defaults to all tenants.", { maxLength: 64 })),
-  ),
-  expires_at: optional(
-    time(
-      'When the revocation is deleted. Set this to the latest expiry time of the tokens ' +
-        'being revoked.',
+    key: optional(
+      nonEmpty(
+        text(
+          'The fingerprint of a signing key, as in `GET /keys`. All tokens that the key has ' +
+            'signed or will sign are revoked. Requires an admin token without scopes, signed ' +
+            'by another key.',
+          { maxLength: 255 },
+        ),
+      ),
     ),
-  ),
-})
+    tenant: optional(
+      nonEmpty(
+        text("Revoke only this tenant's tokens. Defaults to all tenants.", { maxLength: 64 }),
+      ),
+    ),
+    expires_at: optional(
+      time(
+        'When the revocation is deleted. Set this to the latest expiry time of the tokens ' +
+          'being revoked.',
+      ),
+    ),
+  },
+)
 
 export type RevocationDocument = InferValue<typeof revocationSchema>
 export type RevocationsDocument = InferValue<typeof revocationListSchema>
 
-type RevocationContext = Pick<NodeServices, 'records' | 'tenants' | 'events' | 'authentication'> & {
+type RevocationContext = Pick<
+  NodeServices,
+  'records' | 'table' | 'tenants' | 'events' | 'authentication'
+> & {
   readonly connections: RevokedConnections
 }
 
@@ -125,33 +149,37 @@ const revokeTokens = operation({
   scope: 'write',
   resource: 'token',
   confinedBy: 'handler',
-  summary: 'Revokes a token, or all tokens of a subject.',
+  summary: 'Revokes a token, or all tokens of a subject or a signing key.',
   description:
     'Within 2 s, all nodes reject the tokens on every port. They also close every tunnel, ' +
     'TCP connection, WebSocket and streaming response that was opened with a revoked token.',
   body: request,
-  auditFields: ({ jti, sub, tenant }) => ({
+  auditFields: ({ jti, sub, key, tenant }) => ({
+    ...(key !== undefined && { 'revoked-key': key }),
     ...(jti !== undefined && { 'revoked-jti': jti }),
     ...(sub !== undefined && { 'revoked-sub': sub }),
     ...(tenant !== undefined && { 'revoked-tenant': tenant }),
   }),
   response: revokeResultSchema,
-  respond: async (context: RevocationContext, { body, isScoped, boundTenantId }) => {
+  respond: async (context: RevocationContext, apiRequest) => {
+    const { body, isScoped, boundTenantId } = apiRequest
     const { records, tenants, events, authentication, connections } = context
-    const { jti, sub, expires_at: expiresAt } = body
+    const { jti, sub, key, expires_at: expiresAt } = body
     const tenantId = resolveTenant({ boundTenantId }, body.tenant)
     if (tenantId instanceof ApiError) return tenantId
     // The write replaces any revocation of the same tokens, so an early expiry would lift that one.
     if (isScoped && expiresAt !== undefined)
       return unscopedTokenRequired('a revocation with expires_at')
-    const value = jti ?? sub ?? ''
-    if ((jti === undefined) === (sub === undefined) || value === '') {
+    const value = jti ?? sub ?? key ?? ''
+    if ([jti, sub, key].filter((each) => each !== undefined).length !== 1 || value === '') {
       return new ApiError(
         'invalid-request',
-        'give exactly one of "jti" (a token ID) and "sub" (a subject) to revoke',
+        'give exactly one of "jti" (a token ID), "sub" (a subject) and "key" (a key fingerprint)',
         'the body needs either jti or sub',
       )
     }
+    const keyError = key && checkKeyRevocation(context, apiRequest, { key, tenantId })
+    if (keyError) return keyError
     const expiresAtMs = expiresAt === undefined ? undefined : parseTime(expiresAt)
     const { earliestMs, latestMs } = await records.getClusterTime()
     if (expiresAtMs !== undefined && !(expiresAtMs > earliestMs)) {
@@ -161,10 +189,10 @@ const revokeTokens = operation({
         'expires_at must be a time to come: such tokens have expired',
       )
     }
-    const claim = jti === undefined ? 'sub' : 'jti'
+    const claim = key === undefined ? (jti === undefined ? 'sub' : 'jti') : 'key'
     if (tenantId !== '' && tenants.get(tenantId) === undefined) return unknownTenantError(tenantId)
     const quotaError = checkTenantQuota({ boundTenantId }, 'revocations', () =>
-      records.list(REVOCATION).map(({ key }) => key.split('/')[0]),
+      records.list(REVOCATION).map((record) => record.key.split('/')[0]),
     )
     if (quotaError !== undefined) return quotaError
     const id = revocationKey({ claim, value, tenantId })
@@ -185,6 +213,33 @@ const revokeTokens = operation({
     }
   },
 })
+
+function checkKeyRevocation(
+  { table, authentication }: RevocationContext,
+  { isScoped, keyFingerprint }: Pick<ApiRequest, 'isScoped' | 'keyFingerprint'>,
+  { key, tenantId }: { readonly key: string; readonly tenantId: string },
+): ApiError | undefined {
+  if (isScoped) return unscopedTokenRequired('revoking a key')
+  if (!isKeyFingerprint(key)) {
+    const hint = 'as "piko key list" shows it'
+    return new ApiError('invalid-request', `a key fingerprint is 16 hexadecimal digits, ${hint}`)
+  }
+  if (tenantId === '' && keyFingerprint && formatKeyFingerprint(keyFingerprint) === key) {
+    return new ApiError(
+      'conflict',
+      'this key signed your own token, so revoking it would lock you out; add another key to ' +
+        'admin.auth, and use a token signed with that key',
+    )
+  }
+  if (authentication.listEnrollmentKeyIds?.().some((id) => formatKeyFingerprint(id) === key)) {
+    return new ApiError(
+      'conflict',
+      "the nodes sign enrolled agents' tokens with this key, and rotate it themselves; " +
+        'revoke a device instead',
+    )
+  }
+  return checkPeersSupport(table, 'revokes-keys', 'revoking a key')
+}
 
 const restoreTokens = operation({
   id: 'restoreTokens',
@@ -212,10 +267,11 @@ const restoreTokens = operation({
 export const revocations = defineFeature({
   operations: [listRevocations, revokeTokens, restoreTokens],
   build: (node) => {
-    const { records, tenants, events, authentication } = node
+    const { records, table, tenants, events, authentication } = node
     const connections = new RevokedConnections(node)
     return {
       records,
+      table,
       tenants,
       events,
       authentication,

@@ -74,11 +74,8 @@ export class RevokedConnections {
       // A TLS passthrough connection has no token.
       if (kind === 'tls') continue
       const { request, tenantId } = check
-      this.countIfRevoked(
-        { grant: request.caller ?? request.grant, tenantId },
-        COUNTER_BY_KIND[kind],
-        closedCounts,
-      )
+      for (const grant of [request.caller, request.grant])
+        if (this.countIfRevoked({ grant, tenantId }, COUNTER_BY_KIND[kind], closedCounts)) break
     }
     for (const tunnel of Array.from(upstream.tunnels.all())) {
       if (this.closedTunnels.has(tunnel) || !this.countIfRevoked(tunnel, 'tunnels', closedCounts))
