@@ -84,7 +84,7 @@ test('each scope permits exactly its own operations, with and without a tenant',
 
 test('every scope has an operation, and only these operations have no scope', () => {
   const withScope = (scope) =>
-    OPERATIONS.filter((operation) => operation.scope === scope).map(({ id }) => id)
+    OPERATIONS.filter((operation) => operation.scope === scope).map(({ id }) => String(id))
   expect(ADMIN_SCOPES.filter((scope) => withScope(scope).length === 0)).toEqual(['metrics:read'])
   expect(withScope('any').toSorted()).toEqual(['getAddresses', 'getOpenApi'])
   expect(withScope('unscoped').toSorted()).toEqual([
@@ -315,7 +315,8 @@ test('a rule with many wildcards does not block the node', async () => {
   const api = await as(['rule:write'], 'acme')
   const body = { endpoint: `${'*a'.repeat(20)}*b*`, allow: [] }
   await api.get('putAccessRule', { params: { name: 'acme.x' }, body })
-  await api.get('getEndpointAccess', { params: { id: 'a'.repeat(200) } })
+  const params = { id: 'a'.repeat(200) }
+  expect(await api.call('getEndpointAccess', { params })).toMatchObject({ status: 200 })
 })
 
 test('a bound token is rejected where its tenant is missing or cannot be isolated', async () => {
