@@ -1,8 +1,12 @@
 import type { JSX } from 'preact'
-import type { TenantDocument } from '../../src/server/features/tenants/tenant-operations.ts'
+import type {
+  TenantDocument,
+  TenantWrittenDocument,
+} from '../../src/server/features/tenants/tenant-operations.ts'
 import { MASK } from '../../src/std/mask-url.ts'
 import { shellQuote } from '../../src/std/shell-quote.ts'
 import { Command } from '../parts/command.tsx'
+import { toSentence } from '../parts/state.tsx'
 import { ConfigFileLabel, FormButton } from './form-button.tsx'
 import type { FieldSpec, FormSpec } from './form-spec.ts'
 
@@ -22,7 +26,7 @@ const FIELDS: Readonly<Record<string, FieldSpec>> = {
   },
   [KEY_FIELDS.ecdsa]: {
     label: 'Public key',
-    hint: 'The ECDSA key that "piko key generate tenant.pem" prints.',
+    hint: 'Optional. The ECDSA key that "piko key generate tenant.pem" prints.',
     file: { flag: '--auth.ecdsa-public-key-file', name: 'tenant-public.pem' },
   },
   'limits.endpoints': { label: 'Endpoint limit', hint: 'Per node. 0 is unlimited.' },
@@ -35,42 +39,48 @@ export function AddTenant(): JSX.Element {
 }
 
 function buildCreateSpec(): FormSpec {
-  // Unlike `crypto.subtle`, this also works on an admin port without TLS.
-  const bytes = crypto.getRandomValues(new Uint8Array(32))
-  const secret = Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('')
   return {
     title: 'Add a tenant',
     submitLabel: 'Create tenant',
-    note:
-      'A tenant signs its own tokens, so it needs a key. Paste its public key, or leave that ' +
-      'field empty to get a new secret key.',
+    note: 'A tenant needs no key. Paste its public key only if it signs its own tokens.',
     operation: 'createTenant',
     command: 'tenant create',
     argument: 'id',
     fields: FIELDS,
-    prepare: (values) =>
-      Object.values(KEY_FIELDS).some((name) => name in values)
-        ? values
-        : { ...values, [KEY_FIELDS.hmac]: secret },
-    renderResult: (_, values) =>
-      values[KEY_FIELDS.hmac] === secret ? (
-        <NewSecret id={values['id'] as string} secret={secret} />
-      ) : undefined,
+    renderResult: (response, values) =>
+      Object.values(KEY_FIELDS).some((name) => name in values) ? (
+        renderWarnings(response)
+      ) : (
+        <NextSteps id={values['id'] as string} />
+      ),
   }
 }
 
-function NewSecret({ id, secret }: { id: string; secret: string }): JSX.Element {
+function renderWarnings(response: unknown): JSX.Element | undefined {
+  const { warnings } = response as TenantWrittenDocument
+  if (warnings === undefined) return undefined
   return (
     <>
+      <p>The tenant is saved.</p>
+      {warnings.map((text) => (
+        <p key={text} class="notice">
+          {toSentence(text)}
+        </p>
+      ))}
+    </>
+  )
+}
+
+function NextSteps({ id }: { id: string }): JSX.Element {
+  const flag = `--tenant=${shellQuote(id)}`
+  return (
+    <>
+      <p>The tenant is created. Enroll its agents with a join key:</p>
+      <Command text={`piko join-key create ${flag} --names my-device`} />
       <p>
-        The tenant is created. Save its secret key as <code>tenant.key</code>.{' '}
-        <strong>The key is shown only once.</strong>
+        Or sign a token for it with the key that <code>upstream.auth</code> verifies:
       </p>
-      <Command text={secret} />
-      <p>The tenant signs a token with that key:</p>
-      <Command text="piko token create --key-file tenant.key > tenant.token" />
-      <p>Its agents connect with these flags:</p>
-      <Command text={`--connect.tenant-id=${shellQuote(id)} --connect.token-file=tenant.token`} />
+      <Command text={`piko token create --key-file signing.pem ${flag} --listen '*'`} />
     </>
   )
 }
@@ -86,6 +96,7 @@ export function TenantActions({ tenant }: { tenant: TenantDocument }): JSX.Eleme
     note: `Only the fields that you change are saved. ${MASK} stands for a key that is set.`,
     operation: 'updateTenant',
     command: 'tenant update',
+    renderResult: renderWarnings,
     // Show a secret key prominently, since adding a public key does not replace it.
     fields: keys.includes('hmac')
       ? { ...FIELDS, [KEY_FIELDS.hmac]: { ...FIELDS[KEY_FIELDS.hmac], label: 'Secret key' } }

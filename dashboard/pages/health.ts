@@ -120,6 +120,7 @@ function findMissingReports(
 
 function selectPage(problemCode: string): string {
   if (/rule|^users-file-|^port-/.test(problemCode)) return 'access'
+  if (problemCode.startsWith('tenant-')) return 'tenants'
   return problemCode.startsWith('certificate-') ? 'security' : 'nodes'
 }
 

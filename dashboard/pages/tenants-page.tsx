@@ -14,7 +14,7 @@ import { EmptyState, ErrorNotice } from '../parts/state.tsx'
 
 const COLUMNS: readonly Column<TenantDocument>[] = [
   { title: 'Tenant', cell: ({ id }) => <span class="name">{id}</span> },
-  { title: 'Keys', cell: ({ keys }) => keys.join(', ').toUpperCase() },
+  { title: 'Keys', cell: ({ keys }) => keys.join(', ').toUpperCase() || 'Server’s keys' },
   { title: 'Domains', cell: ({ domains, hosts }) => [...domains, ...hosts].join(', ') || 'None' },
   { title: 'Limits per node', cell: formatLimits },
   { title: '', cell: (tenant) => <TenantActions tenant={tenant} /> },
@@ -44,7 +44,7 @@ export function TenantsPage(): JSX.Element {
       <ErrorNotice failure={failure} />
       {value !== undefined && rows.length === 0 && (
         <EmptyState title={search === '' ? 'No tenants.' : 'No tenant matches.'}>
-          <p>A tenant is a team or customer with its own keys, endpoint names and limits.</p>
+          <p>A tenant is a team or customer with its own tokens, endpoint names and limits.</p>
         </EmptyState>
       )}
       {rows.length > 0 && (

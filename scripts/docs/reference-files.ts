@@ -11,7 +11,11 @@ import { forwardConfig, forwardTcpConfig } from '../../src/forward/settings.ts'
 import { serverConfig } from '../../src/server/settings.ts'
 import { buildOpenApiDocument } from '../../src/server/admin/api/open-api.ts'
 import { OPERATIONS } from '../../src/server/node/features.ts'
-import { PROBLEMS_PER_CODE_MAX, PROBLEM_CODES } from '../../src/server/problems/problem-list.ts'
+import {
+  ADVISORY_CODES,
+  PROBLEMS_PER_CODE_MAX,
+  PROBLEM_CODES,
+} from '../../src/server/problems/problem-list.ts'
 import { renderApiReference } from './api-reference.ts'
 import { renderCliReference } from './cli-reference.ts'
 import { renderSdkReference } from './sdk-reference.ts'
@@ -115,11 +119,14 @@ const PROBLEMS_INTRO =
   'The problem codes that a node can report. To learn where problems appear and how to fix ' +
   'them, see [troubleshooting](../manage/troubleshooting.md#check-the-cluster-for-problems). ' +
   `A node lists up to ${PROBLEMS_PER_CODE_MAX} problems per code. One extra entry gives the ` +
-  'number of problems that were omitted.'
+  'number of problems that were omitted. An advisory is a warning about a setup that works, but ' +
+  'is less safe than it could be. It appears in `piko_advisory` instead of `piko_problem`, fires ' +
+  "no alert, and does not change the doctor's exit code."
 
 function renderProblemReference(): string {
   const rows = Object.entries(PROBLEM_CODES).map(
-    ([code, meaning]) => `| \`${code}\` | ${meaning} |`,
+    ([code, meaning]) =>
+      `| \`${code}\` | ${ADVISORY_CODES.has(code) ? 'Advisory. ' : ''}${meaning} |`,
   )
   return ['# Problems', '', '| code | meaning |', '|---|---|', ...rows, ''].join('\n')
 }

@@ -174,6 +174,11 @@ export class Authentication {
     )
   }
 
+  /** Returns the keys that a port's or tenant's auth section configures directly, if any. */
+  getKeySource(auth: AuthConfig): KeySource | undefined {
+    return this.keySourcesByConfig.get(auth)
+  }
+
   /** Returns the ids of the tenants that have this domain in their `domains` setting. */
   getDomainClaimants(domain: string): readonly string[] {
     return this.tenants.getDomainClaimants(domain)

@@ -14,6 +14,7 @@ import { NodeShutdown } from './node/node-shutdown.ts'
 import { PrimaryComponents } from './node/primary-components.ts'
 import { formatNodeSummary } from './node/node-summary.ts'
 import { formatDevSummary } from './node/dev-summary.ts'
+import { getMemoryOnlyProblems } from './records/memory-only-problem.ts'
 import { buildPortUrl } from './node/port-url.ts'
 import { AdvertisedAddresses } from './membership/advertised-addresses.ts'
 import { SYSTEM_NETWORK } from './membership/host-network.ts'
@@ -35,7 +36,7 @@ export interface ServerOptions {
   readonly valueSources?: ValueSources
   /** Worker processes that serve traffic instead of this process. */
   readonly pool?: WorkerPool | undefined
-  /** Selects the summary of `piko server --dev`. */
+  /** Set for `piko server --dev`, which has its own summary. */
   readonly dev?: { readonly hasOtherTarget: boolean } | undefined
   /** Whether the summary's warning replaces the log records about open ports at startup. */
   readonly warnsInSummary?: boolean
@@ -64,6 +65,9 @@ export class Server implements Reloadable<ServerConfig> {
     this.logger = logger
     this.pool = pool
     this.components = new PrimaryComponents(config, logger, valueSources, pool)
+    // A development node is meant to forget its state.
+    const { problems, records } = this.components
+    if (options.dev === undefined) problems.watch(() => getMemoryOnlyProblems(records))
   }
 
   get metrics(): Metrics {

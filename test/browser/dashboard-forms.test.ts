@@ -176,7 +176,7 @@ test('rules are previewed, saved and deleted, and a port is opened for an hour',
 })
 
 test('tenants and network services are created, changed and deleted', async () => {
-  const ui = await start('tenants', { upstream: { tenants: [{ id: 'fixed', auth }] } })
+  const ui = await start('tenants', { upstream: { auth, tenants: [{ id: 'fixed' }] } })
   const { node, api, page, dialog, press, submit, fill, row, command, run } = ui
   await row('fixed').getByText('Config file, read-only').waitFor()
   await press('Add tenant')
@@ -190,10 +190,9 @@ test('tenants and network services are created, changed and deleted', async () =
   await fill('Tenant name', 'acme')
   const createCommand = await command()
   await press('Create tenant')
-  await dialog.getByText('shown only once').waitFor()
-  const [secret, tokenCommand] = await dialog.locator('.command code').allTextContents()
-  expect(createCommand).not.toContain(secret)
-  writeFileSync(`${ui.directory}/tenant.key`, `${secret}\n`)
+  await dialog.getByText('The tenant is created.').waitFor()
+  const [, tokenCommand] = await dialog.locator('.command code').allTextContents()
+  writeFileSync(`${ui.directory}/signing.pem`, `${key.verifier}\n`)
   await submit('Done')
   await press('Edit', row('acme.test'))
   await fill('Endpoint limit', '5')
@@ -202,7 +201,7 @@ test('tenants and network services are created, changed and deleted', async () =
   await submit('Save tenant')
   await row('5 endpoints').waitFor()
   expect(await ui.findAccessibilityFaults()).toEqual([])
-  const token = (await run(`${tokenCommand} && cat tenant.token`)).trim()
+  const token = (await run(tokenCommand)).trim()
   const upstream = `http://127.0.0.1:${node.addresses.upstream.port}`
   const listener = await startServing(upstream, () => new Response(), { tenantId: 'acme', token })
   await listener.close()
@@ -215,6 +214,13 @@ test('tenants and network services are created, changed and deleted', async () =
   await submit('Delete tenant')
   await run(`${createCommand} && ${updateCommand}`)
   expect(await getTenant()).toEqual(tenant)
+  await press('Add tenant')
+  await fill('Tenant name', 'globex')
+  await dialog.locator('summary').press('Enter')
+  await fill('auth.hmac_secret_key', key.verifier)
+  await press('Create tenant')
+  await dialog.getByText('shares a key with admin.auth, upstream.auth').waitFor()
+  await submit('Done')
 
   await page.goto(page.url().replace('tenants', 'services'))
   await press('Add service')

@@ -31,6 +31,8 @@ const CHECK_BY_PROBLEM_CODE: ReadonlyMap<string, string> = new Map<ProblemCode, 
   ['certificate-expiring', 'certificates'],
   ['certificate-expired', 'certificates'],
   ['certificate-missing', 'certificates'],
+  ['tenant-key-shared', 'keys'],
+  ['memory-only', 'storage'],
 ])
 
 /** The cluster checks. `ok` is the message shown when a check finds nothing. */
@@ -118,14 +120,18 @@ export function runClusterChecks(responses: readonly NodeResponse[]): Check[] {
  * problem, the earliest start time is shown.
  */
 function findReportedProblems(reports: readonly Report[], check: string): readonly Finding[] {
-  const allProblems = reports.flatMap(({ problems = [] }) => problems)
-  return mergeFindings(reports, ({ problems = [] }) =>
-    problems
+  const allProblems = reports.flatMap(({ problems = [], advisories = [] }) => [
+    ...problems,
+    ...advisories,
+  ])
+  return mergeFindings(reports, ({ problems = [], advisories = [] }) =>
+    [...problems, ...advisories]
       .filter(({ code }) => (CHECK_BY_PROBLEM_CODE.get(code) ?? 'problems') === check)
       .map(({ code, text, remedy }) => {
         const duplicates = allProblems.filter((other) => other.code === code && other.text === text)
         const [since] = duplicates.map((other) => other.since).toSorted()
-        const status = WARNING_CODES.has(code) ? 'warning' : 'error'
+        const isAdvisory = advisories.some((advisory) => advisory.code === code)
+        const status = isAdvisory || WARNING_CODES.has(code) ? 'warning' : 'error'
         return { status, detail: `${text} (${code}, since ${since})`, advice: remedy }
       }),
   )
@@ -293,9 +299,9 @@ function findExpiringCertificates(reports: readonly Report[], nowMs: number): re
 }
 
 function findMissingStorage(reports: readonly Report[]): readonly Finding[] {
-  return mergeFindings(reports, ({ durable }): Finding[] => {
+  return mergeFindings(reports, ({ durable, advisories = [] }): Finding[] => {
     if (durable === undefined) return [NOT_REPORTED]
-    if (durable) return []
+    if (durable || advisories.some(({ code }) => code === 'memory-only')) return []
     return [
       {
         status: 'warning',

@@ -112,7 +112,7 @@ function formatClaimTime(prefix: string, seconds: number | undefined): string {
 function describeTokenTenant({ piko }: UnverifiedClaims): string {
   const tenant = piko?.tenant_id
   return tenant === undefined
-    ? ''
+    ? ', or the tenant has no keys and needs a token from "piko token create --tenant"'
     : `, or the token is for a different tenant: ${JSON.stringify(tenant)}`
 }
 

@@ -47,6 +47,8 @@ export interface NodeReport {
   readonly identity_warnings?: readonly string[] | undefined
   /** The node's current problems. Reported since 0.4.0. */
   readonly problems?: readonly ProblemReport[] | undefined
+  /** The problems in ADVISORY_CODES, which `problems` omits. Not reported by 0.5.0 and earlier. */
+  readonly advisories?: readonly ProblemReport[] | undefined
   /** The length of each HMAC key, along with the setting that configures it. */
   readonly hmac_keys: readonly { readonly auth: string; readonly bytes: number }[]
   /**

@@ -16,7 +16,12 @@ import { registerClusterMetrics } from '../membership/cluster-metrics.ts'
 import { ClusterStatus } from '../membership/cluster-status.ts'
 import { StreamKind } from '../membership/gossip-port.ts'
 import { Membership, type Announcer } from '../membership/membership.ts'
-import { type ProblemDetails, ProblemList, toProblemReport } from '../problems/problem-list.ts'
+import {
+  type ProblemDetails,
+  ProblemList,
+  splitAdvisories,
+  toProblemReport,
+} from '../problems/problem-list.ts'
 import { registerRecordMetrics } from '../records/record-metrics.ts'
 import type { ServerConfig } from '../settings.ts'
 import { type NodeTunnels, Rebalancer } from '../tunnels/rebalancer.ts'
@@ -164,7 +169,7 @@ export class PrimaryComponents extends ProcessComponents implements PrimaryServi
     const buildReport = async (): Promise<NodeReport> => ({
       ...buildNodeReport(this.exposureMonitor.settings, this),
       open_networks: await findOpenNetworks(this),
-      problems: this.problems.listActive().map(toProblemReport),
+      ...splitAdvisories(this.problems.listActive().map(toProblemReport)),
     })
     this.relays.calls.registerHandlers(
       createCallHandler(NODE_VIEW_CALL, async () => ({

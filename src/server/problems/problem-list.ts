@@ -31,17 +31,35 @@ export const PROBLEM_CODES = {
   'certificate-expired': 'A certificate has expired or been revoked, and has not been replaced.',
   'certificate-missing': 'Piko failed to obtain the first ACME certificate for a host name.',
   'token-expiring': 'A long-lived admin, agent or client token is in use and expires soon.',
+  'tenant-key-shared':
+    'A tenant shares a key with another tenant or a port, so they accept the same tokens.',
+  'memory-only':
+    'Revocations, blocks or access rules exist only in memory, because no node has a ' +
+    '`state_dir` or `state_url`.',
 } as const satisfies Readonly<Record<string, string>>
 
 export type ProblemCode = keyof typeof PROBLEM_CODES
 
+/**
+ * Warnings about a setup that works, but is less safe than it could be. Deployed alert rules fire
+ * on any unknown code in `piko_problem`, and the doctor of 0.5.0 fails on any unknown code in a
+ * node's `problems`. Advisories therefore have their own metric and their own list in that report.
+ */
+export const ADVISORY_CODES: ReadonlySet<string> = new Set<ProblemCode>([
+  'tenant-key-shared',
+  'memory-only',
+])
+
 /** Problems that are shown as warnings, because they are not urgent or may be intended. */
-export const WARNING_CODES: ReadonlySet<string> = new Set<ProblemCode>([
-  'certificate-expiring',
-  'token-expiring',
-  'quorum-at-risk',
-  'rule-path-stripped',
-  'port-allowlist-bypassed',
+export const WARNING_CODES: ReadonlySet<string> = new Set([
+  ...ADVISORY_CODES,
+  ...([
+    'certificate-expiring',
+    'token-expiring',
+    'quorum-at-risk',
+    'rule-path-stripped',
+    'port-allowlist-bypassed',
+  ] satisfies ProblemCode[]),
 ])
 
 /** An ongoing error condition that an operator needs to fix, as reported by a component. */
@@ -82,6 +100,15 @@ export function toProblemReport({
   sinceMs,
 }: Problem): ProblemReport {
   return { code, subject, text, remedy, since: new Date(sinceMs).toISOString() }
+}
+
+export function splitAdvisories(
+  reports: readonly ProblemReport[],
+): Record<'problems' | 'advisories', ProblemReport[]> {
+  return {
+    problems: reports.filter(({ code }) => !ADVISORY_CODES.has(code)),
+    advisories: reports.filter(({ code }) => ADVISORY_CODES.has(code)),
+  }
 }
 
 /** Returns a component's current problems. It is called often, so it must not do I/O. */

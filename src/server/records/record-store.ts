@@ -120,6 +120,13 @@ export class RecordStore {
     return this.backend instanceof EmbeddedBackend ? this.backend.consensus : undefined
   }
 
+  /** Whether this node, or a peer that responded to the last poll, has a disk or a database. */
+  get hasStorageInCluster(): boolean {
+    const { storage, database } = this.options
+    if (storage !== undefined || database !== undefined) return true
+    return this.consensus?.lastPoll?.votes.some(({ hasDisk }) => hasDisk) === true
+  }
+
   /** Whether a starting node must fetch its records from peers, because no database has them. */
   get needsPeers(): boolean {
     return this.options.isShared && this.database?.isPopulated !== true

@@ -1,3 +1,5 @@
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { tenantSection } from '../../../src/auth/settings.ts'
 import { toResolvedYaml } from '../../../src/config/describe/resolved-yaml.ts'
@@ -5,7 +7,9 @@ import { loadValue } from '../../../src/config/read/load-config.ts'
 import { ApiClient } from '../../support/admin/api-client.ts'
 import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
 import { startServer } from '../../support/piko/piko.ts'
+import { runPiko } from '../../support/piko/run-piko.ts'
 import { fetchEndpoint, startServing } from '../../support/piko/sdk.ts'
+import { makeStateDir } from '../../support/piko/state-directory.ts'
 
 const upstreamKey = makeSigningKey('HS256')
 const proxyKey = makeSigningKey('ES256')
@@ -78,4 +82,15 @@ test("only unsetting auth removes a tenant's last key", async () => {
 test('config check prints a keyless tenant without the auth section, so that it loads again', () => {
   const tenant = loadValue(tenantSection, { id: 'acme' })
   expect(toResolvedYaml(tenantSection, tenant)).not.toContain('auth')
+})
+
+test('the CLI creates a keyless tenant only if it is given no auth setting', async () => {
+  const { addresses } = await startServer()
+  const create = async (flags: string) =>
+    runPiko(`tenant create acme ${flags} --server.url http://127.0.0.1:${addresses.admin.port}`)
+  const file = join(makeStateDir(), 'acme.yaml')
+  writeFileSync(file, 'auth: { hmac_secret_key: "" }')
+  for (const flags of [`--file ${file}`, '--auth.hmac-secret-key=', '--auth.leeway 0'])
+    expect((await create(flags)).stderr).toMatch(/auth has no key|is empty/)
+  expect(await create('--limits.endpoints 1')).toMatchObject({ code: 0 })
 })

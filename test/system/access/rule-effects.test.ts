@@ -13,7 +13,11 @@ async function start(proxy) {
   return {
     api,
     admin: async (line) => runPiko(`admin ${line} ${atNode(node)}`),
-    codes: async () => (await api.get('listProblems')).problems.map(({ code }) => code).toSorted(),
+    codes: async () =>
+      (await api.get('listProblems')).problems
+        .map(({ code }) => code)
+        .filter((code) => code !== 'memory-only')
+        .toSorted(),
   }
 }
 

@@ -42,7 +42,8 @@ test('a node with workers lists long-lived tokens that expire soon, and both doc
   await piko('token revoke --sub revoked')
   const listSubjects = async () => {
     const { problems } = JSON.parse(await piko('status problems --output json'))
-    return new Set(problems.map(({ subject }) => subject))
+    const expiring = problems.filter(({ code }) => code === 'token-expiring')
+    return new Set(expiring.map(({ subject }) => subject))
   }
   await expect
     .poll(listSubjects)

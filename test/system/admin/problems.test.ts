@@ -4,13 +4,9 @@ import { dirname, join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { formatHostPort } from '../../../src/std/host-port.ts'
 import { ApiClient } from '../../support/admin/api-client.ts'
-import {
-  metricOf,
-  startCluster,
-  startMember,
-  startNodeProcess,
-} from '../../support/piko/cluster.ts'
+import { metricOf, startMember, startNodeProcess } from '../../support/piko/cluster.ts'
 import { runPiko } from '../../support/piko/run-piko.ts'
+import { makeStateDir } from '../../support/piko/state-directory.ts'
 import { TestReceiver } from '../../support/admin/webhook-receiver.ts'
 
 /** The list of problems in each place that shows it. Failing stores: failing-stores.test.ts. */
@@ -22,7 +18,15 @@ const at = ({ addresses }) => `--server.url http://${formatHostPort(addresses.ad
 
 test('a problem appears in the API, CLI, metrics, log and webhooks, and clears once it is fixed', async () => {
   const receiver = await TestReceiver.start()
-  const nodes = await startCluster(2, { flags: [SECRET], yaml: receiver.yaml(['problem.*']) })
+  // Storage keeps the rule from being reported as memory-only.
+  const yaml = receiver.yaml(['problem.*'])
+  const first = await startMember('n1', [SECRET, `--state-dir=${makeStateDir()}`], yaml)
+  const joinFlag = `--cluster.join=${formatHostPort(first.addresses.gossip)}`
+  const nodes = [
+    first,
+    await startMember('n2', [SECRET, joinFlag, `--state-dir=${makeStateDir()}`], yaml),
+  ]
+  await Promise.all(nodes.map(async ({ log }) => log.logged('node advertised an address', 2)))
   const [n1, n2] = nodes
   const api = new ApiClient(n1)
   const params = { name: 'old' }

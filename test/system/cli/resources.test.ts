@@ -178,7 +178,6 @@ test('a tenant takes its settings from flags or a file, and a write shows no sec
   const [keyFile, file] = [`${directory}.key`, `${directory}.yaml`]
   writeFileSync(keyFile, `${secret}\n`)
   writeFileSync(file, `auth: { hmac_secret_key: ${secret}, leeway: 5s }\nlimits: { endpoints: 3 }`)
-  expect((await run('tenant create acme')).stderr).toContain('piko key generate')
   const created = await piko(
     `tenant create acme --domains acme.test --auth.hmac-secret-key-file ${keyFile} ` +
       '--limits.bytes-per-second 1MiB',

@@ -5,7 +5,7 @@ import { missingNodeSchema } from '../../admin/api/property-schemas.ts'
 import { operation } from '../../admin/api/operation.ts'
 import { list, object, text, time, type InferValue } from '../../admin/api/schema.ts'
 import { type Calls, defineCall, createCallHandler, parseNoBody } from '../../rpc/call.ts'
-import { PROBLEM_CODES, toProblemReport } from '../../problems/problem-list.ts'
+import { ADVISORY_CODES, PROBLEM_CODES, toProblemReport } from '../../problems/problem-list.ts'
 import { definePrimaryFeature, type NodeServices } from '../feature.ts'
 
 /** How often the node checks for raised or cleared problems. */
@@ -49,7 +49,9 @@ const listProblems = operation({
   scope: 'read',
   resource: 'problem',
   summary: 'Lists the current problems of all nodes, and how to fix them.',
-  description: 'The cluster is healthy only if `problems` and `missing_nodes` are both empty.',
+  description:
+    'The cluster is healthy only if `missing_nodes` is empty and `problems` has nothing but the ' +
+    `advisories ${Array.from(ADVISORY_CODES, (code) => `\`${code}\``).join(' and ')}.`,
   response: problemListSchema,
   respond: async ({ table, calls }: Pick<NodeServices, 'table' | 'calls'>) => {
     // Include unreachable nodes, so that they appear in `missing_nodes`.
@@ -67,11 +69,23 @@ export const problems = definePrimaryFeature({
   operations: [listProblems],
   build: ({ nodeId, table, calls, events, logger, metrics }, primary) => {
     const log = logger.child('problems')
-    metrics.gauge('piko_problem', '1 while the node has a problem with this code, else 0.', () => {
+    const collect = (isAdvisory: boolean) => () => {
       const activeCodes = new Set<string>(primary.problems.listActive().map(({ code }) => code))
-      const codes = Object.keys(PROBLEM_CODES)
+      const codes = Object.keys(PROBLEM_CODES).filter(
+        (code) => ADVISORY_CODES.has(code) === isAdvisory,
+      )
       return codes.map((code) => ({ labels: { code }, value: Number(activeCodes.has(code)) }))
-    })
+    }
+    metrics.gauge(
+      'piko_problem',
+      '1 while the node has a problem with this code, else 0.',
+      collect(false),
+    )
+    metrics.gauge(
+      'piko_advisory',
+      '1 while the node has an advisory with this code, else 0.',
+      collect(true),
+    )
     const reportChanges = (): void => {
       const { cleared, raised } = primary.problems.takeChanges()
       for (const data of cleared.map(toProblemReport)) {

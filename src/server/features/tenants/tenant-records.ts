@@ -18,7 +18,8 @@ import { formatTimestamp } from '../../admin/api/schema.ts'
 import { unscopedTokenRequired } from '../../admin/api/scoped-access.ts'
 import type { WriteResult } from '../../records/record-backend.ts'
 import { defineRecordKind, recordHandler } from '../../records/record-kind.ts'
-import { type NodeServices, defineFeature } from '../feature.ts'
+import { type NodeServices, type PrimaryServices, defineFeature } from '../feature.ts'
+import { KeyReuseWarnings } from './key-reuse-warnings.ts'
 import {
   type TenantDocument,
   type TenantsDocument,
@@ -74,6 +75,8 @@ class TenantRecords {
     recordHandler(TENANT, (id, record) => this.onRecordChanged(id, record?.value)),
   ]
   private readonly node: NodeServices
+  /** Undefined in a worker. */
+  private readonly keyReuse: KeyReuseWarnings | undefined
   /**
    * The IDs of deleted tenants whose tunnels still have to be closed, even if the ID has since been
    * reused.
@@ -101,8 +104,10 @@ class TenantRecords {
     logger.child('upstream').info(text, { tunnels: invalidTunnels.length })
   })
 
-  constructor(node: NodeServices) {
+  constructor(node: NodeServices, primary: PrimaryServices | undefined) {
     this.node = node
+    this.keyReuse = primary && new KeyReuseWarnings(node)
+    primary?.problems.watch(() => this.keyReuse?.getProblems() ?? [])
   }
 
   list(): TenantsDocument {
@@ -142,7 +147,7 @@ class TenantRecords {
       )
     const { incarnation } = previous ?? { incarnation: randomUUID() }
     const value = { sinceMs: Date.now(), settings, ...(incarnation && { incarnation }) }
-    return { id, ...(await records.put(TENANT, id, value)) }
+    return this.toWrittenDocument(id, await records.put(TENANT, id, value))
   }
 
   async update(id: string, update: TenantUpdate, isScoped: boolean): WriteOutcome {
@@ -161,7 +166,7 @@ class TenantRecords {
     const error = this.validate(id, settings)
     if (error !== undefined) return error
     const result = await swap({ value: { ...value, sinceMs: Date.now(), settings } })
-    return result === undefined ? CONCURRENT_CHANGE_ERROR : { id, ...result }
+    return result === undefined ? CONCURRENT_CHANGE_ERROR : this.toWrittenDocument(id, result)
   }
 
   async delete(id: string, isScoped: boolean): WriteOutcome {
@@ -182,6 +187,13 @@ class TenantRecords {
     const { value, swap } = await this.node.records.beginCompareAndSet(TENANT, id)
     if (value === undefined) return undefined
     return hasOwnKeys(value) ? KEYED_TENANT_ERROR : ((await swap({})) ?? CONCURRENT_CHANGE_ERROR)
+  }
+
+  private toWrittenDocument(id: string, result: WriteResult): TenantWrittenDocument {
+    const document: TenantWrittenDocument = { id, ...result }
+    const warning = this.keyReuse?.getWarning(id)
+    if (warning === undefined) return document
+    return { ...document, warnings: [...(document.warnings ?? []), warning] }
   }
 
   private validate(id: string, settings: TenantSettings): ApiError | undefined {
@@ -221,6 +233,7 @@ class TenantRecords {
     tenants.setRuntimeTenant(id, tenant, incarnation)
     authentication.setTenant(id, tenant)
     quotas.setTenant(id, tenant)
+    this.keyReuse?.set('tenant', id, tenant?.auth)
     if (previousIncarnation === undefined) return
     this.node.openConnections.invalidate()
     if (previousIncarnation !== incarnation) this.deletedTenantIds.add(id)
@@ -270,7 +283,7 @@ class TenantRecords {
 
 export const tenantRecords = defineFeature({
   operations: TENANT_OPERATIONS,
-  build: (node) => new TenantRecords(node),
+  build: (node, primary) => new TenantRecords(node, primary),
 })
 
 /**
