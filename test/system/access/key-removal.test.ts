@@ -229,6 +229,25 @@ test("a tenant's tunnels survive an update and a JWKS rotation, but not the remo
   await node.log.logged('upstream disconnected')
 })
 
+test("a keyless tenant's tunnels close when the port's key is removed, or it gets its own key", async () => {
+  const file = settingsFile(first.verifier + second.verifier)
+  const node = await startServer([`--upstream.auth.ecdsa-public-key-file=${file}`])
+  const api = new ApiClient(node)
+  await api.get('createTenant', { body: { id: 'acme' } })
+  const url = `http://127.0.0.1:${node.addresses.upstream.port}`
+  for (const key of [first, second]) {
+    const token = await signToken(key, { piko: { tenant_id: 'acme' } })
+    const listener = await startListener(url, { token, tunnels: 1 })
+    listener.on('error', () => {})
+  }
+  const countTunnels = async () => (await api.get('listTunnels')).total
+  writeFileSync(file, second.verifier)
+  await expect.poll(countTunnels).toBe(1)
+  const set = { auth: { ecdsa_public_key: third.verifier } }
+  await api.get('updateTenant', { params: { id: 'acme' }, body: { set } })
+  await expect.poll(countTunnels).toBe(0)
+})
+
 test('a listener that ignores the request for a token is closed', async () => {
   const node = await startServer()
   const put = async ({ verifier }): Promise<unknown> =>

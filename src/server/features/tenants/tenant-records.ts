@@ -82,25 +82,30 @@ class TenantRecords {
    * reused.
    */
   private readonly deletedTenantIds = new Set<string>()
+  /** The IDs of tenants that got their first key, so that the operator's no longer admits them. */
+  private readonly newlyKeyedTenantIds = new Set<string>()
 
   /**
-   * Closes the tunnels of deleted tenants, and tunnels whose claimed hosts are no longer permitted.
+   * Closes the tunnels of deleted tenants, those that the operator's key admitted for a tenant that
+   * now has its own, and those whose claimed hosts are no longer permitted.
    */
   private readonly closeInvalidTunnels = oncePerMicrotask(() => {
     const { upstream, tenants, logger } = this.node
-    const invalidTunnels = [...upstream.tunnels.all()].filter(({ tenantId, hosts }) => {
+    const invalidTunnels = [...upstream.tunnels.all()].filter(({ tenantId, hosts, grant }) => {
       if (tenantId === '') return false
       const permittedHosts = tenants.get(tenantId)?.hosts ?? []
       return (
         this.deletedTenantIds.has(tenantId) ||
+        (this.newlyKeyedTenantIds.has(tenantId) && grant?.agentPublicKey === undefined) ||
         hosts.some((host) => !coversHost(permittedHosts, host))
       )
     })
     this.deletedTenantIds.clear()
+    this.newlyKeyedTenantIds.clear()
     for (const tunnel of invalidTunnels) tunnel.revoke()
     if (invalidTunnels.length === 0) return
     const text =
-      'closed tunnels because their tenant was deleted or their hosts are no longer permitted'
+      'closed tunnels because their tenant was deleted or no longer permits their key or hosts'
     logger.child('upstream').info(text, { tunnels: invalidTunnels.length })
   })
 
@@ -228,6 +233,7 @@ class TenantRecords {
     const { tenants, authentication, quotas } = this.node
     if (tenants.isFromFile(id)) return
     const tenant = value?.settings && this.parseStoredTenant(id, value.settings)
+    const previousTenant = tenants.get(id)
     const previousIncarnation = tenants.getIncarnation(id)
     const incarnation = tenant && (value?.incarnation ?? '')
     tenants.setRuntimeTenant(id, tenant, incarnation)
@@ -237,6 +243,13 @@ class TenantRecords {
     if (previousIncarnation === undefined) return
     this.node.openConnections.invalidate()
     if (previousIncarnation !== incarnation) this.deletedTenantIds.add(id)
+    if (
+      previousTenant &&
+      tenant &&
+      !isAuthEnabled(previousTenant.auth) &&
+      isAuthEnabled(tenant.auth)
+    )
+      this.newlyKeyedTenantIds.add(id)
     this.closeInvalidTunnels()
   }
 
