@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test, vi } from 'vitest'
 import { parse, stringify } from 'yaml'
+import { shellQuote } from '../../src/std/shell-quote.ts'
 import { WAIT_TIMEOUT_MS } from '../support/runner/eventually.ts'
 import { whyNoNamespaces } from '../support/network/network-namespaces.ts'
 import { PEBBLE_SKIP_REASON } from '../support/tls/pebble.ts'
@@ -62,7 +63,9 @@ const IN_ORDER = new Set([
   ...pagesUnder('Deploy'),
   ...pagesUnder('Manage'),
 ])
-const PAGES = [...IN_ORDER].filter(
+/** This page invalidates the tokens that the others use. */
+const LAST_PAGE = 'manage/rotate-keys.md'
+const PAGES = [...[...IN_ORDER].filter((page) => page !== LAST_PAGE), LAST_PAGE].filter(
   (page) => !SETUP_PAGES.includes(page) && OTHER_HOSTS.every(({ pages }) => !pages.includes(page)),
 )
 
@@ -86,19 +89,32 @@ async function saveSettings(shell: ReaderShell, { text }: Block, name: string): 
   shell.save(name, stringify(withAdded(settings, parse(text))))
 }
 
-/** Adds a machine with a network and a working directory of its own. Runs commands there. */
-async function addMachine(shell: ReaderShell, host: number): Promise<(line: string) => string> {
+/** Returns a command that runs `line` on a machine. The shell itself is on the first one. */
+function onMachine(host: number, line: string): string {
+  const script = shellQuote(`cd "$0" && ${line}`)
+  return host === 1 ? line : `nsenter -t $machine_${host} -n -m bash -c ${script} "$PWD"`
+}
+
+/** Starts the node on a machine, after stopping the one that runs there. */
+async function restartNode(shell: ReaderShell, host: number, command: string): Promise<void> {
+  const pid = `$node_${host}`
+  await shell.run(`[ -z "${pid}" ] || { kill ${pid}; wait ${pid}; }`)
+  // No load balancer has to notice the shutdown.
+  await shell.begin(onMachine(host, `${host === 1 ? '' : 'exec '}${command} --shutdown.delay=0`))
+  await shell.run(`node_${host}=$!`)
+}
+
+/** Adds a machine with a network and a working directory of its own. */
+async function addMachine(shell: ReaderShell, host: number): Promise<void> {
   const home = `$HOME/machine-${host}`
   await shell.until(`mkdir ${home} && cp root.pem piko/node.tar ${home}`)
   const setUp = `mount --bind ${home} $PWD && echo ready && exec sleep infinity`
   const printed = await shell.begin(`unshare --net --mount sh -c "${setUp}"`)
-  const pid = (await shell.until('echo $!')).trim()
+  const pid = (await shell.until(`machine_${host}=$!; echo $!`)).trim()
   await vi.waitUntil(() => printed().includes('ready'), WAIT_TIMEOUT_MS)
-  const there = (line: string) => `nsenter -t ${pid} -n -m bash -c 'cd "$0" && ${line}' "$PWD"`
   await shell.until(`ip link add to-${host} up master lan type veth peer name eth0 netns ${pid}`)
   const address = `ip address add 10.0.0.${host}/24 dev eth0`
-  await shell.until(there(`${address} && ip link set eth0 up && ip link set lo up`))
-  return there
+  await shell.until(onMachine(host, `${address} && ip link set eth0 up && ip link set lo up`))
 }
 
 /** These machines have no systemd, so the programs that it would run are jobs of the shell. */
@@ -115,11 +131,28 @@ function withoutSystemd(command: string): string | undefined {
 
 async function pasteOnOthers(shell: ReaderShell, block: Block): Promise<void> {
   for (const host of [2, 3]) {
-    const there = await addMachine(shell, host)
-    for (const step of stepsOfBlock(block).filter((each) => each.kind === 'run')) {
-      const job = withoutSystemd(step.command)
-      await (job === undefined ? shell.until(there(step.command)) : shell.begin(there(job)))
-    }
+    await addMachine(shell, host)
+    await pasteOnMachine(shell, host, block)
+  }
+}
+
+async function pasteOnMachine(shell: ReaderShell, host: number, block: Block): Promise<void> {
+  for (const { command } of stepsOfBlock(block).filter((each) => each.kind === 'run')) {
+    const job = withoutSystemd(command)
+    await (job === undefined
+      ? shell.until(onMachine(host, command))
+      : restartNode(shell, host, job))
+  }
+}
+
+async function pasteOnEveryNode(shell: ReaderShell, block: Block): Promise<void> {
+  const file = /^Copy `(\S+)`/.exec(block.above)?.[1]
+  for (const host of file === undefined ? [] : [2, 3])
+    await shell.until(`cp ${file} $HOME/machine-${host}/${file}`)
+  for (const host of [1, 2, 3]) {
+    await pasteOnMachine(shell, host, block)
+    // The installer waits for this.
+    await shell.until(onMachine(host, 'curl -fsS http://localhost:8002/ready'))
   }
 }
 
@@ -129,10 +162,7 @@ async function pasteOnFirst(shell: ReaderShell, step: Step, pebble: string): Pro
   if (job === undefined) {
     return shell.paste({ ...step, command: step.command.replace(/^piko init .*/, `$& ${pebble}`) })
   }
-  const isNode = job.startsWith('piko server')
-  if (isNode) await shell.run('[ -z "$first" ] || { kill $first; wait $first; }')
-  await shell.begin(job)
-  if (isNode) await shell.run('first=$!')
+  await (job.startsWith('piko server') ? restartNode(shell, 1, job) : shell.begin(job))
 }
 
 async function pasteSetupPages(shell: ReaderShell, pebble: string): Promise<void> {
@@ -158,7 +188,9 @@ async function pastePage(shell: ReaderShell, page: string): Promise<void> {
       await saveSettings(shell, block, 'changed.yaml')
       await shell.until('piko config check changed.yaml')
     }
-    for (const step of stepsOfBlock(block)) await pasteStep(shell, step)
+    if (block.language === 'sh' && /on (every node|one node at a time):$/.test(block.above))
+      await pasteOnEveryNode(shell, block)
+    else for (const step of stepsOfBlock(block)) await pasteStep(shell, step)
   }
 }
 
