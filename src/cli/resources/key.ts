@@ -19,6 +19,7 @@ const KEYS: Collection<KeyDocument> = {
     FINGERPRINT: 'fingerprint',
     TUNNELS: ({ port, tunnels }) => (port === '' || port === 'upstream' ? tunnels : undefined),
     NODES: ({ nodes, absent_nodes: absent }) => `${nodes.length}/${nodes.length + absent.length}`,
+    STATE: ({ revoked }) => (revoked === true ? 'revoked' : undefined),
     'NOT LOADED ON': 'absent_nodes',
     'SENT BY': 'sending_nodes',
     'KEY ID': 'key_id',

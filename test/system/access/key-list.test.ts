@@ -111,8 +111,11 @@ test("pages list every tenant's key and the enrollment key once, and no hash of 
   expect(keys.flatMap((key) => key.tenant_id || [])).toEqual(secrets.map((_, i) => `t${i}`))
   expect(keys.filter(({ tunnels }) => tunnels > 0)).toMatchObject([{ kind: 'enrollment' }])
   const [secret = ''] = secrets
+  const fingerprint = await getFingerprint(secret)
+  await node.api.get('revokeTokens', { body: { key: fingerprint } })
+  expect(keys.filter((key) => 'revoked' in key)).toEqual([])
   expect((await node.api.get<Page>('listKeys', { query: { tenant: 't0' } })).keys).toMatchObject([
-    { kind: 'hmac', fingerprint: await getFingerprint(secret) },
+    { kind: 'hmac', fingerprint, revoked: true },
   ])
   const shown = JSON.stringify([
     keys,

@@ -9,6 +9,7 @@ import {
   pageLimitSchema,
 } from '../../admin/api/property-schemas.ts'
 import {
+  flag,
   type InferValue,
   integer,
   list,
@@ -44,6 +45,7 @@ const keySchema = object('Key', 'A key that a port or tenant trusts, or a cluste
   ),
   key_id: optional(text("The key's `kid`, if it has one.")),
   issuer: optional(text('The `iss` claim that tokens with this key must have, if any.')),
+  revoked: optional(flag('True if the key is revoked. Omitted otherwise.')),
   tunnels: integer('The number of tunnels whose current token was verified with this key.'),
   nodes: list('The nodes on which every process has loaded the key.', text('')),
   absent_nodes: list('The nodes that responded and have not loaded the key.', text('')),
@@ -135,6 +137,7 @@ async function searchKeys(node: NodeServices, search: KeySearch): Promise<KeysDo
       fingerprint,
       key_id: keyId,
       issuer,
+      revoked: group.some(({ isRevoked }) => isRevoked) || undefined,
       tunnels: group.reduce((sum, { tunnels }) => sum + tunnels, 0),
       nodes: [...loadedOn],
       absent_nodes: nodeIds.filter((id) => !loadedOn.has(id)),

@@ -28,6 +28,7 @@ export interface KeyReport {
   readonly issuer?: string | undefined
   /** False for a key that is only listed because it admitted tunnels. */
   readonly isLoaded: boolean
+  readonly isRevoked?: boolean
   readonly tunnels: number
 }
 
@@ -137,8 +138,12 @@ function listOwnerKeys(
   }
   for (const { keys, issuer, isMapped } of authentication.getLoadedKeys(auth)) {
     for (const key of keys) {
-      const details = { ...describeKey(key), issuer: issuer || undefined, isLoaded: true }
-      add(isMapped ? issuer : '', key.fingerprint, details)
+      const isRevoked = authentication.revokedTokens.has(
+        { keyFingerprint: key.fingerprint },
+        tenantId,
+      )
+      const details = { ...describeKey(key), issuer: issuer || undefined, isRevoked }
+      add(isMapped ? issuer : '', key.fingerprint, { ...details, isLoaded: true })
     }
   }
   if (port === 'upstream') {
