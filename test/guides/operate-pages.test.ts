@@ -53,6 +53,7 @@ const NOT_PASTED = [
   'manage/slow-networks.md: sysctl', // it would load a module into the kernel
   'manage/cli.md: Host', // an ssh configuration
   'manage/api.md: {', // output
+  'manage/api.md: {',
   'manage/resumable-connections.md: client', // a diagram
 ]
 

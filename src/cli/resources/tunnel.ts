@@ -46,8 +46,8 @@ export const COMMANDS: readonly Command[] = [
     oldName: 'status tunnels',
     summary: 'List tunnels and their agents',
     description:
-      "--search matches names, addresses, endpoints, labels (region=eu), and the token's subject, " +
-      'ID and key fingerprint. "--output wide" shows all columns.',
+      "--search matches names, addresses, endpoints, labels (region=eu), and the token's " +
+      'subject, ID and key fingerprint. "--output wide" shows all columns.',
     examples: ['', '--endpoint orders --search region=eu'],
     flags: section({
       endpoint: endpointFilter,
