@@ -47,9 +47,8 @@ test('RevokedTokens: a revocation no longer applies once it expires or is delete
   expect(tokens.has(grant({ tokenId: 'a' }), '', NOW)).toBe(false)
 })
 
-test("RevokedTokens: revoking a key affects all of its tokens, but never an enrolled agent's", () => {
+test('RevokedTokens: revoking a key affects all of its tokens', () => {
   const tokens = revoked({ claim: 'key', value: formatKeyFingerprint('k'), tenantId: '' })
   expect(tokens.has({ keyFingerprint: 'k', issuedAtMs: Number.MAX_VALUE }, 'acme', 0)).toBe(true)
   expect(tokens.has({ keyFingerprint: 'other' }, '', 0)).toBe(false)
-  expect(tokens.has({ keyFingerprint: 'k', agentPublicKey: 'p' }, '', 0)).toBe(false)
 })

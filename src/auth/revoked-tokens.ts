@@ -17,8 +17,6 @@ export interface Revocable {
   readonly issuedAtMs?: number | undefined
   /** The internal fingerprint of the key that verified the token. */
   readonly keyFingerprint?: string | undefined
-  /** Set for an enrolled agent's token. The nodes sign those, so no key revocation applies. */
-  readonly agentPublicKey?: string | undefined
   readonly keyLease?: KeyLease | undefined
 }
 
@@ -88,8 +86,8 @@ export class RevokedTokens {
     return findForTenant('') ?? (tenantId === '' ? undefined : findForTenant(tenantId))
   }
 
-  private formatFingerprint({ keyFingerprint, agentPublicKey }: Revocable): string | undefined {
-    if (!keyFingerprint || agentPublicKey !== undefined) return undefined
+  private formatFingerprint({ keyFingerprint }: Revocable): string | undefined {
+    if (!keyFingerprint) return undefined
     const cached = this.formattedFingerprints.get(keyFingerprint)
     if (cached !== undefined) return cached
     const fingerprint = formatKeyFingerprint(keyFingerprint)

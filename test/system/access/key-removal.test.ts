@@ -17,6 +17,7 @@ import {
   signToken,
 } from '../../support/auth/token-keys.ts'
 import { startBalancer, startCluster, startNodeProcess } from '../../support/piko/cluster.ts'
+import { enrollAt, makeJoinKey, startEnrollingNode } from '../../support/piko/enrollment.ts'
 import {
   dialPort,
   ENDPOINT,
@@ -246,6 +247,19 @@ test("a keyless tenant's tunnels close when the port's key is removed, or it get
   const set = { auth: { ecdsa_public_key: third.verifier } }
   await api.get('updateTenant', { params: { id: 'acme' }, body: { set } })
   await expect.poll(countTunnels).toBe(0)
+})
+
+test('revoking the enrollment key ends its tokens, and devices return with a new key', async () => {
+  const node = await startEnrollingNode()
+  const token = enrollAt(node.url, 'pump-1', await makeJoinKey(node, { listen: [ENDPOINT] }))
+  await startListener(node.url, { token, tunnels: 1 })
+  const stolen = await token()
+  const listTunnelKeys = async () =>
+    (await node.api.get('listTunnels')).tunnels.map((tunnel) => tunnel.token_key_fingerprint)
+  const [key] = await listTunnelKeys()
+  expect(await node.api.get('revokeTokens', { body: { key } })).toMatchObject({ tunnels: 1 })
+  await expect(startListener(node.url, { token: stolen })).rejects.toThrow('401: revoked token')
+  await expect.poll(listTunnelKeys).toEqual([expect.not.stringContaining(key)])
 })
 
 test('a listener that ignores the request for a token is closed', async () => {

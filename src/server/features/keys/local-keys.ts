@@ -147,8 +147,10 @@ function listOwnerKeys(
     }
   }
   if (port === 'upstream') {
-    for (const keyId of authentication.listEnrollmentKeyIds?.() ?? [])
-      add('', keyId, { kind: 'enrollment', keyId, isLoaded: true })
+    for (const keyId of authentication.listEnrollmentKeyIds?.() ?? []) {
+      const isRevoked = authentication.revokedTokens.has({ keyFingerprint: keyId }, '')
+      add('', keyId, { kind: 'enrollment', keyId, isLoaded: true, isRevoked })
+    }
   }
   const groups = groupBy(grants, (grant) => `${grant.keyFingerprint} ${getMappedIssuer(grant)}`)
   for (const group of groups.values())

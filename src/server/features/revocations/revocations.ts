@@ -231,11 +231,11 @@ function checkKeyRevocation(
         'admin.auth, and use a token signed with that key',
     )
   }
-  if (authentication.listEnrollmentKeyIds?.().some((id) => formatKeyFingerprint(id) === key)) {
+  const enrollmentKeyIds = authentication.listEnrollmentKeyIds?.() ?? []
+  if (tenantId !== '' && enrollmentKeyIds.some((id) => formatKeyFingerprint(id) === key)) {
     return new ApiError(
       'conflict',
-      "the nodes sign enrolled agents' tokens with this key, and rotate it themselves; " +
-        'revoke a device instead',
+      "this key signs the tokens of all tenants' enrolled agents; revoke it without a tenant",
     )
   }
   return checkPeersSupport(table, 'revokes-keys', 'revoking a key')

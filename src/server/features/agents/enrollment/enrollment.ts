@@ -79,7 +79,9 @@ class Enrollment implements FeatureComponents {
 
   constructor(node: NodeServices, primary: PrimaryServices | undefined) {
     const agentIndex = new AgentIndex(node.tenants, primary !== undefined)
-    const keys = new SigningKeys(node.records)
+    const keys = new SigningKeys(node.records, (id) =>
+      node.authentication.revokedTokens.has({ keyFingerprint: id }, ''),
+    )
     this.node = node
     this.agentIndex = agentIndex
     this.keys = keys

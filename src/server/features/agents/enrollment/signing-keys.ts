@@ -33,13 +33,16 @@ export interface Signer {
  *     created ──10 min──▶ signs ──a day──▶ verifies only ──its last token expires──▶ deleted
  *
  * A key stops signing only when its successor takes over. So while records cannot be written, the
- * current key stays in use. If two nodes rotate at once, both new keys are valid.
+ * current key stays in use. If two nodes rotate at once, both new keys are valid. A key that an
+ * operator has revoked signs nothing, and counts as missing for the rotation.
  */
 export class SigningKeys {
   private readonly records: Pick<RecordStore, 'get' | 'list' | 'put' | 'delete'>
+  private readonly isRevoked: (id: string) => boolean
 
-  constructor(records: SigningKeys['records']) {
+  constructor(records: SigningKeys['records'], isRevoked: (id: string) => boolean = () => false) {
     this.records = records
+    this.isRevoked = isRevoked
   }
 
   /**
@@ -48,7 +51,7 @@ export class SigningKeys {
    * the first join key.
    */
   getSigner(nowMs: number): Signer | undefined {
-    const keys = this.listOldestFirst()
+    const keys = this.listOldestFirst().filter(({ key }) => !this.isRevoked(key))
     const key =
       keys.findLast(({ value }) => value.createdAtMs + PROPAGATION_DELAY_MS <= nowMs) ?? keys[0]
     return key && { id: key.key, sign: (text) => hmac(key.value.secret, text) }
@@ -76,7 +79,8 @@ export class SigningKeys {
     // Ignore keys that a skewed clock dated far in the future, since they would block rotation
     // until that date.
     const keys = this.listOldestFirst().filter(({ value }) => value.createdAtMs < nowMs + DAY_MS)
-    if ((keys.at(-1)?.value.createdAtMs ?? Number.NEGATIVE_INFINITY) + DAY_MS <= nowMs) {
+    const newestKey = keys.findLast(({ key }) => !this.isRevoked(key))
+    if ((newestKey?.value.createdAtMs ?? Number.NEGATIVE_INFINITY) + DAY_MS <= nowMs) {
       const value = { secret: randomBytes(32).toString('base64url'), createdAtMs: nowMs }
       await this.records.put(SIGNING_KEY, randomBytes(8).toString('hex'), value)
     }
