@@ -70,9 +70,12 @@ export async function readDialError(response: IncomingMessage): Promise<DialErro
   } finally {
     socket.destroy()
   }
-  const error = readServerError(tryParseJson(body))
+  const parsedBody = tryParseJson(body)
+  const error = readServerError(parsedBody)
+  // Quote the `error` string as it is, because the manual lists errors under these strings.
+  const text = error && (parsedBody as { readonly error: string }).error
   const details = { status, isFromNode, isFromProxyPort: isProxyPortResponse(response), error }
-  return new DialError('status', `${status}: ${error?.message ?? response.statusMessage}`, details)
+  return new DialError('status', `${status}: ${text ?? response.statusMessage}`, details)
 }
 
 export function isProxyPortResponse({ headers }: IncomingMessage): boolean {

@@ -133,7 +133,8 @@ function toAdminError(caughtError: unknown, { url, tls }: AdminTarget): PikoErro
   if (!(caughtError instanceof DialError)) {
     return toConnectError(networkError({ url, tls }, toError(caughtError), url.origin))
   }
-  const { message, status, error, cause } = caughtError
+  const { status, error, cause } = caughtError
+  const message = error === undefined ? caughtError.message : `${status}: ${error.message}`
   const port = inferPortFromError(caughtError)
   if (port !== undefined && port !== 'admin') {
     const hint = `change the URL to the node's ${describePort('admin')}`

@@ -155,12 +155,15 @@ test("TrafficView: lists each endpoint's last minute of traffic, busiest first",
   request(telemetry, 'wiki')
   for (const end of [200, 503, 'timeout'] as const) request(telemetry, 'shop', end)
   vi.advanceTimersByTime(STEP_MS + 1_000)
-  expect((await view.readByEndpoint()).endpoints).toMatchObject([
+  expect((await view.readByEndpoint({})).endpoints).toMatchObject([
     { endpoint_id: 'shop', requests: 3, errors: { timeout: 1 }, statuses: { '2xx': 1, '5xx': 1 } },
     { endpoint_id: 'wiki', requests: 1 },
   ])
   vi.advanceTimersByTime(60_000)
-  expect((await view.readByEndpoint()).endpoints).toMatchObject([{ requests: 0 }, { requests: 0 }])
+  expect((await view.readByEndpoint({})).endpoints).toMatchObject([
+    { requests: 0 },
+    { requests: 0 },
+  ])
 })
 
 test('TrafficView: lists a node that does not respond as missing', async () => {
