@@ -62,7 +62,9 @@ export function Shell(): JSX.Element {
   const CurrentPage = id === undefined ? page : (detailPage ?? NotFoundPage)
   const status = cluster.failure?.status
   const isUnauthorized =
-    status === 401 || (status === 403 && signIn.value?.login?.user !== undefined)
+    status === 401 ||
+    cluster.failure?.code === 'insufficient-scope' ||
+    (status === 403 && signIn.value?.login?.user !== undefined)
   // Older nodes don't report `may_write`. Show the controls anyway; the node rejects unauthorized
   // writes.
   const canWrite = cluster.value !== undefined && cluster.value.may_write !== false

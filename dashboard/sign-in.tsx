@@ -54,7 +54,8 @@ function TokenForm(): JSX.Element {
     <form onSubmit={submit}>
       <p>
         Enter a token with read access that is valid for the nodes’ <code>admin.auth</code>{' '}
-        settings. To make changes, the token needs the claim <code>piko.admin: write</code>.
+        settings. To make changes, the token needs the claim <code>piko.admin: write</code>. Scoped
+        tokens are for the CLI and the API only.
       </p>
       <label for="token">Token</label>
       <input

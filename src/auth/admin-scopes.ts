@@ -41,6 +41,13 @@ export const ADMIN_SCOPES: readonly string[] = [
   .filter((scope) => scope !== 'ban:read')
   .toSorted()
 
+const CLUSTER_RESOURCES = /^(?:ban|certificate|cluster|key|limit|listener|metrics|node|problem):/
+
+/** Whether the scope gives a token that is bound to a tenant nothing, or no write access. */
+export function isClusterWideScope(scope: string): boolean {
+  return CLUSTER_RESOURCES.test(scope) || scope === 'tenant:write'
+}
+
 /** Returns an error message unless `scope` is one of ADMIN_SCOPES. */
 export function validateAdminScope(scope: string): string | undefined {
   if (ADMIN_SCOPES.includes(scope)) return undefined

@@ -129,6 +129,10 @@ test('with admin auth, the dashboard asks for a token, reports an invalid one an
   await field.fill('nonsense')
   await field.press('Enter')
   await page.getByText('The node rejected the token').waitFor()
+  const piko = { admin_scopes: ['device:read'], endpoints: 'none' }
+  await field.fill(await signToken(key, { piko }))
+  await field.press('Enter')
+  await page.getByText('lacks the scope cluster:read').waitFor()
   await field.fill(await signToken(key, { piko: { admin: 'read' } }))
   await field.press('Enter')
   // The token reads, and does not write.

@@ -6,7 +6,11 @@ import {
   SHARE_LINK_PARAMETER,
   readLink,
 } from '../../auth/link-claim.ts'
-import { buildScopedAdminClaim, validateAdminScope } from '../../auth/admin-scopes.ts'
+import {
+  buildScopedAdminClaim,
+  isClusterWideScope,
+  validateAdminScope,
+} from '../../auth/admin-scopes.ts'
 import { withFileVariant } from '../../config/schema/file-fields.ts'
 import { duration } from '../../config/schema/number-fields.ts'
 import { readValueFile } from '../../config/schema/secret-file.ts'
@@ -184,10 +188,14 @@ function parseAdminFlag(values: readonly string[]): '' | 'read' | 'write' | read
   return scopes
 }
 
-/** Warns of flags that appear to limit an unscoped admin token, but do not. */
+/** Warns of flags that do not give the admin access that they appear to. */
 function findAdminWarning(flags: ConfigOf<typeof tokenFlags>): string | undefined {
   const admin = parseAdminFlag(flags.admin)
-  if (admin !== 'read' && admin !== 'write') return undefined
+  if (typeof admin !== 'string') {
+    const uselessScopes = flags.tenant === '' ? '' : admin.filter(isClusterWideScope).join(', ')
+    return uselessScopes === '' ? undefined : `a token with --tenant cannot use ${uselessScopes}`
+  }
+  if (admin === '') return undefined
   const remedy = `list scopes, as in --admin endpoint:${admin} --tenant <id>`
   if (flags.tenant !== '')
     return `the admin port rejects --admin ${admin} with --tenant; instead, ${remedy}`

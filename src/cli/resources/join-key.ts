@@ -6,6 +6,7 @@ import type {
   JoinKeysDocument,
   CreatedJoinKeyDocument,
 } from '../../server/features/agents/enrollment/join-key-operations.ts'
+import { shellQuote } from '../../std/shell-quote.ts'
 import { formatDuration } from '../../std/duration.ts'
 import { customCommand, listCommand, writeCommand } from '../api/api-command.ts'
 import { type ApiSession, type Collection, omitEmpty } from '../api/api-session.ts'
@@ -124,7 +125,9 @@ async function formatNextStep(
     () => '<url>',
   )
   const name = key.names.replace('*', '1')
+  const [pattern = name] = [...(key.shared ?? []), ...key.listen]
+  const endpoint = pattern.replaceAll('{name}', name).replace('*', '1')
   return `Join key ${key.id} expires ${formatAge(key.expires_at)}. Save it on the device, and run:
-  piko agent http ${name} 3000 --url ${url} \\
+  piko agent http ${shellQuote(endpoint)} 3000 --url ${url} \\
     --connect.name ${name} --connect.join-key-file join.key --state-dir state\n`
 }

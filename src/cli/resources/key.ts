@@ -3,7 +3,7 @@ import { section } from '../../config/schema/section.ts'
 import { text } from '../../config/schema/text-fields.ts'
 import type { KeyDocument } from '../../server/features/keys/key-list.ts'
 import { customCommand, listCommand, writeCommand } from '../api/api-command.ts'
-import { type Collection, FULL_PAGE, omitEmpty } from '../api/api-session.ts'
+import { type Collection, FULL_PAGE, omitEmpty, SCANNED_ITEMS_MAX } from '../api/api-session.ts'
 import { tenantFilter } from '../api/scope-flags.ts'
 import type { Command } from '../command.ts'
 
@@ -56,6 +56,13 @@ export const COMMANDS: readonly Command[] = [
     route: 'POST /tokens/revoke',
     body: ({ tenant }, key) => ({ key, ...omitEmpty({ tenant }) }),
     done: 'key %s revoked, and its connections closed',
+    // The revocation is valid for an unknown key too, because a key set may publish it later.
+    async after({ api, context, id }) {
+      const keys = await api.list(KEYS, {}, SCANNED_ITEMS_MAX).catch(() => undefined)
+      const isComplete = keys !== undefined && keys.length < SCANNED_ITEMS_MAX
+      if (isComplete && !keys.some(({ fingerprint }) => fingerprint === id))
+        context.warn('piko: warning: no node has loaded a key with this fingerprint; check it\n')
+    },
   }),
   customCommand({
     name: 'key restore',

@@ -1,6 +1,10 @@
 import { readFileSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
-import { ADMIN_SCOPES, buildScopedAdminClaim } from '../../../src/auth/admin-scopes.ts'
+import {
+  ADMIN_SCOPES,
+  buildScopedAdminClaim,
+  isClusterWideScope,
+} from '../../../src/auth/admin-scopes.ts'
 import { serve } from '../../../src/sdk/index.ts'
 import { ApiClient } from '../../support/admin/api-client.ts'
 import { KeyServer } from '../../support/auth/key-server.ts'
@@ -94,6 +98,12 @@ test('every scope has an operation, and only these operations have no scope', ()
     'putTenant',
     'restoreTokens',
   ])
+  const boundScopes = new Set(
+    OPERATIONS.filter((each) => each.acceptsBound).map(({ scope }) => scope),
+  )
+  expect(ADMIN_SCOPES.filter(isClusterWideScope)).toEqual(
+    ADMIN_SCOPES.filter((scope) => !boundScopes.has(scope)),
+  )
   const known = new Set([...ADMIN_SCOPES, 'any', 'unscoped'])
   expect(OPERATIONS.filter(({ scope }) => !known.has(scope))).toEqual([])
 })
@@ -375,11 +385,12 @@ test('the CLI creates a bound token, whose commands need no --tenant', async () 
     await eventually(async () =>
       expect(await piko(line)).toMatchObject({ code: 0, stdout: /shop/ }),
     )
-  expect(await piko('join-key create --names pump')).toMatchObject({ code: 0 })
+  expect((await piko('join-key create --names pump --listen app')).stderr).toContain('http app ')
   expect((await piko('device list')).stderr).toContain('lacks the scope device:read')
 
   for (const flags of ['device:fly', 'read,device:read', 'device:read --endpoints a'])
     expect(await create(`--admin ${flags}`)).toMatchObject({ code: 2, stdout: '' })
   expect((await create('--admin write --endpoints acme-*')).stderr).toContain('does not limit')
+  expect((await create('--admin key:read --tenant acme')).stderr).toContain('cannot use key:read')
   expect((await create('--admin read --tenant acme')).stderr).toContain('rejects')
 })

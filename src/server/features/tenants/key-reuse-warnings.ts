@@ -66,6 +66,6 @@ function describeRemedy(id = '<tenant>'): string {
     `to isolate a tenant, issue its tokens with your own key and "piko token create --tenant ` +
     `${id}", then run "piko tenant update ${id} --unset auth" (in the config file, remove its ` +
     'auth section); if a tenant signs its own tokens, give it a key that nobody else uses with ' +
-    '"piko tenant set", and replace the shared key wherever else it is used'
+    '"piko tenant update", and replace the shared key wherever else it is used'
   )
 }
