@@ -27,6 +27,9 @@ import { UsageError } from '../usage.ts'
 /** The longest subject that can be revoked. */
 const USER_LENGTH_MAX = 255
 
+/** The values of --admin that are not scopes. */
+const ADMIN_LEVELS = ['none', 'read', 'write'] as const
+
 const tokenFlags = section({
   ...withFileVariant(
     'key',
@@ -77,12 +80,16 @@ const tokenFlags = section({
     ifEmpty: 'refused',
     help: "Restrict the token to these targets in an agent's network. By default, all are allowed.",
   }),
-  admin: list({
-    ifEmpty: 'refused',
-    help:
-      'Access to the admin port: read, write, or scopes such as join-key:write,device:read. ' +
-      "With --tenant, the scopes apply only to that tenant's objects.",
-  }),
+  admin: {
+    ...text({
+      default: 'none',
+      ifEmpty: 'refused',
+      help:
+        'Access to the admin port: read, write, or scopes such as join-key:write,device:read. ' +
+        "With --tenant, the scopes apply only to that tenant's objects.",
+    }),
+    choices: ADMIN_LEVELS,
+  },
   tenant: text({ ifEmpty: 'refused', help: 'Restrict the token to this tenant.' }),
   audience: text({ ifEmpty: 'harmless', help: 'The aud claim, for ports with auth.audience.' }),
   issuer: text({ ifEmpty: 'harmless', help: 'The iss claim, for ports with auth.issuer.' }),
@@ -176,12 +183,18 @@ function buildPikoClaim(flags: ConfigOf<typeof tokenFlags>): object {
 }
 
 /** Returns the access level of an unscoped token, '' for none, or the scopes. */
-function parseAdminFlag(values: readonly string[]): '' | 'read' | 'write' | readonly string[] {
-  const scopes = [...new Set(values.map((value) => value.toLowerCase()))]
-  const levels = ['none', 'read', 'write'] as const
-  const level = levels.find((name) => name === (scopes[0] ?? 'none'))
-  if (level !== undefined && scopes.length <= 1) return level === 'none' ? '' : level
-  if (levels.some((name) => scopes.includes(name)))
+function parseAdminFlag(value: string): '' | 'read' | 'write' | readonly string[] {
+  const scopes = [
+    ...new Set(
+      value
+        .toLowerCase()
+        .split(',')
+        .map((part) => part.trim()),
+    ),
+  ]
+  const level = ADMIN_LEVELS.find((name) => name === scopes[0])
+  if (level !== undefined && scopes.length === 1) return level === 'none' ? '' : level
+  if (ADMIN_LEVELS.some((name) => scopes.includes(name)))
     throw new UsageError('--admin takes either read, write or a list of scopes, not a mixture')
   const error = scopes.map(validateAdminScope).find(Boolean)
   if (error !== undefined) throw new UsageError(`--admin: ${error}`)
