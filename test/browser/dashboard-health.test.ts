@@ -47,9 +47,10 @@ test('the overview, the endpoint page and the CLI agree on a mix of all outcomes
 test("denials of a tenant's endpoint show their reason and requests, but are no outage", async () => {
   const key = makeSigningKey('HS256')
   const auth = { hmac_secret_key: key.verifier }
+  const proxy = { auth: { ecdsa_public_key: makeSigningKey('ES256').verifier } }
   const node = await startServer(
     [],
-    JSON.stringify({ proxy: { auth }, upstream: { tenants: [{ id: 'acme', auth }] } }),
+    JSON.stringify({ proxy, upstream: { tenants: [{ id: 'acme', auth }] } }),
   )
   const service = await HttpService.start((_request, response) => void response.end())
   const flags = ['--connect.tenant-id=acme', `--connect.token=${await signToken(key)}`]

@@ -173,7 +173,7 @@ test('renew orders a certificate that the weekly budget had deferred, and revoke
     const { certificates } = await api.get('listCertificates')
     expect(certificates[0].next_attempt).toBeUndefined()
   })
-  expect((await admin(node, 'renew', name)).stderr).toContain('nothing needs shop.piko.test now')
+  expect((await admin(node, 'renew', name)).stderr).toContain('shop.piko.test is not in use')
   const revoked = await api.get('revokeCertificate', { params: { name }, body: {} })
   expect(revoked).toMatchObject({ next: 'removal' })
   expect((await api.get('listCertificates')).certificates).toEqual([])
