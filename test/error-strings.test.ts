@@ -27,6 +27,11 @@ test.each([
   },
 )
 
+test('identifyError: looks up strings of at most 2,000 characters', () => {
+  expect(identifyError('host not permitted'.padEnd(2_000)).code).toBe('host-not-permitted')
+  expect(identifyError('host not permitted'.padEnd(2_001)).code).toBeUndefined()
+})
+
 test('identifyError: extracts the port and the enrolled name', () => {
   expect(identifyError(wrongPortResponse('upstream', '/api/v1/nodes').error).subject).toBe(
     'upstream',

@@ -144,8 +144,12 @@ const ERROR_STRINGS: readonly (readonly [RegExp, ServerErrorCode, replacement?: 
   [/\bvalidat(?:e|ions)\b|\bchallenge\b/, 'acme-challenge-failed'],
 ]
 
+/** Longer strings are not looked up, which bounds the time that the patterns can take. */
+const ERROR_LENGTH_MAX = 2_000
+
 /** Looks up the code of an `error` string, and rewords it if it is outdated. */
 export function identifyError(error: string): ServerError {
+  if (error.length > ERROR_LENGTH_MAX) return { code: undefined, message: error }
   for (const [pattern, code, replacement] of ERROR_STRINGS) {
     const match = pattern.exec(error)
     if (match === null) continue
