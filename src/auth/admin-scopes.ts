@@ -33,7 +33,7 @@ export type AdminResource =
   | (typeof WRITABLE_RESOURCES)[number]
   | (typeof READ_ONLY_RESOURCES)[number]
 
-/** Every scope, such as `device:read`. Bans are listed by `limit:read`. */
+/** Every scope, such as `device:read`. There is no `ban:read`, because `limit:read` lists bans. */
 export const ADMIN_SCOPES: readonly string[] = [
   ...WRITABLE_RESOURCES.flatMap((resource) => [`${resource}:read`, `${resource}:write`]),
   ...READ_ONLY_RESOURCES.map((resource) => `${resource}:read`),

@@ -30,7 +30,8 @@ export interface ServerError {
 /**
  * Maps `error` strings to codes. This is the only place that may inspect the text of a Piko error.
  * It serves the responses that have no `code`: those of the proxy and upstream ports, of the Go
- * Piko, and of the admin API up to 0.5.0. The first match wins. `replacement` rewrites the match.
+ * Piko, and of the admin API up to 0.5.0. A node also uses it to reword the text of its shared
+ * validators. The first match wins. `replacement` rewrites the match.
  */
 const ERROR_STRINGS: readonly (readonly [RegExp, ServerErrorCode, replacement?: string])[] = [
   // Authentication, on every port.

@@ -12,7 +12,7 @@ import { readCertificate, TestCa } from '../support/tls/certificates.ts'
 import { listenLocally } from './open-pair.ts'
 
 const authority = new TestCa()
-const stranger = new TestCa('Another Authority')
+const untrustedCa = new TestCa('Another CA')
 const local = readCertificate(authority.issue())
 const elsewhere = readCertificate(authority.issue({ names: ['DNS:piko.example', 'IP:192.0.2.1'] }))
 const expired = readCertificate(authority.issue({ expired: true }))
@@ -57,7 +57,7 @@ const CASES: readonly (readonly [string, ServerOptions, ClientTlsOptions, string
   [
     'an unknown CA',
     local,
-    { rootCas: stranger.pem },
+    { rootCas: untrustedCa.pem },
     'wss://localhost: its certificate is signed by an authority that is not trusted here; ' +
       'add it to root_cas',
   ],

@@ -7,7 +7,7 @@ import { visitTls } from '../../../test/support/tls/tls-visit.ts'
 import { ServerTls, TICKET_PERIOD_MS } from './server-tls.ts'
 
 const authority = new TestCa()
-const stranger = new TestCa('Another CA')
+const untrustedCa = new TestCa('Another CA')
 const files = { ...authority.issue(), clientCas: authority.cert }
 const named = { ...authority.issue({ names: ['DNS:a.org'] }), clientCas: authority.cert }
 const scope = { secret: 'secret', port: 'proxy' }
@@ -49,7 +49,7 @@ describe.each(['TLSv1.2', 'TLSv1.3'])('%s', (maxVersion) => {
     ['port', {}, { port: 'admin' }],
     ['secret', {}, { secret: 'other' }],
     ['private key', authority.issue(), {}],
-    ['set of CAs', { clientCas: stranger.cert }, {}],
+    ['set of CAs', { clientCas: untrustedCa.cert }, {}],
   ])(
     'session tickets: a ticket is rejected by a server with a different %s',
     async (_, changed, changedScope) => {
@@ -59,7 +59,7 @@ describe.each(['TLSv1.2', 'TLSv1.3'])('%s', (maxVersion) => {
 
   test('session tickets: resuming a session does not bypass client certificate verification', async () => {
     const [open, one, other] = [await listen({ clientCas: '' }), await listen(), await listen()]
-    const refused = { ...anonymous, ...readCertificate(stranger.issue()) }
+    const refused = { ...anonymous, ...readCertificate(untrustedCa.issue()) }
     for (const { session } of [
       await visitTls(open.port, anonymous),
       await visitTls(one.port, refused),
@@ -86,10 +86,10 @@ describe.each(['TLSv1.2', 'TLSv1.3'])('%s', (maxVersion) => {
     copyFileSync(authority.cert, clientCas)
     const [one, other] = [await listen({ clientCas }), await listen({ clientCas })]
     const { session } = await visitTls(one.port, client)
-    copyFileSync(stranger.cert, clientCas)
+    copyFileSync(untrustedCa.cert, clientCas)
     for (const { tls } of [one, other]) expect(tls.reloadFiles(Date.now())).toBe(true)
     expect((await visitTls(one.port, { ...client, session })).isServed).toBe(false)
-    const next = { ...anonymous, ...readCertificate(stranger.issue()) }
+    const next = { ...anonymous, ...readCertificate(untrustedCa.issue()) }
     expect(await resumes(one, other, next)).toBe(true)
   })
 })

@@ -217,7 +217,7 @@ export function isDownload(request: EdgeRequest, { agentHosts }: EdgeSettings): 
   return isAgentHost(request.host, agentHosts) && isDownloadPath(request.target)
 }
 
-/** Whether the client resumes connections by itself, as `piko forward` does. */
+/** Whether the client resumes its own connections, as `piko forward` does. */
 export function supportsResume({ kind, resume, headers }: EdgeRequest): boolean {
   return (
     kind === 'tcp-websocket' &&

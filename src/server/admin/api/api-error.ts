@@ -21,7 +21,7 @@ export class ApiError {
     this.error = error
   }
 
-  /** Creates an error from the text of a shared validator or of an RPC, which must not change. */
+  /** Creates an error from the text of a shared validator or an RPC. That text is the `error`. */
   static fromText(code: ApiErrorCode, text: string): ApiError {
     return new ApiError(code, identifyError(text).message, text)
   }
