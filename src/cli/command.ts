@@ -1,6 +1,7 @@
 import type { Environment } from '../config/read/expand-env.ts'
 import { formatDiagnostic } from '../config/diagnostics/format-diagnostics.ts'
 import type { ConfigSource } from '../config/reload/config-reload.ts'
+import { parseFlags } from '../config/read/flags.ts'
 import { configFlags, loadArguments, loadCommand } from '../config/read/load-config.ts'
 import { walkLeaves, section } from '../config/schema/section.ts'
 import type { ConfigOf, Section } from '../config/schema/section.ts'
@@ -79,6 +80,8 @@ export const NO_FLAGS = section({})
 /** The input to a command that has no configuration file. */
 interface PlainInvocation<Flags extends Section> {
   readonly flags: ConfigOf<Flags>
+  /** The names of the flags on the command line, without dashes, even if set to their default. */
+  readonly givenFlags: readonly string[]
   readonly positionals: readonly string[]
   readonly context: CommandContext
 }
@@ -98,9 +101,10 @@ export function definePlainCommand<Flags extends Section>(
     sections: [flags],
     async execute(argv, context) {
       hideSecrets(helpInfo.words, { argv, sections: [flags], context })
-      const loadedCommand = loadArguments(flags, argv)
-      checkArguments(helpInfo, loadedCommand.positionals)
-      return run({ flags: loadedCommand.config, positionals: loadedCommand.positionals, context })
+      const { config, positionals } = loadArguments(flags, argv)
+      checkArguments(helpInfo, positionals)
+      const givenFlags = [...parseFlags([flags], argv).flags.keys()]
+      return run({ flags: config, givenFlags, positionals, context })
     },
   }
 }

@@ -13,7 +13,7 @@ type CommandModule = readonly [
 /** The command modules, in the order that help lists them. */
 const COMMAND_MODULES: readonly CommandModule[] = [
   [['http', 'tcp'], () => import('./commands/share-commands.ts')],
-  [['init'], () => import('./commands/init-command.ts')],
+  [['init'], () => import('./init/init-command.ts')],
   [['server'], () => import('./commands/server-command.ts')],
   [['agent', 'enroll'], () => import('./commands/agent-commands.ts')],
   [['install', 'uninstall'], () => import('./commands/install-commands.ts')],

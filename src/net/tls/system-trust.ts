@@ -95,7 +95,7 @@ function listDirectory(directory: string): readonly string[] {
   }
 }
 
-function extractCertificates(text: string): readonly string[] {
+export function extractCertificates(text: string): readonly string[] {
   return text.match(CERTIFICATE) ?? []
 }
 
