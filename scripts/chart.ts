@@ -11,11 +11,11 @@ const KUBERNETES_VERSION = '1.31.0'
 
 /**
  * Extra Helm flags per chart. The cluster Secret is not rendered, because users create it before
- * applying the manifests.
+ * applying the manifests. Pods read the ConfigMap, so that users have one copy to edit.
  */
 const HELM_VALUE_FLAGS: Readonly<Record<string, readonly string[]>> = {
-  piko: ['--set', 'clusterSecret.existingSecret=piko-cluster'],
-  'piko-agent': [],
+  piko: ['--set', 'clusterSecret.existingSecret=piko-cluster,configSource=configMap'],
+  'piko-agent': ['--set', 'configSource=configMap'],
 }
 
 const GENERATED_HEADER =
@@ -38,7 +38,7 @@ const MONITORING = {
 }
 
 function renderChart(name: string, flags: readonly string[]): string {
-  const releaseFlags = ['--namespace', 'piko', '--kube-version', KUBERNETES_VERSION, '--skip-tests']
+  const releaseFlags = ['--namespace', 'piko', '--kube-version', KUBERNETES_VERSION]
   const args = ['template', name, `deploy/helm/${name}`, ...releaseFlags, ...flags]
   // Helm versions differ in whether they keep the blank lines at the end of a document.
   return captureOutput('helm', args).replaceAll(/\s+\n---$/gm, '\n---')

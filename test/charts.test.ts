@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { parse, parseAllDocuments } from 'yaml'
 import { CHARTS, generateChartFiles } from '../scripts/docs/chart-files.ts'
+import { getSecretNames } from '../src/config/read/known-keys.ts'
 import { loadConfig } from '../src/config/read/load-config.ts'
 import { serverConfig } from '../src/server/settings.ts'
 
@@ -103,3 +104,12 @@ test('the server configuration that the chart renders is valid', () => {
   expect(config.cluster.secret.isSet).toBe(true)
   expect(config.shutdown.delayMs).toBeLessThanOrEqual(config.gracePeriodMs / 2)
 })
+
+test.each(CHARTS)(
+  'chart $name keeps every secret setting out of annotations',
+  ({ name, config }) => {
+    const templates = readFileSync(`deploy/helm/${name}/templates/_common.tpl`, 'utf8')
+    const keys = /\$secretKeys := "(.*)"/.exec(templates)[1].split('|')
+    expect(keys).toEqual(expect.arrayContaining(getSecretNames(config)))
+  },
+)

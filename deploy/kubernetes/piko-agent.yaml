@@ -17,6 +17,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
 spec:
   maxUnavailable: 1
+  # An unready pod, such as an agent whose server is down, must not block a node drain.
+  unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:
       app.kubernetes.io/name: piko-agent
@@ -59,6 +61,24 @@ data:
     server:
       bind_addr: :5000
       enabled: true
+---
+# Source: piko-agent/templates/configmap.yaml
+# Limits the allowlists of pods from earlier revisions, so that removing an entry takes effect
+# even while a rollout is stuck.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: piko-agent-allow-limit
+  namespace: piko
+  labels:
+    helm.sh/chart: piko-agent-0.6.0
+    app.kubernetes.io/name: piko-agent
+    app.kubernetes.io/instance: "piko-agent"
+    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/managed-by: Helm
+data:
+  allow-limit.yaml: |
+    listeners: []
 ---
 # Source: piko-agent/templates/agents.yaml
 apiVersion: apps/v1
@@ -113,8 +133,8 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels:
+              app.kubernetes.io/instance: piko-agent
               app.kubernetes.io/name: piko-agent
-              app.kubernetes.io/instance: "piko-agent"
       containers:
         - name: piko
           image: "piko:0.6.0"

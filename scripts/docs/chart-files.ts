@@ -15,6 +15,7 @@ interface Chart {
 }
 
 const CHARTS_DIR = 'deploy/helm'
+const COMMON_TEMPLATES = 'templates/_common.tpl'
 
 export const CHARTS: readonly Chart[] = [
   { name: 'piko', config: serverConfig, reference: 'server.md' },
@@ -31,12 +32,14 @@ const FREE_FORM_VALUES =
 
 const ENUMS: Readonly<Record<string, readonly string[]>> = {
   pullPolicy: ['Always', 'IfNotPresent', 'Never'],
+  configSource: ['pod', 'configMap'],
   externalTrafficPolicy: ['', 'Cluster', 'Local'],
   type: ['ClusterIP', 'NodePort', 'LoadBalancer'],
 }
 
-/** Generates each chart's values.schema.json and README, keyed by path. */
+/** Generates each chart's values.schema.json, README and common templates, keyed by path. */
 export function generateChartFiles(): ReadonlyMap<string, string> {
+  const commonTemplates = readFileSync(join(CHARTS_DIR, 'piko', COMMON_TEMPLATES), 'utf8')
   return new Map(
     CHARTS.flatMap((chart) => {
       const directory = join(CHARTS_DIR, chart.name)
@@ -47,6 +50,7 @@ export function generateChartFiles(): ReadonlyMap<string, string> {
           buildValuesSchema(chart, parse(valuesYaml) as Json),
         ],
         [join(directory, 'README.md'), renderReadme(chart, valuesYaml)],
+        [join(directory, COMMON_TEMPLATES), commonTemplates],
       ] as const
     }),
   )
@@ -61,6 +65,8 @@ function buildValuesSchema({ config }: Chart, values: Json): string {
   const properties = {
     ...schema.properties,
     config: widenSchema(settings),
+    // A parent chart passes these two: its global values, and the usual dependency condition.
+    enabled: { type: 'boolean' },
     global: { type: 'object' },
   }
   const $schema = 'http://json-schema.org/draft-07/schema#'

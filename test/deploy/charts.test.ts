@@ -1,32 +1,24 @@
 import { execFileSync } from 'node:child_process'
-import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { parse, parseAllDocuments } from 'yaml'
 import { CHARTS } from '../../scripts/docs/chart-files.ts'
 import { loadConfig } from '../../src/config/read/load-config.ts'
 import { releases } from '../releases/releases.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
+import {
+  copyChart,
+  helm,
+  notes,
+  parseObjects,
+  render,
+  scratchFolder,
+  template,
+  whyNoHelm,
+} from './helm.ts'
 
 skipTestsIf(whyNoHelm())
-
-function whyNoHelm(): string | undefined {
-  try {
-    execFileSync('helm', ['version'], { stdio: 'ignore' })
-    return undefined
-  } catch {
-    return 'helm is not installed (make test-deploy)'
-  }
-}
-
-function helm(...args: readonly string[]): string {
-  return execFileSync('helm', args, { encoding: 'utf8', stdio: 'pipe' })
-}
-
-function template(name: string, ...flags: readonly string[]): string {
-  return helm('template', 'release', `deploy/helm/${name}`, '--kube-version', '1.31.0', ...flags)
-}
 
 const MATRIX = CHARTS.flatMap(({ name }) => {
   const folder = `deploy/helm/${name}/tests/values`
@@ -68,12 +60,6 @@ test.each([
   expect(() => template(name, '--set', value)).toThrow(reason)
 })
 
-function scratchFolder(): string {
-  const folder = mkdtempSync(join(tmpdir(), 'piko-chart-'))
-  onTestFinished(() => rmSync(folder, { recursive: true }))
-  return folder
-}
-
 test('chart piko: a fixed TCP port is exposed in the pod, the Service and the NetworkPolicy', () => {
   const ports = `config: { proxy: { tcp_ports: [{ bind_addr: ':5432', endpoint: db }] } }`
   const { ofKind, container } = render('piko', `${ports}\nnetworkPolicy: { enabled: true }`)
@@ -84,18 +70,6 @@ test('chart piko: a fixed TCP port is exposed in the pod, the Service and the Ne
   const admitted = ofKind('NetworkPolicy')[0].spec.ingress.flatMap((rule) => rule.ports)
   expect(admitted).toContainEqual({ port: name, protocol: 'TCP' })
 })
-
-/** The objects that a chart renders with values in YAML, and the parts that tests look at. */
-function render(name: string, values: string) {
-  const file = join(scratchFolder(), 'values.yaml')
-  writeFileSync(file, values)
-  const objects = parseAllDocuments(template(name, '--values', file)).map((one) => one.toJS())
-  const ofKind = (...kinds) => objects.filter((object) => kinds.includes(object?.kind))
-  const pod = ofKind('StatefulSet', 'Deployment')[0].spec.template.spec
-  const { data } = ofKind('ConfigMap')[0]
-  const settings = data['server.yaml'] ?? data['agent.yaml']
-  return { ofKind, pod, container: pod.containers[0], settings }
-}
 
 test.each([
   ['piko', 'cluster: { join: "a,b" }', { cluster: { join: ['a', 'b'] } }],
@@ -197,7 +171,10 @@ test('with enrollment, agents run as a StatefulSet with one volume each and are 
   expect(ofKind('StatefulSet')[0].spec.volumeClaimTemplates).toMatchObject([
     { spec: { storageClassName: 'fast', resources: { requests: { storage: '2Gi' } } } },
   ])
-  expect(pod.volumes[1].secret).toMatchObject({ secretName: 'acme-key', items: [{ key: 'key' }] })
+  expect(pod.volumes.at(-1).secret).toMatchObject({
+    secretName: 'acme-key',
+    items: [{ key: 'key' }],
+  })
   expect(parse(settings).state_dir).toBe('/var/lib/piko')
   expect(parse(settings).connect).not.toHaveProperty('name')
 })
@@ -210,7 +187,7 @@ test('the server PodMonitor scrapes with a bearer token', () => {
 
 test('the Helm test pod is scheduled like the nodes, but does not match the Service selector', () => {
   const values = `${valuesOf('piko', 'placement')}imagePullSecrets: [{ name: a }]`
-  const { ofKind, pod, container } = render('piko', values)
+  const { ofKind, pod, container } = render('piko', values, '--api-versions', 'v1/Pod')
   const [{ metadata, spec }] = ofKind('Pod')
   const { imagePullSecrets, tolerations, nodeSelector } = pod
   expect(spec).toMatchObject({ imagePullSecrets, tolerations, nodeSelector })
@@ -233,16 +210,6 @@ test.each([
     expect(String(loadConfig(CHARTS[0].config, { env }).cluster.waitForSilent)).toBe(waits)
   },
 )
-
-/** `helm template` leaves out the notes, so a copy of the chart renders them as an object. */
-function notes(values: string): string {
-  const chart = join(scratchFolder(), 'piko')
-  cpSync('deploy/helm/piko', chart, { recursive: true })
-  const object = 'notes: {{ include "piko/templates/NOTES.txt" . | quote }}'
-  writeFileSync(join(chart, 'templates/notes.yaml'), object)
-  const only = ['--show-only', 'templates/notes.yaml', '--kube-version', '1.31.0']
-  return helm('template', 'release', chart, '--set', values, ...only)
-}
 
 const ADMIN_KEY = 'config.admin.auth.ecdsa_public_key_file=a'
 
@@ -276,13 +243,12 @@ test.each(
 )(
   'chart %s renders the same with the default values of release %s (--reuse-values)',
   (name, _, commit) => {
-    const chart = join(scratchFolder(), name)
-    cpSync(`deploy/helm/${name}`, chart, { recursive: true })
+    const chart = copyChart(name)
     const old = execFileSync('git', ['show', `${commit}:deploy/helm/${name}/values.yaml`])
     writeFileSync(join(chart, 'values.yaml'), old)
     const flags = name === 'piko' ? ['--set', 'clusterSecret.existingSecret=a'] : []
     const rendered = helm('template', 'release', chart, '--kube-version', '1.31.0', ...flags)
-    expect(rendered).toBe(template(name, ...flags))
+    expect(rendered).toBe(template(name, ...flags, '--set', 'topologySpread.zone=false'))
   },
 )
 
@@ -300,4 +266,100 @@ test('the manifests in deploy/kubernetes match what the charts render', () => {
   const rendered = scratchFolder()
   execFileSync('node', ['--import', 'tsx', 'scripts/chart.ts', rendered])
   expect(manifests('deploy/kubernetes'), 'run make chart').toEqual(manifests(rendered))
+})
+
+test('helm template omits the test pod', () => {
+  expect(render('piko', '{}').ofKind('Pod')).toEqual([])
+})
+
+test.each([
+  'service.upstream.type=LoadBalancer',
+  'service.upstream.type=NodePort',
+  'upstreamIngress.enabled=true',
+  'upstreamHttpRoute.enabled=true,config.upstream.auth.require_endpoints=true',
+])('with %s, the chart notes warn about the unauthenticated upstream port', (values) => {
+  expect(notes(values)).toContain('WARNING')
+})
+
+test.each([
+  'service.upstream.type=ClusterIP',
+  'config.upstream.auth.ecdsa_public_key=a',
+  'config.upstream.auth.hmac_secret_key_file=a',
+  'config.upstream.auth.jwks.endpoint=https://example.com',
+  'config.upstream.tls.client_cas=a',
+  'config.upstream.tenants[0].id=a',
+  'extraArgs={--upstream.auth.hmac-secret-key=$(KEY)}',
+])('with %s, the chart notes do not warn about the upstream port', (values) => {
+  expect(notes(`service.upstream.type=LoadBalancer,${values}`)).not.toContain('WARNING')
+})
+
+test.each(['proxy', 'upstream'])('the chart notes give the public URL of a TLS %s port', (port) => {
+  const text = notes(`config.${port}.tls.acme=true,config.${port}.public_url=https://example.com`)
+  expect(text).toContain('https://example.com')
+  expect(text).not.toContain(`release-piko-${port}.`)
+})
+
+test('the upstream Service and its route can use port 443', () => {
+  const values = '{ service: { upstream: { port: 443 } }, upstreamHttpRoute: { enabled: true } }'
+  const { ofKind } = render('piko', values)
+  expect(ofKind('Service')[2].spec.ports).toMatchObject([{ port: 443, targetPort: 'upstream' }])
+  expect(ofKind('HTTPRoute')[0].spec.rules[0].backendRefs).toMatchObject([{ port: 443 }])
+})
+
+test('nodes prefer different zones, and different hosts where there are no zones', () => {
+  const { pod } = render('piko', 'affinity: { nodeAffinity: { a: b } }')
+  expect(pod.topologySpreadConstraints).toMatchObject([
+    { topologyKey: 'kubernetes.io/hostname', whenUnsatisfiable: 'ScheduleAnyway' },
+    { topologyKey: 'topology.kubernetes.io/zone', whenUnsatisfiable: 'ScheduleAnyway' },
+  ])
+  expect(Object.keys(pod.affinity)).toEqual(['nodeAffinity', 'podAntiAffinity'])
+  const affinity = { podAntiAffinity: { a: 'b' } }
+  expect(render('piko', JSON.stringify({ affinity })).pod.affinity).toEqual(affinity)
+})
+
+test.each([
+  ['1.25.0', undefined],
+  ['1.27.3-eks-1', 'AlwaysAllow'],
+])('on Kubernetes %s, the eviction policy for unready pods is %s', (version, policy) => {
+  for (const { name } of CHARTS) {
+    const [{ spec }] = render(name, '{}', '--kube-version', version).ofKind('PodDisruptionBudget')
+    expect(spec.unhealthyPodEvictionPolicy).toBe(policy)
+  }
+})
+
+test.each(['0.6.0+1a2b3c', `0.6.0+${'a.'.repeat(40)}a`])(
+  'version %s gives valid labels',
+  (version) => {
+    for (const { name } of CHARTS) {
+      const directory = scratchFolder()
+      const flags = ['--version', version, '--app-version', version, '--destination', directory]
+      helm('package', `deploy/helm/${name}`, ...flags)
+      const objects = parseObjects(helm('template', join(directory, `${name}-${version}.tgz`)))
+      for (const label of objects.flatMap(({ metadata }) => Object.values(metadata.labels)))
+        expect(label).toMatch(/^[a-z0-9][\w.-]{0,61}[a-z0-9]$/i)
+    }
+  },
+)
+
+test('as subcharts of one parent, both charts render what they render alone', () => {
+  const parent = scratchFolder()
+  const dependencies = CHARTS.map(({ name }) => {
+    copyChart(name, join(parent, 'charts'))
+    return { name, version: '*', condition: `${name}.enabled` }
+  })
+  const chart = { apiVersion: 'v2', name: 'product', version: '1.0.0', dependencies }
+  writeFileSync(join(parent, 'Chart.yaml'), JSON.stringify(chart))
+  const renderParent = (values) =>
+    new Set(
+      parseObjects(
+        helm('template', 'release', parent, '--kube-version', '1.31.0', '--set', values),
+      ),
+    )
+  const secret = 'clusterSecret.existingSecret=a'
+  const server = parseObjects(template('piko', '--set', secret))
+  const agent = parseObjects(template('piko-agent'))
+  expect(renderParent(`piko.enabled=true,piko-agent.enabled=true,piko.${secret}`)).toEqual(
+    new Set([...server, ...agent]),
+  )
+  expect(renderParent('piko.enabled=false')).toEqual(new Set(agent))
 })

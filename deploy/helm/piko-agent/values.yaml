@@ -23,6 +23,8 @@ config:
   listeners:
     - endpoint_id: my-endpoint
       addr: my-service:80
+# -- Where pods read `config`. With `pod`, each pod keeps its own copy, so a failed upgrade cannot harm it. With `configMap`, all pods reload one ConfigMap, which you can edit.
+configSource: pod
 
 token:
   # -- Existing Secret with the agent's token. The token is re-read for each connection.
@@ -100,9 +102,9 @@ affinity: {}
 # -- Pod priority class.
 priorityClassName: ''
 topologySpread:
-  # -- Spread pods across hosts.
+  # -- Prefer to spread pods across hosts.
   host: true
-  # -- Spread pods across zones.
+  # -- Prefer to spread pods across zones.
   zone: false
 
 podDisruptionBudget:

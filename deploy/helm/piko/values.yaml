@@ -18,6 +18,8 @@ fullnameOverride: ''
 
 # -- Node settings; see docs/reference/server.md. The chart sets what a cluster needs, and values here take precedence.
 config: {}
+# -- Where pods read `config`. With `pod`, each pod keeps its own copy, so a failed upgrade cannot harm it. With `configMap`, all pods reload one ConfigMap, which you can edit.
+configSource: pod
 
 server:
   # -- Proxy port, for clients.
@@ -117,10 +119,10 @@ affinity: {}
 # -- Pod priority class.
 priorityClassName: ''
 topologySpread:
-  # -- Spread pods across hosts.
+  # -- Prefer to spread pods across hosts.
   host: true
-  # -- Spread pods across zones.
-  zone: false
+  # -- Prefer to spread pods across zones.
+  zone: true
 
 podDisruptionBudget:
   # -- Create a PodDisruptionBudget.
@@ -163,6 +165,8 @@ service:
   upstream:
     # -- Type of the upstream Service, which agents connect to.
     type: ClusterIP
+    # -- Service port, such as 443. With 0, `server.upstreamPort` is used.
+    port: 0
     # -- Set to `Local` to preserve client IPs with a LoadBalancer or NodePort. Defaults to `Cluster`.
     externalTrafficPolicy: ''
     # -- CIDR ranges that may connect to a LoadBalancer. Empty allows all.

@@ -1,78 +1,10 @@
-{{- define "piko.name" -}}
-{{- default .Chart.Name .Values.nameOverride | trunc 50 | trimSuffix "-" -}}
-{{- end -}}
-
-{{- define "piko.fullname" -}}
-{{- if .Values.fullnameOverride -}}
-{{- .Values.fullnameOverride | trunc 50 | trimSuffix "-" -}}
-{{- else if contains (include "piko.name" .) .Release.Name -}}
-{{- .Release.Name | trunc 50 | trimSuffix "-" -}}
-{{- else -}}
-{{- printf "%s-%s" .Release.Name (include "piko.name" .) | trunc 50 | trimSuffix "-" -}}
-{{- end -}}
-{{- end -}}
-
-{{- define "piko.selector" -}}
-app.kubernetes.io/name: {{ include "piko.name" . }}
-app.kubernetes.io/instance: {{ .Release.Name | quote }}
-{{- end -}}
-
-{{- define "piko.labels" -}}
-helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
-{{ include "piko.selector" . }}
-app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
-app.kubernetes.io/managed-by: {{ .Release.Service }}
-{{- with .Values.commonLabels }}
-{{ toYaml . }}
-{{- end }}
-{{- end -}}
-
-{{- define "piko.image" -}}
-{{ printf "%s:%s" .Values.image.repository (default .Chart.AppVersion .Values.image.tag) }}
-{{- end -}}
-
-{{- define "piko.serviceAccount" -}}
-{{- if .Values.serviceAccount.create -}}
-{{ default (include "piko.fullname" .) .Values.serviceAccount.name }}
-{{- else -}}
-{{ default "default" .Values.serviceAccount.name }}
-{{- end -}}
-{{- end -}}
-
-{{/* Converts a duration such as 1m30s to seconds, rounded up. Empty if it contains a variable. */}}
-{{- define "piko.seconds" -}}
-{{- $text := toString . -}}
-{{- $part := "([0-9.]+)(ns|us|µs|ms|s|m|h|d)" -}}
-{{- $units := dict "ns" 1e-9 "us" 1e-6 "µs" 1e-6 "ms" 1e-3 "s" 1 "m" 60 "h" 3600 "d" 86400 -}}
-{{- if not (contains "$" $text) -}}
-{{- if not (regexMatch (printf "^(0|(%s)+)$" $part) $text) }}{{ fail (printf "%s is not a valid duration" $text) }}{{ end -}}
-{{- $seconds := 0.0 -}}
-{{- range regexFindAll $part $text -1 -}}
-{{- $count := regexReplaceAll $part . "${1}" | float64 -}}
-{{- $seconds = addf $seconds (mulf $count (get $units (regexReplaceAll $part . "${2}"))) -}}
-{{- end -}}
-{{- $seconds | ceil | int -}}
-{{- end -}}
-{{- end -}}
-
-{{/* Recursively removes null values from a map. As in a config file, null means the default. */}}
-{{- define "piko.dropNulls" -}}
-{{- range $key, $value := . -}}
-{{- if kindIs "invalid" $value -}}
-{{- $_ := unset $ $key -}}
-{{- else if kindIs "map" $value -}}
-{{- include "piko.dropNulls" $value -}}
-{{- end -}}
-{{- end -}}
-{{- end -}}
-
 {{/* The name of the join key Secret, or empty without enrollment. With --reuse-values, newer values may be unset. */}}
-{{- define "piko.joinSecret" -}}
+{{- define "piko-agent.joinSecret" -}}
 {{- (.Values.enrollment | default dict).existingSecret | default "" -}}
 {{- end -}}
 
 {{/* The agent's config: the chart's defaults (port, token or join key), overridden by .Values.config. */}}
-{{- define "piko.config" -}}
+{{- define "piko-agent.config" -}}
 {{- $defaults := dict
   "server" (dict "enabled" true "bind_addr" (printf ":%d" (int .Values.port)))
 -}}
@@ -81,7 +13,7 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end -}}
 {{- $overrides := deepCopy (.Values.config | default dict) -}}
 {{- include "piko.dropNulls" $overrides -}}
-{{- if include "piko.joinSecret" . -}}
+{{- if include "piko-agent.joinSecret" . -}}
 {{- if .Values.token.existingSecret -}}
 {{- fail "token.existingSecret and enrollment.existingSecret are both set: an enrolled agent gets its tokens from the nodes" -}}
 {{- end -}}
@@ -98,8 +30,8 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end -}}
 
 {{/* The pod's terminationGracePeriodSeconds. Rendering fails if the timeouts are inconsistent. */}}
-{{- define "piko.terminationGrace" -}}
-{{- $config := fromYaml (include "piko.config" .) -}}
+{{- define "piko-agent.terminationGrace" -}}
+{{- $config := fromYaml (include "piko-agent.config" .) -}}
 {{- $grace := include "piko.seconds" ($config.grace_period | default "1m") -}}
 {{- if and (not $grace) (not .Values.terminationGracePeriodSeconds) -}}
 {{- fail "config.grace_period comes from a variable: set terminationGracePeriodSeconds to its value plus 10 seconds" -}}
@@ -115,30 +47,13 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end -}}
 {{- end -}}
 
-{{/* Meets the "restricted" Pod Security Standard: https://kubernetes.io/docs/concepts/security/pod-security-standards/ */}}
-{{- define "piko.podSecurity" -}}
-{{- with .Values.podSecurityContext -}}
-{{ toYaml . }}
-{{- else -}}
-runAsNonRoot: true
-runAsUser: 65532
-runAsGroup: 65532
-fsGroup: 65532
-seccompProfile:
-  type: RuntimeDefault
+{{/* The endpoint IDs and allowlists of the network listeners, as a JSON array. */}}
+{{- define "piko-agent.allowlists" -}}
+{{- $allowlists := list -}}
+{{- range (fromYaml (include "piko-agent.config" .)).listeners -}}
+{{- if or .allow (eq (lower (toString .protocol)) "network") -}}
+{{- $allowlists = append $allowlists (dict "endpoint_id" .endpoint_id "allow" (.allow | default list)) -}}
 {{- end -}}
 {{- end -}}
-
-{{- define "piko.containerSecurity" -}}
-{{- with .Values.securityContext -}}
-{{ toYaml . }}
-{{- else -}}
-allowPrivilegeEscalation: false
-readOnlyRootFilesystem: true
-runAsNonRoot: true
-capabilities:
-  drop: [ALL]
-seccompProfile:
-  type: RuntimeDefault
-{{- end -}}
+{{- toJson $allowlists -}}
 {{- end -}}

@@ -1,4 +1,6 @@
-{{- $joinSecret := include "piko.joinSecret" . -}}
+{{- $configFile := dict "root" . "name" "agent.yaml" "text" (include "piko-agent.config" .) -}}
+{{- $joinSecret := include "piko-agent.joinSecret" . -}}
+{{- $hasAllowLimit := and (include "piko-agent.allowlists" . | fromJsonArray) (ne (include "piko.configLocation" $configFile) "shared") -}}
 apiVersion: apps/v1
 kind: {{ if $joinSecret }}StatefulSet{{ else }}Deployment{{ end }}
 metadata:
@@ -34,8 +36,7 @@ spec:
         {{- toYaml . | nindent 8 }}
         {{- end }}
       annotations:
-        # Roll the pods when the config changes, since not all settings can be reloaded.
-        checksum/config: {{ include "piko.config" . | sha256sum }}
+        {{- include "piko.configAnnotations" $configFile | nindent 8 }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -43,7 +44,7 @@ spec:
       serviceAccountName: {{ include "piko.serviceAccount" . }}
       automountServiceAccountToken: false
       enableServiceLinks: false
-      terminationGracePeriodSeconds: {{ include "piko.terminationGrace" . }}
+      terminationGracePeriodSeconds: {{ include "piko-agent.terminationGrace" . }}
       securityContext:
         {{- include "piko.podSecurity" . | nindent 8 }}
       {{- with .Values.imagePullSecrets }}
@@ -61,29 +62,7 @@ spec:
       tolerations:
         {{- toYaml . | nindent 8 }}
       {{- end }}
-      {{- with .Values.affinity }}
-      affinity:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- if or .Values.topologySpread.host .Values.topologySpread.zone }}
-      topologySpreadConstraints:
-        {{- if .Values.topologySpread.host }}
-        - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels:
-              {{- include "piko.selector" . | nindent 14 }}
-        {{- end }}
-        {{- if .Values.topologySpread.zone }}
-        - maxSkew: 1
-          topologyKey: topology.kubernetes.io/zone
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels:
-              {{- include "piko.selector" . | nindent 14 }}
-        {{- end }}
-      {{- end }}
+      {{- include "piko.placement" . | trim | nindent 6 }}
       {{- with .Values.dnsConfig }}
       dnsConfig:
         {{- toYaml . | nindent 8 }}
@@ -107,9 +86,16 @@ spec:
             {{- range .Values.extraArgs }}
             - {{ toString . | quote }}
             {{- end }}
-          {{- with .Values.extraEnv }}
+          {{- if or $hasAllowLimit .Values.extraEnv }}
           env:
+            {{- if $hasAllowLimit }}
+            # Not a flag, because images before 0.6.0 would reject it.
+            - name: PIKO_ALLOW_LIMIT_FILE
+              value: /etc/piko/allow-limit/allow-limit.yaml
+            {{- end }}
+            {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
+            {{- end }}
           {{- end }}
           {{- with .Values.envFrom }}
           envFrom:
@@ -149,6 +135,11 @@ spec:
             - name: config
               mountPath: /etc/piko/config
               readOnly: true
+            {{- if $hasAllowLimit }}
+            - name: allow-limit
+              mountPath: /etc/piko/allow-limit
+              readOnly: true
+            {{- end }}
             {{- if .Values.token.existingSecret }}
             - name: token
               mountPath: /etc/piko/token
@@ -170,9 +161,12 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
       volumes:
-        - name: config
+        {{- include "piko.configVolume" $configFile | nindent 8 }}
+        {{- if $hasAllowLimit }}
+        - name: allow-limit
           configMap:
-            name: {{ include "piko.fullname" . }}
+            name: {{ include "piko.fullname" . }}-allow-limit
+        {{- end }}
         {{- with .Values.token.existingSecret }}
         - name: token
           secret:

@@ -1,75 +1,7 @@
-{{- define "piko.name" -}}
-{{- default .Chart.Name .Values.nameOverride | trunc 50 | trimSuffix "-" -}}
-{{- end -}}
-
-{{- define "piko.fullname" -}}
-{{- if .Values.fullnameOverride -}}
-{{- .Values.fullnameOverride | trunc 50 | trimSuffix "-" -}}
-{{- else if contains (include "piko.name" .) .Release.Name -}}
-{{- .Release.Name | trunc 50 | trimSuffix "-" -}}
-{{- else -}}
-{{- printf "%s-%s" .Release.Name (include "piko.name" .) | trunc 50 | trimSuffix "-" -}}
-{{- end -}}
-{{- end -}}
-
-{{- define "piko.selector" -}}
-app.kubernetes.io/name: {{ include "piko.name" . }}
-app.kubernetes.io/instance: {{ .Release.Name | quote }}
-{{- end -}}
-
 {{/* Labels for the test pod, which Services, PodDisruptionBudgets and PodMonitors must not select. */}}
 {{- define "piko.testSelector" -}}
 app.kubernetes.io/name: {{ include "piko.name" . }}-test
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
-{{- end -}}
-
-{{- define "piko.labels" -}}
-helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
-{{ include "piko.selector" . }}
-app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
-app.kubernetes.io/managed-by: {{ .Release.Service }}
-{{- with .Values.commonLabels }}
-{{ toYaml . }}
-{{- end }}
-{{- end -}}
-
-{{- define "piko.image" -}}
-{{ printf "%s:%s" .Values.image.repository (default .Chart.AppVersion .Values.image.tag) }}
-{{- end -}}
-
-{{- define "piko.serviceAccount" -}}
-{{- if .Values.serviceAccount.create -}}
-{{ default (include "piko.fullname" .) .Values.serviceAccount.name }}
-{{- else -}}
-{{ default "default" .Values.serviceAccount.name }}
-{{- end -}}
-{{- end -}}
-
-{{/* Converts a duration such as 1m30s to seconds, rounded up. Empty if it contains a variable. */}}
-{{- define "piko.seconds" -}}
-{{- $text := toString . -}}
-{{- $part := "([0-9.]+)(ns|us|µs|ms|s|m|h|d)" -}}
-{{- $units := dict "ns" 1e-9 "us" 1e-6 "µs" 1e-6 "ms" 1e-3 "s" 1 "m" 60 "h" 3600 "d" 86400 -}}
-{{- if not (contains "$" $text) -}}
-{{- if not (regexMatch (printf "^(0|(%s)+)$" $part) $text) }}{{ fail (printf "%s is not a valid duration" $text) }}{{ end -}}
-{{- $seconds := 0.0 -}}
-{{- range regexFindAll $part $text -1 -}}
-{{- $count := regexReplaceAll $part . "${1}" | float64 -}}
-{{- $seconds = addf $seconds (mulf $count (get $units (regexReplaceAll $part . "${2}"))) -}}
-{{- end -}}
-{{- $seconds | ceil | int -}}
-{{- end -}}
-{{- end -}}
-
-{{/* Recursively removes null values from a map. As in a config file, null means the default. */}}
-{{- define "piko.dropNulls" -}}
-{{- range $key, $value := . -}}
-{{- if kindIs "invalid" $value -}}
-{{- $_ := unset $ $key -}}
-{{- else if kindIs "map" $value -}}
-{{- include "piko.dropNulls" $value -}}
-{{- end -}}
-{{- end -}}
 {{- end -}}
 
 {{/* The node's config: the chart's defaults for Kubernetes, overridden by .Values.config. */}}
@@ -118,6 +50,11 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- int (.Values.service.proxy.port | default .Values.server.proxyPort) -}}
 {{- end -}}
 
+{{/* The port of the upstream Service. */}}
+{{- define "piko.upstreamServicePort" -}}
+{{- int (.Values.service.upstream.port | default .Values.server.upstreamPort) -}}
+{{- end -}}
+
 {{/* The port numbers in config.proxy.tcp_ports, as a JSON array. */}}
 {{- define "piko.tcpPorts" -}}
 {{- $numbers := list -}}
@@ -150,6 +87,21 @@ type: {{ .type }}
 {{- if dig "proxy" "tls" "acme" false (fromYaml (include "piko.config" .)) }}true{{ end -}}
 {{- end -}}
 
+{{/* Non-empty if the upstream port uses ACME certificates. */}}
+{{- define "piko.upstreamAcme" -}}
+{{- if dig "upstream" "tls" "acme" false (fromYaml (include "piko.config" .)) }}true{{ end -}}
+{{- end -}}
+
+{{/* Non-empty if the values require agents to authenticate. */}}
+{{- define "piko.upstreamAuth" -}}
+{{- $upstream := (fromYaml (include "piko.config" .)).upstream -}}
+{{- range $name, $value := $upstream.auth -}}
+{{- if and $value (regexMatch "_key(_file)?$|^issuers$" $name) }}true{{ end -}}
+{{- end -}}
+{{- if or $upstream.tenants (dig "auth" "jwks" "endpoint" "" $upstream) (dig "tls" "client_cas" "" $upstream) }}true{{ end -}}
+{{- if regexMatch `--upstream\.(auth\.(\w+-(secret|public)-key|jwks\.endpoint)|tls\.client-cas)` (join " " .Values.extraArgs) }}true{{ end -}}
+{{- end -}}
+
 {{/* The pod's terminationGracePeriodSeconds. Rendering fails if the timeouts are inconsistent. */}}
 {{- define "piko.terminationGrace" -}}
 {{- $config := fromYaml (include "piko.config" .) -}}
@@ -169,33 +121,5 @@ type: {{ .type }}
 {{- fail (printf "terminationGracePeriodSeconds (%d) is less than config.grace_period plus 10 seconds (%d): pods would be killed with requests in flight" (int $configured) (int $required)) -}}
 {{- else -}}
 {{- int $configured -}}
-{{- end -}}
-{{- end -}}
-
-{{/* Meets the "restricted" Pod Security Standard: https://kubernetes.io/docs/concepts/security/pod-security-standards/ */}}
-{{- define "piko.podSecurity" -}}
-{{- with .Values.podSecurityContext -}}
-{{ toYaml . }}
-{{- else -}}
-runAsNonRoot: true
-runAsUser: 65532
-runAsGroup: 65532
-fsGroup: 65532
-seccompProfile:
-  type: RuntimeDefault
-{{- end -}}
-{{- end -}}
-
-{{- define "piko.containerSecurity" -}}
-{{- with .Values.securityContext -}}
-{{ toYaml . }}
-{{- else -}}
-allowPrivilegeEscalation: false
-readOnlyRootFilesystem: true
-runAsNonRoot: true
-capabilities:
-  drop: [ALL]
-seccompProfile:
-  type: RuntimeDefault
 {{- end -}}
 {{- end -}}

@@ -67,6 +67,6 @@ spec:
         request: 0s
       backendRefs:
         - name: {{ include "piko.fullname" $ }}-{{ $port }}
-          port: {{ ternary (include "piko.proxyServicePort" $) $.Values.server.upstreamPort $isProxy }}
+          port: {{ include (printf "piko.%sServicePort" $port) $ }}
 {{- end }}
 {{- end }}

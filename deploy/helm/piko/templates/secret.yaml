@@ -17,7 +17,7 @@ data:
   {{- if $existing }}
   cluster-secret: {{ index $existing.data "cluster-secret" }}
   {{- else }}
-  # `helm template` generates a new value on every run, which would split a running cluster. With
+  # `helm template` generates a new value on every run, so new pods could not join the cluster. With
   # `helm template` or Argo CD, set clusterSecret.existingSecret.
   cluster-secret: {{ randAlphaNum 48 | b64enc }}
   {{- end }}

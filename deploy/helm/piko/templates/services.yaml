@@ -106,13 +106,13 @@ spec:
     {{- include "piko.selector" . | nindent 4 }}
   ports:
     - name: upstream
-      port: {{ .Values.server.upstreamPort }}
+      port: {{ include "piko.upstreamServicePort" . }}
       targetPort: upstream
       {{- with .Values.service.upstream.nodePort }}
       nodePort: {{ . }}
       {{- end }}
       protocol: TCP
-      appProtocol: {{ ternary "kubernetes.io/wss" "kubernetes.io/ws" (ne .Values.tls.upstreamSecret "") }}
+      appProtocol: {{ ternary "kubernetes.io/ws" "kubernetes.io/wss" (empty (or .Values.tls.upstreamSecret (include "piko.upstreamAcme" .))) }}
 ---
 # The admin Service, for operators.
 apiVersion: v1

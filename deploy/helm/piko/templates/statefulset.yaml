@@ -1,3 +1,4 @@
+{{- $configFile := dict "root" . "name" "server.yaml" "text" (include "piko.config" .) -}}
 {{- $scheme := ternary "HTTPS" "HTTP" (ne .Values.tls.adminSecret "") }}
 {{- $gossip := (fromYaml (include "piko.config" .)).cluster.gossip }}
 {{- $extraNames := list }}
@@ -29,8 +30,7 @@ spec:
         {{- toYaml . | nindent 8 }}
         {{- end }}
       annotations:
-        # Roll the pods when the config changes, since not all settings can be reloaded.
-        checksum/config: {{ include "piko.config" . | sha256sum }}
+        {{- include "piko.configAnnotations" $configFile | nindent 8 }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -56,29 +56,7 @@ spec:
       tolerations:
         {{- toYaml . | nindent 8 }}
       {{- end }}
-      {{- with .Values.affinity }}
-      affinity:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- if or .Values.topologySpread.host .Values.topologySpread.zone }}
-      topologySpreadConstraints:
-        {{- if .Values.topologySpread.host }}
-        - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels:
-              {{- include "piko.selector" . | nindent 14 }}
-        {{- end }}
-        {{- if .Values.topologySpread.zone }}
-        - maxSkew: 1
-          topologyKey: topology.kubernetes.io/zone
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels:
-              {{- include "piko.selector" . | nindent 14 }}
-        {{- end }}
-      {{- end }}
+      {{- include "piko.placement" . | trim | nindent 6 }}
       {{- with .Values.dnsConfig }}
       dnsConfig:
         {{- toYaml . | nindent 8 }}
@@ -230,9 +208,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
       volumes:
-        - name: config
-          configMap:
-            name: {{ include "piko.fullname" . }}
+        {{- include "piko.configVolume" $configFile | nindent 8 }}
         {{- if .Values.clusterSecret.enabled }}
         - name: cluster
           secret:

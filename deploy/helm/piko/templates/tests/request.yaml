@@ -1,3 +1,5 @@
+{{- /* Helm lists kinds such as v1/Pod only when it talks to a cluster, so `helm template` omits this pod. */}}
+{{- if .Capabilities.APIVersions.Has "v1/Pod" }}
 # Sends a request through the proxy Service. A cluster without agents responds with "no available
 # upstreams", which proves that the request reached a node.
 apiVersion: v1
@@ -64,3 +66,4 @@ spec:
       resources:
         {{- toYaml . | nindent 8 }}
       {{- end }}
+{{- end }}

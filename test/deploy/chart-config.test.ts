@@ -1,0 +1,56 @@
+import { expect, test } from 'vitest'
+import { parse } from 'yaml'
+import { CHARTS } from '../../scripts/docs/chart-files.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
+import { render, whyNoHelm } from './helm.ts'
+
+/** How the charts deliver the config file to their pods. */
+
+skipTestsIf(whyNoHelm())
+
+test.each(CHARTS)('chart $name: pods read their own annotation by default', ({ name }) => {
+  const { pod, settings } = render(name, 'config: { log: { level: warn } }')
+  expect(pod.volumes[0]).toHaveProperty('downwardAPI')
+  expect(parse(settings).log.level).toBe('warn')
+})
+
+test.each(CHARTS)(
+  'chart $name: with configSource=configMap, old pods see an upgrade',
+  ({ name }) => {
+    const old = render(name, 'configSource: configMap')
+    const upgraded = render(name, '{ configSource: configMap, config: { log: { level: warn } } }')
+    expect(old.metadata.annotations).not.toHaveProperty('piko/config')
+    expect(parse(upgraded.readVolume(old.pod.volumes[0])).log.level).toBe('warn')
+  },
+)
+
+test.each([
+  ['an HMAC key', 'piko', 'proxy: { auth: { hmac_secret_key: hidden } }'],
+  ['a webhook URL', 'piko', 'webhooks: [{ url: "https://example.com/hidden" }]'],
+  ['a token', 'piko-agent', 'connect: { token: hidden }'],
+  ['a password in a URL', 'piko-agent', 'connect: { url: "https://a:hidden@example.com" }'],
+  ['a listener password', 'piko-agent', 'listeners: [{ endpoint_id: a, password: hidden }]'],
+  ['300 KB of text', 'piko', `cluster: { join: [${'hidden'.repeat(50_000)}] }`],
+])(
+  'a config with %s is not in an annotation, and an upgrade does not change it',
+  (_, name, config) => {
+    const old = render(name, `config: { ${config} }`)
+    expect(JSON.stringify(old.metadata)).not.toContain('hidden')
+    expect(old.settings).toContain('hidden')
+    const upgraded = render(name, `config: { ${config}, log: { level: warn } }`)
+    expect(upgraded.readVolume(old.pod.volumes[0])).toBeUndefined()
+  },
+)
+
+test("old agent pods see an upgrade's allowlists, even if it has no network listener", () => {
+  const withAllow = (allow) =>
+    render(
+      'piko-agent',
+      `config: { listeners: [{ endpoint_id: a, protocol: network, allow: ${allow} }] }`,
+    )
+  const volume = withAllow('["a:1", "b:1"]').pod.volumes.find(({ name }) => name === 'allow-limit')
+  const readLimit = (release) => parse(release.readVolume(volume)).listeners
+  expect(readLimit(withAllow('["a:1"]'))).toEqual([{ endpoint_id: 'a', allow: ['a:1'] }])
+  expect(readLimit(withAllow('[]'))).toEqual([{ endpoint_id: 'a', allow: [] }])
+  expect(readLimit(render('piko-agent', '{}'))).toEqual([])
+})
