@@ -12,6 +12,7 @@ import type { AgentDocument, AgentWorkers, ReplayResult } from './agent-document
 import type { AgentWorkerMethods } from './agent-worker.ts'
 import { Agent } from './agent.ts'
 import { getProcessIndex } from './inspector/request-history.ts'
+import type { AllowLimits } from './network/allow-limits.ts'
 import type { Terminal } from './screen/agent-screen.ts'
 import type { AgentConfig } from './settings.ts'
 
@@ -52,6 +53,7 @@ export class AgentGroup implements Reloadable<AgentConfig> {
   private readonly workers = new Map<number, AgentWorkerProcess>()
   private readonly supervisor: WorkerSupervisor
   private readonly mergedMetrics: MergedMetrics
+  private allowLimits: AllowLimits = {}
   private isShuttingDown = false
 
   constructor(config: AgentConfig, options: AgentGroupOptions) {
@@ -103,6 +105,12 @@ export class AgentGroup implements Reloadable<AgentConfig> {
       channel.notify('reload', this.serializeConfig())
   }
 
+  setAllowLimits(limits: AllowLimits): void {
+    this.allowLimits = { ...this.allowLimits, ...limits }
+    this.primary.setAllowLimits(limits)
+    for (const { channel } of this.workers.values()) channel.notify('setAllowLimits', limits)
+  }
+
   /** Shuts down all processes gracefully, letting in-flight requests finish. */
   async shutdown(stopOptions: StopOptions = {}): Promise<void> {
     const options = { ...stopOptions, processCount: this.options.count }
@@ -129,7 +137,7 @@ export class AgentGroup implements Reloadable<AgentConfig> {
     this.workers.set(index, worker)
     this.logger.info('worker started', { worker: index, pid: worker.pid })
     worker.channel
-      .request('begin', { settings: this.serializeConfig(), index })
+      .request('begin', { settings: this.serializeConfig(), index, limits: this.allowLimits })
       .catch((error: unknown) => {
         if (!this.isShuttingDown) {
           this.logger.error('worker failed to start', {

@@ -5,13 +5,19 @@ import { deserializeSettings } from '../workers/serialize-settings.ts'
 import { WorkerChannel, type ChannelPort } from '../workers/worker-channel.ts'
 import type { AgentDocument, ReplayResult, RequestContentDocument } from './agent-document.ts'
 import { Agent, type AgentStopOptions } from './agent.ts'
+import type { AllowLimits } from './network/allow-limits.ts'
 import type { AgentConfig } from './settings.ts'
 
 /** IPC calls from the agent's primary process to its workers. */
 export interface AgentWorkerMethods {
   /** Connects the listeners. `index` is the worker's index, starting at 1. */
-  begin(options: { readonly settings: object; readonly index: number }): Promise<void>
+  begin(options: {
+    readonly settings: object
+    readonly index: number
+    readonly limits: AllowLimits
+  }): Promise<void>
   reload(settings: object): void
+  setAllowLimits(limits: AllowLimits): void
   metrics(body: null): Promise<MetricValues>
   /** Returns this process's part of the status page, or undefined if the page is disabled. */
   document(body: null): Promise<AgentDocument | undefined>
@@ -34,11 +40,12 @@ export class AgentWorker {
       this.resolveEnded = resolve
     })
     void new WorkerChannel<object, AgentWorkerMethods>(port, {
-      begin: async ({ settings, index }) => {
+      begin: async ({ settings, index, limits }) => {
         const config = deserializeSettings(settings as AgentConfig)
         const log = openLog(config.log)
         const agent = new Agent(config, log.logger, { workerIndex: index })
         this.runningWorker = { agent, log }
+        agent.setAllowLimits(limits)
         await agent.start()
       },
       reload: (settings) => {
@@ -46,6 +53,7 @@ export class AgentWorker {
         this.agent.reload(config)
         this.runningWorker?.log.configure(config.log)
       },
+      setAllowLimits: (limits) => this.agent.setAllowLimits(limits),
       metrics: async () => this.agent.metrics.values(),
       document: async () => this.agent.page?.document(),
       content: async (requestId) => this.agent.page?.getContent(requestId),

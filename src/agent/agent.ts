@@ -44,6 +44,7 @@ import { createEnrolledAgent } from './enrollment-settings.ts'
 import { type FinishedRequest, HttpListener } from './http-listener.ts'
 import { ListenerSet } from './listener-set.ts'
 import type { ActiveListener, AgentListener, AgentListenerHandler } from './listener-set.ts'
+import type { AllowLimits } from './network/allow-limits.ts'
 import { NetworkResolvers } from './network/network-dialer.ts'
 import { NetworkListener } from './network/network-listener.ts'
 import { RequestHistory } from './inspector/request-history.ts'
@@ -229,6 +230,10 @@ export class Agent implements Reloadable<AgentConfig> {
     if (config.tracing !== undefined) this.tracing?.reload(config.tracing)
     if (this.listenerShutdown === undefined) this.listeners.configure(config.listeners)
     else void this.listenerShutdown.stopAccepting(this.listeners.restrict(config.listeners))
+  }
+
+  setAllowLimits(limits: AllowLimits): void {
+    this.listeners.setAllowLimits(limits)
   }
 
   /** Shuts down gracefully. Requests still in flight after the grace period are aborted. */

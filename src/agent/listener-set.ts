@@ -4,6 +4,7 @@ import { Backoff, REFUSED_AGENT_BACKOFF } from '../std/backoff.ts'
 import { formatDuration } from '../std/duration.ts'
 import { serializeSettings } from '../workers/serialize-settings.ts'
 import { groupBy } from '../std/group-by.ts'
+import { type AllowLimits, selectLimits } from './network/allow-limits.ts'
 import type { AllowlistSettings } from './network/network-gate.ts'
 import type { AgentTunnels } from './resume/agent-tunnels.ts'
 import type { ServiceHealth } from './service/service-health.ts'
@@ -101,6 +102,9 @@ export class ListenerSet {
   private readonly retryBackoff = new Backoff(REFUSED_AGENT_BACKOFF, Math.random)
   private retryTimer: NodeJS.Timeout | undefined = undefined
   private isStopping = false
+  /** The listeners of the last applied configuration. */
+  private configs: readonly ListenerConfig[] = []
+  private allowLimits: AllowLimits = {}
 
   constructor(options: ListenerSetOptions) {
     this.options = options
@@ -149,7 +153,7 @@ export class ListenerSet {
     for (const entry of removedEntries) {
       void this.drainAndClose(entry, successors.get(entry.config.endpointId) ?? [])
     }
-    this.applyAllowlists(configs)
+    this.setConfigs(configs)
   }
 
   /**
@@ -166,8 +170,14 @@ export class ListenerSet {
     const removedEntries = [...entriesByAccess.values()].flat()
     for (const { listener, config } of removedEntries)
       this.drainingListeners.set(listener, config.endpointId)
-    this.applyAllowlists(configs)
+    this.setConfigs(configs)
     return removedEntries.map(({ listener }) => listener)
+  }
+
+  /** Replaces the given limits immediately, also for open connections and draining listeners. */
+  setAllowLimits(limits: AllowLimits): void {
+    this.allowLimits = { ...this.allowLimits, ...limits }
+    this.applyAllowlists()
   }
 
   /** Returns the configured listeners of each endpoint. */
@@ -194,23 +204,34 @@ export class ListenerSet {
     return [...this.entries.map(({ listener }) => listener), ...this.drainingListeners.keys()]
   }
 
+  private setConfigs(configs: readonly ListenerConfig[]): void {
+    this.configs = configs
+    this.applyAllowlists()
+    for (const config of configs) {
+      if (config.protocol !== 'network' || config.allow.length > 0) continue
+      const logFields = { 'endpoint-id': config.endpointId }
+      this.options.logger.warn('the allowlist is empty, so all targets are denied', logFields)
+    }
+  }
+
   /**
    * Applies the configured allowlists to all network listeners. A draining listener gets its
    * endpoint's current allowlist, or an empty one if the endpoint was removed.
    */
-  private applyAllowlists(configs: readonly ListenerConfig[]): void {
+  private applyAllowlists(): void {
+    const { configs, allowLimits } = this
+    const endpointIds = new Set(configs.map(({ endpointId }) => endpointId))
     const networks = configs.flatMap((config) => (config.protocol === 'network' ? config : []))
     for (const { config, listener } of this.entries) {
       if (config.protocol !== 'network') continue
-      listener.setAllowlist?.(config)
-      if (config.allow.length > 0) continue
-      const logFields = { 'endpoint-id': config.endpointId }
-      this.options.logger.warn('the allowlist is empty, so all targets are denied', logFields)
+      const limits = selectLimits(allowLimits, config.endpointId, endpointIds)
+      listener.setAllowlist?.({ ...config, limits })
     }
     for (const [listener, endpointId] of this.drainingListeners) {
       const networkConfigs = networks.filter((config) => config.endpointId === endpointId)
       listener.setAllowlist?.({
         allow: networkConfigs.flatMap(({ allow }) => allow),
+        limits: selectLimits(allowLimits, endpointId, endpointIds),
         withholdAllow: networkConfigs.some(({ withholdAllow }) => withholdAllow),
       })
     }

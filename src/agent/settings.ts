@@ -1,3 +1,4 @@
+import { path } from '../config/schema/file-fields.ts'
 import { duration, flag, integer } from '../config/schema/number-fields.ts'
 import { items, section } from '../config/schema/section.ts'
 import type { ConfigOf } from '../config/schema/section.ts'
@@ -136,6 +137,14 @@ const commonFields = {
   }),
 }
 
+const allowLimitFile = path({
+  ifEmpty: 'deliberate',
+  variable: 'PIKO_ALLOW_LIMIT_FILE',
+  help:
+    'YAML file that narrows the allowlists of network listeners: a target must be allowed by ' +
+    'both the listener and this file. Changes to its contents apply immediately.',
+})
+
 /** `piko agent start`: all settings, with listeners from YAML. */
 export const agentConfig = section(
   {
@@ -145,6 +154,7 @@ export const agentConfig = section(
       itemName: { noun: 'listener', by: 'endpoint_id' },
       reload: true,
     }),
+    allowLimitFile,
     tracing: agentTracingSection,
     ...commonFields,
   },
@@ -204,7 +214,7 @@ export const enrollConfig = section(
 
 /** `piko agent network`: one network listener. */
 export const agentNetworkConfig = section(
-  { ...networkListenerFields, ...commonFields },
+  { ...networkListenerFields, allowLimitFile, ...commonFields },
   {
     *check(config) {
       yield* validateEnrollment(config)
@@ -241,7 +251,9 @@ export type TcpListenerConfig = Pick<
   readonly accessLog: ConfigOf<typeof connectionLogSection>
 }
 export type ListenerConfig = HttpListenerConfig | TcpListenerConfig
-export type AgentConfig = Omit<AgentFile, 'listeners' | 'tracing'> & {
+export type AgentConfig = Omit<AgentFile, 'listeners' | 'tracing' | 'allowLimitFile'> & {
+  /** Undefined for commands that run no network listeners. */
+  readonly allowLimitFile?: string
   readonly listeners: readonly ListenerConfig[]
   /** Tracing settings. Undefined for commands that run no HTTP listeners. */
   readonly tracing?: AgentFile['tracing']

@@ -60,6 +60,8 @@ export interface Invocation<Root extends Section, Flags extends Section> {
   readonly context: CommandContext
   /** Reloads the configuration. Used by long-running programs. */
   readonly source: ConfigSource<Root>
+  /** Whether `--config.expand-env` is set. */
+  readonly expandEnv: boolean
 }
 
 interface CommandOptions<Root extends Section, Flags extends Section> extends Omit<

@@ -85,7 +85,7 @@ export class NetworkDialer implements ServiceDialer {
       const address = result.remoteAddress ?? ''
       if (gate.allowlist !== checkedAllowlist && !gate.allowlist.permits(target, address)) {
         result.destroy()
-        return done(createForbiddenError(target))
+        return done(this.createForbiddenError(target, [address]))
       }
       gate.register(result, { target, address, caller })
       done(result)
@@ -101,7 +101,18 @@ export class NetworkDialer implements ServiceDialer {
     if (lookupResult instanceof Error && allowlist.matches(target)) return lookupResult
     const addresses = lookupResult instanceof Error ? [] : lookupResult
     const allowedAddresses = addresses.filter(({ address }) => allowlist.permits(target, address))
-    return allowedAddresses.length > 0 ? allowedAddresses : createForbiddenError(target)
+    if (allowedAddresses.length > 0) return allowedAddresses
+    return this.createForbiddenError(
+      target,
+      addresses.map(({ address }) => address),
+    )
+  }
+
+  private createForbiddenError(target: HostPort, addresses: readonly string[]): ForbiddenDialError {
+    const message = `the agent does not allow the target ${formatHostPort(target)}`
+    const error = new ForbiddenDialError('forbidden', message)
+    error.deniedBy = this.options.gate.allowlist.findDenyingLimit(target, addresses)
+    return error
   }
 
   /** Resolves the target and calls `onResolved` asynchronously. Returns a cancel function. */
@@ -126,9 +137,4 @@ export class NetworkDialer implements ServiceDialer {
       onResolved,
     )
   }
-}
-
-function createForbiddenError(target: HostPort): ForbiddenDialError {
-  const message = `the agent does not allow the target ${formatHostPort(target)}`
-  return new ForbiddenDialError('forbidden', message)
 }

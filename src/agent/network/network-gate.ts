@@ -1,11 +1,12 @@
 import type { Socket } from 'node:net'
-import { AllowList } from '../../net/limits/allow-list.ts'
 import { abortSocket } from '../../net/socket/abort-socket.ts'
 import type { HostPort } from '../../std/host-port.ts'
+import { type AllowLimit, LimitedAllowlist } from './limited-allowlist.ts'
 
 /** The network settings that can change without restarting the listener. */
 export interface AllowlistSettings {
   readonly allow: readonly string[]
+  readonly limits?: readonly AllowLimit[]
   /** If true, the allowlist entries are not sent to the nodes. */
   readonly withholdAllow: boolean
 }
@@ -27,12 +28,12 @@ export class NetworkGate {
   private readonly connections = new Map<Socket, AdmittedConnection>()
   private readonly onRevoked: (connection: AdmittedConnection, socket: Socket) => void
   settings: AllowlistSettings
-  allowlist: AllowList
+  allowlist: LimitedAllowlist
 
   /** `onRevoked` is called for each connection that an allowlist change closes. */
   constructor(allowlistSettings: AllowlistSettings, onRevoked: NetworkGate['onRevoked']) {
     this.settings = allowlistSettings
-    this.allowlist = new AllowList(allowlistSettings.allow)
+    this.allowlist = new LimitedAllowlist(allowlistSettings.allow, allowlistSettings.limits)
     this.onRevoked = onRevoked
   }
 
@@ -41,10 +42,10 @@ export class NetworkGate {
    * changed.
    */
   replace(allowlistSettings: AllowlistSettings): boolean {
-    const hasSameEntries = allowlistSettings.allow.join() === this.settings.allow.join()
+    const hasSameEntries = toEntriesKey(allowlistSettings) === toEntriesKey(this.settings)
     this.settings = allowlistSettings
     if (hasSameEntries) return false
-    this.allowlist = new AllowList(allowlistSettings.allow)
+    this.allowlist = new LimitedAllowlist(allowlistSettings.allow, allowlistSettings.limits)
     for (const [socket, connection] of this.connections) {
       if (this.allowlist.permits(connection.target, connection.address)) continue
       this.connections.delete(socket)
@@ -58,4 +59,8 @@ export class NetworkGate {
     this.connections.set(socket, connection)
     socket.once('close', () => this.connections.delete(socket))
   }
+}
+
+function toEntriesKey({ allow, limits = [] }: AllowlistSettings): string {
+  return JSON.stringify([allow, limits])
 }

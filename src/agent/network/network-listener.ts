@@ -36,7 +36,11 @@ export class NetworkListener extends ConnectionListener {
     super(options)
     this.resolvers = resolvers
     this.gate = new NetworkGate(allowlistSettings, (connection, socket) => {
-      this.warn('connection ended: its target is no longer allowed', toLogFields(connection))
+      const deniedBy = this.gate.allowlist.findDenyingLimit(connection.target, [connection.address])
+      this.warn(
+        'connection ended: its target is no longer allowed',
+        withLimit(toLogFields(connection), deniedBy),
+      )
       this.resumableStreams.get(socket)?.abort('target-denied')
     })
     const { timeoutMs, tunnel } = options
@@ -136,9 +140,9 @@ export class NetworkListener extends ConnectionListener {
         if (service?.isTls === false) service.recordResult('')
         this.logAccess('connection opened', { ...logFields, address: socket.remoteAddress })
       },
-      forbidden: () => {
+      forbidden: ({ deniedBy }) => {
         service?.resetState()
-        this.warn('target not allowed', logFields)
+        this.warn('target not allowed', withLimit(logFields, deniedBy))
       },
       onUnreachable: (reason) => service?.recordResult(reason),
     })
@@ -159,7 +163,8 @@ export class NetworkListener extends ConnectionListener {
       dial: (address, options, done) =>
         dialer.dial(address, options, (result) => {
           if (result instanceof Socket) this.trackSocket(result, logFields)
-          else if (result instanceof ForbiddenDialError) this.warn('target not allowed', logFields)
+          else if (result instanceof ForbiddenDialError)
+            this.warn('target not allowed', withLimit(logFields, result.deniedBy))
           done(result)
         }),
     }
@@ -207,6 +212,10 @@ function awaitHeader(
     drain: () => {},
     reset: () => {},
   })
+}
+
+function withLimit(logFields: object, deniedBy: string | undefined): Record<string, unknown> {
+  return { ...logFields, ...(deniedBy !== undefined && { 'denied-by': deniedBy }) }
 }
 
 function toLogFields({ target, caller }: TargetHeader): { target: string; caller: string } {

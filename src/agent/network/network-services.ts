@@ -19,7 +19,7 @@ import type { NetworkGate } from './network-gate.ts'
 import { NetworkService, type NetworkServiceOptions } from './network-service.ts'
 
 export interface NetworkServicesOptions {
-  readonly gate: Pick<NetworkGate, 'settings'>
+  readonly gate: Pick<NetworkGate, 'settings' | 'allowlist'>
   readonly getServiceOptions: (definition: ServiceDefinition) => NetworkServiceOptions
   /** Called when a request does not get a complete response from its target. */
   readonly onFailure: (service: NetworkService, failure: ServiceFailure) => void
@@ -148,7 +148,8 @@ export class NetworkServices {
         return sanitizeReason(await service.getFailureCause())
       }),
     )
-    const { allow, withholdAllow } = this.options.gate.settings
+    const allow = this.options.gate.allowlist.entries
+    const { withholdAllow } = this.options.gate.settings
     const fullAnswer =
       query.wantsList && !withholdAllow ? toAsciiJson({ allow, causes }) : undefined
     const fitsSizeLimit = fullAnswer !== undefined && fullAnswer.length <= QUERY_RESPONSE_BYTES_MAX

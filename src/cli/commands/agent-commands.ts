@@ -1,3 +1,5 @@
+import type { AgentGroup } from '../../agent/agent-group.ts'
+import type { Agent } from '../../agent/agent.ts'
 import { createEnrolledAgent } from '../../agent/enrollment-settings.ts'
 import type {
   AgentConfig,
@@ -25,6 +27,7 @@ import {
   TCP_SERVICE_ADDRESS_FORMS,
 } from '../../agent/service/service-address.ts'
 import type { ConfigDiagnostic } from '../../config/diagnostics/diagnostic.ts'
+import type { Environment } from '../../config/read/expand-env.ts'
 import { list, section, type Section } from '../../config/schema/section.ts'
 import type { Logger } from '../../log/logger.ts'
 import { loadClientTls } from '../../net/tls/client-tls-files.ts'
@@ -45,7 +48,7 @@ const agentStartCommand = defineCommand({
     'agent connects out to Piko, so the services need no public port.',
   examples: ['piko agent start --config.path agent.yaml'],
   root: agentConfig,
-  async run({ config, source, context }) {
+  async run({ config, source, context, expandEnv }) {
     const toProgramConfig = (newConfig: AgentConfig): AgentConfig => newConfig
     const onReloadRejected = withoutNetworkAccess
     return runProgram({
@@ -54,7 +57,8 @@ const agentStartCommand = defineCommand({
       source,
       toProgramConfig,
       onReloadRejected,
-      create: createAgent,
+      create: async (initial, logger) =>
+        createAgent(initial, logger, expandEnv ? context.env : undefined),
     })
   },
 })
@@ -180,7 +184,7 @@ const agentNetworkCommand = defineCommand({
     'with piko forward or the SDK.',
   examples: ["piko agent network site-a --allow 10.0.0.0/24:5432 --allow '*.corp.example:443'"],
   root: agentNetworkConfig,
-  async run({ config, positionals, source, context }) {
+  async run({ config, positionals, source, context, expandEnv }) {
     const toAgentConfig = (newConfig: AgentNetworkConfig): AgentConfig =>
       fromNetworkConfig(newConfig, positionals[0] as string)
     return runProgram({
@@ -188,7 +192,8 @@ const agentNetworkCommand = defineCommand({
       config,
       source,
       toProgramConfig: toAgentConfig,
-      create: createAgent,
+      create: async (initial, logger) =>
+        createAgent(initial, logger, expandEnv ? context.env : undefined),
     })
   },
 })
@@ -246,11 +251,33 @@ export function checkAgentArguments(kind: string, positionals: readonly string[]
   else if (positionals[1] !== undefined) checkTcpAddress(positionals[1])
 }
 
-async function createAgent(config: AgentConfig, logger: Logger): Promise<Program<AgentConfig>> {
+/** `env` expands the variables in `allow_limit_file`, if given. */
+async function createAgent(
+  config: AgentConfig,
+  logger: Logger,
+  env?: Environment,
+): Promise<Program<AgentConfig>> {
+  const agent = await createAgentOrGroup(config, logger)
+  const { allowLimitFile: path = '' } = config
+  if (path === '') return agent
+  const { AllowLimitFile } = await import('../../agent/network/allow-limit-file.ts')
+  new AllowLimitFile({
+    path,
+    env,
+    logger: logger.child('config'),
+    onLoaded: (file) => agent.setAllowLimits({ file }),
+  }).watch()
+  return agent
+}
+
+async function createAgentOrGroup(
+  config: AgentConfig,
+  logger: Logger,
+): Promise<Agent | AgentGroup> {
   const count = resolveWorkerCount(config.workers)
   if (count === 1) return new (await import('../../agent/agent.ts')).Agent(config, logger)
-  const { AgentGroup } = await import('../../agent/agent-group.ts')
-  return new AgentGroup(config, { count, program: getWorkerProgram('agent', count), logger })
+  const group = await import('../../agent/agent-group.ts')
+  return new group.AgentGroup(config, { count, program: getWorkerProgram('agent', count), logger })
 }
 
 export const COMMANDS: readonly Command[] = [

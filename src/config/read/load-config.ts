@@ -111,6 +111,8 @@ export interface LoadedCommand<Root extends Section, Flags extends Section> {
   readonly positionals: readonly string[]
   /** The path of the configuration file. */
   readonly file: string | undefined
+  /** Whether `--config.expand-env` is set. */
+  readonly expandEnv: boolean
   /**
    * All files that were read or are referenced by settings. A change to any of them triggers a
    * reload.
@@ -143,7 +145,7 @@ export function loadCommand<Root extends Section, Flags extends Section>(
   const config = throwIfInvalid(resolution.config, allProblems)
   const files = [...(file === undefined ? [] : [file]), ...getReferencedFiles(root, config)]
   const { valueSources } = resolution
-  return { config, flags: flagResolution.config, positionals, file, files, valueSources }
+  return { config, flags: flagResolution.config, positionals, file, expandEnv, files, valueSources }
 }
 
 interface Resolution<Root extends Section> {

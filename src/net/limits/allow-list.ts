@@ -11,6 +11,8 @@ export const ALLOW_ENTRY_SYNTAX =
 type BitPrefix = string
 
 interface AllowEntry {
+  /** The entry as written. */
+  readonly text: string
   /** An entry has either a CIDR prefix or a host name, which may start with `*.`. */
   readonly prefix?: BitPrefix
   readonly name?: string
@@ -40,7 +42,7 @@ export class AllowList {
 
   /** Parses the allowlist entries, ignoring malformed ones. */
   constructor(entries: readonly string[]) {
-    this.entries = entries.map(parseEntry).filter((entry) => typeof entry !== 'string')
+    this.entries = parseEntries(entries)
   }
 
   /**
@@ -50,8 +52,7 @@ export class AllowList {
   matches(target: HostPort): boolean {
     const { host, port } = target
     if (parseIp(host) !== undefined) return this.permits(target, host)
-    // A wildcard matches exactly one label, as in certificates (RFC 9525 §6.3).
-    const wildcard = host.replace(/^[^.]+\./, '*.')
+    const wildcard = toWildcard(host)
     return this.entriesForPort(port).some(({ name }) => name === host || name === wildcard)
   }
 
@@ -82,7 +83,7 @@ export class AllowList {
       UNSPECIFIED_PREFIXES.some((unspecifiedPrefix) => bits.startsWith(unspecifiedPrefix))
     )
       return false
-    const localPrefix = LOCAL_PREFIXES.find((prefix) => bits.startsWith(prefix))
+    const localPrefix = findLocalPrefix(bits)
     const coversAddress = ({ prefix }: AllowEntry): boolean =>
       prefix !== undefined && bits.startsWith(prefix) && prefix.startsWith(localPrefix ?? '')
     if (this.entriesForPort(target.port).some(coversAddress)) return true
@@ -100,6 +101,68 @@ export function validateAllowEntry(text: string): string | undefined {
   return typeof entry === 'string' ? entry : undefined
 }
 
+/**
+ * Returns entries that describe what both lists permit, for display only. Whether a host name in
+ * one list lies within a CIDR range of the other depends on DNS, so such a name is included.
+ */
+export function intersectAllowEntries(left: readonly string[], right: readonly string[]): string[] {
+  const [leftEntries, rightEntries] = [parseEntries(left), parseEntries(right)]
+  const [leftCovered, leftRest] = splitByCoverage(leftEntries, rightEntries)
+  const [rightCovered, rightRest] = splitByCoverage(rightEntries, leftEntries)
+  const [, narrowed] = splitByCoverage(rightCovered, leftCovered)
+  const overlaps = leftRest.flatMap((a) => rightRest.flatMap((b) => formatOverlap(a, b) ?? []))
+  return [...new Set([...[...leftCovered, ...narrowed].map(({ text }) => text), ...overlaps])]
+}
+
+/** Splits `entries` into those that lie entirely within one of `others`, and the rest. */
+function splitByCoverage(
+  entries: readonly AllowEntry[],
+  others: readonly AllowEntry[],
+): [covered: AllowEntry[], rest: AllowEntry[]] {
+  const otherTexts = new Set(others.map(({ text }) => text))
+  const isCovered = (entry: AllowEntry): boolean =>
+    otherTexts.has(entry.text) ||
+    others.some(
+      (other) =>
+        other.firstPort <= entry.firstPort &&
+        entry.lastPort <= other.lastPort &&
+        coversHost(other, entry),
+    )
+  return [entries.filter(isCovered), entries.filter((entry) => !isCovered(entry))]
+}
+
+function formatOverlap(a: AllowEntry, b: AllowEntry): string | undefined {
+  const [first, last] = [Math.max(a.firstPort, b.firstPort), Math.min(a.lastPort, b.lastPort)]
+  if (first > last) return undefined
+  const ports = first === last ? `${first}` : `${first}-${last}`
+  if (mayCoverHost(a, b)) return b.text.replace(/[^:]+$/, ports)
+  return mayCoverHost(b, a) ? a.text.replace(/[^:]+$/, ports) : undefined
+}
+
+function mayCoverHost(outer: AllowEntry, inner: AllowEntry): boolean {
+  if (outer.prefix === undefined || inner.name === undefined) return coversHost(outer, inner)
+  return findLocalPrefix(outer.prefix) === undefined
+}
+
+function coversHost(outer: AllowEntry, { name, prefix = '' }: AllowEntry): boolean {
+  if (name !== undefined) return outer.name === name || outer.name === toWildcard(name)
+  if (outer.prefix === undefined) return false
+  return prefix.startsWith(outer.prefix) && outer.prefix.startsWith(findLocalPrefix(prefix) ?? '')
+}
+
+function findLocalPrefix(bits: BitPrefix): BitPrefix | undefined {
+  return LOCAL_PREFIXES.find((prefix) => bits.startsWith(prefix))
+}
+
+/** A wildcard matches exactly one label, as in certificates (RFC 9525 §6.3). */
+function toWildcard(host: string): string {
+  return host.replace(/^[^.]+\./, '*.')
+}
+
+function parseEntries(entries: readonly string[]): AllowEntry[] {
+  return entries.map(parseEntry).filter((entry) => typeof entry !== 'string')
+}
+
 function parseEntry(text: string): AllowEntry | string {
   const [, bracketedHost, plainHost, first, last = first] = ENTRY_PATTERN.exec(text) ?? []
   const host = bracketedHost ?? plainHost
@@ -115,7 +178,7 @@ function parseEntry(text: string): AllowEntry | string {
     )
     return isUnspecified
       ? 'the unspecified address (0.0.0.0 or ::) cannot be a target'
-      : { prefix, firstPort, lastPort }
+      : { text, prefix, firstPort, lastPort }
   }
   if (host.includes('/')) return 'a CIDR range must be a network address and a prefix length'
   const wildcard = host.startsWith('*.') ? '*.' : ''
@@ -123,7 +186,7 @@ function parseEntry(text: string): AllowEntry | string {
   if (name === 'localhost')
     return 'loopback cannot be allowed by host name: use 127.0.0.1 instead of localhost'
   if (name === undefined) return 'the host must be an IP address or a host name'
-  return { name: wildcard + name, firstPort, lastPort }
+  return { text, name: wildcard + name, firstPort, lastPort }
 }
 
 /**

@@ -19,6 +19,8 @@ class ConnectTimeoutError extends CodedError<'connect-timeout'> {
 /** The error for a target that the dialer's policy forbids. The message is sent to the client. */
 export class ForbiddenDialError extends CodedError<'forbidden'> {
   override readonly name = 'ForbiddenDial'
+  /** The limit that denied an otherwise allowed target. It is logged, but not sent to clients. */
+  deniedBy: string | undefined = undefined
 }
 
 export interface TcpConnectionOptions {
@@ -36,7 +38,7 @@ export interface TcpConnectionOptions {
    * Called if the dialer forbids the target, which does not count as a failure. `onClosed` is
    * called next.
    */
-  readonly forbidden?: () => void
+  readonly forbidden?: (error: ForbiddenDialError) => void
   /**
    * Called once, when the connection has closed. `failure` is set if the service was unreachable or
    * sent nothing.
@@ -189,9 +191,9 @@ export class TcpConnection implements StreamHandler, TrackedConnection {
     this.close({ cause: 'service_unreachable', reason })
   }
 
-  private rejectForbidden({ message }: ForbiddenDialError): void {
-    this.stream.decline(message, 'forbidden')
-    this.options.forbidden?.()
+  private rejectForbidden(error: ForbiddenDialError): void {
+    this.stream.decline(error.message, 'forbidden')
+    this.options.forbidden?.(error)
     this.close(undefined)
   }
 

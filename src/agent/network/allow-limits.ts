@@ -1,0 +1,30 @@
+import type { AllowLimit } from './limited-allowlist.ts'
+
+export interface EndpointAllowlist {
+  readonly endpointId: string
+  readonly allow: readonly string[]
+}
+
+/** The allowlists that restrict an agent's network listeners, in addition to their own. */
+export interface AllowLimits {
+  /** From `allow_limit_file`. */
+  readonly file?: readonly EndpointAllowlist[]
+}
+
+/** Returns the limits on one endpoint. `agentEndpointIds` are all of the agent's endpoints. */
+export function selectLimits(
+  { file }: AllowLimits,
+  endpointId: string,
+  agentEndpointIds: ReadonlySet<string>,
+): AllowLimit[] {
+  const isForEndpoint = (item: EndpointAllowlist): boolean => item.endpointId === endpointId
+  const limits: AllowLimit[] = []
+  if (file !== undefined) {
+    // An endpoint that the file omits may have been renamed to any ID that this agent lacks.
+    const items = file.some(isForEndpoint)
+      ? file.filter(isForEndpoint)
+      : file.filter((item) => !agentEndpointIds.has(item.endpointId))
+    limits.push({ source: 'allow_limit_file', allow: items.flatMap(({ allow }) => allow) })
+  }
+  return limits
+}
