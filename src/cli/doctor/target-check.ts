@@ -1,6 +1,6 @@
 import { Socket } from 'node:net'
 import { NetworkDialer, NetworkResolvers } from '../../agent/network/network-dialer.ts'
-import { AllowList } from '../../net/limits/allow-list.ts'
+import { LimitedAllowlist } from '../../agent/network/limited-allowlist.ts'
 import { SocketDialer } from '../../net/socket/socket-dialer.ts'
 import { ForbiddenDialError } from '../../net/socket/tcp-connection.ts'
 import { formatDuration } from '../../std/duration.ts'
@@ -24,7 +24,7 @@ export async function checkTarget(
 ): Promise<Check> {
   const [check, targetText] = ['target', formatHostPort(target)]
   for (const { endpointId, allow } of networks) {
-    const outcome = await dial(target, new AllowList(allow), timeoutMs)
+    const outcome = await dial(target, new LimitedAllowlist(allow), timeoutMs)
     if (outcome instanceof ForbiddenDialError) continue
     if (typeof outcome === 'string') {
       return {
@@ -47,7 +47,7 @@ export async function checkTarget(
 }
 
 /** Resolves with the address that accepted the connection, or with the error. */
-async function dial(target: HostPort, allowlist: AllowList, timeoutMs: number) {
+async function dial(target: HostPort, allowlist: LimitedAllowlist, timeoutMs: number) {
   const resolvers = new NetworkResolvers({ warn() {} })
   const gate = { allowlist, register() {} }
   const dialer = new NetworkDialer(new SocketDialer(), { gate, resolvers, caller: '' })
