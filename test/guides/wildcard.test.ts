@@ -12,6 +12,8 @@ import { ReaderShell } from './reader-shell.ts'
  *
  *     Pebble ─▶ resolver .54 ─▶ root and example.com .53
  *                   └─────────▶ balancer .100 ─▶ nodes .1 .2 .3
+ *
+ * The nodes use the resolver .55, which caches a missing record for an hour.
  */
 
 skipTestsIf(whyNoSlowConnections() ?? PEBBLE_SKIP_REASON ?? BIND_SKIP_REASON)
@@ -23,7 +25,7 @@ const at = (host: number) => `198.18.0.${host}`
 const NAMED_CONF = `
   options {
     directory "."; pid-file none; session-keyfile none; dnssec-validation no; notify no;
-    listen-on { ${at(53)}; ${at(54)}; }; listen-on-v6 { none; };
+    listen-on { ${at(53)}; ${at(54)}; ${at(55)}; }; listen-on-v6 { none; };
   };
   controls {};
   view parent {
@@ -31,24 +33,31 @@ const NAMED_CONF = `
     zone "." { type primary; file "root.zone"; };
     zone example.com { type primary; file "example.zone"; };
   };
+  view caching {
+    match-destinations { ${at(55)}; }; allow-recursion { any; };
+    zone "." { type hint; file "root.hint"; };
+  };
   view resolver {
-    allow-recursion { any; }; qname-minimization strict;
+    allow-recursion { any; }; qname-minimization strict; max-ncache-ttl 1;
     zone "." { type hint; file "root.hint"; };
   };`
 
-/** Creates the records that `piko init` has printed. The shell then asks the resolver. */
-async function startDns(shell: ReaderShell, printed: string): Promise<void> {
+/** Starts with an empty zone. The result creates the records that `piko init` has printed. */
+async function startDns(shell: ReaderShell, printed: string) {
   const records = printed.match(/^ {3}\S+\. +(A|CNAME|NS) .*$/gm)!.map((line) => line.trim())
-  const head = '$TTL 1\n@ SOA ns.test. ops.test. 1 60 60 60 1\n@ NS ns.test.\n'
+  const head = '$TTL 1\n@ 3600 SOA ns.test. ops.test. 1 60 60 60 3600\n@ NS ns.test.\n'
   const server = `ns.test. 3600 A ${at(53)}\n`
   shell.save('root.hint', `. 3600 NS ns.test.\n${server}`)
   shell.save('root.zone', `${head}${server}example.com. NS ns.test.\n`)
-  shell.save('example.zone', `${head}${records.join('\n').replace(/<.*>/, at(100))}\n`)
+  shell.save('example.zone', head)
+  shell.save('complete.zone', `${head}${records.join('\n').replace(/<.*>/, at(100))}\n`)
   shell.save('named.conf', NAMED_CONF)
-  shell.save('resolv.conf', `nameserver ${at(54)}\n`)
+  shell.save('resolv.conf', `nameserver ${at(55)}\nsearch cluster.test\noptions ndots:5\n`)
   await shell.until('mount --bind resolv.conf /etc/resolv.conf')
   await shell.begin('/usr/sbin/named -4 -g -n 1 -c named.conf')
-  await shell.until(`getent ahostsv4 any.${DOMAIN}`, at(100))
+  await shell.run('named=$!')
+  await shell.until('getent ahostsv4 ns.test', at(53))
+  return async () => shell.until('cp complete.zone example.zone && kill -HUP $named')
 }
 
 /** Its certificates last 30 s. The result reads its log. */
@@ -86,12 +95,12 @@ function nodeCommand(node: number): string {
   ].join(' ')
 }
 
-test('a wildcard certificate with delegated DNS renews after a node is killed, and covers new endpoints', async () => {
+test('a wildcard certificate is issued once its DNS records appear, renews after a node is killed, and covers new endpoints', async () => {
   const [shell, directoryCa] = [new ReaderShell(), new TestCa()]
-  await shell.until(`for i in 1 2 3 53 54 100; do ip address add 198.18.0.$i dev lo; done`)
+  await shell.until(`for i in 1 2 3 53 54 55 100; do ip address add 198.18.0.$i dev lo; done`)
   const pebble = `--acme.directory https://127.0.0.1:14000/dir --acme.root-cas ${directoryCa.cert}`
   const init = `piko init --domain ${DOMAIN} --email ops@example.com --wildcard ${pebble}`
-  await startDns(shell, await shell.until(init))
+  const createRecords = await startDns(shell, await shell.until(init))
   const authorityLog = await startAuthority(shell, directoryCa)
 
   // The resolver has port 53 of one address, as systemd-resolved has.
@@ -106,9 +115,21 @@ test('a wildcard certificate with delegated DNS renews after a node is killed, a
     await shell.until(`curl -fsS http://${at(node)}:8002/ready`)
   }
   await balance(shell, [1, 2, 3])
+  const asAdmin = `--server.url http://${at(2)}:8002 --token-file piko/admin.token`
+  const list = `sleep 1; piko certificate list ${asAdmin} --output json`
+  // After three failures, the next regular attempt is later than this test's timeout.
+  await shell.until(`${list} | grep -c '"failures": 3'`, '2')
+  const doctor = await shell.run(`piko server doctor ${asAdmin}`)
+  const reasons = doctor.output.replaceAll(/\s+/g, ' ')
+  expect(reasons).toContain(`find no A or AAAA record for ${DOMAIN}`)
+  expect(reasons).toContain(`find no NS record for _acme-challenge.${DOMAIN}`)
+  await createRecords()
+  await shell.until(`${list} | grep -c '"state": "valid"'`, '2')
+  expect((await shell.run(`getent ahostsv4 ${DOMAIN}`)).code).toBe(2)
+  await shell.run(`echo nameserver ${at(54)} > resolv.conf`)
+
   const serial = `curl -sS -o /dev/null -w '%{certs}' https://any.${DOMAIN} | grep -m1 ^Serial`
   await shell.until(serial)
-  const asAdmin = `--server.url http://${at(2)}:8002 --token-file piko/admin.token`
   const { output: findings } = await shell.run(`piko server doctor ${asAdmin}`)
   expect(findings).toMatch(/^ok +delegation +_acme-challenge\.piko\.example\.com /m)
 

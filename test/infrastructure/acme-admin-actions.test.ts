@@ -25,6 +25,7 @@ const HOUR_MS = 3_600_000
 const flagsOf = (pebble, folder = makeStateDir()) => [
   `--acme.directory=${pebble.directory}`,
   `--acme.root-cas=${pebble.directoryCa}`,
+  `--acme.resolver=${pebble.dnsServer}`,
   `--state-dir=${folder}`,
   `--proxy.public-url=https://${WILDCARD}`,
   '--proxy.tls.acme',

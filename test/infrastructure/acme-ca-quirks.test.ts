@@ -43,6 +43,7 @@ class Scene {
       '--cluster.node-id=n1',
       `--acme.directory=${pebble.directory}`,
       `--acme.root-cas=${pebble.directoryCa}`,
+      `--acme.resolver=${pebble.dnsServer}`,
       `--state-dir=${this.folder}`,
       `--proxy.public-url=https://${NAME}`,
       '--proxy.tls.acme',

@@ -90,6 +90,7 @@ class AcmeCluster {
     return startNodeProcess(`n${index + 1}`, [
       `--acme.directory=${pebble.directory}`,
       `--acme.root-cas=${pebble.directoryCa}`,
+      `--acme.resolver=${pebble.dnsServer}`,
       `--acme.challenges=${challenge}`,
       ...(challenge === 'dns-01' ? dns : []),
       `--state-dir=${this.folders[index]}`,

@@ -13,6 +13,7 @@ test('with PostgreSQL, the cluster orders a certificate once, and a later diskle
   const flags = [
     `--acme.directory=${pebble.directory}`,
     `--acme.root-cas=${pebble.directoryCa}`,
+    `--acme.resolver=${pebble.dnsServer}`,
     `--state-url=${postgres.url}`,
     '--proxy.public-url=https://piko.test',
     '--proxy.tls.acme',

@@ -29,6 +29,7 @@ async function startPair(pebble, flags, yaml = '') {
   const shared = () => [
     `--acme.directory=${pebble.directory}`,
     `--acme.root-cas=${pebble.directoryCa}`,
+    `--acme.resolver=${pebble.dnsServer}`,
     `--state-dir=${makeStateDir()}`,
     '--proxy.tls.acme',
     '--cluster.secret=a-secret-of-at-least-thirty-two-bytes',

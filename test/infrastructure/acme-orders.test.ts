@@ -30,6 +30,7 @@ function flagsOf(pebble: Pebble, folder = makeStateDir()) {
   return [
     `--acme.directory=${pebble.directory}`,
     `--acme.root-cas=${pebble.directoryCa}`,
+    `--acme.resolver=${pebble.dnsServer}`,
     `--state-dir=${folder}`,
     `--proxy.public-url=https://${WILDCARD}`,
     '--proxy.tls.acme',

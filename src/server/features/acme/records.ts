@@ -148,6 +148,16 @@ export const PROGRESS_RECORD = defineRecordKind({
      * limits.
      */
     failedValidations: 'integer?',
+    /** When the token buckets for failed validations and for DNS changes are full again. */
+    validationsFullMs: 'integer?',
+    dnsChangesFullMs: 'integer?',
+    /**
+     * The DNS answers seen since validation began to fail, when a new answer last appeared, and
+     * which required record was still missing then.
+     */
+    dnsAnswers: 'list?',
+    dnsChangedMs: 'integer?',
+    missingRecord: 'text?',
     /** The renewal time suggested by the CA (ARI, RFC 9773), and when to poll ARI again. */
     renewMs: 'integer?',
     askMs: 'integer?',

@@ -197,6 +197,13 @@ export const acmeSection = section(
         'default order.',
     }),
     dns: dnsSection,
+    resolver: address({
+      ifEmpty: 'harmless',
+      help:
+        'DNS server that Piko polls after a failed validation, to retry as soon as the records ' +
+        "change, such as 192.0.2.53:53. By default Piko queries the system's resolver and the " +
+        "zone's authoritative servers.",
+    }),
     profile: text({
       ifEmpty: 'harmless',
       help:

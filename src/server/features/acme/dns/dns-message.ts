@@ -1,8 +1,10 @@
 export const RECORD_TYPE = {
+  a: 1,
   ns: 2,
   cname: 5,
   soa: 6,
   txt: 16,
+  aaaa: 28,
   opt: 41,
   tsig: 250,
   ixfr: 251,

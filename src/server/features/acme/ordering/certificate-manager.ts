@@ -7,8 +7,11 @@ import { sha256 } from '../../../records/store/record.ts'
 import type { ServerConfig } from '../../../settings.ts'
 import type { NodeServices, PrimaryServices } from '../../feature.ts'
 import { DIRECTORY_CALL } from '../calls.ts'
+import type { DnsObservation } from '../dns/dns-snapshot.ts'
 import { NAMES_MAX } from '../records.ts'
 import { CertificateAdmin } from './certificate-admin.ts'
+import { toDnsUpdate } from './dns-retry.ts'
+import { DnsWatcher } from './dns-watcher.ts'
 import { OrderRunner } from './order-runner.ts'
 import { OrderLease } from './order-lease.ts'
 import { OrderPlan, type PlannedName } from './order-plan.ts'
@@ -40,11 +43,13 @@ const WARNING_INTERVAL_MS = 3_600_000
  * A job category with its own concurrency limit, so that a flood of new endpoints never delays a
  * renewal. Host names from the configuration always use the `renewals` category.
  */
-type JobCategory = 'renewals' | 'new' | 'renewal-info'
+type JobCategory = 'renewals' | 'new' | 'renewal-info' | 'dns'
 
 interface Job {
   readonly plannedName: PlannedName
   readonly category: JobCategory
+  /** The new DNS answers that a `dns` job saves. */
+  readonly observation?: DnsObservation
 }
 
 /**
@@ -65,6 +70,7 @@ export class CertificateManager {
   private readonly logger: Logger
   private readonly lease: OrderLease
   private readonly orderRunner: OrderRunner
+  private readonly dnsWatcher = new DnsWatcher()
   /** Maps the host name of each running job to the job's category. */
   private readonly runningJobs = new Map<string, JobCategory>()
   /**
@@ -152,6 +158,9 @@ export class CertificateManager {
     this.lastPlan = plan
     this.nextPlanAtMs = startedMs + PLAN_DELAY_FACTOR * (performance.now() - startedMs)
     this.warnAboutBlockedOrders(plan)
+    this.dnsWatcher.poll(plan, this.primary.configuration.effective).catch((error: unknown) => {
+      this.warn('failed to check DNS records', { reason: describeError(error) })
+    })
     const nowMs = Date.now()
     let settingsHash: string | undefined
     const hasNewSettings = (plannedName: PlannedName): boolean => {
@@ -162,15 +171,17 @@ export class CertificateManager {
         this.lastSettingsHashes.get(plannedName.name) !== settingsHash
       )
     }
-    return [...plan.names.values()].flatMap((plannedName) => {
+    return [...plan.names.values()].flatMap((plannedName): Job | Job[] => {
       const { name, deferral } = plannedName
       // Order only host names that appear in two consecutive plans. Gossip may announce an endpoint
       // shortly before announcing that it uses TLS passthrough and needs no certificate.
       if (previousPlan?.names.has(name) !== true || deferral !== undefined) return []
+      if (this.runningJobs.has(name) || this.namesInBackoff.has(name)) return []
+      const observation = this.dnsWatcher.observations.get(name)
+      if (observation && toDnsUpdate(plannedName, observation, nowMs))
+        return { plannedName, category: 'dns', observation }
       const category = findDueJobCategory(plannedName, nowMs, hasNewSettings(plannedName))
-      return category && !this.runningJobs.has(name) && !this.namesInBackoff.has(name)
-        ? { plannedName, category }
-        : []
+      return category ? { plannedName, category } : []
     })
   }
 
@@ -178,7 +189,8 @@ export class CertificateManager {
    * Starts a job unless its category is at the concurrency limit. A skipped job is retried with the
    * next order plan.
    */
-  private startJob({ plannedName, category }: Job, signal: AbortSignal): void {
+  private startJob(job: Job, signal: AbortSignal): void {
+    const { plannedName, category } = job
     const { name } = plannedName
     if (
       [...this.runningJobs.values()].filter((otherCategory) => otherCategory === category).length >=
@@ -186,18 +198,7 @@ export class CertificateManager {
     )
       return
     this.runningJobs.set(name, category)
-    const { orderRunner } = this
-    const config = this.primary.configuration.effective
-    const options = {
-      challengeTypes: getChallengeTypes(config, name),
-      settings: hashSettings(config),
-    }
-    if (category !== 'renewal-info') this.lastSettingsHashes.set(name, options.settings)
-    void (
-      category === 'renewal-info'
-        ? orderRunner.refreshRenewalInfo(plannedName, signal)
-        : orderRunner.order(plannedName, options, signal)
-    )
+    void this.runJob(job, signal)
       .catch((error: unknown) => {
         if (signal.aborted) return
         this.warn('failed to save the certificate order state', {
@@ -208,6 +209,20 @@ export class CertificateManager {
         SYSTEM_TIMERS.after(BACKOFF_MS, () => this.namesInBackoff.delete(name))
       })
       .finally(() => this.runningJobs.delete(name))
+  }
+
+  private async runJob(
+    { plannedName, category, observation }: Job,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { orderRunner } = this
+    if (observation) return orderRunner.recordDns(plannedName, observation, signal)
+    if (category === 'renewal-info') return orderRunner.refreshRenewalInfo(plannedName, signal)
+    const config = this.primary.configuration.effective
+    const settings = hashSettings(config)
+    this.lastSettingsHashes.set(plannedName.name, settings)
+    const challengeTypes = getChallengeTypes(config, plannedName.name)
+    return orderRunner.order(plannedName, { challengeTypes, settings }, signal)
   }
 
   /**

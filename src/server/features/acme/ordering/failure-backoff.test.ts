@@ -2,6 +2,7 @@ import { expect, test } from 'vitest'
 import { DAY_MS } from '../../../../std/duration.ts'
 import { AcmeError } from '../protocol/acme-error.ts'
 import { resetProgressAfterIssuance, getRetryDelayMs } from './schedule.ts'
+import { toDnsUpdate } from './dns-retry.ts'
 import { toAriFailureUpdate, toFailureUpdate } from './failure-backoff.ts'
 
 const MINUTE_MS = 60_000
@@ -53,6 +54,62 @@ test.each([
     expect(leastTokens(timesMs, 1_152, DAY_MS)).toBeGreaterThan(1_100)
   },
 )
+
+/** The times of all validations, which fail, while three nodes take turns to look up `resolve`. */
+function validationTimes(resolve, untilMs, stepMs = 5_000) {
+  const timesMs = []
+  const status = { isRenewal: false, progress: { ...FRESH, retryMs: 0 } }
+  const error = failure('validation')
+  for (let nowMs = 0, step = 0; nowMs < untilMs; nowMs += stepMs) {
+    const answers = resolve(nowMs, step++ % 3)
+    const missingRecord = answers.length === 0 ? 'A record' : undefined
+    Object.assign(status.progress, toDnsUpdate(status, { answers, missingRecord }, nowMs))
+    if (nowMs < status.progress.retryMs) continue
+    timesMs.push(nowMs)
+    Object.assign(status.progress, toFailureUpdate(status, { error, nowMs }))
+  }
+  return timesMs
+}
+
+test.each([
+  ['is missing', () => []],
+  ['points elsewhere', () => ['old']],
+  ['differs between nodes', (node) => [[], ['old'], ['old']][node]],
+])(
+  'toDnsUpdate: retries within 3 minutes of the fix if the record %s and the CA lags by a minute',
+  (_, before) => {
+    for (const minutes of [0.5, 1, 2, 3, 5, 11, 12, 13, 17, 18, 27, 62, 600, 3_000]) {
+      const fixedMs = minutes * MINUTE_MS
+      const resolve = (nowMs, node) => (nowMs < fixedMs ? before(node) : ['new'])
+      const timesMs = validationTimes(resolve, fixedMs + HOUR_MS)
+      const successMs = timesMs.find((atMs) => atMs >= fixedMs + MINUTE_MS)
+      expect(successMs - fixedMs, `after ${minutes} minutes`).toBeLessThanOrEqual(3 * MINUTE_MS)
+      expect(leastTokens(timesMs, 5, 12 * MINUTE_MS)).toBeGreaterThan(-1e-9)
+    }
+  },
+)
+
+test.each([1, 7, 130, 2_000])(
+  "toDnsUpdate: a new address every %i minutes stays within Let's Encrypt's rate limits",
+  (minutes) => {
+    const resolve = (nowMs) => [String(Math.floor(nowMs / minutes / MINUTE_MS))]
+    expect(leastTokens(validationTimes(resolve, DAY_MS / 2), 5, 12 * MINUTE_MS)).toBeGreaterThan(
+      -1e-9,
+    )
+    const year = validationTimes(resolve, 365 * DAY_MS, 5 * MINUTE_MS)
+    expect(leastTokens(year, 1_152, DAY_MS)).toBeGreaterThan(600)
+  },
+)
+
+test('toDnsUpdate: keeps ordering if the nodes never see the record', () => {
+  const timesMs = validationTimes(() => [], 2 * HOUR_MS)
+  expect(timesMs.map((atMs) => atMs / 1_000)).toEqual([0, 5, 20, 720, 1_620, 4_320])
+})
+
+test("toDnsUpdate: a DNS change does not override the CA's rate limit", () => {
+  const progress = { ...FRESH, failures: 5, failedValidations: 4, dnsAnswers: [], isLimited: true }
+  expect(toDnsUpdate({ progress }, { answers: ['new'] }, 0)).toBeUndefined()
+})
 
 test('toFailureUpdate: makes 30 attempts on the first day of a CA outage', () => {
   expect(attempts([failure('network')], { untilMs: DAY_MS })).toHaveLength(30)

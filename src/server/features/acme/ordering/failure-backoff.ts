@@ -6,6 +6,7 @@ import { DAY_MS } from '../../../../std/duration.ts'
 import { describeError } from '../../../../std/errors.ts'
 import { AcmeError, isPermanent, type AcmeErrorCode } from '../protocol/acme-error.ts'
 import type { OrderProgress } from '../records.ts'
+import { planValidationRetry } from './dns-retry.ts'
 import { getRetryDelayMs, WEEK_MS, type HostCertificateStatus } from './schedule.ts'
 
 const HOUR_MS = 3_600_000
@@ -77,12 +78,16 @@ export function toFailureUpdate(
     isOrderSpecific = false,
   } = classifyFailure(acmeError)
   const { isRateLimitError = false, retryAfterMs = 0 } = acmeError ?? {}
-  const backoffMs = getRetryDelayMs(status, { isValidationFailure, nowMs })
+  const regularBackoffMs = getRetryDelayMs(status, { isValidationFailure, nowMs })
+  const { backoffMs, ...bucketUpdate } = isValidationFailure
+    ? planValidationRetry(status.progress, regularBackoffMs, nowMs)
+    : { backoffMs: regularBackoffMs }
   // Cap Retry-After at an hour for an outage, which may end early. For a rate limit, honour it for
   // up to a week.
   const caDelayMs = Math.min(retryAfterMs, isRateLimitError ? WEEK_MS : HOUR_MS)
   return {
     ...toOrderUpdate(status, isOrderSpecific, nowMs),
+    ...bucketUpdate,
     failures: failures + 1,
     error: describeError(error).slice(0, ERROR_CHARACTERS_MAX),
     retryMs: Math.ceil(nowMs + Math.max(backoffMs, caDelayMs)),

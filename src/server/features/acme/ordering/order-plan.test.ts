@@ -144,6 +144,24 @@ test.each([
   },
 )
 
+test.each([
+  ['neither the nodes nor the CA find records', { dnsAnswers: [] }, 3, false],
+  ['only the nodes find no records', { dnsAnswers: [] }, 0, true],
+  ['only the delegation is missing', { dnsAnswers: ['a'] }, 3, true],
+  ['the records have just changed', { dnsChangedMs: NOW_MS - 899_999 }, 0, false],
+  ['the records changed 15 minutes ago', { dnsChangedMs: NOW_MS - 900_000 }, 0, true],
+])(
+  'OrderPlan: decides on the wildcard fallback when %s',
+  (_, dns, failedValidations, fallsBack) => {
+    const progresses = {
+      '*.piko.test': progress({ failures: 3, ...dns }),
+      'piko.test': progress({ failedValidations }),
+    }
+    const scene = { online: ['shop'], allowsWildcards: true, progresses }
+    expect(names(scene).includes('shop.piko.test')).toBe(fallsBack)
+  },
+)
+
 test('OrderPlan: lists hostnames that cannot get a certificate, but alerts only on those that previously had a certificate', () => {
   const scene = {
     yaml: "proxy: {hosts: [{host: '*.all.test', endpoint: a}]}",

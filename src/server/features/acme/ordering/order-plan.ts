@@ -81,7 +81,7 @@ export class OrderPlan {
           next_attempt: nextOrderAtMs === undefined ? undefined : formatTimestamp(nextOrderAtMs),
           explanation_url: progress?.explanationUrl,
           failures: progress?.failures ?? 0,
-          last_error: deferral?.reason ?? progress?.error,
+          last_error: describeLastError(plannedName),
         }
       }),
       ...Array.from(this.ineligibleNames.values(), ({ name, source, reason }) => {
@@ -108,7 +108,7 @@ export class OrderPlan {
       const isOrderPending = deferral === undefined && (progress?.failures ?? 0) <= failuresMax
       return toListedCertificate(entry, validity, {
         isOrderPending,
-        error: deferral?.reason ?? progress?.error,
+        error: describeLastError(entry),
       })
     })
     const ineligibleEntries = [...this.ineligibleNames.values()].flatMap((entry) => {
@@ -171,6 +171,13 @@ function createSharedDomainCheck(
     }
   }
   return (domain) => (tenantCounts.get(domain) ?? 0) > 1
+}
+
+function describeLastError({ deferral, progress }: PlannedName): string | undefined {
+  if (deferral !== undefined) return deferral.reason
+  const { error, missingRecord, isLimited } = progress ?? {}
+  if (missingRecord === undefined || isLimited === true) return error
+  return `the nodes find no ${missingRecord}, and will retry when it appears; ${error}`
 }
 
 function getState({ isRenewal, progress, deferral, revokedMs }: PlannedName): CertificateState {

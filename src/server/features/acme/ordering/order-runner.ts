@@ -4,6 +4,7 @@ import { describeError } from '../../../../std/errors.ts'
 import { formatTimestamp } from '../../../admin/api/schema.ts'
 import { deriveEventId } from '../../../events/event-bus.ts'
 import type { NodeServices } from '../../feature.ts'
+import type { DnsObservation } from '../dns/dns-snapshot.ts'
 import { createDnsSolver } from '../dns/dns-solver.ts'
 import type { RenewalInfo } from '../protocol/acme-client.ts'
 import type { ChallengeSolver } from '../protocol/challenge-solver.ts'
@@ -16,6 +17,7 @@ import {
 } from '../records.ts'
 import type { ChallengeType } from '../settings.ts'
 import { AccountManager, type Account } from './account-manager.ts'
+import { toDnsUpdate } from './dns-retry.ts'
 import { RecordSolver } from './record-solver.ts'
 import {
   getOrderDueAtMs,
@@ -139,6 +141,23 @@ export class OrderRunner {
     await this.saveProgress(attempt, progressUpdate)
     // Ignore errors: if the account is unusable, the next order replaces it.
     await this.accountManager.backfillUrl(signal).catch(() => {})
+  }
+
+  /** Saves new DNS answers for a failing name, which may bring its next attempt forward. */
+  async recordDns(
+    wantedName: WantedName,
+    observation: DnsObservation,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const attempt = await this.loadAttempt(wantedName, signal)
+    const progressUpdate = toDnsUpdate(attempt, observation, Date.now())
+    if (progressUpdate === undefined) return
+    await this.saveProgress(attempt, progressUpdate)
+    if (progressUpdate.retryMs === undefined) return
+    this.logger.info('dns records changed; retrying the certificate order', {
+      name: attempt.name,
+      'next-attempt': formatTimestamp(progressUpdate.retryMs),
+    })
   }
 
   /**

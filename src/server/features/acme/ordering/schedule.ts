@@ -22,7 +22,7 @@ const RETRY_BACKOFF = { minMs: 5_000, factor: 3, maxMs: HOUR_MS } as const
  * Let's Encrypt allows 5 failures per host name per hour, and after that one every 12 minutes. It
  * also suspends issuance for a host name after 1,152 consecutive failures; that allowance recovers
  * by one per day. The first delays are short so that every challenge type is tried soon. The
- * schedule always leaves room for one manual retry by an operator.
+ * schedule always leaves room for one more retry, by an operator or after a DNS change.
  */
 const VALIDATION_DELAYS_MS = [
   5_000,

@@ -30,6 +30,8 @@ const NAME_CHARACTERS_MAX = 253
  * failures, or if the next retry is more than `waitMs` away.
  */
 const WILDCARD_FALLBACK_THRESHOLD = { failures: 3, waitMs: 600_000 } as const
+/** How long a DNS change suspends the fallback, so that the wildcard order can succeed first. */
+const WILDCARD_DNS_GRACE_MS = 900_000
 
 const WILDCARD_REQUIRES_DNS = 'a wildcard host needs acme.dns for its domain on the nodes'
 const INVALID_DNS_NAME =
@@ -138,7 +140,10 @@ export class WantedNames {
     const wildcards = configuredNames.filter(({ name }) => isWildcard(name))
     for (const { port, name } of wildcards) if (allowsWildcard(name)) this.add(port, name)
     for (const name of this.names.keys()) {
-      if (!shouldFallBackToPerHost(readStatus(sources, name), nowMs))
+      if (
+        !shouldFallBackToPerHost(readStatus(sources, name), nowMs) ||
+        isWaitingForDns(sources, name, nowMs)
+      )
         this.coveringWildcards.add(name)
     }
     this.needsPerNameCertificates = wildcards.some(({ name }) => !this.coveringWildcards.has(name))
@@ -294,6 +299,20 @@ function shouldFallBackToPerHost(
     failures >= WILDCARD_FALLBACK_THRESHOLD.failures ||
     retryMs > nowMs + WILDCARD_FALLBACK_THRESHOLD.waitMs
   )
+}
+
+/**
+ * Whether the DNS records for a wildcard's first certificate have just changed, or do not exist at
+ * all. With split-horizon DNS, the nodes may never see the records. They therefore count as missing
+ * only while the CA cannot validate the base domain either.
+ */
+function isWaitingForDns(sources: NameSources, wildcard: string, nowMs: number): boolean {
+  const { progress } = readStatus(sources, wildcard)
+  if (progress?.replacesMs !== 0) return false
+  if (progress.dnsChangedMs !== undefined)
+    return nowMs < progress.dnsChangedMs + WILDCARD_DNS_GRACE_MS
+  const { failedValidations = 0 } = readStatus(sources, wildcard.slice(2)).progress ?? {}
+  return progress.dnsAnswers?.length === 0 && failedValidations > 0
 }
 
 function getConfiguredNames({
