@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
 # Builds a release, and tests its image, charts and executables, its publishing and the demo. The
 # container engine and the registries run in a separate network namespace, and are removed afterwards.
-# Requires root, apt-get and Helm 3.19+. Two tests are skipped without cosign 3 and gh. If micromamba
-# is available, it installs whichever of those three programs are missing.
+# Requires root, apt-get, Helm 3.19+, Docker Compose, and Pebble or Go 1.25+. Two tests are skipped
+# without cosign 3 and gh. If micromamba is available, it installs the programs that are missing.
 # The exit code is 3 when this machine cannot run a container engine.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-PACKAGES="iptables iproute2 mmdebstrap debian-archive-keyring skopeo zip binutils binutils-aarch64-linux-gnu qemu-user qemu-user-static libc6-arm64-cross libstdc++6-arm64-cross libgcc-s1-arm64-cross libatomic1 libatomic1-arm64-cross"
+PACKAGES="curl iptables iproute2 mmdebstrap debian-archive-keyring skopeo zip binutils binutils-aarch64-linux-gnu qemu-user qemu-user-static libc6-arm64-cross libstdc++6-arm64-cross libgcc-s1-arm64-cross libatomic1 libatomic1-arm64-cross"
 # Docker's own packages, which GitHub's runners have, conflict with docker.io.
 command -v dockerd >/dev/null || PACKAGES+=" docker.io"
 VERDACCIO=verdaccio@6.8.0
@@ -69,13 +69,27 @@ tools=()
 command -v helm >/dev/null || tools+=(kubernetes-helm)
 command -v cosign >/dev/null || tools+=(cosign)
 command -v gh >/dev/null || tools+=(gh)
+# A separate client configuration keeps the Compose plugin out of the user's home directory.
+export DOCKER_CONFIG=$work/client
+docker compose version >/dev/null 2>&1 || tools+=(docker-compose)
+command -v pebble-challtestsrv >/dev/null || command -v go >/dev/null || tools+=(go-nocgo)
 if [ "${#tools[@]}" != 0 ] && command -v micromamba >/dev/null; then
   micromamba create --quiet --yes --prefix "$work/conda" --channel conda-forge "${tools[@]}"
 fi
 npm install --prefix "$work/npm" --no-save --ignore-scripts --silent "$VERDACCIO"
 # Only unpack the OCI registry, because installing its package would start a service on the host.
 (cd "$work" && apt-get download -qq docker-registry && dpkg-deb --extract docker-registry_*.deb oci)
-export PATH="$PATH:$work/conda/bin:$work/npm/node_modules/.bin:$work/oci/usr/bin"
+export PATH="$PATH:$work/conda/bin:$work/npm/node_modules/.bin:$work/oci/usr/bin:$work/go"
+if ! docker compose version >/dev/null 2>&1; then
+  compose=$(PATH=$work/conda/bin:$PATH command -v docker-compose) || {
+    echo "Docker Compose is not installed; see https://docs.docker.com/compose/install" >&2
+    exit 1
+  }
+  mkdir -p "$DOCKER_CONFIG/cli-plugins"
+  ln -s "$compose" "$DOCKER_CONFIG/cli-plugins/docker-compose"
+fi
+command -v pebble-challtestsrv >/dev/null ||
+  GOBIN=$work/go go install github.com/letsencrypt/pebble/v2/cmd/...@v2.10.3
 
 echo "building a release"
 make --no-print-directory piko

@@ -1,9 +1,12 @@
 import { join } from 'node:path'
+import { errorCode } from '../../std/errors.ts'
 import { type Command, definePlainCommand } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
+import { UsageError } from '../usage.ts'
 import { checkFlags } from './check-flags.ts'
 import { generateKeys } from './generate-keys.ts'
-import { formatNextSteps } from './next-steps.ts'
+import { addShellFunction, findHostDir, formatRunHint, isInImage } from './image-run.ts'
+import { formatNextSteps, type Plan } from './next-steps.ts'
 import { planCompose } from './plan-compose.ts'
 import { planKubernetes } from './plan-kubernetes.ts'
 import { planVm } from './plan-vm.ts'
@@ -42,22 +45,51 @@ const initCommand = definePlainCommand({
   async run({ flags, givenFlags, context }) {
     checkFlags(flags, givenFlags)
     const isSudo = context.env['SUDO_USER'] !== undefined
-    const plan = PLANNERS[flags.for](flags, await generateKeys(), isSudo)
-    writeFiles(flags.dir, plan)
-    const subject = flags.for === 'kubernetes' ? 'cluster' : 'node'
-    context.print(`Wrote the settings and keys of a ${subject} to ${flags.dir}.\n\n`)
-    if (isSudo && flags.for !== 'vm') {
+    const hostDir = isInImage() ? findHostDir(flags) : undefined
+    // The steps run on the host, but server.yaml for a VM keeps this process's absolute paths.
+    const isForHost = hostDir !== undefined && flags.for !== 'vm'
+    const config = isForHost ? { ...flags, dir: hostDir } : flags
+    const targetPlan = PLANNERS[config.for](config, await generateKeys(), isSudo)
+    const plan = isForHost ? addShellFunction(targetPlan, config) : targetPlan
+    writePlan(flags, plan)
+    const subject = config.for === 'kubernetes' ? 'cluster' : 'node'
+    context.print(`Wrote the settings and keys of a ${subject} to ${config.dir}.\n\n`)
+    if (isSudo && config.for !== 'vm') {
       context.print('Only root can read them, so run the following commands as root.\n\n')
     }
-    context.print(formatNextSteps(flags, plan.steps))
-    if (EXAMPLE_EMAIL.test(flags.email)) {
-      context.warn(
-        `warning: ${flags.email} is an example address, which a certificate authority may ` +
-          `reject; set acme.email to your own address in ${join(flags.dir, plan.settingsFile)}\n`,
-      )
-    }
+    context.print(formatNextSteps(config, plan.steps))
+    for (const warning of findWarnings(config, plan)) context.warn(`warning: ${warning}\n`)
     return ExitCode.ok
   },
 })
+
+const WRITE_FAILURES: Readonly<Record<string, string>> = {
+  EACCES: 'permission denied',
+  EPERM: 'not permitted to create the files or set their owner',
+  EROFS: 'the file system is read-only',
+}
+
+function writePlan(config: InitConfig, plan: Plan): void {
+  try {
+    writeFiles(config.dir, plan)
+  } catch (error) {
+    const reason = WRITE_FAILURES[errorCode(error) ?? '']
+    if (reason === undefined) throw error
+    const hint = isInImage() ? formatRunHint(config) : 'choose another --dir'
+    throw new UsageError(`cannot write to ${config.dir}: ${reason}; ${hint}`)
+  }
+}
+
+function* findWarnings(config: InitConfig, plan: Plan): Iterable<string> {
+  if (EXAMPLE_EMAIL.test(config.email)) {
+    yield (
+      `${config.email} is an example address, which a certificate authority may ` +
+        `reject; set acme.email to your own address in ${join(config.dir, plan.settingsFile)}`
+    )
+  }
+  if (config.for === 'vm' && isInImage()) {
+    yield 'these paths exist only in this container; for a Docker host, pass --for compose'
+  }
+}
 
 export const COMMANDS: readonly Command[] = [initCommand]

@@ -44,6 +44,7 @@ export function planCompose(config: InitConfig, keys: Keys): Plan {
     steps: [
       formatNetworkStep(config),
       `Start the node and check it. By doing so, you accept the certificate authority's terms.
+   Expect a warning that the admin port has no TLS. It is published only on localhost.
 
     docker compose --file ${quotePath(config, 'compose.yaml')} up --detach --wait
     ${ADMIN_LOGIN} ${quotePath(config, 'admin.token')}

@@ -21,6 +21,7 @@ export function planKubernetes(config: InitConfig, keys: Keys): Plan {
       formatInstallStep(config),
       formatDnsStep(config),
       `Forward the admin port in another terminal, then log in and check the cluster.
+   Expect a warning about the ports that have no TLS inside Kubernetes.
 
     ${KUBECTL} port-forward service/piko-admin 8002:admin
     ${ADMIN_LOGIN} ${quotePath(config, 'admin.token')}
