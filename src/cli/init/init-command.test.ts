@@ -182,7 +182,8 @@ test.each([
   expect(Object.keys(values.service ?? {})).toEqual(Object.keys(exposure.service ?? {}))
   const file = join(dir, 'node.yaml')
   writeFileSync(file, JSON.stringify({ ...values.config, state_dir: dir }))
-  const { proxy, upstream } = loadConfig(serverConfig, { file, onWarning: expect.fail })
+  const onWarning = ({ text }) => expect.fail(text)
+  const { proxy, upstream } = loadConfig(serverConfig, { file, onWarning })
   const [exposed, internal] = flags['private-proxy'] ? [upstream, proxy] : [proxy, upstream]
   const trustedProxies = flags['trusted-proxies']?.split(',') ?? []
   expect(exposed).toMatchObject({ trustedProxies, tls: { acme: trustedProxies.length === 0 } })
