@@ -12,7 +12,7 @@ import type { AgentDocument, AgentWorkers, ReplayResult } from './agent-document
 import type { AgentWorkerMethods } from './agent-worker.ts'
 import { Agent } from './agent.ts'
 import { getProcessIndex } from './inspector/request-history.ts'
-import type { AllowLimits } from './network/allow-limits.ts'
+import { type AllowLimits, getAllowlists } from './network/allow-limits.ts'
 import type { Terminal } from './screen/agent-screen.ts'
 import type { AgentConfig } from './settings.ts'
 
@@ -45,7 +45,6 @@ const EXIT_TIMEOUT_MS = 5_000
 export class AgentGroup implements Reloadable<AgentConfig> {
   /** Resolves when the agent hits a fatal error. */
   readonly failed: Promise<Error>
-  private config: AgentConfig
   private readonly options: AgentGroupOptions
   private readonly logger: Logger
   private readonly primary: Agent
@@ -57,7 +56,6 @@ export class AgentGroup implements Reloadable<AgentConfig> {
   private isShuttingDown = false
 
   constructor(config: AgentConfig, options: AgentGroupOptions) {
-    this.config = config
     this.options = options
     this.logger = options.logger.child('workers')
     const workers: AgentWorkers = {
@@ -83,6 +81,10 @@ export class AgentGroup implements Reloadable<AgentConfig> {
     return this.primary.isReady
   }
 
+  get isReloadRefused(): boolean {
+    return this.primary.isReloadRefused
+  }
+
   get refusedEndpoints(): Agent['refusedEndpoints'] {
     return this.primary.refusedEndpoints
   }
@@ -99,8 +101,13 @@ export class AgentGroup implements Reloadable<AgentConfig> {
   }
 
   reload(config: AgentConfig): void {
-    this.config = config
-    this.primary.reload(config)
+    try {
+      this.primary.reload(config)
+    } catch (error) {
+      this.setAllowLimits({ failedReload: getAllowlists(config.listeners) })
+      throw error
+    }
+    this.allowLimits = { ...this.allowLimits, failedReload: undefined }
     for (const { channel } of this.workers.values())
       channel.notify('reload', this.serializeConfig())
   }
@@ -117,7 +124,7 @@ export class AgentGroup implements Reloadable<AgentConfig> {
     this.isShuttingDown = true
     const workers = [...this.workers.values()]
     for (const { channel } of workers) channel.notify('shutdown', options)
-    const timeoutMs = this.config.gracePeriodMs + FINAL_DRAIN_MS + EXIT_TIMEOUT_MS
+    const timeoutMs = this.primary.config.gracePeriodMs + FINAL_DRAIN_MS + EXIT_TIMEOUT_MS
     const exits = workers.map(async (worker) => worker.waitForExit(timeoutMs))
     await Promise.all([this.primary.shutdown(options), ...exits])
   }
@@ -160,7 +167,7 @@ export class AgentGroup implements Reloadable<AgentConfig> {
   }
 
   private serializeConfig(): object {
-    const { config } = this
+    const { config } = this.primary
     const format = this.options.logger.isText ? 'text' : 'json'
     return serializeSettings({ ...config, log: { ...config.log, format } })
   }

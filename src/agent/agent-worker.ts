@@ -1,6 +1,7 @@
 import { openLog, type ProcessLog } from '../log/json-logger.ts'
 import type { MetricValues } from '../metrics/merged-metrics.ts'
 import { assert } from '../std/assert.ts'
+import { describeError } from '../std/errors.ts'
 import { deserializeSettings } from '../workers/serialize-settings.ts'
 import { WorkerChannel, type ChannelPort } from '../workers/worker-channel.ts'
 import type { AgentDocument, ReplayResult, RequestContentDocument } from './agent-document.ts'
@@ -48,11 +49,7 @@ export class AgentWorker {
         agent.setAllowLimits(limits)
         await agent.start()
       },
-      reload: (settings) => {
-        const config = deserializeSettings(settings as AgentConfig)
-        this.agent.reload(config)
-        this.runningWorker?.log.configure(config.log)
-      },
+      reload: (settings) => this.reload(deserializeSettings(settings as AgentConfig)),
       setAllowLimits: (limits) => this.agent.setAllowLimits(limits),
       metrics: async () => this.agent.metrics.values(),
       document: async () => this.agent.page?.document(),
@@ -78,6 +75,17 @@ export class AgentWorker {
   /** Resolves once the log has been flushed. */
   async close(): Promise<void> {
     await this.runningWorker?.log.close()
+  }
+
+  private reload(config: AgentConfig): void {
+    const log = this.runningWorker?.log
+    try {
+      this.agent.reload(config)
+      log?.configure(config.log)
+    } catch (error) {
+      // A file may have changed since the primary read it.
+      log?.logger.error('worker not reloaded', { reason: describeError(error) })
+    }
   }
 
   private get agent(): Agent {

@@ -16,11 +16,12 @@ import type { EnrolledAgent } from '../sdk/enrollment/enrolled-agent.ts'
 import { DialQueue } from '../sdk/tunnels/dial-queue.ts'
 import { buildAnnouncementHeaders } from '../sdk/tunnels/listener-announcement.ts'
 import { NodeWaitList } from '../sdk/tunnels/node-wait.ts'
+import { TokenFallback } from '../sdk/tunnels/token-fallback.ts'
 import { ClientTlsFiles } from '../net/tls/client-tls-files.ts'
 import { MuxSharedState } from '../mux/mux-connection.ts'
 import { YoungGenerationGc } from '../net/loop/young-generation-gc.ts'
 import type { StopOptions } from '../net/loop/serving-drain.ts'
-import { CodedError } from '../std/errors.ts'
+import { CodedError, describeError } from '../std/errors.ts'
 import { assert } from '../std/assert.ts'
 import { builtPages } from '../built-pages.ts'
 import {
@@ -44,7 +45,7 @@ import { createEnrolledAgent } from './enrollment-settings.ts'
 import { type FinishedRequest, HttpListener } from './http-listener.ts'
 import { ListenerSet } from './listener-set.ts'
 import type { ActiveListener, AgentListener, AgentListenerHandler } from './listener-set.ts'
-import type { AllowLimits } from './network/allow-limits.ts'
+import { type AllowLimits, getAllowlists } from './network/allow-limits.ts'
 import { NetworkResolvers } from './network/network-dialer.ts'
 import { NetworkListener } from './network/network-listener.ts'
 import { RequestHistory } from './inspector/request-history.ts'
@@ -82,10 +83,11 @@ export interface AgentOptions {
 /**
  * `piko agent`: forwards each listener's requests and connections to its service. Listeners are
  * independent: if the server rejects one, the rest keep running. The agent exits once the server
- * has rejected all of them, unless `connect.retry_refused` is set.
+ * has rejected all of them, unless `connect.retry_refused` is set or a reload caused it.
  */
 export class Agent implements Reloadable<AgentConfig> {
-  private config: AgentConfig
+  /** The settings in effect. */
+  config: AgentConfig
   private readonly options: AgentOptions
   private readonly logger: Logger
   private readonly muxSharedState = new MuxSharedState(YoungGenerationGc.enable())
@@ -156,6 +158,10 @@ export class Agent implements Reloadable<AgentConfig> {
     return !this.isShuttingDown && this.listeners.areConnected
   }
 
+  get isReloadRefused(): boolean {
+    return this.listeners.isReloadRefused
+  }
+
   /** The endpoints whose last dial was refused. Waiting for approval is not a refusal. */
   get refusedEndpoints(): readonly string[] | 'all' {
     const { activeListeners } = this
@@ -222,14 +228,33 @@ export class Agent implements Reloadable<AgentConfig> {
       })
   }
 
-  /** Applies the settings that can change at run time (those marked `reload`). */
+  /**
+   * Applies the settings that can change at run time (those marked `reload`). If it throws, only
+   * the narrowing of allowlists has been applied.
+   */
   reload(config: AgentConfig): void {
-    const { connect, server } = this.config
-    const { token, tokenFile } = config.connect
-    this.config = { ...config, server, connect: { ...connect, token, tokenFile } }
+    const previous = this.config
+    const { connect, server, stateDir, stream } = previous
+    const { token, tokenFile } = canShareToken(previous, config) ? config.connect : connect
+    this.config = { ...config, server, stateDir, stream, connect: { ...connect, token, tokenFile } }
+    try {
+      if (this.listenerShutdown === undefined) this.listeners.configure(config.listeners)
+      else void this.listenerShutdown.stopAccepting(this.listeners.restrict(config.listeners))
+    } catch (error) {
+      this.config = previous
+      this.setAllowLimits({ failedReload: getAllowlists(config.listeners) })
+      throw error
+    }
+    this.setAllowLimits({ failedReload: undefined })
     if (config.tracing !== undefined) this.tracing?.reload(config.tracing)
-    if (this.listenerShutdown === undefined) this.listeners.configure(config.listeners)
-    else void this.listenerShutdown.stopAccepting(this.listeners.restrict(config.listeners))
+    if (
+      this.isPrimary &&
+      token !== config.connect.token &&
+      token.reveal() !== config.connect.token.reveal()
+    )
+      this.logger.warn(
+        'the new token needs a restart, because the URL, tenant or state_dir changed',
+      )
   }
 
   setAllowLimits(limits: AllowLimits): void {
@@ -240,7 +265,7 @@ export class Agent implements Reloadable<AgentConfig> {
   async shutdown(options: AgentStopOptions = {}): Promise<void> {
     this.logLifecycle('agent shutting down')
     this.isShuttingDown = true
-    this.listeners.stopRetrying()
+    this.listeners.beginShutdown()
     const { gracePeriodMs } = this.config
     const deadlineMs = performance.now() + gracePeriodMs
     const progress = new DrainProgress(this.logger, deadlineMs, () => ({
@@ -394,6 +419,7 @@ export class Agent implements Reloadable<AgentConfig> {
       nodeWaitList: this.nodeWaitList,
       dialQueue: this.dialQueue,
       logger: this.logger.child('listener'),
+      tokenFallback: this.createTokenFallback(endpointId),
       hasTokenFile: this.config.connect.tokenFile !== '',
       getHintFields: (reason: PikoError) => this.getHintLogField(reason, endpointId),
       resumes:
@@ -413,6 +439,18 @@ export class Agent implements Reloadable<AgentConfig> {
     }
   }
 
+  private createTokenFallback(endpointId: string): TokenFallback | undefined {
+    if (this.enrolledAgent !== undefined || this.options.token !== undefined) return undefined
+    return new TokenFallback({
+      getToken: () => this.config.connect.token.reveal(),
+      onFallback: (reason) =>
+        this.logger.error('the server rejected the new token; using the previous one', {
+          'endpoint-id': endpointId,
+          reason: describeError(reason),
+        }),
+    })
+  }
+
   private getHintLogField(reason: PikoError, endpointId: string) {
     // The hints describe `connect.token`, which a token function replaces.
     if (this.options.token !== undefined) return {}
@@ -428,4 +466,13 @@ export class Agent implements Reloadable<AgentConfig> {
   private onAllRejected(): void {
     this.resolveFailed(new AgentRefusedError('refused', 'the server refused every listener'))
   }
+}
+
+/** Whether both configurations authenticate to the same server and tenant in the same way. */
+function canShareToken(a: AgentConfig, b: AgentConfig): boolean {
+  return (
+    new URL(a.connect.url).origin === new URL(b.connect.url).origin &&
+    a.connect.tenantId === b.connect.tenantId &&
+    a.stateDir === b.stateDir
+  )
 }

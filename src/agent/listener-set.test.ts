@@ -1,5 +1,5 @@
 import { setImmediate } from 'node:timers'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { loadConfig } from '../config/read/load-config.ts'
 import { RecordingLogger } from '../../test/support/piko/recording-logger.ts'
 import { agentHttpConfig, fromHttpConfig } from './settings.ts'
@@ -145,4 +145,36 @@ test('ListenerSet: a reload compares listeners in linear time, not pairwise', ()
   set.configure(all('4000'))
   expect(reads).toBeGreaterThan(0)
   expect(reads).toBeLessThan(1_000)
+})
+
+test.each([
+  ['an added host', ['--hosts=a.test,b.test', '--weight=5'], true],
+  ['a removed host', ['--hosts=b.test'], false],
+  ['a password', ['--hosts=a.test', '--password=secret'], false],
+  ['a header rule', ['--hosts=a.test', '--request-headers.remove=x-admin'], false],
+])('ListenerSet: a replacement with %s is refused or never connects', (_, argv, isKept) => {
+  vi.useFakeTimers()
+  onTestFinished(() => void vi.useRealTimers())
+  const services = [{ endpointId: 'a', addr: '1' }]
+  const load = (flags) => fromHttpConfig(loadConfig(agentHttpConfig, { argv: flags }), services)
+  for (const isRefused of [true, false]) {
+    const { set, events, handlers } = listenerSet()
+    set.configure(load(['--hosts=a.test']).listeners)
+    handlers.get('a@1').onConnected()
+    set.configure(load(argv).listeners)
+    if (isRefused) handlers.get('a@1').onRejected()
+    else vi.advanceTimersByTime(60_000)
+    expect(events.slice(2)).toEqual(isKept ? [] : ['drain a@1'])
+  }
+})
+
+test('ListenerSet: calls onAllRejected when a listener that outlived its replacement is rejected', () => {
+  const { set, events, handlers } = listenerSet()
+  set.configure([listener('a', '1')])
+  const old = handlers.get('a@1')
+  old.onConnected()
+  set.configure([{ ...listener('a', '1'), weight: 5 }])
+  handlers.get('a@1').onRejected()
+  old.onRejected()
+  expect(events.slice(2)).toEqual(['drain a@1', 'all refused'])
 })

@@ -2,8 +2,9 @@ import { newListenerId } from '../sdk/tunnels/listener-announcement.ts'
 import type { Logger } from '../log/logger.ts'
 import { Backoff, REFUSED_AGENT_BACKOFF } from '../std/backoff.ts'
 import { formatDuration } from '../std/duration.ts'
-import { serializeSettings } from '../workers/serialize-settings.ts'
+import { describeError } from '../std/errors.ts'
 import { groupBy } from '../std/group-by.ts'
+import { mayRemoveAccess, toAccessKey, toConfigKey, toServiceKey } from './listener-comparison.ts'
 import { type AllowLimits, selectLimits } from './network/allow-limits.ts'
 import type { AllowlistSettings } from './network/network-gate.ts'
 import type { AgentTunnels } from './resume/agent-tunnels.ts'
@@ -12,6 +13,8 @@ import type { ListenerConfig } from './settings.ts'
 
 /** Timers can fire slightly early. */
 const TIMER_MARGIN_MS = 50
+/** A replacement that has not connected after this time is treated like a refused one. */
+const REPLACEMENT_TIMEOUT_MS = 60_000
 
 /** An agent's HTTP, TCP or network listener. */
 export interface AgentListener {
@@ -26,6 +29,7 @@ export interface AgentListener {
     | 'nodes'
     | 'publicUrl'
     | 'lastError'
+    | 'usesPreviousToken'
     | 'getRtts'
     | 'getSessions'
     | 'countUpstreams'
@@ -67,11 +71,11 @@ export interface ListenerSetOptions {
   readonly logger: Logger
   /** Returns the grace period for a removed listener's in-flight requests. */
   readonly graceMs: () => number
-  /** Whether refused listeners are replaced, after a backoff and on each reload. */
+  /** Whether refused listeners are retried after a backoff. A reload always retries them. */
   readonly retriesRefused: boolean
   /** Returns the rest of the enrollment's own backoff, or 0. */
   readonly getTokenDelayMs: () => number
-  /** Called when the server has rejected every listener, unless they are retried. */
+  /** Called when the server has rejected every listener, and the agent should exit. */
   readonly onAllRejected: () => void
 }
 
@@ -80,16 +84,25 @@ interface ListenerEntry {
   config: ListenerConfig
   readonly listener: AgentListener
   readonly listenerId: string
-  /** Resolves once the server has accepted or rejected the listener. */
-  readonly settled: Promise<void>
+  /** Whether a reload added the listener after the agent had connected. */
+  readonly isFromReload: boolean
+  hasConnected: boolean
   isRefused: boolean
+}
+
+/** The state of a changed listener that keeps serving until its replacements have connected. */
+interface Handover {
+  successors: readonly ListenerEntry[]
+  isOverdue: boolean
+  readonly timer: NodeJS.Timeout
 }
 
 /**
  * Keeps an agent's listeners in sync with its configuration. Unchanged listeners keep running, new
  * ones start, and removed ones drain. A changed listener is replaced, and its replacement connects
  * first so that the endpoint is never without a listener. If the service address is unchanged, the
- * replacement inherits the listener ID, which preserves session affinity.
+ * replacement inherits the listener ID, which preserves session affinity. If the server refuses the
+ * replacement, the old listener keeps serving, unless the change may remove access.
  *
  * Network allowlist changes apply to every running listener immediately, without waiting for a
  * replacement to connect.
@@ -97,10 +110,13 @@ interface ListenerEntry {
 export class ListenerSet {
   private readonly options: ListenerSetOptions
   private entries: readonly ListenerEntry[] = []
-  /** Removed listeners that are still draining, mapped to their endpoint IDs. */
+  private readonly handovers = new Map<ListenerEntry, Handover>()
+  /** Removed listeners that are in a handover or draining, mapped to their endpoint IDs. */
   private readonly drainingListeners = new Map<AgentListener, string>()
   private readonly retryBackoff = new Backoff(REFUSED_AGENT_BACKOFF, Math.random)
   private retryTimer: NodeJS.Timeout | undefined = undefined
+  private hasConnected = false
+  private hasReloadedWhileWorking = false
   private isStopping = false
   /** The listeners of the last applied configuration. */
   private configs: readonly ListenerConfig[] = []
@@ -117,43 +133,61 @@ export class ListenerSet {
   /** True if every listener has a tunnel. */
   get areConnected(): boolean {
     return (
-      this.entries.length > 0 && this.entries.every(({ listener }) => listener.tunnels.isConnected)
+      this.entries.length > 0 &&
+      this.activeListeners.every(({ listener }) => listener.tunnels.isConnected)
     )
   }
 
-  /** The listeners in the current configuration. */
+  /** True while the server refuses a listener or token that a reload brought. */
+  get isReloadRefused(): boolean {
+    return this.entries.some(
+      (entry) =>
+        (entry.isRefused && isUnconfirmed(entry)) || entry.listener.tunnels.usesPreviousToken,
+    )
+  }
+
+  /** The listeners in the current configuration, or the old ones that serve in their place. */
   get activeListeners(): readonly ActiveListener[] {
-    return this.entries.map(({ config, listener }) => {
+    const fallbacks = this.findFallbacks()
+    return this.entries.map((entry) => {
+      const { config, listener } = fallbacks.get(entry) ?? entry
       return { endpointId: config.endpointId, config, listener }
     })
   }
 
-  /** Starts and removes listeners to match `configs`. */
+  /**
+   * Starts and removes listeners to match `configs`. Throws if a listener cannot be created, in
+   * which case nothing has changed.
+   */
   configure(configs: readonly ListenerConfig[]): void {
-    clearTimeout(this.retryTimer)
-    this.retryTimer = undefined
-    const { retriesRefused } = this.options
-    const liveEntries = this.entries.filter(({ isRefused }) => !(isRefused && retriesRefused))
+    const oldEntries = [...this.entries, ...this.handovers.keys()]
+    const liveEntries = oldEntries.filter(({ isRefused }) => !isRefused)
     const entriesByConfig = groupBy(liveEntries, ({ config }) => toConfigKey(config))
     const keptEntries = configs.map((config) => entriesByConfig.get(toConfigKey(config))?.shift())
     const keptSet = new Set(keptEntries)
-    const removedEntries = this.entries.filter((entry) => !keptSet.has(entry))
-    const predecessors = groupBy(removedEntries, ({ config }) => toServiceKey(config))
-    const addedEntries: ListenerEntry[] = []
-    this.entries = configs.map((config, i) => {
-      const existingEntry = keptEntries[i]
-      if (existingEntry !== undefined) return Object.assign(existingEntry, { config })
-      const predecessor = predecessors.get(toServiceKey(config))?.shift()
-      const entry = this.create(config, predecessor?.listenerId ?? newListenerId())
-      addedEntries.push(entry)
-      return entry
-    })
-    for (const { listener } of addedEntries) listener.start()
+    const removedEntries = oldEntries.filter((entry) => !keptSet.has(entry))
+    const addedConfigs = configs.filter((_, i) => keptEntries[i] === undefined)
+    const addedEntries = this.createAll(addedConfigs, removedEntries)
+
+    clearTimeout(this.retryTimer)
+    this.retryTimer = undefined
+    this.hasReloadedWhileWorking = this.hasConnected
+    let addedIndex = 0
+    this.entries = configs.map((config, i) =>
+      Object.assign(keptEntries[i] ?? (addedEntries[addedIndex++] as ListenerEntry), { config }),
+    )
+    for (const entry of this.entries) this.reinstate(entry)
     const successors = groupBy(addedEntries, ({ config }) => config.endpointId)
     for (const entry of removedEntries) {
-      void this.drainAndClose(entry, successors.get(entry.config.endpointId) ?? [])
+      const handover = this.handovers.get(entry) ?? this.startHandover(entry)
+      handover.successors = [
+        ...handover.successors.filter((successor) => keptSet.has(successor)),
+        ...(successors.get(entry.config.endpointId) ?? []),
+      ]
     }
     this.setConfigs(configs)
+    for (const { listener } of addedEntries) listener.start()
+    this.finishHandovers()
   }
 
   /**
@@ -191,9 +225,20 @@ export class ListenerSet {
     return [...this.drainingListeners.keys()]
   }
 
-  stopRetrying(): void {
+  /** Stops retrying, and lets old listeners take the place of their refused replacements. */
+  beginShutdown(): void {
     this.isStopping = true
     clearTimeout(this.retryTimer)
+    const fallbacks = this.findFallbacks()
+    this.entries = this.entries.map((entry) => {
+      const fallback = fallbacks.get(entry)
+      if (fallback === undefined) return entry
+      entry.listener.close()
+      this.reinstate(fallback)
+      return Object.assign(fallback, { config: entry.config })
+    })
+    // The shutdown drains the remaining ones as `removedListeners`.
+    for (const entry of this.handovers.keys()) this.deleteHandover(entry)
   }
 
   close(): void {
@@ -237,27 +282,67 @@ export class ListenerSet {
     }
   }
 
-  private create(config: ListenerConfig, listenerId: string): ListenerEntry {
-    let resolveSettled = (): void => {}
-    const settled = new Promise<void>((resolve) => {
-      resolveSettled = resolve
-    })
-    const handler: AgentListenerHandler = {
-      listenerId,
-      onConnected: () => {
-        resolveSettled()
-        if (this.retryTimer === undefined && this.areConnected) this.retryBackoff.reset()
-      },
-      onRejected: () => {
-        entry.isRefused = true
-        resolveSettled()
-        if (this.options.retriesRefused) this.scheduleRetry()
-        else if (this.entries.every(({ isRefused }) => isRefused)) this.options.onAllRejected()
-      },
+  /** Creates all of the listeners or none, without starting them. */
+  private createAll(
+    configs: readonly ListenerConfig[],
+    removedEntries: readonly ListenerEntry[],
+  ): ListenerEntry[] {
+    const predecessors = groupBy(removedEntries, ({ config }) => toServiceKey(config))
+    const entries: ListenerEntry[] = []
+    try {
+      for (const config of configs)
+        entries.push(this.create(config, predecessors.get(toServiceKey(config))?.shift()))
+    } catch (error) {
+      for (const { listener } of entries) listener.close()
+      throw error
     }
-    const listener = this.options.create(config, handler)
-    const entry: ListenerEntry = { config, listener, listenerId, settled, isRefused: false }
+    return entries
+  }
+
+  private create(config: ListenerConfig, predecessor: ListenerEntry | undefined): ListenerEntry {
+    const listenerId = predecessor?.listenerId ?? newListenerId()
+    const listener = this.options.create(config, {
+      listenerId,
+      onConnected: () => this.onConnected(entry),
+      onRejected: () => this.onRejected(entry),
+    })
+    const isRetry =
+      predecessor?.isRefused === true && toConfigKey(predecessor.config) === toConfigKey(config)
+    const isFromReload = isRetry ? isUnconfirmed(predecessor) : this.hasConnected
+    const entry: ListenerEntry = {
+      config,
+      listener,
+      listenerId,
+      isFromReload,
+      hasConnected: false,
+      isRefused: false,
+    }
     return entry
+  }
+
+  private onConnected(entry: ListenerEntry): void {
+    entry.hasConnected = true
+    this.hasConnected = true
+    this.finishHandovers(entry.config.endpointId)
+    if (this.entries.every(({ listener }) => listener.tunnels.isConnected))
+      this.retryBackoff.reset()
+  }
+
+  private onRejected(entry: ListenerEntry): void {
+    const { logger, retriesRefused, onAllRejected } = this.options
+    const { endpointId } = entry.config
+    entry.isRefused = true
+    this.finishHandovers(endpointId)
+    if (isUnconfirmed(entry)) {
+      logger.error('reload not fully applied: the server refused a listener', {
+        'endpoint-id': endpointId,
+        'previous-listener-kept': this.findFallbacks(endpointId).has(entry),
+      })
+    }
+    if (retriesRefused) return this.scheduleRetry()
+    if (this.handovers.size > 0 || !this.entries.every(({ isRefused }) => isRefused)) return
+    // After a reload, only the loss of a working listener ends the agent.
+    if (entry.hasConnected || !this.hasReloadedWhileWorking) onAllRejected()
   }
 
   private scheduleRetry(): void {
@@ -266,18 +351,78 @@ export class ListenerSet {
     const tokenDelayMs = Math.round(getTokenDelayMs())
     const delayMs = tokenDelayMs > 0 ? tokenDelayMs + TIMER_MARGIN_MS : this.retryBackoff.nextMs()
     logger.warn('refused listeners will be restarted', { 'retry-in': formatDuration(delayMs) })
-    const retry = (): void => this.configure(this.entries.map(({ config }) => config))
-    this.retryTimer = setTimeout(retry, delayMs)
+    this.retryTimer = setTimeout(() => this.retry(), delayMs)
   }
 
-  private async drainAndClose(
-    { config, listener, isRefused }: ListenerEntry,
-    successors: readonly ListenerEntry[],
-  ): Promise<void> {
+  private retry(): void {
+    this.retryTimer = undefined
+    try {
+      this.configure(this.configs)
+    } catch (error) {
+      this.options.logger.error('refused listeners not restarted', { reason: describeError(error) })
+      this.scheduleRetry()
+    }
+  }
+
+  private startHandover(entry: ListenerEntry): Handover {
+    const timer = setTimeout(() => {
+      handover.isOverdue = true
+      this.finishHandovers(entry.config.endpointId)
+    }, REPLACEMENT_TIMEOUT_MS).unref()
+    const handover: Handover = { successors: [], isOverdue: false, timer }
+    this.handovers.set(entry, handover)
+    this.drainingListeners.set(entry.listener, entry.config.endpointId)
+    return handover
+  }
+
+  private deleteHandover(entry: ListenerEntry): void {
+    clearTimeout(this.handovers.get(entry)?.timer)
+    this.handovers.delete(entry)
+  }
+
+  /** Cancels a listener's removal. */
+  private reinstate(entry: ListenerEntry): void {
+    this.deleteHandover(entry)
+    this.drainingListeners.delete(entry.listener)
+  }
+
+  /** Returns the handovers of one endpoint, or of all. */
+  private getHandovers(endpointId?: string): [ListenerEntry, Handover][] {
+    return [...this.handovers].filter(
+      ([{ config }]) => endpointId === undefined || config.endpointId === endpointId,
+    )
+  }
+
+  /** Drains the old listeners that neither wait for a replacement nor serve in place of one. */
+  private finishHandovers(endpointId?: string): void {
+    const fallbacks = new Set(this.findFallbacks(endpointId).values())
+    for (const [entry, { successors, isOverdue }] of this.getHandovers(endpointId)) {
+      const isPending = successors.some(
+        ({ hasConnected, isRefused }) => !hasConnected && !isRefused,
+      )
+      if (fallbacks.has(entry) || (isPending && !isOverdue && !entry.isRefused)) continue
+      this.deleteHandover(entry)
+      void this.drainAndClose(entry)
+    }
+  }
+
+  /** Maps replacements that have not connected to the old listeners that may serve instead. */
+  private findFallbacks(endpointId?: string): Map<ListenerEntry, ListenerEntry> {
+    const fallbacks = new Map<ListenerEntry, ListenerEntry>()
+    for (const [entry, { successors }] of this.getHandovers(endpointId)) {
+      if (!entry.hasConnected || entry.isRefused) continue
+      const successor = successors.find(
+        (next) =>
+          !next.hasConnected && !fallbacks.has(next) && !mayRemoveAccess(entry.config, next.config),
+      )
+      if (successor !== undefined) fallbacks.set(successor, entry)
+    }
+    return fallbacks
+  }
+
+  private async drainAndClose({ config, listener, isRefused }: ListenerEntry): Promise<void> {
     const { logger, graceMs } = this.options
     const { endpointId } = config
-    this.drainingListeners.set(listener, endpointId)
-    await Promise.all(successors.map(async ({ settled }) => settled))
     if (!isRefused) logger.info('listener draining', { 'endpoint-id': endpointId })
     const graceTimer = setTimeout(() => listener.close(), graceMs())
     await listener.drain()
@@ -287,19 +432,7 @@ export class ListenerSet {
   }
 }
 
-/** Serializes the settings that cannot change without replacing the listener. */
-function toConfigKey(config: ListenerConfig): string {
-  const staticConfig = { ...config, allow: [], withholdAllow: false }
-  // Plain JSON.stringify redacts secrets, which would hide a changed secret.
-  return JSON.stringify(serializeSettings(staticConfig))
-}
-
-/** Serializes the settings that decide who reaches which service, apart from the allowlist. */
-function toAccessKey(config: ListenerConfig): string {
-  const password = config.protocol === 'http' ? config.password.reveal() : ''
-  return JSON.stringify([toServiceKey(config), config.protocol, password])
-}
-
-function toServiceKey({ endpointId, addr }: ListenerConfig): string {
-  return JSON.stringify([endpointId, addr])
+/** Whether a reload added the listener, and the server has not accepted it yet. */
+function isUnconfirmed({ isFromReload, hasConnected }: ListenerEntry): boolean {
+  return isFromReload && !hasConnected
 }

@@ -25,6 +25,8 @@ export interface Program<Config> extends ProgramStatus {
   reload(config: Config, valueSources: ValueSources): void | Promise<void>
   /** Whether the program has worker processes, which it restarts to apply startup-only settings. */
   readonly hasWorkers?: boolean
+  /** True while the server refuses part of the reloaded configuration. */
+  readonly isReloadRefused?: boolean
   /** Called after each reload attempt. */
   onReloaded?(outcome: ReloadOutcome): void
   shutdown(options: StopOptions): Promise<void>
@@ -172,7 +174,10 @@ async function serve<Root extends Section, Config extends { readonly log: LogCon
     void notifySystemd(() => formatStatus(program), log.logger)
   }
   void showSummary(program, options.context)
+  // An agent whose reload was refused may have no socket left, but must wait for the next reload.
+  const keepAlive = setInterval(() => {}, KEEP_ALIVE_INTERVAL_MS)
   const outcome = await Promise.race([stopSignal, ...(program.failed ? [program.failed] : [])])
+  clearInterval(keepAlive)
   lock?.markStopping()
   if (outcome instanceof Error)
     log.logger.error('cannot continue', { reason: describeError(outcome) })
@@ -187,6 +192,8 @@ async function serve<Root extends Section, Config extends { readonly log: LogCon
   reloader.close()
   return outcome instanceof Error ? ExitCode.failure : ExitCode.ok
 }
+
+const KEEP_ALIVE_INTERVAL_MS = 3_600_000
 
 const SIGNAL_HINTS: Partial<Record<string, object>> = {
   SIGINT: { hint: 'press Ctrl-C again to stop immediately' },
@@ -226,7 +233,12 @@ function watchConfig<Root extends Section, Config extends { readonly log: LogCon
     },
     onRejected(problems: readonly ConfigDiagnostic[]) {
       const config = onReloadRejected?.(activeConfig, problems)
-      if (config !== undefined) void program.reload(config, source.valueSources)
+      if (config === undefined) return
+      try {
+        void program.reload(config, source.valueSources)
+      } catch (error) {
+        log.logger.error('configuration problem', { problem: describeError(error) })
+      }
     },
   }
   const reloader = new ConfigReload(source, target, {
@@ -234,6 +246,13 @@ function watchConfig<Root extends Section, Config extends { readonly log: LogCon
     report: (outcome) => program.onReloaded?.(outcome),
     hasWorkers: program.hasWorkers,
   })
-  program.metrics?.withReload(reloader)
+  program.metrics?.withReload({
+    get lastReloadSucceeded() {
+      return reloader.lastReloadSucceeded && program.isReloadRefused !== true
+    },
+    get lastSuccessMs() {
+      return reloader.lastSuccessMs
+    },
+  })
   return reloader
 }

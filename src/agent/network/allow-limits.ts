@@ -1,3 +1,4 @@
+import type { ListenerConfig } from '../settings.ts'
 import type { AllowLimit } from './limited-allowlist.ts'
 
 export interface EndpointAllowlist {
@@ -9,11 +10,21 @@ export interface EndpointAllowlist {
 export interface AllowLimits {
   /** From `allow_limit_file`. */
   readonly file?: readonly EndpointAllowlist[]
+  /** From the latest configuration, if it is valid but could not be applied. */
+  readonly failedReload?: readonly EndpointAllowlist[] | undefined
+}
+
+export function getAllowlists(listeners: readonly ListenerConfig[]): EndpointAllowlist[] {
+  return listeners.flatMap((listener) =>
+    listener.protocol === 'network'
+      ? { endpointId: listener.endpointId, allow: listener.allow }
+      : [],
+  )
 }
 
 /** Returns the limits on one endpoint. `agentEndpointIds` are all of the agent's endpoints. */
 export function selectLimits(
-  { file }: AllowLimits,
+  { file, failedReload }: AllowLimits,
   endpointId: string,
   agentEndpointIds: ReadonlySet<string>,
 ): AllowLimit[] {
@@ -25,6 +36,10 @@ export function selectLimits(
       ? file.filter(isForEndpoint)
       : file.filter((item) => !agentEndpointIds.has(item.endpointId))
     limits.push({ source: 'allow_limit_file', allow: items.flatMap(({ allow }) => allow) })
+  }
+  if (failedReload !== undefined) {
+    const items = failedReload.filter(isForEndpoint)
+    limits.push({ source: 'failed reload', allow: items.flatMap(({ allow }) => allow) })
   }
   return limits
 }

@@ -7,6 +7,7 @@ import type { ClientLogger } from '../connect/connect-options.ts'
 import type { DialQueue } from './dial-queue.ts'
 import type { HandshakeInfo } from './handshake-info.ts'
 import type { NodeWaitList } from './node-wait.ts'
+import type { TokenFallback } from './token-fallback.ts'
 import type { PikoError } from '../connect/piko-error.ts'
 
 export interface ListenerTunnelOptions extends ConnectTarget {
@@ -44,6 +45,8 @@ export interface ListenerTunnelOptions extends ConnectTarget {
   readonly extraDelayMs?: () => number
   /** Whether the token comes from a file, which may be updated after startup. */
   readonly hasTokenFile?: boolean
+  /** Chooses the token for each dial, in place of `token`. */
+  readonly tokenFallback?: TokenFallback | undefined
   /** Returns log fields that tell the operator how to fix a rejection. */
   readonly getHintFields?: (reason: PikoError) => Readonly<Record<string, string>>
   /** Custom domains for the endpoint, as returned by parseHostPattern. */

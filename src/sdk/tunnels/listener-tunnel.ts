@@ -283,18 +283,24 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     { signal, headers, result, ...overrides }: DialAttempt,
     onOpen: (transport: WebSocketTransport) => void,
   ): Promise<PikoError | undefined> {
-    const { requiredFeature } = this.options
+    const { requiredFeature, tokenFallback } = this.options
     const lossReport = this.lostSessions.buildReport()
     try {
       const target = { ...this.options, ...overrides }
-      const transport = await connect(this.url, target, {
-        signal,
-        headers: { ...headers, ...lossReport.headers },
-        dialer: this.dialer,
-        onDialed: (address) => void (result.address = address),
-        onUpgrade: (response) => this.onHandshakeAccepted(parseHandshakeInfo(response), result),
-        onRejected: (response) => this.onHandshakeRejected(response, result),
-      })
+      const dial = async (token = target.token): Promise<WebSocketTransport> =>
+        connect(
+          this.url,
+          { ...target, token },
+          {
+            signal,
+            headers: { ...headers, ...lossReport.headers },
+            dialer: this.dialer,
+            onDialed: (address) => void (result.address = address),
+            onUpgrade: (response) => this.onHandshakeAccepted(parseHandshakeInfo(response), result),
+            onRejected: (response) => this.onHandshakeRejected(response, result),
+          },
+        )
+      const transport = await (tokenFallback?.dial(dial) ?? dial())
       lossReport.confirm()
       if (requiredFeature !== undefined && !result.nodeInfo.features.has(requiredFeature)) {
         transport.destroy()

@@ -34,7 +34,7 @@ const NOOP_HANDLER = { data() {}, end() {}, drain() {}, reset() {} }
 
 export type TokenRenewalOptions = Pick<
   ListenerTunnelOptions,
-  'token' | 'connectTimeoutMs' | 'logger' | 'endpointId'
+  'token' | 'tokenFallback' | 'connectTimeoutMs' | 'logger' | 'endpointId'
 >
 
 /**
@@ -128,19 +128,23 @@ export class TokenRenewal {
     const stream = this.conn.open(NOOP_HANDLER)
     if (stream === undefined) return this.schedule(RETRY_MS)
     stream.attach(
-      new ShortMessageReader(stream, RENEWAL_BYTES_MAX, (text) => this.onRenewalResponse(text)),
+      new ShortMessageReader(stream, RENEWAL_BYTES_MAX, (text) =>
+        this.onRenewalResponse(text, authorization),
+      ),
     )
     if (authorization !== '') stream.write(Buffer.from(authorization, 'latin1'))
     stream.end()
   }
 
-  private onRenewalResponse(text: string | undefined): void {
+  private onRenewalResponse(text: string | undefined, authorization: string): void {
     if (text === undefined) return this.schedule(RETRY_MS)
     const renewalResponse = parseRenewalResponse(text)
     if ('error' in renewalResponse) {
       this.lastError = renewalResponse.error
       return this.warn(renewalResponse.error)
     }
+    if (authorization !== '')
+      this.options.tokenFallback?.onAccepted(authorization.slice('Bearer '.length))
     this.lastError =
       renewalResponse.renewInMs < NEAR_EXPIRY_MS ? 'no newer token is available' : undefined
     this.schedule(renewalResponse.renewInMs)

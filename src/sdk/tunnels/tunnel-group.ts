@@ -102,6 +102,11 @@ export class TunnelGroup {
     return this.tunnels.some(({ isConnected }) => isConnected)
   }
 
+  /** True if the server rejected the configured token, and accepted the previous one. */
+  get usesPreviousToken(): boolean {
+    return this.options.tokenFallback?.isActive === true
+  }
+
   /** The number of open tunnels. */
   get connectedCount(): number {
     return this.tunnels.filter(({ isConnected }) => isConnected).length

@@ -85,3 +85,19 @@ test('allow_limit_file: narrows the allowlist in every process, from startup to 
   await Promise.all(keptEnds)
   expect(await agent.ended).toMatchObject({ code: 0 })
 })
+
+test('a reload that cannot create a listener only narrows the allowlists, in every process', async () => {
+  const [kept, removed, added] = await Promise.all([1, 2, 3].map(startTarget))
+  const site = await startSite([kept, removed])
+  const ends = await site.hold(removed)
+  const broken = { endpoint_id: 'web', addr: `https://${kept}`, tls: { root_cas: site.path } }
+  replace(site.path, { listeners: [network([kept, added]), broken] })
+  await Promise.all([...ends, site.agent.line(/configuration not reloaded/)])
+  await site.restartWorker()
+  await site.expectDenied(removed)
+  await site.expectDenied(added)
+  const keptEnds = await site.hold(kept)
+  replace(site.path, { listeners: [network([removed])] })
+  await Promise.all(keptEnds)
+  await site.hold(removed)
+})
