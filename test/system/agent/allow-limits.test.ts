@@ -99,5 +99,5 @@ test('a reload that cannot create a listener only narrows the allowlists, in eve
   const keptEnds = await site.hold(kept)
   replace(site.path, { listeners: [network([removed])] })
   await Promise.all(keptEnds)
-  await site.hold(removed)
+  expect(await site.hold(removed)).toHaveLength(4)
 })
