@@ -8,7 +8,9 @@ cd "$(dirname "$0")/.."
 
 PROGRAMS="containerd ctr runc iptables conntrack ip unshare gcc openssl curl mmdebstrap strip etcd
   kube-apiserver kube-controller-manager kube-scheduler kube-proxy kubelet kubectl helm coredns
-  prometheus busybox pebble pebble-challtestsrv /usr/lib/cni/bridge"
+  prometheus traefik go busybox pebble pebble-challtestsrv /usr/lib/cni/bridge"
+# The Go module that contains the Gateway API CRDs.
+GATEWAY_API=sigs.k8s.io/gateway-api@v1.5.1
 
 unsupported() {
   echo "this machine cannot run the test: $1"
@@ -38,8 +40,11 @@ cleanup() {
 }
 trap cleanup EXIT
 
-# Build the images first: they need the Debian and npm registries, which the cluster cannot reach.
+# Get the images and CRDs first, because the cluster cannot reach any registry.
 node --import tsx test/kubernetes/images.ts "$work"
+go mod download "$GATEWAY_API"
+mkdir "$work/gateway-api"
+cp "$(go env GOMODCACHE)/$GATEWAY_API"/config/crd/standard/*.yaml "$work/gateway-api"
 
 # Nest the new cgroups under the current ones, so that the caller's limits still apply. In cgroups
 # v2, a cgroup that has processes cannot delegate its controllers, so use the root there.
@@ -57,7 +62,7 @@ while IFS=: read -r _ name path; do
   esac
 done <<<"$(cat /proc/self/cgroup)"
 
-[ $# != 0 ] || set -- timeout 1800 node node_modules/vitest/vitest.mjs run --project kubernetes
+[ $# != 0 ] || set -- timeout 3600 node node_modules/vitest/vitest.mjs run --project kubernetes
 (
   for group in "${groups[@]}"; do echo "$BASHPID" >"$group/cgroup.procs"; done
   # For the same reason, move to a leaf once the new cgroup is the root of the cgroup namespace.

@@ -3,13 +3,12 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { outputPattern, type Step, stepsOf } from '../guides/page-steps.ts'
 import { WAIT_TIMEOUT_MS } from '../support/runner/eventually.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
+import { CLUSTER, CLUSTER_SKIP_REASON } from './cluster.ts'
 import { OperatorShell } from './operator-shell.ts'
 
 /** Pastes docs/guides/kubectl.md into a shell, against the API server from one-node.sh. */
 
-const CLUSTER = process.env['PIKO_CLUSTER_FOLDER']
-
-skipTestsIf(CLUSTER === undefined ? 'there is no cluster (make test-kubernetes)' : undefined)
+skipTestsIf(CLUSTER_SKIP_REASON)
 
 const [EXAMPLE_API_SERVER, API_SERVER] = ['10.0.0.10:6443', '198.18.0.1:6443']
 

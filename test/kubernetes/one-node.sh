@@ -3,7 +3,7 @@
 # It is the first process of the namespaces that scripts/test-kubernetes.sh makes.
 #
 # Services, DNS, probes, limits, volumes, quotas and Pod Security are real. NetworkPolicy is not
-# enforced. All names below example.com lead to BALANCER, which a test gives to a Service.
+# enforced. Tests write the DNS records of example.com to example.zone, and give BALANCER to a Service.
 set -euo pipefail
 [ $$ = 1 ] || { echo "run scripts/test-kubernetes.sh"; exit 2; }
 clone=$PWD work=$1
@@ -105,6 +105,7 @@ volumePluginDir: $work/plugins
 authorization: { mode: AlwaysAllow }
 authentication: { anonymous: { enabled: true }, webhook: { enabled: false } }
 END
+echo '@ 30 SOA ns ops 1 30 30 30 30' >example.zone
 # The times are those of kubeadm.
 cat >Corefile <<END
 cluster.local {
@@ -117,11 +118,8 @@ cluster.local {
 }
 example.com {
   bind $DNS
-  template IN A {
-    answer "{{ .Name }} 30 IN A $BALANCER"
-  }
-  template IN ANY {
-    rcode NOERROR
+  file example.zone {
+    reload 1s
   }
 }
 _acme-challenge.piko.example.com {
@@ -184,7 +182,7 @@ kind: StorageClass
 metadata: { name: local, annotations: { storageclass.kubernetes.io/is-default-class: "true" } }
 provisioner: kubernetes.io/no-provisioner
 END
-for number in $(seq 20); do
+for number in $(seq 50); do
   mkdir "volumes/$number"
   cat >>volumes.yaml <<END
 ---

@@ -5,7 +5,7 @@ import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { vi } from 'vitest'
 import { parse, stringify } from 'yaml'
-import { stepsOf } from '../guides/page-steps.ts'
+import { type Step, stepsOf } from '../guides/page-steps.ts'
 import { WAIT_TIMEOUT_MS } from '../support/runner/eventually.ts'
 
 const GUIDES = ['docs/deploy/kubernetes.md', 'docs/manage/kubernetes.md']
@@ -15,30 +15,26 @@ const COMMAND_MS = 300_000
 
 type Values = Record<string, unknown>
 
-/** Returns the text under a second-level heading of the Kubernetes guides. */
-export function readSection(heading: string): string {
-  const sections = GUIDES.flatMap((path) => readFileSync(path, 'utf8').split(/^## /m))
-  const section = sections.find((text) => text.startsWith(`${heading}\n`))
-  if (section === undefined) throw new Error(`the Kubernetes guides have no section "${heading}"`)
-  return section.slice(heading.length)
-}
-
 /** An operator's folder with `piko`, `kubectl` and `helm`. Commands keep what they export. */
 export class OperatorShell {
   readonly folder = mkdtempSync(join(tmpdir(), 'piko-operator-'))
   /** What the test adds to the guide's files of values, by their names. */
   readonly values: Record<string, Values[]> = {}
+  /** Text to replace in the guide's commands. */
+  readonly replacements: [string, string][] = []
+  private clone = '.'
   private readonly prepare: (namespace: string) => Promise<void>
 
   /** `prepare` is called for each namespace that the guide creates. */
   constructor(prepare: (namespace: string) => Promise<void>) {
     this.prepare = prepare
     this.save('exports', '')
-    this.useCharts('.')
+    this.useClone('.')
   }
 
-  /** Makes `deploy/helm` lead to the charts of a clone. */
-  useCharts(clone: string): void {
+  /** Selects the clone whose guides and charts are used. */
+  useClone(clone: string): void {
+    this.clone = clone
     rmSync(join(this.folder, 'deploy'), { force: true })
     symlinkSync(resolve(clone, 'deploy'), join(this.folder, 'deploy'))
   }
@@ -70,24 +66,33 @@ export class OperatorShell {
     await this.run('kubectl apply --filename objects.json')
   }
 
+  /** Returns the text under a second-level heading of the Kubernetes guides. */
+  readSection(heading: string): string {
+    const sections = GUIDES.flatMap((path) =>
+      readFileSync(join(this.clone, path), 'utf8').split(/^## /m),
+    )
+    const section = sections.find((text) => text.startsWith(`${heading}\n`))
+    if (section === undefined) throw new Error(`the Kubernetes guides have no section "${heading}"`)
+    return section.slice(heading.length)
+  }
+
   /** Does what the guide says below a heading. */
   async follow(heading: string): Promise<void> {
-    for (const step of stepsOf(readSection(heading))) {
-      if (step.kind === 'save') {
-        const all = [parse(step.text), ...(this.values[step.name] ?? [])]
-        this.save(step.name, stringify(all.reduce(merged)))
-      } else if (step.command.startsWith('piko login ')) {
-        // A reader is slower than the forward that they have just started.
-        await vi.waitFor(() => this.run(step.command), {
-          timeout: WAIT_TIMEOUT_MS,
-          interval: 1_000,
-        })
-      } else {
-        await this.run(step.command)
-        const namespace = /^kubectl create namespace (\S+)/.exec(step.command)?.[1]
-        if (namespace !== undefined) await this.prepare(namespace)
-      }
+    for (const step of stepsOf(this.readSection(heading))) await this.perform(step)
+  }
+
+  async perform(step: Step): Promise<void> {
+    if (step.kind === 'save') {
+      const all = [parse(step.text), ...(this.values[step.name] ?? [])]
+      return this.save(step.name, stringify(all.reduce(merged)))
     }
+    const command = this.replacements.reduce((text, pair) => text.replace(...pair), step.command)
+    // A reader is slower than the forward that they have just started.
+    if (command.startsWith('piko login '))
+      await vi.waitFor(() => this.run(command), { timeout: WAIT_TIMEOUT_MS, interval: 1_000 })
+    else await this.run(command)
+    const namespace = /(?<=^kubectl create namespace )\S+|\S+(?= --create-namespace)/.exec(command)
+    if (namespace !== null) await this.prepare(namespace[0])
   }
 
   /** Ends the commands that run in the background, unless they have ended. */

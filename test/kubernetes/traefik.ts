@@ -1,0 +1,57 @@
+import { join } from 'node:path'
+import { onTestFinished } from 'vitest'
+import { startProgram } from '../deploy/containers.ts'
+import type { CertificateFiles } from '../support/tls/certificates.ts'
+import { CLUSTER, NODE } from './cluster.ts'
+import type { OperatorShell } from './operator-shell.ts'
+
+const apiVersion = 'gateway.networking.k8s.io/v1'
+
+/** Runs Traefik on port 443 of the node, as the Gateway gateways/public and the Ingress class traefik. */
+export async function startTraefik(
+  shell: OperatorShell,
+  provider: 'gateway' | 'ingress',
+  { cert, key }: CertificateFiles,
+): Promise<void> {
+  await shell.run(`kubectl apply --server-side --filename ${join(CLUSTER, 'gateway-api')}
+    kubectl wait --for condition=Established customresourcedefinitions --all
+    kubectl create namespace gateways
+    kubectl --namespace gateways create secret tls public --cert ${cert} --key ${key}`)
+  onTestFinished(async () => void (await shell.run('kubectl delete namespace gateways')))
+  const listener = {
+    name: 'https',
+    protocol: 'HTTPS',
+    port: 443,
+    tls: { certificateRefs: [{ name: 'public' }] },
+    allowedRoutes: { namespaces: { from: 'All' } },
+  }
+  const metadata = { name: 'traefik' }
+  await shell.apply(
+    {
+      apiVersion: 'networking.k8s.io/v1',
+      kind: 'IngressClass',
+      metadata,
+      spec: { controller: 'traefik.io/ingress-controller' },
+    },
+    {
+      apiVersion,
+      kind: 'GatewayClass',
+      metadata,
+      spec: { controllerName: 'traefik.io/gateway-controller' },
+    },
+    {
+      apiVersion,
+      kind: 'Gateway',
+      metadata: { namespace: 'gateways', name: 'public' },
+      spec: { gatewayClassName: 'traefik', listeners: [listener] },
+    },
+  )
+  startProgram('traefik', [
+    `--providers.kubernetes${provider}`,
+    `--entrypoints.https.address=${NODE}:443`,
+    '--entrypoints.https.http.tls',
+    '--global.checknewversion=false',
+    '--global.sendanonymoususage=false',
+    `--log.filepath=${join(CLUSTER, 'logs/traefik.log')}`,
+  ])
+}

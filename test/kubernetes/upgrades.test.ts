@@ -1,0 +1,188 @@
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { expect, test } from 'vitest'
+import { readPackageVersion } from '../../scripts/release/tools.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
+import { clientHeaders, createClients, INTERNAL_URL, post, underLoad } from './clients.ts'
+import {
+  assignBalancer,
+  BALANCER,
+  CLUSTER,
+  CLUSTER_SKIP_REASON,
+  JOURNEY,
+  newShell,
+  publishDns,
+  SLOWLY,
+  usePebble,
+} from './cluster.ts'
+import type { OperatorShell } from './operator-shell.ts'
+import { deleteEachPod, isReady, killContainers, listReadiness, settled } from './pods.ts'
+
+skipTestsIf(CLUSTER_SKIP_REASON)
+
+/** Longer than the kubelet takes to update a mounted ConfigMap, and than a node waits for peers. */
+const STUCK_MS = 180_000
+const RELEASES = ['piko', 'shop', 'acme']
+const [ORDERS, SHOP] = ['orders', 'shop'].map((name) => `${name}.acme.svc.cluster.local:80`)
+
+/** Each release is in the namespace of the same name. */
+async function upgrade(shell: OperatorShell, release: string, flags: string): Promise<void> {
+  const chart = release === 'piko' ? 'piko' : 'piko-agent'
+  await shell.run(`helm upgrade ${release} deploy/helm/${chart} --namespace ${release} ${flags}`)
+}
+
+/** Installs the server with a wildcard certificate, and both kinds of agents. */
+async function installAll(shell: OperatorShell) {
+  const pebble = await usePebble(shell)
+  shell.replacements.push(['piko init', 'piko init --wildcard'])
+  const network = { endpoint_id: 'acme', protocol: 'network', allow: [ORDERS, SHOP] }
+  shell.values['acme.yaml'].push({ config: { listeners: [network] } })
+  // A header may be a secret, so this config goes to a ConfigMap instead of an annotation.
+  const shop = { endpoint_id: 'shop', addr: 'shop:80', request_headers: { set: ['x-key: a'] } }
+  shell.values['shop.yaml'].push({ config: { listeners: [shop] } })
+  await shell.follow('Install Piko')
+  await assignBalancer(shell, 'piko-proxy')
+  publishDns(BALANCER)
+  await shell.follow('Log in as an admin')
+  await shell.follow('Expose a Kubernetes Service')
+  await shell.follow("Enroll agents in a customer's cluster")
+  await shell.run(`piko service create acme-shop --via acme --target ${SHOP}`)
+  const options = { headers: await clientHeaders(shell), ca: pebble.rootPem }
+  const clients = ['shop', 'acme-orders'].flatMap((endpoint) =>
+    createClients(`https://${endpoint}.piko.example.com`, options),
+  )
+  const callAcmeShop = () => post('https://acme-shop.piko.example.com', options)
+  for (const client of [...clients, callAcmeShop])
+    await expect.poll(client, SLOWLY).toBe('200 https')
+  expect(pebble.orderCount('shop.piko.example.com')).toBe(0)
+  return { clients, callAcmeShop }
+}
+
+async function expectOldPodRestarts(shell: OperatorShell, namespace: string): Promise<void> {
+  const pod = (await shell.get(`pods --namespace ${namespace}`)).find(isReady)
+  const restartCount = pod.status.containerStatuses[0].restartCount + 1
+  await killContainers(shell, [pod])
+  await expect
+    .poll(
+      () =>
+        shell.get(
+          `pods --namespace ${namespace} --field-selector metadata.name=${pod.metadata.name}`,
+        ),
+      SLOWLY,
+    )
+    .toMatchObject([{ status: { containerStatuses: [{ restartCount, ready: true }] } }])
+}
+
+async function expectOtherSecretStopsRollout(shell: OperatorShell): Promise<void> {
+  await shell.run(
+    'kubectl --namespace piko create secret generic other --from-literal=cluster-secret=$(openssl rand -hex 32)',
+  )
+  await upgrade(shell, 'piko', '--reuse-values --set clusterSecret.existingSecret=other')
+  await expect
+    .poll(() => shell.run('kubectl --namespace piko logs piko-2'), SLOWLY)
+    .toMatch(/cluster.secret/)
+  await sleep(STUCK_MS / 2)
+  expect(await listReadiness(shell, 'piko')).toEqual([true, true, false])
+  await shell.follow('Recover from a failed upgrade')
+  await settled(shell, 'piko')
+}
+
+test('mistyped upgrades harm no running pod, and a rollback repairs them', JOURNEY, async () => {
+  const shell = await newShell()
+  const { clients, callAcmeShop } = await installAll(shell)
+  const mistype = async () => {
+    await upgrade(
+      shell,
+      'piko',
+      '--values piko/values.yaml --set config.proxy.trusted_proxies={10.0.0/8}',
+    )
+    const listener = 'config.listeners[0]'
+    await upgrade(shell, 'shop', `--values shop.yaml --set '${listener}.endpoint_id=shpo'`)
+    await upgrade(
+      shell,
+      'acme',
+      `--values acme.yaml --set '${listener}.endpoint_id=amce,${listener}.allow={${ORDERS}}'`,
+    )
+    await sleep(STUCK_MS)
+  }
+  await underLoad(clients, ['mistyped upgrades', mistype])
+  expect(await callAcmeShop(), 'the narrowed allowlist applies').toMatch(/not allowed/)
+  for (const release of RELEASES) {
+    expect((await listReadiness(shell, release)).filter((ready) => !ready)).toHaveLength(1)
+    await expectOldPodRestarts(shell, release)
+  }
+  expect(await callAcmeShop()).toMatch(/not allowed/)
+
+  const rollBack = async () => {
+    for (const release of RELEASES)
+      await shell.run(`helm rollback ${release} --namespace ${release}`)
+    for (const release of RELEASES) await settled(shell, release)
+  }
+  await underLoad(clients, ['rollbacks', rollBack])
+  await underLoad(clients, [
+    'a different cluster secret',
+    () => expectOtherSecretStopsRollout(shell),
+  ])
+  await expect.poll(callAcmeShop, SLOWLY).toBe('200 https')
+
+  await shell.follow('Change a setting without a restart')
+  await expect
+    .poll(() => shell.run('kubectl --namespace piko logs piko-0'), SLOWLY)
+    .toMatch(/configuration reloaded.*log\.level/)
+
+  // With the server gone, the customer can still drain a machine.
+  await shell.run('helm uninstall piko --namespace piko')
+  for (const namespace of ['shop', 'acme'])
+    await expect.poll(() => listReadiness(shell, namespace), SLOWLY).toEqual([false, false])
+  const drained = await shell.run(`trap 'kubectl uncordon one' EXIT
+    kubectl drain one --pod-selector app.kubernetes.io/name=piko-agent --timeout 2m`)
+  expect(drained.match(/ evicted$/gm)).toHaveLength(4)
+})
+
+test(
+  'releases of the previous charts upgrade in place, and can then scale down to a single node',
+  JOURNEY,
+  async () => {
+    const shell = await newShell()
+    shell.useClone(join(CLUSTER, 'previous'))
+    await shell.follow('Create signing keys')
+    await shell.follow('Install the server chart')
+    await shell.follow('Log in as an admin')
+    await shell.follow('Expose a Kubernetes Service')
+    await shell.run('piko endpoint block blocked')
+    const authorization = await clientHeaders(shell, 'client', 'signing.pem')
+    const clients = createClients(INTERNAL_URL, {
+      headers: { ...authorization, 'x-piko-endpoint': 'shop' },
+    })
+    for (const client of clients) await expect.poll(client, SLOWLY).toBe('200 http')
+
+    shell.useClone('.')
+    const upgradeBoth = async () => {
+      await upgrade(shell, 'shop', '--reuse-values')
+      await settled(shell, 'shop')
+      await upgrade(shell, 'piko', '--values piko.yaml')
+      await settled(shell, 'piko')
+    }
+    await underLoad(clients, ['an upgrade of both charts', upgradeBoth])
+    const pods = await shell.get('pods --all-namespaces')
+    expect(pods.map(({ spec }) => spec.containers[0].image)).toEqual(
+      pods.map(() => `registry.example.com/piko:${readPackageVersion()}`),
+    )
+    await shell.run('helm test piko --namespace piko')
+
+    const first = 'kubectl --namespace piko get pod piko-0 --output jsonpath={.metadata.uid}'
+    const kept = await shell.run(first)
+    await upgrade(shell, 'piko', '--reuse-values --set replicaCount=1')
+    await settled(shell, 'piko')
+    expect(await shell.run(first)).toBe(kept)
+    await deleteEachPod(shell, ['piko'])
+    const log = await shell.run('kubectl --namespace piko logs piko-0')
+    // A node says this after a second, and again every 10 s for as long as it waits.
+    expect(log).not.toMatch(/(waiting for the nodes to join[^]*){2}/)
+    for (const client of clients) await expect.poll(client, SLOWLY).toBe('200 http')
+    await shell.endJobs()
+    shell.useClone(join(CLUSTER, 'previous'))
+    await shell.follow('Log in as an admin')
+    expect(await shell.run('piko endpoint list --blocked')).toContain('blocked')
+  },
+)
