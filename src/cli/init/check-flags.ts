@@ -1,8 +1,8 @@
 import { UsageError } from '../usage.ts'
 import { getNameServerAddress, type InitConfig, isBehindController } from './settings.ts'
 
-const COMMON_FLAGS = ['domain', 'for', 'dir']
-const ACME_FLAGS = ['email', 'wildcard', 'acme.directory', 'acme.root-cas']
+const COMMON_FLAGS = ['domain', 'email', 'for', 'dir']
+const ACME_FLAGS = ['wildcard', 'acme.directory', 'acme.root-cas']
 const ADDRESS_FLAGS = ['proxy.bind-addr', 'proxy.redirect-addr', 'acme.dns.bind-addr']
 
 /** The other flags that each target accepts. A new flag is refused until it is listed here. */

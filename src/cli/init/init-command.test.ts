@@ -251,11 +251,19 @@ test.each([
   [{ ...ROUTED, gateway: 'a/b/c' }, 'gateway must be'],
   [{ ...ROUTED, gateway: 'a', ingress: 'b' }, '--gateway cannot be combined'],
   [{ ...ROUTED, gateway: 'a', 'tls-secret': 'b' }, '--tls-secret requires'],
-  [{ ...ROUTED, gateway: 'a', email: 'a@b.test' }, '--email does not apply'],
+  [{ ...ROUTED, gateway: 'a', wildcard: 'true' }, '--wildcard does not apply'],
   [{ ...ROUTED, gateway: 'a', 'trusted-proxies': undefined }, 'kubectl get pods'],
   [{ ...ROUTED, gateway: 'a', 'trusted-proxies': '::/0' }, 'must not cover all addresses'],
 ])('piko init %j writes nothing: %s', async (flags, message) => {
   const dir = newDir('.')
   await expect(init(dir, flags)).rejects.toThrow(message)
   expect(readdirSync(dir)).toEqual([])
+})
+
+test('behind a Gateway, --email causes a warning instead of an error', async () => {
+  const dir = newDir()
+  expect(await init(dir, { ...ROUTED, gateway: 'a', email: 'a@b.test' })).toContain(
+    '--email is not used',
+  )
+  expect(readFileSync(join(dir, 'values.yaml'), 'utf8')).not.toContain('acme:')
 })

@@ -10,7 +10,7 @@ import { formatNextSteps, type Plan } from './next-steps.ts'
 import { planCompose } from './plan-compose.ts'
 import { planKubernetes } from './plan-kubernetes.ts'
 import { planVm } from './plan-vm.ts'
-import { type InitConfig, initFlags } from './settings.ts'
+import { type InitConfig, initFlags, isBehindController } from './settings.ts'
 import { writeFiles } from './write-files.ts'
 
 const PLANNERS = {
@@ -45,10 +45,9 @@ const initCommand = definePlainCommand({
   async run({ flags, givenFlags, context }) {
     checkFlags(flags, givenFlags)
     const isSudo = context.env['SUDO_USER'] !== undefined
-    const hostDir = isInImage() ? findHostDir(flags) : undefined
     // The steps run on the host, but server.yaml for a VM keeps this process's absolute paths.
-    const isForHost = hostDir !== undefined && flags.for !== 'vm'
-    const config = isForHost ? { ...flags, dir: hostDir } : flags
+    const isForHost = isInImage() && flags.for !== 'vm'
+    const config = isForHost ? { ...flags, dir: findHostDir(flags) } : flags
     const targetPlan = PLANNERS[config.for](config, await generateKeys(), isSudo)
     const plan = isForHost ? addShellFunction(targetPlan, config) : targetPlan
     writePlan(flags, plan)
@@ -81,14 +80,19 @@ function writePlan(config: InitConfig, plan: Plan): void {
 }
 
 function* findWarnings(config: InitConfig, plan: Plan): Iterable<string> {
-  if (EXAMPLE_EMAIL.test(config.email)) {
+  if (config.email !== '' && isBehindController(config)) {
+    yield '--email is not used, because Piko orders no certificates behind an Ingress or Gateway'
+  } else if (EXAMPLE_EMAIL.test(config.email)) {
     yield (
       `${config.email} is an example address, which a certificate authority may ` +
         `reject; set acme.email to your own address in ${join(config.dir, plan.settingsFile)}`
     )
   }
   if (config.for === 'vm' && isInImage()) {
-    yield 'these paths exist only in this container; for a Docker host, pass --for compose'
+    yield (
+      'these paths are inside the container, and the keys are lost with it unless they are on a ' +
+        'volume; for a Docker host, pass --for compose'
+    )
   }
 }
 

@@ -24,7 +24,7 @@ export function buildNodeSettings(config: InitConfig, placement: Placement): Map
   return {
     state_dir: comment('Certificates, revocations and rules. Back it up.', paths.state),
     acme: comment('Certificates are ordered and renewed automatically.', {
-      email: omitEmpty(config.email),
+      email: isBehindController(config) ? undefined : config.email,
       directory: omitEmpty(config.acme.directory),
       root_cas: omitEmpty(paths.rootCas),
       dns: { bind_addr: addresses.dns, hook: omitEmpty(paths.dnsHook) },
