@@ -6,7 +6,7 @@ import { onTestFailed, onTestFinished } from 'vitest'
 import { Pebble } from '../support/tls/pebble.ts'
 import { OperatorShell } from './operator-shell.ts'
 
-/** The cluster of one-node.sh, and what a cloud provides around it: DNS, a load balancer and a CA. */
+/** The cluster of one-node.sh, with the DNS zone, load balancer and CA around it. */
 
 export const CLUSTER = process.env['PIKO_CLUSTER_FOLDER']
 export const CLUSTER_SKIP_REASON =

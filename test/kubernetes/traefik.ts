@@ -7,7 +7,7 @@ import type { OperatorShell } from './operator-shell.ts'
 
 const apiVersion = 'gateway.networking.k8s.io/v1'
 
-/** Runs Traefik on port 443 of the node, as the Gateway gateways/public and the Ingress class traefik. */
+/** Runs Traefik on port 443, as the Gateway gateways/public or the Ingress class traefik. */
 export async function startTraefik(
   shell: OperatorShell,
   provider: 'gateway' | 'ingress',

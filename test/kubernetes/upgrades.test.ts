@@ -1,5 +1,4 @@
 import { join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import { readPackageVersion } from '../../scripts/release/tools.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
@@ -73,18 +72,13 @@ async function expectOldPodRestarts(shell: OperatorShell, namespace: string): Pr
     .toMatchObject([{ status: { containerStatuses: [{ restartCount, ready: true }] } }])
 }
 
-async function expectOtherSecretStopsRollout(shell: OperatorShell): Promise<void> {
-  await shell.run(
-    'kubectl --namespace piko create secret generic other --from-literal=cluster-secret=$(openssl rand -hex 32)',
-  )
+async function changeClusterSecret(shell: OperatorShell): Promise<void> {
+  const secret = '--from-literal=cluster-secret=$(openssl rand -hex 32)'
+  await shell.run(`kubectl --namespace piko create secret generic other ${secret}`)
   await upgrade(shell, 'piko', '--reuse-values --set clusterSecret.existingSecret=other')
   await expect
     .poll(() => shell.run('kubectl --namespace piko logs piko-2'), SLOWLY)
     .toMatch(/cluster.secret/)
-  await sleep(STUCK_MS / 2)
-  expect(await listReadiness(shell, 'piko')).toEqual([true, true, false])
-  await shell.follow('Recover from a failed upgrade')
-  await settled(shell, 'piko')
 }
 
 test('mistyped upgrades harm no running pod, and a rollback repairs them', JOURNEY, async () => {
@@ -103,9 +97,8 @@ test('mistyped upgrades harm no running pod, and a rollback repairs them', JOURN
       'acme',
       `--values acme.yaml --set '${listener}.endpoint_id=amce,${listener}.allow={${ORDERS}}'`,
     )
-    await sleep(STUCK_MS)
   }
-  await underLoad(clients, ['mistyped upgrades', mistype])
+  await underLoad(clients, ['mistyped upgrades', mistype], STUCK_MS)
   expect(await callAcmeShop(), 'the narrowed allowlist applies').toMatch(/not allowed/)
   for (const release of RELEASES) {
     expect((await listReadiness(shell, release)).filter((ready) => !ready)).toHaveLength(1)
@@ -119,10 +112,10 @@ test('mistyped upgrades harm no running pod, and a rollback repairs them', JOURN
     for (const release of RELEASES) await settled(shell, release)
   }
   await underLoad(clients, ['rollbacks', rollBack])
-  await underLoad(clients, [
-    'a different cluster secret',
-    () => expectOtherSecretStopsRollout(shell),
-  ])
+  await underLoad(clients, ['another secret', () => changeClusterSecret(shell)], STUCK_MS / 2)
+  expect(await listReadiness(shell, 'piko')).toEqual([true, true, false])
+  await shell.follow('Recover from a failed upgrade')
+  await settled(shell, 'piko')
   await expect.poll(callAcmeShop, SLOWLY).toBe('200 https')
 
   await shell.follow('Change a setting without a restart')
