@@ -57,6 +57,8 @@ export interface AdminServerOptions extends Pick<
    * An isolated node reports not ready.
    */
   readonly isIsolated: () => boolean
+  /** Whether startup is blocked, because the peers reject this node's cluster secret. */
+  readonly isRejected: () => boolean
   /** Whether /metrics is served without a token. */
   readonly useOpenMetrics: boolean
   /** The dashboard's static files, or undefined if the dashboard is disabled. */
@@ -266,6 +268,10 @@ export class AdminServer {
   private async serveProbeOrStatus(request: LocalRequest, url: URL): Promise<Reply> {
     const { metrics, status } = this.options
     if (!isReadRequest(request)) return METHOD_NOT_ALLOWED
+    if (url.pathname === '/ready' && this.options.isRejected()) {
+      const reason = 'the cluster secret differs from that of the other nodes\n'
+      return localReply(503, { 'content-type': 'text/plain; charset=utf-8' }, reason)
+    }
     const { isReady } = this
     const probeReply = await respondToProbe(request, url.pathname, { metrics, isReady })
     if (probeReply !== undefined) return probeReply

@@ -3,6 +3,7 @@ import { formatDuration } from '../../std/duration.ts'
 import { CodedError, describeError, toError } from '../../std/errors.ts'
 import { formatHostPort, type HostPort } from '../../std/host-port.ts'
 import type { Timers } from '../../net/loop/timers.ts'
+import type { ProblemDetails } from '../problems/problem-list.ts'
 import { resolveJoinAddress } from './host-network.ts'
 import { LocalAddresses, type GossipAddresses } from './local-addresses.ts'
 import { Readiness, type SyncResult, type StartupDecision } from './readiness.ts'
@@ -12,7 +13,7 @@ import type { ClusterConfig } from './settings.ts'
  * The delay before retrying a sync with a node that responded but whose state has not arrived yet.
  */
 const PENDING_SYNC_RETRY_DELAY_MS = 50
-/** The delay before retrying a sync with an unresponsive address. */
+/** The delay before retrying a sync with an address that is silent or has another secret. */
 const NO_RESPONSE_RETRY_MS = 1_000
 /** The delay before a node that is waiting to join first logs its progress. */
 const FIRST_LOG_DELAY_MS = 1_000
@@ -20,6 +21,10 @@ const FIRST_LOG_DELAY_MS = 1_000
 const LOG_INTERVAL_MS = 10_000
 /** How often a starting node rechecks an ID conflict. */
 const ID_CONFLICT_CHECK_INTERVAL_MS = 200
+
+const SECRET_REMEDY =
+  'give this node the same cluster.secret as its peers; to change the secret, rotate it with ' +
+  'cluster.previous_secrets, or restart all nodes together'
 
 /** Thrown if no join address responded, or if another node holds this node's ID. */
 export class JoinError extends CodedError<'join'> {
@@ -85,6 +90,18 @@ export class ClusterJoin {
   /** Whether the node is still fetching the cluster's state. */
   get isSyncing(): boolean {
     return this.state === 'waiting' || this.isUnsynced
+  }
+
+  /** Whether startup is blocked, because the peers reject this node's cluster secret. */
+  get isRejected(): boolean {
+    return this.state === 'waiting' && this.readiness.isRejected
+  }
+
+  getProblems(): ProblemDetails[] {
+    if (!this.isRejected) return []
+    const results = this.readiness.formatResults()
+    const text = `the node is not ready, because its cluster secret differs: ${results}`
+    return [{ code: 'secret-mismatch', text, remedy: SECRET_REMEDY }]
   }
 
   /**
@@ -183,7 +200,9 @@ export class ClusterJoin {
       this.evaluate()
     }
     this.options.timers.after(
-      result === 'silent' ? NO_RESPONSE_RETRY_MS : PENDING_SYNC_RETRY_DELAY_MS,
+      result === 'silent' || result.startsWith('secret-')
+        ? NO_RESPONSE_RETRY_MS
+        : PENDING_SYNC_RETRY_DELAY_MS,
       retry,
     )
   }
@@ -216,10 +235,7 @@ export class ClusterJoin {
 
   private waitUntil(untilMs: number, nowMs: number): void {
     if (nowMs >= this.nextLogAtMs) {
-      this.options.logger.info('waiting for the nodes to join', {
-        ...this.getProgressFields(nowMs),
-        'gives-up-in': formatDuration(Math.round(this.readiness.deadlineMs - nowMs)),
-      })
+      this.logWaiting(nowMs)
       this.nextLogAtMs = nowMs + LOG_INTERVAL_MS
     }
     // Add 1 ms, because timers can fire up to a millisecond early.
@@ -228,6 +244,22 @@ export class ClusterJoin {
 
   private checkAfter(delayMs: number): void {
     this.cancelTimer = this.options.timers.after(delayMs, () => this.checkJoinOutcome())
+  }
+
+  private logWaiting(nowMs: number): void {
+    const { logger } = this.options
+    const logFields = this.getProgressFields(nowMs)
+    if (this.isRejected) {
+      logger.error('not ready: the cluster secret differs from that of the other nodes', {
+        ...logFields,
+        remedy: SECRET_REMEDY,
+      })
+      return
+    }
+    logger.info('waiting for the nodes to join', {
+      ...logFields,
+      'gives-up-in': formatDuration(Math.round(this.readiness.deadlineMs - nowMs)),
+    })
   }
 
   private logStart(verdict: StartupDecision['kind'], nowMs: number): void {
@@ -249,9 +281,10 @@ export class ClusterJoin {
 
   private createTimeoutError(): JoinError {
     const timeout = formatDuration(this.options.config.joinTimeoutMs)
+    const outcome = this.isRejected ? 'accepted this node' : 'responded'
     return new JoinError(
       'join',
-      `cluster: no node in cluster.join responded within ${timeout}: ` +
+      `cluster: no node in cluster.join ${outcome} within ${timeout}: ` +
         `${this.readiness.formatResults()}; check the addresses and cluster.secret, or set ` +
         'cluster.abort_if_join_fails to false',
     )

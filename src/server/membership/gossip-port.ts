@@ -1,7 +1,8 @@
+import { randomUUID } from 'node:crypto'
 import { createServer as createTcpServer, Socket, type Server } from 'node:net'
 import { connect as connectTls, createServer as createTlsServer } from 'node:tls'
 import type { HostPort } from '../../std/host-port.ts'
-import type { KeyRing } from './key-ring.ts'
+import { KeyRing } from './key-ring.ts'
 import { serializeReply } from '../../net/http/local-reply.ts'
 import { GOSSIP_PORT_RESPONSE } from '../../net/http/port-routes.ts'
 import { adoptConnection, listenTcpAndUdp } from '../../net/socket/listen.ts'
@@ -180,8 +181,18 @@ export class GossipPort {
     if (!this.isClosed) this.datagramSocket.send(address, this.cipher?.encrypt(bytes) ?? bytes)
   }
 
-  /** Opens a stream to another node, and returns a function that cancels the dial. */
-  dial(address: string, kind: StreamKind, done: DialCallback): () => void {
+  /**
+   * Opens a stream to another node, and returns a function that cancels the dial. `invertsTls` is
+   * only for diagnosis: a node with a secret uses plaintext, and one without uses a random key.
+   */
+  dial(
+    address: string,
+    kind: StreamKind,
+    done: DialCallback,
+    { invertsTls = false } = {},
+  ): () => void {
+    let { keys } = this
+    if (invertsTls) keys = keys ? undefined : new KeyRing([randomUUID()])
     const dialId = Symbol('dial')
     const cancel = this.dialer.dial(parseNodeAddress(address), {}, (outcome) => {
       this.dialCancellers.delete(dialId)
@@ -190,7 +201,7 @@ export class GossipPort {
         outcome.destroy()
         return done(new Error('the gossip port of this node is closed'))
       }
-      const socket = this.keys === undefined ? outcome : this.wrapInTls(outcome, this.keys)
+      const socket = keys === undefined ? outcome : this.wrapInTls(outcome, keys)
       this.track(socket)
       socket.write(Uint8Array.of(kind))
       return done(socket)

@@ -2,7 +2,7 @@ import type { ClusterTable } from '../../cluster/cluster-table.ts'
 import type { ClusterState } from '../../gossip/cluster-state.ts'
 import type { ProbeResponse } from '../../gossip/probe.ts'
 import { SerialQueue } from '../../std/serial-queue.ts'
-import type { SyncResult } from './readiness.ts'
+import type { ProbeFailure, SyncResult } from './readiness.ts'
 
 /** The polling interval while waiting for gossip to deliver a peer's state. */
 const CHECK_INTERVAL_MS = 10
@@ -13,7 +13,7 @@ interface InitialSyncOptions {
   readonly cluster: ClusterState
   readonly table: Pick<ClusterTable, 'node' | 'localNode'>
   /** Probes an address for the node's identity and the nodes that it knows. Never rejects. */
-  readonly probe: (address: string) => Promise<ProbeResponse | 'refused' | 'silent'>
+  readonly probe: (address: string) => Promise<ProbeResponse | ProbeFailure>
   /** Pulls and merges a node's records. Undefined if records are not replicated. */
   readonly catchUp: ((nodeId: string) => Promise<void>) | undefined
   readonly sleep: (delayMs: number) => Promise<void>

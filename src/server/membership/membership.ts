@@ -6,10 +6,8 @@ import type { RouteKey } from '../../cluster/route-key.ts'
 import { DEFAULT_GOSSIP_CONFIG } from '../../gossip/config.ts'
 import type { MembershipEvent } from '../../gossip/events.ts'
 import { Gossiper, type GossipContext } from '../../gossip/gossiper.ts'
-import { parseProbeResponse, buildProbeRequest, type ProbeResponse } from '../../gossip/probe.ts'
 import type { Logger } from '../../log/logger.ts'
 import { assert } from '../../std/assert.ts'
-import { errorCode } from '../../std/errors.ts'
 import { formatHostPort } from '../../std/host-port.ts'
 import { SYSTEM_TIMERS } from '../../net/loop/timers.ts'
 import { RELAY_VERSION } from '../relay/preamble.ts'
@@ -26,6 +24,7 @@ import {
 } from './membership-events.ts'
 import { InitialSync } from './initial-sync.ts'
 import type { GossipAddresses } from './local-addresses.ts'
+import { NodeProber } from './node-prober.ts'
 import type { ClusterConfig } from './settings.ts'
 import { SyncCounters, runSync } from './sync-stream.ts'
 
@@ -69,11 +68,6 @@ export type Announcer = Pick<
 /** How many peers should acknowledge a leave notice, and how long to wait for them. */
 const LEAVE_ACKS = 3
 const LEAVE_TIMEOUT_MS = 1_000
-/**
- * The probe timeout. An address that does not respond in time is reported as unresponsive
- * (`silent`).
- */
-const PROBE_TIMEOUT_MS = 5_000
 
 /** The components created by `start`, once the local address is known. */
 interface RunningComponents {
@@ -94,6 +88,7 @@ export class Membership implements GossipContext {
   private readonly options: MembershipOptions
   private readonly idConflicts: IdConflicts
   private readonly events: MembershipEvents
+  private readonly prober: NodeProber
   private readonly isolationDetector = new IsolationDetector()
   private components: RunningComponents | undefined
   private timer: NodeJS.Timeout | undefined
@@ -103,6 +98,8 @@ export class Membership implements GossipContext {
     this.options = options
     this.idConflicts = new IdConflicts(options.nodeId, options.logger)
     this.events = new MembershipEvents(options)
+    const hasSecret = options.config.secret.isSet
+    this.prober = new NodeProber({ port: options.port, hasSecret, counters: this.syncs })
   }
 
   /** Resolves when the local node has left the cluster because an older node has the same ID. */
@@ -127,8 +124,14 @@ export class Membership implements GossipContext {
     return this.components?.join.isUnsynced === true
   }
 
+  /** Whether startup is blocked, because the peers reject this node's cluster secret. */
+  get isRejected(): boolean {
+    return this.components?.join.isRejected === true
+  }
+
   getProblems(): readonly ProblemDetails[] {
     return [
+      ...(this.components?.join.getProblems() ?? []),
       ...(this.isUnsynced ? [UNSYNCED_PROBLEM] : []),
       ...(this.isIsolated ? [ISOLATED_PROBLEM] : []),
     ]
@@ -316,40 +319,13 @@ export class Membership implements GossipContext {
     return new InitialSync({
       cluster,
       table,
-      probe: async (address) => this.probeNode(address),
+      probe: async (address) => this.prober.probeAndDiagnose(address),
       catchUp:
         catchUp &&
         (async (nodeId) => {
           if (this.runningComponents.join.isSyncing) await catchUp(nodeId)
         }),
       sleep: async (delayMs) => SYSTEM_TIMERS.wait(delayMs),
-    })
-  }
-
-  /**
-   * Probes an address over TCP for the node's identity and the nodes that it knows. Never rejects.
-   */
-  private async probeNode(address: string): Promise<ProbeResponse | 'refused' | 'silent'> {
-    return new Promise((resolve) => {
-      const cancel = this.options.port.dial(address, StreamKind.sync, (outcome) => {
-        if (!(outcome instanceof Socket)) {
-          return resolve(errorCode(outcome) === 'ECONNREFUSED' ? 'refused' : 'silent')
-        }
-        outcome.once('close', () => resolve('silent'))
-        return runSync(outcome, {
-          firstMessage: buildProbeRequest(),
-          bytesMax: DEFAULT_GOSSIP_CONFIG.syncBytesMax,
-          counters: this.syncs,
-          receive: (message): undefined => {
-            resolve(parseProbeResponse(message) ?? 'silent')
-          },
-        })
-      })
-      const onTimeout = (): void => {
-        cancel()
-        resolve('silent')
-      }
-      setTimeout(onTimeout, PROBE_TIMEOUT_MS).unref()
     })
   }
 
@@ -387,7 +363,7 @@ export class Membership implements GossipContext {
 
   private async probeForIsolation(address: string): Promise<void> {
     const { nodeId, logger } = this.options
-    const response = await this.probeNode(address)
+    const response = await this.prober.probe(address)
     if (typeof response === 'string' || response.sender.id === nodeId) return
     if (this.runningComponents.gossiper.isReceiving) return
     const wasIsolated = this.isIsolated

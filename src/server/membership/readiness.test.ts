@@ -52,6 +52,34 @@ test.each(['ENOTFOUND', 'ENODATA'])(
   },
 )
 
+const staySilent = (count: number) => (readiness: Readiness) => {
+  for (let i = 0; i < count; i++) readiness.recordResult(OTHER.address, 'silent')
+}
+
+test.each<[string, string, (readiness: Readiness) => void]>([
+  ['the peer misses two probes', 'wait', staySilent(2)],
+  ['the peer misses three probes', 'unsynced', staySilent(3)],
+  ["the peer's datagrams arrive", 'wait', (it) => it.recordPeer(OTHER.address)],
+  ['the peer stops', 'cold', (it) => it.recordResult(OTHER.address, 'refused')],
+  ['another peer serves', 'synced', (it) => it.recordResult(THIRD.address, 'serving')],
+  ['another peer starts', 'unsynced', (it) => it.recordResult(THIRD.address, 'merged')],
+  ['the address leaves DNS', 'cold', (it) => it.recordLookup('a', [OWN], 200)],
+  ['the name is deleted', 'unsynced', (it) => it.recordLookupFailure('a', failure('ENOTFOUND'), 0)],
+  ['DNS is down', 'wait', (it) => it.recordLookupFailure('a', failure('EAI_AGAIN'), 0)],
+])('Readiness: if a peer rejects the secret and then %s, the verdict is %s', (_, kind, change) => {
+  const readiness = readinessOf([OWN, OTHER])
+  readiness.recordResult(OTHER.address, 'secret-differs')
+  expect(readiness.decide(100 * TIMEOUT_MS).kind).toBe('wait')
+  change(readiness)
+  expect(readiness.decide(100 * TIMEOUT_MS).kind).toBe(kind)
+})
+
+test('Readiness: a peer without a secret delays startup only until the join timeout', () => {
+  const readiness = readinessOf([OWN, OTHER])
+  readiness.recordResult(OTHER.address, 'secret-unset')
+  expect(readiness.decide(TIMEOUT_MS).kind).toBe('unsynced')
+})
+
 test('Readiness: a DNS failure is not treated as an empty cluster', () => {
   const [shared, unshared] = [true, false].map((needsRecords) => {
     const readiness = readinessOf([OWN], { join: ['a', 'b'], needsRecords })

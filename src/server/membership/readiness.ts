@@ -8,6 +8,8 @@ import { errorCode } from '../../std/errors.ts'
 const RESPONSE_TIMEOUT_MS = 1_000
 /** How long to wait for DNS resolution before starting RESPONSE_TIMEOUT_MS anyway. */
 const LOOKUP_TIMEOUT_MS = 5_000
+/** A rejection is forgotten after this many consecutive probes without a response. */
+const SILENT_PROBES_MAX = 3
 
 /** DNS error codes for a name that does not exist or has no addresses. */
 const NOT_FOUND_CODES: ReadonlySet<string | undefined> = new Set(['ENOTFOUND', 'ENODATA'])
@@ -20,6 +22,10 @@ const SYNC_RESULTS = {
   own: { text: 'this node', isFinal: true },
   refused: { text: 'connection refused', isFinal: true },
   silent: { text: 'no answer', isFinal: false },
+  'secret-differs': { text: 'has a different cluster.secret', isFinal: false },
+  'secret-required': { text: 'has a cluster.secret, but this node has none', isFinal: false },
+  /** Not a rejection, so that a rolling restart can introduce a secret. */
+  'secret-unset': { text: 'has no cluster.secret, but this node has one', isFinal: false },
   /** A node is at the address, but its records or endpoints have not arrived yet. */
   pending: { text: 'waiting for its state', isFinal: false },
   /**
@@ -32,6 +38,7 @@ const SYNC_RESULTS = {
 } as const
 
 export type SyncResult = keyof typeof SYNC_RESULTS
+export type ProbeFailure = Exclude<SyncResult, 'own' | 'pending' | 'merged' | 'serving'>
 
 /** An IP address and port that a join address resolved to. */
 export interface ResolvedAddress {
@@ -42,7 +49,7 @@ export interface ResolvedAddress {
 /** The DNS lookup status of one entry in the join list. */
 type LookupStatus =
   | { readonly kind: 'pending' }
-  | { readonly kind: 'found'; readonly addresses: readonly string[] }
+  | { readonly kind: 'found'; readonly addresses: readonly string[]; readonly isDeleted?: true }
   | { readonly kind: 'failed'; readonly code: string | undefined; readonly reason: string }
 
 export interface ReadinessConfig {
@@ -66,6 +73,7 @@ export type StartupDecision =
  *
  *     synced       the state was copied from a serving peer
  *     fail         the node had to find a peer, and found none before the join timeout
+ *     wait         peers reject the node's secret, and none has accepted it; there is no timeout
  *     cold         cold start: each address is local, refuses connections, or was already synced
  *     unsynced     the join timeout expired, and records or endpoints may still be missing
  *     unanswered   no records are needed, and the remaining addresses did not respond for 1 s
@@ -84,6 +92,8 @@ export class Readiness {
   private readonly results = new Map<string, SyncResult>()
   /** The addresses of peers discovered through gossip. They are treated like join addresses. */
   private readonly peers = new Set<string>()
+  /** Maps each address that rejected this node's secret to its silent probes since then. */
+  private readonly rejections = new Map<string, number>()
   /** When the first lookup of every join address had completed, successfully or not. */
   private lookupsDoneAtMs: number | undefined
 
@@ -115,7 +125,10 @@ export class Readiness {
    */
   recordLookupFailure(joinAddress: string, error: Error, nowMs: number): void {
     const failure = { kind: 'failed', code: errorCode(error), reason: error.message } as const
-    if (this.lookups.get(joinAddress)?.kind !== 'found') this.lookups.set(joinAddress, failure)
+    const lookup = this.lookups.get(joinAddress)
+    if (lookup?.kind !== 'found') this.lookups.set(joinAddress, failure)
+    else if (NOT_FOUND_CODES.has(failure.code))
+      this.lookups.set(joinAddress, { ...lookup, isDeleted: true })
     this.checkLookupsDone(nowMs)
   }
 
@@ -124,7 +137,8 @@ export class Readiness {
    */
   recordPeer(address: string): void {
     this.peers.add(address)
-    this.recordResult(address, 'pending')
+    // During a rotation, this node may accept the datagrams of a peer that rejects its secret.
+    if (!this.rejections.has(address)) this.recordResult(address, 'pending')
   }
 
   recordResult(address: string, result: SyncResult): void {
@@ -132,7 +146,29 @@ export class Readiness {
     // An address may front several nodes, as a Kubernetes Service does. After an address has looped
     // back to this node, keep treating it as local unless a later attempt reaches a serving peer.
     if (previousResult === 'serving' || (previousResult === 'own' && result !== 'serving')) return
+    const silentProbes = (this.rejections.get(address) ?? Infinity) + 1
+    if (result === 'silent' && silentProbes < SILENT_PROBES_MAX) {
+      this.rejections.set(address, silentProbes)
+      return
+    }
+    if (result === 'secret-differs' || result === 'secret-required') this.rejections.set(address, 0)
+    else this.rejections.delete(address)
     this.results.set(address, result)
+  }
+
+  /**
+   * Whether a peer rejects this node's secret, and the node has synced with no other peer. A
+   * rejection cannot be authenticated, so it counts only while a join address resolves to the peer.
+   */
+  get isRejected(): boolean {
+    const results = new Set(this.results.values())
+    if (results.has('merged') || results.has('serving')) return false
+    return [...this.lookups.values()].some(
+      (lookup) =>
+        lookup.kind === 'found' &&
+        lookup.isDeleted !== true &&
+        lookup.addresses.some((address) => this.rejections.has(address)),
+    )
   }
 
   /** The addresses that do not have a final result yet. */
@@ -169,6 +205,7 @@ export class Readiness {
     if (abortIfJoinFails && this.mustFindPeer) {
       return hasJoinTimedOut ? { kind: 'fail' } : waitVerdict
     }
+    if (this.isRejected) return { kind: 'wait', untilMs: Infinity }
     if (this.areNamesResolved && this.addressesToSync.length === 0) return { kind: 'cold' }
     if (needsRecords || results.has('pending')) {
       return hasJoinTimedOut ? { kind: 'unsynced' } : waitVerdict

@@ -201,6 +201,7 @@ export class PrimaryComponents extends ProcessComponents implements PrimaryServi
       login: this.features.adminLogin,
       isAllowedHost: webPageGuard.isAdminHost,
       isLoopbackPort: isLoopback(config.admin.bindAddr.host),
+      isRejected: () => this.membership.isRejected,
       isIsolated: this.isIsolated,
       useOpenMetrics: config.admin.openMetrics,
       dashboard: config.admin.ui ? new StaticPages(builtPages().dashboard) : undefined,

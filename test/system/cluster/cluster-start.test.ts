@@ -7,6 +7,7 @@ import { adminPage, freeAddress, metricOf, startMember } from '../../support/pik
 import { cleanUp } from '../../support/runner/clean-up.ts'
 import { tryAccess } from '../../support/auth/try-access.ts'
 import { beginServer, ENDPOINT } from '../../support/piko/piko.ts'
+import { runPiko } from '../../support/piko/run-piko.ts'
 import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
 
 /** When a starting node opens its ports, in a cluster that shares records. */
@@ -57,6 +58,39 @@ test('a cold start does not wait for addresses that refuse connections, or for n
   for (const node of await Promise.all(starts)) {
     expect((await adminPage(node, '/metrics')).text).toContain('piko_node_uninformed 0')
   }
+})
+
+const OTHER_SECRET = '--cluster.secret=another-secret-of-at-least-thirty-two-bytes'
+
+test('a node whose secret is rejected says so, and is not ready until that peer stops', async () => {
+  const old = await startMember('old', [OTHER_SECRET])
+  const [own, admin] = await Promise.all([freeAddress(), freeAddress()])
+  const url = `http://${formatHostPort(admin)}`
+  const { log, started } = beginServer([
+    ...flagsOf(own, [own, old.addresses.gossip]),
+    `--admin.bind-addr=${formatHostPort(admin)}`,
+  ])
+  await log.logged('not ready: the cluster secret differs from that of the other nodes')
+  const response = await fetch(`${url}/ready`)
+  expect(response.status).toBe(503)
+  expect(await response.text()).toContain('the cluster secret differs')
+  expect((await runPiko(`server doctor --server.url ${url}`)).stdout).toContain('secret-mismatch')
+
+  const peers = [own, old.addresses.gossip].map(formatHostPort).join(',')
+  const restarted = await startMember('restarted', [OTHER_SECRET, `--cluster.join=${peers}`])
+  expect((await adminPage(old, '/ready')).status).toBe(200)
+  await Promise.all([old.stop(), restarted.stop()])
+  await started
+  expect((await fetch(`${url}/ready`)).status).toBe(200)
+})
+
+test.each([
+  ['has a cluster.secret, but this node has none', [OTHER_SECRET], []],
+  ['has no cluster.secret, but this node has one', [], [OTHER_SECRET]],
+])('a joining node logs that its peer %s', async (reason, theirs, ours) => {
+  const { addresses } = await startMember('old', theirs)
+  const { log } = beginServer([...ours, `--cluster.join=${formatHostPort(addresses.gossip)}`])
+  await expect(log.mentions(reason)).resolves.toBeUndefined()
 })
 
 test('a node that is waiting for an unresponsive join address is not ready, and its upstream port is closed', async () => {
