@@ -130,7 +130,7 @@ spec:
         # and PikoDatabaseDown.
         - alert: PikoNodeHasProblem
           expr: |
-            piko_problem{code!~"uninformed|isolated|config-not-reloaded|certificate-.*"} == 1
+            piko_problem{code!~"uninformed|isolated|secret-mismatch|config-not-reloaded|certificate-.*"} == 1
               unless (piko_problem{code="database-unwritable"} and on (job, instance) piko_database_up == 0)
           for: 15s
           labels: { severity: warning }

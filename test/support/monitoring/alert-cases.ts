@@ -104,6 +104,7 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
       [`piko_problem{${OF_NODE}, code="disk-unwritable"}`]: '1x60 0x60',
       [`piko_problem{${OF_NODE}, code="uninformed"}`]: constant(1),
       [`piko_problem{${OF_NODE}, code="isolated"}`]: constant(1),
+      [`piko_problem{${OF_NODE}, code="secret-mismatch"}`]: constant(1),
       [`piko_problem{${OF_NODE}, code="certificate-expiring"}`]: constant(1),
     },
     labels: { ...NODE, code: 'disk-unwritable' },
