@@ -268,6 +268,11 @@ test('the manifests in deploy/kubernetes match what the charts render', () => {
   expect(manifests('deploy/kubernetes'), 'run make chart').toEqual(manifests(rendered))
 })
 
+test('a mixed-case name, as in a subchart alias, gives valid object names', () => {
+  const [{ metadata }] = render('piko-agent', 'nameOverride: pikoAgent').ofKind('Deployment')
+  expect(metadata.name).toBe('release-pikoagent')
+})
+
 test('helm template omits the test pod', () => {
   expect(render('piko', '{}').ofKind('Pod')).toEqual([])
 })

@@ -35,10 +35,9 @@ async function installAll(shell: OperatorShell) {
   const pebble = await usePebble(shell)
   shell.replacements.push(['piko init', 'piko init --wildcard'])
   const network = { endpoint_id: 'acme', protocol: 'network', allow: [ORDERS, SHOP] }
-  shell.values['acme.yaml'].push({ config: { listeners: [network] } })
-  // A header may be a secret, so this config goes to a ConfigMap instead of an annotation.
-  const shop = { endpoint_id: 'shop', addr: 'shop:80', request_headers: { set: ['x-key: a'] } }
-  shell.values['shop.yaml'].push({ config: { listeners: [shop] } })
+  // Headers may be secrets, so this config goes to a ConfigMap instead of an annotation.
+  const listeners = [{ ...network, request_headers: { set: [] } }]
+  shell.values['acme.yaml'].push({ config: { listeners } })
   await shell.follow('Install Piko')
   await assignBalancer(shell, 'piko-proxy')
   publishDns(BALANCER)
@@ -99,12 +98,12 @@ test('mistyped upgrades harm no running pod, and a rollback repairs them', JOURN
     )
   }
   await underLoad(clients, ['mistyped upgrades', mistype], STUCK_MS)
-  expect(await callAcmeShop(), 'the narrowed allowlist applies').toMatch(/not allowed/)
+  expect(await callAcmeShop(), 'the narrowed allowlist applies').toMatch(/^403 /)
   for (const release of RELEASES) {
     expect((await listReadiness(shell, release)).filter((ready) => !ready)).toHaveLength(1)
     await expectOldPodRestarts(shell, release)
   }
-  expect(await callAcmeShop()).toMatch(/not allowed/)
+  expect(await callAcmeShop()).toMatch(/^403 /)
 
   const rollBack = async () => {
     for (const release of RELEASES)

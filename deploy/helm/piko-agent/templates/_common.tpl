@@ -13,7 +13,7 @@ Template names are global in a parent chart, so a name that both charts define m
 {{- else if contains (include "piko.name" .) .Release.Name -}}
 {{- .Release.Name | trunc 50 | trimSuffix "-" -}}
 {{- else -}}
-{{- printf "%s-%s" .Release.Name (include "piko.name" .) | trunc 50 | trimSuffix "-" -}}
+{{- printf "%s-%s" .Release.Name (include "piko.name" . | lower) | trunc 50 | trimSuffix "-" -}}
 {{- end -}}
 {{- end -}}
 
