@@ -23,7 +23,7 @@ const LOG_INTERVAL_MS = 10_000
 const ID_CONFLICT_CHECK_INTERVAL_MS = 200
 
 const SECRET_REMEDY =
-  'give this node the same cluster.secret as its peers; to change the secret, rotate it with ' +
+  'give all nodes the same cluster.secret; to change the secret, rotate it with ' +
   'cluster.previous_secrets, or restart all nodes together'
 
 /** Thrown if no join address responded, or if another node holds this node's ID. */
@@ -62,7 +62,7 @@ export class ClusterJoin {
   private readonly readiness: Readiness
   /** The addresses with a sync attempt in progress, or in the retry delay after one. */
   private readonly syncingAddresses = new Set<string>()
-  private state: 'idle' | 'waiting' | 'unsynced' | 'done' = 'idle'
+  private state: 'idle' | 'waiting' | 'unsynced' | 'done' | 'cancelled' = 'idle'
   /** Settles the promise returned by `wait`. Set only while that promise is pending. */
   private resolveJoinWait: ((outcome: StartupDecision['kind'] | JoinError) => void) | undefined
   private cancelTimer: (() => void) | undefined
@@ -98,10 +98,13 @@ export class ClusterJoin {
   }
 
   getProblems(): ProblemDetails[] {
-    if (!this.isRejected) return []
-    const results = this.readiness.formatResults()
-    const text = `the node is not ready, because its cluster secret differs: ${results}`
-    return [{ code: 'secret-mismatch', text, remedy: SECRET_REMEDY }]
+    const peers = this.readiness.rejectingAddresses.join(', ')
+    if (peers === '') return []
+    const cause = `this node's cluster secret differs from that of ${peers}`
+    const remedy = SECRET_REMEDY
+    return this.state === 'waiting'
+      ? [{ code: 'secret-mismatch', text: `not ready, because ${cause}`, remedy }]
+      : [{ code: 'secret-split', text: `the cluster may be split, because ${cause}`, remedy }]
   }
 
   /**
@@ -134,7 +137,7 @@ export class ClusterJoin {
 
   /** Cancels the join. A pending `wait` never settles, so startup does not continue. */
   cancel(): void {
-    this.state = 'done'
+    this.state = 'cancelled'
     this.resolveJoinWait = undefined
     this.cancelTimer?.()
   }
@@ -179,13 +182,20 @@ export class ClusterJoin {
    */
   private evaluate(): void {
     const { timers, logger } = this.options
+    const { readiness } = this
+    if (this.state === 'cancelled') return
     this.checkJoinOutcome()
-    if (this.isUnsynced && this.readiness.decide(timers.nowMs()).kind !== 'unsynced') {
+    if (
+      this.isUnsynced &&
+      !readiness.isRejected &&
+      readiness.decide(timers.nowMs()).kind !== 'unsynced'
+    ) {
       this.state = 'done'
       logger.info('caught up with the cluster')
     }
-    if (!this.isSyncing) return
-    for (const address of this.readiness.addressesToSync) {
+    // After startup, keep probing the peers with another secret, so that the problem clears.
+    const addresses = this.isSyncing ? readiness.addressesToSync : readiness.rejectingAddresses
+    for (const address of addresses) {
       if (!this.syncingAddresses.has(address)) void this.syncFrom(address)
     }
   }

@@ -156,19 +156,20 @@ export class Readiness {
     this.results.set(address, result)
   }
 
-  /**
-   * Whether a peer rejects this node's secret, and the node has synced with no other peer. A
-   * rejection cannot be authenticated, so it counts only while a join address resolves to the peer.
-   */
+  /** Whether a peer rejects this node's secret, and the node has synced with no other peer. */
   get isRejected(): boolean {
     const results = new Set(this.results.values())
-    if (results.has('merged') || results.has('serving')) return false
-    return [...this.lookups.values()].some(
-      (lookup) =>
-        lookup.kind === 'found' &&
-        lookup.isDeleted !== true &&
-        lookup.addresses.some((address) => this.rejections.has(address)),
-    )
+    return !results.has('merged') && !results.has('serving') && this.rejectingAddresses.length > 0
+  }
+
+  /**
+   * The peers that reject this node's secret. A rejection cannot be authenticated, so it counts
+   * only while a join address resolves to the peer.
+   */
+  get rejectingAddresses(): string[] {
+    return [...this.lookups.values()]
+      .flatMap((lookup) => (lookup.kind === 'found' && !lookup.isDeleted ? lookup.addresses : []))
+      .filter((address) => this.rejections.has(address))
   }
 
   /** The addresses that do not have a final result yet. */

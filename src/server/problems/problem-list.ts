@@ -7,6 +7,7 @@ export const PROBLEM_CODES = {
     'The node is not ready: other nodes are alive, but no UDP packets are reaching its ' +
     'gossip port.',
   'secret-mismatch': 'The node is not ready, because its peers reject its `cluster.secret`.',
+  'secret-split': 'The node is serving, but a peer in `cluster.join` has another `cluster.secret`.',
   'invalid-rule': 'A stored access rule is invalid and denies all requests.',
   'rule-unreachable':
     'An access rule can never match, and what applies instead is more permissive.',

@@ -84,6 +84,19 @@ test('a node whose secret is rejected says so, and is not ready until that peer 
   expect((await fetch(`${url}/ready`)).status).toBe(200)
 })
 
+test('a node that serves beside a peer with another secret reports it until the peer stops', async () => {
+  const [other, same] = [
+    await startMember('other', [OTHER_SECRET]),
+    await startMember('same', SHARED),
+  ]
+  const peers = [other, same].map(({ addresses }) => formatHostPort(addresses.gossip))
+  const node = await startMember('node', [...SHARED, `--cluster.join=${peers.join(',')}`])
+  const problems = async () => JSON.stringify(await new ApiClient(node).get('listProblems'))
+  await expect.poll(problems).toContain('secret-split')
+  await other.stop()
+  await expect.poll(problems).not.toContain('secret-split')
+})
+
 test.each([
   ['has a cluster.secret, but this node has none', [OTHER_SECRET], []],
   ['has no cluster.secret, but this node has one', [], [OTHER_SECRET]],
