@@ -18,7 +18,7 @@ test.each([
   ['[]', '', 0],
   ['[{ endpoint_id: 7, allow: "a:1, b:2," }]', 'a:1,b:2', 0],
   ['[{ endpoint_id: 7, allow: [a:1] }, { endpoint_id: "7", allow: [b:2] }]', 'a:1,b:2', 0],
-  ['[{ endpoint_id: 7 }, { endpoint_id: new, allow: [a:1] }]', '', 0],
+  ['[{ endpoint_id: 7 }, { endpoint_id: new, allow: [a:1] }]', '', 1],
   ['[{ endpoint_id: other, allow: [a:1] }, { endpoint_id: new, allow: [b:2] }]', 'b:2', 0],
   ['[{ endpoint_id: "${ID}", allow: "${BOTH}" }, { endpoint_id: x, allow: c:3 }]', 'a:1,b:2', 0],
   ['[{ endpoint_id: 7, allow: "c${UNSET}:3,${UNSET:-a:1,b:2}" }]', 'a:1,b:2', 1],

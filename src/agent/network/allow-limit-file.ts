@@ -52,6 +52,7 @@ export class AllowLimitFile {
     const error = id.text === '' ? 'missing endpoint_id' : validateEndpointId(id.text, '')
     if (error !== undefined) return this.skip(rawId, error)
     const allowNode = getProperty(listener, 'allow')
+    if (allowNode === undefined) this.skip(rawId, 'missing allow')
     const allow = (allowNode?.kind === 'list' ? allowNode.items : [allowNode]).flatMap((item) => {
       if (item === undefined || item.kind === 'null') return []
       if (item.kind === 'text') return this.parseEntries(item.text)

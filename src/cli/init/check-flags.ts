@@ -1,4 +1,5 @@
 import { UsageError } from '../usage.ts'
+import { CONTAINER_PORTS } from './node-settings.ts'
 import { getNameServerAddress, type InitConfig, isBehindController } from './settings.ts'
 
 const COMMON_FLAGS = ['domain', 'email', 'for', 'dir']
@@ -45,6 +46,7 @@ export function checkFlags(config: InitConfig, givenFlags: readonly string[]): v
     refuse(['trusted-proxies'], 'requires --ingress or --gateway')
     checkAcme(config)
   }
+  if (config.for === 'compose') checkPublishedPorts(config)
 }
 
 function checkTrustedProxies(ranges: readonly string[]): void {
@@ -70,5 +72,26 @@ function checkAcme(config: InitConfig): void {
     throw new UsageError(
       'use --wildcard or --acme.dns.hook, not both: either one obtains the wildcard certificate',
     )
+  }
+}
+
+/** Docker would report a port that is published twice only when the container starts. */
+function checkPublishedPorts(config: InitConfig): void {
+  const published = [
+    { name: 'the admin port', host: '127.0.0.1', port: CONTAINER_PORTS.admin as number },
+  ]
+  for (const [name, address] of Object.entries({
+    '--proxy.bind-addr': config.proxy.bindAddr,
+    '--proxy.redirect-addr': config.proxy.redirectAddr,
+    '--acme.dns.bind-addr': getNameServerAddress(config),
+  })) {
+    if (address === undefined || address.port === 0) continue
+    const conflict = published.find(
+      ({ host, port }) =>
+        port === address.port && (host === address.host || host === '' || address.host === ''),
+    )
+    if (conflict !== undefined)
+      throw new UsageError(`${name} and ${conflict.name} cannot both use port ${address.port}`)
+    published.push({ name, ...address })
   }
 }

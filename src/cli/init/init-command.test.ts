@@ -242,6 +242,8 @@ test.each([
   [{ ...COMPOSE, 'private-proxy': true }, '--private-proxy does not apply'],
   [{ ...COMPOSE, 'acme.dns.hook': 'hook' }, '--acme.dns.hook does not apply'],
   [{ ...COMPOSE, 'proxy.bind-addr': 'host:443' }, '--proxy.bind-addr needs an IP address'],
+  [{ ...COMPOSE, 'proxy.bind-addr': ':8002' }, 'cannot both use port 8002'],
+  [{ ...COMPOSE, 'proxy.bind-addr': '192.0.2.1:80' }, 'cannot both use port 80'],
   [{ ...COMPOSE, image: 'https://registry.test/piko' }, 'image must look like'],
   [{ ...KUBERNETES, 'proxy.bind-addr': ':443' }, '--proxy.bind-addr does not apply'],
   [{ ...KUBERNETES, 'private-proxy': true, wildcard: true }, '--wildcard does not apply'],
