@@ -54,3 +54,23 @@ test("old agent pods see an upgrade's allowlists, even if it has no network list
   expect(readLimit(withAllow('[]'))).toEqual([{ endpoint_id: 'a', allow: [] }])
   expect(readLimit(render('piko-agent', '{}'))).toEqual([])
 })
+
+function upgradeAllowlist(allow) {
+  const config = { listeners: [{ endpoint_id: 'a', protocol: 'network', allow }] }
+  return render('piko-agent', JSON.stringify({ config }), '--is-upgrade')
+}
+
+test.each(['10.0.0.7;5432', 'db', 'db:54 32', 'a:1,b:http'])(
+  'an upgrade refuses the allowlist entry %s',
+  (entry) => {
+    expect(() => upgradeAllowlist([entry])).toThrow('must have the form host:port')
+  },
+)
+
+test.each([
+  [['10.0.0.0/24:*', '[fd00::/64]:1-9', '*.corp.example.:443', '${TARGETS:-a:1,b:2}']],
+  ['a:1, b:2,'],
+  [undefined],
+])('an upgrade accepts the allowlist %j', (allow) => {
+  expect(parse(upgradeAllowlist(allow).settings).listeners[0].allow).toEqual(allow)
+})

@@ -141,6 +141,7 @@ test.for([
     await shell.follow('Log in as an admin')
     await waitForInstallScript(shell)
     await expectPublicAccess(shell, ca.pem)
+    expect(await post(ORDERS_URL.replace('https', 'http'), {})).toMatch(/^404 /)
     await shell.run('piko server doctor')
     if (provider === 'gateway') await expectRevocationSurvivesKill(shell, ca.pem)
   },

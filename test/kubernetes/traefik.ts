@@ -7,7 +7,7 @@ import type { OperatorShell } from './operator-shell.ts'
 
 const apiVersion = 'gateway.networking.k8s.io/v1'
 
-/** Runs Traefik on port 443, as the Gateway gateways/public or the Ingress class traefik. */
+/** Runs Traefik on the node, as the Gateway gateways/public or the Ingress class traefik. */
 export async function startTraefik(
   shell: OperatorShell,
   provider: 'gateway' | 'ingress',
@@ -43,13 +43,19 @@ export async function startTraefik(
       apiVersion,
       kind: 'Gateway',
       metadata: { namespace: 'gateways', name: 'public' },
-      spec: { gatewayClassName: 'traefik', listeners: [listener] },
+      spec: {
+        gatewayClassName: 'traefik',
+        listeners: [
+          listener,
+          { ...listener, name: 'http', protocol: 'HTTP', port: 80, tls: undefined },
+        ],
+      },
     },
   )
   startProgram('traefik', [
     `--providers.kubernetes${provider}`,
     `--entrypoints.https.address=${NODE}:443`,
-    '--entrypoints.https.http.tls',
+    `--entrypoints.http.address=${NODE}:80`,
     '--global.checknewversion=false',
     '--global.sendanonymoususage=false',
     `--log.filepath=${join(CLUSTER, 'logs/traefik.log')}`,

@@ -161,12 +161,17 @@ test.each([
   ],
   [
     { ...ROUTED, gateway: 'infra/edge' },
-    { httpRoute: { parentRefs: [{ namespace: 'infra', name: 'edge' }], hostnames: HOSTS } },
+    {
+      httpRoute: {
+        parentRefs: [{ namespace: 'infra', name: 'edge', port: 443 }],
+        hostnames: HOSTS,
+      },
+    },
   ],
   [{ ...ROUTED, ingress: 'a', 'private-proxy': true }, { upstreamIngress: { hosts: [HOSTS[0]] } }],
   [
-    { ...ROUTED, gateway: 'edge', 'private-proxy': true },
-    { upstreamHttpRoute: { parentRefs: [{ name: 'edge' }] } },
+    { ...ROUTED, gateway: 'edge:8443', 'private-proxy': true },
+    { upstreamHttpRoute: { parentRefs: [{ name: 'edge', port: 8_443 }] } },
   ],
 ])('piko init %j exposes one port, with valid settings', async (flags, exposure) => {
   const dir = newDir()

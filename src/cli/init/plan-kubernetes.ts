@@ -9,6 +9,7 @@ import { type InitConfig, isBehindController } from './settings.ts'
 const HEADER = 'Values for the piko Helm chart. This file has no secrets, so it is safe to commit.'
 const ROOT_CAS_DIR = '/etc/piko/acme'
 const KUBECTL = 'kubectl --namespace piko'
+const HTTPS_ONLY_ANNOTATIONS = { 'traefik.ingress.kubernetes.io/router.tls': 'true' }
 
 /** Plans a cluster that the Helm chart installs. The chart generates the cluster secret. */
 export function planKubernetes(config: InitConfig, keys: Keys): Plan {
@@ -75,7 +76,11 @@ function buildRoute(config: InitConfig): Mapping {
   const { ingress, gateway, tlsSecret, privateProxy } = config
   const hosts = listHosts(config)
   if (ingress !== '') {
-    const values = { enabled: true, className: ingress, hosts, tlsSecret }
+    const annotations = comment(
+      'Turns off plain HTTP in Traefik. Make any other controller redirect or refuse it.',
+      HTTPS_ONLY_ANNOTATIONS,
+    )
+    const values = { enabled: true, className: ingress, hosts, tlsSecret, annotations }
     return { [privateProxy ? 'upstreamIngress' : 'ingress']: values }
   }
   const values = { enabled: true, parentRefs: [parseGateway(gateway)], hostnames: hosts }
@@ -87,9 +92,12 @@ function listHosts(config: InitConfig): string[] {
   return config.privateProxy ? [domain] : [domain, `*.${domain}`]
 }
 
-function parseGateway(gateway: string): { name: string; namespace?: string } {
-  const [first = '', second] = gateway.split('/')
-  return second === undefined ? { name: first } : { name: second, namespace: first }
+/** Without a port, the route would also attach to the Gateway's plain HTTP listeners. */
+function parseGateway(gateway: string): { name: string; namespace?: string; port: number } {
+  const [path = '', port = '443'] = gateway.split(':')
+  const [first = '', second] = path.split('/')
+  const parent = second === undefined ? { name: first } : { name: second, namespace: first }
+  return { ...parent, port: Number(port) }
 }
 
 function buildRootCasVolume(certificates: string): Mapping {
@@ -125,7 +133,10 @@ function describeCertificates(config: InitConfig): string {
     return "By installing it, you accept the certificate authority's terms."
   const certificate = `have a certificate for\n   ${listHosts(config).join(' and ')}.`
   if (config.gateway !== '')
-    return `The Gateway must allow routes from the namespace piko, and ${certificate}`
+    return (
+      `Gateway port ${parseGateway(config.gateway).port} must allow routes from the namespace ` +
+      `piko, and ${certificate}`
+    )
   return config.tlsSecret === ''
     ? `Without --tls-secret, the ingress controller must serve HTTPS and ${certificate}`
     : `The Secret ${config.tlsSecret} in the namespace piko must ${certificate}`

@@ -12,7 +12,7 @@ const LABEL = '[a-z0-9]([a-z0-9-]*[a-z0-9])?'
 const NAME = String.raw`(?=.{1,253}$)${LABEL}(\.${LABEL})*`
 /** The name of a Kubernetes object: a lowercase DNS name. */
 const OBJECT_NAME = new RegExp(`^${NAME}$`)
-const GATEWAY = new RegExp(`^(${LABEL}/)?${NAME}$`)
+const GATEWAY = new RegExp(`^(${LABEL}/)?${NAME}(:[1-9][0-9]{0,4})?$`)
 
 /** The flags of `piko init`. Flags with a dot map to the server settings of the same name. */
 export const initFlags = section({
@@ -59,8 +59,10 @@ export const initFlags = section({
   }),
   gateway: text({
     ifEmpty: 'harmless',
-    check: requirePattern(GATEWAY, 'gateway must be a name or namespace/name'),
-    help: 'Existing Kubernetes Gateway that terminates TLS, as [namespace/]name.',
+    check: requirePattern(GATEWAY, 'gateway must be [namespace/]name[:port]'),
+    help:
+      'Existing Kubernetes Gateway that terminates TLS, as [namespace/]name[:port]. ' +
+      'The port of its HTTPS listeners defaults to 443.',
   }),
   trustedProxies: cidrList({
     ifEmpty: 'harmless',

@@ -52,8 +52,22 @@
 {{- $allowlists := list -}}
 {{- range (fromYaml (include "piko-agent.config" .)).listeners -}}
 {{- if or .allow (eq (lower (toString .protocol)) "network") -}}
+{{- if $.Release.IsUpgrade }}{{ include "piko-agent.checkAllowlist" .allow }}{{ end -}}
 {{- $allowlists = append $allowlists (dict "endpoint_id" .endpoint_id "allow" (.allow | default list)) -}}
 {{- end -}}
 {{- end -}}
 {{- toJson $allowlists -}}
+{{- end -}}
+
+{{/* Fails on an entry that no agent accepts. Running pods would treat the mistyped entry as removed. */}}
+{{- define "piko-agent.checkAllowlist" -}}
+{{- range ternary . (list .) (kindIs "slice" .) | compact | toStrings -}}
+{{- if not (contains "$" .) -}}
+{{- range splitList "," . -}}
+{{- if not (regexMatch `^((\[[^\]]+\]|[^\s:;]+):(\*|\d+(-\d+)?))?$` (trim .)) -}}
+{{- fail (printf "config.listeners: the allowlist entry %q must have the form host:port" .) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
 {{- end -}}
