@@ -2,8 +2,8 @@ import { once } from 'node:events'
 import * as http from 'node:http'
 import * as https from 'node:https'
 import { text } from 'node:stream/consumers'
-import { setTimeout as sleep } from 'node:timers/promises'
-import { expect } from 'vitest'
+import { expect, vi } from 'vitest'
+import { SLOWLY } from './cluster.ts'
 import type { OperatorShell } from './operator-shell.ts'
 
 /** The proxy Service, when it has no TLS. */
@@ -23,12 +23,12 @@ export async function post(url: string, options: https.RequestOptions): Promise<
 
 /**
  * Runs the action while each client sends 10 requests a second, of which none may fail. The load
- * continues for `holdMs` after the action.
+ * continues until each client has sent `extraRequests` after the action.
  */
 export async function underLoad(
   clients: readonly (() => Promise<string>)[],
   [what, action]: readonly [string, () => Promise<unknown>],
-  holdMs = 0,
+  extraRequests = 0,
 ): Promise<void> {
   const failures: string[] = []
   const sent: Promise<void>[] = []
@@ -37,9 +37,13 @@ export async function underLoad(
     if (!outcome.startsWith('200 ')) failures.push(`${new Date().toJSON()} ${index} ${outcome}`)
   }
   const sending = setInterval(() => sent.push(...clients.map(send)), 100)
-  await action()
-    .then(() => sleep(holdMs))
-    .finally(() => clearInterval(sending))
+  try {
+    await action()
+    const total = sent.length + extraRequests * clients.length
+    await vi.waitUntil(() => sent.length >= total, SLOWLY)
+  } finally {
+    clearInterval(sending)
+  }
   await Promise.all(sent)
   process.stdout.write(`${what}: ${failures.length} of ${sent.length} requests failed\n`)
   expect(sent.length).toBeGreaterThan(clients.length)

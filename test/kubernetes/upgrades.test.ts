@@ -19,8 +19,8 @@ import { deleteEachPod, isReady, killContainers, listReadiness, settled } from '
 
 skipTestsIf(CLUSTER_SKIP_REASON)
 
-/** Longer than the kubelet takes to update a mounted ConfigMap, and than a node waits for peers. */
-const STUCK_MS = 180_000
+/** Three minutes of load: longer than a ConfigMap update or the join timeout takes. */
+const STUCK_REQUESTS = 1_800
 const RELEASES = ['piko', 'shop', 'acme']
 const [ORDERS, SHOP] = ['orders', 'shop'].map((name) => `${name}.acme.svc.cluster.local:80`)
 
@@ -97,7 +97,7 @@ test('mistyped upgrades harm no running pod, and a rollback repairs them', JOURN
       `--values acme.yaml --set '${listener}.endpoint_id=amce,${listener}.allow={${ORDERS}}'`,
     )
   }
-  await underLoad(clients, ['mistyped upgrades', mistype], STUCK_MS)
+  await underLoad(clients, ['mistyped upgrades', mistype], STUCK_REQUESTS)
   expect(await callAcmeShop(), 'the narrowed allowlist applies').toMatch(/^403 /)
   for (const release of RELEASES) {
     expect((await listReadiness(shell, release)).filter((ready) => !ready)).toHaveLength(1)
@@ -111,7 +111,7 @@ test('mistyped upgrades harm no running pod, and a rollback repairs them', JOURN
     for (const release of RELEASES) await settled(shell, release)
   }
   await underLoad(clients, ['rollbacks', rollBack])
-  await underLoad(clients, ['another secret', () => changeClusterSecret(shell)], STUCK_MS / 2)
+  await underLoad(clients, ['another secret', () => changeClusterSecret(shell)], STUCK_REQUESTS / 2)
   expect(await listReadiness(shell, 'piko')).toEqual([true, true, false])
   await shell.follow('Recover from a failed upgrade')
   await settled(shell, 'piko')
