@@ -22,6 +22,7 @@ import {
   type VerificationKey,
 } from './verification-key.ts'
 import { parseDomain } from '../net/http/host-pattern.ts'
+import { isTenantId } from '../net/endpoint-id.ts'
 
 const jwksSection = section(
   {
@@ -288,11 +289,6 @@ function* validatePublicKeys(
     const message = `parse ${kind} public key: ${toError(error).message}`
     yield { at: `${kind}_public_key`, text: message }
   }
-}
-
-/** Tenant ids are limited to characters that are safe in logs, URLs and gossip keys. */
-function isTenantId(id: string): boolean {
-  return id === '' || /^[A-Za-z0-9._-]{1,64}$/.test(id)
 }
 
 export function isNonEmpty(value: string): boolean {

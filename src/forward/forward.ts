@@ -1,7 +1,6 @@
 import { ForwardedPort } from '../sdk/forwarded-port.ts'
 import type { Reloadable } from '../config/reload/config-reload.ts'
 import type { Logger } from '../log/logger.ts'
-import { getHint } from '../sdk/connect/connect-advice.ts'
 import { hasServerCode, toConnectError } from '../sdk/connect/connect-error.ts'
 import { YoungGenerationGc } from '../net/loop/young-generation-gc.ts'
 import { readDialError } from '../net/outbound/dial-error.ts'
@@ -12,13 +11,15 @@ import { buildAuthorizationHeaders } from '../sdk/connect/authorization-headers.
 import type { PikoError } from '../sdk/connect/piko-error.ts'
 import { buildHttpUrl } from '../sdk/connect/piko-url.ts'
 import type { DialStreamOptions } from '../sdk/dial-stream.ts'
-import { assert } from '../std/assert.ts'
+import { parseTarget } from '../protocol/target.ts'
+import { describeError } from '../std/errors.ts'
 import { formatHostPort, type HostPort } from '../std/host-port.ts'
 import { buildDialPlan } from './dial-plan.ts'
 import { discardIfRevoked, type ForwardLogin, getLoginHint, isLoginGone } from './forward-login.ts'
 import { readProxyRequest } from './proxy-request.ts'
-import type { ForwardConfig, PortConfig } from './settings.ts'
-import { parseLocalAddress } from './local-address.ts'
+import type { ForwardConfig } from './settings.ts'
+import { PortRouter } from './port-router.ts'
+import { type PortEntry, PortSet, toPortFields } from './port-set.ts'
 
 /**
  * The interval is a full window, so that a buffer retained for a replay never survives two minor
@@ -34,7 +35,9 @@ export class Forward implements Reloadable<ForwardConfig> {
   private readonly logger: Logger
   private readonly tls: ClientTlsFiles
   private readonly login: ForwardLogin | undefined
-  private readonly ports: readonly ForwardedPort[]
+  private readonly router: PortRouter
+  private readonly portLogger: Logger
+  private readonly ports: PortSet
   private readonly youngGc = YoungGenerationGc.enable(GC_TUNING)
   private summary = ''
   private fail: ((error: Error) => void) | undefined
@@ -48,20 +51,26 @@ export class Forward implements Reloadable<ForwardConfig> {
     this.config = config
     this.logger = logger
     this.tls = new ClientTlsFiles(config.connect.tls, 'connect: tls', logger.child('tls'))
-    this.ports = config.ports.map((port) => this.createPort(port))
+    this.router = new PortRouter({ getConfig: () => this.config, tls: this.tls, login })
+    this.portLogger = logger.child('forward')
+    this.ports = new PortSet((entry) => this.createPort(entry), this.portLogger)
   }
 
-  /** Opens every port and returns the addresses. Rejects if that fails or the login is denied. */
+  /** Returns the addresses of the ports that opened. Rejects if all fail or the login is denied. */
   async start(): Promise<readonly HostPort[]> {
     const addresses: HostPort[] = []
     if (this.login !== undefined) await this.checkLogin(this.login)
-    for (const [i, port] of this.ports.entries()) {
-      const address = await port.listen()
-      addresses.push(address)
-      const source = formatHostPort(address).replace(/^127\.0\.0\.1:/, 'localhost:')
-      this.summary += `Forwarding  ${source} -> ${this.config.ports[i]?.endpointId}\n`
+    const entries = await this.updatePorts()
+    for (const { config, boundAddress } of entries) {
+      if (boundAddress === undefined) continue
+      addresses.push(boundAddress)
+      const source = formatHostPort(boundAddress).replace(/^127\.0\.0\.1:/, 'localhost:')
+      this.summary += `Forwarding  ${source} -> ${config.endpointId}\n`
     }
-    return addresses
+    const error = entries[0]?.error
+    if (addresses.length > 0 || error === undefined) return addresses
+    await this.ports.close()
+    throw error
   }
 
   /** Only the short form, which uses the login, has a summary. */
@@ -70,9 +79,11 @@ export class Forward implements Reloadable<ForwardConfig> {
   }
 
   /** Applies the settings that can change at run time (those marked `reload`). */
-  reload(config: ForwardConfig): void {
-    const { token, tokenFile } = config.connect
-    this.config = { ...this.config, connect: { ...this.config.connect, token, tokenFile } }
+  async reload(config: ForwardConfig): Promise<void> {
+    const { token, tokenFile, tenantId } = config.connect
+    const connect = { ...this.config.connect, token, tokenFile, tenantId }
+    this.config = { ...this.config, connect, ports: config.ports, tokenDir: config.tokenDir }
+    await this.updatePorts()
   }
 
   /**
@@ -80,13 +91,13 @@ export class Forward implements Reloadable<ForwardConfig> {
    * indefinitely.
    */
   async shutdown(): Promise<void> {
-    await Promise.all(this.ports.map(async (port) => port.close()))
+    await this.ports.close()
     this.logger.info('forward stopped')
   }
 
   /** Resets all local connections. */
   abort(): void {
-    for (const port of this.ports) void port.close()
+    void this.ports.close()
   }
 
   private async checkLogin(login: ForwardLogin): Promise<void> {
@@ -108,28 +119,41 @@ export class Forward implements Reloadable<ForwardConfig> {
       this.fail?.(new Error(`your login is no longer valid; run piko login ${this.login.url}`))
   }
 
-  private createPort(port: PortConfig): ForwardedPort {
-    const { addr, endpointId, protocol } = port
-    const address = parseLocalAddress(addr)
-    assert(address !== undefined, 'the local address must already be validated')
-    const { login } = this
+  private async updatePorts(): Promise<readonly PortEntry[]> {
+    const { ports, connect } = this.config
+    return this.ports.update(
+      ports.map((port) =>
+        port.tenantId !== '' || port.allEndpoints ? port : { ...port, tenantId: connect.tenantId },
+      ),
+    )
+  }
+
+  /** Only warns, because each connection looks for the token again. */
+  private checkToken(entry: PortEntry): void {
+    try {
+      this.router.tokens.read(entry.config.tenantId, entry.config.tokenFile)
+    } catch (error) {
+      const reason = describeError(error)
+      this.portLogger.warn('port has no token', { ...toPortFields(entry), reason })
+    }
+  }
+
+  private createPort(entry: PortEntry): ForwardedPort {
+    const { endpointId, tenantId, target, protocol, allEndpoints } = entry.config
+    if (!allEndpoints && entry.error === undefined) this.checkToken(entry)
     return new ForwardedPort({
-      address,
-      plan: {
-        ...buildDialPlan(port, () => this.config.connect, this.tls, login),
-        resume: this.config.stream.resume,
+      address: entry.address,
+      destination: {
+        url: this.config.connect.url,
+        endpointId: allEndpoints ? '*' : endpointId,
+        tenantId,
+        target: parseTarget(target),
       },
+      route: (socket, request) => this.router.route(entry, socket, request),
       readRequest: protocol === 'socks' ? readProxyRequest : undefined,
-      getHintFields: (reason) => {
-        const { token, tenantId } = this.config.connect
-        const advice = login
-          ? getLoginHint(login, reason)
-          : getHint(reason, { token: token.reveal(), tenantId, endpointId })
-        return advice === undefined ? {} : { advice }
-      },
       onBytes: (byteCount) => this.youngGc.add(byteCount),
       onDialFailed: (error) => void this.onDialFailed(error),
-      logger: this.logger.child('forward'),
+      logger: this.portLogger,
     })
   }
 }

@@ -18,6 +18,6 @@ export function validateProxyAddress(addr: string): string | undefined {
   if (isLoopback(parseLocalAddress(addr)?.host ?? '')) return undefined
   return (
     'a socks port must listen on a loopback address, because anyone who can reach it can use ' +
-    'your token'
+    'your tokens; to accept that, set allow_remote (--allow-remote)'
   )
 }

@@ -1,6 +1,6 @@
 import { STATUS_CODES } from 'node:http'
 import { parseTarget } from '../protocol/target.ts'
-import { formatHostPort, type HostPort } from '../std/host-port.ts'
+import { formatHostPort, type HostPort, parseHostPort } from '../std/host-port.ts'
 import { formatIp } from '../std/ip-address.ts'
 
 /**
@@ -18,6 +18,8 @@ export type ProxyHandshake = { readonly isGreeted?: boolean } & (
   | {
       readonly kind: 'request'
       readonly target: HostPort
+      /** The target's host as the client wrote it. */
+      readonly rawHost: string
       readonly byteLength: number
       readonly reply: ProxyReply
     }
@@ -77,7 +79,7 @@ function readSocksRequest(bytes: Buffer, start: number): ProxyHandshake {
   const target = parseTarget(formatHostPort({ host, port: bytes.readUInt16BE(portOffset) }))
   if (target === undefined) return buildRefusal(socksReply(SocksReply.notAllowed))
   const reply: ProxyReply = (status) => socksReply(SOCKS_REPLIES[status] ?? SocksReply.failure)
-  return { kind: 'request', target, byteLength: portOffset + 2, reply }
+  return { kind: 'request', target, rawHost: host, byteLength: portOffset + 2, reply }
 }
 
 /**
@@ -93,7 +95,10 @@ function readConnect(bytes: Buffer): ProxyHandshake {
   const text = bytes.toString('latin1', 0, CONNECT_HEAD_BYTES_MAX)
   if (!'CONNECT '.startsWith(text.slice(0, 'CONNECT '.length))) {
     return buildRefusal(
-      httpReply(405, 'this proxy takes SOCKS5 and CONNECT only (curl --proxytunnel)'),
+      httpReply(
+        405,
+        'this proxy takes SOCKS5 and CONNECT only (curl --proxytunnel); use a socks5h:// URL',
+      ),
     )
   }
   const end = /\r?\n\r?\n/.exec(text)
@@ -102,9 +107,17 @@ function readConnect(bytes: Buffer): ProxyHandshake {
       ? NEED_MORE
       : buildRefusal(httpReply(431, 'head too large'))
   }
-  const target = parseTarget(/^CONNECT (\S+) HTTP\/1\.[01]\r?\n/.exec(text)?.[1] ?? '')
+  const authority = /^CONNECT (\S+) HTTP\/1\.[01]\r?\n/.exec(text)?.[1] ?? ''
+  const target = parseTarget(authority)
   if (target === undefined) return buildRefusal(httpReply(400, 'invalid target'))
-  return { kind: 'request', target, byteLength: end.index + end[0].length, reply: httpReply }
+  const rawHost = parseHostPort(authority)?.host ?? ''
+  return {
+    kind: 'request',
+    target,
+    rawHost,
+    byteLength: end.index + end[0].length,
+    reply: httpReply,
+  }
 }
 
 function httpReply(upstreamStatus: number, reason = ''): Buffer {

@@ -24,10 +24,11 @@ export async function readProxyRequest(socket: Socket): Promise<ProxyRequest | u
     closeGracefully(socket, LINGER_MS)
     return undefined
   }
-  const { target, byteLength, reply } = handshake
+  const { target, rawHost, byteLength, reply } = handshake
   socket.read(byteLength)
   return {
     target,
+    rawHost,
     onOpened: () => void socket.write(reply(200)),
     onRejected: (error) => {
       socket.write(reply(toProxyStatus(error), describeError(error)))

@@ -1,4 +1,6 @@
 import { parseTarget, TARGET_FORMAT_HINT } from '../protocol/target.ts'
+import { unwatchedPath } from '../config/schema/file-fields.ts'
+import { flag, integer } from '../config/schema/number-fields.ts'
 import { items, section } from '../config/schema/section.ts'
 import type { ConfigOf } from '../config/schema/section.ts'
 import { choice, text, url } from '../config/schema/text-fields.ts'
@@ -9,6 +11,7 @@ import {
   endpointIdField,
   validateEndpointIdLengths,
 } from '../net/connect-settings.ts'
+import { isTenantId } from '../net/endpoint-id.ts'
 import { LOCAL_ADDRESS_FORMS, parseLocalAddress, validateProxyAddress } from './local-address.ts'
 
 const targetField = text({
@@ -19,6 +22,37 @@ const targetField = text({
   check: (target) => (target === '' || parseTarget(target) ? undefined : 'invalid target'),
 })
 
+const proxyFields = {
+  allEndpoints: flag({
+    basic: true,
+    help:
+      'Make the socks port a proxy for all endpoints. Clients connect to the host ' +
+      'ENDPOINT.TENANT.piko, or ENDPOINT.piko for an endpoint without a tenant.',
+  }),
+  allowRemote: flag({
+    help:
+      'Let the socks port listen on an address other than loopback. Anyone who can reach the ' +
+      'port can use your tokens.',
+  }),
+}
+
+const tenantFields = {
+  tokenDir: unwatchedPath({
+    ifEmpty: 'harmless',
+    basic: true,
+    reload: true,
+    allowed: 'the path of a directory',
+    help: 'Directory with a file TENANT.token for each tenant, which is read on every use.',
+  }),
+  maxConnections: integer({
+    default: 4_000,
+    min: 0,
+    help:
+      'Maximum open connections, if token_dir or a port’s token_file is set. A tenant can use ' +
+      'half of what the other tenants leave free. 0 means no limit.',
+  }),
+}
+
 const portSection = section(
   {
     addr: text({
@@ -27,18 +61,40 @@ const portSection = section(
       help: `Local address to listen on: ${LOCAL_ADDRESS_FORMS}.`,
       check: (addr) => (parseLocalAddress(addr) === undefined ? 'invalid addr' : undefined),
     }),
-    endpointId: endpointIdField('Endpoint to connect to.'),
+    endpointId: endpointIdField('Endpoint to connect to. Required unless all_endpoints is set.', {
+      isOptional: true,
+    }),
+    tenantId: text({
+      ifEmpty: 'deliberate',
+      allowed: 'up to 64 letters, digits, dots, underscores and hyphens',
+      help: 'Tenant that the endpoint belongs to. Defaults to connect.tenant_id.',
+      check: (id) => (isTenantId(id) ? undefined : 'invalid tenant id'),
+    }),
+    tokenFile: unwatchedPath({
+      ifEmpty: 'deliberate',
+      help: 'File containing the token for this port, which is read on every use.',
+    }),
     target: targetField,
     protocol: choice(['tcp', 'socks'], {
       help:
         'socks: the port is a SOCKS5 and HTTP CONNECT proxy, and each client specifies its ' +
         'target.',
     }),
+    ...proxyFields,
   },
   {
-    *check({ addr, target, protocol }) {
+    *check({ addr, target, protocol, endpointId, tenantId, tokenFile, allEndpoints, allowRemote }) {
+      if (!allEndpoints && endpointId === '')
+        yield { at: 'endpoint_id', text: 'missing endpoint id' }
+      if (allEndpoints && protocol !== 'socks')
+        yield { at: 'all_endpoints', text: '"all_endpoints" requires protocol: socks' }
+      if (allEndpoints && endpointId + tenantId + tokenFile !== '')
+        yield {
+          at: 'all_endpoints',
+          text: '"all_endpoints" cannot be combined with endpoint_id, tenant_id or token_file',
+        }
       if (protocol !== 'socks') return
-      const error = validateProxyAddress(addr)
+      const error = allowRemote ? undefined : validateProxyAddress(addr)
       if (error !== undefined) yield { at: 'addr', text: error }
       if (target !== '')
         yield {
@@ -64,6 +120,7 @@ const commonFields = {
       tenantId: text({
         ifEmpty: 'harmless',
         basic: true,
+        reload: true,
         help: 'Tenant that the endpoints belong to.',
       }),
       ...connectFields('A new connection also waits this long for a node that is restarting.'),
@@ -79,14 +136,17 @@ export const forwardConfig = section(
   {
     ports: items(portSection, {
       ifEmpty: 'harmless',
+      reload: true,
       help: 'Local ports to open and the endpoints they forward to.',
     }),
+    ...tenantFields,
     ...commonFields,
   },
   {
-    *check({ ports, connect }) {
+    *check({ ports, connect }, isPresent) {
       yield* validateEndpointIdLengths('ports', ports, connect.tenantId)
-      if (ports.length === 0) yield 'no ports configured'
+      // An empty list is deliberate, but a file without the key may be half written.
+      if (!isPresent('ports')) yield 'no ports configured'
     },
   },
 )
@@ -95,7 +155,8 @@ export const forwardConfig = section(
 export const forwardTcpConfig = section({ target: targetField, ...commonFields })
 
 /** `piko forward socks`: one proxy port, given as arguments. */
-export const forwardSocksConfig = section(commonFields)
+export const forwardSocksConfig = section({ ...tenantFields, ...commonFields })
+export const forwardSocksFlags = section(proxyFields)
 
 /** `piko forward stdio`: one connection, without logging. */
 export const forwardStdioConfig = section({
@@ -109,3 +170,19 @@ export type ForwardTcpConfig = ConfigOf<typeof forwardTcpConfig>
 export type ForwardSocksConfig = ConfigOf<typeof forwardSocksConfig>
 export type ForwardStdioConfig = ConfigOf<typeof forwardStdioConfig>
 export type PortConfig = ConfigOf<typeof portSection>
+
+/** Builds the configuration of a command that takes its one port as arguments. */
+export function withSinglePort(
+  config: ForwardTcpConfig | ForwardSocksConfig,
+  port: Pick<PortConfig, 'addr' | 'endpointId'> & Partial<PortConfig>,
+): ForwardConfig {
+  const defaults = {
+    target: 'target' in config ? config.target : '',
+    protocol: 'tcp',
+    tenantId: '',
+    tokenFile: '',
+    allEndpoints: false,
+    allowRemote: false,
+  } as const
+  return { tokenDir: '', maxConnections: 0, ...config, ports: [{ ...defaults, ...port }] }
+}

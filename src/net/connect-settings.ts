@@ -41,13 +41,13 @@ export function connectFields(retryHelp: string) {
 }
 
 /** A setting that holds a valid endpoint ID. */
-export function endpointIdField(help: string) {
+export function endpointIdField(help: string, { isOptional = false } = {}) {
   return text({
-    required: true,
+    ...(isOptional ? { ifEmpty: 'harmless' as const } : { required: true as const }),
     help,
     allowed:
       'up to 255 bytes, with no control characters (such as a CR from a Windows line ending)',
-    check: (id) => validateEndpointId(id, ''),
+    check: (id) => (isOptional && id === '' ? undefined : validateEndpointId(id, '')),
   })
 }
 
@@ -57,11 +57,12 @@ export function endpointIdField(help: string) {
  */
 export function* validateEndpointIdLengths(
   settingPath: string,
-  items: readonly { readonly endpointId: string }[],
+  items: readonly { readonly endpointId: string; readonly tenantId?: string }[],
   tenantId: string,
 ): Generator<Diagnostic> {
-  for (const [index, { endpointId }] of items.entries()) {
-    const error = validateEndpointId(endpointId, tenantId)
+  for (const [index, item] of items.entries()) {
+    if (item.endpointId === '') continue
+    const error = validateEndpointId(item.endpointId, item.tenantId || tenantId)
     if (error !== undefined) yield { at: settingPath, text: `${settingPath}[${index}]: ${error}` }
   }
 }

@@ -21,3 +21,8 @@ export function validateEndpointId(id: string, tenantId: string): string | undef
   const tenantSuffix = tenantId === '' ? '' : `, the limit for tenant ${tenantId}`
   return `endpoint id is longer than ${bytesMax} bytes${tenantSuffix}`
 }
+
+/** Tenant ids are limited to characters that are safe in logs, URLs, file names and gossip keys. */
+export function isTenantId(id: string): boolean {
+  return id === '' || /^[A-Za-z0-9._-]{1,64}$/.test(id)
+}

@@ -10,6 +10,7 @@ export type ServerErrorCode =
   | 'no-upstream'
   | 'ambiguous-endpoint'
   | 'upstream-unreachable'
+  | 'http-only-endpoint'
   | 'tls-required'
   | 'wrong-port'
   | 'approval-pending'
@@ -50,6 +51,7 @@ const ERROR_STRINGS: readonly (readonly [RegExp, ServerErrorCode, replacement?: 
   [/^no available upstreams$/, 'no-upstream'],
   [/^ambiguous endpoint$/, 'ambiguous-endpoint'],
   [/^upstream unreachable(?:: (?<subject>.*))?$/s, 'upstream-unreachable'],
+  [/^the endpoint serves HTTP: /, 'http-only-endpoint'],
   [/^this port speaks TLS: use https$/, 'tls-required'],
   [/^this is the (?<subject>proxy|upstream|admin|gossip) port;/, 'wrong-port'],
   [/^the agent waits for the approval of an operator/, 'approval-pending'],

@@ -34,7 +34,8 @@ export async function dialStream(
     ...(options.resume !== false && { [RESUME_HEADER]: 'true' }),
     ...(requestedTarget !== undefined && { [TARGET_HEADER]: requestedTarget }),
   }
-  const transport = await connect(buildDialUrl(options.url, options.endpointId), options, {
+  const url = buildDialUrl(options.url, options.endpointId)
+  const transport = await (options.connect ?? connect)(url, options, {
     signal,
     headers,
     onRejected,

@@ -37,13 +37,15 @@ export async function forwardPort(
   options: ForwardPortOptions = {},
 ): Promise<LocalPort> {
   const { host = '127.0.0.1', port = 0, signal } = options
+  const plan = {
+    ...toConnectTarget(endpoint, options, DEFAULT_URL),
+    target: parseTargetOption(options.target),
+    resume: options.resume,
+  }
   const forwardedPort = new ForwardedPort({
     address: { host, port },
-    plan: {
-      ...toConnectTarget(endpoint, options, DEFAULT_URL),
-      target: parseTargetOption(options.target),
-      resume: options.resume,
-    },
+    destination: plan,
+    route: () => ({ plan }),
     logger: wrapUserLogger(options.logger),
   })
   const boundAddress = await forwardedPort.listen().catch((cause: unknown) => {

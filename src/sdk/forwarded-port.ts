@@ -18,21 +18,33 @@ const KEEP_ALIVE_MS = 15_000
 /** A proxy client's requested target, with callbacks that send the reply. */
 export interface ProxyRequest {
   readonly target: HostPort
+  /** The target's host as the client wrote it. */
+  readonly rawHost: string
   onOpened(): void
   /** Sends an error reply and closes the connection. */
   onRejected(error: unknown): void
 }
 
+/** How to dial for one connection. */
+export interface Route {
+  readonly plan: DialStreamOptions
+  /** Tells the operator how to fix a rejected dial. */
+  readonly getHint?: (reason: PikoError) => string | undefined
+}
+
+type Destination = Pick<DialStreamOptions, 'url' | 'endpointId' | 'tenantId' | 'target'>
+
 export interface ForwardedPortOptions {
   readonly address: HostPort
-  readonly plan: DialStreamOptions
+  /** Describes the port in logs. */
+  readonly destination: Destination
+  /** Called for each connection. Throws to refuse the connection. */
+  readonly route: (socket: Socket, request: ProxyRequest | undefined) => Route
   /**
    * Reads a client's proxy request. If set, the port acts as a proxy and each client chooses its
    * target. Resolves to undefined if the request is rejected.
    */
   readonly readRequest?: ((socket: Socket) => Promise<ProxyRequest | undefined>) | undefined
-  /** Returns log fields that tell the operator how to fix a rejected dial. */
-  readonly getHintFields?: (reason: PikoError) => Readonly<Record<string, string>>
   readonly onDialFailed?: (error: unknown) => void
   /** Called with the size of each chunk that is forwarded in either direction. */
   readonly onBytes?: (byteCount: number) => void
@@ -49,7 +61,7 @@ export class ForwardedPort {
   private readonly sockets = new Set<Socket>()
   private readonly dialer = new WaitingDialer((error) =>
     this.options.logger?.warn('waiting for the node', {
-      'endpoint-id': this.options.plan.endpointId,
+      ...toLogFields(this.options.destination),
       reason: describeError(error),
     }),
   )
@@ -65,13 +77,12 @@ export class ForwardedPort {
 
   /** Opens the port and returns its address. Rejects with a ListenError. */
   async listen(): Promise<HostPort> {
-    const { address, plan, logger } = this.options
+    const { address, destination, logger } = this.options
     const boundAddress = await listen(this.server, address, 'forward')
     logger?.info('forwarding', {
       addr: formatHostPort(boundAddress),
-      'endpoint-id': plan.endpointId,
-      ...targetLogField(plan.target),
-      url: redactUrl(plan.url),
+      ...toLogFields(destination),
+      url: redactUrl(destination.url),
     })
     return boundAddress
   }
@@ -97,17 +108,16 @@ export class ForwardedPort {
       host: socket.remoteAddress ?? '',
       port: socket.remotePort ?? 0,
     })
-    const { plan, readRequest, logger } = this.options
+    const { destination, readRequest, logger } = this.options
     const request = await readRequest?.(socket)
     if (readRequest !== undefined && request === undefined) return
-    const { target } = request ?? plan
-    const logFields = {
-      'endpoint-id': plan.endpointId,
-      ...targetLogField(target),
-      client: clientAddress,
-    }
+    const target = request?.target ?? destination.target
+    let logFields = { ...toLogFields({ ...destination, target }), client: clientAddress }
+    let route: Route | undefined
     try {
-      const stream = await this.dialer.dial({ ...plan, target, logger }, closeController.signal)
+      route = this.options.route(socket, request)
+      logFields = { ...toLogFields(route.plan), client: clientAddress }
+      const stream = await this.dialer.dial({ ...route.plan, logger }, closeController.signal)
       request?.onOpened()
       const splice = new SocketSplice(stream, socket, () =>
         logger?.debug('connection closed', logFields),
@@ -119,23 +129,32 @@ export class ForwardedPort {
       logger?.debug('connection opened', logFields)
     } catch (error) {
       if (closeController.signal.aborted) return
-      this.logFailure(logFields, error)
+      this.logFailure(logFields, error, route)
       this.options.onDialFailed?.(error)
       if (request === undefined) abortSocket(socket)
       else request.onRejected(error)
     }
   }
 
-  private logFailure(logFields: Readonly<Record<string, string>>, error: unknown): void {
+  private logFailure(
+    logFields: Readonly<Record<string, string>>,
+    error: unknown,
+    route: Route | undefined,
+  ): void {
+    const advice = error instanceof PikoError ? route?.getHint?.(error) : undefined
     this.options.logger?.warn('failed to dial endpoint', {
       ...logFields,
       reason: describeError(error),
       code: errorCode(error),
-      ...(error instanceof PikoError && this.options.getHintFields?.(error)),
+      ...(advice !== undefined && { advice }),
     })
   }
 }
 
-function targetLogField(target: HostPort | undefined): Readonly<Record<string, string>> {
-  return target === undefined ? {} : { target: formatHostPort(target) }
+function toLogFields({ endpointId, tenantId = '', target }: Destination): Record<string, string> {
+  return {
+    'endpoint-id': endpointId,
+    ...(tenantId !== '' && { 'tenant-id': tenantId }),
+    ...(target !== undefined && { target: formatHostPort(target) }),
+  }
 }

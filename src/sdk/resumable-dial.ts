@@ -28,6 +28,8 @@ export interface ResumableDialOptions extends ConnectTarget {
   readonly endpointId: string
   /** The handshake headers of the first dial. */
   readonly headers: Readonly<Record<string, string>>
+  /** Replaces `connect` for the first dial and every resume. */
+  readonly connect?: typeof connect
   readonly logger?: ClientLogger | undefined
 }
 
@@ -58,14 +60,14 @@ export function createResumableDial(
   const stream = new ResumableStream('client', STREAMS)
   stream.events = new Resumer(stream, {
     searches: SEARCHES,
-    endpoint: `${options.url} ${endpointId}`,
+    endpoint: `${options.url} ${options.tenantId ?? ''} ${endpointId}`,
     openPath: async (attempt, signal) => openPath(options, attempt, signal),
     timeoutMsMax: OUTAGE_TIMEOUT_MS.max,
     onWaiting: (reason) =>
-      logger?.info('waiting to resume a connection', { 'endpoint-id': endpointId, reason }),
+      logger?.info('waiting to resume a connection', { ...toLogFields(options), reason }),
     onResumed: () =>
       logger?.info('connection resumed', {
-        'endpoint-id': endpointId,
+        ...toLogFields(options),
         resumes: stream.resumeCount,
       }),
     onClosed: (error) => {
@@ -84,8 +86,13 @@ function abortAll(): void {
   STREAMS.abortAll('client-reset')
 }
 
-function logFailure({ logger, endpointId }: ResumableDialOptions, error: YamuxError): void {
-  const logFields = { 'endpoint-id': endpointId }
+function toLogFields({ endpointId, tenantId }: ResumableDialOptions): Record<string, string> {
+  return { 'endpoint-id': endpointId, ...(tenantId !== undefined && { 'tenant-id': tenantId }) }
+}
+
+function logFailure(options: ResumableDialOptions, error: YamuxError): void {
+  const { logger } = options
+  const logFields = toLogFields(options)
   if (error.code === 'not-resumed')
     logger?.warn('connection not resumed', { ...logFields, reason: describeError(error.cause) })
   if (!(error instanceof ConnectionAbortedError && error.isFromPeer)) return
@@ -102,7 +109,7 @@ async function openPath(
   let verdict: unknown
   let isFromNode = false
   try {
-    const transport = await connect(url, options, {
+    const transport = await (options.connect ?? connect)(url, options, {
       signal,
       headers: { ...options.headers, [RESUME_TICKET_HEADER]: formatAttempt(attempt) },
       onUpgrade: (headers) => (verdict = headers[RESUME_HEADER]),

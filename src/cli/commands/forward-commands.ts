@@ -10,8 +10,10 @@ import type {
 import {
   forwardConfig,
   forwardSocksConfig,
+  forwardSocksFlags,
   forwardStdioConfig,
   forwardTcpConfig,
+  withSinglePort,
 } from '../../forward/settings.ts'
 import {
   LOCAL_ADDRESS_FORMS,
@@ -55,9 +57,8 @@ const forwardConnectCommand = defineCommand({
       context.columns !== undefined &&
       source.valueSources.get('log.level') === 'default'
     const toProgramConfig = (newConfig: ForwardTcpConfig): ForwardConfig => {
-      const { target, ...rest } = withLogin(newConfig, login)
-      const log = isQuiet ? { ...rest.log, level: 'warn' as const } : rest.log
-      return { ...rest, log, ports: [{ addr, endpointId, target, protocol: 'tcp' }] }
+      const log = isQuiet ? { ...newConfig.log, level: 'warn' as const } : newConfig.log
+      return withSinglePort({ ...withLogin(newConfig, login), log }, { addr, endpointId })
     }
     return runForward({ context, config, source, toProgramConfig }, login)
   },
@@ -79,31 +80,38 @@ const forwardTcpCommand = defineCommand({
   async run({ config, positionals, source, context }) {
     const [addr, endpointId] = positionals as [string, string]
     checkAddress(addr)
-    const toForwardConfig = ({ target, ...newConfig }: ForwardTcpConfig): ForwardConfig => {
-      return { ...newConfig, ports: [{ addr, endpointId, target, protocol: 'tcp' }] }
-    }
+    const toForwardConfig = (newConfig: ForwardTcpConfig): ForwardConfig =>
+      withSinglePort(newConfig, { addr, endpointId })
     return runForward({ context, config, source, toProgramConfig: toForwardConfig })
   },
 })
 
 const forwardSocksCommand = defineCommand({
   words: ['forward', 'socks'],
-  arguments: '<addr> <endpoint>',
-  summary: "Run a local proxy into an agent's network",
+  arguments: '<addr> [<endpoint>]',
+  summary: 'Run a local proxy into a network or to all endpoints',
   description:
     'Runs a SOCKS5 and HTTP CONNECT proxy on <addr>. Each connection is forwarded through a ' +
     '"piko agent network" endpoint to the target that the client requests. <addr> is a port, ' +
-    'or a loopback address and port.',
-  examples: ['piko forward socks 1080 site-a'],
+    'or a loopback address and port. With --all-endpoints instead of <endpoint>, the ' +
+    'requested host name selects the endpoint and tenant.',
+  examples: [
+    'piko forward socks 1080 site-a',
+    'piko forward socks 1080 --all-endpoints --token-dir tokens',
+  ],
   root: forwardSocksConfig,
-  async run({ config, positionals, source, context }) {
-    const [addr, endpointId] = positionals as [string, string]
+  flags: forwardSocksFlags,
+  async run({ config, flags, positionals, source, context }) {
+    const [addr = '', endpointId = ''] = positionals
+    if (flags.allEndpoints && positionals.length > 1)
+      throw new UsageError('--all-endpoints selects endpoints by host name; omit <endpoint>')
+    if (!flags.allEndpoints && endpointId === '')
+      throw new UsageError('<endpoint> is missing; name an endpoint, or pass --all-endpoints')
     checkAddress(addr)
-    const error = validateProxyAddress(addr)
+    const error = flags.allowRemote ? undefined : validateProxyAddress(addr)
     if (error !== undefined) throw new UsageError(error)
-    const toForwardConfig = (newConfig: ForwardSocksConfig): ForwardConfig => {
-      return { ...newConfig, ports: [{ addr, endpointId, target: '', protocol: 'socks' }] }
-    }
+    const toForwardConfig = (newConfig: ForwardSocksConfig): ForwardConfig =>
+      withSinglePort(newConfig, { ...flags, addr, endpointId, protocol: 'socks' })
     return runForward({ context, config, source, toProgramConfig: toForwardConfig })
   },
 })
@@ -128,7 +136,9 @@ const forwardStartCommand = defineCommand({
   words: ['forward', 'start'],
   arguments: '',
   summary: 'Forward the ports listed in a configuration file',
-  description: 'Opens every local port in the file and forwards each to its TCP endpoint.',
+  description:
+    'Opens every local port in the file and forwards each to its TCP endpoint. Changes to the ' +
+    'ports apply without a restart.',
   examples: ['piko forward start --config.path forward.yaml'],
   root: forwardConfig,
   async run({ config, source, context }) {

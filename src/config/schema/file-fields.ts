@@ -17,6 +17,11 @@ export function path(options: FieldOptions<string> & EmptyPolicy): Field<string>
   return defineField(pathKind, options)
 }
 
+/** Defines a path that the program reads on every use, so the file need not exist yet. */
+export function unwatchedPath(options: FieldOptions<string> & EmptyPolicy): Field<string> {
+  return defineField({ ...pathKind, file: false }, options)
+}
+
 /** Matches PEM, base64-encoded PEM, or a JWT. */
 const KEY_MATERIAL = /-----BEGIN |^LS0tLS1CRUdJT|^eyJ[\w-]+\.eyJ/
 

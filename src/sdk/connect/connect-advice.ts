@@ -7,6 +7,8 @@ export interface Credentials {
   readonly token: string
   readonly tenantId: string
   readonly endpointId: string
+  /** The file that the token came from, if it is not `connect.token`. */
+  readonly tokenFile?: string | undefined
   /** True if a node issued the token to an enrolled agent. */
   readonly isEnrolled?: boolean
 }
@@ -47,7 +49,9 @@ export function toHintField(
  * claims, but never the token.
  */
 export function getHint(reason: PikoError, credentials: Credentials): string | undefined {
-  const { token, tenantId, endpointId } = credentials
+  const { token, tenantId, endpointId, tokenFile } = credentials
+  const source = tokenFile ?? 'connect.token'
+  const tenantSource = tokenFile === undefined ? 'connect.tenant_id' : 'the tenant'
   const claims: UnverifiedClaims = unverifiedClaims(token)
   const code = reason.serverCode as ServerErrorCode | undefined
   if (credentials.isEnrolled === true && code !== 'unknown-tenant') {
@@ -61,25 +65,24 @@ export function getHint(reason: PikoError, credentials: Credentials): string | u
     case 'missing-authorization':
       return 'set connect.token or connect.token_file'
     case 'invalid-token':
-      return explainInvalidToken(claims)
+      return explainInvalidToken(claims, source)
     case 'revoked-token':
-      return 'an operator has revoked connect.token; replace it'
+      return `an operator has revoked ${source}; replace it`
     case 'unmapped-token':
-      return 'no mapping matches the claims of connect.token; add one to auth.issuers on the server'
+      return `no mapping matches the claims of ${source}; add one to auth.issuers on the server`
     case 'expired-token':
-      return `connect.token expired${formatClaimTime(' at ', claims.exp)}; replace it`
+      return `${source} expired${formatClaimTime(' at ', claims.exp)}; replace it`
     case 'unknown-tenant':
       return tenantId === ''
         ? 'set connect.tenant_id: the server requires a tenant'
-        : `connect.tenant_id is ${JSON.stringify(tenantId)}, which the server does not recognize` +
+        : `${tenantSource} is ${JSON.stringify(tenantId)}, which the server does not recognize` +
             describeTokenTenant(claims)
     case 'endpoint-not-permitted':
-      return (
-        'connect.token does not permit ' +
-        `${JSON.stringify(endpointId)}${describePermissions(claims)}`
-      )
+      return `${source} does not permit ${JSON.stringify(endpointId)}${describePermissions(claims)}`
     case 'host-not-permitted':
       return HOST_HINT
+    case 'http-only-endpoint':
+      return 'send HTTP requests directly to the proxy port, with x-piko-endpoint and a token'
     default:
       return undefined
   }
@@ -88,18 +91,17 @@ export function getHint(reason: PikoError, credentials: Credentials): string | u
 /** How far the node's clock may lag behind the local clock. */
 const CLOCK_SKEW_MS = 300_000
 
-function explainInvalidToken({ nbf }: UnverifiedClaims): string {
+function explainInvalidToken({ nbf }: UnverifiedClaims, source: string): string {
   const aheadMs = Number(nbf) * 1_000 - Date.now()
   const notYetValidMessage = `is not valid${formatClaimTime(' before ', nbf)}`
   if (aheadMs > 0)
     return (
-      `connect.token ${notYetValidMessage}; check for clock ` +
-      'skew, or set auth.leeway on the server'
+      `${source} ${notYetValidMessage}; check for clock ` + 'skew, or set auth.leeway on the server'
     )
   const skewHint =
     aheadMs > -CLOCK_SKEW_MS ? `, or it ${notYetValidMessage} according to the node's clock` : ''
   return (
-    'connect.token was signed with a key that the server does not trust, or it has the wrong ' +
+    `${source} was signed with a key that the server does not trust, or it has the wrong ` +
     `audience or issuer${skewHint}`
   )
 }

@@ -3,7 +3,7 @@ import { onTestFinished } from 'vitest'
 import { WebSocket } from 'ws'
 import type { ClusterMember } from './cluster.ts'
 import { loadConfig } from '../../../src/config/read/load-config.ts'
-import { forwardTcpConfig } from '../../../src/forward/settings.ts'
+import { forwardTcpConfig, withSinglePort } from '../../../src/forward/settings.ts'
 import { Forward } from '../../../src/forward/forward.ts'
 import { errorCode } from '../../../src/std/errors.ts'
 import type { HostPort } from '../../../src/std/host-port.ts'
@@ -78,10 +78,7 @@ export async function startForward(
   const argv = lastWins(['--connect.url', `http://127.0.0.1:${port}`, ...flags])
   const config = loadConfig(forwardTcpConfig, { argv })
   const log = new LogWatch()
-  const forward = new Forward(
-    { ...config, ports: [{ addr: '0', endpointId, target: config.target }] },
-    log,
-  )
+  const forward = new Forward(withSinglePort(config, { addr: '0', endpointId }), log)
   onTestFinished(async () => forward.shutdown())
   const [address] = (await forward.start()) as [HostPort]
   return { address, log, forward }

@@ -3,7 +3,7 @@ import { connect, createServer } from 'node:net'
 import type { AddressInfo, Socket } from 'node:net'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { loadConfig } from '../../../src/config/read/load-config.ts'
-import { forwardTcpConfig } from '../../../src/forward/settings.ts'
+import { forwardTcpConfig, withSinglePort } from '../../../src/forward/settings.ts'
 import { Forward } from '../../../src/forward/forward.ts'
 import { LogWatch } from '../../support/piko/log-watch.ts'
 import { dialPort, ENDPOINT, startServer } from '../../support/piko/piko.ts'
@@ -168,8 +168,8 @@ test('starting a forward on a port that is already in use fails with a clear err
   const edge = await startServer()
   const { address } = await startForward(edge.addresses.proxy)
   const config = loadConfig(forwardTcpConfig, {})
-  const ports = [{ addr: `${address.port}`, endpointId: 'e' }]
-  await expect(new Forward({ ...config, ports }, new LogWatch()).start()).rejects.toThrow(
+  const port = { addr: `${address.port}`, endpointId: 'e' }
+  await expect(new Forward(withSinglePort(config, port), new LogWatch()).start()).rejects.toThrow(
     `forward port: listen on 127.0.0.1:${address.port}: port ${address.port} is already in use`,
   )
 })
