@@ -164,6 +164,9 @@ export const NODE_FEATURES = {
   'revokes-keys':
     'The node enforces `revocation` records with the key `key:<fingerprint>`, which revoke all ' +
     'tokens that one key has signed.',
+  'adds-replicas':
+    'The node lets agents of different join keys share an endpoint, if the keys have the same ' +
+    'tenant and names.',
 } as const satisfies Readonly<Record<string, string>>
 
 export type AgentFeature = keyof typeof AGENT_FEATURES

@@ -156,11 +156,11 @@ export const ENROLLMENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'shared-by-any-join-key',
-    file: 'src/server/features/agents/enrollment/agent-index.ts',
-    search: '`${agent.joinKeyId} ${this.toClaim(key, pattern)}`',
-    replace: 'this.toClaim(key, pattern)',
-    why: 'An agent of another join key becomes a replica, and gets a part of the requests.',
-    tests: ['test/system/agent/agent-lifecycle.test.ts'],
+    file: 'src/server/features/agents/enrollment/replica-groups.ts',
+    search: 'areRelated(candidate, replica)',
+    replace: 'true',
+    why: 'An agent of an unrelated join key becomes a replica, and gets a part of the requests.',
+    tests: ['test/system/agent/later-join-keys.test.ts'],
   },
   {
     name: 'served-endpoint-taken',

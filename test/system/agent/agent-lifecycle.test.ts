@@ -115,7 +115,7 @@ test('replacing two replicas of a network agent one by one under load fails no r
   ])
 })
 
-test('only agents from the same join key can share an endpoint, and each can be removed separately', async () => {
+test('only replicas can share an endpoint, and each can be removed separately', async () => {
   const node = await startEnrollingNode()
   const { api, url } = node
   const joinKey = await makeJoinKey(node, REPLICAS)
@@ -123,7 +123,6 @@ test('only agents from the same join key can share an endpoint, and each can be 
     await listenOn('acme', { url, token: enrollAt(url, name, joinKey), tunnels: 1 })
   }
   const overlap = '409: acme overlaps'
-  expect(await askOnce(node, 'acme-2', await makeJoinKey(node, REPLICAS))).toMatch(overlap)
   expect(await askOnce(node, 'acme', await makeJoinKey(node, { names: 'acme' }))).toMatch(overlap)
 
   const change = async (name, listen) =>

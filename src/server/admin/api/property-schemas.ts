@@ -34,6 +34,15 @@ export const WRITE_RESULT_PROPERTIES = {
   ),
 }
 
+/** Puts a warning, if there is one, before the other warnings of a write. */
+export function withWarning<Result extends { readonly warnings?: readonly string[] | undefined }>(
+  result: Result,
+  warning: string | undefined,
+): Result {
+  if (warning === undefined) return result
+  return { ...result, warnings: [warning, ...(result.warnings ?? [])] }
+}
+
 export const pageLimitSchema = integer('Maximum number of items to return.', {
   minimum: 1,
   maximum: 1_000,

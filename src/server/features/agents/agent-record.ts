@@ -56,7 +56,7 @@ export interface AgentRecord {
   /** The endpoints that the agent may listen on: IDs, or prefixes ending in `*`. */
   readonly listen: readonly string[]
   /**
-   * The endpoint patterns shared by all agents enrolled with the same join key. A shared pattern
+   * The endpoint patterns that the agent shares with its replicas. A shared pattern
    * applies only if it is also in `listen`.
    */
   readonly shared?: readonly string[] | undefined
@@ -65,6 +65,11 @@ export interface AgentRecord {
    */
   readonly waiting?: PendingApproval | undefined
   readonly joinKeyId: string
+  /**
+   * The join key's `names`, which a later key must repeat to add replicas. Set only with `shared`,
+   * and not by nodes older than 0.6.0.
+   */
+  readonly joinKeyNames?: string | undefined
   /** Distinguishes agents that have had the same name. Approval and re-imaging preserve it. */
   readonly enrolledAtMs: number
   /**
@@ -89,6 +94,7 @@ const parseShape = shapeValidator({
   shared: 'list?',
   waiting: 'object?',
   joinKeyId: 'text',
+  joinKeyNames: 'text?',
   enrolledAtMs: 'integer',
   tenantIncarnation: 'text?',
 })
@@ -226,10 +232,7 @@ export function getCandidate(records: RecordReader, key: string): EnrollmentCand
   return isCurrent ? candidate : undefined
 }
 
-/**
- * Returns the endpoint patterns that an agent shares with other agents enrolled with the same join
- * key.
- */
+/** Returns the endpoint patterns that an agent shares with its replicas. */
 export function getSharedPatterns({ listen, shared = [] }: AgentRecord): readonly string[] {
   return shared.filter((pattern) => listen.includes(pattern))
 }

@@ -97,7 +97,7 @@ export class EnrollingNode extends SimNode {
     }
     const services = { nodeId, records, calls, logger, tenants, config, table, events: this.bus }
     this.services = services as unknown as NodeServices
-    this.agentIndex = new AgentIndex(tenants, true)
+    this.agentIndex = new AgentIndex(tenants, this.records, true)
     const backfill = new RemovalBackfill(records)
     records.registerKinds(JOIN_KEY, ENROLLMENT_LEDGER)
     records.registerHandlers(

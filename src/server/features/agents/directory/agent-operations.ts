@@ -34,11 +34,7 @@ const enrollmentSchema = object(
       'The endpoints that the agent may listen on. A trailing `*` matches any suffix.',
       text(''),
     ),
-    shared: list(
-      'The endpoints in `listen` that this agent shares with other agents that enrolled with ' +
-        'the same join key.',
-      text(''),
-    ),
+    shared: list('The endpoints in `listen` that this agent shares with its replicas.', text('')),
     labels: dictionary('The labels assigned by the join key or by an operator.', text('')),
     key_fingerprint: text(
       "The fingerprint of the agent's public key. The agent logs the same fingerprint while " +

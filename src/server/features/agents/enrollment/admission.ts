@@ -2,6 +2,7 @@ import { matchesEndpointPattern } from '../../../../auth/grant.ts'
 import type { LocalReply, ReplyHeaders } from '../../../../net/http/local-reply.ts'
 import {
   agentKey,
+  type AgentRecord,
   type EnrollmentCandidate,
   getKeyFingerprint,
   type PendingApproval,
@@ -115,30 +116,29 @@ export function admit(
   return admitNew(request, joinKey, context)
 }
 
-function admitNew(request: EnrollmentRequest, joinKey: JoinKey, context: AdmissionContext) {
-  const { name, publicKey } = request
-  const {
-    tenantId,
-    tenantIncarnation,
-    labels,
-    needsApproval,
-    shared: sharedPatterns = [],
-  } = joinKey
-  const key = agentKey({ tenantId, name })
-  const listenPatterns = [...new Set([...expandListenPatterns(joinKey, name), ...sharedPatterns])]
-  const properties = {
-    labels,
-    listen: listenPatterns,
-    ...(sharedPatterns.length > 0 && { shared: sharedPatterns }),
-  }
-  const enrollmentInfo = { joinKeyId: joinKeyId(joinKey.hash), enrolledAtMs: context.nowMs }
-  const agent = {
+/** Builds the record of an agent that enrolls with a join key. */
+export function buildAgentRecord(
+  joinKey: JoinKey,
+  { name, publicKey }: Pick<EnrollmentRequest, 'name' | 'publicKey'>,
+  nowMs: number,
+): AgentRecord {
+  const { tenantIncarnation, labels, names, shared = [] } = joinKey
+  return {
     publicKey,
     state: 'approved',
-    ...properties,
-    ...enrollmentInfo,
+    labels,
+    listen: [...new Set([...expandListenPatterns(joinKey, name), ...shared])],
+    ...(shared.length > 0 && { shared, joinKeyNames: names }),
+    joinKeyId: joinKeyId(joinKey.hash),
+    enrolledAtMs: nowMs,
     tenantIncarnation,
-  } as const
+  }
+}
+
+function admitNew(request: EnrollmentRequest, joinKey: JoinKey, context: AdmissionContext) {
+  const { tenantId, needsApproval } = joinKey
+  const key = agentKey({ tenantId, name: request.name })
+  const agent = buildAgentRecord(joinKey, request, context.nowMs)
   const overlapRejection = checkEndpointOverlap(context.agentIndex, { key, agent })
   if (overlapRejection !== undefined) return overlapRejection
   const conflict = context.findConflict({ key, agent })
@@ -199,6 +199,7 @@ function admitFromReceipt(request: EnrollmentRequest, context: AdmissionContext)
   if (context.agentIndex.get(key) !== undefined) return undefined
   const enrollmentInfo = {
     joinKeyId: id,
+    joinKeyNames: receipt.join_key_names,
     // A renewed request keeps its time, by which a concurrent removal identifies the agent.
     enrolledAtMs: context.getCandidate(key)?.agent.enrolledAtMs ?? context.nowMs,
     tenantIncarnation: tenant.incarnation,

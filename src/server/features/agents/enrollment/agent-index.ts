@@ -3,6 +3,7 @@ import type { TenantDirectory } from '../../../tenants/tenant-directory.ts'
 import { type AgentRecord, getSharedPatterns, splitAgentKey } from '../agent-record.ts'
 import { EndpointClaims } from './endpoint-claims.ts'
 import { AGENT_TOMBSTONE } from './join-key.ts'
+import { type Replica, ReplicaGroups } from './replica-groups.ts'
 
 /** An agent record together with its `agentKey`. */
 export interface EnrolledAgent {
@@ -23,17 +24,15 @@ export class AgentIndex {
   private readonly agents = new Map<string, AgentRecord>()
   private readonly keysByPublicKey = new Map<string, string>()
   private readonly countsByJoinKey = new Map<string, number>()
-  /**
-   * The number of agents that have each shared endpoint pattern, keyed by join key ID and pattern.
-   */
-  private readonly sharedCounts = new Map<string, number>()
+  private readonly replicas: ReplicaGroups
   /**
    * The endpoint patterns of all agents, for overlap checks. Undefined in workers, which never
    * process enrollments.
    */
   private readonly claims: EndpointClaims | undefined
 
-  constructor(tenants: TenantDirectory, isPrimary: boolean) {
+  constructor(tenants: TenantDirectory, records: Pick<RecordStore, 'get'>, isPrimary: boolean) {
+    this.replicas = new ReplicaGroups(records)
     this.tenants = tenants
     this.claims = isPrimary ? new EndpointClaims() : undefined
   }
@@ -87,16 +86,18 @@ export class AgentIndex {
     return overlap
   }
 
-  /**
-   * Returns an agent's endpoint patterns, except those already shared by other agents enrolled with
-   * the same join key.
-   */
-  getUnsharedPatterns(enrolledAgent: EnrolledAgent): readonly string[] {
-    const { listen: listenPatterns, shared: sharedPatterns = [] } = enrolledAgent.agent
+  /** Returns the agents that share an endpoint pattern, in the namespace of the agent `key`. */
+  listReplicas(key: string, pattern: string): readonly Replica[] {
+    return this.replicas.list(this.toClaim(key, pattern))
+  }
+
+  /** Returns an agent's endpoint patterns, except those whose existing replicas it may join. */
+  getUnsharedPatterns({ key, agent }: EnrolledAgent): readonly string[] {
+    const { listen: listenPatterns, shared: sharedPatterns = [] } = agent
     return listenPatterns.filter(
       (pattern) =>
         !sharedPatterns.includes(pattern) ||
-        !this.sharedCounts.has(this.toSharedKey(enrolledAgent, pattern)),
+        !this.replicas.admits(this.toClaim(key, pattern), key, agent),
     )
   }
 
@@ -127,18 +128,12 @@ export class AgentIndex {
     return formatClaim(this.tenants.getNamespace(splitAgentKey(key).tenantId), pattern)
   }
 
-  private updateCounts(enrolledAgent: EnrolledAgent, delta: 1 | -1): void {
-    const { key, agent } = enrolledAgent
+  private updateCounts({ key, agent }: EnrolledAgent, delta: 1 | -1): void {
+    const operation = delta === 1 ? 'add' : 'delete'
     adjustCount(this.countsByJoinKey, agent.joinKeyId, delta)
     for (const pattern of getSharedPatterns(agent))
-      adjustCount(this.sharedCounts, this.toSharedKey(enrolledAgent, pattern), delta)
-    for (const pattern of agent.listen) {
-      this.claims?.[delta === 1 ? 'add' : 'delete'](this.toClaim(key, pattern))
-    }
-  }
-
-  private toSharedKey({ key, agent }: EnrolledAgent, pattern: string): string {
-    return `${agent.joinKeyId} ${this.toClaim(key, pattern)}`
+      this.replicas[operation](this.toClaim(key, pattern), key, agent)
+    for (const pattern of agent.listen) this.claims?.[operation](this.toClaim(key, pattern))
   }
 }
 

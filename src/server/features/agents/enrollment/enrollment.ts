@@ -78,7 +78,7 @@ class Enrollment implements FeatureComponents {
   })
 
   constructor(node: NodeServices, primary: PrimaryServices | undefined) {
-    const agentIndex = new AgentIndex(node.tenants, primary !== undefined)
+    const agentIndex = new AgentIndex(node.tenants, node.records, primary !== undefined)
     const keys = new SigningKeys(node.records, (id) =>
       node.authentication.revokedTokens.has({ keyFingerprint: id }, ''),
     )

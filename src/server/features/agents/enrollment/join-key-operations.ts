@@ -1,7 +1,11 @@
 import { AGENT_NAME_RULE, isAgentName } from '../../../../protocol/enrollment.ts'
 import { isAuthEnabled } from '../../../../auth/settings.ts'
 import { DAY_MS, parseDuration } from '../../../../std/duration.ts'
-import { unknownTenantError, WRITE_RESULT_PROPERTIES } from '../../../admin/api/property-schemas.ts'
+import {
+  unknownTenantError,
+  withWarning,
+  WRITE_RESULT_PROPERTIES,
+} from '../../../admin/api/property-schemas.ts'
 import { ApiError, checkPeersSupport, invalidDurationError } from '../../../admin/api/api-error.ts'
 import { operation } from '../../../admin/api/operation.ts'
 import {
@@ -37,6 +41,7 @@ import {
   REENROLL_POLICIES,
   getReenrollPolicy,
 } from './join-key.ts'
+import { findJoinKeyWarning } from './join-key-warnings.ts'
 import { hasDurableStorage, NEEDS_STORAGE_MESSAGE } from './registrar.ts'
 import type { AgentIndex } from './agent-index.ts'
 import { validateAgentAttributes } from './agent-attributes.ts'
@@ -56,7 +61,7 @@ const LISTEN_HELP =
 const APPROVE_HELP = "Whether new agents need an operator's approval."
 const SHARED_HELP =
   'The endpoints that several agents enrolled with this key may serve at the same time, as ' +
-  'replicas.'
+  'replicas. A later key with the same tenant and names can add replicas.'
 const reenrollSchema = stringEnum(
   'Whether a reinstalled (re-imaged) device may take over the name of an offline agent. The ' +
     "options are never (the default), after an operator's approval, or immediately.",
@@ -223,17 +228,17 @@ const createJoinKey = operation({
             'shared and reenroll',
           ))
     if (preconditionError !== undefined) return preconditionError
-    await context.rotate()
-    const id = joinKeyId(value.hash)
-    const writeResult = await context.node.records.put(
-      JOIN_KEY,
-      id,
-      value,
-      expiresAtMs + EXPIRED_RETENTION_MS,
-    )
-    return { key, ...toJoinKeyDocument(value, 0), ...writeResult }
+    return { key, ...toJoinKeyDocument(value, 0), ...(await storeJoinKey(context, value)) }
   },
 })
+
+async function storeJoinKey(context: JoinKeyContext, key: JoinKey) {
+  const { records, table } = context.node
+  await context.rotate()
+  const retainUntilMs = key.endsAtMs + EXPIRED_RETENTION_MS
+  const result = await records.put(JOIN_KEY, joinKeyId(key.hash), key, retainUntilMs)
+  return withWarning(result, findJoinKeyWarning(key, context.agentIndex, table))
+}
 
 const deleteJoinKey = operation({
   id: 'deleteJoinKey',

@@ -1,3 +1,4 @@
+import { isAgentName } from '../../../../protocol/enrollment.ts'
 import { shapeValidator } from '../../../../std/shape.ts'
 import { areStrings, getSharedPatterns, splitAgentKey } from '../agent-record.ts'
 import type { EnrolledAgent } from './agent-index.ts'
@@ -14,6 +15,7 @@ import { validateAgentAttributes } from './agent-attributes.ts'
 export interface Receipt {
   readonly tenant_id: string
   readonly join_key_id: string
+  readonly join_key_names?: string | undefined
   readonly listen: readonly string[]
   readonly shared: readonly string[]
   readonly labels: Readonly<Record<string, string>>
@@ -32,6 +34,7 @@ export function buildReceipt({ key, agent }: EnrolledAgent): Receipt | undefined
   const enrollmentInfo = { tenant_id: splitAgentKey(key).tenantId, join_key_id: joinKeyId }
   const receipt = {
     ...enrollmentInfo,
+    join_key_names: agent.joinKeyNames,
     listen: listenPatterns,
     shared: getSharedPatterns(agent),
     labels,
@@ -42,6 +45,7 @@ export function buildReceipt({ key, agent }: EnrolledAgent): Receipt | undefined
 const parseShape = shapeValidator({
   tenant_id: 'text',
   join_key_id: 'text',
+  join_key_names: 'text?',
   listen: 'list',
   shared: 'list',
   labels: 'object',
@@ -61,11 +65,13 @@ export function parseReceipt(value: unknown): Receipt | undefined {
   const {
     tenant_id: tenantId,
     join_key_id: id,
+    join_key_names: names,
     listen: listenPatterns,
     labels,
   } = parsedReceipt as Receipt
   const isValid =
     /^[\da-f]{16}$/.test(id) &&
+    (names === undefined || isAgentName(names.replace(/\*$/, 'x'))) &&
     Buffer.byteLength(JSON.stringify(parsedReceipt)) <= BYTES_MAX &&
     validateAgentAttributes({ listen: listenPatterns, labels }, tenantId) === undefined
   const sharedPatterns = listenPatterns.filter((pattern) => parsedReceipt.shared.includes(pattern))
@@ -73,6 +79,7 @@ export function parseReceipt(value: unknown): Receipt | undefined {
     ? {
         tenant_id: tenantId,
         join_key_id: id,
+        join_key_names: names,
         listen: listenPatterns,
         shared: sharedPatterns,
         labels,

@@ -19,7 +19,7 @@ async function scene() {
     delete: async (_, key) => held.delete(key),
   })
   await keys.rotate(START_MS, HOUR_MS)
-  const agentIndex = new AgentIndex(new TenantDirectory([]), false)
+  const agentIndex = new AgentIndex(new TenantDirectory([]), new Map(), false)
   const agent = { publicKey: 'key', state: 'approved', listen: ['pump-1'] }
   agentIndex.set('pump-1', agent)
   const tokenAt = (nowMs) =>
