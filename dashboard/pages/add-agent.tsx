@@ -15,7 +15,7 @@ import { pluralize } from '../parts/quantities.ts'
 import { ErrorNotice, StatusIndicator } from '../parts/state.tsx'
 import { TimeUntil } from '../parts/time.tsx'
 import { AgentState } from './agent-parts.tsx'
-import { ClientCommands, SAVE_JOIN_KEY_COMMAND } from './client-commands.ts'
+import { ClientCommands, SAVE_JOIN_KEY_COMMAND } from '../../src/cli/api/client-commands.ts'
 
 const KEY_LIFETIMES = {
   '1h': 'an hour',

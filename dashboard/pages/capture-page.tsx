@@ -11,7 +11,7 @@ import { Age, TimeUntil } from '../parts/time.tsx'
 import { buildHref } from '../router.ts'
 import { CaptureControls, CaptureStart } from './capture-controls.tsx'
 import { type CapturedRequest, CaptureReader } from './capture-reader.ts'
-import type { CommandEndpoint } from './client-commands.ts'
+import type { CommandEndpoint } from '../../src/cli/api/client-commands.ts'
 import { RequestRow } from './request-row.tsx'
 import { STATUSES } from './requests-page.tsx'
 

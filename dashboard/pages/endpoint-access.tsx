@@ -11,7 +11,7 @@ import { type Column, DataTable } from '../parts/data-table.tsx'
 import { capitalize, ErrorNotice } from '../parts/state.tsx'
 import { buildHref } from '../router.ts'
 import { AccessBadge, Openings } from './access-parts.tsx'
-import { ClientCommands, type CommandEndpoint } from './client-commands.ts'
+import { ClientCommands, type CommandEndpoint } from '../../src/cli/api/client-commands.ts'
 import { useEndpointUrls } from './endpoint-url.tsx'
 
 interface AccessProps {

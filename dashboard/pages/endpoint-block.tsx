@@ -9,7 +9,7 @@ import { useApp, useDocument } from '../app.ts'
 import { Action } from '../parts/action.tsx'
 import { Select } from '../parts/select.tsx'
 import { TimeUntil } from '../parts/time.tsx'
-import type { CommandEndpoint } from './client-commands.ts'
+import type { CommandEndpoint } from '../../src/cli/api/client-commands.ts'
 
 const DURATIONS = {
   '10m': '10 minutes',

@@ -10,7 +10,11 @@ import { TrafficSection, useTraffic } from '../parts/traffic-section.tsx'
 import { buildHref } from '../router.ts'
 import { CaptureLink } from './captures.tsx'
 import { CapturePage } from './capture-page.tsx'
-import { ClientCommands, type CommandEndpoint, pickLocalPort } from './client-commands.ts'
+import {
+  ClientCommands,
+  type CommandEndpoint,
+  pickLocalPort,
+} from '../../src/cli/api/client-commands.ts'
 import { HealthCard } from './health-card.tsx'
 import { AccessSummary, EndpointAccess, NetworkAccess, SendRequest } from './endpoint-access.tsx'
 import { EndpointBlock, useBlock } from './endpoint-block.tsx'

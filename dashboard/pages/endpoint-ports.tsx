@@ -6,7 +6,7 @@ import { OpenPort, PortActions } from '../forms/port-form.tsx'
 import { type Column, DataTable } from '../parts/data-table.tsx'
 import { StatusIndicator } from '../parts/state.tsx'
 import { TimeUntil } from '../parts/time.tsx'
-import type { CommandEndpoint } from './client-commands.ts'
+import type { CommandEndpoint } from '../../src/cli/api/client-commands.ts'
 import { EndpointLink } from './access-parts.tsx'
 
 const COLUMNS: readonly Column<PortDocument>[] = [

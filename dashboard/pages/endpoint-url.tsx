@@ -3,7 +3,7 @@ import type { AddressesDocument } from '../../src/server/features/nodes/addresse
 import type { EndpointDetailDocument } from '../../src/server/features/presence/endpoint-operations.ts'
 import { isHostLabel } from '../../src/std/host-label.ts'
 import { useDocument } from '../app.ts'
-import type { CommandEndpoint } from './client-commands.ts'
+import type { CommandEndpoint } from '../../src/cli/api/client-commands.ts'
 
 const URLS_SHOWN = 3
 const LOOPBACK_HOSTS = new Set(['localhost', '127.0.0.1', '[::1]'])

@@ -3,7 +3,7 @@ import type { AddressesDocument } from '../../src/server/features/nodes/addresse
 import { useDocument } from '../app.ts'
 import { Command } from '../parts/command.tsx'
 import { ErrorNotice } from '../parts/state.tsx'
-import { ClientCommands } from './client-commands.ts'
+import { ClientCommands } from '../../src/cli/api/client-commands.ts'
 
 const EXAMPLE_ENDPOINT = { id: 'my-endpoint' }
 

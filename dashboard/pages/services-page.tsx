@@ -6,7 +6,7 @@ import { type Column, DataTable } from '../parts/data-table.tsx'
 import { MoreRows, useLastValue, useRowLimit } from '../parts/long-list.tsx'
 import { EmptyState, ErrorNotice, StatusIndicator } from '../parts/state.tsx'
 import { buildHref } from '../router.ts'
-import type { CommandEndpoint } from './client-commands.ts'
+import type { CommandEndpoint } from '../../src/cli/api/client-commands.ts'
 
 export interface ServicesDocument {
   readonly services: readonly ServiceDocument[]

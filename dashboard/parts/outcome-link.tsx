@@ -4,7 +4,7 @@ import {
   formatOutcome,
   type RequestOutcome,
 } from '../../src/server/proxy/request-outcome.ts'
-import type { CommandEndpoint } from '../pages/client-commands.ts'
+import type { CommandEndpoint } from '../../src/cli/api/client-commands.ts'
 import { buildHref } from '../router.ts'
 import { formatCount } from './quantities.ts'
 

@@ -7,7 +7,7 @@ import {
   shortenReason,
 } from '../../src/server/proxy/request-outcome.ts'
 import { type DocumentState, useApp, useDocument } from '../app.ts'
-import type { CommandEndpoint } from '../pages/client-commands.ts'
+import type { CommandEndpoint } from '../../src/cli/api/client-commands.ts'
 import { useLastValue } from './long-list.tsx'
 import { OutcomeLink } from './outcome-link.tsx'
 import { parseOption, Select } from './select.tsx'

@@ -131,7 +131,11 @@ export class Agent implements Reloadable<AgentConfig> {
     this.logger = logger
     this.metrics.withLog(logger)
     this.tls = new ClientTlsFiles(config.connect.tls, 'connect: tls', logger.child('tls'))
-    const connectOptions = { tls: () => this.tls.current, signal: this.stopController.signal }
+    const connectOptions = {
+      tls: () => this.tls.current,
+      signal: this.stopController.signal,
+      onWarning: (reason: string) => logger.warn('join key ignored', { reason }),
+    }
     this.enrolledAgent =
       config.stateDir === '' ? undefined : createEnrolledAgent(config, connectOptions)
     const { metrics } = this

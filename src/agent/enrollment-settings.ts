@@ -76,7 +76,15 @@ export function* checkJoinKeyFile({ stateDir, connect }: EnrollmentSettings): It
 /** Creates the enrolled agent, loading or generating its key pair. Throws a PikoError. */
 export function createEnrolledAgent(
   { stateDir, connect }: EnrollmentSettings,
-  { tls, signal }: { readonly tls: () => ClientTls; readonly signal?: AbortSignal },
+  {
+    tls,
+    signal,
+    onWarning,
+  }: {
+    readonly tls: () => ClientTls
+    readonly signal?: AbortSignal
+    readonly onWarning: (message: string) => void
+  },
 ): EnrolledAgent {
   const { url, name, joinKey, timeoutMs, proxyUrl } = connect
   if ([...checkJoinKeyFile({ stateDir, connect })].length > 0) {
@@ -92,5 +100,6 @@ export function createEnrolledAgent(
     proxyUrl: proxyUrl === '' ? undefined : new URL(proxyUrl),
     tls,
     signal,
+    onWarning,
   })
 }

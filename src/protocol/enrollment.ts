@@ -5,7 +5,7 @@
  *           ◀─ {challenge} ───────────────────────────────────────────
  *           ── POST {name, public_key, challenge, signature, ─────────▶ any node
  *                    join_key?, machine?, platform?, receipt?}
- *           ◀─ {token, expires_in, receipt?} ─────────────────────────
+ *           ◀─ {token, expires_in, receipt?, warning?} ───────────────
  *
  * The challenge contains a node's timestamp, so the agent needs no accurate clock.
  */

@@ -34,6 +34,18 @@ test(
     await shell.until(open, 'my-app')
     await shell.until(stranger, '200 HTTPS')
 
+    // A tenant without a domain has no host name of its own, and must not need a certificate.
+    await shell.until('piko tenant create acme')
+    const terms = "--tenant acme --names 'acme-*' --shared acme --allow 127.0.0.1:3000"
+    const steps = await shell.until(`piko join-key create ${terms} > join.key`)
+    const agentArguments = steps.split('sh -s --')[1].replaceAll('\\\n', '').trim()
+    await shell.begin(`piko agent ${agentArguments} --url https://${DOMAIN} --state-dir acme`)
+    await shell.until('piko service create orders --tenant acme --via acme --target 127.0.0.1:3000')
+    const [call] = /curl .*/.exec(await shell.until('piko endpoint get orders --tenant acme'))
+    const [keyFlag] = /--key-file \S+/.exec(clientToken)
+    await shell.until(`TOKEN=$(piko token create ${keyFlag} --tenant acme --connect orders)`)
+    await shell.until(call, 'hello')
+
     await shell.until(userToken)
     const statusUrl = `https://${DOMAIN}/piko/v1/upstream/public-ann--3000/status`
     const status = `curl --http1.1 -H "Authorization: Bearer $(cat ann.token)" ${statusUrl}`

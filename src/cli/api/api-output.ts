@@ -71,6 +71,7 @@ export class ApiOutput {
   /** Prints the result of a write. `summary` says what was done: `node "n2" drained`. */
   written(summary: string, result: object): void {
     const { context, format, width } = this
+    for (const warning of getWriteWarnings(result)) context.warn(warning)
     if (this.isOldForm || !this.isTable) context.print(renderResult(result, format))
     else {
       const details = Object.entries(result).filter(
@@ -84,7 +85,6 @@ export class ApiOutput {
       const replaced = changes.filter(({ before }) => before !== null)
       for (const line of formatAuditChanges({ ...rest, changes: replaced })) this.line('  ', line)
     }
-    for (const warning of getWriteWarnings(result)) context.warn(warning)
   }
 
   /** Prints text after a title, wrapped to the terminal. */

@@ -212,7 +212,9 @@ const enrollCommand = defineCommand({
   root: enrollConfig,
   async run({ config, context }) {
     const tls = withSectionPrefix('connect: tls', () => loadClientTls(config.connect.tls))
-    context.print(`${await createEnrolledAgent(config, { tls: () => tls }).enrollment()}\n`)
+    const onWarning = (message: string) => context.warn(`piko: warning: ${message}\n`)
+    const agent = createEnrolledAgent(config, { tls: () => tls, onWarning })
+    context.print(`${await agent.enrollment()}\n`)
     return ExitCode.ok
   },
 })

@@ -5,9 +5,13 @@ const COMPONENT = String.raw`[a-z\d]+(?:(?:\.|__?|-+)[a-z\d]+)*`
 const REPOSITORY = `(?:${REGISTRY}/)?${COMPONENT}(?:/${COMPONENT})*`
 
 /** Captures the repository, tag and digest of an image, as the OCI Distribution Spec names them. */
-export const IMAGE = new RegExp(
-  String.raw`^(${REPOSITORY})(?::(\w[\w.-]{0,127}))?(@sha256:[a-f\d]{64})?$`,
-)
+const IMAGE = new RegExp(String.raw`^(${REPOSITORY})(?::(\w[\w.-]{0,127}))?(@sha256:[a-f\d]{64})?$`)
+
+/** Returns a validation error for an `--image` flag, which may be empty. */
+export function validateImage(image: string): string | undefined {
+  if (image === '' || IMAGE.test(image)) return undefined
+  return 'image must look like registry.example.com/piko[:tag][@sha256:…]'
+}
 
 /**
  * Splits a valid reference into the chart's `repository` and `tag`. A digest is appended to the

@@ -6,7 +6,7 @@ import { cidrList } from '../../net/limits/settings.ts'
 import { isHostOrWildcard } from '../../std/host-name.ts'
 import type { HostPort } from '../../std/host-port.ts'
 import { parseIp } from '../../std/ip-address.ts'
-import { IMAGE } from './image-reference.ts'
+import { validateImage } from './image-reference.ts'
 
 const LABEL = '[a-z0-9]([a-z0-9-]*[a-z0-9])?'
 const NAME = String.raw`(?=.{1,253}$)${LABEL}(\.${LABEL})*`
@@ -42,7 +42,7 @@ export const initFlags = section({
   }),
   image: text({
     ifEmpty: 'harmless',
-    check: requirePattern(IMAGE, 'image must look like registry.example.com/piko[:tag][@sha256:…]'),
+    check: validateImage,
     help:
       'Container image for Kubernetes or Compose, as repository[:tag][@digest]. ' +
       "The tag defaults to Piko's version.",

@@ -34,6 +34,7 @@ import {
 } from '../api/scope-flags.ts'
 import type { Command } from '../command.ts'
 import { formatAge } from '../api/terminal-table.ts'
+import { formatCell } from '../api/text-table.ts'
 import { CERTIFICATES } from './certificate.ts'
 import {
   fetchOutcomes,
@@ -43,6 +44,7 @@ import {
   type Health,
   withHealth,
 } from './endpoint-health.ts'
+import { describeRoute } from './endpoint-route.ts'
 
 const ENDPOINTS: Collection<EndpointDocument & Health> = {
   command: 'endpoint list',
@@ -205,7 +207,8 @@ export async function warnIfUnknownEndpoint({
   context.warn(`piko: warning: endpoint ${JSON.stringify(id)} has never been seen; ${hint}\n`)
 }
 
-async function showEndpoint({ api, output, flags, id }: EndpointInvocation): Promise<void> {
+async function showEndpoint(invocation: EndpointInvocation): Promise<void> {
+  const { api, output, config, context, flags, id } = invocation
   const detail = await api.call<EndpointDetailDocument>('GET /endpoints/{id}', {
     query: { tenant: flags.tenant },
   })
@@ -225,6 +228,7 @@ async function showEndpoint({ api, output, flags, id }: EndpointInvocation): Pro
     ],
   )
   const block = blocks.find((entry) => entry.endpoint_id === id && entry.tenant_id === tenant)
+  const { url, call } = await describeRoute(api, config.server.url, detail)
   output.details(
     {
       ...detail,
@@ -242,7 +246,7 @@ async function showEndpoint({ api, output, flags, id }: EndpointInvocation): Pro
       state: detail.state,
       since: detail.gone_since ?? detail.online_since,
       blocked: block && `expires ${formatAge(block.until)} ${block.reason ?? ''}`.trimEnd(),
-      url: detail.urls?.join(' ') || describeRoute(detail),
+      url,
       access:
         access &&
         access.admits +
@@ -268,6 +272,8 @@ async function showEndpoint({ api, output, flags, id }: EndpointInvocation): Pro
       certificates: certificates?.length === 0 ? 'none' : certificates,
     },
   )
+  // A table row would wrap the command, which could then not be pasted.
+  if (call !== undefined && output.isTable) context.print(`\nCall it with\n  ${formatCell(call)}\n`)
 }
 
 function listAgents({ connected }: EndpointDetailDocument): object[] {
@@ -294,13 +300,6 @@ function formatOpenings(entry: EndpointAccessDocument | PublicEntryDocument): st
   const omitted = entry.openings_total - entry.openings.length
   const shown = entry.openings.map((opening) => opening.text).join('; ')
   return omitted > 0 ? `${shown}; and ${omitted} more` : shown
-}
-
-/** Says how to reach an endpoint that has no URL. */
-function describeRoute({ id, connected }: EndpointDetailDocument): string {
-  return connected.some((tunnel) => tunnel.tcp_only === true || tunnel.network !== undefined)
-    ? 'none; connect with "piko forward"'
-    : `the proxy port, with the header "x-piko-endpoint: ${id}"`
 }
 
 /** Returns the automatic certificates for these URLs, or else the proxy port's certificate files.

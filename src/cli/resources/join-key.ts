@@ -2,18 +2,27 @@ import { flag, duration, integer } from '../../config/schema/number-fields.ts'
 import { section, list } from '../../config/schema/section.ts'
 import { text, choice } from '../../config/schema/text-fields.ts'
 import { labelList } from '../../net/label-settings.ts'
+import { allowList } from '../../net/limits/allow-settings.ts'
 import type {
   JoinKeysDocument,
   CreatedJoinKeyDocument,
 } from '../../server/features/agents/enrollment/join-key-operations.ts'
-import { shellQuote } from '../../std/shell-quote.ts'
 import { formatDuration } from '../../std/duration.ts'
 import { customCommand, listCommand, writeCommand } from '../api/api-command.ts'
 import { type ApiSession, type Collection, omitEmpty } from '../api/api-session.ts'
 import type { Command } from '../command.ts'
 import { getWriteWarnings } from '../api/status-output.ts'
 import { formatAge } from '../api/terminal-table.ts'
-import type { AddressesDocument } from '../../server/features/nodes/addresses.ts'
+import { fetchClientCommands } from '../api/fetch-client-commands.ts'
+import { validateImage } from '../init/image-reference.ts'
+import { UsageError } from '../usage.ts'
+import { DEVICES } from './device.ts'
+import {
+  formatKubernetesSteps,
+  formatMachineSteps,
+  FULLNAME_LENGTH_MAX,
+  toReleaseName,
+} from './join-instructions.ts'
 
 const JOIN_KEYS: Collection<JoinKeysDocument['join_keys'][number]> = {
   command: 'join-key list',
@@ -39,13 +48,14 @@ export const COMMANDS: readonly Command[] = [
     oldName: 'admin join-key create',
     summary: 'Create a key with which devices enroll',
     description:
-      'Prints the key, which cannot be retrieved later. On the device, pass it once to "piko ' +
-      'agent" or "piko enroll" as --connect.join-key. Nodes must have persistent storage ' +
+      'Prints the key, which cannot be retrieved later, to stdout, and the commands that ' +
+      'install an agent with it to stderr. Nodes must have persistent storage ' +
       '(state_dir or state_url) and a JWT key in upstream.auth.',
     examples: [
       '--names pump-17',
       "--names 'pump-*' --uses 1000 --expires-in 7d --labels fleet=pumps",
       "--names 'acme-*' --uses 2 --shared acme",
+      "--names 'acme-*' --uses 2 --shared acme --allow db:5432 --for kubernetes",
     ],
     flags: section({
       names: text({
@@ -75,10 +85,21 @@ export const COMMANDS: readonly Command[] = [
       reenroll: choice(['never', 'approve', 'allow'], {
         help: 'Whether a re-imaged device may reuse the name of an offline agent.',
       }),
+      for: choice(['vm', 'kubernetes'], { help: 'Where the printed commands install the agent.' }),
+      allow: allowList({
+        ifEmpty: 'refused',
+        help: 'Network allowlist in the printed commands. The key does not enforce it.',
+      }),
+      image: text({
+        ifEmpty: 'refused',
+        check: validateImage,
+        help: 'Container image in the printed Helm values, as repository[:tag][@digest].',
+      }),
     }),
     routes: ['POST /join-keys'],
     async run({ api, output, context, config, isOldForm, flags }) {
-      const { expiresInMs, labels, shared, reenroll, ...options } = flags
+      const { expiresInMs, labels, shared, reenroll, for: target, allow, image, ...options } = flags
+      checkTarget(flags)
       const body = {
         ...options,
         ...omitEmpty({ shared, reenroll: reenroll !== 'never' && reenroll }),
@@ -89,8 +110,15 @@ export const COMMANDS: readonly Command[] = [
       if (output.isTable || (isOldForm && config.output === 'yaml'))
         context.print(`${created.key}\n`)
       else output.details(created)
-      if (!isOldForm) context.warn(await formatNextStep(api, config.server.url, created))
       for (const warning of getWriteWarnings(created)) context.warn(warning)
+      if (isOldForm && target === 'vm' && allow.length === 0) return
+      const [commands, takenNames] = await Promise.all([
+        fetchClientCommands(api, config.server.url),
+        fetchTakenNames(api, created),
+      ])
+      const formatSteps = target === 'vm' ? formatMachineSteps : formatKubernetesSteps
+      context.warn(`# Join key ${created.id} expires ${formatAge(created.expires_at)}.\n`)
+      context.warn(formatSteps({ key: created, commands, allow, image, takenNames }))
     },
   }),
   listCommand(JOIN_KEYS, {
@@ -112,22 +140,25 @@ export const COMMANDS: readonly Command[] = [
   }),
 ].flat()
 
-async function formatNextStep(
+/** Throws a UsageError if the flags cannot result in working commands. */
+function checkTarget(flags: Readonly<Record<'for' | 'image' | 'names', string>>): void {
+  if (flags.for === 'vm' && flags.image !== '')
+    throw new UsageError('--image needs --for kubernetes')
+  if (flags.for === 'kubernetes' && toReleaseName(flags.names).length > FULLNAME_LENGTH_MAX) {
+    throw new UsageError(
+      `with --for kubernetes, the prefix in --names has at most ${FULLNAME_LENGTH_MAX} characters`,
+    )
+  }
+}
+
+/** Never rejects: the key has been printed, and the token may lack the scope `device:read`. */
+async function fetchTakenNames(
   api: ApiSession,
-  adminUrl: string,
-  key: CreatedJoinKeyDocument,
-): Promise<string> {
-  // The key exists and has been printed, so the command must not fail now.
-  const url = await api.call<AddressesDocument>('GET /addresses').then(
-    ({ upstream }) =>
-      upstream.url ??
-      `http${upstream.tls ? 's' : ''}://${new URL(adminUrl).hostname}:${upstream.port}`,
-    () => '<url>',
-  )
-  const name = key.names.replace('*', '1')
-  const [pattern = name] = [...(key.shared ?? []), ...key.listen]
-  const endpoint = pattern.replaceAll('{name}', name).replace('*', '1')
-  return `Join key ${key.id} expires ${formatAge(key.expires_at)}. Save it on the device, and run:
-  piko agent http ${shellQuote(endpoint)} 3000 --url ${url} \\
-    --connect.name ${name} --connect.join-key-file join.key --state-dir state\n`
+  { names, tenant_id: tenant }: CreatedJoinKeyDocument,
+): Promise<ReadonlySet<string>> {
+  if (!names.endsWith('*')) return new Set()
+  const prefix = names.slice(0, -1)
+  const devices = await api.list(DEVICES, { q: prefix, tenant }).catch(() => [])
+  const enrolled = devices.filter((device) => device.enrollment && device.tenant_id === tenant)
+  return new Set(enrolled.map(({ name }) => name).filter((name) => name.startsWith(prefix)))
 }

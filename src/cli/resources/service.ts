@@ -12,7 +12,7 @@ import { filter, IN_TENANT, tenantFilter, tenantFlag, tenantQuery } from '../api
 import type { Command } from '../command.ts'
 import { UsageError } from '../usage.ts'
 
-const SERVICES: Collection<ServiceDocument> = {
+export const SERVICES: Collection<ServiceDocument> = {
   command: 'service list',
   route: 'GET /services',
   key: 'services',

@@ -29,6 +29,12 @@ export function enroll(options: EnrollOptions): Enrollment {
   }
   const target = toConnectTarget('enroll', options, 'http://localhost:8001')
   const trimmedKey = joinKey.trim()
-  return new EnrolledAgent({ ...target, stateDir, name, joinKey: () => trimmedKey, signal })
-    .enrollment
+  return new EnrolledAgent({
+    ...target,
+    stateDir,
+    name,
+    joinKey: () => trimmedKey,
+    signal,
+    onWarning: (message) => process.emitWarning(message, 'PikoWarning'),
+  }).enrollment
 }

@@ -21,6 +21,8 @@ export interface EnrolledAgentOptions extends Omit<ConnectTarget, 'token' | 'ten
   /** Returns the join key, or '' if there is none. Called for each request. */
   readonly joinKey: () => string
   readonly signal?: AbortSignal | undefined
+  /** Receives a node's warning about the join key. Repeats are suppressed. */
+  readonly onWarning?: (message: string) => void
   /** Read-only mode for `piko doctor`: writes no files, and sends no receipt or machine ID. */
   readonly isProbe?: boolean
 }
@@ -42,7 +44,12 @@ const FAILURE_CACHE_MS = 1_000
 const JOIN_KEY = /^.{1,1024}$/
 
 const parseChallenge = shapeValidator({ challenge: 'text' })
-const parseToken = shapeValidator({ token: 'text', expires_in: 'integer', receipt: 'object?' })
+const parseToken = shapeValidator({
+  token: 'text',
+  expires_in: 'integer',
+  receipt: 'object?',
+  warning: 'text?',
+})
 
 interface CachedToken {
   readonly token: string
@@ -72,6 +79,7 @@ export class EnrolledAgent {
   private failure: { readonly error: unknown; readonly joinKey: string | undefined } | undefined =
     undefined
   private retryAtMs = 0
+  private lastWarning: string | undefined = undefined
 
   /** Loads or generates the key pair. Throws a PikoError. */
   constructor(options: EnrolledAgentOptions) {
@@ -194,6 +202,9 @@ export class EnrolledAgent {
       const getAgeMs = startStopwatch()
       const response = await sendEnrollmentRequest({ ...target, body, parse: parseToken })
       this.storeToken(response, getAgeMs)
+      const { warning } = response
+      if (warning !== undefined && warning !== this.lastWarning) this.options.onWarning?.(warning)
+      this.lastWarning = warning
       return response.token
     } finally {
       target.connections.destroy()

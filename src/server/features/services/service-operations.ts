@@ -11,6 +11,7 @@ import {
   type EndpointName,
   pageCursorSchema,
   pageLimitSchema,
+  withWarning,
   WRITE_RESULT_PROPERTIES,
 } from '../../admin/api/property-schemas.ts'
 import { checkTenantQuota, type TenantBinding } from '../../admin/api/scoped-access.ts'
@@ -34,6 +35,7 @@ import { paginate } from '../../rpc/page.ts'
 import type { LiveRecord } from '../../records/record-kind.ts'
 import { splitRouteKey } from '../../tenants/route-key.ts'
 import type { NodeServices } from '../feature.ts'
+import { findMissingTenantWarning } from './missing-tenant-warning.ts'
 import {
   getHostSetting,
   HTTPS_MARKER,
@@ -207,11 +209,12 @@ const createService = operation({
     if (records.get(SERVICE, routeKey) !== undefined) return existsError
     const value = validateService(context, { id, tenant }, settings, caller)
     if (value instanceof ApiError) return value
+    const warning = findMissingTenantWarning(context.node, tenant, settings.via)
     for (let attempt = 0; attempt < CREATE_ATTEMPTS_MAX; attempt++) {
       const currentRecord = await records.beginCompareAndSet(SERVICE, routeKey)
       if (currentRecord.value !== undefined) return existsError
       const result = await currentRecord.swap({ value })
-      if (result !== undefined) return { id, ...result }
+      if (result !== undefined) return { id, ...withWarning(result, warning) }
     }
     return new ApiError(
       'concurrent-change',
@@ -245,7 +248,8 @@ const putService = operation({
     const { records, tenants } = context.node
     const value = validateService(context, { id, tenant }, body, caller)
     if (value instanceof ApiError) return value
-    return { id, ...(await records.put(SERVICE, tenants.toRouteKey(tenant, id), value)) }
+    const result = await records.put(SERVICE, tenants.toRouteKey(tenant, id), value)
+    return { id, ...withWarning(result, findMissingTenantWarning(context.node, tenant, body.via)) }
   },
 })
 

@@ -22,7 +22,7 @@ import {
   type EnrollmentRejection,
   createAwaitingApprovalRejection,
 } from './admission.ts'
-import { joinKeyHash } from './join-key.ts'
+import { findJoinKey, joinKeyHash } from './join-key.ts'
 import { parseReceipt, buildReceipt } from './receipt.ts'
 import { ENROLL_CALL } from './registrar.ts'
 import type { EnrolledAgent, AgentIndex } from './agent-index.ts'
@@ -155,7 +155,10 @@ export class TokenExchange {
     })
   }
 
-  private issueToken(enrolledAgent: EnrolledAgent, { machine = '' }: TokenRequest) {
+  private issueToken(
+    enrolledAgent: EnrolledAgent,
+    { machine = '', join_key: joinKey }: TokenRequest,
+  ) {
     const [nowMs, lifetimeMs] = [Date.now(), this.tokenLifetimeMs]
     const signer = this.keys.getSigner(nowMs)
     if (signer === undefined) return NO_KEYS_REFUSAL
@@ -165,7 +168,27 @@ export class TokenExchange {
       token,
       expires_in: Math.floor(lifetimeMs / 1_000),
       receipt: buildReceipt(enrolledAgent),
+      warning: this.warnOfOtherTenant(enrolledAgent, joinKey),
     }
+  }
+
+  /**
+   * Returns a warning if an enrolled agent presents another tenant's join key, and logs it, since
+   * older agents do not. Refusing the agent would let one wrong Secret stop all running replicas.
+   */
+  private warnOfOtherTenant({ key }: EnrolledAgent, secret: string | undefined) {
+    const { records, logger } = this.node
+    const joinKey = secret === undefined ? undefined : findJoinKey(records, joinKeyHash(secret))
+    const { tenantId, name } = splitAgentKey(key)
+    if (joinKey === undefined || joinKey.tenantId === tenantId) return undefined
+    const describe = (id: string) => (id === '' ? 'no tenant' : `the tenant ${id}`)
+    const reason =
+      `the join key is for ${describe(joinKey.tenantId)}, but the state directory holds the ` +
+      `identity of ${name}, which still serves ${describe(tenantId)}; to enroll with this key, ` +
+      'use an empty state directory (on Kubernetes, a new volume); otherwise remove the key'
+    if (this.logFilter.isNew(reason, performance.now()))
+      logger.child('enrollment').warn('join key ignored', { agent: key, reason })
+    return reason
   }
 
   /** Counts a rejected request in the metric and the per-IP rate limiter, and logs it. */

@@ -1,9 +1,9 @@
-import type { AccessMethodName } from '../../src/server/access/rules/settings.ts'
+import type { AccessMethodName } from '../../server/access/rules/settings.ts'
 import type {
   AddressesDocument,
   PortAddressDocument,
-} from '../../src/server/features/nodes/addresses.ts'
-import { shellQuote } from '../../src/std/shell-quote.ts'
+} from '../../server/features/nodes/addresses.ts'
+import { shellQuote } from '../../std/shell-quote.ts'
 
 /** Identifies the endpoint that a command refers to. */
 export interface CommandEndpoint {
@@ -34,7 +34,7 @@ const CURL_CREDENTIALS = {
   login: '',
 } as const satisfies Record<AccessMethodName, string>
 
-const JOIN_KEY_FILE = 'join.key'
+export const JOIN_KEY_FILE = 'join.key'
 
 const JOIN_KEY_PROMPT = "printf 'Join key: '"
 
@@ -44,15 +44,20 @@ const JOIN_KEY_PROMPT = "printf 'Join key: '"
  */
 export const SAVE_JOIN_KEY_COMMAND = `(umask 077; ${JOIN_KEY_PROMPT}; head -n 1 > ${JOIN_KEY_FILE})`
 
-/** Builds client and agent commands for this cluster, quoted for a POSIX shell. */
+/** Builds client and agent commands for the CLI and the dashboard, quoted for a POSIX shell. */
 export class ClientCommands {
   private readonly addresses: AddressesDocument
-  /** The dashboard's hostname, used for ports that have no configured URL. */
+  /** The admin port's hostname, used for ports that have no configured URL. */
   private readonly hostname: string
 
   constructor(addresses: AddressesDocument, hostname: string) {
     this.addresses = addresses
     this.hostname = hostname
+  }
+
+  /** The URL that agents connect to. */
+  get agentUrl(): string {
+    return this.getPortUrl(this.addresses.upstream)
   }
 
   /**
@@ -101,7 +106,7 @@ export class ClientCommands {
    * as a service.
    */
   enrollAgentCommand({ name, endpointId, serviceTarget }: EnrollmentOptions): string {
-    const url = this.getPortUrl(this.addresses.upstream)
+    const url = this.agentUrl
     const usesInstaller = this.addresses.downloads === true
     const [kind, operands, allow] =
       'port' in serviceTarget

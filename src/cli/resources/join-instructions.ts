@@ -1,0 +1,80 @@
+import type { CreatedJoinKeyDocument } from '../../server/features/agents/enrollment/join-key-operations.ts'
+import { type ClientCommands, JOIN_KEY_FILE } from '../api/client-commands.ts'
+import { comment, formatYaml } from '../init/format-yaml.ts'
+import { splitImage } from '../init/image-reference.ts'
+
+/** The agent chart truncates `fullnameOverride` to this length. */
+export const FULLNAME_LENGTH_MAX = 50
+const SECRET_NAME = 'join-key'
+const CHART = 'deploy/helm/piko-agent'
+
+/** What the instructions for a new join key are built from. They never contain its secret. */
+interface JoinOptions {
+  readonly key: Omit<CreatedJoinKeyDocument, 'key'>
+  readonly commands: ClientCommands
+  /** The allowlist of a network agent. If it is empty, the agent exposes an HTTP service. */
+  readonly allow: readonly string[]
+  readonly image: string
+  /** The names of the enrolled devices that the key's `names` match. */
+  readonly takenNames: ReadonlySet<string>
+}
+
+/** Formats the shell command that enrolls one machine. */
+export function formatMachineSteps({ key, commands, allow, takenNames }: JoinOptions): string {
+  let number = 1
+  while (takenNames.has(key.names.replace(/\*?$/, String(number)))) number++
+  const name = key.names.replace('*', String(number))
+  const serviceTarget = allow.length > 0 ? { allow: allow.join(',') } : { port: 3_000 }
+  return `# Save the key as ${JOIN_KEY_FILE} on the device, and run:
+${commands.enrollAgentCommand({ name, endpointId: pickEndpoint(key, name), serviceTarget })}\n`
+}
+
+/**
+ * Formats the shell commands that install the agent chart. They use `helm install`, because an
+ * upgrade would overwrite the allowlist and replica count of an existing release.
+ */
+export function formatKubernetesSteps(options: JoinOptions): string {
+  const release = toReleaseName(options.key.names)
+  const kubectl = `kubectl --namespace ${release}`
+  const scaleHint = `# If the release is already installed, replace the helm command with:
+#   helm upgrade ${release} ${CHART} --namespace ${release} --reuse-values --set replicaCount=N\n`
+  return `# Save the key as ${JOIN_KEY_FILE} in a directory that has the chart ${CHART}, and run:
+{ kubectl get namespace ${release} >/dev/null 2>&1 || kubectl create namespace ${release}; } &&
+${kubectl} create secret generic ${SECRET_NAME} --from-file=join-key=${JOIN_KEY_FILE} \\
+  --dry-run=client --output yaml | ${kubectl} apply --filename - &&
+helm install ${release} ${CHART} --namespace ${release} --values - <<'EOF'
+${formatValues(options, release)}EOF
+${options.takenNames.size > 0 ? scaleHint : ''}`
+}
+
+/** Returns the chart's `fullnameOverride`. For a prefix, the pod names `<result>-N` match it. */
+export function toReleaseName(names: string): string {
+  if (names.endsWith('*')) return names.replace(/-?\*$/, '') || 'piko-agent'
+  return names.slice(0, FULLNAME_LENGTH_MAX).replace(/-0?$/, '')
+}
+
+function formatValues({ key, commands, allow, image }: JoinOptions, release: string): string {
+  const isPrefix = key.names.endsWith('*')
+  const podName = `${release}-0`
+  const name = isPrefix ? podName : key.names
+  const destination = allow.length > 0 ? { protocol: 'network', allow } : { addr: 'my-service:80' }
+  return formatYaml(image === '' ? 'Set image.repository to a Piko image that you can pull.' : '', {
+    image: splitImage(image || 'piko'),
+    fullnameOverride: release,
+    // All pods have the same listener, which only replicas may share.
+    replicaCount: isPrefix && key.shared?.length > 0 ? Math.min(2, key.uses) : 1,
+    enrollment: { existingSecret: SECRET_NAME },
+    config: {
+      connect: { url: commands.agentUrl, name: name === podName ? undefined : name },
+      listeners: comment(allow.length > 0 ? '' : 'Set addr to the Service to expose.', [
+        { endpoint_id: pickEndpoint(key, name), ...destination },
+      ]),
+    },
+  }).replaceAll(/^\n/gm, '')
+}
+
+/** Prefers a shared endpoint. 0.3.0 nodes omit `shared`. */
+function pickEndpoint({ shared, listen }: JoinOptions['key'], name: string): string {
+  const [pattern = name] = [...(shared ?? []), ...listen]
+  return pattern.replaceAll('{name}', name).replace(/\*$/, '1')
+}
