@@ -3,6 +3,7 @@ import type { AgentFeature } from '../protocol/features.ts'
 import type { Reloadable } from '../config/reload/config-reload.ts'
 import type { PikoError } from '../sdk/connect/piko-error.ts'
 import { AccessLog } from '../log/access-log.ts'
+import { REQUEST_LOG_DEFAULTS } from '../log/access-log-settings.ts'
 import { DrainProgress } from '../log/drain-progress.ts'
 import type { Logger } from '../log/logger.ts'
 import { ConnectionMetrics } from '../metrics/connection-metrics.ts'
@@ -320,7 +321,11 @@ export class Agent implements Reloadable<AgentConfig> {
       // header, so the agent would parse the client's first bytes as that header, letting the
       // client choose the target.
       const tunnel = { ...options.tunnel, requiredFeature: 'targets' } as const
-      return new NetworkListener({ ...options, tunnel }, config, this.resolvers)
+      const requestLog = new AccessLog(
+        this.logger.child('proxy.http.access', { 'endpoint-id': config.endpointId }),
+        { ...REQUEST_LOG_DEFAULTS, ...config.accessLog },
+      )
+      return new NetworkListener({ ...options, tunnel, requestLog }, config, this.resolvers)
     }
     const service = parseServiceAddress(config.addr)
     assert(service !== undefined, 'the service address must already be validated')
@@ -434,7 +439,7 @@ export class Agent implements Reloadable<AgentConfig> {
         outageTimeoutMs,
         listenerId,
         name: name === '' ? undefined : name,
-        features,
+        features: [...features, 'verified-callers'],
         affinity: parseAffinityMode(affinity),
         balancing: { weight, priority },
         labels: new Map(labels),

@@ -33,7 +33,7 @@ export interface ConnectionListenerOptions {
 interface ConnectionRoute extends Omit<TcpConnectionOptions, 'timeoutMs' | 'onClosed'> {
   readonly onUnreachable: (reason: string) => void
   /** Extra fields to add to every log line about the connection. */
-  readonly logFields?: LogFields
+  readonly logFields: LogFields
 }
 
 /** Base class for TCP and network listeners. Manages their tunnels and TCP connections. */
@@ -104,7 +104,7 @@ export abstract class ConnectionListener implements TunnelGroupHandler {
 
   protected proxyStream(
     stream: Stream,
-    { onUnreachable, logFields = {}, ...route }: ConnectionRoute,
+    { onUnreachable, logFields, ...route }: ConnectionRoute,
   ): TcpConnection {
     const startedMs = performance.now()
     stream.isOpenEnded = true
@@ -157,7 +157,7 @@ export abstract class ConnectionListener implements TunnelGroupHandler {
     logger.warn(message, { 'endpoint-id': tunnel.endpointId, ...fields })
   }
 
-  protected logAccess(message: string, fields: LogFields = {}): void {
+  protected logAccess(message: string, fields: LogFields): void {
     const { accessLog, accessLogger, tunnel } = this.options
     const level = accessLog.disable ? 'debug' : accessLog.level
     accessLogger[level](message, { 'endpoint-id': tunnel.endpointId, ...fields })

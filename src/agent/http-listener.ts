@@ -26,11 +26,12 @@ import { SocketDialer } from '../net/socket/socket-dialer.ts'
 import { TlsDialer } from '../net/tls/tls-dialer.ts'
 import { isHostLabel, INVALID_HOST_LABEL_WARNING } from '../std/host-label.ts'
 import { RepeatFilter } from '../std/repeat-filter.ts'
-import { headerValue, requestHeadBytes } from '../http/headers.ts'
+import { headerValue } from '../http/headers.ts'
 import type { ServiceFailure } from '../protocol/service-failure.ts'
 import type { Stream } from '../yamux/session.ts'
 import { BodyCopy } from './inspector/body-copy.ts'
 import type { RequestHistory } from './inspector/request-history.ts'
+import { logExchange, summarizeExchange } from './service/exchange-log.ts'
 import { HOST_HINT, HostRejectionDetector } from './service/host-hint.ts'
 import { Http2Pools } from './service/http2-pools.ts'
 import { PasswordGuard } from './service/password-guard.ts'
@@ -269,37 +270,14 @@ export class HttpListener implements TunnelGroupHandler {
 
   private recordMetricsAndLog(exchange: ServiceExchange, durationMs: number): void {
     const { request, response } = exchange
-    const { counters, accessLog } = this.options
-    const { headers, byteCount: responseBytes } = response
-    // The node cancelled the request before the response began.
-    const isCancelled = response.status === 0
-    if (!isCancelled && exchange.reason === undefined) this.onServiceResponse(exchange)
-    const status = isCancelled ? CLIENT_CLOSED.status : response.status
-    const reason = exchange.reason ?? (isCancelled ? CLIENT_CLOSED.reason : undefined)
-    const method = request?.method ?? ''
-    const headBytes =
-      request === undefined ? 0 : requestHeadBytes(method, request.target, request.headers)
-    const requestBytes = headBytes + exchange.requestBytes
-    const traceId = response.trace?.traceId
-    counters.recordFinished({ method, status, durationMs, requestBytes, responseBytes, traceId })
-    if (request === undefined) return
-    this.options.onRequest?.({ method, target: request.target, status, durationMs, reason })
-    if (!accessLog.isEnabled(status)) return
-    accessLog.write({
-      proto: request.minorVersion === 1 ? 'HTTP/1.1' : 'HTTP/1.0',
-      method,
-      host: headerValue(request.headers, 'host') ?? '',
-      target: request.target,
-      requestBytes,
-      responseBytes,
-      requestId: headerValue(request.headers, 'x-request-id'),
-      requestHeaders: request.headers,
-      responseHeaders: headers,
-      status,
-      durationMs,
-      reason,
-      traceId,
-    })
+    const { counters, accessLog, onRequest } = this.options
+    if (response.status !== 0 && exchange.reason === undefined) this.onServiceResponse(exchange)
+    const summary = summarizeExchange(exchange, durationMs)
+    const { method, status, reason } = summary
+    counters.recordFinished(summary)
+    if (request !== undefined)
+      onRequest?.({ method, target: request.target, status, durationMs, reason })
+    logExchange(accessLog, exchange, summary)
   }
 
   /** Handles a response that came from the service, rather than one the agent generated. */

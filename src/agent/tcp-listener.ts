@@ -1,6 +1,6 @@
 import type { Features, NodeFeature } from '../protocol/features.ts'
 import { UNKNOWN_CLIENT_HEADER } from '../first-bytes/proxy-header.ts'
-import { SocketDialer } from '../net/socket/socket-dialer.ts'
+import { formatSocketAddress, SocketDialer } from '../net/socket/socket-dialer.ts'
 import type { HostPort } from '../std/host-port.ts'
 import type { Stream } from '../yamux/session.ts'
 import { ConnectionListener, type ConnectionListenerOptions } from './connection-listener.ts'
@@ -39,7 +39,12 @@ export class TcpListener extends ConnectionListener {
     const { address, acceptsProxyProtocol } = this.target
     // Older nodes do not send the PROXY protocol header, so the agent sends a placeholder.
     const lacksHeader = acceptsProxyProtocol && !features.has('proxy-headers')
+    const logFields = {
+      addr: formatSocketAddress(address),
+      'verified-caller': stream.verifiedCaller,
+    }
     this.proxyStream(stream, {
+      logFields,
       service: address,
       dialer: this.dialer,
       supportsHalfClose,
@@ -48,6 +53,6 @@ export class TcpListener extends ConnectionListener {
       onUnreachable: () => this.service.markDown(),
     })
     this.options.onAccepted?.()
-    this.logAccess('connection opened')
+    this.logAccess('connection opened', logFields)
   }
 }

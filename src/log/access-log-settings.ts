@@ -3,6 +3,13 @@ import { list, section } from '../config/schema/section.ts'
 import { choice } from '../config/schema/text-fields.ts'
 import { LOG_LEVELS } from './logger.ts'
 
+/** The defaults of the access log settings that `connectionLogSection` lacks. */
+export const REQUEST_LOG_DEFAULTS = {
+  maxLineBytes: 16 * 1_024,
+  requestHeaders: { allowList: [], blockList: [] },
+  responseHeaders: { allowList: [], blockList: [] },
+} as const
+
 const headerFilter = (direction: string) =>
   section(
     {

@@ -13,6 +13,10 @@ export interface AccessRecord {
   readonly clientAddress?: string | undefined
   /** The authenticated caller's name. */
   readonly caller?: string | undefined
+  /** Agents only: the caller's name as the node verified it. */
+  readonly verifiedCaller?: string | undefined
+  /** Agents only: the host and port of a network service. */
+  readonly networkTarget?: string | undefined
   readonly method: string
   readonly host: string
   /** The request target. Its query is not logged, because it may contain secrets. */
@@ -65,6 +69,8 @@ const ENCODED_KEYS = {
   tenant: new JsonFragment(',"tenant":'),
   client: new JsonFragment(',"client":'),
   caller: new JsonFragment(',"caller":'),
+  verifiedCaller: new JsonFragment(',"verified-caller":'),
+  networkTarget: new JsonFragment(',"target":'),
   mcpMethod: new JsonFragment(',"mcp_method":'),
   mcpName: new JsonFragment(',"mcp_name":'),
   method: new JsonFragment('"request":{"method":'),
@@ -182,6 +188,9 @@ export class AccessLog {
     this.appendStringField(ENCODED_KEYS.traceId, record.traceId)
     this.encodeHeaders(record)
     json.appendFragment(ENCODED_KEYS.end)
+    // These are outside `request`, so that one query finds both requests and connections.
+    this.appendStringField(ENCODED_KEYS.networkTarget, record.networkTarget)
+    this.appendStringField(ENCODED_KEYS.verifiedCaller, truncateName(record.verifiedCaller))
   }
 
   private encodeRoute(record: AccessRecord): void {
@@ -238,10 +247,13 @@ function truncateName(name: string | undefined): string | undefined {
   return name === '' ? undefined : name?.slice(0, NAME_CHARACTERS_MAX)
 }
 
-function formatCallFields({ caller, requestHeaders }: AccessRecord): string {
+function formatCallFields(record: AccessRecord): string {
+  const { caller, verifiedCaller, networkTarget, requestHeaders } = record
   const getMcpHeader = (name: string): string | undefined => headerValue(requestHeaders, name)
   const values = {
+    target: networkTarget,
     caller,
+    'verified-caller': verifiedCaller,
     mcp_method: getMcpHeader('mcp-method'),
     mcp_name: getMcpHeader('mcp-name'),
   }

@@ -76,6 +76,9 @@ export const AGENT_FEATURES = {
   'renews-on-request':
     'Extends `renews-token`. The agent sends its current token when it gets the signal ' +
     '`renewToken`, even if the token of the tunnel never expires.',
+  'verified-callers':
+    "If flag 0x40 is set on a stream's SYN, the agent reads a caller header " +
+    '(mux/caller-header.ts) before anything else on the stream, and logs the name.',
 } as const satisfies Readonly<Record<string, string>>
 
 /** Features of nodes, announced to agents in `x-piko-features` and to other nodes by gossip. */

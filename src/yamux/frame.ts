@@ -21,10 +21,18 @@ export const HEADER_BYTES = 12
 export const FrameType = { data: 0, windowUpdate: 1, ping: 2, goAway: 3, signal: 4 } as const
 
 /**
- * `resumePath` (with SYN) and `unresponsive` are negotiated extensions. See `Stream.isResumePath`
- * and `Stream.reportUnresponsive`.
+ * `resumePath` and `caller` (both with SYN) and `unresponsive` are negotiated extensions. See
+ * `Stream.isResumePath`, `Stream.hasCallerHeader` and `Stream.reportUnresponsive`.
  */
-export const Flag = { syn: 1, ack: 2, fin: 4, rst: 8, resumePath: 16, unresponsive: 32 } as const
+export const Flag = {
+  syn: 1,
+  ack: 2,
+  fin: 4,
+  rst: 8,
+  resumePath: 16,
+  unresponsive: 32,
+  caller: 64,
+} as const
 
 /** The type and flags of each kind of control frame that a session writes. */
 export const TypeAndFlags = {

@@ -70,6 +70,8 @@ export class MuxStream implements Stream, StreamOpener, SenderStream, BufferHold
   client = ''
   isOpenEnded = false
   isResumePath = false
+  hasCallerHeader = false
+  verifiedCaller: string | undefined = undefined
   lastProgressAtMs = 0
   private readonly host: StreamOwner
   private readonly sender: StreamSender
@@ -151,6 +153,10 @@ export class MuxStream implements Stream, StreamOpener, SenderStream, BufferHold
 
   attach(handler: StreamHandler): void {
     this.handler = handler
+  }
+
+  redeliver(bytes: Uint8Array): void {
+    if (!this.isClosed) this.handler?.data(bytes)
   }
 
   flushOpen(): void {
@@ -360,7 +366,7 @@ export class MuxStream implements Stream, StreamOpener, SenderStream, BufferHold
     let flags = 0
     if (this.state === 'idle') {
       this.transition('synSent')
-      flags = this.isResumePath ? Flag.syn | Flag.resumePath : Flag.syn
+      flags = Flag.syn | this.extensionFlags
     }
     this.sentByteCount += payload.length
     this.host.writer.data(flags, this.id, payload)
@@ -394,6 +400,10 @@ export class MuxStream implements Stream, StreamOpener, SenderStream, BufferHold
     return !this.isClosed && !this.isFinishing
   }
 
+  private get extensionFlags(): number {
+    return (this.isResumePath ? Flag.resumePath : 0) | (this.hasCallerHeader ? Flag.caller : 0)
+  }
+
   private flushCoalesced(): void {
     const { coalescer } = this
     if (coalescer === undefined || coalescer.pendingBytes === 0 || this.isClosed) return
@@ -403,8 +413,7 @@ export class MuxStream implements Stream, StreamOpener, SenderStream, BufferHold
 
   private sendSyn(): void {
     this.transition('synSent')
-    const flags = this.isResumePath ? Flag.resumePath : 0
-    this.host.writer.appendControlFrame(TypeAndFlags.syn | flags, this.id, 0)
+    this.host.writer.appendControlFrame(TypeAndFlags.syn | this.extensionFlags, this.id, 0)
   }
 
   private sendRst(reason: number = ResetReason.none, text = ''): void {

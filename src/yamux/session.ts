@@ -450,6 +450,7 @@ export class Session {
     } else {
       const stream = this.streams.createInboundStream(id)
       stream.isResumePath = (flags & Flag.resumePath) !== 0
+      stream.hasCallerHeader = (flags & Flag.caller) !== 0
       this.host.onStreamAccepted(stream)
       stream.acknowledge()
     }

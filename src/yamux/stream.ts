@@ -26,6 +26,18 @@ export interface Stream {
    */
   isResumePath?: boolean
 
+  /**
+   * Whether the stream starts with a caller header (mux/caller-header.ts). If this is set before
+   * the first write, the peer's stream has it too.
+   */
+  hasCallerHeader?: boolean
+
+  /** The name in the caller header, once the consumer has read it. */
+  verifiedCaller?: string | undefined
+
+  /** Passes bytes that the previous handler received, but did not consume, to the current one. */
+  redeliver?(bytes: Uint8Array): void
+
   /** On a path, calls the peer's `onUnresponsive` to report that an earlier hop is silent. */
   reportUnresponsive?(): void
 

@@ -21,6 +21,14 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
     tests: [NETWORKS],
   },
   {
+    name: 'relay-drops-verified-caller',
+    file: 'src/server/routing/router.ts',
+    search: 'node.relayVersion >= CALLER_VERSION',
+    replace: 'false',
+    why: "The agent's log does not name the caller of a relayed request.",
+    tests: ['test/system/agent/verified-caller.test.ts'],
+  },
+  {
     name: 'struck-host-stays-connected',
     file: 'src/agent/network/network-gate.ts',
     search: 'abortSocket(socket)',

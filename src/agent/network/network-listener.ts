@@ -1,4 +1,5 @@
 import { Socket } from 'node:net'
+import type { AccessLog } from '../../log/access-log.ts'
 import { decodeLatin1 } from '../../net/http/latin1.ts'
 import {
   type NetworkHeader,
@@ -18,6 +19,11 @@ import { NetworkGate, type AllowlistSettings } from './network-gate.ts'
 import type { NetworkService } from './network-service.ts'
 import { NetworkServices } from './network-services.ts'
 
+export interface NetworkListenerOptions extends ConnectionListenerOptions {
+  /** The access log for requests to network services. */
+  readonly requestLog: AccessLog
+}
+
 /** Registers one endpoint and forwards its connections and requests to allowlisted targets. */
 export class NetworkListener extends ConnectionListener {
   /** Always undefined: a network has many independent targets, so it has no single health state. */
@@ -26,22 +32,24 @@ export class NetworkListener extends ConnectionListener {
   private readonly dialer = new SocketDialer()
   private readonly gate: NetworkGate
   private readonly services: NetworkServices
-  private readonly resumableStreams = new WeakMap<Socket, ResumableStream>()
+  /** The client stream of each socket. Pooled connections and health checks have none. */
+  private readonly streams = new WeakMap<Socket, Stream>()
 
   constructor(
-    options: ConnectionListenerOptions,
+    options: NetworkListenerOptions,
     allowlistSettings: AllowlistSettings,
     resolvers: NetworkResolvers,
   ) {
     super(options)
     this.resolvers = resolvers
     this.gate = new NetworkGate(allowlistSettings, (connection, socket) => {
+      const stream = this.streams.get(socket)
       const deniedBy = this.gate.allowlist.findDenyingLimit(connection.target, [connection.address])
       this.warn(
         'connection ended: its target is no longer allowed',
-        withLimit(toLogFields(connection), deniedBy),
+        withLimit(toLogFields(connection, stream), deniedBy),
       )
-      this.resumableStreams.get(socket)?.abort('target-denied')
+      if (stream instanceof ResumableStream) stream.abort('target-denied')
     })
     const { timeoutMs, tunnel } = options
     const sharedOptions = {
@@ -51,12 +59,13 @@ export class NetworkListener extends ConnectionListener {
     }
     this.services = new NetworkServices({
       gate: this.gate,
+      accessLog: options.requestLog,
       getServiceOptions: (definition) => ({
         ...sharedOptions,
         dialer: this.createServiceDialer(definition),
       }),
-      onFailure: (service, failure) =>
-        this.logFailure(failure, service.target, toLogFields(service)),
+      onFailure: (service, failure, stream) =>
+        this.logFailure(failure, service.target, toLogFields(service, stream)),
       onClosed: () => this.notifyIfIdle(),
     })
   }
@@ -127,14 +136,14 @@ export class NetworkListener extends ConnectionListener {
     supportsHalfClose: boolean,
     service?: NetworkService,
   ): StreamHandler {
-    const logFields = toLogFields(request)
+    const logFields = toLogFields(request, stream)
     return this.proxyStream(stream, {
       service: request.target,
       dialer: this.createDialer(request.caller),
       supportsHalfClose,
       logFields,
       connected: (socket) => {
-        if (stream instanceof ResumableStream) this.resumableStreams.set(socket, stream)
+        this.streams.set(socket, stream)
         // Only plain-text services are marked healthy here: a TCP connect does not verify a TLS
         // certificate.
         if (service?.isTls === false) service.recordResult('')
@@ -218,6 +227,9 @@ function withLimit(logFields: object, deniedBy: string | undefined): Record<stri
   return { ...logFields, ...(deniedBy !== undefined && { 'denied-by': deniedBy }) }
 }
 
-function toLogFields({ target, caller }: TargetHeader): { target: string; caller: string } {
-  return { target: formatHostPort(target), caller }
+function toLogFields(
+  { target, caller }: TargetHeader,
+  stream: Stream | undefined,
+): Record<string, unknown> {
+  return { target: formatHostPort(target), caller, 'verified-caller': stream?.verifiedCaller }
 }

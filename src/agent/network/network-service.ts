@@ -50,7 +50,9 @@ const NO_CHANGES = { set: [], setFromFile: [], remove: [] }
 
 /** The agent's state for one network service: its connection pool and its target's reachability. */
 export class NetworkService {
+  readonly id: string
   readonly target: HostPort
+  readonly targetText: string
   readonly caller: string
   readonly failureReasons: FailureReasons
   readonly rewrite: HeadRewriter | undefined
@@ -70,6 +72,8 @@ export class NetworkService {
     const { protocol, host: hostHeader, serverName, rootCas, insecureSkipVerify } = definition
     this.options = options
     this.target = parseTarget(definition.target) as HostPort
+    this.targetText = formatHostPort(this.target)
+    this.id = definition.id
     this.caller = `service ${definition.id}`
     this.failureReasons = new FailureReasons(this.target, false)
     this.healthStateTtlMs = protocol === 'tcp' ? HEALTH_STATE_TTL_MS.tcp : HEALTH_STATE_TTL_MS.http
@@ -146,7 +150,7 @@ export class NetworkService {
         void done.then(() => resolve(clearTimeout(timer)))
       })
     }
-    return this.cause ?? `${formatHostPort(this.target)} has not accepted a connection yet`
+    return this.cause ?? `${this.targetText} has not accepted a connection yet`
   }
 
   /** Loads the TLS settings lazily, because parsing the root CAs takes about a millisecond. */

@@ -7,6 +7,7 @@ import {
   type ServiceDefinition,
 } from '../../protocol/network-header.ts'
 import { sanitizeReason, type ServiceFailure } from '../../protocol/service-failure.ts'
+import type { AccessLog } from '../../log/access-log.ts'
 import { ShortMessageReader } from '../../mux/short-message.ts'
 import { SlotSet } from '../../net/loop/slot-set.ts'
 import {
@@ -14,15 +15,17 @@ import {
   AbandonedConnectionReaper,
 } from '../../net/socket/abandoned-connections.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
+import { logExchange, summarizeExchange } from '../service/exchange-log.ts'
 import { HEAD_BYTES_MAX, ServiceExchange } from '../service/service-exchange.ts'
 import type { NetworkGate } from './network-gate.ts'
 import { NetworkService, type NetworkServiceOptions } from './network-service.ts'
 
 export interface NetworkServicesOptions {
   readonly gate: Pick<NetworkGate, 'settings' | 'allowlist'>
+  readonly accessLog: AccessLog
   readonly getServiceOptions: (definition: ServiceDefinition) => NetworkServiceOptions
   /** Called when a request does not get a complete response from its target. */
-  readonly onFailure: (service: NetworkService, failure: ServiceFailure) => void
+  readonly onFailure: (service: NetworkService, failure: ServiceFailure, stream: Stream) => void
   /** Called when a request finishes. */
   readonly onClosed: () => void
 }
@@ -88,9 +91,12 @@ export class NetworkServices {
   ): StreamHandler | undefined {
     const pool = service.getPool()
     if (typeof pool === 'string') {
-      stream.decline(sanitizeReason(pool))
+      const reason = sanitizeReason(pool)
+      stream.decline(reason)
+      this.options.onFailure(service, { cause: 'service_unreachable', reason }, stream)
       return undefined
     }
+    const startedMs = performance.now()
     const exchange = new ServiceExchange(stream, {
       pool,
       http2: undefined,
@@ -105,13 +111,15 @@ export class NetworkServices {
       connections: this.upgradedConnections,
       onFailure: (failure) => {
         if (failure.cause === 'service_unreachable') service.recordResult(failure.reason)
-        this.options.onFailure(service, failure)
+        this.options.onFailure(service, failure, stream)
       },
       forbidden: (reason) => service.recordResult(reason),
       onClosed: (closedExchange) => {
         this.exchanges.remove(closedExchange)
         if (closedExchange.response.status !== 0 && closedExchange.reason === undefined)
           service.recordResult('')
+        const summary = summarizeExchange(closedExchange, performance.now() - startedMs)
+        logExchange(this.options.accessLog, closedExchange, summary, service)
         this.options.onClosed()
       },
     })

@@ -1,4 +1,5 @@
 import type { Counter } from '../../metrics/counter.ts'
+import { readCallerHeader } from '../../mux/caller-header.ts'
 import type { CoarseTimer } from '../../net/loop/coarse-timer.ts'
 import type { InFlightWork } from '../../net/loop/serving-drain.ts'
 import { RESUME_KEY_HEADER } from '../../protocol/piko-headers.ts'
@@ -33,14 +34,15 @@ export class AgentTunnels extends TunnelGroup {
     const table = createTable(options)
     const announcement = { ...options.announcement, [RESUME_KEY_HEADER]: table.key }
     super(options.resumes === undefined ? options : { ...options, announcement }, {
-      accepted: (stream, supportsHalfClose, peerAddress, features) => {
-        if (stream.isResumePath !== true)
-          return handler.accepted(stream, supportsHalfClose, peerAddress, features)
-        table.accept(stream, (connection) => {
-          this.stopTicking ??= this.timer.add(this)
-          handler.accepted(connection, supportsHalfClose, peerAddress, features)
-        })
-      },
+      accepted: (stream, supportsHalfClose, peerAddress, features) =>
+        readCallerHeader(stream, () => {
+          if (stream.isResumePath !== true)
+            return handler.accepted(stream, supportsHalfClose, peerAddress, features)
+          table.accept(stream, (connection) => {
+            this.stopTicking ??= this.timer.add(this)
+            handler.accepted(connection, supportsHalfClose, peerAddress, features)
+          })
+        }),
       onConnected: () => handler.onConnected(),
       onReconnected: () => handler.onReconnected?.(),
       onDisconnected: (reason, retryMs) => handler.onDisconnected(reason, retryMs),
@@ -116,9 +118,13 @@ function createTable(options: AgentTunnelsOptions): ResumeTable {
     timer: options.runtime.timer,
     timeoutMs: options.outageTimeoutMs ?? OUTAGE_TIMEOUT_MS.default,
     windowBytesMax: options.windowBytesMax ?? DEFAULT_SESSION_CONFIG.windowBytesMax,
-    onResumed: ({ resumeCount }) => {
+    onResumed: ({ resumeCount, verifiedCaller }) => {
       resumes?.inc()
-      logger?.info('connection resumed', { ...logFields, resumes: resumeCount })
+      logger?.info('connection resumed', {
+        ...logFields,
+        'verified-caller': verifiedCaller,
+        resumes: resumeCount,
+      })
     },
     onAborted: (error) => {
       const { code, cause, message } = error

@@ -12,6 +12,8 @@ import type { Stream, StreamHandler } from '../../yamux/stream.ts'
 export class OfferedStream extends ResumableStream {
   readonly peerSupportsResetText = true
   readonly offer: TunnelOffer
+  /** The caller that opened the connection. The offer's binding keeps others from resuming it. */
+  readonly verifiedCaller: string | undefined
   /** The number of the attempt that opened the current path. */
   attempt = 0
   private readonly firstPath: Stream
@@ -23,6 +25,7 @@ export class OfferedStream extends ResumableStream {
     super('agent', owner)
     this.firstPath = firstPath
     this.offer = offer
+    this.verifiedCaller = firstPath.verifiedCaller
     this.ticket = ticket
     this.client = offer.client
     this.timeoutMs = ticket.timeoutMs

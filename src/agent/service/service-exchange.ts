@@ -159,6 +159,10 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
     return this.head
   }
 
+  get verifiedCaller(): string | undefined {
+    return this.stream.verifiedCaller
+  }
+
   /** Aborts the exchange immediately, whatever its state. */
   abort(reason?: string, resetCode?: number): void {
     this.stream.reset(reason, resetCode)
@@ -445,6 +449,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
   }
 
   private rejectForbidden(reason: string): void {
+    this.response.status = 403
     this.reason = reason
     this.options.forbidden?.(reason)
     this.stream.decline(reason, 'forbidden')

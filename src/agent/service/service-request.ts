@@ -52,7 +52,7 @@ export interface ConnectionClosedNotice {
   readonly connectionId: string
 }
 
-/** A valid request that lacks the listener's password. */
+/** A valid request that lacks the listener's password, or could escape its base path. */
 export interface DeniedRequest {
   readonly kind: 'denied'
   readonly head: RequestHead
@@ -90,7 +90,8 @@ export function readServiceRequest(
   if (admission && 'status' in admission) return { kind: 'denied', head, reply: admission }
   const lateTrailers = takeLateTrailers(head.headers)
   const upgrade = getUpgradeProtocols(head.headers)
-  if (basePath !== '' && mayEscapeBasePath(head, upgrade)) return PATH_ESCAPE_REPLY
+  if (basePath !== '' && mayEscapeBasePath(head, upgrade))
+    return { kind: 'denied', head, reply: PATH_ESCAPE_REPLY }
   const trace = tracer.begin(head, upgrade !== undefined)
   const forwardedHeaders = withoutHopByHop(head.headers)
   const headers = rewrite?.request(head.method, forwardedHeaders) ?? forwardedHeaders

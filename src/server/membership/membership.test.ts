@@ -230,7 +230,7 @@ test("Membership: peers learn a node's features before any of its endpoints", as
   first.membership.advertiseEndpoint(asRouteKey('shop'), 1)
   await vi.advanceTimersByTimeAsync(1_000)
   const node = second.table.node('n1')
-  expect([node?.relayVersion, [...(node?.features ?? [])]]).toEqual([1, LOCAL_NODE_FEATURES])
+  expect([node?.relayVersion, [...(node?.features ?? [])]]).toEqual([2, LOCAL_NODE_FEATURES])
 })
 
 test('Membership: a node gossips all its features within the value size limit', () => {

@@ -5,7 +5,7 @@ import { buildProxyHeader } from '../../net/socket/peer-address.ts'
 import type { ListenerSelector } from '../balancing/listener-selector.ts'
 import type { ListenerSelectors } from '../balancing/listener-selectors.ts'
 import { withoutMcpTag } from '../balancing/session-headers.ts'
-import { type EdgeRequest, supportsResume } from '../edge/edge-request.ts'
+import { callerName, type EdgeRequest, supportsResume } from '../edge/edge-request.ts'
 import { buildForwardedHead, getEffectivePolicy } from '../edge/forwarded-head.ts'
 import { type Mount, toMountedRequest } from '../hosts/host-paths.ts'
 import {
@@ -107,6 +107,7 @@ export class RequestRoutes {
       routeKey,
       clientAddress: client.address,
       clientIp: client.clientIp,
+      verifiedCaller: callerName(request) || undefined,
       kind: isTcp ? 'connection' : 'request',
       hasLateTrailers: protocol === 'HTTP/2.0' && upgrade === undefined,
       proxyHeader: isTcp ? buildProxyHeader(socket, client.clientIp) : undefined,

@@ -44,6 +44,7 @@ const preambles: fc.Arbitrary<RelayPreamble> = fc.record({
   clientAddress: fc.oneof(fc.ipV4(), fc.ipV6()),
   kind: fc.constantFrom('request', 'connection'),
   trace: fc.constantFrom(undefined, TRACE),
+  verifiedCaller: fc.oneof(name, fc.constantFrom(undefined, `${'€'.repeat(255)}…`)),
   listenerId: fc.constantFrom(undefined, ID),
   proxyHeader: fc.constantFrom(undefined, Uint8Array.of(13, 10, 0), new Uint8Array(52)),
 })

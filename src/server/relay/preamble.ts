@@ -1,5 +1,11 @@
+import { FIRST_RELAY_VERSION } from '../../cluster/node.ts'
 import { asRouteKey, type RouteKey } from '../../cluster/route-key.ts'
 import { ENCODED_PROXY_HEADER_BYTES_MAX } from '../../first-bytes/proxy-header.ts'
+import {
+  CALLER_HEADER_BYTES_MAX,
+  decodeCallerHeader,
+  encodeCallerHeader,
+} from '../../mux/caller-header.ts'
 import { assert } from '../../std/assert.ts'
 import type { SpanContext } from '../../tracing/trace-context.ts'
 import type { CallPreamble } from '../rpc/call-handlers.ts'
@@ -43,6 +49,8 @@ export interface RelayPreamble {
   readonly hasTarget?: boolean | undefined
   /** Offers to make the connection resumable, or resumes one. */
   readonly pathRequest?: PathRequest | undefined
+  /** The name of the caller that the entry node authenticated. Requires CALLER_VERSION. */
+  readonly verifiedCaller?: string | undefined
 }
 
 /**
@@ -59,11 +67,14 @@ export type RelayedPin =
   | { readonly step: 'first' | 'pinned' | 'over'; readonly connectionId: string }
   | { readonly step: 'single'; readonly connectionId?: undefined }
 
+/** The version of a preamble that ends with a caller header. All others have the first version. */
+export const CALLER_VERSION = 2
+
 /**
- * The preamble version that this node supports and gossips (see RELAY_VERSION_KEY in
+ * The highest preamble version that this node supports and gossips (see RELAY_VERSION_KEY in
  * cluster/node.ts).
  */
-export const RELAY_VERSION = 1
+export const RELAY_VERSION = 2
 const HEADER_BYTES = 5
 const STRING_FIELDS = 3
 const TRAFFIC_KINDS: readonly TrafficKind[] = ['request', 'connection']
@@ -114,6 +125,7 @@ export const PREAMBLE_BYTES_MAX =
   TRACE_BYTES +
   LISTENER_ID_BYTES +
   PATH_REQUEST_BYTES_MAX +
+  CALLER_HEADER_BYTES_MAX +
   1 +
   ENCODED_PROXY_HEADER_BYTES_MAX
 
@@ -133,6 +145,7 @@ export const PREAMBLE_BYTES_MAX =
  * - with flag 32: the listener ID (16 bytes)
  * - with flag 64: a PROXY header, prefixed with its length (1 byte)
  * - with flag 8: a path request (mux/resume/path-request.ts)
+ * - in version 2: a caller header (mux/caller-header.ts)
  */
 export function encodePreamble(preamble: RelayPreamble): Uint8Array {
   const endpointBytes = Buffer.from(preamble.routeKey)
@@ -141,7 +154,7 @@ export function encodePreamble(preamble: RelayPreamble): Uint8Array {
   assert(longestLength <= STRING_BYTES_MAX, 'the route key and tenant ID must fit in the preamble')
   const address = Buffer.from(preamble.clientAddress).subarray(0, STRING_BYTES_MAX)
   const strings = [endpointBytes, tenantBytes, address]
-  const { trace, pinning, listenerId, proxyHeader, pathRequest } = preamble
+  const { trace, pinning, listenerId, proxyHeader, pathRequest, verifiedCaller } = preamble
   const flags =
     (pathRequest === undefined ? 0 : PATH_FLAG) +
     (trace === undefined ? 0 : TRACED_FLAG) +
@@ -149,7 +162,7 @@ export function encodePreamble(preamble: RelayPreamble): Uint8Array {
     (proxyHeader === undefined ? 0 : PROXY_HEADER_FLAG) +
     (preamble.hasLateTrailers === true ? LATE_TRAILERS_FLAG : 0)
   const header = [
-    RELAY_VERSION,
+    verifiedCaller === undefined ? FIRST_RELAY_VERSION : CALLER_VERSION,
     ...strings.map(({ length }) => length),
     encodeKind(preamble) + flags,
   ]
@@ -158,6 +171,7 @@ export function encodePreamble(preamble: RelayPreamble): Uint8Array {
   const proxyField = proxyHeader === undefined ? [] : [Buffer.of(proxyHeader.length), proxyHeader]
   const fields = [Buffer.from(header), ...strings, Buffer.from(ids, 'hex'), ...proxyField]
   if (pathRequest !== undefined) fields.push(encodePathRequest(pathRequest))
+  if (verifiedCaller !== undefined) fields.push(encodeCallerHeader(verifiedCaller))
   return Buffer.concat(fields)
 }
 
@@ -171,7 +185,7 @@ export function encodeCallPreamble({ name, callerId }: CallPreamble): Uint8Array
     strings.every(({ length }) => length <= STRING_BYTES_MAX),
     'RPC names and node IDs must fit in the preamble',
   )
-  const header = [RELAY_VERSION, ...strings.map(({ length }) => length), 0, CALL_KIND]
+  const header = [FIRST_RELAY_VERSION, ...strings.map(({ length }) => length), 0, CALL_KIND]
   return Buffer.concat([Buffer.from(header), ...strings])
 }
 
@@ -207,6 +221,15 @@ export type PreambleDecodeResult =
 
 /** Decodes the preamble at the start of `bytes`. The client's request follows it. */
 export function decodePreamble(bytes: Uint8Array): PreambleDecodeResult {
+  const result = decodeFirstVersionFields(bytes)
+  if (result.kind !== 'preamble' || bytes[0] !== CALLER_VERSION) return result
+  const header = decodeCallerHeader(bytes.subarray(result.byteLength))
+  if (typeof header === 'string') return { kind: header }
+  const preamble = { ...result.preamble, verifiedCaller: header.caller }
+  return { kind: 'preamble', preamble, byteLength: result.byteLength + header.byteLength }
+}
+
+function decodeFirstVersionFields(bytes: Uint8Array): PreambleDecodeResult {
   const result = decodeRoutingFields(bytes)
   const hasPathRequest = ((bytes[HEADER_BYTES - 1] ?? 0) & PATH_FLAG) !== 0
   if (result.kind !== 'preamble' || !hasPathRequest) return result
@@ -222,7 +245,8 @@ function decodeRoutingFields(bytes: Uint8Array): PreambleDecodeResult {
   const isForListener = (kindByte & LISTENER_FLAG) !== 0
   const hasProxyHeader = (kindByte & PROXY_HEADER_FLAG) !== 0
   const kind = kindByte & KIND_MASK
-  if (version !== undefined && version !== RELAY_VERSION) return { kind: 'violation' }
+  if (version !== undefined && (version < FIRST_RELAY_VERSION || version > RELAY_VERSION))
+    return { kind: 'violation' }
   const stringsEnd = HEADER_BYTES + endpointLength + tenantLength + address
   const idEnd = stringsEnd + (hasConnectionId(kind) ? CONNECTION_ID_BYTES : 0)
   const traceEnd = idEnd + (isTraced ? TRACE_BYTES : 0)

@@ -187,6 +187,7 @@ export class RelayedRequest implements StreamHandler {
       trace,
       proxyHeader,
       hasTarget,
+      verifiedCaller,
       clientAddress: clientIp,
     } = preamble
     const span =
@@ -201,7 +202,15 @@ export class RelayedRequest implements StreamHandler {
     const upstreams = { pick: () => this.pick(preamble) }
     const forwardedPolicy = this.dependencies.getForwardedPolicy()
     const resumeOffer = preamble.pathRequest as ResumeOffer | undefined
-    const request = { kind, clientIp, proxyHeader, hasTarget, forwardedPolicy, resumeOffer }
+    const request = {
+      kind,
+      clientIp,
+      proxyHeader,
+      hasTarget,
+      forwardedPolicy,
+      resumeOffer,
+      verifiedCaller,
+    }
     const openResult = openStream(upstreams.pick(), upstreams, request, response)
     if (openResult === undefined) {
       span?.end('no upstream is available for the request')

@@ -12,7 +12,7 @@ import type { Upstream, UpstreamSearch } from '../upstreams/upstream.ts'
 import { EndpointHolds, type HoldOptions } from './endpoint-holds.ts'
 import { type BalancedSearch, ListenerRouter } from './listener-router.ts'
 import { PinRouter } from './pin-router.ts'
-import type { RelayedPin, RelayPreamble } from '../relay/preamble.ts'
+import { CALLER_VERSION, type RelayedPin, type RelayPreamble } from '../relay/preamble.ts'
 import type { RelaySessions } from '../relay/relay-sessions.ts'
 import type { ServiceUnreachableCallback } from '../relay/relay-upstream.ts'
 import type { ResumeRefusal } from '../../mux/resume/listener-searches.ts'
@@ -209,6 +209,7 @@ export class Router {
       clientAddress,
       kind,
       tenantId: '',
+      verifiedCaller: node.relayVersion >= CALLER_VERSION ? search.verifiedCaller : undefined,
       ...routing,
       ...negotiatedOptions,
     }

@@ -3,6 +3,7 @@ import type { AgentAnnouncement } from '../../protocol/agent-announcement.ts'
 import { TunnelSignal } from '../../protocol/tunnel-signal.ts'
 import type { Grant } from '../../auth/grant.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
+import { encodeCallerHeader } from '../../mux/caller-header.ts'
 import {
   MuxConnection,
   type MuxConnectionHandler,
@@ -259,11 +260,20 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
     return this.conn.session.streamCount
   }
 
-  open(handler: StreamHandler, kind?: StreamKind, pathRequest?: Uint8Array): Stream | undefined {
+  open(
+    handler: StreamHandler,
+    kind?: StreamKind,
+    pathRequest?: Uint8Array,
+    caller?: string,
+  ): Stream | undefined {
     const stream = this.conn.open(handler)
-    if (stream !== undefined && pathRequest !== undefined) {
-      stream.isResumePath = true
-      stream.write(pathRequest)
+    if (stream !== undefined) {
+      stream.isResumePath = pathRequest !== undefined
+      if (caller !== undefined && this.announcement.features.has('verified-callers')) {
+        stream.hasCallerHeader = true
+        stream.write(encodeCallerHeader(caller))
+      }
+      if (pathRequest !== undefined) stream.write(pathRequest)
     }
     if (stream !== undefined && kind !== 'message' && kind !== 'resume') {
       this.requests.inc()

@@ -13,7 +13,7 @@ const RAW_TCP_REFUSAL = 'the endpoint serves HTTP: proxy.forwarded: strict refus
 /** The request or connection that a stream is opened for. */
 interface StreamRequest extends Pick<
   UpstreamSearch,
-  'kind' | 'clientIp' | 'proxyHeader' | 'targetHeader' | 'resumeOffer'
+  'kind' | 'clientIp' | 'proxyHeader' | 'targetHeader' | 'resumeOffer' | 'verifiedCaller'
 > {
   /** Set for a relayed connection whose data already starts with its target header. */
   readonly hasTarget?: boolean | undefined
@@ -67,6 +67,7 @@ export function openStream<Request extends StreamRequest, Target extends Upstrea
       handler,
       request.kind,
       encodeOffer(request, upstream, preface),
+      request.verifiedCaller,
     )
     if (stream === undefined) continue
     stream.client = request.clientIp

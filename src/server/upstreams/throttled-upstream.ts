@@ -27,9 +27,16 @@ export class ThrottledUpstream implements Upstream {
     return this.upstream.confirms === true
   }
 
-  open(handler: StreamHandler, kind?: StreamKind, pathRequest?: Uint8Array): Stream | undefined {
+  open(
+    handler: StreamHandler,
+    kind?: StreamKind,
+    pathRequest?: Uint8Array,
+    caller?: string,
+  ): Stream | undefined {
     const throttledStream = new ThrottledStream(handler, this.bandwidthLimiter)
-    return throttledStream.open(this.upstream, kind, pathRequest) ? throttledStream : undefined
+    return throttledStream.open(this.upstream, kind, pathRequest, caller)
+      ? throttledStream
+      : undefined
   }
 }
 
@@ -60,8 +67,8 @@ class ThrottledStream implements Stream {
     this.outboundReservation = new ByteReservation(bandwidthLimiter)
   }
 
-  open(upstream: Upstream, kind?: StreamKind, pathRequest?: Uint8Array): boolean {
-    this.innerStream = upstream.open(this.peerHandler, kind, pathRequest)
+  open(upstream: Upstream, kind?: StreamKind, pathRequest?: Uint8Array, caller?: string): boolean {
+    this.innerStream = upstream.open(this.peerHandler, kind, pathRequest, caller)
     return this.innerStream !== undefined
   }
 

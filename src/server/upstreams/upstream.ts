@@ -39,9 +39,15 @@ export interface Upstream {
   readonly resumeAddress?: string | undefined
   /**
    * Opens a stream for one request or connection. Returns undefined if no more are accepted. With
-   * `pathRequest`, which requires a `resumeAddress`, the stream is a path.
+   * `pathRequest`, which requires a `resumeAddress`, the stream is a path. A local tunnel sends
+   * the verified `caller` to agents that support it.
    */
-  open(handler: StreamHandler, kind?: StreamKind, pathRequest?: Uint8Array): Stream | undefined
+  open(
+    handler: StreamHandler,
+    kind?: StreamKind,
+    pathRequest?: Uint8Array,
+    caller?: string,
+  ): Stream | undefined
 }
 
 /** An upstream that is connected to this node. */
@@ -57,7 +63,12 @@ export interface LocalUpstream extends Upstream, PinnableTunnel {
   readonly listenerId: string
   /** The number of in-flight requests and connections. */
   readonly streamCount: number
-  open(handler: StreamHandler, kind?: StreamKind, pathRequest?: Uint8Array): Stream | undefined
+  open(
+    handler: StreamHandler,
+    kind?: StreamKind,
+    pathRequest?: Uint8Array,
+    caller?: string,
+  ): Stream | undefined
   /**
    * Reports that the agent could not reach its service for a relayed stream. The relay must call
    * this, because the upstream does not see that stream's events.
@@ -94,6 +105,8 @@ export interface UpstreamSearch {
    * to this address.
    */
   readonly clientIp: string
+  /** The name of the caller that the entry node authenticated, if any. */
+  readonly verifiedCaller?: string | undefined
   readonly kind: TrafficKind
   /** True for HTTP/2 clients, whose trailers may follow a fixed-length body. */
   readonly hasLateTrailers?: boolean

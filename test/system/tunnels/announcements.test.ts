@@ -205,7 +205,7 @@ test('nodes gossip their relay version and features', async () => {
   const { text } = await adminPage(n1 as RunningServer, '/status/gossip/nodes/n2')
   const { Entries } = JSON.parse(text) as { Entries: { key: string; value: string }[] }
   const told = new Map(Entries.map(({ key, value }) => [key, value]))
-  expect(told.get('relay_version')).toBe('1')
+  expect(told.get('relay_version')).toBe('2')
   for (const [key, value] of GOSSIPED_FEATURES) expect(told.get(key)).toBe(value)
 })
 

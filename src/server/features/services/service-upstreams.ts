@@ -245,7 +245,12 @@ class ServiceUpstream implements LocalUpstream {
     return this.tunnel.resumeAddress
   }
 
-  open(handler: StreamHandler, kind?: StreamKind, pathRequest?: Uint8Array): Stream | undefined {
+  open(
+    handler: StreamHandler,
+    kind?: StreamKind,
+    pathRequest?: Uint8Array,
+    caller?: string,
+  ): Stream | undefined {
     if (this.entry.isStale) return undefined
     if (kind === 'resume') return this.tunnel.open(handler, kind, pathRequest)
     const watchingHandler: Required<StreamHandler> = {
@@ -260,7 +265,7 @@ class ServiceUpstream implements LocalUpstream {
         handler.reset(error)
       },
     }
-    const stream = this.tunnel.open(watchingHandler, undefined, pathRequest)
+    const stream = this.tunnel.open(watchingHandler, undefined, pathRequest, caller)
     stream?.write(this.selectHeader(stream, kind))
     return stream
   }
