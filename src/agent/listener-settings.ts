@@ -190,7 +190,8 @@ const allowSetting = allowList({
   help:
     'Allowlist of the targets that a network agent may connect to. Each entry is ' +
     `${ALLOW_ENTRY_SYNTAX}. To allow a loopback or link-local address, add an entry that ` +
-    'lies entirely within the loopback or link-local range.',
+    'lies entirely within the loopback or link-local range. To make an entry expire, append @ ' +
+    'and a time: 10.0.0.7:22@2027-01-31T18:00:00Z.',
 })
 
 const withholdAllow = flag({

@@ -29,6 +29,14 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
     tests: ['test/system/agent/verified-caller.test.ts'],
   },
   {
+    name: 'expired-entry-still-allows',
+    file: 'src/net/limits/allow-list.ts',
+    search: 'nowMs < expiresAtMs',
+    replace: 'true',
+    why: 'Temporary access never ends.',
+    tests: ['src/agent/network/limited-allowlist.test.ts'],
+  },
+  {
     name: 'struck-host-stays-connected',
     file: 'src/agent/network/network-gate.ts',
     search: 'abortSocket(socket)',

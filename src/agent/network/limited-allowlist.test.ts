@@ -27,3 +27,22 @@ test('LimitedAllowlist: a name must resolve into the range of the limit', () => 
   expect(list.findDenyingLimit(target, ['192.0.2.7'])).toBe('file')
   expect(list.findDenyingLimit({ host: 'web', port: 22 }, ['192.0.2.7'])).toBeUndefined()
 })
+
+const [PAST, SOON, LATER] = [2001, 2998, 2999].map((year) => `@${year}-01-31T18:00:00+01:00`)
+
+test.each([
+  [`10.0.0.7:22${SOON}`, '10.0.0.0/24:*', [`10.0.0.7:22${SOON}`]],
+  ['10.0.0.7:22', `10.0.0.0/24:*${SOON}`, [`10.0.0.7:22${SOON}`]],
+  [`10.0.0.7:22${LATER}`, `10.0.0.7:22${SOON}`, [`10.0.0.7:22${SOON}`]],
+  [`10.0.0.7:20-22${LATER}`, `10.0.0.0/24:22-30${SOON}`, [`10.0.0.7:22${SOON}`]],
+  [`10.0.0.7:22${PAST}`, '10.0.0.7:22', []],
+])('LimitedAllowlist: the earlier expiry of %s and %s applies', (a, b, entries) => {
+  for (const [own, limit] of [
+    [a, b],
+    [b, a],
+  ]) {
+    const allowlist = new LimitedAllowlist([own], [{ source: 'file', allow: [limit] }])
+    expect(allowlist.entries).toEqual(entries)
+    expect(allowlist.matches({ host: '10.0.0.7', port: 22 })).toBe(entries.length > 0)
+  }
+})

@@ -1,4 +1,8 @@
-import { AllowList, intersectAllowEntries } from '../../net/limits/allow-list.ts'
+import {
+  AllowList,
+  getAllowEntryExpiry,
+  intersectAllowEntries,
+} from '../../net/limits/allow-list.ts'
 import type { HostPort } from '../../std/host-port.ts'
 
 /** An additional allowlist that a target must pass. */
@@ -8,20 +12,36 @@ export interface AllowLimit {
   readonly allow: readonly string[]
 }
 
-/** A listener's allowlist combined with its limits. See AllowList for the methods. */
+/**
+ * A listener's allowlist combined with its limits, as of the time of construction. See AllowList
+ * for the methods.
+ */
 export class LimitedAllowlist {
   /** The effective entries, for display. */
   readonly entries: readonly string[]
+  /** The entries of any of the lists that have expired. */
+  readonly expiredEntries: ReadonlySet<string>
+  /** When the next entry expires (Unix time in ms), which makes this object stale. */
+  readonly nextExpiryAtMs: number
   private readonly own: AllowList
   private readonly limits: readonly { readonly source: string; readonly list: AllowList }[]
   private readonly lists: readonly AllowList[]
 
   constructor(allow: readonly string[], limits: readonly AllowLimit[] = []) {
-    this.entries = limits.reduce((rest, limit) => intersectAllowEntries(rest, limit.allow), allow)
-    this.own = new AllowList(allow)
+    const nowMs = Date.now()
+    const isActive = (entry: string): boolean => nowMs < getAllowEntryExpiry(entry)
+    const allEntries = [...allow, ...limits.flatMap((limit) => limit.allow)]
+    this.expiredEntries = new Set(allEntries.filter((entry) => !isActive(entry)))
+    this.nextExpiryAtMs = allEntries
+      .filter(isActive)
+      .reduce((atMs, entry) => Math.min(atMs, getAllowEntryExpiry(entry)), Infinity)
+    this.entries = limits
+      .reduce((rest, limit) => intersectAllowEntries(rest, limit.allow), allow)
+      .filter(isActive)
+    this.own = new AllowList(allow, nowMs)
     this.limits = limits.map((limit) => ({
       source: limit.source,
-      list: new AllowList(limit.allow),
+      list: new AllowList(limit.allow, nowMs),
     }))
     this.lists = [this.own, ...this.limits.map(({ list }) => list)]
   }

@@ -19,7 +19,10 @@ function dialerOf(...entries) {
     exactNameResolver: resolverOf('listed'),
     otherNameResolver: resolverOf('chosen'),
   }
-  const gate = new NetworkGate({ allow: entries }, () => {})
+  const gate = new NetworkGate(
+    { allow: entries },
+    { onRevoked() {}, onExpired() {}, onChanged() {} },
+  )
   const begin = (host, caller, done, port = 22) =>
     new NetworkDialer(new SocketDialer(), { gate, resolvers, caller }).dial(
       { host, port },

@@ -19,6 +19,18 @@ export interface AdmittedConnection {
   readonly caller: string
 }
 
+export interface NetworkGateHandler {
+  /** Called for each connection that an allowlist change or an expiry closes. */
+  onRevoked(connection: AdmittedConnection, socket: Socket): void
+  /** Called once for each expired entry, even if it expired before it was configured. */
+  onExpired(entry: string): void
+  /** Called after the effective entries have changed. */
+  onChanged(): void
+}
+
+/** Timers ignore clock jumps and time spent in suspend, so the wall clock is polled. */
+const EXPIRY_CHECK_INTERVAL_MS = 1_000
+
 /**
  * Holds a network's allowlist and tracks every connection it has admitted. NetworkDialer registers
  * each connection here, so an allowlist change applies to client connections, pooled connections
@@ -26,38 +38,57 @@ export interface AdmittedConnection {
  */
 export class NetworkGate {
   private readonly connections = new Map<Socket, AdmittedConnection>()
-  private readonly onRevoked: (connection: AdmittedConnection, socket: Socket) => void
+  private readonly handler: NetworkGateHandler
+  private expiryTimer: NodeJS.Timeout | undefined = undefined
   settings: AllowlistSettings
-  allowlist: LimitedAllowlist
+  allowlist = new LimitedAllowlist([])
 
-  /** `onRevoked` is called for each connection that an allowlist change closes. */
-  constructor(allowlistSettings: AllowlistSettings, onRevoked: NetworkGate['onRevoked']) {
+  constructor(allowlistSettings: AllowlistSettings, handler: NetworkGateHandler) {
     this.settings = allowlistSettings
-    this.allowlist = new LimitedAllowlist(allowlistSettings.allow, allowlistSettings.limits)
-    this.onRevoked = onRevoked
+    this.handler = handler
+    this.buildAllowlist()
   }
 
-  /**
-   * Replaces the allowlist and resets connections it no longer allows. Returns true if the entries
-   * changed.
-   */
-  replace(allowlistSettings: AllowlistSettings): boolean {
+  /** Replaces the allowlist and resets connections it no longer allows. */
+  replace(allowlistSettings: AllowlistSettings): void {
     const hasSameEntries = toEntriesKey(allowlistSettings) === toEntriesKey(this.settings)
     this.settings = allowlistSettings
-    if (hasSameEntries) return false
-    this.allowlist = new LimitedAllowlist(allowlistSettings.allow, allowlistSettings.limits)
-    for (const [socket, connection] of this.connections) {
-      if (this.allowlist.permits(connection.target, connection.address)) continue
-      this.connections.delete(socket)
-      this.onRevoked(connection, socket)
-      abortSocket(socket)
-    }
-    return true
+    if (!hasSameEntries) this.applySettings()
+  }
+
+  /** Applies any expiry that has passed. Call it before admitting traffic: timers can be late. */
+  checkExpiry(): void {
+    if (Date.now() >= this.allowlist.nextExpiryAtMs) this.applySettings()
   }
 
   register(socket: Socket, connection: AdmittedConnection): void {
     this.connections.set(socket, connection)
     socket.once('close', () => this.connections.delete(socket))
+  }
+
+  close(): void {
+    clearInterval(this.expiryTimer)
+  }
+
+  private applySettings(): void {
+    this.buildAllowlist()
+    for (const [socket, connection] of this.connections) {
+      if (this.allowlist.permits(connection.target, connection.address)) continue
+      this.connections.delete(socket)
+      this.handler.onRevoked(connection, socket)
+      abortSocket(socket)
+    }
+    this.handler.onChanged()
+  }
+
+  private buildAllowlist(): void {
+    const reportedEntries = this.allowlist.expiredEntries
+    this.allowlist = new LimitedAllowlist(this.settings.allow, this.settings.limits)
+    for (const entry of this.allowlist.expiredEntries)
+      if (!reportedEntries.has(entry)) this.handler.onExpired(entry)
+    clearInterval(this.expiryTimer)
+    if (this.allowlist.nextExpiryAtMs === Infinity) return
+    this.expiryTimer = setInterval(() => this.checkExpiry(), EXPIRY_CHECK_INTERVAL_MS).unref()
   }
 }
 

@@ -15,7 +15,7 @@ import { formatHostPort, type HostPort } from '../../std/host-port.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 import { ConnectionListener, type ConnectionListenerOptions } from '../connection-listener.ts'
 import { NetworkDialer, type NetworkResolvers } from './network-dialer.ts'
-import { NetworkGate, type AllowlistSettings } from './network-gate.ts'
+import { NetworkGate, type AdmittedConnection, type AllowlistSettings } from './network-gate.ts'
 import type { NetworkService } from './network-service.ts'
 import { NetworkServices } from './network-services.ts'
 
@@ -42,14 +42,10 @@ export class NetworkListener extends ConnectionListener {
   ) {
     super(options)
     this.resolvers = resolvers
-    this.gate = new NetworkGate(allowlistSettings, (connection, socket) => {
-      const stream = this.streams.get(socket)
-      const deniedBy = this.gate.allowlist.findDenyingLimit(connection.target, [connection.address])
-      this.warn(
-        'connection ended: its target is no longer allowed',
-        withLimit(toLogFields(connection, stream), deniedBy),
-      )
-      if (stream instanceof ResumableStream) stream.abort('target-denied')
+    this.gate = new NetworkGate(allowlistSettings, {
+      onRevoked: (connection, socket) => this.onRevoked(connection, socket),
+      onExpired: (entry) => this.warn('allowlist entry expired', { entry }),
+      onChanged: () => this.services.onAllowlistChange(),
     })
     const { timeoutMs, tunnel } = options
     const sharedOptions = {
@@ -81,7 +77,7 @@ export class NetworkListener extends ConnectionListener {
 
   /** Applies a new allowlist immediately, including to open connections. */
   setAllowlist(allowlistSettings: AllowlistSettings): void {
-    if (this.gate.replace(allowlistSettings)) this.services.onAllowlistChange()
+    this.gate.replace(allowlistSettings)
   }
 
   override reapAbandonedConnections(): void {
@@ -91,6 +87,7 @@ export class NetworkListener extends ConnectionListener {
 
   override close(): void {
     this.tunnels.abortConnections()
+    this.gate.close()
     this.services.close()
     super.close()
   }
@@ -107,12 +104,23 @@ export class NetworkListener extends ConnectionListener {
     this.services.releaseAll()
   }
 
+  private onRevoked(connection: AdmittedConnection, socket: Socket): void {
+    const stream = this.streams.get(socket)
+    const deniedBy = this.gate.allowlist.findDenyingLimit(connection.target, [connection.address])
+    this.warn(
+      'connection ended: its target is no longer allowed',
+      withLimit(toLogFields(connection, stream), deniedBy),
+    )
+    if (stream instanceof ResumableStream) stream.abort('target-denied')
+  }
+
   private dispatchStream(
     stream: Stream,
     header: NetworkHeader,
     supportsHalfClose: boolean,
   ): StreamHandler | undefined {
     const { services } = this
+    this.gate.checkExpiry()
     if (header.kind === 'target') return this.connect(stream, header, supportsHalfClose)
     if (header.kind === 'question') return services.handleQuery(stream)
     if (header.kind === 'release') {

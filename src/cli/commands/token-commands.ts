@@ -79,6 +79,10 @@ const tokenFlags = section({
   targets: allowList({
     ifEmpty: 'refused',
     help: "Restrict the token to these targets in an agent's network. By default, all are allowed.",
+    check: (targets) =>
+      targets.some((target) => target.includes('@'))
+        ? "a token's targets cannot expire individually: set an expiry on the token"
+        : undefined,
   }),
   admin: {
     ...text({

@@ -41,9 +41,11 @@ export async function checkTarget(
     return { check, status: 'error', detail, advice }
   }
   const detail = `the allowlist does not permit ${targetText} or any address that it resolves to`
+  const expired = networks.flatMap(({ allow }) => [...new LimitedAllowlist(allow).expiredEntries])
+  const expiryNote = expired.length === 0 ? '' : `; expired entries: ${expired.join(', ')}`
   const advice =
     'add the target to the "allow" setting; a loopback or link-local address needs its own entry'
-  return { check, status: 'error', detail, advice }
+  return { check, status: 'error', detail: detail + expiryNote, advice }
 }
 
 /** Resolves with the address that accepted the connection, or with the error. */

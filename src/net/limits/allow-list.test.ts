@@ -82,3 +82,21 @@ test.each([
 ])('validateAllowEntry: rejects %s', (entry, mistake) => {
   expect(validateAllowEntry(entry)).toContain(mistake)
 })
+
+test.each(['', '1h', '2027-01-31', '2027-01-31T18:00:00', '2027-02-30T18:00:00Z'])(
+  'validateAllowEntry: rejects the expiry "%s"',
+  (time) => {
+    expect(validateAllowEntry(`10.0.0.7:22@${time}`)).toContain('RFC 3339')
+  },
+)
+
+test('AllowList: an expiring entry matches only before its expiry, and never without a time', () => {
+  const atMs = Date.parse('2999-01-31T17:00:00Z')
+  const results = [atMs - 1, atMs, undefined].map((nowMs) =>
+    new AllowList(['[fd00::7]:22@2999-01-31T18:00:00+01:00'], nowMs).matches({
+      host: 'fd00::7',
+      port: 22,
+    }),
+  )
+  expect(results).toEqual([true, false, false])
+})

@@ -1,6 +1,7 @@
 import { parseTargetName } from '../../protocol/target.ts'
 import { type HostPort, parsePort } from '../../std/host-port.ts'
 import { parseIp } from '../../std/ip-address.ts'
+import { parseTime, TIME_FORMAT_HINT } from '../parse-time.ts'
 
 /** Describes the entry syntax, for help and error messages. */
 export const ALLOW_ENTRY_SYNTAX =
@@ -10,14 +11,19 @@ export const ALLOW_ENTRY_SYNTAX =
 /** A CIDR range as its IP version followed by its prefix bits: `4:00001010` is 10.0.0.0/8. */
 type BitPrefix = string
 
-interface AllowEntry {
-  /** The entry as written. */
-  readonly text: string
+interface TargetRange {
   /** An entry has either a CIDR prefix or a host name, which may start with `*.`. */
   readonly prefix?: BitPrefix
   readonly name?: string
   readonly firstPort: number
   readonly lastPort: number
+}
+
+interface AllowEntry extends TargetRange {
+  /** The entry as written. */
+  readonly text: string
+  /** Unix time in ms. Infinity if the entry has no expiry. */
+  readonly expiresAtMs: number
 }
 
 const PORT_MAX = 65_535
@@ -40,9 +46,12 @@ const UNSPECIFIED_PREFIXES = UNSPECIFIED_CIDRS.map((cidr) => parsePrefix(cidr) a
 export class AllowList {
   private readonly entries: readonly AllowEntry[]
 
-  /** Parses the allowlist entries, ignoring malformed ones. */
-  constructor(entries: readonly string[]) {
-    this.entries = parseEntries(entries)
+  /**
+   * Parses the entries, ignoring malformed ones and those that have expired by `nowMs`. Without
+   * `nowMs`, an entry with an expiry permits nothing.
+   */
+  constructor(entries: readonly string[], nowMs = Number.MAX_VALUE) {
+    this.entries = parseEntries(entries).filter(({ expiresAtMs }) => nowMs < expiresAtMs)
   }
 
   /**
@@ -101,6 +110,11 @@ export function validateAllowEntry(text: string): string | undefined {
   return typeof entry === 'string' ? entry : undefined
 }
 
+/** Returns when an entry expires, as Unix time in ms, or Infinity if it has no valid expiry. */
+export function getAllowEntryExpiry(text: string): number {
+  return parseExpiry(splitExpiry(text)[1]) ?? Infinity
+}
+
 /**
  * Returns entries that describe what both lists permit, for display only. Whether a host name in
  * one list lies within a CIDR range of the other depends on DNS, so such a name is included.
@@ -124,6 +138,7 @@ function splitByCoverage(
     otherTexts.has(entry.text) ||
     others.some(
       (other) =>
+        entry.expiresAtMs <= other.expiresAtMs &&
         other.firstPort <= entry.firstPort &&
         entry.lastPort <= other.lastPort &&
         coversHost(other, entry),
@@ -135,8 +150,10 @@ function formatOverlap(a: AllowEntry, b: AllowEntry): string | undefined {
   const [first, last] = [Math.max(a.firstPort, b.firstPort), Math.min(a.lastPort, b.lastPort)]
   if (first > last) return undefined
   const ports = first === last ? `${first}` : `${first}-${last}`
-  if (mayCoverHost(a, b)) return b.text.replace(/[^:]+$/, ports)
-  return mayCoverHost(b, a) ? a.text.replace(/[^:]+$/, ports) : undefined
+  if (!mayCoverHost(a, b) && !mayCoverHost(b, a)) return undefined
+  const [range] = splitExpiry((mayCoverHost(a, b) ? b : a).text)
+  const [, suffix] = splitExpiry((a.expiresAtMs < b.expiresAtMs ? a : b).text)
+  return range.replace(/[^:]+$/, ports) + suffix
 }
 
 function mayCoverHost(outer: AllowEntry, inner: AllowEntry): boolean {
@@ -164,6 +181,27 @@ function parseEntries(entries: readonly string[]): AllowEntry[] {
 }
 
 function parseEntry(text: string): AllowEntry | string {
+  const [rangeText, suffix] = splitExpiry(text)
+  const range = parseRange(rangeText)
+  if (typeof range === 'string') return range
+  const expiresAtMs = parseExpiry(suffix)
+  if (expiresAtMs === undefined) return `the expiry after @ must be ${TIME_FORMAT_HINT}`
+  return { ...range, text, expiresAtMs }
+}
+
+/** Splits an entry before its `@`. The suffix is empty if there is none. */
+function splitExpiry(text: string): [range: string, suffix: string] {
+  const index = text.indexOf('@')
+  return index < 0 ? [text, ''] : [text.slice(0, index), text.slice(index)]
+}
+
+function parseExpiry(suffix: string): number | undefined {
+  if (suffix === '') return Infinity
+  // A bare date has no zone, and could mean either the start or the end of that day.
+  return suffix.includes(':') ? parseTime(suffix.slice(1)) : undefined
+}
+
+function parseRange(text: string): TargetRange | string {
   const [, bracketedHost, plainHost, first, last = first] = ENTRY_PATTERN.exec(text) ?? []
   const host = bracketedHost ?? plainHost
   if (host === undefined) return 'an entry must have the form host:port'
@@ -178,7 +216,7 @@ function parseEntry(text: string): AllowEntry | string {
     )
     return isUnspecified
       ? 'the unspecified address (0.0.0.0 or ::) cannot be a target'
-      : { text, prefix, firstPort, lastPort }
+      : { prefix, firstPort, lastPort }
   }
   if (host.includes('/')) return 'a CIDR range must be a network address and a prefix length'
   const wildcard = host.startsWith('*.') ? '*.' : ''
@@ -186,7 +224,7 @@ function parseEntry(text: string): AllowEntry | string {
   if (name === 'localhost')
     return 'loopback cannot be allowed by host name: use 127.0.0.1 instead of localhost'
   if (name === undefined) return 'the host must be an IP address or a host name'
-  return { text, name: wildcard + name, firstPort, lastPort }
+  return { name: wildcard + name, firstPort, lastPort }
 }
 
 /**

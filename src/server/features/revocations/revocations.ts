@@ -17,7 +17,7 @@ import {
 } from '../../admin/api/schema.ts'
 import { defineRecordKind, recordHandler } from '../../records/record-kind.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
-import { parseTime } from '../../admin/api/parse-time.ts'
+import { parseTime } from '../../../net/parse-time.ts'
 import {
   checkTenantQuota,
   resolveTenant,
