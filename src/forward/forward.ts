@@ -17,7 +17,7 @@ import { formatHostPort, type HostPort } from '../std/host-port.ts'
 import { buildDialPlan } from './dial-plan.ts'
 import { discardIfRevoked, type ForwardLogin, getLoginHint, isLoginGone } from './forward-login.ts'
 import { readProxyRequest } from './proxy-request.ts'
-import type { ForwardConfig } from './settings.ts'
+import type { ForwardConfig, PortConfig } from './settings.ts'
 import { PortRouter } from './port-router.ts'
 import { type PortEntry, PortSet, toPortFields } from './port-set.ts'
 
@@ -121,11 +121,9 @@ export class Forward implements Reloadable<ForwardConfig> {
 
   private async updatePorts(): Promise<readonly PortEntry[]> {
     const { ports, connect } = this.config
-    return this.ports.update(
-      ports.map((port) =>
-        port.tenantId !== '' || port.allEndpoints ? port : { ...port, tenantId: connect.tenantId },
-      ),
-    )
+    const withTenant = (port: PortConfig): PortConfig =>
+      port.tenantId !== '' || port.allEndpoints ? port : { ...port, tenantId: connect.tenantId }
+    return this.ports.update(ports.map(withTenant))
   }
 
   /** Only warns, because each connection looks for the token again. */

@@ -3,6 +3,22 @@ import type { Mutant } from './mutant.ts'
 /** Mutants in the rules of access. */
 export const ACCESS_MUTANTS: readonly Mutant[] = [
   {
+    name: 'forward-port-keeps-old-tenant',
+    file: 'src/forward/port-set.ts',
+    search: 'tenantId || { tokenFile }',
+    replace: '{ tokenFile }',
+    why: 'A reassigned port keeps its connections to the previous tenant.',
+    tests: ['test/system/tcp/forward-tenants.test.ts'],
+  },
+  {
+    name: 'forward-shares-default-token',
+    file: 'src/forward/tenant-tokens.ts',
+    search: 'tenantId === connect.tenantId && ',
+    replace: '',
+    why: 'The default token is sent for every tenant.',
+    tests: ['test/system/tcp/forward-tenants.test.ts'],
+  },
+  {
     name: 'exposure-any-allowlist-limits',
     file: 'src/server/access/exposure.ts',
     search: '!limitsAddresses(rule.networks)',

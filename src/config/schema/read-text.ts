@@ -2,7 +2,8 @@ import { closeSync, openSync, readSync } from 'node:fs'
 import { errorCode, describeError } from '../../std/errors.ts'
 
 const MIB = 1_048_576
-const CHUNK_BYTES = 16_384
+/** Shared by all reads, since token files are read for every connection. */
+const CHUNK = Buffer.alloc(16_384)
 
 const REASONS: Readonly<Record<string, string>> = {
   ENOENT: 'no such file',
@@ -29,12 +30,11 @@ export function readBytes(path: string, maxMib = 1): { readonly bytes: Buffer } 
   let fd: number | undefined
   try {
     fd = openSync(path, 'r')
-    const chunk = Buffer.alloc(CHUNK_BYTES)
     const chunks: Buffer[] = []
     for (let totalBytes = 0; totalBytes <= maxMib * MIB;) {
-      const count = readSync(fd, chunk)
+      const count = readSync(fd, CHUNK)
       if (count === 0) return { bytes: Buffer.concat(chunks) }
-      chunks.push(Buffer.from(chunk.subarray(0, count)))
+      chunks.push(Buffer.from(CHUNK.subarray(0, count)))
       totalBytes += count
     }
     return { refused: `is larger than ${maxMib} MiB` }

@@ -95,9 +95,7 @@ function explainInvalidToken({ nbf }: UnverifiedClaims, source: string): string 
   const aheadMs = Number(nbf) * 1_000 - Date.now()
   const notYetValidMessage = `is not valid${formatClaimTime(' before ', nbf)}`
   if (aheadMs > 0)
-    return (
-      `${source} ${notYetValidMessage}; check for clock ` + 'skew, or set auth.leeway on the server'
-    )
+    return `${source} ${notYetValidMessage}; check for clock skew, or set auth.leeway on the server`
   const skewHint =
     aheadMs > -CLOCK_SKEW_MS ? `, or it ${notYetValidMessage} according to the node's clock` : ''
   return (
