@@ -60,7 +60,7 @@ function upgradeAllowlist(allow) {
   return render('piko-agent', JSON.stringify({ config }), '--is-upgrade')
 }
 
-test.each(['10.0.0.7;5432', 'db', 'db:54 32', 'a:1,b:http'])(
+test.each(['10.0.0.7;5432', 'db', 'a:22@2027-01-31', 'db:54 32', 'a:1,b:http'])(
   'an upgrade refuses the allowlist entry %s',
   (entry) => {
     expect(() => upgradeAllowlist([entry])).toThrow('must have the form host:port')
@@ -70,6 +70,7 @@ test.each(['10.0.0.7;5432', 'db', 'db:54 32', 'a:1,b:http'])(
 test.each([
   [['10.0.0.0/24:*', '[fd00::/64]:1-9', '*.corp.example.:443', '${TARGETS:-a:1,b:2}']],
   ['a:1, b:2,'],
+  [['a:22@2027-01-31T18:00:00Z', 'a:*@2027-01-31T18:00:00.5+01:00']],
   [undefined],
 ])('an upgrade accepts the allowlist %j', (allow) => {
   expect(parse(upgradeAllowlist(allow).settings).listeners[0].allow).toEqual(allow)

@@ -64,8 +64,8 @@
 {{- range ternary . (list .) (kindIs "slice" .) | compact | toStrings -}}
 {{- if not (contains "$" .) -}}
 {{- range splitList "," . -}}
-{{- if not (regexMatch `^((\[[^\]]+\]|[^\s:;]+):(\*|\d+(-\d+)?))?$` (trim .)) -}}
-{{- fail (printf "config.listeners: the allowlist entry %q must have the form host:port" .) -}}
+{{- if not (regexMatch `^((\[[^\]]+\]|[^\s:;]+):(\*|\d+(-\d+)?)(@\d{4}-\d\d-\d\d[Tt ][\d:.]+([Zz]|[+-][\d:]+))?)?$` (trim .)) -}}
+{{- fail (printf "config.listeners: the allowlist entry %q must have the form host:port or host:port@2027-01-31T18:00:00Z" .) -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
