@@ -135,7 +135,7 @@ test('a transaction commits although customers come and go and the nodes restart
   await Promise.race([transaction, once(transaction.child.stdout, 'data')])
   await onboard(vendor, 'initech')
   await backend('offboard', 'globex')
-  await globex.agent.line(/refused|unknown tenant/)
+  await globex.agent.line(/the tenant of the agent is unknown/)
   await nodes.roll()
   expect(await acme.postgres.query('select id from orders')).toEqual([])
   transaction.child.stdin.end()

@@ -1,6 +1,9 @@
-import { expect, test } from 'vitest'
+import { readFileSync } from 'node:fs'
+import { expect, onTestFinished, test } from 'vitest'
+import { parse } from 'yaml'
 import { ALERT_FILES } from '../../scripts/docs/monitoring-files.ts'
-import { stepsOf } from '../guides/page-steps.ts'
+import { readPackageVersion } from '../../scripts/release/tools.ts'
+import { blocksOf, stepsOf } from '../guides/page-steps.ts'
 import { Prometheus } from '../support/monitoring/prometheus.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 import { TestCa } from '../support/tls/certificates.ts'
@@ -17,6 +20,7 @@ import {
   trustCa,
   usePebble,
 } from './cluster.ts'
+import { addReplica, enrollCustomer } from './customer.ts'
 import type { OperatorShell } from './operator-shell.ts'
 import { POD_MONITOR_KIND, scrapeConfigs } from './pod-monitors.ts'
 import { deleteEachPod, killContainers, roll, settled } from './pods.ts'
@@ -51,12 +55,31 @@ async function waitForInstallScript(shell: OperatorShell): Promise<void> {
 /** Checks `piko login`, `piko http` and enrolled agents, over verified HTTPS. */
 async function expectPublicAccess(shell: OperatorShell, ca: string): Promise<void> {
   await shell.follow('Share a local port')
-  await shell.follow("Enroll agents in a customer's cluster")
+  await enrollCustomer(shell)
   const headers = await clientHeaders(shell)
   const share = 'https://public-ann--3000.piko.example.com'
   await expect.poll(() => post(share, { ca }), SLOWLY).toBe('200 https')
   await expect.poll(() => post(ORDERS_URL, { ca, headers }), SLOWLY).toBe('200 https')
   expect(await post(ORDERS_URL, { ca })).toMatch(/^401 /)
+}
+
+/** Reaches another Service under the wildcard allowlist, through the documented sidecar. */
+async function expectSidecarWorks(shell: OperatorShell): Promise<void> {
+  const ports = [{ addr: 15_000, endpoint_id: 'raw', token_file: '/etc/piko-forward/raw.token' }]
+  shell.saveValues('forward.yaml', { connect: { url: INTERNAL_URL }, ports })
+  await shell.run(`mkdir tokens
+    piko service create raw --via acme --target shop.acme.svc.cluster.local:80 --protocol tcp
+    piko token create --key-file piko/signing.pem --sub app --connect raw > tokens/raw.token`)
+  const page = readFileSync('docs/reference/forward-tenants.md', 'utf8')
+  const [createSecret, sidecar] = blocksOf(page.split('## Run as a Kubernetes sidecar')[1])
+  await shell.run(createSecret.text)
+  const spec = parse(sidecar.text.replace(/(?<=example.com\/piko).*/, `:${readPackageVersion()}`))
+  const resources = { requests: { cpu: '150m' } }
+  spec.containers = [{ name: 'app', image: 'busybox:stable', command: ['httpd', '-f'], resources }]
+  await shell.apply({ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'app' }, spec })
+  onTestFinished(() => shell.run('kubectl delete pod/app secret/piko-forward --now'))
+  const request = "busybox wget -qO- --header 'x-forwarded-proto: raw' http://127.0.0.1:15000"
+  await expect.poll(() => shell.run(`kubectl exec app -- ${request}`), SLOWLY).toBe('raw')
 }
 
 async function expectRevocationSurvivesKill(shell: OperatorShell, ca: string): Promise<void> {
@@ -155,10 +178,12 @@ test('with a private proxy port, agents use port 443 and clients cannot', JOURNE
   publishDns(BALANCER)
   await shell.follow('Log in as an admin')
   await waitForInstallScript(shell)
-  await shell.follow("Enroll agents in a customer's cluster")
+  await enrollCustomer(shell)
   const headers = { ...(await clientHeaders(shell)), 'x-piko-endpoint': 'acme-orders' }
   await expect.poll(() => post(INTERNAL_URL, { headers }), SLOWLY).toBe('200 http')
   expect(await post('https://piko.example.com', { headers, ca: pebble.rootPem })).toMatch(/^40\d /)
+  await addReplica(shell)
+  await expectSidecarWorks(shell)
 })
 
 test('applying the GitOps recipe twice changes nothing', JOURNEY, async () => {

@@ -43,6 +43,11 @@ export class OperatorShell {
     writeFileSync(join(this.folder, name), text)
   }
 
+  /** Saves a file of Helm values, with the test's additions. */
+  saveValues(name: string, values: Values = {}): void {
+    this.save(name, stringify([values, ...(this.values[name] ?? [])].reduce(merged)))
+  }
+
   /** Resolves with the output, and rejects if the command fails. */
   async run(command: string): Promise<string> {
     const line = command.replace(/ &$/, ' >>background.log 2>&1 & echo $! >>background.pids')
@@ -82,10 +87,7 @@ export class OperatorShell {
   }
 
   async perform(step: Step): Promise<void> {
-    if (step.kind === 'save') {
-      const all = [parse(step.text), ...(this.values[step.name] ?? [])]
-      return this.save(step.name, stringify(all.reduce(merged)))
-    }
+    if (step.kind === 'save') return this.saveValues(step.name, parse(step.text))
     const command = this.replacements.reduce((text, pair) => text.replace(...pair), step.command)
     // A reader is slower than the forward that they have just started.
     if (command.startsWith('piko login '))

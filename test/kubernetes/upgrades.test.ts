@@ -14,6 +14,7 @@ import {
   SLOWLY,
   usePebble,
 } from './cluster.ts'
+import { enrollCustomer } from './customer.ts'
 import type { OperatorShell } from './operator-shell.ts'
 import { deleteEachPod, isReady, killContainers, listReadiness, settled } from './pods.ts'
 
@@ -43,7 +44,7 @@ async function installAll(shell: OperatorShell) {
   publishDns(BALANCER)
   await shell.follow('Log in as an admin')
   await shell.follow('Expose a Kubernetes Service')
-  await shell.follow("Enroll agents in a customer's cluster")
+  await enrollCustomer(shell)
   await shell.run(`piko service create acme-shop --via acme --target ${SHOP}`)
   const options = { headers: await clientHeaders(shell), ca: pebble.rootPem }
   const clients = ['shop', 'acme-orders'].flatMap((endpoint) =>
@@ -91,11 +92,8 @@ test('mistyped upgrades harm no running pod, and a rollback repairs them', JOURN
     )
     const listener = 'config.listeners[0]'
     await upgrade(shell, 'shop', `--values shop.yaml --set '${listener}.endpoint_id=shpo'`)
-    await upgrade(
-      shell,
-      'acme',
-      `--values acme.yaml --set '${listener}.endpoint_id=amce,${listener}.allow={${ORDERS}}'`,
-    )
+    const narrowed = `${listener}.endpoint_id=amce,${listener}.allow={${ORDERS}}`
+    await upgrade(shell, 'acme', `--reuse-values --values acme.yaml --set '${narrowed}'`)
   }
   await underLoad(clients, ['mistyped upgrades', mistype], STUCK_REQUESTS)
   expect(await callAcmeShop(), 'the narrowed allowlist applies').toMatch(/^403 /)

@@ -82,8 +82,8 @@ export const ZONE_MUTANTS: readonly Mutant[] = [
   {
     name: 'failing-wildcard-covers-names',
     file: `${ACME}/ordering/wanted-names.ts`,
-    search: 'if (!shouldFallBackToPerHost(readStatus(sources, name), nowMs))',
-    replace: '',
+    search: '!shouldFallBackToPerHost(readStatus(sources, name), nowMs)',
+    replace: 'true',
     why: 'A missing NS record leaves all endpoints without HTTPS.',
     tests: OF_PLAN,
   },
