@@ -56,8 +56,10 @@ async function startNodes(dir: string) {
   }
   const ids = ['n1', 'n2']
   for (const id of ids) await startNode(id)
-  const balance = async (port) =>
-    `http://${formatHostPort(await startBalancer(() => nodes.map(({ addresses }) => addresses[port])))}`
+  const balance = async (port) => {
+    const address = await startBalancer(() => nodes.map(({ addresses }) => addresses[port]))
+    return `http://${formatHostPort(address)}`
+  }
   const [proxy, upstream, admin] = await Promise.all(['proxy', 'upstream', 'admin'].map(balance))
   const roll = async () => {
     for (const id of ids) {
