@@ -68,7 +68,11 @@ async function startNode(): Promise<RunningProcess> {
 async function measureMemory(ids: readonly string[]): Promise<RunningProcess> {
   writePorts(ids)
   const running = await start('forward', 'socks')
-  for (const id of ids) if (!(await reaches(id))) throw new Error(`${id} was not reached`)
+  // Both runs make the same number of connections, so that only the number of tenants differs.
+  for (let i = 0; i < tenants.length; i++) {
+    const id = ids[i % ids.length] ?? ''
+    if (!(await reaches(id))) throw new Error(`${id} was not reached`)
+  }
   await wait(1_000)
   sentBytes = 0
   await wait(IDLE_MS)
