@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs'
 import { ForwardedPort } from '../sdk/forwarded-port.ts'
 import type { Reloadable } from '../config/reload/config-reload.ts'
 import type { Logger } from '../log/logger.ts'
@@ -120,7 +121,9 @@ export class Forward implements Reloadable<ForwardConfig> {
   }
 
   private async updatePorts(): Promise<readonly PortEntry[]> {
-    const { ports, connect } = this.config
+    const { ports, connect, tokenDir } = this.config
+    if (tokenDir !== '' && !existsSync(tokenDir))
+      this.portLogger.warn('token_dir does not exist', { path: tokenDir })
     const withTenant = (port: PortConfig): PortConfig =>
       port.tenantId !== '' || port.allEndpoints ? port : { ...port, tenantId: connect.tenantId }
     return this.ports.update(ports.map(withTenant))

@@ -2,9 +2,10 @@ import type { Logger } from '../log/logger.ts'
 import type { ForwardedPort } from '../sdk/forwarded-port.ts'
 import { assert } from '../std/assert.ts'
 import { describeError, toError } from '../std/errors.ts'
+import { groupBy } from '../std/group-by.ts'
 import { formatHostPort, type HostPort } from '../std/host-port.ts'
 import { SerialQueue } from '../std/serial-queue.ts'
-import { parseLocalAddress } from './local-address.ts'
+import { hostsConflict, parseLocalAddress } from './local-address.ts'
 import type { PortConfig } from './settings.ts'
 
 const RETRY_INTERVAL_MS = 1_000
@@ -98,18 +99,19 @@ export function toPortFields({ config, address, boundAddress }: PortEntry): Reco
 
 /** Returns the entries, keyed by their address and destination. */
 function buildEntries(configs: readonly PortConfig[]): Map<string, PortEntry> {
-  const useCounts = new Map<string, number>()
   const ports = configs.map((config) => {
     const address = parseLocalAddress(config.addr)
     assert(address !== undefined, 'the local address must already be validated')
-    const addr = formatHostPort(address)
-    useCounts.set(addr, (useCounts.get(addr) ?? 0) + 1)
-    return { config, address, addr }
+    return { config, address, addr: formatHostPort(address) }
   })
+  const portsByNumber = groupBy(ports, ({ address }) => address.port)
   const entries = new Map<string, PortEntry>()
   for (const { config, address, addr } of ports) {
     const { endpointId, tenantId, tokenFile, target, protocol } = config
-    const isDuplicate = address.port !== 0 && useCounts.get(addr) !== 1
+    const samePort = address.port === 0 ? [] : (portsByNumber.get(address.port) ?? [])
+    const isDuplicate = samePort.some(
+      (other) => other.address !== address && hostsConflict(other.address.host, address.host),
+    )
     // Without a tenant ID, the token may select the tenant.
     const tenant = tenantId || { tokenFile }
     let key = JSON.stringify([addr, isDuplicate, protocol, endpointId, target, tenant])

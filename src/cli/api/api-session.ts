@@ -98,6 +98,8 @@ export class ApiSession {
     const items = await this.list(collection, {}, SCANNED_ITEMS_MAX).catch(() => [])
     const ids = items.map((item) => String(item[collection.id] ?? ''))
     const { tenant_id: tenantId } = (items[ids.indexOf(id)] ?? {}) as { tenant_id?: string }
+    if (tenantId && ids.indexOf(id) !== ids.lastIndexOf(id))
+      return `several tenants have one; pass --tenant, such as --tenant ${tenantId}`
     if (tenantId) return `did you mean the one with --tenant ${tenantId}?`
     const match = findClosestMatch(
       id,

@@ -228,7 +228,7 @@ async function showEndpoint(invocation: EndpointInvocation): Promise<void> {
     ],
   )
   const block = blocks.find((entry) => entry.endpoint_id === id && entry.tenant_id === tenant)
-  const { url, call } = await describeRoute(api, config.server.url, detail)
+  const { url, call, target } = await describeRoute(api, config.server.url, detail)
   output.details(
     {
       ...detail,
@@ -256,6 +256,7 @@ async function showEndpoint(invocation: EndpointInvocation): Promise<void> {
       requests: outcomes && `${formatOutcomes(outcomes).join(', ') || 'none'} (last 15 minutes)`,
       last_error: formatLastError({ health }),
       via: detail.via,
+      target,
       reasons: reasons?.length
         ? reasons.map(({ outcome, count, reason }) => ({
             outcome: formatOutcome(outcome),

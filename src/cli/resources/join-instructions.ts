@@ -25,7 +25,15 @@ export function formatMachineSteps({ key, commands, allow, takenNames }: JoinOpt
   while (takenNames.has(key.names.replace(/\*?$/, String(number)))) number++
   const name = key.names.replace('*', String(number))
   const serviceTarget = allow.length > 0 ? { allow: allow.join(',') } : { port: 3_000 }
-  return `# Save the key as ${JOIN_KEY_FILE} on the device, and run:
+  const nameHint =
+    key.uses > 1 && name !== key.names
+      ? `# Give each device its own --connect.name that matches ${key.names}.\n`
+      : ''
+  const typeHint =
+    allow.length === 0 && key.shared?.length > 0
+      ? '# This exposes an HTTP service. For a network agent, create the key with --allow.\n'
+      : ''
+  return `${typeHint}${nameHint}# Save the key as ${JOIN_KEY_FILE} on the device, and run:
 ${commands.enrollAgentCommand({ name, endpointId: pickEndpoint(key, name), serviceTarget })}\n`
 }
 
@@ -36,12 +44,16 @@ ${commands.enrollAgentCommand({ name, endpointId: pickEndpoint(key, name), servi
 export function formatKubernetesSteps(options: JoinOptions): string {
   const release = toReleaseName(options.key.names)
   const kubectl = `kubectl --namespace ${release}`
-  const scaleHint = `# If the release is already installed, replace the helm command with:
+  const scaleHint = `# Devices with these names exist. If they are not this release's pods, append
+# a suffix to fullnameOverride. If they are, replace the helm command with this
+# one, which keeps their allowlist:
 #   helm upgrade ${release} ${CHART} --namespace ${release} --reuse-values --set replicaCount=N\n`
-  return `# Save the key as ${JOIN_KEY_FILE} in a directory that has the chart ${CHART}, and run:
-{ kubectl get namespace ${release} >/dev/null 2>&1 || kubectl create namespace ${release}; } &&
-${kubectl} create secret generic ${SECRET_NAME} --from-file=join-key=${JOIN_KEY_FILE} \\
-  --dry-run=client --output yaml | ${kubectl} apply --filename - &&
+  return `# Save the key as ${JOIN_KEY_FILE}, in a copy of the Piko repository, and run:
+{ kubectl get namespace ${release} >/dev/null 2>&1 ||
+  kubectl create namespace ${release}; } &&
+${kubectl} create secret generic ${SECRET_NAME} \\
+  --from-file=join-key=${JOIN_KEY_FILE} --dry-run=client --output yaml |
+  ${kubectl} apply --filename - &&
 helm install ${release} ${CHART} --namespace ${release} --values - <<'EOF'
 ${formatValues(options, release)}EOF
 ${options.takenNames.size > 0 ? scaleHint : ''}`

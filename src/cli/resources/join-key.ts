@@ -2,6 +2,7 @@ import { flag, duration, integer } from '../../config/schema/number-fields.ts'
 import { section, list } from '../../config/schema/section.ts'
 import { text, choice } from '../../config/schema/text-fields.ts'
 import { labelList } from '../../net/label-settings.ts'
+import { getAllowEntryExpiry } from '../../net/limits/allow-list.ts'
 import { allowList } from '../../net/limits/allow-settings.ts'
 import type {
   JoinKeysDocument,
@@ -111,13 +112,15 @@ export const COMMANDS: readonly Command[] = [
         context.print(`${created.key}\n`)
       else output.details(created)
       for (const warning of getWriteWarnings(created)) context.warn(warning)
+      for (const entry of allow.filter((item) => getAllowEntryExpiry(item) <= Date.now()))
+        context.warn(`warning: the allowlist entry ${entry} has already expired\n`)
       if (isOldForm && target === 'vm' && allow.length === 0) return
       const [commands, takenNames] = await Promise.all([
         fetchClientCommands(api, config.server.url),
         fetchTakenNames(api, created),
       ])
       const formatSteps = target === 'vm' ? formatMachineSteps : formatKubernetesSteps
-      context.warn(`# Join key ${created.id} expires ${formatAge(created.expires_at)}.\n`)
+      context.warn(`# The key expires ${formatAge(created.expires_at)}. Its ID is ${created.id}.\n`)
       context.warn(formatSteps({ key: created, commands, allow, image, takenNames }))
     },
   }),

@@ -90,6 +90,7 @@ test("a service in a tenant's network needs --tenant, and endpoint get shows how
     ),
   )
   expect(await show('db')).toContain('piko forward')
+  expect(await show('db')).toMatch(/127\.0\.0\.1:1\s+\(offline/)
   const lines = []
   await create('late', { print: (text) => lines.push(text), warn: (text) => lines.push(text) })
   expect(lines[0]).toMatch(/warning: .* --tenant acme\n/)
@@ -110,4 +111,14 @@ test("an enrolled agent warns of another tenant's join key, and keeps its identi
   expect(await enroll('globex')).toEqual({ ...first, stderr })
   await node.log.logged('join key ignored')
   expect(await enroll('acme')).toEqual({ ...first, code: 0, stderr: '' })
+})
+
+test('join-key create says what the printed command leaves to the customer', async () => {
+  const { piko } = await start()
+  for (const [flags, hint] of [
+    ['--uses 2', 'its own --connect.name'],
+    ['--shared net', 'with --allow'],
+    ['--allow db:22@2020-01-01T00:00:00Z', 'has already expired'],
+  ])
+    expect((await piko(`join-key create --names a-* ${flags}`)).stderr).toContain(hint)
 })

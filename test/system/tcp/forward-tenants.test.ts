@@ -93,8 +93,11 @@ test('a reload closes only the connections of removed and reassigned ports', asy
   expect(await ask(await dialPort(local(b)))).toBe('globex;')
   await reload([db('acme', a), { ...db('initech', b), token_file: 'missing' }])
   expect(await endAt(local(b))).toBe('reset')
-  await reload([db('acme', a), db('globex', b), db('acme', b)])
-  await expect(dialPort(local(b))).rejects.toThrow('ECONNREFUSED')
+  const wildcards = process.platform === 'linux' ? [`0.0.0.0:${b}`, `:${b}`] : []
+  for (const duplicate of [b, `localhost:${b}`, ...wildcards]) {
+    await reload([db('acme', a), db('globex', b), db('acme', duplicate)])
+    await expect(dialPort(local(b))).rejects.toThrow('ECONNREFUSED')
+  }
   expect(await ask(kept)).toBe('acme;')
   await reload([{ addr: a, endpoint_id: 'db' }], { connect: { tenant_id: 'globex' } })
   expect(await ask(await dialPort(local(a)))).toBe('globex;')
