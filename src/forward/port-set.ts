@@ -104,11 +104,11 @@ function buildEntries(configs: readonly PortConfig[]): Map<string, PortEntry> {
     assert(address !== undefined, 'the local address must already be validated')
     return { config, address, addr: formatHostPort(address) }
   })
-  const portsByNumber = groupBy(ports, ({ address }) => address.port)
+  const portsByNumber = groupBy(ports, ({ address }) => String(address.port))
   const entries = new Map<string, PortEntry>()
   for (const { config, address, addr } of ports) {
     const { endpointId, tenantId, tokenFile, target, protocol } = config
-    const samePort = address.port === 0 ? [] : (portsByNumber.get(address.port) ?? [])
+    const samePort = address.port === 0 ? [] : (portsByNumber.get(String(address.port)) ?? [])
     const isDuplicate = samePort.some(
       (other) => other.address !== address && hostsConflict(other.address.host, address.host),
     )

@@ -206,9 +206,9 @@ test('the shutdown delay is capped at half of the grace period', async () => {
   const flags = ['--grace-period', '1s', '--shutdown.delay', '1h']
   const [n1] = (await startCluster(2, { flags })) as [ClusterMember, ClusterMember]
   await n1.stop()
-  expect(n1.log.fieldsOf('still serving until load balancers notice the shutdown')).toEqual([
-    { 'at-most': '500ms' },
-  ])
+  const [fields] = n1.log.fieldsOf('still serving until load balancers notice the shutdown')
+  // The cap is half of the remaining grace period, which has already started.
+  expect(Number(/^(\d+)ms$/.exec(fields['at-most'])[1])).toBeLessThanOrEqual(500)
 })
 
 test('a node skips the shutdown delay if it has had no connections for the length of that delay', async () => {

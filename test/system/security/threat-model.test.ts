@@ -2,11 +2,11 @@ import { createHmac } from 'node:crypto'
 import { connect } from 'node:net'
 import { expect, test } from 'vitest'
 import { encodeRaw, OP } from '../../conformance/raw-frame.ts'
-import { adminPage, startCluster, startMember } from '../../support/piko/cluster.ts'
+import { adminPage, freeAddress, startCluster, startMember } from '../../support/piko/cluster.ts'
 import type { ClusterMember } from '../../support/piko/cluster.ts'
 import { countStrikesInOneWindow } from '../../support/piko/count-strikes-in-one-window.ts'
 import { NtlmService, ntlmMessage } from '../../support/auth/ntlm-service.ts'
-import { dialPort, ENDPOINT, pikoWithRawService } from '../../support/piko/piko.ts'
+import { beginServer, dialPort, ENDPOINT, pikoWithRawService } from '../../support/piko/piko.ts'
 import { startAgent, startServer } from '../../support/piko/piko.ts'
 import type { RunningServer } from '../../support/piko/piko.ts'
 import { skipWithout } from '../../support/runner/skip-without.ts'
@@ -288,11 +288,15 @@ test('Without `cluster.secret` any host can become a node and receive requests',
 test('With `cluster.secret`, a host that lacks the secret can neither join nor learn about the cluster', async () => {
   const n1 = await startMember('n1', ['--cluster.secret', SECRET])
   const { host, port } = n1.addresses.gossip
-  const join = ['--cluster.join', `${host}:${port}`, '--cluster.join-timeout', '500ms']
+  const join = ['--cluster.join', `${host}:${port}`]
   const alone = '--cluster.abort-if-join-fails=false'
   for (const secret of [[], ['--cluster.secret', 'another'.repeat(5)]]) {
-    const stranger = await startMember('n2', [...join, alone, ...secret])
-    for (const node of [n1, stranger]) {
+    const admin = await freeAddress()
+    const adminFlag = `--admin.bind-addr=${admin.host}:${admin.port}`
+    const stranger = beginServer([...join, alone, adminFlag, ...secret])
+    // A node without a secret starts alone if the rejection takes over a second.
+    await Promise.race([stranger.started, stranger.log.mentions('the cluster secret differs')])
+    for (const node of [n1, { addresses: { admin } }]) {
       const nodes = JSON.parse((await adminPage(node, '/status/cluster/nodes')).text) as unknown[]
       expect(nodes).toHaveLength(1)
     }
