@@ -3,6 +3,7 @@ import { expect, test } from 'vitest'
 import { loadValue } from '../config/read/load-config.ts'
 import { getAccountPrefixes, toAccountName } from './account.ts'
 import { createMappedGrantReader } from './issuer-verifiers.ts'
+import { RevokedTokens } from './revoked-tokens.ts'
 import { authSection } from './settings.ts'
 
 const ISSUER = { issuer: 'https://id.example.com', audience: 'piko' }
@@ -48,4 +49,19 @@ test.each([
 
 test('a mapped token has its account name as an alias for revocation', () => {
   expect(readGrant({ account: 'nickname' }, { nickname: 'ann' }).aliases).toEqual(['ann'])
+})
+
+test.each([
+  [HASHED, { subject: EMAIL, listen: ['orders', `public-${HASHED}--*`] }, '', true],
+  [HASHED, { subject: EMAIL, listen: [`public-${HASHED}--*`] }, 'acme', false],
+  [HASHED, { subject: EMAIL, listen: [`public-${HASHED}--*`], issuedAtMs: 2 }, '', false],
+  ['ann', { subject: 'laptop', listen: ['public-ann--*', 'private-ann--*'] }, '', true],
+  ['ann', { subject: 'bob', listen: ['public-ann--*', 'public-bob--*'] }, '', false],
+  ['ann', { subject: 'fleet', listen: ['public-ann--*', 'orders'] }, '', false],
+  ['ann', { subject: 'public-ann', listen: ['public-ann--*'], agentPublicKey: 'k' }, '', false],
+  ['ann', readGrant(BY_LOCAL_PART, { email: 'ann@example.com', email_verified: true }), '', true],
+])('revoking account %s, with grant %j in tenant %j: %s', (account, grant, tenantId, isRevoked) => {
+  const revoked = new RevokedTokens()
+  revoked.set(`sub:${account}`, { issuedAtCutoffMs: 1, expiresAtMs: Infinity })
+  expect(revoked.has(grant, tenantId)).toBe(isRevoked)
 })

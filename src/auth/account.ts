@@ -13,6 +13,11 @@ const ACCOUNT_LENGTH_MAX = 32
 const HASH_LENGTH = 16
 const HASH_SUFFIX = new RegExp(`-[a-z\\d]{${HASH_LENGTH}}$`)
 
+/** The parts of a grant that determine its accounts. */
+export type AccountGrant = Partial<
+  Pick<Grant, 'subject' | 'listen' | 'isMapped' | 'accountPatterns' | 'agentPublicKey'>
+>
+
 /** Whether `sharing.enabled` reserves this endpoint id or host label for accounts. */
 export function isReservedName(name: string): boolean {
   return RESERVED_NAME.test(name)
@@ -44,11 +49,35 @@ export function buildAccountPatterns(user: string): string[] {
 }
 
 /** Returns the prefixes that a grant spells out, such as `public-ann--` for `public-ann--*`. */
-export function getAccountPrefixes(grant: Grant | undefined): string[] {
+export function getAccountPrefixes(grant: AccountGrant | undefined): string[] {
   // Devices choose their own names, from which their patterns are derived.
   if (grant === undefined || grant.agentPublicKey !== undefined) return []
   const patterns = (grant.isMapped ? grant.accountPatterns : grant.listen) ?? []
   return patterns
     .filter((pattern) => ACCOUNT_PATTERN.test(pattern))
     .map((pattern) => pattern.slice(0, -1))
+}
+
+/** Returns the account in an endpoint ID, prefix or pattern: `ann` for `public-ann--web`. */
+export function parseAccountName(name: string): string | undefined {
+  return /^(?:public|private)-([a-z\d]+(?:-[a-z\d]+)*)--/.exec(name)?.[1]
+}
+
+/** Whether a name has the form that `toAccountName` gives to email addresses and the like. */
+export function isHashedAccountName(name: string): boolean {
+  return name.length <= ACCOUNT_LENGTH_MAX && HASH_SUFFIX.test(name)
+}
+
+/**
+ * Returns the account that a token belongs to: that of its subject, or else the one account that it
+ * is confined to. A colleague's or a production token that also lists an account is not part of it.
+ */
+export function findOwnAccount(grant: AccountGrant): string | undefined {
+  const accounts = getAccountPrefixes(grant).map(parseAccountName)
+  if (accounts.length === 0) return undefined
+  const { subject, listen = [] } = grant
+  const subjectAccount = subject && toAccountName(subject)
+  if (accounts.includes(subjectAccount)) return subjectAccount
+  const [account] = accounts
+  return listen.every((pattern) => parseAccountName(pattern) === account) ? account : undefined
 }

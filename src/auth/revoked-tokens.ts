@@ -1,10 +1,11 @@
 import { BoundedMap } from '../std/bounded-map.ts'
+import { type AccountGrant, findOwnAccount } from './account.ts'
 import { lowercaseEmail } from './claims.ts'
 import { formatKeyFingerprint } from './key-fingerprint.ts'
 import type { KeyLease } from './key-trust.ts'
 
 /** The attributes by which a token, or a caller authenticated by another method, can be revoked. */
-export interface Revocable {
+export interface Revocable extends AccountGrant {
   readonly subject?: string | undefined
   /** The name shown to services and in logs, if it differs from the subject. */
   readonly name?: string | undefined
@@ -50,6 +51,8 @@ export class RevokedTokens {
   private readonly formattedFingerprints = new BoundedMap<string, string>(
     FORMATTED_FINGERPRINTS_MAX,
   )
+  /** Caches `findOwnAccount`, which may hash the subject. */
+  private readonly accounts = new WeakMap<Revocable, string | undefined>()
 
   set(key: string, period: RevocationPeriod): void {
     const caseVariants =
@@ -74,16 +77,24 @@ export class RevokedTokens {
     if (this.revocationPeriods.size === 0) return undefined
     const { tokenId, subject, name, email, aliases = [], issuedAtMs = 0 } = grant
     const fingerprint = this.formatFingerprint(grant)
+    // Tenants have no accounts.
+    const account = tenantId === '' ? this.findAccount(grant) : undefined
     const anyIssueTime = { nowMs, issuedAtMs: 0 }
     const findForTenant = (tenant: string): string | undefined => {
       let key = this.findActive({ claim: 'jti', value: tokenId, tenantId: tenant }, anyIssueTime)
       key ??= this.findActive({ claim: 'key', value: fingerprint, tenantId: tenant }, anyIssueTime)
-      for (const value of [subject, name, email, ...aliases]) {
+      for (const value of [subject, name, email, account, ...aliases]) {
         key ??= this.findActive({ claim: 'sub', value, tenantId: tenant }, { nowMs, issuedAtMs })
       }
       return key
     }
     return findForTenant('') ?? (tenantId === '' ? undefined : findForTenant(tenantId))
+  }
+
+  private findAccount(grant: Revocable): string | undefined {
+    if (grant.listen === undefined) return undefined
+    if (!this.accounts.has(grant)) this.accounts.set(grant, findOwnAccount(grant))
+    return this.accounts.get(grant)
   }
 
   private formatFingerprint({ keyFingerprint }: Revocable): string | undefined {

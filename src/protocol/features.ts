@@ -170,6 +170,9 @@ export const NODE_FEATURES = {
   'adds-replicas':
     'The node lets agents of different join keys share an endpoint, if the keys have the same ' +
     'tenant and names.',
+  'revokes-accounts':
+    'The node also applies a `revocation` record with the key `sub:<name>` to the tokens of the ' +
+    'account with that name.',
 } as const satisfies Readonly<Record<string, string>>
 
 export type AgentFeature = keyof typeof AGENT_FEATURES

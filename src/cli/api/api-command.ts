@@ -8,6 +8,7 @@ import { type ApiConfig, apiConfig, resourceConfig } from './settings.ts'
 import { UsageError } from '../usage.ts'
 import { ApiOutput } from './api-output.ts'
 import { ApiSession, type Collection, isNotFound, type Query, type Route } from './api-session.ts'
+import { formatCell } from './text-table.ts'
 
 /** Turns the descriptions in `../resources` into commands. */
 
@@ -63,6 +64,16 @@ interface GetSpec<Item, Flags extends Section> extends CommandSpec<Flags>, Reque
 interface WriteSpec<Item, Flags extends Section> extends GetSpec<Item, Flags> {
   /** What was done, with `%s` for the argument: `node %s drained`. */
   readonly done: string | ((result: Readonly<Record<string, unknown>>) => string)
+  /** For a write that is stored even if it matches nothing, or not all that it was meant to. */
+  readonly unmatched?: {
+    /** Returns the warning to print first, or undefined if the write matched. */
+    readonly check: (
+      invocation: ApiInvocation<Flags>,
+      result: Readonly<Record<string, unknown>>,
+    ) => Promise<string | undefined>
+    /** Replaces `done` after a warning. */
+    readonly done: string
+  }
   readonly body?: (flags: ConfigOf<Flags>, id: string) => Record<string, unknown>
   readonly before?: (invocation: ApiInvocation<Flags>) => Promise<void>
   readonly after?: (invocation: ApiInvocation<Flags>) => Promise<void>
@@ -110,11 +121,12 @@ export async function runWrite<Flags extends Section>(
     query,
     body,
     done,
+    unmatched,
     before,
     after,
   }: Omit<WriteSpec<never, Flags>, keyof CommandSpec<Flags> | 'of'>,
 ): Promise<void> {
-  const { api, output, flags, id, isOldForm } = invocation
+  const { api, output, flags, id, isOldForm, context } = invocation
   await before?.(invocation)
   const headers = isOldForm ? {} : { prefer: 'changes' }
   const result = await api.call<Record<string, unknown>>(route, {
@@ -122,8 +134,13 @@ export async function runWrite<Flags extends Section>(
     body: body?.(flags, id),
     headers,
   })
+  const warning = await unmatched?.check(invocation, result)
+  if (warning !== undefined) context.warn(`piko: warning: ${formatCell(warning)}\n`)
+  const summary = unmatched && warning !== undefined ? unmatched.done : done
   output.written(
-    (typeof done === 'string' ? done : done(result)).replace('%s', () => JSON.stringify(id)),
+    (typeof summary === 'string' ? summary : summary(result)).replace('%s', () =>
+      JSON.stringify(id),
+    ),
     result,
   )
   await after?.(invocation)

@@ -176,7 +176,7 @@ export const COMMANDS: readonly Command[] = [
     query: tenantQuery,
     body: ({ forMs, reason }) => omitEmpty({ for: formatDuration(forMs), reason }),
     done: 'endpoint %s blocked',
-    after: warnIfUnknownEndpoint,
+    unmatched: { check: findBlockWarning, done: 'block stored for %s' },
   }),
   writeCommand({
     name: 'endpoint unblock',
@@ -193,18 +193,28 @@ export const COMMANDS: readonly Command[] = [
 ].flat()
 
 /** Warns of a likely typo. A write is still valid for an endpoint that has yet to connect. */
-export async function warnIfUnknownEndpoint({
-  api,
-  context,
-  flags,
-  id,
-}: EndpointInvocation): Promise<void> {
+export async function warnIfUnknownEndpoint(invocation: EndpointInvocation): Promise<void> {
+  const warning = await findUnknownEndpointWarning(invocation)
+  if (warning !== undefined) invocation.context.warn(`piko: warning: ${warning}\n`)
+}
+
+async function findBlockWarning(invocation: EndpointInvocation): Promise<string | undefined> {
+  const hint =
+    'a block takes one endpoint ID, not a pattern. To remove a user, run ' +
+    '"piko token revoke --sub <account>"'
+  return findUnknownEndpointWarning(invocation, invocation.id.includes('*') ? hint : undefined)
+}
+
+async function findUnknownEndpointWarning(
+  { api, flags, id }: EndpointInvocation,
+  hint?: string,
+): Promise<string | undefined> {
   const isUnknown = await api
     .call('GET /endpoints/{id}', { query: tenantQuery(flags) })
     .then(() => false, isNotFound)
-  if (!isUnknown) return
-  const hint = await api.suggest(ENDPOINTS)
-  context.warn(`piko: warning: endpoint ${JSON.stringify(id)} has never been seen; ${hint}\n`)
+  if (!isUnknown) return undefined
+  const advice = hint ?? (await api.suggest(ENDPOINTS))
+  return `endpoint ${JSON.stringify(id)} has never been seen; ${advice}`
 }
 
 async function showEndpoint(invocation: EndpointInvocation): Promise<void> {

@@ -57,11 +57,14 @@ export const COMMANDS: readonly Command[] = [
     body: ({ tenant }, key) => ({ key, ...omitEmpty({ tenant }) }),
     done: 'key %s revoked, and its connections closed',
     // The revocation is valid for an unknown key too, because a key set may publish it later.
-    async after({ api, context, id }) {
-      const keys = await api.list(KEYS, {}, SCANNED_ITEMS_MAX).catch(() => undefined)
-      const isComplete = keys !== undefined && keys.length < SCANNED_ITEMS_MAX
-      if (isComplete && !keys.some(({ fingerprint }) => fingerprint === id))
-        context.warn('piko: warning: no node has loaded a key with this fingerprint; check it\n')
+    unmatched: {
+      done: 'revocation stored for key %s',
+      async check({ api, id }) {
+        const keys = await api.list(KEYS, {}, SCANNED_ITEMS_MAX).catch(() => undefined)
+        const isComplete = keys !== undefined && keys.length < SCANNED_ITEMS_MAX
+        if (!isComplete || keys.some(({ fingerprint }) => fingerprint === id)) return undefined
+        return 'no node has loaded a key with this fingerprint; check it'
+      },
     },
   }),
   customCommand({

@@ -1,11 +1,22 @@
+import { parseAccountName, toAccountName } from '../../auth/account.ts'
 import { flag } from '../../config/schema/number-fields.ts'
 import { section } from '../../config/schema/section.ts'
 import { text } from '../../config/schema/text-fields.ts'
 import type { RevocationDocument } from '../../server/features/revocations/revocations.ts'
 import { listCommand, writeCommand } from '../api/api-command.ts'
-import { type Collection, omitEmpty } from '../api/api-session.ts'
+import {
+  type ApiSession,
+  type Collection,
+  omitEmpty,
+  SCANNED_ITEMS_MAX,
+} from '../api/api-session.ts'
 import type { Command } from '../command.ts'
 import { UsageError } from '../usage.ts'
+import { TUNNELS } from './tunnel.ts'
+
+/** The properties of a revocation's result that count what it closed. */
+const CLOSED_COUNTS = ['tunnels', 'tcp_connections', 'websockets', 'streams']
+const NAMED_SUBJECTS_MAX = 5
 
 const REVOCATIONS: Collection<RevocationDocument> = {
   command: 'token list',
@@ -28,7 +39,7 @@ export const COMMANDS: readonly Command[] = [
     examples: ['--sub device-17', '--jti 5f3a --expires-at 2027-01-31T00:00:00Z'],
     flags: section({
       jti: text({ ifEmpty: 'harmless', help: 'Token id (the jti claim).' }),
-      sub: text({ ifEmpty: 'harmless', help: 'Token subject (the sub claim).' }),
+      sub: text({ ifEmpty: 'harmless', help: 'Token subject (the sub claim), or account name.' }),
       tenant: text({ ifEmpty: 'refused', help: "Only revoke this tenant's tokens." }),
       expiresAt: text({
         ifEmpty: 'refused',
@@ -44,6 +55,18 @@ export const COMMANDS: readonly Command[] = [
       return omitEmpty({ jti, sub, tenant, expires_at: expiresAt })
     },
     done: 'tokens revoked, and their connections closed',
+    unmatched: {
+      done: 'revocation stored; any matching tokens are rejected from now on',
+      async check({ api, flags: { jti, sub, tenant } }, result) {
+        const hasClosedTunnels = Boolean(result['tunnels'])
+        const warning =
+          sub && !tenant ? await findRemainingSharesWarning(api, sub, hasClosedTunnels) : undefined
+        if (warning !== undefined || CLOSED_COUNTS.some((name) => result[name])) return warning
+        const account = parseAccountName(sub)
+        const hint = account ? `did you mean --sub ${account}?` : 'check the spelling'
+        return `no open tunnel or connection matches ${JSON.stringify(jti || sub)}; ${hint}`
+      },
+    },
   }),
   writeCommand({
     name: 'token restore',
@@ -64,3 +87,23 @@ export const COMMANDS: readonly Command[] = [
     flags: section({ revoked: flag({ help: 'List revocations, which is also the default.' }) }),
   }),
 ].flat()
+
+/** A revoked account's shares stay online on an older node, or with someone else's token. */
+async function findRemainingSharesWarning(
+  api: ApiSession,
+  account: string,
+  hasClosedTunnels: boolean,
+): Promise<string | undefined> {
+  // The revocation is already stored, and a scoped token may not be allowed to list tunnels.
+  const tunnels = await api.list(TUNNELS, { q: `-${account}--` }, SCANNED_ITEMS_MAX).catch(() => [])
+  const subjects = tunnels
+    .filter(({ moving, tenant_id: tenantId }) => !moving && !tenantId)
+    .filter((tunnel) => parseAccountName(tunnel.endpoint_id) === account)
+    .map((tunnel) => tunnel.token_subject ?? '')
+    // The owner's closed tunnels are listed until their connections have shut down.
+    .filter((subject) => !hasClosedTunnels || toAccountName(subject) !== account)
+    .map((subject) => JSON.stringify(subject))
+  if (subjects.length === 0) return undefined
+  const names = [...new Set(subjects)].slice(0, NAMED_SUBJECTS_MAX).join(', ')
+  return `account "${account}" still has shares online; revoke these subjects: ${names}`
+}

@@ -225,3 +225,29 @@ test('a node without authentication reports that private names are public', asyn
   expect(await fetchAccountInfo(target)).toEqual({ authentication: false, sharing: false })
   expect(await fetchEndpointStatus(target, PRIVATE)).toMatchObject({ access: 'public' })
 })
+
+test('an account name revokes its owner, and a write that misses leads with a warning', async () => {
+  const node = await startEnrollingNode('n1', SHARING)
+  const piko = async (line) => runPiko(`${line} ${atNode(node)}`)
+  const account = 'ann-lee-popy644c25oakaoz'
+  const token = await createToken('--user Ann.Lee@example.com')
+  const failed = once(await share(node, `public-${account}--web`, token), 'error')
+  await share(node, PUBLIC, await createToken('--user bob --listen public-ann--*'))
+  await expect
+    .poll(async () => JSON.parse((await piko('tunnel list -o json')).stdout))
+    .toHaveLength(2)
+  for (const [line, warning] of [
+    ['token revoke --sub ann-lee', 'no open tunnel or connection matches "ann-lee"'],
+    ['token revoke --jti 7', 'no open tunnel or connection matches "7"'],
+    ['token revoke --sub public-bob--*', 'did you mean --sub bob?'],
+    ['token revoke --sub ann', 'revoke these subjects: "bob"'],
+    ['endpoint block public-ann--*', 'not a pattern'],
+  ]) {
+    const { code, stdout, stderr } = await piko(line)
+    expect([code, stderr.split('\n')[0]]).toEqual([0, expect.stringContaining(warning)])
+    expect(stdout).toMatch(/^(revocation|block) stored/)
+  }
+  expect(await getStatus(node, PUBLIC)).toBe(200)
+  expect((await piko(`token revoke --sub ${account}`)).stdout).toMatch(/^tokens revoked/)
+  expect(await failed).toMatchObject([{ message: '401: revoked token' }])
+})

@@ -65,7 +65,11 @@ test('piko admin commands act on any node of a cluster, and piko status shows th
   expect(await done('status captures')).toMatchObject({ captures: [{ endpoint_id: 'shop' }] })
   expect(await done('admin delete-capture shop')).toEqual({ durable: false })
 
-  expect(await done('admin revoke --sub a/b')).toMatchObject({ id: 'sub:a/b' })
+  expect(await piko(first, 'admin revoke --sub a/b')).toMatchObject({
+    code: 0,
+    stderr: expect.stringContaining('no open tunnel or connection matches "a/b"'),
+    result: { id: 'sub:a/b' },
+  })
   expect(await done('status revocations')).toMatchObject({ revocations: [{ id: 'sub:a/b' }] })
   expect(await done('admin unrevoke sub:a/b')).toEqual({ durable: false })
 })
@@ -86,7 +90,7 @@ test('piko admin warns about nodes that have not received a change', async () =>
   expect(await piko(n1, 'admin block shop')).toMatchObject({
     code: 0,
     stderr: expect.stringMatching(
-      /^piko: warning: node victim has not applied this change yet: .+\n/,
+      /^piko: warning: node victim has not applied this change yet: .+\n/m,
     ),
     result: { missing_nodes: [{ id: 'victim' }] },
   })

@@ -1,7 +1,12 @@
+import { isHashedAccountName } from '../../../auth/account.ts'
 import { formatKeyFingerprint, isKeyFingerprint } from '../../../auth/key-fingerprint.ts'
 import { revocationKey } from '../../../auth/revoked-tokens.ts'
 import { shapeValidator } from '../../../std/shape.ts'
-import { WRITE_RESULT_PROPERTIES, unknownTenantError } from '../../admin/api/property-schemas.ts'
+import {
+  WRITE_RESULT_PROPERTIES,
+  unknownTenantError,
+  withWarning,
+} from '../../admin/api/property-schemas.ts'
 import { ApiError, checkPeersSupport } from '../../admin/api/api-error.ts'
 import { type ApiRequest, operation } from '../../admin/api/operation.ts'
 import {
@@ -80,7 +85,8 @@ const request = object(
       nonEmpty(
         text(
           'The subject (`sub` claim), email address or name of a user. All tokens and sessions ' +
-            'issued to that user so far are revoked.',
+            'issued to that user so far are revoked. An account name revokes the tokens of ' +
+            'that account.',
           {
             maxLength: 255,
           },
@@ -208,11 +214,18 @@ const revokeTokens = operation({
     return {
       id,
       ...closedCounts,
-      ...writeResult,
+      ...withWarning(writeResult, tenantId === '' ? findAccountWarning(context, sub) : undefined),
       ...(missingNodes.length > 0 && { missing_nodes: missingNodes }),
     }
   },
 })
+
+/** Older nodes store the revocation of an account name, but compare it with subjects only. */
+function findAccountWarning({ table }: RevocationContext, name = ''): string | undefined {
+  if (!isHashedAccountName(name)) return undefined
+  const error = checkPeersSupport(table, 'revokes-accounts', 'revoking by account name')
+  return error && `${error.message}, or also revoke the subject of the account's tokens`
+}
 
 function checkKeyRevocation(
   { table, authentication }: RevocationContext,
