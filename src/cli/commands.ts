@@ -13,6 +13,7 @@ type CommandModule = readonly [
 /** The command modules, in the order that help lists them. */
 const COMMAND_MODULES: readonly CommandModule[] = [
   [['http', 'tcp'], () => import('./commands/share-commands.ts')],
+  [['whoami'], () => import('./commands/identity-commands.ts')],
   [['init'], () => import('./init/init-command.ts')],
   [['server'], () => import('./commands/server-command.ts')],
   [['agent', 'enroll'], () => import('./commands/agent-commands.ts')],
@@ -27,6 +28,7 @@ const COMMAND_MODULES: readonly CommandModule[] = [
   [['rule', 'access', 'admin', 'status'], () => import('./resources/rule.ts')],
   [['service', 'admin', 'status'], () => import('./resources/service.ts')],
   [['port', 'admin', 'status'], () => import('./resources/port.ts')],
+  [['account'], () => import('./resources/account.ts')],
   [['tenant'], () => import('./resources/tenant.ts')],
   [['certificate', 'admin', 'status'], () => import('./resources/certificate.ts')],
   [['capture', 'admin', 'status'], () => import('./resources/capture.ts')],

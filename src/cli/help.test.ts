@@ -68,9 +68,9 @@ test('the help of every command has an example and describes each of its own fla
   for (const { words, sections } of COMMANDS) {
     const { stdout } = await printed([...words, '--help'])
     expect(stdout).toMatch(/^Examples:\n( {2}.*\n)* {2}.*piko /m)
-    const hasSettingsTree = /^(server|agent|http|tcp|forward|tenant|install|enroll|doctor)$/.test(
-      words[0],
-    )
+    const hasSettingsTree =
+      sections.some(({ fields }) => fields.connect?.node === 'section') ||
+      /^(server|agent|http|tcp|forward|tenant|install|enroll|doctor)$/.test(words[0])
     const leaves = hasSettingsTree
       ? listFlags(sections[0]).filter(({ path }) => path.length === 1)
       : sections.flatMap(listFlags).filter(({ flag }) => !/^(token$|(tls|config|log)\.)/.test(flag))

@@ -7,7 +7,7 @@ import { formatUsage } from './usage.ts'
 
 /** The rows of `piko --help` by group. Each row names one or more nouns and says what they do. */
 export const HELP_GROUPS: Readonly<Record<string, Readonly<Record<string, string>>>> = {
-  Share: { 'http, tcp': 'Share a local port with one command' },
+  Share: { 'http, tcp, whoami': 'Share a local port; see your account and shares' },
   Connect: {
     'agent, forward': 'Expose a local service; connect to a remote one',
     'endpoint, tunnel': 'List endpoints and their errors; block them',
@@ -15,7 +15,7 @@ export const HELP_GROUPS: Readonly<Record<string, Readonly<Record<string, string
   },
   Access: {
     rule: 'Require a password or login; see rule history',
-    'token, key': 'Create and revoke tokens; manage signing keys',
+    'token, key, account': 'Manage tokens and signing keys; list accounts',
     'tenant, certificate': 'Manage tenants and TLS certificates',
   },
   Fleet: {

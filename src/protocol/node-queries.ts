@@ -13,6 +13,7 @@ export const ACCOUNT_PATH = '/piko/v1/account'
 export const ENDPOINT_STATUS_ROUTE = /^\/piko\/v1\/upstream\/([^/]+)\/status$/
 
 export const QUERY_RESPONSE_BYTES_MAX = 65_536
+export const LISTED_SHARES_MAX = 100
 
 export interface OidcClientInfo {
   readonly issuer: string
@@ -39,6 +40,10 @@ export interface AccountInfo {
   readonly sharing: boolean
   readonly public_prefix?: string | undefined
   readonly private_prefix?: string | undefined
+  /** The IDs of the account's online endpoints, sorted. Nodes before 0.6.0 omit it. */
+  readonly shares?: readonly string[] | undefined
+  /** How many there are, including those beyond `LISTED_SHARES_MAX`. */
+  readonly shares_total?: number | undefined
 }
 
 const ACCESS_LEVELS = ['public', 'restricted', 'mixed', 'blocked'] as const
@@ -89,13 +94,20 @@ export function parseLoginInfo(json: unknown): LoginInfo | undefined {
   return isValid ? (info as LoginInfo | undefined) : undefined
 }
 
-export const parseAccountInfo: (json: unknown) => AccountInfo | undefined = shapeValidator({
+const accountShape = shapeValidator({
   subject: 'text?',
   authentication: 'boolean',
   sharing: 'boolean',
   public_prefix: 'text?',
   private_prefix: 'text?',
+  shares: 'list?',
+  shares_total: 'integer?',
 })
+
+export function parseAccountInfo(json: unknown): AccountInfo | undefined {
+  const info = accountShape(json)
+  return isStringArray(info?.shares ?? []) ? (info as AccountInfo | undefined) : undefined
+}
 
 export function parseEndpointStatus(json: unknown): EndpointStatus | undefined {
   const status = statusShape(json)

@@ -1,4 +1,5 @@
 import { type ClientTlsSettings, loadClientTls } from '../../net/tls/client-tls-files.ts'
+import type { Login } from './context-file.ts'
 import { getFreshToken } from './fresh-token.ts'
 import { SavedLogin } from './saved-login.ts'
 import { type ContextInvocation, selectLogin } from './select-login.ts'
@@ -13,6 +14,8 @@ export interface EndpointLogin {
   readonly tls: ClientTlsSettings
   /** Returns the token, refreshing it if needed. Rejects with a PikoError. */
   readonly token: () => Promise<string>
+  /** Reads the login as it is saved now. Throws a PikoError if it has been deleted. */
+  readonly read: () => Login
   /** Deletes the saved login. Call this when a node responds with "revoked token". */
   readonly discard: () => Promise<void>
 }
@@ -40,5 +43,5 @@ export function getEndpointLogin(invocation: EndpointInvocation): EndpointLogin 
     return lastToken
   }
   const discard = async (): Promise<void> => saved.replace(lastToken, undefined)
-  return { url, proxyUrl, tenantId, tls, token, discard }
+  return { url, proxyUrl, tenantId, tls, token, read: () => saved.read(), discard }
 }

@@ -2,6 +2,7 @@ import type { ForwardTcpConfig } from '../../forward/settings.ts'
 import { isSecureUrl } from '../../net/http/secure-url.ts'
 import { UsageError } from '../usage.ts'
 import { type EndpointLogin, getEndpointLogin } from './endpoint-login.ts'
+import { watchLoginExpiry } from './login-expiry.ts'
 import type { ContextInvocation } from './select-login.ts'
 
 /** Returns the login for `piko forward ENDPOINT`, or undefined if the command has its own URL. */
@@ -21,6 +22,7 @@ export function selectForwardLogin(
   }
   if (isSecureUrl(new URL(login.url)) && !isSecureUrl(new URL(login.proxyUrl)))
     throw new Error(`refusing to send your token to ${login.proxyUrl}, which does not use TLS`)
+  watchLoginExpiry(login.read, context)
   return login
 }
 

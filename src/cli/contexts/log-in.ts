@@ -1,6 +1,7 @@
 import { decodeText, readText } from '../../config/schema/read-text.ts'
 import { readBytes } from '../../net/outbound/http-request.ts'
 import type { LoginInfo } from '../../protocol/node-queries.ts'
+import { parseAccountName } from '../../auth/account.ts'
 import { fetchAccountInfo, fetchLoginInfo } from '../../sdk/connect/node-queries.ts'
 import { errorCode } from '../../std/errors.ts'
 import { normalizeToken } from '../../std/key-text.ts'
@@ -77,7 +78,7 @@ async function queryLoginInfo(login: Login): Promise<LoginInfo | undefined> {
 /** Prefers the account's name to the subject, which is often a provider's internal id. */
 async function queryAccountName(login: Login): Promise<string | undefined> {
   const account = await fetchAccountInfo(toQueryTarget(login))
-  return /^public-(.+)--$/.exec(account?.public_prefix ?? '')?.[1] ?? account?.subject
+  return parseAccountName(account?.public_prefix ?? '') ?? account?.subject
 }
 
 function getProxyUrl(url: string, info: LoginInfo): string | undefined {

@@ -5,6 +5,7 @@ import { PikoError } from '../../sdk/connect/piko-error.ts'
 import { describeError } from '../../std/errors.ts'
 import { maskUrls } from '../../std/mask-url.ts'
 import { type EndpointLogin, getEndpointLogin } from '../contexts/endpoint-login.ts'
+import { watchLoginExpiry } from '../contexts/login-expiry.ts'
 import { ExitCode } from '../exit-code.ts'
 import { isInteractiveStop, waitForStopSignal } from '../stop-signal.ts'
 import { Share, ShareError, type ShareOptions } from './share.ts'
@@ -22,6 +23,7 @@ export async function runShare(
 ): Promise<number> {
   const { context } = invocation
   const login = getEndpointLogin(invocation)
+  if (login !== undefined) watchLoginExpiry(login.read, context)
   const log = openLog(options.config.log)
   const share = new Share(options, { login, terminal: context, logger: log.logger })
   const stopSignal = waitForStopSignal({ abort: () => share.abort() })

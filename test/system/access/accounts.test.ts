@@ -215,6 +215,8 @@ test('the queries work through the shared proxy port', async () => {
     sharing: true,
     public_prefix: 'public-ann--',
     private_prefix: 'private-ann--',
+    shares: [],
+    shares_total: 0,
   })
   expect(await fetchEndpointStatus(target, PUBLIC)).toMatchObject({ access: 'public' })
   expect(await fetchLoginInfo({ ...target, url: `${node.url}/unknown` })).toBeUndefined()
@@ -250,4 +252,38 @@ test('an account name revokes its owner, and a write that misses leads with a wa
   expect(await getStatus(node, PUBLIC)).toBe(200)
   expect((await piko(`token revoke --sub ${account}`)).stdout).toMatch(/^tokens revoked/)
   expect(await failed).toMatchObject([{ message: '401: revoked token' }])
+})
+
+test('piko whoami shows only my shares, and piko account list shows all accounts', async () => {
+  const node = await startEnrollingNode('n1', [...SHARING, '--proxy.public-url=http://*.a.test'])
+  const env = { XDG_CONFIG_HOME: makeStateDir() }
+  expect((await runPiko('whoami', { env })).stderr).toContain('not logged in')
+  const tokenFile = `${env.XDG_CONFIG_HOME}.token`
+  writeFileSync(tokenFile, ann)
+  await runPiko(`login ${node.url} --token-file ${tokenFile}`, { env })
+  await share(node, PUBLIC, ann, { tunnels: 2 })
+  await share(node, PRIVATE, ann)
+  await share(node, 'public-bob--web', bob)
+  await share(node, 'pump--ssh', broad)
+  const json = async (line, context) =>
+    JSON.parse((await runPiko(`${line} -o json`, context)).stdout)
+  await expect
+    .poll(async () => json(`account list ${atNode(node)}`))
+    .toEqual([
+      { account: 'ann', subjects: ['ann'], shares: [PRIVATE, PUBLIC] },
+      { account: 'bob', subjects: ['bob'], shares: ['public-bob--web'] },
+    ])
+  expect((await runPiko('whoami', { env, columns: 80 })).stdout).toMatch(
+    /account: +ann\n.*in 24h.*private-ann--web.a.test\n +http:..public-ann--web.a.test\n$/s,
+  )
+  expect(await json('whoami', { env: { PIKO_URL: node.url, PIKO_TOKEN: bob } })).toMatchObject({
+    account: 'bob',
+    shares: [{ endpoint_id: 'public-bob--web' }],
+  })
+  expect(
+    await runPiko('whoami', { env: { PIKO_URL: node.url, PIKO_TOKEN: 'a.b.c' } }),
+  ).toMatchObject({
+    code: 1,
+    stderr: expect.stringMatching(/rejected your login.*invalid token/),
+  })
 })

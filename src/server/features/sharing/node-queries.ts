@@ -10,11 +10,13 @@ import {
   type AccountInfo,
   ENDPOINT_STATUS_ROUTE,
   type EndpointStatus,
+  LISTED_SHARES_MAX,
   LOGIN_PATH,
   type LoginInfo,
 } from '../../../protocol/node-queries.ts'
 import { defineCall, parseNoBody } from '../../rpc/call.ts'
 import type { ServerConfig } from '../../settings.ts'
+import { splitRouteKey } from '../../tenants/route-key.ts'
 import { getAgentHosts } from '../../tunnels/agent-host.ts'
 import { decodeEndpointId } from '../../tunnels/handshake.ts'
 import type { QueryRoutes } from '../../tunnels/upstream-port.ts'
@@ -84,13 +86,29 @@ export class NodeQueries implements QueryRoutes {
 
   private getAccountInfo({ grant, tenantId }: Identity): AccountInfo {
     const prefixes = getAccountPrefixes(grant)
+    const isSharing = this.getConfig().sharing.enabled && tenantId === ''
+    const shares = isSharing && prefixes.length > 0 ? this.listShares(prefixes) : undefined
     return {
       subject: grant?.subject,
       authentication: grant !== undefined,
-      sharing: this.getConfig().sharing.enabled && tenantId === '',
+      sharing: isSharing,
       public_prefix: prefixes.find((prefix) => prefix.startsWith('public-')),
       private_prefix: prefixes.find((prefix) => prefix.startsWith('private-')),
+      shares: shares?.slice(0, LISTED_SHARES_MAX),
+      shares_total: shares?.length,
     }
+  }
+
+  private listShares(prefixes: readonly string[]): string[] {
+    const { table } = this.node
+    const shares = new Set<string>()
+    for (const { endpoints } of table.nodes()) {
+      for (const key of endpoints.keys()) {
+        if (!prefixes.some((prefix) => key.startsWith(prefix))) continue
+        if (splitRouteKey(key).tenantId === '' && table.countUpstreams(key) > 0) shares.add(key)
+      }
+    }
+    return [...shares].toSorted()
   }
 
   private respondWithStatus(endpointId: string, identity: Identity): LocalReply {

@@ -1,0 +1,63 @@
+import type { AgentConfig } from '../../agent/settings.ts'
+import { parseAccountName } from '../../auth/account.ts'
+import { fetchAccountInfo, fetchEndpointStatus } from '../../sdk/connect/node-queries.ts'
+import { PikoError } from '../../sdk/connect/piko-error.ts'
+import { maskUrls } from '../../std/mask-url.ts'
+import type { EndpointLogin } from './endpoint-login.ts'
+import { readTokenExpiry } from './login-expiry.ts'
+import { toQueryTarget } from './query-target.ts'
+
+type ConnectSettings = Pick<
+  AgentConfig['connect'],
+  'url' | 'token' | 'tenantId' | 'tls' | 'proxyUrl' | 'timeoutMs'
+>
+
+/** Asks the node whose token this is. Returns the JSON document of `piko whoami`. */
+export async function fetchIdentity(connect: ConnectSettings, login: EndpointLogin | undefined) {
+  const { url, tls, tenantId } = login ?? connect
+  const token = login === undefined ? connect.token.reveal() : await login.token()
+  const target = {
+    ...toQueryTarget({ url, token, tls, tenantId: connect.tenantId || tenantId }),
+    connectTimeoutMs: connect.timeoutMs,
+    ...(connect.proxyUrl !== '' && { proxyUrl: new URL(connect.proxyUrl) }),
+  }
+  const info = await fetchAccountInfo(target).catch((error: unknown) => {
+    if (!(error instanceof PikoError) || error.status !== 401) throw error
+    throw new Error(`${maskUrls(url)} rejected your login`, { cause: error })
+  })
+  if (info === undefined) throw new Error(`${maskUrls(url)} does not support accounts`)
+  const shares = []
+  for (const id of info.shares ?? []) {
+    const status = await fetchEndpointStatus(target, id)
+    shares.push({ endpoint_id: id, url: status?.url })
+  }
+  const prefix = info.public_prefix ?? info.private_prefix ?? ''
+  return {
+    account: info.sharing ? parseAccountName(prefix) : undefined,
+    subject: info.subject,
+    url: maskUrls(url),
+    tenant_id: target.tenantId,
+    expires_at: readTokenExpiry(token),
+    refreshable: Boolean(login?.read().oidc?.refreshToken),
+    shares: info.shares && shares,
+    shares_total: info.shares_total,
+  }
+}
+
+/** Rewrites the document for people. */
+export function toIdentityView(identity: Awaited<ReturnType<typeof fetchIdentity>>): object {
+  const { account, subject, url, shares, shares_total: total = 0 } = identity
+  const rows = shares?.map((share) => ({ address: share.url ?? share.endpoint_id }))
+  return {
+    account: account ?? 'none',
+    subject,
+    url,
+    tenant: identity.tenant_id,
+    expires: identity.refreshable
+      ? 'when your identity provider ends the session'
+      : (identity.expires_at ?? 'never'),
+    shares:
+      rows?.length === 0 ? 'none' : (rows ?? (account && 'this node is too old to list them')),
+    shares_not_shown: total - (shares?.length ?? 0) || undefined,
+  }
+}
