@@ -13,7 +13,6 @@ type CommandModule = readonly [
 /** The command modules, in the order that help lists them. */
 const COMMAND_MODULES: readonly CommandModule[] = [
   [['http', 'tcp'], () => import('./commands/share-commands.ts')],
-  [['whoami'], () => import('./commands/identity-commands.ts')],
   [['init'], () => import('./init/init-command.ts')],
   [['server'], () => import('./commands/server-command.ts')],
   [['agent', 'enroll'], () => import('./commands/agent-commands.ts')],
@@ -46,6 +45,7 @@ const COMMAND_MODULES: readonly CommandModule[] = [
   [['key'], () => import('./resources/key.ts')],
   [['token'], () => import('./commands/token-commands.ts')],
   [['token', 'admin', 'status'], () => import('./resources/token.ts')],
+  [['whoami', 'token'], () => import('./commands/identity-commands.ts')],
   [['health'], () => import('./commands/health-command.ts')],
   [['doctor', 'server doctor'], () => import('./commands/doctor-commands.ts')],
   [['cluster demo', 'test'], () => import('./commands/test-cluster-command.ts')],

@@ -140,7 +140,7 @@ test('share links: with third-party cookies blocked, a page and its API work in 
   await page.getByRole('button').click()
   expect((await posted).status()).toBe(403)
 
-  await sees(await embed('other', url), 'Sign-in required')
+  await sees(await embed('other', url), 'This page is private')
   for (const [name, src] of [
     ['other', link],
     ['blog.platform', url],

@@ -42,4 +42,23 @@ const whoamiCommand = defineCommand({
   },
 })
 
-export const COMMANDS: readonly Command[] = [whoamiCommand]
+const tokenPrintCommand = defineCommand({
+  words: ['token', 'print'],
+  arguments: '',
+  summary: 'Print the token of your login',
+  description:
+    'Prints the token that "piko http" uses, refreshing it if needed, so that other programs ' +
+    'can call your private shares. Anyone who has the token can act as you.',
+  examples: ['piko token print'],
+  root: identityConfig,
+  async run(invocation) {
+    const { config, context } = invocation
+    const login = getEndpointLogin(invocation)
+    const value = login === undefined ? config.connect.token.reveal() : await login.token()
+    if (value === '') throw new Error(login ? 'your login has no token' : NOT_LOGGED_IN)
+    context.print(`${value}\n`)
+    return ExitCode.ok
+  },
+})
+
+export const COMMANDS: readonly Command[] = [whoamiCommand, tokenPrintCommand]

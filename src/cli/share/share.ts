@@ -247,7 +247,8 @@ export class Share {
     if (!this.options.isPrivate) return command
     const { tenantId } = this.agent.nodeTarget
     const tenantFlag = tenantId ? ` -H ${shellQuote(`${TENANT_HEADER}: ${tenantId}`)}` : ''
-    return `${command ?? `curl ${url}`} -H "Authorization: Bearer $TOKEN"${tenantFlag}`
+    const token = this.hasLogin ? '$(piko token print)' : '$TOKEN'
+    return `${command ?? `curl ${url}`} -H "Authorization: Bearer ${token}"${tenantFlag}`
   }
 
   private showAfterHeader(show: () => void): void {

@@ -62,3 +62,11 @@ test('templates are validated', () => {
   expect(checkErrorTemplate('<p>{{request-id}}')).toContain('unknown placeholder {{request-id}}')
   expect(checkErrorTemplate('/etc/piko/error.html')).toContain('error_page_file')
 })
+
+test.each([
+  [{}, 'ask its owner for a share link'],
+  [{ 'WWW-Authenticate': 'Bearer realm="basic"' }, 'ask its owner for a share link'],
+  [{ 'www-authenticate': ['Bearer', 'Basic realm="a"'] }, 'You must sign in'],
+])('a 401 page with %j says what the visitor can do', (headers, text) => {
+  expect(toPage({ ...requestError(401, 'no'), headers }).body).toContain(text)
+})

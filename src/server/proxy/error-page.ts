@@ -21,6 +21,13 @@ const CONNECTION_LOST = {
   title: 'Connection lost',
   text: 'The connection to the service was interrupted. Try again.',
 }
+/** A 401 that the visitor cannot answer, because browsers do not prompt for bearer tokens. */
+const TOKEN_REQUIRED = {
+  title: 'This page is private',
+  text:
+    'To open it in a browser, ask its owner for a share link. If you have an access token, ' +
+    'send it in an "Authorization: Bearer" header, for example with curl.',
+}
 
 const CONTENT_BY_STATUS: Readonly<Partial<Record<number, PageContent>>> = {
   401: { title: 'Sign-in required', text: 'You must sign in to access this page.' },
@@ -96,7 +103,15 @@ function hasOpaqueBody({ body = '', page }: LocalReply): boolean {
   return body !== '' && page === undefined
 }
 
-function getDefaultContent({ status, cause = 'refused' }: LocalReply): PageContent {
+function promptsForPassword({ headers = {} }: LocalReply): boolean {
+  return Object.entries(headers).some(
+    ([name, value]) => /^www-authenticate$/i.test(name) && /(?:^|,) *basic\b/i.test(String(value)),
+  )
+}
+
+function getDefaultContent(reply: LocalReply): PageContent {
+  const { status, cause = 'refused' } = reply
+  if (status === 401 && !promptsForPassword(reply)) return TOKEN_REQUIRED
   const content = status === 502 ? CONTENT_BY_CAUSE[cause] : CONTENT_BY_STATUS[status]
   return content ?? (status < 500 ? CLIENT_ERROR : SERVER_ERROR)
 }

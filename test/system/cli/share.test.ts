@@ -1,5 +1,5 @@
 import { once } from 'node:events'
-import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, writeFileSync } from 'node:fs'
 import { createServer, get as httpGet } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -99,8 +99,10 @@ test('shares use the login, enforce their access, and discard a revoked login', 
   expect(await get(node, generated.url, { auth: `x:${generated.password}` })).toBe(200)
   expect(await get(node, given.url, { auth: 'x:s3cret' })).toBe(200)
   await shares[0].line(/"status":401,"reason":"/)
-  expect(restricted.command).toBe(`curl ${restricted.url} -H "Authorization: Bearer $TOKEN"`)
-  const authorization = `Bearer ${readFileSync(token, 'utf8').trim()}`
+  expect(restricted.command).toBe(
+    `curl ${restricted.url} -H "Authorization: Bearer $(piko token print)"`,
+  )
+  const authorization = `Bearer ${(await runPiko('token print', { env })).stdout.trim()}`
   const headers = { host: new URL(restricted.url).host, authorization }
   expect(await get(node, restricted.url, { headers })).toBe(200)
   expect((await start('forward private-bob--22', env).ended).stderr).toContain('not permitted')
@@ -123,6 +125,7 @@ test('shares use the login, enforce their access, and discard a revoked login', 
   expect(ends.map(({ stdout }) => stdout).join('')).not.toContain('the peer ended')
   await fetch(`http://127.0.0.1:${local.port}`).catch(() => {})
   expect((await forward.ended).code).toBe(1)
+  expect(await runPiko('token print', { env })).toMatchObject({ code: 1, stdout: '' })
   expect((await runPiko('context list', { env })).stdout).not.toContain(upstreamUrl(node))
   const { stderr } = await start(`http ${port} --url ${upstreamUrl(node)}`).ended
   expect(stderr).toMatch(/not logged in[^]*piko login [^]*piko server --dev/)
