@@ -1,8 +1,15 @@
 import type { Page } from 'playwright-core'
 import { expect, onTestFinished, test } from 'vitest'
 import { openPage, startSite, whyNoChromium } from '../support/pages/browser.ts'
-import { ENDPOINT, startAgent, startServer, startTcpAgent } from '../support/piko/piko.ts'
+import {
+  ENDPOINT,
+  startAgent,
+  startAgentOf,
+  startServer,
+  startTcpAgent,
+} from '../support/piko/piko.ts'
 import type { RunningServer } from '../support/piko/piko.ts'
+import { HttpService } from '../support/http/http-service.ts'
 import { RawService } from '../support/http/raw-service.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
@@ -125,4 +132,43 @@ test("a page served through the node's proxy port cannot use its loopback admin 
   expect(await write()).toBe('refused')
   await page.goto(`http://localhost:${addresses.admin.port}/health`)
   expect(await write()).toBe(200)
+})
+
+test('a page cannot use the password that its visitor entered at another endpoint', async () => {
+  const reached = []
+  const service = await HttpService.start(({ url }, response) => {
+    if (url !== '/favicon.ico') reached.push(url)
+    response.writeHead(200, { 'content-type': 'text/html' }).end()
+  })
+  service.server.on('upgrade', ({ url }, socket) => {
+    reached.push(url)
+    socket.on('error', () => {}).end('HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\n\r\n')
+  })
+  onTestFinished(async () => service.close())
+  const { proxy, upstream } = (await startServer()).addresses
+  const sitePort = await startSite()
+  await startAgentOf(upstream, service, { endpointIds: ['ann'], settings: { password: 'secret' } })
+  await startAgentOf(upstream, { port: sitePort }, { endpointIds: ['bob'] })
+  const [ann, bob] = ['ann', 'bob'].map((id) => `${id}.piko.localhost:${proxy.port}`)
+  const page = await openPage()
+  const sendFrom = async (host) => {
+    await page.goto(`http://${host}/`)
+    reached.length = 0
+    await page.evaluate(`fetch('http://${ann}/post',
+      { method: 'POST', mode: 'no-cors', credentials: 'include' }).then(() => {}, () => {})`)
+    await opens(page, `ws://${ann}/socket`)
+    await page.setContent(`<form method="post" action="http://${ann}/form"><button></form>`)
+    await page.getByRole('button').dispatchEvent('click')
+    await page.waitForURL('**/form')
+    return reached
+  }
+  await page.goto(`http://guest:secret@${ann}/`)
+  expect(await sendFrom(bob)).toEqual([])
+  expect(await sendFrom(`localhost:${sitePort}`)).toEqual([])
+  expect(await sendFrom(ann)).toEqual(['/post', '/socket', '/form'])
+
+  const pageWithPassword = await openPage()
+  await pageWithPassword.goto(`http://${bob}/`)
+  await opens(pageWithPassword, `ws://bob.piko.localhost:secret@${ann}/with-password`)
+  expect(reached).toContain('/with-password')
 })

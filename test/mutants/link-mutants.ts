@@ -31,10 +31,18 @@ export const LINK_MUTANTS: readonly Mutant[] = [
   {
     name: 'link-serves-siblings',
     file: 'src/server/access/share-links.ts',
-    search: 'isCrossOrigin(headers, getOrigin(check)) &&',
-    replace: 'false &&',
+    search: '!mayUseAmbientCredentials(method, headers, getOrigin(check))',
+    replace: 'false',
     why: "The page of one preview uses the visitor's session at another.",
     tests: ['test/system/access/access-table.test.ts'],
+  },
+  {
+    name: 'password-serves-siblings',
+    file: 'src/agent/service/password-guard.ts',
+    search: 'if (isFromOtherOrigin(head))',
+    replace: 'if (false)',
+    why: 'The page of one share uses the password that the visitor entered at another.',
+    tests: ['src/agent/service/password-guard.test.ts'],
   },
   {
     name: 'link-reaches-service',

@@ -78,3 +78,42 @@ test('a session does not lift the limit on guesses', () => {
   for (let i = 0; i < 10; i += 1) expect(guess(i)).toBeUndefined()
   expect(guess(10)).toBe(429)
 })
+
+const SIBLING = { origin: 'https://bob.test' }
+const NAVIGATION = { 'sec-fetch-site': 'same-site', 'sec-fetch-mode': 'navigate' }
+
+test.each([
+  ['curl', 200, 'POST', {}],
+  ['a webhook that names its sender', 200, 'POST', { origin: 'events.example.com' }],
+  ['its own form', 200, 'POST', { origin: 'null', 'sec-fetch-site': 'same-origin' }],
+  ['its own WebSocket', 200, 'GET', { origin: 'http://ann.test' }],
+  ['its own WebSocket behind a TLS proxy', 200, 'GET', { origin: 'https://ann.test' }],
+  ['a proxy that rewrites Host', 200, 'GET', { ...SIBLING, 'x-forwarded-host': 'bob.test' }],
+  ["a sibling's link", 200, 'GET', NAVIGATION],
+  ["a sibling's form", 403, 'POST', NAVIGATION],
+  ["a sibling's script tag", 403, 'GET', { 'sec-fetch-site': 'same-site' }],
+  ["a sibling's WebSocket", 403, 'GET', SIBLING],
+  ['a sandboxed page', 403, 'GET', { origin: 'null' }],
+  ['a plain HTTP page', 403, 'GET', { origin: 'http://ann.test', 'x-forwarded-proto': 'https' }],
+])("with a visitor's cookie or password, %s gets %i", (_, status, method, sent) => {
+  const guard = new PasswordGuard('secret')
+  const [cookie] = signIn(guard).split(';')
+  for (const credentials of [{ cookie }, { authorization: basic(':secret') }]) {
+    const head = {
+      method,
+      headers: Object.entries({ host: 'ann.test', ...sent, ...credentials }).flat(),
+    }
+    expect(guard.check(head, 0).status ?? 200).toBe(status)
+    expect(head.headers.join()).not.toMatch(/piko_password|Basic/)
+  }
+})
+
+test("a page of another origin needs the password, even in a visitor's session", () => {
+  const guard = new PasswordGuard('secret')
+  const [cookie] = signIn(guard).split(';')
+  const statuses = ['bob.test:secret', 'bob.test:guess', 'eve.test:secret'].map((credentials) => {
+    const headers = Object.entries({ ...SIBLING, cookie, authorization: basic(credentials) }).flat()
+    return guard.check({ method: 'POST', headers }, 0).status ?? 200
+  })
+  expect(statuses).toEqual([200, 401, 403])
+})

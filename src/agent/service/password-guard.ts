@@ -1,8 +1,9 @@
 import { createHash, timingSafeEqual } from 'node:crypto'
-import { headerValue, type RawHeaders, withoutHeader } from '../../http/headers.ts'
+import { headerListItems, headerValue, type RawHeaders, withoutHeader } from '../../http/headers.ts'
 import type { RequestHead } from '../../http1/head/head-parser.ts'
 import { BASIC_CHALLENGE, parseBasicAuth } from '../../net/http/basic-auth.ts'
-import type { LocalReply } from '../../net/http/local-reply.ts'
+import { mayUseAmbientCredentials } from '../../net/http/cross-origin.ts'
+import { type LocalReply, requestError } from '../../net/http/local-reply.ts'
 import { BoundedMap } from '../../std/bounded-map.ts'
 import { bucketDebtMs, chargeBucket } from '../../std/token-bucket.ts'
 import { PasswordSessions, SESSION_TTL_MS } from './password-sessions.ts'
@@ -25,6 +26,7 @@ const PASSWORD_REQUIRED: LocalReply = {
   headers: BASIC_CHALLENGE,
 }
 const WRONG_PASSWORD: LocalReply = { ...PASSWORD_REQUIRED, error: 'wrong password' }
+const CROSS_ORIGIN_DENIED = requestError(403, 'pages of other origins may not use this password')
 
 export interface PasswordAdmission {
   /** Added to the service's response, which shared caches must not store. */
@@ -60,6 +62,11 @@ export class PasswordGuard {
    */
   check(head: RequestHead, nowMs: number): PasswordAdmission | LocalReply {
     const sessionMs = this.sessions.takeRemainingMs(head)
+    if (isFromOtherOrigin(head)) {
+      const rejection = this.checkOtherOrigin(head, sessionMs > 0, nowMs)
+      head.headers = withoutHeader(head.headers, 'authorization')
+      return rejection ?? { responseHeaders: [] }
+    }
     const denial = this.checkPassword(head, nowMs)
     // In a session, other credentials are the application's. The rate limits still apply to Basic
     // credentials, or a stolen cookie would allow unlimited guesses.
@@ -68,6 +75,23 @@ export class PasswordGuard {
     if (denial !== undefined) return denial
     const needsCookie = sessionMs < SESSION_TTL_MS / 2
     return { responseHeaders: needsCookie ? ['Set-Cookie', this.sessions.issue(head)] : [] }
+  }
+
+  /**
+   * Browsers attach a visitor's cached Basic credentials to any page's requests, like a cookie. A
+   * page shows that it knows the password by sending its own host name as the user name.
+   */
+  private checkOtherOrigin(
+    head: RequestHead,
+    hasSession: boolean,
+    nowMs: number,
+  ): LocalReply | undefined {
+    const credentials = parseBasicAuth(headerValue(head.headers, 'authorization') ?? '')
+    if (credentials === undefined) return hasSession ? CROSS_ORIGIN_DENIED : PASSWORD_REQUIRED
+    const origin = headerValue(head.headers, 'origin') ?? ''
+    const pageHost = URL.canParse(origin) ? new URL(origin).hostname : ''
+    const isSentByPage = pageHost !== '' && credentials.user === pageHost
+    return isSentByPage ? this.checkPassword(head, nowMs) : CROSS_ORIGIN_DENIED
   }
 
   /** Returns undefined if the request has the correct password. */
@@ -99,6 +123,20 @@ export class PasswordGuard {
     this.fullAtMs = chargeBucket(this.fullAtMs, LISTENER_LIMIT.intervalMs, nowMs)
     return WRONG_PASSWORD
   }
+}
+
+/** Whether a page of another origin sent the request, other than by linking to the endpoint. */
+function isFromOtherOrigin({ method, headers }: RequestHead): boolean {
+  const origin = headerValue(headers, 'origin')
+  // Some webhook senders put a bare host name in Origin, which a browser never does.
+  if (origin !== undefined && origin !== 'null' && !origin.includes('://')) return false
+  const host = headerListItems(headers, 'x-forwarded-host')[0] ?? headerValue(headers, 'host') ?? ''
+  // The node reports `http` if it does not know that a load balancer terminates TLS.
+  const isSecure =
+    headerListItems(headers, 'x-forwarded-proto')[0] === 'https' ||
+    origin?.startsWith('https:') === true
+  const ownOrigin = `${isSecure ? 'https' : 'http'}://${host.toLowerCase()}`
+  return !mayUseAmbientCredentials(method, headers, ownOrigin)
 }
 
 function getWaitMs(fullAtMs: number | undefined, limit: RateLimit, nowMs: number): number {

@@ -5,7 +5,7 @@ import { SHARE_LINK_CHARACTERS_MAX } from '../../auth/link-claim.ts'
 import { type Identity, whenResolved } from '../../auth/port-gate.ts'
 import type { ProxyGate } from '../../auth/proxy-gate.ts'
 import { headerValue } from '../../http/headers.ts'
-import { isPageNavigation } from '../../net/http/browser-page.ts'
+import { mayUseAmbientCredentials } from '../../net/http/cross-origin.ts'
 import {
   type LocalReply,
   localReply,
@@ -18,7 +18,6 @@ import type { EdgeRequest } from '../edge/edge-request.ts'
 import type { AccessCheck, ShareLinkRejection } from './access-check.ts'
 import type { Verdict } from './access-request.ts'
 import { Cookie } from './cookies.ts'
-import { isCrossOrigin } from './cross-origin.ts'
 import { getGrant, hasPikoToken } from './proxy-token-auth.ts'
 import {
   isWorkerScriptRequest,
@@ -141,7 +140,7 @@ export class ShareLinks {
     return whenResolved(this.verify(check, token, hostTenantId), (outcome): undefined => {
       if ('refused' in outcome) return ignoreLink(check, toRejection(outcome, request))
       // Browsers also send the cookie on requests from a sibling host or from the embedding page.
-      if (isCrossOrigin(headers, getOrigin(check)) && !isPageNavigation(method, headers))
+      if (!mayUseAmbientCredentials(method, headers, getOrigin(check)))
         return ignoreLink(check, { reply: CROSS_ORIGIN_DENIED, isAuthentic: true })
       const { tenantId } = outcome
       const expiresAtMs = (): number => this.gate.getShareLinkExpiryMs(outcome)

@@ -16,7 +16,11 @@ import {
   getSiteId,
 } from './login-flow.ts'
 import type { SharedLoginOptions, Site } from './login-flow.ts'
-import { canChangeState, isCrossOrigin, CROSS_ORIGIN_DENIED } from '../../access/cross-origin.ts'
+import {
+  canChangeState,
+  isCrossOrigin,
+  CROSS_ORIGIN_DENIED,
+} from '../../../net/http/cross-origin.ts'
 import type { Session } from './sessions.ts'
 import { ClaimRequirements } from './user.ts'
 

@@ -24,7 +24,11 @@ import {
   getSiteId,
 } from './login-flow.ts'
 import type { SharedLoginOptions, Site } from './login-flow.ts'
-import { canChangeState, isCrossOrigin, CROSS_ORIGIN_DENIED } from '../../access/cross-origin.ts'
+import {
+  canChangeState,
+  isCrossOrigin,
+  CROSS_ORIGIN_DENIED,
+} from '../../../net/http/cross-origin.ts'
 import { toWorkerSafeRedirect } from '../../access/service-workers.ts'
 import type { Session } from './sessions.ts'
 import { ClaimRequirements } from './user.ts'

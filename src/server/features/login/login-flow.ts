@@ -13,7 +13,7 @@ import { localReply, type LocalReply, requestError } from '../../../net/http/loc
 import type { LoginConfig } from '../../access/login-settings.ts'
 import { Cookie } from '../../access/cookies.ts'
 import type { LoggedOutSessions } from './logged-out-sessions.ts'
-import { isCrossOrigin } from '../../access/cross-origin.ts'
+import { isCrossOrigin } from '../../../net/http/cross-origin.ts'
 import { type ProviderFailure, createPublicFailure } from '../../../auth/provider-failure.ts'
 import { type OidcCallback, type LoginChallenge, OidcProvider } from './provider.ts'
 import { LoginCipher } from './login-cipher.ts'

@@ -1,5 +1,6 @@
 import { type RawHeaders, headerValue } from '../../http/headers.ts'
-import { requestError } from '../../net/http/local-reply.ts'
+import { isPageNavigation } from './browser-page.ts'
+import { requestError } from './local-reply.ts'
 
 export const CROSS_ORIGIN_DENIED = requestError(
   403,
@@ -17,6 +18,18 @@ export function isCrossOrigin(headers: Readonly<RawHeaders>, expectedOrigin: str
   if (site !== undefined) return site !== 'same-origin' && site !== 'none'
   const origin = headerValue(headers, 'origin')
   return origin !== undefined && origin !== expectedOrigin
+}
+
+/**
+ * Whether a request may use the credentials that a browser attaches automatically, such as cookies.
+ * Pages of other origins may only link or redirect to the endpoint.
+ */
+export function mayUseAmbientCredentials(
+  method: string,
+  headers: Readonly<RawHeaders>,
+  expectedOrigin: string,
+): boolean {
+  return !isCrossOrigin(headers, expectedOrigin) || isPageNavigation(method, headers)
 }
 
 /** Whether the request uses an unsafe method (RFC 9110 §9.2.1) or opens a WebSocket. */
