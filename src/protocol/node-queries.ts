@@ -61,6 +61,8 @@ export interface EndpointStatus {
   readonly listeners: number
   /** The certificate for `url`. `none` if there is no URL, or the node does not terminate TLS. */
   readonly certificate: (typeof CERTIFICATE_STATES)[number]
+  /** Why the node has not ordered the certificate. Only set if `certificate` is `failed`. */
+  readonly certificate_reason?: string | undefined
 }
 
 export function isNodeQueryPath(target: string): boolean {
@@ -86,6 +88,7 @@ const statusShape = shapeValidator({
   access_description: 'text',
   listeners: 'integer',
   certificate: 'text',
+  certificate_reason: 'text?',
 })
 
 export function parseLoginInfo(json: unknown): LoginInfo | undefined {

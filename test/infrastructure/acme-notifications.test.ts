@@ -5,6 +5,7 @@ import { promisify } from 'node:util'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { findProblems } from '../../dashboard/pages/health.ts'
 import { runClusterChecks } from '../../src/cli/doctor/cluster-checks.ts'
+import { fetchEndpointStatus } from '../../src/sdk/connect/node-queries.ts'
 import { listen } from '../../src/sdk/index.ts'
 import { CERTIFICATE_RECORD, PROGRESS_RECORD } from '../../src/server/features/acme/records.ts'
 import { DAY_MS } from '../../src/std/duration.ts'
@@ -16,6 +17,7 @@ import { WAIT_TIMEOUT_MS } from '../support/runner/eventually.ts'
 import { HttpService } from '../support/http/http-service.ts'
 import { Pebble, PEBBLE_SKIP_REASON, problem } from '../support/tls/pebble.ts'
 import { startAgent, startAgentOf, startNetworkAgent, startTcpAgent } from '../support/piko/piko.ts'
+import { runPiko } from '../support/piko/run-piko.ts'
 import { whyNoPrometheus } from '../support/monitoring/prometheus.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 import { makeStateDir } from '../support/piko/state-directory.ts'
@@ -192,4 +194,39 @@ test('certificates are only ordered for HTTP endpoints, and agents are notified 
     expect(await headlineOf(n1)).toMatchObject([{ detail: expect.stringMatching(/weekly budget/) }])
     expect(pebble.orderCount()).toBe(3)
   })
+})
+
+test('after one account asks for 100 names, production and another account get certificates', async () => {
+  const pebble = await Pebble.start()
+  const key = 'k'.repeat(32)
+  const [n1, n2] = await startPair(pebble, [
+    '--proxy.public-url=https://*.piko.test',
+    '--acme.weekly-budget=4',
+    '--sharing.enabled',
+    `--upstream.auth.hmac-secret-key=${key}`,
+  ])
+  const url = `http://${formatHostPort(n2.addresses.upstream)}`
+  const listenAs = async (flags, ids) => {
+    const token = (await runPiko(`token create --key ${key} ${flags}`)).stdout.trim()
+    const listeners = await Promise.all(
+      ids.map(async (id) => listen(id, { url, token, tunnels: 1 })),
+    )
+    for (const listener of listeners) onTestFinished(async () => listener.close())
+    return { url, token, connectTimeoutMs: WAIT_TIMEOUT_MS }
+  }
+  const ann = await listenAs(
+    '--user ann',
+    Array.from({ length: 100 }, (_, i) => `public-ann--${i}`),
+  )
+  await eventually(async () =>
+    expect(await fetchEndpointStatus(ann, 'public-ann--next')).toMatchObject({
+      certificate: 'failed',
+      certificate_reason: expect.stringMatching(/ before .*account ann's weekly quota of 1 /),
+    }),
+  )
+  await listenAs('--user bob', ['public-bob--web'])
+  await listenAs('--listen shop', ['shop'])
+  const issued = { 'public-bob--web.piko.test': 'valid', 'shop.piko.test': 'valid' }
+  await eventually(async () => expect(await statesOf(n1)).toMatchObject(issued))
+  expect(pebble.orderCount()).toBe(3)
 })

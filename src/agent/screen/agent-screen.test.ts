@@ -53,3 +53,8 @@ test.each([
   for (const part of [hint, 'Access      unknown', 'and 10 more endpoints'])
     expect(text).toContain(part)
 })
+
+test('gives the reason for a deferred certificate', () => {
+  const state = createState({ ...STATUS, certificate: 'failed', certificate_reason: 'no quota' })
+  expect(render(80, (screen) => screen.update([state], {}))).toContain('12:00:00  no quota\n')
+})

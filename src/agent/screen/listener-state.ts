@@ -53,7 +53,7 @@ export function getListenerState(active: ActiveListener, report: NodeReport): Li
     ...describeAccess(active, status),
     problems: {
       connection: describeConnectionProblem(active, connectUrl),
-      certificate: isHttp ? CERTIFICATE_PROBLEMS[status?.certificate ?? 'none'] : undefined,
+      certificate: isHttp ? describeCertificateProblem(status) : undefined,
       service: describeServiceProblem(active),
       host: listener.isHostRejected === true ? HOST_PROBLEM : undefined,
     },
@@ -75,6 +75,12 @@ function describeAccess(
   return access === 'public'
     ? { access: 'password', accessDescription: 'anyone with the password (any user name)' }
     : { access, accessDescription: `${text}; the password is also required` }
+}
+
+function describeCertificateProblem(status: EndpointStatus | undefined): string | undefined {
+  const reason = status?.certificate_reason
+  if (reason === undefined) return CERTIFICATE_PROBLEMS[status?.certificate ?? 'none']
+  return `${reason}\nuse a name that already has a certificate, or ask the operator of the node`
 }
 
 function describeConnectionProblem({ listener }: ActiveListener, url: string): string | undefined {

@@ -58,7 +58,7 @@ export interface AcmeChallenges extends AlpnChallenges {
   getKeyAuthorization(name: string, token: string): string | undefined
 }
 
-export type CertificateState = EndpointStatus['certificate']
+export type CertificateState = Pick<EndpointStatus, 'certificate' | 'certificate_reason'>
 
 /** A listener whose hosts may need certificates. */
 export interface ListenerWithHosts {
@@ -201,17 +201,17 @@ export class PortTls {
 
   /** Returns whether the proxy port has a certificate for an endpoint's host. */
   getCertificateState(host: string, routeKey: RouteKey): CertificateState {
-    if (!this.ports.has('proxy')) return 'none'
+    if (!this.ports.has('proxy')) return { certificate: 'none' }
     const coveringNames = new Set([host, host.replace(/^[^.]+/, '*')])
     const isInFile = this.certificates
       .flatMap(({ port, tls }) => (port === 'proxy' && tls.certificate) || [])
       .filter((certificate) => daysLeft(certificate, Date.now()) > 0)
       .some(({ names }) => [...names].some((name) => coveringNames.has(name)))
-    if (isInFile) return 'ready'
+    if (isInFile) return { certificate: 'ready' }
     const states = this.providers.flatMap(
       (provider) => provider.getCertificateState(host, routeKey) ?? [],
     )
-    return states[0] ?? 'failed'
+    return states[0] ?? { certificate: 'failed' }
   }
 
   /**

@@ -70,11 +70,13 @@ export class CertificateNotices {
     const names = [host, host.replace(/^[^.]+/, '*')]
     const isIssued = (name: string) =>
       (records.get(CERTIFICATE_RECORD, name)?.value.notAfterMs ?? 0) > Date.now()
-    if (names.some(isIssued)) return 'ready'
+    if (names.some(isIssued)) return { certificate: 'ready' }
     const [order] = names.flatMap((name) => records.get(PROGRESS_RECORD, name)?.value ?? [])
-    if (order !== undefined) return order.failures > 0 ? 'failed' : 'pending'
-    if (this.getWantedNames().isCovered('proxy', host)) return 'pending'
-    return isPublicName(host) && !this.findSkipReason(host, { routeKey }) ? 'pending' : 'failed'
+    if (order !== undefined) return { certificate: order.failures > 0 ? 'failed' : 'pending' }
+    if (this.getWantedNames().isCovered('proxy', host)) return { certificate: 'pending' }
+    if (!isPublicName(host)) return { certificate: 'failed' }
+    const skipped = this.findSkipReason(host, { routeKey })
+    return { certificate: skipped ? 'failed' : 'pending', certificate_reason: skipped?.notice }
   }
 
   /** Called when a tunnel connects. Returns a function to call when the tunnel closes. */

@@ -124,8 +124,9 @@ export class NodeQueries implements QueryRoutes {
         ? describeAnonymousAccess(this.node, routeKey)
         : { access: 'blocked', access_description: `nobody: ${rejection.error}` }),
       listeners: table.countUpstreams(routeKey),
-      certificate:
-        url?.protocol === 'https:' ? tls.getCertificateState(url.hostname, routeKey) : 'none',
+      ...(url?.protocol === 'https:'
+        ? tls.getCertificateState(url.hostname, routeKey)
+        : { certificate: 'none' }),
     })
   }
 }

@@ -252,6 +252,37 @@ test("OrderPlan: a tenant may use half of a shared domain's certificate rate lim
   })
 })
 
+const SHARING = ['--sharing.enabled']
+const numbered = (count, toName) => Array.from({ length: count }, (_, i) => toName(i))
+
+test.each([
+  ['one account', 5, SHARING, (i) => `${i % 2 ? 'public' : 'private'}-ann--${i}--pw`],
+  ['many accounts', 20, SHARING, (i) => `public-user${i}--web`],
+  ['ordinary endpoints, without sharing', 40, [], (i) => `public-ann--${i}`],
+])('OrderPlan: of 100 new names of %s, %i are ordered', (_, count, flags, toName) => {
+  const states = Object.values(plan({ flags, online: numbered(100, toName) }))
+  expect(states.filter((state) => state === 'pending')).toHaveLength(count)
+})
+
+test("OrderPlan: an account's stopped shares count against its quota, also under a host rule", () => {
+  const yaml = "proxy: {hosts: [{host: '*.ann.piko.test', endpoint: 'public-ann--{1}'}]}"
+  const progresses = Object.fromEntries(numbered(5, (i) => [`pr${i}.ann.piko.test`, progress()]))
+  const online = ['public-ann--web', 'public-bob--web']
+  expect(plan({ flags: SHARING, yaml, progresses, online })).toMatchObject({
+    'public-ann--web.piko.test': 'deferred',
+    'public-bob--web.piko.test': 'pending',
+  })
+})
+
+test('OrderPlan: failing orders for shares do not defer other endpoints', () => {
+  const shares = numbered(FAILING_NAMES_MAX, (i) => `public-user${i}--web`)
+  const progresses = Object.fromEntries(
+    shares.map((id) => [`${id}.piko.test`, progress({ failures: 1 })]),
+  )
+  const states = plan({ flags: SHARING, progresses, online: [...shares, 'shop'] })
+  expect(states['shop.piko.test']).toBe('pending')
+})
+
 test.each([
   [FAILING_NAMES_MAX - 1, 'pending'],
   [FAILING_NAMES_MAX, 'deferred'],

@@ -1,6 +1,8 @@
+import { parseAccountName } from '../../../../auth/account.ts'
 import { getTenantDomains } from '../../../../auth/settings.ts'
 import { formatTimestamp } from '../../../admin/api/schema.ts'
 import type { ListedCertificate, Validity } from '../../../certificates/certificate-list.ts'
+import { LABEL_PLACEHOLDER } from '../../../hosts/host-settings.ts'
 import type { CertificateDocument, CertificateState } from '../certificate-documents.ts'
 import { CERTIFICATE_RECORD, PROGRESS_RECORD } from '../records.ts'
 import { getOrderDueAtMs, type HostCertificateStatus } from './schedule.ts'
@@ -129,7 +131,7 @@ export class OrderPlan {
     for (const entry of this.names.values()) {
       const isFirstOrderFailing =
         entry.source === 'endpoint' && !entry.isRenewal && getState(entry) === 'failing'
-      if (isFirstOrderFailing) budget.recordFailingOrder(entry.tenantId)
+      if (isFirstOrderFailing) budget.recordFailingOrder(entry)
     }
     return budget
   }
@@ -145,6 +147,7 @@ export function loadBudget(sources: NameSources, nowMs: number): WeeklyBudget {
   const budget = new WeeklyBudget({
     limitPerDomain: config.acme.weeklyBudget,
     isShared: createSharedDomainCheck(tenants.all(), config.proxy.publicUrl),
+    findAccount: createAccountLookup(config),
     nameCount: progressRecords.length,
     nowMs,
   })
@@ -152,6 +155,26 @@ export function loadBudget(sources: NameSources, nowMs: number): WeeklyBudget {
     if (value.directory === config.acme.directory) budget.count(key, value)
   }
   return budget
+}
+
+/**
+ * Returns a function that finds the account behind a host name. It needs only the name, so a share
+ * still counts against its account after it has stopped.
+ */
+function createAccountLookup({
+  sharing,
+  proxy,
+}: NameSources['config']): (name: string) => string | undefined {
+  if (!sharing.enabled) return () => undefined
+  const labelRules = proxy.hosts.filter(({ endpoint }) => endpoint.includes(LABEL_PLACEHOLDER))
+  const templates = new Map(labelRules.map(({ host, endpoint }) => [host, endpoint]))
+  return (name) => {
+    const [label = ''] = name.split('.', 1)
+    const template = templates.get(`*${name.slice(label.length)}`) ?? ''
+    return (
+      parseAccountName(template.replaceAll(LABEL_PLACEHOLDER, label)) ?? parseAccountName(label)
+    )
+  }
 }
 
 /**

@@ -9,11 +9,17 @@ import type { WantedName } from './wanted-names.ts'
 const ENDPOINT_NAMES_MAX = NAMES_MAX * 0.9
 
 /**
- * The maximum number of failing first orders per tenant; further orders are deferred. Each failing
- * order makes 7 attempts in its first hour, so this keeps the total below Let's Encrypt's limit of
- * 300 orders per account in 3 hours.
+ * The maximum number of failing first orders per tenant, and for all accounts together; further
+ * orders are deferred. Each failing order makes 7 attempts in its first hour, so this keeps the
+ * total below Let's Encrypt's limit of 300 orders per account in 3 hours.
  */
 export const FAILING_NAMES_MAX = 20
+
+/** The fraction of a domain's budget for all accounts, and the fraction of that for one account. */
+const ALL_ACCOUNTS_FRACTION = 1 / 2
+const ONE_ACCOUNT_FRACTION = 1 / 4
+/** Stands in for a tenant ID in the usage keys. No tenant ID contains a space. */
+const ALL_ACCOUNTS = 'all accounts'
 
 const FIX_HINT = 'set acme.dns to cover all endpoints with one wildcard certificate'
 
@@ -32,6 +38,8 @@ interface WeeklyBudgetOptions {
    * `limitPerDomain`.
    */
   readonly isShared: (domain: string) => boolean
+  /** Returns the account whose share a host name belongs to, if any. */
+  readonly findAccount: (name: string) => string | undefined
   /** The number of host names that have a stored order state (PROGRESS_RECORD). */
   readonly nameCount: number
   readonly nowMs: number
@@ -46,7 +54,7 @@ export class WeeklyBudget {
   private readonly options: WeeklyBudgetOptions
   /**
    * The number of host names admitted in the last 7 days, and the earliest admission time. Tracked
-   * for each domain and for each (domain, tenant) pair.
+   * for each domain, and within it for each tenant, each account and all accounts together.
    */
   private readonly usage = new Map<string, { count: number; firstMs: number }>()
   private readonly failingCounts = new Map<string, number>()
@@ -63,15 +71,19 @@ export class WeeklyBudget {
   ): void {
     if (admittedMs + WEEK_MS <= this.options.nowMs) return
     const domain = getRegisteredDomain(name)
-    for (const key of [domain, `${domain} ${tenantId}`]) {
+    const { group, account } = this.findOwner(name, tenantId)
+    const keys = [domain, `${domain} ${group}`]
+    if (account !== undefined) keys.push(`${domain} ${group} ${account}`)
+    for (const key of keys) {
       const { count, firstMs } = this.usage.get(key) ?? { count: 0, firstMs: admittedMs }
       this.usage.set(key, { count: count + 1, firstMs: Math.min(firstMs, admittedMs) })
     }
   }
 
-  /** Records that the first certificate order for one of the tenant's host names is failing. */
-  recordFailingOrder(tenantId: string): void {
-    this.failingCounts.set(tenantId, (this.failingCounts.get(tenantId) ?? 0) + 1)
+  /** Records that the first certificate order for a host name is failing. */
+  recordFailingOrder({ name, tenantId }: WantedName): void {
+    const { group } = this.findOwner(name, tenantId)
+    this.failingCounts.set(group, (this.failingCounts.get(group) ?? 0) + 1)
   }
 
   /**
@@ -93,6 +105,7 @@ export class WeeklyBudget {
   findDeferral(name: string, tenantId: string): Deferral | undefined {
     const { limitPerDomain, isShared } = this.options
     const domain = getRegisteredDomain(name)
+    const { group, account } = this.findOwner(name, tenantId)
     const checkLimit = (key: string, max: number, limitName: string): Deferral | undefined => {
       const usage = this.usage.get(key)
       if ((usage?.count ?? 0) < max) return undefined
@@ -104,11 +117,25 @@ export class WeeklyBudget {
         reason: `the cluster has reached its limit of ${ENDPOINT_NAMES_MAX} names; ${FIX_HINT}`,
       }
     }
-    if ((this.failingCounts.get(tenantId) ?? 0) >= FAILING_NAMES_MAX) {
+    if ((this.failingCounts.get(group) ?? 0) >= FAILING_NAMES_MAX) {
       const tenantClause = tenantId === '' ? '' : ` of the tenant ${tenantId}`
       return {
         reason: `the orders for ${FAILING_NAMES_MAX} other new names${tenantClause} are failing`,
       }
+    }
+    if (account !== undefined) {
+      const sharesQuota = Math.floor(limitPerDomain * ALL_ACCOUNTS_FRACTION)
+      const accountQuota = Math.ceil(sharesQuota * ONE_ACCOUNT_FRACTION)
+      // The narrowest limit comes first, because it is the last to free up.
+      return (
+        checkLimit(
+          `${domain} ${group} ${account}`,
+          accountQuota,
+          `account ${account}'s weekly quota`,
+        ) ??
+        checkLimit(`${domain} ${group}`, sharesQuota, "all accounts' weekly quota") ??
+        checkLimit(domain, limitPerDomain, 'the weekly budget')
+      )
     }
     const tenantQuota =
       tenantId !== '' && isShared(domain) ? Math.ceil(limitPerDomain / 2) : Infinity
@@ -116,6 +143,15 @@ export class WeeklyBudget {
       checkLimit(domain, limitPerDomain, 'the weekly budget') ??
       checkLimit(`${domain} ${tenantId}`, tenantQuota, `the weekly quota of the tenant ${tenantId}`)
     )
+  }
+
+  /** Returns whose quotas a host name counts against. Tenants have no accounts. */
+  private findOwner(
+    name: string,
+    tenantId: string,
+  ): { group: string; account: string | undefined } {
+    const account = tenantId === '' ? this.options.findAccount(name) : undefined
+    return { group: account === undefined ? tenantId : ALL_ACCOUNTS, account }
   }
 }
 
