@@ -42,6 +42,7 @@ test.each(['piko', `it's: #a "$name"`])(
     const config = loadConfig(serverConfig, { file, files: 'check', onWarning })
     expect(config.stateDir).toBe(join(dir, 'state'))
     expect(config.proxy.forwarded).toBe('strict')
+    expect(config.sharing.httpOnly).toBe(true)
     expect(config.proxy.publicUrl).toBe('https://*.piko.example.com')
     expect([...exposureWarnings(config), ...findPlaintextTokenPorts(config)]).toEqual([])
     for (const each of ['.', ...readdirSync(dir)]) {

@@ -47,7 +47,10 @@ export function buildNodeSettings(config: InitConfig, placement: Placement): Map
     sharing: comment(
       'Lets people with a token from "piko token create --user" share local ports. Their ' +
         'endpoints\nnamed public-<account>--<name> are open to anyone.',
-      { enabled: !config.privateProxy },
+      {
+        enabled: !config.privateProxy,
+        http_only: comment('Public shares admit no raw TCP, TLS passthrough or networks.', true),
+      },
     ),
     downloads: comment('Lets agent machines install Piko from this node with one command.', {
       enabled: true,

@@ -19,6 +19,7 @@ import {
   openPortWarnings,
   findPlaintextTokenPorts,
   ruleWarnings,
+  sharingWarnings,
 } from './port-exposure.ts'
 
 /** Returns this node's version, clock and security settings. */
@@ -31,7 +32,7 @@ export function buildNodeReport(
     time: new Date().toISOString(),
     open_ports: Array.from(openPortWarnings(settings), ({ port, text }) => ({ port, text })),
     plain_token_ports: findPlaintextTokenPorts(settings),
-    rule_warnings: ruleWarnings(settings, tenants.all()),
+    rule_warnings: [...ruleWarnings(settings, tenants.all()), ...sharingWarnings(settings)],
     identity_warnings: [...identityWarnings(settings)],
     hmac_keys: authentication.hmacKeyLengths(),
     certificates: tls.listFiles().map(({ port, file, validity }) => ({

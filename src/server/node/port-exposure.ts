@@ -11,7 +11,7 @@ import { isInRange, type TcpPortSettings } from '../proxy/tcp-port-settings.ts'
 
 /** The settings that determine who can access a node's ports. */
 export interface PortSettings {
-  readonly sharing?: { readonly enabled: boolean }
+  readonly sharing?: { readonly enabled: boolean; readonly httpOnly: boolean }
   readonly cluster: {
     readonly join: readonly string[]
     readonly secret: { readonly isSet: boolean }
@@ -312,4 +312,13 @@ export function* identityWarnings(
   if (getAccessRules(settings).some(({ allow }) => allow.includes('token'))) {
     yield 'a token holder can send any X-Forwarded-User to an HTTP listener over a TCP connection'
   }
+}
+
+/** Returns the doctor's warnings about the built-in rule for public shares. */
+export function sharingWarnings({ sharing }: PortSettings): string[] {
+  if (sharing?.enabled !== true || sharing.httpOnly) return []
+  return [
+    'any account can expose a TCP service or a whole network to anonymous clients; ' +
+      'set sharing.http_only to limit public shares to HTTP',
+  ]
 }

@@ -1,13 +1,15 @@
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
+import { connect } from 'node:tls'
 import { expect, onTestFinished, test } from 'vitest'
+import { WebSocketServer } from 'ws'
 import {
   fetchAccountInfo,
   fetchEndpointStatus,
   fetchLoginInfo,
 } from '../../../src/sdk/connect/node-queries.ts'
-import { serve } from '../../../src/sdk/index.ts'
-import { waitForEndpoint } from '../../support/piko/cluster.ts'
+import { dial, serve } from '../../../src/sdk/index.ts'
+import { adminPage, waitForEndpoint } from '../../support/piko/cluster.ts'
 import {
   enrollAt,
   makeJoinKey,
@@ -15,7 +17,8 @@ import {
   UPSTREAM_SECRET,
 } from '../../support/piko/enrollment.ts'
 import { tryAccess } from '../../support/auth/try-access.ts'
-import { reload } from '../../support/piko/piko.ts'
+import { HttpService } from '../../support/http/http-service.ts'
+import { reload, startAgent, startNetworkAgent, startTcpAgent } from '../../support/piko/piko.ts'
 import { atNode, runPiko } from '../../support/piko/run-piko.ts'
 import { startNode } from '../../support/piko/sdk.ts'
 import { makeStateDir } from '../../support/piko/state-directory.ts'
@@ -286,4 +289,54 @@ test('piko whoami shows only my shares, and piko account list shows all accounts
     code: 1,
     stderr: expect.stringMatching(/rejected your login.*invalid token/),
   })
+})
+
+test('sharing.http_only keeps HTTP and WebSockets, and rejects TCP, TLS and networks', async () => {
+  const flags = [...SHARING, '--proxy.tls.passthrough=unauthenticated']
+  const node = await startEnrollingNode('n1', flags)
+  const { proxy, upstream } = node.addresses
+  const service = await HttpService.start((_, response) => response.end())
+  onTestFinished(async () => service.close())
+  new WebSocketServer({ server: service.server }).on('connection', (socket) =>
+    socket.on('error', () => {}),
+  )
+  const target = `127.0.0.1:${service.port}`
+  const [tcp, tls, lan] = ['tcp', 'tls', 'lan'].map((name) => `public-ann--${name}`)
+  const asAnn = (endpointId) => ({ endpointId, flags: [`--connect.token=${ann}`] })
+  await startAgent(upstream, service, asAnn(PUBLIC))
+  await startTcpAgent(upstream, service, asAnn(tcp))
+  await startTcpAgent(upstream, service, asAnn(PRIVATE))
+  await startTcpAgent(upstream, service, { ...asAnn(tls), protocol: 'tls' })
+  await startNetworkAgent(upstream, [target], asAnn(lan))
+  const url = `http://127.0.0.1:${proxy.port}`
+  const opens = async (id, options) =>
+    dial(id, { url, ...options }).then(
+      (connection) => Boolean(connection.destroy()),
+      () => false,
+    )
+  // The service reports a ClientHello as an invalid request.
+  const passesTls = async () => {
+    let hasArrived = false
+    service.server.once('clientError', (error, socket) => {
+      hasArrived = error.code === 'HPE_INVALID_METHOD'
+      socket.destroy()
+    })
+    await once(connect({ ...proxy, servername: `${tls}.example.com` }), 'error')
+    return hasArrived
+  }
+  const tryAll = async () => [await passesTls(), await opens(tcp), await opens(lan, { target })]
+  const getWarnings = async () =>
+    JSON.parse((await adminPage(node, '/status/node')).text).rule_warnings
+  await expect.poll(tryAll).toEqual([true, true, true])
+  expect(await getWarnings()).toEqual([expect.stringContaining('set sharing.http_only')])
+
+  await reload(node, { sharing: { http_only: true } }, [
+    ...flags,
+    `--upstream.auth.hmac-secret-key=${UPSTREAM_SECRET}`,
+  ])
+  await expect.poll(tryAll).toEqual([false, false, false])
+  expect(await getWarnings()).toEqual([])
+  expect(await getStatus(node, PUBLIC)).toBe(200)
+  expect(await getStatus(node, PUBLIC, { upgrade: true })).toBe(101)
+  expect(await opens(PRIVATE, { token: ann })).toBe(true)
 })

@@ -96,6 +96,7 @@ export function hasPath({ path }: Pick<AccessRule, 'path'>): boolean {
 
 function isHttpOnly(rule: AccessRule): boolean {
   return (
+    rule.isHttpOnly === true ||
     hasPath(rule) ||
     rule.allow.some((methodName) => methodName !== 'public' && methodName !== 'token')
   )

@@ -178,6 +178,8 @@ type RuleValues = { readonly [Key in keyof RuleFields]: ConfigOf<RuleFields[Key]
 export type RuleScope = Pick<RuleValues, 'endpoint' | 'tenant'>
 
 export type AccessRule = RuleValues & {
+  /** Denies TCP and TLS connections. Set on the built-in rule by `sharing.http_only`. */
+  readonly isHttpOnly?: boolean
   /**
    * Set for a stored rule that this node considers invalid. All access to the endpoints in
    * `deniedScopes` is denied.

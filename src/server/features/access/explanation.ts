@@ -102,7 +102,11 @@ export function explain(node: NodeServices, query: ExplainQuery): Explanation | 
     : ''
   const isShared = ruleSelection.rules.some((rule) => rule === accessRules.sharingRule)
   const origin = isShared ? '; sharing.enabled adds the rule for public-*--*' : ''
-  const why = SELECTION_REASONS[ruleSelection.reason] + origin + note
+  const reason =
+    isShared && ruleSelection.reason === 'http-only'
+      ? 'sharing.http_only admits HTTP requests only'
+      : SELECTION_REASONS[ruleSelection.reason]
+  const why = reason + origin + note
   const hostPath = pathMatch && (pathMatch.mount.prefix || '/')
   return {
     endpointId,

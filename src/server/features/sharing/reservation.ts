@@ -6,6 +6,7 @@ import { requestError } from '../../../net/http/local-reply.ts'
 import type { RequestFilter } from '../../access/request-filter.ts'
 import { accessRuleSection } from '../../access/rules/settings.ts'
 import type { ProblemDetails } from '../../problems/problem-list.ts'
+import type { ServerConfig } from '../../settings.ts'
 import { splitRouteKey } from '../../tenants/route-key.ts'
 import type { NodeServices } from '../feature.ts'
 
@@ -26,14 +27,16 @@ export class Reservation {
     this.node = node
   }
 
-  setEnabled(isEnabled: boolean): void {
+  configure({ enabled: isEnabled, httpOnly: isHttpOnly }: ServerConfig['sharing']): void {
     const { hosts, table, accessRules, closeRejectedTunnels } = this.node
     this.isEnabled = isEnabled
     hosts.isUnclaimable = isEnabled ? isReservedHost : undefined
     table.setRouteFilter(
       isEnabled ? (owner, key) => this.checksListeners(owner) || !isReserved(key) : undefined,
     )
-    accessRules.setSharingRule(isEnabled ? loadValue(accessRuleSection, PUBLIC_RULE) : undefined)
+    accessRules.setSharingRule(
+      isEnabled ? { ...loadValue(accessRuleSection, PUBLIC_RULE), isHttpOnly } : undefined,
+    )
     closeRejectedTunnels()
   }
 

@@ -17,7 +17,7 @@ export const sharing = defineFeature({
       if (hasJoined && enabled !== node.table.localNode.isSharingEnabled)
         primary?.announcer.advertise(SHARING_KEY, String(enabled))
     }
-    if (config.sharing.enabled) reservation.setEnabled(true)
+    if (config.sharing.enabled) reservation.configure(config.sharing)
     primary?.problems.watch(() => reservation.getProblems())
     return {
       handlers: [createCallHandler(PROXY_PORT_CALL, () => node.proxy.port)],
@@ -28,10 +28,11 @@ export const sharing = defineFeature({
         advertise()
       },
       reload: (newConfig) => {
-        const wasEnabled = config.sharing.enabled
+        const { enabled: wasEnabled, httpOnly: wasHttpOnly } = config.sharing
         config = newConfig
-        if (config.sharing.enabled === wasEnabled) return
-        const endpoints = primary && !wasEnabled ? reservation.listEndpoints() : []
+        const { enabled, httpOnly } = config.sharing
+        if (enabled === wasEnabled && httpOnly === wasHttpOnly) return
+        const endpoints = primary && enabled && !wasEnabled ? reservation.listEndpoints() : []
         if (endpoints.length > 0) {
           node.logger.warn(
             'sharing.enabled matches existing endpoints: listeners without the account are ' +
@@ -42,7 +43,7 @@ export const sharing = defineFeature({
             },
           )
         }
-        reservation.setEnabled(config.sharing.enabled)
+        reservation.configure(config.sharing)
         advertise()
       },
     }
