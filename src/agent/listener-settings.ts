@@ -144,6 +144,7 @@ export const listenerFields = {
       ifEmpty: 'deliberate',
       help:
         'Password that clients must send with HTTP Basic authentication, under any user name. ' +
+        'Cross-origin pages must use their own host name as the user name. ' +
         'The agent checks it and removes the Authorization header.',
       check: ({ byteLength }) =>
         byteLength > PASSWORD_BYTES_MAX

@@ -1,11 +1,12 @@
 import type { Logger } from '../log/logger.ts'
+import { hostsOverlap } from '../net/socket/hosts-overlap.ts'
 import type { ForwardedPort } from '../sdk/forwarded-port.ts'
 import { assert } from '../std/assert.ts'
 import { describeError, toError } from '../std/errors.ts'
 import { groupBy } from '../std/group-by.ts'
 import { formatHostPort, type HostPort } from '../std/host-port.ts'
 import { SerialQueue } from '../std/serial-queue.ts'
-import { hostsConflict, parseLocalAddress } from './local-address.ts'
+import { parseLocalAddress } from './local-address.ts'
 import type { PortConfig } from './settings.ts'
 
 const RETRY_INTERVAL_MS = 1_000
@@ -110,7 +111,7 @@ function buildEntries(configs: readonly PortConfig[]): Map<string, PortEntry> {
     const { endpointId, tenantId, tokenFile, target, protocol } = config
     const samePort = address.port === 0 ? [] : (portsByNumber.get(String(address.port)) ?? [])
     const isDuplicate = samePort.some(
-      (other) => other.address !== address && hostsConflict(other.address.host, address.host),
+      (other) => other.address !== address && hostsOverlap(other.address.host, address.host),
     )
     // Without a tenant ID, the token may select the tenant.
     const tenant = tenantId || { tokenFile }

@@ -42,8 +42,9 @@ interface ClientState {
 }
 
 /**
- * Requires a password with HTTP Basic authentication. Any user name is accepted. A password such as
- * `ann:secret` also matches the user `ann` with the password `secret`.
+ * Requires a password with HTTP Basic authentication. Any user name is accepted, except in
+ * cross-origin requests. A password such as `ann:secret` also matches the user `ann` with the
+ * password `secret`.
  */
 export class PasswordGuard {
   private readonly passwordHash: Buffer

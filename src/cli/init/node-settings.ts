@@ -25,9 +25,9 @@ export function buildNodeSettings(config: InitConfig, placement: Placement): Map
     state_dir: comment('Certificates, revocations and rules. Back it up.', paths.state),
     acme: comment('Certificates are ordered and renewed automatically.', {
       email: isBehindController(config) ? undefined : config.email,
-      directory: omitEmpty(config.acme.directory),
-      root_cas: omitEmpty(paths.rootCas),
-      dns: { bind_addr: addresses.dns, hook: omitEmpty(paths.dnsHook) },
+      directory: emptyToUndefined(config.acme.directory),
+      root_cas: emptyToUndefined(paths.rootCas),
+      dns: { bind_addr: addresses.dns, hook: emptyToUndefined(paths.dnsHook) },
     }),
     proxy: comment(
       'For clients. Endpoints require a token unless an access rule allows otherwise.',
@@ -101,6 +101,6 @@ function buildHttpsSettings(config: InitConfig): Mapping {
   }
 }
 
-function omitEmpty(value: string | undefined): string | undefined {
+function emptyToUndefined(value: string | undefined): string | undefined {
   return value === '' ? undefined : value
 }

@@ -1,4 +1,5 @@
 import { type AuthConfig, isAuthEnabled } from '../../auth/settings.ts'
+import { hostsOverlap } from '../../net/socket/hosts-overlap.ts'
 import { hasTls } from '../../net/tls/settings.ts'
 import { formatHostPort, type HostPort, isLoopback } from '../../std/host-port.ts'
 import { findExposure } from '../access/exposure.ts'
@@ -97,14 +98,6 @@ export function* findPortConflicts(
       `port ${port}; change one of the addresses`
     yield { at: name, text }
   }
-}
-
-/**
- * Returns whether two bind hosts conflict on the same port. On Linux, the wildcard address
- * conflicts with any specific address. Other systems allow both to be bound.
- */
-function hostsOverlap(left: string, right: string): boolean {
-  return left === right || (process.platform === 'linux' && (left === '' || right === ''))
 }
 
 /**
