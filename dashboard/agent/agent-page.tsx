@@ -5,8 +5,10 @@ import { useDocument } from '../app.ts'
 import { DataTable, type Column } from '../parts/data-table.tsx'
 import { formatLatency } from '../parts/quantities.ts'
 import { RequestTable } from '../parts/request-table.tsx'
+import { SearchField } from '../parts/search-field.tsx'
 import { EmptyState, StatusIndicator } from '../parts/state.tsx'
 import { PastRequestRow } from './past-request-row.tsx'
+import { matchesFilter } from './request-filter.ts'
 
 /** The agent's web UI: its tunnels, the health of its services, and recent requests. */
 export function AgentPage(): JSX.Element {
@@ -89,29 +91,48 @@ interface RequestsProps {
 
 function Requests({ requests, onChange }: RequestsProps): JSX.Element {
   const expandedId = useSignal<number | undefined>(undefined)
+  const filter = useSignal('')
   if (requests.length === 0) {
     return (
       <EmptyState title="No requests yet.">
-        <p>The agent keeps the last 100 requests and can replay them against the service.</p>
+        <p>The agent keeps 100 recent requests and can replay them against the service.</p>
       </EmptyState>
     )
   }
+  // The open request stays visible, since a replay or a response may no longer match.
+  const shown = requests.filter(
+    (request) => request.id === expandedId.value || matchesFilter(request, filter.value),
+  )
+  const search = (text: string): void => {
+    filter.value = text
+    expandedId.value = undefined
+  }
   return (
-    <RequestTable>
-      {requests.map((request) => (
-        <PastRequestRow
-          key={request.id}
-          request={request}
-          isExpanded={expandedId.value === request.id}
-          onToggle={() =>
-            (expandedId.value = expandedId.value === request.id ? undefined : request.id)
-          }
-          onReplay={(id) => {
-            expandedId.value = id
-            onChange()
-          }}
-        />
-      ))}
-    </RequestTable>
+    <>
+      <div class="tools">
+        <SearchField label="Filter requests" value={filter.value} onSearch={search} />
+        <span class="count label" role="status">
+          {filter.value === ''
+            ? 'For example: POST /hooks 5xx'
+            : `${shown.length} of ${requests.length} requests`}
+        </span>
+      </div>
+      <RequestTable>
+        {shown.map((request) => (
+          <PastRequestRow
+            key={request.id}
+            request={request}
+            isExpanded={expandedId.value === request.id}
+            onToggle={() =>
+              (expandedId.value = expandedId.value === request.id ? undefined : request.id)
+            }
+            onReplay={(id) => {
+              expandedId.value = id
+              onChange()
+            }}
+          />
+        ))}
+      </RequestTable>
+    </>
   )
 }

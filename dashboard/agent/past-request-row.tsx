@@ -1,5 +1,6 @@
 import type { JSX } from 'preact'
 import type { PastRequestDocument } from '../../src/agent/agent-document.ts'
+import type { RequestEdit } from '../../src/agent/inspector/request-edit.ts'
 import { useApp } from '../app.ts'
 import { Action } from '../parts/action.tsx'
 import { HeaderList } from '../parts/header-list.tsx'
@@ -18,14 +19,18 @@ interface RowProps {
 export function PastRequestRow({ request, isExpanded, onToggle, onReplay }: RowProps): JSX.Element {
   const { id, target, reason, repeats, obstacle: replayError } = request
   const { api } = useApp()
-  const replay = async (): Promise<string> => {
-    const result = await api.call<PastRequestDocument>('POST', `/requests/${id}/repeat`)
+  const replay = async (edit: RequestEdit = {}): Promise<string> => {
+    const result = await api.call<PastRequestDocument>('POST', `/requests/${id}/repeat`, edit)
     onReplay(result.id)
     return `The service responded with ${result.status}.`
   }
   const notes = (
     <>
-      {repeats !== undefined && <span class="detail">Sent again from this page</span>}
+      {repeats !== undefined && (
+        <span class="detail">
+          {request.edited === true ? 'Edited and sent' : 'Sent again'} from this page
+        </span>
+      )}
       {reason !== undefined && <span class="detail error">{reason}</span>}
     </>
   )
@@ -34,10 +39,13 @@ export function PastRequestRow({ request, isExpanded, onToggle, onReplay }: RowP
       request={request}
       target={target}
       notes={notes}
+      {...(request.pending === true && {
+        statusText: request.status === 0 ? 'Pending' : `${request.status}, open`,
+      })}
       isExpanded={isExpanded}
       onToggle={onToggle}
     >
-      <RequestContent key={request.time} id={id}>
+      <RequestContent key={request.time} request={request} onSend={replay}>
         {replayError === undefined ? (
           <Action label="Send again" run={replay} />
         ) : (

@@ -1,21 +1,27 @@
 import { useSignal } from '@preact/signals'
 import type { ComponentChildren, JSX } from 'preact'
 import { useEffect } from 'preact/hooks'
-import type { RequestContentDocument } from '../../src/agent/agent-document.ts'
+import type { PastRequestDocument, RequestContentDocument } from '../../src/agent/agent-document.ts'
+import type { RequestEdit } from '../../src/agent/inspector/request-edit.ts'
 import { describeFailure } from '../api/api-client.ts'
 import { useApp } from '../app.ts'
 import { Action } from '../parts/action.tsx'
 import { CapturedBodies } from '../parts/captured-bodies.tsx'
 import { toSentence } from '../parts/state.tsx'
+import { RequestEditor } from './request-editor.tsx'
 
 interface RequestContentProps {
-  readonly id: number
+  readonly request: PastRequestDocument
+  readonly onSend: (edit: RequestEdit) => Promise<unknown>
   /** Actions shown next to "Copy as curl". */
   readonly children: ComponentChildren
 }
 
-/** Loads a request's bodies once, and shows them below its actions. */
-export function RequestContent({ id, children }: RequestContentProps): JSX.Element {
+/** Loads a request's bodies, and shows them below its actions. */
+export function RequestContent({ request, onSend, children }: RequestContentProps): JSX.Element {
+  // The duration changes with each poll while the request is pending, which reloads the bodies.
+  const { id, duration_ms: durationMs } = request
+  const isEditing = useSignal(false)
   const { api } = useApp()
   const content = useSignal<RequestContentDocument | undefined>(undefined)
   const failure = useSignal('')
@@ -24,15 +30,28 @@ export function RequestContent({ id, children }: RequestContentProps): JSX.Eleme
       (value) => (content.value = value),
       (error: unknown) => (failure.value = toSentence(describeFailure(error))),
     )
-  }, [api, id, content, failure])
+  }, [api, id, durationMs, content, failure])
   const { curl, request_body: requestBody, response_body: responseBody } = content.value ?? {}
   return (
     <>
       <div class="tools">
         {children}
+        {content.value !== undefined && request.obstacle === undefined && (
+          <button type="button" onClick={() => (isEditing.value = true)}>
+            Edit and replay
+          </button>
+        )}
         {curl !== undefined && <CopyAsCurl curl={curl} />}
       </div>
       {failure.value !== '' && <p class="notice">{failure.value}</p>}
+      {isEditing.value && content.value !== undefined && (
+        <RequestEditor
+          request={request}
+          content={content.value}
+          onSend={onSend}
+          onClose={() => (isEditing.value = false)}
+        />
+      )}
       <CapturedBodies request={requestBody} response={responseBody} />
     </>
   )

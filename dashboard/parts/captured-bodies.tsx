@@ -1,11 +1,14 @@
 import type { JSX } from 'preact'
 import { useMemo } from 'preact/hooks'
+import type { BodyDocument } from '../../src/agent/inspector/body-document.ts'
 import type { CapturedBodyDocument } from '../../src/server/features/inspector/capture-operations.ts'
 import { formatJson } from './format-json.ts'
 
 interface CapturedBodyProps {
   readonly title: string
-  readonly body: (CapturedBodyDocument & { readonly notes?: readonly string[] }) | undefined
+  readonly body:
+    | (CapturedBodyDocument & Partial<Pick<BodyDocument, 'notes' | 'fields'>>)
+    | undefined
 }
 
 /** Shows the bodies of a request and its response side by side, if either was recorded. */
@@ -28,6 +31,7 @@ function CapturedBody({ title, body }: CapturedBodyProps): JSX.Element | null {
   const formattedText = useMemo(() => text && formatJson(text), [text])
   if (body === undefined) return null
   const notes = [...(body.notes ?? [])]
+  const raw = <pre tabIndex={0}>{formattedText ?? body.base64}</pre>
   if (text === undefined) notes.push('Binary content, shown as base64.')
   return (
     <div>
@@ -35,7 +39,23 @@ function CapturedBody({ title, body }: CapturedBodyProps): JSX.Element | null {
         {title}
         {body.truncated && <span class="label"> – truncated</span>}
       </h3>
-      <pre tabIndex={0}>{formattedText ?? body.base64}</pre>
+      {body.fields === undefined ? (
+        raw
+      ) : (
+        <>
+          <pre tabIndex={0}>
+            {body.fields.map(([name, value]) => (
+              <>
+                <strong>{name}</strong>: {`${formatJson(value)}\n`}
+              </>
+            ))}
+          </pre>
+          <details>
+            <summary>Raw form</summary>
+            {raw}
+          </details>
+        </>
+      )}
       {notes.length > 0 && <p class="label">{notes.join(' ')}</p>}
     </div>
   )

@@ -1,6 +1,7 @@
 import type { BodyDocument } from './inspector/body-document.ts'
 import type { CurlDocument } from './inspector/curl-command.ts'
-import { REQUESTS_MAX } from './inspector/request-history.ts'
+import type { RequestEdit } from './inspector/request-edit.ts'
+import { REQUESTS_MAX, RetainedRequests } from './inspector/retained-requests.ts'
 
 /** A listener as shown on the status page. */
 export interface ListenerDocument {
@@ -23,12 +24,17 @@ export interface PastRequestDocument {
   readonly time: string
   readonly method: string
   readonly target: string
+  /** 0 while a pending request has no response. */
   readonly status: number
+  readonly pending?: boolean
+  /** Whether the request loaded part of a web page. Such requests are evicted first. */
+  readonly asset?: boolean
   readonly duration_ms: number
   readonly response_bytes: number
   readonly reason?: string
   /** If this request is a replay, the ID of the original request. */
   readonly repeats?: number
+  readonly edited?: boolean
   /** Why the request cannot be replayed. Omitted if it can. */
   readonly obstacle?: string
   readonly request_headers: Readonly<Record<string, readonly string[]>>
@@ -40,6 +46,8 @@ export interface RequestContentDocument {
   readonly request_body: BodyDocument | undefined
   readonly response_body: BodyDocument | undefined
   readonly curl: CurlDocument
+  /** The request headers in the format of `RequestEdit`. */
+  readonly editable_headers: string
 }
 
 export interface AgentDocument {
@@ -52,13 +60,13 @@ export interface AgentDocument {
 /** The result of replaying a recorded request. */
 export type ReplayResult =
   | { readonly request: PastRequestDocument }
-  | { readonly status: 404 | 409; readonly error: string }
+  | { readonly status: 400 | 404 | 409; readonly error: string }
 
 /** The worker processes of a multi-process agent, as seen from the primary process. */
 export interface AgentWorkers {
   getDocuments(): Promise<readonly AgentDocument[]>
   getContent(requestId: number): Promise<RequestContentDocument | undefined>
-  repeat(requestId: number): Promise<ReplayResult>
+  repeat(requestId: number, edit: RequestEdit): Promise<ReplayResult>
 }
 
 /** Merges the status documents of an agent's processes. The primary's document must come first. */
@@ -73,11 +81,21 @@ export function mergeAgentDocuments(
     )
     return mergeListenerDocuments(listener, matches)
   })
-  const requests = agents
-    .flatMap((agent) => agent.requests)
-    .toSorted((a, b) => b.time.localeCompare(a.time))
-    .slice(0, REQUESTS_MAX)
+  const requests = mergeRequests(agents.flatMap((agent) => agent.requests))
   return { ...firstAgent, listeners, requests }
+}
+
+/** Applies one process's limits and eviction order to the requests of all processes. */
+function mergeRequests(requests: readonly PastRequestDocument[]): PastRequestDocument[] {
+  const newestFirst = requests.toSorted((a, b) => b.time.localeCompare(a.time))
+  const pending: PastRequestDocument[] = []
+  const finished = new RetainedRequests<PastRequestDocument>()
+  for (const request of newestFirst.toReversed()) {
+    if (request.pending !== true) finished.add(request)
+    else if (pending.length < REQUESTS_MAX) pending.push(request)
+  }
+  const kept = new Set([...pending, ...finished.toArray()])
+  return newestFirst.filter((request) => kept.has(request))
 }
 
 function isSameListener(a: ListenerDocument, b: ListenerDocument): boolean {

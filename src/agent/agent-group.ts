@@ -11,6 +11,7 @@ import { WorkerSupervisor } from '../workers/worker-supervisor.ts'
 import type { AgentDocument, AgentWorkers, ReplayResult } from './agent-document.ts'
 import type { AgentWorkerMethods } from './agent-worker.ts'
 import { Agent } from './agent.ts'
+import type { RequestEdit } from './inspector/request-edit.ts'
 import { getProcessIndex } from './inspector/request-history.ts'
 import { type AllowLimits, getAllowlists } from './network/allow-limits.ts'
 import type { Terminal } from './screen/agent-screen.ts'
@@ -64,7 +65,7 @@ export class AgentGroup implements Reloadable<AgentConfig> {
         const channel = this.workers.get(getProcessIndex(requestId))?.channel
         return channel?.request('content', requestId).catch(() => undefined)
       },
-      repeat: async (requestId) => this.replay(requestId),
+      repeat: async (requestId, edit) => this.replay(requestId, edit),
     }
     this.primary = new Agent(config, options.logger, { workers })
     this.mergedMetrics = new MergedMetrics(async () => this.collectWorkerMetrics())
@@ -185,10 +186,10 @@ export class AgentGroup implements Reloadable<AgentConfig> {
     return [...documentsByWorker.values()].filter((document) => document !== undefined)
   }
 
-  private async replay(requestId: number): Promise<ReplayResult> {
+  private async replay(requestId: number, edit: RequestEdit): Promise<ReplayResult> {
     const worker = this.workers.get(getProcessIndex(requestId))
     const notFound = { status: 404, error: 'the agent has forgotten this request' } as const
-    return worker?.channel.request('repeat', requestId).catch(() => notFound) ?? notFound
+    return worker?.channel.request('repeat', { requestId, edit }).catch(() => notFound) ?? notFound
   }
 
   /** Calls every worker and returns the results by worker index, skipping workers that fail. */

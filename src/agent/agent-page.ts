@@ -22,7 +22,14 @@ import {
 import { formatAccessHint, formatServiceAddress } from './screen/access-hint.ts'
 import { toBodyDocument } from './inspector/body-document.ts'
 import { toCurlDocument } from './inspector/curl-command.ts'
-import { getReplayError, replayRequest } from './inspector/replay.ts'
+import { OwnerCheck } from './inspector/owner-check.ts'
+import { getRecordingGap, replayRequest } from './inspector/replay.ts'
+import {
+  applyRequestEdit,
+  formatEditableHeaders,
+  parseRequestEdit,
+  type RequestEdit,
+} from './inspector/request-edit.ts'
 import {
   getProcessIndex,
   type RecordedRequest,
@@ -45,12 +52,31 @@ const PUBLISHED_ERROR = requestError(
   'bodies are hidden because a proxy or tunnel forwards to this page',
 )
 
+const NOT_OWNER_MESSAGES = {
+  'other-user': 'this inspector belongs to another user',
+  unknown: 'the inspector cannot tell which user is connecting',
+} as const
+const ALL_USERS_HINT = 'to admit every local user, start piko http with --inspector-users all'
+
+const EDIT_DENIED_ERROR = requestError(
+  403,
+  'only the user who runs the agent can edit requests, and not through a proxy',
+)
+
+/** Fits the largest body in JSON escapes, with its headers. */
+const EDIT_BYTES_MAX = 512 * 1024
+
 const FORGOTTEN_MESSAGE = 'the agent has forgotten this request'
 
 /** Headers that reveal a proxy, besides those that `isLocalRequest` rejects. */
 const PROXY_HEADER = /^(?:x-forwarded-.*|x-real-ip|cdn-loop)$/
 
+/** Which local users may use the inspector. */
+export type InspectorUsers = 'owner' | 'all'
+
 export interface AgentPageOptions {
+  /** If undefined, every user may read and replay requests, but only the owner may edit them. */
+  readonly users?: InspectorUsers | undefined
   readonly files: Readonly<Record<string, StaticFile>>
   readonly listeners: () => readonly ActiveListener[]
   readonly history: RequestHistory
@@ -68,6 +94,7 @@ export class AgentPage {
   readonly sharedUrls = new Map<string, string>()
   private readonly options: AgentPageOptions
   private readonly pages: StaticPages
+  private readonly ownerCheck = new OwnerCheck()
   private readonly headerSelection = new HeaderLogFilter({ allowList: ['*'], blockList: [] })
 
   constructor(options: AgentPageOptions) {
@@ -80,7 +107,12 @@ export class AgentPage {
     if (path === '/' || path === '/ui') return REDIRECT_TO_UI
     if (!path.startsWith(PAGES_PATH)) return localReply(404)
     if (!isLocalRequest(request) || isCrossOriginRequest(request)) return NOT_LOCAL_ERROR
-    const { workers } = this.options
+    const { workers, users } = this.options
+    if (users === 'owner') {
+      const identity = await this.ownerCheck.identify(request.socket)
+      if (identity !== 'owner')
+        return requestError(403, `${NOT_OWNER_MESSAGES[identity]}; ${ALL_USERS_HINT}`)
+    }
     const name = path.slice(PAGES_PATH.length)
     if (name === 'state') {
       const documents = (await workers?.getDocuments()) ?? []
@@ -95,16 +127,28 @@ export class AgentPage {
 
   private async respondForRecording(request: LocalRequest, id: number): Promise<Reply> {
     const { workers } = this.options
-    const owner = workers !== undefined && getProcessIndex(id) > 0 ? workers : this
+    const recorder = workers !== undefined && getProcessIndex(id) > 0 ? workers : this
     if (request.method === 'POST') {
-      const outcome = await owner.repeat(id)
+      const body = await request.readBody(EDIT_BYTES_MAX)
+      if (typeof body === 'string') return requestError(413, 'the edited request is too large')
+      const edit = parseRequestEdit(body.toString())
+      if (typeof edit === 'string') return requestError(400, edit)
+      if (Object.keys(edit).length > 0 && !(await this.mayEdit(request))) return EDIT_DENIED_ERROR
+      const outcome = await recorder.repeat(id, edit)
       return 'error' in outcome
         ? requestError(outcome.status, outcome.error)
         : jsonReply(outcome.request)
     }
     if (this.mayBeRemote(request)) return PUBLISHED_ERROR
-    const content = await owner.getContent(id)
+    const content = await recorder.getContent(id)
     return content === undefined ? requestError(404, FORGOTTEN_MESSAGE) : jsonReply(content)
+  }
+
+  /** An edit can send any request with the hidden credentials of the client and the agent. */
+  private async mayEdit(request: LocalRequest): Promise<boolean> {
+    if (this.mayBeRemote(request)) return false
+    if (this.options.users === 'all') return true
+    return (await this.ownerCheck.identify(request.socket)) === 'owner'
   }
 
   /**
@@ -127,23 +171,27 @@ export class AgentPage {
   async getContent(id: number): Promise<RequestContentDocument | undefined> {
     const request = this.options.history.get(id)
     if (request === undefined) return undefined
+    const { head, body, responseHeaders, responseBody, isPending } = request
     return {
-      request_body: await toBodyDocument(request.body, request.head.headers),
-      response_body: await toBodyDocument(request.responseBody, request.responseHeaders),
+      request_body: await toBodyDocument(body, head.headers, isPending),
+      response_body: await toBodyDocument(responseBody, responseHeaders, isPending),
+      editable_headers: formatEditableHeaders(head.headers),
       curl: toCurlDocument(request),
     }
   }
 
   /** Replays a recorded request against the service. */
-  async repeat(id: number): Promise<ReplayResult> {
+  async repeat(id: number, edit: RequestEdit): Promise<ReplayResult> {
     const { history } = this.options
     const recordedRequest = history.get(id)
     if (recordedRequest === undefined) return { status: 404, error: FORGOTTEN_MESSAGE }
-    const replayError = getReplayError(recordedRequest)
+    const replayError = getRecordingGap(recordedRequest)
     if (replayError !== undefined) {
       return { status: 409, error: `it cannot be repeated: ${replayError}` }
     }
-    return { request: this.toRequestDocument(history.add(await replayRequest(recordedRequest))) }
+    const request = applyRequestEdit(recordedRequest, edit)
+    if (typeof request === 'string') return { status: 400, error: request }
+    return { request: this.toRequestDocument(history.add(await replayRequest(request))) }
   }
 
   /** Returns this process's listeners and recent requests. */
@@ -160,7 +208,7 @@ export class AgentPage {
 
   private toRequestDocument(request: RecordedRequest): PastRequestDocument {
     const { reason, repeats } = request
-    const replayError = getReplayError(request)
+    const replayError = getRecordingGap(request)
     return {
       id: request.id,
       endpoint_id: request.endpointId,
@@ -168,6 +216,9 @@ export class AgentPage {
       method: request.head.method,
       target: request.head.target,
       status: request.status,
+      ...(request.isPending && { pending: true }),
+      ...(request.asset === true && { asset: true }),
+      ...(request.isEdited === true && { edited: true }),
       duration_ms: Math.round(request.durationMs * 10) / 10,
       response_bytes: request.responseBody.byteCount,
       ...(reason !== undefined && { reason }),

@@ -39,7 +39,7 @@ import type {
 } from './settings.ts'
 import { AgentMetrics } from './agent-metrics.ts'
 import type { AgentWorkers } from './agent-document.ts'
-import { AgentPage } from './agent-page.ts'
+import { AgentPage, type InspectorUsers } from './agent-page.ts'
 import { AgentTracing } from './agent-tracing.ts'
 import type { ConnectionListenerOptions } from './connection-listener.ts'
 import { createEnrolledAgent } from './enrollment-settings.ts'
@@ -78,6 +78,9 @@ export interface AgentOptions {
   /** Supplies the token, in place of `connect.token`. */
   readonly token?: (() => Promise<string>) | undefined
   readonly onRequest?: (request: FinishedRequest) => void
+  /** Whether no other agent serves this agent's endpoints, as is the case for a share. */
+  readonly isSoleUpstream?: boolean
+  readonly inspectorUsers?: InspectorUsers | undefined
   readonly onTcpConnection?: () => void
 }
 
@@ -305,7 +308,14 @@ export class Agent implements Reloadable<AgentConfig> {
   private createPage(history: RequestHistory, workers: AgentWorkers | undefined): AgentPage {
     const listeners = () => this.listeners.activeListeners
     const connectUrl = this.config.connect.url
-    return new AgentPage({ files: builtPages().agent, listeners, history, connectUrl, workers })
+    return new AgentPage({
+      files: builtPages().agent,
+      listeners,
+      history,
+      connectUrl,
+      workers,
+      users: this.options.inspectorUsers,
+    })
   }
 
   private logGracePeriodExpired(): void {
@@ -401,7 +411,10 @@ export class Agent implements Reloadable<AgentConfig> {
         }),
         config.accessLog,
       ),
-      history: this.history,
+      recording: this.history && {
+        history: this.history,
+        mayFailOver: this.options.isSoleUpstream !== true,
+      },
       onRequest: this.options.onRequest,
       reconnects: this.tunnelMetrics.getReconnectCounter(config.endpointId),
       onConnected: () => handler.onConnected(),

@@ -5,7 +5,6 @@ import type { AccessLog } from '../log/access-log.ts'
 import type { Counter } from '../metrics/counter.ts'
 import type { RequestCounters } from '../metrics/request-metrics.ts'
 import type { ClientTls } from '../net/tls/client-tls.ts'
-import { CLIENT_CLOSED } from '../net/http/local-reply.ts'
 import {
   HeadRewriter,
   type HeadRewriteSettings,
@@ -29,8 +28,7 @@ import { RepeatFilter } from '../std/repeat-filter.ts'
 import { headerValue } from '../http/headers.ts'
 import type { ServiceFailure } from '../protocol/service-failure.ts'
 import type { Stream } from '../yamux/session.ts'
-import { BodyCopy } from './inspector/body-copy.ts'
-import type { RequestHistory } from './inspector/request-history.ts'
+import { type RecordingOptions, RequestRecording } from './inspector/request-recording.ts'
 import { logExchange, summarizeExchange } from './service/exchange-log.ts'
 import { HOST_HINT, HostRejectionDetector } from './service/host-hint.ts'
 import { Http2Pools } from './service/http2-pools.ts'
@@ -78,7 +76,7 @@ export interface HttpListenerOptions {
   readonly collector: AgentCollector | undefined
   readonly accessLog: AccessLog
   /** Records requests for the status page. If undefined, requests are not recorded. */
-  readonly history: RequestHistory | undefined
+  readonly recording: Pick<RecordingOptions, 'history' | 'mayFailOver'> | undefined
   readonly onRequest?: ((request: FinishedRequest) => void) | undefined
   readonly reconnects: Counter
   readonly onConnected: () => void
@@ -207,7 +205,7 @@ export class HttpListener implements TunnelGroupHandler {
 
   accepted(stream: Stream, supportsHalfClose: boolean): void {
     const startedMs = performance.now()
-    const bodyCopies = this.options.history && { request: new BodyCopy(), response: new BodyCopy() }
+    const recording = this.startRecording(stream)
     this.options.counters.recordStarted()
     const exchange = new ServiceExchange(stream, {
       pool: this.pool,
@@ -223,11 +221,10 @@ export class HttpListener implements TunnelGroupHandler {
       onFailure: (failure) => this.onServiceFailure(failure),
       tracer: this.tracer,
       connections: this.upgradedConnections,
-      bodyCopies,
+      capture: recording?.capture,
       onClosed: (closedExchange) => {
-        const durationMs = performance.now() - startedMs
-        this.onExchangeClosed(closedExchange, durationMs)
-        if (bodyCopies !== undefined) this.addToHistory(closedExchange, durationMs, bodyCopies)
+        this.onExchangeClosed(closedExchange, performance.now() - startedMs)
+        recording?.finish(closedExchange)
       },
     })
     this.exchanges.add(exchange)
@@ -295,26 +292,13 @@ export class HttpListener implements TunnelGroupHandler {
     logger?.warn(HOST_HINT, { 'endpoint-id': endpointId, status, host })
   }
 
-  private addToHistory(
-    { request, response, reason }: ServiceExchange,
-    durationMs: number,
-    bodyCopies: Record<'request' | 'response', BodyCopy>,
-  ): void {
-    if (request === undefined) return
-    const { service, serviceTls, http2, tunnel, history } = this.options
-    const isCancelled = response.status === 0
-    history?.add({
+  private startRecording(stream: Stream): RequestRecording | undefined {
+    if (this.options.recording === undefined) return undefined
+    const { service, serviceTls, http2, tunnel, recording } = this.options
+    return new RequestRecording(stream, {
+      ...recording,
       endpointId: tunnel.endpointId,
       destination: { service, serviceTls, isH2c: usesH2c(service, http2), rewrite: this.rewrite },
-      timeMs: Date.now() - durationMs,
-      head: request,
-      body: bodyCopies.request,
-      status: isCancelled ? CLIENT_CLOSED.status : response.status,
-      responseHeaders: response.headers,
-      responseBody: bodyCopies.response,
-      durationMs,
-      reason: reason ?? (isCancelled ? CLIENT_CLOSED.reason : undefined),
-      repeats: undefined,
     })
   }
 }

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { openRequest, responseTo } from '../support/http/http-client.ts'
 import { whyNoChromium } from '../support/pages/browser.ts'
 import { openDashboard } from '../support/pages/dashboard-page.ts'
 import { post, startInspected } from '../support/piko/inspected-agent.ts'
@@ -31,4 +32,34 @@ test("the agent's web page shows bodies as text, copies a request and replays it
   await page.getByText('cannot be sent again: its body was too long').waitFor()
   expect(await dashboard.findAccessibilityFaults()).toEqual([])
   expect(dashboard.faults).toEqual([])
+})
+
+test("the agent's web page shows a pending form, filters requests and replays an edit", async () => {
+  const agent = await startInspected()
+  await post(agent, 'other')
+  const headers = { 'content-type': 'application/x-www-form-urlencoded' }
+  const request = openRequest(agent.node.addresses.proxy, { method: 'POST', path: '/sms', headers })
+  request.write('From=%2B1555')
+  const dashboard = await openDashboard(agent.url)
+  const { page } = dashboard
+  await page.getByText('Pending').waitFor()
+  await page.getByRole('searchbox').fill('post -2xx')
+  await page.getByText('1 of 2 requests').waitFor()
+  await page.getByRole('button', { name: 'POST /sms' }).click()
+  await page.getByText('From: +1555').waitFor()
+  await responseTo(request.end('&Body=a+b\r\n'))
+  await page.getByText('Body: a b').waitFor()
+  await page.getByRole('button', { name: 'Edit and replay' }).click()
+  await page.locator('[name=body]').fill('Body=é\n')
+  await page.getByLabel('Path').fill('sms')
+  await page.getByRole('button', { name: 'Send', exact: true }).click()
+  await page.getByText('The path must start with /').waitFor()
+  expect(await dashboard.findAccessibilityFaults()).toEqual([])
+  await page.getByLabel('Path').fill('/v2/sms')
+  await page.getByRole('button', { name: 'Send', exact: true }).click()
+  await page.getByText('Edited and sent from this page').waitFor()
+  expect([agent.service.requests.at(-1).url, agent.bodies.at(-1)]).toEqual([
+    '/v2/sms',
+    'Body=é\r\n',
+  ])
 })

@@ -1,4 +1,4 @@
-import type { RawHeaders } from '../../http/headers.ts'
+import { headerValue, type RawHeaders } from '../../http/headers.ts'
 import {
   decompress,
   getContentCoding,
@@ -6,6 +6,7 @@ import {
   toTextOrBase64,
 } from '../../net/http/body-decoding.ts'
 import { BODY_BYTES_MAX, type BodyCopy } from './body-copy.ts'
+import { decodeFormFields, type FormField } from './form-fields.ts'
 
 const DECODED_BYTES_MAX = 1024 * 1024
 
@@ -13,6 +14,8 @@ const DECODED_BYTES_MAX = 1024 * 1024
 export interface BodyDocument {
   readonly text?: string
   readonly base64?: string
+  /** The decoded fields, if the body is a form. */
+  readonly fields?: readonly FormField[]
   readonly truncated: boolean
   /** Sentences that say how the content differs from the transferred body. */
   readonly notes: readonly string[]
@@ -26,17 +29,26 @@ interface Content extends RecordedBody {
 export async function toBodyDocument(
   body: BodyCopy,
   headers: Readonly<RawHeaders>,
+  isPending = false,
 ): Promise<BodyDocument | undefined> {
   if (body.byteCount === 0) return undefined
   const gaps: string[] = []
   if (body.isOverLimit)
     gaps.push(`Only the first ${BODY_BYTES_MAX} of ${body.byteCount} bytes were recorded.`)
-  if (body.trailers === undefined) gaps.push('The transfer stopped before the end of the body.')
+  if (body.trailers === undefined)
+    gaps.push(
+      isPending
+        ? 'The body is still arriving.'
+        : 'The transfer stopped before the end of the body.',
+    )
   const recorded = { bytes: body.bytes, isTruncated: gaps.length > 0, notes: gaps }
   const coding = getContentCoding(headers)
   const content = coding === '' ? recorded : await decompressWithNote(recorded, coding)
+  const contentType = headerValue(headers, 'content-type') ?? ''
+  const fields = decodeFormFields(Buffer.from(content.bytes), contentType)
   return {
     ...toTextOrBase64(content, 'exact'),
+    ...(fields !== undefined && { fields }),
     truncated: content.isTruncated,
     notes: content.notes,
   }

@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net'
 import { addAbortSignal } from 'node:stream'
-import { headerValue, type RawHeaders, withoutHeader } from '../../http/headers.ts'
+import { headerValue, withoutHeader } from '../../http/headers.ts'
 import { getUpgradeProtocols, withoutHopByHop } from '../../http/hop-by-hop.ts'
 import { formatRequestHead } from '../../http1/head/head-writer.ts'
 import { type ResponseHandler, ResponseReader } from '../../http1/response-reader.ts'
@@ -10,27 +10,25 @@ import { SocketDialer } from '../../net/socket/socket-dialer.ts'
 import { TlsDialer } from '../../net/tls/tls-dialer.ts'
 import { describeError } from '../../std/errors.ts'
 import { HEAD_BYTES_MAX } from '../service/service-exchange.ts'
-import { BodyCopy } from './body-copy.ts'
+import { BODY_BYTES_MAX, BodyCopy } from './body-copy.ts'
+import { replayOverHttp2, type ReplayResponse } from './http2-replay.ts'
 import type { Destination, RecordedRequest } from './request-history.ts'
 
 const TIMEOUT_MS = 30_000
 const TIMEOUT_REASON = 'no complete response within 30s'
 
 /** Returns why the recording does not hold the whole request, or undefined if it does. */
-export function getRecordingGap({ head: { headers }, body }: RecordedRequest): string | undefined {
+export function getRecordingGap(request: RecordedRequest): string | undefined {
+  const { body, isPending } = request
+  const { headers } = request.head
   if (getUpgradeProtocols(headers) !== undefined) return 'the client asked for another protocol'
-  if (body.isOverLimit) return 'its body was too long to keep'
-  const hasBody =
-    headerValue(headers, 'transfer-encoding') !== undefined ||
-    Number(headerValue(headers, 'content-length')) > 0
-  const isIncomplete = hasBody && body.trailers === undefined
-  return isIncomplete ? 'it ended before the agent had read its whole body' : undefined
-}
-
-/** Returns why a request cannot be replayed, or undefined if it can. */
-export function getReplayError(request: RecordedRequest): string | undefined {
-  const { isH2c } = request.destination
-  return getRecordingGap(request) ?? (isH2c ? 'the service speaks HTTP/2 without TLS' : undefined)
+  const length = Number(headerValue(headers, 'content-length'))
+  if (body.isOverLimit || length > BODY_BYTES_MAX) return 'its body was too long to keep'
+  const hasBody = headerValue(headers, 'transfer-encoding') !== undefined || length > 0
+  if (!hasBody || body.trailers !== undefined) return undefined
+  return isPending
+    ? 'its body is still arriving'
+    : 'it ended before the agent had read its whole body'
 }
 
 /** Applies the listener's base path and header rules. The result may contain their secrets. */
@@ -54,30 +52,37 @@ export async function replayRequest(
   const timeMs = Date.now()
   const startedMs = performance.now()
   const signal = AbortSignal.timeout(TIMEOUT_MS)
-  const response = { status: 502, responseHeaders: [] as RawHeaders, responseBody: new BodyCopy() }
+  const response: ReplayResponse = {
+    status: 502,
+    responseHeaders: [],
+    responseBody: new BodyCopy(),
+  }
   let reason: string | undefined
   try {
-    const bytes = serializeRequest(request)
-    const socket = await dial(request.destination, signal)
-    socket.write(bytes)
-    await readResponse(socket, request.head.method, {
-      onInformational: () => {},
-      head: ({ status, headers }) => {
-        response.status = status
-        response.responseHeaders = withoutHopByHop(headers)
-      },
-      data: (chunk) => response.responseBody.data(chunk),
-      end: (trailers) => response.responseBody.end(trailers),
-    })
+    const { destination, body } = request
+    const head = toServiceHead(request)
+    const socket = await dial(destination, signal)
+    if (destination.isH2c) await replayOverHttp2(socket, { head, body }, response)
+    else {
+      socket.write(serializeRequest(request, head))
+      await readResponse(socket, head.method, response)
+    }
   } catch (error) {
     reason = signal.aborted ? TIMEOUT_REASON : describeError(error)
   }
   const durationMs = performance.now() - startedMs
-  return { ...request, ...response, timeMs, durationMs, reason, repeats: request.id }
+  return {
+    ...request,
+    ...response,
+    timeMs,
+    durationMs,
+    reason,
+    isPending: false,
+    repeats: request.id,
+  }
 }
 
-function serializeRequest(request: RecordedRequest): Buffer {
-  const head = toServiceHead(request)
+function serializeRequest(request: RecordedRequest, head: RecordedRequest['head']): Buffer {
   const { bytes, trailers = [] } = request.body
   // An HTTP/2 client can send both a Content-Length and trailers.
   const isChunked =
@@ -113,8 +118,17 @@ async function dial({ service, serviceTls }: Destination, signal: AbortSignal): 
 async function readResponse(
   socket: Socket,
   requestMethod: string,
-  handler: ResponseHandler,
+  response: ReplayResponse,
 ): Promise<void> {
+  const handler: ResponseHandler = {
+    onInformational: () => {},
+    head: ({ status, headers }) => {
+      response.status = status
+      response.responseHeaders = withoutHopByHop(headers)
+    },
+    data: (chunk) => response.responseBody.data(chunk),
+    end: (trailers) => response.responseBody.end(trailers),
+  }
   const options = { requestMethod, decodeLatin1, headBytesMax: HEAD_BYTES_MAX }
   const reader = new ResponseReader(handler, options)
   for await (const chunk of socket as AsyncIterable<Buffer>) {

@@ -4,9 +4,7 @@ import type { HeadRewriter } from '../../net/http/head-rewrite.ts'
 import type { ClientTls } from '../../net/tls/client-tls.ts'
 import type { ServiceAddress } from '../service/service-address.ts'
 import type { BodyCopy } from './body-copy.ts'
-
-/** Number of recent requests that the agent keeps. */
-export const REQUESTS_MAX = 100
+import { isAssetRequest, REQUESTS_MAX, RetainedRequests } from './retained-requests.ts'
 
 /** The service that a request was sent to. */
 export interface Destination {
@@ -18,7 +16,7 @@ export interface Destination {
   readonly rewrite?: HeadRewriter | undefined
 }
 
-/** A completed request and its response. */
+/** A request and its response. */
 export interface RecordedRequest {
   readonly id: number
   readonly endpointId: string
@@ -28,7 +26,9 @@ export interface RecordedRequest {
   /** The head as the node sent it, before the listener's header rules. */
   readonly head: Readonly<RequestHead>
   readonly body: BodyCopy
-  /** The response status, or 499 if the client disconnected before the response. */
+  /** Whether the exchange is still in progress. */
+  readonly isPending: boolean
+  /** The response status: 0 if there is none yet, or 499 if the client left before it. */
   readonly status: number
   readonly responseHeaders: Readonly<RawHeaders>
   readonly responseBody: BodyCopy
@@ -37,6 +37,10 @@ export interface RecordedRequest {
   readonly reason: string | undefined
   /** If this request is a replay, the ID of the original request. */
   readonly repeats: number | undefined
+  /** Whether this replay differs from what the client sent. */
+  readonly isEdited?: boolean
+  /** Whether the request loaded part of a web page. Set once it has finished. */
+  readonly asset?: boolean
 }
 
 /** Size of each agent process's request ID range. The ranges are consecutive. */
@@ -49,7 +53,9 @@ export function getProcessIndex(requestId: number): number {
 
 /** The most recent requests of one agent process. */
 export class RequestHistory {
-  private readonly requests: RecordedRequest[] = []
+  private readonly finished = new RetainedRequests<RecordedRequest>()
+  /** Maps the ID of each listed pending request to a function that returns its current state. */
+  private readonly pending = new Map<number, () => Omit<RecordedRequest, 'id'>>()
   private lastId: number
 
   /** `processIndex` is 0 for the primary process. */
@@ -59,18 +65,27 @@ export class RequestHistory {
 
   /** All recorded requests, newest first. */
   get allRequests(): readonly RecordedRequest[] {
-    return this.requests
+    const pending = Array.from(this.pending, ([id, snapshot]) => ({ ...snapshot(), id }))
+    return [...pending, ...this.finished.toArray()].toSorted((a, b) => b.id - a.id)
   }
 
-  add(request: Omit<RecordedRequest, 'id'>): RecordedRequest {
-    this.lastId += 1
-    const recordedRequest = { ...request, id: this.lastId }
-    this.requests.unshift(recordedRequest)
-    if (this.requests.length > REQUESTS_MAX) this.requests.pop()
+  /** Returns the ID of a new request, and lists it as pending unless the list is full. */
+  addPending(snapshot: () => Omit<RecordedRequest, 'id'>): number {
+    const id = ++this.lastId
+    if (this.pending.size < REQUESTS_MAX) this.pending.set(id, snapshot)
+    return id
+  }
+
+  /** Adds a finished request. Pass `id` if the request was pending. */
+  add(request: Omit<RecordedRequest, 'id'>, id = ++this.lastId): RecordedRequest {
+    const asset = isAssetRequest(request.head, request.responseHeaders)
+    const recordedRequest = { ...request, id, asset }
+    this.pending.delete(id)
+    this.finished.add(recordedRequest)
     return recordedRequest
   }
 
   get(id: number): RecordedRequest | undefined {
-    return this.requests.find((request) => request.id === id)
+    return this.allRequests.find((request) => request.id === id)
   }
 }

@@ -29,6 +29,7 @@ import { assert } from '../../std/assert.ts'
 import { toError } from '../../std/errors.ts'
 import { getPeerReason, type YamuxError } from '../../yamux/errors.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
+import type { ExchangeCapture } from '../inspector/exchange-capture.ts'
 import { Http1Carrier, type Http1CarrierOptions, needsHttp1 } from './http1-carrier.ts'
 import { Http2Carrier } from './http2-carrier.ts'
 import {
@@ -69,8 +70,8 @@ export interface ServiceExchangeOptions extends Http1CarrierOptions, ReadOptions
   readonly forbidden?: (reason: string) => void
   /** Tracks upgraded connections until they close. */
   readonly connections: Pick<AbandonedConnectionReaper<TrackedConnection>, 'add' | 'remove'>
-  /** Receive the bodies as they stream through. Set only if the inspector is on. */
-  readonly bodyCopies?: Readonly<Record<'request' | 'response', BodyHandler>> | undefined
+  /** Copies the bodies as they stream through. Set only if the inspector is on. */
+  readonly capture?: ExchangeCapture | undefined
   /** Called once, when both sides of the exchange are done. */
   readonly onClosed: (exchange: ServiceExchange) => void
 }
@@ -148,8 +149,8 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
   constructor(stream: Stream, options: ServiceExchangeOptions) {
     this.stream = stream
     this.options = options
-    this.response = new ServiceResponse(stream, () => this.onResponseComplete())
-    this.response.bodyCopy = options.bodyCopies?.response
+    this.response = new ServiceResponse(stream, () => this.onResponseComplete(), options.capture)
+    this.response.bodyCopy = options.capture?.responseBody
     this.state = { kind: 'reading', headReader: new HeadReader(options.headBytesMax, decodeLatin1) }
     stream.attach(this)
   }
@@ -165,7 +166,12 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
 
   /** Aborts the exchange immediately, whatever its state. */
   abort(reason?: string, resetCode?: number): void {
-    this.stream.reset(reason, resetCode)
+    this.options.capture?.release()
+    this.resetStream(reason, resetCode)
+  }
+
+  private resetStream(reason?: string, resetCode?: number): void {
+    this.response.output.reset(reason, resetCode)
     if (this.state.kind === 'spliced') this.state.splice.reset()
     this.finish()
   }
@@ -173,6 +179,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
   // Tunnel stream events. After an upgrade, the splice handles them instead.
 
   data(bytes: Uint8Array): void {
+    this.options.capture?.push(bytes)
     const { state } = this
     if (state.kind === 'over') return
     this.uncreditedBytes += bytes.length
@@ -196,6 +203,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
   }
 
   reset(error?: YamuxError): void {
+    this.options.capture?.release()
     this.reason = error && getPeerReason(error)
     const code = error?.resetCode
     this.finish(code !== undefined && isForwardableErrorCode(code) ? code : undefined)
@@ -216,7 +224,9 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
   }
 
   private startForwarding(request: ServiceRequest, rest: Uint8Array): void {
-    const { headBytesMax: trailerBytesMax, rewrite, healthCheck } = this.options
+    const { headBytesMax: trailerBytesMax, rewrite, healthCheck, capture } = this.options
+    capture?.begin(request, this.response, { decodeLatin1, trailerBytesMax })
+    capture?.push(rest)
     this.timeoutMs = agentTimeoutMs(this.options.timeoutMs, request.head.headers)
     this.response.trace = request.trace
     this.response.admission = request.admission
@@ -339,13 +349,11 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
   private readonly bodyHandler: BodyHandler = {
     data: (bytes) => {
       this.requestBytes += bytes.length
-      this.options.bodyCopies?.request.data(bytes)
       if (this.state.kind === 'forwarding') this.state.retryBuffer?.push(bytes)
       this.renewDeadline()
       this.carrier?.data(bytes)
     },
     end: (trailers) => {
-      this.options.bodyCopies?.request.end(trailers)
       if (this.state.kind === 'forwarding') this.state.trailers = trailers
       this.renewDeadline()
       this.carrier?.end(trailers)
@@ -421,7 +429,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
   private onResponseComplete(): void {
     const { state } = this
     assert(state.kind === 'forwarding', 'a response must only complete in the forwarding state')
-    this.stream.end()
+    this.response.output.end()
     state.carrier?.release(state.body.done)
     this.setState(FINISHED_STATE)
   }
@@ -435,16 +443,16 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
     const { stream } = this
     if (this.response.status !== 0) {
       this.reason = failure.reason
-      return this.abort(failure.reason, resetCode)
+      return this.resetStream(failure.reason, resetCode)
     }
     const reply = buildFailureResponse(failure, stream.peerSupportsResetText === true)
     if (resetCode !== undefined && stream.peerSupportsResetCodes === true) {
       this.recordLocalReply(reply)
-      return this.abort(failure.reason, resetCode)
+      return this.resetStream(failure.reason, resetCode)
     }
     if (failure.cause !== 'service_unreachable') return this.respond(reply)
     this.recordLocalReply(reply)
-    stream.decline(failure.reason)
+    this.response.output.decline(failure.reason)
     this.finish()
   }
 
@@ -469,8 +477,8 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
     const bytes = serializeReply(reply)
     const spans = trace?.recordResponse({ status, error: this.reason })
     // Write a single frame, because the node resets the stream once it has read the failure reason.
-    this.stream.write(spans === undefined ? bytes : Buffer.concat([bytes, spans]))
-    this.stream.end()
+    this.response.output.write(spans === undefined ? bytes : Buffer.concat([bytes, spans]))
+    this.response.output.end()
     this.finish()
   }
 

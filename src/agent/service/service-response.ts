@@ -25,9 +25,13 @@ import type { ServiceTrace } from './service-trace.ts'
  */
 const COALESCE_BYTES_MAX = 4_096
 
+/** Where a response is written: the tunnel stream, or the inspector's capture in front of it. */
+export type ResponseOutput = Pick<Stream, 'write' | 'writeBorrowed' | 'end' | 'decline' | 'reset'>
+
 /** Writes a service's response to the tunnel stream, re-framing the body, then ends the stream. */
 export class ServiceResponse implements ResponseHandler {
   private readonly stream: Stream
+  readonly output: ResponseOutput
   /** Called once the whole body has been written to the stream. */
   private readonly onComplete: () => void
   private isChunked = false
@@ -56,7 +60,8 @@ export class ServiceResponse implements ResponseHandler {
   bodyCopy: BodyHandler | undefined = undefined
   private listing: MultiStatusRewriter | undefined = undefined
 
-  constructor(stream: Stream, onComplete: () => void) {
+  constructor(stream: Stream, onComplete: () => void, output: ResponseOutput = stream) {
+    this.output = output
     this.stream = stream
     this.onComplete = onComplete
   }
@@ -100,7 +105,7 @@ export class ServiceResponse implements ResponseHandler {
       this.writeWithHead(bytes)
     } else {
       this.flush()
-      this.writable = this.stream.writeBorrowed(bytes)
+      this.writable = this.output.writeBorrowed(bytes)
     }
   }
 
@@ -108,24 +113,24 @@ export class ServiceResponse implements ResponseHandler {
     this.bodyCopy?.end(trailers)
     this.flush()
     if (this.listing !== undefined) this.writeChunk(this.listing.end())
-    if (this.isChunked) this.stream.write(encodeLastChunk(trailers))
-    else if (this.hasLateTrailers) this.stream.write(encodeTrailers(trailers))
+    if (this.isChunked) this.output.write(encodeLastChunk(trailers))
+    else if (this.hasLateTrailers) this.output.write(encodeTrailers(trailers))
     const spans = this.trace?.recordResponse({ status: this.status })
-    if (spans !== undefined && spans.length > 0) this.stream.write(spans)
+    if (spans !== undefined && spans.length > 0) this.output.write(spans)
     this.onComplete()
   }
 
   /** Sends the buffered response head, if any. */
   flush(): void {
     if (this.pendingHead === '') return
-    this.writable = this.stream.write(encodeLatin1(this.pendingHead))
+    this.writable = this.output.write(encodeLatin1(this.pendingHead))
     this.pendingHead = ''
   }
 
   private writeChunk(bytes: Uint8Array): void {
     this.flush()
     if (bytes.length === 0) return
-    for (const buffer of encodeChunk(bytes)) this.writable = this.stream.writeBorrowed(buffer)
+    for (const buffer of encodeChunk(bytes)) this.writable = this.output.writeBorrowed(buffer)
   }
 
   /** Writes the head and the first bytes of the body as one frame. */
@@ -135,7 +140,7 @@ export class ServiceResponse implements ResponseHandler {
     writeLatin1(frame, pendingHead, 0)
     frame.set(bytes, pendingHead.length)
     this.pendingHead = ''
-    this.writable = this.stream.write(frame)
+    this.writable = this.output.write(frame)
   }
 
   private formatConnectionLines({ status, headers }: ResponseHead): string {

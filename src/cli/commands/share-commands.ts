@@ -15,6 +15,7 @@ import {
 import { parseFlags } from '../../config/read/flags.ts'
 import { loadValue } from '../../config/read/load-config.ts'
 import { SecretText } from '../../config/schema/secret-text.ts'
+import type { HostPort } from '../../std/host-port.ts'
 import { type Command, defineCommand } from '../command.ts'
 import {
   httpShareConfig,
@@ -44,6 +45,7 @@ const httpCommand = defineCommand({
     const service = checkService(addr, parseServiceAddress(addr), SERVICE_ADDRESS_FORMS)
     if (flags.private && flags.password.isSet)
       throw new UsageError('use either --private or --password, not both')
+    if (flags.inspectorAddr !== undefined) checkInspectorAddr(flags.inspectorAddr, service)
     const generatedPassword =
       flags.password.reveal() === GENERATE_PASSWORD
         ? randomBytes(PASSWORD_BYTES).toString('hex')
@@ -63,6 +65,8 @@ const httpCommand = defineCommand({
       isPrivate: flags.private,
       hasPassword: password.isSet,
       hasInspector: flags.inspector,
+      inspectorAddr: flags.inspectorAddr,
+      inspectorUsers: flags.inspectorUsers,
       generatedPassword,
     })
   },
@@ -96,6 +100,12 @@ const tcpCommand = defineCommand({
     })
   },
 })
+
+/** Rejects the service's own port, since sharing it would publish the inspector. */
+function checkInspectorAddr({ port }: HostPort, service: HostPort): void {
+  if (port !== 0 && port === service.port)
+    throw new UsageError('--inspector-addr must use a port other than the shared one')
+}
 
 function checkService(
   addr: string,

@@ -2,8 +2,9 @@ import { agentHttpConfig } from '../../agent/settings.ts'
 import { withFileVariant } from '../../config/schema/file-fields.ts'
 import { flag } from '../../config/schema/number-fields.ts'
 import { section } from '../../config/schema/section.ts'
-import { choice, secret, text } from '../../config/schema/text-fields.ts'
+import { address, choice, secret, text } from '../../config/schema/text-fields.ts'
 import { LOG_LEVELS } from '../../log/logger.ts'
+import { isLoopback } from '../../std/host-port.ts'
 import { isShareName } from './share-name.ts'
 
 const { connect, log, hostHeader, requestHeaders, responseHeaders, timeoutMs, tls, password } =
@@ -55,5 +56,17 @@ export const httpShareFlags = section({
     help:
       'Serve the inspector on 127.0.0.1:4040 or the next free port. ' +
       '--no-inspector disables it.',
+  }),
+  inspectorAddr: address({
+    ifEmpty: 'refused',
+    allowed: 'a loopback address and port, as in 127.0.0.1:4041 or [::1]:4041',
+    help: 'Serve the inspector on this loopback address, such as 127.0.0.1:4041.',
+    check: (addr) =>
+      addr === undefined || isLoopback(addr.host)
+        ? undefined
+        : 'the inspector listens only on loopback',
+  }),
+  inspectorUsers: choice(['owner', 'all'], {
+    help: 'Which local users may open the inspector. Enforced on Linux.',
   }),
 })

@@ -1,4 +1,5 @@
 import { setTimeout as wait } from 'node:timers/promises'
+import type { InspectorUsers } from '../../agent/agent-page.ts'
 import { Agent } from '../../agent/agent.ts'
 import { AgentScreen, type Terminal } from '../../agent/screen/agent-screen.ts'
 import type { ListenerState } from '../../agent/screen/listener-state.ts'
@@ -11,7 +12,8 @@ import { ListenError } from '../../net/socket/listen.ts'
 import type { AccountInfo } from '../../protocol/node-queries.ts'
 import { TENANT_HEADER } from '../../protocol/piko-headers.ts'
 import { fetchAccountInfo, fetchEndpointStatus } from '../../sdk/connect/node-queries.ts'
-import { CodedError } from '../../std/errors.ts'
+import { CodedError, describeError } from '../../std/errors.ts'
+import type { HostPort } from '../../std/host-port.ts'
 import { assert } from '../../std/assert.ts'
 import { shellQuote } from '../../std/shell-quote.ts'
 import type { EndpointLogin } from '../contexts/endpoint-login.ts'
@@ -30,6 +32,8 @@ export interface ShareOptions extends ShareNameOptions {
   readonly output: 'text' | 'json'
   readonly isPrivate: boolean
   readonly hasInspector: boolean
+  readonly inspectorAddr?: HostPort | undefined
+  readonly inspectorUsers?: InspectorUsers
   readonly generatedPassword?: string | undefined
 }
 
@@ -91,6 +95,8 @@ export class Share {
     this.screen = options.output === 'json' ? new JsonScreen(terminal) : new AgentScreen(terminal)
     this.agent = new Agent(this.idleConfig, logger, {
       token: login?.token,
+      isSoleUpstream: true,
+      inspectorUsers: options.inspectorUsers,
       onRequest: (request) => this.showAfterHeader(() => this.screen.showRequest(request)),
       onTcpConnection: () => this.showAfterHeader(() => this.screen.showConnection()),
     })
@@ -184,7 +190,15 @@ export class Share {
   }
 
   private async serveInspector(): Promise<void> {
-    const { service } = this.options
+    const { service, inspectorAddr } = this.options
+    if (inspectorAddr !== undefined) {
+      return this.agent.serveMetrics(inspectorAddr).catch((error: unknown) => {
+        if (!(error instanceof ListenError)) throw error
+        refuse(
+          `cannot serve the inspector: ${describeError(error.cause)}\nChange --inspector-addr.`,
+        )
+      })
+    }
     const { host } = this.idleConfig.server.bindAddr
     for (let port = INSPECTOR_PORT; port < INSPECTOR_PORT + INSPECTOR_PORT_COUNT; port++) {
       // The service may not be running yet. Taking its port would publish the inspector.

@@ -16,14 +16,7 @@ export async function probeHttp2(
   target: string,
   headers: RawHeaders,
 ): Promise<number> {
-  const socket = new Http2Socket(tcpSocket, new BatchFlusher())
-  const connectionOwner = { write: (bytes: Uint8Array) => socket.write(bytes), onClosed: ignore }
-  const connection = new ClientConnection(
-    DEFAULT_CONNECTION_CONFIG,
-    connectionOwner,
-    performance.now(),
-  )
-  socket.start(connection)
+  const { socket, connection } = startHttp2Client(tcpSocket)
   return new Promise((resolve, reject) => {
     connection.open({ ...toHttp2RequestHead('GET', target, headers), scheme: 'http' }, false, {
       head: ({ status }) => {
@@ -37,6 +30,22 @@ export async function probeHttp2(
       },
     })
   })
+}
+
+/** Starts an HTTP/2 client connection outside any pool. The caller closes `tcpSocket`. */
+export function startHttp2Client(tcpSocket: Socket): {
+  socket: Http2Socket
+  connection: ClientConnection
+} {
+  const socket = new Http2Socket(tcpSocket, new BatchFlusher())
+  const connectionOwner = { write: (bytes: Uint8Array) => socket.write(bytes), onClosed: ignore }
+  const connection = new ClientConnection(
+    DEFAULT_CONNECTION_CONFIG,
+    connectionOwner,
+    performance.now(),
+  )
+  socket.start(connection)
+  return { socket, connection }
 }
 
 function ignore(): void {}

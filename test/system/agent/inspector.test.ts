@@ -8,6 +8,7 @@ import type { RequestContentDocument } from '../../../src/agent/agent-document.t
 import { bodyOf, openRequest, responseTo, send } from '../../support/http/http-client.ts'
 import { HttpService } from '../../support/http/http-service.ts'
 import { agentOfConfig, startAgent, startServer } from '../../support/piko/piko.ts'
+import { eventually } from '../../support/runner/eventually.ts'
 
 const run = promisify(execFile)
 const SHELLS = ['sh', 'bash', 'zsh', 'fish'].map((name) => `/bin/${name}`).filter(existsSync)
@@ -66,10 +67,14 @@ test('a partial request is not replayed, and a failed replay says why', async ()
   const { proxy, content, replay } = await startReceiver()
   const request = openRequest(proxy, { method: 'POST', path: '/early' })
   request.write('half')
-  await bodyOf(await responseTo(request))
-  request.destroy()
+  await eventually(async () =>
+    expect(await replay(1)).toMatchObject({ error: expect.stringContaining('arriving') }),
+  )
+  request.on('error', () => {}).destroy()
   const error = 'it ended before the agent had read its whole body'
-  expect(await replay(1)).toMatchObject({ error: `it cannot be repeated: ${error}` })
+  await eventually(async () =>
+    expect(await replay(1)).toMatchObject({ error: `it cannot be repeated: ${error}` }),
+  )
   expect(await content(1)).toMatchObject({ curl: { error } })
   await send(proxy, { method: 'POST', path: '/reset' })
   expect(await replay(2)).toMatchObject({ status: 502, reason: expect.any(String) as string })
@@ -126,4 +131,36 @@ test('bodies are refused to other sites, other host names and proxies', async ()
   publishPage({ protocol: 'tcp' })
   expect(await get('/ui/requests/1')).toMatchObject({ status: 403 })
   expect(await get('/ui/state')).toMatchObject({ status: 200 })
+})
+
+test('an edited replay keeps hidden headers, and an invalid edit sends nothing', async () => {
+  const { proxy, service, url, content } = await startReceiver()
+  const headers = { authorization: 'Bearer s3cret', 'content-encoding': 'gzip' }
+  await send(proxy, { method: 'POST', headers }, gzipSync('old'))
+  const edit = async (changes, options = {}) =>
+    fetch(`${url}/1/repeat`, { method: 'POST', body: JSON.stringify(changes), ...options })
+  const shown = (await content(1)).editable_headers
+  expect(shown).not.toContain('s3cret')
+  for (const invalid of [
+    null,
+    { path: '/' },
+    { body: 1 },
+    { body: 'x'.repeat(65_537) },
+    { method: 'GET /' },
+    { headers: `${shown}\nno colon` },
+    { headers: `${shown}\nX-A: a\rb` },
+    { headers: `${shown}\nX-Copy: [redacted]` },
+  ])
+    expect((await edit(invalid)).status).toBe(400)
+  expect((await edit({ body: '' }, { headers: { 'x-real-ip': '192.0.2.1' } })).status).toBe(403)
+  expect(service.requests).toHaveLength(1)
+  const signed = (body) => `${shown}\nX-Signature: ${sign(body)}`
+  for (const changes of [
+    { headers: signed(gzipSync('old')) },
+    { method: 'PUT', target: '/é b', headers: signed('né'), body: 'né' },
+  ])
+    expect(await (await edit(changes)).json()).toMatchObject({ status: 200, edited: true })
+  const { method, url: target, headers: sent } = service.requests.at(-1)
+  expect([method, target, sent.authorization]).toEqual(['PUT', '/%C3%A9%20b', 'Bearer s3cret'])
+  expect(sent).not.toHaveProperty('content-encoding')
 })

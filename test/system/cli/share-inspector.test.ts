@@ -1,0 +1,180 @@
+import { execFile } from 'node:child_process'
+import { createHmac } from 'node:crypto'
+import { once } from 'node:events'
+import { mkdtempSync } from 'node:fs'
+import { createServer, request as httpRequest } from 'node:http'
+import { createServer as createHttp2Server } from 'node:http2'
+import { networkInterfaces, tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import { expect, onTestFinished, test } from 'vitest'
+import { bodyOf, responseTo } from '../../support/http/http-client.ts'
+import { freeAddress } from '../../support/piko/cluster.ts'
+import { startServer } from '../../support/piko/piko.ts'
+import { runPiko } from '../../support/piko/run-piko.ts'
+import { BUNDLE, RunningProgram } from '../../support/piko/running-program.ts'
+import { eventually } from '../../support/runner/eventually.ts'
+
+const HAS_IPV6 = Object.values(networkInterfaces())
+  .flat()
+  .some(({ address }) => address === '::1')
+const sign = (body) => createHmac('sha256', 'key').update(body).digest('hex')
+const verify = async (request, response) =>
+  response
+    .writeHead(sign(await bodyOf(request)) === request.headers['x-signature'] ? 200 : 400)
+    .end()
+
+/** Runs `piko http` for a port on which nothing listens until `serve` is called. */
+async function startShare({
+  scheme = 'http',
+  flags = ['--inspector-addr=127.0.0.1:0'],
+  env = {},
+} = {}) {
+  const { proxy, upstream } = (await startServer()).addresses
+  const { port } = await freeAddress()
+  const words = ['http', `${scheme}://127.0.0.1:${port}`, `--url=http://127.0.0.1:${upstream.port}`]
+  const home = { XDG_CONFIG_HOME: mkdtempSync(join(tmpdir(), 'piko-share-')) }
+  const program = new RunningProgram([BUNDLE, ...words, '--json', ...flags], { ...home, ...env })
+  const { url, inspector_url: inspector } = JSON.parse((await program.line(/^\{.*/))[0])
+  const call = async (path, method = 'GET') =>
+    (await fetch(`${inspector}/ui/${path}`, { method })).json()
+  const headers = { host: new URL(url).host, connection: 'keep-alive' }
+  return {
+    inspector,
+    list: async () => (await call('state')).requests,
+    replay: async ({ id }) => call(`requests/${id}/repeat`, 'POST'),
+    open: (method, path, extraHeaders = {}) =>
+      httpRequest({
+        ...proxy,
+        agent: false,
+        method,
+        path,
+        headers: { ...headers, ...extraHeaders },
+      }),
+    async serve(handler) {
+      const server = scheme === 'h2c' ? createHttp2Server(handler) : createServer(handler)
+      onTestFinished(() => void server.close())
+      await once(server.listen(port, '127.0.0.1'), 'listening')
+    },
+  }
+}
+
+/**
+ * Sends webhooks with a length, chunked, and with Expect in turn. Each body is completed only once
+ * the agent has the response. Returns the statuses.
+ */
+async function sendSlowWebhooks(share, count, path = '/hook') {
+  // Connect to the inspector before the agent's wait for the bodies begins.
+  await share.list()
+  const webhooks = Array.from({ length: count }, (_, i) => {
+    const body = String(i).padEnd(i < 3 ? 65_536 : 2_000, 'x')
+    const length = { 'content-length': body.length }
+    const framing = [length, {}, { ...length, expect: '100-continue' }][i % 3]
+    const request = share.open('POST', path, { ...framing, 'x-signature': sign(body) })
+    if (framing.expect) request.on('continue', () => request.end(body))
+    else request.write(body.slice(0, 1_000))
+    const finish = () => framing.expect ?? request.end(body.slice(1_000))
+    return { finish, response: responseTo(request) }
+  })
+  await eventually(async () => {
+    const answered = (await share.list()).filter(
+      ({ target, status }) => target === path && status > 0,
+    )
+    expect(answered).toHaveLength(count)
+  })
+  for (const { finish } of webhooks) finish()
+  return Promise.all(
+    webhooks.map(async ({ response }) => {
+      await bodyOf(await response)
+      return (await response).statusCode
+    }),
+  )
+}
+
+test('100 of 100 webhooks that arrive while the service is down replay with a valid signature', async () => {
+  const share = await startShare()
+  for (let batch = 0; batch < 10; batch++)
+    expect(await sendSlowWebhooks(share, 10, `/hook/${batch}`)).toEqual(Array(10).fill(502))
+  await share.serve(verify)
+  const requests = await share.list()
+  expect(requests).toHaveLength(100)
+  for (const request of requests) expect(await share.replay(request)).toMatchObject({ status: 200 })
+})
+
+test.each(['http', 'h2c'])(
+  '%s: a webhook can be replayed after each kind of early outcome',
+  async (scheme) => {
+    const share = await startShare({ scheme })
+    expect(await sendSlowWebhooks(share, 3)).toEqual([502, 502, 502])
+    let handler
+    await share.serve((request, response) => handler(request, response))
+    for (const status of [404, 202, 502]) {
+      handler = (_request, response) =>
+        status === 502
+          ? response.destroy(new Error('crash'))
+          : response.writeHead(status).end('early')
+      expect(await sendSlowWebhooks(share, 3, `/${status}`)).toEqual([status, status, status])
+    }
+    handler = verify
+    for (const request of await share.list())
+      expect(await share.replay(request)).toMatchObject({ status: 200 })
+  },
+)
+
+test('a failed webhook is still there after a page load with 300 modules', async () => {
+  const share = await startShare()
+  await sendSlowWebhooks(share, 1)
+  await share.serve((_request, response) =>
+    response.setHeader('content-type', 'text/javascript').end(),
+  )
+  await Promise.all(
+    Array.from({ length: 300 }, async (_, i) =>
+      bodyOf(await responseTo(share.open('GET', `/@id/${i}`).end())),
+    ),
+  )
+  const requests = await share.list()
+  expect(requests).toHaveLength(100)
+  expect(requests.at(-1)).toMatchObject({ target: '/hook', status: 502 })
+})
+
+test.for([
+  ['127.0.0.1', 'owner', '403'],
+  ['[::1]', 'owner', '403'],
+  ['127.0.0.1', 'all', '200'],
+])(
+  'on %s with --inspector-users %s, another user gets %s',
+  async ([host, users, status], { skip }) => {
+    if (process.platform !== 'linux' || process.getuid() !== 0) skip('needs root on Linux')
+    if (host === '[::1]' && !HAS_IPV6) skip('needs IPv6')
+    const flags = [
+      `--inspector-addr=${host}:0`,
+      ...(users === 'all' ? ['--inspector-users=all'] : []),
+    ]
+    const share = await startShare({ flags, env: { SUDO_UID: '12345' } })
+    await sendSlowWebhooks(share, 1)
+    const curl = async (uid, path, ...options) => {
+      const words = [
+        '-qsg',
+        '--noproxy',
+        '*',
+        '-w',
+        '%{http_code}',
+        ...options,
+        `${share.inspector}/ui/${path}`,
+      ]
+      return (await promisify(execFile)('curl', words, { uid, cwd: '/' })).stdout.slice(-3)
+    }
+    const calls = [['state'], ['requests/1'], ['requests/1/repeat', '-d', '{"body":""}']]
+    if (HAS_IPV6 && host === '127.0.0.1')
+      calls.push(['state', '--connect-to', '::[::ffff:127.0.0.1]:'])
+    for (const call of calls)
+      expect([await curl(12_345, ...call), await curl(12_346, ...call)]).toEqual(['200', status])
+  },
+)
+
+test.each([
+  ['0.0.0.0:4040', 'only on loopback'],
+  ['localhost:3000', 'other than the shared one'],
+])('--inspector-addr %s is refused', async (address, message) => {
+  expect((await runPiko(['http', '3000', '--inspector-addr', address])).stderr).toContain(message)
+})
